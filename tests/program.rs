@@ -40,4 +40,5 @@ mod nodes {
     mod pausing;
     mod peers;
     mod same_bytes;
+    mod shared_features;
 }

@@ -34,9 +34,12 @@ pub(crate) use default_choice::{
 };
 pub use error::FeaturesError;
 pub use extraction::extract;
-pub(crate) use extraction::extract_turned;
 #[cfg(feature = "net")]
 pub(crate) use extraction::forget_photos;
+pub(crate) use extraction::{
+    extract_with,
+    team::{MAX_PIECE_BYTES, Team},
+};
 pub(crate) use hub_file::{HubFile, blob_of, initial_weights};
 pub(crate) use names::{Fallback, default_weights, resolve, tunable_weights};
 pub(crate) use reduction::reduce;

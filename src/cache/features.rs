@@ -64,10 +64,20 @@ pub(crate) struct PhotoCache {
 impl PhotoCache {
     /// It lies among the data sets, so `ffp2p data` lists and removes it.
     pub(crate) fn of_user(backbone: &BackboneId) -> io::Result<Self> {
+        Self::of_origin(backbone, "")
+    }
+
+    /// The cache of the features that other machines have computed.
+    pub(crate) fn of_helpers(backbone: &BackboneId) -> io::Result<Self> {
+        Self::of_origin(backbone, " by helpers")
+    }
+
+    fn of_origin(backbone: &BackboneId, origin: &str) -> io::Result<Self> {
         let kind = folder_prefix(backbone);
         let side = backbone.side().map_or_else(String::new, |side| format!(" {side}"));
         let fit = if backbone.frame().is_squeezed() { " squeezed" } else { "" };
-        let mut key = format!("{VERSION} {} {}{side}{fit}", backbone.hash(), Rounding::measured());
+        let mut key =
+            format!("{VERSION} {} {}{side}{fit}{origin}", backbone.hash(), Rounding::measured());
         for second in backbone.networks().skip(1) {
             key += &format!(" {} {}", second.hash(), second.frame().resized());
         }
@@ -100,6 +110,10 @@ impl PhotoCache {
                 each(photo, features);
             }
         }
+    }
+
+    pub(crate) fn clear(&mut self) -> io::Result<()> {
+        self.file.set_len(0)
     }
 
     pub(crate) fn add(&mut self, photo: &FileHash, features: &[u8]) -> io::Result<()> {

@@ -9,6 +9,7 @@ mod completion;
 pub(crate) mod description;
 mod driver;
 mod error;
+pub(crate) mod features;
 mod inputs;
 pub(crate) mod invitation;
 mod jobs;

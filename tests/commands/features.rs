@@ -69,8 +69,12 @@ fn write_backbone_with(path: &Path, others: &[&str]) {
 
 /// Twelve noisy photos of 100 x 80 pixels in `pets/`: dark cats and light dogs.
 fn write_photos(folder: &Path) {
+    write_many_photos(folder, 12);
+}
+
+pub(crate) fn write_many_photos(folder: &Path, count: usize) {
     let mut stream = Key::new(2, Purpose::Data).stream();
-    for number in 0..12 {
+    for number in 0..count {
         let class = folder.join("pets").join(["cat", "dog"][number % 2]);
         let pixels: Vec<u8> =
             (0..8000).map(|_| (150 * (number as u32 % 2) + stream.below(100)) as u8).collect();
@@ -198,7 +202,12 @@ fn photos_without_a_backbone_get_one_message_and_no_other_training() {
         train.env("HF_ENDPOINT", &endpoint).env("HF_HUB_OFFLINE", offline);
         let Outcome { code, out, err } = said(train);
         assert!(code == 1 && err.lines().count() == 1 && !out.contains("epoch"), "{out}{err}");
-        for part in [why, "cache/ffp2p/models/resnet18.safetensors", "--features none"] {
+        for part in [
+            why,
+            "cache/ffp2p/models/resnet18.safetensors",
+            "models/dinov2.safetensors",
+            "--features none",
+        ] {
             assert!(err.contains(part), "{err}");
         }
         let names_mirror = out.contains(&endpoint.replace("http://", "from "));
@@ -221,6 +230,25 @@ fn a_file_that_is_no_backbone_is_refused() {
         let Outcome { code, err, .. } =
             said(on(folder.path(), "cache", &["train", "--data=folder:pets", flag]));
         assert!(code == 2 && err.contains(message), "{err}");
+    }
+}
+
+#[test]
+fn flags_that_do_not_suit_the_features_are_refused() {
+    let folder = tempfile::tempdir().unwrap();
+    write_photos(folder.path());
+    for (command, message) in [
+        ("train --data=folder:pets --tune --features=dinov2", "cannot be tuned"),
+        ("train --data=folder:pets --tune --features=resnet18+dinov2", "cannot be tuned"),
+        ("join --no-mdns --share-photos", "type only `ffp2p join`"),
+        (
+            "join --no-mdns --share-photos --data=folder:pets --placement=federated",
+            "--share-photos is for",
+        ),
+    ] {
+        let args: Vec<&str> = command.split(' ').collect();
+        let Outcome { code, err, .. } = said(on(folder.path(), "cache", &args));
+        assert!(code == 2 && err.contains(message), "{command}: {err}");
     }
 }
 

@@ -45,6 +45,8 @@ pub use message::{
     Audits, Batch, BatchRun, Change, Checkpoint, Correction, Heartbeat, Kept, Lease, MAX_LIST,
     Message, Role, Score, Span, Task,
 };
+#[doc(hidden)]
+pub use placement::pieces::PieceLeases;
 pub use plan::{LayerPlan, MAX_SHARDS, Placement, Plan};
 pub use scores::parts::SCORE_PARTS;
 pub use snapshot::{PeerView, ShardView, Snapshot};

@@ -127,6 +127,9 @@ pub struct JoinArgs {
     /// Train the run that the flags describe, without looking for other runs
     #[arg(long, conflicts_with = "run")]
     pub(crate) new: bool,
+    /// Let the machines that join compute the features of the photos; they get reduced copies
+    #[arg(long, conflicts_with_all = ["run", "wait"])]
+    pub(crate) share_photos: bool,
     /// Limit network traffic to this many Mbit/s in each direction
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(2..=100_000))]
     pub(crate) limit_mbit: Option<u32>,

@@ -45,7 +45,7 @@ pub(super) fn run(args: InviteArgs) -> Result<(), CommandError> {
     let mut network = args.network.visitor()?;
     let mut notes = crate::app::view::for_stdout(false);
     let find = async |network: &mut Config| {
-        await_joinable(network, args.run.as_deref(), &mut *notes).await
+        await_joinable(network, args.run.as_deref(), None, &mut *notes).await
     };
     let run = match searching.block_on(unlocking(&mut network, find)) {
         Err(CommandError::NothingYet(_)) if args.run.is_none() => None,

@@ -8,13 +8,16 @@ use std::{
 };
 
 use ffp2p_net::{About, RunInfo};
-use ffp2p_proto::Hash;
+use ffp2p_proto::{Hash, NodeId};
 
 use super::COMMON;
 use crate::data::Source;
 
 /// What the machine is doing. Peers send one of these texts in place of a spec.
-const ACTIVITIES: [&str; 3] = ["reading photos", "reading a table", "reading its data"];
+const ACTIVITIES: [&str; 4] = ["reading photos", "reading a table", "reading its data", SHARING];
+
+/// The activity of a machine that takes help with the features of its photos.
+const SHARING: &str = "reading and sharing photos";
 
 /// The beginning of every announcement's id; the rest is random.
 fn mark() -> Hash {
@@ -38,6 +41,11 @@ pub(crate) fn announcement(name: Option<String>, data: Option<&str>) -> RunInfo 
     RunInfo { id, spec: activity.into(), name, data: None }
 }
 
+/// The announcement of a run whose features others may compute.
+pub(crate) fn sharing_announcement(name: Option<String>) -> RunInfo {
+    RunInfo { spec: SHARING.into(), ..announcement(name, None) }
+}
+
 /// An announcement, as another machine sees it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Preparation {
@@ -45,18 +53,34 @@ pub(crate) struct Preparation {
     pub(crate) name: Option<String>,
     pub(crate) machine: Option<String>,
     pub(crate) activity: &'static str,
+    pub(crate) announcer: NodeId,
 }
 
 impl Preparation {
     /// `None` if `id` is that of an ordinary run.
-    pub(crate) fn of(id: Hash, spec: &[u8], about: Option<&About>) -> Option<Self> {
+    pub(crate) fn of(
+        id: Hash,
+        announcer: NodeId,
+        spec: &[u8],
+        about: Option<&About>,
+    ) -> Option<Self> {
         let known = ACTIVITIES.into_iter().find(|activity| activity.as_bytes() == spec);
         is_preparation(id).then(|| Self {
             id,
             name: about.and_then(|about| about.run.clone()),
             machine: about.map(|about| about.node.clone()),
             activity: known.unwrap_or(ACTIVITIES[2]),
+            announcer,
         })
+    }
+
+    pub(crate) fn shares_photos(&self) -> bool {
+        self.activity == SHARING
+    }
+
+    /// What a helper announces. It has no activity, so nobody takes it for the announcer.
+    pub(crate) fn as_helper(&self) -> RunInfo {
+        RunInfo { id: self.id, spec: bytes::Bytes::new(), name: None, data: None }
     }
 }
 
@@ -79,10 +103,12 @@ mod tests {
             announcement(Some("pets".to_owned()), Some("folder:/home/private"));
         let progress = Progress::default();
         let about = About { node: "attic".into(), run: name, age_seconds: 0, progress, data: None };
-        let shown = |spec: &[u8]| Preparation::of(id, spec, Some(&about)).unwrap().to_string();
+        let shown = |spec: &[u8]| {
+            Preparation::of(id, NodeId([1; 32]), spec, Some(&about)).unwrap().to_string()
+        };
         assert_eq!(shown(&spec), "pets: reading photos on attic");
         assert_eq!(shown(b"\x1b[2J"), "pets: reading its data on attic");
-        assert_eq!(Preparation::of(Hash::of(b"run"), &spec, Some(&about)), None);
+        assert_eq!(Preparation::of(Hash::of(b"run"), NodeId([1; 32]), &spec, Some(&about)), None);
         assert_ne!(announcement(None, None).id, announcement(None, None).id);
     }
 }

@@ -13,7 +13,7 @@ use super::{
 };
 use crate::{
     backbone::{
-        Backbone, Fallback, FeaturesError, HubFile, blob_of, default_weights,
+        Backbone, Fallback, FeaturesError, HubFile, Team, blob_of, default_weights,
         download::{DownloadError, Hub, notes::download_notes},
         initial_weights, missing_networks, tunable_weights,
     },
@@ -39,7 +39,7 @@ use crate::{
 /// Runs whose peers are asked.
 const MAX_RUNS: usize = 3;
 
-/// Where a missing backbone may come from.
+/// Where a missing backbone and its features may come from.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Supply<'a> {
     /// The network on which peers are searched.
@@ -48,11 +48,13 @@ pub(crate) struct Supply<'a> {
     pub(crate) usual_network: fn() -> Option<Config>,
     /// Decides whether the file of this description is downloaded.
     pub(crate) may_download: fn(&str) -> bool,
+    /// The machines that help with the features of a new run.
+    pub(crate) team: Option<&'a Team>,
 }
 
 impl<'a> Supply<'a> {
     pub(crate) fn on(network: &'a Config, may_download: fn(&str) -> bool) -> Self {
-        Self { network: Some(network), usual_network: || None, may_download }
+        Self { network: Some(network), usual_network: || None, may_download, team: None }
     }
 }
 
@@ -92,7 +94,7 @@ pub(crate) fn check_with_best_weights(
 ) -> Result<Run, JoinError> {
     let mut lacking = None;
     let best = with_backbone(supply, sink, |sink| {
-        let run = given.check_with(Fallback::Refused, &mut file_progress(sink));
+        let run = given.check_with(Fallback::Refused, supply.team, &mut file_progress(sink));
         if let Err(SpecArgsError::Features(FeaturesError::Missing { id, .. })) = &run {
             lacking = Some(id.clone());
         }
@@ -109,7 +111,7 @@ pub(crate) fn check_with_best_weights(
         {
             let why = error.to_string().replacen("the pretrained network", "a better one", 1);
             note(sink, format!("using the pretrained network of an earlier version: {why}"));
-            Ok(given.check_watched(&mut file_progress(sink))?)
+            Ok(given.check_with(Fallback::Allowed, supply.team, &mut file_progress(sink))?)
         }
         best => best,
     }

@@ -67,12 +67,17 @@ pub(super) async fn survey(
     found.runs.retain(|announced| !is_invitation(announced.run));
     let mut preparing: Vec<Preparation> = Vec::new();
     found.runs.retain(|announced| {
-        let Some(new) = Preparation::of(announced.run, &announced.spec, announced.about.as_ref())
-        else {
+        let Some(new) = Preparation::of(
+            announced.run,
+            announced.peer,
+            &announced.spec,
+            announced.about.as_ref(),
+        ) else {
             return true;
         };
+        let is_helper = announced.spec.is_empty();
         // Machines that type the same command prepare the same run.
-        if preparing.iter().all(|old| old.name != new.name) {
+        if !is_helper && preparing.iter().all(|old| old.name != new.name) {
             preparing.push(new);
         }
         false

@@ -163,7 +163,7 @@ impl Lan {
         mut sink: impl EventSink + 'static,
     ) -> Result<Node, JoinError> {
         let mut visitor = as_visitor(self.network.clone());
-        let found = await_joinable(&mut visitor, self.run.as_deref(), &mut sink).await?;
+        let found = await_joinable(&mut visitor, self.run.as_deref(), None, &mut sink).await?;
         let Joinable::Invitation(invitation) = found else {
             return Err(JoinError::NoRun(
                 "there is a run, but no invitation; its host presses Invite others".into(),

@@ -2,7 +2,10 @@
 //!
 //! Rule: a demonstration is meant only if there is nothing else.
 
-use std::time::{Duration, Instant};
+use std::{
+    sync::Arc,
+    time::{Duration, Instant},
+};
 
 use ffp2p_net::{Config, SurveyError};
 
@@ -15,10 +18,11 @@ use crate::{
     node::{
         JoinError, NodeError,
         description::{aim, invitation::Invitation, preparation::Preparation},
+        features::help,
         wait_for_end,
     },
     store::kept::{KeptError, choice::choose_run},
-    system::naming::run_name,
+    system::{naming::run_name, pool::Pool},
 };
 
 /// The wait for more runs after the first. It exceeds the longest delay before a peer dials.
@@ -92,11 +96,13 @@ impl Discovery {
     }
 }
 
-/// Waits for the run that `discovery` announces, if any, and returns what is there afterwards.
+/// Waits for the run that `discovery` announces, if any, and returns what is there afterwards. With a `pool`, this
+/// machine helps with the run's features meanwhile.
 pub(crate) async fn await_preparations(
     network: &Config,
     mut discovery: Discovery,
     asked: Option<&str>,
+    pool: Option<&Arc<Pool>>,
     sink: &mut dyn EventSink,
 ) -> Result<Discovery, JoinError> {
     let began = Instant::now();
@@ -110,13 +116,28 @@ pub(crate) async fn await_preparations(
             note(sink, format!("{text}; waiting for it"));
         }
         last_note = Some(text);
-        wait_for_end(network, awaited, left).await.map_err(NodeError::from)?;
+        match pool.filter(|_| awaited.shares_photos()) {
+            Some(pool) => help_until_end(network, awaited, pool, sink).await?,
+            None => wait_for_end(network, awaited, left).await.map_err(NodeError::from)?,
+        }
         discovery = search(network).await.unwrap_or_default();
     }
     if last_note.is_some() && discovery.runs.iter().all(FoundRun::is_demonstration) {
         note(sink, "that machine has stopped before its run began");
     }
     Ok(discovery)
+}
+
+/// Helps with the features of a run in preparation, and returns when that run has started or was given up.
+pub(crate) async fn help_until_end(
+    network: &Config,
+    preparation: &Preparation,
+    pool: &Arc<Pool>,
+    sink: &mut dyn EventSink,
+) -> Result<(), JoinError> {
+    let helping = tokio::time::timeout(MAX_WAIT, help(network, preparation, pool, sink));
+    let (_, ended) = tokio::join!(helping, wait_for_end(network, preparation, MAX_WAIT));
+    Ok(ended.map_err(NodeError::from)?)
 }
 
 /// A demonstration is no reason to stop listening early: a real run may be just beginning.
@@ -148,7 +169,7 @@ pub(crate) async fn await_run(
     sink: &mut dyn EventSink,
 ) -> Result<FoundRun, JoinError> {
     let discovery = search_open(network).await?;
-    let discovery = await_preparations(network, discovery, asked, sink).await?;
+    let discovery = await_preparations(network, discovery, asked, None, sink).await?;
     choose(network, discovery, asked)
 }
 
@@ -163,13 +184,14 @@ pub(crate) enum Joinable {
 pub(crate) async fn await_joinable(
     network: &mut Config,
     asked: Option<&str>,
+    pool: Option<&Arc<Pool>>,
     sink: &mut dyn EventSink,
 ) -> Result<Joinable, JoinError> {
     let discovery = search_open(network).await?;
     if let Some(invitation) = discovery.invitation(asked)? {
         return Ok(Joinable::Invitation(invitation));
     }
-    let discovery = await_preparations(network, discovery, asked, sink).await?;
+    let discovery = await_preparations(network, discovery, asked, pool, sink).await?;
     choose(network, discovery, asked).map(|run| Joinable::Run(Box::new(run)))
 }
 

@@ -4,14 +4,14 @@
 
 use std::{sync::Arc, time::Duration};
 
-use ffp2p_net::{Config, Event, NoBlobs, RunInfo, StartError};
+use ffp2p_net::{BlobSource, Config, Event, NoBlobs, RunInfo, StartError};
 use tokio::{
     sync::oneshot,
     task::JoinHandle,
     time::{Instant, interval, timeout},
 };
 
-use crate::node::description::preparation::Preparation;
+use crate::node::{description::preparation::Preparation, features::PhotoOwner};
 
 /// A run that is ready sooner is never announced.
 const DELAY: Duration = Duration::from_millis(300);
@@ -31,17 +31,32 @@ pub(crate) struct Announcement {
 impl Announcement {
     /// Needs a Tokio runtime with a thread that the caller does not block.
     pub(crate) fn start(network: &Config, run: RunInfo) -> Self {
+        Self::serving(network, run, None)
+    }
+
+    /// The same; with an `owner`, the node also deals out its photos.
+    pub(crate) fn serving(network: &Config, run: RunInfo, owner: Option<Arc<PhotoOwner>>) -> Self {
+        let blobs: Arc<dyn BlobSource> = match owner.clone() {
+            Some(owner) => owner,
+            None => Arc::new(NoBlobs),
+        };
         let network = Config { run: Some(run), visits: true, ..network.clone() };
         let (stop, mut stopped) = oneshot::channel();
         let task = tokio::spawn(async move {
             if timeout(DELAY, &mut stopped).await.is_ok() {
                 return;
             }
-            match ffp2p_net::spawn(network, Arc::new(NoBlobs)).await {
+            match ffp2p_net::spawn(network, blobs).await {
                 Ok((net, mut events)) => {
+                    let serve = async {
+                        match owner {
+                            Some(owner) => owner.serve(&net, &mut events).await,
+                            None => while events.recv().await.is_some() {},
+                        }
+                    };
                     tokio::select! {
                         _ = stopped => {}
-                        () = async { while events.recv().await.is_some() {} } => {}
+                        () = serve => {}
                     }
                     net.shutdown().await;
                 }
@@ -75,7 +90,7 @@ pub(crate) async fn wait_for_end(
     while confirmed.elapsed() < SILENCE && began.elapsed() < longest {
         tokio::select! {
             event = events.recv() => match event {
-                Some(Event::OtherRun { peer, run, .. }) if run == awaited.id => {
+                Some(Event::OtherRun { peer, .. }) if peer == awaited.announcer => {
                     announcer = Some(peer);
                 }
                 Some(_) => {}

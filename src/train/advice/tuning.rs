@@ -1,6 +1,7 @@
 //! What the user is told about `--tune`: its time, where the photos go, and how it compares with the quick model.
 
 use crate::{
+    backbone::{Fallback, default_weights},
     data::BackboneId,
     events::Event,
     spec::{MANY_PHOTOS, Placement, Run, Spec},
@@ -32,14 +33,18 @@ fn times(seconds: f64, speedup: f64) -> String {
 pub(crate) fn exposure_note(spec: &Spec, network: &ffp2p_net::Config) -> Option<String> {
     let is_served =
         spec.form.conventions.is_fine_tuning() && spec.placement != Placement::Federated;
-    let who = match network.secret.is_some() || network.allowed.is_some() {
+    let who = who_gets_photos(network);
+    let side = spec.form.height;
+    is_served.then(|| format!("the photos leave this machine, reduced to {side} x {side}: {who}"))
+}
+
+pub(crate) fn who_gets_photos(network: &ffp2p_net::Config) -> &'static str {
+    match network.secret.is_some() || network.allowed.is_some() {
         true => "the machines that this locked run admits get them",
         false => {
             "any machine of this network can get them. To lock the run, stop it and add --secret"
         }
-    };
-    let side = spec.form.height;
-    is_served.then(|| format!("the photos leave this machine, reduced to {side} x {side}: {who}"))
+    }
 }
 
 /// Suggests tuning after a quick model with this accuracy, if that leaves room and there are enough photos.
@@ -91,11 +96,20 @@ impl Verdict {
         let spec = spec.clone();
         is_comparable.then(|| {
             Self::Comparison(Box::new(move |tuned| match quick_accuracy(&config, &spec, threads) {
+                Ok(quick) if config.settings.features.is_none() && lacks_default() => {
+                    comparison(tuned, quick)
+                        + "; without --tune, a better network for the quick model is downloaded"
+                }
                 Ok(quick) => comparison(tuned, quick),
                 Err(why) => format!("the quick model may be better, but could not be tried: {why}"),
             }))
         })
     }
+}
+
+/// Whether the quick model had to make do with the network that was tuned.
+fn lacks_default() -> bool {
+    default_weights(Fallback::Allowed) != default_weights(Fallback::Refused)
 }
 
 fn quick_accuracy(config: &RunConfig, tuned: &Spec, threads: usize) -> Result<f64, String> {

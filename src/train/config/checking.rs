@@ -5,12 +5,13 @@ use std::path::Path;
 use super::{RunConfig, SpecArgsError};
 use crate::{
     backbone::{
-        self, Fallback, FeaturesError, PixelCause, causes_in_settings, pixel_causes, pooled::Pooled,
+        self, Fallback, FeaturesError, PixelCause, Team, causes_in_settings, pixel_causes,
+        pooled::Pooled,
     },
     cache::seen,
     data::{
-        BackboneId, Data, Frame, Hints, PHOTO_SIDE, Reading, SampleKind, Source, Watch, counted,
-        listed_names,
+        BackboneId, Data, Frame, Hints, PHOTO_SIDE, Reading, SampleKind, Source, Turn, Watch,
+        counted, listed_names,
     },
     ff::Objective,
     model::{Model, ModelError, begin_with},
@@ -34,6 +35,7 @@ impl RunConfig {
     pub(crate) fn check_with(
         &self,
         fallback: Fallback,
+        team: Option<&Team>,
         watch: &mut Watch<'_>,
     ) -> Result<Run, SpecArgsError> {
         let source = self.source()?;
@@ -41,7 +43,7 @@ impl RunConfig {
             Some(path) => self.continuing(path, &source, watch),
             None if self.settings.tune == Some(true) => self.tuning(&source, fallback, watch),
             None => {
-                let run = self.check_samples(self.read_samples(&source, fallback, watch)?)?;
+                let run = self.check_samples(self.read_samples(&source, fallback, team, watch)?)?;
                 Ok(selection::refined(run, &self.settings))
             }
         }
@@ -195,6 +197,7 @@ impl RunConfig {
         &self,
         source: &Source,
         fallback: Fallback,
+        team: Option<&Team>,
         watch: &mut Watch<'_>,
     ) -> Result<Data, SpecArgsError> {
         let asked = self.settings.features.as_ref();
@@ -216,7 +219,9 @@ impl RunConfig {
             return Ok(data);
         }
         match backbone::backbone_for(asked, &self.settings, &data, fallback)? {
-            Some(backbone) => Ok(backbone::extract(data, Some(source), &backbone, watch)?),
+            Some(backbone) => {
+                Ok(backbone::extract_with(data, Some(source), &backbone, Turn::First, team, watch)?)
+            }
             None => Ok(data),
         }
     }

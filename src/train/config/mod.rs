@@ -104,7 +104,7 @@ impl RunConfig {
     /// # Errors
     /// See [`RunConfig::check`].
     pub fn check_watched(&self, watch: &mut Watch<'_>) -> Result<Run, SpecArgsError> {
-        self.check_with(Fallback::Allowed, watch)
+        self.check_with(Fallback::Allowed, None, watch)
     }
 
     /// These values, with the missing ones taken from `other`.

@@ -188,6 +188,6 @@ fn features_for(
     {
         return Ok(data);
     }
-    let earlier = backbone::extract_turned(photos, Some(source), backbone, Turn::Last, watch)?;
+    let earlier = backbone::extract_with(photos, Some(source), backbone, Turn::Last, None, watch)?;
     Ok(if earlier.has_id(&spec.data) { earlier } else { data })
 }

@@ -8,6 +8,7 @@ pub(crate) mod branch_claims;
 mod branch_pace;
 pub(crate) mod candidates;
 pub(crate) mod lease_handover;
+pub(crate) mod pieces;
 pub(crate) mod shard_claims;
 
 use std::collections::BTreeSet;

@@ -4,6 +4,7 @@
 
 use std::{
     io::{BufRead, IsTerminal as _},
+    sync::Arc,
     time::Duration,
 };
 
@@ -23,7 +24,7 @@ use crate::{
         JoinError,
         joining::{
             discovery::{Discovery, FoundRun, add_details, discover_runs},
-            search::{Joinable, await_joinable, await_preparations},
+            search::{Joinable, await_joinable, await_preparations, help_until_end},
             unfinished_runs::{kept_by_id, resumable_runs, several_unfinished},
         },
     },
@@ -32,6 +33,7 @@ use crate::{
         KeptRun,
         kept::{choice::check_run, listing::kept_as_text},
     },
+    system::pool::Pool,
     train::config::RunConfig,
 };
 
@@ -40,6 +42,11 @@ const POLL_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Attempts that the user has at the prompt.
 const MAX_ANSWERS: usize = 5;
+
+/// The threads with which this machine helps with the features of a run that it waits for.
+fn pool(node: &NodeArgs) -> Arc<Pool> {
+    Arc::new(Pool::with(Pool::default_threads(1), node.nice))
+}
 
 /// The run to go on with after a demonstration has given way. With several it never asks: nobody may be watching.
 pub(super) async fn select_real_run(
@@ -54,12 +61,14 @@ pub(super) async fn select_real_run(
         around.runs.clear();
         around.preparing.truncate(1);
         let name = around.preparing.first().and_then(|preparation| preparation.name.clone());
-        around = await_preparations(network, around, name.as_deref(), sink).await?;
+        around =
+            await_preparations(network, around, name.as_deref(), Some(&pool(&args.node)), sink)
+                .await?;
     }
     let real = around.runs.into_iter().filter(|run| run.is_joinable() && !run.is_demonstration());
     let choice = match real.min_by_key(|run| (!run.needs_help(), run.workers())) {
         Some(run) => Choice::on_network(run),
-        None if args.wait => Choice::on_network(wait_for_run(network, sink).await?),
+        None if args.wait => Choice::on_network(wait_for_run(network, &args.node, sink).await?),
         None => Choice::Demonstration,
     };
     load(choice, args, given, node, network, sink).await
@@ -73,6 +82,12 @@ pub(super) async fn choose(
     sink: &mut dyn EventSink,
 ) -> Result<Target, CommandError> {
     let JoinArgs { ref node, ref run, wait, new, .. } = *args;
+    if args.share_photos
+        && (given.data.is_none() || given.init.is_some() || given.settings.is_federated())
+    {
+        let text = "--share-photos is for a new model of the photos that --data names, without --init or --placement federated; on the machines that help, type only `ffp2p join`";
+        return Err(CommandError::Usage(text.to_owned()));
+    }
     let reads_as_usual =
         given.reading == Reading::default() || given.data.is_some() || run.is_some();
     let is_plain = reads_as_usual
@@ -85,13 +100,15 @@ pub(super) async fn choose(
         }
         Some(run) => {
             check_run(run)?;
-            find_named(network, run, sink).await
+            find_named(network, run, node, sink).await
         }
         None if wait && !is_plain => {
             let text = "--wait: its settings come from the run; leave the other ones out";
             Err(CommandError::Usage(text.to_owned()))
         }
-        None if wait => Ok(Target::Run(Choice::on_network(wait_for_run(network, sink).await?))),
+        None if wait => {
+            Ok(Target::Run(Choice::on_network(wait_for_run(network, node, sink).await?)))
+        }
         None if new || !is_plain || given.data.is_some() => Ok(Target::Run(Choice::Flags)),
         None => discover_or_resume(network, node, sink).await,
     }
@@ -101,9 +118,15 @@ pub(super) async fn choose(
 async fn find_named(
     network: &mut ffp2p_net::Config,
     run: &str,
+    node: &NodeArgs,
     sink: &mut dyn EventSink,
 ) -> Result<Target, CommandError> {
-    match unlocking(network, async |network| await_joinable(network, Some(run), sink).await).await {
+    let pool = pool(node);
+    match unlocking(network, async |network| {
+        await_joinable(network, Some(run), Some(&pool), sink).await
+    })
+    .await
+    {
         Err(CommandError::NothingYet(nobody)) => {
             let kept = kept_by_id(run).ok_or(CommandError::NothingYet(nobody))?;
             Ok(Target::Run(Choice::on_disk(kept)))
@@ -118,6 +141,7 @@ async fn find_named(
 /// Waits without limit for a run that needs help, and prefers the run with the fewest machines.
 async fn wait_for_run(
     network: &ffp2p_net::Config,
+    node: &NodeArgs,
     sink: &mut dyn EventSink,
 ) -> Result<FoundRun, CommandError> {
     note(sink, "waiting until somebody trains here");
@@ -136,7 +160,13 @@ async fn wait_for_run(
         if let Some(run) = found.min_by_key(|run| (run.is_demonstration(), run.workers())) {
             return Ok(run);
         }
-        tokio::time::sleep(POLL_INTERVAL).await;
+        match preparing.iter().find(|preparation| preparation.shares_photos()) {
+            Some(preparation) => {
+                note(sink, preparation.to_string());
+                help_until_end(network, preparation, &pool(node), sink).await?;
+            }
+            None => tokio::time::sleep(POLL_INTERVAL).await,
+        }
     }
 }
 
@@ -180,7 +210,7 @@ async fn discover_or_resume(
     if let Some(invitation) = around.invitation(None)? {
         return Ok(Target::Invitation(invitation));
     }
-    around = await_preparations(network, around, None, sink).await?;
+    around = await_preparations(network, around, None, Some(&pool(node)), sink).await?;
     if around.runs.len() > 1 {
         add_details(&mut around.runs, network).await;
     }

@@ -1,26 +1,39 @@
 //! Makes the run that `join` has chosen ready to train, and announces it meanwhile.
 
+use std::sync::Arc;
+
+use ffp2p_proto::PieceLeases;
+
 use crate::{
     app::{
         cli::JoinArgs,
         commands::shared::{
-            backbone::{check_given, may_download},
+            backbone::{may_download, supply},
             error::CommandError,
         },
     },
     events::{EventSink, notes::note},
     node::{
         Announcement,
-        description::{invitation::Invitation, preparation::announcement},
+        description::{
+            invitation::Invitation,
+            preparation::{announcement, sharing_announcement},
+        },
+        features::PhotoOwner,
         joining::{
-            discovery::FoundRun, federated_tables::find_federated_run, loading::load_run,
-            network::defaults::on_any_port, unfinished_runs::as_found,
+            backbone::{Supply, check_or_resume},
+            discovery::FoundRun,
+            federated_tables::find_federated_run,
+            lan::private_seed,
+            loading::load_run,
+            network::defaults::on_any_port,
+            unfinished_runs::as_found,
         },
     },
     spec::Run,
     store::{Guard, KeptRun},
     train::{
-        advice::recipe::report_recipe,
+        advice::{recipe::report_recipe, tuning::who_gets_photos},
         config::{
             RunConfig,
             upgrades::{resume_across_upgrade, resume_chosen_run},
@@ -102,12 +115,26 @@ pub(super) async fn load(
     }
     // A name means that somebody wants this run.
     let is_demonstration = matches!(choice, Choice::Demonstration) && name.is_none();
-    let announcement = (!is_demonstration).then(|| announce(&name, given.data.as_deref()));
+    // Tuning shares its photos as the run's data.
+    let shares = args.share_photos && given.settings.tune != Some(true);
+    let owner = shares
+        .then(|| Arc::new(PhotoOwner::new(PieceLeases::new(args.node.keep.audit, private_seed()))));
+    let announcement = if shares {
+        note(
+            sink,
+            format!("reduced copies of the photos leave this machine: {}", who_gets_photos(&node)),
+        );
+        Some(Announcement::serving(&node, sharing_announcement(name.clone()), owner.clone()))
+    } else {
+        (!is_demonstration).then(|| announce(&name, given.data.as_deref()))
+    };
     let beside = on_any_port(network);
     // A node of `up` may have a new store beside those that hold the run.
     let stores =
         if args.chosen.is_some() { store.and_then(std::path::Path::parent) } else { store };
-    let run = check_given(given, stores, Some(&beside), sink)?;
+    let supply = Supply { team: owner.as_deref().map(PhotoOwner::team), ..supply(Some(&beside)) };
+    let run = check_or_resume(given, stores, supply, sink)?;
+    owner.iter().flat_map(|owner| owner.summary()).for_each(|message| note(sink, message));
     let run = match &args.chosen {
         Some(id) => resume_chosen_run(run, given, store, id, sink),
         None => resume_across_upgrade(run, given, store, sink),

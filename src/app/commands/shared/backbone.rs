@@ -26,7 +26,7 @@ use crate::{
 pub(crate) fn supply(network: Option<&Config>) -> Supply<'_> {
     let usual_network =
         || NetworkArgs { swarm: Config::default().swarm, ..NetworkArgs::default() }.visitor().ok();
-    Supply { network, usual_network, may_download }
+    Supply { network, usual_network, may_download, team: None }
 }
 
 /// The run that the flags describe, unless they began another one that `store` holds.

@@ -2,8 +2,15 @@
 //!
 //! Labels, splits and order come from the set as it was read. Its files are then read again, at the backbone's size.
 
+mod shared;
+pub(super) mod team;
+
 use std::{collections::BTreeMap, mem, path::Path};
 
+use self::{
+    shared::{SharedWork, keyed_rows},
+    team::Team,
+};
 use super::{error::FeaturesError, weights::Backbone};
 use crate::cache::features::{KEY_START, PhotoCache};
 use crate::{
@@ -31,15 +38,16 @@ pub fn extract(
     backbone: &BackboneId,
     watch: &mut Watch<'_>,
 ) -> Result<Data, FeaturesError> {
-    extract_turned(images, source, backbone, Turn::First, watch)
+    extract_with(images, source, backbone, Turn::First, None, watch)
 }
 
-/// As [`extract`], with a choice of when photos get their Exif orientation.
-pub(crate) fn extract_turned(
+/// As [`extract`], with a choice of when photos get their Exif orientation, and of a team that helps.
+pub(crate) fn extract_with(
     images: Data,
     source: Option<&Source>,
     backbone: &BackboneId,
     turn: Turn,
+    team: Option<&Team>,
     watch: &mut Watch<'_>,
 ) -> Result<Data, FeaturesError> {
     if !images.are_images() {
@@ -47,7 +55,7 @@ pub(crate) fn extract_turned(
     }
     let id = backbone;
     let network = Backbone::cached(id)?;
-    let backbone = Loaded { id, network: &network };
+    let backbone = Loaded { id, network: &network, team };
     let features = match source {
         Some(Source::Folder { path }) if !images.files().is_empty() => {
             of_files(&images, path, backbone, turn, watch)?
@@ -71,7 +79,7 @@ pub(super) fn of_image_files(
         return Ok(Vec::new());
     }
     let network = Backbone::cached(id)?;
-    let backbone = Loaded { id, network: &network };
+    let backbone = Loaded { id, network: &network, team: None };
     let key = |file: &FileHash| file_key(file, Tones::default(), Turn::First);
     let prepare = |file: &[u8]| photo(file, Tones::default(), id.frame()).ok();
     let mut work = Extraction::new(files.iter().map(key), backbone, &prepare, watch);
@@ -128,12 +136,14 @@ fn of_files(
         work.find_twins(
             images.files().iter().map(|file| [key(file), file_key(file, tones, other)]),
         );
-        // An unreadable file matters only if it is a sample, which the count below reveals.
+    }
+    let offer_all = |work: &mut Extraction<'_, '_>| {
+        // An unreadable file matters only if it is a sample, which the count reveals.
         let _ = images_below(path, &mut |_, file| {
             file.into_iter().for_each(|file| work.offer(key(blake3::hash(file).as_bytes()), file));
         });
-    }
-    work.finish().ok_or_else(|| FeaturesError::Changed(path.to_owned()))
+    };
+    work.complete(offer_all).ok_or_else(|| FeaturesError::Changed(path.to_owned()))
 }
 
 fn of_pixels(images: &Data, backbone: Loaded<'_>, watch: &mut Watch<'_>) -> Vec<u8> {
@@ -145,16 +155,16 @@ fn of_pixels(images: &Data, backbone: Loaded<'_>, watch: &mut Watch<'_>) -> Vec<
     let salt = blake3::hash(format!("{} {}", shape.channels, shape.height).as_bytes());
     let key = |row: &[u8]| *blake3::keyed_hash(salt.as_bytes(), row).as_bytes();
     let prepare = |row: &[u8]| Some(images.as_photo(row, backbone.id.frame()));
-    let mut work = Extraction::new(rows().map(key), backbone, &prepare, watch);
-    rows().for_each(|row| work.offer(key(row), row));
-    work.finish().unwrap_or_default()
+    let work = Extraction::new(rows().map(key), backbone, &prepare, watch);
+    work.complete(|work| rows().for_each(|row| work.offer(key(row), row))).unwrap_or_default()
 }
 
-/// The kind of features, and the network that computes them.
+/// The kind of features, the network that computes them, and the machines that help.
 #[derive(Clone, Copy)]
 struct Loaded<'a> {
     id: &'a BackboneId,
     network: &'a Backbone,
+    team: Option<&'a Team>,
 }
 
 /// Turns a file or an image into the backbone's input.
@@ -166,6 +176,8 @@ struct Extraction<'a, 'w> {
     watch: &'a mut Watch<'w>,
     pool: Pool,
     cache: Option<PhotoCache>,
+    /// Set while a team helps.
+    shared: Option<SharedWork<'a>>,
     /// The samples of each image that has no features yet; duplicates have several.
     missing: BTreeMap<FileHash, Vec<usize>>,
     /// The number of images that the cache lacked.
@@ -199,6 +211,7 @@ impl<'a, 'w> Extraction<'a, 'w> {
             watch,
             pool,
             cache: None,
+            shared: None,
             missing,
             total: 0,
             twins: BTreeMap::new(),
@@ -247,25 +260,50 @@ impl<'a, 'w> Extraction<'a, 'w> {
 
     fn flush(&mut self) {
         let prepare = self.prepare;
-        let Loaded { id, network } = self.backbone;
+        let Loaded { id, network, .. } = self.backbone;
         let batch: Vec<_> = mem::take(&mut self.batch).into_iter().collect();
-        let parts: Vec<_> = batch.chunks(batch.len().div_ceil(self.pool.count()).max(1)).collect();
-        let found = self.pool.map(&parts, |part| {
-            let photos = part.iter().filter_map(|(key, image)| Some((*key, prepare(image)?)));
-            let (keys, photos): (Vec<_>, Vec<_>) = photos.unzip();
-            (keys, network.features(id, &photos.iter().map(Vec::as_slice).collect::<Vec<_>>()))
-        });
-        for (keys, features) in found {
-            for (key, features) in keys.iter().zip(features.chunks_exact(feature_count(id))) {
-                self.put_and_cache(key, features);
-            }
-        }
-        (self.watch)(self.total - self.missing.len(), self.total);
+        let photos = self.pool.map(&batch, |(key, image)| Some((*key, prepare(image)?)));
+        let (keys, photos): (Vec<_>, Vec<_>) =
+            photos.iter().flatten().map(|(key, photo)| (*key, &photo[..])).unzip();
+        let compute = |photos: &[&[u8]]| network.features_on(&self.pool, id, photos);
+        let rows = if let Some(shared) = &mut self.shared {
+            keys.into_iter().zip(photos).for_each(|(key, photo)| shared.add(key, photo, &compute));
+            shared.take_own()
+        } else {
+            keyed_rows(&keys, &compute(&photos))
+        };
+        rows.iter().for_each(|(key, features)| self.put_and_cache(key, features));
+        let delivered = self.shared.as_ref().map_or(0, SharedWork::delivered);
+        (self.watch)(self.total - self.missing.len() + delivered, self.total);
     }
 
-    /// `None` if an image was never offered.
-    fn finish(mut self) -> Option<Vec<u8>> {
+    /// Computes the missing features of the images that `offer_all` offers; `None` if one is never offered.
+    fn complete(mut self, offer_all: impl Fn(&mut Self)) -> Option<Vec<u8>> {
+        if let Some(team) = self.backbone.team {
+            self.share(team, &offer_all);
+        }
+        // After a team, only the photos of expelled helpers are left.
+        if !self.missing.is_empty() {
+            offer_all(&mut self);
+        }
         self.flush();
         self.missing.is_empty().then_some(self.features)
+    }
+
+    fn share(&mut self, team: &'a Team, offer_all: impl Fn(&mut Self)) {
+        let Loaded { id, network, .. } = self.backbone;
+        let cache = PhotoCache::of_helpers(id).ok();
+        cache.iter().for_each(|cache| cache.read(|key, features| self.put(key, features)));
+        self.total = self.missing.len();
+        if self.missing.is_empty() {
+            return;
+        }
+        self.shared = Some(SharedWork::new(team, id, cache));
+        offer_all(self);
+        self.flush();
+        let Some(mut shared) = self.shared.take() else { return };
+        let by_helpers = shared.finish(&|photos| network.features_on(&self.pool, id, photos));
+        by_helpers.iter().for_each(|(key, features)| self.put(key, features));
+        shared.take_own().iter().for_each(|(key, features)| self.put_and_cache(key, features));
     }
 }

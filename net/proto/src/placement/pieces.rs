@@ -1,0 +1,171 @@
+//! Leases on work without weights: pieces of one machine's photos, whose features any helper can compute.
+//!
+//! Rule: the owner never waits for a helper. It computes what no helper has room for, and in the end takes back what is
+//! still leased. So a lease needs no timeout, and a helper that stalls or vanishes holds nothing up.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::{Hash, NodeId};
+
+/// Who has which piece, and which results are audited. A piece is named by its hash.
+#[derive(Debug)]
+pub struct PieceLeases {
+    helpers: BTreeMap<NodeId, Helper>,
+    /// The pieces of helpers that have left.
+    orphans: Vec<Hash>,
+    expelled: BTreeSet<NodeId>,
+    audit_percent: u64,
+    /// Private, so that no helper can foresee an audit.
+    seed: u64,
+}
+
+#[derive(Debug, Default)]
+struct Helper {
+    /// The oldest first.
+    pieces: Vec<Hash>,
+    has_delivered: bool,
+}
+
+impl PieceLeases {
+    /// One machine cannot read and send photos for more.
+    pub const MAX_HELPERS: usize = 16;
+    /// Pieces for each helper. They keep it busy while the owner computes one.
+    pub const MAX_LEASES: usize = 6;
+    /// After this many, no further helper is admitted.
+    const MAX_EXPELLED: usize = 8;
+
+    /// `audit_percent` of the helpers' photos are computed again.
+    pub fn new(audit_percent: u64, seed: u64) -> Self {
+        Self {
+            helpers: BTreeMap::new(),
+            orphans: Vec::new(),
+            expelled: BTreeSet::new(),
+            audit_percent,
+            seed,
+        }
+    }
+
+    /// Admits a helper, if there is room and it has not been expelled.
+    pub fn admit(&mut self, node: NodeId) {
+        let has_room =
+            self.helpers.len() < Self::MAX_HELPERS && self.expelled.len() < Self::MAX_EXPELLED;
+        if has_room && !self.expelled.contains(&node) {
+            self.helpers.entry(node).or_default();
+        }
+    }
+
+    /// Ends the leases of a helper that has left.
+    pub fn remove(&mut self, node: NodeId) {
+        self.orphans.extend(self.helpers.remove(&node).unwrap_or_default().pieces);
+    }
+
+    /// Shuts out a helper whose result was wrong.
+    pub fn expel(&mut self, node: NodeId) {
+        self.remove(node);
+        self.expelled.insert(node);
+    }
+
+    /// Gives a piece to the helper that has the fewest. `false` means that the owner computes it.
+    pub fn lease(&mut self, piece: Hash) -> bool {
+        let with_room =
+            self.helpers.values_mut().filter(|helper| helper.pieces.len() < Self::MAX_LEASES);
+        let Some(helper) = with_room.min_by_key(|helper| helper.pieces.len()) else { return false };
+        helper.pieces.push(piece);
+        true
+    }
+
+    /// Each piece that is leased, with its helper, in the order in which that is to compute them.
+    pub fn leases(&self) -> impl Iterator<Item = (NodeId, Hash)> {
+        self.helpers
+            .iter()
+            .flat_map(|(node, helper)| helper.pieces.iter().map(|piece| (*node, *piece)))
+    }
+
+    /// Ends a lease with its result, and draws those of its `photos` that are audited. A helper's first result always
+    /// has one, unless audits are off. `None` if the helper has no such lease.
+    pub fn complete(&mut self, node: NodeId, piece: Hash, photos: usize) -> Option<Vec<usize>> {
+        let helper = self.helpers.get_mut(&node)?;
+        helper.pieces.remove(helper.pieces.iter().position(|leased| *leased == piece)?);
+        let is_first = !std::mem::replace(&mut helper.has_delivered, true);
+        let draw = |photo: &usize| {
+            Hash::of(&[&piece.0[..], &self.seed.to_le_bytes(), &photo.to_le_bytes()].concat())
+                .head()
+                % 100
+        };
+        let mut audited: Vec<usize> =
+            (0..photos).filter(|photo| draw(photo) < self.audit_percent).collect();
+        if audited.is_empty() && is_first && self.audit_percent > 0 {
+            audited.extend((0..photos).min_by_key(draw));
+        }
+        Some(audited)
+    }
+
+    /// A piece that has lost its helper.
+    pub fn take_orphan(&mut self) -> Option<Hash> {
+        self.orphans.pop()
+    }
+
+    /// Takes back the piece that would be done last. `None` when no piece is left.
+    pub fn reclaim(&mut self) -> Option<Hash> {
+        self.take_orphan().or_else(|| {
+            self.helpers.values_mut().max_by_key(|helper| helper.pieces.len())?.pieces.pop()
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn piece(number: u64) -> Hash {
+        Hash::of(&number.to_le_bytes())
+    }
+
+    #[test]
+    fn every_piece_ends_exactly_once_whatever_helpers_do() {
+        for seed in 0..50 {
+            let mut leases = PieceLeases::new(5, seed);
+            let mut open = BTreeSet::new();
+            for step in 0..1000 {
+                let new = piece(1000 * seed + step);
+                let [action, helper, choice, ..] = new.0;
+                let node = NodeId([helper % 24; 32]);
+                let leased = leases.leases().nth(usize::from(choice) % open.len().max(1));
+                match (action, leased) {
+                    (0..2, _) => leases.expel(node),
+                    (2..10, _) => leases.remove(node),
+                    (10..50, _) => leases.admit(node),
+                    (50..120, Some((holder, old))) => {
+                        assert!(node == holder || leases.complete(node, old, 8).is_none());
+                        assert!(leases.complete(holder, old, 8).is_some() && open.remove(&old));
+                    }
+                    _ => open.extend(leases.lease(new).then_some(new)),
+                }
+                assert!(
+                    leases.leases().count() <= PieceLeases::MAX_HELPERS * PieceLeases::MAX_LEASES
+                );
+                assert!(leases.leases().all(|(node, _)| !leases.expelled.contains(&node)));
+            }
+            while let Some(left) = leases.reclaim() {
+                assert!(open.remove(&left), "seed {seed}");
+            }
+            assert!(open.is_empty(), "seed {seed}");
+        }
+    }
+
+    #[test]
+    fn audits_cover_the_first_result_and_their_share() {
+        let node = NodeId([1; 32]);
+        for (percent, expected) in [(0, 0..=0), (5, 75..=125), (100, 2000..=2000)] {
+            let mut leases = PieceLeases::new(percent, 1);
+            leases.admit(node);
+            let audits = |piece| {
+                assert!(leases.lease(piece));
+                leases.complete(node, piece, 2).unwrap().len()
+            };
+            let counts: Vec<usize> = (0..1000).map(piece).map(audits).collect();
+            assert_eq!(counts[0] > 0, percent > 0);
+            assert!(expected.contains(&counts.iter().sum::<usize>()));
+        }
+    }
+}

@@ -1,0 +1,199 @@
+//! Deals photos out to a team, audits what comes back, and computes the rest.
+//!
+//! Rule: a helper's features count only at the end, so one wrong result voids all of that helper's. They have a cache of
+//! their own, which `train` and `verify` never read.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    mem,
+};
+
+use ffp2p_proto::{NodeId, PieceLeases};
+
+use super::team::{Delivery, MAX_PIECE_BYTES, Piece, Tally, Team};
+use crate::{
+    cache::features::PhotoCache,
+    data::{BackboneId, FileHash},
+    spec::feature_count,
+};
+
+/// Computes the features of reduced photos on this machine.
+pub(super) type Compute<'a> = dyn Fn(&[&[u8]]) -> Vec<u8> + 'a;
+
+/// The features of photos, by their keys.
+pub(super) type Rows = Vec<(FileHash, Vec<u8>)>;
+
+pub(super) fn keyed_rows(keys: &[FileHash], features: &[u8]) -> Rows {
+    let row_len = features.len().checked_div(keys.len()).unwrap_or(1);
+    keys.iter().copied().zip(features.chunks_exact(row_len).map(<[u8]>::to_vec)).collect()
+}
+
+pub(super) struct SharedWork<'a> {
+    team: &'a Team,
+    photo_len: usize,
+    row_len: usize,
+    cache: Option<PhotoCache>,
+    /// A photo may be offered several times.
+    seen: BTreeSet<FileHash>,
+    /// The piece that is being filled.
+    keys: Vec<FileHash>,
+    pixels: Vec<u8>,
+    own: Rows,
+    by_helper: BTreeMap<NodeId, Rows>,
+    tally: Tally,
+}
+
+impl<'a> SharedWork<'a> {
+    pub(super) fn new(team: &'a Team, backbone: &BackboneId, cache: Option<PhotoCache>) -> Self {
+        team.begin(backbone);
+        Self {
+            team,
+            photo_len: backbone.frame().values(),
+            row_len: feature_count(backbone),
+            cache,
+            seen: BTreeSet::new(),
+            keys: Vec::new(),
+            pixels: Vec::new(),
+            own: Rows::new(),
+            by_helper: BTreeMap::new(),
+            tally: Tally::default(),
+        }
+    }
+
+    pub(super) fn add(&mut self, key: FileHash, photo: &[u8], compute: &Compute<'_>) {
+        if !self.seen.insert(key) {
+            return;
+        }
+        self.keys.push(key);
+        self.pixels.extend(photo);
+        if self.pixels.len() + self.photo_len <= MAX_PIECE_BYTES {
+            return;
+        }
+        self.audit_deliveries(compute);
+        while let Some(orphan) = self.team.take_back(PieceLeases::take_orphan) {
+            self.compute_here(&orphan, compute);
+        }
+        let piece = self.take_piece();
+        if !self.team.lease(&piece) {
+            self.compute_here(&piece, compute);
+        }
+    }
+
+    /// What this machine has computed since the last call.
+    pub(super) fn take_own(&mut self) -> Rows {
+        mem::take(&mut self.own)
+    }
+
+    /// The number of photos that helpers have done.
+    pub(super) fn delivered(&self) -> usize {
+        self.by_helper.values().map(Vec::len).sum()
+    }
+
+    /// Computes what is still open, and returns the helpers' features. Those of an expelled helper are left out.
+    pub(super) fn finish(&mut self, compute: &Compute<'_>) -> Rows {
+        let mut next = Some(self.take_piece());
+        while let Some(piece) = next {
+            self.compute_here(&piece, compute);
+            next = self.team.take_back(PieceLeases::reclaim);
+            self.audit_deliveries(compute);
+        }
+        let helpers = self.by_helper.iter().map(|(helper, rows)| (*helper, rows.len())).collect();
+        self.team.end(Tally { helpers, ..self.tally.clone() });
+        mem::take(&mut self.by_helper).into_values().flatten().collect()
+    }
+
+    fn take_piece(&mut self) -> Piece {
+        Piece { keys: mem::take(&mut self.keys), pixels: mem::take(&mut self.pixels).into() }
+    }
+
+    fn compute_here(&mut self, piece: &Piece, compute: &Compute<'_>) {
+        let photos: Vec<&[u8]> = piece.pixels.chunks_exact(self.photo_len).collect();
+        self.own.extend(keyed_rows(&piece.keys, &compute(&photos)));
+        self.tally.own += photos.len();
+    }
+
+    fn audit_deliveries(&mut self, compute: &Compute<'_>) {
+        for delivery in self.team.take_deliveries() {
+            let helper = delivery.helper;
+            if self.tally.expelled.contains(&helper) {
+                continue;
+            }
+            self.tally.audited += delivery.audited.len();
+            if self.passes(&delivery, compute) {
+                let rows = keyed_rows(&delivery.piece.keys, &delivery.features);
+                self.cache
+                    .take_if(|cache| rows.iter().any(|(key, row)| cache.add(key, row).is_err()));
+                self.by_helper.entry(helper).or_default().extend(rows);
+            } else {
+                self.team.expel(helper);
+                self.tally.expelled.push(helper);
+                self.by_helper.remove(&helper);
+                // Its records do not say who computed them.
+                self.cache.take_if(|cache| cache.clear().is_err());
+            }
+        }
+    }
+
+    fn passes(
+        &self,
+        Delivery { piece, features, audited, .. }: &Delivery,
+        compute: &Compute<'_>,
+    ) -> bool {
+        let photo = |at: &usize| &piece.pixels[at * self.photo_len..][..self.photo_len];
+        let photos: Vec<&[u8]> = audited.iter().map(photo).collect();
+        let claimed = audited.iter().flat_map(|at| &features[at * self.row_len..][..self.row_len]);
+        features.len() == piece.keys.len() * self.row_len && claimed.eq(&compute(&photos))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn helpers_that_lie_stall_or_vanish_change_no_feature() {
+        const PHOTOS: u8 = 250;
+        let backbone = BackboneId::torchvision().with_stages(224);
+        let photo_len = backbone.frame().values();
+        let compute = |photos: &[&[u8]]| -> Vec<u8> {
+            photos.iter().flat_map(|photo| [photo[0]; 960]).collect()
+        };
+        let helpers = [1, 2, 3, 4, 5].map(|number| NodeId([number; 32]));
+        let [honest, late_liar, truncating, _stalled, vanishing] = helpers;
+        let team = Team::new(PieceLeases::new(50, 1));
+        helpers.into_iter().for_each(|helper| team.admit(helper));
+        let mut work = SharedWork::new(&team, &backbone, None);
+        let mut voided = Vec::new();
+        for number in 1..=PHOTOS {
+            work.add([number; 32], &vec![number; photo_len], &compute);
+            if number % 60 > 0 {
+                continue;
+            }
+            team.remove(vanishing);
+            for (helper, piece) in
+                team.leases().into_iter().filter(|(helper, _)| *helper <= truncating)
+            {
+                let pixels = team.pixels(&piece.hash).unwrap();
+                let mut features = compute(&pixels.chunks(photo_len).collect::<Vec<_>>());
+                if helper != honest {
+                    voided.extend(pixels.iter().step_by(photo_len));
+                }
+                if helper == truncating {
+                    features.pop();
+                } else if helper == late_liar && number > 60 {
+                    features.fill(0);
+                }
+                team.deliver(helper, piece.hash, features.into());
+            }
+        }
+        let rows = [work.finish(&compute), work.take_own()].concat();
+        assert!(rows.iter().all(|(key, row)| *row == [key[0]; 960]));
+        let mut all: Vec<u8> = rows.iter().map(|(key, _)| key[0]).collect();
+        all.append(&mut voided);
+        all.sort_unstable();
+        assert!(all.into_iter().eq(1..=PHOTOS), "only the liars' photos are left to do");
+        let tally = team.tally().unwrap();
+        assert_eq!(tally.expelled, [truncating, late_liar]);
+        assert!(tally.helpers.keys().eq([&honest]));
+    }
+}

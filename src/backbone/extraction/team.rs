@@ -1,0 +1,142 @@
+//! Where the extraction of features meets the node that talks to its helpers.
+//!
+//! Rule: a piece stays in memory until its features are there, and the leases bound the number of pieces.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use ffp2p_proto::{BlobRef, Hash, NodeId, PieceLeases};
+use parking_lot::Mutex;
+
+use crate::data::{BackboneId, FileHash, PHOTO_SIDE};
+
+/// The largest piece: about half a second of one core's work, whatever the size of the photos.
+pub(crate) const MAX_PIECE_BYTES: usize = 8 * 3 * PHOTO_SIDE * PHOTO_SIDE;
+
+/// Reduced photos, one after the other, and their cache keys.
+#[derive(Clone, Debug)]
+pub(super) struct Piece {
+    pub(super) keys: Vec<FileHash>,
+    pub(super) pixels: Bytes,
+}
+
+/// A helper's result, which has not been checked yet.
+#[derive(Debug)]
+pub(super) struct Delivery {
+    pub(super) helper: NodeId,
+    pub(super) piece: Piece,
+    pub(super) features: Bytes,
+    /// The photos of the piece that are to be computed again.
+    pub(super) audited: Vec<usize>,
+}
+
+/// Who computed how many photos.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Tally {
+    pub(crate) own: usize,
+    pub(crate) helpers: BTreeMap<NodeId, usize>,
+    pub(crate) audited: usize,
+    /// The helpers whose features were wrong.
+    pub(crate) expelled: Vec<NodeId>,
+}
+
+#[derive(Debug)]
+struct State {
+    /// Set once there is work.
+    backbone: Option<BackboneId>,
+    leases: PieceLeases,
+    pieces: BTreeMap<Hash, Piece>,
+    deliveries: Vec<Delivery>,
+    tally: Option<Tally>,
+}
+
+/// The machines that compute features for this one.
+#[derive(Debug)]
+pub(crate) struct Team(Mutex<State>);
+
+/// The node's side.
+impl Team {
+    pub(crate) fn new(leases: PieceLeases) -> Self {
+        Self(Mutex::new(State {
+            backbone: None,
+            leases,
+            pieces: BTreeMap::new(),
+            deliveries: Vec::new(),
+            tally: None,
+        }))
+    }
+
+    pub(crate) fn backbone(&self) -> Option<BackboneId> {
+        self.0.lock().backbone.clone()
+    }
+
+    pub(crate) fn admit(&self, helper: NodeId) {
+        self.0.lock().leases.admit(helper);
+    }
+
+    pub(crate) fn remove(&self, helper: NodeId) {
+        self.0.lock().leases.remove(helper);
+    }
+
+    pub(crate) fn leases(&self) -> Vec<(NodeId, BlobRef)> {
+        let state = self.0.lock();
+        let blob = |hash| BlobRef { hash, size: state.pieces[&hash].pixels.len() as u64 };
+        state.leases.leases().map(|(helper, hash)| (helper, blob(hash))).collect()
+    }
+
+    pub(crate) fn pixels(&self, piece: &Hash) -> Option<Bytes> {
+        Some(self.0.lock().pieces.get(piece)?.pixels.clone())
+    }
+
+    /// A result without a lease is ignored.
+    pub(crate) fn deliver(&self, helper: NodeId, hash: Hash, features: Bytes) {
+        let mut state = self.0.lock();
+        let Some(piece) = state.pieces.get(&hash).cloned() else { return };
+        let Some(audited) = state.leases.complete(helper, hash, piece.keys.len()) else { return };
+        state.pieces.remove(&hash);
+        state.deliveries.push(Delivery { helper, piece, features, audited });
+    }
+
+    /// Set when all features are there.
+    pub(crate) fn tally(&self) -> Option<Tally> {
+        self.0.lock().tally.clone()
+    }
+}
+
+/// The extraction's side.
+impl Team {
+    pub(super) fn begin(&self, backbone: &BackboneId) {
+        self.0.lock().backbone = Some(backbone.clone());
+    }
+
+    /// Whether a helper has taken the piece.
+    pub(super) fn lease(&self, piece: &Piece) -> bool {
+        let hash = Hash::of(&piece.pixels);
+        let mut state = self.0.lock();
+        // Different files may have the same pixels.
+        let is_leased = !state.pieces.contains_key(&hash) && state.leases.lease(hash);
+        if is_leased {
+            state.pieces.insert(hash, piece.clone());
+        }
+        is_leased
+    }
+
+    pub(super) fn take_deliveries(&self) -> Vec<Delivery> {
+        std::mem::take(&mut self.0.lock().deliveries)
+    }
+
+    /// Takes back the piece that `choose` picks.
+    pub(super) fn take_back(&self, choose: fn(&mut PieceLeases) -> Option<Hash>) -> Option<Piece> {
+        let mut state = self.0.lock();
+        let hash = choose(&mut state.leases)?;
+        state.pieces.remove(&hash)
+    }
+
+    pub(super) fn expel(&self, helper: NodeId) {
+        self.0.lock().leases.expel(helper);
+    }
+
+    pub(super) fn end(&self, tally: Tally) {
+        self.0.lock().tally = Some(tally);
+    }
+}

@@ -1,0 +1,96 @@
+//! What the owner of photos and its helpers post, as JSON.
+//!
+//! Rule: it is untrusted. Reading checks every bound.
+
+use std::time::Duration;
+
+use ffp2p_net::Handle;
+use ffp2p_proto::{BlobRef, Hash, NodeId, PieceLeases};
+use serde::{Deserialize, Serialize, de::DeserializeOwned};
+use tokio::time::timeout;
+
+use crate::{
+    backbone::MAX_PIECE_BYTES,
+    data::BackboneId,
+    ff::Rounding,
+    spec::{feature_count, is_usable},
+};
+
+pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(200);
+const POLL_TIMEOUT: Duration = Duration::from_secs(5);
+
+#[derive(Debug, Deserialize, Serialize)]
+pub(super) struct OwnerState {
+    /// `None` until the owner has read its files.
+    pub(super) backbone: Option<BackboneId>,
+    pub(super) rounding: Rounding,
+    pub(super) leases: Vec<(NodeId, BlobRef)>,
+    pub(super) has_ended: bool,
+}
+
+impl OwnerState {
+    /// The well-formed pieces that are leased to a helper.
+    pub(super) fn pieces_of(&self, helper: NodeId, backbone: &BackboneId) -> Vec<BlobRef> {
+        let photo_len = backbone.frame().values() as u64;
+        let is_sound = |piece: &BlobRef| {
+            (1..=MAX_PIECE_BYTES as u64).contains(&piece.size)
+                && piece.size.is_multiple_of(photo_len)
+        };
+        let own = self.leases.iter().filter(|(node, _)| *node == helper).map(|(_, piece)| *piece);
+        own.filter(is_sound).take(PieceLeases::MAX_LEASES).collect()
+    }
+
+    /// Whether this machine would compute the same features.
+    pub(super) fn is_compatible(&self) -> bool {
+        self.backbone.iter().all(is_usable) && self.rounding == Rounding::measured()
+    }
+}
+
+/// A helper posts it once it is ready.
+#[derive(Debug, Deserialize, Serialize)]
+pub(super) struct HelperState {
+    pub(super) results: Vec<PieceResult>,
+}
+
+#[derive(Debug, Deserialize, Serialize)]
+pub(super) struct PieceResult {
+    pub(super) piece: Hash,
+    pub(super) features: Hash,
+}
+
+impl HelperState {
+    /// The features of a piece, if they are done. Their size follows from the piece, not from the helper's word.
+    pub(super) fn result_of(&self, piece: BlobRef, backbone: &BackboneId) -> Option<BlobRef> {
+        let result = self.results.iter().find(|result| result.piece == piece.hash)?;
+        let photos = piece.size / backbone.frame().values() as u64;
+        Some(BlobRef { hash: result.features, size: photos * feature_count(backbone) as u64 })
+    }
+}
+
+pub(super) fn post(net: &Handle, state: &impl Serialize) {
+    net.post(serde_json::to_vec(state).unwrap_or_default().into());
+}
+
+pub(super) async fn poll<T: DeserializeOwned>(net: &Handle, peer: NodeId) -> Option<T> {
+    serde_json::from_slice(&timeout(POLL_TIMEOUT, net.fetch_bulletin(peer)).await.ok()??).ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_helper_takes_only_a_few_pieces_of_whole_photos() {
+        let backbone = BackboneId::torchvision().with_stages(32);
+        let helper = NodeId([255; 32]);
+        let taken = |size| {
+            let lease = (helper, BlobRef { hash: Hash([255; 32]), size });
+            let leases = vec![lease; PieceLeases::MAX_HELPERS * PieceLeases::MAX_LEASES];
+            let state =
+                OwnerState { backbone: None, rounding: Rounding::USUAL, leases, has_ended: false };
+            assert!(serde_json::to_vec(&state).unwrap().len() < ffp2p_net::MAX_BULLETIN);
+            state.pieces_of(helper, &backbone).len()
+        };
+        assert_eq!([3072, 0, 3073, 3072 << 20].map(taken), [PieceLeases::MAX_LEASES, 0, 0, 0]);
+    }
+}

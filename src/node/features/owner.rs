@@ -1,0 +1,164 @@
+//! The side of the machine with the photos: it posts the leases, serves the pieces and fetches their features.
+
+use std::{collections::BTreeMap, sync::OnceLock};
+
+use bytes::Bytes;
+use ffp2p_net::{BlobSource, Event, Handle};
+use ffp2p_proto::{BlobRef, Hash, NodeId, PieceLeases};
+use parking_lot::Mutex;
+use tokio::{sync::mpsc, task::JoinSet, time::interval};
+
+use super::bulletins::{HelperState, OwnerState, POLL_INTERVAL, poll, post};
+use crate::{
+    backbone::Team, data::counted, ff::Rounding, node::sharing::ServedWeights, text::thousands,
+};
+
+/// Peers beyond this many are called by their ids.
+const MAX_NAMES: usize = 1024;
+
+#[derive(Debug)]
+pub(crate) struct PhotoOwner {
+    team: Team,
+    weights: OnceLock<ServedWeights>,
+    names: Mutex<BTreeMap<NodeId, String>>,
+}
+
+#[derive(Debug, Default)]
+struct Peer {
+    is_polled: bool,
+    /// The features that are on their way, by piece.
+    fetching: BTreeMap<Hash, BlobRef>,
+}
+
+/// The limit on connections bounds them.
+type Peers = BTreeMap<NodeId, Peer>;
+
+impl BlobSource for PhotoOwner {
+    fn get(&self, hash: &Hash) -> Option<Bytes> {
+        let backbone = self.team.backbone()?;
+        let weights = self.weights.get_or_init(|| ServedWeights::of(&backbone));
+        self.team.pixels(hash).or_else(|| weights.get(hash))
+    }
+}
+
+impl PhotoOwner {
+    pub(crate) fn new(leases: PieceLeases) -> Self {
+        Self { team: Team::new(leases), weights: OnceLock::new(), names: Mutex::default() }
+    }
+
+    pub(crate) fn team(&self) -> &Team {
+        &self.team
+    }
+
+    /// Runs until the network ends.
+    pub(crate) async fn serve(&self, net: &Handle, events: &mut mpsc::Receiver<Event>) {
+        let mut peers = Peers::new();
+        let mut ticks = interval(POLL_INTERVAL);
+        let mut polls = JoinSet::new();
+        loop {
+            tokio::select! {
+                event = events.recv() => match event {
+                    Some(event) => self.on_event(&mut peers, event),
+                    None => return,
+                },
+                _ = ticks.tick() => {
+                    post(net, &self.state());
+                    for (&node, peer) in peers.iter_mut().filter(|(_, peer)| !peer.is_polled) {
+                        peer.is_polled = true;
+                        let net = net.clone();
+                        polls.spawn(async move { (node, poll(&net, node).await) });
+                    }
+                }
+                Some(Ok((node, state))) = polls.join_next() => {
+                    let Some(peer) = peers.get_mut(&node) else { continue };
+                    peer.is_polled = false;
+                    if let Some(state) = state {
+                        self.on_state(net, node, peer, &state);
+                    }
+                }
+            }
+        }
+    }
+
+    fn state(&self) -> OwnerState {
+        static ROUNDING: OnceLock<Rounding> = OnceLock::new();
+        OwnerState {
+            backbone: self.team.backbone(),
+            rounding: *ROUNDING.get_or_init(Rounding::measured),
+            leases: self.team.leases(),
+            has_ended: self.team.tally().is_some(),
+        }
+    }
+
+    fn on_state(&self, net: &Handle, node: NodeId, peer: &mut Peer, state: &HelperState) {
+        let Some(backbone) = self.team.backbone() else { return };
+        self.team.admit(node);
+        for piece in self.state().pieces_of(node, &backbone) {
+            if !peer.fetching.contains_key(&piece.hash)
+                && let Some(features) = state.result_of(piece, &backbone)
+            {
+                peer.fetching.insert(piece.hash, features);
+                net.fetch(features, node);
+            }
+        }
+    }
+
+    #[expect(clippy::wildcard_enum_match_arm, reason = "other events do not concern features")]
+    fn on_event(&self, peers: &mut Peers, event: Event) {
+        match event {
+            Event::Greeted { peer, name } => {
+                let mut names = self.names.lock();
+                if names.len() < MAX_NAMES {
+                    names.insert(peer, name);
+                }
+            }
+            Event::Connected(node) => drop(peers.insert(node, Peer::default())),
+            Event::Disconnected(node) => {
+                peers.remove(&node);
+                self.team.remove(node);
+            }
+            Event::Fetched { blob, bytes } => {
+                for (node, peer) in peers {
+                    for (piece, _) in
+                        peer.fetching.iter().filter(|(_, features)| **features == blob)
+                    {
+                        self.team.deliver(*node, *piece, bytes.clone());
+                    }
+                    peer.fetching.retain(|_, features| *features != blob);
+                }
+            }
+            Event::FetchFailed { hash, from, .. } => {
+                if let Some(peer) = peers.get_mut(&from) {
+                    peer.fetching.retain(|_, features| features.hash != hash);
+                }
+            }
+            _ => {}
+        }
+    }
+
+    /// Who has computed what, for the user.
+    pub(crate) fn summary(&self) -> Vec<String> {
+        let Some(tally) = self.team.tally() else {
+            return vec![
+                "no photo was shared, because there were no features to compute".to_owned(),
+            ];
+        };
+        let names = self.names.lock();
+        let name = |node: &NodeId| names.get(node).cloned().unwrap_or_else(|| node.to_string());
+        let mut shares =
+            format!("this machine computed the features of {}", counted(tally.own, "photo"));
+        for (helper, photos) in &tally.helpers {
+            shares += &format!(", {} those of {}", name(helper), thousands(*photos as u64));
+        }
+        if tally.audited > 0 {
+            shares += &format!("; it checked {} of the others", counted(tally.audited, "photo"));
+        }
+        let expelled = |helper| {
+            format!(
+                "{} sent wrong features, so all its photos were computed again here",
+                name(helper)
+            )
+        };
+        [shares].into_iter().chain(tally.expelled.iter().map(expelled)).collect()
+    }
+}
