@@ -2,7 +2,7 @@
 //
 //   node tests/browser/exported_page.mjs PROGRAM
 //
-// With the weights of a ResNet-18 in FFP2P_BACKBONE, a model on features is tried as well.
+// With the weights of a ResNet-18 in FFP2P_BACKBONE, models on features are tried as well. One of them downloads the default networks.
 
 import { spawnSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -204,6 +204,9 @@ async function pictures(browser) {
   if (!process.env.FFP2P_BACKBONE) return console.log('skipped: set FFP2P_BACKBONE to try a model on features');
   await askAbout(browser, trainOnImages('features', (at) => png(16, 16, waves(at)), `--features=${resolve(process.env.FFP2P_BACKBONE)}`), [
     ['turned.png', png(90, 70, waves(40), { chunks: [chunk('eXIf', exif(6))] }), 0.3], ['huge.jpg', turnedJpeg(huge, 6), LOSSY],
+  ]);
+  await askAbout(browser, train('transformer', 'folder:features', '--features=resnet18-i8+dinov2', '--epochs=10'), [
+    ['first.png', png(90, 70, waves(40)), 0.5], ['second.png', png(70, 90, waves(41)), 0.5],
   ]);
   const tuning = ['--tune', '--crop=false', '--image-size=32', '--batch-size=7', '--epochs=2', `--features=${resolve(process.env.FFP2P_BACKBONE)}`];
   await askAbout(browser, train('tuned', 'folder:features', ...tuning), [

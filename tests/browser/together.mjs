@@ -39,6 +39,7 @@ function deal() {
   }
   mkdirSync(join(host.home, '.cache/ffp2p/models'), { recursive: true });
   copyFileSync(weights, join(host.home, '.cache/ffp2p/models/resnet18.safetensors'));
+  if (process.env.FFP2P_DINOV2) copyFileSync(process.env.FFP2P_DINOV2, join(host.home, '.cache/ffp2p/models/dinov2.safetensors'));
   return classes;
 }
 

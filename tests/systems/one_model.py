@@ -4,6 +4,7 @@
     unshare -rn python3 tests/systems/one_model.py NATIVE STATIC ARM WINDOWS
 
 The static program runs in an empty root folder, the one for ARM under qemu, and the one for Windows under Wine.
+If FFP2P_DINOV2 is the absolute path of DINOv2's weights, they also compute its features.
 """
 import json
 import os
@@ -90,6 +91,20 @@ def alone(systems):
         assert len(set(models.values())) == 1
 
 
+def on_features(systems, weights):
+    """The features of a transformer. The emulator is slow, so there are only four photos."""
+    for number in range(4):
+        write_png(pathlib.Path("few", "ab"[number % 2], f"{number}.png"), 60 * number)
+    shutil.copy(weights, "dinov2.safetensors")
+    flags = ["--data=folder:few", "--features=dinov2.safetensors", "--layers=3072,4", "--epochs=1", "--test-share=0.5"]
+    models = {}
+    for name in ["native", "arm", "windows"]:
+        shutil.rmtree(".cache/ffp2p/data", ignore_errors=True)
+        models[name] = model(*systems[name], "train", "--store=none", *flags)
+    print("on features:", models, flush=True)
+    assert len(set(models.values())) == 1
+
+
 def together(systems, nodes):
     def join(name):
         flags = ["--no-mdns", "--threads=1", "--silence=10", f"--node-name={name}"]
@@ -159,6 +174,8 @@ def main():
         try:
             systems = set_up(pathlib.Path(work), *programs)
             alone(systems)
+            if weights := os.environ.get("FFP2P_DINOV2"):
+                on_features(systems, weights)
             together(systems, nodes)
             on_windows(systems, nodes)
         finally:
