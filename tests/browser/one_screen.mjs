@@ -179,7 +179,7 @@ async function helping(browser, host) {
   await shows(host, 'fetched', 'fetched the', 'a click joins the run');
   // The run is short. Once it has ended, the button no longer changes from Leave to Close.
   await shows(page, 'leave', 'Close', 'the run ends');
-  await shows(page, 'helping-words', 'this machine has the model', 'and the helper has its model');
+  await shows(page, 'helping-words', 'this machine has the model', `and the helper has its model: ${await page.locator('#helping-words').textContent()}`);
   await suitsEverybody(page, 'start');
   await click(page, 'Close');
   await page.locator('#helping').waitFor({ state: 'hidden' });

@@ -128,6 +128,7 @@ fn follow(stdout: ChildStdout, target: &JoinTarget, status: &Mutex<Status>) {
     let mut room = None;
     let mut log = None::<Logged>;
     let mut steps = None;
+    let mut is_over = false;
     for line in BufReader::new(stdout).lines().map_while(Result::ok) {
         let Ok(event) = serde_json::from_str::<Event>(&line) else { continue };
         if let Some(project) = project.filter(|_| matches!(event, Event::Ready { .. })) {
@@ -140,9 +141,12 @@ fn follow(stdout: ChildStdout, target: &JoinTarget, status: &Mutex<Status>) {
         note_room(target, &event, &mut room);
         log.iter_mut().for_each(|log| log.on_event(&event));
         log.take_if(|_| matches!(event, Event::Done { .. } | Event::Stopped(_)));
-        if let Some(words) = in_words(&event, &mut steps) {
+        if let Some(words) = in_words(&event, &mut steps).filter(|_| !is_over) {
             status.lock().words = words;
         }
+        // Only an invitation goes on after its run. Elsewhere a late note would hide the outcome.
+        is_over |=
+            matches!(event, Event::Done { .. }) && !matches!(target, JoinTarget::Invitation { .. });
     }
 }
 
