@@ -1,8 +1,8 @@
 // A host, a guest with a phone and a machine with a folder teach one model, each with a third of the photos.
 //
-// node tests/browser/together.mjs FFP2P OUTDIR TAR-OF-HAND-SIGNS DEFAULT-WEIGHTS
+// node tests/browser/together.mjs FFP2P OUTDIR TAR-OF-HAND-SIGNS RESNET-WEIGHTS DINOV2-WEIGHTS
 //
-// Only the host has the pretrained network. It needs root.
+// Only the host has the pretrained networks. It needs root.
 
 import { execFileSync } from 'node:child_process';
 import { copyFileSync, mkdirSync, readFileSync, readdirSync, statSync } from 'node:fs';
@@ -13,9 +13,9 @@ import { room } from './room.mjs';
 
 const [SCREEN, PHONE] = [{ width: 1280, height: 800 }, { width: 390, height: 844 }];
 /** The bytes of one photo in a delivery. */
-const RECORD = 968;
+const RECORD = 4040;
 
-const [program, out, archive, weights] = process.argv.slice(2).map((path) => resolve(path));
+const [program, out, archive, weights, transformer] = process.argv.slice(2).map((path) => resolve(path));
 const { folder, machines: [host, phone, machine] } = room(program, ['teacher', 'phone', 'pc-02']);
 const project = join(host.home, '.local/share/ffp2p/projects/signs');
 
@@ -39,7 +39,7 @@ function deal() {
   }
   mkdirSync(join(host.home, '.cache/ffp2p/models'), { recursive: true });
   copyFileSync(weights, join(host.home, '.cache/ffp2p/models/resnet18.safetensors'));
-  if (process.env.FFP2P_DINOV2) copyFileSync(process.env.FFP2P_DINOV2, join(host.home, '.cache/ffp2p/models/dinov2.safetensors'));
+  copyFileSync(transformer, join(host.home, '.cache/ffp2p/models/dinov2.safetensors'));
   return classes;
 }
 
@@ -140,7 +140,7 @@ await main(async () => {
   await member.says(/arrived at teacher/);
   const [sent, mine] = [machine.sentBytes() - before, filesIn(join(folder, 'mine'))];
   const size = mine.reduce((sum, it) => sum + statSync(it).size, 0);
-  check(sent < size && sent > RECORD * mine.length * 0.9, `the machine has sent ${sent} bytes for photos of ${size}`);
+  check(sent < RECORD * mine.length + size / 4 && sent > RECORD * mine.length * 0.9, `the machine has sent ${sent} bytes for photos of ${size}`);
   const count = await addAsGuest(guest, link, classes);
   const remote = filesIn(join(project, 'photos')).filter((it) => it.endsWith('.features'));
   check(remote.length > 0.98 * mine.length && remote.every((it) => statSync(it).size < RECORD), 'the host has only their features');
