@@ -1,4 +1,4 @@
-//! Fine-tunes a ResNet-18 on a folder of photos, with all machines that join: `tune FOLDER [WEIGHTS]`.
+//! Fine-tunes a pretrained network on a folder of photos, with all machines that join: `tune FOLDER [WEIGHTS]`.
 
 #![allow(clippy::print_stdout, reason = "it talks to its user")]
 
@@ -14,8 +14,10 @@ use ffp2p::{
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn Error>> {
     let folder = env::args().nth(1).ok_or("name a folder with a subfolder for each class")?;
-    let weights = env::args().nth(2).map_or(Features::Resnet18, |path| Features::File(path.into()));
-    let settings = Spec::builder().tune(true).features(weights);
+    let mut settings = Spec::builder().tune(true);
+    if let Some(weights) = env::args().nth(2) {
+        settings = settings.features(Features::File(weights.into()));
+    }
     let given =
         RunConfig { data: Some(format!("folder:{folder}")), settings, ..RunConfig::default() };
     let lan = Lan::new()?.secret(env::var("FFP2P_SECRET").ok().as_deref())?.allow_download();

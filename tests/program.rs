@@ -36,6 +36,7 @@ mod library {
 
 mod nodes {
     mod access;
+    mod adapters;
     mod kills;
     mod pausing;
     mod peers;

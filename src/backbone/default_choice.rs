@@ -9,7 +9,9 @@ use super::{
 use crate::{
     data::{BackboneId, Data, PHOTO_SIDE, Reading, kind_of},
     ff::{Map, Pretrained},
-    spec::{Features, Preset, SpecBuilder, default_feature_count, pretrained_of},
+    spec::{
+        Features, Preset, SECOND_SIDE_PERCENT, SpecBuilder, default_feature_count, pretrained_of,
+    },
 };
 
 /// From this side on, a picture is a photo. Large and mixed sizes have been read at this size.
@@ -22,9 +24,7 @@ const FEW_PER_CLASS: u32 = 200;
 /// Smaller photos are enlarged to this side, and gain nothing from more.
 const ENLARGED_SIDE: usize = 96;
 
-/// A second network sees this much of the first one's side. With more, the default would take much longer.
-const SECOND_SIDE_PERCENT: usize = 70;
-/// With less, its features make the model worse.
+/// With less, the features of a second network make the model worse.
 const MIN_SECOND_SIDE: usize = 84;
 
 /// Why images are trained on as pixels.

@@ -56,11 +56,14 @@ pub enum FeaturesError {
     NothingToTune,
     /// Tuning was asked for with a network that only runs frozen.
     #[error(
-        "--tune: these features cannot be tuned; leave --features out to tune a ResNet-18, or leave --tune out"
+        "--tune: these features cannot be tuned; choose --features dinov2 or resnet18, or leave --tune out"
     )]
     NotTunable,
     /// Tuning was asked for at an impossible size.
-    #[error("--image-size {side}: with --tune, choose {} to {PHOTO_SIDE}", BackboneId::MIN_SIDE)]
+    #[error(
+        "--image-size {side}: with --tune, choose {} to {PHOTO_SIDE}; DINOv2 needs at least 42",
+        BackboneId::MIN_SIDE
+    )]
     TuningSide {
         /// The size that was given.
         side: usize,
@@ -68,6 +71,11 @@ pub enum FeaturesError {
     /// The reduced photos cannot be written.
     #[error("the reduced photos cannot be kept: {0}")]
     Disk(String),
+    /// The quick model of a tuning cannot be written.
+    #[error(
+        "the quick model cannot be cached ({0}); name a writable folder in XDG_CACHE_HOME, or add --compare false"
+    )]
+    QuickModel(String),
     /// A project's photos and the features of its contributors make no data set.
     #[error("{}: too few examples to train and to test on; add more to at least two classes", shown_path(.0))]
     TooFew(PathBuf),

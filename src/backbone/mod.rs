@@ -22,6 +22,7 @@ mod error;
 mod extraction;
 #[cfg(feature = "net")]
 pub(crate) mod feature_upload;
+mod frozen_weights;
 mod hub_file;
 mod names;
 #[cfg(feature = "net")]
@@ -40,8 +41,9 @@ pub(crate) use extraction::{
     extract_with,
     team::{MAX_PIECE_BYTES, Team},
 };
+pub(crate) use frozen_weights::attach_frozen;
 pub(crate) use hub_file::{HubFile, blob_of, initial_weights};
-pub(crate) use names::{Fallback, default_weights, resolve, tunable_weights};
+pub(crate) use names::{Fallback, default_weights, resnet_weights, resolve};
 pub(crate) use reduction::reduce;
 pub use weights::Backbone;
-pub(crate) use weights::{cached_file, missing_networks, tensors_in, weights_file};
+pub(crate) use weights::{cached_file, missing_networks, require_files, tensors_in, weights_file};

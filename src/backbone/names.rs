@@ -29,7 +29,7 @@ pub(crate) fn resolve(
 ) -> Result<Option<BackboneId>, FeaturesError> {
     let path = match features {
         Features::None => return Ok(None),
-        Features::Resnet18 => return Ok(Some(tunable_weights(fallback))),
+        Features::Resnet18 => return Ok(Some(resnet_weights(fallback))),
         Features::File(path) => path,
         Features::Named(name) => Path::new(name),
     };
@@ -53,8 +53,8 @@ fn resolve_one(path: &Path) -> Result<BackboneId, FeaturesError> {
     Ok(Backbone::import(cached.as_deref().unwrap_or(path))?.id().clone())
 }
 
-/// The weights that `--tune` starts from.
-pub(crate) fn tunable_weights(fallback: Fallback) -> BackboneId {
+/// The weights that `--features resnet18` means.
+pub(crate) fn resnet_weights(fallback: Fallback) -> BackboneId {
     best_at_hand(BackboneId::torchvision(), fallback)
 }
 

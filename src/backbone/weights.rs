@@ -169,7 +169,10 @@ fn features_of(
     together.flat_map(|photos| frozen.features_with(photos, side, fidelity)).collect()
 }
 
-fn parse(pretrained: &'static Pretrained, bytes: &[u8]) -> Result<FrozenNetwork, String> {
+pub(super) fn parse(
+    pretrained: &'static Pretrained,
+    bytes: &[u8],
+) -> Result<FrozenNetwork, String> {
     let tensors = tensors_in(pretrained, bytes)?;
     FrozenNetwork::new(pretrained, pretrained.channels, &tensors)
         .map_err(|error| not_weights_for(pretrained, &error))
@@ -235,6 +238,11 @@ pub(crate) fn cached_file(id: &BackboneId) -> Option<Bytes> {
 /// As [`cached_file`], with advice if it is missing.
 pub(crate) fn weights_file(id: &BackboneId) -> Result<Bytes, FeaturesError> {
     cached_file(id).ok_or_else(|| missing(&id.weights()))
+}
+
+/// Fails with advice if the cache lacks a network of this backbone.
+pub(crate) fn require_files(id: &BackboneId) -> Result<(), FeaturesError> {
+    if missing_networks(id).is_empty() { Ok(()) } else { Err(missing(&id.weights())) }
 }
 
 /// The networks of a backbone that the cache lacks.

@@ -73,6 +73,11 @@ pub enum ModelError {
     /// The file must contain the backbone, which is not on this machine.
     #[error(transparent)]
     Features(#[from] FeaturesError),
+    /// The result of a tuning may be its quick model, which is not in the cache.
+    #[error(
+        "this run needs its quick model, which is not on this machine; the command that began the run makes it again"
+    )]
+    NoQuickModel,
     /// A run cannot begin with it.
     #[error(
         "{path}: its layers are {its}, those of this run {wanted}; give --layers and --image-size as there, or leave \

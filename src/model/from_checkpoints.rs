@@ -51,6 +51,13 @@ impl<'a, F: FnMut(ShardId) -> Option<Bytes>> Stored<'a, F> {
         (0..self.spec.shards_per_layer).map(shard).collect()
     }
 
+    /// How the run of `spec` compares with its quick model, if it has one.
+    #[cfg(feature = "net")]
+    pub(crate) fn comparison(&mut self, spec: &Spec) -> Option<super::Comparison> {
+        spec.baseline()?;
+        super::Comparison::of(spec, self.layer(self.spec.depth() - 1).ok()?.first()?)
+    }
+
     /// BLAKE3 of the model's tensors.
     ///
     /// # Errors

@@ -36,6 +36,9 @@ pub enum MismatchError {
     /// The set has no test samples.
     #[error("it has no test samples")]
     Empty,
+    /// The frozen weights of a tuned model are not on this machine.
+    #[error("{0}")]
+    Weights(String),
 }
 
 /// The labels of the test samples of `data`, as the model of `spec` numbers their classes.

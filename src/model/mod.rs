@@ -1,5 +1,7 @@
 //! A trained model: loading, saving, evaluation and prediction.
 
+mod calibration;
+mod comparison;
 mod error;
 mod export_hint;
 mod formats;
@@ -13,6 +15,8 @@ pub(crate) mod report;
 mod scoring;
 mod trained_network;
 
+pub(crate) use calibration::{Fit, HeldOut};
+pub(crate) use comparison::{Comparison, baseline_answers, baseline_file};
 pub use error::ModelError;
 pub(crate) use export_hint::{how_to_export, quoted};
 pub(crate) use formats::FileKind;

@@ -10,7 +10,10 @@ use std::{
 use ffp2p_proto::{SCORE_PARTS, Score};
 use ndarray::Array2;
 
-use super::judgement::Judgement;
+use super::{
+    comparison::{Comparison, baseline_answers},
+    judgement::Judgement,
+};
 use crate::{
     data::Data,
     events::Event,
@@ -57,9 +60,13 @@ pub(crate) fn score<L: Layers>(
     let mut layers =
         Scored { layers, spec: NetworkSpec { views, ..spec.network.clone() }, is_last, kept };
     let pixels = |samples: &[u32]| data.test_batch(samples, workers.count());
-    each_block(&mut layers, pixels, &samples, workers, |samples, answers| {
-        judged.add(spec, &samples, labels, answers);
-    })?;
+    let quick = if is_last { answers_of_quick_result(&mut layers, spec, &samples)? } else { None };
+    match quick {
+        Some(answers) => judged.add(spec, &samples, labels, &answers),
+        None => each_block(&mut layers, pixels, &samples, workers, |samples, answers| {
+            judged.add(spec, &samples, labels, answers);
+        })?,
+    }
     let found = judged.evaluation;
     let score = Score {
         epoch,
@@ -68,6 +75,28 @@ pub(crate) fn score<L: Layers>(
         other_correct: other_correct(spec, &found),
     };
     Ok((score, judged.confusion))
+}
+
+/// The last score is that of the run's result. If that is its quick model, these are the answers for `samples`.
+fn answers_of_quick_result<L: Layers>(
+    layers: &mut L,
+    spec: &Spec,
+    samples: &[u32],
+) -> Result<Option<Answers>, L::Error> {
+    let Some(all) = baseline_answers(spec) else { return Ok(None) };
+    let comparison = Comparison::of(spec, &layers.layer(spec.network.depth() - 1)?[0]);
+    if comparison.is_some_and(|comparison| comparison.tuned_temperature.is_some()) {
+        return Ok(None);
+    }
+    let is_answer =
+        |(row, class): (usize, usize)| all.get(samples[row] as usize) == Some(&(class as u8));
+    let softmax =
+        Array2::from_shape_fn((samples.len(), spec.network.classes), |at| is_answer(at).into());
+    Ok(Some(Answers {
+        layers: vec![softmax.clone()],
+        softmax,
+        goodness: Array2::zeros((samples.len(), 0)),
+    }))
 }
 
 /// Up to `count` samples, among which each class has the share that it has of all.

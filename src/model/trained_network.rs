@@ -9,6 +9,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use base64::{Engine as _, engine::general_purpose::STANDARD};
 use bytes::Bytes;
 use ffp2p_files::output_file;
 use ffp2p_proto::{Hash, ShardId, Span};
@@ -17,10 +18,11 @@ use safetensors::SafeTensors;
 use serde_json::json;
 
 use super::{
+    comparison::{Comparison, TEST_ANSWERS, baseline_file},
     error::ModelError,
     formats::{
-        FileKind, Format, from_safetensors, only_written, to_onnx, write_npz, write_safetensors,
-        write_timm, write_web_page,
+        FileKind, Format, from_safetensors, only_written, to_onnx, write_npz, write_published,
+        write_safetensors, write_transformers, write_web_page,
     },
     from_checkpoints::Stored,
     judgement::{Judgement, probabilities},
@@ -29,9 +31,9 @@ use super::{
     scoring::{blocks, each_block},
 };
 use crate::{
-    backbone::Backbone,
+    backbone::{Backbone, attach_frozen},
     data::{Background, Column, Data, Frame, Images, gather, lfs_pointer},
-    ff::{Evaluation, Layers as _, Network, Workers, model_hash},
+    ff::{Answers, Evaluation, Inline, Layers as _, Network, Workers, model_hash},
     spec::{Classifier, MAX_SPEC_BYTES, Spec, checkpoint::encoded_len},
 };
 
@@ -93,7 +95,45 @@ impl Model {
             shards.extend(stored.layer(layer)?.into_owned());
         }
         let network = Network::from_shards(spec.network.clone(), shards)?;
-        Ok(Self { spec: spec.clone(), network, provenance, step })
+        Self { spec: spec.clone(), network, provenance, step }.into_result()
+    }
+
+    /// What its run gives. For a tuning with a baseline, that is the quick model unless the comparison favours the tuned one.
+    pub(crate) fn into_result(mut self) -> Result<Self, ModelError> {
+        if self.spec.baseline().is_none() {
+            return Ok(self);
+        }
+        let Some(temperature) =
+            self.comparison().and_then(|comparison| comparison.tuned_temperature)
+        else {
+            return Self::baseline_of(&self.spec);
+        };
+        // The spec was fixed before the temperature was known, so that goes into the weights.
+        self.network.calibrate(temperature);
+        Ok(self)
+    }
+
+    pub(crate) fn comparison(&self) -> Option<Comparison> {
+        Comparison::of(&self.spec, self.network.shards().last()?)
+    }
+
+    /// The quick model of a tuning, from the cache.
+    pub(crate) fn baseline_of(spec: &Spec) -> Result<Self, ModelError> {
+        Self::read(
+            Path::new("the run's quick model"),
+            &baseline_file(spec).ok_or(ModelError::NoQuickModel)?,
+        )
+    }
+
+    /// Its file, with its answers for the test samples of its data.
+    pub(crate) fn to_baseline_file(&self, data: &Data) -> std::io::Result<Vec<u8>> {
+        let (samples, _) = data.test(1);
+        let answers = Answers::labels(&self.probabilities(samples, &Inline));
+        let mut metadata = self.metadata(&self.hash().to_string());
+        metadata.insert(TEST_ANSWERS.to_owned(), STANDARD.encode(answers));
+        let mut file = Vec::new();
+        write_safetensors(&mut file, self.network.tensor_views(), &metadata)?;
+        Ok(file)
     }
 
     /// BLAKE3 of the tensors.
@@ -127,6 +167,7 @@ impl Model {
         progress: &mut dyn FnMut(usize, usize),
     ) -> Result<Judgement, MismatchError> {
         let labels = labels_in(&self.spec, data)?;
+        attach_frozen(&self.spec).map_err(|error| MismatchError::Weights(error.to_string()))?;
         let mut found = Judgement::new(&self.spec);
         let threads = workers.count();
         let adapted = (data.id() != self.spec.data).then(|| self.adapted(data, threads)).flatten();
@@ -156,9 +197,10 @@ impl Model {
     }
 
     /// The probability of each class for images that are like those of the training: N x classes, by the
-    /// classifier of the run.
+    /// classifier of the run. They are NaN if the frozen weights of a tuned model are not in the cache.
     #[must_use]
     pub fn probabilities(&self, images: &Images, workers: &dyn Workers) -> Array2<f32> {
+        drop(attach_frozen(&self.spec));
         let by_goodness = self.spec.classifier == Classifier::Goodness;
         let mut all = Array2::zeros((0, self.spec.network.classes));
         for block in blocks(&self.spec.network, images.count()) {
@@ -203,6 +245,12 @@ impl Model {
         format.check(&self.spec).map_err(io)?;
         let network = &self.network;
         let metadata = self.metadata(&self.hash().to_string());
+        if format.is_complete() {
+            attach_frozen(&self.spec)?;
+        }
+        if format == FileKind::Transformers {
+            return write_transformers(path, &self.spec, network, &metadata).map_err(io);
+        }
         let backbone = self.spec.form.backbone().filter(|_| format.is_complete());
         let backbone = backbone.map(Backbone::cached).transpose()?;
         let backbone = backbone.as_deref().map(Backbone::frozen);
@@ -212,7 +260,9 @@ impl Model {
             FileKind::Onnx => file.write_all(&onnx()?),
             FileKind::Npz => write_npz(file, &network.tensor_views(), &metadata),
             FileKind::Html => write_web_page(file, &onnx()?, path, order),
-            FileKind::Timm => write_timm(file, network, &metadata),
+            FileKind::Timm | FileKind::Transformers => {
+                write_published(file, &network.to_published().unwrap_or_default(), &metadata)
+            }
         };
         output_file::replace_with(path, fill).map_err(io)
     }
@@ -258,7 +308,7 @@ impl Model {
         if let Some(label) = form.conventions.label() {
             entries.push(("ffp2p.label", label.to_owned()));
         }
-        if let Some(backbone) = form.backbone() {
+        if let Some(backbone) = self.spec.pretrained_weights() {
             entries.push(("ffp2p.backbone", backbone.hash().to_owned()));
         }
         let background = self.spec.background();
@@ -296,7 +346,8 @@ impl Model {
             return Err(wrong(format!("{length} bytes are more than {MAX_MODEL_BYTES}")));
         }
         let bytes = fs::read(path).map_err(io)?;
-        Self::read(path, &bytes)
+        // Without them a tuned model can still be inspected and copied.
+        Self::read(path, &bytes).inspect(|model| drop(attach_frozen(&model.spec)))
     }
 
     /// Reads the bytes of such a file, which is called `path` in errors.

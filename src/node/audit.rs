@@ -53,7 +53,7 @@ pub(super) fn recompute(
     };
     let layers = match scope {
         Scope::FirstLayer => Some(1),
-        Scope::AllLayers => is_smaller_by_layers(spec).then(|| spec.network.depth()),
+        Scope::AllLayers => goes_by_layers(spec).then(|| spec.network.depth()),
     };
     let ((ends, bytes), changes) = if let Some(layers) = layers {
         let sequential = ByLayers {
@@ -86,14 +86,16 @@ pub(super) fn recompute(
     Some((Recomputed { ends, changes }, bytes))
 }
 
-/// Whether a branch's activations take less memory than the weights of all layers.
-fn is_smaller_by_layers(spec: &Spec) -> bool {
+/// Whether a branch's activations take less memory than the weights of all layers. Adapters are smaller
+/// still, but only this way can skip the auditor's own branches.
+fn goes_by_layers(spec: &Spec) -> bool {
     let network = &spec.network;
     let step: usize = network.shards().into_iter().map(|shard| encoded_len(network, shard)).sum();
     spec.activations == ActivationKind::Online
         && network.feedback_shard().is_none()
-        && (step as u64).saturating_mul(spec.chapter_steps.div_ceil(network.branches.into()))
-            < (weights(network) * MODEL_BYTES) as u64
+        && (network.layers.has_adapters()
+            || (step as u64).saturating_mul(spec.chapter_steps.div_ceil(network.branches.into()))
+                < (weights(network) * MODEL_BYTES) as u64)
 }
 
 #[cfg(test)]
@@ -154,7 +156,7 @@ mod tests {
             (plain().activations(ActivationKind::Refreshed), false),
         ] {
             let run = settings.check(Data::open("digits:200+20").unwrap()).unwrap();
-            assert_eq!(is_smaller_by_layers(&run.spec), by_layers);
+            assert_eq!(goes_by_layers(&run.spec), by_layers);
             assert_chapters_are_recomputed(run);
         }
     }
@@ -193,7 +195,7 @@ mod tests {
             );
             assert_eq!(
                 outcome.is_none(),
-                run.spec.network.is_merged() && is_smaller_by_layers(&run.spec)
+                run.spec.network.is_merged() && goes_by_layers(&run.spec)
             );
             drop(scorer);
             assert_eq!(again(&starts, false), None);

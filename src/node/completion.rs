@@ -22,7 +22,7 @@ use super::{
 };
 use crate::{
     data::{Data, PRIVATE},
-    model::{Model, ModelError, Stored, score},
+    model::{Comparison, Model, ModelError, Stored, score},
     spec::Run,
     store::Durability,
     train::sequential::made,
@@ -40,6 +40,8 @@ pub(super) enum TaskResult {
     Audited(u64, Option<Outcome>),
     /// The shard's checkpoint at this step does not belong to this run.
     Unusable(ShardId, u64),
+    /// How a tuning has done against its quick model.
+    Compared(Comparison),
     Model(Result<Assembled, ModelError>),
 }
 
@@ -232,15 +234,16 @@ impl Completion {
         let out = self.out.clone();
         let checkpoints: Vec<Hash> =
             checkpoints.iter().map(|checkpoint| checkpoint.blob.hash).collect();
-        let get = self.reader(checkpoints.clone());
+        let mut get = self.reader(checkpoints.clone());
         let confusion = self.confusion().filter(|_| self.ends_by_itself);
         let must_persist = out.is_some() || self.durability != Durability::None;
         self.tasks.spawn_blocking(move || {
             // A user who reads that the run is done may kill the node and export from its store.
             store.flush();
             let needs_file = must_persist && !store.is_durable();
-            // Only writing a file needs the whole model in memory.
-            let assembled = if out.is_none() && !needs_file {
+            let compared = Stored::new(&spec, &mut get).comparison(&spec).map(TaskResult::Compared);
+            // Only a file, or the choice of a result, needs the whole model in memory.
+            let assembled = if out.is_none() && !needs_file && spec.baseline().is_none() {
                 let hash = Stored::new(&spec, get).hash();
                 hash.map(|model| Assembled { model, saved: Ok(()), rescued: None })
             } else {
@@ -255,7 +258,12 @@ impl Completion {
             let culprit =
                 assembled.as_ref().err().and_then(|error| culprit(error, &checkpoints, steps));
             let confusion = confusion.into_iter().flat_map(|task| task());
-            culprit.into_iter().chain(confusion).chain([TaskResult::Model(assembled)]).collect()
+            culprit
+                .into_iter()
+                .chain(confusion)
+                .chain(compared)
+                .chain([TaskResult::Model(assembled)])
+                .collect()
         });
     }
 

@@ -255,6 +255,10 @@ impl Shell {
                 Some(Input::Audited { chapter, made })
             }
             TaskResult::Unusable(shard, step) => Some(Input::Unusable { shard, step }),
+            TaskResult::Compared(comparison) => {
+                self.reporter.note(comparison.to_string());
+                None
+            }
             TaskResult::Model(Ok(assembled)) => {
                 let model = assembled.model;
                 self.rescued.clone_from(&assembled.rescued);

@@ -10,7 +10,7 @@ use crate::{
     backbone::{
         Backbone, Fallback, FeaturesError, MIN_PHOTO_SIDE, default_weights,
         pooled::{Pooled, is_features},
-        sized, tunable_weights,
+        resnet_weights, sized,
     },
     data::{BackboneId, PHOTO_SIDE, Tones, photo, shorter_side},
     system::pool::Pool,
@@ -38,11 +38,14 @@ impl Project {
     pub fn estimate(&self) -> Result<f64, ProjectError> {
         self.settings()?;
         let threads = Pool::default_threads(1);
-        let is_tuned =
-            || self.model().is_ok_and(|model| model.spec.form.conventions.is_fine_tuning());
-        if self.given(false).init.is_some() && is_tuned() {
+        let start = self.given(false).init.and_then(|_| self.model().ok());
+        if let Some(tuned) = start.filter(|model| model.spec.form.conventions.is_fine_tuning()) {
             let photos = self.photo_count();
-            let weights = tunable_weights(Fallback::Allowed);
+            let weights = tuned
+                .spec
+                .frozen_weights()
+                .cloned()
+                .unwrap_or_else(|| resnet_weights(Fallback::Allowed));
             if let Some(seconds) = bench::tuning_seconds(&weights, photos, self.photo_side()?) {
                 return Ok(OVERHEAD + seconds / threads as f64);
             }

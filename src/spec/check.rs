@@ -72,6 +72,13 @@ impl SpecBuilder {
         let has_features = spec.form.backbone().is_some();
         let are_photos = spec.form.conventions.is_fine_tuning();
         require(self.tune.is_none_or(|tunes| tunes == are_photos), "tune", "", Problem::Tune)?;
+        require(self.compare.is_none() || are_photos, "compare", "", Problem::NeedsTune)?;
+        require(
+            !network.layers.has_adapters() || are_photos,
+            "layers",
+            &network.layers,
+            Problem::NeedsTune,
+        )?;
         if are_photos {
             let layers = &network.layers;
             let side = spec.form.height;

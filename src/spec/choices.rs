@@ -91,9 +91,6 @@ pub enum Features {
 }
 
 impl Features {
-    /// What `--tune` starts from unless the settings say otherwise.
-    pub(crate) const FOR_TUNING: &Self = &Self::Resnet18;
-
     /// What photos get unless the settings say otherwise (docs/reference/RESULTS.md, "The default for photos").
     pub(crate) fn for_photos() -> Self {
         Self::Named("resnet18-i8+dinov2".to_owned())

@@ -3,7 +3,7 @@
 //! Rule: a spec without such records keeps its bytes and its meaning.
 
 use super::{canonical::Spec, choices::Placement, settings::builder::SpecBuilder};
-use crate::data::{Background, Conventions, Data, Hints, kind_of};
+use crate::data::{BackboneId, Background, Baseline, Conventions, Data, Hints, kind_of};
 
 /// Training images of MNIST and of its replacements, which are all on black.
 const MNIST_IMAGES: u64 = 60_000;
@@ -18,6 +18,21 @@ impl Spec {
         self.form.conventions = Conventions { backbone, ..data.conventions().clone() };
         self.form.conventions.record_samples(data.sample_kind(), background);
         self
+    }
+
+    /// The weights beside its adapters, if it has any.
+    pub(crate) fn frozen_weights(&self) -> Option<&BackboneId> {
+        self.form.conventions.details().frozen.as_ref()
+    }
+
+    /// Those, or else its backbone: the files that its model needs.
+    pub(crate) fn pretrained_weights(&self) -> Option<&BackboneId> {
+        self.frozen_weights().or(self.form.backbone())
+    }
+
+    /// The quick model that it has to beat.
+    pub(crate) fn baseline(&self) -> Option<&Baseline> {
+        self.form.conventions.details().baseline.as_deref()
     }
 
     /// The background of the training images.

@@ -139,8 +139,13 @@ pub enum Problem {
     /// Columns to ignore that are inputs, or data without columns.
     #[error("it needs a table that is read anew, so neither images nor --init; leave it out")]
     Ignore,
+    /// A setting of tuning in another run.
+    #[error("it needs --tune")]
+    NeedsTune,
     /// Other layers than those of the pretrained network.
-    #[error("--tune trains a ResNet-18; leave it out, or write 3x{side}x{side},64r,128r,256r,512r")]
+    #[error(
+        "--tune trains a whole pretrained network; leave it out, or write 3x{side}x{side},64r,128r,256r,512r for ResNet-18, or five times 384d for DINOv2"
+    )]
     TunedLayers {
         /// The side of the photos.
         side: usize,

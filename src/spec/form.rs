@@ -6,9 +6,9 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use super::settings::backbones::{feature_count, is_usable};
+use super::settings::backbones::{feature_count, is_usable, pretrained_of};
 use crate::{
-    data::{BackboneId, Column, Conventions, Data, Frame, Reading, Source},
+    data::{BackboneId, Column, Conventions, Data, Details, Frame, Reading, Source},
     ff::{Map, NetworkSpec},
 };
 
@@ -112,8 +112,28 @@ impl SampleForm {
                     && self.measures() == [1, 1, feature_count(backbone)]
             })
             && (!self.conventions.is_fine_tuning() || self.are_photos_for(network))
+            && self.names_what_adapters_need(network)
             && names.len() == self.classes.len()
             && names.len() <= network.classes
+    }
+
+    fn names_what_adapters_need(
+        &self,
+        NetworkSpec { layers, batch_size, classes, .. }: &NetworkSpec,
+    ) -> bool {
+        let Details { frozen, baseline, .. } = self.conventions.details();
+        let held_out = baseline.as_ref().map_or(0, |baseline| baseline.held_out.len());
+        let are_its_weights = |id: &BackboneId| {
+            is_usable(id)
+                && id.networks().count() == 1
+                && layers.pretrained() == Some(pretrained_of(id))
+                && layers.is_whole_pretrained()
+                && self.conventions.is_fine_tuning()
+        };
+        frozen.is_some() == layers.has_adapters()
+            && frozen.iter().all(are_its_weights)
+            && baseline.iter().all(|baseline| baseline.is_sound(*classes))
+            && held_out.div_ceil(*batch_size) == usize::from(layers.validation_steps())
     }
 
     fn are_photos_for(&self, network: &NetworkSpec) -> bool {

@@ -66,7 +66,12 @@ impl Run {
         if again.data != spec.data {
             return Err(UnfitError::Data { given: data.id().to_owned(), wanted: spec.data });
         }
-        if again == spec { Ok(Self { spec, data, start: None }) } else { Err(UnfitError::Form) }
+        let last_held_out = spec.baseline().and_then(|baseline| baseline.held_out.last());
+        if again == spec && last_held_out.is_none_or(|last| *last < data.shape().train) {
+            Ok(Self { spec, data, start: None })
+        } else {
+            Err(UnfitError::Form)
+        }
     }
 
     /// The same run with some settings changed, if they fit the others.
@@ -83,6 +88,7 @@ fn rebuild(original: &Spec, changed: SpecBuilder, data: &Data) -> Result<Spec, S
     spec.form
         .conventions
         .edit(|details| (details.balanced, details.squeezed) = (balanced, squeezed));
+    spec.network.layers.set_validation_steps(original.network.layers.validation_steps());
     spec.rounding = original.rounding;
     spec.start = original.start.clone();
     Ok(spec.named_as(original, data))

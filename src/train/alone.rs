@@ -136,6 +136,10 @@ pub(crate) fn train_and_store(
     let spec = run.spec.clone();
     let step = run.spec.network.steps;
     let model = Model { spec, network: sequential.into_network(), provenance: Vec::new(), step };
+    if let Some(comparison) = model.comparison() {
+        sink.on_event(&Event::Note { message: comparison.to_string() });
+    }
+    let model = model.into_result()?;
     let hash = model.hash().to_string();
     let saved = out.as_deref().map_or(Ok(()), |path| model.save(path));
     let needs_file = store.is_none() && (out.is_some() || durability != Durability::None);
@@ -155,7 +159,7 @@ pub(crate) fn train_and_store(
     });
     if let (None, Some(store)) = (&out, &store) {
         let named = (durability == Durability::Required).then_some(store.as_str());
-        sink.on_event(&Event::Note { message: how_to_export(&model.spec, named) });
+        sink.on_event(&Event::Note { message: how_to_export(&run.spec, named) });
     }
     saved?;
     let nowhere = (needs_file && file.is_none()).then_some(TrainError::Nowhere);

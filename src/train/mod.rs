@@ -3,6 +3,8 @@
 #[cfg(feature = "net")]
 pub(crate) mod advice;
 mod alone;
+#[cfg(feature = "net")]
+mod baseline;
 pub mod bench;
 mod checkpointer;
 #[cfg(feature = "net")]

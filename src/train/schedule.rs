@@ -9,6 +9,7 @@ use ffp2p_proto::Plan;
 use ndarray::Array2;
 
 use crate::{
+    backbone::attach_frozen,
     data::{Batches, Data},
     ff::{
         Fault, FeedbackTable, FirstInput, Map, Network, NetworkSpec, Shard, ShardState, augment,
@@ -44,13 +45,18 @@ impl Schedule {
         let seed = run.spec.network.seed;
         let n = run.data.shape().train;
         let balanced_set = run.spec.form.conventions.details().balanced.then(|| run.data.clone());
-        let order: Order =
-            Box::new(move |epoch| match (epoch_order(seed, epoch, n), &balanced_set) {
-                (order, Some(data)) => balanced(&order, data.train_labels()),
-                (order, None) => order,
-            });
+        let held_out =
+            run.spec.baseline().map(|baseline| baseline.held_out.clone()).unwrap_or_default();
+        let learnt = n - held_out.iter().filter(|sample| **sample < n).count() as u32;
+        let order: Order = Box::new(move |epoch| {
+            let mut order = epoch_order(seed, epoch, n);
+            order.retain(|sample| held_out.binary_search(sample).is_err());
+            balanced_set.as_ref().map(|data| balanced(&order, data.train_labels())).unwrap_or(order)
+        });
+        // Without them, the first step reports a fault.
+        drop(attach_frozen(&run.spec));
         let batch_size = run.spec.network.batch_size as u32;
-        let batches = Batches::new(n, batch_size, order)?;
+        let batches = Batches::new(learnt, batch_size, order)?;
         let spec = run.spec.clone();
         let data = run.data.clone();
         let start = run.start.clone();
@@ -97,9 +103,30 @@ impl Schedule {
         self.data.check().err().map(|_| Fault::Weights)
     }
 
+    fn samples_of(&mut self, step: u64) -> Vec<u32> {
+        self.held_out(step).unwrap_or_else(|| self.batches.samples(step))
+    }
+
+    /// The samples of a step of the validation. The last one is filled up from the beginning.
+    fn held_out(&self, step: u64) -> Option<Vec<u32>> {
+        let batch_size = self.spec.network.batch_size;
+        let done = step.checked_sub(self.spec.network.learning_steps())? as usize;
+        Some(
+            self.spec
+                .baseline()?
+                .held_out
+                .iter()
+                .copied()
+                .cycle()
+                .skip(done * batch_size)
+                .take(batch_size)
+                .collect(),
+        )
+    }
+
     /// The right labels of a step.
     pub fn labels(&mut self, step: u64) -> Vec<u8> {
-        let samples = self.batches.samples(step);
+        let samples = self.samples_of(step);
         labels_of(&self.data, &samples)
     }
 
@@ -135,7 +162,7 @@ impl Schedule {
         table: Option<&FeedbackTable>,
         old: Array2<f32>,
     ) -> FirstInput {
-        let samples = self.batches.samples(step);
+        let samples = self.samples_of(step);
         let network = &self.spec.network;
         let labels = labels_of(&self.data, &samples);
         let epoch = self.batches.epoch(step);
@@ -143,7 +170,9 @@ impl Schedule {
         let mut pixels = self.data.train_batch(&samples, self.threads, old);
         let shape = self.data.shape();
         let image = Map { channels: shape.channels, height: shape.height, width: shape.columns() };
-        augment(network, epoch, &samples, image, &mut pixels);
+        if !(network.last_fit().start..network.steps).contains(&step) {
+            augment(network, epoch, &samples, image, &mut pixels);
+        }
         FirstInput::new(network, pixels, labels, negatives)
     }
 }

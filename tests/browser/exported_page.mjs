@@ -212,6 +212,8 @@ async function pictures(browser) {
   await askAbout(browser, train('tuned', 'folder:features', ...tuning), [
     ['oblong.png', png(90, 70, waves(40), { chunks: [chunk('eXIf', exif(6))] })],
   ]);
+  const adapters = ['--tune', '--compare=false', '--image-size=42', '--batch-size=7', '--epochs=4'];
+  await askAbout(browser, train('adapters', 'folder:features', ...adapters), [['oblong.png', png(90, 70, waves(40)), 0.5]]);
 }
 
 async function table(browser) {

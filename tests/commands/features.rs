@@ -238,8 +238,9 @@ fn flags_that_do_not_suit_the_features_are_refused() {
     let folder = tempfile::tempdir().unwrap();
     write_photos(folder.path());
     for (command, message) in [
-        ("train --data=folder:pets --tune --features=dinov2", "cannot be tuned"),
-        ("train --data=folder:pets --tune --features=resnet18+dinov2", "cannot be tuned"),
+        ("train --data=folder:pets --tune --features=resnet18-i8", "cannot be tuned"),
+        ("train --data=folder:pets --tune --features=dinov2 --image-size=32", "at least 42"),
+        ("train --data=folder:pets --features=none --compare=false", "needs --tune"),
         ("join --no-mdns --share-photos", "type only `ffp2p join`"),
         (
             "join --no-mdns --share-photos --data=folder:pets --placement=federated",

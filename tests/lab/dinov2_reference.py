@@ -23,15 +23,20 @@ def made_up(name, count):
     return torch.tensor((at * at % 1009 * 31 + at * 7) % 2003 / 1001 - 1, dtype=torch.float32)
 
 
-def main():
-    torch.set_grad_enabled(False)
-    config = Dinov2Config(hidden_size=128, num_hidden_layers=3, num_attention_heads=2, image_size=518, patch_size=14)
+def narrow_model(blocks):
+    """The model, and the shapes of its tensors."""
+    config = Dinov2Config(hidden_size=128, num_hidden_layers=blocks, num_attention_heads=2, image_size=518)
     shapes = published_shapes(config)
     weights = {}
     for name, shape in shapes.items():
         size = 0.2 if len(shape) in (2, 4) else 1.0
         weights[name] = size * made_up(name, int(np.prod(shape))).view(shape)
-    model = Dinov2Model.from_pretrained(None, config=config, state_dict=weights).eval()
+    return Dinov2Model.from_pretrained(None, config=config, state_dict=weights).eval(), shapes
+
+
+def main():
+    torch.set_grad_enabled(False)
+    model, shapes = narrow_model(blocks=6)
     first = model.encoder.layer[0]
     query, key, value, projection, _, down = [part for part in first.modules() if isinstance(part, torch.nn.Linear)]
     inputs = {}

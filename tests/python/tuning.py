@@ -1,10 +1,11 @@
 #!/usr/bin/env python3
 """Whether the README's lines for photos work on three machines, one of which is killed, and what their model is worth.
 
-    unshare -rn python tests/python/tuning.py target/debug/ffp2p WEIGHTS
+    unshare -rn python tests/python/tuning.py target/debug/ffp2p RESNET DINOV2
 
-WEIGHTS is model.safetensors of timm/resnet18.tv_in1k; only the first machine has it. Needs numpy, onnxruntime,
-pillow and safetensors, and a network namespace of its own. With timm installed, its answers are compared too.
+Those are model.safetensors of timm/resnet18.tv_in1k and facebook/dinov2-small; only the first machine has them.
+Needs numpy, onnxruntime, pillow and safetensors, and a network namespace of its own. With timm or transformers
+installed, their answers are compared too.
 """
 
 import importlib.util
@@ -25,7 +26,7 @@ from safetensors.numpy import load_file
 SIDE = 96
 
 
-def make_files(folder, weights):
+def make_files(folder):
     random = np.random.default_rng(1)
     for number in range(20):
         path = folder / "cells" / ["pale", "red"][number % 2] / f"{number}.png"
@@ -33,9 +34,13 @@ def make_files(folder, weights):
         tones = random.integers(0, [255, 255 - 90 * (number % 2), 255], (12, 16, 3), np.uint8)
         Image.fromarray(tones).resize((128, 100)).save(path)
     Image.open(path).resize((400, 300)).save(folder / "photo.jpg")
-    models = folder / "first/.cache/ffp2p/models"
+
+
+def give_weights(home, resnet, dinov2):
+    models = home / ".cache/ffp2p/models"
     models.mkdir(parents=True)
-    shutil.copy(weights, models / "resnet18.safetensors")
+    shutil.copy(resnet, models / "resnet18.safetensors")
+    shutil.copy(dinov2, models / "dinov2.safetensors")
 
 
 def run(command, program, folder, home):
@@ -78,8 +83,8 @@ def follow_readme(program, folder):
         # It has the photos and the weights from its peers, and holds a part of the work if any was left.
         until(third, r"\(this node\) took|done in")
         kill(third)
-        said = until(first, r"quick \d+\.\d %")
-        for words in ("the photos leave this machine", "with four such machines"):
+        said = until(first, r"model [0-9a-f]{64}")
+        for words in ("the photos leave this machine", "with four such machines", "the result is the"):
             assert words in said, said
         model = model_in(said)
         assert model_in(until(second, r"model [0-9a-f]{64}")) == model
@@ -91,8 +96,7 @@ def follow_readme(program, folder):
             node.terminate()
             node.communicate()
     file = predict.split()[2]
-    assert model_in(run(f"ffp2p verify {file}", program, folder, "b")) == model
-    return file
+    assert model_in(run(f"ffp2p verify {file} --data folder:cells", program, folder, "first")) == model
 
 
 def by_timm(file, photos):
@@ -105,33 +109,57 @@ def by_timm(file, photos):
         return network(torch.stack([prepare(photo) for photo in photos])).softmax(1).numpy()
 
 
-def compare_exports(program, folder, file, weights):
+def answers_of_onnx_agree(program, folder, flags):
+    """Tunes a model. Returns some photos, and the probabilities of its answers for them."""
+    run(f"ffp2p train --data folder:cells --tune --compare false {flags} --out tuned", program, folder, "first")
     paths = sorted(folder.glob("cells/*/1?.png"))
-    said = run(f"ffp2p predict {file} --json {' '.join(map(str, paths))}", program, folder, "d")
+    said = run(f"ffp2p predict tuned --json {' '.join(map(str, paths))}", program, folder, "first")
     ours = [json.loads(line)["probability"] for line in said.splitlines()]
-    photos = [Image.open(path) for path in paths]
-    run(f"ffp2p export {file} --out tuned.onnx", program, folder, "d")
+    run("ffp2p export tuned --out tuned.onnx", program, folder, "first")
     session = onnxruntime.InferenceSession(folder / "tuned.onnx")
-    planes = [np.ascontiguousarray(np.asarray(photo).transpose(2, 0, 1))[None] for photo in photos]
+    planes = [np.ascontiguousarray(np.asarray(Image.open(path)).transpose(2, 0, 1))[None] for path in paths]
     # The graph resizes in floating point, so some pixels are rounded the other way.
     np.testing.assert_allclose([session.run(None, {"image": it})[1].max() for it in planes], ours, atol=1e-2)
-    run(f"ffp2p export {file} --format timm --out timm.safetensors", program, folder, "d")
-    shapes = {name: it.shape for name, it in load_file(weights).items() if "num_batches" not in name}
-    found = {name: it.shape for name, it in load_file(folder / "timm.safetensors").items()}
-    assert found == shapes | {"fc.weight": (2, 512), "fc.bias": (2,)}
+    return paths, ours
+
+
+def shapes_in(file):
+    return {name: it.shape for name, it in load_file(file).items() if "num_batches" not in name}
+
+
+def export_resnet(program, folder, weights):
+    paths, ours = answers_of_onnx_agree(program, folder, "--features resnet18")
+    run("ffp2p export tuned --format timm --out timm.safetensors", program, folder, "d")
+    assert shapes_in(folder / "timm.safetensors") == shapes_in(weights) | {"fc.weight": (2, 512), "fc.bias": (2,)}
     if importlib.util.find_spec("timm"):
-        np.testing.assert_allclose(by_timm(folder / "timm.safetensors", photos).max(1), ours, atol=1e-4)
+        np.testing.assert_allclose(by_timm(folder / "timm.safetensors", map(Image.open, paths)).max(1), ours, atol=1e-4)
         print("timm agrees")
 
 
-def main(program, weights):
+def export_dinov2(program, folder, weights):
+    paths, ours = answers_of_onnx_agree(program, folder, "--epochs 4")
+    Image.new("RGB", (99, 99), "white").save(folder / "wall.png")
+    assert "unlike the training photos" in run("ffp2p predict tuned wall.png", program, folder, "first")
+    run("ffp2p export tuned --format transformers --out dinov2", program, folder, "first")
+    assert shapes_in(folder / "dinov2/model.safetensors") == shapes_in(weights)
+    if importlib.util.find_spec("transformers"):
+        script = ROOT / "examples/load_in_transformers.py"
+        lines = subprocess.check_output([sys.executable, script, folder / "dinov2", *paths]).splitlines()
+        np.testing.assert_allclose([float(line.split()[-1]) for line in lines], ours, atol=1e-2)
+        print("transformers agrees")
+
+
+def main(program, resnet, dinov2):
     subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
     program = Path(program).resolve()
     with tempfile.TemporaryDirectory() as name:
         folder = Path(name)
-        make_files(folder, weights)
-        compare_exports(program, folder, follow_readme(program, folder), weights)
+        make_files(folder)
+        give_weights(folder / "first", resnet, dinov2)
+        follow_readme(program, folder)
+        export_resnet(program, folder, resnet)
+        export_dinov2(program, folder, dinov2)
 
 
 if __name__ == "__main__":
-    sys.exit(main(*sys.argv[1:]) if len(sys.argv) == 3 else __doc__)
+    sys.exit(main(*sys.argv[1:]) if len(sys.argv) == 4 else __doc__)

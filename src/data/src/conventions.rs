@@ -7,6 +7,7 @@ use crate::{
     picture::tones::{Tones, Window},
     set::sample_kind::SampleKind,
     source::choices::{GroupBy, LabelSource},
+    split::baseline::Baseline,
 };
 
 /// The background of a set's images.
@@ -94,6 +95,12 @@ pub struct Details {
     /// The columns whose training cells had a percent sign.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub percentages: Vec<String>,
+    /// The frozen weights of a network with adapters. Its side is that of the features in `ood_detector`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub frozen: Option<BackboneId>,
+    /// The quick model that a tuning has to beat.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub baseline: Option<Box<Baseline>>,
 }
 
 static NO_DETAILS: Details = Details {
@@ -109,6 +116,8 @@ static NO_DETAILS: Details = Details {
     group_by: None,
     unordered_dates: Vec::new(),
     percentages: Vec::new(),
+    frozen: None,
+    baseline: None,
 };
 
 /// The values of the key `background`, which also says that a run is fine-tuning.

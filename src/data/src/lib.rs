@@ -75,3 +75,5 @@ pub use crate::{
     split::folds::{Fold, folds},
     summary::{counted, listed_names},
 };
+#[doc(hidden)]
+pub use split::baseline::Baseline;

@@ -8,6 +8,8 @@ pub(crate) const MAX_MAP: usize = 1 << 22;
 pub(crate) const MAX_BATCH_MAP: usize = 1 << 28;
 pub(crate) const MAX_LAYERS: usize = 256;
 pub(crate) const MAX_BATCH: usize = 1 << 16;
+/// Samples whose answers a checkpoint holds.
+pub(crate) const MAX_VALIDATED: usize = 1 << 12;
 /// Labels are one byte.
 pub(crate) const MAX_CLASSES: usize = 256;
 pub(crate) const MAX_DROPOUT: f32 = 0.9;

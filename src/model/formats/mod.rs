@@ -2,8 +2,9 @@
 
 mod npz;
 mod onnx;
+mod published;
 mod safetensors;
-mod timm;
+mod transformers;
 mod web_page;
 
 use std::path::Path;
@@ -11,8 +12,9 @@ use std::path::Path;
 pub(super) use self::{
     npz::write_npz,
     onnx::to_onnx,
+    published::write_published,
     safetensors::{from_safetensors, write_safetensors},
-    timm::write_timm,
+    transformers::write_transformers,
     web_page::write_web_page,
 };
 use crate::spec::{Spec, weights};
@@ -51,6 +53,8 @@ pub(crate) enum FileKind {
     Html,
     /// The weights of a tuned ResNet-18 as safetensors, for timm and torchvision.
     Timm,
+    /// A tuned DINOv2 as a folder, for Hugging Face's transformers.
+    Transformers,
 }
 
 impl From<Format> for FileKind {
@@ -86,21 +90,32 @@ impl FileKind {
 
     /// Whether the file goes from a sample to a class by itself, and so contains any backbone.
     pub(crate) fn is_complete(self) -> bool {
-        matches!(self, Self::Onnx | Self::Html)
+        matches!(self, Self::Onnx | Self::Html | Self::Transformers)
     }
 
     /// Checks that the model of a run fits into such a file.
     pub(crate) fn check(self, spec: &Spec) -> std::io::Result<()> {
-        if self == Self::Timm && !spec.network.layers.is_whole_pretrained() {
+        let layers = &spec.network.layers;
+        if self == Self::Transformers && !layers.has_adapters() {
             return Err(std::io::Error::other(
-                "only a model of --tune is an ordinary ResNet-18; leave --format out",
+                "this model is no tuned DINOv2, as that of --tune --compare false always is; leave --format out",
+            ));
+        }
+        if self == Self::Timm && (layers.has_adapters() || !layers.is_whole_pretrained()) {
+            return Err(std::io::Error::other(
+                "only a model of --tune --features resnet18 is an ordinary ResNet-18; leave --format out",
             ));
         }
         let bytes = weights(&spec.network).saturating_mul(size_of::<f32>());
         let limit = match self {
             Self::Onnx if bytes > MAX_ONNX => "an ONNX file holds at most 2 GiB",
             Self::Html if bytes > web_page::MAX_BYTES => "a web page holds at most 256 MiB",
-            Self::Safetensors | Self::Onnx | Self::Npz | Self::Html | Self::Timm => return Ok(()),
+            Self::Safetensors
+            | Self::Onnx
+            | Self::Npz
+            | Self::Html
+            | Self::Timm
+            | Self::Transformers => return Ok(()),
         };
         Err(std::io::Error::other(format!(
             "{limit}; name a .safetensors file, or choose smaller --layers"

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use super::ood_detector::OodDetector;
 use crate::{
-    backbone::{Backbone, FeaturesError},
-    data::{BackboneId, Background, Frame, ImageFlaw, Images, Tones, photo, picture},
+    backbone::{Backbone, FeaturesError, attach_frozen},
+    data::{BackboneId, Background, Frame, ImageFlaw, Images, Tones, photo, picture, rescaled},
     ff::Fidelity,
     spec::Spec,
     system::pool::Pool,
@@ -21,27 +21,36 @@ pub(crate) struct ImageReader {
     frame: Option<Frame>,
     backbone: Option<(BackboneId, Arc<Backbone>)>,
     detector: Option<OodDetector>,
+    /// The network whose features the detector of a tuned model judges.
+    for_detector: Option<(BackboneId, Arc<Backbone>)>,
 }
 
 impl ImageReader {
     /// # Errors
     /// If the model's backbone is not in the cache.
     pub(crate) fn new(spec: &Spec) -> Result<Self, FeaturesError> {
-        let backbone = spec.form.backbone().map(Backbone::cached).transpose()?;
-        let backbone = spec.form.backbone().cloned().zip(backbone);
+        attach_frozen(spec)?;
+        let load = |id: &BackboneId| Backbone::cached(id).map(|backbone| (id.clone(), backbone));
+        let detector = OodDetector::in_spec(spec);
         Ok(Self {
             measures: spec.form.measures(),
             tones: spec.form.conventions.tones(),
             background: spec.background(),
             frame: spec.form.frame(),
-            backbone,
-            detector: OodDetector::in_spec(spec),
+            backbone: spec.form.backbone().map(load).transpose()?,
+            for_detector: detector.as_ref().and(spec.frozen_weights()).map(load).transpose()?,
+            detector,
         })
     }
 
-    /// Whether a sample is unlike those of the training. Only models on features can tell.
+    /// Whether a sample is unlike those of the training. A model without a detector cannot tell.
     pub(crate) fn is_out_of_distribution(&self, sample: &[u8]) -> bool {
-        self.detector.as_ref().is_some_and(|detector| !detector.accepts(sample))
+        let features = self.for_detector.as_ref().zip(self.frame).map(|((id, backbone), frame)| {
+            backbone.features(id, &[&rescaled(sample, Frame::whole(frame.side()), id.frame())])
+        });
+        self.detector
+            .as_ref()
+            .is_some_and(|detector| !detector.accepts(features.as_deref().unwrap_or(sample)))
     }
 
     /// The number of values in a decoded image.

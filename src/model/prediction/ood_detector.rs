@@ -7,8 +7,10 @@ use std::ops::Range;
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 
 use crate::{
-    data::{BackboneId, Images},
+    backbone::Backbone,
+    data::{BackboneId, Data, Frame, Images, rescaled},
     spec::{Spec, feature_count, pretrained_of},
+    system::pool::Pool,
 };
 
 const CENTRES: usize = 6;
@@ -17,6 +19,9 @@ const ROUNDS: usize = 8;
 /// Training photos that are used: at least, and at most.
 const MIN_PHOTOS: usize = 2 * CENTRES;
 const MAX_PHOTOS: usize = 3000;
+
+/// The most for which features are computed only for this.
+const MAX_COMPUTED_PHOTOS: usize = 300;
 
 /// One photo in this many shapes no centre, and shows how far new photos lie.
 const HELD_OUT: usize = 3;
@@ -72,6 +77,22 @@ pub(crate) struct OodDetector {
 }
 
 impl OodDetector {
+    /// The side at which the frozen network looks at a tuned model's photos. Tuned features show little but the class.
+    pub(crate) const SIDE: usize = 84;
+
+    /// For the photos of a tuning.
+    pub(crate) fn of_photos(id: &BackboneId, backbone: &Backbone, photos: &Data) -> Option<Self> {
+        let mut samples = crate::ff::epoch_order(0, 0, photos.shape().train);
+        samples.truncate(MAX_COMPUTED_PHOTOS);
+        let features = Pool::new(Pool::default_threads(1)).map(&samples, |sample| {
+            let pixels = photos.train_batch(&[*sample], 1, ndarray::Array2::default((0, 0)));
+            let photo: Vec<u8> = pixels.iter().map(|pixel| (255.0 * pixel).round() as u8).collect();
+            backbone
+                .features(id, &[&rescaled(&photo, Frame::whole(photos.shape().height), id.frame())])
+        });
+        Self::of(id, &Images::new(feature_count(id), features.concat()))
+    }
+
     /// `None` if there are too few photos, or these are not the features of all stages.
     pub(crate) fn of(backbone: &BackboneId, features: &Images) -> Option<Self> {
         if features.count() < MIN_PHOTOS || features.width() != feature_count(backbone) {
@@ -105,12 +126,12 @@ impl OodDetector {
     /// The summary that a spec records, if it is well formed.
     pub(crate) fn in_spec(spec: &Spec) -> Option<Self> {
         let bytes = STANDARD.decode(spec.form.conventions.details().ood_detector.as_ref()?).ok()?;
-        let backbone = spec.form.backbone()?;
+        let backbone = spec.pretrained_weights()?;
         let groups = groups_of(backbone)?;
         let (limits, centres) = bytes.split_at_checked(groups.len())?;
         let width = groups.last()?.in_centres.end;
-        let is_sound =
-            centres.len() == CENTRES * width && spec.form.width == feature_count(backbone);
+        let is_sound = centres.len() == CENTRES * width
+            && (spec.frozen_weights().is_some() || spec.form.width == feature_count(backbone));
         is_sound.then(|| Self { groups, limits: limits.to_vec(), centres: centres.to_vec() })
     }
 

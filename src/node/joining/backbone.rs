@@ -13,9 +13,9 @@ use super::{
 };
 use crate::{
     backbone::{
-        Backbone, Fallback, FeaturesError, HubFile, Team, blob_of, default_weights,
+        Backbone, Fallback, FeaturesError, HubFile, Team, attach_frozen, blob_of, default_weights,
         download::{DownloadError, Hub, notes::download_notes},
-        initial_weights, missing_networks, tunable_weights,
+        initial_weights, missing_networks, resnet_weights,
     },
     cache::models::keep_model,
     data::BackboneId,
@@ -64,7 +64,10 @@ pub(crate) fn load_backbone(
     supply: Supply<'_>,
     sink: &mut dyn EventSink,
 ) -> Result<(), JoinError> {
-    let load = |_: &mut dyn EventSink| spec.form.backbone().map(Backbone::cached).transpose();
+    let load = |_: &mut dyn EventSink| {
+        attach_frozen(spec)?;
+        spec.form.backbone().map(Backbone::cached).transpose()
+    };
     with_backbone(supply, sink, load).map(drop)
 }
 
@@ -106,7 +109,7 @@ pub(crate) fn check_with_best_weights(
     match best {
         Err(error @ JoinError::NoBackbone { .. })
             if given.init.is_none()
-                && (has_stand_in(tunable_weights)
+                && (has_stand_in(resnet_weights)
                     || given.settings.features.is_none() && has_stand_in(default_weights)) =>
         {
             let why = error.to_string().replacen("the pretrained network", "a better one", 1);
@@ -174,7 +177,7 @@ fn from_peers(
 ) -> Option<Bytes> {
     let mut network = supply.network.cloned().or_else(supply.usual_network)?;
     let has_it = |spec: &Spec| {
-        let own = spec.form.backbone().cloned().or_else(|| initial_weights(spec));
+        let own = spec.pretrained_weights().cloned().or_else(|| initial_weights(spec));
         own.is_some_and(|own| own.networks().any(|network| network.hash() == id.hash()))
     };
     runtime().ok()?.block_on(async {

@@ -3,11 +3,13 @@
 use std::path::Path;
 
 use super::{
-    backbone::{Supply, with_backbone},
+    backbone::{Supply, load_backbone, with_backbone},
     discovery::FoundRun,
+    model_fetching::fetch_baseline,
     unfinished_runs::{kept_data, kept_test_shares},
 };
 use crate::{
+    backbone::missing_networks,
     cache::{Cache, models::kept_model},
     data::{Data, PRIVATE, Reading, Source},
     events::{
@@ -18,7 +20,7 @@ use crate::{
     node::{
         JoinError, NodeError,
         description::{aim, run_info},
-        sharing::{Wanted, fetch, fetch_model},
+        sharing::{Wanted, fetch, fetch_model, fetch_weights},
     },
     spec::{Run, StartName},
     store::KeptRun,
@@ -57,6 +59,19 @@ pub(crate) async fn load_run(
             sink,
             "one machine is enough for this run; this one keeps a copy, and takes over if need be",
         );
+    }
+    // Without the quick model, this machine could end without the run's result.
+    fetch_baseline(&spec, network).await?;
+    if let Some(frozen) = spec.frozen_weights() {
+        if kept.is_none() {
+            fetch_weights(
+                &run_info(&spec, network, None, None),
+                &missing_networks(frozen),
+                network,
+            )
+            .await;
+        }
+        load_backbone(&spec, Supply::on(network, may_download), sink)?;
     }
     let data = load_data(&found, given, kept, network, may_download, sink).await?;
     let run = Run::of(spec, data)

@@ -7,9 +7,10 @@ use ffp2p_proto::{Checkpoint, Role, ShardId, Snapshot};
 
 use super::observer::Observer;
 use crate::{
+    backbone::missing_networks,
     events::{EventSink, notes::note},
     model::Model,
-    node::JoinError,
+    node::{JoinError, description::run_info, sharing::fetch_weights},
     spec::Spec,
     store::kept::assembly::unfinished_message,
     text::thousands,
@@ -47,6 +48,7 @@ pub(crate) async fn from_lan(
     sink: &mut dyn EventSink,
 ) -> Result<Model, JoinError> {
     note(sink, format!("found run {}", spec.run_id().short()));
+    fetch_baseline(spec, &network).await?;
     let mut observer = Observer::join(spec, Role::Observer, network).await?;
     let takes_latest = if_unfinished == IfUnfinished::TakeLatest;
     let wait = if_unfinished == IfUnfinished::Wait;
@@ -54,7 +56,16 @@ pub(crate) async fn from_lan(
         if let Some(complete) = observer.step().await? {
             break final_model(&observer, spec, &complete);
         }
-        if takes_latest && latest_step(&observer).is_some() && observer.elapsed() > LISTEN_TIME {
+        let is_tuning = spec.baseline().is_some() && missing(spec, &observer.snapshot()).is_some();
+        if takes_latest && is_tuning && observer.elapsed() > ANNOUNCE_TIMEOUT {
+            note(sink, "the tuning is not complete, so this is its quick model");
+            break Model::baseline_of(spec).map_err(JoinError::from);
+        }
+        if takes_latest
+            && !is_tuning
+            && latest_step(&observer).is_some()
+            && observer.elapsed() > LISTEN_TIME
+        {
             break partial_model(&mut observer, spec, sink).await;
         }
         let missing = missing(spec, &observer.snapshot()).filter(|_| !wait);
@@ -64,6 +75,17 @@ pub(crate) async fn from_lan(
     };
     observer.leave().await;
     model
+}
+
+/// Makes sure that the cache has the quick model of a tuning.
+pub(super) async fn fetch_baseline(
+    spec: &Spec,
+    network: &ffp2p_net::Config,
+) -> Result<(), JoinError> {
+    let Some(baseline) = spec.baseline() else { return Ok(()) };
+    fetch_weights(&run_info(spec, network, None, None), &missing_networks(&baseline.file), network)
+        .await;
+    Ok(Model::baseline_of(spec).map(drop)?)
 }
 
 fn final_model(

@@ -19,6 +19,7 @@ use super::{
     weights::ServedWeights,
 };
 use crate::{
+    backbone::blob_of,
     data::{Data, manifest::MAX_MANIFEST},
     spec::Run,
 };
@@ -47,6 +48,8 @@ pub(crate) struct Serving {
     /// The initial model.
     start: Option<(Hash, Bytes)>,
     weights: ServedWeights,
+    /// The quick model, which is among them.
+    baseline: Option<Hash>,
     demand: Arc<Demand>,
     log: Arc<FetchLog>,
 }
@@ -70,10 +73,11 @@ impl Serving {
             }),
         });
         let start = run.start.as_ref().map(|start| (Hash::of(&start.file), start.file.clone()));
-        let weights = run.spec.form.backbone().map(ServedWeights::of).unwrap_or_default();
+        let weights = ServedWeights::of_run(&run.spec);
+        let baseline = run.spec.baseline().map(|baseline| blob_of(&baseline.file).hash);
         let demand = Arc::default();
         let log = Arc::default();
-        Self { store, set, start, weights, demand, log }
+        Self { store, set, start, weights, baseline, demand, log }
     }
 
     pub(crate) fn log(&self) -> Arc<FetchLog> {
@@ -125,7 +129,7 @@ impl BlobSource for Serving {
         self.store.on_served(hash, to);
         if self.set.as_ref().is_some_and(|set| set.hash == *hash || set.pieces.contains_key(hash)) {
             self.log.record(to, Fetched::Data);
-        } else if !self.weights.contains(hash) {
+        } else if !self.weights.contains(hash) || self.baseline == Some(*hash) {
             self.log.record(to, Fetched::Model);
         }
     }

@@ -11,6 +11,7 @@ use crate::{
     backbone::{blob_of, cached_file},
     cache::models::keep_model,
     data::BackboneId,
+    spec::Spec,
 };
 
 /// A file is read from the cache on the first request, because most peers never need it.
@@ -20,6 +21,13 @@ pub(crate) struct ServedWeights(Vec<(BackboneId, OnceLock<Bytes>)>);
 impl ServedWeights {
     pub(crate) fn of(backbone: &BackboneId) -> Self {
         Self(backbone.networks().map(|network| (network, OnceLock::new())).collect())
+    }
+
+    /// Those that a run's model needs, and its quick model.
+    pub(super) fn of_run(spec: &Spec) -> Self {
+        let mut served = spec.pretrained_weights().map(Self::of).unwrap_or_default();
+        served.0.extend(spec.baseline().map(|baseline| (baseline.file.clone(), OnceLock::new())));
+        served
     }
 
     pub(super) fn contains(&self, hash: &Hash) -> bool {

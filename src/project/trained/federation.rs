@@ -4,19 +4,19 @@ use serde::{Deserialize, Serialize};
 
 use super::examples::Examples;
 use crate::{
-    backbone::pooled::is_features,
+    backbone::{Fallback, default_weights, pooled::is_features},
+    ff::Pretrained,
     project::{
         error::{ProjectError, refused},
         folder::Project,
     },
-    spec::{Placement, tuning_effort},
+    spec::{ADAPTER_BATCH_SIZE, Placement, pretrained_of, tuning_effort},
     train::config::RunConfig,
 };
 
 /// A machine with fewer photos could not fill a batch after its test photos are held out.
 const MIN_PHOTOS: usize = 24;
-const BATCHES: [usize; 2] = [16, 32];
-/// The steps that a machine trains between two averagings.
+/// The steps that a machine of version 0.3.0 trains between two averagings.
 const BRANCH_STEPS: u64 = 8;
 
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
@@ -29,6 +29,9 @@ pub(crate) struct Federation {
     /// A federated run's id does not depend on the photos. Without a seed that does, a machine would answer a
     /// training on other photos with the model that it has.
     seed: u64,
+    /// False up to version 0.3.0, whose page chose the chapters itself.
+    #[serde(default)]
+    follows_recipe: bool,
 }
 
 impl Project {
@@ -61,15 +64,18 @@ impl Project {
                 "tuning needs the machines that have the other photos, at least {MIN_PHOTOS} each; invite them, or take their photos out"
             ));
         }
-        let fewest = counts.iter().copied().fold(here, usize::min);
-        let batch_size = BATCHES[usize::from(fewest >= 2 * MIN_PHOTOS)];
+        let batch_size = ADAPTER_BATCH_SIZE;
         let trained = (here + counts.iter().sum::<usize>()) * 9 / 10;
-        let (side, _) = tuning_effort(self.photo_side()?, trained as u32);
+        let network = default_weights(Fallback::Refused).networks().last();
+        let pretrained = network
+            .and_then(|weights| pretrained_of(&weights).for_tuning())
+            .unwrap_or(Pretrained::DEFAULT);
+        let (side, _) = tuning_effort(pretrained, self.photo_side()?, trained as u32);
         let epoch_steps = (trained / batch_size).next_multiple_of(machines.len() + 1) as u64;
         let photos =
             blake3::hash(serde_json::json!([Examples::of(self), machines]).to_string().as_bytes());
         let seed = photos.as_bytes().first_chunk().copied().map_or(0, u32::from_le_bytes).into();
-        Ok(Federation { machines, side, batch_size, epoch_steps, seed })
+        Ok(Federation { machines, side, batch_size, epoch_steps, seed, follows_recipe: true })
     }
 }
 
@@ -86,7 +92,8 @@ impl Federation {
         config.settings.batch_size = Some(self.batch_size);
         config.settings.epoch_steps = Some(self.epoch_steps);
         let chapter_steps = BRANCH_STEPS * (self.machines.len() as u64 + 1);
-        config.settings.chapter_steps = Some(chapter_steps.min(self.epoch_steps));
+        config.settings.chapter_steps =
+            (!self.follows_recipe).then_some(chapter_steps.min(self.epoch_steps));
         config.settings.seed = Some(self.seed);
     }
 }

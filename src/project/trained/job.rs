@@ -19,8 +19,10 @@ use crate::{
     project::{
         error::{ProjectError, failed, refused},
         folder::{Project, now},
+        undo::outside::forget_cached_models,
     },
     spec::Spec,
+    store::{Disk, kept::listing::kept_runs},
     text::shown_path,
     train::config::RunConfig,
 };
@@ -151,6 +153,9 @@ impl Project {
 
     pub(in crate::project) fn forget_job(&self) -> Result<(), ProjectError> {
         let folder = self.job_path();
+        if let Some(tuning) = self.latest_job().and_then(|job| job.run_with_baseline()) {
+            forget_cached_models(&[tuning], &kept_runs());
+        }
         // Without its note, the rest is never used.
         let _ = fs::remove_file(folder.join(NOTE));
         match fs::remove_dir_all(&folder) {
@@ -237,9 +242,15 @@ impl TrainingJob {
         env!("CARGO_PKG_VERSION").clone_into(&mut self.note.version);
         self.note.model = Some(model.hash().to_string());
         self.note.is_finished = true;
-        self.note.run = Some(model.spec.run_id().to_string());
+        // A tuning may end with the model of its quick run.
+        let tuning = self.run_with_baseline();
+        self.note.run = Some(tuning.as_ref().unwrap_or(&model.spec).run_id().to_string());
         self.save()?;
         fs::remove_file(file).map_err(failed(&self.folder))
+    }
+
+    fn run_with_baseline(&self) -> Option<Spec> {
+        Disk::runs(&self.store()).ok()?.into_iter().find(|spec| spec.baseline().is_some())
     }
 
     fn save(&self) -> Result<(), ProjectError> {

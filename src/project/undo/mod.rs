@@ -4,7 +4,7 @@
 //!
 //! Rule: the note is written first, and files are only renamed, so a crash at any point loses none.
 
-mod outside;
+pub(super) mod outside;
 mod restoring;
 #[cfg(test)]
 mod tests;

@@ -20,9 +20,24 @@ use crate::{
         error::{ProjectError, refused},
         folder::Project,
     },
-    spec::StartName,
+    spec::{Spec, StartName},
     store::{KeptRun, Origin, StateDir},
 };
+
+/// Removes the initial and quick models of these runs from the cache, unless one of the `remaining` runs needs them.
+pub(in crate::project) fn forget_cached_models(specs: &[Spec], remaining: &[KeptRun]) {
+    let files = |spec: &Spec| {
+        let quick = spec.baseline().map(|baseline| backbone::blob_of(&baseline.file));
+        spec.start.as_ref().and_then(StartName::blob).into_iter().chain(quick)
+    };
+    let needed: Vec<_> = remaining.iter().flat_map(|run| files(&run.spec)).collect();
+    for file in specs.iter().flat_map(files).filter(|file| !needed.contains(file)) {
+        // A tuning may start from the pretrained network, which is no model of this project.
+        let path = model_path(&file.hash.to_string()).ok().filter(|path| Model::load(path).is_ok());
+        // It is only a copy, and `ffp2p forget` finds it too.
+        drop(path.as_deref().map(remove_if_ours));
+    }
+}
 
 /// The hashes of all files below a folder.
 fn hashes(folder: &Path) -> BTreeSet<FileHash> {
@@ -111,16 +126,7 @@ impl Project {
             removed.or_else(|error| refused(error.to_string()))?;
         }
         let remaining = state.as_ref().map(StateDir::runs).unwrap_or_default();
-        let is_needed = |start| remaining.iter().any(|run| run.spec.start.as_ref() == Some(start));
-        let starts =
-            specs.iter().filter_map(|spec| spec.start.as_ref()).filter(|start| !is_needed(*start));
-        for start in starts.filter_map(StartName::blob) {
-            // A tuning starts from the pretrained network, which is no model of this project.
-            let path =
-                model_path(&start.hash.to_string()).ok().filter(|path| Model::load(path).is_ok());
-            // It is only a copy, and `ffp2p forget` finds it too.
-            drop(path.as_deref().map(remove_if_ours));
-        }
+        forget_cached_models(&specs, &remaining);
         forget_photos(self.path());
         let sets: Vec<_> = specs.into_iter().map(|spec| spec.data).collect();
         sets.iter().for_each(|id| seen::forget(id));

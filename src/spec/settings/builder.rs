@@ -138,10 +138,11 @@ macro_rules! builder {
                     balance: spec.form.conventions.details().balanced.then_some(true),
                     crop: spec.form.frame().is_some_and(|frame| frame.is_squeezed()).then_some(false),
                     tune: spec.form.conventions.is_fine_tuning().then_some(true),
+                    compare: (spec.frozen_weights().is_some() && spec.baseline().is_none()).then_some(false),
                     features: spec.form.conventions.backbone.as_ref().map(spec::Features::of),
                     products: network.layers.is_convolutional().then_some(products),
                 };
-                Self { layers: all.layers.map(|layers| layers.without_products()), ..all }
+                Self { layers: all.layers.map(|layers| layers.bare()), ..all }
             }
         }
 
@@ -189,6 +190,11 @@ impl SpecBuilder {
     #[must_use]
     pub fn to_flags(&self) -> Vec<String> {
         self.by_flag().into_iter().flat_map(|(flag, text)| [format!("--{flag}"), text]).collect()
+    }
+
+    /// The same settings for the recipe of this network, whichever file has its weights.
+    pub(crate) fn for_network(&self, pretrained: &ff::Pretrained) -> Self {
+        self.clone().features(pretrained.name.to_owned().into())
     }
 
     /// The network that `--layers` or `--features` names.

@@ -40,7 +40,7 @@ impl SpecBuilder {
         // Commands of earlier versions that spell out every setting must still name the same run.
         let is_plain = self.recipe == Some(crate::spec::Preset::Digits) && self.tune != Some(true);
         let usual = if is_plain { Precision::F32 } else { Precision::I8 };
-        network.layers = network.layers.with_products(self.products.unwrap_or(usual));
+        network.layers = network.layers.bare().with_products(self.products.unwrap_or(usual));
 
         network.batch_size = self.batch_size_or(DEFAULT.batch_size, samples);
         let batch_size = network.batch_size.max(1) as u64;

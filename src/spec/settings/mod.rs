@@ -1,5 +1,6 @@
 //! The settings from which a spec is built. Start with `table.rs`.
 
+pub(super) mod adapters;
 pub(super) mod backbones;
 pub(super) mod builder;
 pub(super) mod defaults;

@@ -46,9 +46,13 @@ macro_rules! settings_table {
                 crop(BOOL): bool, rule: "true, unless most photos are twice as long as wide", inherited: true;
             }
             "Fine-tuning" {
-                /// Fine-tune a pretrained ResNet-18 on the photos.
+                /// Fine-tune a pretrained network on the photos.
                 /// It takes minutes, and several machines share the work. They receive the photos at a reduced size.
                 tune(BOOL): bool, rule: "false", inherited: true;
+
+                /// Compare the tuned model with the quick one.
+                /// With `false`, no photos are held out for that, and the result is always the tuned model.
+                compare(BOOL): bool, rule: "true";
             }
             "Speed" {
                 /// Numbers that convolutions multiply in training.
@@ -73,7 +77,7 @@ macro_rules! first_settings {
                 /// `resnet18`, `resnet18-i8`, `dinov2`, a safetensors file with other weights for one, two of these
                 /// with a `+` between them, or `none`. Other machines receive only the features.
                 /// With `--tune` it names the initial weights.
-                features(NETWORK): spec::Features, rule: "resnet18-i8+dinov2 for photos, resnet18 with --tune", inherited: true;
+                features(NETWORK): spec::Features, rule: "resnet18-i8+dinov2 for photos, dinov2 with --tune", inherited: true;
                 /// Number of classes, if the data have no samples of the last ones.
                 /// At most 256.
                 classes(N): usize => network.classes, rule: "as in the data";

@@ -90,12 +90,16 @@ fn crop_note(spec: &Spec, data: &Data) -> Option<&'static str> {
 
 /// Nothing is said of a resumed or fine-tuned run, which inherits its settings.
 fn report_choices(sink: &mut dyn EventSink, config: &RunConfig, spec: &Spec, data: &Data) {
-    let mut chosen = config.settings.chosen(data);
+    let tuned = spec.network.layers.pretrained().filter(|_| spec.form.conventions.is_fine_tuning());
+    let mut chosen = tuned
+        .map_or_else(|| config.settings.clone(), |network| config.settings.for_network(network))
+        .chosen(data);
     let longest =
         chosen.epochs.filter(|epochs| *epochs > spec.epochs && selection::chooses_epochs(spec));
     chosen.epochs = longest.map(|_| spec.epochs).or(chosen.epochs);
     let Ok(mut built) = config.settings.clone().or(chosen.clone()).build(data) else { return };
     built.start = spec.start.clone().filter(|_| config.init.is_none());
+    built.network.layers.set_validation_steps(spec.network.layers.validation_steps());
     built.form.conventions = spec.form.conventions.clone();
     if chosen == SpecBuilder::default() || built != *spec {
         return;

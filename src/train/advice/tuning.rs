@@ -2,8 +2,8 @@
 
 use crate::{
     backbone::{Fallback, default_weights},
-    data::BackboneId,
     events::Event,
+    model::baseline_answers,
     spec::{MANY_PHOTOS, Placement, Run, Spec},
     text::duration,
     train::{TrainOptions, bench::tuning_seconds, config::RunConfig, sim::ceiling, train},
@@ -29,6 +29,17 @@ fn times(seconds: f64, speedup: f64) -> String {
     format!("about {alone} on this machine alone, and about {together} with four such machines")
 }
 
+/// Says how good the quick model of a tuning is.
+pub(crate) fn baseline_note(Run { spec, data, .. }: &Run) -> Option<String> {
+    let answers = baseline_answers(spec)?;
+    let correct =
+        answers.iter().zip(data.test_labels()).filter(|(answer, label)| answer == label).count();
+    let percent = 100.0 * correct as f64 / answers.len().max(1) as f64;
+    Some(format!(
+        "the quick model is ready, with {percent:.1} % on the test photos; `ffp2p export --now` gives it while the tuning lasts"
+    ))
+}
+
 /// Says who can get the photos; `None` unless a node serves any.
 pub(crate) fn exposure_note(spec: &Spec, network: &ffp2p_net::Config) -> Option<String> {
     let is_served =
@@ -50,7 +61,6 @@ pub(crate) fn who_gets_photos(network: &ffp2p_net::Config) -> &'static str {
 /// Suggests tuning after a quick model with this accuracy, if that leaves room and there are enough photos.
 /// The caller adds the subject of the sentence.
 pub(crate) fn offer(
-    backbone: &BackboneId,
     accuracy: f64,
     photos: u32,
     side_of_files: usize,
@@ -59,15 +69,20 @@ pub(crate) fn offer(
     if accuracy >= GOOD_ENOUGH || photos < MANY_PHOTOS {
         return None;
     }
-    let seconds = tuning_seconds(backbone, photos, side_of_files)? / threads as f64;
-    Some(format!("may learn these photos better. It takes {}", times(seconds, 4.0 * EFFICIENCY)))
+    let seconds = tuning_seconds(&default_weights(Fallback::Allowed), photos, side_of_files)?
+        / threads as f64;
+    Some(format!(
+        "is likely to do better, with {MANY_PHOTOS} photos or more and a score below {:.0} %. It takes {}",
+        100.0 * GOOD_ENOUGH,
+        times(seconds, 4.0 * EFFICIENCY)
+    ))
 }
 
 /// The last words about a run of photos, given its accuracy.
 pub(crate) enum Verdict {
     /// Takes a moment.
     Offer(Box<dyn FnOnce(f64) -> Option<String> + Send>),
-    /// Takes as long as the quick model does.
+    /// For a tuning without a baseline. Takes as long as the quick model does.
     Comparison(Box<dyn FnOnce(f64) -> String + Send>),
 }
 
@@ -81,17 +96,19 @@ impl Verdict {
         if data.files().is_empty() && config.data.is_none() {
             return None;
         }
-        if let Some(backbone) = spec.form.backbone().cloned() {
+        if spec.form.backbone().is_some() {
             let photos = data.shape().train;
             let side = data.usual_side();
             let flags = if config.init.is_some() { "--tune without --init" } else { "--tune" };
             return Some(Self::Offer(Box::new(move |accuracy| {
-                Some(format!("{flags} {}", offer(&backbone, accuracy, photos, side, threads)?))
+                Some(format!("{flags} {}", offer(accuracy, photos, side, threads)?))
             })));
         }
         // A federated model has learnt from other photos too, so it has no quick counterpart here.
-        let is_comparable =
-            spec.form.conventions.is_fine_tuning() && spec.placement != Placement::Federated;
+        let is_comparable = spec.form.conventions.is_fine_tuning()
+            && spec.baseline().is_none()
+            && config.settings.compare != Some(false)
+            && spec.placement != Placement::Federated;
         let config = config.clone();
         let spec = spec.clone();
         is_comparable.then(|| {
@@ -147,7 +164,7 @@ mod tests {
 
     #[test]
     fn tuning_is_not_offered_without_room_or_with_few_photos() {
-        let offered = |accuracy, photos| offer(&BackboneId::torchvision(), accuracy, photos, 99, 1);
+        let offered = |accuracy, photos| offer(accuracy, photos, 99, 1);
         assert_eq!([offered(0.99, 5000), offered(0.6, MANY_PHOTOS - 1)], [None, None]);
     }
 }

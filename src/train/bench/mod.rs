@@ -36,6 +36,9 @@ const LONG_TIMING: Duration = Duration::from_secs(2);
 /// The cost of scoring a sample, in units of training on one.
 const SCORING: f64 = 0.3;
 
+/// The share of a step that resting adapters save.
+const FROZEN_SAVING: f64 = 0.5;
+
 /// The cost of encoding and merging a branch, in steps.
 const MERGING: f64 = 0.4;
 
@@ -160,9 +163,10 @@ pub(crate) fn whole_run(
     let between = (spec.epochs - 1) as f64 * scored_samples(spec, 0).min(test) as f64;
     // The last score uses floats, whatever the steps do.
     let scored = between + gain(&spec.network) * (test * usize::from(spec.network.views)) as f64;
+    let frozen_steps = spec.network.steps - spec.network.last_fit().start;
     let branches = spec.plan().chapters() as f64 * f64::from(spec.network.branches);
     Ok(step
-        * (spec.network.steps as f64
+        * (spec.network.steps as f64 - FROZEN_SAVING * frozen_steps as f64
             + MERGING * branches
             + SCORING * scored / spec.network.batch_size as f64))
 }
@@ -180,12 +184,14 @@ impl Bench {
     fn new(run: &Run, threads: usize) -> Result<Self, BatchSizeError> {
         let schedule = Schedule::new(run, threads)?;
         schedule.draw(threads);
-        let network = Network::init(run.spec.network.clone());
+        // Adapters rest at the start and the end of a run, which would make a step look fast.
+        let network =
+            Network::init(NetworkSpec { warmup: 0.0, steps: u64::MAX, ..run.spec.network.clone() });
         Ok(Self { network, schedule, at: 0, pixels: Array2::default((0, 0)) })
     }
 
     fn input(&mut self) -> FirstInput {
-        let step = self.at % self.network.spec().steps;
+        let step = self.at % self.schedule.network().steps;
         self.at += 1;
         self.schedule.first_input(step, None, std::mem::take(&mut self.pixels))
     }

@@ -2,20 +2,17 @@
 
 use std::path::Path;
 
-use super::{RunConfig, SpecArgsError};
+use super::{RunConfig, SpecArgsError, tuning::with_frozen_weights};
 use crate::{
     backbone::{
         self, Fallback, FeaturesError, PixelCause, Team, causes_in_settings, pixel_causes,
         pooled::Pooled,
     },
     cache::seen,
-    data::{
-        BackboneId, Data, Frame, Hints, PHOTO_SIDE, Reading, SampleKind, Source, Turn, Watch,
-        counted, listed_names,
-    },
+    data::{BackboneId, Data, Hints, SampleKind, Source, Turn, Watch, counted, listed_names},
     ff::Objective,
     model::{Model, ModelError, begin_with},
-    spec::{Features, Preset, Problem, Run, Spec, pretrained_of, shape_of, tuning_side},
+    spec::{Features, Preset, Problem, Run, Spec, shape_of},
     text::position,
     train::{reading, selection},
 };
@@ -41,7 +38,7 @@ impl RunConfig {
         let source = self.source()?;
         match &self.init {
             Some(path) => self.continuing(path, &source, watch),
-            None if self.settings.tune == Some(true) => self.tuning(&source, fallback, watch),
+            None if self.settings.tune == Some(true) => self.tuning(&source, fallback, team, watch),
             None => {
                 let run = self.check_samples(self.read_samples(&source, fallback, team, watch)?)?;
                 Ok(selection::refined(run, &self.settings))
@@ -75,10 +72,14 @@ impl RunConfig {
         let settings = self.settings.clone().or(inherited.clone());
         let spec = self.settings.build_over(inherited, &data).map_err(SpecArgsError::Spec)?;
         let run = selection::refined(Run { spec, data, start: None }, &settings);
-        Ok(begin_with(run, path, file.into())?)
+        let run = begin_with(run, path, file.into())?;
+        match model.spec.frozen_weights() {
+            Some(weights) => with_frozen_weights(run, weights),
+            None => Ok(run),
+        }
     }
 
-    fn check_inherited(&self, Spec { form, .. }: &Spec) -> Result<(), FeaturesError> {
+    fn check_inherited(&self, spec @ Spec { form, .. }: &Spec) -> Result<(), FeaturesError> {
         if self.settings.tune.is_some_and(|tunes| tunes != form.conventions.is_fine_tuning()) {
             return Err(FeaturesError::TuningInherited);
         }
@@ -89,7 +90,7 @@ impl RunConfig {
         {
             return Err(FeaturesError::CropInherited);
         }
-        let own = form.backbone().map(BackboneId::weights);
+        let own = spec.pretrained_weights().map(BackboneId::weights);
         let is_same = match &self.settings.features {
             None => true,
             // Scripts name it with any model that had the default features.
@@ -104,59 +105,6 @@ impl RunConfig {
             Some(asked) => backbone::resolve(asked, Fallback::Allowed)? == own,
         };
         if is_same { Ok(()) } else { Err(FeaturesError::Inherited) }
-    }
-
-    /// A run that starts from a pretrained network.
-    fn tuning(
-        &self,
-        source: &Source,
-        fallback: Fallback,
-        watch: &mut Watch<'_>,
-    ) -> Result<Run, SpecArgsError> {
-        let asked = self.settings.features.as_ref().unwrap_or(Features::FOR_TUNING);
-        let weights = backbone::resolve(asked, fallback)?.ok_or(FeaturesError::NothingToTune)?;
-        if weights.networks().count() > 1 || pretrained_of(&weights).letter.is_none() {
-            return Err(FeaturesError::NotTunable.into());
-        }
-        let sides = BackboneId::MIN_SIDE..=PHOTO_SIDE;
-        if let Some(side) = self.reading.image_size.filter(|side| !sides.contains(side)) {
-            return Err(FeaturesError::TuningSide { side }.into());
-        }
-        let images = reading::read_previews(source, &self.reading, &self.hints(), watch)?;
-        let file = backbone::weights_file(&weights)?;
-        let side = self.reading.image_size.unwrap_or_else(|| tuning_side(&self.settings, &images));
-        let is_squeezed = backbone::squeezes(&self.settings, &images);
-        let data =
-            reading::read_photos(source, &images, Frame::whole(side).squeezed(is_squeezed), watch)?;
-        drop(images);
-        let spec =
-            self.settings.clone().crop(!is_squeezed).build(&data).map_err(SpecArgsError::Spec)?;
-        Ok(begin_with(Run { spec, data, start: None }, Path::new(weights.hash()), file)?)
-    }
-
-    /// The run that these photos give without `--tune`, with the same split.
-    pub(crate) fn quick_twin(
-        &self,
-        tuned: &Spec,
-        watch: &mut Watch<'_>,
-    ) -> Result<Run, SpecArgsError> {
-        let source = self.source()?;
-        let mut plain = Spec::builder();
-        plain.balance = self.settings.balance;
-        plain.crop = self.settings.crop;
-        let reading = Reading { test_share: self.reading.test_share, ..Reading::default() };
-        // The same hints as before find the same entry in the cache.
-        let hints = if self.init.is_some() {
-            self.settings.over_hints(tuned.hints())
-        } else {
-            self.hints()
-        };
-        let images = reading::read_previews(&source, &reading, &hints, watch)?;
-        let asked = self.settings.features.as_ref();
-        let backbone = backbone::backbone_for(asked, &plain, &images, Fallback::Allowed)?;
-        let backbone = backbone.ok_or(FeaturesError::NothingToTune)?;
-        let data = backbone::extract(images, Some(&source), &backbone, watch)?;
-        plain.check(data).map_err(SpecArgsError::Spec)
     }
 
     pub(super) fn check_samples(&self, data: Data) -> Result<Run, SpecArgsError> {

@@ -16,6 +16,7 @@ mod table_tests;
 #[cfg(test)]
 #[cfg(feature = "cli")]
 mod tests;
+mod tuning;
 pub(crate) mod upgrades;
 
 use std::path::PathBuf;

@@ -6,13 +6,13 @@ use bytes::Bytes;
 
 use super::InputError;
 use crate::{
-    backbone::{cached_file, initial_weights},
+    backbone::{attach_frozen, cached_file, initial_weights},
     cache::{
         Cache,
         models::{keep_model, kept_model},
     },
     data::{Data, DataError, Source},
-    model::begin_with,
+    model::{ModelError, begin_with},
     spec::{Run, Spec, StartName},
     store::StateDir,
     text::shown_path,
@@ -43,11 +43,12 @@ pub(crate) fn cache_start_model(run: &Run) {
     }
 }
 
-/// Takes the starting model from the named file or the cache.
+/// Takes the starting model from the named file or the cache, and any frozen weights from the cache.
 ///
 /// # Errors
 /// If the model is missing or has the wrong hash.
 pub(crate) fn with_local_start_model(run: Run, named: Option<&Path>) -> Result<Run, InputError> {
+    attach_frozen(&run.spec).map_err(ModelError::from)?;
     let wrong = |text: String| Err(InputError::Wrong(text));
     let Some(blob) = run.spec.start.as_ref().and_then(StartName::blob) else {
         return match named {

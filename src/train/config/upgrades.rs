@@ -6,13 +6,14 @@ use std::{cmp::Reverse, fs, path::Path};
 
 use super::{RunConfig, run_inputs::with_local_start_model};
 use crate::{
-    backbone::causes_in_settings,
+    backbone::{causes_in_settings, initial_weights},
     data::{PRIVATE, Source, kind_of},
     events::{
         EventSink,
         notes::{file_progress, note},
     },
     ff::Delta,
+    model::baseline_file,
     spec::{Placement, Run, Spec, shape_of},
     store::{Disk, Origin, StateDir, is_earlier_format, kept::opening::NONE},
     train::reading,
@@ -58,7 +59,9 @@ pub(crate) fn begun_under_other_rules(
         spec.check_learns().is_err()
             || spec.form.backbone().is_some() && config.settings.check_for_features().is_err()
     };
-    let mut specs = unfinished_with_flags(config, store).into_iter();
+    // A fresh run makes a lost quick model again.
+    let has_files = |spec: &Spec| spec.baseline().is_none() || baseline_file(spec).is_some();
+    let mut specs = unfinished_with_flags(config, store).into_iter().filter(has_files);
     let spec = &specs.find(|spec| may_get_features && has_pixels(spec) || is_refused(spec))?;
     let source = config.data.as_ref().map_or(Some(Source::DIGITS), |data| data.parse().ok())?;
     let watch = &mut file_progress(sink);
@@ -194,7 +197,8 @@ fn by_typed_settings(
 /// Whether two runs may use the same files and starting model.
 fn is_related(old: &Spec, new: &Spec) -> bool {
     kind_of(&old.data) == kind_of(&new.data)
-        && old.start == new.start
+        // The default network of a tuning has changed.
+        && (old.start == new.start || initial_weights(old).is_some() && new.start.is_none() && new.frozen_weights().is_some())
         && old.form.conventions.details().group_by == new.form.conventions.details().group_by
         && old.form.conventions.details().labels == new.form.conventions.details().labels
         && (old.form.classes.is_empty() || old.form.classes == new.form.classes)

@@ -115,8 +115,11 @@ pub(super) async fn load(
     }
     // A name means that somebody wants this run.
     let is_demonstration = matches!(choice, Choice::Demonstration) && name.is_none();
-    // Tuning shares its photos as the run's data.
-    let shares = args.share_photos && given.settings.tune != Some(true);
+    let shares = match given.settings.tune {
+        // Tuning shares its photos anyway. Nodes of `up` all have the files.
+        Some(true) => given.makes_quick_model_first() && args.chosen.is_none(),
+        Some(false) | None => args.share_photos,
+    };
     let owner = shares
         .then(|| Arc::new(PhotoOwner::new(PieceLeases::new(args.node.keep.audit, private_seed()))));
     let announcement = if shares {

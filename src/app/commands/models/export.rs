@@ -47,7 +47,7 @@ pub(crate) fn run(args: ExportArgs) -> Result<(), CommandError> {
     let format = args.format.unwrap_or_else(|| FileKind::of(&args.out));
     let unfit = |error| CommandError::Usage(format!("--out {}: {error}", shown_path(&args.out)));
     // A model that is too large for another format ends with code 1 when it is written, as in version 0.2.0.
-    if format == FileKind::Timm {
+    if [FileKind::Timm, FileKind::Transformers].contains(&format) {
         format.check(&model.spec).map_err(unfit)?;
     }
     if format.is_complete() {
@@ -64,11 +64,30 @@ pub(crate) fn run(args: ExportArgs) -> Result<(), CommandError> {
     Ok(())
 }
 
+/// `None` if `--out` names a folder.
+fn out_file(args: &ExportArgs) -> Option<&Path> {
+    (args.format != Some(FileKind::Transformers)).then_some(&args.out)
+}
+
 fn check_args(args: &ExportArgs) -> Result<(), CommandError> {
     if args.format.is_none() {
         check_ending(&args.out)?;
     }
-    check_writable("--out", &args.out)?;
+    match out_file(args) {
+        Some(file) => check_writable("--out", file)?,
+        // Its weights would replace any other model.safetensors.
+        None if args.out.is_file()
+            || args.out.join("model.safetensors").exists()
+                && !args.out.join("config.json").exists() =>
+        {
+            let text = format!(
+                "--out {}: --format transformers writes a folder; name a new one",
+                shown_path(&args.out)
+            );
+            return Err(CommandError::Usage(text));
+        }
+        None => {}
+    }
     args.trained_by.iter().try_for_each(|path| check_writable("--trained-by", path))?;
     if args.trained_by.as_deref().is_some_and(|path| output_file::is_same(path, &args.out)) {
         let text = "--trained-by: this is the file of --out; name another";
@@ -83,7 +102,7 @@ fn from_store(
     sink: &mut dyn EventSink,
 ) -> Result<Model, CommandError> {
     let (spec, stores) = run_in_store(dir, args.run.as_deref())?;
-    check_out(Some(&args.out), &spec)?;
+    check_out(out_file(args), &spec)?;
     let model = assemble(&spec, &stores, args.now)?;
     // Scripts read a single object here.
     if !args.json {
@@ -112,7 +131,7 @@ async fn from_network(
         };
         let may_give_way = args.wait && asked.is_none() && run.is_demonstration();
         let spec = run.spec()?;
-        check_out(Some(&args.out), spec)?;
+        check_out(out_file(args), spec)?;
         tokio::select! {
             model = from_lan(spec, network.clone(), if_unfinished, sink) => return Ok(Ok(model?)),
             () = until_real_run(network), if may_give_way => {}
@@ -152,7 +171,7 @@ fn from_anywhere(
         "the latest kept run (--run takes another)"
     };
     note(sink, format!("exporting {which}: {}", kept_as_text(&run)));
-    check_out(Some(&args.out), &run.spec)?;
+    check_out(out_file(args), &run.spec)?;
     Ok(assemble(&run.spec, &run.stores, args.now)?)
 }
 

@@ -61,7 +61,7 @@ fn report(model: &Model, trained: Option<&[Trainers]>) -> Report {
         inputs: Column::by_source(&form.table)
             .map(|inputs| Column::source(inputs).to_owned())
             .collect(),
-        backbone: form.backbone().map(|backbone| backbone.hash().to_owned()),
+        backbone: spec.pretrained_weights().map(|backbone| backbone.hash().to_owned()),
         drawn: spec.background().in_words().map(|[learnt, _]| learnt),
         trained_by: trained
             .map(|all| all.iter().map(|layer| layer.iter().map(trainer).collect()).collect()),
@@ -88,6 +88,11 @@ fn describe(model: &Model) {
         line(&format!(
             "backbone  {title} ({name}), which turns a photo of {side} x {side} into these features"
         ));
+    }
+    if let Some(frozen) = spec.frozen_weights() {
+        let name = HubFile::of(frozen).map_or(frozen.hash(), |file| file.repository);
+        let title = crate::spec::pretrained_of(frozen).title;
+        line(&format!("backbone  {title} ({name}), for which this file has the adapters"));
     }
     if let Some([learnt, opposite]) = spec.background().in_words() {
         line(&format!("drawn     {learnt}; images that are {opposite} are inverted"));

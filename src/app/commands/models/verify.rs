@@ -45,7 +45,9 @@ pub(crate) fn run(args: VerifyArgs) -> Result<(), CommandError> {
     }
     let run = Run::of(spec, data)
         .map_err(|error| CommandError::Usage(format!("{}: {error}", shown_path(&args.model))))?;
-    if args.init.is_none() {
+    if model.spec.frozen_weights().is_some() {
+        require_backbone(&model.spec, None)?;
+    } else if args.init.is_none() {
         require_initial_weights(&model.spec)?;
     }
     let run = with_local_start_model(run, args.init.as_deref())?;

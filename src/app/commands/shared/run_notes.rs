@@ -12,7 +12,10 @@ use crate::{
     spec::{Run, Spec},
     text::{megabytes, shown_path},
     train::{
-        advice::{recipe::machine_limit, tuning::Verdict},
+        advice::{
+            recipe::machine_limit,
+            tuning::{Verdict, baseline_note},
+        },
         config::RunConfig,
     },
 };
@@ -80,6 +83,7 @@ impl RunNotes {
 
     /// Suggests `--tune` at the end, or compares its result with the quick model.
     pub(crate) fn judge_photos(&mut self, given: &RunConfig, run: &Run, threads: usize) {
+        self.first.extend(baseline_note(run));
         self.verdict = Verdict::of(given, run, threads).map(|verdict| PendingVerdict {
             verdict,
             last_epoch: run.spec.epochs,

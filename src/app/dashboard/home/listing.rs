@@ -153,11 +153,14 @@ pub(super) fn estimate(project: &Project) -> Result<Value, PageError> {
 
 /// The words beside the button that tunes; `None` hides it.
 fn tuning(project: &Project) -> Option<String> {
-    let model = project.model().ok()?;
+    // These photos have been tuned on, and the quick model has stayed.
+    if project.job().is_some_and(|job| job.is_finished() && job.given().settings.tune.is_some()) {
+        return None;
+    }
     let accuracy = project.quick_accuracy()?;
     let side = project.photo_side().ok()?;
     let threads = Pool::default_threads(1);
-    let words = offer(model.spec.form.backbone()?, accuracy, project.photo_count(), side, threads)?;
+    let words = offer(accuracy, project.photo_count(), side, threads)?;
     let federated = " Photos that stayed on other machines are trained on there, so those machines must be present (a federated run).";
     Some(format!("Tuning {words}.{}", if project.has_remote_photos() { federated } else { "" }))
 }

@@ -2,6 +2,7 @@
 //!
 //! A model that has seen one frame of a burst recognises the next, and its score then says nothing about new ones.
 
+pub(crate) mod baseline;
 mod copies;
 pub(crate) mod folds;
 mod leaks;

@@ -16,8 +16,10 @@ pub struct Pretrained {
     pub name: &'static str,
     /// Its name in messages.
     pub title: &'static str,
-    /// What marks its stages in `--layers`: the `r` of `64r`. A network without one cannot be tuned.
-    pub letter: Option<char>,
+    /// What marks its stages in `--layers`: the `r` of `64r`.
+    pub letter: char,
+    /// Whether tuning leaves its weights frozen, and trains adapters beside them.
+    pub has_adapters: bool,
     /// The files of its weights, the default one first.
     pub weights: &'static [PublishedWeights],
     /// The sides of the square photos that it can read.
@@ -30,7 +32,7 @@ pub struct Pretrained {
     /// The channels of each stage's output.
     pub channels: &'static [usize],
     pub(crate) readout: Readout,
-    /// What each stage's learning rate is divided by if there are few photos to tune on.
+    /// What each stage's learning rate is divided by: always with adapters, and otherwise for few photos.
     pub slowdowns: &'static [u16],
     /// The stages whose features are judged together when unfamiliar photos are detected.
     pub(crate) detector_stages: &'static [Range<usize>],
@@ -38,8 +40,8 @@ pub struct Pretrained {
     pub classifier: &'static str,
     /// Other tensors that its files have, and that features do not need.
     pub unused: &'static [&'static str],
-    /// Lists the operations of a stage, given its number from 0 and its channels. For tuning, the last must end with a
-    /// ReLU, because activations are sent unsigned, and only those that read the stage's input may have a stride.
+    /// Lists the operations of a stage, given its number from 0 and its channels. For tuning without adapters, the last must
+    /// end with a ReLU, because activations are sent unsigned, and only those that read the stage's input may have a stride.
     pub(crate) stage: fn(&mut OpList, usize, usize),
 }
 

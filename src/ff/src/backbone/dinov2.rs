@@ -2,13 +2,14 @@
 
 use super::description::{Pretrained, PublishedWeights};
 use super::readout::{Readout, TokenScales};
-use crate::ops::{Embedding, INPUT, NormLinearAct, OpList, TokenKind};
+use crate::ops::{AdapterNames, Embedding, INPUT, NormLinearAct, OpList, TokenKind, adapter_names};
 use crate::samples::photo::PixelScaling;
 
 pub(super) const DINOV2: Pretrained = Pretrained {
     name: "dinov2",
     title: "DINOv2",
-    letter: None,
+    letter: 'd',
+    has_adapters: false,
     weights: &[PublishedWeights {
         repository: "facebook/dinov2-small",
         revision: "ed25f3a31f01632728cabb09d1542f84ab7b0056",
@@ -35,6 +36,33 @@ pub(super) const DINOV2: Pretrained = Pretrained {
     stage,
 };
 
+/// The same network for tuning. A tuned block costs as much as two frozen ones, so all five groups take equally long.
+pub(super) const DINOV2_GROUPS: Pretrained = Pretrained {
+    has_adapters: true,
+    channels: &[384; 5],
+    slowdowns: &[1, 8, 4, 2, 1],
+    stage: group,
+    ..DINOV2
+};
+
+const FROZEN_BLOCKS: usize = 4;
+
+/// The adapters of each block of a tuned group.
+const ADAPTERS: [[AdapterNames; 4]; 2] = [
+    [
+        adapter_names!("0.qkv"),
+        adapter_names!("0.proj"),
+        adapter_names!("0.fc1"),
+        adapter_names!("0.fc2"),
+    ],
+    [
+        adapter_names!("1.qkv"),
+        adapter_names!("1.proj"),
+        adapter_names!("1.fc1"),
+        adapter_names!("1.fc2"),
+    ],
+];
+
 const BLOCKS_PER_STAGE: usize = 3;
 const HEAD_CHANNELS: usize = 64;
 const MLP_RATIO: usize = 4;
@@ -47,22 +75,44 @@ const EMBEDDING: Embedding = Embedding {
     positions: "embeddings.position_embeddings",
 };
 
-/// Three blocks. The first stage begins with the embedding.
 fn stage(ops: &mut OpList, stage: usize, channels: usize) {
-    let mut tokens = INPUT;
-    if stage == 0 {
-        tokens = ops.tokens(INPUT, channels, TokenKind::Embedding(EMBEDDING));
-    }
-    for number in stage * BLOCKS_PER_STAGE..(stage + 1) * BLOCKS_PER_STAGE {
-        tokens = block(ops, number, tokens, channels);
+    blocks(ops, stage * BLOCKS_PER_STAGE, &[None; BLOCKS_PER_STAGE], channels);
+}
+
+/// The frozen blocks, and then groups with adapters.
+fn group(ops: &mut OpList, group: usize, channels: usize) {
+    match group.checked_sub(1) {
+        None => blocks(ops, 0, &[None; FROZEN_BLOCKS], channels),
+        Some(tuned) => {
+            blocks(ops, FROZEN_BLOCKS + tuned * ADAPTERS.len(), &ADAPTERS.map(Some), channels)
+        }
     }
 }
 
-fn block(ops: &mut OpList, block: usize, input: usize, channels: usize) -> usize {
-    let linear = |modules| NormLinearAct {
+/// A block for each of `adapters`. The embedding comes before block 0.
+fn blocks(ops: &mut OpList, first: usize, adapters: &[Option<[AdapterNames; 4]>], channels: usize) {
+    let mut tokens = INPUT;
+    if first == 0 {
+        tokens = ops.tokens(INPUT, channels, TokenKind::Embedding(EMBEDDING));
+    }
+    for (number, adapters) in (first..).zip(adapters) {
+        tokens = block(ops, number, tokens, channels, *adapters);
+    }
+}
+
+fn block(
+    ops: &mut OpList,
+    block: usize,
+    input: usize,
+    channels: usize,
+    adapters: Option<[AdapterNames; 4]>,
+) -> usize {
+    let mut adapters = adapters.into_iter().flatten();
+    let mut linear = |modules| NormLinearAct {
         blocks: "encoder.layer",
         block,
         modules,
+        adapter: adapters.next(),
         ..NormLinearAct::default()
     };
     let qkv = NormLinearAct {
@@ -73,7 +123,7 @@ fn block(ops: &mut OpList, block: usize, input: usize, channels: usize) -> usize
             "attention.attention.value",
         ])
     };
-    let qkv = ops.tokens(input, 3 * channels, TokenKind::Linear(qkv));
+    let qkv = ops.tokens(input, channels.saturating_mul(3), TokenKind::Linear(qkv));
     let attended =
         ops.tokens(qkv, channels, TokenKind::Attention { heads: channels / HEAD_CHANNELS });
     let projection = NormLinearAct {
@@ -83,7 +133,7 @@ fn block(ops: &mut OpList, block: usize, input: usize, channels: usize) -> usize
     };
     let middle = ops.tokens(attended, channels, TokenKind::Linear(projection));
     let up = NormLinearAct { norm: Some("norm2"), has_gelu: true, ..linear(&["mlp.fc1"]) };
-    let hidden = ops.tokens(middle, MLP_RATIO * channels, TokenKind::Linear(up));
+    let hidden = ops.tokens(middle, channels.saturating_mul(MLP_RATIO), TokenKind::Linear(up));
     let down = NormLinearAct {
         layer_scale: Some("layer_scale2.lambda1"),
         shortcut: Some(middle),

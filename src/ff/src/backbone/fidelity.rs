@@ -1,5 +1,7 @@
 //! How finely a network with 8-bit weights treats its activations.
 
+use crate::ops::TokenOp;
+
 /// It makes no difference to a network of floats.
 #[doc(hidden)]
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -9,4 +11,14 @@ pub enum Fidelity {
     /// They keep at least fourteen bits, which takes about twice as long. No other program can repeat the roundings of
     /// [`Fidelity::Fast`], so only these features agree with those of an export.
     Precise,
+}
+
+impl Fidelity {
+    /// One in this many tokens gets a second row in a product.
+    pub(crate) fn period(self, op: &TokenOp) -> usize {
+        match self {
+            Self::Fast => op.input_map.height,
+            Self::Precise => 1,
+        }
+    }
 }

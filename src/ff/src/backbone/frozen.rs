@@ -9,6 +9,7 @@ use super::description::Pretrained;
 use super::fidelity::Fidelity;
 use super::frozen_op::{FrozenOp, run_stage};
 use super::readout::Quantizer;
+use super::tokens::{Adapter, FrozenTokenOp};
 use crate::layer::Sign;
 use crate::map::Map;
 use crate::network::{NetworkError, Tensor};
@@ -65,6 +66,10 @@ impl FrozenNetwork {
         }
         let channels = channels.to_vec();
         let network = Self { pretrained, channels, weights, quantizers: Vec::new() };
+        if pretrained.has_adapters {
+            // Its groups are tuned, and give no features.
+            return Ok(network);
+        }
         Ok(Self { quantizers: network.calibrate(), ..network })
     }
 
@@ -72,6 +77,11 @@ impl FrozenNetwork {
     #[must_use]
     pub fn pretrained(&self) -> &'static Pretrained {
         self.pretrained
+    }
+
+    /// The weights of an operation of a transformer.
+    pub(crate) fn token_op(&self, stage: usize, at: usize) -> Option<&FrozenTokenOp> {
+        Some(self.weights.get(stage)?.get(at)?.tokens())
     }
 
     /// The scale of each stage that has a single one.
@@ -112,10 +122,12 @@ impl FrozenNetwork {
     }
 
     /// Adds its nodes to a graph, and returns the output of each stage. `pixels` are 0 to 255, in the shape `input`.
-    pub fn write_onnx(
+    /// `adapters` are by stage and operation, or empty.
+    pub(crate) fn write_onnx(
         &self,
         graph: &mut impl OnnxGraph,
         input: Map,
+        adapters: &[Vec<Option<Adapter<'_>>>],
         pixels: &OnnxValue,
     ) -> Vec<OnnxValue> {
         let scaling = self.pretrained.scaling;
@@ -125,8 +137,9 @@ impl FrozenNetwork {
         let centred = graph.op("Sub", &[pixels, &means]);
         let mut below = graph.op("Div", &[&centred, &deviations]);
         let mut outputs = Vec::new();
-        for (ops, weights) in self.stages(input).iter().zip(&self.weights) {
-            below = write_ops(graph, ops, Weights::Frozen(weights), below);
+        for (stage, (ops, frozen)) in self.stages(input).iter().zip(&self.weights).enumerate() {
+            let adapters = adapters.get(stage).map_or(&[][..], Vec::as_slice);
+            below = write_ops(graph, ops, Weights::Frozen { frozen, adapters }, below);
             outputs.push(below.clone());
         }
         outputs
@@ -142,7 +155,7 @@ impl FrozenNetwork {
         is_last_stage_only: bool,
     ) -> Vec<OnnxValue> {
         let input = Map::photo(side);
-        let outputs = self.write_onnx(graph, input, pixels);
+        let outputs = self.write_onnx(graph, input, &[], pixels);
         let fixed = [Quantizer::Scale(Self::LAST_STAGE_SCALE)];
         let quantizers = if is_last_stage_only { &fixed[..] } else { &self.quantizers };
         let stages = self.stages(input).into_iter().zip(&outputs);

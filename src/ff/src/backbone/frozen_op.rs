@@ -9,6 +9,7 @@ use super::fidelity::Fidelity;
 use super::tokens::FrozenTokenOp;
 use crate::layer::pooling::pool_overlapping;
 use crate::network::{NetworkError, Tensor};
+use crate::numerics::matrix::{flat, flat_mut};
 use crate::numerics::reductions::relu;
 use crate::numerics::{Buffers, Inline};
 use crate::ops::{ConvNormAct, Op};
@@ -75,7 +76,13 @@ pub(super) fn run_stage(
             Op::ConvNormAct(op) => {
                 run_conv_norm_act(op, weights.convolution(), &values, fidelity, buffers)
             }
-            Op::Tokens(op) => weights.tokens().run(op, &values, fidelity, buffers),
+            Op::Tokens(op) => {
+                let inputs = &values[op.input];
+                let mut outputs = buffers.take((inputs.nrows(), op.output().values()));
+                weights.tokens().run(op, fidelity, flat(inputs), flat_mut(&mut outputs));
+                op.shortcut().into_iter().for_each(|shortcut| outputs += &values[shortcut]);
+                outputs
+            }
             Op::AveragePool { input, pooling } => {
                 pooling.forward(&values[*input], buffers, &Inline)
             }

@@ -12,7 +12,7 @@ mod resnet;
 mod resnet18;
 #[cfg(test)]
 mod tiny_tests;
-mod tokens;
+pub(crate) mod tokens;
 
 pub use self::convolution::FoldedConvolution;
 pub use self::description::{Pretrained, PublishedWeights};
@@ -31,7 +31,21 @@ impl Pretrained {
         &tiny_tests::TINY,
     ];
 
-    /// The network that is meant where an id or `--tune` names none.
+    /// The networks that can be tuned, cut into the layers that they then have.
+    pub(crate) const TUNABLE: &[&Self] = &[
+        &resnet18::RESNET18,
+        &dinov2::DINOV2_GROUPS,
+        #[cfg(test)]
+        &tiny_tests::TINY,
+    ];
+
+    /// The same network as it is tuned, if it can be.
+    #[must_use]
+    pub fn for_tuning(&self) -> Option<&'static Self> {
+        Self::TUNABLE.iter().copied().find(|tunable| *tunable == self)
+    }
+
+    /// The network that is meant where an id names none.
     pub const DEFAULT: &Self = Self::ALL[0];
 
     /// The network with this name.

@@ -1,6 +1,6 @@
 //! How the output of a stage becomes features: it is pooled over the photo, and each value is stored as a byte.
 
-use super::tokens::functions::{standardize, write_layer_norm};
+use super::tokens::pooling;
 use crate::map::Map;
 use crate::onnx::{OnnxGraph, OnnxValue};
 
@@ -45,10 +45,9 @@ impl Readout {
         match self {
             Self::RootsOfMeans => means(values, map.channels).map(f32::sqrt).collect(),
             Self::Tokens(_) => {
-                let mut tokens = values.to_vec();
-                tokens.chunks_exact_mut(map.channels).for_each(standardize);
-                let (class_token, patches) = tokens.split_at(map.channels);
-                class_token.iter().copied().chain(means(patches, map.channels)).collect()
+                let mut pooled = vec![0.0; self.features(map.channels)];
+                pooling::run(map, values, &mut pooled);
+                pooled
             }
         }
     }
@@ -65,18 +64,7 @@ impl Readout {
                 let means = graph.op("GlobalAveragePool", &[values]);
                 graph.op("Sqrt", &[&means])
             }
-            Self::Tokens(_) => {
-                let Map { channels, height: count, .. } = map;
-                let tokens = write_layer_norm(graph, values, &vec![1.0; channels]);
-                let tokens = graph.reshape_samples(&tokens, &[count, channels]);
-                // The first row picks the class token, and the second averages the others.
-                let mut weights = vec![0.0; 2 * count];
-                weights[0] = 1.0;
-                weights[count + 1..].fill(1.0 / (count - 1) as f32);
-                let weights = graph.floats(&[2, count], &weights);
-                let pooled = graph.op("MatMul", &[&weights, &tokens]);
-                graph.reshape_samples(&pooled, &[2 * channels, 1, 1])
-            }
+            Self::Tokens(_) => pooling::write_onnx(graph, map, values),
         }
     }
 

@@ -11,7 +11,8 @@ pub(super) const CHANNELS: [usize; 4] = [64, 128, 256, 512];
 pub(super) const RESNET18: Pretrained = Pretrained {
     name: "resnet18",
     title: "ResNet-18",
-    letter: Some('r'),
+    letter: 'r',
+    has_adapters: false,
     weights: &[
         PublishedWeights {
             repository: "timm/resnet18.tv_in1k",
@@ -44,7 +45,7 @@ pub(super) const RESNET18: Pretrained = Pretrained {
 
 /// The same weights with integer products. It has its own name, because its features are other bytes.
 pub(super) const RESNET18_I8: Pretrained =
-    Pretrained { name: "resnet18-i8", letter: None, is_quantized: true, ..RESNET18 };
+    Pretrained { name: "resnet18-i8", is_quantized: true, ..RESNET18 };
 
 pub(super) const STEM: Names = pretrained_names!("stem", "conv1", "bn1");
 pub(super) const DOWNSAMPLE: Names =

@@ -16,7 +16,8 @@ use crate::{
 pub(super) const TINY: Pretrained = Pretrained {
     name: "tiny",
     title: "TinyNet",
-    letter: Some('t'),
+    letter: 't',
+    has_adapters: false,
     weights: &[],
     sides: 8..=64,
     side_step: 4,
@@ -186,7 +187,7 @@ impl OnnxGraph for Nodes {
 fn its_onnx_graph_follows() {
     let mut nodes = Nodes::default();
     let frozen = frozen(&tuned(Precision::F32));
-    let outputs = frozen.write_onnx(&mut nodes, Map::photo(SIDE), &"pixels".to_owned());
+    let outputs = frozen.write_onnx(&mut nodes, Map::photo(SIDE), &[], &"pixels".to_owned());
     let expected = [
         "Sub pixels [1, 3, 1, 1]",
         "Div %1 [1, 3, 1, 1]",

@@ -13,6 +13,7 @@ use ndarray::Array2;
 
 use self::quantize::Quantizer;
 use crate::numerics::matrix::flat_mut;
+use crate::numerics::reductions::all;
 use crate::numerics::simd::vectorized;
 use crate::numerics::workers::{Workers, each, share};
 use crate::shard::activations::Activations;
@@ -120,15 +121,16 @@ fn is_state(x: f32) -> bool {
 
 /// Reads a shard's states into its columns of each row of the layer's.
 fn read_states<'a>(
-    encoding: Encoding,
+    spec: &NetworkSpec,
     width: usize,
     bytes: &[u8],
     rows: impl ExactSizeIterator<Item = &'a mut [f32]>,
 ) -> Result<(), DecodeError> {
-    let Some(quantizer) = Quantizer::of(encoding) else {
+    let Some(quantizer) = Quantizer::of(spec.encoding) else {
+        let lowest = if spec.layers.has_adapters() { f32::MIN } else { 0.0 };
         for (row, bytes) in rows.zip(bytes.chunks_exact(4 * width)) {
             row.iter_mut().zip(floats(bytes)).for_each(|(to, from)| *to = from);
-            if !row.iter().all(|&x| is_state(x)) {
+            if !all(row, |x| (lowest..=f32::MAX).contains(&x)) {
                 return Err(DecodeError::State);
             }
         }
@@ -190,7 +192,7 @@ pub fn decode_all(
         let (states_bytes, logits_bytes) = bytes.as_ref().split_at(expected - 4 * logits);
         let rows = flat_mut(&mut states).chunks_exact_mut(all);
         let part = index * width..(index + 1) * width;
-        read_states(spec.encoding, width, states_bytes, rows.map(|row| &mut row[part.clone()]))?;
+        read_states(spec, width, states_bytes, rows.map(|row| &mut row[part.clone()]))?;
         let read: Vec<f32> = floats(logits_bytes).collect();
         if !read.iter().all(|x| x.is_finite()) {
             return Err(DecodeError::Logit);

@@ -7,7 +7,7 @@ use ndarray::Array2;
 use crate::numerics::matrix::{columns, rows, rows_mut};
 use crate::numerics::product::product;
 use crate::numerics::workers::Workers;
-use crate::ops::Op;
+use crate::ops::{Op, TokenKind};
 use crate::rng::{Key, Purpose};
 use crate::spec::{NetworkSpec, Objective, Shard};
 
@@ -86,6 +86,25 @@ impl ShardProducts {
         }
     }
 
+    /// Those of a transformer's linear module. Its gradient stands for that of its input, which is as large.
+    fn of_linear(op: &Op, batch: usize) -> Option<Self> {
+        let Op::Tokens(op) = op else { return None };
+        let TokenKind::Linear(linear) = op.kind else { return None };
+        let rows = batch * op.input_map.height;
+        let inputs = Array2::ones((op.input_map.height, op.input_map.channels));
+        let weights = Array2::ones((inputs.ncols(), op.channels));
+        Some(Self {
+            transposed: inputs.clone().reversed_axes(),
+            outputs: Array2::ones((inputs.nrows(), op.channels)),
+            gradient: weights.clone(),
+            count: [rows, linear.adapter.map_or(0, |_| rows)],
+            head: Vec::new(),
+            through_head: false,
+            inputs,
+            weights,
+        })
+    }
+
     fn run(&mut self, workers: &dyn Workers) {
         let Self { inputs, transposed, weights, outputs, gradient, head, .. } = self;
         for count in tiles(self.count[0], inputs.nrows()) {
@@ -122,6 +141,12 @@ impl ProductBaseline {
     /// The products of a step of this network.
     #[must_use]
     pub fn new(spec: &NetworkSpec) -> Self {
+        if spec.layers.has_adapters() {
+            let ops = (0..spec.depth()).flat_map(|layer| spec.ops(layer));
+            return Self(
+                ops.filter_map(|op| ShardProducts::of_linear(&op, spec.batch_size)).collect(),
+            );
+        }
         Self(spec.shards().into_iter().map(|shard| ShardProducts::new(spec, shard)).collect())
     }
 

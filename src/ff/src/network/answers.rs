@@ -69,6 +69,8 @@ struct Block {
     goodness: Vec<f32>,
     /// N x classes for each layer so far: accumulated, or its own with the softmax objective.
     layers: Vec<Array2<f32>>,
+    /// The pooled outputs of the groups with adapters so far.
+    pooled: Array2<f32>,
 }
 
 enum Input {
@@ -175,7 +177,8 @@ impl Block {
             }
         };
         let goodness = vec![0.0; images * (hypotheses + 1)];
-        Self { images, below, goodness, layers: Vec::with_capacity(spec.depth()) }
+        let pooled = Array2::zeros((images, spec.output_logits()));
+        Self { images, below, goodness, pooled, layers: Vec::with_capacity(spec.depth()) }
     }
 
     fn forward(
@@ -191,7 +194,9 @@ impl Block {
         for (index, state) in shards_of.iter().enumerate() {
             let cx = &mut Context { spec, shard: Shard { layer, index }, buffers, workers };
             if let (Input::Layer(below), false) = (&self.below, spec.norm.is_rms()) {
-                shards.push(state.infer_ops(cx, &below.states));
+                let (outputs, logits) = state.infer_ops(cx, &below.states, &self.pooled);
+                self.pooled = outputs.logits;
+                shards.push(Activations { states: outputs.states, logits });
                 continue;
             }
             self.pre_activations(cx, state);

@@ -2,7 +2,8 @@
 
 use super::Network;
 use super::layers::Layers;
-use super::tensors::{Entry, Tensor, entries};
+use super::named_tensor::Tensor;
+use super::tensors::{Entry, entries};
 
 /// Values hashed at a time.
 const BLOCK: usize = 1 << 14;

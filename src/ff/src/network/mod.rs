@@ -4,23 +4,26 @@
 //! run gives the same bytes.
 
 mod answers;
+mod error;
 mod evaluate;
 mod hash;
 mod layers;
+mod named_tensor;
 mod published;
 mod tensors;
 
 pub use answers::{Answers, answer};
+pub use error::NetworkError;
 pub use evaluate::{Evaluation, evaluate};
 pub use hash::{hash_layers, model_hash};
 pub use layers::Layers;
-pub(crate) use tensors::find_tensor;
-pub use tensors::{Tensor, TensorView};
+pub use named_tensor::Tensor;
+pub(crate) use named_tensor::find_tensor;
+pub use tensors::TensorView;
 
 use ndarray::Array2;
 
 use crate::encoding::round;
-use crate::limits::SpecError;
 use crate::numerics::Buffers;
 use crate::numerics::workers::{Mark, Phase, Workers};
 use crate::shard::activations::{Activations, concat_in};
@@ -34,34 +37,6 @@ pub struct Network {
     spec: NetworkSpec,
     shards: Vec<ShardState>,
     buffers: Buffers,
-}
-
-/// Why a network cannot be assembled.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
-pub enum NetworkError {
-    /// The spec cannot be trained.
-    #[error(transparent)]
-    Spec(#[from] SpecError),
-    /// Too few or too many shards.
-    #[error("the network has {expected} shards, not {found}")]
-    Shards {
-        /// Shards of the spec.
-        expected: usize,
-        /// Shards given.
-        found: usize,
-    },
-    /// A shard with the wrong shape.
-    #[error("shard {index} of layer {layer} does not have the shape of the spec", layer = .0.layer, index = .0.index)]
-    Shape(Shard),
-    /// A tensor is missing, has the wrong shape, or is not finite.
-    #[error("there is no tensor {name} of shape {shape:?} with finite values")]
-    Tensor {
-        /// The expected name.
-        name: String,
-        /// The expected shape.
-        shape: Vec<usize>,
-    },
 }
 
 impl Network {

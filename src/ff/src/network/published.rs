@@ -2,9 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use super::tensors::{Tensor, find_tensor};
+use super::named_tensor::{Tensor, find_tensor};
 use super::{Network, NetworkError};
-use crate::shard::ShardState;
+use crate::backbone::FrozenNetwork;
+use crate::backbone::tokens::{Adapter, pooling};
+use crate::numerics::matrix::flat;
+use crate::onnx::{Attribute, OnnxGraph, OnnxValue};
+use crate::ops::Op;
 use crate::shard::batch_norm::scale;
 use crate::spec::NetworkSpec;
 
@@ -28,38 +32,114 @@ impl Network {
         })
     }
 
-    /// The tensors of the ordinary network that gives the same answers; `None` unless the layers are stages.
-    /// The last two are the weight and bias of its classifier.
+    /// The tensors of the ordinary network that gives the same answers; `None` unless the layers are stages
+    /// with all their weights. The last two are the weight and bias of its classifier.
     #[doc(hidden)]
     #[must_use]
     pub fn to_published(&self) -> Option<Vec<Tensor>> {
         let pretrained = self.spec().layers.pretrained()?;
-        let mut names = published_names(self.spec());
-        let renamed = |tensor: Tensor| Some(Tensor { name: names.remove(&tensor.name)?, ..tensor });
-        let mut tensors: Vec<Tensor> = self.tensors().into_iter().filter_map(renamed).collect();
-        tensors.extend(folded_head(self.shards().last()?, pretrained.classifier));
+        let mut tensors = Vec::new();
+        if pretrained.has_adapters {
+            let frozen = self.spec().layers.frozen()?;
+            for (layer, adapters) in self.adapters().into_iter().enumerate() {
+                for (at, (op, adapter)) in self.spec().ops(layer).iter().zip(adapters).enumerate() {
+                    let Op::Tokens(op) = op else { return None };
+                    tensors.extend(frozen.token_op(layer, at)?.published(op, adapter));
+                }
+            }
+        } else {
+            let mut names = published_names(self.spec());
+            let renamed =
+                |tensor: Tensor| Some(Tensor { name: names.remove(&tensor.name)?, ..tensor });
+            tensors.extend(self.tensors().into_iter().filter_map(renamed));
+        }
+        tensors.extend(folded_head(self, pretrained.classifier)?);
         Some(tensors)
+    }
+
+    /// Adds the nodes from `pixels`, which are 0 to 255, to the logits. `None` where [`Network::to_published`] is.
+    #[doc(hidden)]
+    pub fn write_stages(
+        &self,
+        graph: &mut impl OnnxGraph,
+        pixels: &OnnxValue,
+    ) -> Option<OnnxValue> {
+        let layers = &self.spec().layers;
+        let pretrained = layers.pretrained()?;
+        let pooled = if pretrained.has_adapters {
+            let maps = layers.frozen()?.write_onnx(graph, layers.map(0), &self.adapters(), pixels);
+            let each: Vec<_> = maps
+                .iter()
+                .map(|tokens| pooling::write_onnx(graph, layers.map(1), tokens))
+                .collect();
+            graph.op_with("Concat", &each.iter().collect::<Vec<_>>(), [("axis", Attribute::Int(1))])
+        } else {
+            let frozen =
+                FrozenNetwork::new(pretrained, &layers.channels(), &self.to_published()?).ok()?;
+            let maps = frozen.write_onnx(graph, layers.map(0), &[], pixels);
+            graph.op("GlobalAveragePool", &[maps.last()?])
+        };
+        let rows = graph.flatten(&pooled);
+        let [weight, bias] = folded_head(self, pretrained.classifier)?
+            .map(|tensor| graph.floats(&tensor.shape, &tensor.data));
+        Some(graph.linear(&[&rows, &weight, &bias]))
+    }
+
+    /// Divides the scores of a network with adapters.
+    #[doc(hidden)]
+    pub fn calibrate(&mut self, temperature: f32) {
+        if let Some((place, top)) =
+            self.spec.wiring(self.spec.top_shard()).joint.zip(self.shards.last_mut())
+        {
+            top.parameter_mut(place.weights).value /= temperature;
+            top.parameter_mut(place.bias).value /= temperature;
+        }
+    }
+
+    /// By layer and operation.
+    fn adapters(&self) -> Vec<Vec<Option<Adapter<'_>>>> {
+        let wirings = self.spec().shards().into_iter().map(|shard| self.spec().wiring(shard));
+        wirings
+            .zip(self.shards())
+            .map(|(wiring, state)| wiring.layer.iter().map(|wired| state.adapter(wired)).collect())
+            .collect()
     }
 }
 
 /// The last head, whose normalisation is folded into a linear module with this name.
-fn folded_head(last: &ShardState, module: &str) -> [Tensor; 2] {
-    let (channels, classes) = last.head.value.dim();
-    let (means, variances) =
-        last.statistics[last.statistics.len() - 2 * channels..].split_at(channels);
+fn folded_head(network: &Network, module: &str) -> Option<[Tensor; 2]> {
+    let last = network.shards().last()?;
+    let mut wiring = network.spec().wiring(network.spec().top_shard());
+    // The joint head has its bias after the product, and any other before it.
+    let (weights, statistics, before, after) = match wiring.joint {
+        Some(place) => (
+            last.parameter(place.weights).value.t(),
+            place.statistics,
+            &[][..],
+            flat(&last.parameter(place.bias).value),
+        ),
+        None => (
+            last.head.value.view(),
+            wiring.head.pop()?.statistics,
+            flat(&last.hidden[0].value),
+            &[][..],
+        ),
+    };
+    let or_zero = |biases: &[f32], at: usize| biases.get(at).copied().map_or(0.0, f64::from);
+    let (channels, classes) = weights.dim();
+    let (means, variances) = last.statistics[statistics].split_at(channels);
     let scales: Vec<f32> = variances.iter().copied().map(scale).collect();
-    let shifts = last.hidden[0].value.iter().zip(means).zip(&scales);
     let shifts: Vec<f64> =
-        shifts.map(|((bias, mean), scale)| f64::from(*bias) - f64::from(mean * scale)).collect();
+        (0..channels).map(|at| or_zero(before, at) - f64::from(means[at] * scales[at])).collect();
     let mut weight = Vec::new();
     let mut bias = Vec::new();
-    for class in last.head.value.columns() {
+    for (at, class) in weights.columns().into_iter().enumerate() {
         weight.extend(class.iter().zip(&scales).map(|(weight, scale)| weight * scale));
         let terms = class.iter().zip(&shifts).map(|(weight, shift)| f64::from(*weight) * shift);
-        bias.push(terms.sum::<f64>() as f32);
+        bias.push((terms.sum::<f64>() + or_zero(after, at)) as f32);
     }
-    [
+    Some([
         Tensor { name: format!("{module}.weight"), shape: vec![classes, channels], data: weight },
         Tensor { name: format!("{module}.bias"), shape: vec![classes], data: bias },
-    ]
+    ])
 }

@@ -7,23 +7,12 @@ use std::ops::Range;
 
 use ndarray::Array2;
 
+use super::named_tensor::{Tensor, find_tensor};
 use super::{Network, NetworkError};
 use crate::map::Map;
-use crate::numerics::reductions::all;
 use crate::optimizer::{Group, ParameterSpec};
 use crate::shard::ShardState;
 use crate::spec::{NetworkSpec, Shard};
-
-/// A named tensor in row-major order.
-#[derive(Debug, Clone, PartialEq)]
-pub struct Tensor {
-    /// Such as `layers.0.weight`.
-    pub name: String,
-    /// Dimensions, outermost first.
-    pub shape: Vec<usize>,
-    /// The values, row-major.
-    pub data: Vec<f32>,
-}
 
 /// A tensor of a model, and the source of its values in each shard.
 #[derive(Debug)]
@@ -249,20 +238,4 @@ impl Network {
         }
         Ok(self)
     }
-}
-
-/// The values of the tensor with this name and shape.
-pub(crate) fn find_tensor<'a>(
-    tensors: &'a [Tensor],
-    name: &str,
-    shape: &[usize],
-) -> Result<&'a [f32], NetworkError> {
-    let fits = |tensor: &&Tensor| {
-        tensor.name == name
-            && tensor.shape == shape
-            && tensor.data.len() == shape.iter().product::<usize>()
-            && all(&tensor.data, f32::is_finite)
-    };
-    let error = || NetworkError::Tensor { name: name.to_owned(), shape: shape.to_vec() };
-    Ok(&tensors.iter().find(fits).ok_or_else(error)?.data)
 }

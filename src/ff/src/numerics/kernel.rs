@@ -50,6 +50,9 @@ pub(super) fn copy_row(from: &[f32], to: &mut [f32]) {
     if let (Some(from), Some(to)) = (from.first_chunk::<COLUMNS>(), to.first_chunk_mut()) {
         return *to = *from;
     }
+    if let (Ok(from), Some(to)) = (<&[f32; LINE / 2]>::try_from(from), to.first_chunk_mut()) {
+        return *to = *from;
+    }
     match (<&[f32; LINE]>::try_from(from), to.first_chunk_mut()) {
         (Ok(from), Some(to)) => *to = *from,
         _ => to[..from.len()].copy_from_slice(from),

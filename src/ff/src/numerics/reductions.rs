@@ -37,6 +37,12 @@ pub(crate) fn sum(row: &[f32]) -> f32 {
     reduce(lanes)
 }
 
+/// Adds a row to another.
+#[inline(always)]
+pub(crate) fn add(sums: &mut [f32], row: &[f32]) {
+    sums.iter_mut().zip(row).for_each(|(sum, x)| *sum += x);
+}
+
 pub(crate) fn sum_squares(row: &[f32]) -> f32 {
     dot(row, row)
 }

@@ -5,6 +5,7 @@
 use ndarray::linalg::kron;
 
 use super::graph::{Attribute, OnnxGraph, OnnxValue};
+use crate::backbone::tokens::Adapter;
 use crate::backbone::{FoldedConvolution, FrozenOp};
 use crate::layer::averages::{Averages, averaging_matrix};
 use crate::layer::pooling::OVERLAPPING;
@@ -18,7 +19,7 @@ const EPSILON: f32 = 1e-5;
 #[derive(Clone, Copy)]
 pub(crate) enum Weights<'a> {
     /// A frozen stage: by operation.
-    Frozen(&'a [FrozenOp]),
+    Frozen { frozen: &'a [FrozenOp], adapters: &'a [Option<Adapter<'a>>] },
     /// A trained layer.
     Layer(LayerTensors<'a>),
     /// The heads of a layer's shards, side by side.
@@ -93,10 +94,11 @@ impl<G: OnnxGraph> Writer<'_, G> {
             Op::ConvNormAct(op) => self.conv_norm_act(&op, at, &input),
             Op::AveragePool { pooling, .. } => self.average_pool(pooling, &input),
             Op::Tokens(op) => {
-                let Weights::Frozen(frozen) = self.weights else {
-                    unreachable!("a transformer is always frozen")
+                let Weights::Frozen { frozen, adapters } = self.weights else {
+                    unreachable!("a transformer's weights are frozen")
                 };
-                let output = frozen[at].tokens().write_onnx(self.graph, &op, &input);
+                let adapter = adapters.get(at).copied().flatten();
+                let output = frozen[at].tokens().write_onnx(self.graph, &op, adapter, &input);
                 self.add_shortcut(output, op.shortcut())
             }
         };
@@ -113,7 +115,9 @@ impl<G: OnnxGraph> Writer<'_, G> {
     fn conv_norm_act(&mut self, op: &ConvNormAct, at: usize, input: &OnnxValue) -> OnnxValue {
         let graph = &mut *self.graph;
         let mut output = match self.weights {
-            Weights::Frozen(frozen) => folded_convolution(graph, frozen[at].convolution(), input),
+            Weights::Frozen { frozen, .. } => {
+                folded_convolution(graph, frozen[at].convolution(), input)
+            }
             Weights::Layer(tensors) => {
                 let products = layer_product(graph, op, tensors, input);
                 let bias = tensors.per_channel(graph, op, op.names.bias, 0.0);

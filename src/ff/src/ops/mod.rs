@@ -9,7 +9,9 @@ mod conv_norm_act;
 mod tokens;
 
 pub(crate) use self::conv_norm_act::{ConvNormAct, Indices, Modules, Names, pretrained_names};
-pub(crate) use self::tokens::{Embedding, NormLinearAct, TokenKind, TokenOp, weight_and_bias};
+pub(crate) use self::tokens::{
+    AdapterNames, Embedding, NormLinearAct, TokenKind, TokenOp, adapter_names, weight_and_bias,
+};
 use crate::layer::averages::Averages;
 use crate::layer::{Layer, ProductSpec, Sign, Window};
 use crate::map::Map;
@@ -71,7 +73,8 @@ impl Op {
     pub(crate) fn parameters(&self, has_statistics: bool) -> Vec<ParameterSpec> {
         match self {
             Self::ConvNormAct(op) => op.parameters(has_statistics),
-            Self::AveragePool { .. } | Self::Tokens(_) => Vec::new(),
+            Self::AveragePool { .. } => Vec::new(),
+            Self::Tokens(op) => op.parameters(),
         }
     }
 
@@ -93,6 +96,10 @@ impl Op {
                 op.tensor_names().into_iter().map(|name| (name.clone(), name)).collect()
             }
         }
+    }
+
+    pub(crate) fn has_adapter(&self) -> bool {
+        matches!(self, Self::Tokens(op) if op.adapter().is_some())
     }
 
     pub(crate) fn as_conv_norm_act(&self) -> Option<&ConvNormAct> {

@@ -1,8 +1,11 @@
 //! The operations of a vision transformer. Its values are maps of one column: the class token, then the patches.
 
-use crate::map::Map;
+use crate::map::{Layout, Map};
+use crate::optimizer::{Group, ParameterSpec};
 
-/// An operation whose output is tokens. These run only frozen, in `backbone/tokens`.
+const ADAPTER_RANK: usize = 8;
+
+/// An operation on tokens. Its weights are frozen, and its mathematics is in `backbone/tokens`.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct TokenOp {
     /// The value that it reads, and its shape.
@@ -21,6 +24,8 @@ pub(crate) enum TokenKind {
     Attention {
         heads: usize,
     },
+    /// The class token beside the mean of the patches.
+    Pooling,
 }
 
 /// Projects each patch of a photo, puts the class token in front, and adds the position embeddings.
@@ -49,7 +54,27 @@ pub(crate) struct NormLinearAct {
     pub(crate) has_gelu: bool,
     /// The value that is added to the result.
     pub(crate) shortcut: Option<usize>,
+    pub(crate) adapter: Option<AdapterNames>,
 }
+
+/// The names of an adapter's parameters within its shard.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct AdapterNames {
+    pub(crate) down: &'static str,
+    pub(crate) up: &'static str,
+    pub(crate) bias: &'static str,
+}
+
+macro_rules! adapter_names {
+    ($name:literal) => {
+        $crate::ops::AdapterNames {
+            down: concat!($name, ".down"),
+            up: concat!($name, ".up"),
+            bias: concat!($name, ".bias"),
+        }
+    };
+}
+pub(crate) use adapter_names;
 
 impl NormLinearAct {
     /// The whole published name of a part of its block.
@@ -66,7 +91,10 @@ pub(crate) fn weight_and_bias(module: &str) -> [String; 2] {
 impl TokenOp {
     pub(crate) fn output(&self) -> Map {
         let tokens = match self.kind {
-            TokenKind::Embedding(embedding) => 1 + (self.input_map.height / embedding.patch).pow(2),
+            TokenKind::Embedding(embedding) => {
+                (self.input_map.height / embedding.patch).saturating_pow(2).saturating_add(1)
+            }
+            TokenKind::Pooling => 1,
             TokenKind::Linear(_) | TokenKind::Attention { .. } => self.input_map.height,
         };
         Map { channels: self.channels, height: tokens, width: 1 }
@@ -76,12 +104,28 @@ impl TokenOp {
         if let TokenKind::Linear(linear) = self.kind { linear.shortcut } else { None }
     }
 
+    pub(crate) fn adapter(&self) -> Option<AdapterNames> {
+        if let TokenKind::Linear(linear) = self.kind { linear.adapter } else { None }
+    }
+
+    /// Both factors have the rank as their rows, because a change has a scale for each row.
+    pub(super) fn parameters(&self) -> Vec<ParameterSpec> {
+        let Some(AdapterNames { down, up, bias }) = self.adapter() else { return Vec::new() };
+        let rank = Layout::of(Map::flat(ADAPTER_RANK));
+        vec![
+            ParameterSpec::new(down, Group::Weights, rank, self.input_map.channels),
+            ParameterSpec::new(up, Group::Weights, rank, self.channels),
+            ParameterSpec::bias(bias, self.channels),
+        ]
+    }
+
     pub(super) fn macs(&self) -> u64 {
         let macs = match self.kind {
             TokenKind::Embedding(_) | TokenKind::Linear(_) => {
                 self.input_map.values() * self.channels
             }
             TokenKind::Attention { .. } => 2 * self.input_map.height * self.output().values(),
+            TokenKind::Pooling => 0,
         };
         macs as u64
     }
@@ -97,7 +141,7 @@ impl TokenOp {
                 let of_modules = modules.flat_map(|module| weight_and_bias(&linear.name(module)));
                 of_modules.chain(linear.layer_scale.map(|name| linear.name(name))).collect()
             }
-            TokenKind::Attention { .. } => Vec::new(),
+            TokenKind::Attention { .. } | TokenKind::Pooling => Vec::new(),
         }
     }
 }

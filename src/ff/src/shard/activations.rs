@@ -11,11 +11,11 @@ use crate::numerics::matrix::columns_mut;
 /// The outputs of a shard, or of a whole layer, that the next layer reads in one step of B samples.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Activations {
-    /// 3B x H outputs (B x H with the softmax objective), row-major, none below zero; each row of
+    /// 3B x H outputs (B x H with the softmax objective), row-major, none below zero unless they are tokens; each row of
     /// each shard has mean square 1 or is all zero, unless it was normalised over the mini-batch.
     pub states: Array2<f32>,
     /// B x classes logits of the neutral pass, row-major, accumulated over the layers so far; B x 0
-    /// with the softmax objective.
+    /// with the softmax objective. Groups with adapters have their pooled outputs here instead.
     pub logits: Array2<f32>,
 }
 

@@ -5,6 +5,7 @@ use ndarray::Array2;
 use super::activations::Activations;
 use super::dropout::Dropout;
 use super::fault::Fault;
+use super::head::joint::passed_up;
 use super::head::{HeadPass, Outcome};
 use super::pass::{Mode, Pass};
 use super::state::ShardState;
@@ -73,30 +74,61 @@ impl ShardState {
     ) -> (Activations, StepReport) {
         let wiring = cx.spec.wiring(cx.shard);
         let dropout = Dropout::new(cx.spec, cx.shard, self.step);
-        let layer = Pass::of_layer(&wiring, inputs).forward(cx, self, Mode::Training(&dropout));
+        let layer_rule = cx.spec.layer_rule(cx.shard.layer, self.step, labels.len());
+        let mode = layer_rule.map_or(Mode::Inference, |_| Mode::Training(&dropout));
+        let layer = Pass::of_layer(&wiring, inputs).forward(cx, self, mode);
         let head =
             HeadPass::new(cx, self, &wiring, layer.outputs(), Mode::Training(&Dropout::none()));
         let mut errors =
             self.logits(cx, head.features(), &Array2::zeros((labels.len(), cx.spec.classes)));
         let outcome = head::gradients(&mut errors, labels, cx.spec.label_smoothing);
         let gradients = head.backward(cx, self, rule, &errors);
-        layer.backward(cx, self, rule, gradients);
+        match &layer_rule {
+            Some(rule) => drop(layer.backward(cx, self, rule, gradients)),
+            None => cx.buffers.give(gradients),
+        }
         let report = StepReport::of_softmax(&outcome, layer.variance());
-        report.with(
-            Objective::Softmax,
-            Activations { states: layer.finish(cx), logits: below.clone() },
-        )
+        let states = layer.finish(cx);
+        let outputs = passed_up(cx, states, below);
+        if let Some(place) = &wiring.joint {
+            self.train_joint(cx.spec, place, &outputs.logits, labels);
+        }
+        report.with(Objective::Softmax, outputs)
     }
 
-    /// The outputs and logits of a shard with batch normalisation, by its running statistics.
-    pub(crate) fn infer_ops(&self, cx: &mut Context<'_>, inputs: &Array2<f32>) -> Activations {
+    /// A step that learns nothing, and records its answers.
+    pub(super) fn validate(
+        &mut self,
+        cx: &mut Context<'_>,
+        inputs: &Array2<f32>,
+        below: &Array2<f32>,
+        labels: &[u8],
+    ) -> (Activations, StepReport) {
+        let (outputs, mut logits) = self.infer_ops(cx, inputs, below);
+        cx.spec.record_validation(cx.shard, self.step, &logits, &mut self.statistics);
+        let report = StepReport::of_softmax(&head::gradients(&mut logits, labels, 0.0), 0.0);
+        report.with(Objective::Softmax, outputs)
+    }
+
+    /// The outputs and the own logits of a shard with batch normalisation, by its running statistics.
+    pub(crate) fn infer_ops(
+        &self,
+        cx: &mut Context<'_>,
+        inputs: &Array2<f32>,
+        below: &Array2<f32>,
+    ) -> (Activations, Array2<f32>) {
         let wiring = cx.spec.wiring(cx.shard);
         let states = Pass::of_layer(&wiring, inputs).forward(cx, self, Mode::Inference).finish(cx);
-        let head = HeadPass::new(cx, self, &wiring, &states, Mode::Inference);
+        let outputs = passed_up(cx, states, below);
+        if let Some(place) = &wiring.joint {
+            let logits = self.joint_logits(place, &outputs.logits);
+            return (outputs, logits);
+        }
+        let head = HeadPass::new(cx, self, &wiring, &outputs.states, Mode::Inference);
         let logits =
-            self.logits(cx, head.features(), &Array2::zeros((states.nrows(), cx.spec.classes)));
+            self.logits(cx, head.features(), &Array2::zeros((inputs.nrows(), cx.spec.classes)));
         head.recycle(cx);
-        Activations { states, logits }
+        (outputs, logits)
     }
 
     /// As [`ShardState::activate`], without dropout.

@@ -6,9 +6,10 @@
 use ndarray::Array2;
 
 use super::fault::Fault;
+use crate::backbone::tokens::Adapter;
 use crate::optimizer::{Parameter, ParameterSpec};
 use crate::rng::{Key, Purpose};
-use crate::spec::{NetworkSpec, Shard};
+use crate::spec::{NetworkSpec, Shard, WiredOp};
 
 /// A unit's running mean output before the first step (ffnew.m).
 const INITIAL_PEER_MEAN: f32 = 0.5;
@@ -48,7 +49,15 @@ impl ShardState {
                 parameter.value.iter_mut().for_each(|x| *x = deviation * stream.normal());
             }
         }
-        for wired in spec.wiring(shard).layer {
+        let wiring = spec.wiring(shard);
+        wiring.joint.iter().for_each(|place| state.parameter_mut(place.weights).value.fill(0.0));
+        for wired in wiring.layer {
+            if wired.op.has_adapter() {
+                // Its columns are its inputs. The second factor is zero, so that tuning starts from the frozen network.
+                let down = &mut state.parameter_mut(wired.first_parameter).value;
+                *down *= (down.nrows() as f32 / down.ncols() as f32).sqrt();
+                state.parameter_mut(wired.first_parameter + 1).value.fill(0.0);
+            }
             let Some(op) = wired.op.as_conv_norm_act() else { continue };
             let indices = op.indices(wired.first_parameter);
             if let Some(gain) = indices.gain {
@@ -131,6 +140,11 @@ impl ShardState {
     /// The parameter with this index in [`NetworkSpec::parameters`].
     pub(crate) fn parameter(&self, at: usize) -> &Parameter {
         self.iter().nth(at).expect("the shard has the parameters of its spec")
+    }
+
+    pub(crate) fn adapter(&self, wired: &WiredOp) -> Option<Adapter<'_>> {
+        let value = |at: usize| &self.parameter(wired.first_parameter + at).value;
+        wired.op.has_adapter().then(|| Adapter { down: value(0), up: value(1), bias: value(2) })
     }
 
     pub(crate) fn parameter_mut(&mut self, at: usize) -> &mut Parameter {

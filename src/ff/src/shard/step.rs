@@ -8,6 +8,7 @@ use super::Context;
 use super::activations::Activations;
 use super::dropout::Dropout;
 use super::first_layer::{FirstInput, Labels, Scales};
+use super::head::joint::passed_up;
 use super::objectives::StepReport;
 use super::pass::{Mode, Pass};
 use super::state::ShardState;
@@ -85,6 +86,8 @@ impl ShardState {
             let backward = Backward::new(rows(inputs, 0..count), rows(h, 0..count));
             dense::update(&mut self.weights, backward, &[], &rule, blocks, cx.workers);
             result
+        } else if (cx.spec.learning_steps()..cx.spec.steps).contains(&self.step) {
+            self.validate(cx, inputs, below, labels)
         } else {
             self.train_ops(cx, &rule, inputs, below, labels)
         };
@@ -145,7 +148,8 @@ impl ShardState {
         let wiring = cx.spec.wiring(cx.shard);
         let dropout = Dropout::new(cx.spec, cx.shard, step);
         let pass = Pass::of_layer(&wiring, inputs).forward(cx, self, Mode::Training(&dropout));
-        Activations { states: pass.finish(cx), logits: below.clone() }
+        let states = pass.finish(cx);
+        passed_up(cx, states, below)
     }
 
     fn finish_forward(&self, cx: &mut Context<'_>, step: u64, below: &Array2<f32>) -> Activations {

@@ -5,12 +5,13 @@
 
 use std::fmt;
 use std::str::FromStr;
+use std::sync::{Arc, OnceLock};
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::body::Body;
 use super::choices::Precision;
-use crate::backbone::Pretrained;
+use crate::backbone::{FrozenNetwork, Pretrained};
 use crate::layer::Layer;
 use crate::map::{Layout, Map};
 use crate::ops::Op;
@@ -35,14 +36,41 @@ pub struct Architecture {
     /// For each layer, the rest of it.
     bodies: Vec<Body>,
     products: Precision,
+    validation_steps: u16,
+    frozen: FrozenSlot,
 }
 
-/// An architecture as two fields of a spec. Scripts read the list of layers, which therefore holds nothing else.
+/// The frozen weights beside the adapters, which all clones of an architecture share.
+#[derive(Clone, Default)]
+struct FrozenSlot(Arc<OnceLock<Arc<FrozenNetwork>>>);
+
+/// The spec of a run names the weights, whether they are loaded or not.
+impl PartialEq for FrozenSlot {
+    fn eq(&self, _: &Self) -> bool {
+        true
+    }
+}
+
+impl Eq for FrozenSlot {}
+
+impl fmt::Debug for FrozenSlot {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.get().map(|frozen| frozen.pretrained()).fmt(f)
+    }
+}
+
+/// An architecture as fields of a spec. Scripts read the list of layers, which therefore holds nothing else.
 #[derive(Serialize, Deserialize)]
 pub(super) struct SpecFields {
     layers: Architecture,
     #[serde(default, skip_serializing_if = "is_f32")]
     products: Precision,
+    #[serde(default, skip_serializing_if = "is_zero")]
+    validation_steps: u16,
+}
+
+fn is_zero(steps: &u16) -> bool {
+    *steps == 0
 }
 
 fn is_f32(products: &Precision) -> bool {
@@ -54,12 +82,13 @@ impl SpecFields {
         layers: &Architecture,
         to: S,
     ) -> Result<S::Ok, S::Error> {
-        Serialize::serialize(&Self { layers: layers.clone(), products: layers.products }, to)
+        let Architecture { products, validation_steps, .. } = *layers;
+        Serialize::serialize(&Self { layers: layers.clone(), products, validation_steps }, to)
     }
 
     pub(super) fn deserialize<'a, D: Deserializer<'a>>(from: D) -> Result<Architecture, D::Error> {
-        let Self { layers, products } = Deserialize::deserialize(from)?;
-        Ok(layers.with_products(products))
+        let Self { layers, products, validation_steps } = Deserialize::deserialize(from)?;
+        Ok(Architecture { validation_steps, ..layers.with_products(products) })
     }
 }
 
@@ -69,7 +98,14 @@ type Entry = (Body, Layer);
 impl Architecture {
     fn new(input: Map, entries: impl Iterator<Item = Entry>) -> Self {
         let (bodies, layers) = entries.unzip();
-        let new = Self { input, layers, bodies, products: Precision::F32 };
+        let new = Self {
+            input,
+            layers,
+            bodies,
+            products: Precision::F32,
+            validation_steps: 0,
+            frozen: FrozenSlot::default(),
+        };
         if new.is_convolutional() { new } else { Self { input: Map::flat(input.values()), ..new } }
     }
 
@@ -150,13 +186,60 @@ impl Architecture {
     /// The same layers on a different input.
     #[must_use]
     pub fn with_input(&self, input: Map) -> Self {
-        Self::new(input, self.entries()).with_products(self.products)
+        self.with_layers_of(Self::new(input, self.entries()))
     }
 
     /// The first `depth` layers.
     #[must_use]
     pub fn truncated(&self, depth: usize) -> Self {
-        Self::new(self.input, self.entries().take(depth)).with_products(self.products)
+        self.with_layers_of(Self::new(self.input, self.entries().take(depth)))
+    }
+
+    fn with_layers_of(&self, other: Self) -> Self {
+        let frozen = self.frozen.clone();
+        Self {
+            validation_steps: self.validation_steps,
+            frozen,
+            ..other.with_products(self.products)
+        }
+    }
+
+    /// The layers as their notation has them, with nothing attached.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn bare(&self) -> Self {
+        Self::new(self.input, self.entries())
+    }
+
+    /// Whether its layers are groups of frozen blocks with adapters, such as `384d`.
+    #[must_use]
+    pub fn has_adapters(&self) -> bool {
+        self.pretrained().is_some_and(|pretrained| pretrained.has_adapters)
+    }
+
+    /// Gives such layers, and all their clones, their frozen weights. Until then, their outputs are not numbers.
+    #[doc(hidden)]
+    pub fn attach(&self, frozen: Arc<FrozenNetwork>) {
+        self.frozen.0.get_or_init(|| frozen);
+    }
+
+    /// The weights that were attached.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn frozen(&self) -> Option<&FrozenNetwork> {
+        self.frozen.0.get().map(Arc::as_ref)
+    }
+
+    /// The last steps of a run, which answer held-out samples instead of learning.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn validation_steps(&self) -> u16 {
+        self.validation_steps
+    }
+
+    #[doc(hidden)]
+    pub fn set_validation_steps(&mut self, steps: u16) {
+        self.validation_steps = steps;
     }
 
     /// The numbers that its convolutions multiply in training.
@@ -165,7 +248,7 @@ impl Architecture {
         self.products
     }
 
-    /// The layers alone, as their notation has them.
+    /// The same layers with products of floats.
     #[must_use]
     pub fn without_products(&self) -> Self {
         self.clone().with_products(Precision::F32)
@@ -201,7 +284,7 @@ impl<const N: usize> From<[usize; N]> for Architecture {
 #[error(
     "{0:?} is neither a width (500), nor filters (64c3, or 64c3p2 to pool 2x2 positions), nor two sets of \
      filters with one head (64c3p2+64c3), nor a stage of a ResNet (64r, or 64r/4 to learn at a quarter of \
-     the rate), nor, at the start, an image's planes x height x width (3x32x32)"
+     the rate), nor a group of DINOv2's blocks (384d), nor, at the start, an image's planes x height x width (3x32x32)"
 )]
 pub struct ArchitectureError(String);
 
@@ -252,11 +335,11 @@ impl Word {
 /// Parses `64r` or `64r/4`.
 fn stage(text: &str) -> Option<Entry> {
     let (stage, slowdown) = text.split_once('/').unwrap_or((text, "1"));
-    let pretrained = Pretrained::ALL
+    let pretrained = Pretrained::TUNABLE
         .iter()
         .copied()
-        .find(|pretrained| stage.ends_with(pretrained.letter.as_slice()))?;
-    let channels = stage.strip_suffix(pretrained.letter?)?.parse().ok()?;
+        .find(|pretrained| stage.ends_with(pretrained.letter))?;
+    let channels = stage.strip_suffix(pretrained.letter)?.parse().ok()?;
     let slowdown = slowdown.parse().ok().filter(|slowdown| *slowdown > 0)?;
     Some((Body::Stage { pretrained, slowdown }, Layer::Convolution { channels, pools: false }))
 }
@@ -298,8 +381,7 @@ impl From<Architecture> for Vec<Word> {
             Body::Single => Word::of(&last.notation()),
             Body::Pair(first) => Word::Text(format!("{}+{}", first.notation(), last.notation())),
             Body::Stage { pretrained, slowdown } => {
-                let mut stage = last.channels().to_string();
-                stage.extend(pretrained.letter);
+                let stage = format!("{}{}", last.channels(), pretrained.letter);
                 Word::Text(if slowdown == 1 { stage } else { format!("{stage}/{slowdown}") })
             }
         };

@@ -1,9 +1,10 @@
 //! Checks that the layers fit together and into memory.
 
-use super::{NetworkSpec, Norm, Objective};
-use crate::limits::{MAX_BATCH_MAP, MAX_LAYERS, MAX_MAP, MAX_WIDTH, SpecError};
+use super::{Encoding, NetworkSpec, Norm, Objective, Precision};
+use crate::limits::{MAX_BATCH_MAP, MAX_LAYERS, MAX_MAP, MAX_VALIDATED, MAX_WIDTH, SpecError};
 use crate::map::{Layout, Map};
 use crate::ops::Op;
+use crate::optimizer::Optimizer;
 
 impl NetworkSpec {
     /// Units or channels of the layers.
@@ -27,6 +28,17 @@ impl NetworkSpec {
         if let Some(width) = widths.into_iter().find(|width| !(1..=MAX_WIDTH).contains(width)) {
             return Err(SpecError::Width(width));
         }
+        let validated = usize::from(self.layers.validation_steps()).saturating_mul(self.batch_size);
+        if validated > 0
+            && (validated > MAX_VALIDATED
+                || self.learning_steps() == 0
+                || !self.layers.has_stages())
+        {
+            return Err(SpecError::Alone(
+                "compare",
+                "this run cannot hold photos out; choose false",
+            ));
+        }
         if !self.layers.is_convolutional() {
             return Ok(());
         }
@@ -41,8 +53,12 @@ impl NetworkSpec {
             return Err(SpecError::Map);
         }
         self.check_stages()?;
+        self.check_adapters()?;
         for at in 0..self.depth() {
             let ops = self.layers.ops(at, Layout::of(self.layers.map(at)), 1);
+            if self.layers.has_adapters() && !ops.iter().flatten().all(|op| fits(op.output())) {
+                return Err(SpecError::Map);
+            }
             let products = ops.iter().flatten().filter_map(Op::product);
             for product in products.filter(|product| !product.layer.is_dense()) {
                 if product.input.map.positions() <= 1 && !self.layers.has_stages() {
@@ -61,21 +77,50 @@ impl NetworkSpec {
     fn check_stages(&self) -> Result<(), SpecError> {
         let pretrained = self.layers.pretrained();
         let is_mixed = (0..self.depth()).any(|at| self.layers.pretrained_at(at) != pretrained);
-        let fixed = "a ResNet has its own way of scaling photos; leave it out";
+        let fixed = "a pretrained network has its own way of scaling photos; leave it out";
         let wrong = [
-            ("layers", "stages of a ResNet do not mix with other layers", is_mixed),
-            ("layers", "a ResNet reads 3 channels", self.layers.map(0).channels != 3),
+            ("layers", "stages of a pretrained network do not mix with other layers", is_mixed),
+            ("layers", "a pretrained network reads 3 channels", self.layers.map(0).channels != 3),
             (
                 "shards",
-                "a stage of a ResNet is one shard; try --branches",
+                "a stage of a pretrained network is one shard; try --branches",
                 self.shards_per_layer > 1,
             ),
             ("whiten", fixed, self.whiten),
             ("contrast_normalization", fixed, self.contrast_normalization),
             ("keep_brightness", fixed, self.standardized),
-            ("views", "a ResNet looks at a photo once; leave it out", self.views != 1),
+            ("views", "a pretrained network looks at a photo once; leave it out", self.views != 1),
         ];
         match wrong.into_iter().find(|(.., is_wrong)| *is_wrong && self.layers.has_stages()) {
+            Some((name, reason, _)) => Err(SpecError::Alone(name, reason)),
+            None => Ok(()),
+        }
+    }
+
+    fn check_adapters(&self) -> Result<(), SpecError> {
+        let Some(pretrained) = self.layers.pretrained().filter(|_| self.layers.has_adapters())
+        else {
+            return Ok(());
+        };
+        let Map { height, width, .. } = self.layers.map(0);
+        let is_readable = height == width && pretrained.sides.contains(&height);
+        let wrong = [
+            ("layers", "DINOv2 reads squares of 42 to 224 pixels a side", !is_readable),
+            ("wire", "DINOv2's outputs are signed; choose f32", self.encoding != Encoding::F32),
+            (
+                "products",
+                "DINOv2's weights are rounded; choose i8",
+                self.layers.products() != Precision::I8,
+            ),
+            (
+                "optimizer",
+                "adapters learn with adam; leave it out",
+                self.optimizer != Optimizer::Adam,
+            ),
+            ("head", "DINOv2 has linear heads; leave it out", !self.head.is_linear()),
+            ("dropout", "DINOv2 has none; leave it out", self.dropout != 0.0),
+        ];
+        match wrong.into_iter().find(|(.., is_wrong)| *is_wrong) {
             Some((name, reason, _)) => Err(SpecError::Alone(name, reason)),
             None => Ok(()),
         }

@@ -58,7 +58,7 @@ impl NetworkSpec {
         if self.norm.is_rms() {
             self.output(shard).channels
         } else {
-            2 * self.variances(shard).count()
+            self.validation_range(shard).end
         }
     }
 
@@ -80,6 +80,8 @@ impl NetworkSpec {
             // The three passes of the first layer share one product.
             (Objective::Goodness, 0) => (2, 2),
             (Objective::Goodness, _) => (5, 2),
+            // Frozen weights need no gradient.
+            (Objective::Softmax, _) if self.layers.has_adapters() => (1, 3),
             (Objective::Softmax, _) => (2, 3),
         };
         let head = self.head_ops(shard);
@@ -87,7 +89,9 @@ impl NetworkSpec {
         let head = head.finish().iter().map(Op::macs).sum::<u64>() + output_layer;
         // These also pass the gradient on.
         let inner = self.ops(shard.layer).into_iter().filter(|op| op.input() != INPUT);
-        let inside: u64 = inner.map(|op| op.macs()).sum();
+        let is_frozen =
+            self.layers.has_adapters() && !self.ops(shard.layer).iter().any(Op::has_adapter);
+        let inside: u64 = if is_frozen { 0 } else { inner.map(|op| op.macs()).sum() };
         let layer = layer_products * self.product_macs(shard) + inside;
         self.batch_size as u64 * (layer + head_products * head)
     }

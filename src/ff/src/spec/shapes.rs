@@ -97,13 +97,20 @@ impl NetworkSpec {
         self.output(shard).values()
     }
 
-    /// The number of logits that a shard passes up per sample. Only goodness accumulates them.
+    /// The number of logits that a shard passes up per sample. Only goodness accumulates them, and groups with
+    /// adapters pass their pooled outputs in their place.
     #[must_use]
     pub fn output_logits(&self) -> usize {
         match self.objective {
             Objective::Goodness => self.classes,
+            Objective::Softmax if self.layers.has_adapters() => self.pooled_features(self.depth()),
             Objective::Softmax => 0,
         }
+    }
+
+    /// The number of pooled outputs of the first groups with adapters.
+    pub(crate) fn pooled_features(&self, groups: usize) -> usize {
+        self.layers.layers()[..groups].iter().map(|group| 2 * group.channels()).sum()
     }
 
     /// Whether a layer contributes to predictions. With goodness, the first layer does so only if

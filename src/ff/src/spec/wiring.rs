@@ -1,7 +1,7 @@
 //! The operations of a shard and of its head, and where each has its parameters and statistics.
 //!
 //! Rule: the order of the parameters is the order in checkpoints, changes and initialisation: the layer's last
-//! operation, its others, two places for the head's operations (0 x 0 if absent), and the head's output.
+//! operation, its others, any joint head, two places for the head's operations (0 x 0 if absent), and the head's output.
 
 use std::ops::Range;
 
@@ -9,7 +9,7 @@ use super::choices::Head;
 use super::{NetworkSpec, Shard};
 use crate::layer::{Layer, Sign};
 use crate::map::{Layout, Map};
-use crate::ops::{ConvNormAct, INPUT, Names, Op, OpList};
+use crate::ops::{ConvNormAct, INPUT, Names, Op, OpList, TokenKind};
 use crate::optimizer::{Group, ParameterSpec};
 
 /// Maps are average-pooled to this side for a head's output layer. It learns faster than 1 or 2.
@@ -42,17 +42,43 @@ pub(crate) struct WiredOp {
     pub(crate) statistics: Range<usize>,
 }
 
+/// The indices of the joint head's parameters, and the running means and variances of its features.
+#[derive(Debug)]
+pub(crate) struct JointPlace {
+    /// Classes x features.
+    pub(crate) weights: usize,
+    pub(crate) bias: usize,
+    pub(crate) statistics: Range<usize>,
+}
+
 #[derive(Debug, Default)]
 pub(crate) struct Wiring {
     pub(crate) layer: Vec<WiredOp>,
     /// Up to the input of the head's output layer.
     pub(crate) head: Vec<WiredOp>,
+    /// Only the top group of a network with adapters has it.
+    pub(crate) joint: Option<JointPlace>,
     pub(crate) parameters: Vec<ParameterSpec>,
     /// The number of running statistics.
     statistics: usize,
 }
 
 impl Wiring {
+    fn place_joint(&mut self, classes: usize, features: usize) {
+        let weights = self.parameters.len();
+        let statistics = self.statistics..self.statistics + 2 * features;
+        let declared = ParameterSpec::new(
+            "head.joint.weight",
+            Group::HeadWeights,
+            Layout::of(Map::flat(classes)),
+            features,
+        );
+        self.parameters.push(ParameterSpec { has_statistics: true, ..declared });
+        self.parameters.push(ParameterSpec::bias("head.joint.bias", classes));
+        self.statistics = statistics.end;
+        self.joint = Some(JointPlace { weights, bias: weights + 1, statistics });
+    }
+
     /// Gives an operation the next free parameters and statistics.
     fn place(&mut self, op: Op, input_sign: Sign, has_statistics: bool) -> WiredOp {
         let first_parameter = self.parameters.len();
@@ -87,13 +113,26 @@ impl NetworkSpec {
         let mut ops = self.ops(shard.layer);
         let layer_signs = signs(&ops, if reads_pixels { Sign::Signed } else { Sign::Unsigned });
         let output_sign = layer_signs[ops.len()];
-        assert_eq!(output_sign, Sign::Unsigned, "a layer ends with a ReLU");
+        assert!(
+            output_sign == Sign::Unsigned || self.layers.has_adapters(),
+            "a layer ends with a ReLU"
+        );
         ops.rotate_right(1);
         for op in ops {
             let wired = wiring.place(op, layer_signs[op.input()], has_statistics);
             wiring.layer.push(wired);
         }
         wiring.layer.rotate_left(1);
+        let nothing = Layout::of(Map::flat(0));
+        if wiring.parameters.is_empty() {
+            // Even the state of a frozen layer has these two.
+            wiring.parameters.extend(
+                ["weight", "bias"].map(|name| ParameterSpec::new(name, Group::Weights, nothing, 0)),
+            );
+        }
+        if self.layers.has_adapters() && shard == self.top_shard() {
+            wiring.place_joint(self.classes, self.output_logits());
+        }
 
         let first_of_head = wiring.parameters.len();
         let head = self.head_ops(shard);
@@ -107,7 +146,6 @@ impl NetworkSpec {
         for parameter in &mut wiring.parameters[first_of_head..] {
             parameter.group = parameter.group.in_head();
         }
-        let nothing = Layout::of(Map::flat(0));
         for absent in &HEAD_NAMES[wiring.parameters.len() - first_of_head..] {
             wiring.parameters.push(ParameterSpec::new(
                 absent.weight,
@@ -128,9 +166,13 @@ impl NetworkSpec {
         let mut ops = OpList::new(map);
         match self.head {
             // It folds into the single linear layer that the pretrained network ends with.
-            _ if has_stages && shard.layer + 1 == self.depth() => {
+            _ if self.layers.has_adapters() || has_stages && shard.layer + 1 == self.depth() => {
                 let names = Names { bias: Some("head.bias"), ..HEAD_NAMES[0] };
-                let means = ops.average(INPUT, map.within(1));
+                let means = if self.layers.has_adapters() {
+                    ops.tokens(INPUT, 2 * map.channels, TokenKind::Pooling)
+                } else {
+                    ops.average(INPUT, map.within(1))
+                };
                 ops.push(ConvNormAct::norm_only(names, means, ops.map(means)));
             }
             Head::Linear => {

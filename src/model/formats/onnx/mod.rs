@@ -12,8 +12,8 @@ use std::{collections::BTreeMap, io};
 use crate::{
     data::Column,
     ff::{
-        Attribute, FrozenNetwork, LabelEmbedding, Network, NetworkError, NetworkSpec, Norm,
-        Objective, OnnxGraph as _, OnnxValue, Pretrained, Tensor,
+        Attribute, FrozenNetwork, LabelEmbedding, Network, NetworkSpec, Norm, Objective,
+        OnnxGraph as _, OnnxValue, Tensor,
     },
     spec::{Classifier, Spec},
 };
@@ -35,11 +35,12 @@ pub(crate) fn to_onnx(
 ) -> io::Result<Vec<u8>> {
     let mut graph = Graph::default();
     let bytes = input(&mut graph, spec, backbone);
-    let scores = match spec.network.layers.pretrained().zip(network.to_published()) {
-        Some((pretrained, tensors)) => {
-            by_stages(&mut graph, spec, pretrained, &tensors, &bytes).map_err(io::Error::other)?
-        }
-        None => by_layers(&mut graph, spec, &network.tensors(), &bytes),
+    let scores = if spec.network.layers.has_stages() {
+        network
+            .write_stages(&mut graph, &bytes)
+            .ok_or_else(|| io::Error::other("its weights are not all finite; train it again"))?
+    } else {
+        by_layers(&mut graph, spec, &network.tensors(), &bytes)
     };
     let divisor = spec.form.conventions.divisor();
     let scores =
@@ -50,25 +51,6 @@ pub(crate) fn to_onnx(
     graph.output("label", &label, Number::I64, &[]);
     graph.output("probabilities", &probabilities, Number::F32, &[spec.network.classes]);
     Ok(graph.finish(metadata))
-}
-
-/// The scores of a tuned network, from its tensors under their published names.
-fn by_stages(
-    graph: &mut Graph,
-    spec: &Spec,
-    pretrained: &'static Pretrained,
-    tensors: &[Tensor],
-    bytes: &OnnxValue,
-) -> Result<OnnxValue, NetworkError> {
-    let layers = &spec.network.layers;
-    let frozen = FrozenNetwork::new(pretrained, &layers.channels(), tensors)?;
-    let maps = frozen.write_onnx(graph, layers.map(0), bytes);
-    let means = graph.op("GlobalAveragePool", &[maps.last().unwrap_or(bytes)]);
-    let rows = graph.flatten(&means);
-    let [.., weight, bias] = tensors else { unreachable!("the classifier comes last") };
-    let weight = graph.floats(&weight.shape, &weight.data);
-    let bias = graph.floats(&bias.shape, &bias.data);
-    Ok(graph.linear(&[&rows, &weight, &bias]))
 }
 
 fn by_layers(graph: &mut Graph, spec: &Spec, owned: &[Tensor], bytes: &OnnxValue) -> OnnxValue {

@@ -71,10 +71,11 @@ function sentence(project, state) {
   if (log.next > 0 && state.phase !== 'done' && log.isRead) return 'The training was interrupted. Train continues it.';
   if (photos) {
     const of = model.features ? `${count(photos.all, 'photo')}, each judged by a model that had not seen it` : `${count(photos.all, 'test picture')} that it was not trained on`;
-    const { quick } = project.shown;
+    const { quick, tunes } = project.shown;
     const advice = quick > photos.right / photos.all ? ', which is better; Train from the start brings it back' : '';
     const before = model.tuned && quick ? `. On the same pictures the quick model had ${percent(quick, 1)}${advice}.` : '';
-    return `${model.tuned ? 'Tuned' : 'Trained'}: ${percent(photos.right / photos.all, 1)} right (${photos.right} of ${of})${before}`;
+    const stays = tunes && !model.tuned && log.model === model.hash ? '. Tuning was not clearly better, so the quick model stays.' : '';
+    return `${model.tuned ? 'Tuned' : 'Trained'}: ${percent(photos.right / photos.all, 1)} right (${photos.right} of ${of})${before}${stays}`;
   }
   if (model?.inputs.length > 0 && last && log.model === model.hash) {
     return `Trained: ${percent(last.softmax_accuracy, 1)} right (of ${count(last.samples, 'test row')} that it was not trained on)`;

@@ -4,6 +4,7 @@ use super::functions::softmax;
 use crate::map::Map;
 use crate::numerics::matrix::{columns, columns_mut, matrix, matrix_mut};
 use crate::numerics::multiply::multiply;
+use crate::numerics::reductions::dot;
 use crate::numerics::simd::vectorized;
 use crate::onnx::{Attribute, OnnxGraph, OnnxValue};
 
@@ -28,6 +29,39 @@ pub(super) fn run(map: Map, heads: usize, inputs: &[f32], outputs: &mut [f32]) {
             vectorized!(softmax(&mut scores, tokens, score_factor(head_channels)));
             let of_head = columns_mut(&mut output, first..first + head_channels);
             multiply(matrix(&scores, tokens), values, of_head);
+        }
+    }
+}
+
+/// Writes the gradients of the inputs, given those of the outputs. The weights are computed again, to save memory.
+pub(crate) fn backward(map: Map, heads: usize, inputs: &[f32], gradients: &[f32], to: &mut [f32]) {
+    let Map { channels, height: tokens, .. } = map;
+    let head_channels = channels / heads;
+    let factor = score_factor(head_channels);
+    let mut weights = vec![0.0; tokens * tokens];
+    let mut of_scores = vec![0.0; tokens * tokens];
+    let photos = inputs.chunks_exact(3 * map.values()).zip(gradients.chunks_exact(map.values()));
+    for ((input, gradients), to) in photos.zip(to.chunks_exact_mut(3 * map.values())) {
+        let input = matrix(input, 3 * channels);
+        let gradients = matrix(gradients, channels);
+        let mut to = matrix_mut(to, 3 * channels);
+        for first in (0..channels).step_by(head_channels) {
+            let part = |at: usize| at * channels + first..at * channels + first + head_channels;
+            let [queries, keys, values] = [0, 1, 2].map(|at| columns(&input, part(at)));
+            let of_outputs = columns(&gradients, part(0));
+            multiply(queries, keys.t(), matrix_mut(&mut weights, tokens));
+            vectorized!(softmax(&mut weights, tokens, factor));
+            multiply(of_outputs, values.t(), matrix_mut(&mut of_scores, tokens));
+            let rows = of_scores.chunks_exact_mut(tokens).zip(weights.chunks_exact(tokens));
+            vectorized!(for (row, weights) in rows {
+                let mean = dot(row, weights);
+                row.iter_mut()
+                    .zip(weights)
+                    .for_each(|(x, weight)| *x = factor * weight * (*x - mean));
+            });
+            multiply(matrix(&of_scores, tokens), keys, columns_mut(&mut to, part(0)));
+            multiply(matrix(&of_scores, tokens).t(), queries, columns_mut(&mut to, part(1)));
+            multiply(matrix(&weights, tokens).t(), of_outputs, columns_mut(&mut to, part(2)));
         }
     }
 }

@@ -80,6 +80,30 @@ impl FrozenEmbedding {
         }
     }
 
+    /// In PyTorch's order.
+    fn filters(&self) -> Vec<f32> {
+        let patch = Layout::of(Map::photo(self.op.patch));
+        let mut filters = Vec::new();
+        for filter in self.projection.columns() {
+            filters.extend((0..filter.len()).map(|at| filter[patch.offset(at)]));
+        }
+        filters
+    }
+
+    /// The tensors of an ordinary embedding that computes the same.
+    pub(super) fn published(&self) -> Vec<Tensor> {
+        let Embedding { patch, grid, projection, class_token, positions } = self.op;
+        let channels = self.bias.len();
+        let [weight, bias] = weight_and_bias(projection);
+        let all_positions = [vec![0.0; channels], self.positions.clone()].concat();
+        vec![
+            Tensor::new(&weight, &[channels, 3, patch, patch], &self.filters()),
+            Tensor::new(&bias, &[channels], &self.bias),
+            Tensor::new(class_token, &[1, 1, channels], &self.class_token),
+            Tensor::new(positions, &[1, 1 + grid * grid, channels], &all_positions),
+        ]
+    }
+
     pub(super) fn write_onnx(
         &self,
         graph: &mut impl OnnxGraph,
@@ -90,12 +114,7 @@ impl FrozenEmbedding {
         let side = self.op.patch;
         let grid = photo.height / side;
         let tokens = 1 + grid * grid;
-        let patch = Layout::of(Map::photo(side));
-        let mut filters = Vec::new();
-        for filter in self.projection.columns() {
-            filters.extend((0..filter.len()).map(|at| filter[patch.offset(at)]));
-        }
-        let filters = graph.floats(&[channels, 3, side, side], &filters);
+        let filters = graph.floats(&[channels, 3, side, side], &self.filters());
         let window =
             ["kernel_shape", "strides"].map(|name| (name, Attribute::Ints(vec![side as i64; 2])));
         let projected = graph.op_with("Conv", &[pixels, &filters], window);

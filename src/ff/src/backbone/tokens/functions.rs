@@ -5,22 +5,39 @@
 use std::f32::consts::{FRAC_1_SQRT_2, LN_2, LOG2_E};
 
 use crate::numerics::reductions::{byte, dot, extremes, nearest, relu, sum};
+use crate::numerics::simd::vectorized;
 use crate::onnx::{Attribute, OnnxGraph, OnnxValue};
 
 const NORM_EPSILON: f32 = 1e-6;
 
-/// LayerNorm without gain and bias.
+/// LayerNorm without gain and bias. Returns one over the standard deviation.
 #[inline(always)]
-pub(in crate::backbone) fn standardize(token: &mut [f32]) {
+pub(super) fn standardize(token: &mut [f32]) -> f32 {
     let count = token.len() as f32;
     let mean = sum(token) / count;
     token.iter_mut().for_each(|x| *x -= mean);
     let inverse = 1.0 / (dot(token, token) / count + NORM_EPSILON).sqrt();
     token.iter_mut().for_each(|x| *x *= inverse);
+    inverse
+}
+
+/// Takes `gradients` back through the [`standardize`] of each token of `inputs`.
+pub(super) fn unstandardize(inputs: &[f32], channels: usize, gradients: &mut [f32]) {
+    let mut token = vec![0.0; channels];
+    let tokens = inputs.chunks_exact(channels).zip(gradients.chunks_exact_mut(channels));
+    vectorized!(for (input, gradients) in tokens {
+        token.copy_from_slice(input);
+        let inverse = standardize(&mut token);
+        let mean = sum(gradients) / channels as f32;
+        let along = dot(gradients, &token) / channels as f32;
+        for (gradient, x) in gradients.iter_mut().zip(&token) {
+            *gradient = (*gradient - mean - x * along) * inverse;
+        }
+    });
 }
 
 /// [`standardize`] and a gain, as a node.
-pub(in crate::backbone) fn write_layer_norm(
+pub(super) fn write_layer_norm(
     graph: &mut impl OnnxGraph,
     tokens: &OnnxValue,
     gain: &[f32],
@@ -43,9 +60,9 @@ fn polynomial<const N: usize>(x: f32, coefficients: [f32; N]) -> f32 {
     value
 }
 
-/// The exact GELU, with the error function of Abramowitz and Stegun, 7.1.28.
+/// The magnitude of `x`, and one over `erfc` of it divided by the root of 2 (Abramowitz and Stegun, 7.1.28).
 #[inline(always)]
-pub(super) fn gelu(x: f32) -> f32 {
+fn size_and_inverse_tail(x: f32) -> [f32; 2] {
     /// Beyond this, GELU is ReLU, and the power would overflow.
     const REACH: f32 = 8.0;
     const COEFFICIENTS: [f32; 7] =
@@ -55,7 +72,24 @@ pub(super) fn gelu(x: f32) -> f32 {
     for _ in 0..4 {
         power *= power;
     }
-    relu(x) - 0.5 * size / power
+    [size, power]
+}
+
+/// The exact GELU.
+#[inline(always)]
+pub(super) fn gelu(x: f32) -> f32 {
+    let [size, inverse_tail] = size_and_inverse_tail(x);
+    relu(x) - 0.5 * size / inverse_tail
+}
+
+/// The same and its derivative.
+#[inline(always)]
+pub(super) fn gelu_with_slope(x: f32) -> [f32; 2] {
+    const DENSITY_AT_ZERO: f32 = 0.398_942_3;
+    let [size, inverse_tail] = size_and_inverse_tail(x);
+    let tail = 0.5 / inverse_tail;
+    let rise = 0.5 - tail + size * DENSITY_AT_ZERO * exp(-0.5 * size * size);
+    [relu(x) - size * tail, 0.5 + rise.copysign(x)]
 }
 
 pub(super) fn write_gelu(graph: &mut impl OnnxGraph, values: &OnnxValue) -> OnnxValue {

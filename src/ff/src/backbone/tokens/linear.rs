@@ -1,36 +1,33 @@
-//! A linear module in 8-bit integers, fused with the LayerNorm before it and the GELU or shortcut after it.
-//!
-//! The class token differs little between photos, so rounding would drown its features. It therefore gets a second row
-//! in each product, which holds the rounding error of the first. For precise features, every token gets one.
+//! A frozen linear module in 8-bit integers, with the LayerNorm before it and the GELU or shortcut after it.
 
-use ffp2p_kernels::COLUMNS;
+use std::borrow::Cow;
+use std::sync::OnceLock;
+
+use ndarray::Array2;
 
 use super::functions::{gelu, standardize, write_gelu, write_layer_norm};
-use super::quantized::{PackedWeights, RowScale, rotate};
+use super::quantized::PackedWeights;
 use crate::network::{NetworkError, Tensor, find_tensor};
-use crate::numerics::kernel::ranges;
-use crate::numerics::reductions::dot;
+use crate::numerics::matrix::{flat, rows};
+use crate::numerics::multiply::multiply_add;
+use crate::numerics::reductions::{add, dot};
 use crate::numerics::simd::vectorized;
 use crate::onnx::{OnnxGraph, OnnxValue};
 use crate::ops::{NormLinearAct, TokenOp, weight_and_bias};
 
-/// Blocks of weights that are multiplied at a time. Narrower panels would scatter the writes of the results.
-const PANEL: usize = 24;
-
-/// The bias of the LayerNorm and the LayerScale are folded into the weights and the bias.
+/// The bias of the LayerNorm is folded into the module's.
 #[derive(Debug, Clone)]
 pub(crate) struct FrozenLinear {
     /// It is not folded, because it shrinks the largest channels before they are rounded.
-    norm_gain: Option<Vec<f32>>,
-    weights: PackedWeights,
-    bias: Vec<f32>,
-    has_gelu: bool,
-}
-
-/// The left factor: a row for each token, and then the second rows.
-struct QuantizedTokens {
-    bytes: Vec<u8>,
-    scales: Vec<RowScale>,
+    pub(super) norm_gain: Option<Vec<f32>>,
+    /// With the LayerScale.
+    pub(super) weights: PackedWeights,
+    /// Without it. They are made for the first backward pass.
+    transposed: OnceLock<PackedWeights>,
+    pub(super) bias: Vec<f32>,
+    /// Ones if there is none.
+    pub(super) layer_scale: Vec<f32>,
+    pub(super) has_gelu: bool,
 }
 
 impl FrozenLinear {
@@ -54,94 +51,130 @@ impl FrozenLinear {
             let shift = find(&shift, &[inputs])?;
             biases.iter_mut().zip(&rows).for_each(|(bias, row)| *bias += dot(row, shift));
         }
-        let gains = match linear.layer_scale {
+        let layer_scale = match linear.layer_scale {
             Some(name) => find(name, &[op.channels])?.to_vec(),
             None => vec![1.0; op.channels],
         };
         Ok(Self {
             norm_gain,
-            weights: vectorized!(PackedWeights::new(&rows, &gains)),
-            bias: biases.iter().zip(&gains).map(|(bias, gain)| bias * gain).collect(),
+            weights: PackedWeights::new(&rows, &layer_scale),
+            transposed: OnceLock::new(),
+            bias: biases,
+            layer_scale,
             has_gelu: linear.has_gelu,
         })
     }
 
-    /// The first of every `period` tokens gets a second row.
-    pub(super) fn run(
-        &self,
-        period: usize,
-        inputs: &[f32],
-        shortcut: Option<&[f32]>,
-        outputs: &mut [f32],
-    ) {
-        let QuantizedTokens { bytes, scales } = vectorized!(self.quantize(period, inputs));
-        let tokens = inputs.len() / self.weights.inputs;
-        let channels = self.bias.len();
-        let starts: Vec<usize> = (0..bytes.len()).step_by(self.weights.inputs).collect();
-        let mut sums = vec![0; starts.len() * PANEL * COLUMNS];
-        for columns in ranges(0..channels, PANEL * COLUMNS) {
-            let blocks = columns.start / COLUMNS..columns.end.div_ceil(COLUMNS);
-            let width = blocks.len() * COLUMNS;
-            let sums = &mut sums[..starts.len() * width];
-            self.weights.factor.multiply((&bytes, &starts), blocks, sums);
-            vectorized!(for token in 0..tokens {
-                let start = token * channels + columns.start;
-                let to = &mut outputs[start..][..columns.len()];
-                to.copy_from_slice(&self.bias[columns.clone()]);
-                self.add_row(&sums[token * width..], scales[token], columns.start, to);
-                if token.is_multiple_of(period) {
-                    let second = tokens + token / period;
-                    self.add_row(&sums[second * width..], scales[second], columns.start, to);
-                }
-                if self.has_gelu {
-                    for x in to.iter_mut() {
-                        *x = gelu(*x);
-                    }
-                }
-                if let Some(shortcut) = shortcut {
-                    to.iter_mut().zip(&shortcut[start..]).for_each(|(sum, x)| *sum += x);
-                }
+    /// The weights after their rounding, without the LayerScale: outputs x inputs.
+    pub(super) fn rounded_weights(&self) -> Array2<f32> {
+        let mut weights = self.weights.unpacked();
+        for (mut row, scale) in weights.rows_mut().into_iter().zip(&self.layer_scale) {
+            if *scale != 0.0 {
+                row /= *scale;
+            }
+        }
+        weights
+    }
+
+    pub(super) fn transposed(&self) -> &PackedWeights {
+        self.transposed.get_or_init(|| {
+            let weights = self.rounded_weights().reversed_axes();
+            let weights = weights.as_standard_layout();
+            let rows: Vec<&[f32]> = flat(&weights).chunks_exact(self.bias.len()).collect();
+            PackedWeights::new(&rows, &vec![1.0; rows.len()])
+        })
+    }
+
+    /// Rows of outputs, times the LayerScale.
+    pub(super) fn scaled(&self, rows: &[f32]) -> Vec<f32> {
+        rows.iter().zip(self.layer_scale.iter().cycle()).map(|(x, scale)| x * scale).collect()
+    }
+
+    /// The tokens as the product reads them.
+    pub(super) fn normalized<'a>(&self, inputs: &'a [f32]) -> Cow<'a, [f32]> {
+        let Some(gain) = &self.norm_gain else { return inputs.into() };
+        let mut tokens = inputs.to_vec();
+        vectorized!(for token in tokens.chunks_exact_mut(gain.len()) {
+            standardize(token);
+            token.iter_mut().zip(gain).for_each(|(x, gain)| *x *= gain);
+        });
+        tokens.into()
+    }
+
+    /// Without the shortcut. `period` is that of [`PackedWeights::add_product`].
+    pub(super) fn run(&self, period: usize, inputs: &[f32], outputs: &mut [f32]) {
+        let bias = self.scaled(&self.bias);
+        outputs.chunks_exact_mut(bias.len()).for_each(|token| token.copy_from_slice(&bias));
+        self.weights.add_product(period, &self.normalized(inputs), outputs);
+        if self.has_gelu {
+            vectorized!(for x in outputs.iter_mut() {
+                *x = gelu(*x);
             });
         }
     }
 
-    #[inline(always)]
-    fn quantize(&self, period: usize, inputs: &[f32]) -> QuantizedTokens {
-        let channels = self.weights.inputs;
-        let tokens = inputs.len() / channels;
-        let mut scales = vec![RowScale::default(); tokens + tokens / period];
-        let mut bytes = vec![0; scales.len() * channels];
-        let mut row = vec![0.0; channels];
-        for (token, input) in inputs.chunks_exact(channels).enumerate() {
-            row.copy_from_slice(input);
-            if let Some(gain) = &self.norm_gain {
-                standardize(&mut row);
-                row.iter_mut().zip(gain).for_each(|(x, gain)| *x *= gain);
-            }
-            rotate(&mut row);
-            scales[token] = RowScale::quantize(&row, &mut bytes[token * channels..]);
-            if token.is_multiple_of(period) {
-                scales[token].subtract(&bytes[token * channels..], &mut row);
-                let second = tokens + token / period;
-                scales[second] = RowScale::quantize(&row, &mut bytes[second * channels..]);
-            }
-        }
-        QuantizedTokens { bytes, scales }
-    }
-
-    /// Adds the floats that a row's integer sums stand for. They are those of the outputs from `first` on.
-    #[inline(always)]
-    fn add_row(&self, sums: &[i32], row: RowScale, first: usize, to: &mut [f32]) {
-        let of_weights = self.weights.scales[first..].iter().zip(&self.weights.sums[first..]);
-        for ((to, sum), (scale, weight_sum)) in to.iter_mut().zip(sums).zip(of_weights) {
-            *to += (*sum as f32 * row.step + weight_sum * row.lowest) * scale;
-        }
-    }
-
-    pub(super) fn write_onnx(&self, graph: &mut impl OnnxGraph, input: &OnnxValue) -> OnnxValue {
+    pub(super) fn write_onnx(
+        &self,
+        graph: &mut impl OnnxGraph,
+        adapter: Option<Adapter<'_>>,
+        input: &OnnxValue,
+    ) -> OnnxValue {
         let normalized = self.norm_gain.as_ref().map(|gain| write_layer_norm(graph, input, gain));
-        let output =
-            self.weights.write_onnx(graph, normalized.as_ref().unwrap_or(input), &self.bias);
+        let input = normalized.as_ref().unwrap_or(input);
+        let bias = self.scaled(&self.bias_with(adapter));
+        let mut output = self.weights.write_onnx(graph, input, &bias);
+        if let Some(Adapter { down, up, .. }) = adapter {
+            let down = down.t();
+            let down = graph.floats(down.shape(), flat(&down.as_standard_layout()));
+            let up = graph.floats(up.shape(), &self.scaled(flat(up)));
+            let reduced = graph.op("MatMul", &[input, &down]);
+            let term = graph.op("MatMul", &[&reduced, &up]);
+            output = graph.op("Add", &[&output, &term]);
+        }
         if self.has_gelu { write_gelu(graph, &output) } else { output }
     }
+
+    pub(super) fn bias_with(&self, adapter: Option<Adapter<'_>>) -> Vec<f32> {
+        let mut bias = self.bias.clone();
+        adapter.iter().for_each(|adapter| add(&mut bias, flat(adapter.bias)));
+        bias
+    }
+
+    /// The tensors of ordinary modules that compute the same.
+    pub(super) fn published(&self, op: NormLinearAct, adapter: Option<Adapter<'_>>) -> Vec<Tensor> {
+        let mut weights = self.rounded_weights();
+        if let Some(Adapter { down, up, .. }) = adapter {
+            multiply_add(up.t(), down.view(), weights.view_mut());
+        }
+        let biases = self.bias_with(adapter);
+        let inputs = weights.ncols();
+        let outputs = biases.len() / op.modules.len();
+        let tensor =
+            |name: &str, shape: &[usize], data: &[f32]| Tensor::new(&op.name(name), shape, data);
+        let mut tensors = Vec::new();
+        for (at, [weight, bias]) in op.modules.iter().copied().map(weight_and_bias).enumerate() {
+            let own = at * outputs..(at + 1) * outputs;
+            tensors.push(tensor(&weight, &[outputs, inputs], flat(&rows(&weights, own.clone()))));
+            tensors.push(tensor(&bias, &[outputs], &biases[own]));
+        }
+        if let Some(([weight, bias], gain)) =
+            op.norm.map(weight_and_bias).zip(self.norm_gain.as_ref())
+        {
+            tensors.push(tensor(&weight, &[inputs], gain));
+            tensors.push(tensor(&bias, &[inputs], &vec![0.0; inputs]));
+        }
+        tensors.extend(op.layer_scale.map(|name| tensor(name, &[outputs], &self.layer_scale)));
+        tensors
+    }
+}
+
+/// What tuning adds to a frozen module: a product of low rank (LoRA; Hu et al. 2021), and a bias.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Adapter<'a> {
+    /// Rank x inputs.
+    pub(crate) down: &'a Array2<f32>,
+    /// Rank x outputs.
+    pub(crate) up: &'a Array2<f32>,
+    /// 1 x outputs.
+    pub(crate) bias: &'a Array2<f32>,
 }

@@ -1,23 +1,25 @@
-//! The operations of a frozen transformer. Each file has the weights, the forward pass and the ONNX nodes of one.
+//! The operations of a transformer. Each file has the frozen weights, the passes and the ONNX nodes of one.
 //!
 //! Rule: a photo's result does not depend on the photos beside it. In a graph, tokens are the rows of a matrix.
 
-mod attention;
+mod adapted;
+pub(crate) mod attention;
 mod embedding;
-pub(super) mod functions;
+mod functions;
 mod linear;
+pub(crate) mod pooling;
 mod quantized;
 #[cfg(test)]
 mod tests;
+#[cfg(test)]
+mod tuning_tests;
 
-use ndarray::Array2;
-
+pub(crate) use self::adapted::{AdaptedLinear, AdapterTape};
 use self::embedding::FrozenEmbedding;
+pub(crate) use self::linear::Adapter;
 use self::linear::FrozenLinear;
 use super::fidelity::Fidelity;
 use crate::network::{NetworkError, Tensor};
-use crate::numerics::Buffers;
-use crate::numerics::matrix::{flat, flat_mut};
 use crate::onnx::{OnnxGraph, OnnxValue};
 use crate::ops::{TokenKind, TokenOp};
 
@@ -27,6 +29,7 @@ pub(crate) enum FrozenTokenOp {
     Embedding(FrozenEmbedding),
     Linear(FrozenLinear),
     Attention { heads: usize },
+    Pooling,
 }
 
 impl FrozenTokenOp {
@@ -37,33 +40,27 @@ impl FrozenTokenOp {
             }
             TokenKind::Linear(linear) => Self::Linear(FrozenLinear::load(op, linear, tensors)?),
             TokenKind::Attention { heads } => Self::Attention { heads },
+            TokenKind::Pooling => Self::Pooling,
         })
     }
 
-    /// `values` are those of the list so far. All matrices have a row per photo.
-    pub(super) fn run(
-        &self,
-        op: &TokenOp,
-        values: &[Array2<f32>],
-        fidelity: Fidelity,
-        buffers: &mut Buffers,
-    ) -> Array2<f32> {
-        let inputs = flat(&values[op.input]);
-        let mut outputs = buffers.take((values[op.input].nrows(), op.output().values()));
-        let to = flat_mut(&mut outputs);
+    /// Its outputs for whole photos, without the shortcut.
+    pub(crate) fn run(&self, op: &TokenOp, fidelity: Fidelity, inputs: &[f32], to: &mut [f32]) {
         match self {
             Self::Embedding(embedding) => embedding.run(op.input_map, inputs, to),
-            Self::Linear(linear) => {
-                let shortcut = op.shortcut().map(|number| flat(&values[number]));
-                let period = match fidelity {
-                    Fidelity::Fast => op.input_map.height,
-                    Fidelity::Precise => 1,
-                };
-                linear.run(period, inputs, shortcut, to);
-            }
+            Self::Linear(linear) => linear.run(fidelity.period(op), inputs, to),
             Self::Attention { heads } => attention::run(op.output(), *heads, inputs, to),
+            Self::Pooling => pooling::run(op.input_map, inputs, to),
         }
-        outputs
+    }
+
+    /// Its tensors under their published names, with the adapter folded in.
+    pub(crate) fn published(&self, op: &TokenOp, adapter: Option<Adapter<'_>>) -> Vec<Tensor> {
+        match (self, op.kind) {
+            (Self::Embedding(embedding), _) => embedding.published(),
+            (Self::Linear(linear), TokenKind::Linear(op)) => linear.published(op, adapter),
+            _ => Vec::new(),
+        }
     }
 
     /// Its nodes, without the shortcut.
@@ -71,11 +68,13 @@ impl FrozenTokenOp {
         &self,
         graph: &mut impl OnnxGraph,
         op: &TokenOp,
+        adapter: Option<Adapter<'_>>,
         input: &OnnxValue,
     ) -> OnnxValue {
         match self {
             Self::Embedding(embedding) => embedding.write_onnx(graph, op.input_map, input),
-            Self::Linear(linear) => linear.write_onnx(graph, input),
+            Self::Linear(linear) => linear.write_onnx(graph, adapter, input),
+            Self::Pooling => pooling::write_onnx(graph, op.input_map, input),
             Self::Attention { heads } => attention::write_onnx(graph, op.output(), *heads, input),
         }
     }

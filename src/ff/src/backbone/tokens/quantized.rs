@@ -2,18 +2,28 @@
 //!
 //! A few channels of a token are far larger than the rest, and would leave those only a few steps. So both factors are
 //! first rotated by a Hadamard matrix, which spreads each channel over many and keeps the product (Ashkboos et al. 2024).
+//!
+//! The class token differs little between photos, so rounding would drown its features. It therefore gets a second row
+//! in each product, which holds the rounding error of the first. For precise answers, every token gets one.
 
 use std::array;
 use std::iter::successors;
 
 use ffp2p_kernels::{COLUMNS, FixedFactor, Kernel, Line, TERMS};
+use ndarray::Array2;
 
 use crate::layer::quantized::rounding::{TOP, magnitude, scales};
+use crate::numerics::kernel::ranges;
+use crate::numerics::matrix::flat_mut;
 use crate::numerics::reductions::{byte, extremes, largest};
+use crate::numerics::simd::vectorized;
 use crate::onnx::{OnnxGraph, OnnxValue};
 
 /// The rotation mixes slices of whole registers, so it needs no shuffles.
 const LANES: usize = 8;
+
+/// Blocks of weights that are multiplied at a time. Narrower panels would scatter the writes of the results.
+const PANEL: usize = 24;
 
 /// The distances between the values that each round of the rotation combines.
 fn strides(channels: usize) -> impl Iterator<Item = usize> {
@@ -28,7 +38,7 @@ fn hadamard_order(channels: usize) -> usize {
 
 /// The fast Walsh-Hadamard transform of a row's slices.
 #[inline(always)]
-pub(super) fn rotate(row: &mut [f32]) {
+fn rotate(row: &mut [f32]) {
     for stride in strides(row.len()) {
         for pair in row.chunks_exact_mut(2 * stride) {
             let (lower, upper) = pair.split_at_mut(stride);
@@ -51,15 +61,15 @@ fn butterflies(lower: &mut [f32], upper: &mut [f32]) {
 
 /// A row's values are `lowest` plus `step` times its bytes.
 #[derive(Debug, Clone, Copy, Default)]
-pub(super) struct RowScale {
-    pub(super) lowest: f32,
-    pub(super) step: f32,
+struct RowScale {
+    lowest: f32,
+    step: f32,
 }
 
 impl RowScale {
     /// Rounds a row to numbers of 0 to 127.
     #[inline(always)]
-    pub(super) fn quantize(row: &[f32], bytes: &mut [u8]) -> Self {
+    fn quantize(row: &[f32], bytes: &mut [u8]) -> Self {
         let [lowest, highest] = extremes(row);
         let (step, inverse) = scales(magnitude(highest - lowest), TOP);
         for (to, x) in bytes.iter_mut().zip(row) {
@@ -71,27 +81,58 @@ impl RowScale {
 
     /// Leaves in a row what its rounding to `bytes` has lost.
     #[inline(always)]
-    pub(super) fn subtract(self, bytes: &[u8], row: &mut [f32]) {
+    fn subtract(self, bytes: &[u8], row: &mut [f32]) {
         for (x, byte) in row.iter_mut().zip(bytes) {
             *x -= self.lowest + self.step * f32::from(*byte);
         }
     }
 }
 
+/// The left factor: a row for each token, and then the second rows.
+struct QuantizedTokens {
+    bytes: Vec<u8>,
+    scales: Vec<RowScale>,
+}
+
+impl QuantizedTokens {
+    #[inline(always)]
+    fn new(inputs: &[f32], channels: usize, period: usize) -> Self {
+        let tokens = inputs.len() / channels;
+        let mut scales = vec![RowScale::default(); tokens + tokens / period];
+        let mut bytes = vec![0; scales.len() * channels];
+        let mut row = vec![0.0; channels];
+        for (token, input) in inputs.chunks_exact(channels).enumerate() {
+            row.copy_from_slice(input);
+            rotate(&mut row);
+            scales[token] = RowScale::quantize(&row, &mut bytes[token * channels..]);
+            if token.is_multiple_of(period) {
+                scales[token].subtract(&bytes[token * channels..], &mut row);
+                let second = tokens + token / period;
+                scales[second] = RowScale::quantize(&row, &mut bytes[second * channels..]);
+            }
+        }
+        Self { bytes, scales }
+    }
+}
+
 /// A matrix of weights, rotated, rounded and packed for the kernels.
 #[derive(Debug, Clone)]
 pub(super) struct PackedWeights {
-    pub(super) inputs: usize,
-    pub(super) factor: FixedFactor,
+    inputs: usize,
+    factor: FixedFactor,
     /// For each output, the scale of its bytes and their sum.
-    pub(super) scales: Vec<f32>,
-    pub(super) sums: Vec<f32>,
+    scales: Vec<f32>,
+    sums: Vec<f32>,
 }
 
 impl PackedWeights {
     /// `rows` has the weights of each output, which `gains` multiply. Their length is a multiple of [`TERMS`].
-    #[inline(always)]
     pub(super) fn new(rows: &[&[f32]], gains: &[f32]) -> Self {
+        vectorized!(Self::pack(rows, gains))
+    }
+
+    #[inline(always)]
+    fn pack(rows: &[&[f32]], gains: &[f32]) -> Self {
         let inputs = rows[0].len();
         let words = inputs / TERMS;
         let mut lines = vec![Line::default(); rows.len().div_ceil(COLUMNS) * words];
@@ -116,6 +157,66 @@ impl PackedWeights {
         Self { inputs, factor, scales: output_scales, sums }
     }
 
+    /// Adds the product of tokens with these weights to `outputs`. The first of every `period` tokens gets a second row.
+    pub(super) fn add_product(&self, period: usize, inputs: &[f32], outputs: &mut [f32]) {
+        let QuantizedTokens { bytes, scales } =
+            vectorized!(QuantizedTokens::new(inputs, self.inputs, period));
+        let tokens = inputs.len() / self.inputs;
+        let channels = self.scales.len();
+        let starts: Vec<usize> = (0..bytes.len()).step_by(self.inputs).collect();
+        let mut sums = vec![0; starts.len() * PANEL * COLUMNS];
+        for columns in ranges(0..channels, PANEL * COLUMNS) {
+            let blocks = columns.start / COLUMNS..columns.end.div_ceil(COLUMNS);
+            let width = blocks.len() * COLUMNS;
+            let sums = &mut sums[..starts.len() * width];
+            self.factor.multiply((&bytes, &starts), blocks, sums);
+            vectorized!(for token in 0..tokens {
+                let to = &mut outputs[token * channels..][columns.clone()];
+                self.add_row(&sums[token * width..], scales[token], columns.start, to);
+                if token.is_multiple_of(period) {
+                    let second = tokens + token / period;
+                    self.add_row(&sums[second * width..], scales[second], columns.start, to);
+                }
+            });
+        }
+    }
+
+    /// Adds the floats that a row's integer sums stand for. They are those of the outputs from `first` on.
+    #[inline(always)]
+    fn add_row(&self, sums: &[i32], row: RowScale, first: usize, to: &mut [f32]) {
+        let of_weights = self.scales[first..].iter().zip(&self.sums[first..]);
+        for ((to, sum), (scale, weight_sum)) in to.iter_mut().zip(sums).zip(of_weights) {
+            *to += (*sum as f32 * row.step + weight_sum * row.lowest) * scale;
+        }
+    }
+
+    /// Outputs x inputs, still rotated.
+    fn bytes(&self) -> Vec<u8> {
+        let mut bytes = Vec::new();
+        for output in 0..self.scales.len() {
+            let block = output / COLUMNS;
+            for mut line in self.factor.blocks(block..block + 1).iter().copied() {
+                bytes.extend(line.words()[output % COLUMNS].to_le_bytes());
+            }
+        }
+        bytes
+    }
+
+    /// The floats that give the same products: outputs x inputs.
+    pub(super) fn unpacked(&self) -> Array2<f32> {
+        let mut weights = Array2::zeros((self.scales.len(), self.inputs));
+        let rows = flat_mut(&mut weights).chunks_exact_mut(self.inputs);
+        for ((row, bytes), scale) in
+            rows.zip(self.bytes().chunks_exact(self.inputs)).zip(&self.scales)
+        {
+            row.iter_mut()
+                .zip(bytes)
+                .for_each(|(to, byte)| *to = scale * f32::from(byte.cast_signed()));
+            rotate(row);
+        }
+        weights
+    }
+
     /// The rotation of `tokens` and their product with these weights. The tokens are not rounded.
     pub(super) fn write_onnx(
         &self,
@@ -132,14 +233,8 @@ impl PackedWeights {
         let slices = graph.reshape_samples(tokens, &[order, self.inputs / order]);
         let rotated = graph.op("MatMul", &[&hadamard, &slices]);
         let rotated = graph.reshape_samples(&rotated, &[self.inputs]);
-        let mut bytes = Vec::new();
-        for output in 0..self.scales.len() {
-            let block = output / COLUMNS;
-            for mut line in self.factor.blocks(block..block + 1).iter().copied() {
-                bytes.extend(line.words()[output % COLUMNS].to_le_bytes());
-            }
-        }
-        let weights = graph.quantized(&[self.scales.len(), self.inputs], bytes, &self.scales);
+        let weights =
+            graph.quantized(&[self.scales.len(), self.inputs], self.bytes(), &self.scales);
         let bias = graph.floats(&[bias.len()], bias);
         graph.linear(&[&rotated, &weights, &bias])
     }

@@ -24,12 +24,12 @@ fn reference() -> Reference {
     serde_json::from_str(include_str!("reference.json")).unwrap()
 }
 
-fn made_up(name: &str, count: usize) -> impl Iterator<Item = f32> + use<> {
+pub(super) fn made_up(name: &str, count: usize) -> impl Iterator<Item = f32> + use<> {
     let first: u64 = name.bytes().map(u64::from).sum();
     (first..).take(count).map(|at| ((at * at % 1009 * 31 + at * 7) % 2003) as f32 / 1001.0 - 1.0)
 }
 
-fn tensors() -> Vec<Tensor> {
+pub(super) fn tensors() -> Vec<Tensor> {
     let tensor = |(name, shape): (String, Vec<usize>)| {
         let size = if [2, 4].contains(&shape.len()) { 0.2 } else { 1.0 };
         let data = made_up(&name, shape.iter().product()).map(|x| size * x).collect();

@@ -8,7 +8,7 @@ use super::{GradientSums, Mode, Pass, Record};
 use crate::layer::pooling::{pool_overlapping, unpool_overlapping};
 use crate::layer::{ArgmaxIndices, Backward, ProductSpec, SavedTensors};
 use crate::numerics::Buffers;
-use crate::numerics::matrix::{flat, flat_mut};
+use crate::numerics::matrix::flat;
 use crate::numerics::workers::Phase;
 use crate::ops::{ConvNormAct, Indices};
 use crate::optimizer::{Group, Rule};
@@ -114,9 +114,9 @@ impl<'a> Step<'a> {
         let saved = Saved { of_product, norm, normalized, dropout_scale, pooling_argmax };
         if matches!(mode, Mode::Inference) {
             saved.recycle(cx.buffers);
-            return Record { outputs, saved: None };
+            return Record { outputs, saved: None, tapes: Vec::new() };
         }
-        Record { outputs, saved: Some(saved) }
+        Record { outputs, saved: Some(saved), tapes: Vec::new() }
     }
 
     /// Updates the parameters, given the `gradients` of the outputs, and adds those of the inputs to `sums`.
@@ -141,9 +141,7 @@ impl<'a> Step<'a> {
             cx.buffers.give(mem::replace(&mut gradients, unpooled));
         }
         if let Some(shortcut) = op.shortcut {
-            let mut copy = cx.buffers.take(gradients.dim());
-            flat_mut(&mut copy).copy_from_slice(flat(&gradients));
-            sums.add(cx, shortcut, copy);
+            sums.add_copy(cx, shortcut, &gradients);
         }
         self.train_norm(cx, state, rule, saved, &mut gradients);
         if let Some(input_gradients) = self.train_product(cx, state, rule, saved, gradients) {

@@ -3,20 +3,20 @@
 //! Rule: the gradient crosses the operations of a layer and its head, and stops at the layer's input.
 
 mod conv_norm_act;
+mod tokens;
 
 use ndarray::Array2;
 
 use super::Context;
 use super::dropout::Dropout;
 use super::state::ShardState;
+use crate::backbone::tokens::AdapterTape;
 use crate::numerics::matrix::{flat, flat_mut};
 use crate::numerics::simd::vectorized;
 use crate::numerics::workers::Phase;
 use crate::ops::{INPUT, Op};
 use crate::optimizer::{ParameterSpec, Rule};
 use crate::spec::{WiredOp, Wiring};
-
-const ONLY_FROZEN: &str = "a transformer has no letter in --layers, so no spec trains it";
 
 /// How a list of operations is run.
 #[derive(Clone, Copy)]
@@ -33,6 +33,8 @@ struct Record {
     outputs: Array2<f32>,
     /// What a convolution's backward pass needs besides its inputs and outputs.
     saved: Option<conv_norm_act::Saved>,
+    /// The same for each part of an operation on tokens.
+    tapes: Vec<AdapterTape>,
 }
 
 /// The forward pass of a list of operations, which is the tape of the backward pass.
@@ -98,13 +100,26 @@ impl<'a> Pass<'a> {
                 }
                 Op::AveragePool { input, pooling } => {
                     let outputs = pooling.forward(self.value(*input), cx.buffers, cx.workers);
-                    Record { outputs, saved: None }
+                    Record { outputs, saved: None, tapes: Vec::new() }
                 }
-                Op::Tokens(_) => unreachable!("{ONLY_FROZEN}"),
+                Op::Tokens(op) => tokens::Step::new(&self, op, cx.spec, cx.shard.layer, at)
+                    .forward(cx, state, mode),
             };
+            if matches!(mode, Mode::Inference) {
+                self.recycle_unread(cx, at + 1);
+            }
             self.records.push(record);
         }
         self
+    }
+
+    /// Recycles the outputs that no operation from `next` on reads.
+    fn recycle_unread(&mut self, cx: &mut Context<'_>, next: usize) {
+        for (number, record) in (1..).zip(&mut self.records) {
+            if !self.ops[next..].iter().any(|later| later.op.reads(number)) {
+                cx.buffers.give(std::mem::take(&mut record.outputs));
+            }
+        }
     }
 
     /// Trains every operation, given the gradients of the outputs. Returns those of a head's inputs.
@@ -131,7 +146,10 @@ impl<'a> Pass<'a> {
                     cx.buffers.give(gradients);
                     sums.add(cx, *input, input_gradients);
                 }
-                Op::Tokens(_) => unreachable!("{ONLY_FROZEN}"),
+                Op::Tokens(op) => {
+                    let step = tokens::Step::new(self, op, cx.spec, cx.shard.layer, at);
+                    step.backward(cx, state, rule, record, gradients, &mut sums);
+                }
             }
         }
         sums.by_value.swap_remove(INPUT)
@@ -140,7 +158,7 @@ impl<'a> Pass<'a> {
     /// Recycles everything but the outputs of the last operation.
     pub(crate) fn finish(mut self, cx: &mut Context<'_>) -> Array2<f32> {
         let last = self.records.last_mut().map(|record| std::mem::take(&mut record.outputs));
-        for Record { outputs, saved } in self.records {
+        for Record { outputs, saved, .. } in self.records {
             if let Some(saved) = saved {
                 saved.recycle(cx.buffers);
             }
@@ -156,6 +174,12 @@ struct GradientSums {
 }
 
 impl GradientSums {
+    fn add_copy(&mut self, cx: &mut Context<'_>, number: usize, more: &Array2<f32>) {
+        let mut copy = cx.buffers.take(more.dim());
+        flat_mut(&mut copy).copy_from_slice(flat(more));
+        self.add(cx, number, copy);
+    }
+
     fn add(&mut self, cx: &mut Context<'_>, number: usize, more: Array2<f32>) {
         match &mut self.by_value[number] {
             Some(sums) => {

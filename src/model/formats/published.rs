@@ -1,4 +1,4 @@
-//! A tuned model as the weights of its pretrained network in timm and torchvision. The heads of the lower stages are left out.
+//! A tuned model as the weights of its pretrained network under their published names. The heads of the lower stages are left out.
 
 use std::{
     collections::BTreeMap,
@@ -6,14 +6,13 @@ use std::{
 };
 
 use super::safetensors::write_safetensors;
-use crate::ff::{Network, Tensor};
+use crate::ff::Tensor;
 
-pub(crate) fn write_timm(
+pub(crate) fn write_published(
     file: &mut impl Write,
-    network: &Network,
+    tensors: &[Tensor],
     metadata: &BTreeMap<String, String>,
 ) -> io::Result<()> {
-    let tensors = network.to_published().unwrap_or_default();
     let mut metadata = metadata.clone();
     // These describe the tensors of ffp2p's own file.
     metadata.retain(|key, _| !["ffp2p.spec", "ffp2p.model"].contains(&key.as_str()));

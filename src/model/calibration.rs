@@ -3,35 +3,56 @@
 
 use ndarray::Array2;
 
+use crate::ff::Answers;
+
 /// The temperatures that are tried, in hundredths, and the step between them in percent.
 const COLDEST: u16 = 25;
 const HOTTEST: u16 = 800;
 const STEP: u16 = 6;
 
 /// A model's answers for samples that it has not learnt.
-pub(super) struct HeldOut {
+pub(crate) struct HeldOut {
     logits: Array2<f64>,
     labels: Vec<u8>,
 }
 
 impl HeldOut {
-    pub(super) fn new(probabilities: &Array2<f32>, labels: Vec<u8>) -> Self {
+    pub(crate) fn new(probabilities: &Array2<f32>, labels: Vec<u8>) -> Self {
         let logits = probabilities
             .mapv(|probability| libm::log(f64::from(probability.max(f32::MIN_POSITIVE))));
         Self { logits, labels }
+    }
+
+    pub(crate) fn correct(&self) -> usize {
+        let answers = Answers::labels(&self.logits.mapv(|logit| logit as f32));
+        answers.iter().zip(&self.labels).filter(|(answer, label)| answer == label).count()
+    }
+
+    /// The Brier score of each calibrated answer, from 0 to 255. It says more than right or wrong, and unlike the
+    /// cross-entropy it is not ruled by one wrong label.
+    pub(crate) fn errors(&self, fit: Fit) -> Vec<u8> {
+        let mut errors = Vec::new();
+        for (logits, label) in self.logits.rows().into_iter().zip(&self.labels) {
+            let mut shares =
+                logits.mapv(|logit| libm::exp(logit * 100.0 / f64::from(fit.hundredths)));
+            shares /= shares.iter().sum::<f64>();
+            shares[usize::from(*label)] -= 1.0;
+            errors.push((127.5 * shares.iter().map(|x| x * x).sum::<f64>()).round() as u8);
+        }
+        errors
     }
 }
 
 /// The best temperature, and the mean cross-entropy with it.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub(super) struct Fit {
-    pub(super) hundredths: u16,
-    pub(super) loss: f64,
+pub(crate) struct Fit {
+    pub(crate) hundredths: u16,
+    pub(crate) loss: f64,
 }
 
 impl Fit {
     /// With `is_balanced`, each class counts the same, however many samples it has.
-    pub(super) fn of(folds: &[HeldOut], is_balanced: bool) -> Self {
+    pub(crate) fn of(folds: &[HeldOut], is_balanced: bool) -> Self {
         let samples =
             || folds.iter().flat_map(|fold| fold.logits.rows().into_iter().zip(&fold.labels));
         let mut counts = [0.0; 1 << u8::BITS];

@@ -2,6 +2,8 @@
 //!
 //! Rule: its gradient never reaches another shard.
 
+pub(super) mod joint;
+
 use ndarray::{Array2, ArrayView2};
 
 use super::Context;

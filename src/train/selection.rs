@@ -3,17 +3,14 @@
 //! Rule: they see only the training split, and their result is part of the spec. So the test score stays honest,
 //! and every peer, even one without the data, exports the same file.
 
-mod temperature;
-
 use crate::{
-    data::{Column, Data, gather},
+    data::{Column, Data, Fold, gather},
     ff::{Answers, Inline, Objective, Pretrained},
-    model::OodDetector,
+    model::{Fit, HeldOut, OodDetector},
     spec::{MAX_SPEC_BYTES, Placement, Run, Spec, SpecBuilder},
     system::pool::Pool,
     train::{schedule::Schedule, sequential::Sequential},
 };
-use temperature::{Fit, HeldOut};
 
 /// Each trial holds out one of this many folds.
 const FOLDS: usize = 5;
@@ -95,9 +92,7 @@ fn best_trial(run: &Run, may_shorten: bool) -> Option<(u64, Fit)> {
     let used = ENOUGH_SAMPLES.div_ceil(data.shape().train as usize / FOLDS);
     let used = used.min(ENOUGH_MACS.div_ceil(macs.max(1)).min(FOLDS as u64) as usize);
     let folds = data.folds(FOLDS).into_iter().take(used);
-    let folds: Vec<TrainingFold> = folds
-        .map(|fold| TrainingFold { learnt: data.part(&fold.learnt, 1), held_out: fold.held_out })
-        .collect();
+    let folds: Vec<TrainingFold> = folds.map(|fold| TrainingFold::new(data, &fold)).collect();
     let pool = Pool::new(Pool::default_threads(1).min(used));
     let mut best = None::<(u64, Fit)>;
     let mut worse = 0;
@@ -118,14 +113,18 @@ fn best_trial(run: &Run, may_shorten: bool) -> Option<(u64, Fit)> {
 }
 
 /// The samples that a trial learns from in one fold, and those that it holds out.
-struct TrainingFold {
+pub(super) struct TrainingFold {
     learnt: Data,
     held_out: Vec<u32>,
 }
 
 impl TrainingFold {
+    pub(super) fn new(data: &Data, fold: &Fold) -> Self {
+        Self { learnt: data.part(&fold.learnt, 1), held_out: fold.held_out.clone() }
+    }
+
     /// `None` if the settings do not fit the smaller set, or the training diverges.
-    fn run(&self, whole: &Run, epochs: u64) -> Option<HeldOut> {
+    pub(super) fn run(&self, whole: &Run, epochs: u64) -> Option<HeldOut> {
         let mut settings = SpecBuilder::of(&whole.spec).epochs(epochs);
         settings.batch_size = settings.batch_size.min(Some(self.learnt.shape().train as usize));
         settings.chapter_steps = None;

@@ -1,0 +1,34 @@
+//! The frozen weights of a network with adapters. Its spec names their file, and no checkpoint or model contains them.
+
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+
+use super::{
+    error::FeaturesError,
+    weights::{parse, weights_file},
+};
+use crate::{data::BackboneId, ff::FrozenNetwork, spec::Spec};
+
+/// The weights that were used last. Rounding and packing them takes longer than many photos.
+static LATEST: Mutex<Option<(BackboneId, Arc<FrozenNetwork>)>> = Mutex::new(None);
+
+/// Loads them from the cache for this spec and all its clones, unless it has them or needs none.
+pub(crate) fn attach_frozen(spec: &Spec) -> Result<(), FeaturesError> {
+    let layers = &spec.network.layers;
+    let (Some(id), Some(pretrained), None) =
+        (spec.frozen_weights(), layers.pretrained(), layers.frozen())
+    else {
+        return Ok(());
+    };
+    let mut latest = LATEST.lock();
+    let network = match latest.take_if(|(loaded, _)| loaded == id) {
+        Some((_, network)) => network,
+        None => parse(pretrained, &weights_file(id)?)
+            .map_err(|reason| FeaturesError::File { path: id.hash().into(), reason })?
+            .into(),
+    };
+    layers.attach(Arc::clone(&network));
+    *latest = Some((id.clone(), network));
+    Ok(())
+}

@@ -1,0 +1,33 @@
+//! The quick model that a tuning has to beat, and the training photos that are held out to decide that.
+
+use serde::{Deserialize, Serialize};
+
+use crate::backbone_id::BackboneId;
+
+/// A quick model, as the spec of a tuning records it.
+#[doc(hidden)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Baseline {
+    /// Its file. It is cached and handed to peers as pretrained weights are.
+    pub file: BackboneId,
+    /// The numbers of the held-out photos, in ascending order, and their labels.
+    pub held_out: Vec<u32>,
+    pub labels: Vec<u8>,
+    /// For each, the error of a quick model that was trained without them, from 0 to 255.
+    pub errors: Vec<u8>,
+    /// How many of them that model got right.
+    pub correct: usize,
+}
+
+impl Baseline {
+    /// Whether an untrusted record is well formed.
+    pub fn is_sound(&self, classes: usize) -> bool {
+        let count = self.held_out.len();
+        count > 0
+            && self.file.is_sound()
+            && self.held_out.is_sorted_by(|a, b| a < b)
+            && [self.labels.len(), self.errors.len()] == [count; 2]
+            && self.labels.iter().all(|label| usize::from(*label) < classes)
+    }
+}

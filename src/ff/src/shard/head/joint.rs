@@ -1,0 +1,144 @@
+//! The head that answers for a network with adapters: a linear regression on the pooled outputs of all groups.
+//!
+//! It learns by affine projection (Ozeki and Umeda 1984). That comes close to a ridge regression in few passes, where
+//! gradient descent does not, and it keeps no samples.
+//!
+//! Rule: no gradient leaves it.
+
+use std::ops::Range;
+
+use ndarray::{Array2, ArrayView2};
+
+use crate::backbone::tokens::pooling;
+use crate::numerics::Inline;
+use crate::numerics::kernel::ranges;
+use crate::numerics::matrix::{flat, flat_mut, rows};
+use crate::numerics::multiply::multiply_add;
+use crate::numerics::product::times;
+use crate::shard::batch_norm::scale;
+use crate::shard::state::ShardState;
+use crate::shard::{Activations, Context};
+use crate::spec::{JointPlace, NetworkSpec};
+
+/// The score that a sample's class is to get. The others are to get 0.
+const TARGET: f32 = 8.0;
+
+/// Samples that are fitted together.
+const BLOCK: usize = 16;
+
+/// The ridge of such a fit, for each feature.
+const RIDGE: f32 = 0.125;
+
+/// The share of a step in the running means.
+const AVERAGING: f32 = 0.05;
+
+/// What a layer passes up. Beside its states, a group has the pooled outputs of all groups so far.
+pub(in crate::shard) fn passed_up(
+    cx: &Context<'_>,
+    states: Array2<f32>,
+    below: &Array2<f32>,
+) -> Activations {
+    let mut logits = below.clone();
+    if cx.spec.layers.has_adapters() {
+        let map = cx.spec.output(cx.shard);
+        let first = cx.spec.pooled_features(cx.shard.layer);
+        let all = flat_mut(&mut logits).chunks_exact_mut(below.ncols());
+        for (tokens, all) in flat(&states).chunks_exact(map.values()).zip(all) {
+            pooling::run(map, tokens, &mut all[first..]);
+        }
+    }
+    Activations { states, logits }
+}
+
+impl ShardState {
+    /// N x classes, for N x features.
+    pub(in crate::shard) fn joint_logits(
+        &self,
+        place: &JointPlace,
+        features: &Array2<f32>,
+    ) -> Array2<f32> {
+        self.joint_scores(place, self.standardized(place, features).view())
+    }
+
+    fn joint_scores(&self, place: &JointPlace, standardized: ArrayView2<'_, f32>) -> Array2<f32> {
+        times(standardized, self.parameter(place.weights).value.t(), &Inline)
+            + &self.parameter(place.bias).value
+    }
+
+    fn standardized(&self, place: &JointPlace, features: &Array2<f32>) -> Array2<f32> {
+        let (means, variances) =
+            self.statistics[place.statistics.clone()].split_at(features.ncols());
+        let scales: Vec<f32> = variances.iter().copied().map(scale).collect();
+        Array2::from_shape_fn(features.dim(), |(row, at)| {
+            (features[[row, at]] - means[at]) * scales[at]
+        })
+    }
+
+    pub(in crate::shard) fn train_joint(
+        &mut self,
+        spec: &NetworkSpec,
+        place: &JointPlace,
+        features: &Array2<f32>,
+        labels: &[u8],
+    ) {
+        let target = |(row, class): (usize, usize)| {
+            if usize::from(labels[row]) == class { TARGET } else { 0.0 }
+        };
+        let targets = Array2::from_shape_fn((labels.len(), spec.classes), target);
+        self.update_means(place, features, &targets);
+        let standardized = self.standardized(place, features);
+        let rate = rate(spec.last_fit(), self.step);
+        for block in ranges(0..labels.len(), BLOCK) {
+            let samples = rows(&standardized, block.clone());
+            let mut errors = (&rows(&targets, block) - &self.joint_scores(place, samples)) * rate;
+            let mut gram = times(samples, samples.t(), &Inline);
+            gram.diag_mut().mapv_inplace(|square| square + RIDGE * features.ncols() as f32);
+            solve(gram, &mut errors);
+            multiply_add(errors.t(), samples, self.parameter_mut(place.weights).value.view_mut());
+        }
+    }
+
+    /// A regression passes through the means of its features and targets, so the bias is the mean target.
+    fn update_means(&mut self, place: &JointPlace, features: &Array2<f32>, targets: &Array2<f32>) {
+        let share = AVERAGING.max(1.0 / (self.step + 1) as f32);
+        let (means, variances) =
+            self.statistics[place.statistics.clone()].split_at_mut(features.ncols());
+        blend(means, features, share);
+        let square = |(row, at): (usize, usize)| {
+            (features[[row, at]] - means[at]) * (features[[row, at]] - means[at])
+        };
+        blend(variances, &Array2::from_shape_fn(features.dim(), square), share);
+        blend(flat_mut(&mut self.parameter_mut(place.bias).value), targets, share);
+    }
+}
+
+/// The share of its errors that a step corrects. It falls during the last fit, so that the noise of single steps fades.
+fn rate(last_fit: Range<u64>, step: u64) -> f32 {
+    if !last_fit.contains(&step) {
+        return 1.0;
+    }
+    (last_fit.end - step) as f32 / (last_fit.end - last_fit.start) as f32
+}
+
+/// Gives the mean of the rows this share of `running`.
+fn blend(running: &mut [f32], rows: &Array2<f32>, share: f32) {
+    let weight = share / rows.nrows() as f32;
+    running.iter_mut().for_each(|mean| *mean *= 1.0 - share);
+    for row in flat(rows).chunks_exact(rows.ncols()) {
+        running.iter_mut().zip(row).for_each(|(mean, x)| *mean += weight * x);
+    }
+}
+
+/// Replaces `right` with the solution of `left x = right`. `left` is positive definite, and so needs no pivoting.
+fn solve(mut left: Array2<f32>, right: &mut Array2<f32>) {
+    for pivot in 0..left.nrows() {
+        let column = left.column(pivot).to_vec();
+        for side in [&mut left, &mut *right] {
+            let unit = &side.row(pivot) / column[pivot];
+            for (mut row, factor) in side.rows_mut().into_iter().zip(&column) {
+                row.scaled_add(-factor, &unit);
+            }
+            side.row_mut(pivot).assign(&unit);
+        }
+    }
+}

@@ -1,0 +1,157 @@
+//! The forward and backward pass of a [`TokenOp`]. Matrices have a row per photo.
+//!
+//! Rule: a mini-batch is cut into parts by its shape alone, and their gradients are added in order. So threads change no sum.
+
+use ndarray::Array2;
+
+use super::{GradientSums, Mode, Pass, Record};
+use crate::backbone::Fidelity;
+use crate::backbone::tokens::{AdaptedLinear, AdapterTape, FrozenTokenOp, attention, pooling};
+use crate::numerics::matrix::{flat, flat_mut};
+use crate::numerics::reductions::add;
+use crate::numerics::workers::{Phase, each};
+use crate::ops::{TokenKind, TokenOp};
+use crate::optimizer::Rule;
+use crate::shard::Context;
+use crate::shard::state::ShardState;
+use crate::spec::{NetworkSpec, Precision, WiredOp};
+
+/// A part has whole photos, and about this many tokens, so that it stays in the processor's cache.
+const PART_TOKENS: usize = 100;
+
+/// The operation within a pass.
+pub(super) struct Step<'a> {
+    pass: &'a Pass<'a>,
+    op: &'a TokenOp,
+    wired: &'a WiredOp,
+    /// `None` if the network's frozen weights were not attached.
+    frozen: Option<&'a FrozenTokenOp>,
+    fidelity: Fidelity,
+    /// Photos of a part.
+    photos: usize,
+}
+
+impl<'a> Step<'a> {
+    /// `op` is operation number `at` of the pass through this layer.
+    pub(super) fn new(
+        pass: &'a Pass<'a>,
+        op: &'a TokenOp,
+        spec: &'a NetworkSpec,
+        layer: usize,
+        at: usize,
+    ) -> Self {
+        let frozen = match op.kind {
+            TokenKind::Pooling => Some(&FrozenTokenOp::Pooling),
+            TokenKind::Embedding(_) | TokenKind::Linear(_) | TokenKind::Attention { .. } => {
+                spec.layers.frozen().and_then(|frozen| frozen.token_op(layer, at))
+            }
+        };
+        let is_fast = spec.layers.products() == Precision::I8;
+        let fidelity = if is_fast { Fidelity::Fast } else { Fidelity::Precise };
+        let photos = (PART_TOKENS / op.input_map.height).max(1);
+        Self { pass, op, wired: &pass.ops[at], frozen, fidelity, photos }
+    }
+
+    fn adapted(&self, state: &'a ShardState) -> Option<AdaptedLinear<'a>> {
+        let FrozenTokenOp::Linear(linear) = self.frozen? else { return None };
+        Some(AdaptedLinear::new(linear, state.adapter(self.wired)?))
+    }
+
+    /// Part number `at` of a value.
+    fn part(&self, number: usize, at: usize) -> &[f32] {
+        let value = self.pass.value(number);
+        flat(value).chunks(self.photos * value.ncols()).nth(at).unwrap_or_default()
+    }
+
+    pub(super) fn forward(
+        &self,
+        cx: &mut Context<'_>,
+        state: &'a ShardState,
+        mode: Mode<'_>,
+    ) -> Record {
+        let op = self.op;
+        let count = self.pass.value(op.input).nrows();
+        let mut outputs = cx.buffers.take((count, op.output().values()));
+        let adapted = self.adapted(state);
+        let mut tapes = Vec::new();
+        tapes.resize_with(count.div_ceil(self.photos), AdapterTape::default);
+        let parts = flat_mut(&mut outputs).chunks_mut(self.photos * op.output().values());
+        each(cx.workers, parts.zip(&mut tapes).enumerate(), |(at, (to, tape))| {
+            let inputs = self.part(op.input, at);
+            match (&adapted, self.frozen) {
+                (Some(adapted), _) => *tape = adapted.forward(self.fidelity.period(op), inputs, to),
+                (None, Some(frozen)) => frozen.run(op, self.fidelity, inputs, to),
+                (None, None) => to.fill(f32::NAN),
+            }
+            op.shortcut().into_iter().for_each(|shortcut| add(to, self.part(shortcut, at)));
+        });
+        if matches!(mode, Mode::Inference) {
+            tapes.clear();
+        }
+        Record { outputs, saved: None, tapes }
+    }
+
+    /// Updates the adapter, given the `gradients` of the outputs, and adds those of the inputs to `sums`.
+    pub(super) fn backward(
+        &self,
+        cx: &mut Context<'_>,
+        state: &mut ShardState,
+        rule: &Rule,
+        record: &Record,
+        mut gradients: Array2<f32>,
+        sums: &mut GradientSums,
+    ) {
+        let Self { pass, op, .. } = *self;
+        if let Some(shortcut) = op.shortcut().filter(|number| pass.needs_gradients(*number)) {
+            sums.add_copy(cx, shortcut, &gradients);
+        }
+        pass.mark(cx, Phase::Gradient);
+        let passes_on = pass.needs_gradients(op.input);
+        let mut input_gradients = cx.buffers.take(pass.value(op.input).dim());
+        let mut by_part = vec![Vec::new(); record.tapes.len()];
+        let adapted = self.adapted(state);
+        let above = flat_mut(&mut gradients).chunks_mut(self.photos * op.output().values());
+        let below = flat_mut(&mut input_gradients).chunks_mut(self.photos * op.input_map.values());
+        each(
+            cx.workers,
+            above.zip(below).zip(&mut by_part).enumerate(),
+            |(at, ((above, below), found))| {
+                let inputs = self.part(op.input, at);
+                match (op.kind, &adapted) {
+                    (_, Some(adapted)) => {
+                        let period = self.fidelity.period(op);
+                        *found = adapted.backward(
+                            period,
+                            inputs,
+                            &record.tapes[at],
+                            above,
+                            passes_on.then_some(below),
+                        );
+                    }
+                    (TokenKind::Attention { heads }, None) => {
+                        attention::backward(op.output(), heads, inputs, above, below)
+                    }
+                    (TokenKind::Pooling, None) => {
+                        pooling::backward(op.input_map, inputs, above, below)
+                    }
+                    (TokenKind::Embedding(_) | TokenKind::Linear(_), None) => below.fill(f32::NAN),
+                }
+            },
+        );
+        cx.buffers.give(gradients);
+        if passes_on {
+            sums.add(cx, op.input, input_gradients);
+        } else {
+            cx.buffers.give(input_gradients);
+        }
+
+        pass.mark(cx, Phase::Optimizer);
+        let Some((totals, others)) = by_part.split_first_mut() else { return };
+        for (at, total) in totals.iter_mut().enumerate() {
+            others.iter().for_each(|part| *total += &part[at]);
+            let index = self.wired.first_parameter + at;
+            let rule = rule.for_group(pass.parameters[index].group);
+            rule.update(state.parameter_mut(index), flat(total), cx.workers);
+        }
+    }
+}

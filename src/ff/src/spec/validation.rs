@@ -1,0 +1,60 @@
+//! The last steps of a run may answer held-out samples instead of learning.
+//!
+//! The top shard keeps the answers among its statistics. So they are audited and recovered as weights are, and a
+//! peer that has only the checkpoints knows how good the model is.
+
+use std::ops::Range;
+
+use ndarray::Array2;
+
+use super::{NetworkSpec, Shard};
+use crate::numerics::matrix::{flat, matrix};
+
+impl NetworkSpec {
+    /// The steps before the validation.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn learning_steps(&self) -> u64 {
+        self.steps.saturating_sub(self.layers.validation_steps().into())
+    }
+
+    /// The statistics that hold the answers. Each step has a 1 and its logits. The mean over a chapter's
+    /// branches divides both alike.
+    pub(super) fn validation_range(&self, shard: Shard) -> Range<usize> {
+        let start = 2 * self.variances(shard).count();
+        let steps = if shard == self.top_shard() { self.layers.validation_steps() } else { 0 };
+        start..start + usize::from(steps) * self.validation_step_len()
+    }
+
+    fn validation_step_len(&self) -> usize {
+        1 + self.batch_size * self.classes
+    }
+
+    pub(crate) fn record_validation(
+        &self,
+        shard: Shard,
+        step: u64,
+        logits: &Array2<f32>,
+        statistics: &mut [f32],
+    ) {
+        let mut by_step =
+            statistics[self.validation_range(shard)].chunks_exact_mut(self.validation_step_len());
+        if let Some([weight, to @ ..]) = by_step.nth((step - self.learning_steps()) as usize) {
+            *weight = 1.0;
+            to.copy_from_slice(flat(logits));
+        }
+    }
+
+    /// The logits of the held-out samples, from the top shard's statistics. `None` unless all are there.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn validation_logits(&self, statistics: &[f32]) -> Option<Array2<f32>> {
+        let by_step = statistics
+            .get(self.validation_range(self.top_shard()))?
+            .chunks_exact(self.validation_step_len());
+        let logits: Vec<f32> =
+            by_step.flat_map(|step| step[1..].iter().map(|logit| logit / step[0])).collect();
+        let is_complete = !logits.is_empty() && logits.iter().all(|logit| logit.is_finite());
+        is_complete.then(|| matrix(&logits, self.classes).to_owned())
+    }
+}

@@ -1,0 +1,115 @@
+//! The choice between a tuned model and the quick one.
+//!
+//! Rule: it follows from the spec and the top shard's last checkpoint, so all peers choose alike. No test photo takes part.
+
+use std::fmt;
+
+use base64::{Engine as _, engine::general_purpose::STANDARD};
+use bytes::Bytes;
+use ndarray::{Axis, Slice};
+use safetensors::SafeTensors;
+
+use super::calibration::{Fit, HeldOut};
+use crate::{
+    backbone::blob_of,
+    cache::models::kept_model,
+    data::counted,
+    ff::{Answers, ShardState},
+    spec::Spec,
+};
+
+/// The entry in the metadata of a baseline's file that has its answer for each test photo, in Base64.
+pub(super) const TEST_ANSWERS: &str = "ffp2p.test_answers";
+
+/// Tuning usually wins on a set that has this many held-out photos, and often loses on a smaller one
+/// (docs/reference/RESULTS.md, "Tuning"). The other model has to lead by a standard error: a smaller lead is mostly chance.
+const MANY_HELD_OUT: usize = 60;
+
+/// How both models did on the held-out photos.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Comparison {
+    photos: usize,
+    quick_correct: usize,
+    tuned_correct: usize,
+    /// The divisor that calibrates the tuned model's scores, if that model is the better one.
+    pub(super) tuned_temperature: Option<f32>,
+}
+
+impl Comparison {
+    /// `None` unless the run has a baseline, and `top` has answered all held-out photos.
+    pub(crate) fn of(spec: &Spec, top: &ShardState) -> Option<Self> {
+        let baseline = spec.baseline()?;
+        let photos = baseline.labels.len();
+        let mut logits = spec.network.validation_logits(&top.statistics)?;
+        // The last step is filled up with repeated photos.
+        logits.slice_axis_inplace(Axis(0), Slice::from(..photos));
+        let tuned =
+            HeldOut::new(&Answers::probabilities(&spec.network, &logits), baseline.labels.clone());
+        let is_balanced = spec.form.conventions.details().balanced;
+        let fit = Fit::of(std::slice::from_ref(&tuned), is_balanced);
+        let weight = |label: &u8| match is_balanced {
+            true => 1.0 / baseline.labels.iter().filter(|other| *other == label).count() as f64,
+            false => 1.0,
+        };
+        let pairs = baseline.errors.iter().zip(tuned.errors(fit)).zip(&baseline.labels);
+        let gains: Vec<f64> = pairs
+            .map(|((quick, tuned), label)| weight(label) * (f64::from(*quick) - f64::from(tuned)))
+            .collect();
+        let tuned_correct = tuned.correct();
+        // On so few photos, better probabilities alone prove little.
+        let may_win = photos >= MANY_HELD_OUT || tuned_correct > baseline.correct;
+        let tuned_temperature =
+            (may_win && favours_tuned(&gains)).then_some(f32::from(fit.hundredths) / 100.0);
+        Some(Self { photos, quick_correct: baseline.correct, tuned_correct, tuned_temperature })
+    }
+}
+
+/// `gains` has, for each photo, how much smaller the tuned model's error is.
+fn favours_tuned(gains: &[f64]) -> bool {
+    let sum: f64 = gains.iter().sum();
+    // Without a difference between the models, each sign is as likely as the other, and this is the sum's deviation.
+    let deviation = gains.iter().map(|gain| gain * gain).sum::<f64>().sqrt();
+    sum > if gains.len() < MANY_HELD_OUT { deviation } else { -deviation }
+}
+
+impl fmt::Display for Comparison {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { quick_correct, tuned_correct, .. } = self;
+        let result = match self.tuned_temperature {
+            Some(_) => "the result is the tuned model",
+            None => "the result is the quick model, because tuning was not clearly better",
+        };
+        let photos = counted(self.photos, "held-out training photo");
+        write!(
+            f,
+            "{result}: of {photos}, tuned got {tuned_correct} right and quick {quick_correct}"
+        )?;
+        let is_behind = self.tuned_temperature.is_some() && tuned_correct < quick_correct;
+        f.write_str(if is_behind { ", which is within chance" } else { "" })
+    }
+}
+
+/// The file of a run's quick model, if the cache has it.
+pub(crate) fn baseline_file(spec: &Spec) -> Option<Bytes> {
+    kept_model(blob_of(&spec.baseline()?.file))
+}
+
+/// That model's answers for the run's test photos. Peers could not compute them, because they lack the features.
+pub(crate) fn baseline_answers(spec: &Spec) -> Option<Vec<u8>> {
+    let (_, header) = SafeTensors::read_metadata(&baseline_file(spec)?).ok()?;
+    STANDARD.decode(header.metadata().as_ref()?.get(TEST_ANSWERS)?).ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_less_likely_winner_needs_a_clear_lead() {
+        let tuned_wins = |won, lost, tied| {
+            favours_tuned(&[vec![1.0; won], vec![-1.0; lost], vec![0.0; tied]].concat())
+        };
+        assert!(tuned_wins(13, 7, 10) && tuned_wins(1, 0, 100) && tuned_wins(8, 12, 100));
+        assert!(!tuned_wins(12, 8, 10) && !tuned_wins(7, 13, 100) && !tuned_wins(0, 0, 100));
+    }
+}

@@ -1,0 +1,101 @@
+//! The recipe of `--tune` for a network with adapters. It is measured in docs/reference/RESULTS.md, "Tuning".
+
+use super::{builder::SpecBuilder, defaults::BRANCHES};
+use crate::ff::{Encoding, Head, Optimizer, Precision, Pretrained};
+
+/// Smaller photos are enlarged to the first side. Larger ones are reduced to the second.
+const SIDES: [usize; 2] = [84, 168];
+
+/// The pixels of a whole run, unless the set is too large for that.
+const PIXELS: u64 = 12_000 * 112 * 112;
+
+/// Many photos are made smaller, down to the quick model's side, so that they get this many epochs.
+const WANTED_EPOCHS: u64 = 6;
+const MIN_EPOCHS: u64 = 2;
+
+/// A small set gets more epochs, until this many photos were seen.
+const MIN_SEEN: u64 = 3600;
+const MAX_EPOCHS: u64 = 12;
+
+/// Rates from here on were meant for a ResNet with SGD.
+const RESNET_RATE: f32 = 0.01;
+
+pub(crate) const ADAPTER_BATCH_SIZE: usize = 16;
+
+pub(super) fn side(pretrained: &Pretrained, of_files: usize, photos: u32) -> usize {
+    let [smallest, largest] = SIDES;
+    let affordable = (PIXELS / WANTED_EPOCHS / u64::from(photos.max(1))).isqrt() as usize;
+    let of_quick = (pretrained.limit_side(of_files) * SECOND_SIDE_PERCENT / 100).max(smallest);
+    let step = pretrained.side_step;
+    // The quick model rounds its side to the nearest step.
+    of_files.min(largest).min(affordable).max(of_quick + step / 2) / step * step
+}
+
+/// In a quick model, a second network sees this much of the first one's side. With more, it would take much longer.
+pub(crate) const SECOND_SIDE_PERCENT: usize = 70;
+
+pub(super) fn epochs(photos: u64, side: usize) -> u64 {
+    let wanted = (MIN_SEEN / photos.max(1)).clamp(WANTED_EPOCHS, MAX_EPOCHS);
+    (PIXELS / photos.saturating_mul((side * side) as u64).max(1)).clamp(MIN_EPOCHS, wanted)
+}
+
+/// A run has about this many chapters. Fewer would leave machines idle, and more would add traffic.
+const CHAPTERS: u64 = 20;
+
+/// A machine keeps the activations of its branch in memory.
+const MAX_CHAPTER_STEPS: u64 = 48;
+
+/// `sharing` has the number of branches, unless the run is federated.
+pub(super) fn settings(
+    given: &SpecBuilder,
+    steps_per_epoch: u64,
+    epochs: u64,
+    sharing: SpecBuilder,
+) -> SpecBuilder {
+    let branches = given.branches.or(sharing.branches).unwrap_or(BRANCHES).max(1);
+    let chapter_steps = steps_per_epoch
+        .saturating_mul(epochs)
+        .div_ceil(CHAPTERS)
+        .min(MAX_CHAPTER_STEPS)
+        .next_multiple_of(branches.into());
+    SpecBuilder {
+        head: Some(Head::Linear),
+        wire: Some(Encoding::F32),
+        optimizer: Some(Optimizer::Adam),
+        // 0.001 times the root of the branches, as a short number.
+        lr: Some((10.0 * f32::from(branches).sqrt()).round() / 10_000.0),
+        head_lr: Some(0.001),
+        weight_decay: Some(0.01),
+        head_weight_decay: Some(0.01),
+        chapter_steps: Some(chapter_steps.min(steps_per_epoch)),
+        ..sharing
+    }
+}
+
+impl SpecBuilder {
+    /// Whether a network with adapters can have these settings. Others were written for tuning a ResNet, and still mean that.
+    pub(crate) fn suit_adapters(&self) -> bool {
+        if let Some(layers) = &self.layers {
+            return layers.has_adapters();
+        }
+        self.optimizer.is_none_or(|optimizer| optimizer == Optimizer::Adam)
+            && self.head.is_none_or(|head| head == Head::Linear)
+            && self.wire.is_none_or(|wire| wire == Encoding::F32)
+            && self.products.is_none_or(|products| products == Precision::I8)
+            && self.dropout.is_none_or(|dropout| dropout == 0.0)
+            && self.lr.is_none_or(|lr| lr < RESNET_RATE)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::{ff::Pretrained, spec::settings::tuning::tuning_effort};
+
+    #[test]
+    fn many_photos_get_smaller_but_not_below_the_side_of_the_quick_model() {
+        let network = Pretrained::named("dinov2").and_then(Pretrained::for_tuning).unwrap();
+        let efforts = [(32, 1), (3000, 244), (3000, 1000), (3000, 50_000), (160, 2000)];
+        let efforts = efforts.map(|(side, photos)| tuning_effort(network, side, photos));
+        assert_eq!(efforts, [(84, 12), (168, 12), (154, 6), (154, 2), (112, 6)]);
+    }
+}

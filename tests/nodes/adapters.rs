@@ -1,0 +1,122 @@
+//! Tuning a DINOv2 with random weights. `tests/python` has real weights, and checks that tuning wins.
+
+use std::{fs, path::Path};
+
+use ffp2p::ff::{Key, Pretrained, Purpose};
+use safetensors::{Dtype, tensor::TensorView};
+use serde_json::Value;
+
+use crate::{
+    commands::features::{on, write_many_photos},
+    support::{Node, Outcome, events, said},
+};
+
+const SMALL: &str =
+    "--json --data=folder:pets --tune --features=net.safetensors --image-size=42 --batch-size=4";
+
+fn shape_of(name: &str) -> Vec<usize> {
+    let shapes: [(&str, &[usize]); 6] = [
+        ("projection.weight", &[384, 3, 14, 14]),
+        ("cls_token", &[1, 1, 384]),
+        ("position_embeddings", &[1, 1370, 384]),
+        ("fc1.weight", &[1536, 384]),
+        ("fc1.bias", &[1536]),
+        ("fc2.weight", &[384, 1536]),
+    ];
+    let is_square = name.contains("attention") && name.ends_with("weight");
+    let listed = shapes.iter().find(|(ending, _)| name.ends_with(ending));
+    listed.map_or(vec![384; 1 + usize::from(is_square)], |(_, shape)| shape.to_vec())
+}
+
+fn weights_and_photos() -> tempfile::TempDir {
+    let folder = tempfile::tempdir().unwrap();
+    let mut stream = Key::new(1, Purpose::Data).stream();
+    let values: Vec<u8> =
+        (0..1536 * 384).flat_map(|_| (0.1 * stream.normal()).to_le_bytes()).collect();
+    let views = Pretrained::named("dinov2").unwrap().tensor_names().into_iter().map(|name| {
+        let shape = shape_of(&name);
+        let data = &values[..4 * shape.iter().product::<usize>()];
+        (name, TensorView::new(Dtype::F32, shape, data).unwrap())
+    });
+    fs::write(folder.path().join("net.safetensors"), safetensors::serialize(views, None).unwrap())
+        .unwrap();
+    write_many_photos(folder.path(), 40);
+    folder
+}
+
+fn run(folder: &Path, machine: &str, line: &str) -> Outcome {
+    said(on(folder, machine, &Vec::from_iter(line.split(' '))))
+}
+
+fn last(outcome: &Outcome, name: &str) -> Value {
+    assert_eq!(outcome.code, 0, "{}", outcome.err);
+    events(&outcome.out).into_iter().rfind(|event| event["event"] == name).unwrap()
+}
+
+fn join(folder: &Path, machine: &str, flags: &str) -> Node {
+    let line = format!("join --no-mdns --threads=1 {flags}");
+    Node::start(on(folder, machine, &Vec::from_iter(line.split(' '))))
+}
+
+#[test]
+#[ignore = "long: run by .ci/run"]
+fn groups_give_the_same_bytes_in_each_placement_and_after_a_kill() {
+    let folder = weights_and_photos();
+    let folder = folder.path();
+    let spec = format!("{SMALL} --compare=false --epochs=30 --branches=1 --store=none");
+    let alone =
+        last(&run(folder, "first", &format!("train {spec} --out=alone.safetensors")), "done");
+    for placement in ["--placement=all-layers --audit=all", "--placement=single-layer"] {
+        let flags = format!("{spec} {placement}");
+        let [mut survivor, mut doomed] = [(); 2].map(|()| join(folder, "first", &flags));
+        survivor.wait("training");
+        doomed.wait("training");
+        doomed.wait("chapter");
+        doomed.signal("-KILL");
+        assert_eq!(survivor.wait("done")["model"], alone["model"], "{placement}");
+    }
+    assert!(
+        fs::metadata(folder.join("alone.safetensors")).unwrap().len() < 2 << 20,
+        "it has no frozen weights"
+    );
+
+    let more = "train --json --data=folder:pets --init=alone.safetensors --epochs=1 --compare=false --out=more.safetensors";
+    assert_ne!(last(&run(folder, "first", more), "done")["model"], alone["model"]);
+    last(&run(folder, "first", "verify --json more.safetensors --init=alone.safetensors"), "done");
+    let Outcome { code, err, .. } =
+        run(folder, "other", "predict alone.safetensors pets/cat/0.png");
+    assert!(code == 1 && err.contains("pretrained network"), "{err}");
+}
+
+#[test]
+#[ignore = "long: run by .ci/run"]
+fn a_tuning_that_does_not_win_ends_with_the_quick_model_everywhere() {
+    let folder = weights_and_photos();
+    let folder = folder.path();
+    let quick = run(
+        folder,
+        "first",
+        "train --json --data=folder:pets --features=net.safetensors --store=none --out=quick.safetensors",
+    );
+    let model = &last(&quick, "done")["model"];
+    let mut first = join(
+        folder,
+        "first",
+        &format!("{SMALL} --epochs=1 --branches=2 --name=pets --store=store"),
+    );
+    assert_eq!(first.wait("eval")["softmax_accuracy"], last(&quick, "eval")["softmax_accuracy"]);
+    assert_eq!(first.wait("done")["model"], *model);
+
+    let second =
+        run(folder, "second", "join --json --no-mdns --run=pets --exit-when-done --store=none");
+    assert_eq!(last(&second, "done")["model"], *model);
+    assert!(second.out.contains("the result is the quick model"), "{}", second.out);
+    last(&run(folder, "third", "export --json --no-mdns --out=fetched.safetensors"), "saved");
+    drop(first);
+    let from_store = "export --json --store=store --out=stored.safetensors";
+    last(&run(folder, "first", from_store), "saved");
+    let files = ["quick", "fetched", "stored"]
+        .map(|name| fs::read(folder.join(format!("{name}.safetensors"))).unwrap());
+    assert!(files[0] == files[1] && files[0] == files[2]);
+    assert!(run(folder, "fourth", from_store).err.contains("makes it again"));
+}
