@@ -141,6 +141,8 @@ CASES = [
     Case("4 machines, 100 epochs", EQUAL, "all-layers", replace(PAPER, steps=600, epochs=100), 2, more=("--recipe=paper",)),
     Case("4 machines, tuning", EQUAL, "all-layers", PHOTOS, 1, more=("--tune",)),
     Case("4 machines, --tune without audits", EQUAL, "all-layers", PHOTOS, 1, more=("--tune",), audit=0),
+    Case("4 machines, --tune over Wi-Fi", EQUAL, "all-layers", PHOTOS, 1, link=WIFI, more=("--tune",)),
+    Case("8 machines, --tune", (1,) * 8, "all-layers", PHOTOS, 1, quota=0.18, more=("--tune",)),
     *(Case(f"4 machines, {kind} negatives", EQUAL, "all-layers", BRIEF, 1, more=(f"--negatives={kind}",))
       for kind in ("random", "fixed", "adaptive")),
     Case("8 machines, 4 branches, LAN", (1,) * 8, "all-layers", MANY, 1, quota=0.18, more=BRANCHES),
@@ -262,6 +264,7 @@ def main():
     parser.add_argument("--only", default="", help="cases whose name contains this")
     parser.add_argument("--once", action="store_true", help="one run, against the pace of the machine alone meanwhile")
     parser.add_argument("--quota", type=float, help="share of a core for each machine; 1 needs more cores than machines")
+    parser.add_argument("--flags", default="", help="further settings of the run, as --flags='--epochs=3 --seed=2'")
     parser.add_argument("--out", type=Path, help="folder for lab.csv and lab.svg")
     args = parser.parse_args()
     if os.geteuid() != 0:
@@ -270,6 +273,7 @@ def main():
     for case in CASES:
         if args.only not in case.name:
             continue
+        case = replace(case, more=(*case.more, *args.flags.split()))
         try:
             line = measure(replace(case, quota=args.quota or case.quota), str(args.program.resolve()), args.once)
         except RuntimeError as error:

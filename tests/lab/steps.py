@@ -1,4 +1,4 @@
-"""A step of `--tune` and one of the `images` recipe against PyTorch's for the same layers, heads and batch, in turns.
+"""A step of a ResNet and one of the `images` recipe against PyTorch's for the same layers, heads and batch, in turns.
 
     python3 tests/lab/steps.py target/release/ffp2p folder:PHOTOS folder:CIFAR THREADS
 
@@ -69,7 +69,7 @@ def main(program, photos, images, threads):
         return last_line(program, "bench", "step", "--json", f"--threads={threads}", "--rounds=2", *flags)["step_seconds"]
 
     def tuning():
-        return bench(f"--data={photos}", "--tune", f"--image-size={SIDE}", "--batch-size=32")
+        return bench(f"--data={photos}", "--tune", "--features=resnet18", f"--image-size={SIDE}", "--batch-size=32")
 
     compare("tuning", tuning, lambda: statistics.median(step() for _ in range(STEPS)))
     same = ["--layers=3x32x32,64c3p2+64c3,256c3p2+256c3", "--batch-size=16"]
