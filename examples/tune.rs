@@ -4,12 +4,8 @@
 
 use std::{env, error::Error, path::Path};
 
-use ffp2p::{
-    events::Event,
-    node::Lan,
-    spec::{Features, Spec},
-    train::config::RunConfig,
-};
+use ffp2p::spec::{Features, Spec};
+use ffp2p::{events::Event, node::Lan, train::config::RunConfig};
 
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn Error>> {
