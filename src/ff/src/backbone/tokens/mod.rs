@@ -27,7 +27,7 @@ use crate::ops::{TokenKind, TokenOp};
 #[derive(Debug, Clone)]
 pub(crate) enum FrozenTokenOp {
     Embedding(FrozenEmbedding),
-    Linear(FrozenLinear),
+    Linear(Box<FrozenLinear>),
     Attention { heads: usize },
     Pooling,
 }
@@ -38,7 +38,9 @@ impl FrozenTokenOp {
             TokenKind::Embedding(embedding) => {
                 Self::Embedding(FrozenEmbedding::load(embedding, op.channels, tensors)?)
             }
-            TokenKind::Linear(linear) => Self::Linear(FrozenLinear::load(op, linear, tensors)?),
+            TokenKind::Linear(linear) => {
+                Self::Linear(Box::new(FrozenLinear::load(op, linear, tensors)?))
+            }
             TokenKind::Attention { heads } => Self::Attention { heads },
             TokenKind::Pooling => Self::Pooling,
         })
