@@ -123,10 +123,6 @@ impl SpecBuilder {
             let setting = setting_of(&error);
             return Err(SpecError { setting, value: given(setting), problem: error.into() });
         }
-        let is_used = self.products.is_none_or(|precision| precision == network.layers.products());
-        let unused =
-            ff::SpecError::Alone("products", "only convolutions use integers; leave it out");
-        require(is_used, "products", given("products"), unused.into())?;
         let conflicts = self.keep_brightness == Some(true) && network.contrast_normalization;
         require(!conflicts, "keep_brightness", true, Problem::Brightness)?;
         let side = form.height.min(form.width);

@@ -4,8 +4,9 @@ use ffp2p::ff::Kernel;
 
 use crate::support::{Outcome, events, ffp2p, said};
 
-const SMALL: &str = "train --json --store=none --data=digits:64+16 --recipe=images \
-                     --layers=1x28x28,20c3p2+80c3,8c3p2 --epochs=1 --batch-size=9";
+const SMALL: &str = "train --json --store=none --data=digits:64+16 --epochs=1 --batch-size=9";
+const CONVOLUTIONS: &str = "--recipe=images --layers=1x28x28,20c3p2+80c3,8c3p2";
+const DENSE: &str = "--recipe=paper --layers=784,170,38";
 
 /// The outcome of a training, with the hash of its model in place of the output.
 fn trained(kernel: &str, flags: &str) -> Outcome {
@@ -21,22 +22,22 @@ fn trained(kernel: &str, flags: &str) -> Outcome {
 
 #[test]
 fn every_kernel_trains_the_same_model_on_any_number_of_threads() {
-    let Outcome { code, out: model, err } = trained("", "--products=i8");
-    assert!(code == 0 && !model.is_empty(), "{err}");
-    for kernel in Kernel::ALL.iter().filter(|kernel| kernel.is_available()) {
-        for threads in ["--threads=1", "--threads=2"] {
-            assert_eq!(trained(kernel.name(), threads).out, model, "{kernel:?} {threads}");
+    for network in [CONVOLUTIONS, DENSE] {
+        let trained = |kernel, flag| trained(kernel, &format!("{network} {flag}"));
+        let Outcome { code, out: model, err } = trained("", "--products=i8");
+        assert!(code == 0 && !model.is_empty(), "{err}");
+        for kernel in Kernel::ALL.iter().filter(|kernel| kernel.is_available()) {
+            for threads in ["--products=i8 --threads=1", "--products=i8 --threads=2"] {
+                assert_eq!(trained(kernel.name(), threads).out, model, "{kernel:?} {threads}");
+            }
         }
+        let floats = trained("", "--products=f32").out;
+        assert!(floats != model && floats == trained("plain", "--products=f32").out);
     }
-    let floats = trained("", "--products=f32").out;
-    assert!(floats != model && floats == trained("plain", "--products=f32").out);
 }
 
 #[test]
-fn what_cannot_use_integers_is_refused_with_the_way_out() {
+fn an_unknown_kernel_is_refused_with_the_known_ones() {
     let Outcome { code, err, .. } = trained("sse", "");
     assert!(code == 2 && err.contains("FFP2P_KERNEL=sse") && err.contains("plain"), "{err}");
-    let Outcome { code, err, .. } =
-        said(ffp2p(&["train", "--data=digits:200+10", "--products=i8"]));
-    assert!(code == 2 && err.contains("--products i8") && err.contains("leave it out"), "{err}");
 }

@@ -140,7 +140,7 @@ macro_rules! builder {
                     tune: spec.form.conventions.is_fine_tuning().then_some(true),
                     compare: (spec.frozen_weights().is_some() && spec.baseline().is_none()).then_some(false),
                     features: spec.form.conventions.backbone.as_ref().map(spec::Features::of),
-                    products: network.layers.is_convolutional().then_some(products),
+                    products: (network.layers.is_convolutional() || products == ff::Precision::I8).then_some(products),
                 };
                 Self { layers: all.layers.map(|layers| layers.bare()), ..all }
             }

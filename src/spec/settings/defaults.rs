@@ -39,7 +39,8 @@ impl SpecBuilder {
         self.write_to(&mut network);
         // Commands of earlier versions that spell out every setting must still name the same run.
         let is_plain = self.recipe == Some(crate::spec::Preset::Digits) && self.tune != Some(true);
-        let usual = if is_plain { Precision::F32 } else { Precision::I8 };
+        let is_dense = !network.layers.is_convolutional();
+        let usual = if is_plain || is_dense { Precision::F32 } else { Precision::I8 };
         network.layers = network.layers.bare().with_products(self.products.unwrap_or(usual));
 
         network.batch_size = self.batch_size_or(DEFAULT.batch_size, samples);
@@ -57,7 +58,6 @@ impl SpecBuilder {
         let (mut branches, mut delta) = self.sharing(objective, chapter_steps);
         // Federated runs need a branch for each machine, however short they are.
         if objective == Objective::Softmax && !self.is_federated() {
-            let is_dense = !network.layers.is_convolutional();
             let is_short =
                 if is_dense { network.steps < LONG_RUN_STEPS } else { epochs < LONG_RUN_EPOCHS };
             branches = if is_short { 1 } else { branches };

@@ -55,9 +55,9 @@ macro_rules! settings_table {
                 compare(BOOL): bool, rule: "true";
             }
             "Speed" {
-                /// Numbers that convolutions multiply in training.
-                /// `i8` is faster than `f32`, and needs convolutions. The model has floats either way.
-                products(NAME): ff::Precision, rule: "i8; f32 with `--recipe none`";
+                /// Numbers that the layers multiply in training.
+                /// `i8` is faster than `f32` for convolutions and wide dense layers. The model has floats either way.
+                products(NAME): ff::Precision, rule: "i8 for convolutions; f32 for dense networks, and with `--recipe none`";
             }
         }
     };

@@ -42,12 +42,19 @@ const FROZEN_SAVING: f64 = 0.5;
 /// The cost of encoding and merging a branch, in steps.
 const MERGING: f64 = 0.4;
 
-/// How many times as fast a step is with integer products, on a processor with VNNI.
+/// How many times as fast a step of convolutions is with integer products, on a processor with VNNI.
 const INTEGER_GAIN: f64 = 2.8;
+
+/// The same for wide dense layers, with AVX2.
+const DENSE_INTEGER_GAIN: f64 = 1.5;
 
 /// How many times as fast a step of this network is as one with floats. All other work takes equally long.
 pub(crate) fn gain(network: &NetworkSpec) -> f64 {
-    if network.layers.products() == Precision::I8 { INTEGER_GAIN } else { 1.0 }
+    match (network.layers.products() == Precision::I8, network.layers.is_convolutional()) {
+        (true, true) => INTEGER_GAIN,
+        (true, false) => DENSE_INTEGER_GAIN,
+        (false, _) => 1.0,
+    }
 }
 
 /// The cost of a step.

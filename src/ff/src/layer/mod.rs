@@ -17,6 +17,7 @@ pub(crate) use self::padding::Window;
 pub(crate) use self::product::{ArgmaxIndices, Backward, ProductOp, SavedTensors};
 pub(crate) use self::quantized::maps::Sign;
 use crate::map::{Layout, Map};
+use crate::spec::Precision;
 
 /// A layer above the input.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -81,7 +82,7 @@ pub(crate) struct ProductSpec {
     pub(crate) shards: usize,
     /// What a convolution reads at each position.
     pub(crate) window: Window,
-    /// Set if a convolution multiplies 8-bit integers: the sign of its inputs.
+    /// Set if it multiplies 8-bit integers: the sign of its inputs.
     pub(crate) int8: Option<Sign>,
 }
 
@@ -90,7 +91,10 @@ impl ProductSpec {
     pub(crate) fn with<T>(self, f: impl FnOnce(&dyn ProductOp) -> T) -> T {
         let Self { layer, input, shards, window, int8 } = self;
         match layer {
-            Layer::Dense(units) => f(&Dense { input, units: units / shards }),
+            Layer::Dense(units) => {
+                let precision = if int8.is_some() { Precision::I8 } else { Precision::F32 };
+                f(&Dense { input, units: units / shards, precision })
+            }
             Layer::Convolution { channels, pools } => {
                 let floats = Convolution::new(input, window, channels / shards, pools);
                 match int8.and_then(|sign| Int8Convolution::new(&floats, sign)) {

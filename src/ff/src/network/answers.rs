@@ -8,7 +8,6 @@ use ndarray::{Array2, Axis};
 use super::layers::Layers;
 use crate::numerics::Buffers;
 use crate::numerics::matrix::{argmax_rows, flat, flat_mut, rows};
-use crate::numerics::product::times;
 use crate::numerics::workers::Workers;
 use crate::samples::augment::view_of;
 use crate::shard::activations::{Activations, concat_in};
@@ -243,7 +242,8 @@ impl Block {
             Input::Images(pixels, scales) => (pixels, scales),
         };
         let weights = &state.weights.value;
-        let shared = times(pixels.view(), weights.view(), cx.workers);
+        let mut shared = Array2::zeros((pixels.nrows(), weights.ncols()));
+        state.product(cx, pixels, &mut shared);
         let label = |pass: usize, _: usize| pass.checked_sub(1).map(|label| label as u8);
         let labels = Labels::new(cx.spec, weights);
         cx.buffers.fit(self.goodness.len(), weights.ncols());

@@ -11,6 +11,5 @@ pub(crate) mod reductions;
 pub(crate) mod simd;
 pub(crate) mod workers;
 
-pub(crate) use buffers::Blocks;
 pub use buffers::Buffers;
 pub use workers::{Inline, Mark, Phase, Task, Workers};

@@ -2,6 +2,8 @@
 //!
 //! Rule: all passes of a step see the weights from before the step.
 
+use std::mem::take;
+
 use ndarray::Array2;
 
 use super::Context;
@@ -15,8 +17,8 @@ use super::state::ShardState;
 use crate::layer::{Backward, dense};
 use crate::numerics::Buffers;
 use crate::numerics::matrix::{flat, flat_mut, rows};
-use crate::numerics::product::product;
 use crate::numerics::workers::{Phase, Workers};
+use crate::optimizer::Rule;
 use crate::spec::{NetworkSpec, Objective, Shard};
 
 impl ShardState {
@@ -42,11 +44,14 @@ impl ShardState {
         let rule = spec.rule(shard.layer, self.step, batch);
         let result = self.objective(cx, &rule, &below, &input.labels);
         cx.mark(Phase::Directions);
-        let Buffers { h, shared, slots, blocks, .. } = buffers;
-        let gradients = &flat(h)[..2 * batch * h.ncols()];
-        scales.gather(gradients, input, spec.label_strength, shared, slots);
+        let mut shared = take(&mut cx.buffers.shared);
+        let mut slots = take(&mut cx.buffers.slots);
+        let gradients = &flat(&cx.buffers.h)[..2 * batch * shared.ncols()];
+        scales.gather(gradients, input, spec.label_strength, &mut shared, &mut slots);
         let backward = Backward::new(input.pixels.view(), shared.view());
-        dense::update(&mut self.weights, backward, flat(slots), &rule, blocks, workers);
+        self.update_weights(cx, backward, flat(&slots), &rule);
+        cx.buffers.shared = shared;
+        cx.buffers.slots = slots;
         self.step += 1;
         result
     }
@@ -80,11 +85,11 @@ impl ShardState {
         let result = if cx.spec.norm.is_rms() {
             self.multiply(cx, inputs);
             let result = self.objective(cx, &rule, below, labels);
-            cx.mark(Phase::Gradient);
             let count = cx.spec.objective.trained_passes() * labels.len();
-            let Buffers { h, blocks, .. } = cx.buffers;
-            let backward = Backward::new(rows(inputs, 0..count), rows(h, 0..count));
-            dense::update(&mut self.weights, backward, &[], &rule, blocks, cx.workers);
+            let gradients = take(&mut cx.buffers.h);
+            let backward = Backward::new(rows(inputs, 0..count), rows(&gradients, 0..count));
+            self.update_weights(cx, backward, &[], &rule);
+            cx.buffers.h = gradients;
             result
         } else if (cx.spec.learning_steps()..cx.spec.steps).contains(&self.step) {
             self.validate(cx, inputs, below, labels)
@@ -167,7 +172,33 @@ impl ShardState {
     pub(crate) fn multiply(&self, cx: &mut Context<'_>, inputs: &Array2<f32>) {
         cx.mark(Phase::Forward);
         cx.buffers.fit(inputs.nrows(), self.weights.value.ncols());
-        product(inputs.view(), self.weights.value.view(), cx.buffers.h.view_mut(), cx.workers);
+        let mut outputs = take(&mut cx.buffers.h);
+        self.product(cx, inputs, &mut outputs);
+        cx.buffers.h = outputs;
+    }
+
+    /// Overwrites `outputs` with `inputs` times the weights of a dense shard.
+    pub(crate) fn product(
+        &self,
+        cx: &mut Context<'_>,
+        inputs: &Array2<f32>,
+        outputs: &mut Array2<f32>,
+    ) {
+        let precision = cx.spec.layers.dense_products();
+        let weights = &self.weights.value;
+        dense::forward(precision, inputs.view(), weights, outputs, cx.buffers, cx.workers);
+    }
+
+    fn update_weights(
+        &mut self,
+        cx: &mut Context<'_>,
+        backward: Backward<'_>,
+        label_rows: &[f32],
+        rule: &Rule,
+    ) {
+        let precision = cx.spec.layers.dense_products();
+        let weights = &mut self.weights;
+        dense::update(precision, weights, backward, label_rows, rule, cx.buffers, cx.workers);
     }
 
     /// As [`ShardState::multiply`], for the three passes over images with label slots.
@@ -177,8 +208,8 @@ impl ShardState {
         let weights = &self.weights.value;
         cx.buffers.fit(cx.spec.objective.passes() * batch, weights.ncols());
         cx.buffers.fit_first(batch, weights.ncols(), cx.spec.classes);
-        let Buffers { h, shared, .. } = cx.buffers;
-        product(input.pixels.view(), weights.view(), shared.view_mut(), cx.workers);
+        let mut shared = take(&mut cx.buffers.shared);
+        self.product(cx, &input.pixels, &mut shared);
         let scales = Scales::new(cx.spec, &input.pixels);
         let label = |pass: usize, image: usize| match pass {
             0 => Some(input.labels[image]),
@@ -186,7 +217,8 @@ impl ShardState {
             _ => None,
         };
         let labels = Labels::new(cx.spec, weights);
-        labels.spread(flat(shared), &scales, flat_mut(h), &label, cx.workers);
+        labels.spread(flat(&shared), &scales, flat_mut(&mut cx.buffers.h), &label, cx.workers);
+        cx.buffers.shared = shared;
         scales
     }
 }

@@ -242,10 +242,15 @@ impl Architecture {
         self.validation_steps = steps;
     }
 
-    /// The numbers that its convolutions multiply in training.
+    /// The numbers that its layers multiply in training.
     #[must_use]
     pub fn products(&self) -> Precision {
         self.products
+    }
+
+    /// The same for its dense layers. Above convolutions they keep floats, because they are little work there.
+    pub(crate) fn dense_products(&self) -> Precision {
+        if self.is_convolutional() { Precision::F32 } else { self.products }
     }
 
     /// The same layers with products of floats.
@@ -254,10 +259,10 @@ impl Architecture {
         self.clone().with_products(Precision::F32)
     }
 
-    /// The same layers with these products, if they have a convolution.
+    /// The same layers with these products.
     #[must_use]
     pub fn with_products(self, products: Precision) -> Self {
-        if self.is_convolutional() { Self { products, ..self } } else { self }
+        Self { products, ..self }
     }
 }
 

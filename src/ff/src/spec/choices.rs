@@ -155,7 +155,7 @@ impl Norm {
     }
 }
 
-/// The numbers that convolutions multiply in training. Weights, optimiser, heads and predictions always use floats.
+/// The numbers that layers multiply in training. Weights, optimiser, heads and predictions always use floats.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename = "Products", rename_all = "kebab-case")]
 #[non_exhaustive]

@@ -1,4 +1,4 @@
-//! Networks whose convolutions multiply 8-bit integers.
+//! Networks whose layers multiply 8-bit integers.
 
 use super::{
     assert_independent_of_threads, assert_shards_match_network, images, tiny_for, trained,
@@ -75,12 +75,30 @@ fn the_model_is_pinned() {
 }
 
 #[test]
-fn only_convolutions_have_integers_and_the_notation_omits_them() {
+fn dense_layers_learn_in_integers_under_every_objective_and_norm() {
+    for (objective, norm) in [
+        (Objective::Goodness, Norm::Rms),
+        (Objective::Softmax, Norm::Rms),
+        (Objective::Softmax, Norm::Batch),
+    ] {
+        let usual = tiny_for(objective, Optimizer::Adam, Encoding::U8, 2);
+        let floats = NetworkSpec { norm, lr: 0.01, head_lr: 0.01, steps: 60, ..usual };
+        let layers = floats.layers.clone().with_products(Precision::I8);
+        let bytes = NetworkSpec { layers, ..floats.clone() };
+        assert_independent_of_threads(&bytes);
+        assert_shards_match_network(&bytes);
+        let [floats, bytes] = [floats, bytes].map(|spec| trained(&spec, &Inline));
+        assert_ne!(floats.shards(), bytes.shards());
+        let (pixels, labels) = images(bytes.spec(), 99);
+        let correct = bytes.evaluate(&pixels, &labels, &Inline).softmax_correct;
+        assert!(correct >= 14, "{objective:?}, {norm:?}: {correct}");
+    }
+}
+
+#[test]
+fn the_notation_omits_the_products() {
     let with = |text: &str| text.parse::<Architecture>().unwrap().with_products(Precision::I8);
-    assert_eq!(
-        (with("784,10").products(), with("1x8x8,4c3").products()),
-        (Precision::F32, Precision::I8)
-    );
+    assert_eq!(with("784,10").to_string(), "784,10");
     assert_eq!(with("1x8x8,4c3").to_string(), "1x8x8,4c3");
     assert!("1x8x8,4c3,i8".parse::<Architecture>().is_err());
 }

@@ -12,10 +12,10 @@ use std::iter::successors;
 use ffp2p_kernels::{COLUMNS, FixedFactor, Kernel, Line, TERMS};
 use ndarray::Array2;
 
-use crate::layer::quantized::rounding::{TOP, magnitude, scales};
+use crate::layer::quantized::rounding::{RowScale, TOP, magnitude, scales};
 use crate::numerics::kernel::ranges;
 use crate::numerics::matrix::flat_mut;
-use crate::numerics::reductions::{byte, extremes, largest};
+use crate::numerics::reductions::{byte, largest};
 use crate::numerics::simd::vectorized;
 use crate::onnx::{OnnxGraph, OnnxValue};
 
@@ -56,35 +56,6 @@ fn butterflies(lower: &mut [f32], upper: &mut [f32]) {
         let b = *upper;
         *lower = array::from_fn(|lane| a[lane] + b[lane]);
         *upper = array::from_fn(|lane| a[lane] - b[lane]);
-    }
-}
-
-/// A row's values are `lowest` plus `step` times its bytes.
-#[derive(Debug, Clone, Copy, Default)]
-struct RowScale {
-    lowest: f32,
-    step: f32,
-}
-
-impl RowScale {
-    /// Rounds a row to numbers of 0 to 127.
-    #[inline(always)]
-    fn quantize(row: &[f32], bytes: &mut [u8]) -> Self {
-        let [lowest, highest] = extremes(row);
-        let (step, inverse) = scales(magnitude(highest - lowest), TOP);
-        for (to, x) in bytes.iter_mut().zip(row) {
-            // The mask keeps the kernels equal, whatever the input.
-            *to = byte((x - lowest) * inverse) & 127;
-        }
-        Self { lowest, step }
-    }
-
-    /// Leaves in a row what its rounding to `bytes` has lost.
-    #[inline(always)]
-    fn subtract(self, bytes: &[u8], row: &mut [f32]) {
-        for (x, byte) in row.iter_mut().zip(bytes) {
-            *x -= self.lowest + self.step * f32::from(*byte);
-        }
     }
 }
 

@@ -9,6 +9,7 @@
 //! Rule: a sum of integers is exact in any order. Only `gradient` adds floats, at places that the layer's shape fixes.
 
 mod convolve;
+pub(super) mod dense;
 mod gradient;
 pub(super) mod packed;
 #[cfg(test)]

@@ -4,6 +4,8 @@
 
 use ffp2p_kernels::{COLUMNS, Line, TERMS};
 
+use crate::numerics::reductions::{byte, extremes};
+
 /// The largest number of a right factor, and of a left one without signs.
 pub(crate) const TOP: f32 = 127.0;
 
@@ -31,6 +33,35 @@ pub(in crate::layer) fn update_maxima(largest: &mut [u32], rows: &[f32], factor:
 pub(crate) fn scales(largest: u32, top: f32) -> (f32, f32) {
     let scale = f32::from_bits(largest) / top;
     if scale < f32::MIN_POSITIVE { (0.0, 0.0) } else { (scale, 1.0 / scale) }
+}
+
+/// A row's values are `lowest` plus `step` times its bytes.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct RowScale {
+    pub(crate) lowest: f32,
+    pub(crate) step: f32,
+}
+
+impl RowScale {
+    /// Rounds a row to numbers of 0 to 127.
+    #[inline(always)]
+    pub(crate) fn quantize(row: &[f32], bytes: &mut [u8]) -> Self {
+        let [lowest, highest] = extremes(row);
+        let (step, inverse) = scales(magnitude(highest - lowest), TOP);
+        for (to, x) in bytes.iter_mut().zip(row) {
+            // The mask keeps the kernels equal, whatever the input.
+            *to = byte((x - lowest) * inverse) & 127;
+        }
+        Self { lowest, step }
+    }
+
+    /// Leaves in a row what its rounding to `bytes` has lost.
+    #[inline(always)]
+    pub(crate) fn subtract(self, bytes: &[u8], row: &mut [f32]) {
+        for (x, byte) in row.iter_mut().zip(bytes) {
+            *x -= self.lowest + self.step * f32::from(*byte);
+        }
+    }
 }
 
 #[inline(always)]

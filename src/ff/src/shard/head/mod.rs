@@ -15,7 +15,7 @@ use crate::numerics::product::{product, times};
 use crate::numerics::reductions::argmax;
 use crate::numerics::workers::Phase;
 use crate::optimizer::{Group, Rule};
-use crate::spec::Wiring;
+use crate::spec::{Precision, Wiring};
 
 pub(crate) struct Outcome {
     /// Mean cross-entropy, in nats.
@@ -119,7 +119,7 @@ impl ShardState {
     ) {
         let backward = Backward::new(features.view(), errors.view());
         let rule = rule.for_group(Group::Output);
-        dense::update(&mut self.head, backward, &[], &rule, &mut cx.buffers.blocks, cx.workers);
+        dense::update(Precision::F32, &mut self.head, backward, &[], &rule, cx.buffers, cx.workers);
     }
 }
 

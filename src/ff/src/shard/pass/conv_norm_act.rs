@@ -50,9 +50,14 @@ impl<'a> Step<'a> {
 
     /// The product in the run's precision, and the index of its weights.
     fn product(&self, cx: &Context<'_>) -> Option<(ProductSpec, usize)> {
-        let is_int8 = cx.spec.layers.products() == Precision::I8;
-        let int8 = is_int8.then_some(self.wired.input_sign);
-        Some((ProductSpec { int8, ..self.op.product? }, self.indices.weights?))
+        let product = self.op.product?;
+        let precision = match product.layer.is_dense() {
+            true if self.pass.is_head => Precision::F32,
+            true => cx.spec.layers.dense_products(),
+            false => cx.spec.layers.products(),
+        };
+        let int8 = (precision == Precision::I8).then_some(self.wired.input_sign);
+        Some((ProductSpec { int8, ..product }, self.indices.weights?))
     }
 
     /// The gain or bias, or `absent` for each channel if there is none.
