@@ -37,7 +37,6 @@ pub(crate) use contributors::{
 };
 pub use error::ProjectError;
 pub use folder::{Project, Projects};
-pub(crate) use names::{class_folder, file_name, is_hidden};
 pub use review::Guess;
 pub use table::Table;
 pub use trained::Trained;

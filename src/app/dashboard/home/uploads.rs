@@ -15,7 +15,8 @@ use ffp2p_files::atomic_file;
 
 use super::PageError;
 use crate::{
-    project::{MAX_PHOTOS, class_folder, file_name, is_hidden, is_table},
+    project::{MAX_PHOTOS, is_table},
+    system::file_names::{class_folder, file_name, is_hidden},
     text::{shown, thousands},
 };
 
