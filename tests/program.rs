@@ -6,6 +6,7 @@ mod attacks;
 mod support;
 
 mod commands {
+    mod after_training;
     mod cli;
     mod data_sets;
     mod divergence;

@@ -7,8 +7,8 @@ use crate::{
     spec::{Classifier, Spec},
 };
 
-/// Mistakes that are listed, at most.
-const MAX_MISTAKES: usize = 60;
+/// Mistakes that [`Model::judge`](super::Model::judge) lists, at most.
+pub(crate) const MAX_MISTAKES: usize = 60;
 
 /// How a model does on a data set.
 #[derive(Clone, Debug, Default)]
@@ -66,8 +66,6 @@ impl Judgement {
                 self.mistakes.push(Mistake { sample, label, taken_for, probability });
             }
         }
-        self.mistakes.sort_by(|a, b| b.probability.total_cmp(&a.probability));
-        self.mistakes.truncate(MAX_MISTAKES);
     }
 
     /// The recall of a class; `None` if it has no samples.

@@ -25,7 +25,7 @@ use super::{
         write_safetensors, write_transformers, write_web_page,
     },
     from_checkpoints::Stored,
-    judgement::{Judgement, probabilities},
+    judgement::{Judgement, MAX_MISTAKES, probabilities},
     labels::{MismatchError, labels_in},
     provenance,
     scoring::{blocks, each_block},
@@ -166,6 +166,17 @@ impl Model {
         workers: &dyn Workers,
         progress: &mut dyn FnMut(usize, usize),
     ) -> Result<Judgement, MismatchError> {
+        let mut found = self.judge_with_all_mistakes(data, workers, progress)?;
+        found.mistakes.truncate(MAX_MISTAKES);
+        Ok(found)
+    }
+
+    pub(crate) fn judge_with_all_mistakes(
+        &self,
+        data: &Data,
+        workers: &dyn Workers,
+        progress: &mut dyn FnMut(usize, usize),
+    ) -> Result<Judgement, MismatchError> {
         let labels = labels_in(&self.spec, data)?;
         attach_frozen(&self.spec).map_err(|error| MismatchError::Weights(error.to_string()))?;
         let mut found = Judgement::new(&self.spec);
@@ -180,6 +191,7 @@ impl Model {
             found.add(&self.spec, &samples, &labels, answers);
             progress(found.evaluation.samples as usize, labels.len());
         });
+        found.mistakes.sort_by(|a, b| b.probability.total_cmp(&a.probability));
         Ok(found)
     }
 

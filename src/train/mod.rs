@@ -9,6 +9,8 @@ pub mod bench;
 mod checkpointer;
 #[cfg(feature = "net")]
 pub mod config;
+#[cfg(feature = "net")]
+pub(crate) mod cross_validation;
 pub mod diverged;
 #[cfg(feature = "net")]
 pub(crate) mod reading;

@@ -7,7 +7,7 @@ use clap::Args;
 use super::NetworkArgs;
 use crate::{
     data::{DateOrder, LabelSource},
-    model::FileKind,
+    model::{FileKind, Sorter},
     train::config::choice,
 };
 
@@ -23,6 +23,21 @@ pub struct PredictArgs {
     /// Write a CSV file: the input rows or image names, plus the columns prediction and confidence
     #[arg(long, value_name = "FILE")]
     pub(crate) out: Option<PathBuf>,
+    /// Copy each photo into a folder of its class below DIR; the same command goes on after an interruption
+    #[arg(long, value_name = "DIR")]
+    pub(crate) sort: Option<PathBuf>,
+    /// Sort by hard links, which take no room, wherever the disk allows that
+    #[arg(long, requires = "sort")]
+    pub(crate) link: bool,
+    /// Sort a photo into `_unsure` if its class has a lower probability, from 0 to 1
+    #[arg(long, value_name = "P", requires = "sort", default_value_t = Sorter::MIN_CONFIDENCE, value_parser = probability)]
+    pub(crate) min_confidence: f32,
+    /// Write a picture (.png) of one photo, in which the parts that counted for the answer are bright
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["sort", "out"])]
+    pub(crate) why: Option<PathBuf>,
+    /// With --why, also name the most similar training photos of this set
+    #[arg(long, value_name = "SET", requires = "why")]
+    pub(crate) data: Option<String>,
     /// Show the K likeliest classes
     #[arg(long, value_name = "K", default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..=256))]
     pub(crate) top: u16,
@@ -35,6 +50,11 @@ pub struct PredictArgs {
     /// Threads to compute with [default: all cores]
     #[arg(long, value_name = "N")]
     pub(crate) threads: Option<usize>,
+}
+
+fn probability(text: &str) -> Result<f32, String> {
+    let number = text.parse().ok().filter(|number| (0.0..=1.0).contains(number));
+    number.ok_or_else(|| "give a number from 0 to 1, such as 0.9".to_owned())
 }
 
 /// `ffp2p inspect`
@@ -106,7 +126,7 @@ pub struct EvalArgs {
     /// Write the confusion matrix to this file, as a table (.csv) or a picture (.svg)
     #[arg(long, value_name = "FILE")]
     pub(crate) confusion: Option<PathBuf>,
-    /// Write the model's most confident mistakes to this file (.svg)
+    /// Write the mistakes to this file, the surest first: all with their paths (.csv, .json), or 60 as a picture (.svg)
     #[arg(long, value_name = "FILE")]
     pub(crate) worst: Option<PathBuf>,
     /// Print one JSON object per line

@@ -57,7 +57,7 @@ pub use crate::{
     file_type::lfs_pointer,
     formats::{
         csv::{PredictionInput, Spreadsheet, column_names, first_rows},
-        folder::{FoundImage, images_below, is_container, visit_images},
+        folder::{FoundImage, count_images, images_below, is_container, visit_images},
     },
     frame::{Frame, PHOTO_SIDE, Turn},
     limits::MAX_FILE,

@@ -53,9 +53,14 @@ impl ImageReader {
             .is_some_and(|detector| !detector.accepts(features.as_deref().unwrap_or(sample)))
     }
 
+    /// Channels, height and width of a decoded image.
+    pub(super) fn image_measures(&self) -> [usize; 3] {
+        self.frame.map_or(self.measures, |frame| [3, frame.side(), frame.side()])
+    }
+
     /// The number of values in a decoded image.
     pub(crate) fn image_len(&self) -> usize {
-        self.frame.map_or_else(|| self.measures.iter().product(), Frame::values)
+        self.image_measures().iter().product()
     }
 
     /// The cropped and resized pixels, and whether they were inverted to match the training images.

@@ -2,8 +2,10 @@
 //!
 //! Rule: a file gets the same answer as from `ffp2p predict`.
 
+mod explanation;
 mod image_reader;
 mod ood_detector;
+mod sorter;
 
 use std::{
     fs::File,
@@ -11,6 +13,7 @@ use std::{
     path::Path,
 };
 
+pub use self::{explanation::Explanation, sorter::Sorter};
 pub(crate) use self::{image_reader::ImageReader, ood_detector::OodDetector};
 use super::trained_network::Model;
 use crate::{
@@ -36,6 +39,14 @@ pub struct Prediction {
     pub probabilities: Vec<f32>,
     /// Whether it is a photo unlike all those of the training. Only quick models and a tuned DINOv2 can tell.
     pub is_out_of_distribution: bool,
+}
+
+impl Prediction {
+    /// The probability of its class.
+    #[must_use]
+    pub fn confidence(&self) -> f32 {
+        self.probabilities.get(self.label).copied().unwrap_or(0.0)
+    }
 }
 
 /// The reason why a model cannot answer.

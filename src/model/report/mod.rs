@@ -3,4 +3,5 @@
 pub(crate) mod classes;
 pub(crate) mod columns;
 pub(crate) mod confusion;
+pub(crate) mod mistakes;
 pub(crate) mod worst_images;

@@ -16,7 +16,10 @@ const COLUMNS: usize = 6;
 const TILE: usize = 150;
 const IMAGE: usize = 112;
 
-/// The sheet; `names` are the model's classes.
+/// The letters of a file's name that fit below its image.
+const MAX_LETTERS: usize = 20;
+
+/// The sheet; `names` are the model's classes, and `files` has the path of each mistake, or an empty one.
 ///
 /// # Errors
 /// If an image cannot be encoded.
@@ -24,6 +27,7 @@ pub(crate) fn svg(
     data: &Data,
     threads: usize,
     mistakes: &[Mistake],
+    files: &[String],
     names: &[String],
 ) -> Result<String, png::EncodingError> {
     let (images, _) = data.test(threads);
@@ -31,7 +35,7 @@ pub(crate) fn svg(
     let measures = [shape.channels, shape.height, shape.columns()];
     let rows = mistakes.len().div_ceil(COLUMNS).max(1);
     let width = COLUMNS * TILE;
-    let height = rows * (TILE + 16) + 8;
+    let height = rows * (TILE + 32) + 8;
     let mut text = format!(
         "<svg xmlns='http://www.w3.org/2000/svg' width='{width}' height='{height}' viewBox='0 0 {width} {height}' \
          font-family='sans-serif' font-size='12' text-anchor='middle'><title>The surest mistakes</title>\
@@ -42,7 +46,7 @@ pub(crate) fn svg(
     }
     for (at, mistake) in mistakes.iter().enumerate() {
         let x = at % COLUMNS * TILE;
-        let y = at / COLUMNS * (TILE + 16) + 8;
+        let y = at / COLUMNS * (TILE + 32) + 8;
         let image = STANDARD.encode(png_file(measures, images.row(mistake.sample as usize))?);
         let name = |label: u8| escaped(names.get(usize::from(label)).map_or("", String::as_str));
         let _ = write!(
@@ -57,6 +61,19 @@ pub(crate) fn svg(
             name(mistake.taken_for),
             100.0 * mistake.probability,
             centre = x + TILE / 2,
+        );
+        let path = files.get(at).map_or("", String::as_str);
+        let file = path.rsplit(['/', '\\']).next().unwrap_or_default();
+        // The end of a name tells photos apart.
+        let cut = file.char_indices().rev().nth(MAX_LETTERS - 1).map_or(0, |(at, _)| at);
+        let _ = write!(
+            text,
+            "<text x='{}' y='{}' fill='#555'><title>{}</title>{}{}</text>",
+            x + TILE / 2,
+            y + IMAGE + 46,
+            escaped(path),
+            if cut > 0 { "…" } else { "" },
+            escaped(&file[cut..]),
         );
     }
     Ok(text + "</svg>\n")

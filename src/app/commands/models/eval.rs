@@ -4,11 +4,12 @@ use std::path::Path;
 
 use ffp2p_files::output_file;
 
+use super::worst;
 use crate::{
     app::{
         cli::EvalArgs,
         commands::shared::{
-            backbone::require_backbone,
+            backbone::{require_backbone, to_stderr},
             checks::{check_writable, load_model, thread_count},
             error::CommandError,
         },
@@ -20,10 +21,14 @@ use crate::{
         notes::{file_progress, progress_notes},
         reports::Report,
     },
-    ff::Objective,
+    ff::{Objective, Workers as _},
     model::{
-        Judgement, other_correct,
-        report::{columns, confusion, worst_images},
+        Judgement, MAX_MISTAKES, Model, other_correct,
+        report::{
+            columns, confusion,
+            mistakes::{self, PhotoPaths},
+            worst_images,
+        },
     },
     spec::{Classifier, Spec},
     system::pool::Pool,
@@ -35,7 +40,8 @@ pub(crate) fn run(args: EvalArgs) -> Result<(), CommandError> {
     let pool = Pool::new(thread_count(args.threads, 1)?);
     let kinds = "a .csv file, or an .svg picture";
     check_output("--confusion", args.confusion.as_deref(), &["csv", "svg"], kinds)?;
-    check_output("--worst", args.worst.as_deref(), &["svg"], "an .svg picture")?;
+    let kinds = "a .csv or .json file, or an .svg picture";
+    check_output("--worst", args.worst.as_deref(), &["csv", "json", "svg"], kinds)?;
     let source: Source = args.data.parse()?;
     let model = load_model(&args.model)?;
     require_backbone(&model.spec, None)?;
@@ -48,7 +54,7 @@ pub(crate) fn run(args: EvalArgs) -> Result<(), CommandError> {
         view::complain(&format!("note: {found}"));
     }
     let judged = model
-        .judge(&data, &pool, &mut progress_notes(&mut *sink, "asking the model"))
+        .judge_with_all_mistakes(&data, &pool, &mut progress_notes(&mut *sink, "asking the model"))
         .map_err(|error| CommandError::Usage(format!("--data {}: {error}", args.data)))?;
     data.check().map_err(|error| CommandError::Failed(error.to_string()))?;
     // Flushes the progress notes before the result.
@@ -82,7 +88,16 @@ pub(crate) fn run(args: EvalArgs) -> Result<(), CommandError> {
         confusion::lines(&judged, &names).iter().for_each(|text| line(text));
         columns::importance(&model, &data, &pool).iter().for_each(|text| line(text));
     }
-    write_outputs(&args, &data, &judged, &names)
+    if let Some(path) = &args.confusion {
+        let bytes = match has_extension(path, "csv") {
+            true => confusion::csv(&judged, &names),
+            false => confusion::svg(&judged, &names).into_bytes(),
+        };
+        save(path, &bytes)?;
+    }
+    args.worst
+        .as_deref()
+        .map_or(Ok(()), |path| save(path, &worst_file(&args, path, &model, &data, &judged, &pool)?))
 }
 
 fn read(
@@ -125,34 +140,39 @@ fn has_extension(path: &Path, extension: &str) -> bool {
     path.extension().is_some_and(|own| own.eq_ignore_ascii_case(extension))
 }
 
-fn write_outputs(
+fn save(path: &Path, bytes: &[u8]) -> Result<(), CommandError> {
+    output_file::replace(path, bytes)
+        .map_err(|error| CommandError::Failed(format!("{}: {error}", shown_path(path))))
+}
+
+/// The content of `--worst`, by the extension of its `path`.
+fn worst_file(
     args: &EvalArgs,
+    path: &Path,
+    model: &Model,
     data: &Data,
     judged: &Judgement,
-    names: &[String],
-) -> Result<(), CommandError> {
-    let save = |path: &Path, bytes: &[u8]| {
-        output_file::replace(path, bytes)
-            .map_err(|error| CommandError::Failed(format!("{}: {error}", shown_path(path))))
-    };
-    if let Some(path) = &args.confusion {
-        let bytes = match has_extension(path, "csv") {
-            true => confusion::csv(judged, names),
-            false => confusion::svg(judged, names).into_bytes(),
-        };
-        save(path, &bytes)?;
+    pool: &Pool,
+) -> Result<Vec<u8>, CommandError> {
+    let names = model.spec.form.names(model.spec.network.classes);
+    let paths = PhotoPaths::of(&args.data.parse()?);
+    let mut all = worst::on_test_samples(&judged.mistakes, data, &names, &paths);
+    if has_extension(path, "svg") {
+        let surest = &judged.mistakes[..judged.mistakes.len().min(MAX_MISTAKES)];
+        if !data.table().is_empty() {
+            return Ok(columns::svg(data, surest, &names).into_bytes());
+        }
+        let files: Vec<String> = all.into_iter().map(|mistake| mistake.path).collect();
+        let sheet = worst_images::svg(data.previews(), pool.count(), surest, &files, &names);
+        return Ok(sheet.map_err(|error| CommandError::Failed(error.to_string()))?.into_bytes());
     }
-    if let Some(path) = &args.worst {
-        let sheet = match data.table() {
-            [] => worst_images::svg(
-                data.previews(),
-                Pool::default_threads(1),
-                &judged.mistakes,
-                names,
-            ),
-            _ => Ok(columns::svg(data, &judged.mistakes, names)),
-        };
-        save(path, sheet.map_err(|error| CommandError::Failed(error.to_string()))?.as_bytes())?;
+    let mut notes = to_stderr;
+    let training =
+        worst::on_training_photos(args, model, data, &paths, pool, &mut file_progress(&mut notes));
+    match training {
+        Ok(more) => all.extend(more),
+        Err(error) => view::complain(&format!("note: the list has only test photos: {error}")),
     }
-    Ok(())
+    all.sort_by(|one, other| other.confidence.total_cmp(&one.confidence));
+    Ok(if has_extension(path, "csv") { mistakes::csv(&all) } else { mistakes::json(&all) })
 }

@@ -4,3 +4,4 @@ pub(super) mod eval;
 pub(super) mod export;
 pub(super) mod inspect;
 pub(super) mod verify;
+mod worst;

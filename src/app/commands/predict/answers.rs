@@ -8,7 +8,7 @@ use crate::{
         cli::PredictArgs,
         view::{complain, line},
     },
-    model::Model,
+    model::{Model, Prediction, UNLIKE},
     text::shown,
 };
 
@@ -19,6 +19,8 @@ pub(super) struct Answers {
     json: bool,
     /// Whether they go to a file instead of being printed as text.
     is_quiet: bool,
+    /// Whether the folders show the answers, and which photos are unfamiliar.
+    is_sorted: bool,
     failed: u64,
 }
 
@@ -30,6 +32,7 @@ impl Answers {
             top: usize::from(args.top),
             json: args.json,
             is_quiet: args.out.is_some(),
+            is_sorted: args.sort.is_some(),
             failed: 0,
         }
     }
@@ -41,6 +44,13 @@ impl Answers {
         classes.sort_by(|(_, one), (_, other)| other.total_cmp(one));
         classes.truncate(self.top);
         classes
+    }
+
+    pub(super) fn print_photo(&self, name: &str, prediction: &Prediction) {
+        if self.json || !self.is_sorted {
+            let note = prediction.is_out_of_distribution.then_some(UNLIKE);
+            self.print(name, ArrayView1::from(&prediction.probabilities), None, note);
+        }
     }
 
     /// `number` is the line of a table's row. The `note` is on unreadable cells, or on a sample unlike the training's.

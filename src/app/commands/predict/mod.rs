@@ -2,6 +2,8 @@
 
 mod answers;
 mod images;
+mod sorting;
+mod why;
 
 use std::path::{Path, PathBuf};
 
@@ -19,6 +21,7 @@ use crate::{
 };
 use answers::Answers;
 use ffp2p_files::output_file;
+use sorting::Sorting;
 
 pub(super) fn run(args: PredictArgs) -> Result<(), CommandError> {
     let pool = Pool::new(thread_count(args.threads, 1)?);
@@ -32,17 +35,25 @@ pub(super) fn run(args: PredictArgs) -> Result<(), CommandError> {
     require_backbone(&model.spec, None)?;
     let reader = ImageReader::new(&model.spec)?;
     let mut answers = Answers::new(&model, &args);
+    if let Some(picture) = &args.why {
+        return why::explain(&model, &args, picture, &pool, &answers);
+    }
+    let mut sorting =
+        args.sort.as_deref().map(|out| Sorting::begin(&model, &args, out)).transpose()?;
     let table = match is_table {
         true => rows(&model, &args, &pool, &mut answers),
-        false => images::answer(&model, &reader, &args.files, &pool, &mut answers),
+        false => {
+            images::answer(&model, &reader, &args.files, &pool, &mut answers, sorting.as_mut())
+        }
     };
+    let has_sorted = sorting.map_or(Ok(false), Sorting::finish)?;
     if let (Some(out), Some(table)) = (&args.out, &table) {
         output_file::replace(out, table)
             .map_err(|error| CommandError::Failed(format!("{}: {error}", shown_path(out))))?;
         complain(&format!("note: the answers are in {}", shown_path(out)));
     }
     Err(CommandError::Usage(match answers.failed() {
-        0 if is_table || table.is_some() => return Ok(()),
+        0 if is_table || has_sorted || table.is_some() => return Ok(()),
         0 => "there is no image in these folders".to_owned(),
         1 => "a file could not be read".to_owned(),
         more => format!("{} files could not be read", thousands(more)),

@@ -154,6 +154,16 @@ pub fn images_below(
         .then(|| with_tree!(path, &Hints::default(), |tree| read_all(&tree, batch_size, each)))
 }
 
+/// How many images [`images_below`] would visit, without reading them. `None` if `path` cannot be listed.
+pub fn count_images(path: &Path) -> Option<usize> {
+    let count = || {
+        with_tree!(path, &Hints::default(), |tree| {
+            walk::all_images(&tree, Rules::V03).map(|(images, _)| images.len())
+        })
+    };
+    is_container(path).then(count)?.ok()
+}
+
 /// An archive is one batch. A folder is read file by file, so that an unreadable file does not stop the rest.
 fn read_all<T: FileTree>(
     tree: &T,

@@ -1,0 +1,126 @@
+//! `predict --sort`: its checks, its progress and its summary.
+
+use std::{collections::BTreeMap, io, path::Path};
+
+use indicatif::{ProgressBar, ProgressStyle};
+
+use crate::{
+    app::{cli::PredictArgs, commands::shared::error::CommandError, view::complain},
+    data::{count_images, counted, listed_names},
+    model::{Model, Prediction, Sorter},
+    text::{shown_path, thousands},
+};
+
+/// A sorting under way.
+pub(super) struct Sorting {
+    sorter: Sorter,
+    out: String,
+    /// Whether photos that are there already need their answers all the same.
+    answers_all: bool,
+    /// Hidden unless standard error is a terminal.
+    bar: ProgressBar,
+    by_folder: BTreeMap<String, u64>,
+    earlier: usize,
+    /// The first failure ends the sorting, because a full disk would refuse the rest too.
+    failure: Option<io::Error>,
+}
+
+/// Whether `out`, which need not exist yet, lies within `folder`.
+fn is_within(out: &Path, folder: &Path) -> bool {
+    let out = std::path::absolute(out).unwrap_or_default();
+    let existing = out.ancestors().find_map(|above| above.canonicalize().ok());
+    existing.zip(folder.canonicalize().ok()).is_some_and(|(out, folder)| out.starts_with(folder))
+}
+
+impl Sorting {
+    pub(super) fn begin(
+        model: &Model,
+        args: &PredictArgs,
+        out: &Path,
+    ) -> Result<Self, CommandError> {
+        let refusal =
+            |reason: &str| CommandError::Usage(format!("--sort {}: {reason}", shown_path(out)));
+        if !model.spec.form.table.is_empty() {
+            return Err(refusal("only photos are sorted; for a table, use --out"));
+        }
+        if args.files.iter().any(|folder| is_within(out, folder)) {
+            return Err(refusal(
+                "it lies within the photos that are sorted; name a folder beside them",
+            ));
+        }
+        let sorter = Sorter::open(model, out)
+            .map_err(|error| refusal(&format!("{error}; name another folder")))?;
+        let total: usize = args.files.iter().map(|path| count_images(path).unwrap_or(1)).sum();
+        let style = ProgressStyle::with_template(
+            "{wide_bar:.cyan/8} {human_pos} of {human_len} photos, {eta} left",
+        );
+        let style = style.unwrap_or_else(|_| ProgressStyle::default_bar()).progress_chars("━─");
+        let bar = if args.json { ProgressBar::hidden() } else { ProgressBar::new(total as u64) };
+        bar.set_style(style);
+        bar.tick();
+        Ok(Self {
+            sorter: sorter.min_confidence(args.min_confidence).links(args.link),
+            out: shown_path(out),
+            answers_all: args.json || args.out.is_some(),
+            bar,
+            by_folder: BTreeMap::new(),
+            earlier: 0,
+            failure: None,
+        })
+    }
+
+    /// Whether a photo needs no answer, because an earlier run has sorted it or this one has failed.
+    pub(super) fn skips(&mut self, name: &str, file: &[u8]) -> bool {
+        self.failure.is_some() || !self.answers_all && self.count_if_sorted(name, file)
+    }
+
+    fn count_if_sorted(&mut self, name: &str, file: &[u8]) -> bool {
+        let is_sorted = self.sorter.has(Path::new(name), file);
+        if is_sorted {
+            self.earlier += 1;
+            self.bar.inc(1);
+            self.bar.reset_eta();
+        }
+        is_sorted
+    }
+
+    pub(super) fn place(&mut self, name: &str, file: &[u8], prediction: &Prediction) {
+        if self.failure.is_some() || self.count_if_sorted(name, file) {
+            return;
+        }
+        self.failure = self.sorter.place(Path::new(name), file, prediction).err();
+        *self.by_folder.entry(self.sorter.folder_for(prediction).to_owned()).or_default() += 1;
+        self.bar.inc(1);
+    }
+
+    /// Runs something that prints, without garbling the progress.
+    pub(super) fn above_progress(&self, print: impl FnOnce()) {
+        self.bar.suspend(print);
+    }
+
+    /// Says what was done. Returns whether there was any photo.
+    pub(super) fn finish(mut self) -> Result<bool, CommandError> {
+        self.bar.finish_and_clear();
+        let out = &self.out;
+        if let Some(error) = self.failure {
+            let advice = "once that is mended, the same command goes on from here";
+            return Err(CommandError::Failed(format!("--sort {out}: {error}; {advice}")));
+        }
+        let sorted: u64 = self.by_folder.values().sum();
+        let unsure = self.by_folder.remove(Sorter::UNSURE);
+        let named = |(folder, count): (&String, &u64)| format!("{folder} ({})", thousands(*count));
+        let folders: Vec<String> = self.by_folder.iter().map(named).collect();
+        let mut parts = vec![format!("sorted {} into {out}", counted(sorted as usize, "photo"))];
+        if !folders.is_empty() {
+            parts[0] += &format!(": {}", listed_names(&folders));
+        }
+        parts.extend(unsure.map(|count| {
+            format!("{} unsure or unfamiliar, in {}", thousands(count), Sorter::UNSURE)
+        }));
+        if self.earlier > 0 {
+            parts.push(format!("left out {} that it had already", counted(self.earlier, "photo")));
+        }
+        complain(&parts.join("; "));
+        Ok(sorted > 0 || self.earlier > 0)
+    }
+}

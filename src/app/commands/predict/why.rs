@@ -1,0 +1,77 @@
+//! `predict --why`: a picture of the parts of a photo that counted, and the training photos that resemble it.
+
+use std::path::Path;
+
+use ffp2p_files::output_file;
+
+use super::{answers::Answers, images::content};
+use crate::{
+    app::{
+        cli::PredictArgs,
+        commands::shared::{checks::check_writable, error::CommandError},
+        view::complain,
+    },
+    data::{Reading, Source},
+    model::{Explanation, Model, report::mistakes::PhotoPaths},
+    system::pool::Pool,
+    text::shown_path,
+    train::reading,
+};
+
+pub(super) fn explain(
+    model: &Model,
+    args: &PredictArgs,
+    picture: &Path,
+    pool: &Pool,
+    answers: &Answers,
+) -> Result<(), CommandError> {
+    let refusal = |reason| CommandError::Usage(format!("--why {}: {reason}", shown_path(picture)));
+    let photo = match &args.files[..] {
+        _ if !model.spec.form.table.is_empty() => {
+            return Err(refusal(
+                "only photos are explained; `ffp2p eval` shows which columns count",
+            ));
+        }
+        [photo] if output_file::is_same(photo, picture) => {
+            return Err(refusal("this would replace the photo; name another file"));
+        }
+        [photo] if !photo.is_dir() => photo,
+        _ => return Err(refusal("it explains one answer; name one photo")),
+    };
+    if !picture.extension().is_some_and(|ending| ending.eq_ignore_ascii_case("png")) {
+        return Err(refusal("name a .png file"));
+    }
+    check_writable("--why", picture)?;
+    let name = shown_path(photo);
+    let file = content(photo).map_err(|error| CommandError::Usage(format!("{name}: {error}")))?;
+    let explanation = model
+        .explain(&name, &file, pool)
+        .map_err(|error| CommandError::Usage(error.to_string()))?;
+    answers.print_photo(&name, explanation.prediction());
+    explanation
+        .picture()
+        .and_then(|png| output_file::replace(picture, &png))
+        .map_err(|error| CommandError::Failed(format!("{}: {error}", shown_path(picture))))?;
+    complain(&format!("note: the parts that counted are bright in {}", shown_path(picture)));
+    args.data.as_deref().map_or(Ok(()), |data| name_nearest(model, &explanation, &data.parse()?))
+}
+
+fn name_nearest(
+    model: &Model,
+    explanation: &Explanation,
+    source: &Source,
+) -> Result<(), CommandError> {
+    if model.spec.form.backbone().is_none() {
+        complain("note: only a quick model can name similar photos; --data is not used");
+        return Ok(());
+    }
+    let data = reading::read_for(&model.spec, source, Reading::default(), &mut |_, _| {})?;
+    let paths = PhotoPaths::of(source);
+    for sample in explanation.nearest(&data, Explanation::NEAREST) {
+        let class = &data.names()[usize::from(data.train_labels()[sample])];
+        if let Some(path) = data.files().get(sample).and_then(|file| paths.find(file, &[class])) {
+            complain(&format!("note: it resembles {path} ({class})"));
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,226 @@
+//! Why a model gave its answer: the parts of the photo that counted, and the training photos that resemble it.
+//!
+//! The parts are found by hiding each in turn (Zeiler and Fergus 2014). That needs only answers, so it holds for every
+//! kind of model, also for the quick one, whose layer is not linear in the patches.
+
+use ndarray::ArrayView1;
+
+use super::{PredictError, Prediction};
+use crate::{
+    data::{Data, png_file},
+    model::trained_network::Model,
+    system::pool::Pool,
+};
+
+const CELLS: usize = Explanation::CELLS;
+
+/// The side of the square that is hidden, in cells. A smaller one would leave most objects recognisable.
+const HIDDEN: usize = 2;
+
+/// The places of that square along a side.
+const PLACES: usize = CELLS - HIDDEN + 1;
+
+/// The longer side of the picture, in pixels.
+const PICTURE_SIDE: usize = 448;
+
+/// The brightness of a part that did not count.
+const DIMMEST: f32 = 0.2;
+
+/// An answer for a photo, with its reasons.
+#[derive(Clone, Debug)]
+pub struct Explanation {
+    prediction: Prediction,
+    /// Channels, height and width of `pixels`.
+    measures: [usize; 3],
+    /// The photo as the model sees it.
+    pixels: Vec<u8>,
+    /// The model's input for it.
+    sample: Vec<u8>,
+    weights: [[f32; CELLS]; CELLS],
+}
+
+/// The photo with a square of cells in its mean colour.
+fn hidden(pixels: &[u8], [_, height, width]: [usize; 3], top: usize, left: usize) -> Vec<u8> {
+    let span = |first: usize, side: usize| first * side / CELLS..(first + HIDDEN) * side / CELLS;
+    let mut changed = pixels.to_vec();
+    for plane in changed.chunks_exact_mut(height * width) {
+        let mean = plane.iter().map(|value| usize::from(*value)).sum::<usize>() / plane.len();
+        span(top, height).for_each(|row| plane[row * width..][span(left, width)].fill(mean as u8));
+    }
+    changed
+}
+
+/// Unlike a probability, this still changes where the model is all but certain.
+fn log_odds(probabilities: ArrayView1<'_, f32>, label: usize) -> f32 {
+    let others = probabilities.iter().enumerate().filter(|(other, _)| *other != label);
+    let against: f32 = others.map(|(_, probability)| probability).sum();
+    probabilities[label].max(f32::MIN_POSITIVE).ln() - against.max(f32::MIN_POSITIVE).ln()
+}
+
+/// For each cell, the mean loss of the squares that hid it, as a share of the largest.
+fn cell_weights(losses: &[f32]) -> [[f32; CELLS]; CELLS] {
+    let places = |cell: usize| (cell + 1).saturating_sub(HIDDEN)..(cell + 1).min(PLACES);
+    let mean = |row: usize, column: usize| {
+        let squares =
+            places(row).flat_map(|top| places(column).map(move |left| top * PLACES + left));
+        let sum: f32 = squares.map(|square| losses[square].max(0.0)).sum();
+        sum / (places(row).len() * places(column).len()) as f32
+    };
+    let means: [[f32; CELLS]; CELLS] =
+        std::array::from_fn(|row| std::array::from_fn(|column| mean(row, column)));
+    let largest = means.as_flattened().iter().copied().fold(f32::MIN_POSITIVE, f32::max);
+    means.map(|row| row.map(|mean| mean / largest))
+}
+
+impl Model {
+    /// As [`Model::predict_encoded`], with the reasons. It takes as long as 26 answers.
+    ///
+    /// # Errors
+    /// If it is no usable image, or the model was trained on a table.
+    pub fn explain(
+        &self,
+        name: &str,
+        file: &[u8],
+        pool: &Pool,
+    ) -> Result<Explanation, PredictError> {
+        let reader = self.image_reader()?;
+        let (pixels, _) =
+            reader.decode(file).map_err(|flaw| PredictError::Image(name.to_owned(), flaw))?;
+        let measures = reader.image_measures();
+        let variants =
+            (0..PLACES * PLACES).map(|at| hidden(&pixels, measures, at / PLACES, at % PLACES));
+        let images: Vec<Vec<u8>> = [pixels.clone()].into_iter().chain(variants).collect();
+        let samples = reader.samples(&images, pool);
+        let answers = self.probabilities(&samples, pool);
+        let sample = samples.row(0).to_vec();
+        let prediction = Prediction {
+            is_out_of_distribution: reader.is_out_of_distribution(&sample),
+            ..self.prediction(answers.row(0).to_vec())
+        };
+        let odds = |at: usize| log_odds(answers.row(at), prediction.label);
+        let losses: Vec<f32> = (1..images.len()).map(|at| odds(0) - odds(at)).collect();
+        Ok(Explanation { prediction, measures, pixels, sample, weights: cell_weights(&losses) })
+    }
+}
+
+impl Explanation {
+    /// The cells along each side of the photo.
+    pub const CELLS: usize = 6;
+
+    /// The similar photos that the terminal and the page show.
+    pub(crate) const NEAREST: usize = 4;
+
+    /// The answer that is explained.
+    #[must_use]
+    pub fn prediction(&self) -> &Prediction {
+        &self.prediction
+    }
+
+    /// How much each cell counted for the answer, from 0 to 1, row by row. The cells cover what the model sees of the
+    /// photo, which may be only its middle.
+    #[must_use]
+    pub fn weights(&self) -> &[f32] {
+        self.weights.as_flattened()
+    }
+
+    /// The weight at a place, given as shares of the height and the width. It is interpolated between the cells' centres.
+    fn weight_at(&self, down: f32, across: f32) -> f32 {
+        let between = |share: f32| {
+            let place = (share * CELLS as f32 - 0.5).clamp(0.0, (CELLS - 1) as f32);
+            let first = (place as usize).min(CELLS - 2);
+            (first, place - first as f32)
+        };
+        let (row, lower) = between(down);
+        let (column, right) = between(across);
+        let along = |row: &[f32; CELLS]| row[column] * (1.0 - right) + row[column + 1] * right;
+        along(&self.weights[row]) * (1.0 - lower) + along(&self.weights[row + 1]) * lower
+    }
+
+    /// A PNG file of what the model sees, in which the parts that did not count are dark.
+    ///
+    /// # Errors
+    /// If it cannot be encoded.
+    pub fn picture(&self) -> std::io::Result<Vec<u8>> {
+        let [channels, height, width] = self.measures;
+        let zoom = (PICTURE_SIDE / height.max(width)).max(1);
+        let rows = zoom * height;
+        let columns = zoom * width;
+        let mut planes = Vec::new();
+        for plane in self.pixels.chunks_exact(height * width) {
+            for (y, x) in (0..rows).flat_map(|y| (0..columns).map(move |x| (y, x))) {
+                let weight = self.weight_at(y as f32 / rows as f32, x as f32 / columns as f32);
+                let value = f32::from(plane[y / zoom * width + x / zoom]);
+                planes.push((value * (DIMMEST + (1.0 - DIMMEST) * weight)) as u8);
+            }
+        }
+        png_file([channels, rows, columns], &planes).map_err(std::io::Error::other)
+    }
+
+    /// The training samples of `data` that resemble the photo most, the nearest first. Only features can tell, so the
+    /// list is empty unless `data` has those of the model.
+    #[must_use]
+    pub fn nearest(&self, data: &Data, count: usize) -> Vec<usize> {
+        if data.backbone().is_none() || data.shape().values() != self.sample.len() {
+            return Vec::new();
+        }
+        let images = data.train(1);
+        let rows: Vec<&[u8]> = (0..images.count()).map(|at| images.row(at)).collect();
+        let mut nearest = by_similarity(&self.sample, &rows);
+        nearest.truncate(count);
+        nearest
+    }
+}
+
+/// The indices of `rows` by their cosine with `sample`, after each feature is standardised over the rows.
+fn by_similarity(sample: &[u8], rows: &[&[u8]]) -> Vec<usize> {
+    let mut means = vec![0.0; sample.len()];
+    let mut squares = vec![0.0; sample.len()];
+    for row in rows {
+        for ((mean, square), value) in means.iter_mut().zip(&mut squares).zip(*row) {
+            *mean += f64::from(*value) / rows.len() as f64;
+            *square += f64::from(*value).powi(2) / rows.len() as f64;
+        }
+    }
+    // One step of the bytes is added, so that a feature which hardly varies does not decide.
+    let scale = |(mean, square): (&f64, &f64)| (square - mean * mean + 1.0).sqrt().recip();
+    let scales: Vec<f64> = means.iter().zip(&squares).map(scale).collect();
+    let standardized = |row: &[u8]| -> Vec<f64> {
+        let all = row.iter().zip(&means).zip(&scales);
+        all.map(|((value, mean), scale)| (f64::from(*value) - mean) * scale).collect()
+    };
+    let dot = |one: &[f64], other: &[f64]| one.iter().zip(other).map(|(a, b)| a * b).sum::<f64>();
+    let own = standardized(sample);
+    let similarity = |row: &&[u8]| {
+        let other = standardized(row);
+        dot(&own, &other) / dot(&other, &other).sqrt().max(f64::MIN_POSITIVE)
+    };
+    let similarities: Vec<f64> = rows.iter().map(similarity).collect();
+    let mut order: Vec<usize> = (0..rows.len()).collect();
+    order.sort_by(|one, other| similarities[*other].total_cmp(&similarities[*one]));
+    order
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_cell_that_every_harmful_square_hides_counts_most() {
+        for cell in 0..CELLS * CELLS {
+            let photo: Vec<u8> = (0..CELLS * CELLS).map(|at| 255 * u8::from(at == cell)).collect();
+            let loss = |at: usize| {
+                f32::from(255 - hidden(&photo, [1, CELLS, CELLS], at / PLACES, at % PLACES)[cell])
+            };
+            let weights = cell_weights(&Vec::from_iter((0..PLACES * PLACES).map(loss)));
+            let weights = weights.as_flattened();
+            assert_eq!(weights[cell], 1.0);
+            assert_eq!(weights[(cell + CELLS * CELLS / 2) % (CELLS * CELLS)], 0.0);
+        }
+    }
+
+    #[test]
+    fn a_feature_that_all_photos_share_does_not_make_them_similar() {
+        let rows: [&[u8]; 3] = [&[250, 0, 20], &[250, 20, 0], &[250, 12, 10]];
+        assert_eq!(by_similarity(&[0, 19, 1], &rows), [1, 2, 0]);
+    }
+}

@@ -1,0 +1,225 @@
+//! Puts photos into a folder for each class.
+//!
+//! Rule: no file is ever moved, changed or replaced, and a photo appears whole or not at all.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fs::{self, File},
+    io::{self, Write as _},
+    path::{Path, PathBuf},
+};
+
+use super::Prediction;
+use crate::{
+    model::trained_network::Model,
+    system::file_names::{class_folder, file_name},
+    text::folded,
+};
+
+/// How the name of a file begins while it is being written.
+const UNFINISHED: &str = ".ffp2p-unfinished-";
+
+/// A folder of sorted photos, which an interrupted sorting can go on filling.
+///
+/// ```no_run
+/// # fn example(model: &ffp2p::model::Model) -> Result<(), Box<dyn std::error::Error>> {
+/// let mut sorter = ffp2p::model::Sorter::open(model, "sorted".as_ref())?;
+/// let file = std::fs::read("photo.jpg")?;
+/// sorter.place("photo.jpg".as_ref(), &file, &model.predict_encoded("photo.jpg", &file)?)?;
+/// # Ok(()) }
+/// ```
+#[derive(Debug)]
+pub struct Sorter {
+    out: PathBuf,
+    /// The folder of each label.
+    folders: Vec<String>,
+    min_confidence: f32,
+    links: bool,
+    /// The files that are there, by their names without case.
+    placed: BTreeMap<String, Vec<PathBuf>>,
+}
+
+/// A folder for each class. No two are alike, even on a file system that ignores case.
+fn distinct_folders(classes: &[String]) -> Vec<String> {
+    let mut taken = BTreeSet::from([folded(Sorter::UNSURE)]);
+    let distinct = |class: &String| {
+        let mut folder = class_folder(class);
+        while folder.is_empty() || !taken.insert(folded(&folder)) {
+            folder.push('_');
+        }
+        folder
+    };
+    classes.iter().map(distinct).collect()
+}
+
+/// A photo's own name, and the one that it gets if another photo has taken that.
+fn names_for(source: &Path, file: &[u8]) -> [String; 2] {
+    let own = file_name(&source.file_name().unwrap_or_default().to_string_lossy());
+    let own = if own.is_empty() { "photo".to_owned() } else { own };
+    let (stem, ending) = own.split_at(own.rfind('.').unwrap_or(own.len()));
+    let other = format!("{stem}-{}{ending}", &blake3::hash(file).to_hex()[..12]);
+    [own, other]
+}
+
+fn has_content(path: &Path, file: &[u8]) -> bool {
+    path.metadata().is_ok_and(|found| found.len() == file.len() as u64)
+        && fs::read(path).is_ok_and(|found| found == file)
+}
+
+impl Sorter {
+    /// The folder for photos that the model is unsure of, or that are unlike those of its training.
+    pub const UNSURE: &str = "_unsure";
+
+    /// The default of [`Sorter::min_confidence`].
+    pub const MIN_CONFIDENCE: f32 = 0.7;
+
+    /// Creates the folder `out` if need be, and finds the photos that it has.
+    ///
+    /// # Errors
+    /// If it cannot be created or read.
+    pub fn open(model: &Model, out: &Path) -> io::Result<Self> {
+        Self::for_classes(&model.spec.form.names(model.spec.network.classes), out)
+    }
+
+    fn for_classes(classes: &[String], out: &Path) -> io::Result<Self> {
+        fs::create_dir_all(out)?;
+        let mut sorter = Self {
+            out: out.to_owned(),
+            folders: distinct_folders(classes),
+            min_confidence: Self::MIN_CONFIDENCE,
+            links: false,
+            placed: BTreeMap::new(),
+        };
+        for entry in fs::read_dir(out)?.flatten() {
+            if entry.file_name().to_string_lossy().starts_with(UNFINISHED) {
+                fs::remove_file(entry.path())?;
+            }
+            let files = fs::read_dir(entry.path()).into_iter().flatten().flatten();
+            files.for_each(|file| sorter.record(file.path()));
+        }
+        Ok(sorter)
+    }
+
+    /// A photo whose class has a lower probability goes to [`Sorter::UNSURE`].
+    #[must_use]
+    pub fn min_confidence(self, min_confidence: f32) -> Self {
+        Self { min_confidence, ..self }
+    }
+
+    /// Makes hard links, which take no room, wherever the file system allows that.
+    #[must_use]
+    pub fn links(self, links: bool) -> Self {
+        Self { links, ..self }
+    }
+
+    fn record(&mut self, path: PathBuf) {
+        let name = folded(&path.file_name().unwrap_or_default().to_string_lossy());
+        self.placed.entry(name).or_default().push(path);
+    }
+
+    /// Whether this photo is in any of the folders already, be it that somebody has moved it to another.
+    #[must_use]
+    pub fn has(&self, source: &Path, file: &[u8]) -> bool {
+        let names = names_for(source, file);
+        let mut alike = names.iter().filter_map(|name| self.placed.get(&folded(name))).flatten();
+        alike.any(|path| has_content(path, file))
+    }
+
+    /// The name of the folder in which a photo with this answer belongs.
+    #[must_use]
+    pub fn folder_for(&self, prediction: &Prediction) -> &str {
+        let is_sure =
+            prediction.confidence() >= self.min_confidence && !prediction.is_out_of_distribution;
+        self.folders.get(prediction.label).filter(|_| is_sure).map_or(Self::UNSURE, String::as_str)
+    }
+
+    /// Puts the bytes of a photo into its folder, unless [`Sorter::has`] them. `source` gives the name, and need not exist.
+    ///
+    /// # Errors
+    /// If the file cannot be written.
+    pub fn place(&mut self, source: &Path, file: &[u8], prediction: &Prediction) -> io::Result<()> {
+        if self.has(source, file) {
+            return Ok(());
+        }
+        let folder = self.out.join(self.folder_for(prediction));
+        fs::create_dir_all(&folder)?;
+        let [own, other] = names_for(source, file);
+        let is_taken = |path: &PathBuf| path.parent() == Some(&folder);
+        let is_taken = self.placed.get(&folded(&own)).is_some_and(|all| all.iter().any(is_taken));
+        let target = folder.join(if is_taken { other } else { own });
+        // A link to a symbolic link could point nowhere.
+        let original = source.canonicalize().ok().filter(|path| has_content(path, file));
+        let link = |original: &PathBuf| fs::hard_link(original, &target).is_ok();
+        if !(self.links && original.as_ref().is_some_and(link)) {
+            self.copy(file, original.as_deref(), &target)?;
+        }
+        self.record(target);
+        Ok(())
+    }
+
+    fn copy(&self, file: &[u8], original: Option<&Path>, target: &Path) -> io::Result<()> {
+        let mut copy = tempfile::Builder::new()
+            .prefix(UNFINISHED)
+            .make_in(&self.out, |path| File::create_new(path))?;
+        copy.write_all(file)?;
+        if let Some(time) = original.and_then(|path| path.metadata().ok()?.modified().ok()) {
+            // Some file systems refuse, and the photo matters more than its date.
+            let _ = copy.as_file().set_modified(time);
+        }
+        Ok(copy.persist_noclobber(target).map(drop)?)
+    }
+
+    /// Each sorted photo: its path below the folder, with a `/`, and its file.
+    pub(crate) fn files(&self) -> Vec<(String, PathBuf)> {
+        let named = |path: &PathBuf| {
+            let folder = path.parent()?.file_name()?.to_string_lossy();
+            Some((format!("{folder}/{}", path.file_name()?.to_string_lossy()), path.clone()))
+        };
+        self.placed.values().flatten().filter_map(named).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn answer(label: usize, confidence: f32, is_out_of_distribution: bool) -> Prediction {
+        let probabilities = vec![confidence; 2];
+        Prediction { label, class: String::new(), probabilities, is_out_of_distribution }
+    }
+
+    #[test]
+    fn any_class_gets_a_folder_of_its_own_below_the_output() {
+        let classes = ["Cat", "cat", "../up", "..", "", "_UNSURE", "nul"].map(str::to_owned);
+        let expected = ["Cat", "cat_", "%2E.%2Fup", "%2E%2E", "_", "_UNSURE_", "%6Eul"];
+        assert_eq!(distinct_folders(&classes), expected);
+    }
+
+    #[test]
+    fn nothing_is_replaced_and_a_second_run_adds_only_what_is_missing() {
+        let out = tempfile::tempdir().unwrap();
+        let out = out.path();
+        let open = || Sorter::for_classes(&["a".to_owned(), "b".to_owned()], out).unwrap();
+        let mut sorter = open();
+        for (path, file, prediction) in [
+            ("one/1.jpg", "first", answer(0, 0.9, false)),
+            ("two/1.JPG", "second", answer(0, 0.9, false)),
+            ("2.jpg", "unsure", answer(1, 0.6, false)),
+            ("3.jpg", "unfamiliar", answer(1, 0.9, true)),
+        ] {
+            sorter.place(path.as_ref(), file.as_bytes(), &prediction).unwrap();
+        }
+        assert_eq!(fs::read(out.join("a/1.jpg")).unwrap(), b"first");
+        assert!(out.join("_unsure/3.jpg").exists() && sorter.files().len() == 4);
+
+        fs::rename(out.join("_unsure/2.jpg"), out.join("a/2.jpg")).unwrap();
+        let unfinished = out.join(format!("{UNFINISHED}x"));
+        fs::write(&unfinished, "half").unwrap();
+        let mut sorter = open();
+        assert!(
+            sorter.has("two/1.JPG".as_ref(), b"second") && !sorter.has("1.jpg".as_ref(), b"third")
+        );
+        sorter.place("2.jpg".as_ref(), b"unsure", &answer(1, 0.6, false)).unwrap();
+        assert!(sorter.files().len() == 4 && !unfinished.exists());
+    }
+}
