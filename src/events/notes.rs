@@ -22,9 +22,10 @@ pub(crate) fn file_progress(sink: &mut dyn EventSink) -> impl FnMut(usize, usize
     progress_notes(sink, READING_FILES)
 }
 
-/// A progress callback. It reports after a second, then whenever the elapsed time has doubled.
+/// A progress callback. It reports after a second, then whenever the elapsed time has doubled or a while has passed.
 pub(crate) fn progress_notes(sink: &mut dyn EventSink, task: &str) -> impl FnMut(usize, usize) {
     const FIRST_REPORT: Duration = Duration::from_secs(1);
+    const MAX_PAUSE: Duration = Duration::from_secs(10);
     let mut began = Instant::now();
     let mut next_report = FIRST_REPORT;
     let mut done_before = 0;
@@ -39,7 +40,7 @@ pub(crate) fn progress_notes(sink: &mut dyn EventSink, task: &str) -> impl FnMut
         if passed < next_report || done == 0 {
             return;
         }
-        next_report = passed * 2;
+        next_report = passed + passed.min(MAX_PAUSE);
         let left = passed.as_secs_f64() / done as f64 * of.saturating_sub(done) as f64;
         let done = thousands(done as u64);
         let of = thousands(of as u64);

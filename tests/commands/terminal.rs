@@ -125,6 +125,24 @@ fn bars_where_they_can_be_drawn_and_lines_elsewhere() {
 
 #[cfg(target_os = "linux")]
 #[test]
+fn a_terminal_keeps_only_the_result_unless_more_is_asked_for() {
+    let lasting_lines = |args: &[&str]| -> Vec<String> {
+        let written = on_a_terminal("xterm", "rows 24 cols 80", args);
+        let bare = |line: &str| {
+            console::strip_ansi_codes(line.rsplit("\x1b[2K").next().unwrap()).trim().to_owned()
+        };
+        written.split("\r\n").map(bare).filter(|line| !line.is_empty()).collect()
+    };
+    let lines = lasting_lines(&["train"]);
+    let result = lines.iter().position(|line| line.starts_with("done in")).unwrap();
+    assert!(lines[result].ends_with("% by goodness)") && lines.len() <= 6, "{lines:#?}");
+    assert!(lines[result].contains("% right on 50 test samples"), "{lines:#?}");
+    let lines = lasting_lines(&["train", "--verbose"]);
+    assert!(lines.iter().any(|line| line.starts_with("epoch 1: ")), "{lines:#?}");
+}
+
+#[cfg(target_os = "linux")]
+#[test]
 fn log_lines_come_above_the_bars() {
     let folder = tempfile::tempdir().unwrap();
     let path = |name: &str| folder.path().join(name).to_str().unwrap().to_owned();

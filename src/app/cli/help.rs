@@ -1,4 +1,4 @@
-//! Which flags `-h` shows. `--help`, the manual pages and the completions have them all.
+//! The order of the commands in the help, and which flags `-h` shows. `--help`, the manual pages and the completions have them all.
 
 use clap::Command;
 
@@ -19,6 +19,31 @@ const COMMON: [(&str, &str); 11] = [
     ("step", "data layers objective batch-size threads rounds json"),
     ("sim", "nodes gflops link churn data layers objective placement shards json"),
 ];
+
+/// The commands by what people want of them. The first group is all that most people need.
+const GROUPS: [(&str, &str); 5] = [
+    ("Commands", "open train join predict export"),
+    ("Models", "eval inspect verify replay"),
+    ("Several machines", "up status invite doctor pause resume"),
+    ("Files on this machine", "projects runs data forget"),
+    ("Tools", "bench sim completions man"),
+];
+
+/// The template of the program's own help. clap would list all of `program`'s commands in one block.
+pub(super) fn overview(program: &Command) -> String {
+    let mut template = "{about}\n\n{usage-heading} {usage}\n\n".to_owned();
+    let header = program.get_styles().get_header();
+    let literal = program.get_styles().get_literal();
+    for (heading, names) in GROUPS {
+        template += &format!("{header}{heading}:{header:#}\n");
+        for command in names.split(' ').filter_map(|name| program.find_subcommand(name)) {
+            let about = command.get_about().cloned().unwrap_or_default();
+            template += &format!("  {literal}{:12}{literal:#} {about}\n", command.get_name());
+        }
+        template.push('\n');
+    }
+    template + &format!("{header}Options:{header:#}\n{{options}}{{after-help}}")
+}
 
 const FOOTER: &str = "These are the most common flags. Use --help to see all of them.";
 
@@ -77,6 +102,16 @@ mod tests {
                 assert_eq!(shown.len(), common.split(' ').count(), "{call} shows {shown:?}");
             }
         }
+    }
+
+    #[test]
+    fn the_overview_names_each_command_once() {
+        let program = Cli::command();
+        let mut all: Vec<&str> = program.get_subcommands().map(Command::get_name).collect();
+        let mut listed: Vec<&str> = GROUPS.iter().flat_map(|(_, names)| names.split(' ')).collect();
+        all.sort_unstable();
+        listed.sort_unstable();
+        assert_eq!(listed, all);
     }
 
     #[test]

@@ -18,12 +18,16 @@ pub use shared::{KeepArgs, NetworkArgs, NodeArgs, OutputArgs};
 
 /// The parsed command line.
 #[derive(Debug, Parser)]
-#[command(name = "ffp2p", version, about, after_help = EXIT_CODES, mut_subcommands = help::shorten)]
+#[command(name = "ffp2p", version, about = ABOUT, after_help = EXIT_CODES, mut_subcommands = help::shorten)]
+#[command(help_template = help::overview(&Command::augment_subcommands(clap::Command::new("ffp2p"))))]
 pub struct Cli {
     /// The command.
     #[command(subcommand)]
     pub command: Command,
 }
+
+const ABOUT: &str =
+    "Trains classifiers of photos and tables on the computers that you already have";
 
 const EXIT_CODES: &str = "Exit codes: 0 done, 1 failed, 2 wrong usage or input, \
                           3 nothing to export yet, 130 interrupted before the run was done.";
@@ -52,7 +56,9 @@ pub enum Command {
     )]
     Export(ExportArgs),
     /// Classify images, or the rows of a table
-    #[command(after_help = "Example:\n  ffp2p predict model.safetensors photo.jpg --top 3")]
+    #[command(
+        after_help = "Examples:\n  ffp2p predict model.safetensors photo.jpg --top 3\n  ffp2p predict model.safetensors photos --sort sorted"
+    )]
     Predict(PredictArgs),
     /// Show what a model was trained on, its classes and its settings
     #[command(after_help = "Example:\n  ffp2p inspect model.safetensors")]

@@ -16,6 +16,9 @@ pub struct OutputArgs {
     /// Print one JSON object per line instead of text
     #[arg(long)]
     pub(crate) json: bool,
+    /// In a terminal, also print the settings, each epoch and who trains what; a file or a pipe always gets those
+    #[arg(short, long)]
+    pub(crate) verbose: bool,
     /// Write the trained model to this file (.safetensors, .onnx, .npz or .html)
     #[arg(long, value_name = "FILE")]
     pub(crate) out: Option<PathBuf>,

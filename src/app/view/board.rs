@@ -1,7 +1,9 @@
 //! The content of the board: progress, speed, time left, accuracy and machines.
 
 use super::{
+    brief::task_of,
     machines::Machines,
+    output::escaped,
     speed::{Estimate, SpeedEstimator},
 };
 use crate::{
@@ -26,13 +28,25 @@ pub(super) struct Board {
     score: Option<(u64, f64)>,
     /// The latest loss of the top shard.
     loss: Option<f64>,
+    /// Whether it leaves out details, and shows the tasks before a run, which then get no lines of their own.
+    is_brief: bool,
+    task: Option<String>,
 }
 
 impl Board {
+    pub(super) fn brief() -> Self {
+        Self { is_brief: true, ..Self::default() }
+    }
+
+    pub(super) fn end_task(&mut self) {
+        self.task = None;
+    }
+
     /// Applies an event at `now` seconds.
     #[expect(clippy::wildcard_enum_match_arm, reason = "a view ignores other events")]
     pub(super) fn apply(&mut self, event: &Event, now: f64) {
         self.machines.apply(event);
+        self.task = task_of(event).filter(|_| self.is_brief && self.shards == 0);
         match event {
             Event::Ready { peer, shards, steps, .. } if self.shards == 0 => {
                 self.peer.clone_from(peer);
@@ -91,9 +105,14 @@ impl Board {
         (self.shards > 0).then(|| parts.join(", "))
     }
 
-    /// At most `rows` lines, the most important first; none before or after the run.
+    /// At most `rows` lines, the most important first; none after the run.
     pub(super) fn lines(&self, now: f64, columns: usize, rows: usize) -> Vec<String> {
-        let Some(summary) = self.summary(now).filter(|_| !self.is_done) else { return Vec::new() };
+        let Some(mut summary) = self.summary(now).filter(|_| !self.is_done) else {
+            return Vec::from_iter(self.task.as_deref().map(|task| escaped(task).into_owned()));
+        };
+        if let Some((_, share)) = self.score.filter(|_| self.is_brief) {
+            summary += &format!(", {:.1} % right so far", 100.0 * share);
+        }
         let mut lines: Vec<String> = Vec::new();
         for part in summary.split_inclusive(", ") {
             match lines.last_mut() {
@@ -104,9 +123,10 @@ impl Board {
         let accuracy = |(epoch, share): (u64, f64)| {
             format!("accuracy {:.2} % after epoch {epoch}", 100.0 * share)
         };
-        lines.extend(self.score.map(accuracy));
+        lines.extend(self.score.filter(|_| !self.is_brief).map(accuracy));
         lines.extend(self.machines.lines(columns));
-        lines.extend(self.loss.map(|loss| format!("loss {loss:.3} in the last layer")));
+        let loss = self.loss.filter(|_| !self.is_brief);
+        lines.extend(loss.map(|loss| format!("loss {loss:.3} in the last layer")));
         if lines.len() > rows && rows > 2 {
             lines[rows - 1] = format!("({} more lines)", lines.len() + 1 - rows);
         }

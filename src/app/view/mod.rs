@@ -1,6 +1,7 @@
 //! A run on standard output: JSON lines for scripts, a live board for a terminal, plain lines otherwise.
 
 mod board;
+mod brief;
 mod epochs;
 mod machines;
 mod output;
@@ -15,4 +16,5 @@ pub use output::complain;
 pub(crate) use output::line;
 pub use queue::Log;
 pub(crate) use sentences::{sentence, time_spent, trained};
+pub(crate) use sinks::for_training;
 pub use sinks::{JsonLines, TextView, for_stdout};

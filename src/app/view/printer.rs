@@ -8,11 +8,12 @@ use std::{
 
 use super::{
     board::Board,
+    brief::Brief,
     epochs::Epochs,
     output::{escaped, print},
     queue::{Item, Receiver},
     sentences::sentence,
-    terminal::Terminal,
+    terminal::{self, Terminal},
 };
 use crate::events::Event;
 
@@ -28,9 +29,31 @@ const FIRST_SUMMARY: f64 = 1.0;
 /// Seconds between summaries.
 const SUMMARY_INTERVAL: f64 = 5.0;
 
+/// How much of a run is shown, and how.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Style {
+    /// Every sentence, and a summary every few seconds.
+    Lines,
+    /// Every sentence, above the board.
+    Board,
+    /// A few lines, above a smaller board.
+    Brief,
+}
+
+impl Style {
+    /// The style with every sentence that suits standard output.
+    pub(super) fn detect() -> Self {
+        if terminal::is_supported() { Self::Board } else { Self::Lines }
+    }
+}
+
 /// Prints until the queue is closed.
-pub(super) fn run(has_board: bool, queue: &Receiver) {
-    let mut printer = Printer { has_board, ..Printer::default() };
+pub(super) fn run(style: Style, queue: &Receiver) {
+    let has_board = style != Style::Lines;
+    let is_brief = style == Style::Brief;
+    let brief = is_brief.then(Brief::default);
+    let board = if is_brief { Board::brief() } else { Board::default() };
+    let mut printer = Printer { has_board, brief, board, ..Printer::default() };
     let mut terminal = Terminal::default();
     let started = Instant::now();
     let mut next_draw = started;
@@ -69,6 +92,8 @@ pub(super) fn run(has_board: bool, queue: &Receiver) {
 #[derive(Debug, Default)]
 struct Printer {
     has_board: bool,
+    /// If it is set, it chooses the lines.
+    brief: Option<Brief>,
     board: Board,
     epochs: Epochs,
     pending: String,
@@ -80,6 +105,9 @@ impl Printer {
     #[expect(clippy::wildcard_enum_match_arm, reason = "other events only have a sentence")]
     fn apply(&mut self, event: &Event, now: f64) {
         self.board.apply(event, now);
+        if let Some(brief) = &mut self.brief {
+            return brief.apply(event).iter().for_each(|line| self.push(line));
+        }
         self.epochs.apply(event, now).iter().for_each(|line| self.push(line));
         match event {
             Event::Eval { .. } => return,
@@ -115,11 +143,12 @@ impl Printer {
     fn finish(&mut self, now: f64) {
         self.epochs.finish().iter().for_each(|line| self.push(line));
         self.next_summary = Some(now);
+        self.board.end_task();
     }
 }
 
 #[cfg(test)]
-mod tests {
+pub(super) mod tests {
     use super::{
         super::board::tests::{progress, ready},
         *,
@@ -130,7 +159,7 @@ mod tests {
         printer.take_lines(now)
     }
 
-    fn done() -> Event {
+    pub(in crate::app::view) fn done() -> Event {
         Event::Done {
             model: "ab".into(),
             seconds: 2.0,

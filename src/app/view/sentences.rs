@@ -8,7 +8,7 @@ use crate::{
 };
 
 /// The command line for another machine, if it can reach this one.
-fn invite(listen: &[String]) -> String {
+pub(super) fn invite(listen: &[String]) -> String {
     let at = listen
         .first()
         .filter(|at| at.parse::<std::net::SocketAddr>().is_ok_and(|at| !at.ip().is_loopback()));

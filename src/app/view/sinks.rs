@@ -12,9 +12,8 @@ use serde_json::json;
 
 use super::{
     output::{complain, line},
-    printer,
+    printer::{self, Style},
     queue::{Item, Log, Sender, queue},
-    terminal,
 };
 use crate::events::{Event, EventSink};
 
@@ -23,7 +22,15 @@ const FLUSH_TIMEOUT: Duration = Duration::from_secs(2);
 /// JSON lines if `json` is set, the board if the terminal supports it, plain lines otherwise.
 #[must_use]
 pub fn for_stdout(json: bool) -> Box<dyn EventSink> {
-    if json { Box::new(JsonLines) } else { Box::new(TextView::start(terminal::is_supported())) }
+    if json { Box::new(JsonLines) } else { Box::new(TextView::start(Style::detect())) }
+}
+
+/// As [`for_stdout`], but a terminal gets only the few lines that matter, unless `verbose` is set.
+pub(crate) fn for_training(json: bool, verbose: bool) -> Box<dyn EventSink> {
+    if json || verbose || Style::detect() == Style::Lines {
+        return for_stdout(json);
+    }
+    Box::new(TextView::start(Style::Brief))
 }
 
 /// One JSON object a line.
@@ -68,21 +75,21 @@ impl TextView {
     /// Shows the board. The terminal must support escape sequences.
     #[must_use]
     pub fn board() -> Self {
-        Self::start(true)
+        Self::start(Style::Board)
     }
 
     /// Prints plain lines, for files and pipes.
     #[must_use]
     pub fn lines() -> Self {
-        Self::start(false)
+        Self::start(Style::Lines)
     }
 
-    fn start(has_board: bool) -> Self {
+    fn start(style: Style) -> Self {
         let (sender, receiver) = queue();
         let (end, written) = sync_channel(0);
-        Log::redirect(has_board.then(|| sender.clone()));
+        Log::redirect((style != Style::Lines).then(|| sender.clone()));
         let thread = std::thread::spawn(move || {
-            printer::run(has_board, &receiver);
+            printer::run(style, &receiver);
             drop(end);
         });
         Self { sender: Some(sender), written, thread: Some(thread) }

@@ -28,7 +28,7 @@ pub(crate) fn event_sinks(
     page_by_default: bool,
     is_default_store: bool,
 ) -> Result<Box<dyn EventSink>, CommandError> {
-    let screen = AwakeWhileTraining::new(view::for_stdout(output.json));
+    let screen = AwakeWhileTraining::new(view::for_training(output.json, output.verbose));
     chain(Box::new(screen), output, page_by_default, is_default_store)
 }
 
@@ -38,7 +38,12 @@ pub(crate) fn supervisor_sinks(
     page_by_default: bool,
     is_default_store: bool,
 ) -> Result<Box<dyn EventSink>, CommandError> {
-    chain(view::for_stdout(output.json), output, page_by_default, is_default_store)
+    chain(
+        view::for_training(output.json, output.verbose),
+        output,
+        page_by_default,
+        is_default_store,
+    )
 }
 
 /// Chains the sinks. With the default store, the run's folder gets a summary, and a log unless `--log` is given.

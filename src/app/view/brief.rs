@@ -1,0 +1,183 @@
+//! The few lines that a run leaves in a terminal: what was found, warnings, the result, and what to do next.
+//!
+//! Rule: a note is shown unless it is known to be routine, so that no warning is lost.
+
+use super::sentences::{invite, sentence, trained};
+use crate::{
+    events::Event,
+    model::quoted,
+    text::{duration, thousands},
+};
+
+/// The beginnings of notes that change no decision.
+const ROUTINE: [&str; 11] = [
+    "the recipe chose ",
+    "training on the features of ",
+    "each photo is squeezed ",
+    "it stops after ",
+    "this run gains no speed beyond ",
+    "its settings: ",
+    "the last chapter was ",
+    "another node reports ",
+    "the page closes with ",
+    "the fetched data set ",
+    "the reduced data set ",
+];
+
+/// The beginning of the note on a run that this node has started.
+const STARTED: &str = "started run ";
+
+/// The beginning of advice that matters only after a score below [`GOOD_SCORE`].
+const IF_POOR: &str = "left and right, or exact position, ";
+const GOOD_SCORE: f64 = 0.9;
+
+/// The words of a task under way, which the progress line shows in place of a line that stays.
+pub(super) fn task_of(event: &Event) -> Option<String> {
+    let is_progress = |message: &str| message.contains(", about ") && message.ends_with(" left");
+    let is_task = matches!(event, Event::Fetching { .. })
+        || matches!(event, Event::Note { message } if is_progress(message));
+    sentence(event).filter(|_| is_task)
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Score {
+    epoch: u64,
+    samples: u32,
+    accuracy: f64,
+    by_goodness: Option<f64>,
+}
+
+impl Score {
+    fn in_words(self) -> String {
+        let Self { samples, accuracy, by_goodness, .. } = self;
+        let other = by_goodness.map(|share| format!(" ({:.2} % by goodness)", 100.0 * share));
+        let samples = thousands(samples.into());
+        format!(
+            "{:.2} % right on {samples} test samples{}",
+            100.0 * accuracy,
+            other.unwrap_or_default()
+        )
+    }
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Brief {
+    /// What other machines type to reach this node.
+    invitation: String,
+    /// That of the latest epoch.
+    score: Option<Score>,
+    advice: Option<String>,
+    /// The model's file, which is announced before the end.
+    file: Option<String>,
+    is_done: bool,
+}
+
+impl Brief {
+    /// The lines for an event, if it is worth any.
+    #[expect(clippy::wildcard_enum_match_arm, reason = "other events keep their sentences")]
+    pub(super) fn apply(&mut self, event: &Event) -> Option<String> {
+        match event {
+            _ if task_of(event).is_some() => return None,
+            Event::Ready { listen, .. } => self.invitation = invite(listen),
+            Event::Note { message } => return self.note(message),
+            Event::Takeover { from, .. } | Event::ChapterOwner { from, .. } => {
+                let is_loss = from.as_ref()?.reason.as_deref() == Some("silent");
+                return sentence(event).filter(|_| is_loss);
+            }
+            Event::Contribution { own, share, speedup, .. } => {
+                return own.then(|| format!("this machine {}", trained(*share, *speedup)));
+            }
+            &Event::Eval { epoch, samples, softmax_accuracy, goodness_accuracy, .. } => {
+                let score = Score {
+                    epoch,
+                    samples,
+                    accuracy: softmax_accuracy,
+                    by_goodness: goodness_accuracy,
+                };
+                // Machines score at the same time, so epochs may come out of order, and even after the end.
+                if self.score.is_none_or(|latest| epoch > latest.epoch) {
+                    self.score = Some(score);
+                    return self
+                        .is_done
+                        .then(|| format!("after the last epoch: {}", score.in_words()));
+                }
+            }
+            Event::Saved { file, .. } if !self.is_done => self.file = Some(file.clone()),
+            Event::Done { model, seconds, .. } => return Some(self.result(model, *seconds)),
+            _ => return sentence(event),
+        }
+        None
+    }
+
+    fn note(&mut self, message: &str) -> Option<String> {
+        if message.starts_with(IF_POOR) {
+            self.advice = Some(message.to_owned());
+            return None;
+        }
+        if message.starts_with(STARTED) {
+            return Some(format!("{message}{}", self.invitation));
+        }
+        (!ROUTINE.iter().any(|routine| message.starts_with(routine))).then(|| message.to_owned())
+    }
+
+    fn result(&mut self, model: &str, seconds: f64) -> String {
+        self.is_done = true;
+        let score = self.score.map(|score| format!(": {}", score.in_words())).unwrap_or_default();
+        let mut lines =
+            vec![format!("done in {}{score}", duration(seconds)), format!("model {model}")];
+        lines.extend(self.file.take().map(|file| {
+            let is_ours = ![".onnx", ".npz", ".html"]
+                .iter()
+                .any(|ending| file.to_lowercase().ends_with(ending));
+            let next =
+                is_ours.then(|| format!("; to use it: ffp2p predict {} FILE", quoted(&file)));
+            format!("written to {file}{}", next.unwrap_or_default())
+        }));
+        let is_poor = self.score.is_some_and(|score| score.accuracy < GOOD_SCORE);
+        lines.extend(self.advice.take().filter(|_| is_poor));
+        lines.join("\n")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn lines_for(accuracy: f64) -> Vec<String> {
+        let note = |message: &str| Event::Note { message: message.to_owned() };
+        let eval = |epoch, softmax_accuracy| Event::Eval {
+            epoch,
+            samples: 1200,
+            softmax_accuracy,
+            goodness_accuracy: None,
+            last_layer_accuracy: Some(0.1),
+        };
+        let events = [
+            note("reading files: 3 of 9, about 2 s left"),
+            note("the recipe chose --epochs 3"),
+            note("left and right, or exact position, may tell these classes apart"),
+            note("a warning"),
+            eval(3, accuracy),
+            eval(2, 0.2),
+            Event::Saved { file: "my model".into(), model: "ab".into() },
+            super::super::printer::tests::done(),
+        ];
+        let mut brief = Brief::default();
+        let text: Vec<String> = events.iter().filter_map(|event| brief.apply(event)).collect();
+        text.join("\n").lines().map(str::to_owned).collect()
+    }
+
+    #[test]
+    fn warnings_and_the_score_of_the_last_epoch_stay() {
+        let lines = lines_for(0.95);
+        assert_eq!(
+            lines[..3],
+            ["a warning", "done in 2 s: 95.00 % right on 1,200 test samples", "model ab"]
+        );
+        assert!(
+            lines.len() == 4 && lines[3].starts_with("written to my model; to use it"),
+            "{lines:?}"
+        );
+        assert!(lines_for(0.5)[4].starts_with(IF_POOR));
+    }
+}
