@@ -42,3 +42,4 @@ pub use table::Table;
 pub use trained::Trained;
 pub(crate) use trained::{Examples, Init, TrainingJob};
 pub use undo::{MAX_UNDO_STEPS, Step, UNDO_DAYS};
+pub(crate) use zipping::write_zip;

@@ -1,6 +1,10 @@
 //! A project's data as a zip of folders, which `--data` and other programs read.
 
-use std::{fs::File, io, path::Path};
+use std::{
+    fs::File,
+    io,
+    path::{Path, PathBuf},
+};
 
 use ffp2p_files::output_file;
 use zip::{CompressionMethod, ZipWriter, write::SimpleFileOptions};
@@ -30,17 +34,19 @@ impl Project {
                 }
             }
         }
-        let fill = |file: &mut File| {
-            // Photos are compressed already.
-            let options =
-                SimpleFileOptions::default().compression_method(CompressionMethod::Stored);
-            let mut zip = ZipWriter::new(file);
-            for (name, source) in files {
-                zip.start_file(name, options)?;
-                io::copy(&mut File::open(source)?, &mut zip)?;
-            }
-            Ok(zip.finish().map(drop)?)
-        };
-        output_file::replace_with(path, fill).map_err(failed(path))
+        write_zip(path, files).map_err(failed(path))
     }
+}
+
+/// Writes a zip of these files, each under its name. Photos are compressed already, so they are only stored.
+pub(crate) fn write_zip(path: &Path, files: Vec<(String, PathBuf)>) -> io::Result<()> {
+    output_file::replace_with(path, |file: &mut File| {
+        let options = SimpleFileOptions::default().compression_method(CompressionMethod::Stored);
+        let mut zip = ZipWriter::new(file);
+        for (name, source) in files {
+            zip.start_file(name, options)?;
+            io::copy(&mut File::open(source)?, &mut zip)?;
+        }
+        Ok(zip.finish().map(drop)?)
+    })
 }

@@ -11,8 +11,8 @@ export const PATIENCE = 240_000;
 export const PHONE = { width: 360, height: 740 };
 export const DESKTOP = { width: 1280, height: 900 };
 
-/** Starts the first chromium or chrome on PATH. */
-export function launch(options = {}) {
+/** Starts the first chromium or chrome on PATH. Its pages wait with `PATIENCE`, because a slow machine needs that. */
+export async function launch(options = {}) {
   const names = ['chromium', 'chromium-browser', 'google-chrome', 'google-chrome-stable'];
   const paths = process.env.PATH.split(delimiter).flatMap((folder) => names.map((name) => join(folder, name)));
   const executablePath = paths.find((path) => {
@@ -24,7 +24,14 @@ export function launch(options = {}) {
     }
   });
   if (!executablePath) throw new Error('there is no chromium on PATH');
-  return require('playwright-core').chromium.launch({ executablePath, ...options });
+  const browser = await require('playwright-core').chromium.launch({ executablePath, ...options });
+  const newContext = browser.newContext.bind(browser);
+  browser.newContext = async (settings) => {
+    const context = await newContext(settings);
+    context.setDefaultTimeout(PATIENCE);
+    return context;
+  };
+  return browser;
 }
 
 /** Runs a test, and ends the process with a sentence and a status if it fails. */

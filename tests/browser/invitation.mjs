@@ -8,10 +8,11 @@ import { execFileSync } from 'node:child_process';
 import { copyFileSync, existsSync, mkdirSync, readFileSync, readdirSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 
-import { PATIENCE, check, drop, main, picture, until } from './browser.mjs';
+import { PATIENCE, accessible, check, drop, main, picture, until } from './browser.mjs';
 import { room } from './room.mjs';
 
 const SCREEN = { width: 1280, height: 800 };
+const PHONE = { width: 390, height: 844 };
 const CLASSES = ['ant', 'bee'];
 const [SERIES, FRAMES] = [24, 8];
 
@@ -34,6 +35,7 @@ function deal() {
   const signs = readdirSync(join(folder, 'train')).map((sign) => join(folder, 'train', sign));
   const photo = (sign, at) => readFileSync(join(signs[sign], readdirSync(signs[sign]).sort()[at]));
   CLASSES.forEach((name, sign) => {
+    for (let at = 0; at < 4; at++) put(`guest/${name}/${at}.jpg`, photo(at === 0 ? 1 - sign : sign, 100 + 3 * at));
     for (let at = 0; at < 30; at++) put(`${at < 20 ? 'signs' : 'mine'}/${name}/${at}.jpg`, photo(sign, 3 * at));
   });
   for (let series = 0; series < SERIES; series++) {
@@ -47,12 +49,15 @@ function deal() {
   copyFileSync(weights, backbone);
 }
 
+const addressOf = async (server) => (await server.says(/http:/)).match(/http:\S+/)[0];
+
 async function openPage(own, ...flags) {
-  const address = (await own.start('open', '--no-browser', ...flags).says(/http:/)).match(/http:\S+/)[0];
+  const server = own.start('open', '--no-browser', ...flags);
+  const address = await addressOf(server);
   const browser = await own.browser();
   const page = await browser.newPage({ viewport: SCREEN });
   await page.goto(address);
-  return { address, browser, page };
+  return { server, address, browser, page };
 }
 
 async function seriesAreJudgedAsWholes(page) {
@@ -83,10 +88,52 @@ const reduceStripes = (guest, isScrambled) => guest.evaluate(async (isScrambled)
   }
 }, isScrambled);
 
+/** A phone types the projector's address, adds photos, of which two are in the wrong class, and tries the model. */
+async function guestMeetsModel(page, browser, link) {
+  await click(page, 'Projector');
+  const typed = await page.locator('#poster-link').textContent();
+  const phone = await browser.newPage({ viewport: PHONE, isMobile: true, hasTouch: true });
+  await phone.goto(`http://${typed.toUpperCase()}`);
+  check(phone.url() === link && typed.length < link.length - 15, `the short address ${typed} leads to the link`);
+  await phone.locator('#name').fill('Table 2');
+  await phone.keyboard.press('Enter');
+  for (const [name, from] of [['emmet', 'ant'], ['bee', 'bee']]) {
+    await phone.getByLabel(`Choose photos for ${name}`).setInputFiles([0, 1, 2, 3].map((at) => join(folder, `guest/${from}/${at}.jpg`)));
+  }
+  await shows(page, 'poster-count', '^3 people, 28 photos$', 'the projector counts people and photos');
+  await until(page, 'and shows the photos as they come', () => document.querySelectorAll('#poster-photos img').length === 8);
+  await accessible(page, 'light');
+  await page.screenshot({ path: join(out, 'invitation-projector.png') });
+  await page.getByRole('switch', { name: 'Show the photos' }).click();
+  check(await page.locator('#poster-photos img').count() === 0, 'unless the host hides them');
+  await click(page, 'Train now');
+  await page.locator('#poster #team').waitFor();
+  await page.screenshot({ path: join(out, 'invitation-projector-training.png') });
+  await shows(page, 'phase', 'of 68 photos', 'the machines are shown at work, and the room trains again');
+  const score = (await page.locator('#poster-phase').textContent()).match(/([\d.]+) % right/)[1];
+  await click(page, 'Done');
+
+  await shows(phone, 'score', `gets ${Math.round(score)} %`, 'the guest sees the score');
+  await shows(phone, 'missed-photos', 'bee, seen as emmet', 'and its photos that were missed');
+  const photo = join(folder, 'mine/bee/20.jpg');
+  await phone.locator('#try').setInputFiles(photo);
+  const [said] = await host.run('predict', join(host.home, '.local/share/ffp2p/projects/signs/model.safetensors'), photo);
+  await shows(phone, 'answer', `^${said.split(': ').at(-1)} sure`, `the phone answers as predict does: ${said}`);
+  await phone.locator('#missed-title').click();
+  await accessible(phone, 'light');
+  await picture(phone, join(out, 'invitation-phone.png'), PHONE);
+  await page.getByRole('switch', { name: 'Guests can try the model' }).click();
+  await phone.locator('#model').waitFor({ state: 'hidden' });
+  const status = await phone.evaluate(async (link) => (await fetch(`${link}/predict`, { method: 'POST', body: 'x' })).text(), link);
+  check(status.includes('switched trying off'), 'the host can switch that off');
+  return phone;
+}
+
 await main(async () => {
   mkdirSync(out, { recursive: true });
   deal();
-  const { address, browser, page } = await openPage(host, '--listen', `${host.address}:0`);
+  const listen = `--listen=${host.address}:0`;
+  const { server, address, browser, page } = await openPage(host, listen);
   await seriesAreJudgedAsWholes(page);
   await page.goto(address);
   await drop(page, 'h1', [join(folder, 'signs')]);
@@ -124,11 +171,22 @@ await main(async () => {
   await shows(page, 'phase', 'of 60 photos', 'the room trains on all photos');
   const score = (await page.locator('#phase').textContent()).match(/[\d.]+ % right/)[0];
   await shows(other.page, 'phase', `teacher: ${score} .*60 photos of 2 contributors.* of 20 right`, 'the machine shows the room’s score and its own');
+  const phone = await guestMeetsModel(page, browser, link);
+  const latest = (await page.locator('#phase').textContent()).match(/[\d.]+ % right/)[0];
+  await shows(other.page, 'phase', `teacher: ${latest} .*68 photos`, 'the machine has the second model too');
+
+  server.kill();
+  await server.ended;
+  await page.goto(`${await addressOf(host.start('open', '--no-browser', listen))}#signs`);
+  await shows(page, 'invite-link', `^${link}$`, 'the invitation outlives a restart, with its link');
+  await phone.reload();
+  await shows(phone, 'standing', 'Your 8 photos have arrived', 'the guest is still known');
+  await until(page, 'and the machine comes back by itself', () => /pc-02(?![^]*?not connected)/.test(document.getElementById('contributors').textContent));
 
   await click(page, 'End the invitation');
   await shows(page, 'exposure', '^Private$', 'the end of the invitation ends the sharing');
   await other.page.locator('#joined').waitFor({ state: 'hidden', timeout: PATIENCE });
-  await shows(other.page, 'phase', `teacher: ${score}`, 'the machine keeps that score');
+  await shows(other.page, 'phase', `teacher: ${latest}`, 'the machine keeps that score');
   await picture(other.page, join(out, 'invitation-contributor.png'), SCREEN);
   const runs = machine.start('runs', '--json');
   await runs.ended;

@@ -154,7 +154,7 @@ await main(async () => {
   await page.locator('#unseen-score').waitFor({ timeout: PATIENCE });
   check(await page.locator('#score-rows tr').count() === 3, `three contributors have scores; ${await page.locator('#unseen-score').textContent()}`);
   check(JSON.parse(readFileSync(join(project, 'trained.json'))).model === first, 'the host and the machine have one model');
-  await shows(guest, 'standing', `${first.slice(0, 8)} was trained with all of them`, 'and the guest is shown its hash');
+  await shows(guest, 'standing', 'was trained with all of them', 'and the guest is told');
   await photograph(page, 'host', SCREEN);
   await photograph(guest, 'guest', PHONE);
   await host.run('train', '--data', 'folder:train', '--store', 'none', '--out', 'all.safetensors');
@@ -178,7 +178,7 @@ await main(async () => {
   const reference = await host.run('train', '--data', `folder:${join(project, 'photos')}`, '--store', 'none', '--json');
   hashes.push(hashIn(reference.find((it) => DONE.test(it))));
   check(new Set(hashes).size === 1 && hashes[0] !== first, `the others finish it, with the bytes of one machine alone: ${hashes[0].slice(0, 8)}`);
-  check(await late.ended === 0 && await member.ended === 0, 'and end by themselves');
+  check(await late.ended === 0, 'and one that wanted only this model ends by itself');
   await Promise.all(browsers.map((it) => it.close()));
   process.exit(0);
 });

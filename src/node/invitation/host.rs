@@ -130,15 +130,28 @@ impl Inviter {
     }
 }
 
-impl Drop for Inviter {
-    fn drop(&mut self) {
-        let state = self.state.get_mut().clone();
-        self.post(HostState { has_ended: true, ..state });
+impl Inviter {
+    /// Stops without telling the members that the invitation has ended.
+    pub(crate) fn vanish(mut self) {
+        self.stop();
+    }
+
+    fn stop(&mut self) {
         if let Some((stop, thread)) = self.thread.take() {
             drop(stop);
             if thread.join().is_err() {
                 tracing::error!("the node of an invitation has failed");
             }
+        }
+    }
+}
+
+impl Drop for Inviter {
+    fn drop(&mut self) {
+        if self.thread.is_some() {
+            let state = self.state.get_mut().clone();
+            self.post(HostState { has_ended: true, ..state });
+            self.stop();
         }
     }
 }

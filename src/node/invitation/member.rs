@@ -30,6 +30,7 @@ use crate::{
         description::invitation::Invitation,
         joining::{
             backbone::{Supply, with_backbone},
+            discovery::discover_runs,
             loading::load_run,
             network::defaults::{as_visitor, on_any_port},
             search::await_run,
@@ -43,6 +44,8 @@ use crate::{
 
 /// A host that is silent for this long has gone.
 const HOST_TIMEOUT: Duration = Duration::from_secs(20);
+/// The time that it then has to restart.
+const RESTART_TIMEOUT: Duration = Duration::from_secs(10 * 60);
 /// A host that does not begin a round is not waited for longer.
 const MAX_HOLD: Duration = Duration::from_secs(240);
 
@@ -102,6 +105,7 @@ pub(crate) struct Member {
     /// They end with the member.
     _tasks: JoinSet<()>,
     state: MemberState,
+    folder: Option<PathBuf>,
     photos: Option<Photos>,
     may_download: fn(&str) -> bool,
     last_notes: LastNotes,
@@ -176,6 +180,7 @@ impl Member {
             host,
             _tasks: tasks,
             state,
+            folder: folder.clone(),
             photos: folder.map(|folder| Photos::new(folder, source)),
             may_download,
             last_notes: LastNotes::default(),
@@ -233,6 +238,39 @@ impl Member {
                 std::future::pending::<()>().await;
             }
         }
+    }
+
+    /// After the end of [`Member::next_training`]: waits for a host that has gone without a word to open the invitation
+    /// again, and joins that. Returns whether it has.
+    pub(crate) async fn rejoin(&mut self, sink: &mut dyn EventSink) -> Result<bool, JoinError> {
+        if !self.host.borrow().is_silent {
+            return Ok(false);
+        }
+        let Invitation { name, host_name, .. } = self.invitation.clone();
+        let minutes = RESTART_TIMEOUT.as_secs() / 60;
+        note(
+            sink,
+            format!("{host_name} has gone; waiting up to {minutes} minutes for it to come back"),
+        );
+        let visitor = on_any_port(&as_visitor(self.network.clone()));
+        let began = Instant::now();
+        while began.elapsed() < RESTART_TIMEOUT {
+            let mut found = discover_runs(&visitor).await?.invitations.into_iter();
+            if let Some(again) =
+                found.find(|found| found.name == name && found.host_name == host_name)
+            {
+                let again = Self::connect(
+                    again,
+                    self.network.clone(),
+                    self.folder.clone(),
+                    self.may_download,
+                );
+                std::mem::replace(self, again.await?).leave().await;
+                return Ok(true);
+            }
+            sleep(POLL_INTERVAL).await;
+        }
+        Ok(false)
     }
 
     pub(crate) async fn leave(self) {

@@ -62,7 +62,11 @@ impl Contributor {
 /// A name that no other contributor has.
 fn free_name(typed: &str, others: &[Contributor]) -> Result<String, ProjectError> {
     let name = Project::check_name(typed)?;
-    let numbered = (2..others.len() + 2).map(|number| format!("{name} {number}"));
+    let is_numbered = name.ends_with(|letter: char| letter.is_ascii_digit());
+    let numbered = (2..others.len() + 2).map(|number| match is_numbered {
+        true => format!("{name} ({number})"),
+        false => format!("{name} {number}"),
+    });
     let is_free =
         |candidate: &String| others.iter().all(|other| folded(&other.name) != folded(candidate));
     Ok([name.clone()].into_iter().chain(numbered).find(is_free).unwrap_or_default())

@@ -52,7 +52,7 @@ pub(crate) struct CheckedPhoto<'a> {
 pub(crate) struct OwnPhoto {
     pub(crate) name: String,
     /// The id of its class.
-    class: String,
+    pub(crate) class: String,
     #[serde(skip)]
     file: PathBuf,
     #[serde(skip)]

@@ -4,6 +4,7 @@
 //! that has not seen it (cross-validation). That takes seconds on features; on pixels, only test photos are judged.
 
 mod cross_validation;
+mod history;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -13,13 +14,17 @@ use std::{
 use ffp2p_files::atomic_file;
 use serde::{Deserialize, Serialize};
 
-use self::cross_validation::Answer;
+use self::{cross_validation::Answer, history::PastScore};
 use super::{
     error::{ProjectError, failed, refused},
     folder::Project,
     trained::Trained,
 };
-use crate::{data::Reading, model::Model, train::reading};
+use crate::{
+    data::{FileHash, Reading},
+    model::{Explanation, Model},
+    train::reading,
+};
 
 const FILE: &str = "review.json";
 
@@ -124,8 +129,39 @@ impl Project {
     }
 
     fn kept_review(&self, model: &Model) -> Option<Review> {
+        self.review_of(&model.hash().to_string())
+    }
+
+    fn review_of(&self, model: &str) -> Option<Review> {
         let kept: Review = serde_json::from_slice(&fs::read(self.path().join(FILE)).ok()?).ok()?;
-        Some(kept).filter(|review| review.model == model.hash().to_string())
+        Some(kept).filter(|review| review.model == model)
+    }
+
+    /// After [`Project::review`]: the id of the class that the model with this hash sees in each photo.
+    /// This does not read the model.
+    pub(crate) fn guessed_classes(&self, model: &str) -> BTreeMap<String, String> {
+        let guesses = self.review_of(model).unwrap_or_default().guesses;
+        guesses.into_iter().map(|(photo, guess)| (photo, guess.class)).collect()
+    }
+
+    /// The name and the hash of each photo.
+    fn hashed_photos(&self) -> Vec<(String, FileHash)> {
+        let files = self.marks().into_iter().flat_map(|class| self.files(&class.folder));
+        let hashed = |(name, file)| Some((name, *blake3::hash(&fs::read(file).ok()?).as_bytes()));
+        files.filter_map(hashed).collect()
+    }
+
+    /// The training photos that are most like the explained one, as far as they can be read. Only a quick model can tell.
+    pub(crate) fn nearest_photos(&self, model: &Model, explanation: &Explanation) -> Vec<String> {
+        let read =
+            |_| reading::read_for(&model.spec, &self.source(), Reading::default(), &mut |_, _| {});
+        let Some(Ok(data)) = model.spec.form.backbone().map(read) else { return Vec::new() };
+        let photos = self.hashed_photos();
+        let name = |sample: usize| {
+            let file = data.files().get(sample)?;
+            photos.iter().find(|(_, hash)| hash == file).map(|(name, _)| name.clone())
+        };
+        explanation.nearest(&data, Explanation::NEAREST).into_iter().filter_map(name).collect()
     }
 
     /// On features, a review lists every photo.
@@ -148,9 +184,7 @@ impl Project {
         let ids: Vec<_> =
             data.names().iter().map(|folder| id(folder).unwrap_or_default()).collect();
         let answers = cross_validation::cross_validate(model, trained.class_ids(), &data, &ids)?;
-        let files = marks.iter().flat_map(|class| self.files(&class.folder));
-        let hashed = |(name, file)| Some((name, *blake3::hash(&fs::read(file).ok()?).as_bytes()));
-        let photos: Vec<(String, _)> = files.filter_map(hashed).collect();
+        let photos = self.hashed_photos();
         let guesses = photos.iter().filter_map(|(name, file)| {
             let Answer { class_id: class, probability } = answers.get(file)?.clone();
             Some((name.clone(), Guess { class, probability, label: 0, truth: 0 }))
@@ -165,6 +199,15 @@ impl Project {
         }
         atomic_file::replace(&path, &serde_json::to_vec(&review).unwrap_or_default())
             .map_err(failed(&path))?;
+        let is_right = |(photo, label): &(&String, usize)| {
+            review.guesses.get(*photo).map(|guess| &guess.class) == trained.class_ids().get(*label)
+        };
+        let right = trained.photos().filter(is_right).count();
+        self.add_to_history(PastScore {
+            model: review.model.clone(),
+            right,
+            of: review.guesses.len(),
+        });
         Ok(review)
     }
 

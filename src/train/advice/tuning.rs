@@ -13,7 +13,7 @@ use crate::{
 const EFFICIENCY: f64 = 0.75;
 
 /// A quick model with this accuracy leaves no room.
-const GOOD_ENOUGH: f64 = 0.98;
+pub(crate) const GOOD_ENOUGH: f64 = 0.98;
 
 /// The time of a tuned run that takes `seconds` on this machine.
 pub(crate) fn duration_note(spec: &Spec, seconds: f64) -> String {

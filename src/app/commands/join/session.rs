@@ -133,7 +133,13 @@ impl Session {
         // Each node ends with its run, so that this machine is free for the next.
         let is_once = std::mem::replace(&mut self.args.exit_when_done, true);
         self.config.exit_when_done = true;
-        while let Some(invited) = self.runtime.block_on(member.next_training(&mut *sink))? {
+        loop {
+            let Some(invited) = self.runtime.block_on(member.next_training(&mut *sink))? else {
+                if !is_once && self.runtime.block_on(member.rejoin(&mut *sink))? {
+                    continue;
+                }
+                break;
+            };
             let Invited { run, name, network, given } = invited;
             self.network = network.clone();
             self.given = given;

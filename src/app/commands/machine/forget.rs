@@ -56,7 +56,8 @@ fn user_data(name: &str, _: &Path) -> Option<Kind> {
 
 /// Every folder is a project, and the files are those of a running page.
 fn projects(name: &str, path: &Path) -> Option<Kind> {
-    (path.is_dir() || [".address", ".lock", ".ticket"].contains(&name)).then_some(Kind::Whole)
+    (path.is_dir() || [".address", ".invitation", ".lock", ".ticket"].contains(&name))
+        .then_some(Kind::Whole)
 }
 
 /// The files are named by peer id.

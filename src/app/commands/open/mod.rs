@@ -61,8 +61,10 @@ pub(super) fn run(args: OpenArgs) -> Result<(), CommandError> {
     let address = access.own_address();
     replace_private(&path, address.as_bytes()).map_err(failed)?;
     let session = Arc::new(Session::new(projects.clone(), host(&args.network)?)?);
+    let reopened = together::reopen(&session);
     together::watch(&session);
     announce(&access, at);
+    reopened.iter().for_each(|text| line(text));
     show(&address, projects.path(), &args);
 
     let routes = routes::routes(Arc::clone(&session), Arc::new(access));

@@ -214,6 +214,12 @@ fn review(project: &Project) -> Result<(), CommandError> {
     let right = guesses.values().filter(|guess| guess.label == guess.truth).count();
     let all = counted(guesses.len(), "photo");
     if !trained.is_changed() {
+        let history = project.history();
+        if history.len() > 1 {
+            let scores: Vec<_> =
+                history.iter().map(|past| format!("{:.1} %", past.percent())).collect();
+            line(&format!("from training to training: {}", scores.join(", ")));
+        }
         line(&format!("{right} of {all} agree with their class"));
         return Ok(());
     }

@@ -76,6 +76,7 @@ enum Change {
     Unshare {},
     Invite {},
     Uninvite {},
+    ShowModel { on: bool },
     RemoveContributor { contributor: String },
     Undo { step: u64 },
     Purge { step: u64 },
@@ -166,8 +167,11 @@ fn lock(session: &Arc<Session>, project: &Project, is_locked: bool) -> Result<()
 
 /// Refuses a change that the project's processes rule out, and ends those that it would break.
 fn make_way(session: &Session, project: &Project, change: &Change) -> Result<(), PageError> {
-    use Change::{Invite, Lock, Remove, Rename, Share, Train, Tune, Uninvite, Unshare};
-    if !matches!(change, Lock { .. } | Share { .. } | Unshare {} | Invite {} | Uninvite {}) {
+    use Change::{Invite, Lock, Remove, Rename, Share, ShowModel, Train, Tune, Uninvite, Unshare};
+    if !matches!(
+        change,
+        Lock { .. } | Share { .. } | Unshare {} | Invite {} | Uninvite {} | ShowModel { .. }
+    ) {
         session.require_idle(project)?;
     }
     if matches!(change, Rename { .. } | Remove {}) {
@@ -220,6 +224,11 @@ fn apply(
         Change::Invite {} => json!(inviting::invite(session, project)?),
         Change::Uninvite {} => {
             json!(session.invitation_of(project).map(|_| session.end_invitation()))
+        }
+        Change::ShowModel { on } => {
+            json!(
+                session.invitation_of(project).map(|open| open.show_model(on, session.projects()))
+            )
         }
         Change::RemoveContributor { contributor } => {
             json!(project.remove_contributor(&contributor)?)

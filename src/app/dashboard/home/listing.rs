@@ -10,8 +10,8 @@ use serde_json::{Value, json};
 
 use super::{
     PageError,
-    fetches::fetches,
     session::Session,
+    sharing::fetches::fetches,
     together::{helper::Helper, inviting},
     training::run_name,
 };
@@ -19,12 +19,13 @@ use crate::{
     backbone::{Fallback, HubFile, default_weights, missing_networks},
     data::{Column, listed_names},
     project::{MAX_UNDO_STEPS, Project, Step, Trained, TrainingJob},
+    spec::MANY_PHOTOS,
     store::{
         KeptRun,
         kept::{listing::kept_runs, summary::Summary},
     },
     system::pool::Pool,
-    train::advice::tuning::offer,
+    train::advice::tuning::{GOOD_ENOUGH, offer},
 };
 
 /// A text that differs whenever the page must show these projects anew.
@@ -117,9 +118,11 @@ pub(super) fn project(session: &Session, project: &Project) -> Value {
     let undo = steps.first().map(
         |latest| json!({ "latest": step(latest), "count": steps.len(), "most": MAX_UNDO_STEPS }),
     );
-    let invitation = inviting::ways_in(session, project).map(|(link, line)| {
-        let problem = session.invitation_of(project).and_then(|invitation| invitation.problem());
-        json!({ "qr": qr_code(&link), "link": link, "line": line + unlock, "problem": problem })
+    let invitation = session.invitation_of(project).map(|open| {
+        json!({
+            "qr": qr_code(&open.link()), "link": open.link(), "short": open.short_address(), "line": open.line() + unlock,
+            "problem": open.problem(), "shows_model": open.shows_model(),
+        })
     });
     let joined = session.helper().as_ref().and_then(|helper| helper.joined(project));
     json!({
@@ -130,7 +133,7 @@ pub(super) fn project(session: &Session, project: &Project) -> Value {
         "secret": secret, "inherits_secret": inherits_secret, "problem": problem, "qr": qr_code(&join), "join": join,
         "federated": job.as_ref().is_some_and(|job| job.federation().is_some()),
         "quick": job.as_ref().and_then(TrainingJob::quick_accuracy), "tunes": job.is_some_and(|job| job.given().settings.tune.is_some()),
-        "undo": undo, "log": project.job_id(),
+        "history": project.history(), "undo": undo, "log": project.job_id(),
     })
 }
 
@@ -148,7 +151,15 @@ pub(super) fn estimate(project: &Project) -> Result<Value, PageError> {
     let missing = if project.needs_backbone() { missing_networks(&weights) } else { Vec::new() };
     let files: Vec<HubFile> = missing.iter().filter_map(HubFile::of).collect();
     let download = (!files.is_empty()).then(|| HubFile::describe(&files));
-    Ok(json!({ "seconds": seconds, "download": download, "tuning": tuning(project) }))
+    Ok(
+        json!({ "seconds": seconds, "download": download, "tuning": tuning(project), "tuning_from": tuning_from(project) }),
+    )
+}
+
+/// The photos that tuning needs, if it would be offered but for their number.
+fn tuning_from(project: &Project) -> Option<u32> {
+    let has_room = project.quick_accuracy().is_some_and(|accuracy| accuracy < GOOD_ENOUGH);
+    (has_room && project.photo_count() < MANY_PHOTOS).then_some(MANY_PHOTOS)
 }
 
 /// The words beside the button that tunes; `None` hides it.

@@ -4,8 +4,8 @@
 
 pub(crate) mod access;
 mod actions;
+mod answers;
 mod error;
-mod fetches;
 mod host;
 mod listing;
 pub(crate) mod routes;

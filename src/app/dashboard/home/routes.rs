@@ -3,7 +3,7 @@
 //! Rule: every body has a limit, and work that blocks runs outside the server's thread.
 
 use std::{
-    fs::{self, File},
+    fs::File,
     io::{self, Read as _},
     process::Stdio,
     sync::Arc,
@@ -20,14 +20,14 @@ use axum::{
 };
 use futures::{StreamExt as _, stream};
 use serde::Deserialize;
-use serde_json::{Value, json};
+use serde_json::Value;
 use tempfile::TempDir;
 use tokio::task::block_in_place;
 
 use super::{
     PageError,
     access::{Access, guard},
-    actions,
+    actions, answers,
     error::{Refusal, as_json, blocking, failed},
     session::Session,
     training::last_line,
@@ -37,9 +37,8 @@ use crate::{
         dashboard::{HOME, asset},
         own_program,
     },
-    data::{MAX_FILE, PredictionInput},
-    ff::Inline,
-    model::{FileKind, Model, Prediction, UNLIKE},
+    data::MAX_FILE,
+    model::FileKind,
     project::Project,
     store::kept::listing::{find_kept, kept_runs},
 };
@@ -80,6 +79,7 @@ pub(crate) fn routes(session: Arc<Session>, access: Arc<Access>) -> Router {
         .route("/do", post(act).layer(DefaultBodyLimit::max(MAX_ACTION_BYTES)))
         .route("/upload", post(upload))
         .route("/predict", post(predict).layer(DefaultBodyLimit::max(MAX_FILE as usize)))
+        .route("/explain", post(explain).layer(DefaultBodyLimit::max(MAX_FILE as usize)))
         .route("/thumbnail", get(thumbnail))
         .route("/download", get(download))
         .layer(from_fn_with_state(access, guard))
@@ -120,7 +120,7 @@ async fn thumbnail(
     Ok(([(header::CONTENT_TYPE, "image/png")], png).into_response())
 }
 
-/// The body is an image, or a table of one row.
+/// The body is an image, or a table of one row. With an upload, the image is also sorted.
 async fn predict(
     State(session): Shared,
     Query(asked): Query<Parameters>,
@@ -128,38 +128,28 @@ async fn predict(
 ) -> Result<Response, Refusal> {
     let answer = blocking(move || {
         let model = session.model(&asked.project(&session)?)?;
-        let (found, note) = match model.spec.form.table.is_empty() {
-            true => {
-                let found = model
-                    .predict_encoded("this file", &body)
-                    .map_err(|error| PageError::Usage(error.to_string()))?;
-                let note = found.is_out_of_distribution.then(|| UNLIKE.to_owned());
-                (found, note)
+        match (model.spec.form.table.is_empty(), asked.upload.as_str()) {
+            (false, _) => answers::for_row(&session, &model, &body),
+            (true, "") => answers::for_photo(&model, &body),
+            (true, upload) => {
+                answers::for_sorted_photo(&session, &model, upload, &asked.path, &body)
             }
-            false => predict_row(&session, &model, &body)?,
-        };
-        let classes = model.spec.form.names(model.spec.network.classes);
-        Ok(json!({ "classes": classes, "probabilities": found.probabilities, "note": note }))
+        }
     });
     Ok(as_json(&answer.await?))
 }
 
-fn predict_row(
-    session: &Session,
-    model: &Model,
-    table: &[u8],
-) -> Result<(Prediction, Option<String>), PageError> {
-    let folder = tempfile::tempdir_in(session.scratch()).map_err(failed)?;
-    let file = folder.path().join("row.csv");
-    fs::write(&file, table).map_err(failed)?;
-    let questions = PredictionInput::read(&file, &model.spec.form.table, &model.spec.hints())?;
-    let answers = model.probabilities(questions.samples(), &Inline);
-    let first = answers
-        .rows()
-        .into_iter()
-        .next()
-        .ok_or_else(|| PageError::Usage("fill in a field".to_owned()))?;
-    Ok((model.prediction(first.to_vec()), questions.note(0).map(str::to_owned)))
+/// The body is an image.
+async fn explain(
+    State(session): Shared,
+    Query(asked): Query<Parameters>,
+    body: Bytes,
+) -> Result<Response, Refusal> {
+    let answer = blocking(move || {
+        let project = asked.project(&session)?;
+        answers::reasons(&project, &*session.model(&project)?, &body)
+    });
+    Ok(as_json(&answer.await?))
 }
 
 async fn download(
@@ -212,6 +202,8 @@ fn export(session: &Session, asked: &Parameters) -> Result<(File, TempDir), Page
         if !output.status.success() {
             return Err(failed(last_line(&output.stderr)));
         }
+    } else if asked.format == "zip" && !asked.upload.is_empty() {
+        session.upload(&asked.upload)?.write_sorted(&path)?;
     } else if asked.format == "zip" {
         asked.project(session)?.write_zip(&path)?;
     } else {

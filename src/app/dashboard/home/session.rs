@@ -20,7 +20,7 @@ use super::{
     access::PASSWORD_LENGTH,
     error::{failed, refused},
     sharing::Trainer,
-    together::{helper::Helper, open_invitation::OpenInvitation},
+    together::{helper::Helper, open_invitation::OpenInvitation, saved_invitation},
     training::Phase,
     uploads::Upload,
 };
@@ -85,7 +85,7 @@ impl Session {
 
     /// Ends all that other machines see. The invitation goes first, so that its machines finish a training by themselves.
     pub(crate) fn close(&self) {
-        self.replace_invitation(None);
+        self.invitation.lock().take().iter().for_each(|invitation| invitation.suspend());
         self.trainer().end("the page was closed");
         *self.helper() = None;
     }
@@ -106,6 +106,7 @@ impl Session {
 
     /// Ends the invitation, and the sharing that it began.
     pub(super) fn end_invitation(&self) {
+        saved_invitation::forget(&self.projects);
         self.replace_invitation(None);
         self.trainer().end_invited_sharing();
     }

@@ -1,4 +1,4 @@
-//! Files on their way from the browser into a project. They go to a temporary folder, piece by piece.
+//! Files on their way from the browser into a project, or into sorted folders. They go to a temporary folder, piece by piece.
 //!
 //! Rule: an upload states its size first and cannot exceed it. Its folder goes when it is dropped.
 
@@ -9,13 +9,15 @@ use std::{
     sync::atomic::{AtomicU64, Ordering},
 };
 
+use parking_lot::Mutex;
 use tempfile::TempDir;
 
 use ffp2p_files::atomic_file;
 
 use super::PageError;
 use crate::{
-    project::{MAX_PHOTOS, is_table},
+    model::{Model, Prediction, Sorter},
+    project::{MAX_PHOTOS, is_table, write_zip},
     system::file_names::{class_folder, file_name, is_hidden},
     text::{shown, thousands},
 };
@@ -36,6 +38,8 @@ pub(super) struct Upload {
     folder: TempDir,
     files_left: AtomicU64,
     bytes_left: AtomicU64,
+    /// From the first photo on that is sorted.
+    sorter: Mutex<Option<Sorter>>,
 }
 
 /// Returns how much was left before.
@@ -61,7 +65,12 @@ impl Upload {
             )));
         }
         let folder = tempfile::tempdir_in(parent).map_err(unwritable)?;
-        Ok(Self { folder, files_left: files.into(), bytes_left: bytes.into() })
+        Ok(Self {
+            folder,
+            files_left: files.into(),
+            bytes_left: bytes.into(),
+            sorter: Mutex::default(),
+        })
     }
 
     /// Creates the file for a relative path with `/` between its parts. It never replaces an earlier one.
@@ -103,6 +112,32 @@ impl Upload {
     pub(super) fn append(&self, file: &mut File, piece: &[u8]) -> Result<(), PageError> {
         take(&self.bytes_left, piece.len() as u64)?;
         file.write_all(piece).map_err(unwritable)
+    }
+
+    /// Puts a photo into the folder for its answer. Returns whether that is the one for unsure answers.
+    pub(super) fn sort(
+        &self,
+        model: &Model,
+        path: &str,
+        file: &[u8],
+        prediction: &Prediction,
+    ) -> Result<bool, PageError> {
+        take(&self.files_left, 1)?;
+        take(&self.bytes_left, file.len() as u64)?;
+        let mut slot = self.sorter.lock();
+        let open = || Sorter::open(model, &self.folder.path().join("sorted"));
+        let sorter = slot.take().map_or_else(open, Ok).map_err(unwritable)?;
+        let sorter = slot.insert(sorter);
+        // The browser's path means nothing on this machine, so it only gives the name.
+        let name = file_name(path.rsplit('/').next().unwrap_or_default());
+        sorter.place(&self.folder.path().join(name), file, prediction).map_err(unwritable)?;
+        Ok(sorter.folder_for(prediction) == Sorter::UNSURE)
+    }
+
+    /// Writes the sorted photos as a zip of folders.
+    pub(super) fn write_sorted(&self, path: &Path) -> Result<(), PageError> {
+        let files = self.sorter.lock().as_ref().map(Sorter::files).unwrap_or_default();
+        write_zip(path, files).map_err(unwritable)
     }
 
     /// Each archive or table, and the folders of all other files. Loose photos count only for a class.

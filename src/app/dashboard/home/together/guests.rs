@@ -14,7 +14,7 @@ use axum::{
     extract::{ConnectInfo, Path, Query, Request, State},
     http::{Method, StatusCode, header},
     middleware::{Next, from_fn_with_state},
-    response::{IntoResponse as _, Response},
+    response::{IntoResponse as _, Redirect, Response},
     routing::{get, post},
 };
 use ffp2p_net::Listen;
@@ -22,7 +22,10 @@ use futures::future::OptionFuture;
 use parking_lot::Mutex;
 use serde::Deserialize;
 use serde_json::{Value, json};
-use tokio::{sync::Semaphore, time::timeout};
+use tokio::{
+    sync::{Semaphore, SemaphorePermit},
+    time::timeout,
+};
 
 use super::{
     guest_limits::{BoundedListener, Device, Devices},
@@ -34,6 +37,7 @@ use crate::{
         home::{
             PageError,
             access::is_same,
+            answers,
             error::{Refusal, as_json, blocking, failed, refused},
             session::Session,
         },
@@ -66,7 +70,7 @@ struct Guests {
     session: Arc<Session>,
     devices: Arc<Devices>,
     uploads: Semaphore,
-    /// A small file can decode to a very large image, so one is decoded at a time.
+    /// A small file can decode to a very large image, so one is decoded or answered at a time.
     decoding: Mutex<()>,
 }
 
@@ -126,6 +130,7 @@ fn routes(guests: Arc<Guests>) -> Router {
         .route("/{token}/name", post(name))
         .route("/{token}/state", get(state))
         .route("/{token}/photo", post(add))
+        .route("/{token}/predict", post(predict))
         .route("/{token}/thumbnail", get(thumbnail))
         .route("/{token}/remove", post(remove))
         .fallback(refuse)
@@ -163,7 +168,8 @@ fn id_of(key: &str) -> String {
 
 impl Guests {
     fn invitation(&self, token: &str) -> Result<Arc<OpenInvitation>, PageError> {
-        let open = self.session.invitation().filter(|open| is_same(token.as_bytes(), open.token()));
+        let open =
+            self.session.invitation().filter(|open| is_same(token.as_bytes(), &open.saved().token));
         open.ok_or_else(|| PageError::Gone(ENDED.to_owned()))
     }
 
@@ -182,16 +188,22 @@ impl Guests {
         }
     }
 
+    async fn photo(&self, body: Body) -> Result<(SemaphorePermit<'_>, Vec<u8>), PageError> {
+        let too_large =
+            format!("this photo has more than {} MB; send a smaller one", MAX_PHOTO_BYTES >> 20);
+        self.body(body, MAX_PHOTO_BYTES, &too_large).await
+    }
+
     /// The body of a request, and the permit that counts it.
     async fn body(
         &self,
         body: Body,
         most: usize,
         too_long: &str,
-    ) -> Result<(impl Sized, Vec<u8>), PageError> {
+    ) -> Result<(SemaphorePermit<'_>, Vec<u8>), PageError> {
         let read = async { (self.uploads.acquire().await, to_bytes(body, most).await) };
         match timeout(UPLOAD_TIMEOUT, read).await {
-            Ok((permit, Ok(bytes))) => Ok((permit, bytes.into())),
+            Ok((permit, Ok(bytes))) => Ok((permit.map_err(failed)?, bytes.into())),
             Ok((_, Err(_))) => refused(too_long),
             Err(_) => {
                 refused("that took too long to send; move nearer to the Wi-Fi, and try again")
@@ -201,6 +213,9 @@ impl Guests {
 }
 
 async fn page(State(guests): Shared, Path(token): Path<String>) -> Result<Response, Refusal> {
+    if let Some(open) = guests.session.invitation().filter(|open| open.accepts_code(&token)) {
+        return Ok(Redirect::to(&format!("/{}", open.saved().token)).into_response());
+    }
     guests.invitation(&token)?;
     Ok(GUEST.into_response())
 }
@@ -244,18 +259,57 @@ async fn state(
             .classes_without_photos()
             .into_iter()
             .map(|class| json!({ "id": class.id, "name": class.name }));
-        let own = project.contributor(&id_of(&asked.key)).map(|guest| {
-            let photos = project.photos_of(&guest);
-            let trained = project.trained_photos();
-            let model = trained.map(|(hash, used)| {
-                json!({ "hash": hash, "used": photos.iter().filter(|photo| used.contains(&photo.name)).count() })
-            });
-            json!({ "name": guest.name(), "photos": photos, "model": model })
-        });
+        let shows_model = guests.invitation(&token)?.shows_model();
+        let own = project.contributor(&id_of(&asked.key));
+        let own = own.map(|guest| standing(&project, &guest, shows_model));
         Ok(json!({
             "project": project.name(), "id": project.id(), "host": guests.session.host().visitor.name,
             "classes": classes.collect::<Vec<_>>(), "training": guests.session.is_training(&project), "own": own,
         }))
+    });
+    Ok(as_json(&answer.await?))
+}
+
+/// A guest's photos, and what has become of them.
+fn standing(project: &Project, guest: &Contributor, shows_model: bool) -> Value {
+    let photos = project.photos_of(guest);
+    let model = project.trained_photos().map(|(hash, used)| {
+        let used = photos.iter().filter(|photo| used.contains(&photo.name)).count();
+        let results = shows_model.then(|| {
+            let score = project.history().pop().filter(|score| score.model == hash);
+            let guesses = project.guessed_classes(&hash);
+            let missed = photos.iter().filter_map(|photo| {
+                let seen = guesses.get(&photo.name).filter(|seen| **seen != photo.class)?;
+                Some(json!({ "name": photo.name, "class": photo.class, "seen": seen }))
+            });
+            json!({ "score": score, "missed": missed.collect::<Vec<_>>() })
+        });
+        json!({ "hash": hash, "used": used, "results": results })
+    });
+    json!({ "name": guest.name(), "photos": photos, "model": model })
+}
+
+/// The photo is not kept.
+async fn predict(
+    State(guests): Shared,
+    Path(token): Path<String>,
+    Query(asked): Query<Parameters>,
+    body: Body,
+) -> Result<Response, Refusal> {
+    if !guests.invitation(&token)?.shows_model() {
+        return Err(PageError::Usage("the host has switched trying off".to_owned()).into());
+    }
+    let shared = Arc::clone(&guests);
+    let (_permit, file) = guests.photo(body).await?;
+    let answer = blocking(move || {
+        let (project, _) = shared.guest(&token, &asked.key)?;
+        let _decoding = shared.decoding.lock();
+        plainly(Project::check_photo(&file))?;
+        // The reason may name the host's files.
+        let Ok(model) = shared.session.model(&project) else {
+            return refused("the model is not ready; try again after the next training");
+        };
+        answers::for_photo(&model, &file)
     });
     Ok(as_json(&answer.await?))
 }
@@ -267,10 +321,8 @@ async fn add(
     body: Body,
 ) -> Result<Response, Refusal> {
     let invitation = guests.invitation(&token)?;
-    let too_large =
-        format!("this photo has more than {} MB; send a smaller one", MAX_PHOTO_BYTES >> 20);
     let shared = Arc::clone(&guests);
-    let (_permit, file) = guests.body(body, MAX_PHOTO_BYTES, &too_large).await?;
+    let (_permit, file) = guests.photo(body).await?;
     let answer = blocking(move || {
         shared.guest(&token, &asked.key)?;
         let decoding = shared.decoding.lock();

@@ -5,21 +5,47 @@ use std::sync::Arc;
 use ffp2p_net::{Config, DEFAULT_PORT, Listen, lan_address};
 use serde_json::{Value, json};
 
-use super::{guests, open_invitation::OpenInvitation};
+use super::{guests, open_invitation::OpenInvitation, saved_invitation::SavedInvitation};
 use crate::{
     app::dashboard::{
-        home::{PageError, access::PASSWORD_LENGTH, error::failed, session::Session},
+        home::{PageError, session::Session},
         http::or_loopback,
     },
-    node::{description::invitation::contributing_line, joining::network::defaults::on_any_port},
+    node::joining::network::defaults::on_any_port,
     project::{Contributor, Init, Project},
-    system::naming::random_text,
+    text::shown,
 };
 
 /// Opens the invitation, or restarts it under the project's present lock with the same link.
 pub(in crate::app::dashboard::home) fn invite(
     session: &Arc<Session>,
     project: &Project,
+) -> Result<(), PageError> {
+    let saved = if let Some(open) = session.invitation_of(project) {
+        open.saved()
+    } else {
+        SavedInvitation::new(project)?
+    };
+    open(session, project, saved, true)
+}
+
+/// Opens the invitation that was open when ffp2p last ended, if any. Returns a sentence for the user.
+pub(crate) fn reopen(session: &Arc<Session>) -> Option<String> {
+    let saved = SavedInvitation::load(session.projects())?;
+    let project = session.projects().with_id(&saved.project_id, &saved.project_name).ok()?;
+    let name = shown(project.name());
+    Some(match open(session, &project, saved, false) {
+        Ok(()) => format!("the invitation to {name} is open again; end it on its page"),
+        Err(error) => format!("the invitation to {name} could not be opened again: {error}"),
+    })
+}
+
+/// `is_asked_for` is false after a restart, when guests without photos are still in the room.
+fn open(
+    session: &Arc<Session>,
+    project: &Project,
+    saved: SavedInvitation,
+    is_asked_for: bool,
 ) -> Result<(), PageError> {
     if project.has_table() {
         return Err(PageError::Usage(
@@ -33,16 +59,15 @@ pub(in crate::app::dashboard::home) fn invite(
         Listen::At(_) => on_any_port(&network),
     };
     let at = or_loopback(lan_address(guests::serve(session)?));
-    let token = if let Some(open) = session.invitation_of(project) {
+    if let Some(open) = session.invitation_of(project) {
         // Its port is needed again. Guests go on with it until it is replaced.
         open.end();
-        open.token().to_owned()
-    } else {
+    } else if is_asked_for {
         session.end_invitation();
         project.forget_idle_contributors();
-        random_text(PASSWORD_LENGTH).map_err(failed)?
-    };
-    let opened = OpenInvitation::open(project, network, format!("http://{at}/{token}"), token);
+    }
+    saved.save(session.projects());
+    let opened = OpenInvitation::open(project, network, at, saved);
     session.replace_invitation(Some(opened.inspect_err(|_| session.end_invitation())?));
     Ok(())
 }
@@ -78,16 +103,6 @@ pub(in crate::app::dashboard::home) fn tuning(
     company: &[String],
 ) -> Result<Init, PageError> {
     Ok(Init::Tune(project.has_remote_photos().then(|| project.federation(company)).transpose()?))
-}
-
-/// The link for browsers and the line for machines, while the invitation is open.
-pub(in crate::app::dashboard::home) fn ways_in(
-    session: &Session,
-    project: &Project,
-) -> Option<(String, String)> {
-    session
-        .invitation_of(project)
-        .map(|invitation| (invitation.link().to_owned(), contributing_line(invitation.name())))
 }
 
 pub(in crate::app::dashboard::home) fn contributors(

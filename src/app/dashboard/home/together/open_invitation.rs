@@ -2,7 +2,8 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    net::IpAddr,
+    net::{IpAddr, SocketAddr},
+    sync::atomic::{AtomicUsize, Ordering},
     time::{Duration, Instant},
 };
 
@@ -10,15 +11,18 @@ use ffp2p_net::Config;
 use ffp2p_proto::NodeId;
 use parking_lot::{Mutex, RwLock};
 
+use super::saved_invitation::{CODE_LENGTH, SavedInvitation};
 use crate::{
     app::{
         awake::Awake,
         dashboard::home::{
             PageError,
+            access::is_same,
             training::{Announced, Phase, Training, run_name},
         },
     },
     data::BackboneId,
+    node::description::invitation::contributing_line,
     node::invitation::{
         host::{ConnectedMember, Inviter},
         states::{Class, HostState, MAX_ADDRESSES, Receipt, Round},
@@ -34,6 +38,8 @@ const PHOTOS_HOLD: Duration = Duration::from_secs(180);
 const MAX_NAMES: usize = 40;
 /// Devices that may take a name, and machines that are answered, during an invitation.
 const MAX_ARRIVALS: usize = 1024;
+/// After this many wrong guesses the short address stops working. One of them is right with a chance of one in a million.
+const MAX_WRONG_CODES: usize = 1000;
 pub(super) const TAKEN_OUT: &str = "the host has taken your photos out; ask to be let in again";
 
 #[derive(Debug, Default)]
@@ -53,12 +59,11 @@ struct HeldRound {
 
 #[derive(Debug)]
 pub(in crate::app::dashboard::home) struct OpenInvitation {
-    project_id: String,
-    /// The project's name when it began, which the announced one is made from.
-    project_name: String,
+    saved: Mutex<SavedInvitation>,
     name: String,
-    token: String,
-    link: String,
+    /// The address of the guests' server.
+    at: SocketAddr,
+    wrong_codes: AtomicUsize,
     weights: BackboneId,
     /// `None` once it has ended.
     inviter: RwLock<Option<Inviter>>,
@@ -85,12 +90,11 @@ fn host_state(project: &Project, weights: &BackboneId, state: &State) -> HostSta
 }
 
 impl OpenInvitation {
-    /// `link` ends in `token`.
     pub(super) fn open(
         project: &Project,
         network: Config,
-        link: String,
-        token: String,
+        at: SocketAddr,
+        saved: SavedInvitation,
     ) -> Result<Self, PageError> {
         let weights = project.weights();
         let name = run_name(project);
@@ -98,11 +102,10 @@ impl OpenInvitation {
         let inviter =
             Inviter::start(network, &name, host_state(project, &weights, &State::default()))?;
         Ok(Self {
-            project_id: project.id(),
-            project_name: project.name().to_owned(),
+            saved: Mutex::new(saved),
             name,
-            token,
-            link,
+            at,
+            wrong_codes: AtomicUsize::new(0),
             weights,
             inviter: RwLock::new(Some(inviter)),
             state: Mutex::default(),
@@ -118,28 +121,65 @@ impl OpenInvitation {
         drop(inviter);
     }
 
+    /// Frees its port. Its machines are not told, so they wait for it to open again.
+    pub(in crate::app::dashboard::home) fn suspend(&self) {
+        self.inviter.write().take().into_iter().for_each(Inviter::vanish);
+    }
+
     fn with_inviter<T: Default>(&self, work: impl FnOnce(&Inviter) -> T) -> T {
         self.inviter.read().as_ref().map(work).unwrap_or_default()
     }
 
     pub(in crate::app::dashboard::home) fn is_of(&self, project: &Project) -> bool {
-        self.project_id == project.id()
+        self.saved.lock().project_id == project.id()
     }
 
     pub(super) fn project(&self, projects: &Projects) -> Result<Project, ProjectError> {
-        projects.with_id(&self.project_id, &self.project_name)
+        let SavedInvitation { project_id, project_name, .. } = self.saved();
+        projects.with_id(&project_id, &project_name)
     }
 
-    pub(super) fn name(&self) -> &str {
-        &self.name
+    pub(super) fn saved(&self) -> SavedInvitation {
+        self.saved.lock().clone()
     }
 
-    pub(super) fn token(&self) -> &str {
-        &self.token
+    /// What a machine types to contribute.
+    pub(in crate::app::dashboard::home) fn line(&self) -> String {
+        contributing_line(&self.name)
     }
 
-    pub(super) fn link(&self) -> &str {
-        &self.link
+    pub(in crate::app::dashboard::home) fn link(&self) -> String {
+        format!("http://{}/{}", self.at, self.saved.lock().token)
+    }
+
+    /// The address that people type; the link once the short one no longer works.
+    pub(in crate::app::dashboard::home) fn short_address(&self) -> String {
+        let SavedInvitation { token, code, .. } = self.saved();
+        format!("{}/{}", self.at, if self.takes_codes() { code } else { token })
+    }
+
+    fn takes_codes(&self) -> bool {
+        self.wrong_codes.load(Ordering::Relaxed) < MAX_WRONG_CODES
+    }
+
+    /// Whether this is the end of the short address. A phone may have typed its first letter as a capital.
+    pub(super) fn accepts_code(&self, typed: &str) -> bool {
+        if typed.len() != CODE_LENGTH || !self.takes_codes() {
+            return false;
+        }
+        let is_right = is_same(typed.to_ascii_lowercase().as_bytes(), &self.saved.lock().code);
+        self.wrong_codes.fetch_add(usize::from(!is_right), Ordering::Relaxed);
+        is_right
+    }
+
+    pub(in crate::app::dashboard::home) fn shows_model(&self) -> bool {
+        self.saved.lock().shows_model
+    }
+
+    pub(in crate::app::dashboard::home) fn show_model(&self, on: bool, projects: &Projects) {
+        let mut saved = self.saved.lock();
+        saved.shows_model = on;
+        saved.save(projects);
     }
 
     pub(super) fn node(&self) -> Option<NodeId> {

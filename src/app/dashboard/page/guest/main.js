@@ -1,6 +1,7 @@
 // The guests' page: a name, and then a card for each class with the guest's own photos.
 
 import { Refusal, address, ask, keepKey, recallKey } from './api.js';
+import { drawModel } from './model.js';
 import { reduced } from './reduce.js';
 import { count } from '../format.js';
 import { classColour, coloured, tag } from '../home/class_colours.js';
@@ -10,7 +11,7 @@ import { make } from '../home/dom.js';
  * @typedef {object} Own
  * @property {string} name
  * @property {{ name: string, class: string }[]} photos
- * @property {{ hash: string, used: number } | null} model `used` of the photos went into it.
+ * @property {{ hash: string, used: number, results: import('./model.js').Results | null } | null} model `used` of the photos went into it.
  *
  * @typedef {object} State
  * @property {string} project
@@ -143,10 +144,9 @@ function standing({ photos, model }, isTraining) {
   const arrived = `${all === 1 ? 'Your photo has' : `Your ${count(all, 'photo')} have`} arrived.`;
   if (isTraining) return `${arrived} The host is training; what you add now will be in the next training.`;
   if (!model) return `${arrived} The host has not trained yet.`;
-  const name = `The model ${model.hash.slice(0, 8)}`;
-  if (used === all) return `${arrived} ${name} was trained with ${all === 1 ? 'it' : 'all of them'}.`;
-  if (used === 0) return `${arrived} ${name} was trained before that; the next training will include what you added.`;
-  return `${arrived} ${name} was trained with ${used} of them; the next training will include the rest.`;
+  if (used === all) return `${arrived} The model was trained with ${all === 1 ? 'it' : 'all of them'}.`;
+  if (used === 0) return `${arrived} The model was trained before that; the next training will include what you added.`;
+  return `${arrived} The model was trained with ${used} of them; the next training will include the rest.`;
 }
 
 /** @type {Map<string, ReturnType<typeof card>>} */
@@ -162,6 +162,7 @@ function draw({ project, host, classes, training, own }) {
   [element('welcome').hidden, element('classes').hidden, element('standing').hidden] = [own !== null, own === null, own === null];
   if (wasIn && !own) tell('', 'The host has taken your photos out.');
   wasIn = own !== null;
+  drawModel(own?.model?.results, classes);
   if (!own) return element('preview').replaceChildren(...classes.map(({ name }, at) => tag(name, classColour(at))));
   say(element('standing'), standing(own, training));
   arrange(element('classes'), classes.map(({ id, name }, position) => {
@@ -185,7 +186,7 @@ async function refresh() {
 function fail(error) {
   if (!(error instanceof Refusal && error.hasEnded)) return tell('', error.message);
   hasEnded = true;
-  for (const id of ['welcome', 'classes', 'privacy', 'bar']) element(id).hidden = true;
+  for (const id of ['welcome', 'model', 'classes', 'privacy', 'bar']) element(id).hidden = true;
   element('standing').hidden = false;
   say(element('standing'), 'This invitation has ended. The photos that you added stay with the host.');
 }

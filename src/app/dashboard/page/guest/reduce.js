@@ -6,6 +6,7 @@ const MAX_LONGER_SIDE = 2048;
 const QUALITY = 0.92;
 /** A smaller JPEG file may be sent as it is. */
 const SMALL_BYTES = 100_000;
+const MAX_TRIED_BYTES = 1_000_000;
 /** iPhones refuse larger canvases. */
 const MAX_CANVAS_AREA = 4096 * 4096;
 /** Some browsers change the pixels that a page reads by this much. That does no harm. */
@@ -90,4 +91,23 @@ export async function reduced(file) {
   return new Promise((resolve, reject) => {
     canvas.toBlob((blob) => (blob ? resolve(blob) : reject(new Error(`${file.name} is too large for this browser.`))), 'image/jpeg', QUALITY);
   });
+}
+
+/**
+ * Whether this is a PNG file without a chunk for Exif or XMP data.
+ * @param {Uint8Array} bytes
+ */
+function isBarePng(bytes) {
+  const text = new TextDecoder('latin1').decode(bytes);
+  return text.startsWith('PNG', 1) && !/eXIf|iTXt|zTXt/.test(text);
+}
+
+/**
+ * A photo to try the model on. It stays as it is if that gives nothing away, and so gets the answer of `ffp2p predict`.
+ * @param {File} file
+ * @returns {Promise<Blob>}
+ */
+export async function forTrying(file) {
+  const bytes = file.size <= MAX_TRIED_BYTES ? new Uint8Array(await file.arrayBuffer()) : null;
+  return bytes && (isBareJpeg(bytes) || isBarePng(bytes)) ? new Blob([bytes]) : reduced(file);
 }

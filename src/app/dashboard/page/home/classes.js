@@ -45,7 +45,11 @@ function card(project, id) {
     await project.add(id, files);
     return photos.length;
   };
-  const photo = (it) => keyed(it, make('li', {}, thumbnail(project, it), button('×', `Delete ${it}`, () => project.change('remove-photo', { photo: it, within: id }))));
+  const mark = (it) => {
+    const words = `The model sees ${project.missed.get(it)}`;
+    return project.missed.has(it) && make('span', { className: 'mark', role: 'img', ariaLabel: words, title: words }, '?');
+  };
+  const photo = (it) => keyed(it, make('li', {}, thumbnail(project, it), mark(it), button('×', `Delete ${it}`, () => project.change('remove-photo', { photo: it, within: id }))));
   const field = make('input', { type: 'text', maxLength: 100, onchange: rename });
   const files = make('input', { type: 'file', multiple: true, accept: 'image/*,.zip', onchange: () => project.add(id, chosen(files)) });
   const [number, empty, list] = [hint(''), make('p', { className: 'hint empty' }, 'Drop photos here'), make('ul', { className: 'photos' })];
@@ -79,7 +83,10 @@ function card(project, id) {
     [empty.hidden, tiles.hidden] = [photos.length > 0, photos.length === 0];
     if (photos.length <= limit && document.activeElement === more) item.focus({ preventScroll: true });
     more.hidden = photos.length <= limit;
-    refill(list, photos.slice(0, limit).map(photo));
+    item.style.setProperty('--letters', name.length);
+    // Until the photos change, the missed ones come first.
+    const isFirst = (it) => !project.shown.model?.changed && project.missed.has(it);
+    refill(list, photos.toSorted((a, b) => isFirst(b) - isFirst(a)).slice(0, limit).map(photo));
     return item;
   };
 }
@@ -94,7 +101,13 @@ export function drawClasses(project) {
   $('add-class').hidden = Boolean(table || project.shown.joined);
   $('drop-hint').hidden = Boolean(table) || classes.some((it) => it.photos.length > 0);
   $('add-class').onclick = () => project.change('add-class', () => ({ name: freeName('Class', project.shown.classes.map((it) => it.name)) }))
-    .then(() => $('classes').scrollTo({ top: $('classes').scrollHeight }));
+    .then(() => {
+      $('classes').scrollTo({ top: $('classes').scrollHeight });
+      const name = $('classes').lastElementChild?.querySelector('input[type="text"]');
+      if (document.activeElement !== $('add-class')) return;
+      name?.focus();
+      name?.select();
+    });
   $('folders').onchange = $('archives').onchange = ({ target }) => project.add(null, chosen(target));
   $('table').hidden = !table;
   if (!table) return;

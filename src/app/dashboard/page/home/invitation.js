@@ -1,54 +1,20 @@
 // The invitation to add photos, and the view of a project that follows another machine's invitation.
 
 import { element, input, say } from './parts.js';
+import { drawCode } from './qr_code.js';
 import { plain } from './wording.js';
-import { count } from '../format.js';
 
 /**
  * @typedef {object} Shown The parts of the program's answer that concern invitations.
  * @property {string} name
- * @property {{ link: string, qr: string[], line: string, problem: string | null } | null} [invitation]
+ * @property {{ link: string, short: string, qr: string[], line: string, problem: string | null, shows_model: boolean } | null} [invitation]
  * @property {{ host: string, words: string } | null} [joined]
- * @property {{ photos: Record<string, number> }[]} [contributors]
+ * @property {{ photos: Record<string, number>, waiting: number }[]} [contributors]
  * @property {{ shared: boolean }} sharing
  * @property {object | null} table
  * @property {string | null} secret
  * @property {boolean} inherits_secret
  */
-
-/** The light modules around a QR code that readers need. */
-const MARGIN = 4;
-
-/**
- * @param {string} id
- * @param {string[]} rows
- */
-function drawCode(id, rows) {
-  const side = rows.length + 2 * MARGIN;
-  const context = Object.assign(/** @type {HTMLCanvasElement} */ (element(id)), { width: side, height: side }).getContext('2d');
-  if (!context) return;
-  context.fillStyle = 'white';
-  context.fillRect(0, 0, side, side);
-  context.fillStyle = 'black';
-  rows.forEach((row, y) => [...row].forEach((module, x) => module === '#' && context.fillRect(x + MARGIN, y + MARGIN, 1, 1)));
-}
-
-/**
- * The invitation for a projector.
- * @param {Shown} shown
- */
-function drawPoster({ name, invitation, contributors = [] }) {
-  const poster = /** @type {HTMLDialogElement} */ (element('poster'));
-  if (!invitation) return poster.close();
-  const photos = contributors.flatMap((it) => Object.values(it.photos)).reduce((all, it) => all + it, 0);
-  say('poster-title', `Add your photos to ${name}`);
-  say('poster-link', invitation.link);
-  say('poster-line', invitation.line);
-  say('poster-count', photos > 0 ? `${count(photos, 'photo')} from ${count(contributors.length, 'contributor')} so far` : 'Scan the code with a phone on this network.');
-  drawCode('poster-qr', invitation.qr);
-  element('enlarge').onclick = () => poster.showModal();
-  element('poster-close').onclick = () => poster.close();
-}
 
 /**
  * @param {Shown} shown
@@ -70,12 +36,13 @@ export function drawInvitation(shown, change) {
     : 'Let others on this network add photos, from a phone or their own machine.');
   element('invite-problem').hidden = !invitation?.problem;
   say('invite-problem', invitation?.problem ? plain(invitation.problem).text : '');
-  drawPoster(shown);
   if (!invitation) return;
   say('invite-link', invitation.link);
   say('invite-line', invitation.line);
   say('invite-secret', secret ?? '');
   drawCode('invite-qr', invitation.qr);
+  const showing = input('invite-model');
+  Object.assign(showing, { checked: invitation.shows_model, onchange: () => change('show-model', { on: showing.checked }) });
   const lock = input('invite-lock');
   Object.assign(lock, { checked: secret !== null || inherits, disabled: inherits, onchange: () => change('lock', { locked: lock.checked }) });
 }

@@ -11,11 +11,13 @@ import { drawInvitation, drawJoined } from './invitation.js';
 import { create, drawOverview, link, overviewPulse } from './overview.js';
 import { Project } from './project.js';
 import { nameOf } from './project_name.js';
-import { drawReview, score } from './review.js';
+import { drawProjector } from './projector.js';
+import { drawReview, missed, score } from './review.js';
 import { drawRuns, startRuns } from './runs.js';
 import { drawScores } from './scores.js';
+import { stopSorting } from './sorting.js';
 import { drawTraining } from './training.js';
-import { drawTrying, stopTrying, tryPhoto } from './trying.js';
+import { drawTrying, stopTrying, tryPhotos } from './trying.js';
 import { drawUndo } from './undo.js';
 import { darkness } from '../colours.js';
 import { startCurves } from '../curves.js';
@@ -33,7 +35,8 @@ function draw(shown) {
     document.title = `${shown.name} - ffp2p`;
   }
   $('folder').textContent = shown.shown.folder;
-  for (const part of [drawClasses, drawReview, drawTraining, drawTrying]) part(shown);
+  shown.missed = missed(shown);
+  for (const part of [drawClasses, drawReview, drawTraining, drawTrying, drawProjector]) part(shown);
   const change = (action, fields) => shown.change(action, fields);
   for (const part of [drawInvitation, drawContributors]) part(shown.shown, change);
   drawJoined(shown.shown, () => ask('', 'leave').then(() => shown.refresh()));
@@ -47,8 +50,10 @@ async function show() {
   if (project) project.isOpen = false;
   project = name ? new Project(name, draw) : null;
   stopTrying();
+  stopSorting();
   trouble('');
   $('recorder').close();
+  $('reasons').close();
   $('poster').close();
   $('exposure').textContent = '';
   $('added').textContent = '';
@@ -103,7 +108,7 @@ addEventListener('drop', async (event) => {
   event.preventDefault();
   unmark();
   const zone = zoneOf(event.target);
-  if (zone.id === 'try' && project.shown.model) return tryPhoto(project, event.dataTransfer.files[0]);
+  if (zone.id === 'try' && project.shown.model) return tryPhotos(project, await dropped(event.dataTransfer));
   const [target, hadFiles] = [project, event.dataTransfer.files.length > 0];
   const files = await guarded({}, () => dropped(event.dataTransfer));
   if (files.length === 0) return hadFiles && trouble('Nothing was added: there are only hidden files, or none.');
@@ -128,6 +133,7 @@ $('trouble-close').addEventListener('click', () => trouble(''));
 addEventListener('unhandledrejection', (event) => {
   event.preventDefault();
   $('recorder').close();
+  $('poster').close();
   trouble(event.reason.message);
 });
 addEventListener('hashchange', show);

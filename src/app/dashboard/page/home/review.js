@@ -1,10 +1,11 @@
-// The matrix of all photos. A click on a cell shows its photos, which can be moved or deleted.
+// The missed photos, and the matrix of all. A click on a cell shows its photos instead. They can be moved or deleted.
 
 import { ask } from './api.js';
-import { labelColours, tagHeadings } from './class_colours.js';
+import { labelColours, labelPositions, tagHeadings } from './class_colours.js';
 import { thumbnail } from './classes.js';
 import { origin } from './contributors.js';
 import { $, button, keyed, make, refill } from './dom.js';
+import { reveal } from './parts.js';
 import { plain } from './wording.js';
 import { matrix } from '../confusion.js';
 import { count, percent } from '../format.js';
@@ -23,46 +24,70 @@ export function score(project) {
   return { right: guesses.filter((it) => it.label === it.truth).length, all: guesses.length, counts };
 }
 
-function doubt(project, own, { photo, label, probability }) {
+/** These guesses, as far as their photos are still in the classes that they had in the training. The surest come first. */
+function stillThere(project, guesses) {
+  const here = project.shown.model.ids.map((id) => new Set(project.classOf(id)?.photos));
+  return guesses.filter((it) => here[it.truth].has(it.photo)).sort((a, b) => b.probability - a.probability);
+}
+
+const mistakes = () => review.guesses.filter((it) => it.label !== it.truth);
+
+/** For each photo that the review got wrong, the name of the class that it saw. */
+export function missed(project) {
+  const guesses = score(project) && !project.isTraining ? stillThere(project, mistakes()) : [];
+  return new Map(guesses.map((it) => [it.photo, project.shown.model.classes[it.label]]));
+}
+
+function doubt(project, { photo, label, truth, probability }) {
+  const own = project.classOf(project.shown.model.ids[truth]);
   const move = (id) => project.change('move-photo', { photo, class: id, class_id: id, within: own.id });
   const seen = project.classOf(project.shown.model.ids[label]);
   const others = project.shown.classes.filter((it) => it !== own && it !== seen);
   const choice = make('select', { ariaLabel: `Another class for ${photo}` }, ...others.map(({ name, id }) => new Option(name, id)));
-  return keyed(`${own.id} ${label} ${photo}`, make('li', {}, thumbnail(project, photo), make('span', {}, origin(project.shown, photo).words), make('span', { className: 'hint' }, `${percent(probability)} sure`),
+  return keyed(`${own.id} ${label} ${photo}`, make('li', {}, thumbnail(project, photo), make('span', {}, origin(project.shown, photo).words), make('span', { className: 'hint' }, `In ${own.name}; ${percent(probability)} sure of ${project.shown.model.classes[label]}`),
     seen !== undefined && seen !== own && button(`Move to ${seen.name}`, `Move to ${seen.name}: ${photo}`, () => move(seen.id)),
-    others.length > 0 && choice,
-    others.length > 0 && button('Move there', `Move there: ${photo}`, () => move(choice.value)),
-    button('Delete', `Delete ${photo}`, () => project.change('remove-photo', { photo, within: own.id }))));
+    make('details', {}, make('summary', { ariaLabel: `More for ${photo}` }, 'More'),
+      others.length > 0 && choice,
+      others.length > 0 && button('Move there', `Move there: ${photo}`, () => move(choice.value)),
+      button('Delete', `Delete ${photo}`, () => project.change('remove-photo', { photo, within: own.id })))));
 }
 
 /** The numbers stay those of the training. Only the list of photos follows later changes. */
 function draw(project) {
-  const { classes: names, ids, changed, features } = project.shown.model;
+  const { classes: names, changed, features } = project.shown.model;
   const cells = names.map(() => names.map(() => []));
   for (const guess of review.guesses) cells[guess.truth][guess.label].push(guess);
   const how = features ? 'Each photo was judged by a model that had not seen it.' : 'These are the test pictures, which the model was not trained on.';
   $('review-words').textContent = review.guesses.length === 0 ? 'Changed since training: train again to see this.'
     : `${changed ? 'Changed since training: these numbers are those of the training. ' : ''}${how} Choose a number to see its photos: some may be in the wrong class.`;
-  const choose = (truth, taken) => {
-    review.cell = [truth, taken];
+  // The matrix has the order of the cards.
+  const positions = labelPositions(project.shown);
+  const order = names.map((_, label) => label).sort((a, b) => positions[a] - positions[b]);
+  const show = (cell) => {
+    review.cell = cell;
     draw(project);
-    $('cell-title').focus();
+    reveal('review', 'cell-title');
   };
-  const counts = cells.map((row) => row.map((cell) => cell.length));
-  refill($('review-table'), review.guesses.length === 0 ? [] : [keyed('matrix', tagHeadings(matrix(counts, (at) => names[at], choose), labelColours(project.shown)))]);
+  const counts = order.map((truth) => order.map((seen) => cells[truth][seen].length));
+  const colours = labelColours(project.shown);
+  const table = matrix(counts, (at) => names[order[at]], (row, column) => show([order[row], order[column]]));
+  refill($('review-table'), review.guesses.length === 0 ? [] : [keyed('matrix', tagHeadings(table, order.map((label) => colours[label])))]);
   const [truth, seen] = review.cell ?? [];
-  const [own, all] = [project.classOf(ids[truth]), cells[truth]?.[seen] ?? []];
-  const here = new Set(own?.photos);
-  const photos = all.filter((it) => here.has(it.photo)).sort((a, b) => b.probability - a.probability);
+  const all = review.cell ? cells[truth][seen] : mistakes();
+  const photos = stillThere(project, all);
   const gone = all.length > photos.length ? `; ${all.length - photos.length} moved or deleted since` : '';
-  $('cell-title').hidden = !review.cell;
-  $('cell-title').textContent = `${count(all.length, 'photo')} in ${names[truth]}, seen as ${names[seen]}${gone}`;
-  refill($('cell-photos'), photos.slice(0, MAX_SHOWN).map((it) => doubt(project, own, it)));
+  const which = review.cell ? `in ${names[truth]}, seen as ${names[seen]}` : 'missed, the surest first';
+  $('cell-title').hidden = !review.cell && all.length === 0;
+  $('cell-title').textContent = `${count(all.length, 'photo')} ${which}${gone}`;
+  refill($('cell-photos'), photos.slice(0, MAX_SHOWN).map((it) => doubt(project, it)));
+  $('missed-line').hidden = project.missed.size === 0;
+  Object.assign($('see-missed'), { textContent: `Check ${count(project.missed.size, 'missed photo')}`, onclick: () => show(null) });
 }
 
 export async function drawReview(project) {
   const { model, table } = project.shown;
   $('review').hidden = !model || model.inputs.length > 0 || Boolean(table) || project.isTraining || Boolean(project.shown.joined || model.room);
+  $('missed-line').hidden ||= project.missed.size === 0;
   if ($('review').hidden) return void (review = {});
   // An undo may have made a review possible.
   const isDue = review.wasChanged && !model.changed && !score(project);
@@ -73,7 +98,8 @@ export async function drawReview(project) {
   $('cell-title').hidden = true;
   try {
     own.guesses = Object.entries(await ask(project, 'review')).map(([photo, guess]) => ({ photo, ...guess }));
-    if (review === own && project.isOpen) project.draw(project);
+    // The review has added its score to the project's history.
+    if (review === own && project.isOpen) await project.refresh();
   } catch (error) {
     if (review === own) $('review-words').textContent = plain(error.message).text;
   }

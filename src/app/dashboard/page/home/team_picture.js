@@ -102,7 +102,7 @@ function connect(members) {
 const gainInWords = (gain) => (gain?.saved ? `${gain.speedup.toFixed(1)} times as fast as this machine alone: about ${duration(gain.saved)} saved` : '');
 
 /**
- * While the run trains, the picture is in the Train card; afterwards it is among the details.
+ * While the run trains, the picture is in the Train card or on the projector; afterwards it is among the details.
  * @param {State} state
  * @param {Teamwork} teamwork
  * @param {{ isRunning: boolean, isShared: boolean }} run
@@ -113,7 +113,9 @@ export function drawTeam(state, teamwork, { isRunning, isShared }) {
   const members = all.filter((it) => it.share > 0 || (isRunning && it.presence !== 'earlier')).slice(0, MAX_MACHINES);
   const isTeam = members.length > 1;
   const isShown = isRunning ? state.places.length > 0 && (isTuned || (isShared && isTeam)) : isTeam;
-  const [picture, place] = [element('team'), element(isRunning ? 'team-live' : 'team-past')];
+  const isProjected = element('poster').hasAttribute('open');
+  const picture = element('team');
+  const place = element(isRunning ? (isProjected ? 'poster-team' : 'team-live') : 'team-past');
   const isDone = state.phase === 'done';
   const gain = isTeam && (isRunning || isDone) ? teamwork.gain(isDone) : null;
   if (picture.parentElement !== place) place.append(picture);

@@ -5,6 +5,7 @@ import { labelColours, tagHeadings } from './class_colours.js';
 import { $, make } from './dom.js';
 import { drawOutcome } from './outcome.js';
 import { fill, reveal } from './parts.js';
+import { announce } from './projector.js';
 import { score } from './review.js';
 import { drawSharing } from './sharing.js';
 import { drawTeam } from './team_picture.js';
@@ -20,6 +21,7 @@ import { apply, fraction, fresh } from '../run_state.js';
 const POLL_INTERVAL = 400; // milliseconds
 /** Shorter runs are over before another machine has joined. */
 const WORTH_SHARING = 120; // seconds
+const SCORES_SHOWN = 4;
 
 // The events read so far, and whose they are.
 let log = { project: null };
@@ -83,11 +85,26 @@ function sentence(project, state) {
   return model ? 'Trained' : '';
 }
 
+/** If the ring shows the score, only screen readers get it again. */
+function phase(headline, rest, hasRing) {
+  const [, detail, end] = (hasRing && rest.match(/^ \(([^)]*)\)(.*)$/s)) || [];
+  const unseen = (tag, text) => make(tag, { className: 'unseen' }, text);
+  if (detail) return [unseen('strong', headline), unseen('span', ' ('), detail, unseen('span', ')'), end];
+  return headline ? [make('strong', {}, headline), rest] : [];
+}
+
+function drawHistory({ history, model }, isRunning) {
+  const scores = history.filter((it) => it.of > 0).slice(-SCORES_SHOWN);
+  $('history').hidden = isRunning || scores.length < 2 || scores.at(-1).model !== model?.hash;
+  setText($('history'), `By training: ${scores.map((it) => percent(it.right / it.of, 1)).join(' → ')}`);
+}
+
 export function drawRun(project) {
   const { model, table, sharing, classes, joined, tunes } = project.shown;
   const [, headline, rest] = sentence(project, log.state).match(/^(.*? % right|.*)(.*)$/s);
-  fill('phase', headline ? [make('strong', {}, headline), rest] : []);
   const running = isRunning(project);
+  announce(headline);
+  drawHistory(project.shown, running);
   // The log may be that of another model than the project has.
   const state = running || (model && (log.model === model.hash || joined)) ? log.state : fresh();
   const notes = state.run || running ? log.notes.map((note) => classes.reduce((text, { folder, name }) => text.replace(folder, () => name), note)) : [];
@@ -102,6 +119,7 @@ export function drawRun(project) {
   if (state.run) $('bar').value = fraction(state);
   else $('bar').removeAttribute('value');
   const counts = table ? state.confusion?.epoch === state.evals.at(-1)?.epoch && state.confusion?.counts : score(project)?.counts;
+  fill('phase', phase(headline, rest, Boolean(counts) && !running));
   drawOutcome(project.shown, { isRunning: running, done: state.run ? fraction(state) : null, counts: counts || null, notes });
   for (const section of document.querySelectorAll('.curve')) section.hidden = !state.run;
   const options = { theme: darkness.matches, isPlain: true };
@@ -139,7 +157,8 @@ async function drawEstimate(project) {
   if (problem) own.state = null;
   drawButtons(project);
   const first = download ? ` Photos need a pretrained network, which is downloaded once from huggingface.co: ${download}.` : '';
-  $('estimate').textContent = problem ? plain(problem).text : `Takes about ${duration(seconds)}.${first}`;
+  const tuning = answer.tuning_from ? ` From ${answer.tuning_from} photos on, tuning is offered too.` : '';
+  $('estimate').textContent = problem ? plain(problem).text : `${model?.tuned ? 'The quick model takes' : 'Takes'} about ${duration(seconds)}.${first}${tuning}`;
   $('others-words').textContent = seconds >= WORTH_SHARING
     ? 'Type this line on other machines of this network. While it trains, they can take over a part.'
     : 'Another machine of this network that types this line gets a copy of the model and the data.';

@@ -2,9 +2,13 @@
 
 import { address, naming, post } from './api.js';
 import { frame, startCamera, stopCamera } from './camera.js';
+import { classChoice } from './class_choice.js';
 import { classColour, coloured, labelPositions, tag } from './class_colours.js';
 import { $, hint, keyed, make, refill, trouble } from './dom.js';
+import { chosen } from './files.js';
 import { fill } from './parts.js';
+import { showReasons } from './reasons.js';
+import { sortPhotos } from './sorting.js';
 import { plain } from './wording.js';
 import { percent } from '../format.js';
 import { setText } from '../header.js';
@@ -21,6 +25,8 @@ const MODEL_FILES = [
 // Counts the questions, so that a late answer about the camera does not replace that about a photo.
 let asked = 0;
 let examples = 0;
+// The tried photos that the project has already.
+const examplePhotos = new WeakSet();
 // The answer on the screen, and the hash of the model that the page shows.
 let [latest, shownModel] = [null, null];
 
@@ -28,7 +34,7 @@ async function answer(project, body) {
   const number = ++asked;
   const { classes, probabilities, note } = await post('predict', naming(project), body);
   if (!project.isOpen || number !== asked || !project.shown.model) return;
-  latest = { probabilities, note };
+  latest = { probabilities, note, photo: project.shown.model.inputs.length === 0 ? body : null };
   drawAnswer(project, classes);
 }
 
@@ -47,6 +53,18 @@ function drawAnswer(project, classes) {
   // Only the class is announced, and the bars keep their order, so that a camera does not make them flicker.
   fill('answer', [tag(best[0].name, best[0].colour), ...(note ? [' ', hint(plain(note).text)] : [])]);
   $('bars').replaceChildren(...all.filter((it) => best.includes(it)).map((it) => bar(it, percent(it.value, 1))));
+  drawFollowUp(project);
+}
+
+/** Why, and the correction. They are made anew only if the classes change, because the camera answers several times a second. */
+function drawFollowUp(project) {
+  $('follow-up').hidden = !latest.photo;
+  $('why').onclick = () => showReasons(project, latest.photo);
+  $('correction').hidden = examplePhotos.has(latest.photo);
+  const classes = JSON.stringify([project.id, project.shown.classes.map((it) => [it.id, it.name])]);
+  if ($('correction').dataset.classes === classes) return;
+  $('correction').dataset.classes = classes;
+  $('correction').replaceChildren(classChoice(project, { name: 'this photo', prompt: 'Wrong, it is…', photo: () => latest.photo }));
 }
 
 /** Switches the camera off, and forgets the last answer. */
@@ -57,11 +75,19 @@ export function stopTrying() {
   URL.revokeObjectURL($('try-image').src);
   $('try-video').hidden = $('try-image').hidden = true;
   $('try-camera').ariaPressed = 'false';
+  $('follow-up').hidden = true;
+  delete $('correction').dataset.classes;
   for (const id of ['answer', 'bars']) $(id).replaceChildren();
 }
 
-export async function tryPhoto(project, file) {
-  if (!file) return;
+/** One photo gets its answer, and several are sorted. */
+export async function tryPhotos(project, files) {
+  if (files.length === 0) return;
+  trouble('');
+  await (files.length === 1 || project.shown.model.inputs.length > 0 ? tryPhoto(project, files[0].file) : sortPhotos(project, files));
+}
+
+async function tryPhoto(project, file) {
   stopTrying();
   trouble('');
   await answer(project, file);
@@ -74,7 +100,9 @@ async function tryExample(project) {
   const photos = classes[examples++ % classes.length];
   const response = await fetch(address('thumbnail', { ...naming(project), photo: photos[Math.floor(Math.random() * photos.length)], large: true }));
   if (!response.ok) throw new Error(await response.text());
-  await tryPhoto(project, await response.blob());
+  const photo = await response.blob();
+  examplePhotos.add(photo);
+  await tryPhoto(project, photo);
 }
 
 async function toggleCamera(project) {
@@ -112,18 +140,13 @@ export function drawTrying(project) {
   const known = model ? inOrder(project, model.classes) : (table ? [] : classes).map(({ name }, at) => ({ name, colour: classColour(at) }));
   $('no-bars').replaceChildren(...known.slice(0, MAX_BARS).map((it) => bar({ ...it, value: 0 }, '')));
   const waiting = project.shown.joined ? 'The model will arrive here after the next training.' : 'Train the model, and its answers appear here.';
-  setText($('try-hint'), model ? 'Drop a photo here, or show something to the camera.' : waiting);
+  setText($('try-hint'), model ? 'Drop a photo here, or a folder to sort. Or show something to the camera.' : waiting);
   $('viewer').hidden = isTable;
   $('try-photo').hidden = !model || isTable;
   Object.assign($('try-example'), { hidden: !classes.some((it) => it.photos.some((photo) => !photo.endsWith('.features'))), onclick: () => tryExample(project) });
   $('try-row').hidden = !isTable;
   if (isTable) drawFields(project);
-  $('try-file').onchange = () => {
-    const [file] = $('try-file').files;
-    // The same photo can then be tried on the next model.
-    $('try-file').value = '';
-    return tryPhoto(project, file);
-  };
+  $('try-file').onchange = $('try-folder').onchange = ({ target }) => tryPhotos(project, chosen(target));
   $('try-camera').onclick = () => toggleCamera(project);
   $('try-row').onsubmit = (event) => {
     event.preventDefault();

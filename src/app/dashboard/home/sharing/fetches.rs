@@ -11,7 +11,7 @@ use crate::project::Project;
 const MAX_FETCHES: usize = 512;
 
 #[derive(Debug, Deserialize, Serialize)]
-pub(super) struct Fetch {
+pub(in crate::app::dashboard::home) struct Fetch {
     by: String,
     what: String,
     /// Seconds since 1970.
@@ -24,12 +24,12 @@ fn path(project: &Project) -> PathBuf {
 }
 
 /// The latest first.
-pub(super) fn fetches(project: &Project) -> Vec<Fetch> {
+pub(in crate::app::dashboard::home) fn fetches(project: &Project) -> Vec<Fetch> {
     serde_json::from_slice(&fs::read(path(project)).unwrap_or_default()).unwrap_or_default()
 }
 
 /// Adds a line of `ffp2p join --json` to the list, if it is a `fetched` event.
-pub(super) fn note_fetch(project: &Project, line: &str) {
+pub(in crate::app::dashboard::home) fn note_fetch(project: &Project, line: &str) {
     #[derive(Deserialize)]
     #[serde(tag = "event", rename_all = "kebab-case")]
     enum Line {

@@ -3,6 +3,8 @@
 //! Rule: a project is open to the network only through [`Trainer::share`], or for the machines of its invitation. That
 //! lasts for one run, and any change to the examples ends it. So does the end of the invitation that began it.
 
+pub(super) mod fetches;
+
 use serde::Serialize;
 
 use super::{
