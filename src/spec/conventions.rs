@@ -30,6 +30,12 @@ impl Spec {
         self.frozen_weights().or(self.form.backbone())
     }
 
+    /// The pretrained networks that its result may need, which is its own model or its quick one. Some may come twice.
+    pub(crate) fn networks_of_result(&self) -> impl Iterator<Item = BackboneId> {
+        let of_quick = self.baseline().map(|baseline| &baseline.backbone);
+        self.pretrained_weights().into_iter().chain(of_quick).flat_map(BackboneId::networks)
+    }
+
     /// The quick model that it has to beat.
     pub(crate) fn baseline(&self) -> Option<&Baseline> {
         self.form.conventions.details().baseline.as_deref()

@@ -132,7 +132,9 @@ impl SampleForm {
         };
         frozen.is_some() == layers.has_adapters()
             && frozen.iter().all(are_its_weights)
-            && baseline.iter().all(|baseline| baseline.is_sound(*classes))
+            && baseline
+                .iter()
+                .all(|baseline| baseline.is_sound(*classes) && is_usable(&baseline.backbone))
             && held_out.div_ceil(*batch_size) == usize::from(layers.validation_steps())
     }
 

@@ -21,6 +21,7 @@ const ENOUGH_PHOTOS: usize = 300;
 /// out stays as it is.
 pub(super) fn with_baseline(mut run: Run, quick: &Run) -> Result<Run, FeaturesError> {
     let Some(fold) = held_out_fold(&quick.data) else { return Ok(run) };
+    let Some(backbone) = quick.data.backbone().cloned() else { return Ok(run) };
     let mut network = run.spec.network.clone();
     network.layers.set_validation_steps(fold.held_out.len().div_ceil(network.batch_size) as u16);
     if fold.learnt.len() < network.batch_size || network.check().is_err() {
@@ -34,6 +35,7 @@ pub(super) fn with_baseline(mut run: Run, quick: &Run) -> Result<Run, FeaturesEr
     let baseline = Baseline {
         file: keep(&model, &quick.data)
             .map_err(|error| FeaturesError::QuickModel(error.to_string()))?,
+        backbone,
         labels: fold.held_out.iter().map(|at| quick.data.train_labels()[*at as usize]).collect(),
         held_out: fold.held_out,
         errors: trial.errors(fit),

@@ -177,8 +177,8 @@ fn from_peers(
 ) -> Option<Bytes> {
     let mut network = supply.network.cloned().or_else(supply.usual_network)?;
     let has_it = |spec: &Spec| {
-        let own = spec.pretrained_weights().cloned().or_else(|| initial_weights(spec));
-        own.is_some_and(|own| own.networks().any(|network| network.hash() == id.hash()))
+        let mut own = spec.networks_of_result().chain(initial_weights(spec));
+        own.any(|network| network.hash() == id.hash())
     };
     runtime().ok()?.block_on(async {
         if runs.is_none() {

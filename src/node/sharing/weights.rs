@@ -23,11 +23,10 @@ impl ServedWeights {
         Self(backbone.networks().map(|network| (network, OnceLock::new())).collect())
     }
 
-    /// Those that a run's model needs, and its quick model.
+    /// Those that a run's result may need, and its quick model.
     pub(super) fn of_run(spec: &Spec) -> Self {
-        let mut served = spec.pretrained_weights().map(Self::of).unwrap_or_default();
-        served.0.extend(spec.baseline().map(|baseline| (baseline.file.clone(), OnceLock::new())));
-        served
+        let quick = spec.baseline().map(|baseline| baseline.file.clone());
+        Self(spec.networks_of_result().chain(quick).map(|file| (file, OnceLock::new())).collect())
     }
 
     pub(super) fn contains(&self, hash: &Hash) -> bool {

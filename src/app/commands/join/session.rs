@@ -13,7 +13,7 @@ use crate::{
         cli::{JoinArgs, NodeArgs},
         commands::shared::{
             access::enforce_recorded_guards,
-            backbone::{may_download, require_backbone},
+            backbone::{may_download, require_backbones_of_run},
             checks::{check_out, thread_count},
             error::CommandError,
             event_sinks::event_sinks,
@@ -186,7 +186,7 @@ impl Session {
         let spec = &selected.run.spec;
         spec.check_fetchable(ffp2p_net::MAX_BLOB).map_err(SpecArgsError::Spec)?;
         if out.is_some_and(|out| FileKind::of(out).is_complete()) {
-            require_backbone(spec, Some(&on_any_port(&visitor)))?;
+            require_backbones_of_run(spec, &on_any_port(&visitor))?;
         }
         self.network.secret = visitor.secret;
         self.network.run = visitor.run;

@@ -11,7 +11,7 @@ use ffp2p_net::Config;
 use super::error::CommandError;
 use crate::{
     app::{cli::NetworkArgs, view::complain},
-    backbone::{initial_weights, weights_file},
+    backbone::{Backbone, initial_weights, weights_file},
     events::{Event, EventSink, notes::note},
     node::joining::backbone::{
         Supply, check_or_resume, check_with_best_weights, load_backbone, with_backbone,
@@ -50,6 +50,14 @@ pub(crate) fn check_to_measure(args: SpecFlags) -> Result<Run, CommandError> {
 /// Makes sure that the backbone of a model is here, if it has one. Notes go to standard error.
 pub(crate) fn require_backbone(spec: &Spec, network: Option<&Config>) -> Result<(), CommandError> {
     Ok(load_backbone(spec, supply(network), &mut to_stderr)?)
+}
+
+/// The same for whichever model a run ends with: its own, or its quick one.
+pub(crate) fn require_backbones_of_run(spec: &Spec, network: &Config) -> Result<(), CommandError> {
+    require_backbone(spec, Some(network))?;
+    let of_quick = spec.baseline().map(|baseline| &baseline.backbone);
+    let load = |_: &mut dyn EventSink| of_quick.map(Backbone::cached).transpose();
+    Ok(with_backbone(supply(Some(network)), &mut to_stderr, load).map(drop)?)
 }
 
 /// Makes sure that the pretrained weights from which a model was tuned are here, if they are on the hub.

@@ -11,6 +11,8 @@ use crate::backbone_id::BackboneId;
 pub struct Baseline {
     /// Its file. It is cached and handed to peers as pretrained weights are.
     pub file: BackboneId,
+    /// The networks whose features it reads. Peers hand them on too, because it may be the result.
+    pub backbone: BackboneId,
     /// The numbers of the held-out photos, in ascending order, and their labels.
     pub held_out: Vec<u32>,
     pub labels: Vec<u8>,
@@ -26,6 +28,7 @@ impl Baseline {
         let count = self.held_out.len();
         count > 0
             && self.file.is_sound()
+            && self.backbone.is_sound()
             && self.held_out.is_sorted_by(|a, b| a < b)
             && [self.labels.len(), self.errors.len()] == [count; 2]
             && self.labels.iter().all(|label| usize::from(*label) < classes)
