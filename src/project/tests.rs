@@ -9,7 +9,10 @@ use std::{
 use zip::{ZipWriter, write::SimpleFileOptions};
 
 use super::*;
-use crate::data::{Source, png_file};
+use crate::{
+    data::{Source, png_file},
+    system::file_names::{class_folder, file_name},
+};
 
 pub(super) fn png(shade: u8) -> Vec<u8> {
     png_file([1, 8, 8], &[shade; 64]).unwrap()

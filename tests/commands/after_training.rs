@@ -124,6 +124,12 @@ fn a_folder_is_sorted_once_and_stays_as_it_is() {
     // The classes have photos of the same names, which now meet in one folder.
     run(folder, "predict model squares --sort=strict --min-confidence=1");
     assert_eq!(count_files(&folder.join("strict")), 60);
-    let Outcome { code, err, .. } = attempt(folder, "predict model squares --sort=squares/new");
-    assert!(code == 2 && err.contains("beside") && !folder.join("squares/new").exists(), "{err}");
+    for out in ["squares/new", "."] {
+        let Outcome { code, err, .. } =
+            attempt(folder, &format!("predict model squares --sort={out}"));
+        assert!(
+            code == 2 && err.contains("beside") && !folder.join("squares/new").exists(),
+            "{err}"
+        );
+    }
 }

@@ -25,11 +25,11 @@ pub(super) struct Sorting {
     failure: Option<io::Error>,
 }
 
-/// Whether `out`, which need not exist yet, lies within `folder`.
-fn is_within(out: &Path, folder: &Path) -> bool {
-    let out = std::path::absolute(out).unwrap_or_default();
-    let existing = out.ancestors().find_map(|above| above.canonicalize().ok());
-    existing.zip(folder.canonicalize().ok()).is_some_and(|(out, folder)| out.starts_with(folder))
+/// Whether `path`, which need not exist yet, lies within `folder`.
+fn is_within(path: &Path, folder: &Path) -> bool {
+    let path = std::path::absolute(path).unwrap_or_default();
+    let existing = path.ancestors().find_map(|above| above.canonicalize().ok());
+    existing.zip(folder.canonicalize().ok()).is_some_and(|(path, folder)| path.starts_with(folder))
 }
 
 impl Sorting {
@@ -43,9 +43,9 @@ impl Sorting {
         if !model.spec.form.table.is_empty() {
             return Err(refusal("only photos are sorted; for a table, use --out"));
         }
-        if args.files.iter().any(|folder| is_within(out, folder)) {
+        if args.files.iter().any(|photos| is_within(out, photos) || is_within(photos, out)) {
             return Err(refusal(
-                "it lies within the photos that are sorted; name a folder beside them",
+                "it overlaps with the photos that are sorted; name a new folder beside them",
             ));
         }
         let sorter = Sorter::open(model, out)

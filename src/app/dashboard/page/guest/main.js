@@ -158,7 +158,7 @@ function draw({ project, host, classes, training, own }) {
   document.title = `${project} - ffp2p`;
   say(element('title'), project);
   say(element('about'), own ? `You are adding photos as ${own.name}.` : `${host} invites you to teach a model with your photos.`);
-  say(element('privacy'), `Your photos go to ${host}, and are not encrypted on the way. Other guests cannot see them, but the host can, and may share them with machines that help to train.`);
+  say(element('privacy'), `Your photos go to ${host}, and are not encrypted on the way. The host can see them, and may show them to the room or share them with machines that help to train.`);
   [element('welcome').hidden, element('classes').hidden, element('standing').hidden] = [own !== null, own === null, own === null];
   if (wasIn && !own) tell('', 'The host has taken your photos out.');
   wasIn = own !== null;
