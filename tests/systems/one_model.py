@@ -85,7 +85,7 @@ def set_up(work, native, static, arm, windows):
 
 
 def alone(systems):
-    for flags in [DENSE, CONVOLUTIONS, [*CONVOLUTIONS, "--products=f32"]]:
+    for flags in [DENSE, [*DENSE, "--products=i8"], CONVOLUTIONS, [*CONVOLUTIONS, "--products=f32"]]:
         models = {name: model(*command, "train", "--store=none", *flags) for name, command in systems.items()}
         print("alone:", models, flush=True)
         assert len(set(models.values())) == 1
