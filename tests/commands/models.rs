@@ -183,10 +183,10 @@ fn every_command_has_a_page_and_shells_complete_it() {
     let folder = tempfile::tempdir().unwrap();
     assert_eq!(run(&["man", folder.path().to_str().unwrap()]).code, 0);
     let help = run(&["help"]).out;
-    let commands = help.lines().skip_while(|line| !line.starts_with("Commands:")).skip(1);
-    let commands = commands.take_while(|line| !line.is_empty());
+    let groups = help.lines().take_while(|line| *line != "Options:");
+    let commands = groups.filter(|line| line.starts_with("  "));
     let names: Vec<&str> = commands.map(|line| line.split_whitespace().next().unwrap()).collect();
-    assert!(names.len() > 12, "{help}");
+    assert!(names.len() > 20, "{help}");
     for shell in ["bash", "zsh", "fish", "powershell", "elvish"] {
         let Outcome { code, out: script, .. } = run(&["completions", shell]);
         assert!(code == 0 && names.iter().all(|name| script.contains(name)), "{shell}");

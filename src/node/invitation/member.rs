@@ -365,7 +365,10 @@ impl Member {
         self.state.answered = Some(round.key.clone());
         self.net.post(encoded(&self.state));
         let failed = |error: &JoinError| {
-            note(sink, format!("this machine cannot take part in this training: {error}"))
+            // A training that has its scores is over, so nobody misses this machine.
+            if round.scores.is_none() {
+                note(sink, format!("this machine cannot take part in this training: {error}"));
+            }
         };
         let invited = loaded?.inspect_err(failed).ok()?;
         let is_decided = |host: &HostView| {
