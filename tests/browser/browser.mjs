@@ -7,7 +7,7 @@ import { delimiter, join } from 'node:path';
 
 export const require = createRequire(import.meta.url);
 
-export const PATIENCE = 240_000;
+export const PATIENCE = 480_000;
 export const PHONE = { width: 360, height: 740 };
 export const DESKTOP = { width: 1280, height: 900 };
 

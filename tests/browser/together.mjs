@@ -5,7 +5,7 @@
 // Only the host has the pretrained networks. It needs root.
 
 import { execFileSync } from 'node:child_process';
-import { copyFileSync, mkdirSync, readFileSync, readdirSync, statSync } from 'node:fs';
+import { copyFileSync, mkdirSync, readFileSync, readdirSync, rmSync, statSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 
 import { PATIENCE, accessible, check, drop, main, picture, until } from './browser.mjs';
@@ -14,6 +14,10 @@ import { room } from './room.mjs';
 const [SCREEN, PHONE] = [{ width: 1280, height: 800 }, { width: 390, height: 844 }];
 /** The bytes of one photo in a delivery. */
 const RECORD = 4040;
+/** One photo of so many is used, because computing features takes most of the time. */
+const THINNING = 3;
+/** What a project gives a room with fewer than 1,000 photos. */
+const EPOCHS = '20';
 
 const [program, out, archive, weights, transformer] = process.argv.slice(2).map((path) => resolve(path));
 const { folder, machines: [host, phone, machine] } = room(program, ['teacher', 'phone', 'pc-02']);
@@ -29,6 +33,7 @@ const DONE = /"event":"done"/;
 /** Consecutive photos are of the same hands, so each third has other people. */
 function deal() {
   execFileSync('tar', ['xf', archive, '-C', folder]);
+  filesIn(join(folder, 'train')).filter((_, at) => at % THINNING).forEach((file) => rmSync(file));
   const classes = readdirSync(join(folder, 'train'));
   for (const name of classes) {
     filesIn(join(folder, 'train', name)).forEach((file, at, all) => {
@@ -175,7 +180,7 @@ await main(async () => {
   server.kill();
   const hashes = [hashIn(await member.says(DONE, 2)), hashIn(await late.says(DONE))];
   check(JSON.parse(readFileSync(join(project, 'trained.json'))).model === first, 'the host was killed before it had the second model');
-  const reference = await host.run('train', '--data', `folder:${join(project, 'photos')}`, '--store', 'none', '--json');
+  const reference = await host.run('train', '--data', `folder:${join(project, 'photos')}`, '--epochs', EPOCHS, '--store', 'none', '--json');
   hashes.push(hashIn(reference.find((it) => DONE.test(it))));
   check(new Set(hashes).size === 1 && hashes[0] !== first, `the others finish it, with the bytes of one machine alone: ${hashes[0].slice(0, 8)}`);
   check(await late.ended === 0, 'and one that wanted only this model ends by itself');

@@ -13,17 +13,14 @@ use crate::{
 const MAX_LINES: usize = 60;
 const MAX_JOINING_LINES: usize = 25;
 
-/// Builds an example. The long tests build those that join with the feature `net` alone.
-fn example(name: &str, most_lines: usize, joins: bool) -> Command {
+/// Builds an example. `.ci/checks` sees to it that those which join need only the feature `net`.
+fn example(name: &str, most_lines: usize) -> Command {
     let file = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("examples/{name}.rs"));
     let source = fs::read_to_string(file).unwrap();
     assert!(source.starts_with("//! ") && source.lines().count() <= most_lines, "{name}");
     // With the whole workspace, as it is tested: alone, an example would have its dependencies built anew.
     let mut cargo = Command::new(env!("CARGO"));
     cargo.args(["build", "--quiet", "--locked", "--workspace", "--example", name]);
-    if joins && std::env::var_os("FFP2P_LONG_TESTS").is_some() {
-        cargo.args(["--no-default-features", "--features=ffp2p/net"]);
-    }
     if !cfg!(debug_assertions) {
         cargo.arg("--release");
     }
@@ -41,7 +38,7 @@ fn example(name: &str, most_lines: usize, joins: bool) -> Command {
 
 /// An example that joins, with the environment of a `machine` in `folder`.
 fn joining(name: &str, folder: &Path, machine: &str) -> Command {
-    let mut example = example(name, MAX_JOINING_LINES, true);
+    let mut example = example(name, MAX_JOINING_LINES);
     let like = on(folder, machine, &[]);
     example.envs(like.get_envs().filter_map(|(name, value)| Some((name, value?))));
     example.env("XDG_STATE_HOME", folder.join(machine)).current_dir(folder);
@@ -50,7 +47,7 @@ fn joining(name: &str, folder: &Path, machine: &str) -> Command {
 
 /// Runs an example and returns its output.
 fn run(name: &str, files: &[&Path]) -> String {
-    let mut example = example(name, MAX_LINES, false);
+    let mut example = example(name, MAX_LINES);
     example.args(files);
     let Outcome { code, out, err } = said(example);
     assert_eq!(code, 0, "{name}: {out}\n{err}");

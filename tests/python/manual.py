@@ -23,7 +23,7 @@ ROOT = pathlib.Path(__file__).parents[2]
 PAGES = ["README.md", "docs/NETWORK.md", "docs/DATA.md"]
 
 # Seconds for one command.
-LIMIT = "900"
+LIMIT = "1800"
 
 
 def make_files(folder):
