@@ -25,6 +25,9 @@ PAGES = ["README.md", "docs/NETWORK.md", "docs/DATA.md"]
 # Seconds for one command.
 LIMIT = "1800"
 
+# The whole default run takes minutes on a slow machine.
+SHORTENED = {"ffp2p up": "ffp2p up --epochs 1"}
+
 
 def make_files(folder):
     random = np.random.default_rng(1)
@@ -80,7 +83,7 @@ def follow(page, program, folder):
                     said += line
                 models.add(done[1])
             else:
-                process = start(command, program, folder, "machine-0")
+                process = start(SHORTENED.get(command, command), program, folder, "machine-0")
                 said = process.communicate()[0]
                 assert process.returncode == 0, said
     finally:
