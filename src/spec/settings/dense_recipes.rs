@@ -3,7 +3,7 @@
 use super::builder::{DEFAULT, SpecBuilder};
 use crate::{
     data::{BackboneId, Shape},
-    ff::{Head, LabelEmbedding, LrSchedule, Negatives, Norm, Objective, Optimizer},
+    ff::{Head, LabelEmbedding, LrSchedule, Negatives, Norm, Objective, Optimizer, Precision},
     spec::Classifier,
 };
 
@@ -94,6 +94,7 @@ pub(super) fn paper(given: &SpecBuilder, shape: &Shape) -> SpecBuilder {
         epochs: Some(PAPER_EPOCHS),
         chapter_steps: (!given.is_federated())
             .then(|| steps.div_ceil(PAPER_CHAPTERS).min(epoch).max(1)),
+        products: Some(Precision::I8),
         dropout: Some(0.05),
         weight_decay: Some(0.002),
         ..SpecBuilder::default()

@@ -57,7 +57,7 @@ macro_rules! settings_table {
             "Speed" {
                 /// Numbers that the layers multiply in training.
                 /// `i8` is faster than `f32` for convolutions and wide dense layers. The model has floats either way.
-                products(NAME): ff::Precision, rule: "i8 for convolutions; f32 for dense networks, and with `--recipe none`";
+                products(NAME): ff::Precision, rule: "i8 for convolutions and `--recipe paper`; f32 for other dense networks, and with `--recipe none`";
             }
         }
     };

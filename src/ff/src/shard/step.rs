@@ -10,6 +10,8 @@ use super::Context;
 use super::activations::Activations;
 use super::dropout::Dropout;
 use super::first_layer::{FirstInput, Labels, Scales};
+use super::goodness::hard_samples::HardSamples;
+use super::goodness::sample_weights;
 use super::head::joint::passed_up;
 use super::objectives::StepReport;
 use super::pass::{Mode, Pass};
@@ -19,7 +21,7 @@ use crate::numerics::Buffers;
 use crate::numerics::matrix::{flat, flat_mut, rows};
 use crate::numerics::workers::{Phase, Workers};
 use crate::optimizer::Rule;
-use crate::spec::{NetworkSpec, Objective, Shard};
+use crate::spec::{NetworkSpec, Objective, Precision, Shard};
 
 impl ShardState {
     /// Trains a shard of the first layer for one step. The outputs are not rounded.
@@ -85,11 +87,7 @@ impl ShardState {
         let result = if cx.spec.norm.is_rms() {
             self.multiply(cx, inputs);
             let result = self.objective(cx, &rule, below, labels);
-            let count = cx.spec.objective.trained_passes() * labels.len();
-            let gradients = take(&mut cx.buffers.h);
-            let backward = Backward::new(rows(inputs, 0..count), rows(&gradients, 0..count));
-            self.update_weights(cx, backward, &[], &rule);
-            cx.buffers.h = gradients;
+            self.update_from_outputs(cx, inputs, labels.len(), &rule);
             result
         } else if (cx.spec.learning_steps()..cx.spec.steps).contains(&self.step) {
             self.validate(cx, inputs, below, labels)
@@ -187,6 +185,31 @@ impl ShardState {
         let precision = cx.spec.layers.dense_products();
         let weights = &self.weights.value;
         dense::forward(precision, inputs.view(), weights, outputs, cx.buffers, cx.workers);
+    }
+
+    /// Updates the weights by the gradients that the objective has left in `buffers.h`.
+    fn update_from_outputs(
+        &mut self,
+        cx: &mut Context<'_>,
+        inputs: &Array2<f32>,
+        batch: usize,
+        rule: &Rule,
+    ) {
+        let count = cx.spec.objective.trained_passes() * batch;
+        let gradients = take(&mut cx.buffers.h);
+        if cx.spec.objective == Objective::Goodness
+            && cx.spec.layers.dense_products() == Precision::I8
+        {
+            cx.mark(Phase::Gradient);
+            let weights = sample_weights(&cx.buffers.goodness[..count], gradients.ncols());
+            let hard = HardSamples::select(&weights, inputs, &gradients, cx.buffers);
+            self.update_weights(cx, hard.backward(), &[], rule);
+            hard.recycle(cx.buffers);
+        } else {
+            let backward = Backward::new(rows(inputs, 0..count), rows(&gradients, 0..count));
+            self.update_weights(cx, backward, &[], rule);
+        }
+        cx.buffers.h = gradients;
     }
 
     fn update_weights(

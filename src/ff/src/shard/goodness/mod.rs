@@ -7,6 +7,8 @@
 //! The gradients climb ln p for positive and ln (1 - p) for negative samples. The factor 2 of
 //! d(h^2) is dropped, as in ffnew.m, so they are half the true ones.
 
+pub(super) mod hard_samples;
+
 use super::dropout::Dropout;
 use crate::numerics::reductions::{dot, inverse_rms, relu, sigmoid, softplus, sum, sum_squares};
 use crate::numerics::workers::{Workers, each, share};
@@ -109,27 +111,36 @@ pub(crate) fn gradients(
     workers: &dyn Workers,
 ) {
     let width = peer_term.len();
-    let threshold = width as f32;
     let (positive, negative) = h.split_at_mut(h.len() / 2);
-    let (good, bad) = goodness.split_at(goodness.len() / 2);
+    let weights = sample_weights(goodness, width);
+    let (good, bad) = weights.split_at(weights.len() / 2);
     let rows = share(good.len(), 1, workers);
     let samples = good.chunks(rows).zip(bad.chunks(rows));
     let parts =
         positive.chunks_mut(rows * width).zip(negative.chunks_mut(rows * width)).zip(samples);
     each(workers, parts, |((positive, negative), (good, bad))| {
-        for (row, goodness) in positive.chunks_exact_mut(width).zip(good) {
-            let factor = slope * sample_weight(threshold - goodness);
+        for (row, weight) in positive.chunks_exact_mut(width).zip(good) {
+            let factor = slope * weight;
             for (x, peer) in row.iter_mut().zip(peer_term) {
                 *x = factor * *x + peer;
             }
         }
-        for (row, goodness) in negative.chunks_exact_mut(width).zip(bad) {
-            let factor = -slope * sample_weight(goodness - threshold);
+        for (row, weight) in negative.chunks_exact_mut(width).zip(bad) {
+            let factor = -slope * weight;
             for x in row {
                 *x *= factor;
             }
         }
     });
+}
+
+/// The weight of each of the 2B samples in the gradient: 1 - p for the positive ones, then p for the negative ones.
+pub(super) fn sample_weights(goodness: &[f32], width: usize) -> Vec<f32> {
+    let threshold = width as f32;
+    let (good, bad) = goodness.split_at(goodness.len() / 2);
+    let good = good.iter().map(|goodness| threshold - goodness);
+    let bad = bad.iter().map(|goodness| goodness - threshold);
+    good.chain(bad).map(sample_weight).collect()
 }
 
 /// Smaller weights become zero. They are negligible, and subnormal numbers can be very slow.
