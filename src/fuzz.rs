@@ -63,7 +63,7 @@ pub fn activations(changes: &[u8]) {
 pub fn spec(bytes: &[u8]) {
     if let Ok(spec) = Spec::from_canonical(bytes) {
         assert_eq!(spec.canonical(), bytes);
-        let _ = spec.plan();
+        let _ = spec.run_plan();
     }
 }
 

@@ -154,7 +154,7 @@ fn train(experiment: &Experiment, seed: u64, run: &Run) -> Result<Line, Box<dyn 
     if let Some(federation) = experiment.federation {
         training.take_turns(federation.schedules(run)?);
     }
-    for chapter in 0..run.spec.plan().chapters() {
+    for chapter in 0..run.spec.run_plan().chapters() {
         training.chapter(chapter, &Inline)?;
     }
     let seconds = begun.elapsed().as_secs_f64();

@@ -324,6 +324,11 @@ pub enum Event {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         awaited: Option<String>,
     },
+    /// Follows `ready` in a run with `--first-chapter-steps`.
+    ShortChapters {
+        /// The steps after which a chapter ends, besides the multiples of `chapter_steps`.
+        ends: Vec<u64>,
+    },
 }
 
 impl Event {

@@ -56,7 +56,7 @@ pub(crate) fn trainers(path: &Path, spec: &Spec) -> Result<Vec<Trainers>, ModelE
     }
     let lines: Vec<Trained> =
         serde_json::from_slice(&text).map_err(|error| wrong(error.to_string()))?;
-    let plan = spec.plan();
+    let plan = spec.run_plan();
     let chapters = plan.chapters().saturating_mul(plan.recorded_parts());
     let mut layers = vec![BTreeMap::<NodeId, u64>::new(); spec.network.depth()];
     for Trained { shard, first_chapter: first, last_chapter: last, peer } in lines {
@@ -97,7 +97,7 @@ mod tests {
     fn chapters_are_counted_by_layer_and_peer() {
         let data = Data::open("digits:200+50").unwrap();
         let spec = Spec::builder().layers([784, 30, 20]).epochs(4).build(&data).unwrap();
-        let last = spec.plan().chapters() - 1;
+        let last = spec.run_plan().chapters() - 1;
         assert!(last > 0);
         let a = NodeId([1; 32]);
         let b = NodeId([2; 32]);

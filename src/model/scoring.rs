@@ -48,7 +48,7 @@ pub(crate) fn score<L: Layers>(
 ) -> Result<(Score, Vec<Vec<u32>>), L::Error> {
     let labels = data.test_labels();
     let mut judged = Judgement::new(spec);
-    let part = spec.plan().score_part(epoch);
+    let part = spec.run_plan().score_part(epoch);
     let edge = |part: u64| (part * labels.len() as u64 / SCORE_PARTS) as usize;
     let samples = match part {
         Some(part) => (edge(part) as u32..edge(part + 1) as u32).collect(),
@@ -124,7 +124,7 @@ pub(crate) fn shares_last_score(spec: &Spec, test_samples: u32) -> bool {
     let macs = network.shards().into_iter().map(|shard| network.product_macs(shard));
     let work =
         macs.fold(0, u64::saturating_add).saturating_mul(passes as u64 * u64::from(test_samples));
-    !spec.plan().is_private() && u64::from(test_samples) >= SCORE_PARTS && work >= LONG_SCORE
+    !spec.run_plan().is_private() && u64::from(test_samples) >= SCORE_PARTS && work >= LONG_SCORE
 }
 
 /// Number of test samples that are scored after an epoch, if there are that many.

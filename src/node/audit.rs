@@ -69,7 +69,7 @@ pub(super) fn recompute(
         (ends.into_iter().map(hashed).unzip(), changes)
     } else {
         let mut sequential = Sequential::new(spec.clone(), schedule);
-        if sequential.resume(starts) != spec.plan().chapter_start(chapter) {
+        if sequential.resume(starts) != spec.run_plan().chapter_start(chapter) {
             return None;
         }
         scorer.turn();

@@ -118,14 +118,14 @@ impl Completion {
         let gate = Arc::clone(&self.gate);
         // Set now: by the time the task starts, the state machine may have raised the priority.
         self.gate.hurry(false);
-        let part = spec.plan().score_part(epoch);
+        let part = spec.run_plan().score_part(epoch);
         // Peers share only counts, so whoever scores the first part reports the matrix.
         self.lacks_confusion = part == Some(0) || self.lacks_confusion && epoch != spec.epochs;
         let get = self.reader(checkpoints.clone());
         let cancelled = Arc::clone(&self.cancelled);
         self.tasks.spawn_blocking(move || {
             let scorer = gate.scorer(Activity::Scoring);
-            let step = spec.plan().epoch_end(epoch);
+            let step = spec.run_plan().epoch_end(epoch);
             let score = || score(&mut Stored::at(&spec, step, get), &spec, &data, epoch, &scorer);
             let empty = Score { epoch, samples: 0, softmax_correct: 0, other_correct: 0 };
             let scored = gate.pool().aside(score);
@@ -156,7 +156,7 @@ impl Completion {
         let get = self.reader(self.ends.clone());
         self.lacks_confusion.then_some(move || {
             let scorer = gate.scorer(Activity::Scoring);
-            let epoch = spec.plan().epochs();
+            let epoch = spec.run_plan().epochs();
             let score = || score(&mut Stored::new(&spec, get), &spec, &data, epoch, &scorer);
             let scored = gate.pool().aside(score);
             scored.into_iter().map(|(_, counts)| TaskResult::Confusion(epoch, counts)).collect()
@@ -176,7 +176,7 @@ impl Completion {
         let store = Arc::clone(&self.store);
         let gate = Arc::clone(&self.gate);
         let cancelled = Arc::clone(&self.cancelled);
-        let step = run.spec.plan().chapter_start(chapter);
+        let step = run.spec.run_plan().chapter_start(chapter);
         let mut get = self.reader(starts);
         self.tasks.spawn_blocking(move || {
             let shards = (0..shards).map(|shard| ShardId(shard as u16));

@@ -199,7 +199,7 @@ impl Shell {
 
     /// A node whose named store has failed leaves, but in the last chapter it gets the model first.
     fn leave_without_store(&self) -> Option<Input> {
-        let plan = self.persistence.has_failed().then(|| self.spec.plan())?;
+        let plan = self.persistence.has_failed().then(|| self.spec.run_plan())?;
         let last = plan.chapter_start(plan.chapters() - 1);
         let is_ending = self.persistence.kept().iter().any(|step| *step >= last);
         (!is_ending || self.completion.model().is_some()).then_some(Input::Leave)

@@ -4,7 +4,7 @@ use ffp2p_proto::MAX_SHARDS;
 
 use super::{
     ActivationKind, Features, Placement, Preset, Problem, SampleForm, Spec, SpecBuilder, SpecError,
-    canonical::{MAX_CLASSES, MAX_EPOCH_STEPS, MAX_EPOCHS, MAX_WEIGHTS, weights},
+    canonical::{MAX_CLASSES, MAX_EPOCH_STEPS, MAX_EPOCHS, MAX_EXTRA_LAG, MAX_WEIGHTS, weights},
     name_of,
 };
 use crate::{
@@ -150,6 +150,32 @@ impl Spec {
         require(self.placement.cuts(branches), "branches", branches, Problem::BranchPlacement)?;
         let steps = self.chapter_steps;
         require(u64::from(branches) <= steps, "branches", branches, Problem::BranchSteps { steps })
+    }
+
+    /// Checks that a short first chapter is short, and has a step for each branch.
+    pub(super) fn check_first_chapter(&self) -> Result<(), SpecError> {
+        let Some(steps) = self.form.conventions.details().first_chapter_steps else {
+            return Ok(());
+        };
+        let least = u64::from(self.network.branches);
+        let most = self.chapter_steps / 2;
+        let problem = if least <= most {
+            Problem::FirstChapterSteps { least, most }
+        } else {
+            Problem::ChaptersTooShort
+        };
+        require((least..=most).contains(&steps), "first_chapter_steps", steps, problem)
+    }
+
+    pub(super) fn check_lag(&self) -> Result<(), SpecError> {
+        let Some(lag) = self.form.conventions.details().extra_lag else { return Ok(()) };
+        require(
+            self.network.negatives == Negatives::Adaptive,
+            "extra_lag",
+            lag,
+            Problem::LagUnused,
+        )?;
+        require((1..=MAX_EXTRA_LAG).contains(&lag), "extra_lag", lag, Problem::ExtraLag)
     }
 
     /// Checks that a federated run sends nothing about single samples (the paper, 4.3).

@@ -68,6 +68,8 @@ impl Spec {
         }
         let in_range = (1..=MAX_EPOCHS).contains(&spec.epochs)
             && (1..=network.steps_per_epoch).contains(&spec.chapter_steps)
+            && spec.check_first_chapter().is_ok()
+            && spec.check_lag().is_ok()
             && network.steps == spec.epochs.saturating_mul(network.steps_per_epoch)
             && spec.shard_count() <= MAX_SHARDS
             && weights(network) <= MAX_WEIGHTS

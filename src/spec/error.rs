@@ -2,7 +2,9 @@
 
 use ffp2p_proto::MAX_SHARDS;
 
-use super::canonical::{MAX_CLASSES, MAX_EPOCH_STEPS, MAX_EPOCHS, MAX_WEIGHTS, SPEC_FORMAT};
+use super::canonical::{
+    MAX_CLASSES, MAX_EPOCH_STEPS, MAX_EPOCHS, MAX_EXTRA_LAG, MAX_WEIGHTS, SPEC_FORMAT,
+};
 use super::choices::default_feature_count;
 use crate::{ff, text::megabytes};
 
@@ -209,6 +211,23 @@ pub enum Problem {
         /// The most that a peer fetches.
         limit: u64,
     },
+    /// A first chapter with fewer steps than branches, or more than half a chapter.
+    #[error("choose {least} (a step for each branch) to {most} (half a chapter)")]
+    FirstChapterSteps {
+        /// The branches.
+        least: u64,
+        /// Half the steps of a chapter.
+        most: u64,
+    },
+    /// A short first chapter, where no chapter can be cut in two.
+    #[error("the chapters are too short to be cut; leave it out, or raise --chapter-steps")]
+    ChaptersTooShort,
+    /// A lag without adaptive negatives.
+    #[error("only adaptive negatives lag; leave it out, or add --negatives adaptive")]
+    LagUnused,
+    /// Too long a lag.
+    #[error("choose 0 to {MAX_EXTRA_LAG}")]
+    ExtraLag,
 }
 
 /// Why bytes are not a spec that this program can run.

@@ -40,7 +40,12 @@ impl SpecBuilder {
         spec.form.conventions.edit(|details| {
             details.balanced = self.balance == Some(true);
             details.squeezed = self.crop == Some(false) && data.sample_kind() == SampleKind::Photos;
+            details.first_chapter_steps =
+                settings.first_chapter_steps.filter(|steps| *steps != spec.chapter_steps);
+            details.extra_lag = settings.extra_lag.filter(|lag| *lag > 0);
         });
+        spec.check_first_chapter()?;
+        spec.check_lag()?;
         require(spec.canonical().len() <= MAX_SPEC_BYTES, "data", data.id(), Problem::ClassNames)?;
         Ok(spec)
     }
@@ -83,11 +88,15 @@ impl Run {
 /// Builds `original` again, and keeps the parts that follow neither from settings nor from samples.
 fn rebuild(original: &Spec, changed: SpecBuilder, data: &Data) -> Result<Spec, SpecError> {
     let mut spec = changed.or(SpecBuilder::of(original)).build_valid(data)?;
-    let &Details { balanced, squeezed, .. } = spec.form.conventions.details();
+    let &Details { balanced, squeezed, first_chapter_steps, extra_lag, .. } =
+        spec.form.conventions.details();
     spec.form.conventions = original.form.conventions.clone();
-    spec.form
-        .conventions
-        .edit(|details| (details.balanced, details.squeezed) = (balanced, squeezed));
+    spec.form.conventions.edit(|details| {
+        details.balanced = balanced;
+        details.squeezed = squeezed;
+        details.first_chapter_steps = first_chapter_steps;
+        details.extra_lag = extra_lag;
+    });
     spec.network.layers.set_validation_steps(original.network.layers.validation_steps());
     spec.rounding = original.rounding;
     spec.start = original.start.clone();

@@ -116,12 +116,12 @@ fn a_federated_run_depends_only_on_the_form_of_its_data() {
 fn private_data_can_be_trained_on_in_branches() {
     let federated = || small().placement(Placement::Federated);
     let softmax = spec(&federated().objective(Objective::Softmax));
-    assert_eq!((softmax.plan().branches, softmax.activations), (4, ActivationKind::Online));
-    assert!(softmax.plan().merged && softmax.plan().is_private());
-    assert!(!spec(&federated()).plan().merged, "goodness loses too much by it");
+    assert_eq!((softmax.run_plan().branches, softmax.activations), (4, ActivationKind::Online));
+    assert!(softmax.run_plan().merged && softmax.run_plan().is_private());
+    assert!(!spec(&federated()).run_plan().merged, "goodness loses too much by it");
     for settings in [federated().branches(2), federated().delta(Delta::U4)] {
         let one = spec(&settings);
-        assert!(one.plan().merged && one.activations == ActivationKind::Refreshed);
+        assert!(one.run_plan().merged && one.activations == ActivationKind::Refreshed);
         assert_eq!(Spec::from_canonical(&one.canonical()).unwrap(), one);
     }
 }
@@ -151,9 +151,9 @@ fn branches_need_a_placement_by_chapter_and_enough_steps() {
     let by_chapter = || small().placement(Placement::AllLayers).batch_size(50).chapter_steps(8);
     let four = by_chapter().objective(Objective::Softmax).branches(4).delta(Delta::U8);
     let one = spec(&four);
-    assert_eq!((one.plan().branches, one.plan().merged), (4, true));
+    assert_eq!((one.run_plan().branches, one.run_plan().merged), (4, true));
     assert_eq!(Spec::from_canonical(&one.canonical()).unwrap(), one);
-    let merged = |settings: &SpecBuilder| spec(settings).plan().merged;
+    let merged = |settings: &SpecBuilder| spec(settings).run_plan().merged;
     assert!(!merged(&by_chapter().delta(Delta::F32)) && merged(&by_chapter()));
     for (settings, setting, says) in [
         (four.clone().placement(Placement::SingleLayer), "branches", "all-layers"),

@@ -62,7 +62,7 @@ impl Origin {
         let _run_lock = self.store.parent().and_then(lock_run);
         let mut runs = Disk::runs_in_store(&self.store).into_iter().flatten();
         let kept = runs.find(|run| run.spec == self.spec).and_then(|run| run.checkpoints);
-        let plan = self.spec.plan();
+        let plan = self.spec.run_plan();
         plan.model_shards().all(|shard| {
             kept.iter()
                 .flatten()

@@ -115,7 +115,9 @@ pub(crate) fn train_and_store(
 ) -> Result<(Model, Option<TrainError>), TrainError> {
     let started = Instant::now();
     let TrainOptions { threads, out, disk, durability, stop } = options;
-    sink.on_event(&ready(&run.spec, String::new(), String::new(), Vec::new()));
+    for event in ready(&run.spec, String::new(), String::new(), Vec::new()) {
+        sink.on_event(&event);
+    }
     let (writer, stored) = disk.map(Checkpointer::open).transpose()?.unzip();
     let schedule = Schedule::new(run, threads)?;
     let mut sequential = Sequential::new(run.spec.clone(), schedule);
@@ -224,7 +226,7 @@ struct Training<'a> {
 impl Training<'_> {
     /// Trains the remaining chapters, unless it is stopped.
     fn run(&mut self) -> Result<(), TrainError> {
-        let plan = self.run.spec.plan();
+        let plan = self.run.spec.run_plan();
         let mut done = vec![self.checkpointing.step; self.run.spec.network.shards().len()];
         self.report_progress(&done);
         while let Some(from) = self.sequential.step().filter(|step| *step < plan.steps) {

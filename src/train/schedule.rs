@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use ffp2p_proto::Plan;
+use ffp2p_proto::{Plan, RunPlan};
 use ndarray::Array2;
 
 use crate::{
@@ -87,6 +87,11 @@ impl Schedule {
     }
 
     /// The run's plan, as the protocol uses it.
+    pub fn run_plan(&self) -> RunPlan {
+        self.spec.run_plan()
+    }
+
+    /// See [`Spec::plan`].
     pub fn plan(&self) -> Plan {
         self.spec.plan()
     }

@@ -128,9 +128,10 @@ impl TrainingFold {
         let mut settings = SpecBuilder::of(&whole.spec).epochs(epochs);
         settings.batch_size = settings.batch_size.min(Some(self.learnt.shape().train as usize));
         settings.chapter_steps = None;
+        settings.first_chapter_steps = None;
         let run = settings.check(self.learnt.clone()).ok()?;
         let mut training = Sequential::new(run.spec.clone(), Schedule::new(&run, 1).ok()?);
-        for chapter in 0..run.spec.plan().chapters() {
+        for chapter in 0..run.spec.run_plan().chapters() {
             training.chapter(chapter, &Inline).ok()?;
         }
         let samples = gather(whole.data.train(1), &self.held_out);

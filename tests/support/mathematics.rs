@@ -12,14 +12,14 @@ use ffp2p::{
     spec::{Run, checkpoint},
     train::schedule::Schedule,
 };
-use ffp2p_proto::{Plan, ShardId, sim::Mathematics};
+use ffp2p_proto::{RunPlan, ShardId, sim::Mathematics};
 
 /// The real training, a step at a time, from canonical bytes to canonical bytes.
 #[derive(Debug)]
 pub(crate) struct Real {
     schedule: RefCell<Schedule>,
     spec: NetworkSpec,
-    plan: Plan,
+    plan: RunPlan,
     by_id: Vec<Shard>,
     /// The input of the first layer in each step with each table, once drawn.
     inputs: RefCell<BTreeMap<(u64, Vec<u8>), FirstInput>>,
@@ -29,7 +29,7 @@ impl Real {
     pub(crate) fn new(run: &Run) -> Self {
         let schedule = Schedule::new(run, 1).unwrap();
         let spec = schedule.network().clone();
-        let plan = schedule.plan();
+        let plan = schedule.run_plan();
         let by_id = spec.shards().into_iter().chain(spec.feedback_shard()).collect();
         Self { schedule: RefCell::new(schedule), spec, plan, by_id, inputs: RefCell::default() }
     }

@@ -1,6 +1,6 @@
 //! Names of earlier versions. Programs that use them still compile; this package does not use them.
 
-use crate::{id::ShardId, plan::Plan};
+use crate::{id::ShardId, plan::uniform::Plan};
 
 impl Plan {
     /// The earlier name of [`Plan::can_refresh`].

@@ -3,12 +3,12 @@
 //! Rule: the shell decides nothing. It answers every [`Output::Load`], [`Output::Train`],
 //! [`Output::Refresh`], [`Output::Merge`], [`Output::Fetch`], [`Output::Evaluate`], [`Output::Audit`]
 //! and [`Output::Probe`] with exactly one [`Input`] that repeats its keys. The trainer accepts steps
-//! only in order ([`Plan::can_train`], [`Plan::can_refresh`]), so one refusal also fails the steps
+//! only in order ([`RunPlan::can_train`], [`RunPlan::can_refresh`]), so one refusal also fails the steps
 //! queued behind it. An unreadable blob is reported as [`Input::Lost`], and the job that needed it
 //! fails.
 
 #[cfg(doc)]
-use crate::Plan;
+use crate::RunPlan;
 use crate::{BlobRef, Checkpoint, Hash, Lease, Message, NodeId, Role, Score, ShardId};
 
 /// An event for the state machine.

@@ -47,7 +47,8 @@ pub use message::{
 };
 #[doc(hidden)]
 pub use placement::pieces::PieceLeases;
-pub use plan::{LayerPlan, MAX_SHARDS, Placement, Plan};
+pub use plan::uniform::Plan;
+pub use plan::{LayerPlan, MAX_SHARDS, Placement, RunPlan};
 pub use scores::parts::SCORE_PARTS;
 pub use snapshot::{PeerView, ShardView, Snapshot};
 pub use state::State;

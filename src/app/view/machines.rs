@@ -63,6 +63,7 @@ pub(super) struct Machines {
     shard_names: Vec<String>,
     shard_owners: Vec<String>,
     chapter_steps: u64,
+    short_chapter_ends: Vec<u64>,
     /// The first unfinished chapter.
     open: u64,
     /// The key of the reporting node; empty for the merged events of `up`.
@@ -82,6 +83,7 @@ impl Machines {
                     machine.state = State::Here;
                 }
             }
+            Event::ShortChapters { ends } => self.short_chapter_ends.clone_from(ends),
             Event::Owner { peer, name, .. } | Event::Takeover { peer, name, .. } => {
                 _ = self.entry(peer, name)
             }
@@ -97,7 +99,9 @@ impl Machines {
             }
             Event::Progress { shards, peer, owners, names, .. } => {
                 let slowest = shards.iter().min().unwrap_or(&0);
-                self.open = slowest.checked_div(self.chapter_steps).unwrap_or(0);
+                let short = self.short_chapter_ends.partition_point(|end| end <= slowest) as u64;
+                self.open =
+                    slowest.checked_div(self.chapter_steps).unwrap_or(0).saturating_add(short);
                 self.reporter.clone_from(peer);
                 self.shard_owners.clone_from(owners);
                 owners.iter().zip(names).for_each(|(peer, name)| _ = self.entry(peer, name));

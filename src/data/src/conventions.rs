@@ -101,6 +101,12 @@ pub struct Details {
     /// The quick model that a tuning has to beat.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub baseline: Option<Box<Baseline>>,
+    /// The steps of the run's first chapter, if it is shorter than the others.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub first_chapter_steps: Option<u64>,
+    /// Chapters by which adaptive negatives lag, besides one for each layer.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub extra_lag: Option<u16>,
 }
 
 static NO_DETAILS: Details = Details {
@@ -118,6 +124,8 @@ static NO_DETAILS: Details = Details {
     percentages: Vec::new(),
     frozen: None,
     baseline: None,
+    first_chapter_steps: None,
+    extra_lag: None,
 };
 
 /// The values of the key `background`, which also says that a run is fine-tuning.

@@ -231,7 +231,7 @@ impl Node {
             age: self.started.elapsed(),
             is_alone: is_alone(&self.state.snapshot()),
             is_durable: store.is_durable(),
-            has_private_data: spec.plan().is_private(),
+            has_private_data: spec.run_plan().is_private(),
             is_training: completion.model().is_none() && !completion.is_assembling(),
             has_out: out.is_some(),
         };

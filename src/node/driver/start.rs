@@ -85,7 +85,7 @@ impl Node {
         let Settings { threads, nice, name, config, out, disk, durability } = settings;
         let warning = warning(&run, &network);
         let spec = run.spec.clone();
-        let plan = run.spec.plan();
+        let plan = run.spec.run_plan();
         let about = about_data(&run);
         let about = if is_demonstration { as_demonstration(about) } else { about };
         let persistence = Persistence::new(disk.as_ref(), durability, plan.shard_count());
@@ -170,7 +170,7 @@ impl Node {
 }
 
 fn first_state(me: NodeId, run: &Run, config: Config) -> State {
-    let mut state = State::new(me, Role::Worker, run.spec.plan(), config, Time(0));
+    let mut state = State::with_plan(me, Role::Worker, run.spec.run_plan(), config, Time(0));
     state.queue_short_steps();
     if shares_last_score(&run.spec, run.data.shape().test) {
         state.share_last_score();

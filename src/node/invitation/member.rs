@@ -389,7 +389,7 @@ impl Member {
         }
         let mut visitor = on_any_port(&as_visitor(network.clone()));
         let found = await_run(&mut visitor, Some(&round.run), sink).await?;
-        let is_federated = found.spec()?.plan().is_private();
+        let is_federated = found.spec()?.run_plan().is_private();
         let own = self.photos.as_ref().filter(|_| is_federated && round.is_federated);
         let given = RunConfig {
             data: own.map(|photos| photos.source().to_string()),

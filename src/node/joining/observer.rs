@@ -60,7 +60,7 @@ impl Observer {
         Ok(Self {
             run,
             role,
-            state: State::new(net.id(), role, spec.plan(), config, Time(0)),
+            state: State::with_plan(net.id(), role, spec.run_plan(), config, Time(0)),
             names: Names::new(net.id(), name),
             net,
             events,

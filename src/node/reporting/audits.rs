@@ -36,7 +36,7 @@ impl Reporter {
         }
         self.note(if snapshot.peers.first().is_some_and(|own| own.audits.last) {
             "the last chapter was checked here by training it again"
-        } else if self.spec.plan().is_private() {
+        } else if self.spec.run_plan().is_private() {
             "the model was not checked: no machine can repeat training on another's data"
         } else if snapshot.peers.iter().any(|peer| peer.audits.last) {
             "another node reports that it checked the last chapter"

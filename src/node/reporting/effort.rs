@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use ffp2p_net::{Activity, Contribution};
-use ffp2p_proto::{MAX_MEMBERS, NodeId, Plan, ShardId};
+use ffp2p_proto::{MAX_MEMBERS, NodeId, RunPlan, ShardId};
 
 /// A shorter time says little about speeds.
 const MIN_MEASURED: Duration = Duration::from_secs(2);
@@ -39,7 +39,7 @@ pub(super) struct Effort {
 }
 
 impl Effort {
-    pub(super) fn new(plan: &Plan) -> Self {
+    pub(super) fn new(plan: &RunPlan) -> Self {
         let costs = plan.shards().map(|shard| plan.cost(shard) as f64).collect();
         Self { costs, steps: plan.steps, ..Self::default() }
     }

@@ -74,10 +74,10 @@ impl Reporter {
     ) -> Self {
         let mut names = Names::new(me, name);
         names.came(me);
-        let zeros = vec![0; spec.plan().shard_count()];
+        let zeros = vec![0; spec.run_plan().shard_count()];
         Self {
             sink: rate_limit::rate_limited(sink),
-            effort: Effort::new(&spec.plan()),
+            effort: Effort::new(&spec.run_plan()),
             spec,
             me,
             names,
@@ -121,7 +121,9 @@ impl Reporter {
         }
         let peer = self.me.to_string();
         let name = self.names.of(self.me);
-        self.sink.on_event(&ready(&self.spec, peer, name, listen));
+        for event in ready(&self.spec, peer, name, listen) {
+            self.sink.on_event(&event);
+        }
         if let Some(warning) = self.warning.take() {
             self.note(warning);
         }

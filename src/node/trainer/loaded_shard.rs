@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use bytes::Bytes;
-use ffp2p_proto::{BlobRef, Hash, Plan};
+use ffp2p_proto::{BlobRef, Hash, RunPlan};
 
 use super::commands::{Blob, BranchEnd};
 use crate::{
@@ -60,7 +60,7 @@ impl Loaded {
         &mut self,
         spec: &NetworkSpec,
         shard: Shard,
-        plan: &Plan,
+        plan: &RunPlan,
         chapter: Range<u64>,
     ) -> BranchEnd {
         let mean = self.loss / f64::from(self.steps.max(1));
@@ -92,7 +92,7 @@ impl Loaded {
 }
 
 /// Whether the step that ends a branch is the last use of its loaded shard.
-pub(super) fn is_last_use(plan: &Plan) -> bool {
+pub(super) fn is_last_use(plan: &RunPlan) -> bool {
     plan.is_by_chapter() && plan.merged && !plan.refreshed
 }
 

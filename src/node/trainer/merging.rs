@@ -3,7 +3,7 @@
 //! Rule: the result depends only on the inputs and their order, so every peer gets the same bytes.
 
 use bytes::Bytes;
-use ffp2p_proto::Plan;
+use ffp2p_proto::RunPlan;
 
 use super::{commands::Merged, loaded_shard::hashed};
 use crate::{
@@ -34,7 +34,7 @@ pub(super) struct Parts<'a> {
 /// The checkpoint of a shard after `step` steps, where a chapter ends, and the mean of its changes.
 pub(super) fn merge<'a>(
     schedule: &Schedule,
-    plan: &Plan,
+    plan: &RunPlan,
     shard: Shard,
     step: u64,
     parts: Parts<'a>,

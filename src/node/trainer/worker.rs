@@ -11,7 +11,7 @@ use std::{
 
 use bytes::Bytes;
 use ffp2p_net::Activity;
-use ffp2p_proto::{Hash, Plan, ShardId};
+use ffp2p_proto::{Hash, RunPlan, ShardId};
 use tokio::sync::mpsc;
 
 use super::{
@@ -60,7 +60,7 @@ impl<E: Into<UnreadableError>> From<E> for StepError {
 
 pub(super) struct Worker<'a> {
     schedule: Schedule,
-    plan: Plan,
+    plan: RunPlan,
     gate: &'a ComputeGate,
     /// Layer and index of each shard.
     by_id: Vec<Shard>,
@@ -78,7 +78,7 @@ impl Drop for Worker<'_> {
 impl<'a> Worker<'a> {
     pub(super) fn new(schedule: Schedule, gate: &'a ComputeGate) -> Self {
         let network = schedule.network();
-        let plan = schedule.plan();
+        let plan = schedule.run_plan();
         let by_id = network.shards().into_iter().chain(network.feedback_shard()).collect();
         let shards = BTreeMap::new();
         let cache = InputCache::default();
@@ -205,7 +205,7 @@ impl<'a> Worker<'a> {
     fn take(
         &mut self,
         Step { shard, load, .. }: Step,
-        can: impl FnOnce(&Plan, u64) -> bool,
+        can: impl FnOnce(&RunPlan, u64) -> bool,
     ) -> Option<Loaded> {
         let loaded = self.shards.get(&shard)?;
         let is_due = loaded.load == load && can(&self.plan, loaded.state.step());
@@ -215,7 +215,7 @@ impl<'a> Worker<'a> {
     fn train(&mut self, at: Step, reads: StepInputs<'_>, emit: bool, checkpoint: bool) -> Reply {
         let Step { shard: id, load, step } = at;
         let refused = |bad| Reply::Refused { shard: id, load, step, bad };
-        let can = |plan: &Plan, done| plan.can_train(id, done, step);
+        let can = |plan: &RunPlan, done| plan.can_train(id, done, step);
         let Some(mut loaded) = self.take(at, can) else { return refused(None) };
         let shard = self.by_id[usize::from(id.0)];
         let begin = Instant::now();
@@ -333,7 +333,7 @@ impl<'a> Worker<'a> {
     fn refresh(&mut self, at: Step, reads: StepInputs<'_>) -> Reply {
         let Step { shard: id, load, step } = at;
         let refused = |bad| Reply::Refused { shard: id, load, step, bad };
-        let can = |plan: &Plan, done| plan.can_refresh(id, done, step);
+        let can = |plan: &RunPlan, done| plan.can_refresh(id, done, step);
         let Some(mut loaded) = self.take(at, can) else { return refused(None) };
         let shard = self.by_id[usize::from(id.0)];
         let done = match self.forward(shard, &mut loaded.state, step, reads) {

@@ -136,6 +136,8 @@ macro_rules! builder {
                     labels: None,
                     date_order: None,
                     balance: spec.form.conventions.details().balanced.then_some(true),
+                    first_chapter_steps: spec.form.conventions.details().first_chapter_steps,
+                    extra_lag: spec.form.conventions.details().extra_lag,
                     crop: spec.form.frame().is_some_and(|frame| frame.is_squeezed()).then_some(false),
                     tune: spec.form.conventions.is_fine_tuning().then_some(true),
                     compare: (spec.frozen_weights().is_some() && spec.baseline().is_none()).then_some(false),

@@ -58,6 +58,14 @@ macro_rules! settings_table {
                 /// Numbers that the layers multiply in training.
                 /// `i8` is faster than `f32` for convolutions and wide dense layers. The model has floats either way.
                 products(NAME): ff::Precision, rule: "i8 for convolutions and `--recipe paper`; f32 for other dense networks, and with `--recipe none`";
+
+                /// Begin with a chapter of N steps, so that machines check each other sooner.
+                /// Further short chapters end after 2N steps, 4N, and so on. At least the branches, and at most half a chapter.
+                first_chapter_steps(N): u64, rule: "as the other chapters";
+
+                /// Use adaptive negatives that are N chapters older, so that N more machines can train at once.
+                /// They always lag by one chapter for each layer. At most 32.
+                extra_lag(N): u16, rule: "0";
             }
         }
     };

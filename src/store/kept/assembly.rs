@@ -32,7 +32,7 @@ pub(crate) fn run_in_store(
 
 /// Assembles the final model, or with `now` the latest complete step. One replica of each shard is read.
 pub(crate) fn assemble(spec: &Spec, stores: &[PathBuf], now: bool) -> Result<Model, KeptError> {
-    let plan = spec.plan();
+    let plan = spec.run_plan();
     let mut copies = BTreeMap::<_, Vec<_>>::new();
     for store in stores {
         for (checkpoint, blobs) in Disk::listed(store, spec)? {

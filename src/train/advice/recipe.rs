@@ -124,7 +124,7 @@ pub(crate) fn machine_limit(config: &RunConfig, run: &Run) -> Option<String> {
         return None;
     }
     let network = &run.spec.network;
-    let most = useful_machines(&run.spec.plan());
+    let most = useful_machines(&run.spec.run_plan());
     // Goodness loses too much accuracy with branches.
     let may_branch =
         network.objective == Objective::Softmax && run.spec.activations == ActivationKind::Online;
@@ -134,7 +134,7 @@ pub(crate) fn machine_limit(config: &RunConfig, run: &Run) -> Option<String> {
         &[Change::MoreShards]
     };
     let gain = |changed: &Run| {
-        Some(useful_machines(&changed.spec.plan())).filter(|machines| *machines > most)
+        Some(useful_machines(&changed.spec.run_plan())).filter(|machines| *machines > most)
     };
     let remedy = helpful_changes(run, changes, gain).next();
     let branches = matches!(remedy, Some((Change::MoreBranches, ..)));

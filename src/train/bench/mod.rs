@@ -171,7 +171,7 @@ pub(crate) fn whole_run(
     // The last score uses floats, whatever the steps do.
     let scored = between + gain(&spec.network) * (test * usize::from(spec.network.views)) as f64;
     let frozen_steps = spec.network.steps - spec.network.last_fit().start;
-    let branches = spec.plan().chapters() as f64 * f64::from(spec.network.branches);
+    let branches = spec.run_plan().chapters() as f64 * f64::from(spec.network.branches);
     Ok(step
         * (spec.network.steps as f64 - FROZEN_SAVING * frozen_steps as f64
             + MERGING * branches

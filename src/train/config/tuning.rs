@@ -126,7 +126,7 @@ pub(super) fn with_frozen_weights(
 ) -> Result<Run, SpecArgsError> {
     let id = weights.weights().with_stages(OodDetector::SIDE);
     // Machines with private photos have to agree on a spec without comparing them.
-    let detector = match run.spec.plan().is_private() {
+    let detector = match run.spec.run_plan().is_private() {
         true => None,
         false => OodDetector::of_photos(&id, &*Backbone::cached(&id)?, &run.data),
     };

@@ -53,7 +53,7 @@ impl ByLayers<'_> {
     /// nothing if a start is unreadable, numbers overflow or `proceed` returns false.
     pub(crate) fn train(mut self, layers: usize) -> Option<(Vec<Bytes>, Vec<Hash>)> {
         let spec = &self.schedule.network().clone();
-        let plan = self.schedule.plan();
+        let plan = self.schedule.run_plan();
         if !spec.is_merged() {
             return Some((self.branch(spec, layers, self.steps())?, Vec::new()));
         }
@@ -87,7 +87,7 @@ impl ByLayers<'_> {
     }
 
     fn steps(&self) -> Range<u64> {
-        let plan = self.schedule.plan();
+        let plan = self.schedule.run_plan();
         plan.chapter_start(self.chapter)..plan.chapter_start(self.chapter + 1)
     }
 

@@ -13,7 +13,7 @@ pub(crate) use resume::made;
 use std::collections::VecDeque;
 use std::ops::Range;
 
-use ffp2p_proto::{Hash, Plan};
+use ffp2p_proto::{Hash, RunPlan};
 use ndarray::Array2;
 
 use crate::{
@@ -32,14 +32,14 @@ type Encoded = Vec<Vec<Vec<u8>>>;
 #[derive(Debug)]
 pub struct Sequential {
     spec: Spec,
-    plan: Plan,
+    plan: RunPlan,
     schedule: Schedule,
     /// With private data, the schedules of the peers whose turn comes later.
     waiting: VecDeque<Schedule>,
     network: Network,
     /// The state of the feedback shard, if there is one.
     table: Option<FeedbackTable>,
-    /// The table at the end of each of the last `depth` chapters, oldest first.
+    /// The table at the end of each of the last [`Self::lag`] chapters, oldest first.
     tables: VecDeque<FeedbackTable>,
     /// Memory for the next step's images.
     pixels: Array2<f32>,
@@ -75,7 +75,7 @@ impl Sequential {
         let tables = VecDeque::new();
         let pixels = Array2::default((0, 0));
         let waiting = VecDeque::new();
-        let plan = spec.plan();
+        let plan = spec.run_plan();
         Self { plan, spec, schedule, waiting, network, table, tables, pixels, changes: None }
     }
 
@@ -176,7 +176,7 @@ impl Sequential {
         }
         if let Some(table) = &self.table {
             self.tables.push_back(table.clone());
-            if self.tables.len() > self.spec.network.depth() {
+            if self.tables.len() > self.lag() {
                 self.tables.pop_front();
             }
         }
@@ -262,9 +262,14 @@ impl Sequential {
         }
     }
 
-    /// The first layer's input. Adaptive negatives are `depth` chapters old.
+    /// The age of adaptive negatives, in chapters.
+    fn lag(&self) -> usize {
+        self.plan.feedback_lag().unwrap_or(0) as usize
+    }
+
+    /// The first layer's input.
     fn images(&mut self, step: u64) -> FirstInput {
-        let is_old = self.tables.len() == self.spec.network.depth();
+        let is_old = self.tables.len() == self.lag();
         let table = self.tables.front().filter(|_| is_old);
         self.schedule.first_input(step, table, std::mem::take(&mut self.pixels))
     }

@@ -83,7 +83,7 @@ impl Sequential {
         };
         let ended = (0..self.plan.chapters()).map(|chapter| self.plan.chapter_start(chapter + 1));
         let ended: Vec<u64> = ended.take_while(|end| *end <= step).collect();
-        let first = ended.len().saturating_sub(network.depth());
+        let first = ended.len().saturating_sub(self.lag());
         let tables: Option<VecDeque<_>> = ended[first..].iter().map(|end| table(*end)).collect();
         Some((Some(table(step)?), tables?))
     }

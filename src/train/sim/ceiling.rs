@@ -2,7 +2,7 @@
 //!
 //! Only data dependencies count: a shard's chapters are sequential, and each layer waits for the layer below.
 
-use ffp2p_proto::{Placement, Plan};
+use ffp2p_proto::{Placement, Plan, RunPlan};
 
 use super::MAX_SIMULATED;
 
@@ -12,6 +12,11 @@ const SATURATION: f64 = 0.99;
 /// The largest speed-up of machines of these speeds over the first of them alone.
 #[must_use]
 pub fn ceiling(plan: &Plan, speeds: &[f64]) -> f64 {
+    run_ceiling(&plan.clone().into(), speeds)
+}
+
+/// The same for any run.
+pub(crate) fn run_ceiling(plan: &RunPlan, speeds: &[f64]) -> f64 {
     let shards: Vec<f64> = plan.shards().map(|shard| plan.cost(shard) as f64).collect();
     let (Some(&first), all) = (speeds.first(), shards.iter().sum::<f64>()) else { return 1.0 };
     let largest = shards.iter().copied().fold(0.0, f64::max);
@@ -22,10 +27,11 @@ pub fn ceiling(plan: &Plan, speeds: &[f64]) -> f64 {
         Placement::AllLayers | Placement::Federated => {
             // Chapters start when the first shard of the one before is done.
             let branches = f64::from(plan.branches);
-            let useful = (branches * all / largest).ceil().min(speeds.len() as f64);
+            let lag = plan.feedback_lag().map_or(f64::INFINITY, |lag| lag as f64);
+            let useful = (branches * all / largest).ceil().min(lag).min(speeds.len() as f64);
             let largest = largest / branches / fastest;
             let late = largest * ((useful / branches).ceil() - 1.0) / chapters;
-            (all / speeds.iter().sum::<f64>()).max(largest) + late
+            (all / speeds.iter().sum::<f64>()).max(largest).max(all / lag / fastest) + late
         }
         Placement::SingleLayer => {
             // Online activations are read at once, refreshed ones a chapter later.
@@ -38,8 +44,8 @@ pub fn ceiling(plan: &Plan, speeds: &[f64]) -> f64 {
 }
 
 /// The number of equal machines beyond which more cannot speed a run up, on any network.
-pub(crate) fn useful_machines(plan: &Plan) -> usize {
-    let with = |machines| ceiling(plan, &[1.0; MAX_SIMULATED][..machines]);
+pub(crate) fn useful_machines(plan: &RunPlan) -> usize {
+    let with = |machines| run_ceiling(plan, &[1.0; MAX_SIMULATED][..machines]);
     let best = (1..=MAX_SIMULATED).map(with).fold(0.0, f64::max);
     (1..MAX_SIMULATED)
         .find(|machines| with(*machines) >= SATURATION * best)
@@ -115,7 +121,7 @@ mod tests {
     #[test]
     fn useful_machines_follow_from_layers_shards_and_branches() {
         let useful = |placement, shards, branches| {
-            useful_machines(&Plan { branches, ..plan(placement, shards) })
+            useful_machines(&Plan { branches, ..plan(placement, shards) }.into())
         };
         assert_eq!(
             [1, 4, 32].map(|branches| useful(Placement::AllLayers, 1, branches)),
@@ -124,6 +130,15 @@ mod tests {
         assert_eq!(useful(Placement::SingleLayer, 2, 1), 8);
         assert_eq!(useful(Placement::Sequential, 2, 1), 1);
         let one_chapter = Plan { steps: 100, ..plan(Placement::AllLayers, 1) };
-        assert!(useful_machines(&one_chapter) < 4);
+        assert!(useful_machines(&one_chapter.into()) < 4);
+    }
+
+    #[test]
+    fn the_lag_of_adaptive_negatives_limits_the_machines() {
+        let mut plan = RunPlan::from(Plan { feedback: true, ..plan(Placement::AllLayers, 2) });
+        plan.layers.push(LayerPlan { shards: 1, step_cost: 1 });
+        assert_eq!(useful_machines(&plan), 4);
+        plan.extra_lag = 3;
+        assert_eq!(useful_machines(&plan), 7);
     }
 }

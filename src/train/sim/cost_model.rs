@@ -4,7 +4,7 @@
 //! `ffp2p bench step` counts them, so that one number describes a machine: one that trains twice as
 //! fast also encodes and encrypts twice as fast.
 
-use ffp2p_proto::{Plan, ShardId, sim::Costs};
+use ffp2p_proto::{RunPlan, ShardId, sim::Costs};
 
 use crate::{
     ff::{NetworkSpec, Objective, Shard, encoded_len},
@@ -178,7 +178,7 @@ impl CostModel {
     pub(super) fn costs(
         &self,
         network: &NetworkSpec,
-        plan: &Plan,
+        plan: &RunPlan,
         train_samples: u32,
         scored: u32,
     ) -> Costs {

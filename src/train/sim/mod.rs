@@ -13,7 +13,7 @@ mod remedy;
 use std::rc::Rc;
 
 use ffp2p_proto::{
-    Config, Plan, Role, SCORE_PARTS,
+    Config, Role, RunPlan, SCORE_PARTS,
     sim::{
         Failure, Fault, Forecast, Machine, Scenario, Shapes, Weather, When, World,
         idle_heartbeat_bytes,
@@ -28,6 +28,7 @@ use crate::{
     spec::{Run, Spec, checkpoint},
 };
 pub use ceiling::ceiling;
+use ceiling::run_ceiling;
 pub(crate) use ceiling::useful_machines;
 pub use churn::{Churn, MAX_PER_HOUR};
 pub use cost_model::CostModel;
@@ -186,7 +187,7 @@ impl Simulation {
     /// # Errors
     /// If the run does not finish.
     pub fn predict(&self, nodes: usize) -> Result<Prediction, StalledError> {
-        let whole = self.spec.plan();
+        let whole = self.spec.run_plan();
         let all: Vec<f64> = self.gflops.iter().copied().cycle().take(nodes).collect();
         let idle = Idle::of(self, &whole, nodes.saturating_sub(MAX_SIMULATED));
         let left = all.iter().take(MAX_SIMULATED).map(|gflops| gflops - idle.work);
@@ -195,11 +196,13 @@ impl Simulation {
         let weather = self.link.with_background(idle.bytes).filter(|_| slowest > 0.0);
         let weather = weather.ok_or(StalledError::Heartbeats)?;
         let chapters = self.simulated(&whole, &speeds);
-        let steps = whole.steps.min(chapters.saturating_mul(whole.chapter_steps));
-        let plan = Plan { steps, ..whole.clone() };
+        let steps = whole.chapter_start(chapters);
+        let mut plan = whole.clone();
+        plan.steps = steps;
         let limit = 60.0 + STALL_FACTOR * self.alone(steps, slowest);
         let scenario = self.scenario(&plan, &speeds, weather, limit);
-        let forecast = World::new(scenario, None).forecast((limit * 1e3) as u64)?;
+        let forecast =
+            World::with_plan(scenario, plan.clone(), None).forecast((limit * 1e3) as u64)?;
         let steady = Steady::of(&forecast, &plan);
         let rest = (whole.steps - steps) as f64 * steady.seconds + self.longer_last_score(&speeds);
         let epoch = whole.epoch_steps as f64;
@@ -209,7 +212,7 @@ impl Simulation {
             busy: forecast.busy,
             alone_seconds: self.alone(whole.steps, all[0]),
             together_seconds: forecast.took_us as f64 / 1e6 + rest,
-            ceiling: ceiling(&whole, &all),
+            ceiling: run_ceiling(&whole, &all),
             megabytes: (steady.bytes + idle.bytes * steady.seconds) * epoch / 1e6,
             network: forecast.network_us as f64 / machines_us + idle.work / slowest,
             crashes: forecast.crashes,
@@ -221,14 +224,14 @@ impl Simulation {
     }
 
     /// Chapters to simulate on such machines.
-    fn simulated(&self, plan: &Plan, speeds: &[f64]) -> u64 {
+    fn simulated(&self, plan: &RunPlan, speeds: &[f64]) -> u64 {
         let least = match plan.is_by_chapter() {
             true => MIN_CHAPTERS_PER_LAYER * plan.layers.len() as u64,
             false => MIN_CHAPTERS,
         };
         let nodes = speeds.len() as f64;
         let shards = self.spec.network.shards_per_layer as f64;
-        let seconds = self.alone(plan.chapter_steps, speeds[0]) / ceiling(plan, speeds);
+        let seconds = self.alone(plan.chapter_steps, speeds[0]) / run_ceiling(plan, speeds);
         let interval = self.config.heartbeat_interval_ms(speeds.len() - 1) as f64;
         let beats = seconds * 1e3 / interval * nodes * nodes;
         // A shard's batches go to each reader elsewhere: announced, requested, sent, read.
@@ -236,17 +239,20 @@ impl Simulation {
         let steps = plan.shard_count() as f64 * plan.chapter_steps as f64 * (1.0 + 5.0 * readers);
         let default = (EVENT_BUDGET / (beats + steps)) as u64;
         let all = self.joins.map(|_| plan.chapters());
-        self.chapters.or(all).unwrap_or(default.max(least)).clamp(1, plan.chapters())
+        self.chapters
+            .or(all)
+            .unwrap_or(default.max(least) + plan.extra_chapters())
+            .clamp(1, plan.chapters())
     }
 
     /// The seconds that `ffp2p train` needs for `steps` steps.
     fn alone(&self, steps: u64, gflops: f64) -> f64 {
-        let plan = self.spec.plan();
+        let plan = self.spec.run_plan();
         let network = &self.spec.network;
         let between = (steps / plan.epoch_steps).saturating_sub(1) as f64;
         let ends = between * self.costs.scoring(network, self.scored(1))
             + self.costs.last_scoring(network, self.test_samples)
-            + steps.div_ceil(plan.chapter_steps) as f64 * self.costs.merging(network);
+            + (plan.chapter_ending(steps) + 1) as f64 * self.costs.merging(network);
         let step: f64 = self
             .spec
             .network
@@ -272,7 +278,7 @@ impl Simulation {
         scored_samples(&self.spec, epoch).min(self.test_samples as usize) as u32
     }
 
-    fn scenario(&self, plan: &Plan, speeds: &[f64], weather: Weather, limit: f64) -> Scenario {
+    fn scenario(&self, plan: &RunPlan, speeds: &[f64], weather: Weather, limit: f64) -> Scenario {
         let network = &self.spec.network;
         let batches: Vec<u64> =
             layers(network).map(|shard| encoded_len(network, shard) as u64).collect();
@@ -295,7 +301,7 @@ impl Simulation {
         let crashes = self.churn.schedule(self.seed, speeds.len(), limit);
         Scenario {
             mathematics: Rc::new(Shapes::new(
-                plan,
+                &plan.uniform(),
                 [&states(0), &states(network.steps)],
                 &batches,
                 &changes,
@@ -306,7 +312,7 @@ impl Simulation {
             weather,
             machines: speeds.iter().map(machine).collect(),
             schedule: (0..speeds.len()).map(start).chain(crashes).collect(),
-            ..Scenario::quiet(self.seed, plan.clone(), 0)
+            ..Scenario::quiet(self.seed, plan.uniform(), 0)
         }
     }
 }
@@ -323,7 +329,7 @@ struct Idle {
 const COPIES: f64 = 7.0;
 
 impl Idle {
-    fn of(simulation: &Simulation, plan: &Plan, nodes: usize) -> Self {
+    fn of(simulation: &Simulation, plan: &RunPlan, nodes: usize) -> Self {
         let interval = simulation.config.heartbeat_interval_ms(MAX_SIMULATED - 1 + nodes) as f64;
         let beats = nodes as f64 * 1e3 / interval;
         let leases = if plan.is_by_chapter() { plan.layers.len() } else { plan.shard_count() };
@@ -342,7 +348,7 @@ struct Steady {
 }
 
 impl Steady {
-    fn of(forecast: &Forecast, plan: &Plan) -> Self {
+    fn of(forecast: &Forecast, plan: &RunPlan) -> Self {
         let all = plan.steps as f64;
         let parts = &forecast.parts;
         let at = |percent: usize| parts.get(parts.len() * percent / 100);

@@ -3,8 +3,8 @@
 use super::messages::Bytes;
 use super::shell::{done, reads_of, undone};
 use crate::{
-    Config, Hash, Input, LayerPlan, Merge, NodeId, Notice, Output, Placement, Plan, Recomputed,
-    Role, Score, State, Time,
+    Config, Hash, Input, LayerPlan, Merge, NodeId, Notice, Output, Placement, Recomputed, Role,
+    RunPlan, Score, State, Time,
 };
 
 /// Wake-ups at one moment that count as a busy loop.
@@ -14,18 +14,20 @@ const MOST_WAKEUPS: usize = 100;
 const MOST_INPUTS: usize = 2000;
 
 /// A small run of any kind.
-fn plan(bytes: &mut Bytes<'_>) -> Plan {
+fn plan(bytes: &mut Bytes<'_>) -> RunPlan {
     let placements =
         [Placement::SingleLayer, Placement::AllLayers, Placement::Sequential, Placement::Federated];
     let placement = placements[usize::from(bytes.byte() % 4)];
     let layer = |shards| LayerPlan { shards, step_cost: 1000 };
     let branches = if placement.is_by_chapter() { 1 + u16::from(bytes.byte() % 3) } else { 1 };
-    Plan {
+    RunPlan {
         run: Hash([0; 32]),
         layers: vec![layer(1 + u16::from(bytes.byte() % 2)), layer(1)],
         steps: 24,
         epoch_steps: 12,
         chapter_steps: 6,
+        first_chapter_steps: None,
+        extra_lag: 0,
         branches,
         merged: branches > 1,
         placement,
@@ -90,7 +92,7 @@ pub fn decisions(bytes: &[u8]) {
     let plan = plan(&mut bytes);
     let mut now = 0;
     let config = Config { audit_percent: bytes.number(), ..Config::default() };
-    let mut state = State::new(NodeId([1; 32]), Role::Worker, plan, config, Time(now));
+    let mut state = State::with_plan(NodeId([1; 32]), Role::Worker, plan, config, Time(now));
     let mut asked = Vec::new();
     for _ in 0..MOST_INPUTS {
         if bytes.0.is_empty() {

@@ -101,12 +101,12 @@ mod tests {
     use super::*;
     use crate::known::own::JobsView;
     use crate::testing::{A, ME, Scene, batch_blob, checkpoint, heartbeat, job, shard_lease};
-    use crate::{Config, Heartbeat, Output, Plan, Role};
+    use crate::{Config, Heartbeat, Output, Role, RunPlan};
 
     /// ME owns the two lower shards, and `upper` their readers.
     fn two_layers(upper: [NodeId; 2], window: u64) -> (Scene, Announcer) {
         let config = Config { window, ..Config::default() };
-        let mut scene = Scene::with(Role::Worker, Plan::example(&[2, 2], 200, 50), config);
+        let mut scene = Scene::with(Role::Worker, RunPlan::example(&[2, 2], 200, 50), config);
         scene.meet_all(&[A]);
         let owners = [ME, ME, upper[0], upper[1]].into_iter().zip(0..);
         owners.for_each(|(owner, shard)| scene.lease(&[shard_lease(shard, 1, owner, 0)]));

@@ -114,7 +114,7 @@ mod tests {
     use super::*;
     use crate::known::own::JobsView;
     use crate::testing::{A, B, ME, Scene, batch_blob, chain, checkpoint, heartbeat, shard_lease};
-    use crate::{Config, Heartbeat, Output, Plan, Role};
+    use crate::{Config, Heartbeat, Output, Role, RunPlan};
 
     /// ME has made `made` batches. Their reader A is at step 15, and B is also here.
     fn read_by_a(made: u64, config: Config) -> (Scene, Batches) {
@@ -176,7 +176,7 @@ mod tests {
     #[test]
     fn the_slowest_of_several_readers_decides() {
         let config = Config { batch_bytes: 0, replicas: 0, ..Config::default() };
-        let mut scene = Scene::with(Role::Worker, Plan::example(&[1, 2], 100, 10), config);
+        let mut scene = Scene::with(Role::Worker, RunPlan::example(&[1, 2], 100, 10), config);
         scene.meet_all(&[A, B]);
         scene.lease(&[(0, ME), (1, A), (2, B)].map(|(shard, id)| shard_lease(shard, 1, id, 0)));
         let b_is_at = |scene: &mut Scene, done| {

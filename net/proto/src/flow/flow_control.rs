@@ -145,14 +145,14 @@ mod tests {
     use super::*;
     use crate::known::own::{JobsView, Phase};
     use crate::testing::{A, B, C, ME, Scene, heartbeat, job, run_of, shard_lease};
-    use crate::{Config, Heartbeat, Output, Plan, Role};
+    use crate::{Config, Heartbeat, Output, Role, RunPlan};
 
     const READER: ShardId = ShardId(2);
 
     /// ME owns a shard that reads one of A's and one of B's.
     fn reader() -> (Scene, FlowControl) {
         let config = Config { window: 32, retry_ms: 500, ..Config::default() };
-        let mut scene = Scene::with(Role::Worker, Plan::example(&[2, 1], 100, 10), config);
+        let mut scene = Scene::with(Role::Worker, RunPlan::example(&[2, 1], 100, 10), config);
         scene.meet_all(&[A, B, C]);
         let leases = [(0, A), (1, B), (2, ME)];
         scene.lease(&leases.map(|(shard, owner)| shard_lease(shard, 1, owner, 0)));
@@ -251,7 +251,7 @@ mod tests {
 
     #[test]
     fn nobody_is_asked_for_a_shard_without_an_owner_or_holder() {
-        let mut scene = Scene::new(Plan::example(&[1, 1], 100, 10));
+        let mut scene = Scene::new(RunPlan::example(&[1, 1], 100, 10));
         scene.lease(&[shard_lease(1, 1, ME, 0)]);
         FlowControl::default().request(ShardId(1), 0, &scene.known, &mut scene.out);
         assert_eq!(requests(&scene.outputs()), []);

@@ -67,7 +67,7 @@ impl Jobs {
         }
     }
 
-    pub(crate) fn queue_short_steps(&mut self, plan: &crate::Plan) {
+    pub(crate) fn queue_short_steps(&mut self, plan: &crate::RunPlan) {
         self.trainer.queue_short_steps(plan);
     }
 

@@ -8,7 +8,7 @@ mod shard;
 
 use super::*;
 use crate::testing::{Scene, answer};
-use crate::{Config, Input, Output, Plan, Role, ShardId};
+use crate::{Config, Input, Output, Role, RunPlan, ShardId};
 
 /// The jobs and their scene, which learns the trainer's results at once.
 struct Bench {
@@ -18,11 +18,11 @@ struct Bench {
 }
 
 impl Bench {
-    fn new(plan: Plan) -> Self {
+    fn new(plan: RunPlan) -> Self {
         Self::with(plan, Config::default())
     }
 
-    fn with(plan: Plan, config: Config) -> Self {
+    fn with(plan: RunPlan, config: Config) -> Self {
         let scene = Scene::with(Role::Worker, plan, config);
         Self { scene, jobs: Jobs::default(), signals: Vec::new() }
     }

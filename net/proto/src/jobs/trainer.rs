@@ -4,7 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::Plan;
+use crate::RunPlan;
 use crate::outbox::Outbox;
 use crate::{Hash, MAX_TRAIN_IN_FLIGHT};
 
@@ -28,7 +28,7 @@ impl InTrainer {
         self.steps.len() < MAX_TRAIN_IN_FLIGHT.max(self.queued)
     }
 
-    pub(super) fn queue_short_steps(&mut self, plan: &Plan) {
+    pub(super) fn queue_short_steps(&mut self, plan: &RunPlan) {
         let longest = plan.shards().map(|shard| plan.cost(shard)).max().unwrap_or(1);
         self.queued =
             if plan.is_by_chapter() { (QUEUED_WORK / longest).min(MAX_QUEUED) as usize } else { 0 };

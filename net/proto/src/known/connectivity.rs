@@ -155,7 +155,7 @@ impl Known {
 mod tests {
     use super::*;
     use crate::testing::*;
-    use crate::{Heartbeat, Plan, Role};
+    use crate::{Heartbeat, Role, RunPlan};
 
     const S0: ShardId = ShardId(0);
 
@@ -302,7 +302,7 @@ mod tests {
 
     #[test]
     fn a_table_counts_where_its_readers_reach_a_holder() {
-        let plan = Plan { feedback: true, ..Plan::example(&[2, 1, 1], 40, 10) };
+        let plan = RunPlan { feedback: true, ..RunPlan::example(&[2, 1, 1], 40, 10) };
         let mut scene = Scene::new(plan);
         scene.lease(&[shard_lease(1, 1, B, 0), shard_lease(2, 1, C, 0)]);
         scene.meet_all(&[A, B]);

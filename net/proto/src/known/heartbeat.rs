@@ -136,7 +136,7 @@ mod tests {
     use super::*;
     use crate::known::own::ScoringView;
     use crate::testing::*;
-    use crate::{Config, Plan, Role, Score, ShardId};
+    use crate::{Config, Role, RunPlan, Score, ShardId};
 
     fn progress_of(scene: &Scene, shard: u16) -> u64 {
         scene.known.position(ShardId(shard))
@@ -167,7 +167,7 @@ mod tests {
 
     #[test]
     fn a_heartbeat_stays_small() {
-        let mut scene = Scene::new(Plan { epoch_steps: 1, ..chain(2, 40, 10) });
+        let mut scene = Scene::new(RunPlan { epoch_steps: 1, ..chain(2, 40, 10) });
         scene.keep(&(0..9).map(|at| run_of(0, 4 * at, 4 * at + 2)).collect::<Vec<_>>());
         for epoch in 1..=20 {
             scene.known.learn_score(score(epoch), &mut scene.out);

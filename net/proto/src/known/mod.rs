@@ -21,7 +21,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::known::trust::corrections::Corrections;
 use crate::outbox::Outbox;
-use crate::{Config, Lease, NodeId, Notice, Plan, Role, Score, ShardId, Task, Time};
+use crate::{Config, Lease, NodeId, Notice, Role, RunPlan, Score, ShardId, Task, Time};
 use changes::Changes;
 use checkpoints::Checkpoints;
 use connectivity::Connectivity;
@@ -38,7 +38,7 @@ const AWAY_MS: u64 = 30_000;
 pub(crate) struct Known {
     me: NodeId,
     role: Role,
-    plan: Plan,
+    plan: RunPlan,
     config: Config,
     started: Time,
     /// The time of the input being handled.
@@ -74,7 +74,7 @@ pub(crate) struct Known {
 pub(crate) type Version = [u64; 5];
 
 impl Known {
-    pub(crate) fn new(me: NodeId, role: Role, plan: Plan, config: Config, now: Time) -> Self {
+    pub(crate) fn new(me: NodeId, role: Role, plan: RunPlan, config: Config, now: Time) -> Self {
         Self {
             me,
             role,
@@ -111,7 +111,7 @@ impl Known {
         self.role
     }
 
-    pub(crate) fn plan(&self) -> &Plan {
+    pub(crate) fn plan(&self) -> &RunPlan {
         &self.plan
     }
 

@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::{NodeId, Plan, ShardId, Span};
+use crate::{NodeId, RunPlan, ShardId, Span};
 
 pub(super) const MAX_CELLS: usize = 65_536;
 
@@ -40,7 +40,7 @@ impl Provenance {
     }
 
     /// Adds another peer's record, clipped to the run.
-    pub(crate) fn learn_span(&mut self, span: Span, plan: &Plan) {
+    pub(crate) fn learn_span(&mut self, span: Span, plan: &RunPlan) {
         let parts = plan.recorded_parts();
         let last = span.last.min(plan.chapters().saturating_mul(parts).saturating_sub(1));
         // An export names only the model's shards.
@@ -137,7 +137,7 @@ mod tests {
 
     #[test]
     fn a_record_from_others_is_cut_to_the_cells_of_the_run() {
-        let plan = Plan::example(&[1, 1], 45, 10);
+        let plan = RunPlan::example(&[1, 1], 45, 10);
         let by = NodeId([1; 32]);
         let mut provenance = Provenance::default();
         let span = |shard, first, last| Span { shard: ShardId(shard), first, last, by };
@@ -151,7 +151,7 @@ mod tests {
 
     #[test]
     fn the_record_is_bounded() {
-        let plan = Plan::example(&[1, 1], u64::MAX, 1);
+        let plan = RunPlan::example(&[1, 1], u64::MAX, 1);
         let by = NodeId([1; 32]);
         let mut provenance = Provenance::default();
         for shard in 0..2 {

@@ -244,7 +244,7 @@ impl Known {
             let is_table = feedback == Some(shard);
             if is_table { step >= *tables_from } else { is_unscored(step) || begins(shard, step) }
         };
-        let over = (history / plan.chapter_steps.max(1)) as usize;
+        let over = plan.chapter_of(history) as usize;
         let open = if plan.is_by_chapter() { plan.shard_count() + 1 + over } else { 0 };
         let most = |shard| {
             let by_default = open.max(MAX_CHECKPOINTS_PER_SHARD);

@@ -143,7 +143,7 @@ mod tests {
 
     #[test]
     fn a_shard_is_unfed_without_a_batch_of_each_input_or_without_its_table() {
-        let mut scene = Scene::new(with_feedback(crate::Plan::example(&[2, 1, 1], 60, 10)));
+        let mut scene = Scene::new(with_feedback(crate::RunPlan::example(&[2, 1, 1], 60, 10)));
         let reader = ShardId(2);
         scene.keep(&[run_of(0, 0, 9)]);
         assert!(scene.known.is_unfed(reader, 3));

@@ -62,7 +62,7 @@ mod tests {
     use super::*;
     use crate::outbox::Effect;
     use crate::testing::{A, Scene, chain, checkpoint, score, with_feedback};
-    use crate::{Checkpoint, Config, Output, Plan};
+    use crate::{Checkpoint, Config, Output, RunPlan};
 
     /// Runs the duty, and returns the model if it is reported.
     fn told(scene: &mut Scene, completion: &mut Completion) -> Option<Vec<Checkpoint>> {
@@ -80,8 +80,8 @@ mod tests {
         model
     }
 
-    fn plan() -> Plan {
-        Plan { epoch_steps: 10, ..chain(2, 20, 10) }
+    fn plan() -> RunPlan {
+        RunPlan { epoch_steps: 10, ..chain(2, 20, 10) }
     }
 
     #[test]

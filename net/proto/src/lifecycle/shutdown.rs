@@ -58,12 +58,12 @@ mod tests {
     use crate::testing::{
         A, B, Scene, chain, checkpoint, heartbeat, job, run_of, shard_lease, with_feedback,
     };
-    use crate::{Config, Heartbeat, Plan, ShardId};
+    use crate::{Config, Heartbeat, RunPlan, ShardId};
 
     const LINGER_MS: u64 = 15_000;
 
     /// ME is asked to go, and A is here.
-    fn leaves(plan: Plan) -> Scene {
+    fn leaves(plan: RunPlan) -> Scene {
         let mut scene = Scene::with(Role::Worker, plan, config());
         scene.meet_all(&[A]);
         scene.known.leave();
@@ -118,7 +118,7 @@ mod tests {
 
     #[test]
     fn all_readers_have_their_batches_first() {
-        let mut scene = leaves(Plan::example(&[1, 2], 20, 10));
+        let mut scene = leaves(RunPlan::example(&[1, 2], 20, 10));
         scene.lease(&[shard_lease(1, 1, A, 0), shard_lease(2, 1, A, 0)]);
         scene.keep(&[run_of(0, 0, 2), run_of(0, 3, 6)]);
         let a_is_at = |scene: &mut Scene, done: [u64; 2]| {

@@ -16,7 +16,7 @@ use super::candidates::{Candidate, Candidates};
 use crate::known::Known;
 use crate::outbox::{Outbox, Signal};
 use crate::turn::Turns;
-use crate::{Lease, Message, NodeId, Plan, Task};
+use crate::{Lease, Message, NodeId, RunPlan, Task};
 
 #[derive(Debug, Default)]
 pub(crate) struct BranchClaims {
@@ -120,7 +120,7 @@ fn in_round(known: &Known, roster: &BTreeSet<NodeId>, takeable: &[Task]) -> Vec<
 }
 
 /// The previous branch, which may be in the previous chapter.
-fn branch_before(plan: &Plan, task: Task) -> Option<Task> {
+fn branch_before(plan: &RunPlan, task: Task) -> Option<Task> {
     match task {
         Task::Branch { chapter, branch: 0 } => {
             let chapter = chapter.checked_sub(1)?;

@@ -105,7 +105,7 @@ fn worst(pairs: &[(NodeId, NodeId)], candidates: &[Candidate]) -> Option<NodeId>
 mod tests {
     use super::*;
     use crate::testing::{A, B, C, ME, SPEED, Scene, by_chapter, chain, heartbeat, shard_lease};
-    use crate::{Heartbeat, Plan, Role};
+    use crate::{Heartbeat, Role, RunPlan};
 
     /// The candidates with their speeds, and whether this peer is sidelined.
     fn found(scene: &Scene) -> (Vec<(NodeId, u64)>, bool) {
@@ -199,7 +199,7 @@ mod tests {
 
     #[test]
     fn the_sequential_owner_stays_or_else_the_fastest_is_chosen() {
-        let plan = Plan { placement: Placement::Sequential, ..chain(3, 40, 10) };
+        let plan = RunPlan { placement: Placement::Sequential, ..chain(3, 40, 10) };
         let mut scene = Scene::new(plan);
         assert_eq!(candidate_ids(&scene), [ME]);
         scene.meet(A, Heartbeat { speed: 2 * SPEED, ..heartbeat() });

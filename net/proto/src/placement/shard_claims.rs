@@ -106,7 +106,7 @@ mod tests {
     use super::*;
     use crate::placement::assignment::Assignment;
     use crate::testing::*;
-    use crate::{Config, Heartbeat, Output, Plan, Role};
+    use crate::{Config, Heartbeat, Output, Role, RunPlan};
 
     /// The leases claimed now, as announced.
     fn claims(claiming: &mut ShardClaims, scene: &mut Scene) -> Vec<Lease> {
@@ -287,7 +287,7 @@ mod tests {
 
     #[test]
     fn the_shard_of_an_unreachable_owner_is_vacant_without_its_batches() {
-        let mut scene = Scene::new(Plan::example(&[1, 1], 40, 10));
+        let mut scene = Scene::new(RunPlan::example(&[1, 1], 40, 10));
         let says = |done| Heartbeat {
             progress: vec![(ShardId(0), done)],
             batches: vec![run_of(0, 0, 40)],

@@ -47,8 +47,9 @@ fn needed_tables(known: &Known, feedback: ShardId, copies: usize) -> u64 {
         |step: &u64| known.table(*step).is_some_and(|table| table.holders.len() >= copies);
     match known.tables_needed().find(|step| !is_stable(step)) {
         None => known.plan().steps,
-        Some(step) => step
-            .saturating_sub(known.plan().chapter_steps)
+        Some(step) => known
+            .plan()
+            .chapter_start(known.plan().chapter_ending(step))
             .min(known.start(feedback))
             .min(known.need(feedback)),
     }

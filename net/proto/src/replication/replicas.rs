@@ -157,11 +157,11 @@ mod tests {
         A, B, C, ME, Scene, branch_lease, by_chapter, chain, chapter_lease, checkpoint, heartbeat,
         merged, with_feedback,
     };
-    use crate::{Config, Heartbeat, Plan, Time};
+    use crate::{Config, Heartbeat, RunPlan, Time};
 
     /// The knowledge of one of four workers: A holds a checkpoint of each of many shards.
     fn one_of_four(me: NodeId, config: Config) -> Known {
-        let plan = Plan::example(&[40], 100, 10);
+        let plan = RunPlan::example(&[40], 100, 10);
         let mut known = Known::new(me, Role::Worker, plan, config, Time(0));
         let mut out = Outbox::new(me);
         for other in [A, B, C, ME].into_iter().filter(|id| *id != me) {
@@ -225,7 +225,7 @@ mod tests {
 
     #[test]
     fn shards_that_could_lose_most_are_copied_first() {
-        let mut scene = Scene::new(Plan::example(&[3], 100, 10));
+        let mut scene = Scene::new(RunPlan::example(&[3], 100, 10));
         scene.meet_all(&[A, B]);
         scene.hold([checkpoint(1, 10)]);
         scene.learn(B, [checkpoint(1, 10)]);
@@ -240,7 +240,7 @@ mod tests {
 
     #[test]
     fn the_peer_that_will_score_an_epoch_is_the_first_to_copy_it() {
-        let plan = Plan { epoch_steps: 20, ..Plan::example(&[8], 100, 10) };
+        let plan = RunPlan { epoch_steps: 20, ..RunPlan::example(&[8], 100, 10) };
         let config = Config { replicas: 1, ..Config::default() };
         let mut scene = Scene::with(Role::Worker, plan, config);
         // Nobody has shards, so the fastest one scores.
@@ -261,7 +261,7 @@ mod tests {
 
     #[test]
     fn the_owner_of_the_next_chapter_needs_no_other_peer_to_hold_a_copy() {
-        let plan = by_chapter(Plan::example(&[8], 40, 10));
+        let plan = by_chapter(RunPlan::example(&[8], 40, 10));
         let config = Config { replicas: 1, ..Config::default() };
         let mut scene = Scene::with(Role::Worker, plan.clone(), config);
         scene.meet_all(&[A, B]);
@@ -276,7 +276,7 @@ mod tests {
 
     #[test]
     fn the_owners_of_two_branches_count_as_two_copies() {
-        let plan = merged(Plan::example(&[8], 40, 10), 2);
+        let plan = merged(RunPlan::example(&[8], 40, 10), 2);
         let mut scene = Scene::new(plan.clone());
         scene.meet_all(&[A, B, C]);
         scene.learn(A, (0..8).map(|shard| checkpoint(shard, 10)));
@@ -301,7 +301,7 @@ mod tests {
     }
 
     /// A holds checkpoints of an open chapter; B cannot reach A, as it says.
-    fn cut(plan: Plan) -> Scene {
+    fn cut(plan: RunPlan) -> Scene {
         let mut scene = Scene::new(plan);
         scene.meet_all(&[A]);
         scene.learn(A, [checkpoint(0, 10), checkpoint(0, 20)]);
@@ -325,7 +325,7 @@ mod tests {
 
     #[test]
     fn only_peers_that_reach_the_holders_bridge_and_one_of_them_is_enough() {
-        let mut scene = cut(by_chapter(Plan::example(&[20], 40, 10)));
+        let mut scene = cut(by_chapter(RunPlan::example(&[20], 40, 10)));
         scene.learn(A, (1..20).map(|shard| checkpoint(shard, 20)));
         scene.update();
         let bridged = |scene: &Scene| {

@@ -197,12 +197,12 @@ impl Scorer {
 mod tests {
     use super::*;
     use crate::testing::{A, B, SPEED, Scene, chain, checkpoint, heartbeat, score};
-    use crate::{Checkpoint, Config, Heartbeat, Plan, Role};
+    use crate::{Checkpoint, Config, Heartbeat, Role, RunPlan};
 
     const SCORE_MS: u64 = 30_000;
 
-    fn plan() -> Plan {
-        Plan { epoch_steps: 10, ..chain(2, 100, 10) }
+    fn plan() -> RunPlan {
+        RunPlan { epoch_steps: 10, ..chain(2, 100, 10) }
     }
 
     /// ME is the fastest and A is here; nobody has shards.

@@ -69,10 +69,10 @@ mod tests {
         A, B, ME, SPEED, Scene, by_chapter, chain, chapter_lease, heartbeat, job, score,
         shard_lease,
     };
-    use crate::{Heartbeat, Plan};
+    use crate::{Heartbeat, RunPlan};
 
-    fn plan() -> Plan {
-        Plan { epoch_steps: 10, ..Plan::example(&[4], 100, 10) }
+    fn plan() -> RunPlan {
+        RunPlan { epoch_steps: 10, ..RunPlan::example(&[4], 100, 10) }
     }
 
     /// Of four shards, ME owns `me`, A owns `a`, and B the rest.
@@ -127,7 +127,7 @@ mod tests {
 
     #[test]
     fn the_peer_that_trained_the_chapter_has_nothing_to_fetch() {
-        let plan = by_chapter(Plan { epoch_steps: 10, ..chain(2, 100, 10) });
+        let plan = by_chapter(RunPlan { epoch_steps: 10, ..chain(2, 100, 10) });
         let mut scene = Scene::new(plan.clone());
         scene.meet_all(&[A, B]);
         let chapters = [chapter_lease(&plan, 0, 1, B), chapter_lease(&plan, 1, 1, B)];
@@ -139,7 +139,7 @@ mod tests {
 
     #[test]
     fn a_finished_scorer_is_free_at_once() {
-        let plan = by_chapter(Plan { epoch_steps: 10, ..chain(2, 100, 10) });
+        let plan = by_chapter(RunPlan { epoch_steps: 10, ..chain(2, 100, 10) });
         let mut scene = Scene::new(plan.clone());
         scene.meet_all(&[A]);
         scene.lease(&[chapter_lease(&plan, 1, 1, B)]);

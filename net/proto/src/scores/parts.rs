@@ -6,12 +6,12 @@
 
 use super::order::own_place;
 use crate::known::Known;
-use crate::{Plan, Score};
+use crate::{RunPlan, Score};
 
 /// The parts of the last score. Two, three, four and six peers get equal shares.
 pub const SCORE_PARTS: u64 = 12;
 
-impl Plan {
+impl RunPlan {
     /// The part of the last score that `epoch` stands for, from 0; `None` for an ordinary epoch.
     /// See [`State::share_last_score`](crate::State::share_last_score).
     pub fn score_part(&self, epoch: u64) -> Option<u64> {

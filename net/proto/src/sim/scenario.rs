@@ -164,7 +164,7 @@ impl Scenario {
 
     /// The time for which one job, a scoring, can occupy the slowest worker's trainer, ms.
     pub(crate) fn longest_job_ms(&self) -> u64 {
-        2 * Costs::rough(&self.plan).evaluate / self.slowest()
+        2 * Costs::rough(&self.plan.clone().into()).evaluate / self.slowest()
     }
 
     /// The virtual time within which a run without faults must be complete, ms, counted from the

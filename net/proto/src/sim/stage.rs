@@ -9,7 +9,7 @@ use crate::sim::machine::fleet::Fleet;
 use crate::sim::rng::Rng;
 use crate::sim::scenario::Scenario;
 use crate::sim::trace::Trace;
-use crate::{Hash, Input};
+use crate::{Hash, Input, RunPlan};
 
 #[derive(Debug)]
 pub(crate) struct Stage {
@@ -24,9 +24,9 @@ pub(crate) struct Stage {
 }
 
 impl Stage {
-    pub(crate) fn new(scenario: Scenario, trace: Option<usize>) -> Self {
+    pub(crate) fn new(scenario: Scenario, plan: RunPlan, trace: Option<usize>) -> Self {
         Self {
-            facts: Facts::of(&scenario),
+            facts: Facts::of(&scenario, plan),
             events: Events::default(),
             nodes: Fleet::default(),
             rng: Rng::new(scenario.seed, "world"),

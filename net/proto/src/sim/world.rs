@@ -4,7 +4,6 @@
 //! checked after every event. A predicted run is the same without the checks; it ends when the first
 //! node has the model.
 
-use crate::Input;
 use crate::sim::checks::{final_checks, findings};
 use crate::sim::clock::Moment;
 use crate::sim::events::Event;
@@ -18,6 +17,7 @@ use crate::sim::network::cables::Cause;
 use crate::sim::report::{Failure, Report};
 use crate::sim::scenario::Scenario;
 use crate::sim::schedule::Schedule;
+use crate::{Input, RunPlan};
 
 /// The time within which all faults must have happened, ms.
 const FAULTS_MS: u64 = 600_000;
@@ -45,13 +45,19 @@ impl World {
     /// The world of `scenario`, before anything happened; with `trace`, it writes down what
     /// happens and keeps that many lines.
     pub fn new(scenario: Scenario, trace: Option<usize>) -> Self {
+        let plan = scenario.plan.clone().into();
+        Self::with_plan(scenario, plan, trace)
+    }
+
+    /// The same, with `plan` in place of the scenario's.
+    pub fn with_plan(scenario: Scenario, plan: RunPlan, trace: Option<usize>) -> Self {
         Self {
             schedule: Schedule::new(&scenario.schedule),
-            progress: Progress::new(&scenario.plan),
+            progress: Progress::new(&plan),
             started: Moment::default(),
             crashes: 0,
-            steps: scenario.plan.shards().map(|shard| scenario.plan.end(shard)).sum(),
-            shells: Shells::new(scenario, trace),
+            steps: plan.shards().map(|shard| plan.end(shard)).sum(),
+            shells: Shells::new(Scenario { plan: plan.uniform(), ..scenario }, plan, trace),
         }
     }
 
@@ -85,7 +91,7 @@ impl World {
     fn report(self, done_ms: u64) -> Report {
         let Self { shells, steps, .. } = self;
         let stage = &shells.stage;
-        let plan = &stage.scenario.plan;
+        let plan = &stage.facts.plan;
         let made = stage.facts.made.as_ref();
         Report {
             model: model_hash(&final_checks::model(stage).unwrap_or_default()),
@@ -214,7 +220,7 @@ impl World {
         let (progress, inputs) = self.shells.job_done(node)?;
         if let Some(shard) = progress {
             let Shells { stage, transport, .. } = &self.shells;
-            let work = stage.scenario.plan.cost(shard);
+            let work = stage.facts.plan.cost(shard);
             self.progress.add(work, stage.now(), transport.traffic().bytes());
             self.arm();
         }

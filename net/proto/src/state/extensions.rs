@@ -5,7 +5,7 @@ use crate::{Hash, NodeId};
 
 impl State {
     /// From now on [`Output::Evaluate`](crate::Output::Evaluate) may ask for a part of the last score
-    /// ([`Plan::score_part`](crate::Plan::score_part)). All peers must have the same test samples.
+    /// ([`RunPlan::score_part`](crate::RunPlan::score_part)). All peers must have the same test samples.
     pub fn share_last_score(&mut self) {
         self.known.share_last_score();
     }

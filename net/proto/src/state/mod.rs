@@ -20,7 +20,7 @@ use crate::replication::checkpoint_eviction;
 use crate::replication::fetches::Fetcher;
 use crate::scores::Scorer;
 use crate::timers::Timers;
-use crate::{Config, Input, Message, NodeId, Output, Plan, Role, Snapshot, Time};
+use crate::{Config, Input, Message, NodeId, Output, Plan, Role, RunPlan, Snapshot, Time};
 
 /// One peer's view of a run, and its share in it.
 #[derive(Debug)]
@@ -42,8 +42,13 @@ pub struct State {
 }
 
 impl State {
+    /// As [`State::with_plan`], for a [`Plan`].
+    pub fn new(me: NodeId, role: Role, plan: Plan, config: Config, now: Time) -> Self {
+        Self::with_plan(me, role, plan.into(), config, now)
+    }
+
     /// A peer that has just started, at `now`.
-    pub fn new(me: NodeId, role: Role, plan: Plan, mut config: Config, now: Time) -> Self {
+    pub fn with_plan(me: NodeId, role: Role, plan: RunPlan, mut config: Config, now: Time) -> Self {
         if plan.refreshed {
             // The next chapter is trained while the previous one is being read.
             config.window = config.window.max(plan.chapter_steps.saturating_mul(2));

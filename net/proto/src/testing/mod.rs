@@ -9,7 +9,7 @@ use crate::known::own::{BatchesView, JobStatus, JobsView, Phase};
 use crate::outbox::{Outbox, Signal};
 use crate::{
     BatchRun, BlobRef, Change, Checkpoint, Config, Hash, Heartbeat, Input, Lease, NodeId, Notice,
-    Output, Placement, Plan, Role, Score, ShardId, Task, Term, Time,
+    Output, Placement, Role, RunPlan, Score, ShardId, Task, Term, Time,
 };
 
 pub(crate) const ME: NodeId = NodeId([1; 32]);
@@ -24,40 +24,40 @@ pub(crate) const SETTLED: u64 = 10_000;
 pub(crate) const SPEED: u64 = 10;
 
 /// A stack of layers with one shard each.
-pub(crate) fn chain(layers: usize, steps: u64, chapter_steps: u64) -> Plan {
-    Plan::example(&vec![1; layers], steps, chapter_steps)
+pub(crate) fn chain(layers: usize, steps: u64, chapter_steps: u64) -> RunPlan {
+    RunPlan::example(&vec![1; layers], steps, chapter_steps)
 }
 
 /// The same run where peers own chapters.
-pub(crate) fn by_chapter(plan: Plan) -> Plan {
-    Plan { placement: Placement::AllLayers, ..plan }
+pub(crate) fn by_chapter(plan: RunPlan) -> RunPlan {
+    RunPlan { placement: Placement::AllLayers, ..plan }
 }
 
 /// The same run with merged branches.
-pub(crate) fn merged(plan: Plan, branches: u16) -> Plan {
-    Plan { branches, merged: true, ..by_chapter(plan) }
+pub(crate) fn merged(plan: RunPlan, branches: u16) -> RunPlan {
+    RunPlan { branches, merged: true, ..by_chapter(plan) }
 }
 
 /// The same run where each peer trains on data of its own.
-pub(crate) fn private(plan: Plan) -> Plan {
-    Plan { placement: Placement::Federated, ..plan }
+pub(crate) fn private(plan: RunPlan) -> RunPlan {
+    RunPlan { placement: Placement::Federated, ..plan }
 }
 
 /// The same run with the topmost layer as the feedback shard.
-pub(crate) fn with_feedback(plan: Plan) -> Plan {
-    Plan { feedback: true, ..plan }
+pub(crate) fn with_feedback(plan: RunPlan) -> RunPlan {
+    RunPlan { feedback: true, ..plan }
 }
 
 pub(crate) fn shard_lease(shard: u16, term: u64, owner: NodeId, from: u64) -> Lease {
     Lease { task: Task::Shard(ShardId(shard)), term: Term(term), owner, from }
 }
 
-pub(crate) fn chapter_lease(plan: &Plan, chapter: u64, term: u64, owner: NodeId) -> Lease {
+pub(crate) fn chapter_lease(plan: &RunPlan, chapter: u64, term: u64, owner: NodeId) -> Lease {
     let from = plan.chapter_start(chapter);
     Lease { task: Task::chapter(chapter), term: Term(term), owner, from }
 }
 
-pub(crate) fn branch_lease(plan: &Plan, task: (u64, u16), term: u64, owner: NodeId) -> Lease {
+pub(crate) fn branch_lease(plan: &RunPlan, task: (u64, u16), term: u64, owner: NodeId) -> Lease {
     let (chapter, branch) = task;
     Lease { task: Task::Branch { chapter, branch }, ..chapter_lease(plan, chapter, term, owner) }
 }
@@ -140,11 +140,11 @@ pub(crate) struct Scene {
 
 impl Scene {
     /// ME, a lone worker of known speed that has finished listening.
-    pub(crate) fn new(plan: Plan) -> Self {
+    pub(crate) fn new(plan: RunPlan) -> Self {
         Self::with(Role::Worker, plan, Config::default())
     }
 
-    pub(crate) fn with(role: Role, plan: Plan, config: Config) -> Self {
+    pub(crate) fn with(role: Role, plan: RunPlan, config: Config) -> Self {
         let mut known = Known::new(ME, role, plan, config, Time(0));
         known.set_speed(SPEED);
         let mut scene = Self { known, out: Outbox::new(ME), beats: 0 };

@@ -98,7 +98,7 @@ impl RunNotes {
 
     /// Says at the end if a federated run was complete without this machine's data.
     pub(crate) fn watch_private_data(&mut self, spec: &Spec) {
-        self.has_unused_data = spec.plan().is_private();
+        self.has_unused_data = spec.run_plan().is_private();
     }
 
     fn begin_verdict(&mut self) {

@@ -19,7 +19,7 @@ const MAX_AUDITORS = 1024;
 export function fresh() {
   return {
     run: '', name: '', data: '', layers: '', classes: [],
-    places: [], steps: 0, chapterSteps: 0, chapters: 0, branches: 1,
+    places: [], steps: 0, chapterSteps: 0, shortEnds: [], chapters: 0, branches: 1,
     at: 0, phase: 'waiting', progress: [], speed: 0, pace: unmeasured(), fetching: null,
     machines: [], numbers: new Map(), names: new Map(), // names: of the nodes that write this log
     owners: [], // of each shard, where machines own shards
@@ -94,6 +94,22 @@ function mergeRestarts(state) {
   }
 }
 
+/** The chapter that a step is in. */
+export function chapterOf(state, step) {
+  return Math.floor(step / state.chapterSteps) + state.shortEnds.filter((end) => end <= step).length;
+}
+
+function makeGrid(state) {
+  const shards = state.places.length;
+  const chapters = Math.ceil(state.steps / Math.max(1, state.chapterSteps)) + state.shortEnds.length;
+  state.chapters = Math.min(chapters, Math.floor(MAX_CELLS / Math.max(1, shards)));
+  state.branches = 1;
+  state.front = state.places.map(() => 0);
+  state.taken = new Uint16Array(state.chapters);
+  state.cells = new Uint16Array(state.chapters * shards);
+  state.losses = new Float32Array(state.chapters * shards).fill(NaN);
+}
+
 /** Grows the tables to this many branches per chapter. */
 function widen(state, branches) {
   const spread = (old) => {
@@ -161,19 +177,19 @@ const HANDLERS = {
       if (state.phase === 'stopped') state.phase = 'waiting';
       return;
     }
-    const chapters = Math.ceil(event.steps / Math.max(1, event.chapter_steps));
-    const most = Math.floor(MAX_CELLS / Math.max(1, event.shards.length));
     state.run = event.run;
     state.places = event.shards;
     state.steps = event.steps;
     state.chapterSteps = event.chapter_steps;
-    state.chapters = Math.min(chapters, most);
     state.progress = event.shards.map(() => 0);
-    state.front = event.shards.map(() => 0);
     state.owners = event.shards.map(() => 0);
-    state.taken = new Uint16Array(state.chapters);
-    state.cells = new Uint16Array(state.chapters * event.shards.length);
-    state.losses = new Float32Array(state.chapters * event.shards.length).fill(NaN);
+    makeGrid(state);
+  },
+  'short-chapters'(state, event) {
+    // A resumed run says it again.
+    if (state.shortEnds.length) return;
+    state.shortEnds = event.ends;
+    makeGrid(state);
   },
   peer(state, event) {
     // If a merged process reappears, it was another machine with the same name.
@@ -211,7 +227,7 @@ const HANDLERS = {
     if (state.phase === 'waiting' && event.shards.some((steps) => steps > 0)) state.phase = 'training';
     // Chapters from before the log have no events. The latest chapter's event may still arrive.
     event.shards.slice(0, state.places.length).forEach((steps, shard) => {
-      const passed = Math.min(state.chapters, Math.floor(steps / state.chapterSteps) - 1);
+      const passed = Math.min(state.chapters, chapterOf(state, steps) - 1);
       while (state.front[shard] < passed) finish(state, shard, state.front[shard], UNKNOWN);
     });
   },

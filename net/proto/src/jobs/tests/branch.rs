@@ -8,7 +8,7 @@ use crate::testing::{
 use crate::{Change, Checkpoint};
 
 /// ME owns these chapters of a run.
-fn owner(plan: Plan, chapters: &[u64]) -> Bench {
+fn owner(plan: RunPlan, chapters: &[u64]) -> Bench {
     let mut bench = Bench::new(plan.clone());
     bench.scene.meet_all(&[A, B]);
     for &chapter in chapters {
@@ -33,7 +33,7 @@ fn steps(shards: &[u16], from: u64, until: u64) -> Vec<(u16, u64)> {
 
 #[test]
 fn a_branch_trains_each_shard_in_turn_on_its_own_batches() {
-    let mut bench = owner(by_chapter(Plan::example(&[2, 1], 8, 4)), &[0]);
+    let mut bench = owner(by_chapter(RunPlan::example(&[2, 1], 8, 4)), &[0]);
     let wanted = bench.run();
     assert_eq!(loads(&wanted), [(0, 0), (1, 0), (2, 0)]);
     assert_eq!(trains(&wanted), steps(&[0, 1, 2], 0, 4));
@@ -49,7 +49,7 @@ fn a_branch_trains_each_shard_in_turn_on_its_own_batches() {
 
 #[test]
 fn a_batch_stays_until_its_last_reader_has_read_it() {
-    let mut bench = owner(by_chapter(Plan::example(&[1, 2], 4, 4)), &[0]);
+    let mut bench = owner(by_chapter(RunPlan::example(&[1, 2], 4, 4)), &[0]);
     let wanted = bench.run();
     let place = |sought: &Output| wanted.iter().position(|output| output == sought);
     let reads =
@@ -123,7 +123,7 @@ fn a_peer_that_leaves_gives_its_chapters_up() {
 
 #[test]
 fn a_federated_branch_continues_from_the_winning_checkpoint() {
-    let plan = Plan { refreshed: true, ..private(chain(2, 4, 4)) };
+    let plan = RunPlan { refreshed: true, ..private(chain(2, 4, 4)) };
     for (by, accepted) in [(NodeId([0; 32]), true), (NodeId([9; 32]), false)] {
         let mut bench = owner(plan.clone(), &[0]);
         bench.settle();
@@ -145,7 +145,7 @@ fn a_federated_branch_continues_from_the_winning_checkpoint() {
 
 #[test]
 fn a_restarted_branch_only_refreshes_trained_shards() {
-    let plan = Plan { refreshed: true, ..by_chapter(chain(2, 4, 4)) };
+    let plan = RunPlan { refreshed: true, ..by_chapter(chain(2, 4, 4)) };
     let mut bench = owner(plan, &[0]);
     bench.scene.hold([checkpoint(0, 4)]);
     let wanted = bench.run();
@@ -158,7 +158,7 @@ fn a_restarted_branch_only_refreshes_trained_shards() {
 
 #[test]
 fn a_chapter_is_trained_and_then_handed_on_to_the_next_shard() {
-    let plan = Plan { refreshed: true, ..by_chapter(chain(2, 4, 4)) };
+    let plan = RunPlan { refreshed: true, ..by_chapter(chain(2, 4, 4)) };
     let wanted = owner(plan, &[0]).run();
     assert_eq!(trains(&wanted), steps(&[0, 1], 0, 4));
     assert_eq!(refreshes(&wanted), steps(&[0], 0, 4), "nobody reads the top");
@@ -372,7 +372,7 @@ fn the_changes_that_this_peer_lacks_for_merging_are_to_be_fetched() {
 #[test]
 fn a_later_branch_keeps_its_shard_unless_it_waits_for_a_table() {
     for (feedback, gives_way) in [(false, false), (true, true)] {
-        let plan = Plan { feedback, ..merged(chain(2, 8, 4), 2) };
+        let plan = RunPlan { feedback, ..merged(chain(2, 8, 4), 2) };
         let mut bench = Bench::new(plan.clone());
         bench.lease(&[branch_lease(&plan, (1, 0), 1, ME)]);
         bench.scene.hold([checkpoint(0, 4)]);

@@ -4,7 +4,7 @@ use super::*;
 use crate::testing::{A, ME, batch_blob, chain, checkpoint, shard_lease, with_feedback};
 
 /// ME owns the lowest of three shards, at step 4, where the table after 2 steps is due; A the others.
-fn lowest(plan: Plan) -> Bench {
+fn lowest(plan: RunPlan) -> Bench {
     let mut bench = Bench::new(plan);
     bench.scene.meet_all(&[A]);
     let owners = [(0, ME), (1, A), (2, A)];
@@ -16,7 +16,7 @@ fn lowest(plan: Plan) -> Bench {
     bench
 }
 
-fn plan() -> Plan {
+fn plan() -> RunPlan {
     with_feedback(chain(3, 20, 2))
 }
 
@@ -74,7 +74,7 @@ fn an_invalid_table_is_rejected_without_blame() {
 #[test]
 fn a_chapter_whose_table_is_lost_before_it_is_handed_on_is_trained_again() {
     for (refreshed, again) in [(false, vec![]), (true, vec![(0, 4)])] {
-        let mut bench = lowest(Plan { refreshed, ..plan() });
+        let mut bench = lowest(RunPlan { refreshed, ..plan() });
         bench.scene.hold([checkpoint(2, 2)]);
         let steps = bench.settle();
         for input in steps.iter().filter_map(answer) {

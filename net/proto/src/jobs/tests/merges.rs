@@ -5,7 +5,7 @@ use crate::testing::{
     A, B, ME, Scene, all_changes, blob, branch_lease, by_chapter, chain, change, checkpoint,
     heartbeat, merged, other_checkpoint, private,
 };
-use crate::{Config, Plan};
+use crate::{Config, RunPlan};
 
 #[path = "means.rs"]
 mod means;
@@ -19,12 +19,12 @@ struct Bench {
 }
 
 impl Bench {
-    fn new(plan: Plan) -> Self {
+    fn new(plan: RunPlan) -> Self {
         Self::with(Role::Worker, plan)
     }
 
     /// A and B are here.
-    fn with(role: Role, plan: Plan) -> Self {
+    fn with(role: Role, plan: RunPlan) -> Self {
         let mut scene = Scene::with(role, plan, Config::default());
         scene.meet_all(&[A, B]);
         scene.drain();
@@ -94,7 +94,7 @@ impl Bench {
 }
 
 /// Four chapters of two shards, each cut into two branches.
-fn plan() -> Plan {
+fn plan() -> RunPlan {
     merged(chain(2, 40, 10), 2)
 }
 

@@ -4,7 +4,7 @@ use super::*;
 use crate::testing::{A, B, ME, batch_blob, chain, checkpoint, shard_lease};
 
 /// ME reads A's shard. Some batches are here, and the trainer has the first two steps.
-fn reader(plan: Plan, here: u64) -> Bench {
+fn reader(plan: RunPlan, here: u64) -> Bench {
     let mut bench = Bench::new(plan);
     bench.scene.meet_all(&[A, B]);
     bench.lease(&[shard_lease(0, 1, A, 0), shard_lease(1, 1, ME, 0)]);
@@ -99,7 +99,7 @@ fn a_checkpoint_that_is_lost_while_it_is_loaded_is_looked_for_again() {
 
 /// The same reader in a refreshed run of three layers, with chapters of two steps.
 fn refreshed_reader() -> Bench {
-    let mut bench = reader(Plan { refreshed: true, ..chain(3, 8, 2) }, 2);
+    let mut bench = reader(RunPlan { refreshed: true, ..chain(3, 8, 2) }, 2);
     for step in 0..2 {
         let batch = None;
         let checkpoint = (step == 1).then(|| (checkpoint(1, 2).blob, 0));
@@ -136,7 +136,7 @@ fn a_chapter_whose_batch_is_lost_before_it_is_handed_on_is_trained_again() {
     let mut bench = refreshed_reader();
     bench.say(Input::Lost { hash: batch_blob(0, 1).hash });
     assert_eq!(loads(&bench.settle()), [(1, 0)]);
-    let mut bench = reader(Plan { refreshed: true, ..chain(3, 8, 2) }, 2);
+    let mut bench = reader(RunPlan { refreshed: true, ..chain(3, 8, 2) }, 2);
     bench.say(Input::Lost { hash: batch_blob(0, 1).hash });
     bench.say(refused(1, 1, None));
     assert_eq!(loads(&bench.settle()), [], "it was not trained yet");

@@ -107,7 +107,7 @@ fn an_invalid_checkpoint_is_reported_and_sought_again() {
 
 #[test]
 fn a_reader_trains_once_all_that_it_reads_is_here() {
-    let mut bench = Bench::new(Plan::example(&[2, 1], 100, 10));
+    let mut bench = Bench::new(RunPlan::example(&[2, 1], 100, 10));
     bench.scene.meet_all(&[A]);
     bench.lease(&[0, 1, 2].map(|shard| shard_lease(shard, 1, if shard < 2 { A } else { ME }, 0)));
     bench.run();
@@ -150,7 +150,7 @@ fn a_batch_that_nobody_delivers_is_missing_again() {
 
 #[test]
 fn of_two_shards_the_one_further_behind_is_trained_and_the_lower_one_first() {
-    let mut bench = Bench::new(Plan::example(&[2], 100, 10));
+    let mut bench = Bench::new(RunPlan::example(&[2], 100, 10));
     bench.scene.hold([checkpoint(1, 10)]);
     bench.lease(&[shard_lease(0, 1, ME, 0), shard_lease(1, 1, ME, 0)]);
     let steps = trains(&bench.run());

@@ -2,10 +2,10 @@
 
 use super::{MAX_AHEAD, MAX_LISTED, MAX_REFUSED};
 use crate::testing::*;
-use crate::{BlobRef, Change, Config, Heartbeat, NodeId, Output, Plan, Role, ShardId, Task};
+use crate::{BlobRef, Change, Config, Heartbeat, NodeId, Output, Role, RunPlan, ShardId, Task};
 
 /// Four chapters of two shards, each cut into two branches.
-fn plan() -> Plan {
+fn plan() -> RunPlan {
     merged(chain(2, 40, 10), 2)
 }
 
@@ -291,7 +291,7 @@ fn a_branch_is_done_when_it_has_changed_every_shard_or_all_is_merged() {
 
 #[test]
 fn a_branch_is_done_without_the_feedback_shard_where_that_has_ended() {
-    let mut scene = Scene::new(Plan { feedback: true, ..merged(chain(3, 40, 10), 2) });
+    let mut scene = Scene::new(RunPlan { feedback: true, ..merged(chain(3, 40, 10), 2) });
     assert_eq!(scene.known.plan().end(ShardId(2)), 20);
     scene.learn_changes(A, [0, 1].map(|shard| change(2, shard, Some(0))));
     scene.learn_changes(A, [0, 1].map(|shard| change(1, shard, Some(0))));
@@ -301,7 +301,7 @@ fn a_branch_is_done_without_the_feedback_shard_where_that_has_ended() {
 
 #[test]
 fn nothing_but_a_merged_branch_is_ever_done() {
-    let unmerged = Scene::new(by_chapter(Plan::example(&[], 40, 10)));
+    let unmerged = Scene::new(by_chapter(RunPlan::example(&[], 40, 10)));
     assert!(!unmerged.known.is_done(Task::chapter(0)));
     assert!(!scene().known.is_done(Task::Shard(ShardId(0))));
 }

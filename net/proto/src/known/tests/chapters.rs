@@ -3,10 +3,10 @@
 use super::*;
 use crate::known::trust::stalls::{GRACE_MS, PATIENCE};
 use crate::testing::*;
-use crate::{Checkpoint, Heartbeat, Plan, Role};
+use crate::{Checkpoint, Heartbeat, Role, RunPlan};
 
 /// Four chapters of three shards.
-fn plan() -> Plan {
+fn plan() -> RunPlan {
     by_chapter(chain(3, 40, 10))
 }
 
@@ -16,7 +16,7 @@ fn chapters(chapters: &[u64]) -> Vec<Task> {
 }
 
 /// A peer that knows the checkpoints of all shards at these steps.
-fn at(plan: Plan, steps: &[u64]) -> Scene {
+fn at(plan: RunPlan, steps: &[u64]) -> Scene {
     let mut scene = Scene::new(plan);
     let shards: Vec<u16> = scene.known.plan().shards().map(|shard| shard.0).collect();
     let cells = steps.iter().flat_map(|&at| shards.iter().map(move |&shard| (shard, at)));
@@ -137,7 +137,7 @@ fn a_chapter_can_be_taken_when_its_first_checkpoint_exists_and_nobody_has_it() {
 
 #[test]
 fn a_chapter_that_its_first_shard_is_beyond_can_be_begun() {
-    let mut scene = at(by_chapter(Plan::example(&[2, 1], 40, 10)), &[]);
+    let mut scene = at(by_chapter(RunPlan::example(&[2, 1], 40, 10)), &[]);
     scene.learn(A, [checkpoint(0, 20), checkpoint(1, 10), checkpoint(2, 20)]);
     scene.update();
     assert_eq!((scene.known.start(ShardId(0)), scene.known.open_chapters().start), (20, 1));
@@ -172,7 +172,7 @@ fn a_waiting_peer_repeats_an_unreadable_chapter() {
 
 #[test]
 fn a_shard_that_was_trained_and_not_handed_on_is_taken_up_at_the_chapters_end() {
-    let refreshed = Plan { refreshed: true, ..plan() };
+    let refreshed = RunPlan { refreshed: true, ..plan() };
     let shards = [ShardId(0), ShardId(1), ShardId(2)];
     for (plan, entries) in [(plan(), [10, 10, 10]), (refreshed, [20, 10, 10])] {
         let mut scene = at(plan, &[10]);
@@ -203,7 +203,7 @@ fn a_peer_at_the_top_layer_prefetches_the_next_free_chapter() {
     let needs = |scene: &Scene| -> Vec<_> {
         scene.known.needs_ahead().iter().map(|(shard, step)| (shard.0, *step)).collect()
     };
-    let mut scene = at(by_chapter(Plan::example(&[2, 1], 40, 10)), &[]);
+    let mut scene = at(by_chapter(RunPlan::example(&[2, 1], 40, 10)), &[]);
     assert!(needs(&scene).is_empty());
     let lease = |chapter, owner| chapter_lease(&plan(), chapter, 1, owner);
     scene.meet(A, heartbeat());
@@ -239,7 +239,7 @@ fn the_owner_of_a_chapter_takes_its_starts() {
 }
 
 /// Six chapters of three shards, each cut into two branches.
-fn cut() -> Plan {
+fn cut() -> RunPlan {
     merged(chain(3, 60, 10), 2)
 }
 
@@ -283,7 +283,7 @@ fn a_finished_branch_leaves_its_owner_free() {
 #[test]
 fn a_lease_on_an_unknown_branch_is_refused() {
     let mut scene = at(cut(), &[]);
-    let plan = Plan { branches: 9, ..cut() };
+    let plan = RunPlan { branches: 9, ..cut() };
     for (task, accepted) in [((0, 1), true), ((5, 1), true), ((0, 2), false), ((6, 0), false)] {
         scene.lease(&[branch_lease(&plan, task, 1, A)]);
         let owner = scene.known.leases().owner(branch(task.0, task.1));
@@ -316,7 +316,7 @@ fn a_peer_is_blocked_when_all_its_jobs_lack_their_inputs() {
 
 #[test]
 fn a_shard_that_is_merged_is_taken_up_at_its_chapters_start_by_all_branches() {
-    let mut scene = at(Plan { refreshed: true, ..cut() }, &[10]);
+    let mut scene = at(RunPlan { refreshed: true, ..cut() }, &[10]);
     scene.learn(A, [checkpoint(0, 20)]);
     assert_eq!(scene.known.entry_step(ShardId(0), 1), 10);
     scene.work([waiting((1, 1), 1)]);
@@ -352,7 +352,7 @@ fn a_peer_at_the_top_layer_prefetches_for_the_next_free_branch() {
 
 #[test]
 fn a_peer_is_blocked_while_the_table_that_it_reads_does_not_exist() {
-    let mut scene = at(Plan { feedback: true, ..cut() }, &[]);
+    let mut scene = at(RunPlan { feedback: true, ..cut() }, &[]);
     let begins = JobStatus { phase: Phase::Ready, ..waiting((2, 1), 0) };
     let has_begun = JobStatus { done: 26, next: 26, ..begins };
     let asked = JobStatus { next: 26, ..begins };

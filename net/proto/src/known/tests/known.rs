@@ -2,7 +2,8 @@
 
 use crate::testing::*;
 use crate::{
-    Config, Heartbeat, Lease, MAX_MEMBERS, NodeId, Notice, Output, Plan, Role, ShardId, Task, Term,
+    Config, Heartbeat, Lease, MAX_MEMBERS, NodeId, Notice, Output, Role, RunPlan, ShardId, Task,
+    Term,
 };
 
 const S0: ShardId = ShardId(0);
@@ -188,7 +189,7 @@ fn more_peers_than_can_be_remembered_are_not_heard() {
 
 #[test]
 fn a_plan_without_the_shard_answers_nothing_of_it() {
-    let scene = Scene::new(Plan::example(&[1], 40, 10));
+    let scene = Scene::new(RunPlan::example(&[1], 40, 10));
     let unknown = ShardId(7);
     assert_eq!((scene.known.start(unknown), scene.known.owner(unknown)), (0, None));
     assert_eq!((scene.known.position(unknown), scene.known.first_table()), (0, 0));

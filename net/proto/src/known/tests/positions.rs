@@ -2,7 +2,7 @@
 
 use crate::known::own::{JobStatus, Phase};
 use crate::testing::*;
-use crate::{Config, Heartbeat, Plan, Role, ShardId};
+use crate::{Config, Heartbeat, Role, RunPlan, ShardId};
 
 const S0: ShardId = ShardId(0);
 const S1: ShardId = ShardId(1);
@@ -76,7 +76,7 @@ fn a_shard_starts_where_no_reader_is_left_without_batches() {
 
 #[test]
 fn the_readers_of_a_shard_all_count() {
-    let mut scene = Scene::new(Plan::example(&[1, 2], 40, 10));
+    let mut scene = Scene::new(RunPlan::example(&[1, 2], 40, 10));
     scene.lease(&[shard_lease(1, 1, A, 0), shard_lease(2, 1, B, 0)]);
     reads_at(&mut scene, 25);
     scene.meet(B, Heartbeat { progress: vec![(S2, 12)], ..heartbeat() });

@@ -2,7 +2,7 @@
 
 use super::MAX_TABLES;
 use crate::testing::*;
-use crate::{Checkpoint, MAX_CHECKPOINTS_PER_SHARD, Notice, Output, Plan, Score, ShardId, Span};
+use crate::{Checkpoint, MAX_CHECKPOINTS_PER_SHARD, Notice, Output, RunPlan, Score, ShardId, Span};
 
 const S0: ShardId = ShardId(0);
 
@@ -205,7 +205,7 @@ fn a_conflicting_stored_checkpoint_is_forgotten() {
 
 #[test]
 fn an_epochs_checkpoints_are_remembered_until_it_is_scored() {
-    let mut scene = Scene::new(Plan { epoch_steps: 20, ..chain(1, 400, 1) });
+    let mut scene = Scene::new(RunPlan { epoch_steps: 20, ..chain(1, 400, 1) });
     scene.learn(A, (1..=5).map(|step| checkpoint(0, step)));
     scene.learn(A, (19..=60).map(|step| checkpoint(0, step)));
     let left = steps_known(&scene, 0);
@@ -219,7 +219,7 @@ fn an_epochs_checkpoints_are_remembered_until_it_is_scored() {
 
 #[test]
 fn where_peers_own_chapters_the_begin_of_each_open_one_is_remembered() {
-    let plan = Plan { epoch_steps: 1_000, ..by_chapter(chain(12, 1_000, 1)) };
+    let plan = RunPlan { epoch_steps: 1_000, ..by_chapter(chain(12, 1_000, 1)) };
     let mut scene = Scene::new(plan);
     scene.update();
     scene.learn(A, (1..=100).map(|step| checkpoint(0, step)));

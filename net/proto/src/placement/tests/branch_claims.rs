@@ -3,14 +3,14 @@
 use super::*;
 use crate::known::own::{JobStatus, Phase};
 use crate::testing::*;
-use crate::{Config, Heartbeat, Output, Plan, Role};
+use crate::{Config, Heartbeat, Output, Role, RunPlan};
 
 /// Four chapters of two shards; the first shard is trained to the end of the second chapter.
-fn plan() -> Plan {
+fn plan() -> RunPlan {
     by_chapter(chain(2, 40, 10))
 }
 
-fn scene(plan: Plan) -> Scene {
+fn scene(plan: RunPlan) -> Scene {
     let mut scene = Scene::new(plan);
     scene.hold([checkpoint(0, 10), checkpoint(0, 20)]);
     scene
@@ -166,7 +166,7 @@ fn how_many_peers_are_worth_having_depends_on_whether_they_merge() {
 }
 
 /// Six chapters of two shards, each cut into eight branches.
-fn cut() -> Plan {
+fn cut() -> RunPlan {
     merged(chain(2, 96, 16), 8)
 }
 

@@ -6,7 +6,7 @@ use super::*;
 use crate::outbox::Effect;
 use crate::placement::assignment::Assignment;
 use crate::testing::*;
-use crate::{Config, Heartbeat, Plan, Term};
+use crate::{Config, Heartbeat, RunPlan, Term};
 
 /// ME owns four shards at the first chapter's end. A has waited long enough to get some.
 struct Giver {
@@ -19,7 +19,7 @@ impl Giver {
         Self::of(chain(4, 80, 4))
     }
 
-    fn of(plan: Plan) -> Self {
+    fn of(plan: RunPlan) -> Self {
         let mut scene = Scene::new(plan);
         let shards = || 0..4;
         scene.lease(&shards().map(|shard| shard_lease(shard, 1, ME, 0)).collect::<Vec<_>>());

@@ -5,10 +5,10 @@ use crate::testing::{
     A, B, C, Scene, by_chapter, chain, change, checkpoint, heartbeat, merged, score, shard_lease,
     with_feedback,
 };
-use crate::{Checkpoint, Config, Heartbeat, Plan};
+use crate::{Checkpoint, Config, Heartbeat, RunPlan};
 
 /// ME, A and B hold these checkpoints. A owns all shards and reports its progress.
-fn held_by_all(plan: Plan, done: &[u64], cells: &[(u16, u64)]) -> Scene {
+fn held_by_all(plan: RunPlan, done: &[u64], cells: &[(u16, u64)]) -> Scene {
     let mut scene = Scene::new(plan);
     let held: Vec<Checkpoint> =
         cells.iter().map(|&(shard, step)| checkpoint(shard, step)).collect();
@@ -93,7 +93,7 @@ fn a_departed_holder_no_longer_counts() {
 
 /// All peers hold the single shard's checkpoint of each one-chapter epoch.
 fn epochs(count: u64) -> Scene {
-    let plan = Plan { epoch_steps: 10, ..chain(1, 200, 10) };
+    let plan = RunPlan { epoch_steps: 10, ..chain(1, 200, 10) };
     let cells: Vec<_> = (1..=count).map(|epoch| (0, 10 * epoch)).collect();
     held_by_all(plan, &[10 * count], &cells)
 }
@@ -114,7 +114,7 @@ fn of_many_epochs_that_wait_for_their_scores_the_first_are_kept() {
 
 #[test]
 fn an_epoch_that_cannot_be_scored_any_more_keeps_nothing() {
-    let plan = Plan { epoch_steps: 10, ..chain(2, 200, 10) };
+    let plan = RunPlan { epoch_steps: 10, ..chain(2, 200, 10) };
     let cells = [(0, 10), (0, 60), (1, 60)];
     let mut scene = held_by_all(plan.clone(), &[65, 65], &cells);
     assert_eq!(forgettable(&mut scene), [(0, 10)], "shard 1 is far beyond");
@@ -127,7 +127,7 @@ fn an_epoch_that_cannot_be_scored_any_more_keeps_nothing() {
 fn with_tables(lowest: u64, tables: u64) -> Scene {
     let of = |shard, until: u64| (1..=until / 10).map(move |chapter| (shard, 10 * chapter));
     let cells: Vec<_> = of(0, lowest).chain(of(1, lowest)).chain(of(2, tables)).collect();
-    let plan = Plan { epoch_steps: 1_000, ..with_feedback(chain(3, 100, 10)) };
+    let plan = RunPlan { epoch_steps: 1_000, ..with_feedback(chain(3, 100, 10)) };
     let done = if tables == plan.end(ShardId(2)) { plan.steps } else { tables };
     held_by_all(plan, &[lowest, lowest, done], &cells)
 }

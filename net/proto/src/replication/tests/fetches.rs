@@ -6,11 +6,11 @@ use crate::testing::{
     A, B, C, ME, Scene, batch_blob, branch_job, by_chapter, chain, change, chapter_lease,
     checkpoint, heartbeat, job, merged, other_checkpoint, shard_lease, with_feedback,
 };
-use crate::{Change, Checkpoint, Config, Heartbeat, Plan};
+use crate::{Change, Checkpoint, Config, Heartbeat, RunPlan};
 
 const MIB: u64 = 1 << 20;
 
-fn scene(plan: Plan) -> (Scene, Fetcher) {
+fn scene(plan: RunPlan) -> (Scene, Fetcher) {
     let mut scene = Scene::new(plan);
     scene.meet_all(&[A]);
     let now = scene.known.now();
@@ -87,7 +87,7 @@ fn a_blob_that_is_already_held_is_not_fetched() {
 
 #[test]
 fn urgent_blobs_precede_the_model_and_ignore_the_byte_limit() {
-    let (mut scene, mut fetcher) = scene(Plan::example(&[4], 100, 10));
+    let (mut scene, mut fetcher) = scene(RunPlan::example(&[4], 100, 10));
     scene.learn(A, (0..4).map(|shard| large(shard, 100)));
     let model = [0, 1].map(|shard| (large(shard, 100).blob, A));
     assert_eq!(asked(&mut scene, &mut fetcher), model, "two of them are enough at once");
@@ -100,7 +100,7 @@ fn urgent_blobs_precede_the_model_and_ignore_the_byte_limit() {
 
 #[test]
 fn a_claimed_size_does_not_delay_urgent_blobs() {
-    let (mut scene, mut fetcher) = scene(Plan::example(&[3], 100, 10));
+    let (mut scene, mut fetcher) = scene(RunPlan::example(&[3], 100, 10));
     let claims = |shard| {
         let offered = checkpoint(shard, 100);
         Checkpoint { blob: BlobRef { size: u64::MAX, ..offered.blob }, ..offered }
@@ -150,7 +150,7 @@ fn the_owner_of_a_chapter_has_all_fetched_that_it_begins_with() {
 
 #[test]
 fn copies_come_one_by_one_with_pauses_unless_somebody_leaves() {
-    let (mut scene, mut fetcher) = scene(Plan::example(&[4], 100, 10));
+    let (mut scene, mut fetcher) = scene(RunPlan::example(&[4], 100, 10));
     scene.meet_all(&[B]);
     scene.learn(A, (0..4).map(|shard| checkpoint(shard, 10)));
     let first = asked(&mut scene, &mut fetcher);
@@ -168,7 +168,7 @@ fn copies_come_one_by_one_with_pauses_unless_somebody_leaves() {
 
 #[test]
 fn checkpoints_are_fetched_for_a_waiting_scorer() {
-    let plan = Plan { epoch_steps: 20, ..chain(1, 100, 10) };
+    let plan = RunPlan { epoch_steps: 20, ..chain(1, 100, 10) };
     for (under_way, fetches) in [(false, true), (true, false)] {
         let (mut scene, mut fetcher) = scene(plan.clone());
         scene.learn(A, [checkpoint(0, 20), checkpoint(0, 30)]);
@@ -182,7 +182,7 @@ fn checkpoints_are_fetched_for_a_waiting_scorer() {
 
 #[test]
 fn scores_that_fall_behind_are_not_paced() {
-    let (mut scene, mut fetcher) = scene(Plan::example(&[4], 100, 10));
+    let (mut scene, mut fetcher) = scene(RunPlan::example(&[4], 100, 10));
     scene.learn(A, (0..4).map(|shard| checkpoint(shard, 10)));
     assert_eq!(asked(&mut scene, &mut fetcher).len(), 1);
     let waiting = |waiting| ScoringView { evaluating: None, under_way: false, waiting };

@@ -7,13 +7,13 @@ use crate::sim::mathematics::private::Made;
 use crate::sim::mathematics::reference::Reference;
 use crate::sim::scenario::Scenario;
 use crate::{
-    Change, Checkpoint, Config, Hash, MAX_CHECKPOINTS_PER_SHARD, MAX_FETCHES, NodeId, Parts, Plan,
-    Score, ShardId,
+    Change, Checkpoint, Config, Hash, MAX_CHECKPOINTS_PER_SHARD, MAX_FETCHES, NodeId, Parts,
+    RunPlan, Score, ShardId,
 };
 
 #[derive(Debug)]
 pub(crate) struct Facts {
-    pub(crate) plan: Plan,
+    pub(crate) plan: RunPlan,
     /// The sequential run; `None` where each machine has data of its own.
     pub(crate) reference: Option<Reference>,
     /// The record of what was made, where each machine has data of its own.
@@ -29,8 +29,7 @@ pub(crate) struct Facts {
 
 impl Facts {
     /// A forecast is not checked, so it gets no reference run.
-    pub(crate) fn of(scenario: &Scenario) -> Self {
-        let plan = scenario.plan.clone();
+    pub(crate) fn of(scenario: &Scenario, plan: RunPlan) -> Self {
         let is_checked = scenario.costs.is_none();
         let is_shared = scenario.private.is_empty();
         let reference = || Reference::of(&plan, &*scenario.mathematics);
@@ -146,7 +145,7 @@ const LEAST_STEP_MS: u64 = 5;
 
 /// The most blobs that a node may hold: per shard, a window and three chapters of inputs and outputs,
 /// and the checkpoints that pile up until a lost replica is noticed; plus the fetches in flight.
-fn max_blobs(plan: &Plan, config: &Config) -> usize {
+fn max_blobs(plan: &RunPlan, config: &Config) -> usize {
     let least = if plan.refreshed { 2 * plan.chapter_steps } else { 0 };
     let batches = 2 * (config.window.max(least) + 3 * plan.chapter_steps) as usize;
     let chapters = if plan.chapter_steps < SHORT_CHAPTER {

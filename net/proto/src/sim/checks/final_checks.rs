@@ -25,7 +25,7 @@ pub(crate) fn lies(stage: &Stage, node: &Node) -> bool {
 /// Whether a node has the model and the last epoch's score.
 fn has_all(stage: &Stage, node: &Node) -> bool {
     let is_model = node.complete.as_ref().is_some_and(|found| stage.facts.is_model(found));
-    is_model && node.scores.contains_key(&stage.scenario.plan.epochs())
+    is_model && node.scores.contains_key(&stage.facts.plan.epochs())
 }
 
 /// Checks that a finishing node was asked to leave or to exit when done.
@@ -41,7 +41,7 @@ pub(crate) fn may_finish(stage: &Stage, node: usize) -> Result<(), String> {
 pub(crate) fn check(stage: &Stage) -> Result<(), String> {
     let model = model(stage);
     let evidence = if stage.scenario.has_cheats() { MAX_CORRECTIONS } else { 0 };
-    let most = (LAST_BLOBS_PER_SHARD + evidence) * stage.scenario.plan.shard_count();
+    let most = (LAST_BLOBS_PER_SHARD + evidence) * stage.facts.plan.shard_count();
     for node in stage.nodes.iter().filter(|node| !lies(stage, node)) {
         let must = (node.alive && node.leaving.is_none()) || node.is_done;
         if must && node.complete != model {

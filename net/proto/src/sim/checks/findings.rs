@@ -27,7 +27,7 @@ pub(crate) fn ledger(stage: &Stage) -> Vec<Trained> {
 
 /// Epochs of which any node ever knew the score.
 pub(crate) fn scored(stage: &Stage) -> u64 {
-    let epochs = 1..=stage.scenario.plan.epochs();
+    let epochs = 1..=stage.facts.plan.epochs();
     let known = |epoch: &u64| stage.nodes.iter().any(|node| node.scores.contains_key(epoch));
     epochs.filter(known).count() as u64
 }
@@ -48,7 +48,7 @@ pub(crate) fn terms(stage: &Stage) -> u64 {
 /// The progress of `done` out of `steps` steps and the state of every node, in words.
 pub(crate) fn situation(stage: &Stage, done: u64, steps: u64) -> String {
     let scored = scored(stage);
-    let epochs = stage.scenario.plan.epochs();
+    let epochs = stage.facts.plan.epochs();
     let mut text = format!("{done} of {steps} steps done, {scored} of {epochs} epochs scored");
     for node in stage.nodes.living() {
         let shards = node.state.snapshot().shards;

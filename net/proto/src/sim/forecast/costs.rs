@@ -2,7 +2,7 @@
 //!
 //! Network work delays training, because a real node trains on all its cores.
 
-use crate::{Plan, ShardId};
+use crate::{RunPlan, ShardId};
 
 /// Refreshing a step costs this part of training it, by default.
 const REFRESH_PART: u64 = 3;
@@ -39,7 +39,7 @@ pub struct Costs {
 
 impl Costs {
     /// Costs of a run that is checked and not predicted: rough, and only training and scoring count.
-    pub(crate) fn rough(plan: &Plan) -> Self {
+    pub(crate) fn rough(plan: &RunPlan) -> Self {
         let train: Vec<u64> = plan.layers.iter().map(|layer| layer.step_cost.max(1)).collect();
         let step = plan.shards().map(|shard| plan.cost(shard)).sum::<u64>();
         Self {
@@ -58,7 +58,7 @@ impl Costs {
     }
 
     /// The entry of a shard's layer.
-    pub(crate) fn of(list: &[u64], plan: &Plan, shard: ShardId) -> u64 {
+    pub(crate) fn of(list: &[u64], plan: &RunPlan, shard: ShardId) -> u64 {
         list.get(plan.layer(shard)).copied().unwrap_or_default()
     }
 }

@@ -1,6 +1,6 @@
 //! When each part of a predicted run was first done, and the traffic until then.
 
-use crate::Plan;
+use crate::RunPlan;
 use crate::sim::clock::Moment;
 use crate::sim::forecast::outcome::Part;
 
@@ -20,7 +20,7 @@ pub(crate) struct Progress {
 }
 
 impl Progress {
-    pub(crate) fn new(plan: &Plan) -> Self {
+    pub(crate) fn new(plan: &RunPlan) -> Self {
         let all_work = plan.shards().map(|shard| plan.cost(shard) * plan.end(shard)).sum();
         Self { began: None, work_done: 0, all_work, parts: Vec::new() }
     }
@@ -51,7 +51,7 @@ mod tests {
 
     #[test]
     fn parts_are_timed_when_their_last_step_is_done() {
-        let plan = Plan::example(&[1], 4, 2);
+        let plan = RunPlan::example(&[1], 4, 2);
         let mut progress = Progress::new(&plan);
         for step in 1..=4 {
             progress.add(plan.cost(crate::ShardId(0)), Moment::from_ms(10 * step), &[step]);

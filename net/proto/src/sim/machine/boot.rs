@@ -32,7 +32,8 @@ pub(crate) fn boot(
     spoil(stage, &mut kept);
     let restored = kept.values().map(|(checkpoint, _)| *checkpoint).collect();
     let number = stage.nodes.len();
-    let node = Node::new(&stage.scenario, number, machine, &what, kept, stage.now());
+    let plan = stage.facts.plan.clone();
+    let node = Node::new(&stage.scenario, plan, number, machine, &what, kept, stage.now());
     if what.lies || what.cheats > 0 {
         stage.facts.liars.insert(node.id);
     }

@@ -10,7 +10,7 @@ use crate::sim::machine::trainer::Trainer;
 use crate::sim::rng::Rng;
 use crate::sim::scenario::{Machine, Scenario};
 use crate::{
-    BlobRef, Checkpoint, Hash, Input, NodeId, Notice, Output, Score, ShardId, State, Time,
+    BlobRef, Checkpoint, Hash, Input, NodeId, Notice, Output, RunPlan, Score, ShardId, State, Time,
 };
 
 /// The checkpoints that survive a crash: those that were kept and not dropped, by shard and step.
@@ -65,6 +65,7 @@ pub(crate) struct Node {
 impl Node {
     pub(crate) fn new(
         scenario: &Scenario,
+        plan: RunPlan,
         number: usize,
         machine: usize,
         what: &Machine,
@@ -78,10 +79,9 @@ impl Node {
         }
         let id = NodeId(key);
         let clock = rng.below(1_000_000);
-        let plan = scenario.plan.clone();
         let config = scenario.config_of(machine, what);
         let own = on_clock(now, clock, what.clock_rate);
-        let mut state = State::new(id, what.role, plan, config, own);
+        let mut state = State::with_plan(id, what.role, plan, config, own);
         if scenario.costs.is_some() {
             state.share_last_score();
             state.queue_short_steps();

@@ -1,6 +1,6 @@
 //! A simulated trainer with one thread.
 //!
-//! Rule: like a real one, it accepts exactly the steps of [`Plan::can_train`] and [`Plan::can_refresh`].
+//! Rule: like a real one, it accepts exactly the steps of [`RunPlan::can_train`] and [`RunPlan::can_refresh`].
 
 use std::collections::{BTreeMap, VecDeque};
 use std::rc::Rc;
@@ -15,7 +15,7 @@ use crate::sim::mathematics::digest::loss_micro;
 use crate::sim::mathematics::{Mathematics, blob};
 use crate::sim::rng::Rng;
 use crate::sim::scenario::Scenario;
-use crate::{BlobRef, Input, Merge, Output, Parts, Plan, ShardId};
+use crate::{BlobRef, Input, Merge, Output, Parts, RunPlan, ShardId};
 
 /// A cheat trains this many chapters honestly first.
 const HONEST_CHAPTERS: u64 = 2;
@@ -71,7 +71,8 @@ impl Trainer {
         rng: Rng,
         mathematics: Rc<dyn Mathematics>,
     ) -> Self {
-        let costs = scenario.costs.clone().unwrap_or_else(|| Costs::rough(&scenario.plan));
+        let costs =
+            scenario.costs.clone().unwrap_or_else(|| Costs::rough(&scenario.plan.clone().into()));
         Self {
             speed: speed.max(1),
             costs,
@@ -120,7 +121,7 @@ impl Trainer {
     }
 
     /// Begins the current job; returns the time that it takes, microseconds.
-    pub(crate) fn begin(&mut self, plan: &Plan) -> Option<u64> {
+    pub(crate) fn begin(&mut self, plan: &RunPlan) -> Option<u64> {
         let costs = &self.costs;
         let of = |list: &[u64], shard: ShardId| Costs::of(list, plan, shard);
         let job = self.jobs.front()?;
@@ -156,7 +157,13 @@ impl Trainer {
 
     /// Adds an audit that trains the shards of `plan` for these steps, and then gives `answer`. Returns as
     /// [`Trainer::score`].
-    pub(crate) fn audit(&mut self, plan: &Plan, steps: u64, branches: u64, answer: Event) -> bool {
+    pub(crate) fn audit(
+        &mut self,
+        plan: &RunPlan,
+        steps: u64,
+        branches: u64,
+        answer: Event,
+    ) -> bool {
         let costs = &self.costs;
         let of = |list: &[u64], shard| Costs::of(list, plan, shard);
         let ends = |shard| {
@@ -188,7 +195,7 @@ impl Trainer {
         (self.jobs.is_empty() && is_blank).then_some(self.speed)
     }
 
-    pub(crate) fn finish(&mut self, plan: &Plan, store: &mut Store) -> Result<Finished, String> {
+    pub(crate) fn finish(&mut self, plan: &RunPlan, store: &mut Store) -> Result<Finished, String> {
         let Some(job) = self.jobs.pop_front() else { return Ok(Finished::default()) };
         // Each is `None` for jobs of another kind.
         let done = self.load(store, &job)?;
@@ -244,7 +251,7 @@ impl Trainer {
     fn train(
         &mut self,
         store: &mut Store,
-        plan: &Plan,
+        plan: &RunPlan,
         job: &Output,
     ) -> Result<Option<Input>, String> {
         let Output::Train { shard, load, step, ref inputs, feedback, emit, checkpoint } = *job
@@ -287,7 +294,7 @@ impl Trainer {
     fn merge(
         &mut self,
         store: &mut Store,
-        plan: &Plan,
+        plan: &RunPlan,
         job: &Output,
     ) -> Result<Option<Input>, String> {
         let Output::Merge { shard, step, from, start, ref parts } = *job else { return Ok(None) };
@@ -316,7 +323,7 @@ impl Trainer {
     /// The state after the chapters of these means, which begin at `from`, and the last of them.
     fn follow(
         &self,
-        plan: &Plan,
+        plan: &RunPlan,
         shard: ShardId,
         from: u64,
         begin: Vec<u8>,
@@ -335,7 +342,7 @@ impl Trainer {
     fn refresh(
         &mut self,
         store: &mut Store,
-        plan: &Plan,
+        plan: &RunPlan,
         job: &Output,
     ) -> Result<Option<Input>, String> {
         let Output::Refresh { shard, load, step, ref inputs, feedback } = *job else {

@@ -5,7 +5,7 @@ use std::ops::Range;
 
 use crate::sim::mathematics::digest::{loss_micro, score};
 use crate::sim::mathematics::{Mathematics, blob};
-use crate::{BlobRef, Hash, Plan, Score, ShardId};
+use crate::{BlobRef, Hash, RunPlan, Score, ShardId};
 
 /// Every state, activation batch, checkpoint and score of the sequential run.
 #[derive(Debug)]
@@ -32,7 +32,7 @@ struct Inputs<'a> {
 }
 
 impl Reference {
-    pub(crate) fn of(plan: &Plan, mathematics: &dyn Mathematics) -> Self {
+    pub(crate) fn of(plan: &RunPlan, mathematics: &dyn Mathematics) -> Self {
         let mut now: Vec<Vec<u8>> = plan.shards().map(|shard| mathematics.initial(shard)).collect();
         let mut reference = Self {
             states: now.iter().map(|state| vec![blob(mathematics, state)]).collect(),
@@ -66,7 +66,7 @@ impl Reference {
     /// Trains and merges the branches of a chapter.
     fn branches(
         &mut self,
-        plan: &Plan,
+        plan: &RunPlan,
         mathematics: &dyn Mathematics,
         chapter: u64,
         now: &mut [Vec<u8>],
@@ -115,7 +115,7 @@ impl Reference {
     /// Trains these steps of all shards, all of one shard after the other.
     fn part(
         &mut self,
-        plan: &Plan,
+        plan: &RunPlan,
         mathematics: &dyn Mathematics,
         steps: Range<u64>,
         now: &mut [Vec<u8>],
@@ -133,7 +133,7 @@ impl Reference {
     /// Trains these steps of one shard; returns its activation batches.
     fn steps(
         &mut self,
-        plan: &Plan,
+        plan: &RunPlan,
         mathematics: &dyn Mathematics,
         shard: ShardId,
         steps: Range<u64>,
@@ -165,7 +165,7 @@ impl Reference {
     pub(crate) fn change(
         &self,
         (chapter, shard, branch): (u64, ShardId, Option<u16>),
-        plan: &Plan,
+        plan: &RunPlan,
     ) -> Option<(BlobRef, u64)> {
         let blob = *self.changes.get(&(chapter, shard, branch))?;
         let merged = self.losses.get(&(shard, plan.chapter_start(chapter + 1))).copied();
@@ -203,7 +203,7 @@ impl Reference {
 
 /// Recomputes `chapter` from its starts. Returns the final states and the branches' changes.
 pub(crate) fn recompute_chapter(
-    plan: &Plan,
+    plan: &RunPlan,
     mathematics: &dyn Mathematics,
     chapter: u64,
     starts: Vec<Vec<u8>>,
@@ -238,7 +238,7 @@ mod tests {
 
     #[test]
     fn the_reference_knows_every_cell() {
-        let plan = Plan { epoch_steps: 4, ..Plan::example(&[2, 1], 7, 3) };
+        let plan = RunPlan { epoch_steps: 4, ..RunPlan::example(&[2, 1], 7, 3) };
         let reference = Reference::of(&plan, &FakeTraining::default());
         assert_eq!(reference.finals().len(), 3);
         assert!(plan.shards().all(|shard| reference.checkpoint(shard, 7).is_some()));
@@ -253,9 +253,9 @@ mod tests {
 
     #[test]
     fn tables_and_refreshing_change_the_result() {
-        let online = Plan::example(&[1; 3], 7, 2);
-        let feedback = Plan { feedback: true, ..online.clone() };
-        let refreshed = Plan { refreshed: true, ..online.clone() };
+        let online = RunPlan::example(&[1; 3], 7, 2);
+        let feedback = RunPlan { feedback: true, ..online.clone() };
+        let refreshed = RunPlan { refreshed: true, ..online.clone() };
         let [online, feedback, refreshed] = [online, feedback, refreshed]
             .map(|plan| Reference::of(&plan, &FakeTraining::default()));
         assert_eq!((online.finals().len(), feedback.finals().len()), (3, 2));

@@ -119,7 +119,7 @@ mod tests {
 
     #[test]
     fn bytes_count_as_their_shard_says() {
-        let plan = Plan::example(&[2, 1], 4, 2);
+        let plan = crate::RunPlan::example(&[2, 1], 4, 2).uniform();
         let shapes = Shapes::new(&plan, [&[100, 200], &[50, 60]], &[10, 20], &[30, 40]);
         let (state, batch) = shapes.train(ShardId(1), 3, b"", &[], None);
         assert!(shapes.is_state(ShardId(1), 4, &state) && !shapes.is_state(ShardId(0), 4, &state));

@@ -7,7 +7,7 @@ use crate::sim::network::bluffs::leap;
 use crate::sim::rng::Rng;
 use crate::sim::stage::Stage;
 use crate::{
-    Batch, BlobRef, Checkpoint, Input, Lease, MAX_LIST, Message, NodeId, Plan, Score, Snapshot,
+    Batch, BlobRef, Checkpoint, Input, Lease, MAX_LIST, Message, NodeId, RunPlan, Score, Snapshot,
     Task, Term,
 };
 
@@ -137,7 +137,7 @@ pub(crate) fn damage(bytes: &mut Vec<u8>, rng: &mut Rng) {
 }
 
 /// A message that no honest peer would send now.
-fn draw(plan: &Plan, known: &Snapshot, rng: &mut Rng) -> Message {
+fn draw(plan: &RunPlan, known: &Snapshot, rng: &mut Rng) -> Message {
     if rng.hit(500) {
         let count = if rng.hit(200) { MAX_LIST + 1 } else { 1 };
         return Message::Leases(vec![forged_lease(plan, known, rng); count]);
@@ -152,7 +152,7 @@ fn draw(plan: &Plan, known: &Snapshot, rng: &mut Rng) -> Message {
 }
 
 /// Whether a message holds a result that honest peers would repeat, or ends its sender's membership.
-fn is_plausible(message: &Message, plan: &Plan) -> bool {
+fn is_plausible(message: &Message, plan: &RunPlan) -> bool {
     let is_cell = |checkpoint: &Checkpoint| plan.has_checkpoint(checkpoint.shard, checkpoint.step);
     let is_epoch = |score: &Score| score.epoch <= plan.epochs();
     match message {
@@ -172,7 +172,7 @@ fn is_plausible(message: &Message, plan: &Plan) -> bool {
 }
 
 /// A lease for a member or an invented peer, with a term that is stale, fences the owner, or is huge.
-fn forged_lease(plan: &Plan, known: &Snapshot, rng: &mut Rng) -> Lease {
+fn forged_lease(plan: &RunPlan, known: &Snapshot, rng: &mut Rng) -> Lease {
     let view = rng.pick(&known.shards);
     let current = view.owner.map_or(0, |(_, term)| term.0);
     let terms = [rng.below(current), current + rng.between(1, 1_000), u64::MAX / 2];

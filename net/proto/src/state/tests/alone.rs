@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use super::super::State;
 use crate::fake::shell::{done, reads_of, undone};
 use crate::testing::{ME, blamed};
-use crate::{Config, Hash, Input, Merge, Message, Output, Plan, Role, ShardId, Time};
+use crate::{Config, Hash, Input, Merge, Message, Output, Role, RunPlan, ShardId, Time};
 
 /// A fault that happens once.
 #[derive(Clone, Copy, Debug)]
@@ -19,7 +19,7 @@ pub(super) enum Fault {
 
 #[derive(Debug)]
 pub(super) struct Alone {
-    plan: Plan,
+    plan: RunPlan,
     pub(super) state: State,
     store: BTreeSet<Hash>,
     /// The checkpoints that were to be kept.
@@ -35,8 +35,8 @@ pub(super) struct Alone {
 }
 
 impl Alone {
-    pub(super) fn new(plan: &Plan, fault: Fault) -> Self {
-        let state = State::new(ME, Role::Worker, plan.clone(), Config::default(), Time(0));
+    pub(super) fn new(plan: &RunPlan, fault: Fault) -> Self {
+        let state = State::with_plan(ME, Role::Worker, plan.clone(), Config::default(), Time(0));
         let store = BTreeSet::new();
         let shards = BTreeMap::new();
         let asked = Vec::new();
@@ -49,7 +49,7 @@ impl Alone {
     }
 
     /// Runs to the end; panics if a rule is broken.
-    pub(super) fn run(plan: &Plan, fault: Fault) -> Self {
+    pub(super) fn run(plan: &RunPlan, fault: Fault) -> Self {
         let mut alone = Self::new(plan, fault);
         for turn in 0..400 {
             let mut inputs = VecDeque::from([Input::Wakeup]);

@@ -5,13 +5,13 @@ use std::collections::VecDeque;
 use super::super::State;
 use crate::testing::*;
 use crate::{
-    Batch, Config, Heartbeat, Input, Lease, Message, NodeId, Notice, Output, Plan, Role, ShardId,
-    Time,
+    Batch, Config, Heartbeat, Input, Lease, Message, NodeId, Notice, Output, Role, RunPlan,
+    ShardId, Time,
 };
 
 fn peer(me: NodeId, shards: u16) -> State {
-    let plan = Plan::example(&[shards; 4], 80, 4);
-    let mut state = State::new(me, Role::Worker, plan, Config::default(), Time(0));
+    let plan = RunPlan::example(&[shards; 4], 80, 4);
+    let mut state = State::with_plan(me, Role::Worker, plan, Config::default(), Time(0));
     state.handle(Input::Speed(SPEED), Time(0));
     state
 }
@@ -137,7 +137,7 @@ impl Fooled {
 #[test]
 fn a_sender_of_undecodable_batches_is_excluded_and_loses_its_shards() {
     let plan = chain(2, 80, 4);
-    let new = |id| State::new(id, Role::Worker, plan.clone(), Config::default(), Time(0));
+    let new = |id| State::with_plan(id, Role::Worker, plan.clone(), Config::default(), Time(0));
     let mut me = new(ME);
     let mut other = new(A);
     me.handle(Input::Connected(A), Time(0));

@@ -5,11 +5,11 @@ use std::collections::VecDeque;
 use super::super::State;
 use super::alone::{Alone, Fault};
 use crate::testing::{ME, answer, chain, change, checkpoint, from_start, merged, with_feedback};
-use crate::{Change, Config, Input, Message, Output, Parts, Plan, Role, ShardId, Time};
+use crate::{Change, Config, Input, Message, Output, Parts, Role, RunPlan, ShardId, Time};
 
 /// The requests that a peer alone makes of its trainer.
 fn asked(fault: Fault) -> Vec<Output> {
-    let plan = Plan { refreshed: true, ..with_feedback(chain(3, 8, 2)) };
+    let plan = RunPlan { refreshed: true, ..with_feedback(chain(3, 8, 2)) };
     Alone::run(&plan, fault).asked
 }
 
@@ -89,7 +89,7 @@ fn asked_of_branches(fault: Fault) -> Vec<Output> {
 #[test]
 fn a_change_is_broadcast_when_its_branch_ends() {
     let plan = merged(chain(1, 8, 4), 2);
-    let mut state = State::new(ME, Role::Worker, plan, Config::default(), Time(0));
+    let mut state = State::with_plan(ME, Role::Worker, plan, Config::default(), Time(0));
     let mut said = Vec::new();
     for turn in 0..100 {
         let mut inputs = VecDeque::from([Input::Wakeup]);

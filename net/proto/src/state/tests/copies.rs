@@ -3,12 +3,12 @@
 use super::super::State;
 use crate::testing::{A, B, ME, checkpoint, heartbeat, score};
 use crate::{
-    Checkpoint, Config, Hash, Heartbeat, Input, Message, NodeId, Output, Plan, Role, Time,
+    Checkpoint, Config, Hash, Heartbeat, Input, Message, NodeId, Output, Role, RunPlan, Time,
 };
 
 /// A peer that has just started in a run of four shards, or of three that are one above the other.
 fn peer(role: Role, shards: &[u16], config: Config) -> State {
-    State::new(ME, role, Plan::example(shards, 100, 10), config, Time(0))
+    State::with_plan(ME, role, RunPlan::example(shards, 100, 10), config, Time(0))
 }
 
 /// The blobs fetched once a heartbeat of `from`, sent at that time, says that it holds these.

@@ -4,19 +4,19 @@ use super::super::State;
 use super::alone::{Alone, Fault};
 use crate::testing::{A, ME, SETTLED, checkpoint, heartbeat};
 use crate::{
-    Checkpoint, Config, Heartbeat, Input, Message, Output, Placement, Plan, Role, ShardId, Time,
+    Checkpoint, Config, Heartbeat, Input, Message, Output, Placement, Role, RunPlan, ShardId, Time,
 };
 
-fn peer(plan: &Plan) -> State {
-    State::new(ME, Role::Worker, plan.clone(), Config::default(), Time(0))
+fn peer(plan: &RunPlan) -> State {
+    State::with_plan(ME, Role::Worker, plan.clone(), Config::default(), Time(0))
 }
 
 #[test]
 fn whatever_is_lost_the_run_ends() {
-    let plan = Plan { epoch_steps: 4, ..Plan::example(&[2, 1, 1], 8, 2) };
+    let plan = RunPlan { epoch_steps: 4, ..RunPlan::example(&[2, 1, 1], 8, 2) };
     let with =
-        |placement, feedback, refreshed| Plan { placement, feedback, refreshed, ..plan.clone() };
-    let merged = |plan| Plan { branches: 2, merged: true, ..plan };
+        |placement, feedback, refreshed| RunPlan { placement, feedback, refreshed, ..plan.clone() };
+    let merged = |plan| RunPlan { branches: 2, merged: true, ..plan };
     for plan in [
         with(Placement::SingleLayer, false, false),
         with(Placement::SingleLayer, true, false),
@@ -25,7 +25,7 @@ fn whatever_is_lost_the_run_ends() {
         with(Placement::AllLayers, false, true),
         with(Placement::Federated, false, true),
         merged(with(Placement::AllLayers, false, false)),
-        Plan { branches: 1, ..merged(with(Placement::AllLayers, true, false)) },
+        RunPlan { branches: 1, ..merged(with(Placement::AllLayers, true, false)) },
         merged(with(Placement::AllLayers, false, true)),
     ] {
         let quiet = Alone::run(&plan, Fault::Nothing);
@@ -43,7 +43,7 @@ fn whatever_is_lost_the_run_ends() {
 
 #[test]
 fn a_lost_blob_is_fetched_from_a_holder() {
-    let mut state = peer(&Plan::example(&[1], 8, 2));
+    let mut state = peer(&RunPlan::example(&[1], 8, 2));
     let kept = checkpoint(0, 2);
     state.handle(Input::Restored(kept), Time(0));
     let said = Heartbeat { seq: 1, held: vec![kept], ..heartbeat() };
@@ -57,7 +57,7 @@ fn a_lost_blob_is_fetched_from_a_holder() {
 
 #[test]
 fn a_stored_checkpoint_of_no_cell_is_forgotten() {
-    let plan = Plan::example(&[1, 1], 8, 2);
+    let plan = RunPlan::example(&[1, 1], 8, 2);
     for (shard, step) in [(2, 2), (u16::MAX, 2), (0, 0), (0, 3), (0, 10), (1, u64::MAX)] {
         let mut state = peer(&plan);
         let restored = Checkpoint { shard: ShardId(shard), step, ..checkpoint(0, 2) };

@@ -13,7 +13,7 @@ use crate::{
 /// each with whether it directly followed a blob's arrival.
 fn asked(role: Role) -> Vec<(Output, bool)> {
     let plan = merged(chain(1, 40, 10), 2);
-    let mut state = State::new(ME, role, plan, Config::default(), Time(0));
+    let mut state = State::with_plan(ME, role, plan, Config::default(), Time(0));
     state.handle(Input::Connected(A), Time(0));
     let mut asked = Vec::new();
     for turn in 0..100 {

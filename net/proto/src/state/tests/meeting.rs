@@ -3,12 +3,12 @@
 use super::super::State;
 use crate::testing::*;
 use crate::{
-    Batch, Config, Heartbeat, Input, MAX_LIST, Message, NodeId, Notice, Output, Plan, Role,
+    Batch, Config, Heartbeat, Input, MAX_LIST, Message, NodeId, Notice, Output, Role, RunPlan,
     ShardId, Span, Time,
 };
 
-fn worker(plan: Plan) -> State {
-    State::new(ME, Role::Worker, plan, Config::default(), Time(0))
+fn worker(plan: RunPlan) -> State {
+    State::with_plan(ME, Role::Worker, plan, Config::default(), Time(0))
 }
 
 fn hear(state: &mut State, from: NodeId, message: Message, now: u64) -> Vec<Output> {
@@ -168,7 +168,7 @@ fn messages_show_in_the_snapshot() {
 
 #[test]
 fn only_the_owner_of_a_reader_tells_how_far_it_is_by_asking() {
-    let mut me = worker(Plan::example(&[1, 1, 1], 40, 10));
+    let mut me = worker(RunPlan::example(&[1, 1, 1], 40, 10));
     [A, B].iter().for_each(|&peer| _ = hear(&mut me, peer, beat(1), 1_400));
     hear(&mut me, A, Message::Leases(vec![shard_lease(1, 1, A, 0)]), 1_400);
     let ask = |seq, shard, from| {
@@ -252,7 +252,7 @@ fn others_hear_at_once_that_a_peer_is_to_go_and_how_fast_it_is() {
 #[test]
 fn a_run_that_hands_chapters_on_at_their_end_has_a_window_of_two() {
     let window = |refreshed, chapter_steps| {
-        let plan = Plan { refreshed, ..chain(2, 400, chapter_steps) };
+        let plan = RunPlan { refreshed, ..chain(2, 400, chapter_steps) };
         worker(plan).known.config().window
     };
     let window_of_all = Config::default().window;

@@ -2,7 +2,7 @@
 //
 // Rule: no clock or DOM, and no figure that the events do not support.
 
-import { UNKNOWN, tally } from '../run_state.js';
+import { UNKNOWN, chapterOf, tally } from '../run_state.js';
 
 /**
  * @typedef {object} State The parts of run_state.js's state that are read here.
@@ -16,7 +16,6 @@ import { UNKNOWN, tally } from '../run_state.js';
  * @property {Uint16Array} taken
  * @property {Uint16Array} cells
  * @property {number} chapters
- * @property {number} chapterSteps
  * @property {number} branches
  * @property {number} steps
  * @property {string} layers
@@ -121,7 +120,7 @@ export function stages(state) {
   const { chapters, branches, cells, taken } = state;
   const isAlone = state.names.size === 0 && state.machines.length === 1;
   return state.places.map((_, shard) => {
-    const chapter = Math.max(state.front[shard], Math.floor(state.progress[shard] / state.chapterSteps));
+    const chapter = Math.max(state.front[shard], chapterOf(state, state.progress[shard]));
     const isOpen = chapter < chapters && state.progress[shard] < state.steps && state.phase !== 'done' && state.phase !== 'stopped';
     const owners = isAlone ? [1] : [state.owners[shard], ...taken.subarray(chapter * branches, (chapter + 1) * branches)];
     const trainers = Array.from(cells.subarray(shard * chapters * branches, (shard + 1) * chapters * branches), (it) => (it === UNKNOWN ? -1 : it));

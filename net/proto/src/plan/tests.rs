@@ -2,8 +2,8 @@
 
 use super::*;
 
-fn plan() -> Plan {
-    Plan { epoch_steps: 12, ..Plan::example(&[1, 2, 1], 25, 10) }
+fn plan() -> RunPlan {
+    RunPlan { epoch_steps: 12, ..RunPlan::example(&[1, 2, 1], 25, 10) }
 }
 
 #[test]
@@ -34,19 +34,19 @@ fn chapters_and_epochs_end_where_they_should() {
 
 #[test]
 fn a_chapter_is_cut_into_branches() {
-    let plan = Plan { branches: 4, ..plan() };
+    let plan = RunPlan { branches: 4, ..plan() };
     let steps =
         |chapter| (0..5).map(|branch| plan.branch_steps(chapter, branch)).collect::<Vec<_>>();
     assert_eq!(steps(0), [0..2, 2..5, 5..7, 7..10, 10..10]);
     assert_eq!(steps(2), [20..21, 21..22, 22..23, 23..25, 25..25]);
-    let plan = Plan { branches: 9, ..plan };
+    let plan = RunPlan { branches: 9, ..plan };
     assert_eq!((plan.branches_of(0), plan.branches_of(2), plan.branches_of(3)), (9, 5, 1));
     assert_eq!(plan.branch_steps(2, 4), 24..25);
 }
 
 #[test]
 fn the_feedback_shard_is_no_part_of_the_model_and_read_after_a_delay() {
-    let plan = Plan { feedback: true, ..plan() };
+    let plan = RunPlan { feedback: true, ..plan() };
     assert_eq!(plan.feedback_shard(), Some(ShardId(3)));
     assert_eq!(plan.model_shards().count(), 3);
     assert_eq!(
@@ -69,7 +69,7 @@ fn a_plan_without_feedback_reads_no_tables() {
 
 #[test]
 fn only_shards_with_readers_are_refreshed() {
-    let plan = Plan { refreshed: true, ..plan() };
+    let plan = RunPlan { refreshed: true, ..plan() };
     assert!(plan.is_refreshed(ShardId(0)) && !plan.is_refreshed(ShardId(3)));
     assert_eq!((plan.chapter_end(9), plan.chapter_end(10), plan.chapter_end(24)), (10, 20, 25));
     let shard = ShardId(0);
@@ -81,7 +81,7 @@ fn only_shards_with_readers_are_refreshed() {
 
 #[test]
 fn a_shard_is_trained_step_by_step_and_ends() {
-    let plan = Plan { feedback: true, ..plan() };
+    let plan = RunPlan { feedback: true, ..plan() };
     assert!((0..30).filter(|&step| plan.can_train(ShardId(0), 7, step)).eq([7]));
     let last = |shard| (0..30).rfind(|&at| plan.can_train(shard, at, at));
     assert_eq!((last(ShardId(0)), last(ShardId(3))), (Some(24), Some(9)));
@@ -109,7 +109,7 @@ fn an_unknown_shard_has_a_cost_and_no_inputs() {
 #[test]
 fn whether_peers_own_chapters_and_have_data_of_their_own_follows_from_the_placement() {
     let of = |placement| {
-        let plan = Plan { placement, ..plan() };
+        let plan = RunPlan { placement, ..plan() };
         (plan.is_by_chapter(), plan.is_private())
     };
     assert_eq!(of(Placement::SingleLayer), (false, false));
@@ -120,34 +120,34 @@ fn whether_peers_own_chapters_and_have_data_of_their_own_follows_from_the_placem
 
 #[test]
 fn one_layer_alone_has_no_feedback_and_hands_nothing_on() {
-    let plan = Plan { feedback: true, refreshed: true, ..Plan::example(&[2], 20, 10) };
+    let plan = RunPlan { feedback: true, refreshed: true, ..RunPlan::example(&[2], 20, 10) };
     assert_eq!((plan.feedback_shard(), plan.model_shards().count()), (None, 2));
     assert!(!plan.is_refreshed(ShardId(0)));
 }
 
 #[test]
 fn a_run_too_short_for_a_table_leaves_the_feedback_shard_nothing_to_do() {
-    let plan = Plan { feedback: true, ..Plan::example(&[1, 1, 1], 10, 10) };
+    let plan = RunPlan { feedback: true, ..RunPlan::example(&[1, 1, 1], 10, 10) };
     assert_eq!((plan.end(ShardId(2)), plan.tables_from(0).count()), (0, 0));
 }
 
 #[test]
 fn a_branch_ends_where_the_next_begins_and_the_last_with_its_chapter() {
-    let plan = Plan { branches: 4, ..plan() };
+    let plan = RunPlan { branches: 4, ..plan() };
     assert_eq!([0, 1, 2, 9, 10, 24, 99].map(|at| plan.branch_end(at)), [2, 2, 5, 10, 12, 25, 25]);
-    let ends = |plan: &Plan| (0..30).filter(|&done| plan.ends_branch(done)).collect::<Vec<_>>();
+    let ends = |plan: &RunPlan| (0..30).filter(|&done| plan.ends_branch(done)).collect::<Vec<_>>();
     assert_eq!(ends(&plan), [2, 5, 7, 10, 12, 15, 17, 20, 21, 22, 23, 25]);
-    assert_eq!(ends(&Plan { branches: 1, ..plan.clone() }), [10, 20, 25]);
-    let plan = Plan { refreshed: true, ..plan };
+    assert_eq!(ends(&RunPlan { branches: 1, ..plan.clone() }), [10, 20, 25]);
+    let plan = RunPlan { refreshed: true, ..plan };
     assert!((0..30).filter(|&step| plan.can_refresh(ShardId(0), 5, step)).eq(2..5));
 }
 
 #[test]
 fn another_branch_merges_in_each_shard_and_each_chapter() {
-    let plan = Plan { branches: 3, ..plan() };
+    let plan = RunPlan { branches: 3, ..plan() };
     let merger = |chapter| [0, 1, 2, 3].map(|shard| plan.merging_branch(chapter, ShardId(shard)));
     assert_eq!([0, 1].map(merger), [[0, 1, 2, 0], [1, 2, 0, 1]]);
-    let short = Plan { branches: 9, ..plan };
+    let short = RunPlan { branches: 9, ..plan };
     let merger = [0, 1, 2, 3].map(|shard| short.merging_branch(2, ShardId(shard)));
     assert_eq!(merger, [2, 3, 4, 0], "the last chapter has five steps");
 }

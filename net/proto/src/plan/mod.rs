@@ -2,6 +2,8 @@
 //!
 //! Rule: only integers, so that peers with the same plan get the same cells.
 
+pub(crate) mod uniform;
+
 use std::ops::Range;
 
 use serde::{Deserialize, Serialize};
@@ -47,8 +49,11 @@ pub struct LayerPlan {
 }
 
 /// The cells of a run: every shard of every layer, for every chapter.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Plan {
+///
+/// Make one from a [`Plan`](crate::Plan), and then set the fields that it lacks.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct RunPlan {
     /// The run id.
     pub run: Hash,
     /// Bottom layer first.
@@ -59,6 +64,9 @@ pub struct Plan {
     pub epoch_steps: u64,
     /// Steps of a chapter (the last one may be shorter).
     pub chapter_steps: u64,
+    /// Cuts the first `chapter_steps` steps into short chapters. They end after this many steps, after twice as many,
+    /// and so on, up to half of `chapter_steps`.
+    pub first_chapter_steps: Option<u64>,
     /// Parts of a chapter, at least 1, that are trained from the same state and averaged.
     pub branches: u16,
     /// Whether a chapter's checkpoint is merged from its branches' changes. Needs owners of chapters.
@@ -68,13 +76,15 @@ pub struct Plan {
     /// Whether the topmost layer is a pseudo-layer of one shard, the *feedback shard*: it reads like
     /// any shard, is no part of the model, and its checkpoints are tables that the lowest shards read.
     pub feedback: bool,
+    /// Chapters by which those tables lag, besides one for each layer.
+    pub extra_lag: u16,
     /// Whether a shard emits its batches only after each chapter, recomputed with the final weights.
     pub refreshed: bool,
     /// The largest possible blob of the run, bytes. Larger offers are ignored.
     pub most_bytes: u64,
 }
 
-impl Plan {
+impl RunPlan {
     /// Number of shards.
     pub fn shard_count(&self) -> usize {
         self.layers.iter().map(|layer| usize::from(layer.shards)).sum()
@@ -112,13 +122,17 @@ impl Plan {
         self.merged && self.feedback_shard() != Some(shard)
     }
 
-    /// The step of the table that `chapter` reads. It lags by one chapter per layer, so that nobody
-    /// waits for the top.
-    pub fn feedback_step(&self, chapter: u64) -> Option<u64> {
+    /// Chapters by which the tables lag, and so the most that can be trained at once. With at least one for each
+    /// layer, nobody waits for the top.
+    pub fn feedback_lag(&self) -> Option<u64> {
         self.feedback_shard()?;
-        let delay = self.layers.len() as u64 - 1;
-        let chapters = (chapter + 1).checked_sub(delay).filter(|chapters| *chapters > 0)?;
-        Some(chapters.saturating_mul(self.chapter_steps))
+        Some(self.layers.len() as u64 - 1 + u64::from(self.extra_lag))
+    }
+
+    /// The step of the table that `chapter` reads.
+    pub fn feedback_step(&self, chapter: u64) -> Option<u64> {
+        let source = chapter.checked_sub(self.feedback_lag()?)?;
+        Some(self.boundary(source + 1))
     }
 
     /// The feedback step that `shard` needs for `step`; only the lowest shards need any.
@@ -128,10 +142,11 @@ impl Plan {
 
     /// The feedback steps that the lowest shards need from `step` to the end.
     pub fn tables_from(&self, step: u64) -> impl Iterator<Item = u64> + '_ {
-        let without = self.layers.len() as u64 - 1;
-        let first = self.chapter_of(step).max(without);
-        let chapters = if step < self.steps { self.chapters() } else { 0 };
-        (first..chapters).filter_map(|chapter| self.feedback_step(chapter))
+        self.chapters_from(step).filter_map(|chapter| self.feedback_step(chapter))
+    }
+
+    fn chapters_from(&self, step: u64) -> Range<u64> {
+        if step < self.steps { self.chapter_of(step)..self.chapters() } else { 0..0 }
     }
 
     /// Steps that `shard` has to do: the feedback shard stops at the last table that is read.
@@ -197,32 +212,53 @@ impl Plan {
 
     /// Whether a checkpoint is due after `done` steps.
     pub fn is_boundary(&self, done: u64) -> bool {
-        done == self.steps || done.is_multiple_of(self.chapter_steps)
+        done == self.steps || self.boundary(self.chapter_of(done)) == done
     }
 
     /// The chapter that `step` is in, from 0.
     pub fn chapter_of(&self, step: u64) -> u64 {
-        step / self.chapter_steps.max(1)
+        match self.first_chapter_steps {
+            Some(first) if step < self.chapter_steps => {
+                let doublings = (step / first.max(1)).checked_ilog2();
+                doublings.map_or(0, |count| u64::from(count) + 1).min(self.extra_chapters())
+            }
+            _ => (step / self.chapter_steps.max(1)).saturating_add(self.extra_chapters()),
+        }
+    }
+
+    /// The number of chapters that a short first one adds to the run.
+    pub fn extra_chapters(&self) -> u64 {
+        let ratio = self.first_chapter_steps.map(|first| self.chapter_steps / first.max(1));
+        ratio.and_then(u64::checked_ilog2).map_or(0, u64::from)
+    }
+
+    /// The first step of `chapter`, if the run never ended.
+    fn boundary(&self, chapter: u64) -> u64 {
+        let extra = self.extra_chapters();
+        match self.first_chapter_steps {
+            Some(first) if (1..=extra).contains(&chapter) => first.max(1) << (chapter - 1),
+            _ => chapter.saturating_sub(extra).saturating_mul(self.chapter_steps),
+        }
     }
 
     /// The end of the chapter that `step` is in, in steps.
     pub fn chapter_end(&self, step: u64) -> u64 {
-        (self.chapter_of(step) + 1).saturating_mul(self.chapter_steps).min(self.steps)
+        self.chapter_start(self.chapter_of(step).saturating_add(1))
     }
 
     /// Number of chapters, including a partial last one.
     pub fn chapters(&self) -> u64 {
-        self.steps.div_ceil(self.chapter_steps.max(1))
+        self.steps.checked_sub(1).map_or(0, |last| self.chapter_of(last) + 1)
     }
 
     /// The chapter whose end is `done` steps.
     pub fn chapter_ending(&self, done: u64) -> u64 {
-        done.div_ceil(self.chapter_steps).saturating_sub(1)
+        self.chapter_of(done.saturating_sub(1))
     }
 
     /// The first step of a chapter; the end of the run for one beyond the last.
     pub fn chapter_start(&self, chapter: u64) -> u64 {
-        chapter.saturating_mul(self.chapter_steps).min(self.steps)
+        self.boundary(chapter).min(self.steps)
     }
 
     /// The number of branches of `chapter`: at most one per step.
@@ -307,7 +343,7 @@ impl Plan {
 }
 
 #[cfg(test)]
-impl Plan {
+impl RunPlan {
     /// A plan for tests: layers with these numbers of shards, all shards alike, and one epoch.
     pub(crate) fn example(shards: &[u16], steps: u64, chapter_steps: u64) -> Self {
         let layers = shards.iter().map(|&shards| LayerPlan { shards, step_cost: 10 }).collect();
@@ -317,6 +353,8 @@ impl Plan {
             steps,
             epoch_steps: steps,
             chapter_steps,
+            first_chapter_steps: None,
+            extra_lag: 0,
             branches: 1,
             merged: false,
             placement: Placement::SingleLayer,
@@ -328,5 +366,4 @@ impl Plan {
 }
 
 #[cfg(test)]
-#[path = "tests/plan.rs"]
 mod tests;
