@@ -8,16 +8,16 @@ use ffp2p::app::{cli::Cli, commands, view};
 /// Libraries are silenced: they log routine events, such as a departed peer or blocked multicast, as errors.
 const DEFAULT_LOG: &str = "off,ffp2p=warn,ffp2p_net=warn,ffp2p_proto=warn";
 
-/// Makes glibc return large blocks at once and use few arenas; with its defaults a node holds up to twice the memory.
+/// Makes glibc return large blocks at once and use one arena; with its defaults a node holds up to twice the memory.
 /// Blocks up to 8 MiB are reused, because each chapter copies every layer several times and fresh pages would slow a
-/// node by about a tenth. Larger ones get huge pages, which are cheaper to fill.
+/// node by about a tenth. Larger ones get huge pages, which are cheaper to fill. So does the first arena, but no other.
 /// Safe code can set these only through the environment, and other allocators hold more.
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
 const MALLOC_SETTINGS: [(&str, &str); 4] = [
     ("GLIBC_TUNABLES", "glibc.malloc.hugetlb=1"),
     ("MALLOC_MMAP_THRESHOLD_", "8388608"),
     ("MALLOC_TRIM_THRESHOLD_", "33554432"),
-    ("MALLOC_ARENA_MAX", "2"),
+    ("MALLOC_ARENA_MAX", "1"),
 ];
 
 /// musl's own allocator returns every large block to the system, which halves the speed of training.

@@ -5,6 +5,8 @@
 use ffp2p_kernels::Line;
 use ndarray::{Array1, Array2, Axis, Slice};
 
+use super::kernel::LINE;
+
 /// The maximum number of spare matrices: enough for four stages of a pretrained network.
 const SPARE: usize = 96;
 
@@ -52,19 +54,29 @@ impl<T: Clone + Default> Spare<T> {
     }
 }
 
+/// The extra values that let a buffer begin at a cache line.
+const PADDING: usize = LINE - 1;
+
+/// Where `len` values begin at a cache line, if there is room for that. Left to the allocator, products would take a
+/// tenth longer in some processes than in others.
+fn aligned_start(values: &[f32], len: usize) -> usize {
+    values.as_ptr().align_offset(LINE * size_of::<f32>()).min(PADDING).min(values.len() - len)
+}
+
 /// Scratch memory for each thread: part of a gradient, or a map before its pooling.
 #[derive(Debug, Default)]
 pub(crate) struct Blocks(Vec<Vec<f32>>);
 
 impl Blocks {
     /// `count` blocks of at least `size` values.
-    pub(crate) fn reserve(&mut self, count: usize, size: usize) -> &mut [Vec<f32>] {
+    pub(crate) fn reserve(&mut self, count: usize, size: usize) -> Vec<&mut [f32]> {
         self.0.resize_with(self.0.len().max(count), Vec::new);
-        self.0
-            .iter_mut()
-            .filter(|block| block.len() < size)
-            .for_each(|block| block.resize(size, 0.0));
-        &mut self.0[..count]
+        let blocks = self.0[..count].iter_mut().map(|block| {
+            block.resize(block.len().max(size + PADDING), 0.0);
+            let start = aligned_start(block, size);
+            &mut block[start..]
+        });
+        blocks.collect()
     }
 }
 
@@ -88,13 +100,15 @@ impl Buffers {
         let (rows, columns) = shape;
         let len = rows * columns;
         let sizes = self.spare.iter().map(Vec::len).enumerate().rev();
-        let fitting =
-            sizes.filter(|(_, size)| (len..=len.saturating_mul(MAX_EXCESS)).contains(size));
-        let Some((at, _)) = fitting.min_by_key(|(_, size)| *size) else {
-            return Array2::zeros(shape);
+        let padded = len + PADDING..=len.saturating_mul(MAX_EXCESS).saturating_add(PADDING);
+        let fitting = sizes.filter(|(_, size)| *size == len || padded.contains(size));
+        let values = match fitting.min_by_key(|(_, size)| *size) {
+            Some((at, _)) => self.spare.remove(at),
+            None => vec![0.0; len + PADDING],
         };
-        let mut values = Array1::from_vec(self.spare.remove(at));
-        values.slice_axis_inplace(Axis(0), Slice::from(..len));
+        let start = aligned_start(&values, len);
+        let mut values = Array1::from_vec(values);
+        values.slice_axis_inplace(Axis(0), Slice::from(start..start + len));
         values.into_shape_with_order(shape).expect("the values are contiguous")
     }
 
@@ -149,6 +163,7 @@ mod tests {
         ] {
             let matrix = buffers.take(shape);
             assert_eq!(pointers.iter().position(|pointer| *pointer == matrix.as_ptr()), used);
+            assert!(matrix.as_ptr().addr().is_multiple_of(64));
             assert_eq!(matrix.as_slice().map(<[f32]>::len), Some(shape.0 * shape.1));
             if used.is_some() {
                 buffers.give(matrix);

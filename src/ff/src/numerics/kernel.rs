@@ -16,7 +16,7 @@ pub(crate) const ROWS: usize = 6;
 const COLUMNS: usize = 64;
 
 /// Floats per cache line.
-const LINE: usize = 16;
+pub(super) const LINE: usize = 16;
 
 /// The sums of [`ROWS`] rows, in `V` registers each.
 pub(super) type Sums<S, const V: usize> = [[<S as Simd>::f32s; V]; ROWS];
