@@ -46,7 +46,7 @@ const MERGING: f64 = 0.4;
 const INTEGER_GAIN: f64 = 2.8;
 
 /// The same for wide dense layers, with AVX2.
-const DENSE_INTEGER_GAIN: f64 = 1.5;
+const DENSE_INTEGER_GAIN: f64 = 2.0;
 
 /// How many times as fast a step of this network is as one with floats. All other work takes equally long.
 pub(crate) fn gain(network: &NetworkSpec) -> f64 {

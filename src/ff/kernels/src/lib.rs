@@ -8,6 +8,9 @@
 
 #[cfg(target_arch = "aarch64")]
 mod arm;
+#[cfg(target_arch = "x86_64")]
+mod bounded;
+mod factors;
 mod fixed;
 #[cfg(target_arch = "x86_64")]
 mod grouped;
@@ -20,6 +23,7 @@ mod tiles;
 #[cfg(target_arch = "x86_64")]
 mod x86;
 
+pub use factors::Factors;
 pub use fixed::FixedFactor;
 pub use kernel::Kernel;
 pub use product::{COLUMNS, Line, MAX_STEPS, Product, Steps, TERMS};

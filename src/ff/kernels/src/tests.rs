@@ -85,6 +85,36 @@ fn a_fixed_factor_equals_the_definition_where_16_bits_nearly_overflow() {
 }
 
 #[test]
+fn prepared_factors_are_exact_on_both_sides_of_the_16_bit_bound() {
+    const LINES: usize = 23;
+    const ROWS: usize = 8;
+    let steps: Steps = (0..LINES).map(|line| (4 * line, line)).collect();
+    let mut state = 7u64;
+    // Eight products of 64 x 64 are the first that overflow.
+    for (size, spread) in [(0, 0), (63, 0), (64, 0), (65, 3), (90, 90), (127, 0), (127, 127)] {
+        let mut number = || {
+            state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
+            size - ((state >> 33) % (spread + 1)) as i8
+        };
+        let left: Vec<u8> = (0..ROWS * 4 * LINES).map(|_| number().cast_unsigned()).collect();
+        for (sign, rows) in [(1, 0..ROWS), (-1, 0..ROWS), (1, 3..7), (1, 1..5)] {
+            let right = lines(3 * LINES, || sign * number());
+            let starts: Vec<usize> = rows.clone().map(|row| row * 4 * LINES).collect();
+            let product = Product::new((&left, &starts), &steps, (&right[LINES..], LINES));
+            for kernel in available() {
+                let mut sums = vec![-1; starts.len() * product.columns()];
+                crate::Factors::new(kernel, &left, &right, LINES).multiply(
+                    rows.clone(),
+                    1..3,
+                    &mut sums,
+                );
+                assert_eq!(sums, result(Kernel::Plain, &product), "{kernel:?}, {size}, {rows:?}");
+            }
+        }
+    }
+}
+
+#[test]
 fn the_longest_sums_of_the_extremes_are_exact() {
     let steps: Steps = std::iter::repeat_n((0, 0), MAX_STEPS).collect();
     for extreme in [127, -127] {

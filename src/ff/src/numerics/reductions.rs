@@ -11,6 +11,8 @@ const LANES: usize = 16;
 pub(crate) const TINY: f32 = 1e-12;
 
 /// The fixed tree: lane k meets lane k+8, then k+4, k+2, k+1.
+/// Inlined, it would narrow the vectors of the loop before it.
+#[inline(never)]
 fn reduce(mut lanes: [f32; LANES]) -> f32 {
     let mut half = LANES / 2;
     while half > 0 {
@@ -43,19 +45,20 @@ pub(crate) fn add(sums: &mut [f32], row: &[f32]) {
     sums.iter_mut().zip(row).for_each(|(sum, x)| *sum += x);
 }
 
+#[inline(always)]
 pub(crate) fn sum_squares(row: &[f32]) -> f32 {
     dot(row, row)
 }
 
-#[inline]
+#[inline(always)]
 pub(crate) fn dot(a: &[f32], b: &[f32]) -> f32 {
+    let (a, a_rest) = a.as_chunks::<LANES>();
+    let (b, b_rest) = b.as_chunks::<LANES>();
     let mut lanes = [0.0; LANES];
-    let a = a.chunks_exact(LANES);
-    let b = b.chunks_exact(LANES);
-    for (lane, (x, y)) in lanes.iter_mut().zip(a.remainder().iter().zip(b.remainder())) {
+    for (lane, (x, y)) in lanes.iter_mut().zip(a_rest.iter().zip(b_rest)) {
         *lane += x * y;
     }
-    for (a, b) in a.zip(b) {
+    for (a, b) in a.iter().zip(b) {
         for k in 0..LANES {
             lanes[k] += a[k] * b[k];
         }

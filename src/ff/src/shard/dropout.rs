@@ -58,6 +58,7 @@ pub(crate) struct Mask {
 
 impl Mask {
     /// Drops and scales the units of a row. `index` counts rows over all passes.
+    #[inline(always)]
     pub(crate) fn apply(&mut self, index: usize, row: &mut [f32]) {
         if self.below == 0 {
             return;

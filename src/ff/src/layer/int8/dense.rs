@@ -10,9 +10,7 @@
 //!
 //! Rule: each sum is exact, and each scale comes from a whole row or column, so threads change no bit.
 
-use std::ops::Range;
-
-use ffp2p_kernels::{COLUMNS, Kernel, Line, MAX_STEPS, Product, Steps, TERMS};
+use ffp2p_kernels::{COLUMNS, Factors, Kernel, Line, MAX_STEPS, Product, Steps, TERMS};
 use ndarray::{Array2, ArrayView2, Axis};
 
 use crate::layer::product::Backward;
@@ -72,21 +70,6 @@ impl RightFactor {
     fn with_room((rows, columns): (usize, usize), buffers: &mut Buffers) -> Self {
         let lines = rows.div_ceil(TERMS);
         Self { blocks: buffers.lines.take(columns.div_ceil(COLUMNS) * lines), lines }
-    }
-
-    /// Overwrites the start of `sums` with the product for some columns. Returns the length of its rows.
-    fn multiply(
-        &self,
-        left: (&[u8], &[usize]),
-        steps: &Steps,
-        columns: &Range<usize>,
-        sums: &mut [i32],
-    ) -> usize {
-        let first = columns.start / COLUMNS * self.lines;
-        let end = columns.end.div_ceil(COLUMNS) * self.lines;
-        let product = Product::new(left, steps, (&self.blocks[first..end], self.lines));
-        Kernel::chosen().multiply(&product, &mut sums[..left.1.len() * product.columns()]);
-        product.columns()
     }
 }
 
@@ -153,24 +136,24 @@ pub(in crate::layer) fn forward(
         });
     });
 
-    let steps: Steps = (0..right.lines).map(|line| (TERMS * line, line)).collect();
-    let starts: Vec<usize> = (0..=samples).map(|sample| sample * stride).collect();
+    let factors = Factors::new(Kernel::chosen(), &left, &right.blocks, right.lines);
     let part = share(weights.ncols(), COLUMNS, workers);
     each(workers, outputs.axis_chunks_iter_mut(Axis(1), part).enumerate(), |(at, mut outputs)| {
         let first = at * part;
         let mut sums = vec![0; ROWS * PANEL_COLUMNS];
         let mut totals = [0; PANEL_COLUMNS];
         for columns in ranges(first..first + outputs.ncols(), PANEL_COLUMNS) {
-            right.multiply((&left, &starts[samples..]), &steps, &columns, &mut totals);
+            let blocks = columns.start / COLUMNS..columns.end.div_ceil(COLUMNS);
+            let width = blocks.len() * COLUMNS;
+            factors.multiply(samples..samples + 1, blocks.clone(), &mut totals[..width]);
             for rows in ranges(0..samples, ROWS) {
-                let width =
-                    right.multiply((&left, &starts[rows.clone()]), &steps, &columns, &mut sums);
+                factors.multiply(rows.clone(), blocks.clone(), &mut sums[..rows.len() * width]);
                 vectorized!(for (sample, sums) in rows.zip(sums.chunks_exact(width)) {
                     let RowScale { lowest, step } = sample_scales[sample];
                     let row = outputs.row_mut(sample).into_slice().unwrap_or_default();
                     let to = &mut row[columns.start - first..columns.end - first];
-                    for ((to, sum), total) in to.iter_mut().zip(sums).zip(totals) {
-                        *to = *sum as f32 * step + total as f32 * lowest;
+                    for ((to, sum), total) in to.iter_mut().zip(sums).zip(&totals) {
+                        *to = *sum as f32 * step + *total as f32 * lowest;
                     }
                 });
             }
@@ -285,7 +268,9 @@ impl GradientFactors {
         let starts: Vec<usize> = (first..first + to.len() / units).map(start).collect();
         let padded = units.next_multiple_of(COLUMNS);
         let mut sums = vec![0; starts.len() * padded];
-        self.right.multiply((&self.left, &starts), &self.steps, &(0..units), &mut sums);
+        let right = (&self.right.blocks[..], self.right.lines);
+        Kernel::chosen()
+            .multiply(&Product::new((&self.left, &starts), &self.steps, right), &mut sums);
         let rows = to.chunks_exact_mut(units).zip(sums.chunks_exact(padded));
         vectorized!(for (input, (to, sums)) in (first..).zip(rows) {
             let step = self.inputs.steps[input];

@@ -11,6 +11,7 @@ pub(super) mod hard_samples;
 
 use super::dropout::Dropout;
 use crate::numerics::reductions::{dot, inverse_rms, relu, sigmoid, softplus, sum, sum_squares};
+use crate::numerics::simd::vectorized;
 use crate::numerics::workers::{Workers, each, share};
 
 /// As in ffnew.m.
@@ -28,13 +29,15 @@ pub(crate) fn activate(
     let parts = z.chunks_mut(rows * bias.len()).zip(goodness.chunks_mut(rows)).enumerate();
     each(workers, parts, |(part, (z, goodness))| {
         let mut mask = dropout.mask(bias.len());
-        for (k, (row, goodness)) in z.chunks_exact_mut(bias.len()).zip(goodness).enumerate() {
+        vectorized!(for (k, (row, goodness)) in
+            z.chunks_exact_mut(bias.len()).zip(goodness).enumerate()
+        {
             for (x, b) in row.iter_mut().zip(bias) {
                 *x = relu(*x + b);
             }
             mask.apply(part * rows + k, row);
             *goodness = sum_squares(row);
-        }
+        });
     });
 }
 
@@ -46,12 +49,12 @@ pub(crate) fn normalize(h: &[f32], goodness: &[f32], outputs: &mut [f32], worker
     let parts = outputs.chunks_mut(rows * width).zip(inputs);
     each(workers, parts, |(outputs, (h, goodness))| {
         let rows = h.chunks_exact(width).zip(goodness);
-        for (output, (h, &goodness)) in outputs.chunks_exact_mut(width).zip(rows) {
+        vectorized!(for (output, (h, &goodness)) in outputs.chunks_exact_mut(width).zip(rows) {
             let scale = inverse_rms(goodness, width);
             for (y, x) in output.iter_mut().zip(h) {
                 *y = x * scale;
             }
-        }
+        });
     });
 }
 

@@ -1,0 +1,67 @@
+//! Both factors of a large matrix product, prepared for its kernel.
+
+use std::ops::Range;
+
+#[cfg(target_arch = "x86_64")]
+use crate::bounded::{self, Schedule};
+use crate::kernel::Kernel;
+use crate::product::{Line, Product, Steps, TERMS};
+
+/// The factors of a plain matrix product: word n of each row meets line n of each block.
+#[derive(Debug, Clone)]
+pub struct Factors<'a> {
+    kernel: Kernel,
+    left: &'a [u8],
+    starts: Vec<usize>,
+    right: &'a [Line],
+    /// Words of a row, and lines of a block.
+    lines: usize,
+    steps: Steps,
+    /// One for each tile of rows, if the kernel is that of AVX2 and the processor has it.
+    #[cfg(target_arch = "x86_64")]
+    schedules: Option<Vec<Schedule>>,
+}
+
+impl<'a> Factors<'a> {
+    /// `left` consists of rows of `lines` words, with numbers of 0 to 127, and `right` of blocks of `lines` lines.
+    ///
+    /// # Panics
+    /// If `lines` is 0, or the last row is not whole.
+    #[must_use]
+    pub fn new(kernel: Kernel, left: &'a [u8], right: &'a [Line], lines: usize) -> Self {
+        let stride = lines * TERMS;
+        assert!(stride > 0 && left.len().is_multiple_of(stride), "the rows are whole");
+        Self {
+            #[cfg(target_arch = "x86_64")]
+            schedules: (kernel == Kernel::Avx2 && kernel.is_available()).then(|| {
+                // SAFETY: the processor has AVX2.
+                unsafe { bounded::schedules(left, right, lines) }
+            }),
+            starts: (0..left.len()).step_by(stride).collect(),
+            steps: (0..lines).map(|line| (TERMS * line, line)).collect(),
+            kernel,
+            left,
+            right,
+            lines,
+        }
+    }
+
+    /// As [`Kernel::multiply`], for some rows and blocks. It is fastest if the rows begin at a multiple of 12.
+    ///
+    /// # Panics
+    /// As that, as [`Product::new`], and if there are no such rows or blocks.
+    pub fn multiply(&self, rows: Range<usize>, blocks: Range<usize>, sums: &mut [i32]) {
+        let left = (self.left, &self.starts[rows.clone()]);
+        let right = &self.right[blocks.start * self.lines..blocks.end * self.lines];
+        let product = Product::new(left, &self.steps, (right, self.lines));
+        #[cfg(target_arch = "x86_64")]
+        if let Some(schedules) = &self.schedules
+            && rows.start.is_multiple_of(crate::grouped::ROWS)
+        {
+            let schedules = &schedules[rows.start / crate::grouped::ROWS..];
+            // SAFETY: there are schedules only with AVX2. They are those of these rows, and the steps are plain.
+            return unsafe { bounded::multiply(&product, schedules, sums) };
+        }
+        self.kernel.multiply(&product, sums);
+    }
+}
