@@ -4,9 +4,7 @@ use std::{path::PathBuf, sync::Arc};
 
 use bytes::Bytes;
 use ffp2p_net::Handle;
-use ffp2p_proto::{
-    Checkpoint, Hash, Input, Merge, Message, Notice, Output, Placement, Role, State,
-};
+use ffp2p_proto::{Checkpoint, Hash, Input, Merge, Message, Notice, Output, Role, State};
 use tokio::task::JoinError;
 
 use super::{
@@ -94,6 +92,7 @@ impl Shell {
             }
             Output::HurryScore => self.completion.hurry(),
             Output::Notify(Notice::Complete(checkpoints)) => {
+                self.trainer.pause(true);
                 let snapshot = state.snapshot();
                 // Flush pending takeovers, which a very short run would never report.
                 self.reporter.takeovers(&snapshot);
@@ -127,9 +126,9 @@ impl Shell {
         self.reporter.on_notice(notice);
     }
 
-    /// Stores activations. In federated runs they stay private, because they reveal the data.
+    /// Stores activations. Those of a branch stay private: no peer needs them, and federated ones reveal the data.
     fn put_batch(&self, hash: Hash, bytes: Bytes) {
-        if self.spec.placement == Placement::Federated {
+        if self.spec.placement.is_by_chapter() {
             self.store.insert_private(hash, bytes);
         } else {
             self.store.insert(hash, bytes);

@@ -108,7 +108,7 @@ impl BlobStore {
         self.put(hash, bytes, true);
     }
 
-    /// Inserts a blob that is never served.
+    /// Inserts a blob that is never served. Its name need not be its hash.
     pub(super) fn insert_private(&self, hash: Hash, bytes: Bytes) {
         self.put(hash, bytes, false);
     }
@@ -158,7 +158,8 @@ impl BlobStore {
         // Hold the lock, so that the extent is not reused during the read.
         let read = extent.and_then(|extent| logged(hash, self.spill.as_ref()?.read(extent)));
         drop(blobs);
-        if let Some(bytes) = read.filter(|bytes| Hash::of(bytes) == *hash) {
+        if let Some(bytes) = read.filter(|bytes| extent.is_some_and(|extent| extent.matches(bytes)))
+        {
             return Some(bytes);
         }
         if let Some(extent) = extent {

@@ -1,4 +1,4 @@
-//! The spill file, for blobs over the memory budget. Readers must verify the hash.
+//! The spill file, for blobs over the memory budget.
 //!
 //! It is unlinked, so it disappears however the process ends. All blobs share it, because one file
 //! per blob could exhaust the file descriptors.
@@ -20,6 +20,8 @@ const PIECE: usize = 1 << 20;
 pub(super) struct Extent {
     at: u64,
     size: u64,
+    /// That of the whole blob, once it is written.
+    checksum: u32,
 }
 
 /// Free extents by size. A run has few distinct blob sizes, so extents are never split.
@@ -34,21 +36,26 @@ impl Extent {
         self.size
     }
 
+    /// Whether these are the bytes that were written here.
+    pub(super) fn matches(self, bytes: &[u8]) -> bool {
+        crc32fast::hash(bytes) == self.checksum
+    }
+
     /// A subrange; `None` if it is out of bounds.
     pub(super) fn part(self, offset: u64, size: u64) -> Option<Self> {
         let fits = offset.checked_add(size).is_some_and(|end| end <= self.size);
-        fits.then(|| Self { at: self.at + offset, size })
+        fits.then(|| Self { at: self.at + offset, size, ..self })
     }
 }
 
 impl FreeList {
     pub(super) fn allocate(&mut self, size: u64) -> Extent {
         if let Some(at) = self.free.get_mut(&size).and_then(Vec::pop) {
-            return Extent { at, size };
+            return Extent { at, size, checksum: 0 };
         }
         let at = self.end;
         self.end += size;
-        Extent { at, size }
+        Extent { at, size, checksum: 0 }
     }
 
     pub(super) fn release(&mut self, extent: Extent) {
@@ -66,8 +73,9 @@ impl Spill {
         Ok(Self(Mutex::new(file)))
     }
 
-    /// Writes in pieces, so that readers do not wait for the whole blob.
-    pub(super) fn write(&self, extent: Extent, bytes: &[u8]) -> Result<()> {
+    /// Writes in pieces, so that readers do not wait for the whole blob, and records its checksum.
+    pub(super) fn write(&self, extent: &mut Extent, bytes: &[u8]) -> Result<()> {
+        extent.checksum = crc32fast::hash(bytes);
         let mut at = extent.at;
         for piece in bytes.chunks(PIECE) {
             let mut file = self.0.lock();
@@ -107,8 +115,9 @@ mod tests {
         let mut held: Vec<(Extent, Hash)> = Vec::new();
         for number in 0..200 {
             let bytes = blob(number);
-            let extent = free_list.allocate(bytes.len() as u64);
-            spill.write(extent, &bytes).unwrap();
+            let mut extent = free_list.allocate(bytes.len() as u64);
+            spill.write(&mut extent, &bytes).unwrap();
+            assert!(extent.matches(&bytes) && !extent.matches(&blob(number + 3)));
             held.push((extent, Hash::of(&bytes)));
             if held.len() > 6 {
                 let (extent, hash) = held.remove(usize::from(number) % 5);

@@ -28,11 +28,12 @@ pub(super) enum Location {
     Lost(u64),
 }
 
-/// The eviction order: large blobs first, then the oldest. It follows from the order of the fields.
+/// The eviction order: large blobs first, then the oldest public ones, then the newest private ones. Those are a branch's
+/// batches, which are read from the oldest on. It follows from the order of the fields.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Rank {
     is_small: bool,
-    insertion: u64,
+    place: u64,
 }
 
 /// A blob on its way from memory to the spill file.
@@ -86,7 +87,8 @@ impl Blobs {
         }
         self.count += 1;
         self.bytes += bytes.len() as u64;
-        let rank = Rank { is_small: bytes.len() < LARGE, insertion: self.count };
+        let place = if is_public { self.count } else { u64::MAX - self.count };
+        let rank = Rank { is_small: bytes.len() < LARGE, place };
         self.order.insert(rank, hash);
         self.all.insert(hash, Blob { location: Location::Memory(rank, bytes), is_public });
     }
@@ -155,9 +157,9 @@ impl Shared {
             if blobs.closed {
                 return;
             }
-            let Some(eviction) = blobs.next_to_spill() else { return };
+            let Some(mut eviction) = blobs.next_to_spill() else { return };
             drop(blobs);
-            let written = spill.write(eviction.extent, &eviction.bytes);
+            let written = spill.write(&mut eviction.extent, &eviction.bytes);
             blobs = self.blobs.lock();
             if let Err(error) = written {
                 if !std::mem::replace(&mut is_logged, true) {

@@ -41,6 +41,18 @@ fn large_blobs_spill_first() {
 }
 
 #[test]
+fn the_batches_of_a_branch_spill_from_the_newest_and_need_no_hash() {
+    let name = |number: u8| Hash([number; 32]);
+    let bytes = Bytes::from(vec![7; MEMORY_BUDGET as usize / 2]);
+    let (sender, _events) = mpsc::channel(1);
+    let store = BlobStore::with_spill(Spill::create(None).unwrap(), sender);
+    (0..3).for_each(|number| store.insert_private(name(number), bytes.clone()));
+    wait_for_room(&store, MEMORY_BUDGET);
+    assert!(matches!(store.shared.blobs.lock().all[&name(2)].location, Location::File(_)));
+    assert!(store.read(&name(2)) == Some(bytes));
+}
+
+#[test]
 fn spilled_blobs_are_read_back() {
     const SIZE: usize = (MEMORY_BUDGET / 8) as usize - 1;
     let (sender, mut received) = mpsc::channel(64);

@@ -5,17 +5,18 @@
 
 use std::{
     collections::{BTreeMap, VecDeque},
+    hash::{BuildHasher, RandomState},
     sync::mpsc::{Receiver, RecvTimeoutError},
     time::Instant,
 };
 
 use bytes::Bytes;
 use ffp2p_net::Activity;
-use ffp2p_proto::{Hash, RunPlan, ShardId};
+use ffp2p_proto::{BlobRef, Hash, RunPlan, ShardId};
 use tokio::sync::mpsc;
 
 use super::{
-    commands::{BranchEnd, Command, Reply},
+    commands::{Blob, BranchEnd, Command, Reply},
     compute_gate::ComputeGate,
     input_cache::{InputCache, StepInputs, UnreadableError},
     loaded_shard::{Loaded, State, hashed, is_last_use},
@@ -67,6 +68,7 @@ pub(super) struct Worker<'a> {
     shards: BTreeMap<ShardId, Loaded>,
     cache: InputCache,
     speed: Speed,
+    salt: u64,
 }
 
 impl Drop for Worker<'_> {
@@ -82,7 +84,8 @@ impl<'a> Worker<'a> {
         let by_id = network.shards().into_iter().chain(network.feedback_shard()).collect();
         let shards = BTreeMap::new();
         let cache = InputCache::default();
-        Self { schedule, plan, gate, by_id, shards, cache, speed: Speed::default() }
+        let salt = RandomState::new().hash_one(());
+        Self { schedule, plan, gate, by_id, shards, cache, salt, speed: Speed::default() }
     }
 
     /// Executes commands until either channel closes.
@@ -221,10 +224,9 @@ impl<'a> Worker<'a> {
         let begin = Instant::now();
         let done = match self.step(shard, &mut loaded, step, reads, checkpoint) {
             Ok(StepResult { outputs, checkpoint }) => {
-                let spec = self.schedule.network();
                 self.gate.set_activity(Activity::Encoding);
                 let batch = outputs.and_then(|outputs| {
-                    let batch = emit.then(|| hashed(encode(&outputs, spec, shard)));
+                    let batch = emit.then(|| self.batch(at, &outputs));
                     self.gate.buffers().give(outputs.states);
                     batch
                 });
@@ -240,6 +242,18 @@ impl<'a> Worker<'a> {
             self.speed.trained(self.schedule.network().step_macs(shard), begin);
         }
         done
+    }
+
+    /// Encodes the outputs of a step. The batches of a branch never leave this node, so they are named by load and
+    /// step, which saves hashing them.
+    fn batch(&self, Step { shard, load, step }: Step, outputs: &Activations) -> Blob {
+        let bytes = encode(outputs, self.schedule.network(), self.by_id[usize::from(shard.0)]);
+        if !self.plan.is_by_chapter() {
+            return hashed(bytes);
+        }
+        // With the salt, no peer can announce a result under this name.
+        let name = Hash::of([self.salt, load, step].map(u64::to_le_bytes).as_flattened());
+        (BlobRef { hash: name, size: bytes.len() as u64 }, bytes.into())
     }
 
     fn step(
@@ -340,7 +354,7 @@ impl<'a> Worker<'a> {
             Ok(Some(outputs)) => match outputs.fault().or(self.schedule.fault()) {
                 Some(fault) => self.diverged(shard, step, fault, refused(None)),
                 None => {
-                    let batch = hashed(encode(&outputs, self.schedule.network(), shard));
+                    let batch = self.batch(at, &outputs);
                     self.gate.buffers().give(outputs.states);
                     Reply::Refreshed { shard: id, load, step, batch }
                 }
