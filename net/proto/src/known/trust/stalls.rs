@@ -49,6 +49,21 @@ impl Known {
                 self.trust.note_stall(owner);
             }
         }
+        if !self.plan.is_by_chapter() && at < self.plan.steps && self.is_overdue() {
+            self.stall_finished_owners();
+        }
+    }
+
+    /// A peer that has the model makes no batches or tables any more. One that cannot accept that model would wait
+    /// for them for ever, even if the slowest shard is its own.
+    fn stall_finished_owners(&mut self) {
+        for owner in self.leases.iter().map(|lease| lease.owner) {
+            if self.own.complete.is_none()
+                && self.members.get(owner).is_some_and(|member| member.complete)
+            {
+                self.trust.note_stall(owner);
+            }
+        }
     }
 
     /// If this peer has nothing to train: the owner of the work that holds the run back.
