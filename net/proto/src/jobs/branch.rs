@@ -25,9 +25,13 @@ fn number(task: Task) -> u16 {
     }
 }
 
-/// The lowest chapter goes first, then the lowest shard, because the next chapter waits for its merge.
-pub(super) fn urgency(job: Option<&Job>) -> Option<(u64, ShardId)> {
-    job.map(|job| (chapter(job.status.task), job.status.shard))
+/// The lowest chapter goes first, then the lowest shard, because the next chapter waits for its merge. With one branch,
+/// the cell with the longest way to the run's end goes first: no other peer could begin while its low shards wait.
+pub(super) fn urgency(job: &Job, known: &Known) -> impl Ord + use<> {
+    let JobStatus { task, shard, .. } = job.status;
+    let is_pipelined = known.plan().merged && known.plan().branches == 1;
+    let diagonal = is_pipelined.then(|| chapter(task) + u64::from(shard.0));
+    (diagonal, chapter(task), shard)
 }
 
 pub(super) fn new(task: Task, known: &Known) -> Job {

@@ -169,7 +169,7 @@ impl Jobs {
             if known.plan().is_by_chapter() {
                 let ready = |(&task, job): (&Task, &Job)| Some((task, branch::due(job, known)?));
                 let ready = self.jobs.iter().filter_map(ready);
-                let next = ready.min_by_key(|(task, _)| branch::urgency(self.jobs.get(task)));
+                let next = ready.min_by_key(|(task, _)| branch::urgency(&self.jobs[task], known));
                 let Some((task, step)) = next else { return };
                 let reads = self.jobs.get(&task).and_then(|job| branch::reads(job, step, known));
                 let Some(reads) = reads else {

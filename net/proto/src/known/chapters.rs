@@ -150,10 +150,10 @@ impl Known {
 
     /// The next free chapter's first-layer starts, to prefetch while this peer trains its last layer.
     pub(crate) fn needs_ahead(&self) -> Vec<(ShardId, u64)> {
-        let top = self.plan.layers.len().saturating_sub(1);
+        let top = self.plan.model_shards().next_back().map_or(0, |shard| self.plan.layer(shard));
         let branches = || self.own.jobs().filter(|job| job.task.shard().is_none());
         if (self.plan.is_private() && !self.plan.merged)
-            || !branches().all(|job| self.plan.layer(job.shard) == top)
+            || !branches().all(|job| self.plan.layer(job.shard) >= top)
         {
             return Vec::new();
         }

@@ -1,7 +1,7 @@
 //! Claims leases on the branches of chapters.
 //!
 //! - A branch that can begin goes to the fastest free peer. Peers that would delay the others get none.
-//! - A peer whose branches are all blocked takes another.
+//! - A peer whose branches are all blocked takes another that no free peer is about to take.
 //! - Without merging, if all are busy, the peer furthest ahead takes an orphaned lowest chapter.
 //! - Federated branches rotate instead, so that all data count equally.
 //! - A peer that misses its turn is skipped until it takes a branch.
@@ -39,7 +39,10 @@ impl BranchClaims {
         let mine = self.turns.waiting().filter(|(_, taker)| *taker == known.me());
         let mut mine: Vec<Lease> = mine.map(|(task, _)| lease(known, task)).collect();
         if mine.is_empty() && !known.plan().is_private() {
-            mine.extend(branch_pace::extra_branch(known, &takeable).map(|task| lease(known, task)));
+            // Winning the race for a free peer's branch would leave that peer idle.
+            let mut spare = takeable;
+            spare.retain(|task| self.turns.waiting().all(|(named, _)| named != *task));
+            mine.extend(branch_pace::extra_branch(known, &spare).map(|task| lease(known, task)));
         }
         if !mine.is_empty() {
             out.signal(Signal::Leases(mine.clone()));
@@ -133,15 +136,17 @@ fn branch_before(plan: &RunPlan, task: Task) -> Option<Task> {
 
 /// How many of the `candidates`, the fastest first, should take branches.
 fn worthwhile(known: &Known, candidates: &[Candidate]) -> usize {
-    if known.plan().merged {
+    let plan = known.plan();
+    // Fast peers make up for a slow one by working ahead, which needs more open chapters than peers.
+    let has_slack = plan.feedback_lag().is_none_or(|lag| lag > candidates.len() as u64);
+    if plan.merged && has_slack {
         return branch_pace::worthwhile(known, candidates);
     }
-    let plan = known.plan();
     let costs: Vec<u64> = plan.shards().map(|shard| plan.cost(shard)).collect();
     in_turn(&costs, candidates)
 }
 
-/// The fewest peers that give the most unmerged chapters per round. Chapters finish in order, so an
+/// The fewest peers that give the most chapters per round, if none works ahead. Chapters finish in order, so an
 /// extra peer must add more than it slows the others.
 fn in_turn(costs: &[u64], candidates: &[Candidate]) -> usize {
     let Some(fastest) = candidates.first() else { return 0 };

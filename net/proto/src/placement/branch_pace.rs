@@ -94,7 +94,8 @@ fn is_in_time(known: &Known, jobs: u64, candidates: &[Candidate]) -> bool {
 fn share(known: &Known, candidates: &[Candidate]) -> u64 {
     let all: u64 = candidates.iter().fold(0, |sum, candidate| sum.saturating_add(candidate.speed));
     let plan = known.plan();
-    let branches = (plan.shard_count() as u64).saturating_mul(u64::from(plan.branches));
+    let chapters = plan.feedback_lag().unwrap_or(u64::MAX).min(plan.shard_count() as u64);
+    let branches = chapters.saturating_mul(u64::from(plan.branches));
     let mine = speed_of(candidates, known.me()).unwrap_or(0);
     branches.saturating_mul(mine).checked_div(all).unwrap_or(0).max(1)
 }

@@ -226,7 +226,7 @@ impl Known {
 
     /// Finished chapters whose means are kept, since a machine may skip several between its turns.
     pub(crate) fn means_kept(&self) -> u64 {
-        self.plan.layers.len() as u64 + 1
+        self.plan.layers.len() as u64 + 1 + u64::from(self.plan.extra_lag)
     }
 
     /// The chapters whose changes matter.

@@ -225,9 +225,9 @@ fn beyond_its_share_a_peer_takes_only_the_lowest_branches() {
         taken(&mut scene)
     };
     // Of the sixteen that can be in work, six are this peer's.
-    assert_eq!(beside(waits(0, 5)), [branch(1, 5)]);
+    assert_eq!(beside(waits(0, 5)), [branch(1, 6)], "B is free, and takes the one before");
     assert_eq!(beside(waits(0, 6)), []);
-    assert_eq!(beside(waits(2, 6)), [branch(0, 6)]);
+    assert_eq!(beside(waits(2, 6)), [branch(0, 7)]);
 }
 
 #[test]
@@ -262,4 +262,21 @@ fn federated_branches_rotate_and_a_busy_peer_claims_later() {
     assert_eq!(taken(&mut scene), [], "it has one");
     scene.make_changes([0, 1].map(|shard| change(0, shard, Some(2))));
     assert_eq!(taken(&mut scene), [branch(0, 5)], "the two before are the others'");
+}
+
+#[test]
+fn a_slow_peer_takes_part_only_if_the_lag_lets_others_work_ahead() {
+    let candidates = [(ME, 100), (A, 100), (B, 55)].map(|(id, speed)| Candidate { id, speed });
+    let plan = with_feedback(merged(RunPlan::example(&[3, 3, 3, 1], 400, 10), 1));
+    let with = |extra_lag| {
+        worthwhile(&Scene::new(RunPlan { extra_lag, ..plan.clone() }).known, &candidates)
+    };
+    assert_eq!([0, 3].map(with), [2, 3]);
+}
+
+#[test]
+fn a_blocked_peer_leaves_a_free_peer_its_branch() {
+    let mut scene = waits(0, 1);
+    scene.meet(B, heartbeat());
+    assert_eq!(taken(&mut scene), [branch(1, 2)], "B takes the one before");
 }

@@ -155,7 +155,7 @@ fn max_blobs(plan: &RunPlan, config: &Config) -> usize {
     };
     // Each chapter that is not over in all shards has its changes, and their mean.
     let open = plan.chapters().min(plan.shard_count() as u64 + 1 + chapters) as usize;
-    let means = plan.layers.len() + 2;
+    let means = plan.layers.len() + 2 + usize::from(plan.extra_lag);
     let changes = if plan.merged { open * (usize::from(plan.branches) + 1) + means } else { 0 };
     let checkpoints = (chapters as usize).max(MAX_CHECKPOINTS_PER_SHARD);
     plan.shard_count() * (batches + checkpoints + changes) + MAX_FETCHES
