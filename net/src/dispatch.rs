@@ -33,14 +33,12 @@ use crate::exchange::inbound::Inbound;
 use crate::exchange::outbound::Outbound;
 use crate::handle::Command;
 use crate::io::behaviour::BehaviourEvent;
+use crate::io::ticker::TICK;
 use crate::io::{Io, WorkResult};
 use crate::paths::Paths;
 use crate::wire::frames::{Answer, Request};
 use crate::wire::messages::PeerAddresses;
 use crate::wire::node_id::peer_id;
-
-/// Timer resolution. Each tick wakes the whole swarm.
-pub(crate) const TICK: Duration = Duration::from_millis(250);
 
 /// Interval of peer exchange.
 const ASK_FOR_PEERS: Duration = Duration::from_secs(3);

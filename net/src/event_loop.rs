@@ -6,11 +6,14 @@
 use std::time::Duration;
 
 use futures::StreamExt as _;
-use tokio::time::{Instant, MissedTickBehavior};
+use libp2p::swarm::SwarmEvent;
+use tokio::time::{Instant, sleep_until};
 
 use crate::connection::listening::EarlyEvents;
-use crate::dispatch::{Duties, TICK};
+use crate::dispatch::Duties;
 use crate::handle::Commands;
+use crate::io::behaviour::BehaviourEvent;
+use crate::io::ticker::Ticker;
 
 /// Maximum commands per batch.
 const MAX_COMMANDS: usize = 64;
@@ -38,13 +41,20 @@ pub(crate) fn run(
 
 async fn work(duties: &mut Duties, commands: &mut Commands) {
     let mut batch = Vec::new();
-    let mut tick = tokio::time::interval(TICK);
-    tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    let mut ticks = 0;
+    let mut ticker = Ticker::new(Instant::now());
+    let mut tick = std::pin::pin!(sleep_until(ticker.due()));
     loop {
+        if tick.deadline() != ticker.due() {
+            tick.as_mut().reset(ticker.due());
+        }
         let open = duties.io.outbox.has_room();
         tokio::select! {
-            event = duties.io.swarm.select_next_some(), if open => duties.on_swarm(event),
+            event = duties.io.swarm.select_next_some(), if open => {
+                if !is_routine(&event) {
+                    ticker.note_change(Instant::now());
+                }
+                duties.on_swarm(event);
+            }
             1.. = commands.queue.recv_many(&mut batch, MAX_COMMANDS), if open => {
                 duties.on_commands(&mut batch);
             }
@@ -55,9 +65,9 @@ async fn work(duties: &mut Duties, commands: &mut Commands) {
             () = duties.io.outbox.deliver(), if !duties.io.outbox.is_empty() => {}
             Some(done) = duties.io.work.join_next() => duties.on_done(done),
             Some(entries) = duties.discovery.neighbours() => duties.on_neighbours(entries),
-            _ = tick.tick() => {
-                ticks += 1;
-                duties.on_tick(ticks, Instant::now());
+            () = &mut tick => {
+                let now = Instant::now();
+                duties.on_tick(ticker.tick(now), now);
             }
         }
     }
@@ -66,6 +76,12 @@ async fn work(duties: &mut Duties, commands: &mut Commands) {
         batch.push(command);
     }
     duties.on_commands(&mut batch);
+}
+
+/// Whether an event is only traffic on a connection.
+fn is_routine(event: &SwarmEvent<BehaviourEvent>) -> bool {
+    use BehaviourEvent::{Gossip, Ping, Requests};
+    matches!(event, SwarmEvent::Behaviour(Gossip(_) | Ping(_) | Requests(_)))
 }
 
 /// Flushes messages, closes connections, removes the rendezvous file and joins background work.

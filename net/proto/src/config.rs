@@ -78,6 +78,14 @@ impl Config {
         let shared = self.heartbeat_ms.saturating_mul(others as u64 + 1) / FEW;
         shared.min(longest).max(self.heartbeat_ms)
     }
+
+    /// The interval of a finished or paused peer that has no news, ms. Two fit into the timeout for peers, and one
+    /// into that for connections.
+    pub(crate) fn quiet_interval_ms(&self, others: usize) -> u64 {
+        let longest =
+            (self.silent_ms / 5 * 2).min(self.disconnected_ms).min(2 * self.heartbeat_ms) / 10 * 9;
+        longest.max(self.heartbeat_interval_ms(others))
+    }
 }
 
 impl Default for Config {

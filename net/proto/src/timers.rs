@@ -7,6 +7,8 @@ const TICK_MS: u64 = 100;
 #[derive(Debug)]
 pub(crate) struct Timers {
     next_beat: Time,
+    /// `None` while a heartbeat is due at once.
+    last_beat: Option<Time>,
     next_tick: Time,
     beats: u64,
     is_finished: bool,
@@ -14,7 +16,7 @@ pub(crate) struct Timers {
 
 impl Timers {
     pub(crate) fn new(now: Time) -> Self {
-        Self { next_beat: now, next_tick: now, beats: 0, is_finished: false }
+        Self { next_beat: now, last_beat: None, next_tick: now, beats: 0, is_finished: false }
     }
 
     pub(crate) fn next(&self) -> Time {
@@ -29,17 +31,27 @@ impl Timers {
         }
     }
 
+    /// Skips the ticks before the next heartbeat, except for one at `deadline`.
+    pub(crate) fn skip_ticks(&mut self, deadline: Option<Time>) {
+        self.next_tick = deadline.unwrap_or(self.next_beat);
+    }
+
     /// Makes a heartbeat due, because others wait for its news.
     pub(crate) fn beat_now(&mut self, now: Time) {
         self.next_beat = now;
+        self.last_beat = None;
     }
 
-    /// Whether a heartbeat is due; the next one is after `pause_ms`.
+    /// Whether a heartbeat is due, `pause_ms` after the last one.
     pub(crate) fn beat(&mut self, now: Time, pause_ms: u64) -> bool {
-        let is_due = now >= self.next_beat && !self.is_finished;
-        if is_due {
-            self.next_beat = now.after(pause_ms);
+        if self.is_finished {
+            return false;
         }
+        let is_due = self.last_beat.is_none_or(|last| now.since(last) >= pause_ms);
+        if is_due {
+            self.last_beat = Some(now);
+        }
+        self.next_beat = self.last_beat.unwrap_or(now).after(pause_ms);
         is_due
     }
 
@@ -81,7 +93,7 @@ mod tests {
         let mut timers = Timers::new(Time(0));
         timers.tick(Time(0));
         assert!(timers.beat(Time(0), 30) && timers.next() == Time(30));
-        assert!(timers.beat(Time(30), 500) && timers.next() == Time(TICK_MS));
+        assert!(!timers.beat(Time(30), 500) && timers.next() == Time(TICK_MS));
         timers.tick(Time(TICK_MS));
         assert_eq!((timers.next(), timers.is_finished()), (Time(2 * TICK_MS), false));
     }

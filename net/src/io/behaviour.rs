@@ -63,6 +63,9 @@ const GOSSIP_MEMORY: Duration = Duration::from_secs(60);
 /// mDNS query interval and record lifetime over IPv4.
 const QUERIES_4: (Duration, Duration) = (Duration::from_secs(2), Duration::from_secs(10));
 
+/// Longer for the members of a run. Every node answers every query, and a newcomer sends its own.
+const MEMBER_QUERIES_4: (Duration, Duration) = (Duration::from_secs(5), Duration::from_secs(15));
+
 /// Longer over IPv6, where each of a host's addresses sends queries and nodes announce themselves.
 const QUERIES_6: (Duration, Duration) = (Duration::from_secs(30), Duration::from_secs(60));
 
@@ -94,7 +97,8 @@ pub(crate) fn swarm(
     limit: &Limit,
 ) -> Result<(Swarm<Behaviour>, Option<String>), StartError> {
     let setup = |error: &dyn std::fmt::Display| StartError::Setup(error.to_string());
-    let mdns = |over_ipv6| match with_mdns.then(|| multicast(&key, over_ipv6)).transpose() {
+    let mdns = |over_ipv6| match with_mdns.then(|| multicast(&key, greeting, over_ipv6)).transpose()
+    {
         Ok(mdns) => (mdns, None),
         Err(error) => (None, Some(error.to_string())),
     };
@@ -146,8 +150,14 @@ fn limits() -> ConnectionLimits {
         .with_max_established_per_peer(Some(MAX_CONNECTIONS_PER_PEER))
 }
 
-fn multicast(key: &Keypair, over_ipv6: bool) -> std::io::Result<mdns::tokio::Behaviour> {
-    let (query_interval, ttl) = if over_ipv6 { QUERIES_6 } else { QUERIES_4 };
+fn multicast(
+    key: &Keypair,
+    greeting: &Greeting,
+    over_ipv6: bool,
+) -> std::io::Result<mdns::tokio::Behaviour> {
+    let is_member = greeting.run.is_some() && !greeting.visits;
+    let over_ipv4 = if is_member { MEMBER_QUERIES_4 } else { QUERIES_4 };
+    let (query_interval, ttl) = if over_ipv6 { QUERIES_6 } else { over_ipv4 };
     let config = mdns::Config { ttl, query_interval, enable_ipv6: over_ipv6 };
     mdns::tokio::Behaviour::new(config, key.public().to_peer_id())
 }

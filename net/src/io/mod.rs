@@ -4,6 +4,7 @@ pub(crate) mod behaviour;
 pub(crate) mod counters;
 pub(crate) mod limit;
 pub(crate) mod outbox;
+pub(crate) mod ticker;
 pub(crate) mod transport;
 
 use std::sync::Arc;

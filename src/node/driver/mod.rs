@@ -162,8 +162,13 @@ impl Node {
     async fn work(&mut self, mut controls: mpsc::Receiver<Control>) -> Result<(), NodeError> {
         let mut progress = ticks();
         let mut stop_requests = 0;
+        // A new timer in each round would wake the network's thread.
+        let mut timer = std::pin::pin!(sleep_until(self.started));
         while !self.finished || self.shell.completion.is_assembling() {
             let wakeup = self.started + Duration::from_millis(self.state.next_wakeup().0);
+            if timer.deadline() != wakeup {
+                timer.as_mut().reset(wakeup);
+            }
             tokio::select! {
                 Some(control) = controls.recv() => {
                     stop_requests += u32::from(control == Control::Stop);
@@ -195,9 +200,10 @@ impl Node {
                     self.handle(inputs)?;
                 }
                 Some(answer) = self.shell.other_runs.next() => self.on_other_run(answer)?,
-                () = sleep_until(wakeup) => self.handle([Input::Wakeup])?,
+                () = &mut timer => self.handle([Input::Wakeup])?,
                 _ = progress.tick() => self.on_tick()?,
             }
+            self.shell.reporter.awaits(self.state.awaited());
         }
         Ok(())
     }
@@ -291,7 +297,6 @@ impl Node {
                 inputs.extend(self.shell.execute(output, &self.state)?);
             }
         }
-        self.shell.reporter.awaits(self.state.awaited());
         Ok(())
     }
 }

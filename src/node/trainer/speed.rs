@@ -17,8 +17,9 @@ const SHARE: f64 = 0.2;
 /// Idle time before a trainer's first benchmark.
 const FIRST_IDLE: Duration = Duration::from_secs(1);
 
-/// Idle time before each later benchmark.
+/// Idle time before each later benchmark. It doubles while there is nothing to train.
 const IDLE: Duration = Duration::from_secs(10);
+const MAX_DOUBLINGS: u32 = 3;
 
 /// Rounds of a benchmark; the best counts, because other programs may be busy, too.
 const ROUNDS: u32 = 4;
@@ -45,11 +46,14 @@ pub(super) struct Speed {
     measured: u32,
     /// Whether it trained or ran a benchmark yet.
     is_known: bool,
+    /// Benchmarks since it last trained.
+    benchmarks: u32,
 }
 
 impl Speed {
     /// Counts a step of `work` multiply-accumulates that began at `begin`.
     pub(super) fn trained(&mut self, work: u64, begin: Instant) {
+        self.benchmarks = 0;
         self.steps += 1;
         self.work += work;
         self.seconds += begin.elapsed().as_secs_f64();
@@ -57,7 +61,12 @@ impl Speed {
 
     /// Idle time before the next [`Speed::benchmark`].
     pub(super) fn idle_timeout(&mut self) -> Duration {
-        if std::mem::replace(&mut self.is_known, true) { IDLE } else { FIRST_IDLE }
+        let doublings = self.benchmarks.saturating_sub(2).min(MAX_DOUBLINGS);
+        if std::mem::replace(&mut self.is_known, true) {
+            IDLE * (1 << doublings)
+        } else {
+            FIRST_IDLE
+        }
     }
 
     /// Millions of multiply-accumulates a second, every [`STEPS`] steps.
@@ -105,11 +114,18 @@ impl Speed {
             }
             best = best.max(round());
         }
+        self.benchmarks = self.benchmarks.saturating_add(1);
         self.renew(best, 1)
     }
 
     fn renew(&mut self, smoothed: f64, measured: u32) -> u64 {
-        *self = Self { smoothed, measured, is_known: true, ..Self::default() };
+        *self = Self {
+            smoothed,
+            measured,
+            is_known: true,
+            benchmarks: self.benchmarks,
+            ..Self::default()
+        };
         (smoothed / 1e6) as u64
     }
 }

@@ -150,6 +150,11 @@ impl Members {
         self.map.remove(&id).map(|member| member.role)
     }
 
+    /// When the next peer times out, unless it is heard.
+    pub(crate) fn next_expiry(&self) -> Option<Time> {
+        self.map.values().map(|member| member.gone_at).min()
+    }
+
     /// Removes and returns the peers that have timed out.
     pub(crate) fn expire(&mut self, now: Time) -> Vec<(NodeId, Role)> {
         let gone: Vec<_> = self

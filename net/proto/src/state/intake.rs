@@ -95,8 +95,15 @@ impl State {
                 known.made_change(mean, out);
                 // An audit may wait for it, and must hold it before it is evicted as stale.
                 self.auditor.fetched(checkpoint.blob.hash, known.now(), out);
+                let accepted = known.checkpoints().at(checkpoint.shard, checkpoint.step);
+                // A copy is announced with the next heartbeat, like a fetched one. Federated results can have rivals, which peers
+                // must see soon.
+                let is_copy = mean.by != known.me()
+                    && accepted.is_some_and(|entry| entry.checkpoint == checkpoint);
                 known.made(checkpoint, out);
-                out.broadcast(Message::Merged { checkpoint, mean });
+                if !is_copy || known.plan().is_private() {
+                    out.broadcast(Message::Merged { checkpoint, mean });
+                }
             }
             Signal::DropChange(change) => known.drop_change(&change, out),
             Signal::FalseChange(hash) => known.refuse_change(hash, out),

@@ -20,7 +20,9 @@ use crate::replication::checkpoint_eviction;
 use crate::replication::fetches::Fetcher;
 use crate::scores::Scorer;
 use crate::timers::Timers;
-use crate::{Config, Input, Message, NodeId, Output, Plan, Role, RunPlan, Snapshot, Time};
+use crate::{
+    Config, Heartbeat, Input, Message, NodeId, Output, Plan, Role, RunPlan, Snapshot, Time,
+};
 
 /// One peer's view of a run, and its share in it.
 #[derive(Debug)]
@@ -36,6 +38,8 @@ pub struct State {
     auditor: Auditor,
     completion: Completion,
     timers: Timers,
+    /// What the last periodic heartbeat said, if this peer was finished or paused then.
+    resting_status: Option<Heartbeat>,
     out: Outbox,
     /// The outputs for the current input.
     outputs: Vec<Output>,
@@ -65,6 +69,7 @@ impl State {
             auditor: Auditor::default(),
             completion: Completion::default(),
             timers: Timers::new(now),
+            resting_status: None,
             out: Outbox::new(me),
             outputs: Vec::new(),
         }
@@ -101,6 +106,9 @@ impl State {
 
     /// Whether `input` can give a duty work even if it adds no knowledge.
     fn is_for_duty(&self, input: &Input) -> bool {
+        if let Input::Speed(_) = input {
+            return false;
+        }
         if let Input::Received { message, .. } = input {
             return matches!(
                 message,
@@ -170,13 +178,35 @@ impl State {
         self.finish();
     }
 
-    /// Stops if this peer may, or else sends a heartbeat that is due.
+    /// Stops if this peer may, or else sends a heartbeat that is due and plans the next tick.
     fn finish(&mut self) {
         if may_stop(&self.known, self.completion.is_done()) {
             self.timers.finish();
             self.outputs.push(Output::Broadcast(Message::Goodbye));
             self.outputs.push(Output::Finished);
-        } else if self.timers.beat(self.known.now(), self.known.heartbeat_interval_ms()) {
+            return;
+        }
+        let own = self.known.own();
+        let is_by_chapter = self.known.plan().is_by_chapter();
+        let is_at_rest =
+            (self.completion.is_done() || own.paused && is_by_chapter) && !self.known.is_leaving();
+        // The end of a branch's shard is an input, and until then no other work can begin.
+        let is_busy = is_by_chapter && !own.jobs.in_trainer.is_empty();
+        self.beat(is_at_rest);
+        if is_at_rest || is_busy {
+            self.timers.skip_ticks(self.known.members().next_expiry());
+        }
+    }
+
+    /// Sends a heartbeat if one is due. A peer at rest repeats itself less often.
+    fn beat(&mut self, is_at_rest: bool) {
+        let status = is_at_rest.then(|| self.known.heartbeat(0));
+        let pause_ms = match is_at_rest && status == self.resting_status {
+            true => self.known.config().quiet_interval_ms(self.known.members().iter().count()),
+            false => self.known.heartbeat_interval_ms(),
+        };
+        if self.timers.beat(self.known.now(), pause_ms) {
+            self.resting_status = status;
             let heartbeat = self.heartbeat();
             self.outputs.push(Output::Broadcast(heartbeat));
         }

@@ -259,3 +259,19 @@ fn a_run_that_hands_chapters_on_at_their_end_has_a_window_of_two() {
     assert_eq!(window(false, 100), window_of_all);
     assert_eq!((window(true, 100), window(true, 2)), (200, window_of_all));
 }
+
+#[test]
+fn a_peer_at_rest_wakes_only_for_slow_heartbeats_and_for_a_loss() {
+    let mut me = worker(by_chapter(chain(2, 40, 10)));
+    me.handle(Input::Pause, Time(0));
+    me.handle(Input::Connected(A), Time(0));
+    hear(&mut me, A, beat(1), 50);
+    let wakeups = [(); 4].map(|()| {
+        let now = me.next_wakeup();
+        let outputs = me.handle(Input::Wakeup, now);
+        (now.0, beats(&outputs).len(), outputs.contains(&left(A, false)))
+    });
+    assert_eq!(wakeups, [(900, 1, false), (1_800, 1, false), (2_550, 0, true), (2_700, 1, false)]);
+    hear(&mut me, B, Message::Score(score(1)), 2_800);
+    assert_eq!(me.next_wakeup(), Time(3_200), "news waits no longer than usual");
+}
