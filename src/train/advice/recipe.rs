@@ -131,7 +131,7 @@ pub(crate) fn machine_limit(config: &RunConfig, run: &Run) -> Option<String> {
     let changes: &[Change] = if may_branch {
         &[Change::MoreBranches, Change::MoreShards]
     } else {
-        &[Change::MoreShards]
+        &[Change::MoreShards, Change::MoreLag]
     };
     let gain = |changed: &Run| {
         Some(useful_machines(&changed.spec.run_plan())).filter(|machines| *machines > most)

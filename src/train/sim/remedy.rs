@@ -5,25 +5,41 @@ use crate::{
     spec::{BRANCHES, Run, Spec, SpecBuilder},
 };
 
-/// A change that adds parallel work or saves traffic.
+/// A change that adds parallel work, or saves traffic or checks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Change {
     LongerChapters,
     MoreBranches,
+    MoreLag,
     MoreShards,
+    ShortFirstChapter,
     SmallerDeltas,
 }
 
 impl Change {
-    pub(crate) const ALL: [Self; 4] =
-        [Self::LongerChapters, Self::MoreBranches, Self::MoreShards, Self::SmallerDeltas];
+    pub(crate) const ALL: [Self; 6] = [
+        Self::LongerChapters,
+        Self::MoreBranches,
+        Self::MoreLag,
+        Self::MoreShards,
+        Self::ShortFirstChapter,
+        Self::SmallerDeltas,
+    ];
 
-    fn settings(self, Spec { network, .. }: &Spec) -> SpecBuilder {
+    fn settings(self, Spec { network, form, chapter_steps, .. }: &Spec) -> SpecBuilder {
         let plain = Spec::builder();
         match self {
             Self::LongerChapters => plain.chapter_steps(network.steps_per_epoch),
             Self::MoreBranches => plain.branches(network.branches.saturating_mul(2).max(BRANCHES)),
             Self::MoreShards => plain.shards(2 * network.shards_per_layer),
+            Self::MoreLag => {
+                let lag = form.conventions.details().extra_lag.unwrap_or(0);
+                plain.extra_lag(lag + network.depth() as u16)
+            }
+            Self::ShortFirstChapter => {
+                let branches = u64::from(network.branches);
+                plain.first_chapter_steps((chapter_steps / 8 / branches).max(1) * branches)
+            }
             Self::SmallerDeltas => plain.delta(Delta::U4),
         }
     }
