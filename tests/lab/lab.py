@@ -145,7 +145,8 @@ CASES = [
     Case("8 machines, --tune", (1,) * 8, "all-layers", PHOTOS, 1, quota=0.18, more=("--tune",)),
     *(Case(f"4 machines, {kind} negatives", EQUAL, "all-layers", BRIEF, 1, more=(f"--negatives={kind}",))
       for kind in ("random", "fixed", "adaptive")),
-    Case("8 machines, 4 branches, LAN", (1,) * 8, "all-layers", MANY, 1, quota=0.18, more=BRANCHES),
+    Case("8 machines, 4 branches, LAN", (1,) * 8, "all-layers", MANY, 1, quota=0.18,
+         more=(*BRANCHES, "--first-chapter-steps=4")),
     Case("16 machines, 4 branches, LAN", (1,) * 16, "all-layers", MANY, 1, quota=0.1, more=BRANCHES),
     Case("4 machines, single-layer, one shard a layer, LAN", EQUAL, "single-layer", LARGE, 1, wire="u4"),
     Case("4 machines, single-layer, LAN", EQUAL, "single-layer", LARGE, SHARDS, wire="u4"),
@@ -169,7 +170,9 @@ class Alone:
         ended, last = [(at, it) for at, it in self.run.events if it["event"] == "chapter"][-1]
         self.run.process.kill()
         self.run.process.wait()
-        return (ended - began) * max(1, ready["steps"] / ((last["chapter"] + 1) * ready["chapter_steps"]))
+        short = self.run.first("short-chapters")
+        whole = last["chapter"] + 1 - (len(short[1]["ends"]) if short else 0)
+        return (ended - began) * max(1, ready["steps"] / (whole * ready["chapter_steps"]))
 
     def wait(self):
         """Seconds from the first step to the last, and the model's hash."""

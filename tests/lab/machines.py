@@ -6,11 +6,16 @@ The rule: whatever is made is taken down again, also when a run fails. Root and 
 import os
 import subprocess
 import sys
+import threading
+from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 
 PERIOD_US = 5_000
 """Short, so that a machine at a tenth of a core still answers within milliseconds."""
+
+TURN_S = 0.25
+"""Machines change cores this often. One core has more machines than the other, and other neighbours on a shared host."""
 
 
 @dataclass(frozen=True)
@@ -55,6 +60,13 @@ class Quota:
         """The calling process lives under the quota from now on."""
         (self.folder / "cgroup.procs").write_text(str(os.getpid()))
 
+    def pin(self, core):
+        """Moves all its threads to a core. Any of them may have ended meanwhile."""
+        with suppress(OSError):
+            for thread in (self.folder / ("tasks" if self.is_first else "cgroup.threads")).read_text().split():
+                with suppress(ProcessLookupError):
+                    os.sched_setaffinity(int(thread), [core])
+
     def remove(self):
         """Takes the quota down; its processes have to be gone."""
         self.folder.rmdir()
@@ -81,6 +93,17 @@ class Machines:
             self.plug_in(number)
         if self.is_relayed:
             self.relay()
+        self.is_over = threading.Event()
+        threading.Thread(target=self.rotate, daemon=True).start()
+
+    def rotate(self):
+        """Moves each machine to the core of the next, again and again."""
+        cores = sorted(os.sched_getaffinity(0))
+        quotas = list(self.quotas)
+        while not self.is_over.wait(TURN_S):
+            quotas.insert(0, quotas.pop())
+            for place, quota in enumerate(quotas):
+                quota.pin(cores[place % len(cores)])
 
     def plug_in(self, number):
         """A namespace and a cable from it to the switch."""
@@ -145,4 +168,5 @@ class Machines:
         return self
 
     def __exit__(self, *_):
+        self.is_over.set()
         self.tear_down()
