@@ -50,6 +50,11 @@ fn a_wrong_setting_is_named() {
         (small().batch_size(0), "batch_size"),
         (small().batch_size(401), "batch_size"),
         (small().chapter_steps(5), "chapter_steps"),
+        (small().first_chapter_steps(0), "first_chapter_steps"),
+        (small().first_chapter_steps(3), "first_chapter_steps"),
+        (small().branches(2).first_chapter_steps(1), "first_chapter_steps"),
+        (small().extra_lag(1), "extra_lag"),
+        (small().negatives(Negatives::Adaptive).extra_lag(33), "extra_lag"),
         (small().epoch_steps(9), "epoch_steps"),
         (small().shards(3), "shards"),
         (small().layers([784]), "layers"),
@@ -132,6 +137,18 @@ fn an_untrusted_spec_is_checked() {
     spec.chapter_steps = 0;
     assert!(Spec::from_canonical(&spec.canonical()).is_err());
     assert!(Spec::from_canonical(b"{}").is_err());
+}
+
+#[test]
+fn first_chapter_and_lag_are_in_a_spec_only_if_they_change_the_run() {
+    let adaptive = || small().negatives(Negatives::Adaptive);
+    assert_eq!(spec(&adaptive().first_chapter_steps(4).extra_lag(0)), spec(&adaptive()));
+    let mut uneven = spec(&adaptive().first_chapter_steps(1).extra_lag(2));
+    assert_eq!(Spec::from_canonical(&uneven.canonical()).unwrap(), uneven);
+    assert_eq!(spec(&SpecBuilder::of(&uneven)), uneven);
+    assert_eq!((uneven.run_plan().extra_chapters(), uneven.run_plan().extra_lag), (2, 2));
+    uneven.form.conventions.edit(|details| details.extra_lag = Some(u16::MAX));
+    assert!(Spec::from_canonical(&uneven.canonical()).is_err());
 }
 
 #[test]

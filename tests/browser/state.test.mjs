@@ -34,6 +34,13 @@ test('each branch of a cell counts for the machine that had it when the cell was
   ]);
 });
 
+test('short chapters get columns of their own, once', () => {
+  const short = { at: 1, event: 'short-chapters', ends: [15, 30] };
+  const progress = { at: 10, event: 'progress', shards: [60, 30], owners: [], names: [], peers: 1, steps_per_second: 9 };
+  const { state } = after(short, progress, { ...short, at: 20 });
+  assert.deepEqual([state.chapters, state.front], [6, [2, 1]]);
+});
+
 test('the owner of a layer works at its next chapter', () => {
   const { state } = after({ at: 5, event: 'owner', shard: 1, ...KITCHEN, term: 1 }, trained(10, 1, 0, 'bb'));
   assert.deepEqual(tally(state)[0].now, { chapter: 1, branches: [], shards: [1] });

@@ -178,6 +178,16 @@ fn ten_kills_in_a_convolutional_run_change_nothing() {
     kill_ten_of(&spec);
 }
 
+#[test]
+#[ignore = "long: run by .ci/run"]
+fn ten_kills_with_short_chapters_and_older_negatives_change_nothing() {
+    let mut spec = placed("all-layers", 64, 1, 20);
+    let flags =
+        ["--negatives=adaptive", "--products=i8", "--first-chapter-steps=2", "--extra-lag=2"];
+    spec.extend(flags.map(str::to_owned));
+    kill_ten_of(&spec);
+}
+
 /// Four nodes, ten kills, and the dead ones are started again in the end.
 fn kill_ten_of(spec: &[String]) {
     let mut chance = Chance::from_env();

@@ -120,6 +120,17 @@ fn check_branches_of(run: &[&str], nodes: &[&str]) {
     }
 }
 
+#[test]
+fn a_short_first_chapter_and_older_negatives_in_integers() {
+    check_placements(&["--recipe=paper", "--first-chapter-steps=1", "--extra-lag=2"]);
+}
+
+#[test]
+fn a_short_first_chapter_with_branches() {
+    let flags = ["--objective=softmax", "--branches=2", "--first-chapter-steps=2"];
+    check_branches_of(&[SHORT, &flags].concat(), &["4"]);
+}
+
 /// Convolutions, pooled and not, and a dense layer above them: 16 steps in chapters of 4.
 const MAPS: &[&str] = &[
     "--data=digits:400+50",

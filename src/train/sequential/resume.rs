@@ -131,6 +131,7 @@ mod tests {
         let all = [
             Spec::builder(),
             adaptive(),
+            adaptive().first_chapter_steps(1).extra_lag(1),
             Spec::builder().optimizer(Optimizer::Adam),
             adaptive().activations(ActivationKind::Refreshed),
         ];
@@ -141,7 +142,7 @@ mod tests {
                 (0..chapters).for_each(|chapter| drop(stopped.chapter(chapter, &Inline).unwrap()));
                 let kept = stopped.checkpoints();
                 let mut next = run(settings.clone());
-                assert_eq!(next.resume(&kept), 5 * chapters);
+                assert_eq!(next.resume(&kept), stopped.plan.chapter_start(chapters));
                 if chapters < 6 {
                     assert_eq!(finish(next), whole, "{settings:?} after {chapters} chapters");
                 }

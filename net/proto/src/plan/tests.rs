@@ -160,3 +160,36 @@ fn only_where_peers_own_chapters_these_are_cut() {
     assert_eq!(cuts(Placement::SingleLayer), [true, false]);
     assert_eq!(cuts(Placement::Sequential), [true, false]);
 }
+
+#[test]
+fn short_chapters_double_the_steps_done_and_keep_the_usual_ends() {
+    let plan = RunPlan { first_chapter_steps: Some(4), ..RunPlan::example(&[1], 100, 40) };
+    let ends: Vec<u64> = (1..=plan.chapters()).map(|next| plan.chapter_start(next)).collect();
+    assert_eq!(ends, [4, 8, 16, 40, 80, 100]);
+    assert_eq!(plan.uniform().chapters(), 3);
+}
+
+#[test]
+fn every_step_lies_in_one_chapter_whatever_the_first_one_is() {
+    for (usual, first) in (1..20).flat_map(|usual| (0..25).map(move |first| (usual, first))) {
+        let plan =
+            RunPlan { first_chapter_steps: Some(first), ..RunPlan::example(&[1], 45, usual) };
+        for step in 0..plan.steps {
+            let chapter = plan.chapter_of(step);
+            let steps = plan.chapter_start(chapter)..plan.chapter_end(step);
+            assert!(steps.contains(&step) && chapter < plan.chapters(), "{step} of {plan:?}");
+            assert_eq!(plan.is_boundary(step), step == steps.start);
+            assert_eq!(plan.chapter_ending(steps.end), chapter);
+        }
+        assert_eq!(plan.chapter_end(u64::MAX), plan.steps);
+    }
+}
+
+#[test]
+fn an_extra_lag_makes_chapters_read_older_tables() {
+    let usual = RunPlan { feedback: true, ..RunPlan::example(&[1, 1, 1], 40, 10) };
+    assert!(usual.uniform().tables_from(0).eq([10, 20]));
+    let plan = RunPlan { extra_lag: 1, first_chapter_steps: Some(5), ..usual };
+    assert_eq!([2, 3, 4].map(|chapter| plan.feedback_step(chapter)), [None, Some(5), Some(10)]);
+    assert_eq!(plan.end(ShardId(2)), 10);
+}

@@ -5,7 +5,7 @@ use ffp2p_proto::{
     sim::{Fault, Scenario, When},
 };
 
-use crate::support::{again, all_return, any_fault, draws, each};
+use crate::support::{again, all_return, any_fault, draws, each, each_uneven};
 
 /// Time that a chapter takes where work is stolen, ms.
 const CHAPTER_MS: u64 = 2_000;
@@ -168,5 +168,20 @@ fn peers_that_train_nothing_spoil_nothing() {
 fn results_without_a_lease_are_ignored_in_every_placement() {
     each("results_without_a_lease_are_ignored_in_every_placement", 40, |seed| {
         bluffed(seed, Scenario::drawn(seed, 1).plan, 5)
+    });
+}
+
+#[test]
+fn a_short_first_chapter_catches_peers_that_train_nothing() {
+    each_uneven("a_short_first_chapter_catches_peers_that_train_nothing", 24, |seed| {
+        let plan = Plan {
+            placement: Placement::AllLayers,
+            feedback: false,
+            chapter_steps: 16,
+            branches: [1, 4][seed as usize % 2],
+            merged: true,
+            ..Scenario::drawn(seed, 1).plan
+        };
+        bluffed(seed, plan, 5)
     });
 }

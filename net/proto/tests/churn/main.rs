@@ -4,6 +4,7 @@
 //! replays one and shows its last events (`LINES=n` of them, `WIDTH=n` characters each).
 
 mod byzantine;
+mod chapters;
 mod faults;
 mod federated;
 mod pauses;

@@ -1,7 +1,7 @@
 //! Seeds, and faults to draw from: shared by all tests of churn.
 
-use ffp2p_proto::Role;
 use ffp2p_proto::sim::{Fault, Report, Rng, Scenario, When, World};
+use ffp2p_proto::{Role, RunPlan};
 
 /// Lines of the trace of a failed run to show.
 const LINES: usize = 100;
@@ -43,11 +43,31 @@ pub(crate) fn chosen(all: u64) -> std::ops::Range<u64> {
 
 /// Runs a scenario for each chosen seed.
 pub(crate) fn each(name: &'static str, seeds: u64, scenario: impl Fn(u64) -> Scenario) -> Runs {
+    each_world(name, seeds, |seed, lines| World::new(scenario(seed), lines))
+}
+
+/// The same with a drawn short first chapter and extra lag.
+pub(crate) fn each_uneven(
+    name: &'static str,
+    seeds: u64,
+    scenario: impl Fn(u64) -> Scenario,
+) -> Runs {
+    each_world(name, seeds, |seed, lines| {
+        let rng = &mut Rng::new(seed, "chapters");
+        let scenario = scenario(seed);
+        let mut plan = RunPlan::from(scenario.plan.clone());
+        plan.first_chapter_steps = Some(rng.between(1, 2) * u64::from(plan.branches));
+        plan.extra_lag = if plan.feedback { rng.below(5) as u16 } else { 0 };
+        World::with_plan(scenario, plan, lines)
+    })
+}
+
+fn each_world(name: &'static str, seeds: u64, world: impl Fn(u64, Option<usize>) -> World) -> Runs {
     let lines = number("SEED").map(|_| number("LINES").map_or(LINES, |lines| lines as usize));
     let mut runs = Vec::new();
     let mut bad = Vec::new();
     for seed in chosen(seeds) {
-        match World::new(scenario(seed), lines).run() {
+        match world(seed, lines).run() {
             Ok(report) => runs.push((seed, report)),
             Err(failure) => bad.push(failure),
         }
