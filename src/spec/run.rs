@@ -87,7 +87,9 @@ impl Run {
 
 /// Builds `original` again, and keeps the parts that follow neither from settings nor from samples.
 fn rebuild(original: &Spec, changed: SpecBuilder, data: &Data) -> Result<Spec, SpecError> {
-    let mut spec = changed.or(SpecBuilder::of(original)).build_valid(data)?;
+    // A recipe among the changes must not choose the products anew.
+    let kept = SpecBuilder::of(original).products(original.network.layers.products());
+    let mut spec = changed.or(kept).build_valid(data)?;
     let &Details { balanced, squeezed, first_chapter_steps, extra_lag, .. } =
         spec.form.conventions.details();
     spec.form.conventions = original.form.conventions.clone();
@@ -129,5 +131,14 @@ mod tests {
         let private = Spec::builder().placement(Placement::Federated);
         let private = private.build(&data("digits:400+50")).unwrap();
         assert!(fitting(&private, "digits:900+90").is_ok(), "the form is the same");
+    }
+
+    #[test]
+    fn a_run_of_the_paper_in_floats_still_matches_its_recipe() {
+        let paper = Spec::builder().preset(crate::spec::Preset::Paper);
+        let data = Data::open("digits:400+50").unwrap();
+        let earlier = paper.clone().products(crate::ff::Precision::F32).check(data).unwrap();
+        assert_ne!(paper.build(&earlier.data).unwrap(), earlier.spec);
+        assert_eq!(earlier.with(paper).unwrap().spec, earlier.spec);
     }
 }
