@@ -7,7 +7,7 @@ use ffp2p_net::AboutData;
 use crate::{
     data::{PRIVATE, UNKNOWN, kind_of, listed_names},
     node::description::{in_words, noun},
-    spec::{Setting, Spec, data_setting, settings},
+    spec::{SampleForm, Setting, Spec, data_setting, settings},
     text::thousands,
 };
 
@@ -38,7 +38,18 @@ impl Side<'_> {
 
     /// Whether the samples or their form differ.
     fn has_other_data(&self, other: Side<'_>) -> bool {
-        self.spec.data != other.spec.data || self.spec.form != other.spec.form
+        self.spec.data != other.spec.data || self.form() != other.form()
+    }
+
+    /// The form without the settings that travel in it.
+    fn form(&self) -> SampleForm {
+        let mut form = self.spec.form.clone();
+        form.conventions.edit(|details| {
+            details.balanced = false;
+            details.first_chapter_steps = None;
+            details.extra_lag = None;
+        });
+        form
     }
 }
 
@@ -72,6 +83,12 @@ pub(crate) fn difference(theirs: Side<'_>, ours: Side<'_>) -> String {
     }
     if theirs.spec.start != ours.spec.start {
         causes.push("it does not begin with the same model (--init)".into());
+    }
+    if causes.is_empty() {
+        for (given, other, place) in [(&there, &here, "there"), (&here, &there, "here")] {
+            let one_sided = typed(given).filter(|setting| named(other, &setting.flag).is_none());
+            causes.extend(one_sided.map(|setting| format!("{setting} is given only {place}")));
+        }
     }
     if causes.is_empty() {
         // The peer may have described its data incorrectly.

@@ -196,3 +196,11 @@ fn machines_that_round_differently_are_told_apart() {
     assert!(text.starts_with("--epochs is 9 there, 8 here; its processors round"), "{text}");
     assert!(text.ends_with(&format!("To join that run, start again with --run {id}")), "{text}");
 }
+
+#[test]
+fn a_flag_that_only_one_side_has_is_not_taken_for_other_data() {
+    assert_eq!(
+        message(&run(base().first_chapter_steps(2)), &run(base())),
+        "--first-chapter-steps 2 is given only there. To join that run, start again with --first-chapter-steps 2"
+    );
+}
