@@ -92,6 +92,7 @@ impl Shell {
             }
             Output::HurryScore => self.completion.hurry(),
             Output::Notify(Notice::Complete(checkpoints)) => {
+                // Its speed no longer matters, so it needs no benchmarks.
                 self.trainer.pause(true);
                 let snapshot = state.snapshot();
                 // Flush pending takeovers, which a very short run would never report.
