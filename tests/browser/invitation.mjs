@@ -107,9 +107,6 @@ async function guestMeetsModel(page, browser, link) {
   await page.getByRole('switch', { name: 'Show the photos' }).click();
   check(await page.locator('#poster-photos img').count() === 0, 'unless the host hides them');
   await click(page, 'Train now');
-  await page.locator('#poster #team').waitFor({ state: 'attached' });
-  await until(page, 'the picture of the machines moves to the projector', () => !document.getElementById('team').hidden);
-  await page.screenshot({ path: join(out, 'invitation-projector-training.png') });
   await shows(page, 'phase', 'of 68 photos', 'the room trains again');
   const score = (await page.locator('#poster-phase').textContent()).match(/([\d.]+) % right/)[1];
   await click(page, 'Done');

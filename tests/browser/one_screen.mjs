@@ -98,15 +98,25 @@ async function example(page) {
 }
 
 /** The page draws whatever events it is given, so these stand in for a run that would take minutes. */
-async function machines(page) {
-  let lines = replacement[0];
+async function replay(page, linesSoFar) {
   const process = { phase: 'training' };
   await page.route('**/do?', async (route) => {
     const { show, events } = route.request().postDataJSON();
+    const lines = linesSoFar();
     if (events) return route.fulfill({ json: { process, log: 'tuned', next: lines.length, lines: lines.slice(events.from).map((it) => `${JSON.stringify(it)}\n`).join('') } });
     return show ? route.fulfill({ json: { ...await (await route.fetch()).json(), process, log: 'tuned' } }) : route.continue();
   });
   await page.reload();
+}
+
+async function endReplay(page) {
+  await page.unrouteAll({ behavior: 'ignoreErrors' });
+  await page.reload();
+}
+
+async function machines(page) {
+  let lines = replacement[0];
+  await replay(page, () => lines);
   const holders = (wanted, sentence) => until(page, sentence, (wanted) => [...document.querySelectorAll('#stages .holder')].map((it) => it.textContent).join() === wanted, wanted);
   await holders(',pc-02,pc-02,pc-01', 'the four stages name their machines');
   check(await page.locator('#team-wires path').count() === 2, 'a wire leads from each machine that works');
@@ -119,8 +129,16 @@ async function machines(page) {
   check(await moving() > 0, 'the work is seen to flow');
   await page.emulateMedia({ reducedMotion: 'reduce' });
   check(await moving() === 0, 'unless motion is unwanted');
-  await page.unrouteAll({ behavior: 'ignoreErrors' });
-  await page.reload();
+  await endReplay(page);
+}
+
+async function projector(page) {
+  await replay(page, () => replacement[0]);
+  await click(page, 'Projector');
+  await until(page, 'the picture of the machines moves to the projector', () => document.querySelector('#poster #team')?.checkVisibility());
+  await page.screenshot({ path: join(out, 'screen-projector-training.png') });
+  await click(page, 'Done');
+  await endReplay(page);
 }
 
 async function inviting(page) {
@@ -133,6 +151,7 @@ async function inviting(page) {
     check(copied.startsWith(start) && copied === await page.locator(`#${id}`).textContent(), `${button} copies ${copied}`);
   }
   await suitsEverybody(page, 'invitation');
+  await projector(page);
   await click(page, 'End the invitation');
   await shows(page, 'exposure', 'Private', 'the invitation can be ended');
 }
