@@ -13,6 +13,7 @@ import { room } from './room.mjs';
 
 const SCREEN = { width: 1280, height: 800 };
 const PHONE = { width: 390, height: 844 };
+const FAREWELL_PATIENCE = 15_000; // milliseconds
 const CLASSES = ['ant', 'bee'];
 const [SERIES, FRAMES] = [24, 8];
 
@@ -127,6 +128,17 @@ async function guestMeetsModel(page, browser, link) {
   return phone;
 }
 
+/** A host stays for a moment after the end of its invitation, so that every member can read of it. */
+async function networkEmpties() {
+  const deadline = AbortSignal.timeout(FAREWELL_PATIENCE);
+  while (!deadline.aborted) {
+    const runs = machine.start('runs', '--json');
+    await runs.ended;
+    if (!runs.lines.some((line) => /"event":"(run|invitation)"/.test(line))) return true;
+  }
+  return false;
+}
+
 await main(async () => {
   mkdirSync(out, { recursive: true });
   deal();
@@ -186,9 +198,7 @@ await main(async () => {
   await other.page.locator('#joined').waitFor({ state: 'hidden', timeout: PATIENCE });
   await shows(other.page, 'phase', `teacher: ${latest}`, 'the machine keeps that score');
   await picture(other.page, join(out, 'invitation-contributor.png'), SCREEN);
-  const runs = machine.start('runs', '--json');
-  await runs.ended;
-  check(!runs.lines.some((line) => /"event":"(run|invitation)"/.test(line)), 'and finds nothing on the network');
+  check(await networkEmpties(), 'and finds nothing on the network');
 
   await host.run('projects', 'add', 'tuned', 'mine');
   const tuned = join(host.home, '.local/share/ffp2p/projects/tuned');
