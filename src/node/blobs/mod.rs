@@ -198,9 +198,9 @@ impl BlobStore {
         }
     }
 
-    /// Raises the memory budget for a run whose checkpoints of one step have this many bytes.
-    pub(super) fn make_room_for(&self, checkpoints: u64) {
-        self.shared.blobs.lock().make_room_for(checkpoints);
+    /// Raises the memory budget for a run whose checkpoints of one step, and batches of one branch, have this many bytes.
+    pub(super) fn make_room_for(&self, checkpoints: u64, batches: u64) {
+        self.shared.blobs.lock().make_room_for(checkpoints, batches);
     }
 
     /// The checkpoints that an observer is fetching stay, even if they are removed.

@@ -17,6 +17,10 @@ pub(super) const MEMORY_BUDGET: u64 = 96 << 20;
 const HELD_STEPS: u64 = 5;
 const MAX_BUDGET: u64 = 192 << 20;
 
+/// The budget has room for this much of a branch's batches, and grows for the rest, up to the second figure.
+const USUAL_BATCHES: u64 = MEMORY_BUDGET / 2;
+const MAX_BATCHES: u64 = 256 << 20;
+
 /// Blobs of this size are likely checkpoints. They spill before activation batches, which are needed soon.
 pub(super) const LARGE: usize = 2 << 20;
 
@@ -67,8 +71,9 @@ pub(super) struct Blobs {
 }
 
 impl Blobs {
-    pub(super) fn make_room_for(&mut self, checkpoints: u64) {
-        self.budget = checkpoints.saturating_mul(HELD_STEPS).min(MAX_BUDGET);
+    pub(super) fn make_room_for(&mut self, checkpoints: u64, batches: u64) {
+        let usual = checkpoints.saturating_mul(HELD_STEPS).clamp(MEMORY_BUDGET, MAX_BUDGET);
+        self.budget = usual + batches.min(MAX_BATCHES).saturating_sub(USUAL_BATCHES);
     }
 
     pub(super) fn fits(&self) -> bool {

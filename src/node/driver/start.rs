@@ -9,6 +9,7 @@ use tokio::{sync::mpsc, time::Instant};
 use super::{Node, REPLICA_ONLY};
 use crate::{
     events::EventSink,
+    ff::encoded_len,
     model::shares_last_score,
     node::{
         blobs::BlobStore,
@@ -25,7 +26,7 @@ use crate::{
         trainer::{ComputeGate, Trainer},
         types::Settings,
     },
-    spec::{Run, checkpoint::checkpoints_len},
+    spec::{Run, Spec, checkpoint::checkpoints_len},
     store::Guard,
     system::pool::Pool,
     train::schedule::Schedule,
@@ -96,7 +97,7 @@ impl Node {
         let network = ffp2p_net::Config { run: Some(info), remembered, ..network };
         let (store_sender, store_events) = mpsc::channel(STORE_QUEUE);
         let (store, restored) = BlobStore::open(disk, store_sender)?;
-        store.make_room_for(checkpoints_len(&run.spec.network));
+        store.make_room_for(checkpoints_len(&spec.network), branch_batches_len(&spec));
         let store = Arc::new(store);
         let schedule = Schedule::new(&run, threads)?;
         let blobs = Arc::new(Serving::new(Arc::clone(&store) as Arc<dyn BlobSource>, &run));
@@ -167,6 +168,19 @@ impl Node {
         }
         Ok(())
     }
+}
+
+/// The bytes of batches that a branch should keep in memory. Convolutions do so much work for each byte that theirs may spill.
+fn branch_batches_len(spec: &Spec) -> u64 {
+    let network = &spec.network;
+    if !spec.placement.is_by_chapter() || network.layers.is_convolutional() {
+        return 0;
+    }
+    let largest = network.shards().into_iter().map(|shard| encoded_len(network, shard)).max();
+    // A layer's batches are freed only as the last shard above reads them.
+    let shards = 2 * network.shards_per_layer as u64 - 1;
+    let steps = spec.chapter_steps.div_ceil(network.branches.into());
+    (largest.unwrap_or(0) as u64).saturating_mul(shards).saturating_mul(steps)
 }
 
 fn first_state(me: NodeId, run: &Run, config: Config) -> State {
