@@ -4,11 +4,11 @@
 //! so a lost branch restarts. A refreshed shard that is already trained only recomputes its outputs,
 //! which preserves the work of other federated peers.
 
-use std::collections::BTreeMap;
 use std::ops::Range;
 
 use super::job::{Job, LoadPoint, Work};
 use super::trainer::InTrainer;
+use super::unread::Unread;
 use crate::known::Known;
 use crate::known::own::{JobStatus, Phase};
 use crate::outbox::{Outbox, Signal};
@@ -36,7 +36,7 @@ pub(super) fn urgency(job: &Job, known: &Known) -> impl Ord + use<> {
 
 pub(super) fn new(task: Task, known: &Known) -> Job {
     let start = known.plan().branch_steps(chapter(task), number(task)).start;
-    Job::new(task, ShardId(0), start, Work::Branch(BTreeMap::new()))
+    Job::new(task, ShardId(0), start, Work::Branch(Unread::default()))
 }
 
 /// The steps of a job's branch.
@@ -90,7 +90,7 @@ pub(super) fn due(job: &Job, known: &Known) -> Option<u64> {
 pub(super) fn reads(job: &Job, step: u64, known: &Known) -> Option<Vec<Hash>> {
     let Work::Branch(made) = &job.work else { return None };
     let sources = known.plan().inputs(job.status.shard).into_iter();
-    sources.map(|source| Some(made.get(&(source, step))?.hash)).collect()
+    sources.map(|source| made.get(source, step)).collect()
 }
 
 /// Returns false if another peer's checkpoint wins, since the shards above must read from that one.
@@ -149,8 +149,8 @@ pub(super) fn refreshed(job: &mut Job, step: u64, batch: BlobRef, known: &Known,
 fn put(job: &mut Job, step: u64, batch: BlobRef, out: &mut Outbox) {
     let shard = job.status.shard;
     let Work::Branch(made) = &mut job.work else { return };
-    if let Some(old) = made.insert((shard, step), batch) {
-        out.release(old.hash);
+    if let Some(old) = made.insert(shard, step, batch) {
+        out.release(old);
     }
 }
 
@@ -172,8 +172,7 @@ fn discard_read(job: &mut Job, step: u64, known: &Known, out: &mut Outbox) {
         return;
     }
     let Work::Branch(made) = &mut job.work else { return };
-    let read = sources.iter().filter_map(|source| made.remove(&(*source, step)));
-    read.for_each(|blob| out.release(blob.hash));
+    out.release_all(sources.iter().filter_map(|source| made.remove(*source, step)));
 }
 
 fn next_shard(job: &mut Job, known: &Known, out: &mut Outbox) {
@@ -197,18 +196,18 @@ pub(super) fn refused(job: &Job, bad: Option<Hash>, known: &Known, out: &mut Out
 /// Whether the job has yet to read a blob.
 pub(super) fn needs(job: &Job, hash: Hash) -> bool {
     let Work::Branch(made) = &job.work else { return false };
-    job.table.is_some_and(|table| table.hash == hash) || made.values().any(|blob| blob.hash == hash)
+    job.table.is_some_and(|table| table.hash == hash) || made.hashes().any(|own| own == hash)
 }
 
 /// Bytes of unread activation batches.
 pub(super) fn bytes(job: &Job) -> u64 {
     let Work::Branch(made) = &job.work else { return 0 };
-    made.values().fold(0, |sum, blob| sum.saturating_add(blob.size))
+    made.bytes()
 }
 
 pub(super) fn close(mut job: Job, out: &mut Outbox) {
     if let Work::Branch(made) = &job.work {
-        made.values().for_each(|blob| out.release(blob.hash));
+        out.release_all(made.hashes());
     }
     job.drop_table(out);
     if job.is_loaded() {

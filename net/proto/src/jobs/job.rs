@@ -2,10 +2,9 @@
 //!
 //! Shards and branches share loading and stepping. They differ in the source of their inputs ([`Work`]).
 
-use std::collections::BTreeMap;
-
 use super::inputs::Inputs;
 use super::trainer::InTrainer;
+use super::unread::Unread;
 use crate::audit::parents_digest;
 use crate::known::Known;
 use crate::known::own::{JobStatus, Phase};
@@ -45,8 +44,8 @@ pub(super) struct LoadPoint {
 pub(super) enum Work {
     /// Batches announced by the owners of the layer below.
     Shard(Inputs),
-    /// The branch's own unread batches, by shard and step.
-    Branch(BTreeMap<(ShardId, u64), BlobRef>),
+    /// The branch's own batches.
+    Branch(Unread),
 }
 
 impl Job {

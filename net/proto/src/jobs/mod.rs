@@ -8,6 +8,7 @@ mod job;
 mod merges;
 mod shard;
 mod trainer;
+mod unread;
 
 #[cfg(test)]
 mod tests;
