@@ -50,13 +50,13 @@ impl Known {
             }
         }
         if !self.plan.is_by_chapter() && at < self.plan.steps && self.is_overdue() {
-            self.stall_finished_owners();
+            self.mark_finished_owners_as_stalled();
         }
     }
 
     /// A peer that has the model makes no batches or tables any more. One that cannot accept that model would wait
     /// for them for ever, even if the slowest shard is its own.
-    fn stall_finished_owners(&mut self) {
+    fn mark_finished_owners_as_stalled(&mut self) {
         for owner in self.leases.iter().map(|lease| lease.owner) {
             if self.own.complete.is_none()
                 && self.members.get(owner).is_some_and(|member| member.complete)
@@ -115,5 +115,27 @@ impl Known {
         let work = costs.sum::<u64>().saturating_mul(self.plan.chapter_steps);
         let alone = work.checked_div(self.own.speed);
         alone.is_some_and(|ms| late > ms.saturating_mul(PATIENCE))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::Heartbeat;
+    use crate::testing::{A, B, ME, Scene, chain, heartbeat, shard_lease};
+
+    #[test]
+    fn an_owner_that_has_the_model_is_not_awaited_for_ever() {
+        let mut scene = Scene::new(chain(3, 40, 10));
+        scene.meet(A, Heartbeat { complete: true, ..heartbeat() });
+        scene.meet(B, heartbeat());
+        scene.lease(&[shard_lease(0, 1, ME, 0), shard_lease(1, 1, A, 0), shard_lease(2, 1, B, 0)]);
+        let mut stalled_after = |ms| {
+            scene.known.set_now(scene.known.now().after(ms));
+            scene.known.detect_stalls();
+            [A, B].map(|peer| scene.known.trust.is_stalled(peer))
+        };
+        assert_eq!(stalled_after(0), [false, false]);
+        assert_eq!(stalled_after(2 * GRACE_MS), [true, false]);
     }
 }
