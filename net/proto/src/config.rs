@@ -74,9 +74,13 @@ impl Config {
     /// peers and connections.
     #[must_use]
     pub fn heartbeat_interval_ms(&self, others: usize) -> u64 {
-        let longest = (3 * self.heartbeat_ms / 2).min(3 * self.silent_ms / 10);
         let shared = self.heartbeat_ms.saturating_mul(others as u64 + 1) / FEW;
-        shared.min(longest).max(self.heartbeat_ms)
+        shared.clamp(self.heartbeat_ms, self.longest_working_interval_ms())
+    }
+
+    /// The interval among many peers, and that of a peer inside a branch that has no news, ms.
+    pub(crate) fn longest_working_interval_ms(&self) -> u64 {
+        (3 * self.heartbeat_ms / 2).min(3 * self.silent_ms / 10).max(self.heartbeat_ms)
     }
 
     /// The interval of a finished or paused peer that has no news, ms. Two fit into the timeout for peers, and one

@@ -95,6 +95,14 @@ impl Known {
         }
     }
 
+    /// A heartbeat without the counts that change with every step.
+    pub(crate) fn status(&self) -> Heartbeat {
+        let mut status = self.heartbeat(0);
+        status.progress.clear();
+        status.kept.batches = 0;
+        status
+    }
+
     pub(crate) fn kept(&self) -> Kept {
         let sizes = self.checkpoints.held_by(self.me).map(|held| held.blob.size);
         let checkpoints = sizes.fold(0, u64::saturating_add);

@@ -38,8 +38,8 @@ pub struct State {
     auditor: Auditor,
     completion: Completion,
     timers: Timers,
-    /// What the last periodic heartbeat said, if this peer was finished or paused then.
-    resting_status: Option<Heartbeat>,
+    /// What the last periodic heartbeat said, besides its progress, if this peer was at rest or inside a branch then.
+    last_status: Option<Heartbeat>,
     out: Outbox,
     /// The outputs for the current input.
     outputs: Vec<Output>,
@@ -69,7 +69,7 @@ impl State {
             auditor: Auditor::default(),
             completion: Completion::default(),
             timers: Timers::new(now),
-            resting_status: None,
+            last_status: None,
             out: Outbox::new(me),
             outputs: Vec::new(),
         }
@@ -192,21 +192,25 @@ impl State {
             (self.completion.is_done() || own.paused && is_by_chapter) && !self.known.is_leaving();
         // The end of a branch's shard is an input, and until then no other work can begin.
         let is_busy = is_by_chapter && !own.jobs.in_trainer.is_empty();
-        self.beat(is_at_rest);
+        let config = self.known.config();
+        let slow_ms = match is_at_rest {
+            true => Some(config.quiet_interval_ms(self.known.members().iter().count())),
+            false => is_busy.then(|| config.longest_working_interval_ms()),
+        };
+        self.beat(slow_ms);
         if is_at_rest || is_busy {
             self.timers.skip_ticks(self.known.members().next_expiry());
         }
     }
 
-    /// Sends a heartbeat if one is due. A peer at rest repeats itself less often.
-    fn beat(&mut self, is_at_rest: bool) {
-        let status = is_at_rest.then(|| self.known.heartbeat(0));
-        let pause_ms = match is_at_rest && status == self.resting_status {
-            true => self.known.config().quiet_interval_ms(self.known.members().iter().count()),
-            false => self.known.heartbeat_interval_ms(),
-        };
+    /// Sends a heartbeat if one is due. Without news, that is after `slow_ms`, if given.
+    fn beat(&mut self, slow_ms: Option<u64>) {
+        let status = slow_ms.map(|_| self.known.status());
+        let has_news = status != self.last_status;
+        let pause_ms =
+            slow_ms.filter(|_| !has_news).unwrap_or_else(|| self.known.heartbeat_interval_ms());
         if self.timers.beat(self.known.now(), pause_ms) {
-            self.resting_status = status;
+            self.last_status = status;
             let heartbeat = self.heartbeat();
             self.outputs.push(Output::Broadcast(heartbeat));
         }

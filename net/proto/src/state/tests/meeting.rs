@@ -275,3 +275,22 @@ fn a_peer_at_rest_wakes_only_for_slow_heartbeats_and_for_a_loss() {
     hear(&mut me, B, Message::Score(score(1)), 2_800);
     assert_eq!(me.next_wakeup(), Time(3_200), "news waits no longer than usual");
 }
+
+#[test]
+fn a_peer_inside_a_branch_beats_slowly_until_it_has_news() {
+    let mut me = worker(by_chapter(chain(2, 40, 10)));
+    me.handle(Input::Speed(SPEED), Time(0));
+    me.handle(Input::Wakeup, Time(2_000));
+    let shard = ShardId(0);
+    me.handle(Input::Loaded { shard, load: 1, ok: true }, Time(2_000));
+    let wakeups = [0, 1, 2, 3].map(|step| {
+        let now = me.next_wakeup();
+        let sent = beats(&me.handle(Input::Wakeup, now)).len();
+        let batch = Some(crate::BlobRef { hash: crate::Hash([step as u8; 32]), size: 9 });
+        me.handle(Input::Trained { shard, load: 1, step, batch, checkpoint: None }, now);
+        (now.0, sent)
+    });
+    assert_eq!(wakeups, [(2_500, 1), (3_000, 0), (3_250, 1), (4_000, 1)]);
+    hear(&mut me, B, Message::Score(score(1)), 4_100);
+    assert_eq!(me.next_wakeup(), Time(4_500));
+}
