@@ -13,7 +13,7 @@ use crate::product::{Line, Product, TERMS};
 const LIMIT: u32 = (i16::MAX as u32).pow(2) / 4;
 
 /// The lines that a tile of rows is summed over.
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Clone)]
 pub(crate) struct Schedule {
     /// The first line of each group.
     groups: Vec<u32>,
@@ -31,7 +31,10 @@ pub(crate) fn schedules(left: &[u8], right: &[Line], lines: usize) -> Vec<Schedu
                 *longest = left_length(*words).max(*longest);
             }
         }
-        let mut schedule = Schedule::default();
+        let mut schedule = Schedule {
+            groups: Vec::with_capacity(lines / GROUP),
+            singles: Vec::with_capacity(lines),
+        };
         let lengths = left_lengths.iter().zip(&right_lengths);
         for (first, (left, right)) in (0..).step_by(GROUP).zip(lengths) {
             match u32::from(*left) * u32::from(*right) {
