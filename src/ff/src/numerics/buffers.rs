@@ -59,7 +59,7 @@ const PADDING: usize = LINE - 1;
 
 /// Where `len` values begin at a cache line, if there is room for that. Left to the allocator, products would take a
 /// tenth longer in some processes than in others.
-fn aligned_start(values: &[f32], len: usize) -> usize {
+pub(super) fn aligned_start(values: &[f32], len: usize) -> usize {
     values.as_ptr().align_offset(LINE * size_of::<f32>()).min(PADDING).min(values.len() - len)
 }
 

@@ -6,6 +6,8 @@ use std::ops::Range;
 
 use pulp::{NullaryFnOnce, Simd};
 
+use super::buffers::aligned_start;
+
 /// Terms per partial sum.
 pub(super) const DEPTH: usize = 256;
 
@@ -38,9 +40,9 @@ impl Panel {
 
     /// Room for `inner` rows of whole registers. Padding after the last column is stale and unused.
     pub(super) fn rows<S: Simd>(&mut self, inner: usize, columns: usize) -> &mut [f32] {
-        // A load that spans two cache lines costs two reads.
-        let aligned = self.0.as_ptr().align_offset(size_of::<f32>() * LINE).min(LINE);
-        &mut self.0[aligned..][..inner * columns.next_multiple_of(S::F32_LANES)]
+        let len = inner * columns.next_multiple_of(S::F32_LANES);
+        let start = aligned_start(&self.0, len);
+        &mut self.0[start..start + len]
     }
 }
 
