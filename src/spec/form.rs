@@ -34,6 +34,15 @@ pub struct SampleForm {
 }
 
 impl SampleForm {
+    /// Copies the settings that travel in the form although they say nothing about a sample.
+    pub(crate) fn copy_training_settings(&mut self, from: &Details) {
+        self.conventions.edit(|details| {
+            details.balanced = from.balanced;
+            details.first_chapter_steps = from.first_chapter_steps;
+            details.extra_lag = from.extra_lag;
+        });
+    }
+
     pub(crate) fn of(data: &Data) -> Self {
         let shape = data.shape();
         let is_numbered = data.names().iter().enumerate().all(|(i, name)| *name == i.to_string());

@@ -3,7 +3,7 @@
 use super::{
     MAX_SPEC_BYTES, Problem, Spec, SpecBuilder, SpecError, Start, UnfitError, check::require,
 };
-use crate::data::{Data, Details, SampleKind};
+use crate::data::{Data, SampleKind};
 
 /// A checked spec with its open data set.
 #[derive(Clone, Debug)]
@@ -90,15 +90,10 @@ fn rebuild(original: &Spec, changed: SpecBuilder, data: &Data) -> Result<Spec, S
     // A recipe among the changes must not choose the products anew.
     let kept = SpecBuilder::of(original).products(original.network.layers.products());
     let mut spec = changed.or(kept).build_valid(data)?;
-    let &Details { balanced, squeezed, first_chapter_steps, extra_lag, .. } =
-        spec.form.conventions.details();
+    let chosen = spec.form.conventions.details().clone();
     spec.form.conventions = original.form.conventions.clone();
-    spec.form.conventions.edit(|details| {
-        details.balanced = balanced;
-        details.squeezed = squeezed;
-        details.first_chapter_steps = first_chapter_steps;
-        details.extra_lag = extra_lag;
-    });
+    spec.form.conventions.edit(|details| details.squeezed = chosen.squeezed);
+    spec.form.copy_training_settings(&chosen);
     spec.network.layers.set_validation_steps(original.network.layers.validation_steps());
     spec.rounding = original.rounding;
     spec.start = original.start.clone();

@@ -5,7 +5,7 @@
 use ffp2p_net::AboutData;
 
 use crate::{
-    data::{PRIVATE, UNKNOWN, kind_of, listed_names},
+    data::{Details, PRIVATE, UNKNOWN, kind_of, listed_names},
     node::description::{in_words, noun},
     spec::{SampleForm, Setting, Spec, data_setting, settings},
     text::thousands,
@@ -44,11 +44,7 @@ impl Side<'_> {
     /// The form without the settings that travel in it.
     fn form(&self) -> SampleForm {
         let mut form = self.spec.form.clone();
-        form.conventions.edit(|details| {
-            details.balanced = false;
-            details.first_chapter_steps = None;
-            details.extra_lag = None;
-        });
+        form.copy_training_settings(&Details::default());
         form
     }
 }
