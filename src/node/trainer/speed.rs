@@ -21,6 +21,9 @@ const FIRST_IDLE: Duration = Duration::from_secs(1);
 const IDLE: Duration = Duration::from_secs(10);
 const MAX_DOUBLINGS: u32 = 3;
 
+/// The benchmark at the start and the one after [`FIRST_IDLE`], which double nothing.
+const STARTUP_BENCHMARKS: u32 = 2;
+
 /// Rounds of a benchmark; the best counts, because other programs may be busy, too.
 const ROUNDS: u32 = 4;
 
@@ -61,7 +64,7 @@ impl Speed {
 
     /// Idle time before the next [`Speed::benchmark`].
     pub(super) fn idle_timeout(&mut self) -> Duration {
-        let doublings = self.benchmarks.saturating_sub(2).min(MAX_DOUBLINGS);
+        let doublings = self.benchmarks.saturating_sub(STARTUP_BENCHMARKS).min(MAX_DOUBLINGS);
         if std::mem::replace(&mut self.is_known, true) {
             IDLE * (1 << doublings)
         } else {
