@@ -11,6 +11,7 @@ it as CSV and SVG. The variables MNIST and PHOTOS name the folders of those case
     sudo python3 tests/lab/lab.py target/release/ffp2p --only negatives --once   # a third of the time, no hash compared
 
 `--once` leaves out the last score of the machine alone, and so understates short runs with the goodness objective.
+`--stretch-timers` slows the nodes' clocks by their quota, so that heartbeats cost them what they cost a whole core. It needs `cc`.
 
 The rule: a figure is a ratio of two times under the same quota, and the models of both have the same hash.
 """
@@ -57,6 +58,7 @@ class Case:
     wire: str = "u8"
     more: tuple = ("--delta=f32",)
     audit: int = 5
+    stretches_timers: bool = False
 
     def spec(self):
         """The flags; the model does not depend on the placement."""
@@ -167,12 +169,31 @@ class Alone:
     def pace(self):
         """Stops it. Returns the seconds that the whole run would take, if it went on as it has, less the last score."""
         began, ready = self.run.first("ready")
-        ended, last = [(at, it) for at, it in self.run.events if it["event"] == "chapter"][-1]
+        ends = {it["chapter"]: at for at, it in self.run.events if it["event"] == "chapter"}
         self.run.process.kill()
         self.run.process.wait()
-        short = self.run.first("short-chapters")
-        whole = last["chapter"] + 1 - (len(short[1]["ends"]) if short else 0)
-        return (ended - began) * max(1, ready["steps"] / (whole * ready["chapter_steps"]))
+        steps = ready["steps"]
+        skipped = 0
+        since = began
+        if short := self.run.first("short-chapters"):
+            # Short chapters cost more for each step, so they do not set the pace.
+            skipped = len(short[1]["ends"]) + 1
+            if skipped not in ends:
+                raise RuntimeError("the machine alone has not finished a whole chapter; leave out --once")
+            steps -= ready["chapter_steps"]
+            since = ends[skipped - 1]
+        last = max(ends)
+        done = (last + 1 - skipped) * ready["chapter_steps"]
+        return since - began + (ends[last] - since) * max(1, steps / done)
+
+    def share_between(self, start: float, end: float) -> float:
+        """The share of its finished run that it did between two times, if all chapters are equal."""
+        began, _ = self.run.first("ready")
+        done, _ = self.run.first("done")
+        ends = list({it["chapter"]: at for at, it in self.run.events if it["event"] == "chapter"}.values())
+        chapters = sum(max(0, min(end, last) - max(start, first)) / (last - first) for first, last in zip([began, *ends], ends))
+        # The last score is the rest.
+        return chapters / len(ends) * (ends[-1] - began) / (done - began)
 
     def wait(self):
         """Seconds from the first step to the last, and the model's hash."""
@@ -195,9 +216,18 @@ def took(nodes):
     return min(at for at, _ in done) - began, [event for _, event in done]
 
 
+def slow_clock(rate: float, folder: str) -> list[str]:
+    """The words before a command whose clock is to run at `rate`."""
+    Path(folder).mkdir(exist_ok=True)
+    library = f"{folder}/slow_clock.so"
+    subprocess.run(["cc", "-O2", "-shared", "-fPIC", "-o", library, Path(__file__).with_name("slow_clock.c"), "-ldl"], check=True)
+    return ["env", f"LD_PRELOAD={library}", f"CLOCK_RATE={rate}"]
+
+
 def together(case, program, machines, folder, *flags):
     """All machines of a case train once: how long, which model, and what it cost each."""
-    commands = [[*join(case, program, f"{folder}/{number}"), *flags] for number in range(len(case.speeds))]
+    clock = slow_clock(case.quota, folder) if case.stretches_timers else []
+    commands = [[*clock, *join(case, program, f"{folder}/{number}"), *flags] for number in range(len(case.speeds))]
     nodes = [Process(machines, number, command) for number, command in enumerate(commands)]
     seconds, events = took(nodes)
     used = [node.threads() for node in nodes]
@@ -212,6 +242,7 @@ def together(case, program, machines, folder, *flags):
         node.stop()
     return {
         "seconds": seconds,
+        "ended": min(node.first("done")[0] for node in nodes),
         "model": events[0]["model"],
         "megabytes_a_link_and_epoch": max(e["bytes_in"] + e["bytes_out"] for e in events) / 1e6 / case.trained.epochs,
         "gossip_percent": 100 * sum(e["gossip_in"] for e in events) / sum(e["bytes_in"] for e in events),
@@ -245,14 +276,19 @@ def measure(case, program, once):
         alone_s, model = (single.pace(), runs[0]["model"]) if once else in_company(single, case, program, machines)
     if any(run["model"] != model for run in runs):
         raise RuntimeError(f"{case.name}: another model than alone")
-    found = {key: statistics.median(run[key] for run in runs) for key in runs[0] if key != "model"}
+    if not once and not single.run.first("short-chapters"):
+        # A host whose speed drifts from run to run distorts the ratios of whole times, but not these.
+        beside = [run for run in runs if run["ended"] < single.run.first("done")[0]]
+        ratios = [1 / single.share_between(run["ended"] - run["seconds"], run["ended"]) for run in beside]
+        print("against the machine alone in the same minutes:", *(f"{ratio:.2f}" for ratio in ratios), flush=True)
+    found = {key: statistics.median(run[key] for run in runs) for key in runs[0] if key not in ("model", "ended")}
     speed_ups = [alone_s / run["seconds"] for run in runs]
     told = case.foretell(program, alone_s)
     ceiling, predicted = told["ceiling"], told["speed_up"]
     speed_up = statistics.median(speed_ups)
     return {
         "case": case.name, "machines": len(case.speeds), "placement": case.placement, "link": case.link.name, "wire": case.wire,
-        "quota": case.quota,
+        "quota": case.quota, "timers": "stretched" if case.stretches_timers else "real",
         "alone_s": round(alone_s, 1), "together_s": round(found.pop("seconds"), 1), "runs": len(runs),
         "speed_up": round(speed_up, 2), "lowest": round(min(speed_ups), 2), "highest": round(max(speed_ups), 2),
         "gflops": round(told["gflops"], 1),
@@ -267,6 +303,7 @@ def main():
     parser.add_argument("--only", default="", help="cases whose name contains this")
     parser.add_argument("--once", action="store_true", help="one run, against the pace of the machine alone meanwhile")
     parser.add_argument("--quota", type=float, help="share of a core for each machine; 1 needs more cores than machines")
+    parser.add_argument("--stretch-timers", action="store_true", help="slow the clocks of the nodes by their quota")
     parser.add_argument("--flags", default="", help="further settings of the run, as --flags='--epochs=3 --seed=2'")
     parser.add_argument("--out", type=Path, help="folder for lab.csv and lab.svg")
     args = parser.parse_args()
@@ -276,7 +313,7 @@ def main():
     for case in CASES:
         if args.only not in case.name:
             continue
-        case = replace(case, more=(*case.more, *args.flags.split()))
+        case = replace(case, more=(*case.more, *args.flags.split()), stretches_timers=args.stretch_timers)
         try:
             line = measure(replace(case, quota=args.quota or case.quota), str(args.program.resolve()), args.once)
         except RuntimeError as error:
