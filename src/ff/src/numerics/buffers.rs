@@ -5,7 +5,7 @@
 use ffp2p_kernels::Line;
 use ndarray::{Array1, Array2, Axis, Slice};
 
-use super::kernel::LINE;
+use super::kernel::{PADDING, aligned_start};
 
 /// The maximum number of spare matrices: enough for four stages of a pretrained network.
 const SPARE: usize = 96;
@@ -52,15 +52,6 @@ impl<T: Clone + Default> Spare<T> {
         }
         self.0.push(vector);
     }
-}
-
-/// The extra values that let a buffer begin at a cache line.
-const PADDING: usize = LINE - 1;
-
-/// Where `len` values begin at a cache line, if there is room for that. Left to the allocator, products would take a
-/// tenth longer in some processes than in others.
-pub(super) fn aligned_start(values: &[f32], len: usize) -> usize {
-    values.as_ptr().align_offset(LINE * size_of::<f32>()).min(PADDING).min(values.len() - len)
 }
 
 /// Scratch memory for each thread: part of a gradient, or a map before its pooling.

@@ -6,8 +6,6 @@ use std::ops::Range;
 
 use pulp::{NullaryFnOnce, Simd};
 
-use super::buffers::aligned_start;
-
 /// Terms per partial sum.
 pub(super) const DEPTH: usize = 256;
 
@@ -18,7 +16,7 @@ pub(crate) const ROWS: usize = 6;
 const COLUMNS: usize = 64;
 
 /// Floats per cache line.
-pub(super) const LINE: usize = 16;
+const LINE: usize = 16;
 
 /// The sums of [`ROWS`] rows, in `V` registers each.
 pub(super) type Sums<S, const V: usize> = [[<S as Simd>::f32s; V]; ROWS];
@@ -44,6 +42,15 @@ impl Panel {
         let start = aligned_start(&self.0, len);
         &mut self.0[start..start + len]
     }
+}
+
+/// The extra values that let a buffer begin at a cache line.
+pub(super) const PADDING: usize = LINE - 1;
+
+/// Where `len` values begin at a cache line, if there is room for that. Left to the allocator, products would take a
+/// tenth longer in some processes than in others.
+pub(super) fn aligned_start(values: &[f32], len: usize) -> usize {
+    values.as_ptr().align_offset(LINE * size_of::<f32>()).min(PADDING).min(values.len() - len)
 }
 
 /// Copies a row of a panel. For so few values, a call of `memmove` would take longer than the copy.
