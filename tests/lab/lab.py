@@ -166,10 +166,14 @@ class Alone:
     def __init__(self, machines, number, program, spec):
         self.run = Process(machines, number, [program, "train", "--json", "--threads=1", "--store=none", *spec])
 
+    def chapter_ends(self) -> dict[int, float]:
+        """The time at which each chapter ended."""
+        return {it["chapter"]: at for at, it in self.run.events if it["event"] == "chapter"}
+
     def pace(self):
         """Stops it. Returns the seconds that the whole run would take, if it went on as it has, less the last score."""
         began, ready = self.run.first("ready")
-        ends = {it["chapter"]: at for at, it in self.run.events if it["event"] == "chapter"}
+        ends = self.chapter_ends()
         self.run.process.kill()
         self.run.process.wait()
         steps = ready["steps"]
@@ -190,7 +194,7 @@ class Alone:
         """The share of its finished run that it did between two times, if all chapters are equal."""
         began, _ = self.run.first("ready")
         done, _ = self.run.first("done")
-        ends = list({it["chapter"]: at for at, it in self.run.events if it["event"] == "chapter"}.values())
+        ends = list(self.chapter_ends().values())
         chapters = sum(max(0, min(end, last) - max(start, first)) / (last - first) for first, last in zip([began, *ends], ends))
         # The last score is the rest.
         return chapters / len(ends) * (ends[-1] - began) / (done - began)
