@@ -1,7 +1,6 @@
 // Preloaded into a node, it makes the monotonic clock run at CLOCK_RATE times its speed, and stretches timeouts to match.
 // A node with that share of a core then pays as much for its timers as a node with a whole core.
-//
-// libfaketime 0.9.10 does not cover futexes, with which Rust's threads wait.
+// That includes the timeouts of futexes, on which Rust's threads wait.
 
 #define _GNU_SOURCE
 #include <dlfcn.h>

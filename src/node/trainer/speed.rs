@@ -21,7 +21,7 @@ const FIRST_IDLE: Duration = Duration::from_secs(1);
 const IDLE: Duration = Duration::from_secs(10);
 const MAX_DOUBLINGS: u32 = 3;
 
-/// The benchmark at the start and the one after [`FIRST_IDLE`], which double nothing.
+/// The benchmark at the start and the one after [`FIRST_IDLE`]. They do not lengthen the idle time.
 const STARTUP_BENCHMARKS: u32 = 2;
 
 /// Rounds of a benchmark; the best counts, because other programs may be busy, too.

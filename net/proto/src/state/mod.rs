@@ -38,7 +38,7 @@ pub struct State {
     auditor: Auditor,
     completion: Completion,
     timers: Timers,
-    /// What the last periodic heartbeat said, besides its progress, if this peer was at rest or inside a branch then.
+    /// What the last periodic heartbeat said, without its progress, if this peer was at rest or inside a branch then.
     last_status: Option<Heartbeat>,
     out: Outbox,
     /// The outputs for the current input.
