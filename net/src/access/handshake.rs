@@ -18,6 +18,7 @@ use super::machine::{CERTIFICATE, DOMAIN, Machine, MachineId, verify_certificate
 use super::rejection::Rejection;
 use super::same_identity::SameIdentity;
 use super::secret::Secret;
+use crate::io::coalesced::Coalesced;
 
 /// The verdicts on the peer's certificate.
 const ACCEPT: u8 = 1;
@@ -134,7 +135,7 @@ impl<S> InboundConnectionUpgrade<S> for Handshake
 where
     S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
 {
-    type Output = (PeerId, noise::Output<S>);
+    type Output = (PeerId, Coalesced<noise::Output<S>>);
     type Error = HandshakeError;
     type Future = BoxFuture<'static, Result<Self::Output, Self::Error>>;
 
@@ -142,7 +143,7 @@ where
         async move {
             let encrypted = self.noise.clone().upgrade_inbound(socket, info).await;
             let (peer, stream) = encrypted.map_err(|error| self.classify(error, true))?;
-            self.introduce(peer, stream).await
+            self.introduce(peer, Coalesced::new(stream)).await
         }
         .boxed()
     }
@@ -152,7 +153,7 @@ impl<S> OutboundConnectionUpgrade<S> for Handshake
 where
     S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
 {
-    type Output = (PeerId, noise::Output<S>);
+    type Output = (PeerId, Coalesced<noise::Output<S>>);
     type Error = HandshakeError;
     type Future = BoxFuture<'static, Result<Self::Output, Self::Error>>;
 
@@ -160,7 +161,7 @@ where
         async move {
             let encrypted = self.noise.clone().upgrade_outbound(socket, info).await;
             let (peer, stream) = encrypted.map_err(|error| self.classify(error, false))?;
-            self.introduce(peer, stream).await
+            self.introduce(peer, Coalesced::new(stream)).await
         }
         .boxed()
     }

@@ -6,6 +6,7 @@
 use std::collections::HashSet;
 use std::time::Duration;
 
+use futures::io::BufReader;
 use libp2p::connection_limits::{self, ConnectionLimits};
 use libp2p::core::Transport as _;
 use libp2p::core::upgrade::Version;
@@ -33,6 +34,9 @@ pub(crate) type Gossip = gossipsub::Behaviour<IdentityTransform, WhitelistSubscr
 const PING_INTERVAL: Duration = Duration::from_secs(2);
 
 const PING_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// Bytes that one read takes from a socket. Noise would read 8 KiB at a time.
+const READ_BUFFER: usize = 64 * 1024;
 
 /// Maximum concurrent inbound handshakes.
 const MAX_PENDING_IN: u32 = 32;
@@ -124,7 +128,9 @@ pub(crate) fn swarm(
         .with_tokio()
         .with_other_transport(|_| {
             let limit = limit.clone();
-            let limited = Tcp::new().map(move |stream, _| Metered::new(stream, limit));
+            let limited = Tcp::new().map(move |stream, _| {
+                BufReader::with_capacity(READ_BUFFER, Metered::new(stream, limit))
+            });
             let upgrade = limited.upgrade(Version::V1Lazy).authenticate(handshake);
             upgrade.multiplex(yamux::Config::default())
         })

@@ -1,6 +1,7 @@
 //! The node's I/O: the libp2p swarm, the event queue and background work. Duties borrow [`Io`] per call.
 
 pub(crate) mod behaviour;
+pub(crate) mod coalesced;
 pub(crate) mod counters;
 pub(crate) mod limit;
 pub(crate) mod outbox;
