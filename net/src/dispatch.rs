@@ -266,6 +266,7 @@ impl Duties {
     /// Publishes new or changed listen addresses.
     pub(crate) fn on_listening(&mut self) {
         let here: Vec<_> = self.io.swarm.listeners().cloned().collect();
+        self.paths.addresses_changed();
         self.dialer.listening(here.clone());
         self.discovery.listening(here);
         let addresses = listening::addresses(&self.io.swarm);

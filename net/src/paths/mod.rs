@@ -28,6 +28,9 @@ use probe::{Outcome, compare};
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
+/// A machine with one LAN reads its interfaces this often, and when its addresses change. Reading takes 25 system calls.
+const READ_INTERVAL: Duration = Duration::from_secs(10);
+
 /// Delay of a measurement for the peer with the smaller id.
 const FIRST_DELAY: Duration = Duration::from_secs(2);
 
@@ -104,6 +107,8 @@ impl Route {
 pub(crate) struct Paths {
     routes: BTreeMap<PeerId, Route>,
     interfaces: Interfaces,
+    /// When the interfaces were read; `None` if they have changed since.
+    read: Option<Instant>,
     polled: Option<Instant>,
     /// One at a time, or they would measure each other.
     probe: JoinSet<Probed>,
@@ -126,13 +131,21 @@ impl Paths {
         });
     }
 
+    pub(crate) fn addresses_changed(&mut self) {
+        self.read = None;
+    }
+
     /// Runs the probes and migrations that are due.
     pub(crate) fn on_tick(&mut self, io: &mut Io, peers: &Peers, now: Instant) {
         if self.routes.is_empty() || self.polled.is_some_and(|at| now < at + POLL_INTERVAL) {
             return;
         }
         self.polled = Some(now);
-        self.interfaces = Interfaces::read();
+        let is_fresh = self.read.is_some_and(|at| now < at + READ_INTERVAL);
+        if !is_fresh || self.interfaces.has_several_lans() {
+            self.interfaces = Interfaces::read();
+            self.read = Some(now);
+        }
         let probed = self.probe.try_join_next().and_then(Result::ok);
         for (&id, peer) in peers.members() {
             let Some(route) = self.routes.get_mut(&id) else { continue };
