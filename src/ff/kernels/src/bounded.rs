@@ -5,6 +5,7 @@
 //! for which that bound exceeds 16 bits are summed line by line, so the result is exact.
 
 use std::arch::x86_64::*;
+use std::ops::Range;
 
 use crate::grouped::{GROUP, ROWS, add_groups, each_tile, halves};
 use crate::product::{Line, Product, TERMS};
@@ -12,41 +13,51 @@ use crate::product::{Line, Product, TERMS};
 /// The largest product of two halved squared lengths for which a sum fits.
 const LIMIT: u32 = (i16::MAX as u32).pow(2) / 4;
 
-/// The lines that a tile of rows is summed over.
+/// The lines that each tile of rows is summed over. The tiles share two lists, because a product has a hundred of them.
 #[derive(Debug, Clone)]
-pub(crate) struct Schedule {
+pub(crate) struct Schedules {
     /// The first line of each group.
     groups: Vec<u32>,
     singles: Vec<u32>,
+    tiles: Vec<Schedule>,
 }
 
-/// The schedule of each tile of rows.
+/// A tile's part of each list.
+#[derive(Debug, Clone)]
+struct Schedule {
+    groups: Range<usize>,
+    singles: Range<usize>,
+}
+
 #[target_feature(enable = "avx2")]
-pub(crate) fn schedules(left: &[u8], right: &[Line], lines: usize) -> Vec<Schedule> {
+pub(crate) fn schedules(left: &[u8], right: &[Line], lines: usize) -> Schedules {
     let right_lengths = right_lengths(right, lines);
+    let tiles = left.chunks(ROWS * lines * TERMS);
+    let mut groups = Vec::with_capacity(tiles.len() * (lines / GROUP));
+    let mut singles = Vec::with_capacity(tiles.len() * GROUP);
+    let mut left_lengths = vec![0; lines / GROUP];
     let schedule = |tile: &[u8]| {
-        let mut left_lengths = vec![0; lines / GROUP];
+        left_lengths.fill(0);
         for row in tile.chunks_exact(lines * TERMS) {
             for (longest, words) in left_lengths.iter_mut().zip(row.as_chunks().0) {
                 *longest = left_length(*words).max(*longest);
             }
         }
-        let mut schedule = Schedule {
-            groups: Vec::with_capacity(lines / GROUP),
-            singles: Vec::with_capacity(lines),
-        };
+        let first_group = groups.len();
+        let first_single = singles.len();
         let lengths = left_lengths.iter().zip(&right_lengths);
         for (first, (left, right)) in (0..).step_by(GROUP).zip(lengths) {
             match u32::from(*left) * u32::from(*right) {
                 0 => {}
-                1..=LIMIT => schedule.groups.push(first),
-                _ => schedule.singles.extend((first..).take(GROUP)),
+                1..=LIMIT => groups.push(first),
+                _ => singles.extend((first..).take(GROUP)),
             }
         }
-        schedule.singles.extend((lines / GROUP * GROUP..lines).map(|line| line as u32));
-        schedule
+        singles.extend((lines / GROUP * GROUP..lines).map(|line| line as u32));
+        Schedule { groups: first_group..groups.len(), singles: first_single..singles.len() }
     };
-    left.chunks(ROWS * lines * TERMS).map(schedule).collect()
+    let tiles = tiles.map(schedule).collect();
+    Schedules { groups, singles, tiles }
 }
 
 /// The squared length of each 16-bit lane's two numbers. It is halved, rounding up, so that a group's fit into 16 bits.
@@ -92,11 +103,18 @@ fn lanes(vector: __m256i) -> [u16; 16] {
 }
 
 /// # Safety
-/// `schedules` must be those of the product's rows, and its steps must pair each line with the word of that number.
+/// The schedules from `first_tile` on must be those of the product's rows, and its steps must pair each line with the word of that number.
 #[target_feature(enable = "avx2")]
-pub(crate) unsafe fn multiply(product: &Product<'_>, schedules: &[Schedule], sums: &mut [i32]) {
+pub(crate) unsafe fn multiply(
+    product: &Product<'_>,
+    schedules: &Schedules,
+    first_tile: usize,
+    sums: &mut [i32],
+) {
     each_tile(product, sums, |tile| {
-        let Schedule { groups, singles } = &schedules[tile.number];
+        let schedule = &schedules.tiles[first_tile + tile.number];
+        let groups = &schedules.groups[schedule.groups.clone()];
+        let singles = &schedules.singles[schedule.singles.clone()];
         let lines_from = |first: &u32| std::array::from_fn(|line| *first as usize + line);
         // SAFETY: a schedule names lines of a block, and `Product::new` has checked that rows have their words.
         unsafe {

@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 #[cfg(target_arch = "x86_64")]
-use crate::bounded::{self, Schedule};
+use crate::bounded::{self, Schedules};
 use crate::kernel::Kernel;
 use crate::product::{Line, Product, Steps, TERMS};
 
@@ -17,9 +17,9 @@ pub struct Factors<'a> {
     /// Words of a row, and lines of a block.
     lines: usize,
     steps: Steps,
-    /// One for each tile of rows, if the kernel is that of AVX2 and the processor has it.
+    /// Present if the kernel is that of AVX2 and the processor has it.
     #[cfg(target_arch = "x86_64")]
-    schedules: Option<Vec<Schedule>>,
+    schedules: Option<Schedules>,
 }
 
 impl<'a> Factors<'a> {
@@ -58,9 +58,9 @@ impl<'a> Factors<'a> {
         if let Some(schedules) = &self.schedules
             && rows.start.is_multiple_of(crate::grouped::ROWS)
         {
-            let schedules = &schedules[rows.start / crate::grouped::ROWS..];
+            let first_tile = rows.start / crate::grouped::ROWS;
             // SAFETY: there are schedules only with AVX2. They are those of these rows, and the steps are plain.
-            return unsafe { bounded::multiply(&product, schedules, sums) };
+            return unsafe { bounded::multiply(&product, schedules, first_tile, sums) };
         }
         self.kernel.multiply(&product, sums);
     }
