@@ -42,13 +42,14 @@ fn add(
     }
     hasher.update(&number(size_of::<f32>() * shape.iter().product::<usize>()));
     let mut bytes = Vec::with_capacity(size_of::<f32>() * BLOCK);
-    for value in values {
+    // A `for` loop over nested iterators is several times as slow.
+    values.for_each(|value| {
         bytes.extend_from_slice(&value.to_le_bytes());
         if bytes.len() >= size_of::<f32>() * BLOCK {
             hasher.update(&bytes);
             bytes.clear();
         }
-    }
+    });
     hasher.update(&bytes);
 }
 
