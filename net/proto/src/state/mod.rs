@@ -205,10 +205,12 @@ impl State {
 
     /// Sends a heartbeat if one is due. Without news, that is after `slow_ms`, if given.
     fn beat(&mut self, slow_ms: Option<u64>) {
+        let usual_ms = self.known.heartbeat_interval_ms();
+        // Building a status costs as much as a heartbeat.
+        let slow_ms = slow_ms.filter(|slow_ms| *slow_ms > usual_ms);
         let status = slow_ms.map(|_| self.known.status());
         let has_news = status != self.last_status;
-        let pause_ms =
-            slow_ms.filter(|_| !has_news).unwrap_or_else(|| self.known.heartbeat_interval_ms());
+        let pause_ms = slow_ms.filter(|_| !has_news).unwrap_or(usual_ms);
         if self.timers.beat(self.known.now(), pause_ms) {
             self.last_status = status;
             let heartbeat = self.heartbeat();
