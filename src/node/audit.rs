@@ -8,6 +8,7 @@ use crate::{
     ff::{Workers as _, encoded_len},
     spec::{ActivationKind, Run, Spec, weights},
     train::{
+        random_starts::RandomStarts,
         schedule::Schedule,
         sequential::{ByLayers, Sequential},
     },
@@ -23,6 +24,8 @@ pub(super) type Outcome = (Recomputed, Vec<Bytes>);
 pub(super) struct ChapterInputs<'a> {
     /// The checkpoints at its start.
     pub(super) starts: &'a [(Checkpoint, Bytes)],
+    /// The start of the first chapter, as far as the node keeps it.
+    pub(super) random_starts: RandomStarts,
     /// The changes of the branches that need no training.
     pub(super) known: &'a [(u16, Vec<Bytes>)],
 }
@@ -40,12 +43,12 @@ pub(super) fn recompute(
     run: &Run,
     chapter: u64,
     scope: Scope,
-    ChapterInputs { starts, known }: ChapterInputs<'_>,
+    ChapterInputs { starts, random_starts, known }: ChapterInputs<'_>,
     scorer: &Scorer<'_>,
     proceed: impl Fn() -> bool,
 ) -> Option<Outcome> {
     let spec = &run.spec;
-    let schedule = Schedule::new(run, 1).ok()?;
+    let schedule = Schedule::new(run, 1).ok()?.with_random_starts(random_starts);
     // Yields to training between steps.
     let next = || {
         scorer.turn();
@@ -132,7 +135,11 @@ mod tests {
                     &run,
                     chapter,
                     scope,
-                    ChapterInputs { starts: &starts, known: &[] },
+                    ChapterInputs {
+                        starts: &starts,
+                        random_starts: RandomStarts::of(&run.spec.network),
+                        known: &[],
+                    },
                     &scorer,
                     || true,
                 )
@@ -174,7 +181,7 @@ mod tests {
                     &run,
                     chapter,
                     Scope::AllLayers,
-                    ChapterInputs { starts, known: &[] },
+                    ChapterInputs { starts, random_starts: RandomStarts::default(), known: &[] },
                     &gate.scorer(Activity::Checking),
                     || proceed,
                 )
@@ -189,7 +196,11 @@ mod tests {
                 &run,
                 chapter,
                 Scope::AllLayers,
-                ChapterInputs { starts: &starts, known: &given },
+                ChapterInputs {
+                    starts: &starts,
+                    random_starts: RandomStarts::default(),
+                    known: &given,
+                },
                 &scorer,
                 || true,
             );

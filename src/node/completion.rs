@@ -25,7 +25,7 @@ use crate::{
     model::{Comparison, Model, ModelError, Stored, score},
     spec::Run,
     store::Durability,
-    train::sequential::made,
+    train::{random_starts::RandomStarts, sequential::made},
 };
 
 #[derive(Debug)]
@@ -56,6 +56,7 @@ pub(super) struct Assembled {
 
 pub(super) struct Completion {
     run: Run,
+    random_starts: RandomStarts,
     out: Option<PathBuf>,
     durability: Durability,
     store: Arc<BlobStore>,
@@ -81,6 +82,7 @@ pub(super) struct Completion {
 impl Completion {
     pub(super) fn new(
         run: Run,
+        random_starts: RandomStarts,
         out: Option<PathBuf>,
         durability: Durability,
         store: Arc<BlobStore>,
@@ -89,6 +91,7 @@ impl Completion {
     ) -> Self {
         Self {
             run,
+            random_starts,
             out,
             durability,
             store,
@@ -172,6 +175,7 @@ impl Completion {
         own: Vec<(u16, Vec<Hash>)>,
     ) {
         let run = self.run.clone();
+        let random_starts = self.random_starts.clone();
         let shards = starts.len();
         let store = Arc::clone(&self.store);
         let gate = Arc::clone(&self.gate);
@@ -189,7 +193,7 @@ impl Completion {
             let scorer = gate.scorer(Activity::Checking);
             let proceed = || !cancelled.load(Ordering::Relaxed);
             let outcome = starts.and_then(|starts| {
-                let inputs = ChapterInputs { starts: &starts, known: &own };
+                let inputs = ChapterInputs { starts: &starts, random_starts, known: &own };
                 gate.pool().aside(|| recompute(&run, chapter, scope, inputs, &scorer, proceed))
             });
             vec![TaskResult::Audited(chapter, outcome)]

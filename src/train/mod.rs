@@ -12,6 +12,7 @@ pub mod config;
 #[cfg(feature = "net")]
 pub(crate) mod cross_validation;
 pub mod diverged;
+pub(crate) mod random_starts;
 #[cfg(feature = "net")]
 pub(crate) mod reading;
 pub mod schedule;

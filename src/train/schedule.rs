@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use ffp2p_proto::{Plan, RunPlan};
 use ndarray::Array2;
 
+use super::random_starts::RandomStarts;
 use crate::{
     backbone::attach_frozen,
     data::{Batches, Data},
@@ -28,6 +29,7 @@ pub struct Schedule {
     batches: Batches<Order>,
     threads: usize,
     start: Option<Start>,
+    random_starts: RandomStarts,
 }
 
 impl std::fmt::Debug for Schedule {
@@ -60,13 +62,24 @@ impl Schedule {
         let spec = run.spec.clone();
         let data = run.data.clone();
         let start = run.start.clone();
-        Ok(Self { spec, data, batches, threads, start })
+        Ok(Self { spec, data, batches, threads, start, random_starts: RandomStarts::default() })
+    }
+
+    /// Takes random first states from `random_starts`, which must be of this run.
+    #[cfg(feature = "net")]
+    pub(crate) fn with_random_starts(self, random_starts: RandomStarts) -> Self {
+        Self { random_starts, ..self }
+    }
+
+    #[cfg(feature = "net")]
+    pub(crate) fn random_starts(&self) -> &RandomStarts {
+        &self.random_starts
     }
 
     /// A shard before the first step.
     pub fn first_state(&self, shard: Shard) -> ShardState {
         let given = self.start.as_ref().and_then(|start| start.state(shard));
-        given.unwrap_or_else(|| ShardState::init(&self.spec.network, shard))
+        given.unwrap_or_else(|| self.random_starts.state(&self.spec.network, shard))
     }
 
     /// The same as a checkpoint.

@@ -29,7 +29,7 @@ use crate::{
     spec::{Run, Spec, checkpoint::checkpoints_len},
     store::Guard,
     system::pool::Pool,
-    train::schedule::Schedule,
+    train::{random_starts::RandomStarts, schedule::Schedule},
 };
 
 const REPLY_QUEUE: usize = 64;
@@ -99,7 +99,8 @@ impl Node {
         let (store, restored) = BlobStore::open(disk, store_sender)?;
         store.make_room_for(checkpoints_len(&spec.network), branch_batches_len(&spec));
         let store = Arc::new(store);
-        let schedule = Schedule::new(&run, threads)?;
+        let random_starts = random_starts(&run);
+        let schedule = Schedule::new(&run, threads)?.with_random_starts(random_starts.clone());
         let blobs = Arc::new(Serving::new(Arc::clone(&store) as Arc<dyn BlobSource>, &run));
         let joiners = Joiners::new(blobs.demand().filter(|_| config.exit_when_done));
         let fetches = blobs.log();
@@ -111,8 +112,10 @@ impl Node {
             .map_err(NodeError::NoThread)?;
         let state = first_state(net.id(), &run, config);
         let blobs = Arc::clone(&store);
+        let completion =
+            Completion::new(run, random_starts, out.clone(), durability, blobs, gate, exits);
         let shell = Shell {
-            completion: Completion::new(run, out.clone(), durability, blobs, gate, exits),
+            completion,
             other_runs: OtherRuns::new(spec.clone(), about, is_demonstration),
             reporter: Reporter::new(sink, spec.clone(), net.id(), name, warning),
             spec,
@@ -181,6 +184,14 @@ fn branch_batches_len(spec: &Spec) -> u64 {
     let shards = 2 * network.shards_per_layer as u64 - 1;
     let steps = spec.chapter_steps.div_ceil(network.branches.into());
     (largest.unwrap_or(0) as u64).saturating_mul(shards).saturating_mul(steps)
+}
+
+/// In a merged run every node needs the first state of every shard, and most need it several times.
+fn random_starts(run: &Run) -> RandomStarts {
+    let network = &run.spec.network;
+    let is_needed =
+        run.start.is_none() && run.spec.placement.is_by_chapter() && network.is_merged();
+    if is_needed { RandomStarts::of(network) } else { RandomStarts::default() }
 }
 
 fn first_state(me: NodeId, run: &Run, config: Config) -> State {

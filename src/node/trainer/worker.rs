@@ -92,10 +92,9 @@ impl<'a> Worker<'a> {
     pub(super) fn run(mut self, queue: Receiver<Command>, answers: &mpsc::Sender<Vec<Reply>>) {
         let mut waiting = VecDeque::new();
         let mut replies = Vec::new();
+        let mut has_stepped = false;
         loop {
-            let idle_timeout = self.speed.idle_timeout();
-            let next = waiting.pop_front().or_else(|| queue.try_recv().ok());
-            let next = next.map_or_else(|| self.gate.idle(|| queue.recv_timeout(idle_timeout)), Ok);
+            let next = waiting.pop_front().map_or_else(|| self.receive(&queue), Ok);
             let gate = self.gate;
             let (answer, speed) = match next {
                 Ok(command) => (gate.train(|| self.answer(command)), self.speed.report()),
@@ -103,7 +102,9 @@ impl<'a> Worker<'a> {
                 Err(RecvTimeoutError::Timeout) => (None, Some(gate.train(|| self.benchmark()))),
                 Err(RecvTimeoutError::Disconnected) => return,
             };
-            let can_wait = matches!(answer, Some(Reply::Trained { checkpoint: None, .. }));
+            // The first step is reported at once: it marks the start of training.
+            let is_step = matches!(answer, Some(Reply::Trained { checkpoint: None, .. }));
+            let can_wait = is_step && std::mem::replace(&mut has_stepped, true);
             replies.extend(answer.into_iter().chain(speed.map(Reply::Speed)));
             waiting.extend(queue.try_iter().take(LOOKAHEAD - waiting.len()));
             // Waking the node's loop after each short step would cost 3 % of the time.
@@ -116,6 +117,21 @@ impl<'a> Worker<'a> {
                 return;
             }
         }
+    }
+
+    /// Waits for a command. Meanwhile it draws the random starts, so that the first chapter need not wait for them.
+    fn receive(&mut self, queue: &Receiver<Command>) -> Result<Command, RecvTimeoutError> {
+        let starts = self.schedule.random_starts();
+        loop {
+            if let Ok(command) = queue.try_recv() {
+                return Ok(command);
+            }
+            let Some(shard) = starts.missing() else { break };
+            drop(self.gate.train(|| starts.state(self.schedule.network(), shard)));
+        }
+        let timeout = self.speed.idle_timeout();
+        // A node without work may never load the checkpoint that releases them.
+        self.gate.idle(|| queue.recv_timeout(timeout)).inspect_err(|_| starts.release())
     }
 
     /// Runs the benchmark and, with `by_chapter`, prepares the images. Returns false if the node
@@ -175,6 +191,10 @@ impl<'a> Worker<'a> {
         let spec = self.schedule.network();
         if shard.layer == 0 {
             self.schedule.draw(self.pool_threads());
+        }
+        // By then the short chapters are over, too, and usually their checks.
+        if step >= self.plan.chapter_steps && shard == spec.top_shard() {
+            self.schedule.random_starts().release();
         }
         let state = match (bytes, spec.feedback_shard() == Some(shard)) {
             (None, false) => Ok(State::Shard(Box::new(self.schedule.first_state(shard)))),
