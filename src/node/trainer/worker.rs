@@ -31,7 +31,7 @@ use crate::{
 
 /// Replies are held back while this many steps are queued.
 const LOOKAHEAD: usize = 3;
-const MAX_HELD_REPLIES: usize = 16;
+const MAX_HELD_REPLIES: usize = 64;
 
 struct StepResult {
     /// The shard's outputs; the feedback shard has none.

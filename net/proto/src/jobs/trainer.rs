@@ -12,6 +12,9 @@ use crate::{Hash, MAX_TRAIN_IN_FLIGHT};
 const QUEUED_WORK: u64 = 2_000_000;
 const MAX_QUEUED: u64 = 16;
 
+/// With one branch the queue is this many times as long, because no peer's change can arrive that others wait for.
+const ONE_BRANCH_FACTOR: u64 = 4;
+
 #[derive(Debug, Default)]
 pub(super) struct InTrainer {
     /// The inputs of each step, by load and step.
@@ -30,8 +33,9 @@ impl InTrainer {
 
     pub(super) fn queue_short_steps(&mut self, plan: &RunPlan) {
         let longest = plan.shards().map(|shard| plan.cost(shard)).max().unwrap_or(1);
-        self.queued =
-            if plan.is_by_chapter() { (QUEUED_WORK / longest).min(MAX_QUEUED) as usize } else { 0 };
+        let factor = if plan.branches == 1 { ONE_BRANCH_FACTOR } else { 1 };
+        let steps = (factor * QUEUED_WORK / longest).min(factor * MAX_QUEUED);
+        self.queued = if plan.is_by_chapter() { steps as usize } else { 0 };
     }
 
     /// Registers a load, and returns its number.
