@@ -35,7 +35,7 @@ mod turn;
 
 pub use config::{
     AUDIT_ALL, Config, MAX_BATCHES_PER_MESSAGE, MAX_CHECKPOINTS_PER_SHARD, MAX_FETCH_BYTES,
-    MAX_FETCHES, MAX_MEMBERS, MAX_TRAIN_IN_FLIGHT,
+    MAX_FETCHES, MAX_MEMBERS, MAX_TRAIN_IN_FLIGHT, TRAINING_PARTS,
 };
 pub use event::{Input, Merge, Notice, Output, Parts, Recomputed};
 #[cfg(any(test, fuzzing))]

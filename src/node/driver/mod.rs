@@ -204,6 +204,7 @@ impl Node {
                 _ = progress.tick() => self.on_tick()?,
             }
             self.shell.reporter.awaits(self.state.awaited());
+            self.shell.trainer.set_audit_yields(self.state.audit_yields_to_training());
         }
         Ok(())
     }

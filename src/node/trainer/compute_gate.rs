@@ -9,6 +9,7 @@ use std::{
 };
 
 use ffp2p_net::Activity;
+use ffp2p_proto::TRAINING_PARTS;
 use parking_lot::{Condvar, Mutex, MutexGuard};
 
 use super::account::Account;
@@ -16,9 +17,6 @@ use crate::{
     ff::{Buffers, Mark, Task, Workers},
     system::pool::Pool,
 };
-
-/// Ratio of training time to scoring time under contention.
-const TRAINING_PARTS: f64 = 8.0;
 
 /// Maximum credit that scoring can accumulate, in seconds. Bounds a step's delay.
 const MAX_CREDIT: f64 = 0.1;
@@ -37,6 +35,8 @@ struct Turns {
     is_waiting: bool,
     /// Whether scoring has the same priority as training.
     is_urgent: bool,
+    /// Whether an audit gets only idle time, unless there is a score, too.
+    audit_yields: bool,
     /// When training became idle.
     idle: Option<Instant>,
     /// Scoring's time budget in seconds; negative when overdrawn.
@@ -60,7 +60,10 @@ impl Turns {
     }
 
     fn trained(&mut self, seconds: f64) {
-        let parts = if self.is_urgent { 1.0 } else { TRAINING_PARTS };
+        if self.audit_yields && self.scores == 0 {
+            return;
+        }
+        let parts = if self.is_urgent { 1.0 } else { TRAINING_PARTS as f64 };
         self.idled(seconds / parts);
     }
 
@@ -197,6 +200,11 @@ impl ComputeGate {
     /// Gives scoring equal priority, when many epochs await their scores.
     pub(crate) fn hurry(&self, is_urgent: bool) {
         self.turns.lock().is_urgent = is_urgent;
+    }
+
+    /// Sets whether the current audit gets only idle time.
+    pub(crate) fn set_audit_yields(&self, yields: bool) {
+        self.turns.lock().audit_yields = yields;
     }
 
     /// Low-priority workers, for scoring and audits.

@@ -85,6 +85,17 @@ fn scoring_gets_a_small_part_unless_others_wait_for_it() {
 }
 
 #[test]
+fn an_audit_that_yields_earns_only_idle_time_and_starves_no_score() {
+    let mut turns = Turns { audits: 1, audit_yields: true, ..Turns::default() };
+    turns.scored(Activity::Checking, 1.0);
+    turns.trained(1_000.0);
+    assert!(turns.wait(0.9) > 0.0 && turns.wait(1.0) <= 0.0);
+    turns.scores = 1;
+    turns.trained(8.0);
+    assert!(turns.wait(0.0) <= 0.0);
+}
+
+#[test]
 fn long_turns_of_an_audit_do_not_starve_a_score() {
     let mut turns = Turns { scores: 1, audits: 1, ..Turns::default() };
     let mut spent = [0.0; 2];

@@ -75,6 +75,11 @@ impl Trainer {
         self.gate.pause(paused);
     }
 
+    /// Sets whether the current audit gets only idle time.
+    pub(super) fn set_audit_yields(&self, yields: bool) {
+        self.gate.set_audit_yields(yields);
+    }
+
     pub(super) fn command(&self, command: Command) -> Result<(), NodeError> {
         match self.commands.as_ref().map(|commands| commands.try_send(command)) {
             Some(Ok(())) => Ok(()),

@@ -27,6 +27,12 @@ impl State {
         self.auditor.own_branches()
     }
 
+    /// Whether the current audit should get only the time in which there is nothing to train, and not its
+    /// [share](crate::TRAINING_PARTS). The answer can change with every input.
+    pub fn audit_yields_to_training(&self) -> bool {
+        self.auditor.yields_to_training(&self.known)
+    }
+
     /// The peer whose work this one waits for, if it has nothing to train.
     pub fn awaited(&self) -> Option<NodeId> {
         self.known.awaited()

@@ -40,6 +40,8 @@ pub(crate) struct Auditor {
     next: u64,
     /// The job that the shell has not answered.
     under_way: Option<Output>,
+    /// The chapter of that job, if it could not end before the run when it began.
+    late: Option<u64>,
     /// Chapters that were checked because they had two results.
     disputed: Recent<u64>,
     disputers: Backoff,
@@ -158,8 +160,22 @@ impl Auditor {
         self.all().for_each(|case| case.skipped.clear());
         let ready = self.all().filter(|case| case.is_ready(known));
         let first = ready.min_by_key(|case| case.suspects.is_empty() && case.claim.is_none());
-        self.under_way = first.map(|case| case.begin(known));
-        self.under_way.iter().for_each(|job| out.push(job.clone()));
+        let Some(case) = first else { return };
+        let job = case.begin(known);
+        self.late = case.outlasts_run(known).then_some(case.chapter);
+        self.under_way = Some(job.clone());
+        out.push(job);
+    }
+
+    /// Whether the current job should take only idle time. If it ends after the run anyway, a share of the training's
+    /// time would not bring its verdict sooner, and would hold up every peer that waits for this one.
+    pub(crate) fn yields_to_training(&self, known: &Known) -> bool {
+        let late = self.late.and_then(|chapter| self.cases.get(&chapter));
+        // Any other reason for an audit is urgent, and waits for this job.
+        late.is_some_and(|case| case.outlasts_run(known))
+            && self.trial.is_none()
+            && self.cases.values().all(Case::is_only_drawn)
+            && !known.checks_all()
     }
 
     /// The own branches that the current job leaves out.
@@ -176,6 +192,7 @@ impl Auditor {
         out: &mut Outbox,
     ) {
         let job = self.under_way.take();
+        self.late = None;
         let made = made.unwrap_or_default();
         // A case that changed meanwhile is recomputed again.
         let is_answered = |case: &Case| job == Some(case.job(known));

@@ -152,6 +152,57 @@ fn a_claim_with_a_false_size_releases_no_start() {
     assert!(scene.out.holds(checkpoint(0, 10).blob.hash));
 }
 
+/// ME has begun to check the first chapter of A, which it drew.
+fn drawn(chapters: u64) -> (Scene, Auditor) {
+    let config = Config { audit_percent: 100, ..Config::default() };
+    let mut scene = Scene::with(Role::Worker, by_chapter(chain(2, 10 * chapters, 10)), config);
+    scene.wait(2_000);
+    scene.meet_all(&[A]);
+    scene.known.note_verdict(A, true);
+    scene.update();
+    let mut auditor = Auditor::default();
+    auditor.settle(&scene.known, &mut scene.out);
+    scene.learn(A, ends_of(10).map(|end| Checkpoint { from: from_start(end.shard.0), ..end }));
+    scene.update();
+    auditor.settle(&scene.known, &mut scene.out);
+    assert!(scene.outputs().contains(&Output::Audit { chapter: 0, starts: Vec::new() }));
+    (scene, auditor)
+}
+
+#[test]
+fn a_drawn_audit_yields_to_training_only_if_it_would_outlast_the_run() {
+    // Each of the two peers must have eight chapters left.
+    for (chapters, yields) in [(16, true), (17, false)] {
+        let (mut scene, mut auditor) = drawn(chapters);
+        assert_eq!(auditor.yields_to_training(&scene.known), yields, "{chapters}");
+        scene.learn(A, ends_of(20));
+        scene.update();
+        assert_eq!(auditor.yields_to_training(&scene.known), yields, "it keeps its share");
+        auditor.audited(0, Some(again(false)), &scene.known, &mut scene.out);
+        assert!(!auditor.yields_to_training(&scene.known));
+    }
+}
+
+#[test]
+fn an_audit_gets_its_share_back_when_a_verdict_is_urgent_or_the_run_gets_longer() {
+    type Cause = fn(&mut Scene, &mut Auditor);
+    let causes: [Cause; 4] = [
+        |scene, auditor| auditor.unverified(B, ShardId(0), 1, &scene.known, &mut scene.out),
+        |scene, auditor| auditor.dispute(1, A, &scene.known),
+        |scene, auditor| {
+            let ends = [0, 1].map(|shard| other_checkpoint(shard, 10, A)).into();
+            let claim = Correction { chapter: 0, starts: Vec::new(), ends, against: None };
+            auditor.claimed(A, claim, &scene.known, &mut scene.out);
+        },
+        |scene, _| assert!(scene.known.depart(A).is_some()),
+    ];
+    for (number, cause) in causes.into_iter().enumerate() {
+        let (mut scene, mut auditor) = drawn(16);
+        cause(&mut scene, &mut auditor);
+        assert!(!auditor.yields_to_training(&scene.known), "{number}");
+    }
+}
+
 #[test]
 fn an_own_branch_is_left_out_until_something_is_wrong() {
     use crate::testing::{change, merged};

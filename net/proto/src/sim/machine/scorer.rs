@@ -1,15 +1,12 @@
 //! Scores epochs and audits chapters in short slices between training steps.
 
-use crate::Output;
 use crate::sim::events::Event;
+use crate::{Output, TRAINING_PARTS};
 
 /// The time that scoring gets at once, microseconds.
-const SLICE_US: u64 = 20_000;
+pub(super) const SLICE_US: u64 = 20_000;
 
-/// Training time per unit of scoring time.
-const TRAINING_PARTS: u64 = 8;
-
-/// The same while other epochs wait.
+/// Training time per unit of scoring time while other epochs wait.
 const HURRIED_TRAINING_PARTS: u64 = 1;
 
 #[derive(Debug)]
@@ -47,6 +44,11 @@ impl Scorer {
 
     pub(crate) fn hurry(&mut self) {
         self.hurries = true;
+    }
+
+    /// Whether an audit is the only job.
+    pub(crate) fn only_audits(&self) -> bool {
+        matches!(self.jobs[..], [Job { work: Background::Audit(_), left_us: 1.. }])
     }
 
     /// Gives the next job a slice; returns the time until the next one, microseconds, or `None` if a job

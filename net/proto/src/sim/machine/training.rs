@@ -113,7 +113,8 @@ pub(crate) fn score(
 
 /// Scores for one time slice; returns the score when it is done.
 pub(crate) fn score_on(stage: &mut Stage, node: usize) -> Result<Option<Input>, String> {
-    if let Some(us) = stage.nodes[node].trainer.score_on() {
+    let Node { trainer, state, .. } = &mut stage.nodes[node];
+    if let Some(us) = trainer.score_on(state.audit_yields_to_training()) {
         stage.events.push(stage.now().after_us(us), Event::ScoringSlice { node });
         return Ok(None);
     }
