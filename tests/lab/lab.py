@@ -25,6 +25,7 @@ import subprocess
 import sys
 import tempfile
 from dataclasses import dataclass, replace
+from itertools import pairwise
 from pathlib import Path
 
 from machines import LAN, WIFI, Link, Machines
@@ -170,20 +171,23 @@ class Alone:
         """The time at which each chapter ended."""
         return {it["chapter"]: at for at, it in self.run.events if it["event"] == "chapter"}
 
+    def short_chapters(self) -> int:
+        """The number of chapters that the first one is cut into; 0 if it is whole."""
+        short = self.run.first("short-chapters")
+        return len(short[1]["ends"]) + 1 if short else 0
+
     def pace(self):
         """Stops it. Returns the seconds that the whole run would take, if it went on as it has, less the last score."""
         began, ready = self.run.first("ready")
+        skipped = self.short_chapters()
+        self.run.wait_for("chapter", chapter=skipped)
         ends = self.chapter_ends()
         self.run.process.kill()
         self.run.process.wait()
         steps = ready["steps"]
-        skipped = 0
         since = began
-        if short := self.run.first("short-chapters"):
+        if skipped:
             # Short chapters cost more for each step, so they do not set the pace.
-            skipped = len(short[1]["ends"]) + 1
-            if skipped not in ends:
-                raise RuntimeError("the machine alone has not finished a whole chapter; leave out --once")
             steps -= ready["chapter_steps"]
             since = ends[skipped - 1]
         last = max(ends)
@@ -191,13 +195,16 @@ class Alone:
         return since - began + (ends[last] - since) * max(1, steps / done)
 
     def share_between(self, start: float, end: float) -> float:
-        """The share of its finished run that it did between two times, if all chapters are equal."""
+        """The share of its finished run that it did between two times."""
         began, _ = self.run.first("ready")
         done, _ = self.run.first("done")
-        ends = list(self.chapter_ends().values())
-        chapters = sum(max(0, min(end, last) - max(start, first)) / (last - first) for first, last in zip([began, *ends], ends))
-        # The last score is the rest.
-        return chapters / len(ends) * (ends[-1] - began) / (done - began)
+        parts = list(pairwise([began, *self.chapter_ends().values(), done]))
+        # Whole chapters are equal work. Short ones and the last score count as the time that they took.
+        work = [last - first for first, last in parts]
+        whole = slice(self.short_chapters(), -1)
+        work[whole] = [statistics.mean(work[whole])] * len(work[whole])
+        within = [max(0, min(end, last) - max(start, first)) / (last - first) for first, last in parts]
+        return sum(share * weight for share, weight in zip(within, work)) / sum(work)
 
     def wait(self):
         """Seconds from the first step to the last, and the model's hash."""
@@ -246,6 +253,7 @@ def together(case, program, machines, folder, *flags):
         node.stop()
     return {
         "seconds": seconds,
+        "last_node_later_s": last,
         "ended": min(node.first("done")[0] for node in nodes),
         "model": events[0]["model"],
         "megabytes_a_link_and_epoch": max(e["bytes_in"] + e["bytes_out"] for e in events) / 1e6 / case.trained.epochs,
@@ -280,11 +288,13 @@ def measure(case, program, once):
         alone_s, model = (single.pace(), runs[0]["model"]) if once else in_company(single, case, program, machines)
     if any(run["model"] != model for run in runs):
         raise RuntimeError(f"{case.name}: another model than alone")
-    if not once and not single.run.first("short-chapters"):
+    ratios = []
+    if not once:
         # A host whose speed drifts from run to run distorts the ratios of whole times, but not these.
         beside = [run for run in runs if run["ended"] < single.run.first("done")[0]]
         ratios = [1 / single.share_between(run["ended"] - run["seconds"], run["ended"]) for run in beside]
         print("against the machine alone in the same minutes:", *(f"{ratio:.2f}" for ratio in ratios), flush=True)
+        print("against its whole time:", *(f"{alone_s / run['seconds']:.2f}" for run in runs), flush=True)
     found = {key: statistics.median(run[key] for run in runs) for key in runs[0] if key not in ("model", "ended")}
     speed_ups = [alone_s / run["seconds"] for run in runs]
     told = case.foretell(program, alone_s)
@@ -295,6 +305,7 @@ def measure(case, program, once):
         "quota": case.quota, "timers": "stretched" if case.stretches_timers else "real",
         "alone_s": round(alone_s, 1), "together_s": round(found.pop("seconds"), 1), "runs": len(runs),
         "speed_up": round(speed_up, 2), "lowest": round(min(speed_ups), 2), "highest": round(max(speed_ups), 2),
+        "in_the_same_minutes": round(statistics.median(ratios), 2) if ratios else "",
         "gflops": round(told["gflops"], 1),
         "predicted": round(predicted, 2), "ceiling": round(ceiling, 2), "share": round(speed_up / ceiling, 3),
         **{key: round(value, 2) for key, value in found.items()},

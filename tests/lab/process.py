@@ -26,13 +26,13 @@ class Process:
         for line in self.process.stdout:
             self.events.append((time.monotonic(), json.loads(line)))
 
-    def first(self, *names):
-        """When the first such event came, and the event."""
-        return next(((at, it) for at, it in list(self.events) if it["event"] in names), None)
+    def first(self, *names, **fields):
+        """When the first such event with these fields came, and the event."""
+        return next(((at, it) for at, it in list(self.events) if it["event"] in names and fields.items() <= it.items()), None)
 
-    def wait_for(self, name):
+    def wait_for(self, name, **fields):
         end = time.monotonic() + GIVE_UP_S
-        while (found := self.first(name)) is None:
+        while (found := self.first(name, **fields)) is None:
             if time.monotonic() > end or self.process.poll() not in (None, 0):
                 raise RuntimeError(f"no event {name}")
             time.sleep(0.25)
