@@ -11,13 +11,19 @@ fn scene(role: Role) -> (Scene, Auditor) {
     let config = Config { audit_percent: AUDIT_ALL, ..Config::default() };
     let mut scene = Scene::with(role, by_chapter(chain(2, 40, 10)), config);
     scene.meet_all(&[A, B]);
+    let auditor = with_first_chapter(&mut scene);
+    (scene, auditor)
+}
+
+/// An auditor that has drawn the first chapter, which the verified peer A then makes.
+fn with_first_chapter(scene: &mut Scene) -> Auditor {
     scene.known.note_verdict(A, true);
     scene.update();
     let mut auditor = Auditor::default();
     auditor.settle(&scene.known, &mut scene.out);
     scene.learn(A, ends_of(10).map(|end| Checkpoint { from: from_start(end.shard.0), ..end }));
     scene.update();
-    (scene, auditor)
+    auditor
 }
 
 fn ends_of(step: u64) -> [Checkpoint; 2] {
@@ -158,12 +164,7 @@ fn drawn(chapters: u64) -> (Scene, Auditor) {
     let mut scene = Scene::with(Role::Worker, by_chapter(chain(2, 10 * chapters, 10)), config);
     scene.wait(2_000);
     scene.meet_all(&[A]);
-    scene.known.note_verdict(A, true);
-    scene.update();
-    let mut auditor = Auditor::default();
-    auditor.settle(&scene.known, &mut scene.out);
-    scene.learn(A, ends_of(10).map(|end| Checkpoint { from: from_start(end.shard.0), ..end }));
-    scene.update();
+    let mut auditor = with_first_chapter(&mut scene);
     auditor.settle(&scene.known, &mut scene.out);
     assert!(scene.outputs().contains(&Output::Audit { chapter: 0, starts: Vec::new() }));
     (scene, auditor)
