@@ -171,7 +171,7 @@ impl Case {
         !self.suspects.is_empty() && is_alive()
     }
 
-    /// Whether nothing but chance has led to it.
+    /// Whether it is a random check, with no suspect, claim or dispute.
     pub(super) fn is_only_drawn(&self) -> bool {
         self.suspects.is_empty() && self.claim.is_none() && !self.is_refuted && !self.is_disputed
     }

@@ -12,7 +12,7 @@ use crate::{Hash, MAX_TRAIN_IN_FLIGHT};
 const QUEUED_WORK: u64 = 2_000_000;
 const MAX_QUEUED: u64 = 16;
 
-/// With one branch the queue is this many times as long, because no peer's change can arrive that others wait for.
+/// With one branch the queue is this many times as long, because no merge of a peer's change waits behind it.
 const ONE_BRANCH_FACTOR: u64 = 4;
 
 #[derive(Debug, Default)]

@@ -42,7 +42,7 @@ fn add(
     }
     hasher.update(&number(size_of::<f32>() * shape.iter().product::<usize>()));
     let mut bytes = Vec::with_capacity(size_of::<f32>() * BLOCK);
-    // A `for` loop over nested iterators is several times as slow.
+    // Nested iterators run faster with `for_each` than with `for`.
     values.for_each(|value| {
         bytes.extend_from_slice(&value.to_le_bytes());
         if bytes.len() >= size_of::<f32>() * BLOCK {
