@@ -19,7 +19,7 @@ pub(crate) use calibration::{Fit, HeldOut};
 pub(crate) use comparison::{Comparison, baseline_answers, baseline_file};
 pub use error::ModelError;
 pub(crate) use export_hint::{how_to_export, quoted};
-pub(crate) use formats::FileKind;
+pub(crate) use formats::{FileKind, check_transformers_folder};
 pub use formats::Format;
 pub(crate) use from_checkpoints::Stored;
 pub(crate) use initial_weights::begin_with;

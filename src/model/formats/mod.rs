@@ -9,6 +9,7 @@ mod web_page;
 
 use std::path::Path;
 
+pub(crate) use self::transformers::check_transformers_folder;
 pub(super) use self::{
     npz::write_npz,
     onnx::to_onnx,

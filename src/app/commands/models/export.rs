@@ -14,7 +14,7 @@ use crate::{
         view,
     },
     events::{Event, EventSink, notes::note},
-    model::{FileKind, Model},
+    model::{FileKind, Model, check_transformers_folder},
     node::joining::{
         model_fetching::{IfUnfinished, from_lan},
         network::runtime::runtime,
@@ -75,18 +75,9 @@ fn check_args(args: &ExportArgs) -> Result<(), CommandError> {
     }
     match out_file(args) {
         Some(file) => check_writable("--out", file)?,
-        // Its weights would replace any other model.safetensors.
-        None if args.out.is_file()
-            || args.out.join("model.safetensors").exists()
-                && !args.out.join("config.json").exists() =>
-        {
-            let text = format!(
-                "--out {}: --format transformers writes a folder; name a new one",
-                shown_path(&args.out)
-            );
-            return Err(CommandError::Usage(text));
-        }
-        None => {}
+        None => check_transformers_folder(&args.out).map_err(|error| {
+            CommandError::Usage(format!("--out {}: {error}", shown_path(&args.out)))
+        })?,
     }
     args.trained_by.iter().try_for_each(|path| check_writable("--trained-by", path))?;
     if args.trained_by.as_deref().is_some_and(|path| output_file::is_same(path, &args.out)) {
