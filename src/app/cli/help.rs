@@ -21,9 +21,8 @@ const COMMON: [(&str, &str); 11] = [
 ];
 
 /// The commands by what people want of them. The first group is all that most people need.
-/// Only its heading has a colon, so that scripts find all commands in that one section.
 const GROUPS: [(&str, &str); 5] = [
-    ("Commands:", "open train join predict export"),
+    ("Commands", "open train join predict export"),
     ("Commands for models", "eval inspect verify replay"),
     ("Commands for several machines", "up status invite doctor pause resume"),
     ("Commands for the files on this machine", "projects runs data forget"),
@@ -36,7 +35,7 @@ pub(super) fn overview(program: &Command) -> String {
     let header = program.get_styles().get_header();
     let literal = program.get_styles().get_literal();
     for (heading, names) in GROUPS {
-        template += &format!("{header}{heading}{header:#}\n");
+        template += &format!("{header}{heading}:{header:#}\n");
         for command in names.split(' ').filter_map(|name| program.find_subcommand(name)) {
             let about = command.get_about().cloned().unwrap_or_default();
             template += &format!("  {literal}{:12}{literal:#} {about}\n", command.get_name());
