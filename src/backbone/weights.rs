@@ -183,7 +183,7 @@ pub(crate) fn tensors_in(pretrained: &Pretrained, bytes: &[u8]) -> Result<Vec<Te
     let file =
         SafeTensors::deserialize(bytes).map_err(|error| not_weights_for(pretrained, &error))?;
     let tensors = file.iter().filter(|(_, view)| view.dtype() == Dtype::F32).map(|(name, view)| {
-        let data = view.data().as_chunks().0.iter().copied().map(f32::from_le_bytes).collect();
+        let data = crate::ff::floats_from_bytes(view.data());
         Tensor { name: name.to_owned(), shape: view.shape().to_vec(), data }
     });
     Ok(tensors.collect())

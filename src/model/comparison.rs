@@ -9,7 +9,7 @@ use bytes::Bytes;
 use ndarray::{Axis, Slice};
 use safetensors::SafeTensors;
 
-use super::calibration::{Fit, HeldOut};
+use crate::ff::{Fit, HeldOut};
 use crate::{
     backbone::blob_of,
     cache::models::kept_model,

@@ -1,6 +1,5 @@
 //! A trained model: loading, saving, evaluation and prediction.
 
-mod calibration;
 mod comparison;
 mod error;
 mod export_hint;
@@ -15,12 +14,12 @@ pub(crate) mod report;
 mod scoring;
 mod trained_network;
 
-pub(crate) use calibration::{Fit, HeldOut};
+pub(crate) use crate::ff::{Fit, HeldOut};
 pub(crate) use comparison::{Comparison, baseline_answers, baseline_file};
 pub use error::ModelError;
 pub(crate) use export_hint::{how_to_export, quoted};
-pub(crate) use formats::{FileKind, check_transformers_folder};
 pub use formats::Format;
+pub(crate) use formats::{FileKind, check_transformers_folder};
 pub(crate) use from_checkpoints::Stored;
 pub(crate) use initial_weights::begin_with;
 pub(crate) use judgement::MAX_MISTAKES;

@@ -81,6 +81,10 @@ pub use network::{
     Answers, Below, Evaluation, Layers, Network, NetworkError, Tensor, TensorView, answer,
     evaluate, hash_layers, model_hash,
 };
+#[doc(hidden)]
+pub use network::{Fit, HeldOut};
+#[doc(hidden)]
+pub use numerics::bytes::{byte_dot, floats_from_bytes};
 pub use numerics::{Buffers, Inline, Mark, Phase, Task, Workers};
 #[doc(hidden)]
 pub use onnx::{Attribute, OnnxGraph, OnnxValue};

@@ -5,13 +5,13 @@
 
 use std::{
     collections::BTreeMap,
-    io::{self, BufWriter, Write},
+    io::{self, Write},
 };
 
 use safetensors::{Dtype, SafeTensors};
 use serde_json::json;
 
-use crate::ff::{Tensor, TensorView};
+use crate::ff::{Tensor, TensorView, floats_from_bytes};
 
 /// Bytes of the header's length, which comes first and is a multiple of them.
 const LENGTH: usize = 8;
@@ -42,9 +42,13 @@ pub(crate) fn write_safetensors(
 
 /// Writes the values of a tensor, little-endian.
 pub(super) fn write_values(file: &mut impl Write, tensor: &TensorView<'_>) -> io::Result<()> {
-    let mut file = BufWriter::new(file);
-    tensor.try_for_each(|value| file.write_all(&value.to_le_bytes()))?;
-    file.flush()
+    let mut written = Ok(());
+    tensor.for_each_block(&mut |bytes| {
+        if written.is_ok() {
+            written = file.write_all(bytes);
+        }
+    });
+    written
 }
 
 /// The tensors of a file that was read.
@@ -57,8 +61,7 @@ pub(crate) fn from_safetensors(file: &SafeTensors<'_>) -> Result<Vec<Tensor>, St
             if view.dtype() != Dtype::F32 {
                 return Err(format!("tensor {name} is {:?}, not F32", view.dtype()));
             }
-            let values = view.data().as_chunks::<4>().0;
-            let data = values.iter().map(|bytes| f32::from_le_bytes(*bytes)).collect();
+            let data = floats_from_bytes(view.data());
             Ok(Tensor { name: name.to_owned(), shape: view.shape().to_vec(), data })
         })
         .collect()

@@ -9,6 +9,7 @@ use base64::{Engine as _, engine::general_purpose::STANDARD};
 use crate::{
     backbone::Backbone,
     data::{BackboneId, Data, Frame, Images, rescaled},
+    ff::byte_dot,
     spec::{Spec, feature_count, pretrained_of},
     system::pool::Pool,
 };
@@ -158,10 +159,7 @@ struct Nearest {
 /// The nearest centre, and its distance after both are scaled to length 1. Sums are integers, so that all
 /// machines agree.
 fn nearest(centres: &[impl AsRef<[u8]>], point: &[u8], zero_point: u8) -> Nearest {
-    let value = |byte: &u8| i32::from(*byte) - i32::from(zero_point);
-    let dot = |a: &[u8], b: &[u8]| {
-        f64::from(a.iter().zip(b).map(|(a, b)| value(a) * value(b)).sum::<i32>())
-    };
+    let dot = |a: &[u8], b: &[u8]| f64::from(byte_dot(a, b, zero_point));
     let own = dot(point, point);
     let distance = |centre: &[u8]| {
         let cosine = dot(centre, point) / (own * dot(centre, centre)).sqrt().max(1.0);

@@ -42,10 +42,6 @@ fn next_row<'a>(
     is_valid.then_some(bytes).ok_or(CheckpointError::Number)
 }
 
-fn add(sums: &mut [f32], row: &[f32]) {
-    sums.iter_mut().zip(row).for_each(|(sum, term)| *sum += term);
-}
-
 impl Cell<'_> {
     /// The mean of two or more changes, each with the step at which its branch ends.
     pub(crate) fn mean<'b>(&self, changes: &[(&'b [u8], u64)]) -> Result<Vec<u8>, MergeError> {
@@ -79,7 +75,7 @@ impl Cell<'_> {
                     let to = if at == 0 { &mut sums } else { &mut row };
                     next_row(body, &matrix, to).map_err(|error| MergeError::Change(at, error))?;
                     if at > 0 {
-                        add(&mut sums, &row);
+                        Delta::add_row(&mut sums, &row);
                     }
                 }
                 matrix.encoding.scale_row(&mut sums, share, matrix.kind);
@@ -155,7 +151,7 @@ impl Applying<'_> {
             if changes.encoding == Delta::F32 {
                 std::mem::swap(old, row);
             } else {
-                add(old, row);
+                Delta::add_row(old, row);
             }
             fits &= RowKind::Signed.allows(old);
             Delta::F32.put_row(old, RowKind::Signed, to);

@@ -167,6 +167,12 @@ impl Delta {
         Grid::of(self).map_or(4 * width, |grid| 1 + width.div_ceil(grid.per_byte))
     }
 
+    /// Adds a decoded row to `sums`.
+    #[doc(hidden)]
+    pub fn add_row(sums: &mut [f32], row: &[f32]) {
+        vectorized!(sums.iter_mut().zip(row).for_each(|(sum, term)| *sum += term));
+    }
+
     /// Multiplies a row by `factor`, and quantises it.
     pub fn scale_row(self, row: &mut [f32], factor: f32, kind: RowKind) {
         vectorized!(row.iter_mut().for_each(|x| *x *= factor));

@@ -175,10 +175,21 @@ pub fn decode_all(
     shard: Shard,
     old: Option<Activations>,
 ) -> Result<Activations, DecodeError> {
+    let shards: Vec<&[u8]> = shards.iter().map(AsRef::as_ref).collect();
+    decode_slices(&shards, spec, shard, old)
+}
+
+/// Not generic, so that it is compiled with this package's optimisation instead of the caller's.
+fn decode_slices(
+    shards: &[&[u8]],
+    spec: &NetworkSpec,
+    shard: Shard,
+    old: Option<Activations>,
+) -> Result<Activations, DecodeError> {
     let (rows, logits) = counts(spec, shard);
     let width = spec.width(shard);
     let expected = encoded_len(spec, shard);
-    let found = shards.iter().map(|bytes| bytes.as_ref().len());
+    let found = shards.iter().map(|bytes| bytes.len());
     if let Some(found) = found.into_iter().find(|&found| found != expected) {
         return Err(DecodeError::Length { expected, found });
     }
@@ -189,7 +200,7 @@ pub fn decode_all(
     };
     let mut sums = vec![0.0; logits];
     for (index, bytes) in shards.iter().enumerate() {
-        let (states_bytes, logits_bytes) = bytes.as_ref().split_at(expected - 4 * logits);
+        let (states_bytes, logits_bytes) = bytes.split_at(expected - 4 * logits);
         let rows = flat_mut(&mut states).chunks_exact_mut(all);
         let part = index * width..(index + 1) * width;
         read_states(spec, width, states_bytes, rows.map(|row| &mut row[part.clone()]))?;

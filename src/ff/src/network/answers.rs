@@ -128,19 +128,7 @@ fn forward<L: Layers>(
     let images =
         (BLOCK.min(BLOCK_VALUES / largest) / (1 + hypotheses) / usize::from(spec.views)).max(1);
     let group = (GROUP_VALUES / largest).clamp(1, GROUP);
-    let block = |start: usize, end: usize| {
-        let mut block = Array2::zeros((end - start, pixels.ncols()));
-        block.assign(&rows(pixels, start..end));
-        if spec.views > 1 {
-            let shape = spec.layers.map(0);
-            let others: Vec<_> =
-                (1..usize::from(spec.views)).map(|view| view_of(shape, &block, view)).collect();
-            for other in others {
-                block.append(Axis(0), other.view()).expect("both are as wide");
-            }
-        }
-        Block::new(&spec, prepare(&spec, block), hypotheses)
-    };
+    let block = |start, end| Block::from_rows(&spec, pixels, start..end, hypotheses);
     let mut buffers = Buffers::default();
     for start in (0..pixels.nrows()).step_by(group) {
         let end = pixels.nrows().min(start + group);
@@ -163,6 +151,26 @@ fn forward<L: Layers>(
 }
 
 impl Block {
+    /// These images in each of their views.
+    fn from_rows(
+        spec: &NetworkSpec,
+        pixels: &Array2<f32>,
+        range: std::ops::Range<usize>,
+        hypotheses: usize,
+    ) -> Self {
+        let mut block = Array2::zeros((range.len(), pixels.ncols()));
+        block.assign(&rows(pixels, range));
+        if spec.views > 1 {
+            let shape = spec.layers.map(0);
+            let others: Vec<_> =
+                (1..usize::from(spec.views)).map(|view| view_of(shape, &block, view)).collect();
+            for other in others {
+                block.append(Axis(0), other.view()).expect("both are as wide");
+            }
+        }
+        Self::new(spec, prepare(spec, block), hypotheses)
+    }
+
     fn new(spec: &NetworkSpec, pixels: Array2<f32>, hypotheses: usize) -> Self {
         let images = pixels.nrows();
         let below = match spec.objective {

@@ -1,12 +1,13 @@
 //! The hash of a model.
 
+use ndarray::Array2;
+
 use super::Network;
 use super::layers::Layers;
 use super::named_tensor::Tensor;
 use super::tensors::{Entry, entries};
-
-/// Values hashed at a time.
-const BLOCK: usize = 1 << 14;
+use crate::numerics::bytes::in_blocks;
+use crate::shard::ShardState;
 
 /// The hash of a model. Plain BLAKE3 over the number of tensors and then, for every tensor in the
 /// order of their names' bytes, its name, its shape and its values as f32: all little-endian,
@@ -41,16 +42,7 @@ fn add(
         hasher.update(&number(*extent));
     }
     hasher.update(&number(size_of::<f32>() * shape.iter().product::<usize>()));
-    let mut bytes = Vec::with_capacity(size_of::<f32>() * BLOCK);
-    // Nested iterators run faster with `for_each` than with `for`.
-    values.for_each(|value| {
-        bytes.extend_from_slice(&value.to_le_bytes());
-        if bytes.len() >= size_of::<f32>() * BLOCK {
-            hasher.update(&bytes);
-            bytes.clear();
-        }
-    });
-    hasher.update(&bytes);
+    in_blocks(values, &mut |bytes| _ = hasher.update(bytes));
 }
 
 fn number(n: usize) -> [u8; 8] {
@@ -69,17 +61,23 @@ pub fn hash_layers<L: Layers>(layers: &mut L) -> Result<blake3::Hash, L::Error> 
     // `heads.*` sorts before `layers.*`, and the tensors of a layer stay together.
     let (heads, others) = all.split_at(spec.depth());
     for entry in heads {
-        let heads = layers.heads(entry.layer)?;
-        let rows = entry.row_order();
-        add(&mut hasher, &entry.name, &entry.shape, entry.head_values(heads.iter(), &rows));
+        add_heads(&mut hasher, entry, &layers.heads(entry.layer)?);
     }
     for entries in others.chunk_by(|a, b| a.layer == b.layer) {
-        let shards = layers.layer(entries[0].layer)?;
-        for entry in entries {
-            add(&mut hasher, &entry.name, &entry.shape, entry.values(&shards, &entry.row_order()));
-        }
+        add_layer(&mut hasher, entries, &layers.layer(entries[0].layer)?);
     }
     Ok(hasher.finalize())
+}
+
+// These two are not generic, so that they are compiled with this package's optimisation.
+fn add_heads(hasher: &mut blake3::Hasher, entry: &Entry, heads: &[Array2<f32>]) {
+    add(hasher, &entry.name, &entry.shape, entry.head_values(heads.iter(), &entry.row_order()));
+}
+
+fn add_layer(hasher: &mut blake3::Hasher, entries: &[Entry], shards: &[ShardState]) {
+    for entry in entries {
+        add(hasher, &entry.name, &entry.shape, entry.values(shards, &entry.row_order()));
+    }
 }
 
 impl Network {

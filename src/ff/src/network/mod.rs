@@ -4,6 +4,7 @@
 //! run gives the same bytes.
 
 mod answers;
+mod calibration;
 mod error;
 mod evaluate;
 mod hash;
@@ -13,6 +14,7 @@ mod published;
 mod tensors;
 
 pub use answers::{Answers, answer};
+pub use calibration::{Fit, HeldOut};
 pub use error::NetworkError;
 pub use evaluate::{Evaluation, evaluate};
 pub use hash::{hash_layers, model_hash};

@@ -10,6 +10,7 @@ use ndarray::Array2;
 use super::named_tensor::{Tensor, find_tensor};
 use super::{Network, NetworkError};
 use crate::map::Map;
+use crate::numerics::bytes::in_blocks;
 use crate::optimizer::{Group, ParameterSpec};
 use crate::shard::ShardState;
 use crate::spec::{NetworkSpec, Shard};
@@ -158,6 +159,17 @@ impl Tensor {
 }
 
 impl TensorView<'_> {
+    /// Passes the values to `each` as little-endian bytes, a block at a time.
+    #[doc(hidden)]
+    pub fn for_each_block(&self, each: &mut dyn FnMut(&[u8])) {
+        match &self.values {
+            Values::OfShards(entry, shards) => {
+                in_blocks(entry.values(shards, &entry.row_order()), each)
+            }
+            Values::Plain(values) => in_blocks(values.iter().copied(), each),
+        }
+    }
+
     /// Passes the values to `each`, in row-major order.
     ///
     /// # Errors

@@ -1,6 +1,7 @@
 //! The base of every computation: matrices, sums, memory and threads.
 
 mod buffers;
+pub(crate) mod bytes;
 pub(crate) mod kernel;
 pub(crate) mod matrix;
 pub(crate) mod multiply;

@@ -8,7 +8,7 @@ use super::proto::{
     AttributeProto, EntryProto, ExtentProto, GraphProto, ModelProto, NodeProto, OperatorSetProto,
     ShapeProto, TensorProto, TensorTypeProto, TypeProto, ValueProto,
 };
-use crate::ff::{Attribute, OnnxGraph, OnnxValue};
+use crate::ff::{Attribute, Delta, OnnxGraph, OnnxValue, RowKind};
 
 /// The format and operator versions that onnxruntime has supported since 2022.
 const IR_VERSION: i64 = 8;
@@ -57,7 +57,8 @@ impl OnnxGraph for Graph {
     }
 
     fn floats(&mut self, shape: &[usize], values: &[f32]) -> OnnxValue {
-        let bytes = values.iter().flat_map(|value| value.to_le_bytes()).collect();
+        let mut bytes = Vec::new();
+        Delta::F32.put_row(values, RowKind::Signed, &mut bytes);
         self.constant(Number::F32, shape, bytes)
     }
 

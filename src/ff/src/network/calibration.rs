@@ -3,7 +3,7 @@
 
 use ndarray::Array2;
 
-use crate::ff::Answers;
+use super::answers::Answers;
 
 /// The temperatures that are tried, in hundredths, and the step between them in percent.
 const COLDEST: u16 = 25;
@@ -11,26 +11,29 @@ const HOTTEST: u16 = 800;
 const STEP: u16 = 6;
 
 /// A model's answers for samples that it has not learnt.
-pub(crate) struct HeldOut {
+#[derive(Debug)]
+pub struct HeldOut {
     logits: Array2<f64>,
     labels: Vec<u8>,
 }
 
 impl HeldOut {
-    pub(crate) fn new(probabilities: &Array2<f32>, labels: Vec<u8>) -> Self {
+    /// A row of probabilities for each label.
+    pub fn new(probabilities: &Array2<f32>, labels: Vec<u8>) -> Self {
         let logits = probabilities
             .mapv(|probability| libm::log(f64::from(probability.max(f32::MIN_POSITIVE))));
         Self { logits, labels }
     }
 
-    pub(crate) fn correct(&self) -> usize {
+    /// The number of right answers.
+    pub fn correct(&self) -> usize {
         let answers = Answers::labels(&self.logits.mapv(|logit| logit as f32));
         answers.iter().zip(&self.labels).filter(|(answer, label)| answer == label).count()
     }
 
     /// The Brier score of each calibrated answer, from 0 to 255. It says more than right or wrong, and unlike the
     /// cross-entropy it is not ruled by one wrong label.
-    pub(crate) fn errors(&self, fit: Fit) -> Vec<u8> {
+    pub fn errors(&self, fit: Fit) -> Vec<u8> {
         let mut errors = Vec::new();
         for (logits, label) in self.logits.rows().into_iter().zip(&self.labels) {
             let mut shares =
@@ -45,14 +48,17 @@ impl HeldOut {
 
 /// The best temperature, and the mean cross-entropy with it.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub(crate) struct Fit {
-    pub(crate) hundredths: u16,
-    pub(crate) loss: f64,
+#[non_exhaustive]
+pub struct Fit {
+    /// The temperature, in hundredths.
+    pub hundredths: u16,
+    /// The mean cross-entropy.
+    pub loss: f64,
 }
 
 impl Fit {
     /// With `is_balanced`, each class counts the same, however many samples it has.
-    pub(crate) fn of(folds: &[HeldOut], is_balanced: bool) -> Self {
+    pub fn of(folds: &[HeldOut], is_balanced: bool) -> Self {
         let samples =
             || folds.iter().flat_map(|fold| fold.logits.rows().into_iter().zip(&fold.labels));
         let mut counts = [0.0; 1 << u8::BITS];
@@ -90,7 +96,7 @@ mod tests {
         let probabilities = Array2::from_shape_fn((count, 2), |(_, at)| [said, 1.0 - said][at]);
         let labels = (0..count).map(|at| u8::from(at >= right)).collect();
         let fit = Fit::of(&[HeldOut::new(&probabilities, labels)], false);
-        let odds = f64::from(said / (1.0 - said)).powf(100.0 / f64::from(fit.hundredths));
+        let odds = libm::pow(f64::from(said / (1.0 - said)), 100.0 / f64::from(fit.hundredths));
         odds / (1.0 + odds)
     }
 
