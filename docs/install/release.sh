@@ -12,7 +12,7 @@ folder=$(realpath "${1:-$built/release-archives}")
 # The first target runs here, and writes the manual pages for all.
 native=${targets[0]}
 [ $# -le 1 ] || targets=("${@:2}")
-profile=${PROFILE:-release}
+profile=${PROFILE:-dist}
 
 rustup target add "$native" "${targets[@]}"
 cargo build --profile "$profile" --locked --target="$native" "${targets[@]/#/--target=}"
