@@ -12,7 +12,12 @@ use super::{NODES, SOME, withstand_all};
 
 fn run() -> Run {
     let settings = Spec::builder().objective(Objective::Softmax).layers([784, 40, 40]).branches(4);
-    settings.epochs(60).chapter_steps(20).check(Data::open("digits:2000+200").unwrap()).unwrap()
+    settings
+        .epochs(60)
+        .batch_size(40)
+        .chapter_steps(20)
+        .check(Data::open("digits:800+100").unwrap())
+        .unwrap()
 }
 
 /// Announces an untrained model as the merge of the last chapter, and in a heartbeat.

@@ -42,6 +42,8 @@ impl Machines {
         let mut node =
             Node::start(self.command(number, &[&["join", "--json"], RUN].concat(), secret));
         node.wait("training");
+        // It only has to answer.
+        node.signal("-USR1");
         node
     }
 

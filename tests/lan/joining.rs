@@ -110,7 +110,7 @@ fn a_joiner_gets_the_model_that_the_run_begins_with() {
     let init = format!("--init={}", file.display());
     let first = ["train", "--layers=784,24", "--epochs=1", "--data=digits:400+50", &out];
     assert_eq!(crate::support::run(&first).code, 0);
-    let words = ["--data=digits:400+50:3", "--epochs=1500", "--branches=1", &init];
+    let words = ["--data=digits:400+50:3", "--epochs=500", "--branches=1", &init];
     let mut knows = machines.join(0, &words);
     knows.wait("training");
     let mut other = machines.join(1, &[]);

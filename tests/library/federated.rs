@@ -110,15 +110,33 @@ impl Mathematics for Noted {
 
 /// Bytes that must not be found in anything that was sent.
 #[derive(Default)]
-struct Secrets(BTreeSet<[u8; WINDOW]>);
+struct Secrets(BTreeSet<u128>);
+
+/// Each window that is no coincidence, as a number.
+fn telling_windows(bytes: &[u8]) -> Vec<u128> {
+    let mut windows = Vec::new();
+    let mut window = 0;
+    let mut counts = [0_u8; 256];
+    let mut distinct = 0;
+    for (at, &byte) in bytes.iter().enumerate() {
+        window = (window << 8 | byte as u128) % (1 << (8 * WINDOW));
+        counts[byte as usize] += 1;
+        distinct += (counts[byte as usize] == 1) as usize;
+        if at >= WINDOW {
+            let count = &mut counts[bytes[at - WINDOW] as usize];
+            *count -= 1;
+            distinct -= (*count == 0) as usize;
+        }
+        if at + 1 >= WINDOW && distinct >= DISTINCT {
+            windows.push(window);
+        }
+    }
+    windows
+}
 
 impl Secrets {
     fn add(&mut self, bytes: &[u8]) {
-        let windows = bytes.windows(WINDOW).filter_map(|window| window.try_into().ok());
-        let tells = |window: &[u8; WINDOW]| {
-            window.iter().copied().collect::<BTreeSet<u8>>().len() >= DISTINCT
-        };
-        self.0.extend(windows.filter(tells));
+        self.0.extend(telling_windows(bytes));
     }
 
     /// Images as they lie on disk, and as a batch has them.
@@ -140,8 +158,7 @@ impl Secrets {
     }
 
     fn are_in(&self, bytes: &[u8]) -> bool {
-        let mut windows = bytes.windows(WINDOW).filter_map(|window| window.try_into().ok());
-        windows.any(|window: [u8; WINDOW]| self.0.contains(&window))
+        telling_windows(bytes).iter().any(|window| self.0.contains(window))
     }
 }
 

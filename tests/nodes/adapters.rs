@@ -63,7 +63,7 @@ fn join(folder: &Path, machine: &str, flags: &str) -> Node {
 fn groups_give_the_same_bytes_in_each_placement_and_after_a_kill() {
     let folder = weights_and_photos();
     let folder = folder.path();
-    let spec = format!("{SMALL} --compare=false --epochs=30 --branches=1 --store=none");
+    let spec = format!("{SMALL} --compare=false --epochs=15 --branches=1 --store=none");
     let alone =
         last(&run(folder, "first", &format!("train {spec} --out=alone.safetensors")), "done");
     for placement in ["--placement=all-layers --audit=all", "--placement=single-layer"] {

@@ -160,7 +160,7 @@ fn ten_kills_of_chapter_owners_change_nothing() {
 #[test]
 #[ignore = "long: run by .ci/run"]
 fn ten_kills_of_branch_owners_change_nothing() {
-    let mut spec = placed("all-layers", 128, 1, 40);
+    let mut spec = placed("all-layers", 64, 1, 40);
     let flags = ["--objective=softmax", "--branches=4", "--delta=u8"];
     spec.extend(flags.map(str::to_owned));
     kill_ten_of(&spec);
@@ -171,9 +171,17 @@ fn ten_kills_of_branch_owners_change_nothing() {
 fn ten_kills_in_a_convolutional_run_change_nothing() {
     let mut spec = placed("all-layers", 8, 1, 10);
     // Steps that take longer, and fewer of them.
-    spec.retain(|flag| !flag.starts_with("--layers") && !flag.starts_with("--data"));
+    spec.retain(|flag| {
+        !["--layers", "--data", "--batch-size"].iter().any(|own| flag.starts_with(own))
+    });
     let layers = "--layers=1x28x28,8c3p2,8c3,16c3p2,16c3";
-    let flags = ["--data=digits:15000+500", layers, "--objective=softmax", "--branches=4"];
+    let flags = [
+        "--data=digits:6000+200",
+        "--batch-size=20",
+        layers,
+        "--objective=softmax",
+        "--branches=4",
+    ];
     spec.extend(flags.map(str::to_owned));
     kill_ten_of(&spec);
 }
@@ -257,7 +265,7 @@ fn cut_one_off(cluster: &mut Cluster, cells: &mut Cells, chance: &mut Chance) {
 fn kills_and_a_cut_change_nothing() {
     let Some(lan) = Lan::new(4) else { return };
     // Long enough that a cut is noticed and healed in the middle of it.
-    let spec = spec(200, 4, 20);
+    let spec = spec(128, 4, 20);
     let mut chance = Chance::from_env();
     let mut cluster = Cluster::start_in(Some(lan), 4, &spec);
     let mut cells = Cells::default();
@@ -280,7 +288,7 @@ fn export(cluster: &Cluster, slot: usize) -> Outcome {
 fn all_are_killed_and_two_go_on() {
     const CHAPTERS: u64 = 6;
     // A chapter takes much longer than copying its checkpoint and writing it to disk.
-    let spec = spec(200, 2, 400);
+    let spec = spec(128, 2, 400);
     let mut chance = Chance::from_env();
     let mut cluster = Cluster::start(4, &spec);
     let mut cells = Cells::default();

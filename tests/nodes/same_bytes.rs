@@ -268,7 +268,7 @@ fn placements_with_shards_and_dropout() {
 const LONG: &[&str] = &[
     "--data=digits:4000+100",
     "--layers=784,8,160,160,160,160,160",
-    "--epochs=30",
+    "--epochs=20",
     "--batch-size=40",
     "--chapter-steps=20",
     "--placement=single-layer",

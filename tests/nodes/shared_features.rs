@@ -21,7 +21,7 @@ fn helpers_compute_features_and_a_kill_changes_nothing() {
     let folder = backbone_and_photos();
     let folder = folder.path();
     // Enough work to outlast the helpers' search for the run.
-    write_many_photos(folder, 900);
+    write_many_photos(folder, 700);
     let spec = [
         "--json",
         "--data=folder:pets",

@@ -44,6 +44,7 @@ def make_files(folder):
 def commands(page):
     blocks = re.findall(r"```sh\n(.*?)```", (ROOT / page).read_text(), re.S)
     blocks = [block for block in blocks if not re.search(r"--tune|\bcells\b|\Affp2p join\n", block)]
+    blocks = [block.replace("cargo run -- ", "ffp2p ") for block in blocks]
     found = [line for block in blocks for line in block.splitlines() if line.startswith("ffp2p ")]
     assert found, f"{page} has no commands"
     return found

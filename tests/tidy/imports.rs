@@ -75,16 +75,14 @@ impl Package {
                 edges.extend(owner.filter(|owner| owner != module).map(|owner| (module, owner)));
             }
         }
-        let targets = |from: &Module| {
-            let ours = edges.iter().filter(|(module, _)| *module == from);
-            ours.map(|(_, owner)| owner).collect::<Vec<_>>()
-        };
+        let mut targets = BTreeMap::<_, Vec<_>>::new();
+        edges.iter().for_each(|(from, to)| targets.entry(*from).or_default().push(to));
         let comes_back = |(from, to): &&(&Module, Module)| {
             let mut seen = BTreeSet::new();
             let mut open = vec![to];
             while let Some(module) = open.pop() {
                 if seen.insert(module) {
-                    open.extend(targets(module));
+                    open.extend(targets.get(module).into_iter().flatten());
                 }
             }
             seen.contains(from)
