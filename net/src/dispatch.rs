@@ -249,10 +249,12 @@ impl Duties {
 
     fn on_gone(&mut self, id: &PeerId) {
         let now = Instant::now();
+        let was_silent = self.connections.peers().is_silent(id, now);
         let Some(peer) = self.connections.remove(id) else { return };
         self.aborted.forget(|ip| peer.is_at(ip));
         self.io.counters.gone(peer.node());
-        self.dialer.gone(id, peer.is_visitor(), now);
+        // A visitor that falls silent has not left: its machine may be asleep.
+        self.dialer.gone(id, peer.is_visitor() && !was_silent, now);
         self.outbound.on_gone(&mut self.io, id, peer.node());
         if peer.is_announced() {
             tracing::info!(peer = %peer.node(), "disconnected");

@@ -71,9 +71,9 @@ impl Dialer {
         self.discovered.block(peer)
     }
 
-    /// Schedules a redial after a disconnect, except for visitors.
-    pub(crate) fn gone(&mut self, peer: &PeerId, is_visitor: bool, now: Instant) {
-        if is_visitor {
+    /// Schedules a redial after a disconnect, unless the peer has left for good.
+    pub(crate) fn gone(&mut self, peer: &PeerId, has_left: bool, now: Instant) {
+        if has_left {
             self.discovered.forget(peer);
         } else {
             self.discovered.lost(peer, now);

@@ -1,7 +1,7 @@
 //! The dial schedule for discovered peers. Performs no I/O.
 //!
-//! The peer with the smaller id dials first, so that a pair gets a single connection. Retries are
-//! limited, because a restarted peer has a new id.
+//! The peer with the smaller id dials first, so that a pair gets a single connection. A restarted peer has
+//! a new id, so retries are limited, unless mDNS still announces the peer.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -21,6 +21,12 @@ const MAX_BLOCKED: usize = 256;
 
 const MAX_ATTEMPTS: u32 = 100;
 
+/// The extra pause between further attempts at a peer that mDNS still announces.
+const SLOW_RETRY: Duration = Duration::from_secs(8);
+
+/// Addresses of one peer. A laptop has about four on each network, and two for each bridge.
+const MAX_KNOWN_ADDRESSES: usize = 3 * MAX_ADDRESSES;
+
 /// Dials per second to addresses known only from peer exchange: a hostile peer could list a
 /// victim's addresses.
 const MAX_INDIRECT_DIALS: usize = 16;
@@ -34,11 +40,41 @@ const FIRST_BACKOFF: Duration = Duration::from_secs(1);
 #[derive(Debug)]
 struct Candidate {
     via: Via,
+    /// The oldest first.
     addresses: Vec<Multiaddr>,
+    /// Those of them whose mDNS records are alive. libp2p reports a record only once.
+    announced: Vec<Multiaddr>,
     /// The error at each address in the last attempt.
     errors: Vec<(Multiaddr, String)>,
     due: Instant,
     attempts: u32,
+}
+
+impl Candidate {
+    /// A new address replaces the oldest, but only mDNS may replace one that mDNS announces.
+    fn learn(&mut self, address: Multiaddr, via: Via) {
+        let is_announced = via == Via::Mdns;
+        if !self.addresses.contains(&address) {
+            if self.addresses.len() >= MAX_KNOWN_ADDRESSES {
+                let stale = self.addresses.iter().position(|at| !self.announced.contains(at));
+                let Some(oldest) = stale.or(is_announced.then_some(0)) else { return };
+                let oldest = self.addresses.remove(oldest);
+                self.announced.retain(|at| *at != oldest);
+            }
+            self.addresses.push(address.clone());
+        }
+        if is_announced && !self.announced.contains(&address) {
+            self.announced.push(address);
+            self.attempts = 0;
+        }
+    }
+
+    /// The addresses for the next attempt: the latest ones first, then the others in turn.
+    fn next_addresses(&self, own: &[Multiaddr]) -> Vec<Multiaddr> {
+        let all: Vec<_> = self.addresses.iter().filter(|at| !own.contains(at)).cloned().collect();
+        let turns = all.len().div_ceil(MAX_ADDRESSES).max(1);
+        all.rchunks(MAX_ADDRESSES).nth(self.attempts as usize % turns).unwrap_or_default().to_vec()
+    }
 }
 
 #[derive(Debug)]
@@ -92,15 +128,20 @@ impl DiscoveredPeers {
             self.discovered.remove(&listed);
         }
         let due = now + self.tie_break(&peer);
-        let new = Candidate { via, addresses: vec![], errors: vec![], due, attempts: 0 };
+        let new = Candidate {
+            via,
+            addresses: vec![],
+            announced: vec![],
+            errors: vec![],
+            due,
+            attempts: 0,
+        };
         let entry = self.discovered.entry(peer).or_insert(new);
         if entry.via == Via::Peer {
             entry.via = via;
         }
         for address in addresses.into_iter().filter_map(without_id) {
-            if entry.addresses.len() < MAX_ADDRESSES && !entry.addresses.contains(&address) {
-                entry.addresses.push(address);
-            }
+            entry.learn(address, via);
         }
     }
 
@@ -122,7 +163,8 @@ impl DiscoveredPeers {
             return Vec::new();
         }
         let mut due = Vec::new();
-        self.discovered.retain(|_, entry| entry.attempts < MAX_ATTEMPTS);
+        self.discovered
+            .retain(|_, entry| entry.attempts < MAX_ATTEMPTS || !entry.announced.is_empty());
         if self.window_start.is_none_or(|since| now >= since + Duration::from_secs(1)) {
             self.window_start = Some(now);
             self.indirect_dials = 0;
@@ -131,8 +173,7 @@ impl DiscoveredPeers {
         let mut all: Vec<_> = self.discovered.iter_mut().collect();
         all.sort_by_key(|(_, entry)| entry.attempts);
         for (peer, entry) in all {
-            let elsewhere = entry.addresses.iter().filter(|at| !self.own_addresses.contains(at));
-            let elsewhere: Vec<_> = elsewhere.cloned().collect();
+            let elsewhere = entry.next_addresses(&self.own_addresses);
             if now >= entry.due && !connected(peer) && !elsewhere.is_empty() {
                 if entry.via == Via::Peer {
                     if self.indirect_dials + elsewhere.len() > MAX_INDIRECT_DIALS {
@@ -140,8 +181,11 @@ impl DiscoveredPeers {
                     }
                     self.indirect_dials += elsewhere.len();
                 }
-                entry.attempts += 1;
+                entry.attempts = entry.attempts.saturating_add(1);
                 entry.due = now + backoff(FIRST_BACKOFF, entry.attempts, self.own, peer);
+                if entry.attempts >= MAX_ATTEMPTS {
+                    entry.due += SLOW_RETRY;
+                }
                 due.push((*peer, elsewhere));
             }
         }
@@ -169,7 +213,10 @@ impl DiscoveredPeers {
 
     /// Handles the expiry of an mDNS record.
     pub(crate) fn expired(&mut self, peer: &PeerId, address: Multiaddr) {
-        if self.discovered.get(peer).is_some_and(|entry| entry.via == Via::Mdns) {
+        let Some(entry) = self.discovered.get_mut(peer) else { return };
+        let plain = without_id(address.clone());
+        entry.announced.retain(|at| Some(at) != plain.as_ref());
+        if entry.via == Via::Mdns {
             self.remove_address(peer, address);
         }
     }
@@ -179,6 +226,7 @@ impl DiscoveredPeers {
             return;
         };
         entry.addresses.retain(|at| Some(at) != address.as_ref());
+        entry.announced.retain(|at| Some(at) != address.as_ref());
         entry.errors.retain(|(at, _)| Some(at) != address.as_ref());
         if entry.addresses.is_empty() {
             self.discovered.remove(peer);

@@ -37,6 +37,8 @@ fn a_peer_is_abandoned_until_it_is_rediscovered() {
     let mut now = Instant::now();
     let mut discovered = DiscoveredPeers::new(small);
     discovered.add(large, Via::Mdns, [address()], now);
+    discovered.connected(&large);
+    discovered.expired(&large, address());
     let mut attempts = 0;
     for _ in 0..2 * MAX_ATTEMPTS {
         attempts += discovered.due(now, |_| false).len();
@@ -159,5 +161,37 @@ fn a_peer_at_our_own_address_is_not_behind_a_firewall() {
         table.add(peer, Via::Mdns, [at(ip, 42956)], Instant::now());
         table.failed(&peer, vec![(at(ip, 42956), "timed out".to_owned())]);
         assert_eq!(table.unreached()[0].behind_firewall(), port);
+    }
+}
+
+#[test]
+fn a_peer_behind_a_firewall_is_dialed_for_as_long_as_it_is_announced() {
+    let (small, large) = ids();
+    let mut now = Instant::now();
+    let mut discovered = DiscoveredPeers::new(small);
+    discovered.add(large, Via::Mdns, [address()], now);
+    for _ in 0..10 * MAX_ATTEMPTS {
+        assert_eq!(discovered.due(now, |_| false).len(), 1);
+        now += SLOW_RETRY + 2 * MAX_BACKOFF;
+    }
+}
+
+#[test]
+fn every_new_address_is_dialed_after_any_number_of_moves() {
+    let (small, large) = ids();
+    let mut now = Instant::now();
+    let mut discovered = DiscoveredPeers::new(small);
+    for network in 0..50 {
+        let at = |host| format!("/ip4/10.0.{network}.{host}/tcp/1").parse::<Multiaddr>().unwrap();
+        discovered.add(large, Via::Mdns, (1..=10).map(at), now);
+        // What other peers list must not displace them.
+        discovered.add(large, Via::Peer, (100..200).map(at), now);
+        let mut dialed = Vec::new();
+        for _ in 0..3 {
+            now += 2 * MAX_BACKOFF;
+            dialed.extend(discovered.due(now, |_| false).remove(0).1);
+        }
+        assert!((1..=10).all(|host| dialed.contains(&at(host))), "{network}: {dialed:?}");
+        discovered.connected(&large);
     }
 }

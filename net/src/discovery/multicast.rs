@@ -28,6 +28,13 @@ const ECHO: Duration = Duration::from_millis(250);
 /// Maximum unrelated packets to skip.
 const MAX_OTHERS: usize = 64;
 
+/// Bytes of an mDNS packet, at most. Windows fails a read into a buffer that is too short.
+const MAX_PACKET: usize = 9000;
+
+/// Without its permission, macOS refuses every packet to the LAN as unreachable.
+const LOCAL_NETWORK: &str =
+    "on macOS, first allow your terminal in System Settings, Privacy & Security, Local Network";
+
 /// The result of the multicast self-test.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Echo {
@@ -47,11 +54,19 @@ pub(crate) fn echo(own: impl IntoIterator<Item = IpAddr>) -> Option<Echo> {
             Ok(true) => return Some(Echo::Heard),
             Ok(false) => worst = Some(Echo::Silent),
             Err(error) => {
-                worst.get_or_insert_with(|| Echo::Failed(format!("{} at {ip}", plain(&error))));
+                worst.get_or_insert_with(|| Echo::Failed(failure(&error, ip)));
             }
         }
     }
     worst
+}
+
+fn failure(error: &io::Error, ip: IpAddr) -> String {
+    let cause = format!("{} at {ip}", plain(error));
+    match error.kind() == io::ErrorKind::HostUnreachable {
+        true => format!("{cause}; {LOCAL_NETWORK}"),
+        false => cause,
+    }
 }
 
 /// Adds the self-test to a report in which mDNS found no peer. Blocks briefly.
@@ -104,7 +119,7 @@ fn echo_at(ip: IpAddr) -> io::Result<bool> {
     let receiving = UdpSocket::from(receiving);
     receiving.set_read_timeout(Some(ECHO))?;
     for _ in 0..MAX_OTHERS {
-        match receiving.recv_from(&mut [0; 1]) {
+        match receiving.recv_from(&mut [0; MAX_PACKET]) {
             Ok((_, sender)) if sender.port() == port => return Ok(true),
             Err(error) if TIMED_OUT.contains(&error.kind()) => return Ok(false),
             // Some systems report a truncated packet as an error, without its sender.
@@ -120,6 +135,13 @@ const TIMED_OUT: [io::ErrorKind; 2] = [io::ErrorKind::WouldBlock, io::ErrorKind:
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn no_route_to_the_group_names_the_permission_of_macos() {
+        let why = |kind: io::ErrorKind| failure(&kind.into(), IpAddr::from([10, 0, 0, 2]));
+        assert!(why(io::ErrorKind::HostUnreachable).contains("Local Network"));
+        assert!(!why(io::ErrorKind::PermissionDenied).contains("Local Network"));
+    }
 
     #[test]
     fn loopback_says_nothing_about_multicast() {

@@ -1,5 +1,6 @@
 //! Classifies the network interfaces. The default route only breaks ties, because a VPN may own it.
 
+use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr, UdpSocket};
 
 use if_addrs::IfAddr;
@@ -41,6 +42,13 @@ const BRIDGES: &[&str] = &[
     "vmnet",
 ];
 
+/// Words in the descriptions of VPN adapters on Windows, where they pose as Ethernet.
+const VPN_DRIVERS: &[&str] =
+    &["anyconnect", "fortinet", "juniper", "pangp", "tap-", "tunnel", "vpn", "wintun", "zscaler"];
+
+/// Windows gives these names to built-in adapters, and numbers those that are added later.
+const BUILT_IN: &[&str] = &["ethernet", "wi-fi", "wifi", "wlan"];
+
 /// The kinds of interface, most useful first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Kind {
@@ -54,6 +62,8 @@ enum Kind {
 #[derive(Clone, Debug)]
 struct Entry {
     name: String,
+    /// The driver's own name; only Windows has one.
+    description: String,
     ip: IpAddr,
     prefix: u8,
     is_point_to_point: bool,
@@ -81,7 +91,9 @@ pub(crate) struct Interfaces {
 
 impl Interfaces {
     pub(crate) fn read() -> Self {
+        let descriptions = descriptions();
         let entry = |interface: if_addrs::Interface| Entry {
+            description: descriptions.get(&interface.name).cloned().unwrap_or_default(),
             name: interface.name.to_lowercase(),
             ip: interface.ip(),
             prefix: match &interface.addr {
@@ -106,6 +118,7 @@ impl Interfaces {
             || has_no_subnet
             || is_named(TUNNELS)
             || entry.name.contains("vpn")
+            || VPN_DRIVERS.iter().any(|word| entry.description.contains(word))
         {
             Kind::Tunnel
         } else if self.default_source == Some(entry.ip) {
@@ -149,9 +162,12 @@ impl Interfaces {
             let ip = at.ip();
             let kind = self.entry(ip).map_or(Kind::Down, |entry| self.kind(entry));
             let is_self_assigned = matches!(ip, IpAddr::V4(ip) if ip.is_link_local());
+            let is_built_in = !is_self_assigned
+                && self.entry(ip).is_some_and(|entry| BUILT_IN.contains(&entry.name.as_str()));
             (
                 is_link_local(ip),
                 kind,
+                !is_built_in,
                 Some(ip) != self.default_source,
                 ip.is_ipv6(),
                 is_self_assigned,
@@ -189,6 +205,21 @@ pub fn is_nearby(ip: IpAddr) -> bool {
         || Interfaces::read().all.iter().any(|entry| entry.shares_subnet(ip))
 }
 
+/// The description of each adapter, in lower case, by its name.
+#[cfg(windows)]
+fn descriptions() -> BTreeMap<String, String> {
+    let adapters = ipconfig::get_adapters().unwrap_or_default();
+    let described = |adapter: &ipconfig::Adapter| {
+        (adapter.friendly_name().to_owned(), adapter.description().to_lowercase())
+    };
+    adapters.iter().map(described).collect()
+}
+
+#[cfg(not(windows))]
+fn descriptions() -> BTreeMap<String, String> {
+    BTreeMap::new()
+}
+
 /// Nothing is sent: the system only chooses the route to an address that is reserved for documentation.
 fn default_source() -> Option<IpAddr> {
     let socket = UdpSocket::bind("0.0.0.0:0").ok()?;
@@ -204,6 +235,7 @@ mod tests {
     fn machine(all: &[(&str, &str, u8)]) -> Interfaces {
         let entry = |&(name, ip, prefix): &(&str, &str, u8)| Entry {
             name: name.to_owned(),
+            description: if name == "ethernet 9" { "cisco anyconnect" } else { "" }.to_owned(),
             ip: ip.parse().unwrap(),
             prefix,
             is_point_to_point: name == "office",
@@ -237,6 +269,16 @@ mod tests {
         }
         assert_eq!(sorted(&[("br-lan", "10.1.0.2", 24), ("eth1", "10.0.0.2", 24)])[0], "10.1.0.2");
         assert_eq!(sorted(&[("lo", "127.0.0.1", 8)]), ["127.0.0.1"]);
+    }
+
+    #[test]
+    fn a_vpn_that_poses_as_ethernet_is_passed_over() {
+        for (vpn, lan) in [("ethernet 5", "wi-fi"), ("ethernet 9", "ethernet 2")] {
+            let all = [(vpn, "10.200.3.7", 20), (lan, "192.168.1.2", 24)];
+            assert_eq!(sorted(&all)[0], "192.168.1.2");
+        }
+        let docked = [("ethernet 2", "10.0.0.2", 24), ("wi-fi", "169.254.0.9", 16)];
+        assert_eq!(sorted(&docked)[0], "10.0.0.2");
     }
 
     #[test]
