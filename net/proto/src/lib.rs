@@ -31,6 +31,8 @@ mod state;
 #[cfg(test)]
 mod testing;
 mod timers;
+#[doc(hidden)]
+pub mod transfer;
 mod turn;
 
 pub use config::{
@@ -41,6 +43,8 @@ pub use event::{Input, Merge, Notice, Output, Parts, Recomputed};
 #[cfg(any(test, fuzzing))]
 pub use fake::fuzz;
 pub use id::{BlobRef, Hash, NodeId, ShardId, Term, Time};
+#[doc(hidden)]
+pub use lifecycle::phases;
 pub use message::{
     Audits, Batch, BatchRun, Change, Checkpoint, Correction, Heartbeat, Kept, Lease, MAX_LIST,
     Message, Role, Score, Span, Task,

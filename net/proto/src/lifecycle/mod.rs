@@ -1,4 +1,8 @@
-//! The end of a node's run: completion and shutdown.
+//! A machine's way from run to run, and the end of each: completion and shutdown.
 
 pub(crate) mod completion;
+#[doc(hidden)]
+pub mod phases;
+#[cfg(test)]
+mod phases_tests;
 pub(crate) mod shutdown;

@@ -21,7 +21,7 @@ pub(crate) fn may_stop(known: &Known, done: bool) -> bool {
 }
 
 /// Whether every peer that wants the model has it or is leaving.
-fn nobody_waits(known: &Known) -> bool {
+pub(crate) fn nobody_waits(known: &Known) -> bool {
     let mut others = known.members().iter().filter(|(_, member)| member.role != Role::Onlooker);
     // A peer with another basis holds another model.
     let has_it = |member: &Member| member.complete && member.basis == known.basis();

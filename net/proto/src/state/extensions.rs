@@ -4,6 +4,12 @@ use super::State;
 use crate::{Hash, NodeId};
 
 impl State {
+    /// Whether every peer that wants the model has it.
+    #[doc(hidden)]
+    pub fn all_have_model(&self) -> bool {
+        crate::lifecycle::shutdown::nobody_waits(&self.known)
+    }
+
     /// From now on [`Output::Evaluate`](crate::Output::Evaluate) may ask for a part of the last score
     /// ([`RunPlan::score_part`](crate::RunPlan::score_part)). All peers must have the same test samples.
     pub fn share_last_score(&mut self) {

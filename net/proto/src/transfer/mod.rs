@@ -1,0 +1,277 @@
+//! Decides which bytes of a large file are requested from whom.
+//!
+//! A file is verified in pieces, and requested in much smaller blocks. A block that has arrived is kept when its sender
+//! vanishes, so a gap costs only what was on its way.
+//!
+//! Rule: a peer is banned only for a false piece that it sent alone. After the first false piece, each has one sender.
+
+#[cfg(test)]
+mod tests;
+mod window;
+
+use std::collections::BTreeMap;
+
+use self::window::Window;
+use crate::{Hash, NodeId, Time};
+
+/// Bytes of a piece. The last one may be shorter.
+pub const PIECE: u64 = 1 << 20;
+
+/// Bytes of a block. Those of a piece are the bits of a `u64`.
+pub const BLOCK: u64 = PIECE / 64;
+
+/// Requests in flight, over all holders.
+const MAX_REQUESTS: usize = 8;
+
+/// Beyond this many bans the oldest is lifted. Pieces are verified all the same.
+const MAX_BANNED: usize = 1024;
+
+/// How long a holder rests after a failure.
+const RETRY_MS: u64 = 1000;
+
+/// Consecutive bytes of one piece.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Request {
+    pub from: NodeId,
+    pub offset: u64,
+    pub len: u64,
+    sent: Time,
+}
+
+impl Request {
+    fn piece(&self) -> usize {
+        (self.offset / PIECE) as usize
+    }
+
+    fn blocks(&self) -> u64 {
+        blocks_for(self.len) << (self.offset % PIECE / BLOCK)
+    }
+}
+
+/// A bit for each block of the first `len` bytes of a piece.
+fn blocks_for(len: u64) -> u64 {
+    u64::MAX.unbounded_shr(64 - len.div_ceil(BLOCK) as u32)
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+enum Senders {
+    #[default]
+    None,
+    One(NodeId),
+    Several,
+}
+
+#[derive(Clone, Copy, Debug, Default)]
+struct Piece {
+    received: u64,
+    requested: u64,
+    senders: Senders,
+}
+
+#[derive(Debug, Default)]
+struct Holder {
+    /// A bit for each piece.
+    missing: Vec<u8>,
+    /// How long its answers take, smoothed.
+    answer_ms: u64,
+    rests_until: Option<Time>,
+}
+
+impl Holder {
+    fn has(&self, piece: usize) -> bool {
+        self.missing.get(piece / 8).is_none_or(|bits| bits >> (piece % 8) & 1 == 0)
+    }
+}
+
+/// The state of one download.
+#[derive(Debug)]
+pub struct Schedule {
+    len: u64,
+    pieces: Vec<Piece>,
+    /// The unverified pieces, in the order in which they are requested.
+    wanted: Vec<usize>,
+    /// The limit on connections bounds them.
+    holders: BTreeMap<NodeId, Holder>,
+    banned: Vec<NodeId>,
+    in_flight: Vec<Request>,
+    window: Window,
+    has_seen_false_piece: bool,
+}
+
+impl Schedule {
+    /// Each node has an order of its own, so that those which start together can trade pieces.
+    pub fn new(len: u64, me: NodeId) -> Self {
+        let count = len.div_ceil(PIECE) as usize;
+        let mut wanted: Vec<usize> = (0..count).collect();
+        wanted.sort_by_cached_key(|piece| Hash::of(&[&me.0[..], &piece.to_le_bytes()].concat()));
+        Self {
+            len,
+            pieces: vec![Piece::default(); count],
+            wanted,
+            holders: BTreeMap::new(),
+            banned: Vec::new(),
+            in_flight: Vec::new(),
+            window: Window::new(),
+            has_seen_false_piece: false,
+        }
+    }
+
+    pub fn piece_len(&self, piece: usize) -> u64 {
+        (self.len - piece as u64 * PIECE).min(PIECE)
+    }
+
+    /// Takes what an earlier process left of a piece that is not whole. Blocks that never arrived are zeros.
+    pub fn resume(&mut self, piece: usize, content: &[u8]) {
+        let is_written = |block: &[u8]| block != &[0; BLOCK as usize][..block.len()];
+        let blocks = content.chunks(BLOCK as usize).rev();
+        let received = blocks.fold(0, |bits, block| bits << 1 | u64::from(is_written(block)));
+        if received != 0 && received != blocks_for(self.piece_len(piece)) {
+            self.pieces[piece] = Piece { received, requested: 0, senders: Senders::Several };
+        }
+    }
+
+    /// Learns which pieces a peer lacks.
+    pub fn set_holder(&mut self, peer: NodeId, missing: &[u8]) {
+        if !self.banned.contains(&peer) {
+            let len = missing.len().min(self.pieces.len().div_ceil(8));
+            self.holders.entry(peer).or_default().missing = missing[..len].to_vec();
+        }
+    }
+
+    pub fn retain_holders(&mut self, mut keeps: impl FnMut(NodeId) -> bool) {
+        self.holders.retain(|peer, _| keeps(*peer));
+    }
+
+    /// The number of peers that have a piece which is still wanted.
+    pub fn holders(&self) -> usize {
+        let is_useful = |holder: &&Holder| self.wanted.iter().any(|piece| holder.has(*piece));
+        self.holders.values().filter(is_useful).count()
+    }
+
+    /// The bytes that are here, verified or not.
+    pub fn received(&self) -> u64 {
+        let lacking = |piece: &usize| {
+            let here = u64::from(self.pieces[*piece].received.count_ones()) * BLOCK;
+            self.piece_len(*piece).saturating_sub(here)
+        };
+        self.len - self.wanted.iter().map(lacking).sum::<u64>()
+    }
+
+    /// A bit for each unverified piece, for the [`Schedule::set_holder`] of peers.
+    pub fn missing(&self) -> Vec<u8> {
+        let mut bits = vec![0; self.pieces.len().div_ceil(8)];
+        self.wanted.iter().for_each(|piece| bits[piece / 8] |= 1 << (piece % 8));
+        bits
+    }
+
+    /// Whether these bytes lie in one verified piece, and so may be passed on.
+    pub fn is_verified(&self, offset: u64, len: u64) -> bool {
+        offset < self.len
+            && len <= PIECE - offset % PIECE
+            && !self.wanted.contains(&((offset / PIECE) as usize))
+    }
+
+    pub fn is_done(&self) -> bool {
+        self.wanted.is_empty()
+    }
+
+    /// The next request, if there is room. Each must end in [`Schedule::arrived`] or [`Schedule::failed`].
+    pub fn next_request(&mut self, now: Time) -> Option<Request> {
+        let bytes: u64 = self.in_flight.iter().map(|request| request.len).sum();
+        if bytes >= self.window.bytes() || self.in_flight.len() >= MAX_REQUESTS {
+            return None;
+        }
+        let (from, number) = self.choose(now)?;
+        let piece_len = self.piece_len(number);
+        let piece = &mut self.pieces[number];
+        if piece.senders != Senders::One(from) {
+            if self.has_seen_false_piece {
+                piece.received = 0;
+            }
+            let is_untouched = piece.received | piece.requested == 0;
+            piece.senders = if is_untouched { Senders::One(from) } else { Senders::Several };
+        }
+        let free = blocks_for(piece_len) & !(piece.received | piece.requested);
+        let first = free.trailing_zeros();
+        let count = (free >> first).trailing_ones().min(self.window.blocks_per_request());
+        let start = u64::from(first) * BLOCK;
+        let len = (u64::from(count) * BLOCK).min(piece_len - start);
+        let request = Request { from, offset: number as u64 * PIECE + start, len, sent: now };
+        piece.requested |= request.blocks();
+        self.in_flight.push(request);
+        Some(request)
+    }
+
+    /// The holder that should answer soonest, and its first piece with a free block.
+    fn choose(&self, now: Time) -> Option<(NodeId, usize)> {
+        let is_ready = |holder: &Holder| holder.rests_until.is_none_or(|until| now >= until);
+        let mut ready: Vec<_> =
+            self.holders.iter().filter(|(_, holder)| is_ready(holder)).collect();
+        ready.sort_by_cached_key(|(peer, holder)| {
+            let queued = self.in_flight.iter().filter(|request| request.from == **peer).count();
+            // A holder gets one request until it has answered.
+            let is_on_trial = holder.answer_ms == 0 && queued > 0;
+            (is_on_trial, (queued as u64 + 1) * holder.answer_ms)
+        });
+        ready.into_iter().find_map(|(&peer, holder)| {
+            let may_send = |number: &usize| holder.has(*number) && self.is_open_to(*number, peer);
+            Some((peer, self.wanted.iter().copied().find(may_send)?))
+        })
+    }
+
+    fn is_open_to(&self, number: usize, peer: NodeId) -> bool {
+        let Piece { received, requested, senders } = self.pieces[number];
+        let is_taken = match senders {
+            Senders::One(sender) if sender == peer => false,
+            Senders::One(sender) if requested == 0 => {
+                self.holders.get(&sender).is_some_and(|holder| holder.has(number))
+            }
+            Senders::None | Senders::One(_) | Senders::Several => requested != 0,
+        };
+        received | requested != blocks_for(self.piece_len(number))
+            && !(is_taken && self.has_seen_false_piece)
+    }
+
+    /// Returns the piece if it is now whole. It must then get its [`Schedule::verdict`].
+    pub fn arrived(&mut self, request: Request, now: Time) -> Option<usize> {
+        let took_ms = now.since(request.sent);
+        self.end(request, took_ms);
+        self.window.answered(request.len, took_ms);
+        let number = request.piece();
+        self.pieces[number].received |= request.blocks();
+        (self.pieces[number].received == blocks_for(self.piece_len(number))).then_some(number)
+    }
+
+    pub fn failed(&mut self, request: Request, now: Time) {
+        self.end(request, now.since(request.sent) + RETRY_MS);
+        self.window.failed();
+        if let Some(holder) = self.holders.get_mut(&request.from) {
+            holder.rests_until = Some(Time(now.0 + RETRY_MS));
+        }
+        // Another holder may take the piece over.
+        self.pieces[request.piece()].senders = Senders::Several;
+    }
+
+    fn end(&mut self, request: Request, took_ms: u64) {
+        self.in_flight.retain(|other| *other != request);
+        self.pieces[request.piece()].requested &= !request.blocks();
+        if let Some(holder) = self.holders.get_mut(&request.from) {
+            holder.answer_ms = holder.answer_ms.midpoint(took_ms).max(1);
+        }
+    }
+
+    /// Learns whether a whole piece is right.
+    pub fn verdict(&mut self, number: usize, is_right: bool) {
+        let piece = std::mem::take(&mut self.pieces[number]);
+        if is_right {
+            return self.wanted.retain(|wanted| *wanted != number);
+        }
+        self.has_seen_false_piece = true;
+        if let Senders::One(liar) = piece.senders {
+            self.holders.remove(&liar);
+            self.banned.insert(0, liar);
+            self.banned.truncate(MAX_BANNED);
+        }
+    }
+}
