@@ -31,12 +31,13 @@ use crate::event::Event;
 use crate::exchange::broadcasts::Broadcasts;
 use crate::exchange::inbound::Inbound;
 use crate::exchange::outbound::Outbound;
+use crate::exchange::request_relay::RequestRelay;
 use crate::handle::Command;
 use crate::io::behaviour::BehaviourEvent;
 use crate::io::ticker::TICK;
 use crate::io::{Io, WorkResult};
 use crate::paths::Paths;
-use crate::wire::frames::{Answer, Request};
+use crate::wire::frames::{Answer, Request, RequestKind};
 use crate::wire::messages::PeerAddresses;
 use crate::wire::node_id::peer_id;
 
@@ -59,6 +60,7 @@ pub(crate) struct Duties {
     pub(crate) broadcasts: Broadcasts,
     pub(crate) inbound: Inbound,
     pub(crate) outbound: Outbound,
+    pub(crate) relay: RequestRelay,
 }
 
 impl Duties {
@@ -86,6 +88,12 @@ impl Duties {
             Command::FetchSpec(from, run, reply) => {
                 self.outbound.fetch_spec(io, peers, from, run, reply);
             }
+            Command::AskAboutFile(from, kind, reply) => {
+                self.outbound.ask_about_file(io, peers, from, kind, reply);
+            }
+            Command::ListPeers(reply) => drop(reply.send(peers.runs())),
+            Command::ShareRequests(requests) => self.relay.share(requests),
+            Command::SetArchive(archive) => self.inbound.set_archive(archive),
             Command::Disconnect(node) => {
                 peer_id(node).into_iter().for_each(|id| self.close(id));
             }
@@ -174,6 +182,9 @@ impl Duties {
         let peers = self.connections.peers();
         match event {
             Event::Message { peer, message: Message::Request { request, channel, .. }, .. } => {
+                if let RequestKind::RunRequests(records) = &request.kind {
+                    self.relay.on_records(request.run, records);
+                }
                 self.inbound.on_request(io, peers, &peer, request, channel);
             }
             Event::Message { message: Message::Response { request_id, response }, .. } => {
@@ -233,6 +244,7 @@ impl Duties {
             }
             Introduction::Other => {}
         }
+        self.relay.send_news(&mut self.io, self.connections.peers(), Instant::now());
     }
 
     fn announce(&mut self, id: &PeerId, now: Instant) {
@@ -256,6 +268,7 @@ impl Duties {
         // A visitor that falls silent has not left: its machine may be asleep.
         self.dialer.gone(id, peer.is_visitor() && !was_silent, now);
         self.outbound.on_gone(&mut self.io, id, peer.node());
+        self.relay.on_gone(id);
         if peer.is_announced() {
             tracing::info!(peer = %peer.node(), "disconnected");
             self.io.emit(Event::Disconnected(peer.node()));
@@ -359,6 +372,7 @@ impl Duties {
             tracing::warn!(peer = %id, "its gossip subscription was lost; connecting again");
             self.close(id);
         }
+        self.relay.send_news(&mut self.io, self.connections.peers(), now);
         self.report_aborted(now);
         self.paths.on_tick(&mut self.io, self.connections.peers(), now);
         self.dial_due(now);

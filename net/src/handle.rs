@@ -3,7 +3,7 @@
 //! Only async methods wait. Commands that overflow the queue are dropped and logged, and a dropped
 //! fetch is still reported as failed.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -15,21 +15,27 @@ use tokio::task::JoinHandle;
 
 use crate::discovery::report::Report;
 use crate::error::FetchError;
-use crate::exchange::outbound::SpecReply;
+use crate::exchange::blob_serving::BlobSource;
+use crate::exchange::outbound::{FileReply, SpecReply};
+use crate::exchange::run_requests::RunRequests;
 use crate::io::counters::{Counters, Link, Traffic};
 use crate::wire::about::{Contribution, Described, Progress};
+use crate::wire::frames::{Part, RequestKind};
 
 const COMMAND_QUEUE: usize = 4096;
 
 /// Fetches that found the queue full and wait to be reported as failed.
 const MAX_LOST_FETCHES: usize = 4096;
 
-#[derive(Debug)]
 pub(crate) enum Command {
     Broadcast(Message),
     Send(NodeId, Message),
     Fetch(BlobRef, NodeId),
     FetchSpec(NodeId, Hash, SpecReply),
+    AskAboutFile(NodeId, RequestKind, FileReply),
+    ListPeers(oneshot::Sender<BTreeMap<NodeId, Option<Hash>>>),
+    ShareRequests(RunRequests),
+    SetArchive(Arc<dyn BlobSource>),
     Disconnect(NodeId),
     Describe(Progress),
     SetContribution(Contribution),
@@ -218,6 +224,57 @@ impl Handle {
             tracing::warn!(dropped, "a command for the network was dropped: {error}");
         }
         false
+    }
+}
+
+/// What transfers and the lifecycle of `ffp2p` need. The answers about files are not verified.
+#[doc(hidden)]
+impl Handle {
+    /// The connected peers of all runs, each with its run; `None` once the node is shut down.
+    pub async fn peers(&self) -> Option<BTreeMap<NodeId, Option<Hash>>> {
+        let (reply, answer) = oneshot::channel();
+        self.commands.send(Command::ListPeers(reply)).await.ok()?;
+        answer.await.ok()
+    }
+
+    /// Passes these requests on to peers, and adds theirs.
+    pub fn share_requests(&self, requests: RunRequests) {
+        self.queue(Command::ShareRequests(requests));
+    }
+
+    /// Sets the blobs for peers that have no run.
+    pub fn set_archive(&self, archive: Arc<dyn BlobSource>) {
+        self.queue(Command::SetArchive(archive));
+    }
+
+    /// A peer's [`BlobSource::index`].
+    pub async fn fetch_index(&self, from: NodeId, file: BlobRef) -> Result<Bytes, FetchError> {
+        self.ask_about_file(from, RequestKind::Index(file)).await
+    }
+
+    /// A peer's [`BlobSource::missing_pieces`].
+    pub async fn fetch_missing(&self, from: NodeId, file: Hash) -> Result<Bytes, FetchError> {
+        self.ask_about_file(from, RequestKind::Missing(file)).await
+    }
+
+    /// A peer's [`BlobSource::part`].
+    pub async fn fetch_part(
+        &self,
+        from: NodeId,
+        hash: Hash,
+        offset: u64,
+        len: u32,
+    ) -> Result<Bytes, FetchError> {
+        let request = RequestKind::Blobs(vec![Part { hash, offset, len }]);
+        let bytes = self.ask_about_file(from, request).await?;
+        if bytes.len() == len as usize { Ok(bytes) } else { Err(FetchError::WrongBytes) }
+    }
+
+    async fn ask_about_file(&self, from: NodeId, kind: RequestKind) -> Result<Bytes, FetchError> {
+        let (reply, answer) = oneshot::channel();
+        let command = Command::AskAboutFile(from, kind, reply);
+        self.commands.send(command).await.map_err(|_| FetchError::Closed)?;
+        answer.await.unwrap_or(Err(FetchError::Closed))
     }
 }
 

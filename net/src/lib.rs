@@ -52,6 +52,11 @@ pub use error::{FetchError, StartError, SurveyError};
 pub use event::Event;
 pub use exchange::blob_fetching::MAX_BLOB;
 pub use exchange::blob_serving::{BlobSource, NoBlobs, cut};
+#[doc(hidden)]
+pub use exchange::{
+    piece_index::{PieceIndex, index_of},
+    run_requests::RunRequests,
+};
 pub use ffp2p_files::{
     atomic_file, check_own_folder, claim_private_folder, create_private_folder, open_private_file,
 };

@@ -19,10 +19,11 @@ use crate::dispatch::Duties;
 use crate::error::StartError;
 use crate::event::Event;
 use crate::event_loop;
-use crate::exchange::blob_serving::BlobSource;
+use crate::exchange::blob_serving::{BlobSource, NoBlobs};
 use crate::exchange::broadcasts::Broadcasts;
 use crate::exchange::inbound::Inbound;
 use crate::exchange::outbound::Outbound;
+use crate::exchange::request_relay::RequestRelay;
 use crate::handle::Handle;
 use crate::io::counters::Counters;
 use crate::io::limit::Limit;
@@ -57,6 +58,21 @@ pub async fn spawn(
     config: Config,
     blobs: Arc<dyn BlobSource>,
 ) -> Result<(Handle, mpsc::Receiver<Event>), StartError> {
+    start(config, blobs, behaviour::USUAL_QUERIES).await
+}
+
+/// Starts a node that only searches, and only for seconds.
+pub(crate) async fn spawn_searcher(
+    config: Config,
+) -> Result<(Handle, mpsc::Receiver<Event>), StartError> {
+    start(config, Arc::new(NoBlobs), behaviour::SEARCH_QUERIES).await
+}
+
+async fn start(
+    config: Config,
+    blobs: Arc<dyn BlobSource>,
+    queries: behaviour::Queries,
+) -> Result<(Handle, mpsc::Receiver<Event>), StartError> {
     let given = config.targets()?;
     let key = Keypair::generate_ed25519();
     let peer = key.public().to_peer_id();
@@ -71,7 +87,8 @@ pub async fn spawn(
     let handshake = Handshake::new(&key, &config.machine, secret, allowed, same_identity.clone())
         .map_err(|error| StartError::Setup(error.to_string()))?;
     let limit = Limit::new(config.limit_mbit);
-    let (mut swarm, mdns_error) = behaviour::swarm(key, &greeting, handshake, config.mdns, &limit)?;
+    let (mut swarm, mdns_error) =
+        behaviour::swarm(key, &greeting, handshake, config.mdns.then_some(queries), &limit)?;
     let discovery = Discovery::start(&config, peer, &greeting).await?;
     let mut dialer = Dialer::new(peer);
     let now = Instant::now();
@@ -93,6 +110,7 @@ pub async fn spawn(
         same_identity,
         inbound: Inbound::new(config.run, blobs),
         outbound: Outbound::new(run, limit.part()),
+        relay: RequestRelay::default(),
         discovery,
         aborted: AbortedHandshakes::default(),
         paths: Paths::default(),

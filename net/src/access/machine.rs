@@ -13,7 +13,7 @@ use ffp2p_files::atomic_file::{create_private, folder_of};
 use ffp2p_files::create_private_folder;
 use ffp2p_proto::NodeId;
 use libp2p::PeerId;
-use libp2p::identity::{PublicKey, ed25519};
+use libp2p::identity::ed25519;
 
 use crate::wire::node_id::peer_id;
 
@@ -31,7 +31,7 @@ pub(crate) const CERTIFICATE: usize = DOMAIN.len() + ID + SIGNATURE;
 
 /// A machine's public key, written as 64 hexadecimal digits.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub struct MachineId([u8; ID]);
+pub struct MachineId(pub(crate) [u8; ID]);
 
 /// The key of a machine.
 #[derive(Clone)]
@@ -67,9 +67,14 @@ impl Machine {
         MachineId(self.0.public().to_bytes())
     }
 
+    /// Each kind of `statement` must begin with a domain of its own.
+    pub(crate) fn sign(&self, statement: &[u8]) -> Vec<u8> {
+        self.0.sign(statement)
+    }
+
     /// Signs a certificate that `node` runs on this machine.
     pub(crate) fn certify(&self, node: &PeerId) -> [u8; CERTIFICATE] {
-        let signature = self.0.sign(&statement(node));
+        let signature = self.sign(&statement(node));
         let mut certificate = [0; CERTIFICATE];
         certificate.copy_from_slice(&[&DOMAIN[..], &self.id().0, &signature].concat());
         certificate
@@ -83,6 +88,11 @@ impl Machine {
 }
 
 impl MachineId {
+    pub(crate) fn has_signed(self, statement: &[u8], signature: &[u8]) -> bool {
+        ed25519::PublicKey::try_from_bytes(&self.0)
+            .is_ok_and(|key| key.verify(statement, signature))
+    }
+
     /// The machine that made this [`Machine::certificate`]; `None` unless it was made for `node`.
     #[must_use]
     pub fn of_node(node: NodeId, certificate: &[u8]) -> Option<Self> {
@@ -134,8 +144,7 @@ pub(crate) fn verify_certificate(
     node: &PeerId,
 ) -> Option<MachineId> {
     let (id, signature) = certificate.strip_prefix(DOMAIN)?.split_first_chunk::<ID>()?;
-    let key = ed25519::PublicKey::try_from_bytes(id).ok()?;
-    PublicKey::from(key).verify(&statement(node), signature).then_some(MachineId(*id))
+    Some(MachineId(*id)).filter(|machine| machine.has_signed(&statement(node), signature))
 }
 
 /// The signed message.

@@ -157,6 +157,11 @@ impl Peers {
         self.all.contains_key(peer)
     }
 
+    /// The run of each peer that has greeted.
+    pub(crate) fn runs(&self) -> BTreeMap<NodeId, Option<ffp2p_proto::Hash>> {
+        self.all.values().filter_map(|peer| Some((peer.node, peer.greeting()?.run))).collect()
+    }
+
     pub(crate) fn ids(&self) -> Vec<PeerId> {
         self.all.keys().copied().collect()
     }

@@ -3,7 +3,6 @@
 //! Other nodes get to dial first: that is the only way to test inbound connectivity.
 
 use std::net::{IpAddr, SocketAddr};
-use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::net::TcpStream;
@@ -16,9 +15,8 @@ use crate::diagnosis::findings::{Finding, findings};
 use crate::discovery::multicast::{Echo, echo};
 use crate::discovery::report::{Met, Report};
 use crate::error::{StartError, plain};
-use crate::exchange::blob_serving::NoBlobs;
 use crate::io::transport::DIAL_TIMEOUT;
-use crate::start::spawn;
+use crate::start::spawn_searcher;
 
 /// Time for other nodes to discover and dial this one; they query every two seconds.
 const INBOUND_PHASE: Duration = Duration::from_secs(5);
@@ -51,7 +49,7 @@ pub struct Diagnosis {
 pub async fn examine(config: Config) -> Result<Diagnosis, StartError> {
     let interfaces = interfaces();
     let config = Config { run: None, visits: true, patience: INBOUND_PHASE, ..config };
-    let (handle, mut events) = spawn(config, Arc::new(NoBlobs)).await?;
+    let (handle, mut events) = spawn_searcher(config).await?;
     let until = Instant::now() + INBOUND_PHASE + OUTBOUND_PHASE;
     while let Ok(Some(_)) = timeout_at(until, events.recv()).await {}
     let report = handle.report().await;

@@ -75,7 +75,8 @@ pub struct Report {
 
 impl Report {
     /// Addresses of nodes whose secret differs from ours.
-    pub(crate) fn locked(&self) -> Vec<String> {
+    #[doc(hidden)]
+    pub fn locked(&self) -> Vec<String> {
         let locked = |why: &Refusal| {
             matches!(why, Refusal::Handshake(Rejection::Locked | Rejection::OtherSecret))
         };

@@ -3,9 +3,10 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use ffp2p_proto::{Hash, NodeId};
+use ffp2p_proto::{BlobRef, Hash, NodeId};
 use libp2p::request_response::ResponseChannel;
 
+use crate::exchange::piece_index::index_of;
 use crate::io::{Io, WorkResult};
 use crate::wire::frames::{Answer, Part};
 
@@ -23,6 +24,17 @@ pub trait BlobSource: Send + Sync + 'static {
     /// blob is shorter. A source that reads from disk should not read all of it for that.
     fn part(&self, hash: &Hash, offset: u64, len: u32) -> Option<Bytes> {
         cut(&self.get(hash)?, offset, len)
+    }
+
+    /// What verifies the pieces of a large file. By default, that is BLAKE3's chaining value of each.
+    fn index(&self, file: BlobRef) -> Option<Bytes> {
+        index_of(file.size, |offset, len| self.part(&file.hash, offset, len))
+    }
+
+    /// A set bit for each piece of a file that is still missing here, the lowest first. It is empty for a whole
+    /// file, and `None` for an unknown one.
+    fn missing_pieces(&self, file: &Hash) -> Option<Bytes> {
+        self.part(file, 0, 0)
     }
 
     /// Learns that a part of this blob is sent to a peer.
@@ -46,10 +58,18 @@ pub fn cut(blob: &Bytes, offset: u64, len: u32) -> Option<Bytes> {
     Some(blob.slice(start..end))
 }
 
+/// What a peer wants from a source.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) enum Lookup {
+    Parts(Vec<Part>),
+    Index(BlobRef),
+    Missing(Hash),
+}
+
 pub(crate) fn serve(
     blobs: &Arc<dyn BlobSource>,
     io: &mut Io,
-    parts: Vec<Part>,
+    lookup: Lookup,
     to: NodeId,
     channel: ResponseChannel<Answer>,
 ) {
@@ -63,7 +83,12 @@ pub(crate) fn serve(
                 .part(&asked.hash, asked.offset, asked.len)
                 .inspect(|_| blobs.on_served(&asked.hash, to))
         };
-        WorkResult::Answer(to, channel, Answer::Parts(parts.iter().map(give).collect()))
+        let parts = match lookup {
+            Lookup::Parts(parts) => parts.iter().map(give).collect(),
+            Lookup::Index(file) => vec![blobs.index(file)],
+            Lookup::Missing(file) => vec![blobs.missing_pieces(&file)],
+        };
+        WorkResult::Answer(to, channel, Answer::Parts(parts))
     });
 }
 

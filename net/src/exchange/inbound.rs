@@ -1,6 +1,6 @@
 //! Answers requests from peers.
 //!
-//! Rule: a peer of another run gets our spec and nothing else. Invalid messages are dropped.
+//! Rule: of our run, a peer of another one gets only the spec. Invalid messages are dropped.
 
 use std::sync::Arc;
 
@@ -14,18 +14,18 @@ use crate::address::is_loopback;
 use crate::config::RunInfo;
 use crate::connection::peers::{Peer, Peers};
 use crate::event::Event;
-use crate::exchange::blob_serving::{self, BlobSource};
+use crate::exchange::blob_serving::{self, BlobSource, Lookup, NoBlobs};
 use crate::io::Io;
 use crate::wire::about::{About, Contribution, Progress};
-use crate::wire::frames::{Answer, Part, Request, RequestKind};
+use crate::wire::frames::{Answer, NO_RUN, Request, RequestKind};
 use crate::wire::limits::MAX_PEERS_LISTED;
 use crate::wire::messages::{self, PeerAddresses};
 
 #[derive(Debug, PartialEq, Eq)]
 enum Reply {
     Now(Answer),
-    /// These parts must be read first.
-    Blobs(Vec<Part>),
+    /// This must be read first.
+    Blobs(Lookup),
 }
 
 pub(crate) struct Inbound {
@@ -36,12 +36,19 @@ pub(crate) struct Inbound {
     contribution: Contribution,
     bulletin: Bytes,
     blobs: Arc<dyn BlobSource>,
+    /// For requests that name no run.
+    archive: Arc<dyn BlobSource>,
 }
 
 impl Inbound {
     pub(crate) fn new(run: Option<RunInfo>, blobs: Arc<dyn BlobSource>) -> Self {
         let (progress, contribution, bulletin) = Default::default();
-        Self { run, started: Instant::now(), progress, contribution, bulletin, blobs }
+        let archive = Arc::new(NoBlobs);
+        Self { run, started: Instant::now(), progress, contribution, bulletin, blobs, archive }
+    }
+
+    pub(crate) fn set_archive(&mut self, archive: Arc<dyn BlobSource>) {
+        self.archive = archive;
     }
 
     pub(crate) fn describe(&mut self, progress: Progress) {
@@ -67,9 +74,10 @@ impl Inbound {
     ) {
         let Some(peer) = peers.get(id) else { return };
         let to = peer.node();
+        let source = if request.run == NO_RUN { &self.archive } else { &self.blobs };
         match self.reply(io, peers, peer, request) {
             Reply::Now(answer) => io.respond(to, channel, answer),
-            Reply::Blobs(parts) => blob_serving::serve(&self.blobs, io, parts, to, channel),
+            Reply::Blobs(lookup) => blob_serving::serve(source, io, lookup, to, channel),
         }
     }
 
@@ -83,12 +91,17 @@ impl Inbound {
         let is_stranger =
             peer.greeting().is_some_and(|greeting| !greeting.shares_run_with(peers.own()));
         let is_ours = peers.own().run == Some(run);
+        let may_fetch = run == NO_RUN || is_ours && !is_stranger;
         Reply::Now(match kind {
             RequestKind::Spec if is_ours => self.spec(peers),
             RequestKind::Spec => Answer::NotFound,
+            RequestKind::RunRequests(_) => Answer::Ack,
+            _ if !may_fetch => Answer::OtherRun,
+            RequestKind::Blobs(parts) => return Reply::Blobs(Lookup::Parts(parts)),
+            RequestKind::Index(file) => return Reply::Blobs(Lookup::Index(file)),
+            RequestKind::Missing(file) => return Reply::Blobs(Lookup::Missing(file)),
             _ if is_stranger || !is_ours => Answer::OtherRun,
             RequestKind::Message(bytes) => on_message(io, peer.node(), &bytes),
-            RequestKind::Blobs(parts) => return Reply::Blobs(parts),
             RequestKind::Peers => members(peers, peer),
             RequestKind::Flush => Answer::Ack,
             RequestKind::Contribution => Answer::Contribution(self.contribution),
@@ -143,6 +156,7 @@ mod tests {
     use ffp2p_proto::{Hash, Message};
 
     use super::*;
+    use crate::wire::frames::Part;
     use crate::wire::greeting::Greeting;
     use crate::wire::limits::MAX_MESSAGE;
 
@@ -151,7 +165,7 @@ mod tests {
 
     fn inbound() -> Inbound {
         let run = RunInfo { id: OURS, spec: Bytes::from_static(b"spec"), name: None, data: None };
-        Inbound::new(Some(run), Arc::new(blob_serving::NoBlobs))
+        Inbound::new(Some(run), Arc::new(NoBlobs))
     }
 
     /// Adds a peer of `run` that is connected from `remote`.
@@ -215,7 +229,7 @@ mod tests {
         let [message, blobs, list, flush, bulletin] = kinds();
         assert_eq!(reply(message), Reply::Now(Answer::Ack));
         assert_eq!(reply(RequestKind::Message(Bytes::from_static(b"?"))), Reply::Now(Answer::Ack));
-        assert!(matches!(reply(blobs), Reply::Blobs(parts) if parts.len() == 1));
+        assert!(matches!(reply(blobs), Reply::Blobs(Lookup::Parts(parts)) if parts.len() == 1));
         assert!(matches!(reply(list), Reply::Now(Answer::Peers(_))));
         assert_eq!(reply(flush), Reply::Now(Answer::Ack));
         assert_eq!(reply(bulletin), Reply::Now(Answer::Bulletin(Bytes::new())));

@@ -5,3 +5,6 @@ pub(crate) mod blob_serving;
 pub(crate) mod broadcasts;
 pub(crate) mod inbound;
 pub(crate) mod outbound;
+pub(crate) mod piece_index;
+pub(crate) mod request_relay;
+pub(crate) mod run_requests;

@@ -14,7 +14,7 @@ use crate::event::Event;
 use crate::exchange::blob_fetching::{Fetches, Outcome, WantedPart};
 use crate::io::{Io, WorkResult};
 use crate::wire::about::{Contribution, Described};
-use crate::wire::frames::{Answer, Request, RequestKind};
+use crate::wire::frames::{Answer, NO_RUN, Request, RequestKind};
 use crate::wire::limits::MAX_MESSAGE;
 use crate::wire::messages::{self, PeerAddresses};
 use crate::wire::node_id::peer_id;
@@ -25,8 +25,7 @@ const MAX_UNANSWERED: usize = 64;
 /// Blobs up to this size are hashed on the event loop, which is cheaper than a hand-off.
 const VERIFY_INLINE: usize = 64 * 1024;
 
-/// The run id sent by a node without a run.
-const NO_RUN: Hash = Hash([0; 32]);
+pub(crate) type FileReply = oneshot::Sender<Result<Bytes, FetchError>>;
 
 pub(crate) type SpecReply = oneshot::Sender<Result<Described, FetchError>>;
 
@@ -36,6 +35,7 @@ enum Pending {
     Message(PeerId),
     Parts(Vec<WantedPart>),
     Spec(SpecReply),
+    File(NodeId, FileReply),
     Contribution(oneshot::Sender<Contribution>),
     Bulletin(oneshot::Sender<Bytes>),
     Peers,
@@ -155,6 +155,21 @@ impl Outbound {
         }
     }
 
+    /// Sends a request about a file, whose answer has one part.
+    pub(crate) fn ask_about_file(
+        &mut self,
+        io: &mut Io,
+        peers: &Peers,
+        from: NodeId,
+        kind: RequestKind,
+        reply: FileReply,
+    ) {
+        match peer_id(from).filter(|id| peers.contains(id)) {
+            Some(id) => self.request(io, &id, kind, Pending::File(from, reply)),
+            None => drop(reply.send(Err(FetchError::Disconnected))),
+        }
+    }
+
     /// Queues a fetch for the next [`Outbound::request_parts`].
     pub(crate) fn fetch(&mut self, io: &mut Io, peers: &Peers, blob: BlobRef, from: NodeId) {
         if peer_id(from).filter(|id| peers.same_run(id)).is_none() {
@@ -191,6 +206,10 @@ impl Outbound {
                 // The caller may have stopped waiting.
                 let _ = reply.send(described(answer));
             }
+            Some(Pending::File(from, reply)) => {
+                io.counters.add_from(from, answer.payload());
+                let _ = reply.send(only_part(answer));
+            }
             Some(Pending::Peers) => return listed(&answer),
             Some(Pending::Message(id)) => self.acknowledged(&id),
             Some(Pending::Contribution(reply)) => {
@@ -221,6 +240,7 @@ impl Outbound {
             Some(Pending::Spec(reply)) => {
                 let _ = reply.send(Err(reason));
             }
+            Some(Pending::File(_, reply)) => drop(reply.send(Err(reason))),
             Some(Pending::Message(id)) => {
                 tracing::debug!(peer = %id, "a message is lost: {error}");
                 self.acknowledged(&id);
@@ -325,6 +345,11 @@ fn listed(answer: &Answer) -> Vec<PeerAddresses> {
     messages::decode_peers(bytes)
         .inspect_err(|error| tracing::debug!("a list of peers is refused: {error}"))
         .unwrap_or_default()
+}
+
+fn only_part(answer: Answer) -> Result<Bytes, FetchError> {
+    let Answer::Parts(mut parts) = answer else { return Err(error_of(&answer)) };
+    parts.pop().flatten().ok_or(FetchError::NotFound)
 }
 
 fn described(answer: Answer) -> Result<Described, FetchError> {

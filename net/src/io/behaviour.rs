@@ -64,14 +64,17 @@ const GOSSIP_HEARTBEAT: Duration = Duration::from_millis(700);
 /// How long duplicate broadcasts are recognised.
 const GOSSIP_MEMORY: Duration = Duration::from_secs(60);
 
-/// mDNS query interval and record lifetime over IPv4.
-const QUERIES_4: (Duration, Duration) = (Duration::from_secs(2), Duration::from_secs(10));
+/// The interval of mDNS queries, and the lifetime of records.
+pub(crate) type Queries = (Duration, Duration);
 
-/// Longer for the members of a run. Every node answers every query, and a newcomer sends its own.
-const MEMBER_QUERIES_4: (Duration, Duration) = (Duration::from_secs(5), Duration::from_secs(15));
+/// Over IPv4, for a search that ends within seconds.
+pub(crate) const SEARCH_QUERIES: Queries = (Duration::from_secs(2), Duration::from_secs(10));
+
+/// Longer for a node that stays. Every node answers every query, and a newcomer sends its own.
+pub(crate) const USUAL_QUERIES: Queries = (Duration::from_secs(5), Duration::from_secs(15));
 
 /// Longer over IPv6, where each of a host's addresses sends queries and nodes announce themselves.
-const QUERIES_6: (Duration, Duration) = (Duration::from_secs(30), Duration::from_secs(60));
+const QUERIES_6: Queries = (Duration::from_secs(30), Duration::from_secs(60));
 
 /// All protocols of a node.
 #[derive(NetworkBehaviour)]
@@ -97,15 +100,15 @@ pub(crate) fn swarm(
     key: Keypair,
     greeting: &Greeting,
     handshake: Handshake,
-    with_mdns: bool,
+    queries: Option<Queries>,
     limit: &Limit,
 ) -> Result<(Swarm<Behaviour>, Option<String>), StartError> {
     let setup = |error: &dyn std::fmt::Display| StartError::Setup(error.to_string());
-    let mdns = |over_ipv6| match with_mdns.then(|| multicast(&key, greeting, over_ipv6)).transpose()
-    {
-        Ok(mdns) => (mdns, None),
-        Err(error) => (None, Some(error.to_string())),
-    };
+    let mdns =
+        |over_ipv6| match queries.map(|queries| multicast(&key, queries, over_ipv6)).transpose() {
+            Ok(mdns) => (mdns, None),
+            Err(error) => (None, Some(error.to_string())),
+        };
     let (mdns4, no_mdns4) = mdns(false);
     let (mdns6, no_mdns6) = mdns(true);
     let behaviour = Behaviour {
@@ -158,11 +161,9 @@ fn limits() -> ConnectionLimits {
 
 fn multicast(
     key: &Keypair,
-    greeting: &Greeting,
+    over_ipv4: Queries,
     over_ipv6: bool,
 ) -> std::io::Result<mdns::tokio::Behaviour> {
-    let is_member = greeting.run.is_some() && !greeting.visits;
-    let over_ipv4 = if is_member { MEMBER_QUERIES_4 } else { QUERIES_4 };
     let (query_interval, ttl) = if over_ipv6 { QUERIES_6 } else { over_ipv4 };
     let config = mdns::Config { ttl, query_interval, enable_ipv6: over_ipv6 };
     mdns::tokio::Behaviour::new(config, key.public().to_peer_id())

@@ -97,7 +97,7 @@ impl Io {
         let handshake =
             Handshake::new(&key, &Machine::new(), None, None, SameIdentity::default()).unwrap();
         let limit = limit::Limit::default();
-        let (swarm, _) = behaviour::swarm(key, &greeting, handshake, false, &limit).unwrap();
+        let (swarm, _) = behaviour::swarm(key, &greeting, handshake, None, &limit).unwrap();
         let (sender, events) = tokio::sync::mpsc::channel(outbox::EVENT_QUEUE);
         (Self::new(swarm, Outbox::new(sender), Arc::default()), events)
     }

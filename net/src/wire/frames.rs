@@ -6,7 +6,7 @@
 use std::io;
 
 use bytes::Bytes;
-use ffp2p_proto::Hash;
+use ffp2p_proto::{BlobRef, Hash};
 use futures::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use libp2p::StreamProtocol;
 
@@ -14,7 +14,10 @@ use crate::wire::about::Contribution;
 use crate::wire::limits::{MAX_ABOUT, MAX_BULLETIN, MAX_CHUNK, MAX_MESSAGE, MAX_PARTS, MAX_SPEC};
 
 /// The protocol all requests use.
-pub(crate) const PROTOCOL: StreamProtocol = StreamProtocol::new("/ffp2p/8/ask");
+pub(crate) const PROTOCOL: StreamProtocol = StreamProtocol::new("/ffp2p/9/ask");
+
+/// The run id sent by a node without a run.
+pub(crate) const NO_RUN: Hash = Hash([0; 32]);
 
 /// Written in place of the length of a part that the peer does not have.
 const MISSING: u32 = u32::MAX;
@@ -48,10 +51,14 @@ pub(crate) enum RequestKind {
     Peers,
     /// A barrier: its answer shows that everything before it has been sent.
     Flush,
-    /// Version 0.2.0 does not know it, and ends the stream.
     Contribution,
-    /// Likewise unknown to version 0.2.0.
     Bulletin,
+    /// What verifies the pieces of a file. The answer has one part.
+    Index(BlobRef),
+    /// Which pieces of a file the peer lacks. The answer has one part.
+    Missing(Hash),
+    /// Signed requests for the run, and their withdrawals.
+    RunRequests(Bytes),
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -216,6 +223,12 @@ pub(crate) async fn read_request<T: AsyncRead + Unpin>(io: &mut T) -> io::Result
         4 => RequestKind::Flush,
         5 => RequestKind::Contribution,
         6 => RequestKind::Bulletin,
+        7 => RequestKind::Index(BlobRef {
+            hash: Hash(read_array(io).await?),
+            size: u64::from_be_bytes(read_array(io).await?),
+        }),
+        8 => RequestKind::Missing(Hash(read_array(io).await?)),
+        9 => RequestKind::RunRequests(read_bytes(io, MAX_MESSAGE).await?),
         other => return Err(invalid(format!("unknown request {other}"))),
     };
     Ok(Request { run, kind })
@@ -252,11 +265,21 @@ pub(crate) async fn write_request<T: AsyncWrite + Unpin>(
         RequestKind::Flush => 4,
         RequestKind::Contribution => 5,
         RequestKind::Bulletin => 6,
+        RequestKind::Index(_) => 7,
+        RequestKind::Missing(_) => 8,
+        RequestKind::RunRequests(_) => 9,
     };
     io.write_all(&[tag]).await?;
     io.write_all(&run.0).await?;
     match kind {
-        RequestKind::Message(bytes) => write_bytes(io, &bytes, MAX_MESSAGE).await,
+        RequestKind::Message(bytes) | RequestKind::RunRequests(bytes) => {
+            write_bytes(io, &bytes, MAX_MESSAGE).await
+        }
+        RequestKind::Index(file) => {
+            io.write_all(&file.hash.0).await?;
+            io.write_all(&file.size.to_be_bytes()).await
+        }
+        RequestKind::Missing(file) => io.write_all(&file.0).await,
         RequestKind::Blobs(parts) => {
             io.write_all(&[count_of(&parts)?]).await?;
             for Part { hash, offset, len } in parts {

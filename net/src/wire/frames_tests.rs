@@ -48,6 +48,9 @@ fn requests() -> Vec<(&'static str, Request)> {
         ("request-flush", request(RequestKind::Flush)),
         ("request-contribution", request(RequestKind::Contribution)),
         ("request-bulletin", request(RequestKind::Bulletin)),
+        ("request-index", request(RequestKind::Index(BlobRef { hash, size: 1 << 21 }))),
+        ("request-missing", request(RequestKind::Missing(hash))),
+        ("request-run-requests", request(RequestKind::RunRequests(Bytes::from_static(b"records")))),
     ]
 }
 

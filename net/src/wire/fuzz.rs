@@ -1,5 +1,6 @@
 //! Fuzz targets for the wire decoders. Every decoded value must survive a round trip.
 
+use ffp2p_proto::{BlobRef, Hash, transfer::PIECE};
 use futures::{executor::block_on, io::Cursor};
 
 use crate::wire::{
@@ -10,8 +11,9 @@ use crate::wire::{
         decode, decode_about, decode_broadcast, decode_peers, encode, encode_about, encode_peers,
     },
 };
+use crate::{PieceIndex, RunRequests};
 
-/// Messages, lists of peers, descriptions and greetings.
+/// Messages, lists of peers, descriptions, greetings, requests for runs and indexes of pieces.
 ///
 /// # Panics
 /// If a decoder panics, or a round trip changes the value.
@@ -28,6 +30,13 @@ pub fn messages(bytes: &[u8]) {
         let written = encode_about(&about).map(|bytes| decode_about(&bytes));
         assert_eq!(written, Ok(Ok(about)));
     }
+    let run = Hash([1; 32]);
+    let [requests, again] = [(); 2].map(|()| RunRequests::default());
+    requests.merge(run, bytes);
+    again.merge(run, &requests.to_bytes(run));
+    assert_eq!(again.to_bytes(run), requests.to_bytes(run));
+    let file = BlobRef { hash: run, size: bytes.len() as u64 / 32 * PIECE };
+    assert!(!PieceIndex::from_bytes(file, bytes).is_some_and(|index| index.verifies(0, bytes)));
     // Only checks for panics.
     let _ = decode_broadcast(bytes);
     if let Some(greeting) = std::str::from_utf8(bytes).ok().and_then(Greeting::parse) {

@@ -7,7 +7,7 @@ use std::fmt;
 use ffp2p_proto::Hash;
 
 /// Must be incremented whenever older peers would misread the wire format. They ignore new kinds of request.
-pub(crate) const PROTOCOL_VERSION: &str = "/ffp2p/8";
+pub(crate) const PROTOCOL_VERSION: &str = "/ffp2p/9";
 
 pub(crate) const MAX_SWARM_NAME: usize = 64;
 
