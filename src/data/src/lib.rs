@@ -60,7 +60,7 @@ pub use crate::{
         folder::{FoundImage, count_images, images_below, is_container, visit_images},
     },
     frame::{Frame, PHOTO_SIDE, Turn},
-    limits::MAX_FILE,
+    limits::{MAX_FILE, memory},
     picture::{
         is_turned, photo, picture, png_file, preview, reframed, rescaled, shorter_side,
         tones::{Tones, Window},

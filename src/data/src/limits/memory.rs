@@ -16,7 +16,7 @@ pub(crate) fn reserved<T>(count: usize) -> io::Result<Vec<T>> {
 }
 
 /// Zeroed pages take no memory until they are written.
-pub(crate) fn zeroed(count: usize) -> io::Result<Vec<u8>> {
+pub fn zeroed(count: usize) -> io::Result<Vec<u8>> {
     allocated(count, || bytemuck::try_zeroed_vec(count).ok())
 }
 
@@ -34,31 +34,69 @@ fn allocated<T>(bytes: usize, allocate: impl FnOnce() -> Option<T>) -> io::Resul
     })
 }
 
-/// The bytes of memory and swap that Linux has for this process, less those that it uses already.
-fn room() -> Option<u64> {
-    let info = fs::read_to_string("/proc/meminfo").ok()?
-        + &fs::read_to_string("/proc/self/status").ok()?;
-    let bytes = |name: &str| {
+/// The further bytes that Linux lets this process use: by the machine's memory and swap, its control group and its
+/// resource limits. `None` on other systems.
+pub fn room() -> Option<u64> {
+    room_by(&|path| fs::read_to_string(path).ok())
+}
+
+fn room_by(read: &dyn Fn(&Path) -> Option<String>) -> Option<u64> {
+    let files = ["/proc/meminfo", "/proc/self/status", "/proc/self/limits"];
+    let info: String = files.into_iter().filter_map(|file| read(file.as_ref())).collect();
+    let number = |name: &str| {
         let value = info.lines().find_map(|line| line.strip_prefix(name))?;
-        value.trim_end_matches("kB").trim().parse::<u64>().ok()?.checked_mul(1024)
+        value.split_whitespace().next()?.parse::<u64>().ok()
     };
-    let groups = fs::read_to_string("/proc/self/cgroup").unwrap_or_default();
-    let group = groups.lines().find_map(|line| line.strip_prefix("0::/")).unwrap_or_default();
-    let capped = |file: &str, total: u64| {
-        let caps = Path::new(group).ancestors().filter_map(|group| {
-            let cap = fs::read_to_string(Path::new("/sys/fs/cgroup").join(group).join(file));
-            cap.ok()?.trim().parse().ok()
+    let bytes = |name: &str| number(name)?.checked_mul(1024);
+    let groups = read("/proc/self/cgroup".as_ref()).unwrap_or_default();
+    // The controller has no name in cgroup v2.
+    let cap = |controller: &str, file: &str| {
+        let group = groups.lines().find_map(|line| line.split_once(&format!(":{controller}:/")));
+        let caps = Path::new(group.unwrap_or_default().1).ancestors().filter_map(|group| {
+            let path = Path::new("/sys/fs/cgroup").join(controller).join(group).join(file);
+            read(&path)?.trim().parse().ok()
         });
-        caps.fold(total, u64::min)
+        caps.fold(u64::MAX, u64::min)
     };
-    let memory = capped("memory.max", bytes("MemTotal:")?);
-    let swap = capped("memory.swap.max", bytes("SwapTotal:")?);
-    Some(memory.saturating_add(swap).saturating_sub(bytes("RssAnon:").unwrap_or(0)))
+    let memory =
+        bytes("MemTotal:")?.min(cap("", "memory.max")).min(cap("memory", "memory.limit_in_bytes"));
+    let swap = bytes("SwapTotal:")?.min(cap("", "memory.swap.max"));
+    let both = memory.saturating_add(swap).min(cap("memory", "memory.memsw.limit_in_bytes"));
+    let limits = [
+        (Some(both), "RssAnon:"),
+        (number("Max data size"), "VmData:"),
+        (number("Max address space"), "VmSize:"),
+    ];
+    let left =
+        |(limit, used): (Option<u64>, &str)| Some(limit?.saturating_sub(bytes(used).unwrap_or(0)));
+    limits.into_iter().filter_map(left).min()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_tightest_limit_counts() {
+        let machine = [
+            ("/proc/meminfo", "MemTotal: 1000 kB\nSwapTotal: 0 kB\n"),
+            ("/proc/self/status", "VmSize:\t3 kB\nVmData:\t2 kB\nRssAnon:\t1 kB\n"),
+            ("/proc/self/cgroup", "4:memory:/a/b\n0::/c\n"),
+        ];
+        for (limit, left) in [
+            (("/proc/self/limits", "Max data size unlimited unlimited bytes\n"), 999),
+            (("/proc/self/limits", "Max data size 10240 unlimited bytes\n"), 8),
+            (("/proc/self/limits", "Max address space 10240 10240 bytes\n"), 7),
+            (("/sys/fs/cgroup/memory/a/memory.limit_in_bytes", "10240\n"), 9),
+            (("/sys/fs/cgroup/c/memory.max", "20480\n"), 19),
+        ] {
+            let read = |path: &Path| {
+                let mut files = machine.iter().chain([&limit]);
+                files.find(|(name, _)| Path::new(name) == path).map(|(_, text)| (*text).to_owned())
+            };
+            assert_eq!(room_by(&read), Some(left * 1024), "{limit:?}");
+        }
+    }
 
     #[test]
     fn more_than_any_machine_has_is_an_error() {

@@ -1,6 +1,6 @@
 //! The limits that bound the memory of a data set.
 
-pub(crate) mod memory;
+pub mod memory;
 pub(crate) mod threads;
 
 use std::io;

@@ -136,11 +136,14 @@ impl Data {
             let mut bytes = vec![0; len];
             return stored.file.read(number * PIECE + offset, &mut bytes).ok().map(|()| bytes);
         }
-        let mut piece = pieces(&self.content.splits).piece(number).concat();
-        let end = offset.checked_add(len).filter(|end| *end <= piece.len())?;
-        piece.truncate(end);
-        piece.drain(..offset);
-        Some(piece)
+        let mut bytes = Vec::new();
+        let mut to_skip = offset;
+        for part in pieces(&self.content.splits).piece(number) {
+            let rest = part.get(to_skip..).unwrap_or_default();
+            to_skip = to_skip.saturating_sub(part.len());
+            bytes.extend_from_slice(&rest[..rest.len().min(len - bytes.len())]);
+        }
+        (to_skip == 0 && bytes.len() == len).then_some(bytes)
     }
 
     /// The inputs of a table, each a byte of a sample; empty for images.
