@@ -67,8 +67,10 @@ pub fn spec(bytes: &[u8]) {
     }
 }
 
-/// A model file.
+/// A model file, and a peer's catalogue of them.
 pub fn model(bytes: &[u8]) {
+    #[cfg(feature = "net")]
+    crate::node::lifecycle::archive::read_catalogue(bytes);
     let _ = Model::read(Path::new("model"), bytes);
 }
 

@@ -21,11 +21,14 @@ mod commands {
 }
 
 mod lan {
+    mod all_day;
+    mod classroom;
     mod discovery;
     mod doctor;
     mod invite;
     mod joining;
     mod meeting;
+    mod transfers;
 }
 
 mod library {

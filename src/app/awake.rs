@@ -1,10 +1,15 @@
-//! Keeps the computer from going to sleep for lack of input. The screen may still turn off.
+//! Keeps the computer from going to sleep for lack of input. The screen still locks and turns off.
 //!
 //! Where the system refuses, nothing is lost: a run goes on after the computer wakes.
 
-use std::{sync::mpsc, thread};
+use std::{sync::mpsc, thread, time::Duration};
 
-use crate::events::{Event, EventSink, notes::READING_FILES};
+use crate::system::activity::take_is_busy;
+
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+
+/// A gap in the work of up to this many polls does not let the computer sleep.
+const IDLE_POLLS: u32 = 6;
 
 /// The computer stays awake until this is dropped, or the process ends.
 #[derive(Debug)]
@@ -42,44 +47,47 @@ fn hold(reason: &str, wait: impl FnOnce()) -> Result<(), keepawake::Error> {
 fn hold(reason: &str, wait: impl FnOnce()) -> std::io::Result<()> {
     use std::process::{Command, Stdio};
 
-    let mut inhibitor = Command::new("systemd-inhibit")
-        .args(["--what=idle:sleep", "--who=ffp2p", &format!("--why={reason}"), "cat"])
-        .stdin(Stdio::piped())
-        .stdout(Stdio::null())
-        .stderr(Stdio::null())
-        .spawn()?;
-    let _input = inhibitor.stdin.take();
-    // It exits at once where systemd refuses, and must not stay a zombie.
-    thread::Builder::new().spawn(move || inhibitor.wait())?;
+    let (reader, _writer) = std::io::pipe()?;
+    let why = format!("--why={reason}");
+    // Not `idle`, which keeps some desktops from locking the screen.
+    let inhibit = move |mode: &str| {
+        Command::new("systemd-inhibit")
+            .args(["--what=sleep", mode, "--who=ffp2p", &why, "cat"])
+            .stdin(reader.try_clone()?)
+            .stdout(Stdio::null())
+            .stderr(Stdio::null())
+            .status()
+    };
+    thread::Builder::new().spawn(move || {
+        static WARNING: std::sync::Once = std::sync::Once::new();
+        // From systemd 257 on, `block` also stops the user's own suspend. Earlier versions lack `block-weak`.
+        let is_refused = ["--mode=block-weak", "--mode=block"]
+            .into_iter()
+            .all(|mode| inhibit(mode).is_ok_and(|status| status.code() == Some(1)));
+        if is_refused && std::env::var_os("SSH_CONNECTION").is_some() {
+            WARNING.call_once(|| {
+                tracing::warn!("systemd lets no SSH session keep this computer awake; turn off its automatic suspend");
+            });
+        }
+    })?;
     wait();
     Ok(())
 }
 
-/// Passes events on, and keeps the computer awake from a long reading or the start of a run until its end.
-pub(crate) struct AwakeWhileTraining {
-    inner: Box<dyn EventSink>,
-    awake: Option<Awake>,
-}
-
-impl AwakeWhileTraining {
-    pub(crate) fn new(inner: Box<dyn EventSink>) -> Self {
-        Self { inner, awake: None }
-    }
-}
-
-impl EventSink for AwakeWhileTraining {
-    fn on_event(&mut self, event: &Event) {
-        let is_reading =
-            matches!(event, Event::Note { message } if message.starts_with(READING_FILES));
-        if is_reading || matches!(event, Event::Ready { .. }) {
-            self.awake.get_or_insert_with(|| Awake::new("training"));
-        } else if matches!(event, Event::Done { .. } | Event::Stopped(_)) {
-            self.awake = None;
+/// From now on, the computer stays awake whenever this process computes or transfers.
+pub(crate) fn stay_awake_while_busy() {
+    let watcher = thread::Builder::new().spawn(|| {
+        let mut awake = None;
+        let mut polls_left = 0;
+        loop {
+            thread::sleep(POLL_INTERVAL);
+            polls_left =
+                if take_is_busy() { IDLE_POLLS } else { u32::saturating_sub(polls_left, 1) };
+            if awake.is_some() != (polls_left > 0) {
+                awake = (polls_left > 0).then(|| Awake::new("training"));
+            }
         }
-        self.inner.on_event(event);
-    }
-
-    fn on_run_name(&mut self, name: &str) {
-        self.inner.on_run_name(name);
-    }
+    });
+    // Without the thread, the computer may sleep.
+    drop(watcher);
 }

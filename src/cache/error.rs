@@ -37,6 +37,12 @@ pub enum SharingError {
         /// The problem.
         source: io::Error,
     },
+    /// No peer delivers a model file.
+    #[error("no peer gives the model any more; try again when a machine that has it is back")]
+    GivenUp,
+    /// A download can be kept neither on disk nor in memory.
+    #[error("the download cannot be kept: {0}")]
+    NoRoom(#[source] io::Error),
     /// The user has no home.
     #[error("there is no folder for fetched data sets: {0}; set HOME")]
     NoHome(String),

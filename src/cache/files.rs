@@ -4,6 +4,7 @@
 //! models/HASH           with HASH.receipt if ffp2p wrote it
 //! data/KIND-DIGITS/     a set: manifest.json, content or content.part, files-STAMP
 //! data/features-DIGITS/ the features of photos: content
+//! data/model-DIGITS/    a model file that is being fetched: content.part
 //! data/read/HASH        an entry of the index of decoded sets
 //! data/seen/HASH        the samples that models of one set have seen
 //! ```
@@ -29,7 +30,7 @@ pub(super) const MANIFEST: &str = "manifest.json";
 /// The concatenated pieces of a complete set.
 pub(super) const CONTENT: &str = "content";
 /// The same file during a download.
-pub(super) const PARTIAL: &str = "content.part";
+pub(crate) const PARTIAL: &str = "content.part";
 /// How the name of the list of a set's image files begins.
 pub(super) const FILE_LIST: &str = "files-";
 

@@ -10,11 +10,25 @@ use std::{
 use bytes::Bytes;
 use ffp2p_files::{atomic_file::replace_private, create_private_folder};
 use ffp2p_proto::{BlobRef, Hash};
+use parking_lot::Mutex;
 
 use super::{
     files::{models_folder, read_at_most},
     owned_files::{OwnedFiles, layouts, receipts},
 };
+
+/// A run needs at most two pretrained networks, a quick model and an initial one.
+const MAX_IN_MEMORY: usize = 4;
+
+/// The files that the disk could not take, the latest first.
+static IN_MEMORY: Mutex<Vec<(Hash, Bytes)>> = Mutex::new(Vec::new());
+
+/// Keeps a verified file for this process only.
+pub(crate) fn keep_in_memory(hash: Hash, file: Bytes) {
+    let mut files = IN_MEMORY.lock();
+    files.insert(0, (hash, file));
+    files.truncate(MAX_IN_MEMORY);
+}
 
 /// The place of the model file with this name.
 pub(crate) fn model_path(name: &str) -> io::Result<PathBuf> {
@@ -45,6 +59,9 @@ pub(crate) fn remove_if_ours(path: &Path) -> io::Result<()> {
 
 /// The cached file, if it is intact.
 pub(crate) fn kept_model(blob: BlobRef) -> Option<Bytes> {
+    if let Some((_, file)) = IN_MEMORY.lock().iter().find(|(hash, _)| *hash == blob.hash) {
+        return Some(file.clone());
+    }
     read_verified(&model_path(&blob.hash.to_string()).ok()?, blob)
 }
 

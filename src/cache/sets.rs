@@ -28,6 +28,9 @@ use crate::data::{
     manifest::{MAX_MANIFEST, Manifest, PIECE},
 };
 
+/// A model file that is being fetched lies among the sets, as one of this kind.
+pub(crate) const MODEL_KIND: &str = "model";
+
 /// The folder of fetched data sets.
 #[derive(Clone, Debug)]
 pub struct Cache(PathBuf);
@@ -79,7 +82,8 @@ impl Cache {
 
     pub(crate) fn folder(&self, id: &str) -> Option<PathBuf> {
         let digits: String = hash_in(id)?.to_string().chars().take(SHORT_HASH).collect();
-        Some(self.0.join(format!("{}-{digits}", kind_of(id))))
+        let kind = if id.starts_with(MODEL_KIND) { MODEL_KIND } else { kind_of(id) };
+        Some(self.0.join(format!("{kind}-{digits}")))
     }
 
     /// The set with this id, if it is complete and intact.
@@ -91,25 +95,26 @@ impl Cache {
         read.ok().flatten().filter(|data| data.id() == id)
     }
 
-    /// The manifest of a possibly incomplete set.
-    pub(crate) fn manifest(&self, id: &str) -> Option<Manifest> {
-        read_manifest(&self.folder(id)?, id)
-    }
-
-    /// Starts or resumes writing a set. Blocks while another process is writing it.
-    pub(crate) fn begin(&self, id: &str, manifest: Manifest) -> Result<Opened, SharingError> {
+    /// Makes the folder of a set, and returns the path of its unfinished content.
+    pub(crate) fn partial_path(&self, id: &str) -> Result<PathBuf, SharingError> {
         let folder = self.folder(id).ok_or_else(|| SharingError::Malformed(id.to_owned()))?;
         for folder in [&self.0, &folder] {
             claim_private_folder(folder).map_err(failed(folder))?;
         }
-        let path = folder.join(PARTIAL);
+        Ok(folder.join(PARTIAL))
+    }
+
+    /// Starts or resumes writing a set. Blocks while another process is writing it.
+    pub(crate) fn begin(&self, id: &str, manifest: Manifest) -> Result<Opened, SharingError> {
+        let path = self.partial_path(id)?;
+        let folder = atomic_file::folder_of(&path).to_owned();
         let file = open_private_file(&path).and_then(LockedFile::lock).map_err(failed(&path))?;
-        if let Some(data) = self.open(id) {
-            return Ok(Opened::Complete(data));
+        if self.open(id).is_some() {
+            return Ok(Opened::Complete);
         }
         let at = folder.join(MANIFEST);
         replace_private(&at, &manifest.to_bytes()).map_err(failed(&at))?;
-        Partial::of(id, folder, file, manifest).map(Opened::Partial)
+        Partial::of(id, folder, file, manifest).map(Box::new).map(Opened::Partial)
     }
 
     /// The cached sets, sorted by name.
@@ -159,18 +164,26 @@ fn read_manifest(folder: &Path, id: &str) -> Option<Manifest> {
 }
 
 /// Reads a set piece by piece; `None` or another id if a piece does not match the manifest.
-fn assemble(id: &str, manifest: &Manifest, mut file: File) -> io::Result<Option<Data>> {
+fn assemble(id: &str, manifest: &Manifest, file: File) -> io::Result<Option<Data>> {
     if manifest.sample_kind() == SampleKind::Photos {
         return match Data::of_file(kind_of(id), manifest.clone(), file) {
             Err(error) if error.kind() == io::ErrorKind::InvalidData => Ok(None),
             opened => opened.map(Some),
         };
     }
+    assemble_in_memory(id, manifest, file)
+}
+
+pub(crate) fn assemble_in_memory(
+    id: &str,
+    manifest: &Manifest,
+    mut content: impl io::Read,
+) -> io::Result<Option<Data>> {
     let mut assembly = Assembly::reserved(manifest)?;
     let mut piece = Vec::with_capacity(PIECE);
     for number in 0..manifest.hashes().count() {
         piece.resize(manifest.piece_len(number), 0);
-        file.read_exact(&mut piece)?;
+        content.read_exact(&mut piece)?;
         if !assembly.push(&piece) {
             return Ok(None);
         }
@@ -180,8 +193,8 @@ fn assemble(id: &str, manifest: &Manifest, mut file: File) -> io::Result<Option<
 
 #[derive(Debug)]
 pub(crate) enum Opened {
-    Complete(Data),
-    Partial(Partial),
+    Complete,
+    Partial(Box<Partial>),
 }
 
 /// An incomplete set.
@@ -195,6 +208,21 @@ pub(crate) struct Partial {
 }
 
 impl Partial {
+    /// A set whose pieces were all downloaded to `file`, which lies at [`Cache::partial_path`].
+    pub(crate) fn from_download(
+        id: &str,
+        path: &Path,
+        file: LockedFile,
+        manifest: Manifest,
+    ) -> Self {
+        let folder = atomic_file::folder_of(path).to_owned();
+        // Without its manifest the set serves this run, and is fetched again for the next.
+        if let Err(error) = replace_private(&folder.join(MANIFEST), &manifest.to_bytes()) {
+            tracing::warn!(%error, "the data set is not cached");
+        }
+        Self { id: id.to_owned(), folder, file, manifest, missing: Vec::new() }
+    }
+
     /// Verifies the existing pieces against the manifest.
     fn of(
         id: &str,
@@ -224,11 +252,6 @@ impl Partial {
     /// The hash and index of each piece that was missing when the set was opened.
     pub(crate) fn missing(&self) -> Vec<(Hash, usize)> {
         self.missing.clone()
-    }
-
-    /// Bytes of all pieces.
-    pub(crate) fn len(&self) -> usize {
-        self.manifest.content_len()
     }
 
     pub(crate) fn piece_len(&self, number: usize) -> usize {
@@ -280,8 +303,8 @@ mod tests {
 
     fn begin(cache: &Cache, data: &Data) -> Partial {
         match cache.begin(data.id(), data.manifest().unwrap().clone()).unwrap() {
-            Opened::Partial(partial) => partial,
-            Opened::Complete(_) => panic!("it is whole"),
+            Opened::Partial(partial) => *partial,
+            Opened::Complete => panic!("it is whole"),
         }
     }
 
@@ -308,7 +331,7 @@ mod tests {
         assert_eq!((read.id(), read.shape()), (data.id(), data.shape()));
         assert_eq!(read.train(1).row(2999), data.train(1).row(2999));
         let again = cache.begin(data.id(), data.manifest().unwrap().clone()).unwrap();
-        assert!(matches!(again, Opened::Complete(_)));
+        assert!(matches!(again, Opened::Complete));
         let name = &cache.list()[0].name;
         assert!(matches!(cache.remove("no"), Err(SharingError::Unknown(_))));
         assert!(cache.remove(&name[..9]).unwrap().is_complete && cache.list().is_empty());

@@ -251,9 +251,9 @@ pub enum Event {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         last_layer_accuracy: Option<f64>,
     },
-    /// A data set is being fetched from peers, about twice a second.
+    /// A data set or a model is being fetched from peers, about twice a second.
     Fetching {
-        /// Its kind, as in `--data`.
+        /// Its kind, as in `--data`, or `model`.
         data: String,
         /// Bytes fetched so far.
         bytes: u64,
@@ -328,6 +328,14 @@ pub enum Event {
     ShortChapters {
         /// The steps after which a chapter ends, besides the multiples of `chapter_steps`.
         ends: Vec<u64>,
+    },
+    /// A wait that a note has announced goes on, every 8 seconds.
+    #[non_exhaustive]
+    Waiting {
+        /// The text of that note.
+        message: String,
+        /// How long it has lasted.
+        seconds: u64,
     },
 }
 

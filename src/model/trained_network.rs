@@ -125,6 +125,12 @@ impl Model {
         )
     }
 
+    pub(crate) fn to_file(&self) -> std::io::Result<Vec<u8>> {
+        let mut file = Vec::new();
+        let metadata = self.metadata(&self.hash().to_string());
+        write_safetensors(&mut file, self.network.tensor_views(), &metadata).map(|()| file)
+    }
+
     /// Its file, with its answers for the test samples of its data.
     pub(crate) fn to_baseline_file(&self, data: &Data) -> std::io::Result<Vec<u8>> {
         let (samples, _) = data.test(1);

@@ -8,6 +8,7 @@ use std::{
         Arc,
         atomic::{AtomicBool, Ordering},
     },
+    time::Duration,
 };
 
 use bytes::Bytes;
@@ -27,6 +28,8 @@ use crate::{
     store::Durability,
     train::{random_starts::RandomStarts, sequential::made},
 };
+
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
 
 #[derive(Debug)]
 pub(super) enum TaskResult {
@@ -353,11 +356,12 @@ impl Completion {
         self.cancelled.store(true, Ordering::Relaxed);
     }
 
-    /// Cancels and joins all tasks.
+    /// Cancels and joins the tasks. One that only computes, and is in the middle of a layer, is left to end by itself.
     pub(super) async fn close(&mut self) -> Result<(), JoinError> {
         self.cancel();
         let mut closed = Ok(());
-        while let Some(ended) = self.tasks.join_next().await {
+        let patience = if self.assembling { Duration::MAX } else { CLOSE_TIMEOUT };
+        while let Ok(Some(ended)) = tokio::time::timeout(patience, self.tasks.join_next()).await {
             closed = closed.and(ended.map(drop));
         }
         closed

@@ -14,6 +14,7 @@ mod inputs;
 pub(crate) mod invitation;
 mod jobs;
 pub(crate) mod joining;
+pub(crate) mod lifecycle;
 mod peers;
 mod persistence;
 mod reporting;
@@ -30,8 +31,8 @@ pub use ffp2p_net::{Config as Network, Listen};
 pub(crate) use inputs::input_of;
 pub use joining::{FoundRun, JoinError, Lan};
 pub(crate) use peers::{
-    announcement::{Announcement, wait_for_end},
-    departure::{Departure, Fits, Move, SwitchPolicy},
+    announcement::Announcement,
+    departure::{Departure, Dismissal, Finished, Fits, Move},
 };
 pub(crate) use reporting::{Names, time_shares};
 pub use types::{Control, Ending, Settings};

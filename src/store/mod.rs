@@ -1,7 +1,7 @@
 //! Persistent checkpoints: stores, each locked by one process, and the user's state directory.
 //!
 //! Rule: a checkpoint counts as stored only once it would survive a power cut. Only its owner or
-//! the user deletes it.
+//! the user deletes it, apart from the bound in `kept::helped`.
 
 mod database_file;
 mod disk;

@@ -108,8 +108,13 @@ impl KeptRun {
 
     /// When a process last started on it or stored a checkpoint.
     pub(crate) fn last_used(&self) -> SystemTime {
+        self.last_opened().max(self.changed)
+    }
+
+    /// When a process last started on it.
+    pub(crate) fn last_opened(&self) -> SystemTime {
         let origins = self.stores.iter().flat_map(|store| Origin::all(store));
-        origins.map(|origin| origin.opened).fold(self.changed, SystemTime::max)
+        origins.map(|origin| origin.opened).fold(SystemTime::UNIX_EPOCH, SystemTime::max)
     }
 
     /// The file with its events, if there is one.

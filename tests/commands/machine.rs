@@ -31,8 +31,9 @@ fn inside(home: &Path, args: &[&str]) -> Command {
 fn a_node_pauses_on_request_and_leaves_no_trace_when_forgotten() {
     let home = tempfile::tempdir().unwrap();
     let ask = |args: &[&str]| said(inside(home.path(), args));
-    // An earlier pause does not hold up a new node.
+    // A pause of version 0.4.0 held only for the nodes of its day.
     assert_eq!(ask(&["pause"]).code, 0);
+    fs::write(home.path().join("state/ffp2p/pause"), "pause long ago").unwrap();
     let join =
         [&["join", "--json", "--no-mdns", "--listen=127.0.0.1:0", "--epochs=90000"], &RUN[..]]
             .concat();

@@ -87,18 +87,10 @@ fn a_copied_identity_and_another_network_are_named() {
     let _node = machines.join(0, "");
     copy(&machines.home(0), &machines.home(2));
     assert_eq!(machines.finds(2, &[], ""), ["copied-identity"]);
-    move_away(&machines.lan, 2);
+    machines.lan.move_to(2, "10.88.0.2");
     assert_eq!(machines.finds(2, &[], ""), ["other-subnet"]);
     if machines.lan.firewall(3, Wall::Incoming) {
         assert_eq!(machines.finds(3, &[], ""), ["firewall-here"]);
-    }
-}
-
-/// Moves a machine to another network on the same switch.
-fn move_away(lan: &Lan, number: usize) {
-    for words in ["addr flush dev eth0", "addr add 10.88.0.2/24 dev eth0"] {
-        let moved = lan.enter(number).arg("ip").args(words.split(' ')).status();
-        assert!(moved.unwrap().success());
     }
 }
 

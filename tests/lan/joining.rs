@@ -6,6 +6,11 @@ use crate::support::{Node, Outcome, lan::Lan, machines::Machines, model_of, said
 
 /// Files in MNIST's form, of which the images need several pieces.
 fn files(folder: &Path) -> String {
+    files_of(folder, 3000)
+}
+
+/// The same with this many training images. Returns their flag.
+pub(super) fn files_of(folder: &Path, images: u32) -> String {
     let put = |name: &str, magic: &[u8], sizes: &[u32], content: &dyn Fn(usize) -> u8| {
         let count = sizes.iter().product::<u32>() as usize;
         let mut bytes = magic.to_vec();
@@ -14,7 +19,7 @@ fn files(folder: &Path) -> String {
         std::fs::write(folder.join(name), bytes).unwrap();
     };
     let pixel = |n: usize| if n / 784 % 10 == n % 784 / 78 { 200 } else { (n * n % 61) as u8 };
-    for (half, count) in [("train", 3000), ("t10k", 200)] {
+    for (half, count) in [("train", images), ("t10k", 200)] {
         put(&format!("{half}-images-idx3-ubyte"), &[0, 0, 8, 3], &[count, 28, 28], &pixel);
         put(&format!("{half}-labels-idx1-ubyte"), &[0, 0, 8, 1], &[count], &|n| (n % 10) as u8);
     }
@@ -72,7 +77,7 @@ fn four_machines_need_the_word_alone() {
 #[test]
 #[ignore = "long: run by .ci/run"]
 fn several_runs_are_listed_and_one_is_chosen_by_name() {
-    let machines = Machines { lan: None, place: tempfile::tempdir().unwrap() };
+    let machines = Machines::on_this_host();
     let long = ["--layers=784,16", "--epochs=90000", "--data=digits:200+50"];
     let named = |name: &'static str, seed: &'static str| [&[name, seed], &long[..]].concat();
     let mut cats = machines.join(0, &named("--name=cats", "--seed=1"));
@@ -104,7 +109,7 @@ fn several_runs_are_listed_and_one_is_chosen_by_name() {
 #[test]
 #[ignore = "long: run by .ci/run"]
 fn a_joiner_gets_the_model_that_the_run_begins_with() {
-    let machines = Machines { lan: None, place: tempfile::tempdir().unwrap() };
+    let machines = Machines::on_this_host();
     let file = machines.place.path().join("first.safetensors");
     let out = format!("--out={}", file.display());
     let init = format!("--init={}", file.display());
@@ -121,7 +126,7 @@ fn a_joiner_gets_the_model_that_the_run_begins_with() {
 
 #[test]
 fn a_waiting_node_joins_a_new_run() {
-    let machines = Machines { lan: None, place: tempfile::tempdir().unwrap() };
+    let machines = Machines::on_this_host();
     let mut idle = machines.join(0, &["--wait"]);
     idle.wait_for("waiting", |event| {
         event["message"].as_str().is_some_and(|text| text.starts_with("waiting until"))
@@ -137,7 +142,7 @@ fn a_waiting_node_joins_a_new_run() {
 #[test]
 #[ignore = "long: run by .ci/run"]
 fn private_data_are_given_to_nobody() {
-    let machines = Machines { lan: None, place: tempfile::tempdir().unwrap() };
+    let machines = Machines::on_this_host();
     let data = files(&machines.folder("files"));
     let words = [&data[..], "--layers=784,16", "--epochs=90000", "--placement=federated"];
     let mut first = machines.join(0, &words);
@@ -166,7 +171,7 @@ fn is_private(folder: &Path) -> bool {
 #[test]
 #[ignore = "long: run by .ci/run"]
 fn a_set_is_fetched_once() {
-    let machines = Machines { lan: None, place: tempfile::tempdir().unwrap() };
+    let machines = Machines::on_this_host();
     let data = files(&machines.folder("files"));
     let words = [&data[..], "--layers=784,16", "--epochs=90000"];
     let mut first = machines.join(0, &words);
@@ -230,7 +235,7 @@ fn cut_off(machines: &Machines, words: &[&str]) -> String {
 #[test]
 #[ignore = "long: run by .ci/run"]
 fn the_kept_run_goes_on_after_a_power_cut() {
-    let machines = Machines { lan: None, place: tempfile::tempdir().unwrap() };
+    let machines = Machines::on_this_host();
     let place = machines.folder("files");
     let long = ["--layers=784,16", "--epochs=90000", "--chapter-steps=20"];
     let run = cut_off(&machines, &[&[&files(&place)[..]], &long[..]].concat());
@@ -260,7 +265,7 @@ fn the_kept_run_goes_on_after_a_power_cut() {
 #[test]
 #[ignore = "long: run by .ci/run"]
 fn a_machine_that_fetches_while_the_run_completes_gets_the_model() {
-    let machines = Machines { lan: None, place: tempfile::tempdir().unwrap() };
+    let machines = Machines::on_this_host();
     let data = files(&machines.folder("files"));
     let pipe = format!("{}/pipe", machines.place.path().display());
     assert!(Command::new("mkfifo").arg(&pipe).status().unwrap().success());
@@ -280,7 +285,7 @@ fn a_machine_that_fetches_while_the_run_completes_gets_the_model() {
 
 #[test]
 fn each_up_has_a_run_of_its_own_which_others_can_join() {
-    let machines = Machines { lan: None, place: tempfile::tempdir().unwrap() };
+    let machines = Machines::on_this_host();
     let long = ["--layers=784,16", "--epochs=90000", "--data=digits:2000+50"];
     let out = format!("--out={}/model", machines.place.path().display());
     let up = |number| {
@@ -302,7 +307,7 @@ fn each_up_has_a_run_of_its_own_which_others_can_join() {
 #[test]
 #[ignore = "long: run by .ci/run"]
 fn machines_with_tables_of_their_own_meet_by_the_same_flags() {
-    let machines = Machines { lan: None, place: tempfile::tempdir().unwrap() };
+    let machines = Machines::on_this_host();
     let join = |number: usize| {
         let row = |i: usize| format!("{},town{},{}\n", i * 7 % 50 + number, i % 2 + number, i % 3);
         let file = machines.folder("tables").join(format!("{number}.csv"));
@@ -333,7 +338,7 @@ fn machines_with_tables_of_their_own_meet_by_the_same_flags() {
 
 #[test]
 fn the_test_share_of_a_run_need_not_be_typed_again() {
-    let machines = Machines { lan: None, place: tempfile::tempdir().unwrap() };
+    let machines = Machines::on_this_host();
     let file = machines.folder("files").join("a.csv");
     let rows: String = (0..100).map(|i| format!("{},{}\n", i * i % 47, i % 2)).collect();
     std::fs::write(&file, format!("size,label\n{rows}")).unwrap();

@@ -6,13 +6,7 @@ use std::{
     process::Command,
 };
 
-use serde_json::Value;
-
-use crate::support::{Node, Outcome, lan::Lan, machines::Machines, said};
-
-fn says(text: &str) -> impl Fn(&Value) -> bool {
-    move |event| event["message"].as_str().is_some_and(|message| message.contains(text))
-}
+use crate::support::{Node, Outcome, machines::Machines, said, says};
 
 /// Starts a run on a table that comes through a pipe, so that reading takes until [`send_table`].
 fn start_reading(machines: &Machines, number: usize) -> (Node, PathBuf) {
@@ -27,13 +21,9 @@ fn send_table(pipe: &Path) {
     fs::write(pipe, format!("size,label\n{rows}")).unwrap();
 }
 
-fn in_a_lan(count: usize) -> Option<Machines> {
-    Some(Machines { lan: Some(Lan::new(count)?), place: tempfile::tempdir().unwrap() })
-}
-
 #[test]
 fn others_wait_for_a_machine_that_still_reads_its_data() {
-    let Some(machines) = in_a_lan(4) else { return };
+    let Some(machines) = Machines::in_a_lan(4) else { return };
     let (mut first, pipe) = start_reading(&machines, 0);
     let out = format!("--out={}/pets.safetensors", machines.place.path().display());
     let mut others = [
@@ -65,7 +55,7 @@ fn others_wait_for_a_machine_that_still_reads_its_data() {
 #[test]
 #[ignore = "long: run by .ci/run"]
 fn a_demonstration_gives_way_unless_it_was_asked_for() {
-    let Some(machines) = in_a_lan(4) else { return };
+    let Some(machines) = Machines::in_a_lan(4) else { return };
     let mut starter = machines.join(1, &["--nice"]);
     starter.wait_for("demonstration", says("starting the default one"));
     let digits = starter.wait("ready")["run"].clone();
@@ -91,12 +81,31 @@ fn a_demonstration_gives_way_unless_it_was_asked_for() {
 
 #[test]
 #[ignore = "long: run by .ci/run"]
-fn nobody_waits_for_a_machine_that_was_killed_while_it_read() {
-    let machines = Machines { lan: None, place: tempfile::tempdir().unwrap() };
-    let (first, _) = start_reading(&machines, 0);
+fn a_machine_that_was_killed_while_it_read_is_waited_for() {
+    let machines = Machines::on_this_host();
+    let (first, pipe) = start_reading(&machines, 0);
     let mut second = machines.join(1, &[]);
     second.wait_for("announcement", says("pets: reading a table"));
     drop(first);
     second.wait_for("its end", says("has stopped before its run began"));
-    second.wait_for("demonstration", says("starting the default one"));
+    fs::remove_file(pipe).unwrap();
+    let (mut first, pipe) = start_reading(&machines, 0);
+    send_table(&pipe);
+    assert_eq!(second.wait("ready")["run"], first.wait("ready")["run"]);
+}
+
+#[test]
+#[ignore = "long: run by .ci/run"]
+fn a_machine_that_sleeps_while_it_reads_is_waited_for() {
+    let Some(machines) = Machines::in_a_lan(3) else { return };
+    let (mut first, pipe) = start_reading(&machines, 0);
+    let mut others = [machines.join(1, &[]), machines.export(2, &["--wait"])];
+    others.iter_mut().for_each(|node| _ = node.wait_for("announcement", says("reading a table")));
+    first.signal("-STOP");
+    others.iter_mut().for_each(|node| _ = node.wait_for("the gap", says("or is asleep")));
+    first.signal("-CONT");
+    send_table(&pipe);
+    let model = first.wait("done")["model"].clone();
+    assert_eq!(others[0].wait("done")["model"], model);
+    assert_eq!(others[1].wait("saved")["model"], model);
 }

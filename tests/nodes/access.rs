@@ -110,7 +110,7 @@ fn nodes_of_one_host_share_a_secret() {
     let temp = tempfile::tempdir().unwrap();
     let out = format!("--out={}", temp.path().join("m").display());
     let tiny =
-        ["up", "-n2", "--json", &out, "--data=digits:200+50", "--layers=784,16", "--epochs=1000"];
+        ["up", "-n2", "--json", &out, "--data=digits:200+50", "--layers=784,16", "--epochs=300"];
     let Outcome { code, out: events, err } = said(with(SECRET, &temp.path().join("meet"), &tiny));
     assert!(code == 0 && events.contains("\"joined\""), "{events}\n{err}");
     assert!(!events.contains("this run is open"), "{events}");

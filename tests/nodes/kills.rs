@@ -10,6 +10,7 @@ use serde_json::Value;
 
 use crate::support::{
     Outcome,
+    chance::Chance,
     cluster::{Cells, Cluster, NodeEvent},
     ffp2p,
     lan::Lan,
@@ -48,30 +49,6 @@ fn placed(placement: &str, width: u32, epochs: u32, chapter_steps: u32) -> Vec<S
 fn alone(spec: &[String]) -> String {
     let args = ["train", "--json"].into_iter().chain(spec.iter().map(String::as_str));
     model_of(&args.collect::<Vec<_>>())
-}
-
-/// Numbers that follow from a seed (SplitMix64).
-struct Chance(u64);
-
-impl Chance {
-    /// The seed of this test run.
-    fn from_env() -> Self {
-        let seed = std::env::var("SEED").map_or(1, |text| text.parse().unwrap());
-        eprintln!("SEED={seed}");
-        Self(seed)
-    }
-
-    /// A number below `end`.
-    fn below(&mut self, end: usize) -> usize {
-        self.0 = self.0.wrapping_add(0x9E37_79B9_7F4A_7C15);
-        let z = (self.0 ^ (self.0 >> 30)).wrapping_mul(0xBF58_476D_1CE4_E5B9);
-        let z = (z ^ (z >> 27)).wrapping_mul(0x94D0_49BB_1331_11EB);
-        ((z ^ (z >> 31)) % end as u64) as usize
-    }
-
-    fn pick(&mut self, from: &[usize]) -> usize {
-        from[self.below(from.len())]
-    }
 }
 
 /// Waits until all running nodes have succeeded, and returns their `done` events.

@@ -50,6 +50,8 @@ pub(crate) enum Wall {
     Incoming,
     /// Multicast DNS on its way out, of which the sender is told.
     Multicast,
+    /// Two in a hundred packets, at random.
+    Lossy,
 }
 
 impl Wall {
@@ -57,6 +59,7 @@ impl Wall {
         let (hook, rule) = match self {
             Self::Incoming => ("input", "tcp flags & (syn | ack) == syn drop"),
             Self::Multicast => ("output", "udp dport 5353 drop"),
+            Self::Lossy => ("input", "iifname eth0 numgen random mod 100 < 2 drop"),
         };
         format!(
             "table inet test {{\n chain test {{ type filter hook {hook} priority 0; {rule}; }}\n}}\n"
@@ -232,6 +235,36 @@ impl Lan {
             ip(number, &format!("addr add 10.78.0.{}/24 dev cable", number + 1));
             ip(number, "link set cable up");
         }
+    }
+
+    /// Makes all cables share one medium of this speed, as on Wi-Fi; false if the test must be skipped.
+    pub(crate) fn share_medium(&self, mbit: u32) -> bool {
+        let mut script = format!(
+            "ip link add air up type ifb; tc qdisc add dev air root tbf rate {mbit}mbit burst 32k latency 100ms"
+        );
+        for port in 0..self.nodes.len() {
+            script += &format!(
+                "; tc qdisc add dev port{port} ingress; \
+                 tc filter add dev port{port} parent ffff: u32 match u32 0 0 action mirred egress redirect dev air"
+            );
+        }
+        tell(good("tc", self.switch.enter(self.is_root).args(["sh", "-ec", &script]).output()))
+            .is_some()
+    }
+
+    /// Gives a node another IPv4 address, and takes all its old ones away.
+    pub(crate) fn move_to(&self, number: usize, address: &str) {
+        for words in ["addr flush dev eth0", &format!("addr add {address}/24 dev eth0")] {
+            self.nodes[number].ip(self.is_root, words).unwrap();
+        }
+    }
+
+    /// The bytes that have come through a node's cable.
+    pub(crate) fn received(&self, number: usize) -> u64 {
+        let devices =
+            std::fs::read_to_string(format!("/proc/{}/net/dev", self.nodes[number].keeper.id()))
+                .unwrap();
+        devices.split_once("eth0:").unwrap().1.split_whitespace().next().unwrap().parse().unwrap()
     }
 
     /// Puts the cable back.

@@ -16,6 +16,20 @@ pub(crate) struct Machines {
 }
 
 impl Machines {
+    pub(crate) fn on_this_host() -> Self {
+        Self { lan: None, place: tempfile::tempdir().unwrap() }
+    }
+
+    /// `None` if the test must be skipped.
+    pub(crate) fn in_a_lan(count: usize) -> Option<Self> {
+        Some(Self { lan: Some(Lan::new(count)?), ..Self::on_this_host() })
+    }
+
+    pub(crate) fn export(&self, number: usize, words: &[&str]) -> Node {
+        let out = format!("--out={}/{number}.safetensors", self.folder("models").display());
+        Node::start(self.command(number, &[&["export", "--json", &out], words].concat()))
+    }
+
     pub(crate) fn folder(&self, name: &str) -> PathBuf {
         let folder = self.place.path().join(name);
         std::fs::create_dir_all(&folder).unwrap();

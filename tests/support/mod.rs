@@ -3,6 +3,7 @@
 //! Rule: no test sleeps. It waits for an event, and the only clock is a bound after which a test
 //! fails and prints what the processes said.
 
+pub(crate) mod chance;
 pub(crate) mod cluster;
 pub(crate) mod inside;
 pub(crate) mod lan;
@@ -95,6 +96,11 @@ pub(crate) fn model_of(args: &[&str]) -> String {
 /// The lines of JSON output.
 pub(crate) fn events(out: &str) -> Vec<Value> {
     out.lines().map(|line| serde_json::from_str(line).unwrap()).collect()
+}
+
+/// Matches a note with this text.
+pub(crate) fn says(text: &str) -> impl Fn(&Value) -> bool {
+    move |event| event["message"].as_str().is_some_and(|message| message.contains(text))
 }
 
 /// A PNG file with `width` pixels in a row.

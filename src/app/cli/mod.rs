@@ -39,7 +39,7 @@ pub enum Command {
     /// Open this machine's page in a browser: collect photos, train and try a model. Also plain `ffp2p`
     #[command(after_help = "Examples:\n  ffp2p open\n  ffp2p open --dashboard 0.0.0.0:4478")]
     Open(OpenArgs),
-    /// Join the run on this network or start one, then stay to serve the model
+    /// Start a run, or help with the runs on this network, one after another
     #[command(after_help = "Examples:\n  ffp2p join --data folder:pets --name pets\n  ffp2p join")]
     Join(JoinArgs),
     /// Start several nodes on this host and watch them in one terminal
@@ -96,7 +96,7 @@ pub enum Command {
     /// Hand this program to other machines: print a line that they paste to fetch it and join
     #[command(after_help = "Examples:\n  ffp2p invite\n  ffp2p invite --add ffp2p.exe")]
     Invite(InviteArgs),
-    /// Pause your nodes on this machine; they hand over their work
+    /// Pause your nodes on this machine until `resume`; they hand over their work
     #[command(after_help = "Example:\n  ffp2p pause")]
     Pause,
     /// Let paused nodes train again
@@ -119,6 +119,9 @@ pub enum Command {
     /// Write the manual pages to a folder
     #[command(after_help = "Example:\n  ffp2p man ~/.local/share/man/man1")]
     Man(ManArgs),
+    /// End a run that this machine started, on all machines; its checkpoints are kept
+    #[command(after_help = "Example:\n  ffp2p stop --run pets")]
+    Stop(StopArgs),
 }
 
 /// `ffp2p join`
@@ -207,6 +210,19 @@ pub struct ManArgs {
 #[derive(Args, Clone, Debug)]
 pub struct StatusArgs {
     /// Print one JSON object
+    #[arg(long)]
+    pub(crate) json: bool,
+    /// Choose the run with this name or id prefix
+    #[arg(long, value_name = "NAME|ID")]
+    pub(crate) run: Option<String>,
+    #[command(flatten)]
+    pub(crate) network: NetworkArgs,
+}
+
+/// `ffp2p stop`
+#[derive(Args, Clone, Debug)]
+pub struct StopArgs {
+    /// Print one JSON object per line
     #[arg(long)]
     pub(crate) json: bool,
     /// Choose the run with this name or id prefix

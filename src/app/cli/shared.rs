@@ -134,7 +134,7 @@ pub struct NodeArgs {
     pub(crate) spec: SpecFlags,
     #[command(flatten)]
     pub(crate) output: OutputArgs,
-    /// Name the run, so that others can choose it
+    /// Name the run, so that others can choose it [default: the name of its data; for `up`, that of this host]
     #[arg(long, value_name = "NAME", value_parser = parse_name)]
     pub(crate) name: Option<String>,
     /// Name this node; `up` appends a number for each [default: the host name]

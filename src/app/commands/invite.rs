@@ -19,7 +19,7 @@ use crate::{
         description::invitation::contributing_line,
         joining::{
             network::runtime::runtime,
-            search::{Joinable, await_joinable},
+            search::{Joinable, await_run, find_joinable},
         },
     },
     system::naming::random_text,
@@ -44,9 +44,13 @@ pub(super) fn run(args: InviteArgs) -> Result<(), CommandError> {
     let searching = runtime()?;
     let mut network = args.network.visitor()?;
     let mut notes = crate::app::view::for_stdout(false);
-    let find = async |network: &mut Config| {
-        await_joinable(network, args.run.as_deref(), None, &mut *notes).await
-    };
+    let find =
+        async |network: &mut Config| match find_joinable(network, args.run.as_deref()).await? {
+            Joinable::Preparation(_) => Ok(Joinable::Run(
+                await_run(network, args.run.as_deref(), &mut *notes).await?.into(),
+            )),
+            found @ (Joinable::Run(_) | Joinable::Invitation(_)) => Ok(found),
+        };
     let run = match searching.block_on(unlocking(&mut network, find)) {
         Err(CommandError::NothingYet(_)) if args.run.is_none() => None,
         found => Some(found?),
@@ -66,7 +70,9 @@ pub(super) fn run(args: InviteArgs) -> Result<(), CommandError> {
             invitation.name,
             contributing_line(&invitation.name)
         ),
-        None => "no run was found; machines that paste their line wait for the next one".to_owned(),
+        Some(Joinable::Preparation(_)) | None => {
+            "no run was found; machines that paste their line wait for the next one".to_owned()
+        }
     });
     let routes = server::routes(programs, at, &token, &join);
     if is_offline {
@@ -83,7 +89,7 @@ fn join_arguments(run: Option<&Joinable>, peer: SocketAddr, network: &Config) ->
     let which = match run {
         Some(Joinable::Run(run)) => format!("--run {}", run.run_id().short()),
         Some(Joinable::Invitation(invitation)) => format!("--run {}", invitation.id.short()),
-        None => "--wait".to_owned(),
+        Some(Joinable::Preparation(_)) | None => "--wait".to_owned(),
     };
     let mut text = format!("join {which} --peer {peer}");
     if network.swarm != Config::default().swarm {

@@ -16,6 +16,7 @@ mod runs;
 mod shared;
 mod sim;
 mod status;
+mod stop;
 mod train;
 mod up;
 
@@ -56,6 +57,7 @@ pub fn run(command: Command) -> Result<(), CommandError> {
         Command::Eval(args) => models::eval::run(args),
         Command::Verify(args) => models::verify::run(args),
         Command::Status(args) => status::run(args),
+        Command::Stop(args) => stop::run(args),
         Command::Replay(args) => replay::run(args),
         Command::Doctor(args) => doctor::run(args),
         Command::Runs(args) => runs::run(args),

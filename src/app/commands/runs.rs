@@ -75,7 +75,7 @@ pub(super) fn run(args: RunsArgs) -> Result<(), CommandError> {
 fn list_live(args: &RunsArgs) -> Result<(), CommandError> {
     let network = args.network.visitor()?;
     let runtime = runtime()?;
-    let Discovery { mut runs, locked, preparing, invitations } =
+    let Discovery { mut runs, locked, preparing, invitations, .. } =
         runtime.block_on(discover_runs(&network))?;
     runtime.block_on(add_details(&mut runs, &network));
     if runs.len() + locked.len() + preparing.len() + invitations.len() == 0 && !args.json {

@@ -8,7 +8,7 @@ use ffp2p_net::{AboutData, Contribution};
 use ffp2p_proto::{Audits, Config, Kept, MAX_MEMBERS, PeerView, Role, Snapshot};
 use serde_json::json;
 
-use super::shared::{access::find_and_unlock, error::CommandError};
+use super::shared::{access::unlocking, error::CommandError};
 use crate::{
     app::{
         cli::StatusArgs,
@@ -20,6 +20,7 @@ use crate::{
         reports::Report,
     },
     model::eval_event,
+    node::joining::search::find_run,
     node::{
         description,
         joining::{discovery::join_flags, network::runtime::runtime, observer::Observer},
@@ -47,7 +48,9 @@ struct Status<'a> {
 pub(super) fn run(args: StatusArgs) -> Result<(), CommandError> {
     let text = runtime()?.block_on(async {
         let mut network = args.network.visitor()?;
-        let found = find_and_unlock(&mut network, args.run.as_deref(), None).await?;
+        let found =
+            unlocking(&mut network, async |network| find_run(network, args.run.as_deref()).await)
+                .await?;
         let spec = found.spec()?;
         let observer = Observer::listen(spec, network, listen_time()).await?;
         let data = observer.descriptions().values().find_map(|about| about.data.as_ref());

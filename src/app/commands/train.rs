@@ -9,7 +9,7 @@ use super::shared::{
     signals::Signals,
 };
 use crate::{
-    app::cli::TrainArgs,
+    app::{awake::Awake, cli::TrainArgs},
     events::notes::report_data,
     store::{
         StoreUser,
@@ -29,6 +29,8 @@ pub(super) fn run(args: TrainArgs) -> Result<(), CommandError> {
     args.output.out.as_deref().map_or(Ok(()), check_ending)?;
     let given = args.spec.read()?;
     let mut sink = event_sinks(&args.output, false, args.store.is_none())?;
+    let _awake = Awake::new("training");
+    given.run_name().iter().for_each(|name| sink.on_run_name(name));
     let run = check_given(&given, args.store.as_deref(), None, &mut *sink)?;
     let run = resume_across_upgrade(run, &given, args.store.as_deref(), &mut *sink);
     check_out(args.output.out.as_deref(), &run.spec)?;

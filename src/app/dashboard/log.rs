@@ -145,6 +145,7 @@ pub(super) fn is_transient(event: &Event) -> bool {
         Event::Progress { .. }
             | Event::Traffic { .. }
             | Event::Fetching { .. }
+            | Event::Waiting { .. }
             | Event::Taken { .. }
             | Event::Confusion { .. }
     )

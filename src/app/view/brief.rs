@@ -31,12 +31,18 @@ const STARTED: &str = "started run ";
 const IF_POOR: &str = "left and right, or exact position, ";
 const GOOD_SCORE: f64 = 0.9;
 
+/// Characters of a progress bar.
+const BAR: usize = 12;
+
 /// The words of a task under way, which the progress line shows in place of a line that stays.
 pub(super) fn task_of(event: &Event) -> Option<String> {
     let is_progress = |message: &str| message.contains(", about ") && message.ends_with(" left");
-    let is_task = matches!(event, Event::Fetching { .. })
+    let is_task = matches!(event, Event::Fetching { .. } | Event::Waiting { .. })
         || matches!(event, Event::Note { message } if is_progress(message));
-    sentence(event).filter(|_| is_task)
+    let text = sentence(event).filter(|_| is_task)?;
+    let Event::Fetching { bytes, of, .. } = event else { return Some(text) };
+    let filled = "#".repeat((bytes.min(of) * BAR as u64 / of.max(&1)) as usize);
+    Some(format!("[{filled:BAR$}] {text}"))
 }
 
 #[derive(Clone, Copy, Debug)]

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use crate::{
     events::{Event, Former, Stopped},
-    text::megabytes,
+    text::{duration, megabytes},
 };
 
 /// The command line for another machine, if it can reach this one.
@@ -48,6 +48,9 @@ pub(crate) fn sentence(event: &Event) -> Option<String> {
             format!("epoch {epoch}: {scores} of {samples} test samples")
         }
         Event::Note { message } => message.clone(),
+        Event::Waiting { message, seconds } => {
+            format!("{message} ({} so far)", duration(*seconds as f64))
+        }
         Event::Fetching { data, bytes, of, bytes_per_second, peers } => {
             let percent = bytes * 100 / of.max(&1);
             let from = if *peers == 1 { "peer" } else { "peers" };

@@ -19,7 +19,10 @@ use crate::{
     },
     ff::Workers as _,
     spec::feature_count,
-    system::pool::Pool,
+    system::{
+        activity::{Working, is_paused},
+        pool::Pool,
+    },
 };
 
 /// Each thread may hold a photo of 64 megapixels.
@@ -159,6 +162,9 @@ fn of_pixels(images: &Data, backbone: Loaded<'_>, watch: &mut Watch<'_>) -> Vec<
     work.complete(|work| rows().for_each(|row| work.offer(key(row), row))).unwrap_or_default()
 }
 
+/// How often a paused extraction looks whether it may go on.
+const PAUSE_POLL: std::time::Duration = std::time::Duration::from_millis(250);
+
 /// The kind of features, the network that computes them, and the machines that help.
 #[derive(Clone, Copy)]
 struct Loaded<'a> {
@@ -258,7 +264,17 @@ impl<'a, 'w> Extraction<'a, 'w> {
         }
     }
 
+    fn report(&mut self) {
+        let delivered = self.shared.as_ref().map_or(0, SharedWork::delivered);
+        (self.watch)(self.total - self.missing.len() + delivered, self.total);
+    }
+
     fn flush(&mut self) {
+        let _working = Working::new();
+        while is_paused() && !self.batch.is_empty() {
+            self.report();
+            std::thread::sleep(PAUSE_POLL);
+        }
         let prepare = self.prepare;
         let Loaded { id, network, .. } = self.backbone;
         let batch: Vec<_> = mem::take(&mut self.batch).into_iter().collect();
@@ -273,8 +289,7 @@ impl<'a, 'w> Extraction<'a, 'w> {
             keyed_rows(&keys, &compute(&photos))
         };
         rows.iter().for_each(|(key, features)| self.put_and_cache(key, features));
-        let delivered = self.shared.as_ref().map_or(0, SharedWork::delivered);
-        (self.watch)(self.total - self.missing.len() + delivered, self.total);
+        self.report();
     }
 
     /// Computes the missing features of the images that `offer_all` offers; `None` if one is never offered.

@@ -29,7 +29,7 @@ pub(crate) fn run(name: &str, path: &Path) -> Option<Kind> {
     let is_store = number.is_some_and(|number| number.parse::<u8>().is_ok())
         || path.join("format").is_file() && path.join("runs").is_dir();
     match name {
-        "data" | "events.jsonl" | "events.lock" | "summary.json" => Some(Kind::File),
+        "data" | "events.jsonl" | "events.lock" | "helped" | "summary.json" => Some(Kind::File),
         _ => is_store.then_some(Kind::Folder(store)),
     }
 }
@@ -48,7 +48,7 @@ pub(crate) fn store(name: &str, _: &Path) -> Option<Kind> {
 pub(crate) fn run_in_store(name: &str, _: &Path) -> Option<Kind> {
     match name {
         "spec.json" | "version" | "flags.json" | "needs-secret" | "needs-allow-list"
-        | "facts.redb" | "facts.damaged" => Some(Kind::File),
+        | "requests" | "facts.redb" | "facts.damaged" => Some(Kind::File),
         "blobs" => Some(Kind::Folder(|name, _| {
             is_hex(name.strip_suffix(".damaged").unwrap_or(name), HASH).then_some(Kind::File)
         })),

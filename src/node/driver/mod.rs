@@ -6,11 +6,11 @@ mod start;
 #[cfg(test)]
 mod tests;
 
-use std::{collections::VecDeque, fmt, ops::ControlFlow, time::Duration};
+use std::{collections::VecDeque, fmt, future::pending, ops::ControlFlow, time::Duration};
 
-use ffp2p_proto::{Input, Message, Output, State, Time};
+use ffp2p_proto::{Input, Message, Output, State, Time, phases::Standing};
 use tokio::{
-    sync::mpsc,
+    sync::{mpsc, watch},
     task::JoinError,
     time::{Instant, Interval, MissedTickBehavior, interval, sleep_until},
 };
@@ -19,7 +19,7 @@ use super::{
     blobs::StoreEvent,
     error::NodeError,
     peers::capacity::Capacity,
-    peers::departure::{Departure, JOIN_WINDOW, NodeStatus, SwitchPolicy},
+    peers::departure::{Departure, Dismissal, Finished, Fits, JOIN_WINDOW, NodeStatus, OwnState},
     peers::joiners::Joiners,
     peers::other_runs::{Answer, Reaction},
     reporting::is_alone,
@@ -27,13 +27,21 @@ use super::{
     trainer::Reply,
     types::{Control, Ending},
 };
-use crate::{events::PROGRESS, model::Model};
+use crate::{
+    events::PROGRESS,
+    model::{Model, eval_event},
+    store::kept::summary::Summary,
+    system::activity::Working,
+};
 
 /// Shown in the run that other machines move to.
 const OTHER_TABLE: &str = "another machine started with these flags and its own table; it joins this run, or says why not";
 
 const REPLICA_ONLY: &str = "this machine's processor rounds differently from those that train this run: it keeps \
      copies and gets the model, and trains nothing";
+
+const STOPPED: &str =
+    "this run was stopped with `ffp2p stop`; the command that started it resumes it";
 
 /// A running node.
 ///
@@ -72,7 +80,11 @@ pub struct Node {
     siblings: mpsc::Receiver<ffp2p_proto::NodeId>,
     started: Instant,
     finished: bool,
-    switch_policy: SwitchPolicy,
+    /// The runs that it may move to.
+    fits: Option<Fits>,
+    own_state: watch::Sender<OwnState>,
+    /// Until the run is complete.
+    working: Option<Working>,
     departure: Option<Departure>,
 }
 
@@ -88,9 +100,12 @@ impl Node {
         self.shell.completion.want_confusion();
     }
 
-    #[cfg(feature = "cli")]
-    pub(crate) fn id(&self) -> ffp2p_proto::NodeId {
-        self.shell.net.id()
+    pub(crate) fn net(&self) -> &ffp2p_net::Handle {
+        &self.shell.net
+    }
+
+    pub(crate) fn own_state(&self) -> watch::Receiver<OwnState> {
+        self.own_state.subscribe()
     }
 
     /// Takes the peers that the same command started, whose first results need no check.
@@ -105,7 +120,7 @@ impl Node {
     /// # Errors
     /// If a part of the node stops working or panics, or the model cannot be written.
     pub async fn run(mut self, controls: mpsc::Receiver<Control>) -> Result<Ending, NodeError> {
-        self.work_and_close(controls).await?;
+        self.work_and_close(controls, pending()).await?;
         self.shell.ending(&self.state)
     }
 
@@ -117,7 +132,7 @@ impl Node {
         mut self,
         controls: mpsc::Receiver<Control>,
     ) -> Result<Option<Model>, NodeError> {
-        self.work_and_close(controls).await?;
+        self.work_and_close(controls, pending()).await?;
         self.shell.ending(&self.state)?;
         Ok(self.shell.completion.read_model(self.state.snapshot().provenance).transpose()?)
     }
@@ -131,22 +146,66 @@ impl Node {
         self.train(controls).await?.ok_or(NodeError::Stopped("node"))
     }
 
-    /// As [`Node::run`], but the node ends early if it meets another run that it is free to leave for.
+    /// As [`Node::run`], but the node ends early if it meets a run that `fits`, or when `recalled` completes.
     pub(crate) async fn run_or_leave(
         mut self,
         controls: mpsc::Receiver<Control>,
-        switch_policy: SwitchPolicy,
+        fits: Option<Fits>,
+        recalled: impl Future<Output = Dismissal>,
     ) -> Result<ControlFlow<Ending, Departure>, NodeError> {
-        self.switch_policy = switch_policy;
-        self.work_and_close(controls).await?;
+        self.fits = fits;
+        self.work_and_close(controls, recalled).await?;
         match self.departure.take() {
+            Some(Departure::Recalled(_)) => {
+                Ok(ControlFlow::Continue(Departure::Recalled(self.finished_run())))
+            }
             Some(departure) => Ok(ControlFlow::Continue(departure)),
             None => self.shell.ending(&self.state).map(ControlFlow::Break),
         }
     }
 
-    async fn work_and_close(&mut self, controls: mpsc::Receiver<Control>) -> Result<(), NodeError> {
-        let worked = self.work(controls).await;
+    fn finished_run(&self) -> Option<Box<Finished>> {
+        let snapshot = self.state.snapshot();
+        let mut summary = Summary::default();
+        snapshot
+            .scores
+            .iter()
+            .for_each(|score| summary.apply(&eval_event(&self.shell.spec, score)));
+        let model = self.shell.completion.read_model(snapshot.provenance)?.ok()?;
+        Some(Box::new(Finished { model, summary }))
+    }
+
+    fn on_dismissal(&mut self, Dismissal { is_stopped, is_last }: Dismissal) {
+        if is_stopped {
+            self.shell.reporter.note(STOPPED);
+        }
+        self.depart((!is_last).then_some(Departure::Recalled(None)));
+    }
+
+    /// Leaves without handing anything over.
+    fn depart(&mut self, departure: Option<Departure>) {
+        self.shell.net.broadcast(Message::Goodbye);
+        self.departure = departure;
+        self.finished = true;
+    }
+
+    fn publish_state(&mut self) {
+        let standing = match self.shell.completion.model() {
+            None => Standing::Unfinished,
+            Some(_) if self.state.all_have_model() => Standing::Complete,
+            Some(_) => Standing::Needed,
+        };
+        self.working = (standing == Standing::Unfinished).then(Working::new);
+        let is_durable = self.shell.store.is_durable();
+        self.own_state.send_modify(|state| *state = OwnState { standing, is_durable, ..*state });
+    }
+
+    async fn work_and_close(
+        &mut self,
+        controls: mpsc::Receiver<Control>,
+        recalled: impl Future<Output = Dismissal>,
+    ) -> Result<(), NodeError> {
+        let worked = self.work(controls, recalled).await;
         self.report_progress();
         self.shell.net.clone().shutdown().await;
         // Unblocks a trainer that is waiting to send a reply.
@@ -159,7 +218,12 @@ impl Node {
         closed.and(worked)
     }
 
-    async fn work(&mut self, mut controls: mpsc::Receiver<Control>) -> Result<(), NodeError> {
+    async fn work(
+        &mut self,
+        mut controls: mpsc::Receiver<Control>,
+        recalled: impl Future<Output = Dismissal>,
+    ) -> Result<(), NodeError> {
+        let mut recalled = std::pin::pin!(recalled);
         let mut progress = ticks();
         let mut stop_requests = 0;
         // A new timer in each round would wake the network's thread.
@@ -177,6 +241,7 @@ impl Node {
                     }
                     self.on_control(control)?;
                 }
+                dismissal = &mut recalled, if !self.finished => self.on_dismissal(dismissal),
                 Some(peer) = self.siblings.recv() => self.state.vouch_for(peer),
                 answers = self.answers.recv() => {
                     for answer in answers.ok_or(NodeError::Stopped("trainer"))? {
@@ -198,6 +263,7 @@ impl Node {
                 Some(found) = self.shell.completion.next() => {
                     let inputs = self.shell.on_task_results(found)?;
                     self.handle(inputs)?;
+                    self.publish_state();
                 }
                 Some(answer) = self.shell.other_runs.next() => self.on_other_run(answer)?,
                 () = &mut timer => self.handle([Input::Wakeup])?,
@@ -220,7 +286,8 @@ impl Node {
                 if self.shell.completion.model().is_none() {
                     self.shell.reporter.note(note);
                 }
-                self.switch_policy = SwitchPolicy::default();
+                self.fits = None;
+                self.own_state.send_modify(|state| state.is_leaving = true);
                 Input::Leave
             }
             Control::Pause => Input::Pause,
@@ -233,22 +300,18 @@ impl Node {
     }
 
     fn on_other_run(&mut self, answer: Result<Answer, JoinError>) -> Result<(), NodeError> {
-        let Shell { completion, other_runs, store, spec, out, .. } = &self.shell;
+        let Shell { completion, other_runs, store, spec, .. } = &self.shell;
         let status = NodeStatus {
             age: self.started.elapsed(),
             is_alone: is_alone(&self.state.snapshot()),
             is_durable: store.is_durable(),
             has_private_data: spec.run_plan().is_private(),
             is_training: completion.model().is_none() && !completion.is_assembling(),
-            has_out: out.is_some(),
         };
-        match answer.as_ref().map(|answer| other_runs.reaction(answer, &self.switch_policy, status))
+        match answer.as_ref().map(|answer| other_runs.reaction(answer, self.fits.as_ref(), status))
         {
-            Ok(Reaction::Leave(departure)) => {
-                self.shell.net.broadcast(Message::Goodbye);
-                self.departure = Some(departure);
-                self.finished = true;
-            }
+            Ok(Reaction::Leave(departure)) => self.depart(Some(departure)),
+            Ok(Reaction::Describe) if !status.is_training => {}
             Ok(Reaction::ExpectPeer) => self.shell.reporter.note(OTHER_TABLE),
             Ok(Reaction::Describe) | Err(_) => return self.shell.on_answer(answer),
         }
@@ -257,6 +320,7 @@ impl Node {
 
     fn on_tick(&mut self) -> Result<(), NodeError> {
         self.report_progress();
+        self.publish_state();
         // Only a newcomer gives way: peers may lie about their age.
         if self.started.elapsed() < JOIN_WINDOW {
             self.capacity.ask(&self.shell.net);

@@ -4,7 +4,10 @@ use std::sync::Arc;
 
 use ffp2p_net::BlobSource;
 use ffp2p_proto::{Checkpoint, Config, Input, NodeId, Role, State, Time};
-use tokio::{sync::mpsc, time::Instant};
+use tokio::{
+    sync::{mpsc, watch},
+    time::Instant,
+};
 
 use super::{Node, REPLICA_ONLY};
 use crate::{
@@ -16,9 +19,7 @@ use crate::{
         completion::Completion,
         description::{about_data, as_demonstration, run_info},
         error::NodeError,
-        peers::{
-            capacity::Capacity, departure::SwitchPolicy, joiners::Joiners, other_runs::OtherRuns,
-        },
+        peers::{capacity::Capacity, joiners::Joiners, other_runs::OtherRuns},
         persistence::Persistence,
         reporting::{Reporter, warning},
         sharing::Serving,
@@ -28,7 +29,7 @@ use crate::{
     },
     spec::{Run, Spec, checkpoint::checkpoints_len},
     store::Guard,
-    system::pool::Pool,
+    system::{activity::Working, pool::Pool},
     train::{random_starts::RandomStarts, schedule::Schedule},
 };
 
@@ -116,7 +117,7 @@ impl Node {
             Completion::new(run, random_starts, out.clone(), durability, blobs, gate, exits);
         let shell = Shell {
             completion,
-            other_runs: OtherRuns::new(spec.clone(), about, is_demonstration),
+            other_runs: OtherRuns::new(spec.clone(), about),
             reporter: Reporter::new(sink, spec.clone(), net.id(), name, warning),
             spec,
             out,
@@ -141,7 +142,9 @@ impl Node {
             started: Instant::now(),
             finished: false,
             siblings,
-            switch_policy: SwitchPolicy::default(),
+            fits: None,
+            own_state: watch::Sender::default(),
+            working: Some(Working::new()),
             departure: None,
         };
         Ok((node, restored))

@@ -4,10 +4,10 @@
 
 use std::time::Duration;
 
+use bytes::Bytes;
 use ffp2p_net::Handle;
 use ffp2p_proto::{BlobRef, Hash, NodeId, PieceLeases};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
-use tokio::time::timeout;
 
 use crate::{
     backbone::MAX_PIECE_BYTES,
@@ -17,9 +17,8 @@ use crate::{
 };
 
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(200);
-const POLL_TIMEOUT: Duration = Duration::from_secs(5);
 
-#[derive(Debug, Deserialize, Serialize)]
+#[derive(Clone, Debug, Deserialize, Serialize)]
 pub(super) struct OwnerState {
     /// `None` until the owner has read its files.
     pub(super) backbone: Option<BackboneId>,
@@ -71,8 +70,8 @@ pub(super) fn post(net: &Handle, state: &impl Serialize) {
     net.post(serde_json::to_vec(state).unwrap_or_default().into());
 }
 
-pub(super) async fn poll<T: DeserializeOwned>(net: &Handle, peer: NodeId) -> Option<T> {
-    serde_json::from_slice(&timeout(POLL_TIMEOUT, net.fetch_bulletin(peer)).await.ok()??).ok()
+pub(super) fn parse<T: DeserializeOwned>(bulletin: Option<Bytes>) -> Option<T> {
+    serde_json::from_slice(&bulletin?).ok()
 }
 
 #[cfg(test)]

@@ -14,16 +14,21 @@ use tokio::{
     time::{Instant, sleep},
 };
 
-use super::bulletins::{HelperState, OwnerState, POLL_INTERVAL, PieceResult, poll, post};
+use super::bulletins::{HelperState, OwnerState, POLL_INTERVAL, PieceResult, parse, post};
 use crate::{
     backbone::{Backbone, missing_networks},
     data::{BackboneId, counted},
-    events::{EventSink, notes::note},
-    node::{
-        description::preparation::Preparation, joining::network::defaults::on_any_port,
-        sharing::fetch_weights,
+    events::{
+        EventSink,
+        notes::{WaitNotes, note, remind_during},
     },
-    system::pool::Pool,
+    node::{
+        description::preparation::Preparation,
+        joining::network::defaults::on_any_port,
+        peers::bulletins::read_bulletin,
+        sharing::{Patience, fetch_weights},
+    },
+    system::{activity::Working, pool::Pool},
 };
 
 /// An owner that does not answer for this long is gone.
@@ -85,20 +90,20 @@ impl Pieces {
     }
 }
 
-/// Computes features for a run in preparation until it has them all.
+/// Computes features for a run in preparation until it has them all. Returns false if the connection was lost first.
 pub(crate) async fn help(
     network: &Config,
     preparation: &Preparation,
     pool: &Arc<Pool>,
     sink: &mut dyn EventSink,
-) {
+) -> bool {
     let owner = preparation.announcer;
     let run = preparation.as_helper();
     let network = Config { run: Some(run.clone()), visits: true, ..on_any_port(network) };
     let pieces = Arc::new(Pieces::default());
     let Ok((net, events)) = ffp2p_net::spawn(network.clone(), Arc::<Pieces>::clone(&pieces)).await
     else {
-        return;
+        return false;
     };
     let (sender, mut states) = watch::channel(None);
     let mut tasks = JoinSet::new();
@@ -106,14 +111,15 @@ pub(crate) async fn help(
     let following = follow(net.clone(), owner, sender);
     tasks.spawn(async {
         tokio::select! {
-            () = receiving => {}
-            () = following => {}
+            () = receiving => false,
+            has_ended = following => has_ended,
         }
     });
-    let offer = states.wait_for(Option::is_some).await.ok().and_then(|state| {
-        let state = state.as_ref()?;
-        Some((state.backbone.clone()?, state.is_compatible()))
-    });
+    let first_state = async { states.wait_for(Option::is_some).await.ok()?.clone() };
+    let offer = remind_during(first_state, format!("{preparation}; waiting for it"), sink)
+        .await
+        .and_then(|state| Some((state.backbone.clone()?, state.is_compatible())));
+    let mut is_unable = offer.is_some();
     match offer {
         None => {}
         Some((_, false)) => note(
@@ -121,9 +127,11 @@ pub(crate) async fn help(
             "this machine cannot help with the photos: it rounds differently, or needs a newer ffp2p",
         ),
         Some((id, true)) => {
-            fetch_weights(&run, &missing_networks(&id), &network).await;
+            fetch_weights(&run, &missing_networks(&id), &network, Patience::WhileOffered, sink)
+                .await;
             match Backbone::cached(&id) {
                 Ok(backbone) => {
+                    is_unable = false;
                     let worker = Arc::new(Worker { id, backbone, pool: Arc::clone(pool), pieces });
                     let photos = worker.run(&net, owner, states, sink).await;
                     note(
@@ -141,6 +149,7 @@ pub(crate) async fn help(
         }
     }
     net.shutdown().await;
+    is_unable || matches!(tasks.join_next().await, Some(Ok(true)))
 }
 
 /// Takes the pieces that arrive, until the owner leaves.
@@ -157,14 +166,14 @@ async fn receive(mut events: mpsc::Receiver<Event>, owner: NodeId, pieces: Arc<P
     }
 }
 
-/// Passes on the owner's states from the beginning of the work to its end.
-async fn follow(net: Handle, owner: NodeId, states: watch::Sender<Option<OwnerState>>) {
+/// Passes on the owner's states from the beginning of the work. Returns whether it saw the end.
+async fn follow(net: Handle, owner: NodeId, states: watch::Sender<Option<OwnerState>>) -> bool {
     let mut last_answer = Instant::now();
     while last_answer.elapsed() < SILENCE {
-        if let Some(state) = poll::<OwnerState>(&net, owner).await {
+        if let Some(state) = parse::<OwnerState>(read_bulletin(&net, owner).await) {
             last_answer = Instant::now();
             if state.has_ended {
-                return;
+                return true;
             }
             if state.backbone.is_some() {
                 states.send_replace(Some(state));
@@ -172,6 +181,7 @@ async fn follow(net: Handle, owner: NodeId, states: watch::Sender<Option<OwnerSt
         }
         sleep(POLL_INTERVAL).await;
     }
+    false
 }
 
 struct Worker {
@@ -192,6 +202,9 @@ impl Worker {
     ) -> usize {
         let mut computing = JoinSet::new();
         let mut photos = 0;
+        let mut has_begun = false;
+        let mut notes = WaitNotes::default();
+        let _working = Working::new();
         loop {
             let leased = states
                 .borrow_and_update()
@@ -203,12 +216,14 @@ impl Worker {
             if computing.is_empty()
                 && let Some((piece, pixels)) = self.pieces.begin(&leased)
             {
-                if photos == 0 {
-                    note(sink, "computing the features of some of its photos");
-                }
+                has_begun = true;
                 let worker = Arc::clone(&self);
                 computing.spawn_blocking(move || worker.compute(piece, &pixels));
             }
+            notes.update(
+                sink,
+                has_begun.then(|| "computing the features of some of its photos".to_owned()),
+            );
             tokio::select! {
                 changed = states.changed() => if changed.is_err() {
                     return photos;

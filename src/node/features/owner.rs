@@ -6,11 +6,18 @@ use bytes::Bytes;
 use ffp2p_net::{BlobSource, Event, Handle};
 use ffp2p_proto::{BlobRef, Hash, NodeId, PieceLeases};
 use parking_lot::Mutex;
-use tokio::{sync::mpsc, task::JoinSet, time::interval};
+use tokio::sync::mpsc;
 
-use super::bulletins::{HelperState, OwnerState, POLL_INTERVAL, poll, post};
+use super::bulletins::{HelperState, OwnerState, POLL_INTERVAL, parse, post};
 use crate::{
-    backbone::Team, data::counted, ff::Rounding, node::sharing::ServedWeights, text::thousands,
+    backbone::Team,
+    data::counted,
+    ff::Rounding,
+    node::{
+        peers::bulletins::{BulletinReader, News},
+        sharing::ServedWeights,
+    },
+    text::thousands,
 };
 
 /// Peers beyond this many are called by their ids.
@@ -25,7 +32,6 @@ pub(crate) struct PhotoOwner {
 
 #[derive(Debug, Default)]
 struct Peer {
-    is_polled: bool,
     /// The features that are on their way, by piece.
     fetching: BTreeMap<Hash, BlobRef>,
 }
@@ -53,26 +59,13 @@ impl PhotoOwner {
     /// Runs until the network ends.
     pub(crate) async fn serve(&self, net: &Handle, events: &mut mpsc::Receiver<Event>) {
         let mut peers = Peers::new();
-        let mut ticks = interval(POLL_INTERVAL);
-        let mut polls = JoinSet::new();
-        loop {
-            tokio::select! {
-                event = events.recv() => match event {
-                    Some(event) => self.on_event(&mut peers, event),
-                    None => return,
-                },
-                _ = ticks.tick() => {
-                    post(net, &self.state());
-                    for (&node, peer) in peers.iter_mut().filter(|(_, peer)| !peer.is_polled) {
-                        peer.is_polled = true;
-                        let net = net.clone();
-                        polls.spawn(async move { (node, poll(&net, node).await) });
-                    }
-                }
-                Some(Ok((node, state))) = polls.join_next() => {
-                    let Some(peer) = peers.get_mut(&node) else { continue };
-                    peer.is_polled = false;
-                    if let Some(state) = state {
+        let mut reader = BulletinReader::new(net.clone(), POLL_INTERVAL);
+        while let Some(news) = reader.next(events).await {
+            match news {
+                News::Event(event) => self.on_event(&mut peers, *event),
+                News::Round => post(net, &self.state()),
+                News::Bulletin(node, bytes) => {
+                    if let (Some(peer), Some(state)) = (peers.get_mut(&node), parse(bytes)) {
                         self.on_state(net, node, peer, &state);
                     }
                 }

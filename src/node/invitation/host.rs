@@ -15,14 +15,16 @@ use ffp2p_proto::{BlobRef, Hash, NodeId};
 use parking_lot::Mutex;
 use tokio::{
     sync::{mpsc, oneshot},
-    task::JoinSet,
-    time::{interval, sleep, timeout},
+    time::sleep,
 };
 
-use super::states::{HostState, MemberState, POLL_INTERVAL, POLL_TIMEOUT, contributor_id, encoded};
+use super::states::{HostState, MemberState, POLL_INTERVAL, contributor_id, encoded};
 use crate::node::{
-    JoinError, NodeError, description::invitation::announcement,
-    joining::network::runtime::runtime, sharing::ServedWeights,
+    JoinError, NodeError,
+    description::invitation::announcement,
+    joining::network::runtime::runtime,
+    peers::bulletins::{BulletinReader, News},
+    sharing::ServedWeights,
 };
 
 /// The least time between two fetches from one member.
@@ -52,7 +54,6 @@ struct Fetch {
 #[derive(Debug, Default)]
 struct Peer {
     name: String,
-    is_polled: bool,
     member: Option<ConnectedMember>,
     last_fetch: Option<Fetch>,
     is_fetching: bool,
@@ -162,28 +163,19 @@ async fn serve(
     peers: &Mutex<Peers>,
     mut stopped: oneshot::Receiver<()>,
 ) {
-    let mut ticks = interval(POLL_INTERVAL);
-    let mut polls = JoinSet::new();
+    let mut reader = BulletinReader::new(net.clone(), POLL_INTERVAL);
     let mut greeted = Vec::new();
-    loop {
-        tokio::select! {
-            _ = &mut stopped => break,
-            event = events.recv() => match event {
-                Some(event) => on_event(&mut peers.lock(), &mut greeted, event),
-                None => break,
-            },
-            _ = ticks.tick() => {
-                for (&node, peer) in peers.lock().iter_mut().filter(|(_, peer)| !peer.is_polled) {
-                    peer.is_polled = true;
-                    let net = net.clone();
-                    polls.spawn(async move {
-                        (node, timeout(POLL_TIMEOUT, net.fetch_bulletin(node)).await.ok().flatten())
-                    });
-                }
-            }
-            Some(Ok((node, bytes))) = polls.join_next() => {
+    while let Some(news) = tokio::select! {
+        _ = &mut stopped => None,
+        news = reader.next(&mut events) => news,
+    } {
+        match news {
+            News::Event(event) => on_event(&mut peers.lock(), &mut greeted, *event),
+            News::Round => {}
+            News::Bulletin(node, bytes) => {
                 let state = bytes.and_then(|bytes| MemberState::read(&bytes));
-                let wanted = peers.lock().get_mut(&node).and_then(|peer| peer.on_state(node, state));
+                let wanted =
+                    peers.lock().get_mut(&node).and_then(|peer| peer.on_state(node, state));
                 if let Some(upload) = wanted {
                     net.fetch(upload, node);
                 }
@@ -242,7 +234,6 @@ impl Peer {
 
     /// Returns the upload to fetch, if there is a new one and its turn has come.
     fn on_state(&mut self, node: NodeId, state: Option<MemberState>) -> Option<BlobRef> {
-        self.is_polled = false;
         let MemberState { certificate, tag, has_photos, delivery: upload, answered } = state?;
         let id = contributor_id(MachineId::of_node(node, &certificate)?, tag);
         // One connection is one contributor.

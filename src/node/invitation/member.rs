@@ -19,12 +19,15 @@ use tokio::{
 
 use super::{
     photos::{Photos, RESCAN, UploadSource},
-    states::{HostState, MemberState, POLL_INTERVAL, POLL_TIMEOUT, Round, contributor_id, encoded},
+    states::{HostState, MemberState, POLL_INTERVAL, Round, contributor_id, encoded},
 };
 use crate::{
     backbone::missing_networks,
     data::{counted, listed_names},
-    events::{EventSink, notes::note},
+    events::{
+        EventSink,
+        notes::{WaitNotes, note},
+    },
     node::{
         JoinError, NodeError,
         description::invitation::Invitation,
@@ -35,7 +38,8 @@ use crate::{
             network::defaults::{as_visitor, on_any_port},
             search::await_run,
         },
-        sharing::fetch_weights,
+        peers::bulletins::read_bulletin,
+        sharing::{Patience, fetch_weights},
     },
     spec::Run,
     text::shown,
@@ -116,7 +120,7 @@ pub(crate) struct Member {
 async fn poll_host(net: Handle, host: NodeId, view: watch::Sender<HostView>) {
     let mut last_answer = Instant::now();
     while !view.borrow().has_ended {
-        let bytes = timeout(POLL_TIMEOUT, net.fetch_bulletin(host)).await.ok().flatten();
+        let bytes = read_bulletin(&net, host).await;
         let mut next = view.borrow().clone();
         match bytes.and_then(|bytes| HostState::read(&bytes)) {
             Some(state) => {
@@ -200,6 +204,8 @@ impl Member {
         sink: &mut dyn EventSink,
     ) -> Result<Option<Invited>, JoinError> {
         self.net.post(encoded(&self.state));
+        let waiting = format!("waiting until {} trains", self.invitation.host_name);
+        let mut notes = WaitNotes::after_note(&waiting);
         loop {
             let host = self.host.borrow_and_update().clone();
             let round = host.round().filter(|round| self.trained.as_ref() == Some(&round.key));
@@ -224,6 +230,7 @@ impl Member {
                     note_if_new(sink, &mut self.last_notes.photos, text);
                 }
             }
+            notes.update(sink, Some(waiting.clone()));
             // The files are looked at even if the host has no news.
             drop(timeout(RESCAN, self.host.changed()).await);
         }
@@ -248,13 +255,13 @@ impl Member {
         }
         let Invitation { name, host_name, .. } = self.invitation.clone();
         let minutes = RESTART_TIMEOUT.as_secs() / 60;
-        note(
-            sink,
-            format!("{host_name} has gone; waiting up to {minutes} minutes for it to come back"),
-        );
+        let waiting =
+            format!("{host_name} has gone; waiting up to {minutes} minutes for it to come back");
+        let mut notes = WaitNotes::default();
         let visitor = on_any_port(&as_visitor(self.network.clone()));
         let began = Instant::now();
         while began.elapsed() < RESTART_TIMEOUT {
+            notes.update(sink, Some(waiting.clone()));
             let mut found = discover_runs(&visitor).await?.invitations.into_iter();
             if let Some(again) =
                 found.find(|found| found.name == name && found.host_name == host_name)
@@ -338,7 +345,8 @@ impl Member {
         if !missing.is_empty() {
             note(sink, format!("asking {} for the pretrained network", self.invitation.host_name));
             // What the host lacks is looked for elsewhere below.
-            fetch_weights(&self.invitation.as_member(), &missing, &visitor).await;
+            fetch_weights(&self.invitation.as_member(), &missing, &visitor, Patience::Short, sink)
+                .await;
         }
         let supply = Supply::on(&visitor, self.may_download);
         match with_backbone(supply, sink, |sink| photos.upload(host_state, sink)) {

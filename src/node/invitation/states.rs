@@ -12,7 +12,6 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use crate::{backbone::feature_upload::MAX_UPLOAD_BYTES, data::BackboneId, project::RoomScores};
 
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(600);
-pub(super) const POLL_TIMEOUT: Duration = Duration::from_secs(5);
 pub(crate) const MAX_ADDRESSES: usize = 4;
 const MAX_CLASSES: usize = 256;
 const MAX_TEXT: usize = 1024;

@@ -26,7 +26,7 @@ use crate::{
     node::{
         JoinError,
         description::{aim, run_info},
-        sharing::fetch_model,
+        sharing::{Patience, fetch_model},
     },
     spec::{Run, Spec},
     text::megabytes,
@@ -149,7 +149,7 @@ fn get(id: &BackboneId, supply: Supply<'_>, sink: &mut dyn EventSink) -> Result<
         let from_peers = || {
             // The caller may be inside a runtime already.
             let file = std::thread::scope(|scope| {
-                scope.spawn(|| from_peers(&network, supply, &mut runs)).join().ok()
+                scope.spawn(|| from_peers(&network, supply, &mut runs, sink)).join().ok()
             })??;
             note(
                 sink,
@@ -174,6 +174,7 @@ fn from_peers(
     id: &BackboneId,
     supply: Supply<'_>,
     runs: &mut Option<Vec<FoundRun>>,
+    sink: &mut dyn EventSink,
 ) -> Option<Bytes> {
     let mut network = supply.network.cloned().or_else(supply.usual_network)?;
     let has_it = |spec: &Spec| {
@@ -188,7 +189,7 @@ fn from_peers(
         for (run, spec) in runs.filter(|(_, spec)| has_it(spec)).take(MAX_RUNS) {
             aim(&mut network, run);
             let run = run_info(spec, &network, None, None);
-            if let Ok(file) = fetch_model(run, blob_of(id), network.clone()).await {
+            if let Ok(file) = fetch_model(run, blob_of(id), &network, Patience::Short, sink).await {
                 return Some(file);
             }
         }

@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use ffp2p_net::{About, AboutData, SurveyError};
+use ffp2p_net::{About, AboutData, Found, SurveyError};
 use ffp2p_proto::{Hash, Role};
 use futures::future::join_all;
 
@@ -26,7 +26,7 @@ use crate::{
 };
 
 /// For commands that can continue without a run.
-pub(super) const LISTEN_TIME: Duration = Duration::from_secs(3);
+pub(crate) const LISTEN_TIME: Duration = Duration::from_secs(3);
 
 const MAX_DETAILED: usize = 16;
 
@@ -44,6 +44,14 @@ pub struct FoundRun {
     pub(crate) spec: Result<Spec, String>,
     pub(crate) about: Option<About>,
     pub(crate) summary: Summary,
+    pub(crate) ages: MemberAges,
+}
+
+/// How long the members that have answered have been in a run.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct MemberAges {
+    pub(crate) oldest: Duration,
+    pub(crate) newest: Duration,
 }
 
 #[derive(Debug, Default)]
@@ -54,6 +62,8 @@ pub(crate) struct Discovery {
     /// Runs that are about to start.
     pub(crate) preparing: Vec<Preparation>,
     pub(crate) invitations: Vec<Invitation>,
+    /// Whether a machine answered that only fetches or watches a run.
+    pub(crate) has_visitors: bool,
 }
 
 /// Searches for `wait`, but only for `further` after the first run is found.
@@ -62,52 +72,41 @@ pub(super) async fn survey(
     wait: Duration,
     further: Duration,
 ) -> Result<Discovery, SurveyError> {
-    let mut found = ffp2p_net::survey(network.clone(), wait, further).await?;
-    let invitations = found.runs.iter().filter_map(Invitation::of).collect();
-    found.runs.retain(|announced| !is_invitation(announced.run));
-    let mut preparing: Vec<Preparation> = Vec::new();
-    found.runs.retain(|announced| {
-        let Some(new) = Preparation::of(
-            announced.run,
-            announced.peer,
-            &announced.spec,
-            announced.about.as_ref(),
-        ) else {
-            return true;
-        };
-        let is_helper = announced.spec.is_empty();
-        // Machines that type the same command prepare the same run.
-        if !is_helper && preparing.iter().all(|old| old.name != new.name) {
-            preparing.push(new);
+    let found = ffp2p_net::survey(network.clone(), wait, further).await?;
+    Ok(Discovery {
+        locked: found.locked,
+        ..Discovery::from_answers(found.runs, network.secret.is_some())
+    })
+}
+
+impl Discovery {
+    /// Several answers may be about one run.
+    pub(crate) fn from_answers(mut answers: Vec<Found>, is_locked: bool) -> Self {
+        let invitations = answers.iter().filter_map(Invitation::of).collect();
+        let mut all = Self { invitations, ..Self::default() };
+        answers.retain(|found| !is_invitation(found.run));
+        answers.sort_by_key(|found| (found.run, found.spec.clone()));
+        for same in answers.chunk_by(|one, next| (one.run, &one.spec) == (next.run, &next.spec)) {
+            let Found { run, peer, spec, about } = &same[0];
+            if let Some(new) = Preparation::of(*run, *peer, spec, about.as_ref()) {
+                let is_helper = spec.is_empty();
+                all.has_visitors |= is_helper;
+                // Machines that type the same command prepare the same run.
+                if !is_helper && all.preparing.iter().all(|old| old.name != new.name) {
+                    all.preparing.push(new);
+                }
+            } else if let Some(run) = FoundRun::from_answers(same, is_locked) {
+                all.runs.push(run);
+            } else {
+                all.has_visitors = true;
+            }
         }
-        false
-    });
-    preparing.retain(|new| {
-        let mut names =
-            found.runs.iter().filter_map(|announced| announced.about.as_ref()?.run.as_ref());
-        names.all(|name| Some(name) != new.name.as_ref())
-    });
-    let run = |found: ffp2p_net::Found| {
-        let spec = Spec::from_canonical(&found.spec).map_err(|error| error.to_string());
-        let spec = spec.and_then(|spec| match description::is_id_of(found.run, &spec) {
-            true => Ok(spec),
-            false => Err(format!("peer {} gave a spec of another run", found.peer)),
+        all.preparing.retain(|new| {
+            let mut training = all.runs.iter().filter(|run| run.is_unfinished());
+            new.name.is_none() || training.all(|run| run.name() != new.name)
         });
-        let mut summary = Summary::default();
-        if let Some(about) = &found.about {
-            summary.name.clone_from(&about.run);
-            summary.add_machine(&about.node);
-        }
-        FoundRun {
-            id: found.run,
-            spec,
-            about: found.about,
-            summary,
-            is_locked: network.secret.is_some(),
-        }
-    };
-    let runs = found.runs.into_iter().map(run).collect();
-    Ok(Discovery { runs, locked: found.locked, preparing, invitations })
+        all
+    }
 }
 
 /// Listens for a few seconds. Finding no run is not an error.
@@ -132,6 +131,53 @@ pub(crate) fn join_flags(settings: &[Setting]) -> String {
 }
 
 impl FoundRun {
+    /// `None` if only visitors have answered. They know nothing of the run's progress, and cannot hand it over.
+    fn from_answers(answers: &[Found], is_locked: bool) -> Option<Self> {
+        let members = answers
+            .iter()
+            .filter(|found| found.about.as_ref().is_none_or(|about| about.data.is_some()));
+        let furthest = members
+            .clone()
+            .max_by_key(|found| found.about.as_ref().map(|about| about.progress.permille))?;
+        let spec = Spec::from_canonical(&furthest.spec).map_err(|error| error.to_string());
+        let spec = spec.and_then(|spec| match description::is_id_of(furthest.run, &spec) {
+            true => Ok(spec),
+            false => Err(format!("peer {} gave a spec of another run", furthest.peer)),
+        });
+        let descriptions = members.filter_map(|found| found.about.as_ref());
+        let mut summary = Summary::default();
+        for about in descriptions.clone() {
+            summary.name = summary.name.or_else(|| about.run.clone());
+            summary.add_machine(&about.node);
+        }
+        let ages =
+            descriptions.map(|about| Duration::from_secs(about.age_seconds.min(u32::MAX.into())));
+        let ages = MemberAges {
+            oldest: ages.clone().max().unwrap_or_default(),
+            newest: ages.min().unwrap_or_default(),
+        };
+        Some(Self {
+            is_locked,
+            id: furthest.run,
+            spec,
+            about: furthest.about.clone(),
+            summary,
+            ages,
+        })
+    }
+
+    /// The memory that its data set takes, by its peer's word. Photos for tuning stay on disk.
+    pub(crate) fn data_bytes(&self) -> u64 {
+        let (train, test) = self.data().and_then(|data| data.samples).unwrap_or_default();
+        let forms = self
+            .spec
+            .iter()
+            .map(|spec| &spec.form)
+            .filter(|form| !form.conventions.is_fine_tuning());
+        let sample: usize = forms.map(|form| form.channels * form.height * form.width).sum();
+        (u64::from(train) + u64::from(test)).saturating_mul(sample as u64)
+    }
+
     /// Completes the summary as an onlooker of the run.
     async fn observe(&mut self, mut network: ffp2p_net::Config) -> Result<(), JoinError> {
         description::aim(&mut network, self.id);
@@ -189,14 +235,11 @@ impl FoundRun {
         self.about.as_ref().is_some_and(|about| about.progress.permille < 1000)
     }
 
-    /// Whether the run has room and needs no private data.
-    pub(crate) fn is_joinable(&self) -> bool {
-        !self.is_full() && self.spec.as_ref().is_ok_and(|spec| !spec.data.starts_with(PRIVATE))
-    }
-
-    pub(crate) fn needs_help(&self) -> bool {
-        let is_trainable = self.spec.as_ref().is_ok_and(Spec::is_trainable_here);
-        self.is_unfinished() && self.is_joinable() && is_trainable
+    /// Whether the run has room, needs no private data, and can be trained here.
+    pub(crate) fn takes_helpers(&self) -> bool {
+        let is_trainable =
+            |spec: &Spec| !spec.data.starts_with(PRIVATE) && spec.is_trainable_here();
+        !self.is_full() && self.spec.as_ref().is_ok_and(is_trainable)
     }
 
     /// The likely values of its `--test-share`, from its numbers of samples.

@@ -9,6 +9,7 @@ use crate::{
     model::ModelError,
     node::error::NodeError,
     store::{StoreError, kept::KeptError},
+    text::megabytes,
     train::config::{InputError, SpecArgsError},
 };
 
@@ -76,6 +77,19 @@ pub enum JoinError {
     /// The system gave no threads for the network.
     #[error("no async runtime: {0}")]
     Runtime(#[source] io::Error),
+    /// The run does not fit the memory that this process may use.
+    #[error(
+        "the run needs about {} of memory, and this machine has {} for it; raise the limit, or use smaller --layers",
+        megabytes(*needed),
+        megabytes(*room)
+    )]
+    #[non_exhaustive]
+    NoMemory {
+        /// An estimate, in bytes.
+        needed: u64,
+        /// The bytes that are left.
+        room: u64,
+    },
 }
 
 const OTHER_SECRET: &str = "has another secret than the one that was given, or none";

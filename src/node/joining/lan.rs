@@ -18,7 +18,7 @@ use super::{
         defaults::{as_visitor, machine_identity, on_any_port},
         rendezvous::usual_folder,
     },
-    search::{Joinable, await_joinable, await_run},
+    search::{Joinable, await_run, find_joinable},
 };
 use crate::{
     events::{
@@ -163,7 +163,7 @@ impl Lan {
         mut sink: impl EventSink + 'static,
     ) -> Result<Node, JoinError> {
         let mut visitor = as_visitor(self.network.clone());
-        let found = await_joinable(&mut visitor, self.run.as_deref(), None, &mut sink).await?;
+        let found = find_joinable(&mut visitor, self.run.as_deref()).await?;
         let Joinable::Invitation(invitation) = found else {
             return Err(JoinError::NoRun(
                 "there is a run, but no invitation; its host presses Invite others".into(),
@@ -199,7 +199,14 @@ impl Lan {
         if let Some(text) = exposure_note(&run.spec, &self.network) {
             note(&mut sink, text);
         }
-        self.node(run, self.run.clone(), Some(given), self.network.clone(), sink).await
+        self.node(
+            run,
+            self.run.clone().or_else(|| given.run_name()),
+            Some(given),
+            self.network.clone(),
+            sink,
+        )
+        .await
     }
 
     /// Waits for the end of the run, and fetches its model from any peer. This machine does no work for it.
@@ -224,8 +231,8 @@ impl Lan {
         mut sink: impl EventSink,
     ) -> Result<Model, JoinError> {
         let mut visitor = as_visitor(self.network.clone());
-        let found = await_run(&mut visitor, self.run.as_deref(), &mut sink).await?;
-        from_lan(found.spec()?, visitor, if_unfinished, &mut sink).await
+        let mut found = await_run(&mut visitor, self.run.as_deref(), &mut sink).await?;
+        from_lan(&mut found, visitor, if_unfinished, &mut sink).await
     }
 
     async fn node(

@@ -10,7 +10,7 @@ use super::{
 };
 use crate::{
     backbone::missing_networks,
-    cache::{Cache, models::kept_model},
+    cache::SharingError,
     data::{Data, PRIVATE, Reading, Source},
     events::{
         EventSink,
@@ -20,7 +20,8 @@ use crate::{
     node::{
         JoinError, NodeError,
         description::{aim, run_info},
-        sharing::{Wanted, fetch, fetch_model, fetch_weights},
+        lifecycle::memory::check_memory,
+        sharing::{Patience, fetch_model, fetch_set, fetch_weights},
     },
     spec::{Run, StartName},
     store::KeptRun,
@@ -46,6 +47,9 @@ pub(crate) async fn load_run(
         return Err(NodeError::Full.into());
     }
     let spec = found.spec()?.clone();
+    check_memory(&spec, found.data_bytes())?;
+    // A run that was found only on disk has no peers to wait for.
+    let patience = if kept.is_none() { Patience::WhileOffered } else { Patience::Short };
     if kept.is_none() {
         aim(network, found.id);
     }
@@ -61,13 +65,15 @@ pub(crate) async fn load_run(
         );
     }
     // Without the quick model, this machine could end without the run's result.
-    fetch_baseline(&spec, network).await?;
+    fetch_baseline(&spec, network, patience, sink).await?;
     if let Some(frozen) = spec.frozen_weights() {
         if kept.is_none() {
             fetch_weights(
                 &run_info(&spec, network, None, None),
                 &missing_networks(frozen),
                 network,
+                patience,
+                sink,
             )
             .await;
         }
@@ -76,7 +82,7 @@ pub(crate) async fn load_run(
     let data = load_data(&found, given, kept, network, may_download, sink).await?;
     let run = Run::of(spec, data)
         .map_err(|error| JoinError::Input(format!("run {}: {error}", found.label())))?;
-    with_start_model(run, given.init.as_deref(), network).await
+    with_start_model(run, given.init.as_deref(), network, patience, sink).await
 }
 
 /// Reads, generates or fetches a run's data set.
@@ -127,10 +133,7 @@ async fn load_data(
     if let Some(source) = Source::of_id(&spec.data) {
         return Ok(source.open()?);
     }
-    let cache = Cache::of_user()?;
-    let run = run_info(spec, network, None, None);
-    let network = network.clone();
-    Ok(fetch(Wanted { run, id: &spec.data, network, cache: &cache }, sink).await?)
+    Ok(fetch_set(&spec.data, run_info(spec, network, None, None), network, sink).await?)
 }
 
 /// Takes the starting model from the named file, the cache or a peer.
@@ -138,17 +141,17 @@ async fn with_start_model(
     run: Run,
     named: Option<&Path>,
     network: &ffp2p_net::Config,
+    patience: Patience,
+    sink: &mut dyn EventSink,
 ) -> Result<Run, JoinError> {
     let blob = run.spec.start.as_ref().and_then(StartName::blob);
     let Some(blob) = blob.filter(|_| named.is_none()) else {
         return Ok(with_local_start_model(run, named)?);
     };
-    let file = match kept_model(blob) {
-        Some(file) => file,
-        None => {
-            let info = run_info(&run.spec, network, None, None);
-            fetch_model(info, blob, network.clone()).await?
-        }
-    };
+    let info = run_info(&run.spec, network, None, None);
+    let file = match fetch_model(info, blob, network, patience, sink).await {
+        Err(SharingError::GivenUp) => Err(SharingError::NoModel(blob.hash.short())),
+        fetched => fetched,
+    }?;
     Ok(begin_with(run, Path::new("the model that the run begins with"), file)?)
 }

@@ -5,6 +5,7 @@
 pub(crate) mod backbone;
 pub(crate) mod discovery;
 mod error;
+pub(crate) mod export_choice;
 pub(crate) mod federated_tables;
 pub(crate) mod lan;
 pub(crate) mod loading;

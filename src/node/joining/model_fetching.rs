@@ -2,15 +2,22 @@
 
 use std::time::Duration;
 
-use ffp2p_net::BlobSource;
+use ffp2p_net::{BlobSource, RunRequests};
 use ffp2p_proto::{Checkpoint, Role, ShardId, Snapshot};
 
-use super::observer::Observer;
+use super::{discovery::FoundRun, observer::Observer};
 use crate::{
     backbone::missing_networks,
-    events::{EventSink, notes::note},
-    model::Model,
-    node::{JoinError, description::run_info, sharing::fetch_weights},
+    events::{
+        EventSink,
+        notes::{WaitNotes, note},
+    },
+    model::{Model, eval_event},
+    node::{
+        JoinError,
+        description::run_info,
+        sharing::{Patience, fetch_weights},
+    },
     spec::Spec,
     store::kept::assembly::unfinished_message,
     text::thousands,
@@ -31,6 +38,8 @@ const NEXT_STEP_TIMEOUT: Duration = Duration::from_secs(2);
 const GONE: &str = "no node delivered its checkpoints before discarding them. Export on a machine that \
     trains, or run `ffp2p pause` on those machines first; --wait waits for the end";
 
+const STOPPED: &str = "the command that started it resumes it, and `ffp2p export --now` on one of its machines takes it as it is";
+
 /// What to do about a run that is not complete.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum IfUnfinished {
@@ -40,21 +49,46 @@ pub(crate) enum IfUnfinished {
     TakeLatest,
 }
 
-/// Joins as an observer until every shard's last checkpoint is here.
+/// Joins as an observer until every shard's last checkpoint is here. The run's summary gets its accuracy.
 pub(crate) async fn from_lan(
-    spec: &Spec,
+    run: &mut FoundRun,
     network: ffp2p_net::Config,
     if_unfinished: IfUnfinished,
     sink: &mut dyn EventSink,
 ) -> Result<Model, JoinError> {
+    let spec = &run.spec()?.clone();
     note(sink, format!("found run {}", spec.run_id().short()));
-    fetch_baseline(spec, &network).await?;
+    fetch_baseline(spec, &network, Patience::WhileOffered, sink).await?;
     let mut observer = Observer::join(spec, Role::Observer, network).await?;
     let takes_latest = if_unfinished == IfUnfinished::TakeLatest;
-    let wait = if_unfinished == IfUnfinished::Wait;
+    let mut wait = if_unfinished == IfUnfinished::Wait;
+    let requests = RunRequests::default();
+    requests.pin(run.id);
+    observer.net().share_requests(requests.clone());
+    let mut notes = WaitNotes::default();
     let model = loop {
         if let Some(complete) = observer.step().await? {
             break final_model(&observer, spec, &complete);
+        }
+        // A download that has begun outlasts a gap.
+        wait |= observer.report_downloads(sink);
+        if observer.elapsed() > ANNOUNCE_TIMEOUT {
+            let roles: Vec<Role> = observer.snapshot().peers.iter().map(|peer| peer.role).collect();
+            let label = run.label();
+            let message = if roles.contains(&Role::Worker) {
+                format!("waiting for the model of run {label}")
+            } else if roles.contains(&Role::Paused) {
+                format!(
+                    "nobody is training run {label}, because its machines are paused; waiting for them"
+                )
+            } else if requests.is_stopped(run.id) {
+                break Err(JoinError::Unfinished(format!("run {label} was stopped; {STOPPED}")));
+            } else {
+                format!(
+                    "nobody is training run {label}, because its machines are gone; waiting for one to return"
+                )
+            };
+            notes.update(sink, wait.then_some(message));
         }
         let is_tuning = spec.baseline().is_some() && missing(spec, &observer.snapshot()).is_some();
         if takes_latest && is_tuning && observer.elapsed() > ANNOUNCE_TIMEOUT {
@@ -73,6 +107,7 @@ pub(crate) async fn from_lan(
             break Err(JoinError::Unfinished(missing));
         }
     };
+    observer.snapshot().scores.iter().for_each(|score| run.summary.apply(&eval_event(spec, score)));
     observer.leave().await;
     model
 }
@@ -81,10 +116,18 @@ pub(crate) async fn from_lan(
 pub(super) async fn fetch_baseline(
     spec: &Spec,
     network: &ffp2p_net::Config,
+    patience: Patience,
+    sink: &mut dyn EventSink,
 ) -> Result<(), JoinError> {
     let Some(baseline) = spec.baseline() else { return Ok(()) };
-    fetch_weights(&run_info(spec, network, None, None), &missing_networks(&baseline.file), network)
-        .await;
+    fetch_weights(
+        &run_info(spec, network, None, None),
+        &missing_networks(&baseline.file),
+        network,
+        patience,
+        sink,
+    )
+    .await;
     Ok(Model::baseline_of(spec).map(drop)?)
 }
 

@@ -6,12 +6,18 @@ use bytes::Bytes;
 use ffp2p_net::{About, BlobSource, Contribution, Event, Handle, Traffic};
 use ffp2p_proto::{
     Checkpoint, Config, Hash, Input, Message, NodeId, Notice, Output, Role, ShardId, Snapshot,
-    State, Time,
+    State, Time, transfer::PIECE,
 };
 use tokio::{sync::mpsc, task::JoinSet, time::Instant};
 
 use crate::{
-    node::{BlobStore, JoinError, Names, NodeError, description::run_info, input_of},
+    events::EventSink,
+    node::{
+        BlobStore, JoinError, Names, NodeError,
+        description::run_info,
+        input_of,
+        sharing::{Downloads, Visit},
+    },
     spec::Spec,
 };
 
@@ -39,6 +45,7 @@ pub(crate) struct Observer {
     contributions: BTreeMap<NodeId, Contribution>,
     /// The final checkpoints, until [`Self::step`] returns them.
     complete: Option<Vec<Checkpoint>>,
+    downloads: Downloads,
 }
 
 impl Observer {
@@ -62,6 +69,7 @@ impl Observer {
             role,
             state: State::with_plan(net.id(), role, spec.run_plan(), config, Time(0)),
             names: Names::new(net.id(), name),
+            downloads: Downloads::new(Visit::from_member(net.clone(), run)),
             net,
             events,
             store,
@@ -111,6 +119,7 @@ impl Observer {
                 self.contributions.extend(contribution.map(|contribution| (peer, contribution)));
                 None
             }
+            Some(event) = self.downloads.next() => self.receive(event),
             () = tokio::time::sleep_until(wakeup) => Some(Input::Wakeup),
         };
         let now = Time(self.elapsed().as_millis() as u64);
@@ -149,6 +158,7 @@ impl Observer {
             match output {
                 Output::Broadcast(message) => self.net.broadcast(message),
                 Output::Send { to, message } => self.net.send(to, message),
+                Output::Fetch { blob, from } if blob.size > PIECE => self.downloads.add(blob, from),
                 Output::Fetch { blob, from } => self.net.fetch(blob, from),
                 Output::Drop(hash) => self.store.remove(hash),
                 Output::Notify(Notice::Complete(checkpoints)) => self.complete = Some(checkpoints),
@@ -191,6 +201,15 @@ impl Observer {
             .await?;
         }
         Ok((found.len() == count).then_some(found))
+    }
+
+    /// Returns whether bytes of the model have arrived since the last call.
+    pub(crate) fn report_downloads(&mut self, sink: &mut dyn EventSink) -> bool {
+        self.downloads.report(sink)
+    }
+
+    pub(crate) fn net(&self) -> &Handle {
+        &self.net
     }
 
     pub(crate) fn elapsed(&self) -> Duration {

@@ -2,27 +2,24 @@
 //!
 //! Rule: a demonstration is meant only if there is nothing else.
 
-use std::{
-    sync::Arc,
-    time::{Duration, Instant},
-};
+use std::time::Duration;
 
 use ffp2p_net::{Config, SurveyError};
+use ffp2p_proto::phases::Lifecycle;
 
-use super::{
-    discovery::{Discovery, FoundRun, LISTEN_TIME, discover_runs, survey},
-    network::defaults::on_any_port,
-};
+use super::discovery::{Discovery, FoundRun, LISTEN_TIME, survey};
 use crate::{
-    events::{EventSink, notes::note},
+    events::EventSink,
     node::{
         JoinError, NodeError,
         description::{aim, invitation::Invitation, preparation::Preparation},
-        features::help,
-        wait_for_end,
+        lifecycle::follower::Follower,
     },
-    store::kept::{KeptError, choice::choose_run},
-    system::{naming::run_name, pool::Pool},
+    store::kept::{
+        KeptError,
+        choice::{choose_run, is_meant},
+    },
+    system::naming::run_name,
 };
 
 /// The wait for more runs after the first. It exceeds the longest delay before a peer dials.
@@ -31,14 +28,8 @@ const GRACE_PERIOD: Duration = Duration::from_millis(1_500);
 /// For commands that fail without a run.
 const SEARCH_TIMEOUT: Duration = Duration::from_secs(6);
 
-/// The longest wait for announced runs. One core computes the features of the largest set sooner.
-const MAX_WAIT: Duration = Duration::from_secs(24 * 3600);
-
-/// The pause between searches while a demonstration is being followed.
-const POLL_INTERVAL: Duration = Duration::from_secs(5);
-
-const NO_HOST: &str =
-    "machines of an invitation answer, but not its host; ask for a new invitation";
+const NO_HOST: &str = "nobody is training: machines answer, but only such as wait for a run or for the host of an \
+                       invitation; start that again";
 
 impl Discovery {
     /// Leaves out demonstrations if somebody has asked for a run, and an unnamed preparation if a run is
@@ -53,7 +44,7 @@ impl Discovery {
     }
 
     /// The preparation whose end decides which run is meant.
-    fn awaited(&self, asked: Option<&str>) -> Result<Option<&Preparation>, JoinError> {
+    pub(crate) fn awaited(&self, asked: Option<&str>) -> Result<Option<&Preparation>, JoinError> {
         if asked.is_some() {
             return Ok(self
                 .preparing
@@ -91,60 +82,58 @@ impl Discovery {
         }
     }
 
-    fn for_choice(self, asked: Option<&str>) -> Self {
+    /// Adds what only another search has found.
+    pub(super) fn add(&mut self, mut other: Self) {
+        other.runs.retain(|new| self.runs.iter().all(|known| known.id != new.id));
+        self.runs.append(&mut other.runs);
+        if self.preparing.is_empty() {
+            self.preparing = other.preparing;
+        }
+    }
+
+    /// The error if none of these runs is meant.
+    pub(super) fn no_run(&self, asked: Option<&str>) -> JoinError {
+        let known: Vec<String> = self.runs.iter().map(FoundRun::label).collect();
+        JoinError::NoRun(match (self.invitations.first().filter(|_| known.is_empty()), asked) {
+            (Some(invitation), _) => {
+                format!("no run is trained here now; there is only {invitation}")
+            }
+            (None, Some(asked)) => format!("no run is {asked}; there are: {}", known.join(", ")),
+            (None, None) => "no run was found".to_owned(),
+        })
+    }
+
+    /// Leaves out the complete runs among those that are meant if another has work, and else all but the newest.
+    pub(crate) fn prefer_work(&mut self, asked: Option<&str>) {
+        let is_meant =
+            |run: &FoundRun| is_meant(&run.run_id().to_string(), run.name().as_deref(), asked);
+        let meant = self.runs.iter().filter(|run| is_meant(run));
+        let best =
+            meant.min_by_key(|run| (!run.is_unfinished(), run.ages.oldest)).map(|run| run.id);
+        self.runs.retain(|run| !is_meant(run) || run.is_unfinished() || Some(run.id) == best);
+    }
+
+    /// If several hosts run `up` with equal settings, leaves only this host's run, unless another is named.
+    pub(super) fn prefer_own(&mut self, network: &Config, asked: Option<&str>) {
+        let name = Some(run_name(&network.machine));
+        let own = self.runs.iter().find(|run| run.name() == name).map(FoundRun::run_id);
+        self.runs.retain(|run| {
+            let is_named = asked.is_some() && run.name().as_deref() == asked;
+            Some(run.run_id()) != own || run.name() == name || is_named
+        });
+    }
+
+    pub(crate) fn for_choice(self, asked: Option<&str>) -> Self {
         if asked.is_some() { self } else { self.asked_for() }
     }
 }
 
-/// Waits for the run that `discovery` announces, if any, and returns what is there afterwards. With a `pool`, this
-/// machine helps with the run's features meanwhile.
-pub(crate) async fn await_preparations(
-    network: &Config,
-    mut discovery: Discovery,
-    asked: Option<&str>,
-    pool: Option<&Arc<Pool>>,
-    sink: &mut dyn EventSink,
-) -> Result<Discovery, JoinError> {
-    let began = Instant::now();
-    let mut last_note = None;
-    loop {
-        discovery = discovery.for_choice(asked);
-        let left = MAX_WAIT.checked_sub(began.elapsed());
-        let (Some(awaited), Some(left)) = (discovery.awaited(asked)?, left) else { break };
-        let text = awaited.to_string();
-        if last_note.as_ref() != Some(&text) {
-            note(sink, format!("{text}; waiting for it"));
-        }
-        last_note = Some(text);
-        match pool.filter(|_| awaited.shares_photos()) {
-            Some(pool) => help_until_end(network, awaited, pool, sink).await?,
-            None => wait_for_end(network, awaited, left).await.map_err(NodeError::from)?,
-        }
-        discovery = search(network).await.unwrap_or_default();
-    }
-    if last_note.is_some() && discovery.runs.iter().all(FoundRun::is_demonstration) {
-        note(sink, "that machine has stopped before its run began");
-    }
-    Ok(discovery)
-}
-
-/// Helps with the features of a run in preparation, and returns when that run has started or was given up.
-pub(crate) async fn help_until_end(
-    network: &Config,
-    preparation: &Preparation,
-    pool: &Arc<Pool>,
-    sink: &mut dyn EventSink,
-) -> Result<(), JoinError> {
-    let helping = tokio::time::timeout(MAX_WAIT, help(network, preparation, pool, sink));
-    let (_, ended) = tokio::join!(helping, wait_for_end(network, preparation, MAX_WAIT));
-    Ok(ended.map_err(NodeError::from)?)
-}
-
-/// A demonstration is no reason to stop listening early: a real run may be just beginning.
+/// A demonstration or a visitor is no reason to stop listening early: a real run may be just beginning.
 async fn search(network: &Config) -> Result<Discovery, SurveyError> {
     let discovery = survey(network, SEARCH_TIMEOUT, GRACE_PERIOD).await?;
     let is_all_demonstration = discovery.runs.iter().all(FoundRun::is_demonstration);
-    if discovery.runs.is_empty() || !discovery.preparing.is_empty() || !is_all_demonstration {
+    let is_empty = discovery.runs.is_empty() && !discovery.has_visitors;
+    if is_empty || !discovery.preparing.is_empty() || !is_all_demonstration {
         return Ok(discovery);
     }
     survey(network, LISTEN_TIME, LISTEN_TIME).await
@@ -168,47 +157,40 @@ pub(crate) async fn await_run(
     asked: Option<&str>,
     sink: &mut dyn EventSink,
 ) -> Result<FoundRun, JoinError> {
-    let discovery = search_open(network).await?;
-    let discovery = await_preparations(network, discovery, asked, None, sink).await?;
-    choose(network, discovery, asked)
+    let discovery = search_open(network).await?.for_choice(asked);
+    let Some(awaited) = discovery.awaited(asked)? else { return choose(network, discovery, asked) };
+    let mut follower = Follower::new(Lifecycle::for_one_run, asked, None);
+    follower.expect(awaited);
+    let run = follower.next_run(network, sink).await?;
+    aim(network, run.id);
+    Ok(run)
 }
 
 /// What a machine can join.
 #[derive(Debug)]
 pub(crate) enum Joinable {
     Run(Box<FoundRun>),
+    Preparation(Preparation),
     Invitation(Invitation),
 }
 
-/// As [`await_run`], but an invitation counts too.
-pub(crate) async fn await_joinable(
+/// As [`find_run`], but an invitation and a run in preparation count too.
+pub(crate) async fn find_joinable(
     network: &mut Config,
     asked: Option<&str>,
-    pool: Option<&Arc<Pool>>,
-    sink: &mut dyn EventSink,
 ) -> Result<Joinable, JoinError> {
     let discovery = search_open(network).await?;
     if let Some(invitation) = discovery.invitation(asked)? {
         return Ok(Joinable::Invitation(invitation));
     }
-    let discovery = await_preparations(network, discovery, asked, pool, sink).await?;
-    choose(network, discovery, asked).map(|run| Joinable::Run(Box::new(run)))
-}
-
-/// Returns when somebody asks for a real run, to which the demonstrations will give way.
-pub(crate) async fn until_real_run(network: &Config) {
-    let network = on_any_port(network);
-    loop {
-        tokio::time::sleep(POLL_INTERVAL).await;
-        let discovery = discover_runs(&network).await.unwrap_or_default();
-        let is_real = |run: &FoundRun| run.is_joinable() && !run.is_demonstration();
-        if !discovery.preparing.is_empty() || discovery.runs.iter().any(is_real) {
-            return;
-        }
+    let discovery = discovery.for_choice(asked);
+    match discovery.awaited(asked)? {
+        Some(awaited) => Ok(Joinable::Preparation(awaited.clone())),
+        None => choose(network, discovery, asked).map(|run| Joinable::Run(Box::new(run))),
     }
 }
 
-async fn search_open(network: &Config) -> Result<Discovery, JoinError> {
+pub(super) async fn search_open(network: &Config) -> Result<Discovery, JoinError> {
     match search(network).await {
         Ok(discovery)
             if discovery.runs.len() + discovery.preparing.len() + discovery.invitations.len()
@@ -229,22 +211,15 @@ async fn search_open(network: &Config) -> Result<Discovery, JoinError> {
 
 fn choose(
     network: &mut Config,
-    Discovery { mut runs, invitations, .. }: Discovery,
+    mut discovery: Discovery,
     asked: Option<&str>,
 ) -> Result<FoundRun, JoinError> {
-    if let Some(invitation) = invitations.first().filter(|_| runs.is_empty()) {
-        return Err(JoinError::NoRun(format!(
-            "no run is trained here now; there is only {invitation}"
-        )));
+    if discovery.runs.is_empty() {
+        return Err(discovery.no_run(asked));
     }
-    // If several hosts run `up` with equal settings, prefer this host's run unless another is named.
-    let name = Some(run_name(&network.machine));
-    let own = runs.iter().find(|run| run.name() == name).map(FoundRun::run_id);
-    runs.retain(|run| {
-        let is_named = asked.is_some() && run.name().as_deref() == asked;
-        Some(run.run_id()) != own || run.name() == name || is_named
-    });
-    let run = choose_run(runs, |run| (run.run_id().to_string(), run.name()), asked)?;
+    discovery.prefer_own(network, asked);
+    discovery.prefer_work(asked);
+    let run = choose_run(discovery.runs, |run| (run.run_id().to_string(), run.name()), asked)?;
     aim(network, run.id);
     Ok(run)
 }

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, SystemTime};
 
-use super::discovery::FoundRun;
+use super::discovery::{FoundRun, MemberAges};
 use crate::{
     data::{Data, PRIVATE, Source, kind_of},
     node::JoinError,
@@ -11,6 +11,7 @@ use crate::{
         KeptRun, Origin,
         kept::{
             listing::{find_kept, kept_as_text, kept_runs},
+            requests::is_stopped,
             summary::Summary,
         },
     },
@@ -25,12 +26,16 @@ fn is_default(spec: &Spec) -> bool {
     is_on_digits && spec.start.is_none() && typed_settings(spec, None).is_empty()
 }
 
-/// Recent unfinished runs that this machine can train, the latest first, except the default run.
+/// Recent unfinished runs that this machine can train, the latest first, except stopped ones and the default run.
 pub(crate) fn resumable_runs() -> Vec<KeptRun> {
     let is_stale = |at: SystemTime| at.elapsed().is_ok_and(|age| age > MAX_AGE);
     let is_resumable = |run: &KeptRun| {
         let is_open = !run.in_use && !run.is_complete() && run.spec.is_trainable_here();
-        run.has_nodes() && is_open && !is_default(&run.spec) && !is_stale(run.last_used())
+        run.has_nodes()
+            && is_open
+            && !is_stopped(run)
+            && !is_default(&run.spec)
+            && !is_stale(run.last_used())
     };
     kept_runs().into_iter().filter(is_resumable).collect()
 }
@@ -57,6 +62,7 @@ pub(crate) fn as_found(run: &KeptRun) -> FoundRun {
         about: None,
         is_locked: false,
         summary: Summary::of(run),
+        ages: MemberAges::default(),
     }
 }
 

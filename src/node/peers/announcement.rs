@@ -1,25 +1,16 @@
-//! Announces a run while its data are being read, and waits for the end of such an announcement.
+//! Announces a run while its data are being read.
 //!
 //! Rule: an announcement is a courtesy. If it cannot be made, the run starts all the same.
 
 use std::{sync::Arc, time::Duration};
 
-use ffp2p_net::{BlobSource, Config, Event, NoBlobs, RunInfo, StartError};
-use tokio::{
-    sync::oneshot,
-    task::JoinHandle,
-    time::{Instant, interval, timeout},
-};
+use ffp2p_net::{BlobSource, Config, NoBlobs, RunInfo};
+use tokio::{sync::oneshot, task::JoinHandle, time::timeout};
 
-use crate::node::{description::preparation::Preparation, features::PhotoOwner};
+use crate::node::features::PhotoOwner;
 
 /// A run that is ready sooner is never announced.
 const DELAY: Duration = Duration::from_millis(300);
-
-const POLL_INTERVAL: Duration = Duration::from_millis(500);
-
-/// An announcement that is not confirmed for this long has ended.
-const SILENCE: Duration = Duration::from_secs(10);
 
 /// A node without work that stands in for the one that is being prepared, at the same address.
 #[derive(Debug)]
@@ -73,38 +64,4 @@ impl Announcement {
             tracing::error!(%error, "the announcement failed");
         }
     }
-}
-
-/// Waits until the run has started or was given up, or for `longest`.
-pub(crate) async fn wait_for_end(
-    network: &Config,
-    awaited: &Preparation,
-    longest: Duration,
-) -> Result<(), StartError> {
-    let network = Config { run: None, ..network.clone() };
-    let (net, mut events) = ffp2p_net::spawn(network, Arc::new(NoBlobs)).await?;
-    let began = Instant::now();
-    let mut polls = interval(POLL_INTERVAL);
-    let mut announcer = None;
-    let mut confirmed = began;
-    while confirmed.elapsed() < SILENCE && began.elapsed() < longest {
-        tokio::select! {
-            event = events.recv() => match event {
-                Some(Event::OtherRun { peer, .. }) if peer == awaited.announcer => {
-                    announcer = Some(peer);
-                }
-                Some(_) => {}
-                None => break,
-            },
-            _ = polls.tick() => {
-                let Some(peer) = announcer else { continue };
-                match timeout(SILENCE, net.fetch_spec(peer, awaited.id)).await {
-                    Ok(Ok(_)) => confirmed = Instant::now(),
-                    _ => break,
-                }
-            }
-        }
-    }
-    net.shutdown().await;
-    Ok(())
 }

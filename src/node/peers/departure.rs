@@ -1,12 +1,12 @@
 //! When a node leaves its run for another one.
 //!
-//! Rule: it leaves only if little is lost: a run that has just begun, or a demonstration that nobody asked for.
+//! Rule: by itself it leaves only a run that has just begun, for one with the same settings.
 
 use std::time::Duration;
 
-use ffp2p_proto::Hash;
+use ffp2p_proto::{Hash, phases::Standing};
 
-use crate::spec::Spec;
+use crate::{model::Model, spec::Spec, store::kept::summary::Summary};
 
 /// How long a node counts as new: enough to find its peers, and too short to lose much work.
 pub(crate) const JOIN_WINDOW: Duration = Duration::from_secs(30);
@@ -26,13 +26,32 @@ pub(crate) struct Move {
 #[derive(Debug)]
 pub(crate) enum Departure {
     Move(Box<Move>),
-    /// The demonstration ends, because somebody has started a real run.
-    GiveWay {
-        /// The other run, in words.
-        to: String,
-        /// Whether the demonstration's model is complete.
-        is_complete: bool,
-    },
+    /// The machine's lifecycle has called it away, perhaps from a complete run.
+    Recalled(Option<Box<Finished>>),
+}
+
+/// How the machine's lifecycle calls a node out of its run.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Dismissal {
+    /// Whether all requests for the run are withdrawn.
+    pub(crate) is_stopped: bool,
+    /// Whether no other run follows.
+    pub(crate) is_last: bool,
+}
+
+#[derive(Debug)]
+pub(crate) struct Finished {
+    pub(crate) model: Model,
+    /// It has only the accuracy.
+    pub(crate) summary: Summary,
+}
+
+/// What the machine's lifecycle has to know about its node.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct OwnState {
+    pub(crate) standing: Standing,
+    pub(crate) is_durable: bool,
+    pub(crate) is_leaving: bool,
 }
 
 /// Tests whether a spec matches the node's flags.
@@ -44,14 +63,6 @@ impl Fits {
     }
 }
 
-/// The departures that a node is allowed; by default none.
-#[derive(Default)]
-pub(crate) struct SwitchPolicy {
-    /// The runs that it may move to.
-    pub(crate) fits: Option<Fits>,
-    pub(crate) gives_way: bool,
-}
-
 /// The facts that decide what a node would lose by leaving.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct NodeStatus {
@@ -60,8 +71,6 @@ pub(crate) struct NodeStatus {
     pub(crate) is_durable: bool,
     pub(crate) has_private_data: bool,
     pub(crate) is_training: bool,
-    /// Whether it writes the model to a file, which the next run would replace.
-    pub(crate) has_out: bool,
 }
 
 impl NodeStatus {
@@ -77,9 +86,13 @@ impl NodeStatus {
                 false => self.age < SETTLED,
             }
     }
+}
 
-    pub(crate) fn allows_giving_way(self) -> bool {
-        self.is_training || self.is_durable && !self.has_out
+impl OwnState {
+    /// A demonstration is not archived, so its finished model must be safe in the store. The next run would also
+    /// replace the file of `--out`.
+    pub(crate) fn allows_giving_way(self, has_out: bool) -> bool {
+        self.standing == Standing::Unfinished || self.is_durable && !has_out
     }
 }
 
@@ -89,18 +102,26 @@ mod tests {
 
     #[test]
     fn a_demonstration_gives_way_unless_its_finished_model_would_be_lost() {
-        let status = |is_training, is_durable, has_out| NodeStatus {
-            age: 100 * JOIN_WINDOW,
+        let state = |standing, is_durable| OwnState { standing, is_durable, is_leaving: false };
+        assert!(state(Standing::Unfinished, false).allows_giving_way(true));
+        assert!(state(Standing::Complete, true).allows_giving_way(false));
+        assert!(!state(Standing::Complete, false).allows_giving_way(false), "it is in memory only");
+        assert!(
+            !state(Standing::Complete, true).allows_giving_way(true),
+            "its file would be replaced"
+        );
+    }
+
+    #[test]
+    fn a_node_that_has_settled_with_peers_does_not_move() {
+        let age = 100 * JOIN_WINDOW;
+        let status = NodeStatus {
+            age,
             is_alone: false,
-            is_durable,
+            is_durable: false,
             has_private_data: false,
-            is_training,
-            has_out,
+            is_training: true,
         };
-        assert!(status(true, false, true).allows_giving_way());
-        assert!(!status(true, false, true).allows_move());
-        assert!(status(false, true, false).allows_giving_way());
-        assert!(!status(false, false, false).allows_giving_way(), "it is in memory only");
-        assert!(!status(false, true, true).allows_giving_way(), "its file would be replaced");
+        assert!(!status.allows_move());
     }
 }

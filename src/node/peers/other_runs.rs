@@ -9,9 +9,8 @@ use ffp2p_net::{AboutData, Described, FetchError, Handle};
 use ffp2p_proto::{Hash, NodeId};
 use tokio::task::{JoinError, JoinSet};
 
-use super::departure::{Departure, Fits, Move, NodeStatus, SwitchPolicy};
+use super::departure::{Departure, Fits, Move, NodeStatus};
 use crate::{
-    data::PRIVATE,
     node::description::{
         difference::{Side, difference},
         invitation::is_invitation,
@@ -49,7 +48,6 @@ pub(crate) enum Reaction {
 pub(crate) struct OtherRuns {
     spec: Spec,
     about: AboutData,
-    is_demonstration: bool,
     known: BTreeSet<Hash>,
     requests: usize,
     asked: JoinSet<Answer>,
@@ -57,15 +55,15 @@ pub(crate) struct OtherRuns {
 
 impl OtherRuns {
     /// `spec` and `about` describe this node's run.
-    pub(crate) fn new(spec: Spec, about: AboutData, is_demonstration: bool) -> Self {
+    pub(crate) fn new(spec: Spec, about: AboutData) -> Self {
         let known = BTreeSet::new();
         let asked = JoinSet::new();
-        Self { spec, about, is_demonstration, known, requests: 0, asked }
+        Self { spec, about, known, requests: 0, asked }
     }
 
-    /// Requests another run's spec, once per run. Announcements matter only to a demonstration.
+    /// Requests another run's spec, once per run.
     pub(crate) fn ask(&mut self, net: &Handle, peer: NodeId, run: Hash, version: String) {
-        let is_no_run = is_invitation(run) || is_preparation(run) && !self.is_demonstration;
+        let is_no_run = is_invitation(run) || is_preparation(run);
         if is_no_run || !self.is_new(run) {
             return tracing::debug!(%peer, %run, "it trains another run, too");
         }
@@ -91,37 +89,17 @@ impl OtherRuns {
     pub(crate) fn reaction(
         &self,
         answer: &Answer,
-        switch_policy: &SwitchPolicy,
+        fits: Option<&Fits>,
         status: NodeStatus,
     ) -> Reaction {
-        let fits = switch_policy.fits.as_ref().filter(|_| status.allows_move());
+        let fits = fits.filter(|_| status.allows_move());
         if let Some(to) = fits.and_then(|fits| self.better(answer, fits, status.is_new())) {
             return Reaction::Leave(Departure::Move(Box::new(to)));
         }
         if fits.is_some_and(|fits| self.will_join_us(answer, fits)) {
             return Reaction::ExpectPeer;
         }
-        match self
-            .real_run(answer)
-            .filter(|_| switch_policy.gives_way && status.allows_giving_way())
-        {
-            Some(to) => {
-                Reaction::Leave(Departure::GiveWay { to, is_complete: !status.is_training })
-            }
-            None => Reaction::Describe,
-        }
-    }
-
-    /// The peer's run in words, if somebody asked for it and a plain `join` could take part.
-    fn real_run(&self, answer: &Answer) -> Option<String> {
-        let Described { spec, about } = answer.described.as_ref().ok()?;
-        let about = about.as_ref();
-        let is_joinable =
-            |spec: Spec| is_id_of(answer.run, &spec) && !spec.data.starts_with(PRIVATE);
-        let is_real = is_preparation(answer.run)
-            || !is_demonstration(about) && Spec::from_canonical(spec).is_ok_and(is_joinable);
-        let name = about.and_then(|about| about.run.as_ref());
-        is_real.then(|| name.map_or_else(|| "a new run".to_owned(), |name| format!("run {name}")))
+        Reaction::Describe
     }
 
     /// The run to move to, if any: a group with our spec or, while the node `is_new`, a run that
@@ -147,7 +125,10 @@ impl OtherRuns {
     pub(crate) fn describe(&mut self, answer: Answer) -> Option<(NodeId, String)> {
         let Answer { peer, run, version, described } = answer;
         let text = match described {
-            _ if is_preparation(run) => return None,
+            // Nobody is advised to go back to a complete run.
+            Ok(Described { about: Some(about), .. }) if about.progress.permille >= 1000 => {
+                return None;
+            }
             Ok(Described { about, .. }) if is_demonstration(about.as_ref()) => return None,
             Ok(described) => {
                 self.compare(run, &version, &described).unwrap_or_else(|reason| reason)
@@ -198,7 +179,7 @@ mod tests {
     fn none() -> OtherRuns {
         let run = Spec::builder().check(Data::open("digits:200+20").unwrap()).unwrap();
         let about = about_data(&run);
-        OtherRuns::new(run.spec, about, false)
+        OtherRuns::new(run.spec, about)
     }
 
     fn run(number: usize) -> Hash {

@@ -1,19 +1,28 @@
-//! Shares data sets between peers, so that a new machine needs only the program.
+//! Hands large files from peer to peer, so that a new machine needs only the program.
 //!
-//! A set's id is the hash of its manifest, which lists the hashes of its pieces. Both are fetched
-//! as ordinary blobs and cached.
+//! `download` serves data sets, pretrained networks and models alike. They differ only in the index that verifies their
+//! pieces: a set's manifest, or BLAKE3's own tree.
 //!
-//! Rule: private data is never served. A fetched set is used only when it is complete and verified.
+//! Rule: private data is never served. A fetched file is used only when it is complete and verified.
 
+mod download;
 mod fetch_log;
 mod fetching;
+mod incoming;
 mod model_file;
-mod pieces;
+mod progress;
+mod queue;
 mod serving;
+mod spool;
+mod visit;
 mod weights;
 
 pub(crate) use fetch_log::{FetchLog, Fetched};
-pub(crate) use fetching::{Wanted, fetch};
-pub(crate) use model_file::fetch_model;
+pub(crate) use fetching::fetch_set;
+pub(crate) use model_file::{download_model, fetch_model};
+pub(crate) use progress::Patience;
+pub(crate) use queue::Downloads;
 pub(crate) use serving::{Demand, Serving, manifest};
+pub(crate) use spool::Spool;
+pub(crate) use visit::Visit;
 pub(crate) use weights::{ServedWeights, fetch_weights};

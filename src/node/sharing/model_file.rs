@@ -1,45 +1,69 @@
-//! Fetches a run's initial model or backbone, which is always verified by its hash.
+//! Fetches a file that is named by its own hash: a pretrained network, a model or a final checkpoint.
 
-use std::{collections::VecDeque, sync::Arc, time::Duration};
+use std::ops::ControlFlow;
 
 use bytes::Bytes;
-use ffp2p_net::{Event, NoBlobs, RunInfo};
-use ffp2p_proto::{BlobRef, NodeId};
-use tokio::time::timeout;
+use ffp2p_net::{Config, PieceIndex, RunInfo};
+use ffp2p_proto::BlobRef;
 
-use crate::cache::SharingError;
+use super::{
+    download::Download,
+    progress::{Patience, Progress},
+    spool::Spool,
+    visit::Visit,
+};
+use crate::{
+    cache::{
+        SharingError,
+        models::{keep_in_memory, keep_model, kept_model},
+        sets::MODEL_KIND,
+    },
+    events::{EventSink, notes::note},
+};
 
-/// The fetch fails after this long without a network event.
-const IDLE_TIMEOUT: Duration = Duration::from_secs(20);
-
-/// The file from a peer of the run.
+/// The file from the peers of a run. It is cached, in memory if need be.
 pub(crate) async fn fetch_model(
     run: RunInfo,
     blob: BlobRef,
-    network: ffp2p_net::Config,
+    network: &Config,
+    patience: Patience,
+    sink: &mut dyn EventSink,
 ) -> Result<Bytes, SharingError> {
-    let config = ffp2p_net::Config { run: Some(run), visits: true, ..network };
-    let (net, mut events) = ffp2p_net::spawn(config, Arc::new(NoBlobs)).await?;
-    let mut peers = VecDeque::<NodeId>::new();
-    let mut asked = None;
-    let found = loop {
-        if asked.is_none() {
-            asked = peers.pop_front();
-            if let Some(peer) = asked {
-                net.fetch(blob, peer);
-            }
-        }
-        // A fetch in flight has its own timeouts.
-        let patience = if asked.is_some() { Duration::MAX } else { IDLE_TIMEOUT };
-        match timeout(patience, events.recv()).await {
-            Err(_) => break Err(SharingError::NoModel(blob.hash.short())),
-            Ok(None) => break Err(SharingError::Stopped),
-            Ok(Some(Event::Connected(peer))) => peers.push_back(peer),
-            Ok(Some(Event::Fetched { bytes, .. })) => break Ok(bytes),
-            Ok(Some(Event::FetchFailed { .. })) => asked = None,
-            Ok(Some(_)) => {}
-        }
+    if let Some(file) = kept_model(blob) {
+        return Ok(file);
+    }
+    let visit = Visit::start(network, Some(run)).await?;
+    let fetched = download_model(&visit, blob, patience, sink).await;
+    if let Ok(file) = &fetched
+        && let Err(error) = keep_model(blob, file)
+    {
+        note(
+            sink,
+            format!("the fetched model stays in memory, because the disk cannot take it: {error}"),
+        );
+        keep_in_memory(blob.hash, file.clone());
+    }
+    visit.end().await;
+    fetched
+}
+
+/// Leaves nothing in the cache, unless it is interrupted.
+pub(crate) async fn download_model(
+    visit: &Visit,
+    blob: BlobRef,
+    patience: Patience,
+    sink: &mut dyn EventSink,
+) -> Result<Bytes, SharingError> {
+    let id = format!("{MODEL_KIND}:{}", blob.hash);
+    let spool = match Spool::open(&id, || kept_model(blob), sink).await {
+        ControlFlow::Break(file) => return Ok(file),
+        ControlFlow::Continue(spool) => spool,
     };
-    net.shutdown().await;
-    found
+    let mut download = Download::new(visit, blob.hash, Progress::new(MODEL_KIND, patience, sink));
+    let index = download.index(blob.size, |bytes| PieceIndex::from_bytes(blob, bytes)).await?;
+    let verifies = |number: usize, piece: &[u8]| index.verifies(number, piece);
+    let mut spool = download.pieces(spool, blob.size, &verifies).await?;
+    let file = spool.read(0, blob.size).map_err(SharingError::NoRoom)?;
+    spool.discard();
+    Ok(file.into())
 }

@@ -2,17 +2,14 @@
 //!
 //! Rule: private data is never served.
 
-use std::{
-    collections::BTreeMap,
-    sync::{
-        Arc,
-        atomic::{AtomicBool, Ordering},
-    },
+use std::sync::{
+    Arc,
+    atomic::{AtomicBool, Ordering},
 };
 
 use bytes::Bytes;
-use ffp2p_net::{BlobSource, cut};
-use ffp2p_proto::{Hash, NodeId};
+use ffp2p_net::{BlobSource, cut, index_of};
+use ffp2p_proto::{BlobRef, Hash, NodeId};
 
 use super::{
     fetch_log::{FetchLog, Fetched},
@@ -20,17 +17,19 @@ use super::{
 };
 use crate::{
     backbone::blob_of,
-    data::{Data, manifest::MAX_MANIFEST},
+    data::{
+        Data,
+        manifest::{MAX_MANIFEST, PIECE},
+    },
     spec::Run,
+    system::activity::{is_paused, note_transfer},
 };
 
-/// A data set as blobs.
+/// A data set as a file, whose name is the hash of its manifest.
 struct Set {
     data: Data,
     hash: Hash,
     manifest: Bytes,
-    /// The number of each piece.
-    pieces: BTreeMap<Hash, usize>,
 }
 
 /// The kinds of blob requested since these flags were last cleared.
@@ -41,7 +40,7 @@ pub(crate) struct Demand {
     pub(crate) checkpoints: AtomicBool,
 }
 
-/// The node's blob source. Each piece of a data set fits one request.
+/// The node's blob source.
 pub(crate) struct Serving {
     store: Arc<dyn BlobSource>,
     set: Option<Set>,
@@ -68,9 +67,6 @@ impl Serving {
             data: run.data.clone(),
             hash: Hash::of(&manifest),
             manifest,
-            pieces: run.data.manifest().map_or_else(BTreeMap::new, |manifest| {
-                manifest.hashes().map(Hash).zip(0..).collect()
-            }),
         });
         let start = run.start.as_ref().map(|start| (Hash::of(&start.file), start.file.clone()));
         let weights = ServedWeights::of_run(&run.spec);
@@ -89,45 +85,52 @@ impl Serving {
         (self.set.is_some() || self.start.is_some()).then(|| Arc::clone(&self.demand))
     }
 
-    /// Looks up the initial model or the data set, and records the demand.
-    fn own(&self, hash: &Hash) -> Option<Bytes> {
+    /// The initial model or a pretrained network.
+    fn model(&self, hash: &Hash) -> Option<Bytes> {
         let start = self.start.as_ref().filter(|(name, _)| name == hash);
-        let start = start.map(|(_, file)| file.clone());
-        let own = start.or_else(|| self.set.as_ref().and_then(|set| set.get(hash)));
-        let own = own.or_else(|| self.weights.get(hash));
-        let asked = if own.is_some() { &self.demand.inputs } else { &self.demand.checkpoints };
-        asked.store(true, Ordering::Relaxed);
-        own
+        start.map(|(_, file)| file.clone()).or_else(|| self.weights.get(hash))
     }
-}
 
-impl Set {
-    /// The manifest or a piece, if that is the hash of one.
-    fn get(&self, hash: &Hash) -> Option<Bytes> {
-        if *hash == self.hash {
-            return Some(self.manifest.clone());
-        }
-        let number = *self.pieces.get(hash)?;
-        let len = self.data.manifest()?.piece_len(number);
-        self.data.piece(number, 0, len).map(Bytes::from)
+    fn set(&self, hash: &Hash) -> Option<&Set> {
+        self.set.as_ref().filter(|set| set.hash == *hash)
     }
 }
 
 impl BlobSource for Serving {
     fn get(&self, hash: &Hash) -> Option<Bytes> {
-        self.own(hash).or_else(|| self.store.get(hash))
+        self.model(hash).or_else(|| self.store.get(hash))
     }
 
     fn part(&self, hash: &Hash, offset: u64, len: u32) -> Option<Bytes> {
-        match self.own(hash) {
-            Some(blob) => cut(&blob, offset, len),
+        if let Some(Set { data, .. }) = self.set(hash) {
+            let content_len = data.manifest()?.content_len();
+            let offset = usize::try_from(offset).ok().filter(|offset| *offset < content_len)?;
+            return data.piece(offset / PIECE, offset % PIECE, len as usize).map(Bytes::from);
+        }
+        match self.model(hash) {
+            Some(file) => cut(&file, offset, len),
             None => self.store.part(hash, offset, len),
+        }
+    }
+
+    fn index(&self, file: BlobRef) -> Option<Bytes> {
+        match self.set(&file.hash) {
+            Some(set) => Some(set.manifest.clone()),
+            None => index_of(file.size, |offset, len| self.part(&file.hash, offset, len)),
         }
     }
 
     fn on_served(&self, hash: &Hash, to: NodeId) {
         self.store.on_served(hash, to);
-        if self.set.as_ref().is_some_and(|set| set.hash == *hash || set.pieces.contains_key(hash)) {
+        let is_set = self.set(hash).is_some();
+        let is_input = is_set || self.model(hash).is_some();
+        let demand = if is_input { &self.demand.inputs } else { &self.demand.checkpoints };
+        demand.store(true, Ordering::Relaxed);
+        // The copies of a paused node are no reason to stay awake.
+        if is_input || !is_paused() {
+            note_transfer();
+        }
+        if is_set {
             self.log.record(to, Fetched::Data);
         } else if !self.weights.contains(hash) || self.baseline == Some(*hash) {
             self.log.record(to, Fetched::Model);

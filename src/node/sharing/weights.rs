@@ -6,11 +6,11 @@ use bytes::Bytes;
 use ffp2p_net::{BlobSource, Config, RunInfo};
 use ffp2p_proto::Hash;
 
-use super::model_file::fetch_model;
+use super::{model_file::fetch_model, progress::Patience};
 use crate::{
     backbone::{blob_of, cached_file},
-    cache::models::keep_model,
     data::BackboneId,
+    events::EventSink,
     spec::Spec,
 };
 
@@ -47,9 +47,14 @@ impl BlobSource for ServedWeights {
 }
 
 /// Fetches these networks into the cache from the peers of `run`. A failure shows when they are loaded.
-pub(crate) async fn fetch_weights(run: &RunInfo, networks: &[BackboneId], visitor: &Config) {
+pub(crate) async fn fetch_weights(
+    run: &RunInfo,
+    networks: &[BackboneId],
+    visitor: &Config,
+    patience: Patience,
+    sink: &mut dyn EventSink,
+) {
     for blob in networks.iter().map(blob_of) {
-        let fetched = fetch_model(run.clone(), blob, visitor.clone()).await;
-        drop(fetched.map(|file| keep_model(blob, &file)));
+        drop(fetch_model(run.clone(), blob, visitor, patience, sink).await);
     }
 }

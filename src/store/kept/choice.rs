@@ -29,6 +29,13 @@ pub(crate) fn check_run(asked: &str) -> Result<(), KeptError> {
     Err(KeptError::Invalid(format!("--run {}: {text}", shown(asked))))
 }
 
+/// Whether a run has the name or id prefix that is `asked`. Without one, any run is meant.
+pub(crate) fn is_meant(id: &str, name: Option<&str>, asked: Option<&str>) -> bool {
+    asked.is_none_or(|asked| {
+        name == Some(asked) || check_id_prefix(asked).is_ok() && id.starts_with(asked)
+    })
+}
+
 /// The run whose name or id prefix is `asked`, or else the only run. `names` returns a run's id and name.
 pub(crate) fn choose_run<T>(
     mut runs: Vec<T>,
@@ -43,10 +50,9 @@ pub(crate) fn choose_run<T>(
     let known: Vec<String> = runs.iter().map(called).collect();
     if let Some(asked) = asked {
         check_run(asked)?;
-        let begins = check_id_prefix(asked).is_ok();
         runs.retain(|run| {
             let (id, name) = names(run);
-            name.as_deref() == Some(asked) || (begins && id.starts_with(asked))
+            is_meant(&id, name.as_deref(), Some(asked))
         });
     }
     match (runs.pop(), runs.is_empty()) {

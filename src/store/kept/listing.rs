@@ -5,6 +5,7 @@ use std::{cmp::Reverse, path::Path, time::SystemTime};
 use super::{
     KeptError,
     choice::{check_id_prefix, choose_run},
+    requests::is_stopped,
     summary::Summary,
 };
 use crate::{
@@ -65,6 +66,9 @@ pub(crate) fn kept_as_text(run: &KeptRun) -> String {
     let progress = match (run.in_use, run.is_complete()) {
         (true, _) => "in use".to_owned(),
         (false, true) => "complete".to_owned(),
+        (false, false) if is_stopped(run) => {
+            format!("stopped at step {} of {}", steps(run), run.spec.network.steps)
+        }
         (false, false) => format!("step {} of {}", steps(run), run.spec.network.steps),
     };
     let old = age(run).map_or_else(

@@ -77,6 +77,10 @@ impl Summary {
         }
     }
 
+    pub(crate) fn has_machine(&self, name: &str) -> bool {
+        self.machines.iter().any(|machine| machine == name)
+    }
+
     pub(crate) fn in_words(&self, spec: &Spec) -> String {
         let network = &spec.network;
         let objective = json!(spec.network.objective);

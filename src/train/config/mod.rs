@@ -23,7 +23,7 @@ use std::path::PathBuf;
 
 use crate::{
     backbone::{Fallback, FeaturesError},
-    data::{DataError, Reading, Watch},
+    data::{DataError, Reading, Source, Watch},
     model::ModelError,
     spec::{Run, SpecBuilder, SpecError},
     text::shown_path,
@@ -106,6 +106,18 @@ impl RunConfig {
     /// See [`RunConfig::check`].
     pub fn check_watched(&self, watch: &mut Watch<'_>) -> Result<Run, SpecArgsError> {
         self.check_with(Fallback::Allowed, None, watch)
+    }
+
+    /// The name of the data's file or folder. That of private data is not given away.
+    pub(crate) fn run_name(&self) -> Option<String> {
+        let path = match self.data.as_ref()?.parse().ok()? {
+            Source::Digits { .. } => return None,
+            Source::Mnist { dir } | Source::Cifar10 { dir } => dir,
+            Source::Folder { path } | Source::Csv { path, .. } | Source::Npz { file: path } => path,
+        };
+        let path = std::path::absolute(path).ok().filter(|_| !self.settings.is_federated())?;
+        let name = if path.is_dir() { path.file_name() } else { path.file_stem() };
+        Some(ffp2p_net::to_node_name(name?.to_string_lossy().trim_end_matches(".tar")))
     }
 
     /// These values, with the missing ones taken from `other`.

@@ -1,14 +1,10 @@
-//! Selects the run for `join`: from the flags, from the network or from disk.
+//! Selects the first run for `join`: from the flags, from the network or from disk.
 //!
 //! Rule: if several runs qualify, the user chooses. A peer's spec is checked and shown before training.
 
-use std::{
-    io::{BufRead, IsTerminal as _},
-    sync::Arc,
-    time::Duration,
-};
+use std::io::{BufRead, IsTerminal as _};
 
-use super::selected_run::{Choice, SelectedRun, Target, load};
+use super::selected_run::{Choice, Target};
 use crate::{
     app::{
         cli::{JoinArgs, NodeArgs},
@@ -24,7 +20,7 @@ use crate::{
         JoinError,
         joining::{
             discovery::{Discovery, FoundRun, add_details, discover_runs},
-            search::{Joinable, await_joinable, await_preparations, help_until_end},
+            search::{Joinable, find_joinable},
             unfinished_runs::{kept_by_id, resumable_runs, several_unfinished},
         },
     },
@@ -33,45 +29,19 @@ use crate::{
         KeptRun,
         kept::{choice::check_run, listing::kept_as_text},
     },
-    system::pool::Pool,
     train::config::RunConfig,
 };
-
-/// The pause between searches with `--wait`.
-const POLL_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Attempts that the user has at the prompt.
 const MAX_ANSWERS: usize = 5;
 
-/// The threads with which this machine helps with the features of a run that it waits for.
-fn pool(node: &NodeArgs) -> Arc<Pool> {
-    Arc::new(Pool::with(Pool::default_threads(1), node.nice))
-}
-
-/// The run to go on with after a demonstration has given way. With several it never asks: nobody may be watching.
-pub(super) async fn select_real_run(
-    args: &JoinArgs,
-    given: &RunConfig,
-    node: &ffp2p_net::Config,
-    network: &mut ffp2p_net::Config,
-    sink: &mut dyn EventSink,
-) -> Result<SelectedRun, CommandError> {
-    let mut around = discover_runs(network).await?;
-    if !around.runs.iter().any(|run| run.is_joinable() && !run.is_demonstration()) {
-        around.runs.clear();
-        around.preparing.truncate(1);
-        let name = around.preparing.first().and_then(|preparation| preparation.name.clone());
-        around =
-            await_preparations(network, around, name.as_deref(), Some(&pool(&args.node)), sink)
-                .await?;
-    }
-    let real = around.runs.into_iter().filter(|run| run.is_joinable() && !run.is_demonstration());
-    let choice = match real.min_by_key(|run| (!run.needs_help(), run.workers())) {
-        Some(run) => Choice::on_network(run),
-        None if args.wait => Choice::on_network(wait_for_run(network, &args.node, sink).await?),
-        None => Choice::Demonstration,
-    };
-    load(choice, args, given, node, network, sink).await
+/// Whether the node goes on from run to run, because nothing that was typed belongs to one run.
+pub(super) fn helps_all_day(args: &JoinArgs, given: &RunConfig) -> bool {
+    let names_a_run = args.run.is_some()
+        || args.new
+        || args.node.name.is_some()
+        || *given != RunConfig::default();
+    !names_a_run && args.node.output.out.is_none() && !args.exit_when_done && !args.leave_on_eof
 }
 
 /// If the run is locked, this prompts for its secret and stores it in `network`.
@@ -100,73 +70,30 @@ pub(super) async fn choose(
         }
         Some(run) => {
             check_run(run)?;
-            find_named(network, run, node, sink).await
+            find_named(network, run).await
         }
         None if wait && !is_plain => {
             let text = "--wait: its settings come from the run; leave the other ones out";
             Err(CommandError::Usage(text.to_owned()))
         }
-        None if wait => {
-            Ok(Target::Run(Choice::on_network(wait_for_run(network, node, sink).await?)))
-        }
+        None if wait => Ok(Target::Later(None)),
         None if new || !is_plain || given.data.is_some() => Ok(Target::Run(Choice::Flags)),
         None => discover_or_resume(network, node, sink).await,
     }
 }
 
 /// Looks for an invitation or a run on the network, then for a run on disk.
-async fn find_named(
-    network: &mut ffp2p_net::Config,
-    run: &str,
-    node: &NodeArgs,
-    sink: &mut dyn EventSink,
-) -> Result<Target, CommandError> {
-    let pool = pool(node);
-    match unlocking(network, async |network| {
-        await_joinable(network, Some(run), Some(&pool), sink).await
-    })
-    .await
-    {
+async fn find_named(network: &mut ffp2p_net::Config, run: &str) -> Result<Target, CommandError> {
+    match unlocking(network, async |network| find_joinable(network, Some(run)).await).await {
         Err(CommandError::NothingYet(nobody)) => {
             let kept = kept_by_id(run).ok_or(CommandError::NothingYet(nobody))?;
             Ok(Target::Run(Choice::on_disk(kept)))
         }
         found => Ok(match found? {
             Joinable::Run(run) => Target::Run(Choice::on_network(*run)),
+            Joinable::Preparation(preparation) => Target::Later(Some(preparation)),
             Joinable::Invitation(invitation) => Target::Invitation(invitation),
         }),
-    }
-}
-
-/// Waits without limit for a run that needs help, and prefers the run with the fewest machines.
-async fn wait_for_run(
-    network: &ffp2p_net::Config,
-    node: &NodeArgs,
-    sink: &mut dyn EventSink,
-) -> Result<FoundRun, CommandError> {
-    note(sink, "waiting until somebody trains here");
-    let mut may_be_mistyped = network.secret.is_some();
-    loop {
-        let Discovery { runs, preparing, locked, .. } = discover_runs(network).await?;
-        // A question would end the waiting of a machine that nobody watches.
-        if may_be_mistyped && runs.is_empty() && preparing.is_empty() && !locked.is_empty() {
-            may_be_mistyped = false;
-            let why = JoinError::locked(network, &locked);
-            note(sink, format!("{why}; if you mistyped it, press Ctrl-C and start again"));
-        }
-        let is_wanted =
-            |run: &FoundRun| run.needs_help() && (preparing.is_empty() || !run.is_demonstration());
-        let found = runs.into_iter().filter(is_wanted);
-        if let Some(run) = found.min_by_key(|run| (run.is_demonstration(), run.workers())) {
-            return Ok(run);
-        }
-        match preparing.iter().find(|preparation| preparation.shares_photos()) {
-            Some(preparation) => {
-                note(sink, preparation.to_string());
-                help_until_end(network, preparation, &pool(node), sink).await?;
-            }
-            None => tokio::time::sleep(POLL_INTERVAL).await,
-        }
     }
 }
 
@@ -210,11 +137,15 @@ async fn discover_or_resume(
     if let Some(invitation) = around.invitation(None)? {
         return Ok(Target::Invitation(invitation));
     }
-    around = await_preparations(network, around, None, Some(&pool(node)), sink).await?;
+    around = around.for_choice(None);
+    if let Some(awaited) = around.awaited(None)? {
+        return Ok(Target::Later(Some(awaited.clone())));
+    }
+    around.prefer_work(None);
     if around.runs.len() > 1 {
         add_details(&mut around.runs, network).await;
     }
-    let Discovery { runs: found, locked, .. } = around;
+    let Discovery { runs: found, locked, has_visitors, .. } = around;
     if found.is_empty() && !locked.is_empty() {
         let text =
             format!("{}, or start one of your own with --new", JoinError::locked(network, &locked));
@@ -223,6 +154,10 @@ async fn discover_or_resume(
     let is_interactive = !node.output.json && std::io::stdin().is_terminal();
     if found.is_empty() {
         let kept = if node.store.is_none() { resumable_runs() } else { Vec::new() };
+        // Somebody means a run that is not there now, and digits must not stand in for it.
+        if kept.is_empty() && (has_visitors || !network.peers.is_empty()) {
+            return Ok(Target::Later(None));
+        }
         return resume_unfinished(kept, is_interactive, sink).map(Target::Run);
     }
     if found.len() > 1 && is_interactive {

@@ -19,7 +19,8 @@ use crate::{
         },
         own_program::GO,
     },
-    node::{Control, Departure, Ending, Node, NodeError, SwitchPolicy},
+    node::{Control, Departure, Dismissal, Ending, Fits, Node, NodeError},
+    system::activity::is_paused,
 };
 
 /// Completes when the node is to leave its run.
@@ -27,7 +28,8 @@ pub(super) type Recall = Pin<Box<dyn Future<Output = ()> + Send>>;
 
 pub(super) async fn run_node(
     mut node: Node,
-    switch_policy: SwitchPolicy,
+    fits: Option<Fits>,
+    called_away: impl Future<Output = Dismissal>,
     signals: &Signals,
     &JoinArgs { leave_on_eof, hold, .. }: &JoinArgs,
     recall: Option<Recall>,
@@ -51,13 +53,18 @@ pub(super) async fn run_node(
         let siblings = node.siblings();
         if std::env::var_os(HAS_SIBLINGS).is_some() {
             // Events have only the start of a key. If this fails, the others verify this node.
-            let _ = writeln!(io::stderr(), "{SIBLING}{}", node.id().to_hex());
+            let _ = writeln!(io::stderr(), "{SIBLING}{}", node.net().id().to_hex());
         }
         thread::spawn(move || wait_for_eof(&control, &siblings))
     });
     signals.watch(control);
-    let ending = match node.run_or_leave(controls, switch_policy).await? {
+    let ending = match node.run_or_leave(controls, fits, called_away).await? {
         ControlFlow::Break(ending) => ending,
+        // Ctrl-C came while the node was leaving for another run.
+        ControlFlow::Continue(Departure::Recalled(Some(_))) if signals.was_stopped() => {
+            return Ok(None);
+        }
+        ControlFlow::Continue(_) if signals.was_stopped() => Ending::Interrupted,
         ControlFlow::Continue(to) => {
             signals.unwatch();
             return Ok(Some(to));
@@ -93,7 +100,7 @@ fn wait_for_eof(control: &mpsc::Sender<Control>, siblings: &mpsc::Sender<NodeId>
             // Fails only once the node has ended.
             let _ = siblings.blocking_send(NodeId(key.0));
         }
-        if line.trim_ascii_end() == GO.as_bytes() {
+        if line.trim_ascii_end() == GO.as_bytes() && !is_paused() {
             let _ = control.blocking_send(Control::Resume);
         }
         line.clear();

@@ -17,7 +17,7 @@ use crate::{
         Announcement,
         description::{
             invitation::Invitation,
-            preparation::{announcement, sharing_announcement},
+            preparation::{Preparation, announcement, sharing_announcement},
         },
         features::PhotoOwner,
         joining::{
@@ -32,6 +32,7 @@ use crate::{
     },
     spec::Run,
     store::{Guard, KeptRun},
+    system::activity::Working,
     train::{
         advice::{recipe::report_recipe, tuning::who_gets_photos},
         config::{
@@ -46,6 +47,8 @@ pub(super) struct SelectedRun {
     pub(super) name: Option<String>,
     /// Whether the flags describe it, rather than a peer or the store.
     pub(super) is_new: bool,
+    /// Whether it was found only on disk.
+    pub(super) is_resumed: bool,
     /// Whether it is the default run, which nobody asked for.
     pub(super) is_demonstration: bool,
     /// Stands in for the node until that starts.
@@ -55,6 +58,8 @@ pub(super) struct SelectedRun {
 /// What `join` has chosen.
 pub(super) enum Target {
     Run(Choice),
+    /// A run that has not begun, with its announcement if there is one.
+    Later(Option<Preparation>),
     Invitation(Invitation),
 }
 
@@ -74,6 +79,12 @@ pub(super) struct Candidate {
 impl Choice {
     pub(super) fn on_network(found: FoundRun) -> Self {
         Self::Existing(Box::new(Candidate { found, kept: None }))
+    }
+
+    /// The run, if it was found on the network.
+    pub(super) fn live(&self) -> Option<&FoundRun> {
+        let Self::Existing(candidate) = self else { return None };
+        candidate.kept.is_none().then_some(&candidate.found)
     }
 
     pub(super) fn on_disk(kept: KeptRun) -> Self {
@@ -109,10 +120,19 @@ pub(super) async fn load(
             kept.as_ref().filter(is_guarded).map(|kept| announce(&name, kept.data().as_deref()));
         let mut beside =
             if announcement.is_some() { on_any_port(network) } else { network.clone() };
+        let is_resumed = kept.is_some();
         let run = load_run(found, kept, given, &mut beside, may_download, sink).await?;
         network.run = beside.run;
-        return Ok(SelectedRun { run, name, is_new: false, is_demonstration, announcement });
+        return Ok(SelectedRun {
+            run,
+            name,
+            is_new: false,
+            is_resumed,
+            is_demonstration,
+            announcement,
+        });
     }
+    let _working = Working::new();
     // A name means that somebody wants this run.
     let is_demonstration = matches!(choice, Choice::Demonstration) && name.is_none();
     let shares = match given.settings.tune {
@@ -150,5 +170,6 @@ pub(super) async fn load(
         }
         None => (run, name),
     };
-    Ok(SelectedRun { run, name, is_new: true, is_demonstration, announcement })
+    let name = name.or_else(|| given.run_name());
+    Ok(SelectedRun { run, name, is_new: true, is_resumed: false, is_demonstration, announcement })
 }

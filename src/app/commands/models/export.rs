@@ -4,9 +4,10 @@ use std::{path::Path, time::SystemTime};
 
 use crate::{
     app::{
+        awake::stay_awake_while_busy,
         cli::ExportArgs,
         commands::shared::{
-            access::find_and_unlock,
+            access::unlocking,
             backbone::require_backbone,
             checks::{check_ending, check_out, check_writable, load_model},
             error::CommandError,
@@ -15,10 +16,11 @@ use crate::{
     },
     events::{Event, EventSink, notes::note},
     model::{FileKind, Model, check_transformers_folder},
+    node::description::aim,
     node::joining::{
+        export_choice::{Place, Query, Sources},
         model_fetching::{IfUnfinished, from_lan},
         network::runtime::runtime,
-        search::until_real_run,
     },
     store::{
         KeptRun,
@@ -102,32 +104,72 @@ fn from_store(
     Ok(model)
 }
 
-/// The model of the run on the network, or why there is no such run.
+/// Whether the flags name a network, so that this machine's own runs are not meant.
+fn names_network(args: &ExportArgs) -> bool {
+    !args.network.peer.is_empty() || args.network.swarm != ffp2p_net::Config::default().swarm
+}
+
+/// The model of the run that is meant, or why no peer has such a run.
 async fn from_network(
     args: &ExportArgs,
     network: &mut ffp2p_net::Config,
     sink: &mut dyn EventSink,
 ) -> Result<Result<Model, String>, CommandError> {
     let asked = args.run.as_deref();
+    let query = Query { asked, waits: args.wait, takes_kept: !names_network(args) };
     let if_unfinished = match (args.now, args.wait) {
         (true, _) => IfUnfinished::TakeLatest,
         (false, true) => IfUnfinished::Wait,
         (false, false) => IfUnfinished::Fail,
     };
-    loop {
-        let found = find_and_unlock(network, asked, args.wait.then_some(&mut *sink)).await;
-        let run = match found {
-            Err(CommandError::NothingYet(reason)) => return Ok(Err(reason)),
-            found => found?,
-        };
-        let may_give_way = args.wait && asked.is_none() && run.is_demonstration();
-        let spec = run.spec()?;
-        check_out(out_file(args), spec)?;
-        tokio::select! {
-            model = from_lan(spec, network.clone(), if_unfinished, sink) => return Ok(Ok(model?)),
-            () = until_real_run(network), if may_give_way => {}
+    let search = async |network: &mut ffp2p_net::Config| {
+        let sources = Sources::open(network, query).await?;
+        match sources.choose(network, sink).await {
+            Ok(chosen) => Ok((sources, chosen)),
+            Err(error) => {
+                sources.close().await;
+                Err(error)
+            }
         }
+    };
+    let (sources, mut chosen) = match unlocking(network, search).await {
+        Err(CommandError::NothingYet(reason)) => return Ok(Err(reason)),
+        found => found?,
+    };
+    let fetched = loop {
+        match &mut chosen.place {
+            Place::Kept(run) => match objection(run, args, false) {
+                Some(why) => {
+                    break Err(CommandError::NothingYet(format!(
+                        "no machine of the newest run answers, and {why}; {ELSEWHERE}"
+                    )));
+                }
+                None => break from_kept(run, args, sink).map(|model| (model, None)),
+            },
+            Place::Archived(entry) => {
+                break Ok((entry.fetch(sources.visit(), sink).await?, Some(entry.summary.clone())));
+            }
+            Place::Live(run) => {
+                check_out(out_file(args), run.spec()?)?;
+                aim(network, run.id);
+                let id = run.run_id();
+                let may_give_way = args.wait && asked.is_none() && run.is_demonstration();
+                chosen = tokio::select! {
+                    model = from_lan(run, network.clone(), if_unfinished, sink) => {
+                        break model.map(|model| (model, Some(run.summary.clone()))).map_err(Into::into);
+                    }
+                    finished = sources.until_finished_elsewhere(id) => finished,
+                    () = sources.until_real_run(), if may_give_way => sources.choose(network, sink).await?,
+                };
+            }
+        }
+    };
+    sources.close().await;
+    let (model, summary) = fetched?;
+    if let Some(facts) = summary.map(|summary| summary.in_words(&model.spec)) {
+        note(sink, format!("exporting run {}: {facts}", chosen.in_words()));
     }
+    Ok(Ok(model))
 }
 
 /// Tries the network, then the kept runs.
@@ -136,6 +178,7 @@ fn from_anywhere(
     network: &mut ffp2p_net::Config,
     sink: &mut dyn EventSink,
 ) -> Result<Model, CommandError> {
+    stay_awake_while_busy();
     let runtime = runtime()?;
     let began = SystemTime::now();
     let search_error = match runtime.block_on(from_network(args, network, sink))? {
@@ -153,26 +196,31 @@ fn from_anywhere(
             None => "no complete run is kept here".to_owned(),
         })
     })?;
-    if let Some(why) = objection(&run, args, began) {
+    let means_live = names_network(args) || args.wait && run.changed < began;
+    if let Some(why) = objection(&run, args, means_live) {
         return Err(nothing(why));
     }
+    from_kept(&run, args, sink)
+}
+
+fn from_kept(
+    run: &KeptRun,
+    args: &ExportArgs,
+    sink: &mut dyn EventSink,
+) -> Result<Model, CommandError> {
     let which = if args.run.is_some() {
         "the kept run"
     } else {
         "the latest kept run (--run takes another)"
     };
-    note(sink, format!("exporting {which}: {}", kept_as_text(&run)));
+    note(sink, format!("exporting {which}: {}", kept_as_text(run)));
     check_out(out_file(args), &run.spec)?;
     Ok(assemble(&run.spec, &run.stores, args.now)?)
 }
 
-/// The reason not to export this kept run, if any. `began` is the command's start time.
-fn objection(run: &KeptRun, args: &ExportArgs, began: SystemTime) -> Option<String> {
+/// The reason not to export this kept run, if any.
+fn objection(run: &KeptRun, args: &ExportArgs, means_live: bool) -> Option<String> {
     let id = run.id().short();
-    let network = &args.network;
-    let means_live = !network.peer.is_empty()
-        || network.swarm != ffp2p_net::Config::default().swarm
-        || args.wait && run.changed < began;
     let has_model = run.is_complete() || args.now && run.steps.iter().all(|step| *step > 0);
     if run.in_use {
         Some(format!(

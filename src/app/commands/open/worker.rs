@@ -14,7 +14,7 @@ use std::{
 
 use crate::{
     app::{
-        awake::AwakeWhileTraining,
+        awake::Awake,
         cli::NetworkArgs,
         commands::shared::{
             backbone::check_given,
@@ -45,12 +45,13 @@ pub(super) fn run(project: &Project, network: &NetworkArgs) -> Result<(), Comman
     exit_with_page(Arc::clone(&stop), Arc::clone(&has_begun));
     let given = job.given();
     let store = job.store();
-    let mut sink = AwakeWhileTraining::new(view::for_stdout(true));
-    let run = check_given(&given, Some(&store), Some(&network.visitor()?), &mut sink)?;
-    let run = resume_across_upgrade(run, &given, Some(&store), &mut sink);
+    let _awake = Awake::new("training");
+    let mut sink = view::for_stdout(true);
+    let run = check_given(&given, Some(&store), Some(&network.visitor()?), &mut *sink)?;
+    let run = resume_across_upgrade(run, &given, Some(&store), &mut *sink);
     check_out(Some(&job.out()), &run.spec)?;
-    report_data(&mut sink, &run.data);
-    report_recipe(&mut sink, &given, &run);
+    report_data(&mut *sink, &run.data);
+    report_recipe(&mut *sink, &given, &run);
     let disk = Disk::open(&store, &run.spec)?;
     record_start(Some(&disk), &given, &run);
     let options = TrainOptions {
@@ -61,7 +62,7 @@ pub(super) fn run(project: &Project, network: &NetworkArgs) -> Result<(), Comman
         stop,
     };
     has_begun.store(true, Ordering::Relaxed);
-    Ok(train(&run, options, &mut sink).map(drop)?)
+    Ok(train(&run, options, &mut *sink).map(drop)?)
 }
 
 /// Sets `stop` when standard input closes, and ends the process soon after.

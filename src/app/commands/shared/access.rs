@@ -16,15 +16,7 @@ use ffp2p_net::{Allowed, Config, Secret};
 use super::error::CommandError;
 use crate::{
     app::{cli::NetworkArgs, own_program::SECRET_VARIABLE},
-    events::EventSink,
-    node::{
-        JoinError,
-        joining::{
-            discovery::FoundRun,
-            network::defaults::machine_identity,
-            search::{await_run, find_run},
-        },
-    },
+    node::{JoinError, joining::network::defaults::machine_identity},
     store::{Disk, Guard},
     text::shown_path,
 };
@@ -116,20 +108,6 @@ pub(crate) fn unlock(
             Unlock::Typed
         }
     })
-}
-
-/// Finds the requested run, or the only one, and prompts for its secret if needed. With a `sink`, it waits for a
-/// run that is being prepared.
-pub(crate) async fn find_and_unlock(
-    network: &mut Config,
-    asked: Option<&str>,
-    mut sink: Option<&mut dyn EventSink>,
-) -> Result<FoundRun, CommandError> {
-    let find = async |network: &mut Config| match &mut sink {
-        Some(sink) => await_run(network, asked, *sink).await,
-        None => find_run(network, asked).await,
-    };
-    unlocking(network, find).await
 }
 
 /// Searches again whenever the user types a secret for what is locked.

@@ -69,6 +69,9 @@ pub enum CommandError {
     /// The run's first machine is still reading its data.
     #[error("{0}; try again when its training has begun, or wait with `ffp2p export --wait`")]
     Preparing(String),
+    /// The run is beyond this machine's means.
+    #[error("{0}")]
+    Declined(String),
 }
 
 impl CommandError {
@@ -92,6 +95,7 @@ impl CommandError {
             | Self::Sharing(_)
             | Self::Train(_)
             | Self::Model(_)
+            | Self::Declined(_)
             | Self::Failed(_) => 1,
         }
     }
@@ -108,6 +112,7 @@ impl From<JoinError> for CommandError {
             JoinError::Peer(_) | JoinError::NoBackbone { .. } | JoinError::Runtime(_) => {
                 Self::Failed(error.to_string())
             }
+            JoinError::NoMemory { .. } => Self::Declined(error.to_string()),
             JoinError::Spec(error) => error.into(),
             JoinError::Data(error) => error.into(),
             JoinError::Features(error) => error.into(),

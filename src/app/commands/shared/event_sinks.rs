@@ -3,7 +3,6 @@
 use super::error::CommandError;
 use crate::{
     app::{
-        awake::AwakeWhileTraining,
         cli::OutputArgs,
         dashboard::{Dashboard, Logged},
         view,
@@ -22,37 +21,13 @@ impl OutputArgs {
     }
 }
 
-/// The sinks of a process that trains.
+/// Chains the sinks. With the default store, the run's folder gets a summary, and a log unless `--log` is given.
 pub(crate) fn event_sinks(
     output: &OutputArgs,
     page_by_default: bool,
     is_default_store: bool,
 ) -> Result<Box<dyn EventSink>, CommandError> {
-    let screen = AwakeWhileTraining::new(view::for_training(output.json, output.verbose));
-    chain(Box::new(screen), output, page_by_default, is_default_store)
-}
-
-/// The sinks of `up`. Its nodes keep the computer awake, so that they are its only child processes.
-pub(crate) fn supervisor_sinks(
-    output: &OutputArgs,
-    page_by_default: bool,
-    is_default_store: bool,
-) -> Result<Box<dyn EventSink>, CommandError> {
-    chain(
-        view::for_training(output.json, output.verbose),
-        output,
-        page_by_default,
-        is_default_store,
-    )
-}
-
-/// Chains the sinks. With the default store, the run's folder gets a summary, and a log unless `--log` is given.
-fn chain(
-    mut sink: Box<dyn EventSink>,
-    output: &OutputArgs,
-    page_by_default: bool,
-    is_default_store: bool,
-) -> Result<Box<dyn EventSink>, CommandError> {
+    let mut sink = view::for_training(output.json, output.verbose);
     if let Some(path) = &output.log {
         sink = Box::new(Logged::to_file(sink, path)?);
     } else if let Some(runs) = StateDir::of_user().ok().filter(|_| is_default_store) {

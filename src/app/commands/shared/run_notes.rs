@@ -21,7 +21,8 @@ use crate::{
 };
 
 /// Why `join` does not end with its run.
-const STAYS: &str = "the run is complete. This node stays so that other machines can fetch the model; Ctrl-C ends it";
+const STAYS: &str =
+    "the run is complete. This node stays so that other machines can fetch the model";
 
 const UNUSED: &str = "this machine has trained nothing: unless it took part earlier, the model has not learnt from its data. \
      To include them, start the run again on all machines, with another --seed";
@@ -118,10 +119,11 @@ impl RunNotes {
     }
 
     /// Explains at the end why the node keeps running, and whether stopping it would lose the model.
-    pub(crate) fn stays(&mut self, is_saved: bool) {
+    pub(crate) fn stays(&mut self, is_saved: bool, helps_all_day: bool) {
         let advice =
             if is_saved { " safely" } else { ", so first save the model: ffp2p export --out FILE" };
-        self.stays = Some(format!("{STAYS}{advice}"));
+        let next = if helps_all_day { ", and helps with the next run" } else { "" };
+        self.stays = Some(format!("{STAYS}{next}; Ctrl-C ends it{advice}"));
     }
 
     /// Mentions at the end that the fetched data set remains on disk.

@@ -12,7 +12,7 @@ use super::shared::{
     backbone::check_given,
     checks::{check_ending, check_out, thread_count},
     error::CommandError,
-    event_sinks::supervisor_sinks,
+    event_sinks::event_sinks,
     protocol_config::protocol_config,
     run_notes::RunNotes,
     signals::Signals,
@@ -57,7 +57,7 @@ pub(super) fn run(args: UpArgs) -> Result<(), CommandError> {
     args.output.out.as_deref().map_or(Ok(()), check_ending)?;
     // A wrong spec is reported once, here, not by every node.
     let given = args.spec.clone().read()?;
-    let mut sink = supervisor_sinks(&args.output, true, args.store.is_none())?;
+    let mut sink = event_sinks(&args.output, true, args.store.is_none())?;
     let runtime = runtime()?;
     let announced = announce(&args, &given, secret.as_deref(), &runtime)?;
     let run = check_given(&given, args.store.as_deref(), None, &mut *sink)?;
@@ -144,40 +144,44 @@ async fn watch(
     let mut merged = EventMerger::new(sink, launch.args.output.out.as_deref());
     let mut running = count;
     let mut stops = 0u32;
+    // Nodes that were told to leave, as all are by `ffp2p stop`.
+    let mut interrupted = 0;
     let mut failed = None;
     while running > 0 {
         tokio::select! {
-            output = nodes.next() => match output {
-                Some(Output::Event(event)) => merged.show(*event),
-                Some(Output::Line(line)) => merged.forward_stderr(line),
-                Some(Output::Ended(number)) => {
-                    running -= 1;
-                    let end = nodes.end(number);
-                    if let Some(end) = end.filter(|_| stops == 0) {
-                        let message = format!("node {number} of this host ended early ({end})");
-                        merged.show(Event::Note { message });
-                    }
-                    failed = failed.or(end);
-                    if end.and_then(|end| end.code()) == Some(WRONG_INPUT) {
-                        nodes.leave();
-                    }
+                    output = nodes.next() => match output {
+                        Some(Output::Event(event)) => merged.show(*event),
+                        Some(Output::Line(line)) => merged.forward_stderr(line),
+                        Some(Output::Ended(number)) => {
+                            running -= 1;
+                            let end = nodes.end(number);
+                            if end.and_then(|end| end.code()) == Some(CommandError::Interrupted.exit_code().into()) {
+         interrupted += 1;
+        } else if let Some(end) = end.filter(|_| stops == 0) {
+                                let message = format!("node {number} of this host ended early ({end})");
+                                merged.show(Event::Note { message });
+                            }
+                            failed = failed.or(end);
+                            if end.and_then(|end| end.code()) == Some(WRONG_INPUT) {
+                                nodes.leave();
+                            }
+                        }
+                        None => {
+                            let text = "the output of a node was not read: its reader panicked";
+                            return Err(CommandError::Failed(text.to_owned()));
+                        }
+                    },
+                    Some(control) = controls.recv() => match control {
+                        Control::Pause | Control::Resume => nodes.pause(control == Control::Pause),
+                        Control::Stop | Control::Abandon => {
+                            stops += 1;
+                            nodes.leave();
+                            if stops > 1 {
+                                nodes.kill();
+                            }
+                        }
+                    },
                 }
-                None => {
-                    let text = "the output of a node was not read: its reader panicked";
-                    return Err(CommandError::Failed(text.to_owned()));
-                }
-            },
-            Some(control) = controls.recv() => match control {
-                Control::Pause | Control::Resume => nodes.pause(control == Control::Pause),
-                Control::Stop | Control::Abandon => {
-                    stops += 1;
-                    nodes.leave();
-                    if stops > 1 {
-                        nodes.kill();
-                    }
-                }
-            },
-        }
     }
     match (merged.finish()?, stops, failed.and_then(|end| end.code())) {
         (_, _, Some(WRONG_INPUT)) => {
@@ -185,6 +189,7 @@ async fn watch(
         }
         (true, _, _) => Ok(()),
         (false, 1.., _) => Err(CommandError::Interrupted),
+        (false, 0, _) if interrupted == count => Err(CommandError::Interrupted),
         (false, 0, _) => {
             let text = "the nodes stopped before the run was complete";
             Err(CommandError::Failed(text.to_owned()))

@@ -21,7 +21,7 @@ use tokio::sync::mpsc;
 
 use self::{pause_file::PauseFile, system::Sources};
 use super::error::CommandError;
-use crate::node::Control;
+use crate::{node::Control, system::activity::set_paused};
 pub(crate) use pause_file::ask_nodes;
 pub(crate) use system::survive_pauses;
 
@@ -120,6 +120,15 @@ impl Signals {
     /// # Errors
     /// If the system refuses.
     pub(crate) fn listen() -> Result<Self, CommandError> {
+        Self::start(false)
+    }
+
+    /// The same for a node. An earlier `ffp2p pause` holds for it, and a pause covers all work of the process.
+    pub(crate) fn listen_as_node() -> Result<Self, CommandError> {
+        Self::start(true)
+    }
+
+    fn start(is_node: bool) -> Result<Self, CommandError> {
         let refused = |error| CommandError::Failed(format!("no signal handlers: {error}"));
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
         let runtime = runtime.map_err(refused)?;
@@ -130,6 +139,9 @@ impl Signals {
         let dispatcher = Arc::new(Mutex::new(Dispatcher::of(Listener::Nobody)));
         let shared = Arc::clone(&dispatcher);
         let mut pauses = PauseFile::new();
+        let starts_paused = is_node && pauses.is_paused();
+        dispatcher.lock().pause(starts_paused);
+        set_paused(starts_paused);
         let thread = std::thread::spawn(move || {
             runtime.block_on(async {
                 while let Some(request) = tokio::select! {
@@ -140,6 +152,7 @@ impl Signals {
                     if !dispatcher.dispatch(request, Instant::now()) {
                         exit();
                     }
+                    set_paused(is_node && dispatcher.paused);
                 }
             });
         });

@@ -1,6 +1,6 @@
 //! `ffp2p pause` and `ffp2p resume` reach this user's nodes through a file, because Windows has no such signals.
 //!
-//! Rule: only a change of the file counts, so a forgotten pause never holds up a later node.
+//! Rule: a pause also holds for the nodes that start later.
 
 use std::{
     fs, io,
@@ -14,14 +14,16 @@ use super::Request;
 use crate::system::folders;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
-const PAUSE: &str = "pause";
+
+/// Up to version 0.4.0 the word was `pause`, and held only for the nodes that were running.
+const PAUSE: &str = "paused";
 
 /// It lies beside this host's runs, so hosts that share a home do not pause each other.
 fn path() -> io::Result<PathBuf> {
     Ok(folders::runs()?.with_file_name("pause"))
 }
 
-/// Asks the running nodes to pause or to resume.
+/// Asks this user's nodes to pause or to resume.
 pub(crate) fn ask_nodes(paused: bool) -> io::Result<()> {
     let path = path()?;
     let word = if paused { PAUSE } else { "resume" };
@@ -42,6 +44,10 @@ impl PauseFile {
         file
     }
 
+    pub(super) fn is_paused(&self) -> bool {
+        self.seen.as_ref().is_some_and(|text| text.starts_with(PAUSE.as_bytes()))
+    }
+
     fn read(&self) -> Option<Vec<u8>> {
         fs::read(self.path.as_ref().filter(|path| path.is_file())?).ok()
     }
@@ -50,8 +56,8 @@ impl PauseFile {
         loop {
             tokio::time::sleep(POLL_INTERVAL).await;
             if let Some(now) = self.read().filter(|now| Some(now) != self.seen.as_ref()) {
-                let is_pause = self.seen.insert(now).starts_with(PAUSE.as_bytes());
-                return if is_pause { Request::Pause } else { Request::Resume };
+                self.seen = Some(now);
+                return if self.is_paused() { Request::Pause } else { Request::Resume };
             }
         }
     }

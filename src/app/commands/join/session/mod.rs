@@ -1,0 +1,313 @@
+//! The nodes of one `join`, from run to run. Its `Follower` says which run is next.
+
+mod contributing;
+mod training;
+
+use std::ops::ControlFlow;
+
+use ffp2p_proto::{Config, phases::Lifecycle};
+use tokio::runtime::Runtime;
+
+use super::{
+    run_selection::{choose, helps_all_day},
+    selected_run::{Choice, SelectedRun, Target, load},
+};
+use crate::{
+    app::{
+        awake::stay_awake_while_busy,
+        cli::{JoinArgs, NodeArgs},
+        commands::shared::{
+            backbone::require_backbones_of_run,
+            checks::{check_out, thread_count},
+            error::CommandError,
+            event_sinks::event_sinks,
+            protocol_config::protocol_config,
+            signals::Signals,
+        },
+    },
+    events::{
+        EventSink,
+        notes::{note, report_data},
+    },
+    model::FileKind,
+    node::{
+        Departure, Finished, Move, Network, NodeError,
+        description::{aim, group_id, run_info},
+        joining::{
+            federated_tables::adopt_statistics,
+            lan::private_seed,
+            network::{
+                defaults::{as_visitor, on_any_port},
+                runtime::runtime,
+            },
+        },
+        lifecycle::{
+            follower::{Follower, Threads},
+            memory::check_memory,
+        },
+    },
+    system::activity::is_paused,
+    train::{
+        advice::{recipe::report_duration, tuning::exposure_note},
+        config::{RunConfig, SpecArgsError},
+    },
+};
+
+/// Whether the session goes on to another run, and with which sink.
+type Next = ControlFlow<(), Box<dyn EventSink>>;
+
+/// The state that survives a switch to another run.
+pub(super) struct Session {
+    args: JoinArgs,
+    given: RunConfig,
+    network: Network,
+    config: Config,
+    threads: usize,
+    signals: Signals,
+    runtime: Runtime,
+    moves: usize,
+    follower: Follower,
+    helps_all_day: bool,
+}
+
+impl Session {
+    pub(super) fn new(args: JoinArgs) -> Result<Self, CommandError> {
+        let JoinArgs { node, limit_mbit, exit_when_done, stop_on_eof, .. } = args.clone();
+        let NodeArgs { spec, network, keep, node_name, threads, nice, .. } = node;
+        let signals = Signals::listen_as_node()?;
+        let threads = thread_count(threads, 1)?;
+        let mut network = Network { limit_mbit, ..network.node()? };
+        network.name = node_name.unwrap_or(network.name);
+        network.check().map_err(NodeError::from)?;
+        let config =
+            Config { exit_when_done, audit_seed: private_seed(), ..protocol_config(&keep)? };
+        if stop_on_eof {
+            signals.stop_on_eof();
+        }
+        let runtime = runtime()?;
+        let given = spec.read()?;
+        let helps_all_day = helps_all_day(&args, &given);
+        let lifecycle = if helps_all_day { Lifecycle::for_all_day } else { Lifecycle::for_one_run };
+        let follower =
+            Follower::new(lifecycle, args.run.as_deref(), Some(Threads { count: threads, nice }));
+        Ok(Self {
+            args,
+            given,
+            network,
+            config,
+            threads,
+            signals,
+            runtime,
+            moves: 0,
+            follower,
+            helps_all_day,
+        })
+    }
+
+    /// Joins what the flags or the network offer, and stays until it ends.
+    pub(super) fn run(mut self) -> Result<(), CommandError> {
+        stay_awake_while_busy();
+        let ended = self.follow_runs();
+        // An audit that was given up may still be in the middle of a layer.
+        self.runtime.shutdown_background();
+        ended
+    }
+
+    fn follow_one_run(&mut self) {
+        self.helps_all_day = false;
+        self.follower = Follower::new(Lifecycle::for_one_run, None, None);
+    }
+
+    fn follow_runs(&mut self) -> Result<(), CommandError> {
+        let mut sink = self.sink()?;
+        if is_paused() {
+            note(&mut *sink, "this machine is paused: it trains nothing until `ffp2p resume`");
+        }
+        let mut visitor = as_visitor(self.network.clone());
+        let target =
+            self.runtime.block_on(choose(&self.args, &self.given, &mut visitor, &mut *sink))?;
+        self.network.secret = visitor.secret;
+        let mut first = match target {
+            Target::Invitation(invitation) => return self.contribute(invitation, sink),
+            Target::Run(choice) => Some(choice),
+            Target::Later(preparation) => {
+                preparation.iter().for_each(|preparation| self.follower.expect(preparation));
+                None
+            }
+        };
+        while !self.follower.has_ended() {
+            self.network.run = None;
+            let is_first = first.is_some();
+            let choice = first.take().map_or_else(|| self.wait_for_run(&mut *sink), Ok)?;
+            sink = match self.take_part(choice, sink) {
+                Ok(ControlFlow::Break(())) => return Ok(()),
+                Ok(ControlFlow::Continue(sink)) => sink,
+                Err(error) if self.outlives(&error, is_first) => {
+                    self.signals.unwatch();
+                    self.follower.failed();
+                    let mut sink = self.sink()?;
+                    note(&mut *sink, format!("this machine cannot help with this run: {error}"));
+                    sink
+                }
+                Err(error) => return Err(error),
+            };
+        }
+        Err(CommandError::Interrupted)
+    }
+
+    fn wait_for_run(&mut self, sink: &mut dyn EventSink) -> Result<Choice, CommandError> {
+        let visitor = as_visitor(self.network.clone());
+        Ok(Choice::on_network(self.runtime.block_on(self.follower.next_run(&visitor, sink))?))
+    }
+
+    /// Whether a helper goes on to the next run after this error. If it cannot join the run that it found at once, its
+    /// user is still there to read why.
+    fn outlives(&self, error: &CommandError, is_first: bool) -> bool {
+        let is_of_run =
+            matches!(error, CommandError::Declined(_) | CommandError::Node(NodeError::Diverged(_)));
+        let is_of_machine = matches!(
+            error,
+            CommandError::Interrupted
+                | CommandError::Dashboard(_)
+                | CommandError::Node(NodeError::Network(_) | NodeError::Store(_))
+        );
+        self.helps_all_day
+            && !self.signals.was_stopped()
+            && (is_of_run || !is_first && !is_of_machine)
+    }
+
+    fn take_part(
+        &mut self,
+        choice: Choice,
+        mut sink: Box<dyn EventSink>,
+    ) -> Result<Next, CommandError> {
+        let Some(mut selected) = self.load(choice, &mut *sink)? else {
+            return Ok(ControlFlow::Continue(sink));
+        };
+        while let Some(departure) = self.train(&mut selected, sink, None)? {
+            sink = self.sink()?;
+            match departure {
+                Departure::Move(to) => self.move_to(*to, &mut selected, &mut *sink),
+                Departure::Recalled(finished) => {
+                    self.leave(selected, finished, &mut *sink);
+                    return Ok(ControlFlow::Continue(sink));
+                }
+            }
+        }
+        Ok(ControlFlow::Break(()))
+    }
+
+    /// `None` if the run was stopped or given up meanwhile.
+    fn load(
+        &mut self,
+        choice: Choice,
+        sink: &mut dyn EventSink,
+    ) -> Result<Option<SelectedRun>, CommandError> {
+        let watcher = as_visitor(self.network.clone());
+        let mut visitor = watcher.clone();
+        let live = choice.live().inspect(|run| self.follower.choose(run)).map(|run| run.id);
+        let loaded = self.runtime.block_on(async {
+            tokio::select! {
+                loaded = load(choice, &self.args, &self.given, &self.network, &mut visitor, sink) => Some(loaded),
+                () = self.follower.watch_fetching(&watcher), if live.is_some() => None,
+            }
+        });
+        let Some(selected) = loaded.transpose()? else {
+            let is_stopped = live.is_some_and(|id| self.follower.requests().is_stopped(id));
+            note(
+                sink,
+                if is_stopped {
+                    "the run was stopped"
+                } else {
+                    "the run's machines are gone, and another run has work"
+                },
+            );
+            return Ok(None);
+        };
+        if selected.is_new {
+            check_memory(&selected.run.spec, 0)?;
+        }
+        self.prepare(&selected, visitor, sink)?;
+        Ok(Some(selected))
+    }
+
+    /// Says why the node has left its run, and keeps the model for other machines.
+    fn leave(
+        &self,
+        selected: SelectedRun,
+        finished: Option<Box<Finished>>,
+        sink: &mut dyn EventSink,
+    ) {
+        let spec = &selected.run.spec;
+        let id = spec.run_id();
+        let called = selected.name.clone().unwrap_or_else(|| id.short());
+        let next = self.follower.next_in_words();
+        let is_stopped =
+            self.follower.requests().is_stopped(run_info(spec, &self.network, None, None).id);
+        let message = match finished {
+            _ if selected.is_demonstration && !is_stopped => {
+                format!("somebody has started {next}: the demonstration on digits gives way")
+            }
+            Some(mut finished) => {
+                finished.summary.name = selected.name;
+                self.follower.archive(id, finished.summary, &finished.model);
+                format!(
+                    "going on to {next}; `ffp2p export --run {called}` still gives the last model"
+                )
+            }
+            None => return,
+        };
+        note(sink, message);
+    }
+
+    fn sink(&self) -> Result<Box<dyn EventSink>, CommandError> {
+        let JoinArgs { node, leave_on_eof, .. } = &self.args;
+        event_sinks(&node.output, false, node.store.is_none() && !leave_on_eof)
+    }
+
+    /// Checks and reports a selected run. `visitor` has what the search has learnt.
+    fn prepare(
+        &mut self,
+        selected: &SelectedRun,
+        visitor: Network,
+        sink: &mut dyn EventSink,
+    ) -> Result<(), CommandError> {
+        let out = self.args.node.output.out.as_deref();
+        let spec = &selected.run.spec;
+        spec.check_fetchable(ffp2p_net::MAX_BLOB).map_err(SpecArgsError::Spec)?;
+        if out.is_some_and(|out| FileKind::of(out).is_complete()) {
+            require_backbones_of_run(spec, &on_any_port(&visitor))?;
+        }
+        self.network.secret = visitor.secret;
+        self.network.run = visitor.run;
+        if let Some(name) = selected.name.as_ref().filter(|_| self.args.apart) {
+            aim(&mut self.network, group_id(spec, name));
+        }
+        check_out(out, spec)?;
+        report_data(sink, &selected.run.data);
+        if selected.is_new && !self.args.leave_on_eof {
+            report_duration(sink, &selected.run, self.threads);
+        }
+        // A newcomer that has fetched the photos needs no warning.
+        let is_owner = selected.announcement.is_some() || self.given.data.is_some();
+        let exposure =
+            exposure_note(spec, &self.network).filter(|_| is_owner && !self.args.leave_on_eof);
+        exposure.into_iter().for_each(|message| note(sink, message));
+        Ok(())
+    }
+
+    fn move_to(&mut self, to: Move, selected: &mut SelectedRun, sink: &mut dyn EventSink) {
+        self.moves += 1;
+        let Move { spec, id, name } = to;
+        if id != spec.run_id() {
+            aim(&mut self.network, id);
+        }
+        if let Some(adopted) = adopt_statistics(&spec, &selected.run, &self.given) {
+            selected.run = adopted;
+        }
+        selected.name = name.or(selected.name.take());
+        selected.is_demonstration = false;
+        let called = selected.name.clone().unwrap_or_else(|| id.short());
+        note(sink, format!("joining run {called}, which has the same settings"));
+    }
+}

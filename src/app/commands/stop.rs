@@ -1,0 +1,41 @@
+//! `ffp2p stop`: ends a run that this machine started, on all its machines.
+
+use super::shared::{access::unlocking, error::CommandError};
+use crate::{
+    app::{cli::StopArgs, view},
+    data::counted,
+    events::notes::note,
+    node::{
+        joining::network::runtime::runtime,
+        lifecycle::stopping::{Outcome, stop_run},
+    },
+    store::kept::choice::check_run,
+};
+
+pub(super) fn run(args: StopArgs) -> Result<(), CommandError> {
+    let asked = args.run.as_deref();
+    asked.map_or(Ok(()), check_run)?;
+    let mut sink = view::for_stdout(args.json);
+    let mut visitor = args.network.visitor()?;
+    let stop = async |visitor: &mut ffp2p_net::Config| stop_run(visitor, asked, &mut *sink).await;
+    let (run, outcome) = runtime()?.block_on(unlocking(&mut visitor, stop))?;
+    let run = run.label();
+    let message = match outcome {
+        Outcome::Stopped => format!(
+            "run {run} is stopped, and keeps its checkpoints; the command that started it resumes it"
+        ),
+        Outcome::StillWanted(others) => format!(
+            "this machine no longer asks for run {run}, but it goes on for {} that started it too; type `ffp2p stop` there",
+            counted(others, "machine")
+        ),
+        Outcome::NobodyAnswers => format!(
+            "no machine of run {run} answers, so it is stopped only here; if one returns, type `ffp2p stop` again"
+        ),
+        Outcome::Unconfirmed => {
+            let text = format!("some machines are still in run {run}; `ffp2p status` names them");
+            return Err(CommandError::Failed(text));
+        }
+    };
+    note(&mut *sink, message);
+    Ok(())
+}

@@ -1,0 +1,223 @@
+//! Downloads a large file from all peers that have pieces of it.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    io,
+    time::Duration,
+};
+
+use bytes::Bytes;
+use ffp2p_net::FetchError;
+use ffp2p_proto::{
+    BlobRef, Hash, NodeId, Time,
+    transfer::{Request, Schedule},
+};
+use tokio::{
+    task::JoinSet,
+    time::{Instant, Interval, MissedTickBehavior, interval, timeout},
+};
+
+use super::{
+    incoming::{Unfinished, Verifier},
+    progress::Progress,
+    spool::Spool,
+    visit::Visit,
+};
+use crate::{cache::SharingError, system::activity::note_transfer};
+
+/// In each tick, one peer is asked what it has.
+const TICK: Duration = Duration::from_millis(200);
+
+/// A peer is asked again after this long for each peer, so that a full room costs no more traffic.
+const ASK_AGAIN: Duration = Duration::from_millis(700);
+
+/// A request for blocks is sized to take a fraction of a second.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
+
+type Answer = Result<Bytes, FetchError>;
+
+/// What happened while the pieces are fetched.
+enum Step {
+    Tick,
+    Holdings(NodeId, Option<Bytes>),
+    Blocks(Request, Option<Bytes>),
+}
+
+pub(super) struct Download<'a> {
+    visit: &'a Visit,
+    file: Hash,
+    progress: Progress<'a>,
+    began: Instant,
+    ticks: Interval,
+    /// When each connected peer is to be asked next; `None` while it need not be.
+    due: BTreeMap<NodeId, Option<Instant>>,
+    index: Bytes,
+}
+
+impl<'a> Download<'a> {
+    pub(super) fn new(visit: &'a Visit, file: Hash, progress: Progress<'a>) -> Self {
+        let mut ticks = interval(TICK);
+        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        Self {
+            visit,
+            file,
+            progress,
+            began: Instant::now(),
+            ticks,
+            due: BTreeMap::new(),
+            index: Bytes::new(),
+        }
+    }
+
+    /// The peer whose turn it is. It has no further one until [`Download::ask_later`].
+    async fn next_peer(&mut self) -> Result<Option<NodeId>, SharingError> {
+        let mut peers = self.visit.net().peers().await.ok_or(SharingError::Stopped)?;
+        peers.retain(|_, run| self.visit.is_served_by(*run));
+        self.due.retain(|peer, _| peers.contains_key(peer));
+        for peer in peers.into_keys() {
+            self.due.entry(peer).or_insert(Some(self.began));
+        }
+        let first = self.due.iter().filter_map(|(peer, due)| Some(((*due)?, *peer))).min();
+        let peer = first.filter(|(due, _)| *due <= Instant::now()).map(|(_, peer)| peer);
+        Ok(peer.inspect(|peer| _ = self.due.insert(*peer, None)))
+    }
+
+    fn ask_later(&mut self, peer: NodeId) {
+        let later = Instant::now() + ASK_AGAIN * self.due.len() as u32;
+        self.due.entry(peer).and_modify(|due| _ = due.get_or_insert(later));
+    }
+
+    /// The first index that `parse` accepts. `size` is that of the file, or 0 if only the index tells.
+    pub(super) async fn index<T>(
+        &mut self,
+        size: u64,
+        parse: impl Fn(&[u8]) -> Option<T>,
+    ) -> Result<T, SharingError> {
+        let file = BlobRef { hash: self.file, size };
+        let mut answers = JoinSet::<(NodeId, Answer)>::new();
+        let mut lacking = BTreeSet::new();
+        loop {
+            tokio::select! {
+                _ = self.ticks.tick() => if let Some(peer) = self.next_peer().await? {
+                    let net = self.visit.net().clone();
+                    answers.spawn(async move { (peer, net.fetch_index(peer, file).await) });
+                },
+                Some(Ok((peer, answer))) = answers.join_next() => {
+                    if let Ok(bytes) = answer && let Some(index) = parse(&bytes) {
+                        self.index = bytes;
+                        // This peer is the first to be asked for its pieces.
+                        self.due.values_mut().for_each(|due| *due = Some(Instant::now()));
+                        self.due.insert(peer, Some(self.began));
+                        return Ok(index);
+                    }
+                    lacking.insert(peer);
+                    self.ask_later(peer);
+                }
+            }
+            lacking.retain(|peer| self.due.contains_key(peer));
+            self.progress.check(!lacking.is_empty() && lacking.len() == self.due.len())?;
+        }
+    }
+
+    /// Fills `spool` with the `len` bytes of the file.
+    pub(super) async fn pieces(
+        mut self,
+        mut spool: Spool,
+        len: u64,
+        verifies: Verifier<'_>,
+    ) -> Result<Spool, SharingError> {
+        let is_resumed = spool.resize(len, self.progress.sink()).map_err(SharingError::NoRoom)?;
+        let schedule = Schedule::new(len, self.visit.net().id());
+        let mut file = Unfinished { file: self.file, index: self.index.clone(), spool, schedule };
+        if is_resumed {
+            file.resume(len, verifies).map_err(SharingError::NoRoom)?;
+        }
+        let incoming = &self.visit.incoming().0;
+        *incoming.lock() = Some(file);
+        let fetched = self.fetch_all(len, verifies).await;
+        let file = incoming.lock().take();
+        fetched.and(file.map(|file| file.spool).ok_or(SharingError::Stopped))
+    }
+
+    async fn fetch_all(&mut self, len: u64, verifies: Verifier<'_>) -> Result<(), SharingError> {
+        let mut tasks = JoinSet::new();
+        let hash = self.file;
+        self.progress.begin();
+        self.ticks.reset_immediately();
+        loop {
+            let step = tokio::select! {
+                _ = self.ticks.tick() => Step::Tick,
+                Some(Ok(step)) = tasks.join_next() => step,
+            };
+            if matches!(step, Step::Tick)
+                && let Some(peer) = self.next_peer().await?
+            {
+                let net = self.visit.net().clone();
+                tasks.spawn(async move {
+                    Step::Holdings(peer, net.fetch_missing(peer, hash).await.ok())
+                });
+            }
+            let mut incoming = self.visit.incoming().0.lock();
+            let file = incoming.as_mut().ok_or(SharingError::Stopped)?;
+            self.apply(step, file, verifies).map_err(SharingError::NoRoom)?;
+            let schedule = &mut file.schedule;
+            if self.progress.is_due() || schedule.is_done() {
+                self.progress.report(schedule.received(), len, schedule.holders().max(1));
+            }
+            if schedule.is_done() {
+                return Ok(());
+            }
+            self.progress.check(false)?;
+            while let Some(request) = schedule.next_request(self.now()) {
+                let net = self.visit.net().clone();
+                tasks.spawn(async move {
+                    let answer =
+                        net.fetch_part(request.from, hash, request.offset, request.len as u32);
+                    Step::Blocks(
+                        request,
+                        timeout(REQUEST_TIMEOUT, answer).await.ok().and_then(Result::ok),
+                    )
+                });
+            }
+        }
+    }
+
+    fn apply(
+        &mut self,
+        step: Step,
+        file: &mut Unfinished,
+        verifies: Verifier<'_>,
+    ) -> io::Result<()> {
+        match step {
+            Step::Tick => file.schedule.retain_holders(|peer| self.due.contains_key(&peer)),
+            Step::Holdings(peer, Some(missing)) => {
+                file.schedule.set_holder(peer, &missing);
+                if !missing.is_empty() {
+                    self.ask_later(peer);
+                }
+            }
+            Step::Holdings(peer, None) => {
+                file.schedule.retain_holders(|holder| holder != peer);
+                self.ask_later(peer);
+            }
+            Step::Blocks(request, Some(bytes)) => {
+                note_transfer();
+                self.progress.arrived(request.len);
+                file.spool.write(request.offset, &bytes, self.progress.sink())?;
+                if let Some(number) = file.schedule.arrived(request, self.now()) {
+                    let is_right = verifies(number, &file.read_piece(number)?);
+                    file.schedule.verdict(number, is_right);
+                }
+            }
+            Step::Blocks(request, None) => {
+                file.schedule.failed(request, self.now());
+                self.ask_later(request.from);
+            }
+        }
+        Ok(())
+    }
+
+    fn now(&self) -> Time {
+        Time(self.began.elapsed().as_millis() as u64)
+    }
+}

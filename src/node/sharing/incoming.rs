@@ -1,0 +1,72 @@
+//! The file that is being downloaded. Its verified pieces are served to peers at once.
+
+use std::io;
+
+use bytes::Bytes;
+use ffp2p_net::BlobSource;
+use ffp2p_proto::{
+    BlobRef, Hash,
+    transfer::{PIECE, Schedule},
+};
+use parking_lot::Mutex;
+
+use super::spool::Spool;
+
+/// Tells whether these are the bytes of the piece with this number.
+pub(super) type Verifier<'a> = &'a (dyn Fn(usize, &[u8]) -> bool + Sync);
+
+#[derive(Debug)]
+pub(super) struct Unfinished {
+    pub(super) file: Hash,
+    pub(super) index: Bytes,
+    pub(super) spool: Spool,
+    pub(super) schedule: Schedule,
+}
+
+impl Unfinished {
+    pub(super) fn read_piece(&mut self, number: usize) -> io::Result<Vec<u8>> {
+        self.spool.read(number as u64 * PIECE, self.schedule.piece_len(number))
+    }
+
+    /// Takes over what an earlier process has written.
+    pub(super) fn resume(&mut self, len: u64, verifies: Verifier<'_>) -> io::Result<()> {
+        for number in 0..len.div_ceil(PIECE) as usize {
+            let piece = self.read_piece(number)?;
+            match verifies(number, &piece) {
+                true => self.schedule.verdict(number, true),
+                false => self.schedule.resume(number, &piece),
+            }
+        }
+        Ok(())
+    }
+}
+
+/// The file that a visitor is fetching, as its peers see it.
+#[derive(Debug, Default)]
+pub(super) struct Incoming(pub(super) Mutex<Option<Unfinished>>);
+
+impl Incoming {
+    fn with<T>(&self, file: &Hash, read: impl FnOnce(&mut Unfinished) -> T) -> Option<T> {
+        self.0.lock().as_mut().filter(|unfinished| unfinished.file == *file).map(read)
+    }
+}
+
+impl BlobSource for Incoming {
+    fn get(&self, _: &Hash) -> Option<Bytes> {
+        None
+    }
+
+    fn part(&self, hash: &Hash, offset: u64, len: u32) -> Option<Bytes> {
+        self.with(hash, |file| {
+            file.schedule.is_verified(offset, len.into()).then(|| file.spool.part(offset, len))?
+        })?
+    }
+
+    fn index(&self, file: BlobRef) -> Option<Bytes> {
+        self.with(&file.hash, |file| file.index.clone())
+    }
+
+    fn missing_pieces(&self, file: &Hash) -> Option<Bytes> {
+        self.with(file, |file| file.schedule.missing().into())
+    }
+}

@@ -1,0 +1,59 @@
+//! Large files arrive through gaps, restarts and changes of address, and without a disk.
+
+use super::joining::files_of;
+use crate::support::{machines::Machines, says};
+
+#[test]
+#[ignore = "long: run by .ci/run"]
+fn a_transfer_that_is_cut_five_times_moves_little_more_than_its_size() {
+    let Some(machines) = Machines::in_a_lan(2) else { return };
+    let Some(lan) = machines.lan.as_ref().filter(|lan| lan.share_medium(12)) else { return };
+    let size = 15_200 * 785;
+    let data = files_of(&machines.folder("files"), 15_000);
+    let mut first = machines.join(0, &[&data, "--layers=784,8", "--epochs=9000"]);
+    first.wait("ready");
+    first.signal("-USR1");
+    let mut helper = machines.join(1, &["--wait"]);
+    for cut in 1..=5 {
+        helper.wait_for("progress", |event| event["bytes"].as_u64() > Some(cut * size / 7));
+        if cut % 2 == 0 {
+            (0..2).for_each(|number| lan.move_to(number, &format!("10.{cut}.0.{}", number + 1)));
+            helper.wait_for("the gap", says("no machine that has it answers"));
+        } else {
+            drop(helper);
+            helper = machines.join(1, &["--wait"]);
+        }
+    }
+    helper.wait_for("the end", |event| event["bytes"] == size);
+    let moved = lan.received(1) as f64 / size as f64;
+    eprintln!("moved {moved:.3} times its size");
+    assert!(moved <= 1.15, "{moved}");
+    helper.wait("ready");
+}
+
+#[test]
+fn a_machine_without_a_usable_cache_trains_from_memory() {
+    let machines = Machines::on_this_host();
+    let data = files_of(&machines.folder("files"), 3000);
+    let mut first = machines.join(0, &[&data, "--layers=784,8", "--epochs=1"]);
+    let model = first.wait("done")["model"].clone();
+    std::fs::write(machines.folder("home-1").join("cache"), "not a folder").unwrap();
+    let mut helper = machines.join(1, &[]);
+    helper.wait_for("the reason", says("stays in memory"));
+    assert_eq!(helper.wait("done")["model"], model);
+}
+
+#[test]
+#[ignore = "long: run by .ci/run"]
+fn an_export_outlasts_the_sleep_of_its_only_peer() {
+    let machines = Machines::on_this_host();
+    let flags = ["--data=digits:200+50", "--layers=784,1500", "--epochs=1", "--limit-mbit=6"];
+    let mut node = machines.join(0, &flags);
+    let model = node.wait("done")["model"].clone();
+    let mut export = machines.export(1, &[]);
+    export.wait("fetching");
+    node.signal("-STOP");
+    export.wait_for("the gap", says("its machines are gone"));
+    node.signal("-CONT");
+    assert_eq!(export.wait("saved")["model"], model);
+}
