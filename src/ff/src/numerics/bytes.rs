@@ -1,4 +1,4 @@
-//! Numbers as bytes. The main package is not optimised, so its loops over them are here too.
+//! Numbers as bytes. The main package is not optimised for speed, so its loops over them are here too.
 
 const BLOCK_BYTES: usize = 64 << 10;
 
