@@ -19,6 +19,10 @@ const MIN_RUNS: usize = 2;
 
 /// Says whether the run of a store in the state directory may be removed one day.
 pub(crate) fn mark(disk: &Disk, is_removable: bool) {
+    // The mark covers the whole run, and another store of it may hold the user's own work.
+    if is_removable && disk.store().parent().is_some_and(|run| Disk::stores(run).len() > 1) {
+        return;
+    }
     let path = disk.store().with_file_name(MARK);
     // Without a mark the run stays.
     let _ = if is_removable { write_atomic(&path, b"").ok() } else { fs::remove_file(path).ok() };
@@ -60,6 +64,16 @@ pub(crate) fn prune(state: &StateDir, cache: &Cache) -> Vec<KeptRun> {
 mod tests {
     use super::*;
     use crate::{data::Data, spec::Spec, store::StoreUser};
+
+    #[test]
+    fn a_run_that_was_here_before_is_not_marked() {
+        let folder = tempfile::tempdir().unwrap();
+        let state = StateDir::at(folder.path().join("runs"));
+        let spec = Spec::builder().build(&Data::open("digits:200+20").unwrap()).unwrap();
+        drop(state.claim(&spec, StoreUser::Train).unwrap());
+        mark(&state.claim(&spec, StoreUser::Node).unwrap(), true);
+        assert!(!is_removable(&state.runs()[0]));
+    }
 
     #[test]
     fn only_the_runs_of_others_are_removed_and_only_beyond_the_bound() {
