@@ -14,13 +14,13 @@ pub(crate) fn note(sink: &mut dyn EventSink, message: impl Into<String>) {
 
 /// Keeps a wait from being silent: a note when it begins, and then an event every few seconds.
 #[derive(Debug, Default)]
-pub(crate) struct WaitNotes {
+pub(crate) struct WaitReporter {
     /// What is waited for, and since when.
     wait: Option<(String, Instant)>,
     next_report: Duration,
 }
 
-impl WaitNotes {
+impl WaitReporter {
     const INTERVAL: Duration = Duration::from_secs(8);
 
     /// For a wait that has had its note.
@@ -53,16 +53,13 @@ pub(crate) async fn remind_during<T>(
     message: String,
     sink: &mut dyn EventSink,
 ) -> T {
-    let began = Instant::now();
+    let mut reporter = WaitReporter::after_note(&message);
     let mut work = std::pin::pin!(work);
     loop {
-        if let Ok(result) = tokio::time::timeout(WaitNotes::INTERVAL, &mut work).await {
+        if let Ok(result) = tokio::time::timeout(WaitReporter::INTERVAL, &mut work).await {
             return result;
         }
-        sink.on_event(&Event::Waiting {
-            message: message.clone(),
-            seconds: began.elapsed().as_secs(),
-        });
+        reporter.update(sink, Some(message.clone()));
     }
 }
 

@@ -20,7 +20,7 @@ use crate::{
     data::{BackboneId, counted},
     events::{
         EventSink,
-        notes::{WaitNotes, note, remind_during},
+        notes::{WaitReporter, note, remind_during},
     },
     node::{
         description::preparation::Preparation,
@@ -203,7 +203,7 @@ impl Worker {
         let mut computing = JoinSet::new();
         let mut photos = 0;
         let mut has_begun = false;
-        let mut notes = WaitNotes::default();
+        let mut notes = WaitReporter::default();
         let _working = Working::new();
         loop {
             let leased = states

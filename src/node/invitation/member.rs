@@ -26,7 +26,7 @@ use crate::{
     data::{counted, listed_names},
     events::{
         EventSink,
-        notes::{WaitNotes, note},
+        notes::{WaitReporter, note},
     },
     node::{
         JoinError, NodeError,
@@ -205,7 +205,7 @@ impl Member {
     ) -> Result<Option<Invited>, JoinError> {
         self.net.post(encoded(&self.state));
         let waiting = format!("waiting until {} trains", self.invitation.host_name);
-        let mut notes = WaitNotes::after_note(&waiting);
+        let mut notes = WaitReporter::after_note(&waiting);
         loop {
             let host = self.host.borrow_and_update().clone();
             let round = host.round().filter(|round| self.trained.as_ref() == Some(&round.key));
@@ -257,7 +257,7 @@ impl Member {
         let minutes = RESTART_TIMEOUT.as_secs() / 60;
         let waiting =
             format!("{host_name} has gone; waiting up to {minutes} minutes for it to come back");
-        let mut notes = WaitNotes::default();
+        let mut notes = WaitReporter::default();
         let visitor = on_any_port(&as_visitor(self.network.clone()));
         let began = Instant::now();
         while began.elapsed() < RESTART_TIMEOUT {

@@ -13,7 +13,7 @@ use tokio::time::sleep;
 
 use super::{discovery::FoundRun, network::defaults::on_any_port, search::search_open};
 use crate::{
-    events::{EventSink, notes::WaitNotes},
+    events::{EventSink, notes::WaitReporter},
     node::{
         JoinError, NodeError,
         description::preparation::Preparation,
@@ -221,7 +221,7 @@ impl<'a> Sources<'a> {
         awaited: &Preparation,
         sink: &mut dyn EventSink,
     ) -> Result<Candidate, JoinError> {
-        let mut notes = WaitNotes::default();
+        let mut notes = WaitReporter::default();
         let mut last_news = Instant::now();
         let mut is_lost = false;
         loop {

@@ -10,7 +10,7 @@ use crate::{
     backbone::missing_networks,
     events::{
         EventSink,
-        notes::{WaitNotes, note},
+        notes::{WaitReporter, note},
     },
     model::{Model, eval_event},
     node::{
@@ -65,7 +65,7 @@ pub(crate) async fn from_lan(
     let requests = RunRequests::default();
     requests.pin(run.id);
     observer.net().share_requests(requests.clone());
-    let mut notes = WaitNotes::default();
+    let mut notes = WaitReporter::default();
     let model = loop {
         if let Some(complete) = observer.step().await? {
             break final_model(&observer, spec, &complete);

@@ -171,6 +171,7 @@ impl Observer {
     }
 
     /// Fetches each checkpoint from one of its holders. Returns `None` if no holder delivers one of them.
+    /// They come whole and all at once: their holders soon discard them, so nothing could be resumed.
     pub(crate) async fn gather(
         &mut self,
         all: Vec<(Checkpoint, Vec<NodeId>)>,

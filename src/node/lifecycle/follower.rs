@@ -19,7 +19,7 @@ use super::{
 use crate::{
     events::{
         EventSink,
-        notes::{WaitNotes, note},
+        notes::{WaitReporter, note},
     },
     model::Model,
     node::{
@@ -156,7 +156,7 @@ impl Follower {
             return Ok(run);
         }
         let (visit, lookout) = self.stand_by(visitor).await?;
-        let mut notes = WaitNotes::default();
+        let mut notes = WaitReporter::default();
         let mut lock_check = Some(Instant::now());
         loop {
             notes.update(sink, self.wait_in_words(visitor));

@@ -8,7 +8,7 @@ use tokio::time::sleep;
 
 use super::lookout::{Lookout, TICK};
 use crate::{
-    events::{EventSink, notes::WaitNotes},
+    events::{EventSink, notes::WaitReporter},
     node::{
         JoinError, NodeError,
         joining::{
@@ -108,7 +108,7 @@ fn kept_requests(requests: &RunRequests) -> (Vec<FoundRun>, Vec<(Hash, RequestFi
 
 async fn until_left(run: &FoundRun, lookout: &Lookout, sink: &mut dyn EventSink) -> Outcome {
     let began = Instant::now();
-    let mut notes = WaitNotes::default();
+    let mut notes = WaitReporter::default();
     while lookout.discovery().runs.iter().any(|live| live.id == run.id && live.is_unfinished()) {
         if began.elapsed() >= LEAVE_TIMEOUT {
             return Outcome::Unconfirmed;

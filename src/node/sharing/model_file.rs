@@ -33,16 +33,18 @@ pub(crate) async fn fetch_model(
         return Ok(file);
     }
     let visit = Visit::start(network, Some(run)).await?;
-    let fetched = download_model(&visit, blob, patience, sink).await;
-    if let Ok(file) = &fetched
-        && let Err(error) = keep_model(blob, file)
-    {
-        note(
-            sink,
-            format!("the fetched model stays in memory, because the disk cannot take it: {error}"),
-        );
-        keep_in_memory(blob.hash, file.clone());
-    }
+    let keep = |file: &Bytes, sink: &mut dyn EventSink| {
+        if let Err(error) = keep_model(blob, file) {
+            note(
+                sink,
+                format!(
+                    "the fetched model stays in memory, because the disk cannot take it: {error}"
+                ),
+            );
+            keep_in_memory(blob.hash, file.clone());
+        }
+    };
+    let fetched = download(&visit, blob, patience, keep, sink).await;
     visit.end().await;
     fetched
 }
@@ -54,6 +56,17 @@ pub(crate) async fn download_model(
     patience: Patience,
     sink: &mut dyn EventSink,
 ) -> Result<Bytes, SharingError> {
+    download(visit, blob, patience, |_, _| {}, sink).await
+}
+
+/// `keep` gets the file before its pieces are removed, so that neither a restart nor a waiting node fetches it again.
+async fn download(
+    visit: &Visit,
+    blob: BlobRef,
+    patience: Patience,
+    keep: impl FnOnce(&Bytes, &mut dyn EventSink),
+    sink: &mut dyn EventSink,
+) -> Result<Bytes, SharingError> {
     let id = format!("{MODEL_KIND}:{}", blob.hash);
     let spool = match Spool::open(&id, || kept_model(blob), sink).await {
         ControlFlow::Break(file) => return Ok(file),
@@ -63,7 +76,8 @@ pub(crate) async fn download_model(
     let index = download.index(blob.size, |bytes| PieceIndex::from_bytes(blob, bytes)).await?;
     let verifies = |number: usize, piece: &[u8]| index.verifies(number, piece);
     let mut spool = download.pieces(spool, blob.size, &verifies).await?;
-    let file = spool.read(0, blob.size).map_err(SharingError::NoRoom)?;
+    let file = spool.read(0, blob.size).map_err(SharingError::NoRoom)?.into();
+    keep(&file, sink);
     spool.discard();
-    Ok(file.into())
+    Ok(file)
 }

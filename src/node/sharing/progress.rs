@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use crate::{
     cache::SharingError,
-    events::{Event, EventSink, notes::WaitNotes},
+    events::{Event, EventSink, notes::WaitReporter},
     text::megabytes,
 };
 
@@ -31,7 +31,7 @@ pub(super) struct Progress<'a> {
     sink: &'a mut dyn EventSink,
     name: &'a str,
     patience: Patience,
-    notes: WaitNotes,
+    notes: WaitReporter,
     last_byte: Instant,
     reported: Instant,
     began: Instant,
@@ -43,7 +43,7 @@ pub(super) struct Progress<'a> {
 impl<'a> Progress<'a> {
     pub(super) fn new(name: &'a str, patience: Patience, sink: &'a mut dyn EventSink) -> Self {
         let now = Instant::now();
-        let notes = WaitNotes::default();
+        let notes = WaitReporter::default();
         Self {
             sink,
             name,

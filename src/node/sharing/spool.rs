@@ -16,7 +16,7 @@ use crate::{
     data::memory::zeroed,
     events::{
         EventSink,
-        notes::{WaitNotes, note},
+        notes::{WaitReporter, note},
     },
     text::shown_path,
 };
@@ -39,7 +39,7 @@ impl Spool {
         cached: impl Fn() -> Option<T>,
         sink: &mut dyn EventSink,
     ) -> ControlFlow<T, Self> {
-        let mut notes = WaitNotes::default();
+        let mut notes = WaitReporter::default();
         let problem = loop {
             if let Some(found) = cached() {
                 return ControlFlow::Break(found);
