@@ -14,7 +14,8 @@ use ffp2p_files::atomic_file;
 use super::{error::FeaturesError, extraction::of_image_files};
 use crate::{
     data::{
-        BackboneId, Data, FeatureRow, FileHash, Hints, MAX_FILE, Reading, Source, Watch, counted,
+        BackboneId, Data, FeatureRow, FileHash, Hints, MAX_FILE, Reading, Remark, Source, Watch,
+        counted,
     },
     spec::{feature_count, is_usable},
 };
@@ -146,7 +147,8 @@ impl Pooled {
         let data = Data::from_features(&self.backbone, &self.classes, &rows, reading, hints);
         let data = data.filter(|_| self.classes.len() > 1);
         let data = data.ok_or_else(|| FeaturesError::TooFew(self.folder.clone()))?;
-        remarks.extend_from_slice(data.remarks());
+        let remarks =
+            remarks.into_iter().map(Remark::Other).chain(data.remarks().to_vec()).collect();
         Ok(data.with_remarks(remarks))
     }
 }

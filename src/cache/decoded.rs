@@ -18,7 +18,7 @@ use super::{
     owned_files::{OwnedFiles, layouts},
     sets::{Cache, Opened},
 };
-use crate::data::{Conventions, Data, FileHash};
+use crate::data::{Conventions, Data, FileHash, Remark};
 
 const MAX_ENTRY_BYTES: u64 = 1 << 20;
 
@@ -28,8 +28,10 @@ struct Entry {
     stamp: String,
     /// The id of the set.
     id: String,
-    /// The remarks on its files.
+    /// The remarks on its files in words. Versions up to 0.4.0 have only these.
     remarks: Vec<String>,
+    #[serde(default)]
+    findings: Option<Vec<Remark>>,
     #[serde(default)]
     conventions: Conventions,
     /// The usual shorter side of its files; version 0.2.0 did not record it.
@@ -62,7 +64,9 @@ impl<'a> DecodedSet<'a> {
 
     /// The samples, with all that the reading found out about their files.
     pub(crate) fn load(&self) -> Option<Data> {
-        let Entry { stamp, id, remarks, conventions, side } = self.valid_entry()?;
+        let Entry { stamp, id, remarks, findings, conventions, side } = self.valid_entry()?;
+        let remarks =
+            findings.unwrap_or_else(|| remarks.into_iter().map(Remark::from_stored).collect());
         let data = self.cache.open(&id)?;
         let count = data.train_labels().len() + data.test_labels().len();
         let mut files = vec![FileHash::default(); count];
@@ -92,7 +96,8 @@ impl<'a> DecodedSet<'a> {
         let entry = Entry {
             stamp: stamp.clone(),
             id: data.id().to_owned(),
-            remarks: data.remarks().to_vec(),
+            remarks: data.remarks().iter().map(Remark::to_string).collect(),
+            findings: Some(data.remarks().to_vec()),
             conventions: data.conventions().clone(),
             side: Some(data.usual_side()),
         };

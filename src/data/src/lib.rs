@@ -67,6 +67,7 @@ pub use crate::{
     },
     probes::Cues,
     set::{assembly, features::FileHash, manifest, photos::PhotoWriter, pooled::FeatureRow},
+    source::remark::Remark,
     source::{
         PRIVATE, UNKNOWN,
         hints::{Fingerprint, Hints, Rules},

@@ -191,7 +191,7 @@ impl Project {
         });
         let guesses = guesses.collect();
         let unseen = cross_validation::leave_contributors_out(&data, &photos);
-        let warning = data.fold_warning().map(str::to_owned);
+        let warning = data.fold_warning().map(ToString::to_string);
         let model = model.hash().to_string();
         let review = Review { model, guesses, unseen, keeps_groups: true, warning };
         if trained.is_changed() || marks != self.marks() {

@@ -9,7 +9,7 @@ use crate::{
         pooled::Pooled,
     },
     cache::seen,
-    data::{BackboneId, Data, Hints, SampleKind, Source, Turn, Watch, counted, listed_names},
+    data::{BackboneId, Data, Hints, Remark, SampleKind, Source, Turn, Watch, listed_names},
     ff::Objective,
     model::{Model, ModelError, begin_with},
     spec::{Features, Preset, Problem, Run, Spec, shape_of},
@@ -184,9 +184,6 @@ fn with_remarks_on_start(data: Data, start: &Spec) -> Data {
         format!("the new model no longer knows {names} (to keep the classes of --init, give their samples too)")
     });
     let seen = data.test_photos_among(&seen::recorded(&start.data));
-    let seen = (seen > 0).then(|| {
-        let images = counted(seen, "test image");
-        format!("the initial model was trained on {images}, so the accuracy may be too high")
-    });
-    data.with_remark(lost).with_remark(seen)
+    let seen = (seen > 0).then_some(Remark::SeenByInitialModel(seen));
+    data.with_remark(lost.map(Remark::Other)).with_remark(seen)
 }

@@ -9,7 +9,8 @@ use crate::{
     backbone::{self, FeaturesError, pooled::Pooled},
     cache::seen,
     data::{
-        BackboneId, Data, Fingerprint, Hints, PRIVATE, Reading, Rules, Source, Turn, Watch, kind_of,
+        BackboneId, Data, Fingerprint, Hints, PRIVATE, Reading, Remark, Rules, Source, Turn, Watch,
+        kind_of,
     },
     model::Model,
     spec::{Run, Spec},
@@ -109,10 +110,11 @@ pub(crate) fn read_unseen(
     let all = Reading { test_share: Some(1.0), ..Reading::TO_TEST };
     let hints = Hints { seen: seen.into(), ..hints.clone() };
     match (read_with_hints(spec, source, all, &hints, watch), held_out) {
-        (Ok(data), _) => Ok(data.with_remark(warning)),
-        (Err(_), Ok(data)) => Ok(data.with_remark(Some(
-            "the model has seen all of them or related ones, so the accuracy is too high",
-        ))),
+        (Ok(data), _) => Ok(data.with_remark(warning.map(|text| Remark::Other(text.to_owned())))),
+        (Err(_), Ok(data)) => Ok(data.with_remark(Some(Remark::Other(
+            "the model has seen all of them or related ones, so the accuracy is too high"
+                .to_owned(),
+        )))),
         (Err(_), Err(error)) => Err(error),
     }
 }

@@ -1,5 +1,6 @@
 //! What a file, a folder or an archive holds, as far as names and first bytes tell.
 
+pub(crate) mod image_names;
 pub(crate) mod names;
 pub(crate) mod walk;
 

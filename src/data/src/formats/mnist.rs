@@ -20,6 +20,7 @@ use crate::{
     limits::MAX_CLASSES,
     set::{Data, Split, class_count},
     shape::Dims,
+    source::remark::others,
     text::shown_path,
 };
 
@@ -51,7 +52,8 @@ pub(crate) fn open(dir: &Path) -> Result<Data, DataError> {
     let classes = CLASSES.max(class_count(train.labels()));
     let test = split(dir, "t10k", classes, &mut remarks)?;
     let dims = Dims { height: SIDE, columns: SIDE, channels: 1 };
-    Ok(Data::of_images("mnist", dims, &[], classes, [train, test]).with_remarks(remarks))
+    Ok(Data::of_images("mnist", dims, &[], classes, [train, test])
+        .with_remarks(others(remarks).collect()))
 }
 
 fn split(

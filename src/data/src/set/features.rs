@@ -13,8 +13,7 @@ use crate::{
     picture::enlarged,
     probes::{examples, shading::is_shaded},
     shape::Dims,
-    source::kind_of,
-    source::reading::{NARROW_REMARK, OBLONG_REMARK, RESIZED_REMARK, TURNED_REMARK},
+    source::{kind_of, remark::Remark},
 };
 
 /// BLAKE3 of an image file.
@@ -46,25 +45,31 @@ impl Data {
     /// Whether its files were too large or of several sizes, and were resized without being asked.
     #[doc(hidden)]
     pub fn was_resized(&self) -> bool {
-        self.remarks.iter().any(|remark| remark.starts_with(RESIZED_REMARK))
+        self.remarks.contains(&Remark::Resized)
+    }
+
+    /// Whether an earlier version may have made another set of the same image files.
+    #[doc(hidden)]
+    pub fn has_newer_layout(&self) -> bool {
+        self.remarks.iter().any(|remark| matches!(remark, Remark::NewerLayout(_)))
     }
 
     /// Whether any of its files asks to be rotated or mirrored.
     #[doc(hidden)]
     pub fn has_turned_files(&self) -> bool {
-        self.remarks.iter().any(|remark| remark.ends_with(TURNED_REMARK))
+        self.remarks.iter().any(|remark| matches!(remark, Remark::Turned(_)))
     }
 
     /// Whether the central square of most of its files loses more than a quarter.
     #[doc(hidden)]
     pub fn has_oblong_files(&self) -> bool {
-        self.has_narrow_files() || self.remarks.iter().any(|remark| remark == OBLONG_REMARK)
+        self.has_narrow_files() || self.remarks.contains(&Remark::Oblong)
     }
 
     /// Whether it loses half.
     #[doc(hidden)]
     pub fn has_narrow_files(&self) -> bool {
-        self.remarks.iter().any(|remark| remark == NARROW_REMARK)
+        self.remarks.contains(&Remark::Narrow)
     }
 
     /// The set with images that can be shown: itself, or the photos behind its features.
@@ -107,7 +112,7 @@ impl Data {
     /// The same set, with what is known about the files of `images`, from which it was made.
     #[doc(hidden)]
     pub fn with_origin(self, images: &Self) -> Self {
-        let remarks = images.remarks.iter().filter(|remark| !remark.starts_with(RESIZED_REMARK));
+        let remarks = images.remarks.iter().filter(|remark| **remark != Remark::Resized);
         Self {
             conventions: images.conventions.clone(),
             remarks: remarks.cloned().collect(),

@@ -5,12 +5,10 @@ use std::collections::BTreeSet;
 use super::{Data, Split, manifest::Manifest, pieces, sample_kind::SampleKind};
 use crate::{
     images::Images,
-    source::hints::Fingerprint,
+    source::{hints::Fingerprint, remark::Remark},
     split::{
-        HELD_OUT_REMARK,
         folds::{Fold, folds},
         order::{Sample, fingerprint},
-        photos::ONE_SERIES_REMARK,
     },
 };
 
@@ -38,14 +36,16 @@ impl Data {
 
     /// Why such a cross-validation may score too high.
     #[doc(hidden)]
-    pub fn fold_warning(&self) -> Option<&str> {
-        self.remarks.iter().map(String::as_str).find(|remark| remark.starts_with(ONE_SERIES_REMARK))
+    pub fn fold_warning(&self) -> Option<&Remark> {
+        self.remarks.iter().find(|remark| matches!(remark, Remark::OneSeries(_)))
     }
 
     /// Whether its test split was taken from its files by chance.
     #[doc(hidden)]
     pub fn is_held_out(&self) -> bool {
-        self.remarks.iter().any(|remark| remark.ends_with(HELD_OUT_REMARK))
+        self.remarks
+            .iter()
+            .any(|remark| matches!(remark, Remark::HeldOutImages | Remark::HeldOutRows))
     }
 
     /// Those of the training samples. Empty unless image files or a table were read here.

@@ -26,7 +26,7 @@ use crate::{
     images::Images,
     probes::{Cues, examples},
     shape::{Dims, Shape},
-    source::{PRIVATE, hints::Fingerprint},
+    source::{PRIVATE, hints::Fingerprint, remark::Remark},
     summary,
 };
 use features::FileHash;
@@ -38,7 +38,7 @@ use sample_kind::SampleKind;
 pub struct Data {
     content: Arc<Content>,
     conventions: Conventions,
-    remarks: Arc<[String]>,
+    remarks: Arc<[Remark]>,
     /// The file of each sample, if they were read from image files here.
     files: Arc<[FileHash]>,
     groups: Arc<[u32]>,
@@ -181,26 +181,27 @@ impl Data {
     pub fn found(&self) -> Option<String> {
         let Content { names, shape, .. } = &*self.content;
         (!self.is_drawn()).then(|| {
-            summary::describe(shape, self.table(), self.sample_kind(), names, &self.remarks)
+            let remarks: Vec<String> = self.remarks.iter().map(Remark::to_string).collect();
+            summary::describe(shape, self.table(), self.sample_kind(), names, &remarks)
         })
     }
 
     /// The remarks on its files.
     #[doc(hidden)]
-    pub fn remarks(&self) -> &[String] {
+    pub fn remarks(&self) -> &[Remark] {
         &self.remarks
     }
 
     /// Replaces the remarks.
     #[doc(hidden)]
-    pub fn with_remarks(self, remarks: Vec<String>) -> Self {
+    pub fn with_remarks(self, remarks: Vec<Remark>) -> Self {
         Self { remarks: remarks.into(), ..self }
     }
 
     /// Adds a remark, if there is one.
     #[doc(hidden)]
-    pub fn with_remark(self, remark: Option<impl Into<String>>) -> Self {
-        let remarks = self.remarks.iter().cloned().chain(remark.map(Into::into)).collect();
+    pub fn with_remark(self, remark: Option<Remark>) -> Self {
+        let remarks = self.remarks.iter().cloned().chain(remark).collect();
         Self { remarks, ..self }
     }
 

@@ -6,9 +6,9 @@ use crate::{
     backbone_id::BackboneId,
     images::Images,
     shape::Dims,
-    source::{hints::Hints, kind_of, reading::Reading},
+    source::{hints::Hints, kind_of, reading::Reading, remark::Remark},
     split::{
-        self, HELD_OUT_REMARK,
+        self,
         order::{Sample, interleave},
         photos::{MAX_PAIRS, Photos},
         thumbnail::Thumbnail,
@@ -73,7 +73,7 @@ impl Data {
                 &hints.seen,
                 "image",
             ));
-            remarks.push(format!("the test images {HELD_OUT_REMARK}"));
+            remarks.push(Remark::HeldOutImages);
             split::hold_out(
                 samples,
                 hints.is_current().then_some(&found.for_split[..]),

@@ -4,6 +4,7 @@ pub(crate) mod choices;
 pub(crate) mod hints;
 mod parse;
 pub(crate) mod reading;
+pub(crate) mod remark;
 
 use std::{
     fmt,

@@ -5,14 +5,6 @@ use crate::{column::Column, error::DataError, limits::MAX_PIXELS};
 /// The default side for images that differ in size or are too large.
 pub(crate) const SIDE: usize = 64;
 
-/// The start of the remark on such images.
-pub(crate) const RESIZED_REMARK: &str = "images of several sizes, or large ones";
-/// The end of the remark on images with an Exif orientation. Cached sets have it in these words.
-pub(crate) const TURNED_REMARK: &str = "turned upright as the Exif orientation says";
-/// The remarks on photos whose central square loses much, and on those where it loses half.
-pub(crate) const OBLONG_REMARK: &str =
-    "most images are at least 1.4 times as long as they are wide";
-pub(crate) const NARROW_REMARK: &str = "most images are at least twice as long as they are wide";
 /// The default test share.
 const SHARE: f64 = 0.1;
 

@@ -5,7 +5,7 @@
 use std::{collections::BTreeSet, ops::Range};
 
 use super::thumbnail::{Thumbnail, UNRELATED};
-use crate::{column::Column, set::Split, shape::Dims};
+use crate::{column::Column, set::Split, shape::Dims, source::remark::Remark};
 
 /// Test samples that are examined: at most, and at least.
 const MAX_EXAMINED: usize = 100;
@@ -25,7 +25,7 @@ const MIN_VALUES: usize = 16;
 const NEAR: Range<usize> = 0..3;
 const FAR: Range<usize> = 25..45;
 
-pub(crate) fn row_leak_warning(splits: &[Split; 2], inputs: &[Column]) -> Option<String> {
+pub(crate) fn row_leak_warning(splits: &[Split; 2], inputs: &[Column]) -> Option<Remark> {
     let train = splits[0].images(1);
     let ends = Column::grouped(inputs).scan(0, |end, column| {
         *end += column.len();
@@ -60,23 +60,32 @@ pub(crate) fn row_leak_warning(splits: &[Split; 2], inputs: &[Column]) -> Option
     let advice = "name related rows in a column `group`, or give train.csv and test.csv";
     copied
         .or_else(|| examined.percent_in_islands(distance))
-        .map(|percent| warning(percent, "rows", advice))
+        .map(|percent| warning(percent, "rows", advice, "Name related rows in a column `group`"))
 }
 
-pub(crate) fn image_leak_warning(splits: &[Split; 2], dims: Dims) -> Option<String> {
+pub(crate) fn image_leak_warning(splits: &[Split; 2], dims: Dims) -> Option<Remark> {
     let is_copied = |sorted: &[u64]| {
         sorted.first().is_some_and(|nearest| *nearest < UNRELATED / 50) || has_gap(sorted, 2)
     };
     let examined = Examined::of(splits, usize::MAX, |pixels| Thumbnail::of(dims, pixels))?;
     let percent = examined.percent(Thumbnail::distance, is_copied);
-    (percent >= 30)
-        .then(|| warning(percent, "images", "put photos of other scenes into test/CLASS"))
+    (percent >= 30).then(|| {
+        warning(
+            percent,
+            "images",
+            "put photos of other scenes into test/CLASS",
+            "Add photos of other scenes",
+        )
+    })
 }
 
-fn warning(percent: usize, noun: &str, advice: &str) -> String {
-    format!(
-        "about {percent} % of the test {noun} have near copies in the training split, so the accuracy may be too high ({advice})"
-    )
+fn warning(percent: usize, noun: &str, advice: &str, plain_advice: &str) -> Remark {
+    let share = format!("about {percent} % of the test {noun}");
+    let effect = "so the accuracy may be too high";
+    Remark::Leak {
+        text: format!("{share} have near copies in the training split, {effect} ({advice})"),
+        plain: format!("{share} are nearly the same as training {noun}, {effect}. {plain_advice}"),
+    }
 }
 
 /// Whether one of the nearest squared distances is followed by one that is `factor` times as large.

@@ -17,10 +17,10 @@ use std::collections::{BTreeMap, BTreeSet};
 pub(crate) use leaks::{image_leak_warning, row_leak_warning};
 use order::{Sample, fingerprint, hold_out_evenly};
 
-use crate::{source::hints::Fingerprint, summary::counted};
-
-/// The end of the remark on a set without a test split of its own.
-pub(crate) const HELD_OUT_REMARK: &str = "are held out of each class (--test-share)";
+use crate::{
+    source::{hints::Fingerprint, remark::Remark},
+    summary::counted,
+};
 
 /// Names of the splits, in order of preference.
 pub(crate) const TRAIN_NAMES: [&str; 3] = ["train", "training", "trainset"];
@@ -33,14 +33,15 @@ pub(crate) fn leave_out_seen(
     groups: &[usize],
     seen: &BTreeSet<Fingerprint>,
     noun: &str,
-) -> Option<String> {
+) -> Option<Remark> {
     let known = samples.iter().filter(|sample| seen.contains(&fingerprint(sample.key)));
     let known: BTreeSet<usize> = known.map(|sample| groups[sample.row]).collect();
     let before = samples.len();
     samples.retain(|sample| !known.contains(&groups[sample.row]));
     let left_out = counted(before - samples.len(), noun);
-    (!known.is_empty())
-        .then(|| format!("{left_out} left out: the model has seen them, or related ones"))
+    (!known.is_empty()).then(|| {
+        Remark::Other(format!("{left_out} left out: the model has seen them, or related ones"))
+    })
 }
 
 /// Splits into training and test samples: a `share` of each class, in whole groups. `groups` has an id for each row;

@@ -11,7 +11,7 @@ use super::{
 };
 use crate::{
     set::features::FileHash,
-    source::{choices::GroupBy, hints::Hints},
+    source::{choices::GroupBy, hints::Hints, remark::Remark},
     summary::{counted, listed_names},
 };
 
@@ -19,9 +19,6 @@ use crate::{
 pub(crate) const MAX_PAIRS: usize = 30_000_000;
 
 const RELATED: &str = "are near copies or frames of a series, and are held out only as groups";
-
-/// The start of the warning that also holds for a cross-validation.
-pub(crate) const ONE_SERIES_REMARK: &str = "nearly all frames are of one series in";
 
 /// What is known of the photos of a set. All slices but `samples` are indexed by row.
 pub(crate) struct Photos<'a> {
@@ -40,7 +37,7 @@ pub(crate) struct Groups {
     /// The same or larger groups: a class needs fewer of them for this.
     pub(crate) for_folds: Vec<usize>,
     /// What a held-out test split keeps together, and what it cannot.
-    pub(crate) remarks: Vec<String>,
+    pub(crate) remarks: Vec<Remark>,
     pub(crate) subjects: Option<subjects::Subjects>,
 }
 
@@ -73,7 +70,7 @@ impl Photos<'_> {
         })
     }
 
-    fn join_copies(&self, for_split: &mut UnionFind, for_folds: &mut UnionFind) -> Vec<String> {
+    fn join_copies(&self, for_split: &mut UnionFind, for_folds: &mut UnionFind) -> Vec<Remark> {
         let mut images = self.samples.to_vec();
         images.sort_unstable_by_key(|image| {
             let name = self.names[image.row];
@@ -110,16 +107,12 @@ impl Photos<'_> {
                 with_few_series.push(name);
             }
         }
-        let warning = |start: &str, classes: &[String]| {
-            (!classes.is_empty()).then(|| {
-                let classes = listed_names(classes);
-                format!("{start} {classes}, so the accuracy may be too high (take four series or more of each class)")
-            })
-        };
+        let listed = |classes: &[String]| (!classes.is_empty()).then(|| listed_names(classes));
         let remarks = [
-            (related > 0).then(|| format!("{} {RELATED}", counted(related, "image"))),
-            warning(ONE_SERIES_REMARK, &with_one_series),
-            warning("there are too few series to hold one out of", &with_few_series),
+            (related > 0)
+                .then(|| Remark::Other(format!("{} {RELATED}", counted(related, "image")))),
+            listed(&with_one_series).map(Remark::OneSeries),
+            listed(&with_few_series).map(Remark::FewSeries),
         ];
         remarks.into_iter().flatten().collect()
     }

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 
 use super::order::Sample;
 use crate::{
-    source::{choices::GroupBy, hints::Hints},
+    source::{choices::GroupBy, hints::Hints, remark::Remark},
     summary::counted,
     text::{folded, has_word, shown},
 };
@@ -23,9 +23,6 @@ const MAX_LEVELS: usize = 4;
 /// Subjects that a class has on average: for holding some out, and for a warning that they are not.
 const ENOUGH: usize = 4;
 const SOME: usize = 2;
-
-/// The end of the remark on subjects that are kept together.
-pub(crate) const SUBJECTS_REMARK: &str = "are held out together (--group-by)";
 
 /// A column of the lists that may name subjects.
 #[derive(Debug)]
@@ -159,30 +156,34 @@ impl Subjects {
         }
     }
 
-    pub(super) fn remark(&self) -> String {
+    pub(super) fn remark(&self) -> Remark {
         let what = self.in_words();
-        let groups = counted(self.count(), "group");
-        match self.are_used {
-            true => format!("images with the same {what} form {groups}, which {SUBJECTS_REMARK}"),
-            false => format!(
-                "if images with the same {what} show one patient or scene, the accuracy is too high \
-                 (--group-by {} keeps them together)",
-                shown(&self.source.to_string())
-            ),
+        if self.are_used {
+            let groups = counted(self.count(), "group");
+            return Remark::NewerLayout(format!(
+                "images with the same {what} form {groups}, which are held out together (--group-by)"
+            ));
         }
+        let plain = format!(
+            "if images with the same {what} show one patient or scene, the accuracy is too high"
+        );
+        let text =
+            format!("{plain} (--group-by {} keeps them together)", shown(&self.source.to_string()));
+        Remark::Leak { text, plain }
     }
 
     /// Warns if the set's own split has subjects on both sides.
-    pub(crate) fn overlap_warning(&self, [train, test]: &[Vec<Sample<'_>>; 2]) -> Option<String> {
+    pub(crate) fn overlap_warning(&self, [train, test]: &[Vec<Sample<'_>>; 2]) -> Option<Remark> {
         let key = |sample: &Sample<'_>| self.keys[sample.row].as_ref();
         let trained: BTreeSet<_> = train.iter().filter_map(key).collect();
         let shared = test.iter().filter_map(key).filter(|key| trained.contains(key)).count();
         (shared > 0 && (self.are_used || self.are_named)).then(|| {
             let images = counted(shared, "test image");
             let what = self.in_words();
-            format!(
+            let text = format!(
                 "{images} with the same {what} as training images, so the accuracy may be too high"
-            )
+            );
+            Remark::Leak { plain: text.clone(), text }
         })
     }
 }

@@ -10,7 +10,7 @@ use super::{
 };
 use crate::{
     error::DataError,
-    source::{choices::GroupBy, hints::Hints},
+    source::{choices::GroupBy, hints::Hints, remark::Remark},
     text::shown,
 };
 
@@ -66,7 +66,7 @@ pub(super) struct Grouping {
     /// Whether the groups are held out whole.
     pub(super) is_used: bool,
     /// What is kept together, or what perhaps should be.
-    pub(super) remark: Option<String>,
+    pub(super) remark: Option<Remark>,
 }
 
 impl Grouping {
@@ -84,14 +84,20 @@ impl Grouping {
         let name = |column: usize| shown(&sheet.names()[column]);
         let is_likely = |(_, column): &&(usize, usize)| is_subject(&sheet.names()[*column]);
         let remark = match (column, candidates.iter().find(is_likely)) {
-            (Some(column), _) if is_used => {
-                Some(format!("rows with the same `{}` are held out as a group", name(column)))
+            (Some(column), _) if is_used => Some(Remark::Other(format!(
+                "rows with the same `{}` are held out as a group",
+                name(column)
+            ))),
+            (None, Some((_, column))) if hints.group_by.is_none() => {
+                let name = name(*column);
+                let plain = format!(
+                    "if rows with the same `{name}` are of one patient or subject, the accuracy is too high"
+                );
+                Some(Remark::Leak {
+                    text: format!("{plain} (--group-by {name} keeps them together)"),
+                    plain,
+                })
             }
-            (None, Some((_, column))) if hints.group_by.is_none() => Some(format!(
-                "if rows with the same `{0}` are of one patient or subject, the accuracy is too high \
-                 (--group-by {0} keeps them together)",
-                name(*column)
-            )),
             _ => None,
         };
         Ok(Self { column, is_used, remark })

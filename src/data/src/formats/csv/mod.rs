@@ -30,9 +30,10 @@ use crate::{
     source::{
         hints::Hints,
         reading::{Reading, Watch},
+        remark::{Remark, others},
     },
     split::{
-        self, HELD_OUT_REMARK,
+        self,
         order::{Sample, interleave},
     },
     summary::counted,
@@ -62,6 +63,7 @@ pub(crate) fn open(
     let classes = Classes::of(sheet, *column, rows, if reading.test_only { 1 } else { 2 }, hints)?;
     remarks.extend(twin_remark(&classes.names));
     remarks.extend([&first].into_iter().chain(&test).flat_map(|table| table.remarks.clone()));
+    let mut remarks: Vec<Remark> = others(remarks).collect();
     let grouping = Grouping::of(sheet, *column, hints)?;
     let groups = first.groups(grouping.column.filter(|_| grouping.is_used));
     let mut samples = first.samples(&classes)?;
@@ -90,7 +92,7 @@ pub(crate) fn open(
         let fitted_on = if train.is_empty() { &tested } else { &train };
         inputs = fit_inputs(&first, grouping.column, fitted_on, hints, &mut remarks, watch)?;
         remarks.extend(inputs::target_leakage::remark(sheet, &inputs, &train));
-        remarks.extend(inputs::spelling::record(sheet, &inputs, hints, &mut details));
+        remarks.extend(others(inputs::spelling::record(sheet, &inputs, hints, &mut details)));
     }
     let hints = &hints.clone().with_details(&details);
     inputs::check_size(sheet, inputs.len(), train.len().max(tested.len()))?;
@@ -98,7 +100,7 @@ pub(crate) fn open(
     let splits = encode(parts, &inputs, hints, &mut remarks, watch)?;
     if test.is_none() && !train.is_empty() {
         remarks.extend(grouping.remark);
-        remarks.push(format!("the test rows {HELD_OUT_REMARK}"));
+        remarks.push(Remark::HeldOutRows);
     }
     remarks.extend(split::row_leak_warning(&splits, &inputs));
     let data = Data::of_table("csv", inputs, classes.manifest_names(), classes.names.len(), splits)
@@ -116,7 +118,7 @@ fn fit_inputs(
     group: Option<usize>,
     samples: &[Sample<'_>],
     hints: &Hints,
-    remarks: &mut Vec<String>,
+    remarks: &mut Vec<Remark>,
     watch: &mut Watch<'_>,
 ) -> Result<Vec<Column>, DataError> {
     let LabelledRows { sheet, column, .. } = table;
@@ -124,7 +126,7 @@ fn fit_inputs(
     let mut report =
         |done| watch(NUMBERS_READ + (FITTED - NUMBERS_READ) * done / sheet.names().len(), WHOLE);
     let (inputs, left_out) = inputs::fit(sheet, *column, group, &rows, hints, &mut report)?;
-    remarks.extend(left_out);
+    remarks.extend(others(left_out));
     Ok(inputs)
 }
 
@@ -164,7 +166,7 @@ fn encode(
     splits: [(&Sheet, &[Sample<'_>]); 2],
     inputs: &[Column],
     hints: &Hints,
-    remarks: &mut Vec<String>,
+    remarks: &mut Vec<Remark>,
     watch: &mut Watch<'_>,
 ) -> Result<[Split; 2], DataError> {
     let mut count = 0;
@@ -174,7 +176,8 @@ fn encode(
     let all: usize = splits.iter().map(|(_, rows)| rows.len()).sum();
     let [train, test] = splits.map(|(sheet, rows)| {
         let encoder = Encoder::new(sheet, inputs, hints)?;
-        let new: Vec<_> = encoder.remarks().filter(|remark| !remarks.contains(remark)).collect();
+        let new: Vec<_> =
+            others(encoder.remarks()).filter(|remark| !remarks.contains(remark)).collect();
         remarks.extend(new);
         let mut pixels = sheet.reserved(rows.len() * inputs.len())?;
         pixels.resize(rows.len() * inputs.len(), 0);
@@ -204,13 +207,16 @@ fn encode(
     remarks.extend(first.map(|(odd, sheet)| {
         let cells = counted(count, "odd cell");
         let line = sheet.line(odd.row);
-        format!("{cells} treated as missing, the first in line {line}: {}", odd.in_words(sheet))
+        Remark::Other(format!(
+            "{cells} treated as missing, the first in line {line}: {}",
+            odd.in_words(sheet)
+        ))
     }));
     remarks.extend(short.iter().min().map(|line| {
-        format!(
+        Remark::Other(format!(
             "{} filled with missing values, the first in line {line}",
             counted(short.len(), "short row")
-        )
+        ))
     }));
     Ok([train?, test?])
 }

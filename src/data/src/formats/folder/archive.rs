@@ -6,7 +6,7 @@ use super::{
     archive_index::Index,
     file_tree::{Entry, FileTree, OnFile},
 };
-use crate::error::DataError;
+use crate::{error::DataError, source::remark::Remark};
 
 /// Passes on the files at these positions among the entries, as [`FileTree::read`] does.
 type Unpack<'a> = dyn Fn(&[&usize], &mut OnFile<'_>) -> Result<(), DataError> + 'a;
@@ -16,7 +16,7 @@ pub(super) struct Archive<'a> {
     pub(super) index: Index,
     pub(super) unpack: Box<Unpack<'a>>,
     pub(super) max_bytes: u64,
-    pub(super) remark: Option<String>,
+    pub(super) remark: Option<Remark>,
 }
 
 impl FileTree for Archive<'_> {
@@ -46,7 +46,7 @@ impl FileTree for Archive<'_> {
         self.max_bytes
     }
 
-    fn remark(&self) -> Option<String> {
+    fn remark(&self) -> Option<Remark> {
         self.remark.clone()
     }
 }

@@ -13,6 +13,7 @@ use crate::{
     formats::input::read_file,
     limits::{MAX_FILE, MAX_SAMPLES},
     picture::ImageFlaw,
+    source::remark::Remark,
     text::shown_path,
 };
 
@@ -90,7 +91,7 @@ impl FileTree for Directory<'_> {
         u64::MAX
     }
 
-    fn remark(&self) -> Option<String> {
+    fn remark(&self) -> Option<Remark> {
         None
     }
 }

@@ -5,6 +5,7 @@
 use std::collections::BTreeMap;
 
 use crate::{
+    contents::image_names::{ending, unsupported_image},
     file_type::HEIC,
     summary::{counted, listed},
     text::{shown_bytes, thousands},
@@ -12,18 +13,6 @@ use crate::{
 
 /// Reasons that a message lists.
 const MAX_KINDS: usize = 5;
-
-/// Extensions that are read; version 0.1.0 read the first [`LEGACY_IMAGES`].
-const IMAGES: [&str; 15] = [
-    "png", "jpg", "jpeg", "jpe", "jfif", "webp", "gif", "bmp", "tif", "tiff", "pbm", "pgm", "ppm",
-    "pnm", "mpo",
-];
-const LEGACY_IMAGES: usize = 8;
-
-const UNSUPPORTED_IMAGES: [&str; 23] = [
-    "apng", "arw", "avif", "cr2", "cr3", "dcm", "dng", "exr", "hdr", "heic", "heif", "hif", "ico",
-    "j2k", "jp2", "jxl", "nef", "orf", "psd", "raf", "rw2", "svg", "tga",
-];
 
 const LIST_WORDS: &str = "label train test val metadata annotation";
 
@@ -55,21 +44,6 @@ pub(super) fn is_ignored(name: &[u8]) -> bool {
         || SYSTEM.iter().any(|system| system.as_bytes() == lower)
 }
 
-/// The ending of an image that is not read; `None` for other files.
-pub(super) fn unsupported_image(name: &[u8]) -> Option<&'static str> {
-    ending(name, &UNSUPPORTED_IMAGES)
-}
-
-pub(crate) fn is_image(name: &[u8]) -> bool {
-    ending(name, &IMAGES).is_some()
-}
-
-/// A name without the ending of an image, whether that is read or not.
-pub(super) fn without_ending(name: &str) -> &str {
-    let has_ending = is_image(name.as_bytes()) || unsupported_image(name.as_bytes()).is_some();
-    name.rsplit_once('.').filter(|_| has_ending).map_or(name, |(stem, _)| stem)
-}
-
 /// Whether a file may be a list of labels. A competition's form for the answers only looks like one.
 pub(super) fn is_list(name: &[u8]) -> bool {
     let lower = String::from_utf8_lossy(name).to_lowercase();
@@ -81,17 +55,6 @@ pub(super) fn is_list(name: &[u8]) -> bool {
     !["submi", "predict"].iter().any(|word| lower.contains(word))
         && (ending(name, &["csv", "tsv", "tab", "jsonl", "ndjson", "xlsx"]).is_some()
             || is_named && ending(name, &["txt", "json"]).is_some())
-}
-
-/// Whether version 0.1.0 read it.
-pub(super) fn is_legacy_image(name: &[u8]) -> bool {
-    ending(name, &IMAGES[..LEGACY_IMAGES]).is_some()
-}
-
-fn ending(name: &[u8], endings: &[&'static str]) -> Option<&'static str> {
-    let lower = name.to_ascii_lowercase();
-    let dot = lower.iter().rposition(|&byte| byte == b'.')?;
-    endings.iter().copied().find(|known| lower[dot + 1..] == *known.as_bytes())
 }
 
 /// Files that are left out, counted by the reason.

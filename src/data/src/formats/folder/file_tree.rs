@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use crate::{error::DataError, picture::ImageFlaw};
+use crate::{error::DataError, picture::ImageFlaw, source::remark::Remark};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Kind {
@@ -47,7 +47,7 @@ pub(super) trait FileTree {
     /// The bytes that an archive may unpack to, which also bound its decoded images.
     fn max_bytes(&self) -> u64;
 
-    fn remark(&self) -> Option<String>;
+    fn remark(&self) -> Option<Remark>;
 
     /// An error whose `reason` also says what to do.
     fn choice_error(&self, reason: String) -> DataError {

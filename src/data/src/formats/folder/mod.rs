@@ -25,17 +25,14 @@ use crate::{
     source::{
         hints::{Hints, Rules},
         reading::{Reading, Watch},
+        remark::Remark,
     },
-    split::subjects::SUBJECTS_REMARK,
     text::{shown_bytes, shown_path},
 };
 use archive::Archive;
 use directory::Directory;
-pub(crate) use file_names::is_image;
 use file_tree::FileTree;
-use labels::{LABELS_REMARK, inventory};
-use layout::{INNER_REMARK, VARIANTS_REMARK};
-use zip_file::ZIP_REMARK;
+use labels::inventory;
 
 /// Evaluates `$body` with `$tree` bound to the folder or archive at `$path`.
 macro_rules! with_tree {
@@ -63,16 +60,6 @@ pub(super) fn open(
     watch: &mut Watch<'_>,
 ) -> Result<Data, DataError> {
     with_tree!(path, hints, |tree| samples::load(&tree, reading, hints, watch))
-}
-
-impl Data {
-    /// Whether an earlier version may have made another set of the same image files.
-    #[doc(hidden)]
-    pub fn has_newer_layout(&self) -> bool {
-        let signs = [LABELS_REMARK, ZIP_REMARK, INNER_REMARK, VARIANTS_REMARK, SUBJECTS_REMARK];
-        let is_newer = |remark: &String| signs.iter().any(|sign| remark.contains(sign));
-        self.remarks().iter().any(is_newer)
-    }
 }
 
 /// Whether the path is a folder or an archive.
@@ -117,7 +104,11 @@ fn visit<T: FileTree>(
 ) -> Result<Vec<String>, DataError> {
     let (classes, [train, test], remarks) = if by_class {
         let found = inventory(tree, true, &Hints::default())?;
-        (found.classes, found.splits, found.remarks)
+        (
+            found.classes,
+            found.splits,
+            found.remarks.iter().map(Remark::to_string).collect::<Vec<_>>(),
+        )
     } else {
         let (images, remark) = walk::all_images(tree, Rules::Current)?;
         (Vec::new(), [images, Vec::new()], remark.into_iter().collect())
@@ -208,7 +199,7 @@ pub(super) fn stamp(path: &Path, reading: &Reading, hints: &Hints) -> Option<Str
             found.prefixes,
             found.has_test_split,
             found.columns,
-            found.remarks,
+            found.remarks.iter().map(Remark::to_string).collect::<Vec<_>>(),
         );
         all.update(format!("{rest:?}").as_bytes());
     } else {

@@ -7,7 +7,7 @@ use crate::{
     limits::{self, in_units, memory},
     picture::{ImageFlaw, Picture, tones::Seen},
     shape::Dims,
-    source::reading::{NARROW_REMARK, OBLONG_REMARK, TURNED_REMARK},
+    source::remark::Remark,
     summary::counted,
 };
 
@@ -142,23 +142,22 @@ impl PixelBuffer {
     }
 
     /// Remarks on the images that were decoded. `path` names the one in a row.
-    pub(super) fn remarks(&self, path: impl Fn(usize) -> String) -> impl Iterator<Item = String> {
-        let rotated = (self.rotated > 0)
-            .then(|| format!("{} {TURNED_REMARK}", counted(self.rotated, "image")));
+    pub(super) fn remarks(&self, path: impl Fn(usize) -> String) -> impl Iterator<Item = Remark> {
+        let rotated = (self.rotated > 0).then_some(Remark::Turned(self.rotated));
         let blank = self.blank.first().map(|first| {
             let images = counted(self.blank.len(), "blank image");
             format!("{images} of a single colour, such as {} (remove or convert those that should show something)", path(*first))
         });
-        [self.shape_remark(), rotated, blank].into_iter().flatten()
+        [self.shape_remark(), rotated, blank.map(Remark::Other)].into_iter().flatten()
     }
 
     /// Says so if most files are far from square.
-    fn shape_remark(&self) -> Option<String> {
-        let remarks = [(self.narrow, NARROW_REMARK), (self.oblong, OBLONG_REMARK)];
+    fn shape_remark(&self) -> Option<Remark> {
+        let remarks = [(self.narrow, Remark::Narrow), (self.oblong, Remark::Oblong)];
         remarks
             .into_iter()
             .find(|(count, _)| 2 * count > self.sides.len())
-            .map(|(_, remark)| remark.to_owned())
+            .map(|(_, remark)| remark)
     }
 
     /// The median of the files' shorter sides.

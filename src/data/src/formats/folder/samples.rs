@@ -23,10 +23,11 @@ use crate::{
     shape::Dims,
     source::{
         hints::Hints,
-        reading::{RESIZED_REMARK, Reading, SIDE, Watch},
+        reading::{Reading, SIDE, Watch},
+        remark::{Remark, others},
     },
     split::{
-        self, HELD_OUT_REMARK,
+        self,
         order::{Sample, interleave, permute_rows},
         photos::{MAX_PAIRS, Photos, in_two_classes},
         thumbnail::Thumbnail,
@@ -85,12 +86,12 @@ pub(super) fn load<T: FileTree>(
         None => Default::default(),
     };
     let path = |row: usize| path_of(&set, usize::from(row >= train_count), &images[row]);
-    remarks.extend(in_two_classes(&hashes, |row| images[row].class, path));
-    remarks.extend(unusable(tree, &mut buffer, path, lacks_class || splits[1].is_empty())?);
-    remarks.extend(twin_remark(classes));
+    remarks.extend(others(in_two_classes(&hashes, |row| images[row].class, path)));
+    remarks.extend(others(unusable(tree, &mut buffer, path, lacks_class || splits[1].is_empty())?));
+    remarks.extend(others(twin_remark(classes)));
     remarks.extend(buffer.remarks(path));
     if !has_test_split && !splits[0].is_empty() {
-        remarks.push(format!("the test images {HELD_OUT_REMARK}"));
+        remarks.push(Remark::HeldOutImages);
     }
     let splits = splits.map(interleave);
     let files = splits.iter().flatten().filter_map(|sample| hashes[sample.row]).collect();
@@ -128,7 +129,7 @@ fn divide<'a>(
     first_test: Option<usize>,
     reading: &Reading,
     hints: &Hints,
-    remarks: &mut Vec<String>,
+    remarks: &mut Vec<Remark>,
 ) -> Result<([Vec<Sample<'a>>; 2], Vec<usize>), String> {
     let groups = photos.groups(hints)?;
     if let Some(first_test) = first_test {
@@ -160,7 +161,7 @@ fn decode_uniform<T: FileTree>(
     split: usize,
     reading: &Reading,
     hints: &Hints,
-    remarks: &mut Vec<String>,
+    remarks: &mut Vec<Remark>,
     watch: &mut Watch<'_>,
 ) -> Result<(PixelBuffer, Tones), DataError> {
     let mut side = reading.image_size;
@@ -181,16 +182,13 @@ fn decode_uniform<T: FileTree>(
         side = Some(SIDE);
         drop(buffer);
         buffer = decode(side, known)?;
-        remarks.push(format!(
-            "{RESIZED_REMARK}: cut to squares and resized to {SIDE} x {SIDE} \
-             (--image-size N chooses another size)"
-        ));
+        remarks.push(Remark::Resized);
     }
     let tones = hints.tones.unwrap_or_else(|| buffer.seen.tones());
     if tones != known && buffer.abort.is_none() {
         drop(buffer);
         buffer = decode(side, tones)?;
-        remarks.extend(tones.remarks());
+        remarks.extend(others(tones.remarks()));
     }
     if let Some(dims) = buffer.dims.filter(|_| reading.colour && buffer.abort.is_none()) {
         buffer.allocate(Dims { channels: 3, ..dims });

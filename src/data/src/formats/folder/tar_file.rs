@@ -17,6 +17,7 @@ use crate::{
     formats::gunzip::{MaybeGzip, TRAILING_BYTES},
     limits::{self, MAX_FILE},
     picture::ImageFlaw,
+    source::remark::Remark,
     text::shown_bytes,
 };
 
@@ -76,7 +77,7 @@ pub(super) fn open(path: &Path) -> Result<Archive<'_>, DataError> {
         index,
         unpack: Box::new(move |files, each| read(path, length, files, each)),
         max_bytes: limits::max_unpacked(length).min(MAX_UNPACKED),
-        remark: has_trailing_bytes.then(|| TRAILING_BYTES.to_owned()),
+        remark: has_trailing_bytes.then(|| Remark::Other(TRAILING_BYTES.to_owned())),
     })
 }
 

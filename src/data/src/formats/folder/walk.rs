@@ -3,14 +3,18 @@
 use std::collections::BTreeSet;
 
 use super::{
-    file_names::{LeftOut, is_ignored, is_image, is_legacy_image, is_list},
+    file_names::{LeftOut, is_ignored, is_list},
     file_tree::{Entry, FileTree, Kind},
-    layout::{self, Layout, Member, VARIANTS_REMARK, variants},
+    layout::{self, Layout, Member, VARIANTS, variants},
 };
 use crate::{
+    contents::image_names::{is_image, is_legacy_image},
     error::DataError,
     limits::{MAX_CLASSES, MAX_FOLDERS, MAX_SAMPLES},
-    source::hints::{Hints, Rules},
+    source::{
+        hints::{Hints, Rules},
+        remark::Remark,
+    },
     split::subjects::ListColumn,
     summary::{counted, listed},
     text::{position, shown, shown_bytes},
@@ -42,7 +46,7 @@ pub(super) struct Inventory<S> {
     pub(super) has_test_split: bool,
     /// The columns of lists that may name subjects, with a cell for each image of both splits.
     pub(super) columns: Vec<ListColumn>,
-    pub(super) remarks: Vec<String>,
+    pub(super) remarks: Vec<Remark>,
 }
 
 /// What a search for class folders has met, whether or not they make a set.
@@ -77,6 +81,7 @@ struct Walk<'a, T: FileTree> {
     /// Names of the folders that are not looked into.
     others: BTreeSet<Vec<u8>>,
     variant_folders: BTreeSet<Vec<u8>>,
+    has_variants: bool,
     folders: usize,
     seen: Seen,
     /// Collects the lists of labels, if they are wanted.
@@ -101,10 +106,8 @@ pub(super) fn by_folders<T: FileTree>(
 ) -> (Result<Inventory<T::Location>, DataError>, Seen) {
     let mut walk = Walk::new(tree, hints.rules);
     let found = inventory(&mut walk, test_only, hints);
-    let has_several_sets =
-        matches!(&found, Err(DataError::Layout { reason, .. }) if reason == layout::SEVERAL_SETS);
     walk.seen.is_unclear = matches!(&found, Err(DataError::Table { .. }));
-    (found, Seen { has_fault: has_several_sets || walk.seen.has_fault, ..walk.seen })
+    (found, walk.seen)
 }
 
 pub(super) fn survey<T: FileTree>(
@@ -123,7 +126,7 @@ fn inventory<T: FileTree>(
     hints: &Hints,
 ) -> Result<Inventory<T::Location>, DataError> {
     let tree = walk.tree;
-    let layout = layout::find(tree, test_only, hints)?;
+    let layout = layout::find(tree, test_only, hints, &mut walk.seen.has_fault)?;
     walk.is_nested = layout.is_nested();
     let Layout { splits: [train, test], prefixes, others, mut remarks } = layout;
     others.iter().for_each(|entry| walk.leave_out(&entry.name, entry.kind));
@@ -160,7 +163,10 @@ fn inventory<T: FileTree>(
     let tested = (has_test && prefixes[1] != "test/")
         .then(|| format!("the test images are those in {}", prefixes[1]));
     let empty = empty_classes(&classes, &splits[first].images);
-    remarks.extend([tested, empty, walk.unused(), tree.remark()].into_iter().flatten());
+    remarks.extend([tested, empty].into_iter().flatten().map(Remark::Other));
+    let unused =
+        walk.unused().map(if walk.has_variants { Remark::NewerLayout } else { Remark::Other });
+    remarks.extend(unused.into_iter().chain(tree.remark()));
     let [train, test] = splits.map(|split| label(tree, &classes, split, &prefixes[1]));
     Ok(Inventory {
         classes,
@@ -222,6 +228,7 @@ impl<'a, T: FileTree> Walk<'a, T> {
             left: LeftOut::default(),
             others: BTreeSet::new(),
             variant_folders: BTreeSet::new(),
+            has_variants: false,
             folders: 0,
             seen: Seen::default(),
             lists: None,
@@ -234,7 +241,7 @@ impl<'a, T: FileTree> Walk<'a, T> {
         let folders = format!("not looked into: {}", listed(names));
         let folders = (!self.others.is_empty()).then_some(folders);
         let names = self.variant_folders.iter().map(|name| format!("{}/", shown_bytes(name)));
-        let variants = format!("{VARIANTS_REMARK} are left out: {}", listed(names));
+        let variants = format!("{VARIANTS} are left out: {}", listed(names));
         let variants = (!self.variant_folders.is_empty()).then_some(variants);
         let parts =
             [self.left.in_words(), self.left.advice().map(str::to_owned), folders, variants];
@@ -338,13 +345,14 @@ impl<'a, T: FileTree> Walk<'a, T> {
         let variants = (self.rules == Rules::Current).then(|| variants::among(&entries));
         for Entry { name, location, kind } in entries {
             let is_variant = variants.as_ref().is_some_and(|names| names.contains(&name));
+            self.has_variants |= is_variant;
             match kind {
                 _ if is_ignored(&name) => {}
                 Kind::Folder if has_masks && name.eq_ignore_ascii_case(b"masks") => {
                     self.leave_out(&name, kind)
                 }
                 Kind::Folder if is_variant => drop(self.variant_folders.insert(name)),
-                Kind::File if is_variant => self.left.count(VARIANTS_REMARK),
+                Kind::File if is_variant => self.left.count(VARIANTS),
                 Kind::File if is_read(&name) => {
                     if images.len() == MAX_SAMPLES {
                         let reason = format!("more than {MAX_SAMPLES} images in a split");

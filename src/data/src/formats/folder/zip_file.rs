@@ -24,12 +24,12 @@ use crate::{
     },
     limits::{self, MAX_FILE},
     picture::ImageFlaw,
-    source::hints::{Hints, Rules},
+    source::{
+        hints::{Hints, Rules},
+        remark::Remark,
+    },
     text::shown,
 };
-
-/// The start of the remarks on what version 0.2.0 read in another way.
-pub(super) const ZIP_REMARK: &str = "in the zip,";
 
 /// Links that are followed. Each is unpacked and keeps its target in memory.
 const MAX_LINKS: usize = 100_000;
@@ -53,8 +53,8 @@ pub(super) fn open<'a>(path: &'a Path, hints: &Hints) -> Result<Archive<'a>, Dat
         .map_err(|error| damaged(path, error))?;
     let advice = "if they look wrong, unpack it and use the folder";
     let remarks = [
-        names.map(|names| format!("{ZIP_REMARK} names are read as {} ({advice})", names.page.name)),
-        (links > 0).then(|| format!("{ZIP_REMARK} links to its own files are followed")),
+        names.map(|names| format!("in the zip, names are read as {} ({advice})", names.page.name)),
+        (links > 0).then(|| "in the zip, links to its own files are followed".to_owned()),
     ];
     let archive = RefCell::new(archive);
     Ok(Archive {
@@ -62,7 +62,11 @@ pub(super) fn open<'a>(path: &'a Path, hints: &Hints) -> Result<Archive<'a>, Dat
         index,
         unpack: Box::new(move |files, each| read(path, &archive, is_current, files, each)),
         max_bytes: limits::max_unpacked(length),
-        remark: remarks.into_iter().flatten().reduce(|one, other| format!("{one}; {other}")),
+        remark: remarks
+            .into_iter()
+            .flatten()
+            .reduce(|one, other| format!("{one}; {other}"))
+            .map(Remark::NewerLayout),
     })
 }
 

@@ -9,7 +9,7 @@ use crate::{
     images::Images,
     limits::{self, MAX_PIXELS, memory},
     set::{Data, Split},
-    source::reading::Reading,
+    source::{reading::Reading, remark::others},
     summary::counted,
 };
 
@@ -79,7 +79,7 @@ pub(super) fn set(archive: &mut Archive, reading: &Reading) -> Result<Data, Arra
     let left = width - columns.len();
     let remark = (left > 0 && reading.table.is_empty())
         .then(|| format!("{} left out: always the same", counted(left, "column")));
-    let remarks = remark.into_iter().collect();
+    let remarks = others(remark).collect();
     Ok(Data::of_table("npz", columns, &[], classes, [first, second]).with_remarks(remarks))
 }
 

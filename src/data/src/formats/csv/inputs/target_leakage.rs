@@ -2,7 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use crate::{column::Column, formats::csv::sheet::Sheet, split::order::Sample, text::shown};
+use crate::{
+    column::Column, formats::csv::sheet::Sheet, source::remark::Remark, split::order::Sample,
+    text::shown,
+};
 
 /// Rows that are examined: at least, and at most.
 const MIN_ROWS: usize = 30;
@@ -18,7 +21,7 @@ pub(in crate::formats::csv) fn remark(
     sheet: &Sheet,
     inputs: &[Column],
     train: &[Sample<'_>],
-) -> Option<String> {
+) -> Option<Remark> {
     let rows = &train[..train.len().min(MAX_ROWS)];
     let leaks = |column: &&[Column]| {
         let Some(at) = sheet.find(Column::source(column)).filter(|_| rows.len() >= MIN_ROWS) else {
@@ -43,8 +46,11 @@ pub(in crate::formats::csv) fn remark(
     let flags = names.join(",");
     let flags = if flags.contains(' ') { format!("\"{flags}\"") } else { flags };
     let (gives, pronoun) = if names.len() == 1 { ("gives", "it") } else { ("each give", "them") };
-    (!names.is_empty()).then(|| {
-        format!("`{listed}` {gives} the label away (if new rows will not have {pronoun}, add --ignore {flags})")
+    let finding = format!("`{listed}` {gives} the label away");
+    let advice = "If new rows will not have that, take it out of the table";
+    (!names.is_empty()).then(|| Remark::Leak {
+        text: format!("{finding} (if new rows will not have {pronoun}, add --ignore {flags})"),
+        plain: format!("{finding}, so the accuracy may be too high. {advice}"),
     })
 }
 

@@ -1,8 +1,8 @@
 //! Lines of a file's name and its label, with only spaces between them: `images/my cat.jpg tabby`.
 
-use crate::formats::{
-    csv::dialect::{Records, parsed::Parsed},
-    folder::is_image,
+use crate::{
+    contents::image_names::is_image,
+    formats::csv::dialect::{Records, parsed::Parsed},
 };
 
 /// The caller has bounded the number of lines.

@@ -10,12 +10,10 @@ use crate::{
         walk::{Image, Inventory, Survey},
     },
     limits::MAX_CLASSES,
+    source::remark::{Remark, others},
     summary::{counted, listed},
     text::{composed, position, shown, shown_bytes},
 };
-
-/// The start of the remark on labels that are not folders.
-pub(in crate::formats::folder) const LABELS_REMARK: &str = "the labels are taken from";
 
 /// The label of an image.
 pub(super) struct Label {
@@ -87,16 +85,16 @@ pub(super) fn assemble<T: FileTree>(
         _ => "those that are marked so".to_owned(),
     });
     let remarks = [
-        Some(format!("{LABELS_REMARK} {}", labels.origin)),
         Some(labels.remarks.join("; ")).filter(|remarks| !remarks.is_empty()),
         tested.map(|those| format!("the test images are {those}")),
         left.in_words(),
         (!folders.is_empty())
             .then(|| format!("images without a label are in {}", listed(folders.into_iter()))),
         left.advice().map(str::to_owned),
-        tree.remark(),
     ];
-    let remarks = remarks.into_iter().flatten().collect();
+    let origin = Remark::NewerLayout(format!("the labels are taken from {}", labels.origin));
+    let remarks = others(remarks.into_iter().flatten());
+    let remarks = [origin].into_iter().chain(remarks).chain(tree.remark()).collect();
     let has_test_split = test.is_some();
     Ok(Inventory {
         classes,

@@ -10,10 +10,8 @@ use super::{
     words::{Path, Split},
 };
 use crate::{
-    formats::{
-        csv::{is_id, is_missing, is_subject},
-        folder::file_names::is_image,
-    },
+    contents::image_names::is_image,
+    formats::csv::{is_id, is_missing, is_subject},
     source::hints::Hints,
     split::subjects::{ListColumn, is_subject_word},
     text::{folded, has_word, shown, words},

@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::words::{Path, Split};
-use crate::{formats::folder::file_names::without_ending, text::percent_decoded};
+use crate::{contents::image_names::without_ending, text::percent_decoded};
 
 /// Folders above a file that tell it from others of its name.
 const MAX_FOLDERS: usize = 3;

@@ -25,11 +25,11 @@ use crate::{
     source::{
         choices::LabelSource,
         hints::{Hints, Rules},
+        remark::others,
     },
     summary::listed,
     text::{folded, position, shown},
 };
-pub(super) use assembly::LABELS_REMARK;
 use assembly::{Labels, assemble};
 use lists::{Lists, NoLabels};
 use words::{Path, Split, is_container};
@@ -105,7 +105,7 @@ pub(super) fn inventory<T: FileTree>(
     let mut set = match (choice.map_err(|reason| tree.choice_error(reason))?, by_folders) {
         (Choice::Other(labels), _) => assemble(tree, survey, &paths, labels, test_only),
         (Choice::Folders(remark), set) => set.map(|mut set| {
-            set.remarks.extend(remark);
+            set.remarks.extend(others(remark));
             set
         }),
         (Choice::Nothing(why), _) if folders == Folders::Splits => {

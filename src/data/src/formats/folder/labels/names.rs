@@ -7,7 +7,7 @@ use super::{
     words::{Path, Split},
 };
 use crate::{
-    formats::folder::file_names::without_ending,
+    contents::image_names::without_ending,
     text::{composed, folded, has_word, position, shown, words},
 };
 

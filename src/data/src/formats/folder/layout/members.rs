@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::{
-    Finder, INNER_REMARK, MAX_NESTED, Member, Members, folders, is_date, name,
+    Finder, MAX_NESTED, Member, Members, folders, is_date, name,
     nesting::{self, Outer},
     plain, prefix, share_folders, variants, variants_remark, without,
 };
@@ -13,7 +13,7 @@ use crate::{
         file_names::is_ignored,
         file_tree::{Entry, FileTree, Kind},
     },
-    source::choices::LabelSource,
+    source::{choices::LabelSource, remark::Remark},
     summary::listed,
     text::folded,
 };
@@ -60,7 +60,9 @@ impl<T: FileTree> Finder<'_, T> {
         };
         let is_alone = outer.len() == 1 && !variants.is_empty();
         let members = if is_alone || self.hold_the_classes(&outer)? {
-            remarks.push(INNER_REMARK.to_owned());
+            remarks.push(Remark::NewerLayout(
+                "the classes are the folders within the outer ones".to_owned(),
+            ));
             let mut members: Vec<_> = outer
                 .iter()
                 .flat_map(within)

@@ -11,15 +11,16 @@ pub(super) mod variants;
 use std::{cell::Cell, collections::BTreeSet};
 
 use super::{
-    file_names::{contents, is_ignored, is_image, unsupported_image},
+    file_names::{contents, is_ignored},
     file_tree::{Entry, FileTree, Kind},
 };
 use crate::{
     column::dates::MONTHS,
+    contents::image_names::{is_image, unsupported_image},
     error::DataError,
     formats::cifar10,
     limits::MAX_FOLDERS,
-    source::hints::Hints,
+    source::{hints::Hints, remark::Remark},
     split::{TEST_NAMES, TRAIN_NAMES},
     summary::listed,
     text::{folded, shown_bytes},
@@ -32,11 +33,7 @@ const MAX_NESTED: usize = 6;
 const EXTRAS: &str =
     "test val pred unlabel unsorted new sample example extra doc image img raw output result";
 
-pub(super) const SEVERAL_SETS: &str = "more than one folder with a train/";
-
-/// The starts of the remarks on folders that version 0.3.0 took for classes.
-pub(super) const INNER_REMARK: &str = "the classes are the folders within the outer ones";
-pub(super) const VARIANTS_REMARK: &str = "masks or variants of the photos";
+pub(super) const VARIANTS: &str = "masks or variants of the photos";
 
 /// A class's folder, or a stray file.
 pub(super) struct Member<S> {
@@ -52,14 +49,14 @@ pub(super) struct Layout<S> {
     pub(super) prefixes: [String; 2],
     /// Entries that belong to neither split.
     pub(super) others: Vec<Entry<S>>,
-    pub(super) remarks: Vec<String>,
+    pub(super) remarks: Vec<Remark>,
 }
 
 /// The entries of a split, once variants and outer folders are seen through.
 struct Members<S> {
     members: Vec<Member<S>>,
     variants: Vec<Entry<S>>,
-    remarks: Vec<String>,
+    remarks: Vec<Remark>,
 }
 
 struct Finder<'a, T> {
@@ -68,6 +65,7 @@ struct Finder<'a, T> {
     hints: &'a Hints,
     /// Folders that may still be listed: links can make few look like many.
     budget: Cell<usize>,
+    has_several_sets: &'a Cell<bool>,
 }
 
 /// Detects the layout. With `test_only`, one class is enough and the training split is optional.
@@ -75,8 +73,11 @@ pub(super) fn find<T: FileTree>(
     tree: &T,
     test_only: bool,
     hints: &Hints,
+    has_several_sets: &mut bool,
 ) -> Result<Layout<T::Location>, DataError> {
-    let finder = Finder { tree, test_only, hints, budget: Cell::new(MAX_FOLDERS) };
+    let has_several_sets = Cell::from_mut(has_several_sets);
+    let finder =
+        Finder { tree, has_several_sets, test_only, hints, budget: Cell::new(MAX_FOLDERS) };
     let entries = tree.list(&tree.root())?;
     finder.within(&entries, MAX_NESTED)?.ok_or_else(|| {
         let names: Vec<_> = folders(&entries).map(|folder| folder.name.as_slice()).collect();
@@ -127,7 +128,10 @@ impl<T: FileTree> Finder<'_, T> {
             .filter_map(|folder| Some((*folder, self.splits(&self.list(folder))?)));
         let inner = match (sets.next(), &with_images[..]) {
             (Some(_), _) if sets.next().is_some() => {
-                return Err(self.tree.layout_error(SEVERAL_SETS.to_owned()));
+                self.has_several_sets.set(true);
+                return Err(self
+                    .tree
+                    .layout_error("more than one folder with a train/".to_owned()));
             }
             (Some((wrapper, set)), _) => Some((wrapper, set?)),
             (None, []) => None,
@@ -183,7 +187,7 @@ impl<T: FileTree> Finder<'_, T> {
             format!("{} is taken as the training split (rename it if it is a class)", prefix(train))
         });
         Some(self.of_splits(entries, [Some(train), test]).map(|mut set| {
-            set.remarks.extend(remark);
+            set.remarks.extend(remark.map(Remark::Other));
             set
         }))
     }
@@ -237,7 +241,9 @@ impl<T: FileTree> Finder<'_, T> {
                 with_images.iter().flat_map(|folder| self.list(folder)).collect();
             classes.sort_by(|a, b| a.name.cmp(&b.name));
             set.splits[0] = Some(plain(classes).collect());
-            set.remarks.push("the classes are the folders within those named by date".to_owned());
+            set.remarks.push(Remark::Other(
+                "the classes are the folders within those named by date".to_owned(),
+            ));
             return Ok(set);
         }
         let split_names = [&TRAIN_NAMES[..], &TEST_NAMES].concat();
@@ -249,7 +255,7 @@ impl<T: FileTree> Finder<'_, T> {
         };
         set.fill(0, self.members(classes)?);
         if !set.is_nested() {
-            set.remarks.extend(remark);
+            set.remarks.extend(remark.map(Remark::Other));
         }
         Ok(set)
     }
@@ -298,9 +304,11 @@ fn plain<S>(entries: Vec<Entry<S>>) -> impl Iterator<Item = Member<S>> {
     entries.into_iter().map(|entry| Member { entry, outer: Vec::new() })
 }
 
-fn variants_remark<S>(variants: &[Entry<S>]) -> String {
+fn variants_remark<S>(variants: &[Entry<S>]) -> Remark {
     let names = listed(variants.iter().map(prefix));
-    format!("{VARIANTS_REMARK} are left out: {names} (--labels folders makes them classes)")
+    Remark::NewerLayout(format!(
+        "{VARIANTS} are left out: {names} (--labels folders makes them classes)"
+    ))
 }
 
 fn folders<S>(entries: &[Entry<S>]) -> impl Iterator<Item = &Entry<S>> {

@@ -4,10 +4,8 @@ use std::collections::BTreeSet;
 
 use super::name;
 use crate::{
-    formats::folder::{
-        file_names::{is_image, without_ending},
-        file_tree::{Entry, Kind},
-    },
+    contents::image_names::{is_image, without_ending},
+    formats::folder::file_tree::{Entry, Kind},
     text::{has_word, words},
 };
 

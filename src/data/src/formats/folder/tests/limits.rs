@@ -1,7 +1,10 @@
 //! Sets whose images would take too much memory.
 
 use super::*;
-use crate::formats::folder::file_tree::{Entry, Kind, OnFile};
+use crate::{
+    formats::folder::file_tree::{Entry, Kind, OnFile},
+    source::remark::Remark,
+};
 
 /// Two classes of 60,000 images: the first file in one, the second in the other. Reading fails after a thousand.
 struct Repeated([Vec<u8>; 2]);
@@ -44,7 +47,7 @@ impl FileTree for Repeated {
         u64::MAX
     }
 
-    fn remark(&self) -> Option<String> {
+    fn remark(&self) -> Option<Remark> {
         None
     }
 }

@@ -1,0 +1,169 @@
+//! What reading a set's files has found out, for the user and for the code that comes after.
+
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
+use crate::{source::reading::SIDE, summary::counted};
+
+const MORE_SERIES: &str =
+    "so the accuracy may be too high (take four series or more of each class)";
+
+/// One finding about a set. `Display` gives its clause in the summary.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+#[non_exhaustive]
+pub enum Remark {
+    /// The files were too large or of several sizes, and were resized without being asked.
+    Resized,
+    /// So many files have an Exif orientation.
+    Turned(usize),
+    /// The central square of most files loses more than a quarter.
+    Oblong,
+    /// It loses half.
+    Narrow,
+    /// The set has no test split of its own.
+    HeldOutImages,
+    /// The same for a table.
+    HeldOutRows,
+    /// These classes are one series each, so even a cross-validation divides it.
+    OneSeries(String),
+    /// These classes have too few series for a test split, but enough for a cross-validation.
+    FewSeries(String),
+    /// The initial model was trained on so many test images.
+    SeenByInitialModel(usize),
+    /// Another reason why any score on the set may be too high.
+    Leak {
+        /// With advice for the command line.
+        text: String,
+        /// With advice for the page.
+        plain: String,
+    },
+    /// An earlier version made another set of such files.
+    NewerLayout(String),
+    /// Nothing depends on it.
+    Other(String),
+}
+
+impl fmt::Display for Remark {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Resized => write!(
+                f,
+                "images of several sizes, or large ones: cut to squares and resized to {SIDE} x {SIDE} \
+                 (--image-size N chooses another size)"
+            ),
+            Self::Turned(count) => write!(
+                f,
+                "{} turned upright as the Exif orientation says",
+                counted(*count, "image")
+            ),
+            Self::Oblong => {
+                f.write_str("most images are at least 1.4 times as long as they are wide")
+            }
+            Self::Narrow => f.write_str("most images are at least twice as long as they are wide"),
+            Self::HeldOutImages => {
+                f.write_str("the test images are held out of each class (--test-share)")
+            }
+            Self::HeldOutRows => {
+                f.write_str("the test rows are held out of each class (--test-share)")
+            }
+            Self::OneSeries(classes) => {
+                write!(f, "nearly all frames are of one series in {classes}, {MORE_SERIES}")
+            }
+            Self::FewSeries(classes) => {
+                write!(f, "there are too few series to hold one out of {classes}, {MORE_SERIES}")
+            }
+            Self::SeenByInitialModel(count) => {
+                let images = counted(*count, "test image");
+                write!(
+                    f,
+                    "the initial model was trained on {images}, so the accuracy may be too high"
+                )
+            }
+            Self::Leak { text, .. } | Self::NewerLayout(text) | Self::Other(text) => {
+                f.write_str(text)
+            }
+        }
+    }
+}
+
+impl Remark {
+    /// Why any score on the set may be too high, in words without flags.
+    pub fn warning_about_data(&self) -> Option<String> {
+        if let Self::Leak { plain, .. } = self {
+            return Some(plain.clone());
+        }
+        matches!(self, Self::OneSeries(_)).then(|| self.to_string())
+    }
+
+    /// Why the score on the test split may be too high, although a cross-validation is sound.
+    pub fn warning_about_split(&self) -> Option<String> {
+        matches!(self, Self::FewSeries(_) | Self::SeenByInitialModel(_)).then(|| self.to_string())
+    }
+
+    /// Parses a remark that a version up to 0.4.0 has cached. These are its words, and they must not follow today's.
+    pub fn from_stored(text: String) -> Self {
+        const NEWER_LAYOUT: [&str; 5] = [
+            "the labels are taken from",
+            "in the zip,",
+            "the classes are the folders within the outer ones",
+            "masks or variants of the photos",
+            "are held out together (--group-by)",
+        ];
+        let classes_after = |start: &str| {
+            let (classes, _) = text.strip_prefix(start)?.rsplit_once(", so the accuracy")?;
+            Some(classes.to_owned())
+        };
+        if let Some(count) = text.strip_suffix("turned upright as the Exif orientation says") {
+            let digits: String = count.chars().filter(char::is_ascii_digit).collect();
+            Self::Turned(digits.parse().unwrap_or(1))
+        } else if let Some(classes) = classes_after("nearly all frames are of one series in ") {
+            Self::OneSeries(classes)
+        } else if let Some(classes) = classes_after("there are too few series to hold one out of ")
+        {
+            Self::FewSeries(classes)
+        } else if text.starts_with("images of several sizes, or large ones") {
+            Self::Resized
+        } else if text.starts_with("most images are at least 1.4 times as long") {
+            Self::Oblong
+        } else if text.starts_with("most images are at least twice as long") {
+            Self::Narrow
+        } else if text.ends_with("are held out of each class (--test-share)") {
+            Self::HeldOutImages
+        } else if NEWER_LAYOUT.iter().any(|sign| text.contains(sign)) {
+            Self::NewerLayout(text)
+        } else if text.contains("accuracy may be too high") || text.contains("accuracy is too high")
+        {
+            Self::Leak { plain: text.clone(), text }
+        } else {
+            Self::Other(text)
+        }
+    }
+}
+
+/// Texts as remarks on which nothing depends.
+pub(crate) fn others(texts: impl IntoIterator<Item = String>) -> impl Iterator<Item = Remark> {
+    texts.into_iter().map(Remark::Other)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_words_of_a_release_keep_their_meaning() {
+        let series = "nearly all frames are of one series in a, b, so the accuracy may be too high (take four series or more of each class)";
+        let zip = "in the zip, links to its own files are followed";
+        for (stored, meaning) in [
+            ("1,200 images turned upright as the Exif orientation says", Remark::Turned(1200)),
+            ("the test images are held out of each class (--test-share)", Remark::HeldOutImages),
+            ("most images are at least twice as long as they are wide", Remark::Narrow),
+            (series, Remark::OneSeries("a, b".to_owned())),
+            (zip, Remark::NewerLayout(zip.to_owned())),
+            ("2 files left out", Remark::Other("2 files left out".to_owned())),
+        ] {
+            assert_eq!(Remark::from_stored(stored.to_owned()), meaning);
+        }
+    }
+}
