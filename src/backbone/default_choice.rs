@@ -18,8 +18,6 @@ use crate::{
 pub(crate) const MIN_PHOTO_SIDE: usize = 64;
 /// Smaller pictures gain nothing.
 const SMALL_SIDE: usize = 32;
-/// Between the two sides, training on pixels catches up beyond this many images a class.
-const FEW_PER_CLASS: u32 = 200;
 
 /// Smaller photos are enlarged to this side, and gain nothing from more.
 const ENLARGED_SIDE: usize = 96;
@@ -75,8 +73,7 @@ pub(crate) fn pixel_causes(
 ) -> Vec<PixelCause> {
     let shape = images.shape();
     let side = shape.height.min(shape.columns());
-    let are_few = shape.train <= FEW_PER_CLASS * shape.classes as u32;
-    let gains = side >= MIN_PHOTO_SIDE || side >= SMALL_SIDE && are_few && shape.channels == 3;
+    let gains = side >= MIN_PHOTO_SIDE || side >= SMALL_SIDE && shape.channels == 3;
     let in_images = if kind_of(images.id()) != "folder" {
         Some(PixelCause::NoFolder)
     } else if reading.image_size.is_some() {

@@ -101,6 +101,22 @@ impl Background {
     }
 }
 
+/// Whether nearly all images that show anything are strong ink on even paper. Fields and woods from above have a dark
+/// edge too, but little contrast and much grain.
+pub(crate) fn have_ink_on_paper(dims: Dims, classes: &[Vec<&[u8]>]) -> bool {
+    let all = classes.iter().flatten().map(|image| Levels::of(dims, image));
+    let shown: Vec<Levels> = all.filter(|levels| !levels.is_blank()).collect();
+    let is_clear = |levels: &&Levels| {
+        let contrast = levels.lightest - levels.darkest;
+        let [low, paper, high] = levels.edge;
+        // Paper may lie in a shadow, but a dark ground that is not black is a scene.
+        contrast >= 2 * MIN_CONTRAST
+            && high - low <= contrast / 4
+            && !(MIN_CONTRAST..=u8::MAX / 2).contains(&paper)
+    };
+    shown.iter().filter(is_clear).count() * 5 >= shown.len() * 4
+}
+
 /// Whether a tenth of the images have colours, which inverting would falsify.
 fn have_colours(dims: Dims, classes: &[Vec<&[u8]>]) -> bool {
     let area = dims.height * dims.columns;
@@ -112,4 +128,20 @@ fn have_colours(dims: Dims, classes: &[Vec<&[u8]>]) -> bool {
     };
     let images = classes.iter().flatten();
     images.clone().filter(|image| is_coloured(image)).count() * 10 > images.count()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_road_through_a_wood_is_no_drawing() {
+        let dims = Dims { height: 32, columns: 32, channels: 1 };
+        let is_drawing = |ground: u8, line: u8| {
+            let pixel = |at: usize| if at % 32 == 16 { line } else { ground + (at * 7 % 5) as u8 };
+            have_ink_on_paper(dims, &[vec![&Vec::from_iter((0..1024).map(pixel))]])
+        };
+        assert!(is_drawing(0, 255) && is_drawing(220, 60));
+        assert!(!is_drawing(60, 200) && !is_drawing(30, 100));
+    }
 }

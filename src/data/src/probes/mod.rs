@@ -2,7 +2,7 @@
 //!
 //! Rule: only training images and integer arithmetic, so that every machine chooses the same settings.
 
-mod background;
+pub(crate) mod background;
 mod brightness;
 mod handedness;
 mod position;

@@ -5,6 +5,7 @@
 use std::sync::Arc;
 
 use super::{Data, Split, manifest::Manifest, pieces};
+use crate::probes::background::have_ink_on_paper;
 use crate::{
     backbone_id::BackboneId,
     conventions::Background,
@@ -81,8 +82,11 @@ impl Data {
     /// Whether the images are colourless drawings on a plain background, rather than photos.
     #[doc(hidden)]
     pub fn are_drawings(&self) -> bool {
+        let dims = self.shape().dims();
+        let classes = examples(self.train(1), self.train_labels());
         self.background() != Background::Varied
-            && !is_shaded(self.shape().dims(), &examples(self.train(1), self.train_labels()))
+            && have_ink_on_paper(dims, &classes)
+            && !is_shaded(dims, &classes)
     }
 
     /// One of this set's images as the input of a backbone.
