@@ -38,9 +38,9 @@ pub struct PredictArgs {
     /// With --why, also name the most similar training photos of this set
     #[arg(long, value_name = "SET", requires = "why")]
     pub(crate) data: Option<String>,
-    /// Show the K likeliest classes
-    #[arg(long, value_name = "K", default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..=256))]
-    pub(crate) top: u16,
+    /// Show the K likeliest classes; with --out, also mark unfamiliar photos [default: 1]
+    #[arg(long, value_name = "K", value_parser = clap::value_parser!(u16).range(1..=256))]
+    pub(crate) top: Option<u16>,
     /// How to read dates such as 03/04/2024, where neither their column nor the training decides
     #[arg(long, value_name = "NAME", value_parser = choice::<DateOrder>())]
     pub(crate) date_order: Option<DateOrder>,

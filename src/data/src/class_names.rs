@@ -29,29 +29,69 @@ pub(crate) fn twin_remark(names: &[String]) -> Option<String> {
     })
 }
 
+/// The digits of a label such as `120`, `1,5 kg` or `$12`, and what stands around them. Leading zeros make a code.
+fn amount(label: &str) -> Option<[&str; 3]> {
+    let start = label.find(|sign: char| sign.is_ascii_digit())?;
+    let (before, rest) = label.split_at(start);
+    let unit = rest.trim_start_matches(|sign: char| sign.is_ascii_digit() || ".,".contains(sign));
+    let digits = &rest[..rest.len() - unit.len()];
+    let is_code = matches!(digits.as_bytes(), [b'0', b'0'..=b'9', ..]);
+    let is_name = before.contains(char::is_alphabetic) || unit.contains(char::is_numeric);
+    (!is_code && !is_name).then(|| [before.trim_matches(['-', ' ']), digits, unit.trim()])
+}
+
+/// Whether many labels are nearly all amounts in one unit, and not just a numbering.
+fn are_amounts(labels: &[&str]) -> bool {
+    let mut by_unit = BTreeMap::<_, Vec<&str>>::new();
+    for [before, digits, unit] in labels.iter().filter_map(|label| amount(label)) {
+        by_unit.entry([before, unit]).or_default().push(digits);
+    }
+    by_unit.iter().any(|(unit, amounts)| {
+        let is_rank = |digits: &&str| digits.parse().is_ok_and(|rank: usize| rank <= labels.len());
+        let are_numbered = *unit == ["", ""] && amounts.iter().all(is_rank);
+        amounts.len() > MANY_LABELS && amounts.len() * 10 >= labels.len() * 9 && !are_numbered
+    })
+}
+
+/// Warns of classes that look like a quantity, although nothing else says that they are one.
+pub(crate) fn quantity_remark(names: &[String]) -> Option<String> {
+    are_amounts(&names.iter().map(String::as_str).collect::<Vec<_>>()).then(|| {
+        format!(
+            "the {} classes look like a quantity, but are learnt as unrelated names (there is no \
+             regression, so sort a quantity into a few ranges)",
+            names.len()
+        )
+    })
+}
+
 /// Why a column with these labels, each with its number of samples, is refused as a quantity; `None` if it is not.
 pub(crate) fn quantity_refusal(column: &str, labels: &BTreeMap<String, usize>) -> Option<String> {
     // Leading zeros make a code.
     let number =
         |label: &String| label.parse::<i64>().ok().filter(|number| number.to_string() == *label);
-    let numbers: Vec<i64> = labels.keys().map(number).collect::<Option<_>>()?;
     let is_named = |list| words(column).iter().any(|word| has_word(list, word));
-    if numbers.len() <= MANY_LABELS || is_named(CLASS_WORDS) {
+    let count = labels.len();
+    if count <= MANY_LABELS || is_named(CLASS_WORDS) {
         return None;
     }
+    let refusal = |range: &str| {
+        format!(
+            "its {count} different numbers{range} look like a quantity, which cannot be \
+             learnt (regression); sort them into a few ranges, or if they are classes, name the column \
+             `label` or give --classes {count}"
+        )
+    };
+    let Some(numbers) = labels.keys().map(number).collect::<Option<Vec<i64>>>() else {
+        let labels: Vec<&str> = labels.keys().map(String::as_str).collect();
+        return (is_named(QUANTITY_WORDS) && are_amounts(&labels)).then(|| refusal(""));
+    };
     let least = *numbers.iter().min()?;
     let most = *numbers.iter().max()?;
     let samples: usize = labels.values().sum();
     let are_numbered = matches!(least, 0 | 1) && most.abs_diff(least) + 1 == numbers.len() as u64;
     let are_even = labels.values().all(|count| count * RAREST_CLASS * labels.len() >= samples);
-    (is_named(QUANTITY_WORDS) || !are_numbered || !are_even).then(|| {
-        let count = numbers.len();
-        format!(
-            "its {count} different numbers from {least} to {most} look like a quantity, which cannot be \
-             learnt (regression); sort them into a few ranges, or if they are classes, name the column \
-             `label` or give --classes {count}"
-        )
-    })
+    (is_named(QUANTITY_WORDS) || !are_numbered || !are_even)
+        .then(|| refusal(&format!(" from {least} to {most}")))
 }
 
 #[cfg(test)]
@@ -73,5 +113,21 @@ mod tests {
         assert!(!refused("target", 0..40, |_| 10));
         assert!(!refused("ClassId", 5..48, |at| at as usize));
         assert!(!refused("age", 15..23, |_| 20), "a few values can be learnt");
+    }
+
+    #[test]
+    fn amounts_are_never_learnt_without_a_word() {
+        let names = |pattern: &str| -> Vec<String> {
+            (0..30).map(|at| pattern.replace('#', &(100 + 7 * at).to_string())).collect()
+        };
+        for pattern in ["#", "# g", "#,5", "$#", "-#.5kg"] {
+            assert!(quantity_remark(&names(pattern)).is_some(), "{pattern}");
+            let counts = names(pattern).into_iter().map(|name| (name, 3)).collect();
+            assert!(quantity_refusal("weight", &counts).is_some(), "{pattern}");
+        }
+        for pattern in ["0#", "n#", "#-#"] {
+            assert_eq!(quantity_remark(&names(pattern)), None);
+        }
+        assert_eq!(quantity_remark(&Vec::from_iter((1..=43).map(|at| at.to_string()))), None);
     }
 }

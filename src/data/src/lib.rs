@@ -52,7 +52,11 @@ pub use source::{
 // Hidden items serve the `ffp2p` package and may change in any version.
 #[doc(hidden)]
 pub use crate::{
-    contents::{holds_table, table_ending},
+    contents::{
+        holds_table,
+        names::{ORIGINS_FILE, UNSURE_FOLDER},
+        table_ending,
+    },
     conventions::{Background, Details},
     file_type::lfs_pointer,
     formats::{

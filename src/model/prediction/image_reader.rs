@@ -43,6 +43,10 @@ impl ImageReader {
         })
     }
 
+    pub(crate) fn has_detector(&self) -> bool {
+        self.detector.is_some()
+    }
+
     /// Whether a sample is unlike those of the training. A model without a detector cannot tell.
     pub(crate) fn is_out_of_distribution(&self, sample: &[u8]) -> bool {
         let features = self.for_detector.as_ref().zip(self.frame).map(|((id, backbone), frame)| {

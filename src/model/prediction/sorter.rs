@@ -1,16 +1,20 @@
 //! Puts photos into a folder for each class.
 //!
-//! Rule: no file is ever moved, changed or replaced, and a photo appears whole or not at all.
+//! Rule: no original is ever moved, changed or replaced, and a photo appears whole or not at all.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
+    ffi::{OsStr, OsString},
     fs::{self, File},
     io::{self, Write as _},
     path::{Path, PathBuf},
 };
 
+use ffp2p_files::atomic_file;
+
 use super::Prediction;
 use crate::{
+    data::{ORIGINS_FILE, Spreadsheet, UNSURE_FOLDER},
     model::trained_network::Model,
     system::file_names::{class_folder, file_name},
     text::folded,
@@ -31,6 +35,7 @@ const UNFINISHED: &str = ".ffp2p-unfinished-";
 #[derive(Debug)]
 pub struct Sorter {
     out: PathBuf,
+    classes: Vec<String>,
     /// The folder of each label.
     folders: Vec<String>,
     min_confidence: f32,
@@ -41,7 +46,7 @@ pub struct Sorter {
 
 /// A folder for each class. No two are alike, even on a file system that ignores case.
 fn distinct_folders(classes: &[String]) -> Vec<String> {
-    let mut taken = BTreeSet::from([folded(Sorter::UNSURE)]);
+    let mut taken = BTreeSet::from([folded(Sorter::UNSURE), folded(ORIGINS_FILE)]);
     let distinct = |class: &String| {
         let mut folder = class_folder(class);
         while folder.is_empty() || !taken.insert(folded(&folder)) {
@@ -53,12 +58,22 @@ fn distinct_folders(classes: &[String]) -> Vec<String> {
 }
 
 /// A photo's own name, and the one that it gets if another photo has taken that.
-fn names_for(source: &Path, file: &[u8]) -> [String; 2] {
-    let own = file_name(&source.file_name().unwrap_or_default().to_string_lossy());
-    let own = if own.is_empty() { "photo".to_owned() } else { own };
-    let (stem, ending) = own.split_at(own.rfind('.').unwrap_or(own.len()));
-    let other = format!("{stem}-{}{ending}", &blake3::hash(file).to_hex()[..12]);
-    [own, other]
+fn names_for(source: &Path, file: &[u8]) -> [OsString; 2] {
+    let real = source.file_name().unwrap_or_default();
+    let own = match file_name(&real.to_string_lossy()) {
+        valid if valid.is_empty() => PathBuf::from("photo"),
+        // Bytes that are no UTF-8 stay as they are.
+        valid if valid == real.to_string_lossy() => real.into(),
+        valid => valid.into(),
+    };
+    let mut other = own.file_stem().unwrap_or_default().to_owned();
+    other.push(format!("-{}", &blake3::hash(file).to_hex()[..12]));
+    other.extend(own.extension().into_iter().flat_map(|extension| [".".as_ref(), extension]));
+    [own.into(), other]
+}
+
+fn key(name: &OsStr) -> String {
+    folded(&name.to_string_lossy())
 }
 
 fn has_content(path: &Path, file: &[u8]) -> bool {
@@ -68,7 +83,7 @@ fn has_content(path: &Path, file: &[u8]) -> bool {
 
 impl Sorter {
     /// The folder for photos that the model is unsure of, or that are unlike those of its training.
-    pub const UNSURE: &str = "_unsure";
+    pub const UNSURE: &str = UNSURE_FOLDER;
 
     /// The default of [`Sorter::min_confidence`].
     pub const MIN_CONFIDENCE: f32 = 0.7;
@@ -85,6 +100,7 @@ impl Sorter {
         fs::create_dir_all(out)?;
         let mut sorter = Self {
             out: out.to_owned(),
+            classes: classes.to_vec(),
             folders: distinct_folders(classes),
             min_confidence: Self::MIN_CONFIDENCE,
             links: false,
@@ -113,16 +129,20 @@ impl Sorter {
     }
 
     fn record(&mut self, path: PathBuf) {
-        let name = folded(&path.file_name().unwrap_or_default().to_string_lossy());
+        let name = key(path.file_name().unwrap_or_default());
         self.placed.entry(name).or_default().push(path);
     }
 
     /// Whether this photo is in any of the folders already, be it that somebody has moved it to another.
     #[must_use]
     pub fn has(&self, source: &Path, file: &[u8]) -> bool {
+        self.find(source, file).is_some()
+    }
+
+    fn find(&self, source: &Path, file: &[u8]) -> Option<&PathBuf> {
         let names = names_for(source, file);
-        let mut alike = names.iter().filter_map(|name| self.placed.get(&folded(name))).flatten();
-        alike.any(|path| has_content(path, file))
+        let mut alike = names.iter().filter_map(|name| self.placed.get(&key(name))).flatten();
+        alike.find(|path| has_content(path, file))
     }
 
     /// The name of the folder in which a photo with this answer belongs.
@@ -141,12 +161,14 @@ impl Sorter {
         if self.has(source, file) {
             return Ok(());
         }
-        let folder = self.out.join(self.folder_for(prediction));
-        fs::create_dir_all(&folder)?;
-        let [own, other] = names_for(source, file);
-        let is_taken = |path: &PathBuf| path.parent() == Some(&folder);
-        let is_taken = self.placed.get(&folded(&own)).is_some_and(|all| all.iter().any(is_taken));
-        let target = folder.join(if is_taken { other } else { own });
+        let mut target = self.free_place(self.folder_for(prediction), source, file)?;
+        if let Some(name) =
+            target.file_name().filter(|name| name.to_str().is_none() && !self.accepts(name))
+        {
+            target = target.with_file_name(&*name.to_string_lossy());
+        }
+        // First, so that no photo is ever without its origin.
+        self.note_origin(&target, source, prediction)?;
         // A link to a symbolic link could point nowhere.
         let original = source.canonicalize().ok().filter(|path| has_content(path, file));
         let link = |original: &PathBuf| fs::hard_link(original, &target).is_ok();
@@ -155,6 +177,61 @@ impl Sorter {
         }
         self.record(target);
         Ok(())
+    }
+
+    /// Moves a sorted photo to the class that a person has chosen.
+    pub(crate) fn correct(&mut self, source: &Path, file: &[u8], class: &str) -> io::Result<()> {
+        let found = self.find(source, file).cloned().ok_or(io::ErrorKind::NotFound)?;
+        let label = self.classes.iter().position(|name| name == class).unwrap_or_else(|| {
+            self.classes.push(class.to_owned());
+            self.folders = distinct_folders(&self.classes);
+            self.classes.len() - 1
+        });
+        if found.parent() == Some(&self.out.join(&self.folders[label])) {
+            return Ok(());
+        }
+        let target = self.free_place(&self.folders[label], source, file)?;
+        atomic_file::rename(&found, &target)?;
+        self.placed.values_mut().for_each(|alike| alike.retain(|path| *path != found));
+        self.record(target);
+        Ok(())
+    }
+
+    /// Asks the disk too, because exFAT and some shares have no rename that refuses to replace.
+    fn free_place(&self, folder: &str, source: &Path, file: &[u8]) -> io::Result<PathBuf> {
+        let folder = self.out.join(folder);
+        fs::create_dir_all(&folder)?;
+        let is_free = |name: &OsString| {
+            let mut alike = self.placed.get(&key(name)).into_iter().flatten();
+            alike.all(|path| path.parent() != Some(&folder))
+                && folder.join(name).symlink_metadata().is_err()
+        };
+        let name = names_for(source, file).into_iter().find(is_free);
+        Ok(folder.join(name.ok_or(io::ErrorKind::AlreadyExists)?))
+    }
+
+    /// Many file systems take only names that are UTF-8.
+    fn accepts(&self, name: &OsStr) -> bool {
+        tempfile::Builder::new().prefix(UNFINISHED).suffix(name).tempfile_in(&self.out).is_ok()
+    }
+
+    fn note_origin(&self, target: &Path, source: &Path, prediction: &Prediction) -> io::Result<()> {
+        let mut file =
+            File::options().append(true).create(true).open(self.out.join(ORIGINS_FILE))?;
+        let mut rows = Spreadsheet::continued(b',');
+        if file.metadata()?.len() == 0 {
+            rows = Spreadsheet::new(b',');
+            rows.row(["file", "origin", "prediction", "confidence"]);
+        }
+        let origin = std::path::absolute(source).unwrap_or_else(|_| source.to_owned());
+        let paths = [target.strip_prefix(&self.out).unwrap_or(target), &origin];
+        let paths = paths.map(|path| Spreadsheet::text(&path.to_string_lossy()).into_owned());
+        rows.row(
+            paths
+                .into_iter()
+                .chain(Spreadsheet::answer(&prediction.class, prediction.confidence())),
+        );
+        file.write_all(&rows.finish())
     }
 
     fn copy(&self, file: &[u8], original: Option<&Path>, target: &Path) -> io::Result<()> {
@@ -166,7 +243,7 @@ impl Sorter {
             // Some file systems refuse, and the photo matters more than its date.
             let _ = copy.as_file().set_modified(time);
         }
-        Ok(copy.persist_noclobber(target).map(drop)?)
+        atomic_file::rename(copy.into_temp_path(), target)
     }
 
     /// Each sorted photo: its path below the folder, with a `/`, and its file.
@@ -221,5 +298,11 @@ mod tests {
         );
         sorter.place("2.jpg".as_ref(), b"unsure", &answer(1, 0.6, false)).unwrap();
         assert!(sorter.files().len() == 4 && !unfinished.exists());
+        let origins = fs::read_to_string(out.join(ORIGINS_FILE)).unwrap();
+        assert!(origins.lines().count() == 5 && origins.contains("two"), "{origins}");
+
+        sorter.correct("3.jpg".as_ref(), b"unfamiliar", "new").unwrap();
+        assert!(out.join("new/3.jpg").exists() && !out.join("_unsure/3.jpg").exists());
+        assert_eq!(sorter.files().len(), 4);
     }
 }

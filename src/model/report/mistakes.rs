@@ -7,7 +7,10 @@ use std::{
 
 use serde::Serialize;
 
-use crate::data::{FileHash, Source, Spreadsheet, images_below};
+use crate::{
+    data::{FileHash, Source, Spreadsheet, images_below},
+    text::shown_path,
+};
 
 /// The paths of a set's photos. A data set knows them only by their hashes.
 #[derive(Debug, Default)]
@@ -21,7 +24,10 @@ impl PhotoPaths {
             // A file that has become unreadable only stays without a name.
             drop(images_below(path, &mut |name, bytes| {
                 if let Ok(bytes) = bytes {
-                    all.0.entry(*blake3::hash(bytes).as_bytes()).or_default().push(name);
+                    all.0
+                        .entry(*blake3::hash(bytes).as_bytes())
+                        .or_default()
+                        .push(shown_path(&name));
                 }
             }));
         }

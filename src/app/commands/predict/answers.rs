@@ -21,6 +21,7 @@ pub(super) struct Answers {
     is_quiet: bool,
     /// Whether the folders show the answers, and which photos are unfamiliar.
     is_sorted: bool,
+    has_photos: bool,
     failed: u64,
 }
 
@@ -29,12 +30,18 @@ impl Answers {
         let names = model.spec.form.names(model.spec.network.classes);
         Self {
             names,
-            top: usize::from(args.top),
+            top: args.top.map_or(1, usize::from),
             json: args.json,
             is_quiet: args.out.is_some(),
             is_sorted: args.sort.is_some(),
+            has_photos: false,
             failed: 0,
         }
+    }
+
+    /// The length of [`Answers::ranked`].
+    pub(super) fn top(&self) -> usize {
+        self.top.min(self.names.len())
     }
 
     /// The likeliest classes, at least one.
@@ -46,7 +53,8 @@ impl Answers {
         classes
     }
 
-    pub(super) fn print_photo(&self, name: &str, prediction: &Prediction) {
+    pub(super) fn print_photo(&mut self, name: &str, prediction: &Prediction) {
+        self.has_photos = true;
         if self.json || !self.is_sorted {
             let note = prediction.is_out_of_distribution.then_some(UNLIKE);
             self.print(name, ArrayView1::from(&prediction.probabilities), None, note);
@@ -98,6 +106,10 @@ impl Answers {
         } else {
             complain(reason);
         }
+    }
+
+    pub(super) fn has_photos(&self) -> bool {
+        self.has_photos
     }
 
     pub(super) fn failed(&self) -> u64 {

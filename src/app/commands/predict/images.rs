@@ -7,10 +7,10 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use super::{answers::Answers, sorting::Sorting};
+use super::{answers::Answers, photo_table::PhotoTable, sorting::Sorting};
 use crate::{
-    app::view::complain,
-    data::{self, ImageFlaw, Spreadsheet},
+    app::{cli::PredictArgs, view::complain},
+    data::{self, ImageFlaw},
     ff::Workers as _,
     model::{ImageReader, Model, Prediction},
     system::pool::Pool,
@@ -20,8 +20,8 @@ use crate::{
 /// Small enough that the first results appear quickly.
 const BATCH_SIZE: usize = 64;
 
-/// A sorting keeps the files of a batch in memory, and shows its progress after each.
-const SORTED_PER_THREAD: usize = 4;
+/// A sorting keeps the files of a batch in memory, and an interruption loses its answers.
+const SLOW_PER_THREAD: usize = 4;
 const MAX_BATCH_BYTES: usize = 256 << 20;
 
 /// One byte over the limit, so that an oversized file is detected.
@@ -34,22 +34,23 @@ struct Queue<'a> {
     pool: &'a Pool,
     answers: &'a mut Answers,
     sorting: Option<&'a mut Sorting>,
-    /// The name of each image, and its bytes if it is to be sorted.
-    files: Vec<(String, Vec<u8>)>,
+    /// The path of each image, and its bytes if it is to be sorted.
+    files: Vec<(PathBuf, Vec<u8>)>,
     pixels: Vec<Vec<u8>>,
     has_inverted: bool,
-    table: Option<Spreadsheet>,
+    args: &'a PredictArgs,
+    table: Option<PhotoTable>,
 }
 
-/// Prints each prediction, and returns them all as CSV if there are any.
+/// Prints each prediction, and returns the table for `--out` if there is any.
 pub(super) fn answer(
     model: &Model,
     reader: &ImageReader,
-    paths: &[PathBuf],
+    args: &PredictArgs,
     pool: &Pool,
     answers: &mut Answers,
     sorting: Option<&mut Sorting>,
-) -> Option<Vec<u8>> {
+) -> Option<PhotoTable> {
     let mut queue = Queue {
         model,
         reader,
@@ -59,11 +60,12 @@ pub(super) fn answer(
         files: Vec::new(),
         pixels: Vec::new(),
         has_inverted: false,
+        args,
         table: None,
     };
-    for path in paths {
+    for path in &args.files {
         let name = shown_path(path);
-        match data::images_below(path, &mut |name, bytes| queue.push(name, bytes)) {
+        match data::images_below(path, &mut |path, bytes| queue.push(path, bytes)) {
             Some(Ok(None)) => {}
             Some(Ok(Some(remark))) => {
                 queue.flush();
@@ -71,20 +73,21 @@ pub(super) fn answer(
             }
             Some(Err(error)) => queue.fail(&name, &error.to_string()),
             None => match content(path) {
-                Ok(bytes) => queue.push(name, Ok(&bytes)),
+                Ok(bytes) => queue.push(path.clone(), Ok(&bytes)),
                 Err(error) => queue.fail(&name, &format!("{name}: {error}")),
             },
         }
     }
     queue.flush();
-    queue.table.map(Spreadsheet::finish)
+    queue.table
 }
 
 impl Queue<'_> {
-    fn push(&mut self, name: String, bytes: Result<&[u8], ImageFlaw>) {
+    fn push(&mut self, path: PathBuf, bytes: Result<&[u8], ImageFlaw>) {
+        let name = shown_path(&path);
         let mut file = Vec::new();
         if let (Some(sorting), Ok(bytes)) = (&mut self.sorting, &bytes) {
-            if sorting.skips(&name, bytes) {
+            if sorting.skips(&path, bytes) {
                 return;
             }
             file = bytes.to_vec();
@@ -100,7 +103,7 @@ impl Queue<'_> {
             );
             self.report(|_| complain(&note));
         }
-        self.files.push((name, file));
+        self.files.push((path, file));
         self.pixels.push(image);
         if self.is_full() {
             self.flush();
@@ -109,10 +112,9 @@ impl Queue<'_> {
 
     fn is_full(&self) -> bool {
         let bytes: usize = self.files.iter().map(|(_, file)| file.len()).sum();
-        let most = match self.sorting {
-            Some(_) => BATCH_SIZE.min(SORTED_PER_THREAD * self.pool.count()),
-            None => BATCH_SIZE,
-        };
+        let is_slow = self.sorting.is_some() || self.model.spec.form.frame().is_some();
+        let most =
+            if is_slow { BATCH_SIZE.min(SLOW_PER_THREAD * self.pool.count()) } else { BATCH_SIZE };
         self.files.len() >= most || bytes >= MAX_BATCH_BYTES
     }
 
@@ -132,20 +134,19 @@ impl Queue<'_> {
     fn flush(&mut self) {
         let samples = self.reader.samples(&mem::take(&mut self.pixels), self.pool);
         let found = self.model.probabilities(&samples, self.pool);
-        for (at, ((name, file), row)) in self.files.drain(..).zip(found.rows()).enumerate() {
+        for (at, ((path, file), row)) in self.files.drain(..).zip(found.rows()).enumerate() {
             let prediction = Prediction {
                 is_out_of_distribution: self.reader.is_out_of_distribution(samples.row(at)),
                 ..self.model.prediction(row.to_vec())
             };
+            let name = shown_path(&path);
             self.answers.print_photo(&name, &prediction);
-            self.sorting.iter_mut().for_each(|sorting| sorting.place(&name, &file, &prediction));
-            let table = self.table.get_or_insert_with(|| {
-                let mut table = Spreadsheet::new(b',');
-                table.row(["file"].into_iter().chain(Spreadsheet::ANSWER));
-                table
-            });
-            let answer = Spreadsheet::answer(&prediction.class, prediction.confidence());
-            table.row([Spreadsheet::text(&name).into_owned()].into_iter().chain(answer));
+            self.sorting.iter_mut().for_each(|sorting| sorting.place(&path, &file, &prediction));
+            let Some(out) = &self.args.out else { continue };
+            let new = || PhotoTable::new(out, self.answers.top(), self.args.top.is_some());
+            let is_unfamiliar =
+                self.reader.has_detector().then_some(prediction.is_out_of_distribution);
+            self.table.get_or_insert_with(new).add(&name, &self.answers.ranked(row), is_unfamiliar);
         }
     }
 }

@@ -2,6 +2,7 @@
 
 mod answers;
 mod images;
+mod photo_table;
 mod sorting;
 mod why;
 
@@ -36,24 +37,26 @@ pub(super) fn run(args: PredictArgs) -> Result<(), CommandError> {
     let reader = ImageReader::new(&model.spec)?;
     let mut answers = Answers::new(&model, &args);
     if let Some(picture) = &args.why {
-        return why::explain(&model, &args, picture, &pool, &answers);
+        return why::explain(&model, &args, picture, &pool, &mut answers);
     }
     let mut sorting =
         args.sort.as_deref().map(|out| Sorting::begin(&model, &args, out)).transpose()?;
-    let table = match is_table {
-        true => rows(&model, &args, &pool, &mut answers),
-        false => {
-            images::answer(&model, &reader, &args.files, &pool, &mut answers, sorting.as_mut())
-        }
+    let out = args.out.as_deref();
+    let mut has_sorted = false;
+    let written = if is_table {
+        let table = rows(&model, &args, &pool, &mut answers);
+        table.zip(out).map(|(table, out)| output_file::replace(out, &table))
+    } else {
+        let table = images::answer(&model, &reader, &args, &pool, &mut answers, sorting.as_mut());
+        has_sorted = sorting.map_or(Ok(false), Sorting::finish)?;
+        table.zip(out).map(|(table, out)| table.finish(out))
     };
-    let has_sorted = sorting.map_or(Ok(false), Sorting::finish)?;
-    if let (Some(out), Some(table)) = (&args.out, &table) {
-        output_file::replace(out, table)
-            .map_err(|error| CommandError::Failed(format!("{}: {error}", shown_path(out))))?;
+    if let Some((written, out)) = written.zip(out) {
+        written.map_err(|error| CommandError::Failed(format!("{}: {error}", shown_path(out))))?;
         complain(&format!("note: the answers are in {}", shown_path(out)));
     }
     Err(CommandError::Usage(match answers.failed() {
-        0 if is_table || has_sorted || table.is_some() => return Ok(()),
+        0 if is_table || has_sorted || answers.has_photos() => return Ok(()),
         0 => "there is no image in these folders".to_owned(),
         1 => "a file could not be read".to_owned(),
         more => format!("{} files could not be read", thousands(more)),
@@ -92,8 +95,8 @@ fn rows(model: &Model, args: &PredictArgs, pool: &Pool, answers: &mut Answers) -
             let line = questions.line(row);
             answers.print(&sample, probabilities, Some(line), questions.note(row));
         }
-        let best = found.rows().into_iter().map(|row| answers.ranked(row)[0]);
-        table = args.out.is_some().then(|| questions.answered(best));
+        let best = found.rows().into_iter().map(|row| answers.ranked(row));
+        table = args.out.is_some().then(|| questions.answered(answers.top(), best));
     }
     table
 }

@@ -70,12 +70,12 @@ impl Sorting {
     }
 
     /// Whether a photo needs no answer, because an earlier run has sorted it or this one has failed.
-    pub(super) fn skips(&mut self, name: &str, file: &[u8]) -> bool {
-        self.failure.is_some() || !self.answers_all && self.count_if_sorted(name, file)
+    pub(super) fn skips(&mut self, path: &Path, file: &[u8]) -> bool {
+        self.failure.is_some() || !self.answers_all && self.count_if_sorted(path, file)
     }
 
-    fn count_if_sorted(&mut self, name: &str, file: &[u8]) -> bool {
-        let is_sorted = self.sorter.has(Path::new(name), file);
+    fn count_if_sorted(&mut self, path: &Path, file: &[u8]) -> bool {
+        let is_sorted = self.sorter.has(path, file);
         if is_sorted {
             self.earlier += 1;
             self.bar.inc(1);
@@ -84,11 +84,11 @@ impl Sorting {
         is_sorted
     }
 
-    pub(super) fn place(&mut self, name: &str, file: &[u8], prediction: &Prediction) {
-        if self.failure.is_some() || self.count_if_sorted(name, file) {
+    pub(super) fn place(&mut self, path: &Path, file: &[u8], prediction: &Prediction) {
+        if self.failure.is_some() || self.count_if_sorted(path, file) {
             return;
         }
-        self.failure = self.sorter.place(Path::new(name), file, prediction).err();
+        self.failure = self.sorter.place(path, file, prediction).err();
         *self.by_folder.entry(self.sorter.folder_for(prediction).to_owned()).or_default() += 1;
         self.bar.inc(1);
     }

@@ -23,7 +23,7 @@ pub(super) fn explain(
     args: &PredictArgs,
     picture: &Path,
     pool: &Pool,
-    answers: &Answers,
+    answers: &mut Answers,
 ) -> Result<(), CommandError> {
     let refusal = |reason| CommandError::Usage(format!("--why {}: {reason}", shown_path(picture)));
     let photo = match &args.files[..] {

@@ -6,7 +6,10 @@ pub(crate) mod walk;
 
 use std::{collections::BTreeSet, fs::File, io::Read as _, ops::ControlFlow, path::Path};
 
-use crate::file_type::{self, TABLE, ZIP, has_ending};
+use crate::{
+    file_type::{self, TABLE, ZIP, has_ending},
+    formats::csv::Sheet,
+};
 use names::{Confidence, TableName, is_photo};
 use walk::{Member, is_tar, start, walk};
 
@@ -21,7 +24,7 @@ const FEW_PHOTOS: usize = 4;
 
 /// Tables, and bytes of each, in which the names of photos are looked for.
 const MAX_LISTS: usize = 8;
-const LIST_START: u64 = 1 << 16;
+const LIST_BYTES: u64 = 1 << 20;
 
 /// Whether this is a table in any format, or a folder or an archive with tables that do not label photos.
 pub fn holds_table(path: &Path) -> bool {
@@ -84,15 +87,24 @@ fn are_samples(path: &Path, photos: &[String], tables: &[Member]) -> bool {
         return true;
     }
     tables.iter().any(|table| {
-        let mut bytes = Vec::new();
-        drop(table.read(path, LIST_START, &mut bytes));
-        let text = String::from_utf8_lossy(&bytes);
-        // A chart may be named after a column or a class.
-        let rows = text.split_once('\n').map_or("", |(_, rows)| rows);
+        let rows = first_rows(path, table);
         let stems = photos.iter().filter_map(|name| Path::new(name).file_stem()?.to_str());
         let listed = stems.filter(|stem| rows.contains(stem)).count();
         listed >= FEW_PHOTOS && listed * 3 >= photos.len()
     })
+}
+
+/// The text of a table's first rows, without the header: a chart may be named after a column or a class.
+fn first_rows(path: &Path, table: &Member) -> String {
+    let mut bytes = Vec::new();
+    drop(table.read(path, LIST_BYTES, &mut bytes));
+    if let Ok(sheet) = Sheet::of_list(Path::new(&table.name), &bytes) {
+        let columns = sheet.names().len();
+        let cells = 0..(sheet.rows() * columns).min(LIST_BYTES as usize);
+        return cells.flat_map(|at| [sheet.cell(at / columns, at % columns), "\n"]).collect();
+    }
+    let text = String::from_utf8_lossy(&bytes);
+    text.split_once('\n').map_or("", |(_, rows)| rows).to_owned()
 }
 
 /// The usual ending of a table with this content, whatever its name.

@@ -2,6 +2,11 @@
 
 use crate::file_type::{self, Form};
 
+/// What `predict --sort` writes beside the classes: the folder of doubtful photos, and the list of all origins.
+pub const UNSURE_FOLDER: &str = "_unsure";
+/// See [`UNSURE_FOLDER`].
+pub const ORIGINS_FILE: &str = "_origins.csv";
+
 /// Endings of tables, in order of preference, with how much each says.
 const TABLES: [(&str, Confidence); 4] = [
     ("csv tsv", Confidence::Plain),
@@ -48,7 +53,8 @@ impl TableName {
         let (_, confidence) = TABLES.into_iter().find(|(endings, _)| has(endings, ending))?;
         let confidence =
             if packed.is_some() { confidence.max(Confidence::Other) } else { confidence };
-        let is_document = confidence == Confidence::Possible && has(DOCUMENTS, stem);
+        let is_document =
+            confidence == Confidence::Possible && has(DOCUMENTS, stem) || name == ORIGINS_FILE;
         (!is_document).then(|| Self {
             stem: stem.to_owned(),
             ending: ending.to_owned(),

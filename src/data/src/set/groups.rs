@@ -1,8 +1,8 @@
 //! The groups of a set's samples, and its folds.
 
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, path::Path};
 
-use super::{Data, Split, manifest::Manifest, pieces, sample_kind::SampleKind};
+use super::{Data, Split, TestRows, manifest::Manifest, pieces, sample_kind::SampleKind};
 use crate::{
     images::Images,
     source::{hints::Fingerprint, remark::Remark},
@@ -60,6 +60,17 @@ impl Data {
     pub fn test_photos_among(&self, seen: &BTreeSet<Fingerprint>) -> usize {
         let tested = self.files.iter().skip(self.train_labels().len());
         tested.filter(|file| seen.contains(&fingerprint(*file))).count()
+    }
+
+    pub(crate) fn with_test_rows(self, rows: TestRows) -> Self {
+        Self { test_rows: Some(rows.into()), ..self }
+    }
+
+    /// The file and the line of a test sample, if a table was read here.
+    #[doc(hidden)]
+    pub fn test_row(&self, sample: usize) -> Option<(&Path, usize)> {
+        let rows = self.test_rows.as_ref()?;
+        Some((&rows.file, *rows.lines.get(sample)?))
     }
 
     pub(crate) fn with_row_fingerprints(self, train: &[Sample<'_>]) -> Self {

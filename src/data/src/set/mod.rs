@@ -16,6 +16,7 @@ pub(crate) mod sample_kind;
 
 use std::{
     fmt,
+    path::PathBuf,
     sync::{Arc, OnceLock},
 };
 
@@ -44,10 +45,17 @@ pub struct Data {
     groups: Arc<[u32]>,
     /// Those of the training rows of a table that was read here.
     row_fingerprints: Arc<[Fingerprint]>,
-    /// The median of their shorter sides.
+    test_rows: Option<Arc<TestRows>>,
+    /// The median of the shorter sides of its image files.
     file_side: Option<usize>,
     /// The small images behind a set of features, if those were computed here.
     previews: Option<Arc<Self>>,
+}
+
+/// Where the test samples of a table stand.
+pub(crate) struct TestRows {
+    pub(crate) file: PathBuf,
+    pub(crate) lines: Vec<usize>,
 }
 
 struct Content {
@@ -76,6 +84,7 @@ impl Data {
             files: Arc::default(),
             groups: Arc::default(),
             row_fingerprints: Arc::default(),
+            test_rows: None,
             file_side: None,
             previews: None,
         }

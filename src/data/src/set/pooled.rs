@@ -55,6 +55,7 @@ impl Data {
         let photos = Photos {
             samples: &samples,
             names: &rows.iter().map(|row| row.name.as_bytes()).collect::<Vec<_>>(),
+            files: &rows.iter().map(|row| Some(row.file)).collect::<Vec<_>>(),
             columns: &[],
             thumbnail: &|row| Thumbnail::of_features(&rows[row].features, &means),
             classes: names,

@@ -22,6 +22,9 @@ use crate::{
     summary::counted,
 };
 
+pub(crate) const TOO_FEW_GROUPS: &str = "too few groups to hold one out; add samples of other groups, choose \
+     another --group-by, or give --group-by none if the accuracy may be too high";
+
 /// Names of the splits, in order of preference.
 pub(crate) const TRAIN_NAMES: [&str; 3] = ["train", "training", "trainset"];
 pub(crate) const TEST_NAMES: [&str; 8] =

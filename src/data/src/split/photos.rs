@@ -25,6 +25,7 @@ pub(crate) struct Photos<'a> {
     pub(crate) samples: &'a [Sample<'a>],
     /// Paths below the class.
     pub(crate) names: &'a [&'a [u8]],
+    pub(crate) files: &'a [Option<FileHash>],
     pub(crate) columns: &'a [ListColumn],
     pub(crate) thumbnail: &'a dyn Fn(usize) -> Thumbnail,
     pub(crate) classes: &'a [String],
@@ -49,10 +50,8 @@ impl Photos<'_> {
         let mut for_folds = for_split.clone();
         let mut remarks = Vec::new();
         if hints.group_by == Some(GroupBy::None) {
-            let mut keys = vec![None; self.names.len()];
-            self.samples.iter().for_each(|sample| keys[sample.row] = Some(sample.key));
-            for_split.join_equal(keys.iter().copied());
-            for_folds.join_equal(keys.into_iter());
+            for_split.join_equal(self.files.iter().map(Option::as_ref));
+            for_folds.join_equal(self.files.iter().map(Option::as_ref));
         } else {
             remarks = self.join_copies(&mut for_split, &mut for_folds);
         }

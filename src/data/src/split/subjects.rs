@@ -40,7 +40,7 @@ pub(crate) struct Subjects {
     pub(super) keys: Vec<Option<String>>,
     /// Whether the files call them subjects.
     are_named: bool,
-    pub(super) are_used: bool,
+    pub(crate) are_used: bool,
 }
 
 /// Whether a column or a folder has a name such as `patient` or `lesion_id`.

@@ -21,12 +21,12 @@ mod vocabulary;
 use std::path::Path;
 
 use crate::{
-    class_names::twin_remark,
+    class_names::{quantity_remark, twin_remark},
     column::Column,
     conventions::{Conventions, Details},
     error::DataError,
     images::Images,
-    set::{Data, Split},
+    set::{Data, Split, TestRows},
     source::{
         hints::Hints,
         reading::{Reading, Watch},
@@ -69,6 +69,7 @@ pub(crate) fn open(
     let mut samples = first.samples(&classes)?;
     if hints.refuses_quantities() {
         classes.check_not_quantity(sheet, *column, &samples)?;
+        remarks.extend(others(quantity_remark(&classes.names)));
     }
     let splits = match &test {
         Some(test) => [samples, test.samples(&classes)?],
@@ -80,7 +81,7 @@ pub(crate) fn open(
     };
     let [train, tested] = splits.map(interleave);
     if tested.is_empty() {
-        return Err(too_few_rows(&first, &classes));
+        return Err(too_few_rows(&first, &classes, grouping.column.filter(|_| grouping.is_used)));
     }
     let mut details = Details::default();
     details.percentages.clone_from(&hints.percentages);
@@ -96,7 +97,8 @@ pub(crate) fn open(
     }
     let hints = &hints.clone().with_details(&details);
     inputs::check_size(sheet, inputs.len(), train.len().max(tested.len()))?;
-    let parts = [(sheet, &train[..]), (&test.as_ref().unwrap_or(&first).sheet, &tested[..])];
+    let test_sheet = &test.as_ref().unwrap_or(&first).sheet;
+    let parts = [(sheet, &train[..]), (test_sheet, &tested[..])];
     let splits = encode(parts, &inputs, hints, &mut remarks, watch)?;
     if test.is_none() && !train.is_empty() {
         remarks.extend(grouping.remark);
@@ -106,7 +108,11 @@ pub(crate) fn open(
     let data = Data::of_table("csv", inputs, classes.manifest_names(), classes.names.len(), splits)
         .with_remarks(remarks)
         .with_groups(train.iter().map(|sample| groups[sample.row] as u32).collect())
-        .with_row_fingerprints(&train);
+        .with_row_fingerprints(&train)
+        .with_test_rows(TestRows {
+            file: test_sheet.file().to_owned(),
+            lines: tested.iter().map(|sample| test_sheet.line(sample.row)).collect(),
+        });
     let label = Some(sheet.names()[*column].clone());
     let mut conventions = Conventions { label, ..Conventions::default() };
     conventions.edit(|own| *own = details);
@@ -131,8 +137,11 @@ fn fit_inputs(
 }
 
 /// The error for a table of which no row is held out. Most often another column is the label.
-fn too_few_rows(table: &LabelledRows, classes: &Classes) -> DataError {
+fn too_few_rows(table: &LabelledRows, classes: &Classes, group: Option<usize>) -> DataError {
     let LabelledRows { sheet, column, rows, .. } = table;
+    if group.is_some() && rows.len() > classes.names.len() {
+        return sheet.error_at(None, group, split::TOO_FEW_GROUPS.to_owned());
+    }
     let labels = counted(classes.names.len(), "different label");
     let reason = format!(
         "too few rows to hold some out: {} of {} have a label here, with {labels}; choose another \

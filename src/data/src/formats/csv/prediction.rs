@@ -74,8 +74,12 @@ impl PredictionInput {
         self.notes[row].as_deref()
     }
 
-    /// The table with two more columns, in its own separator and decimal mark.
-    pub fn answered<'a>(&self, answers: impl Iterator<Item = (&'a str, f32)>) -> Vec<u8> {
+    /// The table with two more columns for each of the `top` answers of a row, in its own separator and decimal mark.
+    pub fn answered<'a>(
+        &self,
+        top: usize,
+        answers: impl Iterator<Item = Vec<(&'a str, f32)>>,
+    ) -> Vec<u8> {
         let sheet = &self.sheet;
         let columns = 0..sheet.names().len();
         let mut numbers =
@@ -89,17 +93,18 @@ impl PredictionInput {
                 header
                     .iter()
                     .map(|name| Spreadsheet::cell(name))
-                    .chain(Spreadsheet::ANSWER.map(Cow::from)),
+                    .chain(Spreadsheet::answer_names(top).map(Cow::from)),
             );
         }
-        for (row, (class, probability)) in answers.enumerate() {
-            let [class, mut probability] = Spreadsheet::answer(class, probability);
-            if has_commas {
-                probability = probability.replace('.', ",");
-            }
+        let in_cells = |(class, probability)| {
+            let [class, probability] = Spreadsheet::answer(class, probability);
+            [class, if has_commas { probability.replace('.', ",") } else { probability }]
+                .map(Cow::from)
+        };
+        for (row, ranked) in answers.enumerate() {
             let cells = columns.clone().map(|column| Spreadsheet::cell(sheet.cell(row, column)));
             let surplus = sheet.surplus(row).map(Spreadsheet::cell);
-            table.row(cells.chain([class.into(), probability.into()]).chain(surplus));
+            table.row(cells.chain(ranked.into_iter().flat_map(in_cells)).chain(surplus));
         }
         table.finish()
     }

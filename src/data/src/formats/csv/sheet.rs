@@ -148,6 +148,10 @@ impl Sheet {
         memory::reserved(bytes).map_err(unreadable(&self.file))
     }
 
+    pub(super) fn file(&self) -> &Path {
+        &self.file
+    }
+
     pub(crate) fn names(&self) -> &[String] {
         &self.names
     }

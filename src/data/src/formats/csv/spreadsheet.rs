@@ -2,39 +2,60 @@
 
 use std::borrow::Cow;
 
+use super::number::Numeral;
+
 /// Excel reads UTF-8 only after this mark.
 const BYTE_ORDER_MARK: &str = "\u{feff}";
 
 const IN_MEMORY: &str = "rows of any length can be written to memory";
+
+const FORMULA_STARTS: [char; 4] = ['=', '+', '-', '@'];
+const SEPARATORS: [char; 5] = [',', ';', '\t', '\n', '\r'];
+
+fn is_amount(cell: &str) -> bool {
+    let digits = cell.strip_prefix(['-', '+']).unwrap_or(cell);
+    let is_digit = |sign: char| sign.is_ascii_digit() || ".,% ".contains(sign);
+    let has_plain_unit =
+        Numeral::of(cell).is_some_and(|numeral| !numeral.unit.contains(['+', '-']));
+    let may_run = cell.contains(['=', '@', '(', '|', '!', '&', '*', '"', '\t', '\n', '\r']);
+    digits.chars().all(is_digit) || Numeral::is_number(cell) && has_plain_unit && !may_run
+}
 
 /// A table that is being written.
 #[derive(Debug)]
 pub struct Spreadsheet(csv::Writer<Vec<u8>>);
 
 impl Spreadsheet {
-    /// The names of the columns of [`Spreadsheet::answer`].
-    pub const ANSWER: [&str; 2] = ["prediction", "confidence"];
-
     /// An empty table.
     pub fn new(separator: u8) -> Self {
-        let mut options = csv::WriterBuilder::new();
-        Self(options.delimiter(separator).flexible(true).from_writer(BYTE_ORDER_MARK.into()))
+        Self::starting_with(BYTE_ORDER_MARK.into(), separator)
     }
 
-    /// Escapes a name, which may be untrusted, so that it cannot run as a formula.
+    /// Escapes a name, which may be untrusted, so that it cannot run as a formula, whichever separator splits the line.
     pub fn text(name: &str) -> Cow<'_, str> {
-        match name.trim_start().starts_with(['=', '+', '-', '@']) {
-            true => Cow::Owned(format!("'{name}")),
-            false => Cow::Borrowed(name),
+        if !name.contains(FORMULA_STARTS) {
+            return name.into();
         }
+        let mut escaped = String::new();
+        for (at, part) in name.split_inclusive(SEPARATORS).enumerate() {
+            let bare = part.trim_start_matches(|sign: char| sign == '"' || sign.is_whitespace());
+            let is_formula = match at {
+                0 => bare.starts_with(FORMULA_STARTS),
+                // As in `low, -5` and `thanks, @all`.
+                _ if part.starts_with(' ') => bare.starts_with('='),
+                _ => {
+                    bare.starts_with(FORMULA_STARTS)
+                        && !is_amount(part.trim_end_matches(SEPARATORS))
+                }
+            };
+            escaped.extend([if is_formula { "'" } else { "" }, part]);
+        }
+        escaped.into()
     }
 
-    /// As [`Spreadsheet::text`], for a cell that is copied from a table. A number such as `-1,5` stays one.
+    /// As [`Spreadsheet::text`], for a cell that is copied from a table. An amount such as `-$1,5` stays one.
     pub(super) fn cell(cell: &str) -> Cow<'_, str> {
-        let digits = cell.strip_prefix(['-', '+']).unwrap_or(cell);
-        let is_digit = |sign: char| sign.is_ascii_digit() || ".,% ".contains(sign);
-        let is_number = digits.chars().all(is_digit) || cell.parse().is_ok_and(f64::is_finite);
-        if is_number { cell.into() } else { Self::text(cell) }
+        if is_amount(cell) { cell.into() } else { Self::text(cell) }
     }
 
     /// The cells of a model's answer. A class such as -1 stays a number, as in the label column.
@@ -42,6 +63,23 @@ impl Spreadsheet {
         let is_number = class.parse::<i64>().is_ok_and(|number| number.to_string() == class);
         let class = if is_number { class.into() } else { Self::text(class) };
         [class.into_owned(), format!("{probability:.4}")]
+    }
+
+    /// The names of the columns for so many answers, the likeliest first.
+    pub fn answer_names(count: usize) -> impl Iterator<Item = String> {
+        (1..=count).flat_map(|rank| {
+            let suffix = if rank == 1 { String::new() } else { format!("_{rank}") };
+            [format!("prediction{suffix}"), format!("confidence{suffix}")]
+        })
+    }
+
+    /// Further rows for a file that has its start.
+    pub fn continued(separator: u8) -> Self {
+        Self::starting_with(Vec::new(), separator)
+    }
+
+    fn starting_with(start: Vec<u8>, separator: u8) -> Self {
+        Self(csv::WriterBuilder::new().delimiter(separator).flexible(true).from_writer(start))
     }
 
     /// Appends a row.
@@ -53,5 +91,23 @@ impl Spreadsheet {
     /// The bytes of the file.
     pub fn finish(self) -> Vec<u8> {
         self.0.into_inner().expect(IN_MEMORY)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn amounts_stay_numbers_and_formulas_stay_text() {
+        for kept in ["-$2,193.81", "-1200 €", "-1,5E-3", "+3 %", "-", "1;-2", "thanks, @all", "a-b"]
+        {
+            assert_eq!(Spreadsheet::cell(kept), kept);
+        }
+        for formula in ["=12", "-2+3", "-1 cmd|x!A", "@SUM(A1)", " =A1"] {
+            assert_eq!(Spreadsheet::cell(formula), format!("'{formula}"));
+        }
+        assert_eq!(Spreadsheet::text("a;=1+1;.png"), "a;'=1+1;.png");
+        assert_eq!(Spreadsheet::cell("-1,-A1\t@x"), "'-1,'-A1\t'@x");
     }
 }

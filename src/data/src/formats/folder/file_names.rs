@@ -5,7 +5,10 @@
 use std::collections::BTreeMap;
 
 use crate::{
-    contents::image_names::{ending, unsupported_image},
+    contents::{
+        image_names::{ending, unsupported_image},
+        names::ORIGINS_FILE,
+    },
     file_type::HEIC,
     summary::{counted, listed},
     text::{shown_bytes, thousands},
@@ -36,10 +39,11 @@ const SYSTEM: [&str; 16] = [
     "desktop.ini",
 ];
 
-/// Whether this is a hidden or a system file.
+/// Whether this is a hidden or a system file, or the record of a sorting.
 pub(super) fn is_ignored(name: &[u8]) -> bool {
     let lower = name.to_ascii_lowercase();
     name.starts_with(b".")
+        || lower == ORIGINS_FILE.as_bytes()
         || lower.ends_with(b"zone.identifier")
         || SYSTEM.iter().any(|system| system.as_bytes() == lower)
 }

@@ -15,7 +15,10 @@ mod tar_file;
 mod walk;
 mod zip_file;
 
-use std::{path::Path, time::UNIX_EPOCH};
+use std::{
+    path::{Path, PathBuf},
+    time::UNIX_EPOCH,
+};
 
 use crate::{
     error::{DataError, expect_type},
@@ -23,11 +26,11 @@ use crate::{
     picture::ImageFlaw,
     set::Data,
     source::{
+        choices::GroupBy,
         hints::{Hints, Rules},
         reading::{Reading, Watch},
         remark::Remark,
     },
-    text::{shown_bytes, shown_path},
 };
 use archive::Archive;
 use directory::Directory;
@@ -132,7 +135,7 @@ fn visit<T: FileTree>(
 }
 
 /// Gets the path and the bytes of an image.
-type OnImage<'a> = dyn FnMut(String, Result<&[u8], ImageFlaw>) + 'a;
+type OnImage<'a> = dyn FnMut(PathBuf, Result<&[u8], ImageFlaw>) + 'a;
 
 /// Visits all images in a folder or an archive, and returns a remark on the other files. `None` if `path` is
 /// neither.
@@ -163,15 +166,25 @@ fn read_all<T: FileTree>(
 ) -> Result<Option<String>, DataError> {
     // With the masks, which some runs have among their samples.
     let (images, remark) = walk::all_images(tree, Rules::V03)?;
-    let prefix = shown_path(&tree.path().join(""));
+
     let read = |images: &[walk::Image<T::Location>]| {
         let locations: Vec<_> = images.iter().map(|image| &image.location).collect();
         tree.read(&locations, &mut |at, bytes| {
-            each(format!("{prefix}{}", shown_bytes(&images[at].name)), bytes);
+            each(tree.path().join(path_from_bytes(&images[at].name)), bytes);
             true
         })
     };
     images.chunks(batch_size).map(read).reduce(Result::and).transpose().map(|_| remark)
+}
+
+#[cfg(unix)]
+fn path_from_bytes(name: &[u8]) -> PathBuf {
+    <std::ffi::OsStr as std::os::unix::ffi::OsStrExt>::from_bytes(name).into()
+}
+
+#[cfg(not(unix))]
+fn path_from_bytes(name: &[u8]) -> PathBuf {
+    String::from_utf8_lossy(name).into_owned().into()
 }
 
 /// Raise this when decoding changes, to invalidate cached sets.
@@ -181,6 +194,10 @@ const PIXEL_VERSION: u32 = 4;
 pub(super) fn stamp(path: &Path, reading: &Reading, hints: &Hints) -> Option<String> {
     let mut all = blake3::Hasher::new();
     all.update(format!("{PIXEL_VERSION} {reading:?}").as_bytes());
+    if hints.group_by == Some(GroupBy::None) {
+        // Version 0.4.0 has cached groups of equally named photos.
+        all.update(b"by content");
+    }
     let mut add = |path: &Path| {
         let file = path.metadata().ok()?;
         let changed = file.modified().ok()?.duration_since(UNIX_EPOCH).ok()?.as_nanos();

@@ -13,7 +13,7 @@ use super::{
     walk::{Image, Inventory},
 };
 use crate::{
-    class_names::twin_remark,
+    class_names::{quantity_remark, twin_remark},
     conventions::Conventions,
     error::{DataError, also_unusable, unreadable},
     images::Images,
@@ -73,6 +73,7 @@ pub(super) fn load<T: FileTree>(
             let photos = Photos {
                 samples: &samples,
                 names: &images.iter().map(|image| &image.name[..]).collect::<Vec<_>>(),
+                files: &hashes,
                 columns: &set.columns,
                 thumbnail: &|row| Thumbnail::of(dims, &buffer.pixels[row * dims.values()..]),
                 classes,
@@ -89,6 +90,7 @@ pub(super) fn load<T: FileTree>(
     remarks.extend(others(in_two_classes(&hashes, |row| images[row].class, path)));
     remarks.extend(others(unusable(tree, &mut buffer, path, lacks_class || splits[1].is_empty())?));
     remarks.extend(others(twin_remark(classes)));
+    remarks.extend(others(quantity_remark(classes).filter(|_| hints.refuses_quantities())));
     remarks.extend(buffer.remarks(path));
     if !has_test_split && !splits[0].is_empty() {
         remarks.push(Remark::HeldOutImages);
@@ -144,6 +146,13 @@ fn divide<'a>(
     remarks.extend(split::leave_out_seen(&mut samples, &groups.for_folds, &hints.seen, "image"));
     let splits =
         split::hold_out(samples, are_used.then_some(&groups.for_split[..]), reading.share());
+    let [train, test] = &splits;
+    if test.is_empty()
+        && train.len() > photos.classes.len()
+        && groups.subjects.is_some_and(|subjects| subjects.are_used)
+    {
+        return Err(split::TOO_FEW_GROUPS.to_owned());
+    }
     Ok((splits, groups.for_folds))
 }
 

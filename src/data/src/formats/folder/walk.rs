@@ -8,7 +8,10 @@ use super::{
     layout::{self, Layout, Member, VARIANTS, variants},
 };
 use crate::{
-    contents::image_names::{is_image, is_legacy_image},
+    contents::{
+        image_names::{is_image, is_legacy_image},
+        names::UNSURE_FOLDER,
+    },
     error::DataError,
     limits::{MAX_CLASSES, MAX_FOLDERS, MAX_SAMPLES},
     source::{
@@ -82,6 +85,8 @@ struct Walk<'a, T: FileTree> {
     others: BTreeSet<Vec<u8>>,
     variant_folders: BTreeSet<Vec<u8>>,
     has_variants: bool,
+    /// Whether the doubtful photos of a sorting are a class, as in some earlier models.
+    learns_unsure: bool,
     folders: usize,
     seen: Seen,
     /// Collects the lists of labels, if they are wanted.
@@ -127,6 +132,8 @@ fn inventory<T: FileTree>(
 ) -> Result<Inventory<T::Location>, DataError> {
     let tree = walk.tree;
     let layout = layout::find(tree, test_only, hints, &mut walk.seen.has_fault)?;
+    walk.learns_unsure =
+        !hints.is_current() || hints.classes.iter().any(|name| name == UNSURE_FOLDER);
     walk.is_nested = layout.is_nested();
     let Layout { splits: [train, test], prefixes, others, mut remarks } = layout;
     others.iter().for_each(|entry| walk.leave_out(&entry.name, entry.kind));
@@ -150,7 +157,12 @@ fn inventory<T: FileTree>(
             return Err(tree.layout_error(format!("no image in {prefix}<class>/{unused}")));
         }
     }
-    let classes = splits[first].classes.clone();
+    let mut classes = splits[first].classes.clone();
+    if test_only {
+        // An evaluation names the classes that its model lacks.
+        let new = splits[1].classes.iter().filter(|name| position(&classes, name).is_none());
+        classes.extend(new.cloned().collect::<Vec<_>>());
+    }
     // One class is enough to evaluate on, but not to train on.
     let least = if test_only { 1 } else { 2 };
     if !(least..=MAX_CLASSES).contains(&classes.len()) {
@@ -229,6 +241,7 @@ impl<'a, T: FileTree> Walk<'a, T> {
             others: BTreeSet::new(),
             variant_folders: BTreeSet::new(),
             has_variants: false,
+            learns_unsure: false,
             folders: 0,
             seen: Seen::default(),
             lists: None,
@@ -255,7 +268,7 @@ impl<'a, T: FileTree> Walk<'a, T> {
 
     /// A file or a folder that is in no class.
     fn leave_out(&mut self, name: &[u8], kind: Kind) {
-        self.seen.has_list |= kind == Kind::File && is_list(name);
+        self.seen.has_list |= kind == Kind::File && is_list(name) && !is_ignored(name);
         match kind {
             _ if is_ignored(name) => {}
             Kind::File if is_image(name) => {
@@ -278,7 +291,9 @@ impl<'a, T: FileTree> Walk<'a, T> {
         let mut classes = Vec::new();
         let mut images = Vec::new();
         let is_class = |Member { entry, .. }: &Member<_>| {
-            entry.kind == Kind::Folder && !is_ignored(&entry.name)
+            entry.kind == Kind::Folder
+                && !is_ignored(&entry.name)
+                && (self.learns_unsure || entry.name != UNSURE_FOLDER.as_bytes())
         };
         let (folders, strays): (Vec<_>, Vec<_>) = members.into_iter().partition(is_class);
         strays.iter().for_each(|Member { entry, .. }| self.leave_out(&entry.name, entry.kind));

@@ -49,7 +49,16 @@ pub(super) fn assemble<T: FileTree>(
     let is_tested_only = test_only && train != Some(Split::Train);
     let train = train.filter(|_| !is_tested_only);
     let test = test.filter(|test| Some(*test) != train);
-    let classes = classes(tree, &labels, train.or(test), test_only)?;
+    let mut names = classes(tree, &labels, train.or(test), test_only)?;
+    if test_only && test.is_some() {
+        // An evaluation names the classes that its model lacks.
+        let mut new = classes(tree, &labels, test, test_only)?;
+        new.retain(|name| position(&names, name).is_none());
+        new.truncate(MAX_CLASSES - names.len());
+        names.extend(new);
+        names.sort();
+    }
+    let classes = names;
     let mut splits = [Vec::new(), Vec::new()];
     let mut unlabelled = BTreeSet::new();
     for ((image, label), path) in images.into_iter().zip(&labels.of_images).zip(paths) {
