@@ -95,6 +95,18 @@ impl HostClasses {
         }
     }
 
+    /// This folder holds the class with this id, whatever their names.
+    pub(crate) fn pin(&mut self, folder: String, id: String) {
+        match position(&self.aliases, &folder) {
+            _ if !self.ids.contains(&id) => {}
+            Some(at) => self.alias_ids[at] = id,
+            None => {
+                self.aliases.push(folder);
+                self.alias_ids.push(id);
+            }
+        }
+    }
+
     fn label(&self, folder: &str) -> Option<usize> {
         let id = &self.alias_ids[position(&self.aliases, folder)?];
         self.ids.iter().position(|known| known == id)

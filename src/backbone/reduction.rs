@@ -9,7 +9,7 @@ use super::{
     extraction::{BATCH, MAX_THREADS},
 };
 use crate::{
-    data::{Data, FileHash, Frame, PhotoWriter, Source, Watch, images_below, photo},
+    data::{Data, DecodedPhotos, FileHash, Frame, PhotoWriter, Source, Watch, images_below},
     ff::Workers as _,
     system::pool::Pool,
 };
@@ -20,6 +20,7 @@ pub(crate) fn reduce(
     source: &Source,
     frame: Frame,
     file: File,
+    decoded: &DecodedPhotos,
     watch: &mut Watch<'_>,
 ) -> Result<Data, FeaturesError> {
     let failed = |error: io::Error| FeaturesError::Disk(error.to_string());
@@ -27,7 +28,7 @@ pub(crate) fn reduce(
     if let Source::Folder { path } = source
         && !images.files().is_empty()
     {
-        if !of_files(images, path, frame, &mut writer, watch).map_err(failed)? {
+        if !of_files(images, path, frame, decoded, &mut writer, watch).map_err(failed)? {
             return Err(FeaturesError::Changed(path.clone()));
         }
     } else {
@@ -41,6 +42,7 @@ fn of_files(
     images: &Data,
     path: &Path,
     frame: Frame,
+    decoded: &DecodedPhotos,
     writer: &mut PhotoWriter<'_>,
     watch: &mut Watch<'_>,
 ) -> io::Result<bool> {
@@ -56,7 +58,7 @@ fn of_files(
     let mut done = 0;
     let mut written = Ok(());
     let mut flush = |batch: Vec<(Vec<usize>, Vec<u8>)>| {
-        let photos = pool.map(&batch, |(_, file)| photo(file, tones, frame).ok());
+        let photos = pool.map(&batch, |(_, file)| decoded.photo(file, tones, frame).ok());
         for ((samples, _), photo) in batch.iter().zip(photos) {
             let Some(photo) = photo.filter(|_| written.is_ok()) else { continue };
             written = samples.iter().try_for_each(|sample| writer.put(*sample, &photo));

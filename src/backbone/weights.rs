@@ -26,7 +26,7 @@ const MAX_SHOWN: usize = 100;
 #[derive(Debug)]
 pub struct Backbone {
     id: BackboneId,
-    networks: Vec<FrozenNetwork>,
+    networks: Vec<Arc<FrozenNetwork>>,
     /// The same weights, for [`Backbone::network`].
     resnet: Option<ResNet>,
 }
@@ -56,7 +56,7 @@ impl Backbone {
         let pretrained = recognize(&bytes).map_err(wrong)?;
         let network = parse(pretrained, &bytes).map_err(wrong)?;
         let backbone =
-            Self::remembered(weights_for(pretrained, BackboneId::of(&bytes)), vec![network]);
+            Self::remembered(weights_for(pretrained, BackboneId::of(&bytes)), vec![network.into()]);
         models::keep_model(blob_of(&backbone.id), &bytes).map_err(|error| {
             wrong(format!(
                 "it cannot be cached ({error}); name a writable folder in XDG_CACHE_HOME"
@@ -72,8 +72,18 @@ impl Backbone {
     pub fn cached(id: &BackboneId) -> Result<Arc<Self>, FeaturesError> {
         let weights = id.weights();
         let latest = LATEST.lock().clone();
-        if let Some(latest) = latest.filter(|latest| latest.id == weights) {
-            return Ok(latest);
+        if let Some(latest) = latest {
+            if latest.id == weights {
+                return Ok(latest);
+            }
+            if let Some(at) = latest.id.networks().position(|network| network == weights) {
+                let network = Arc::clone(&latest.networks[at]);
+                return Ok(Arc::new(Self {
+                    id: weights,
+                    resnet: ResNet::of(&network),
+                    networks: vec![network],
+                }));
+            }
         }
         let wrong = |reason| FeaturesError::File { path: id.hash().into(), reason };
         if !is_usable(&weights) {
@@ -84,13 +94,13 @@ impl Backbone {
         let mut networks = Vec::new();
         for network in weights.networks() {
             let file = cached_file(&network).ok_or_else(|| missing(&weights))?;
-            networks.push(parse(pretrained_of(&network), &file).map_err(wrong)?);
+            networks.push(parse(pretrained_of(&network), &file).map_err(wrong)?.into());
         }
         Ok(Self::remembered(weights, networks))
     }
 
-    fn remembered(id: BackboneId, networks: Vec<FrozenNetwork>) -> Arc<Self> {
-        let resnet = networks.iter().find_map(ResNet::of);
+    fn remembered(id: BackboneId, networks: Vec<Arc<FrozenNetwork>>) -> Arc<Self> {
+        let resnet = networks.iter().find_map(|network| ResNet::of(network));
         let backbone = Arc::new(Self { id, networks, resnet });
         *LATEST.lock() = Some(Arc::clone(&backbone));
         backbone
@@ -111,7 +121,7 @@ impl Backbone {
         self.resnet.as_ref().expect("the backbone has a ResNet-18")
     }
 
-    pub(crate) fn frozen(&self) -> &[FrozenNetwork] {
+    pub(crate) fn frozen(&self) -> &[Arc<FrozenNetwork>] {
         &self.networks
     }
 

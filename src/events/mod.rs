@@ -3,20 +3,26 @@
 //! Rule: scripts rely on these names and meanings. Events and fields may be added, but none may change.
 
 pub(crate) mod log_file;
+mod note_kind;
 pub(crate) mod notes;
 #[cfg(test)]
 mod page_tests;
 mod parts;
+pub(crate) mod progress;
 mod rate;
 pub(crate) mod ready;
 pub(crate) mod report_parts;
 pub(crate) mod reports;
+mod stage;
 
 use serde::{Deserialize, Serialize};
 
+#[doc(hidden)]
+pub use note_kind::NoteKind;
 use parts::is_false;
-pub use parts::{Former, LinkTraffic, Stopped};
+pub use parts::{Former, LinkTraffic, StageProgress, Stopped};
 pub(crate) use rate::{PROGRESS, StepRate, speed};
+pub use stage::Stage;
 
 /// Receives the events of a run in order.
 ///
@@ -41,6 +47,16 @@ pub trait EventSink: Send {
 
     /// Receives the run's name, if it has one, before the `ready` event.
     fn on_run_name(&mut self, _name: &str) {}
+
+    /// Receives a note with its kind, for which the released [`Event::Note`] has no room.
+    #[doc(hidden)]
+    fn on_note(&mut self, _kind: NoteKind, message: &str) {
+        self.on_event(&Event::Note { message: message.to_owned() });
+    }
+
+    /// Receives the time that a stage is expected to take.
+    #[doc(hidden)]
+    fn on_forecast(&mut self, _stage: Stage, _seconds: f64) {}
 }
 
 impl<F: FnMut(&Event) + Send> EventSink for F {
@@ -336,6 +352,22 @@ pub enum Event {
         message: String,
         /// How long it has lasted.
         seconds: u64,
+    },
+    /// Progress of a job that reads files, from the first file to the last score; one to four times a second.
+    Stage(StageProgress),
+    /// Why a score on this data set may be too high, in words without flags. Follows the note on what was found.
+    #[non_exhaustive]
+    Warnings {
+        /// These hold for any score.
+        data: Vec<String>,
+        /// These hold for the test split, but not for a cross-validation.
+        split: Vec<String>,
+    },
+    /// The classes of the invitation that this machine has joined, whenever they change.
+    #[non_exhaustive]
+    InvitationClasses {
+        /// The id and the name of each. An id outlasts a rename.
+        classes: Vec<(String, String)>,
     },
 }
 

@@ -2,6 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::stage::Stage;
+
 /// The traffic between a node and one peer, without broadcasts.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct LinkTraffic {
@@ -29,6 +31,24 @@ pub struct Stopped {
     /// The store, if there is one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub store: Option<String>,
+}
+
+/// How far a stage has come, and with it the whole job.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct StageProgress {
+    /// The stage under way, such as `decode`, `features` or `fine-tune`.
+    pub stage: Stage,
+    /// Its photos or steps so far.
+    pub done: u64,
+    /// All of them; 0 if it counts nothing.
+    pub of: u64,
+    /// The share of the whole job that is done. Only commands estimate it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub fraction: Option<f64>,
+    /// The estimate for the rest of the whole job, unless that has stalled.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub seconds_left: Option<f64>,
 }
 
 /// The former owner of a shard or a chapter.

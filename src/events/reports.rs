@@ -150,6 +150,15 @@ pub(crate) enum Report {
         classes: Vec<String>,
         /// Samples by true class (row) and predicted class (column).
         confusion: Vec<Vec<u32>>,
+        /// By label; null for a class that is never the answer.
+        precision: Vec<Option<f64>>,
+        /// By label; null for a class without samples.
+        recall: Vec<Option<f64>>,
+        /// By label; null where both are.
+        f1: Vec<Option<f64>>,
+        /// The classes that the model lacks, with their numbers of samples. No other figure counts those.
+        #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+        unknown_classes: BTreeMap<String, usize>,
     },
     /// Of `inspect`.
     Inspect {

@@ -64,6 +64,11 @@ impl Comparison {
     }
 }
 
+/// Whether any tuning could win against a quick model with so many right answers.
+pub(crate) fn can_be_beaten(correct: usize, photos: usize) -> bool {
+    photos >= MANY_HELD_OUT || correct < photos
+}
+
 /// `gains` has, for each photo, how much smaller the tuned model's error is.
 fn favours_tuned(gains: &[f64]) -> bool {
     let sum: f64 = gains.iter().sum();

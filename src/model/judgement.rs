@@ -68,6 +68,22 @@ impl Judgement {
         }
     }
 
+    /// The precision of a class; `None` if it is never the answer.
+    pub(crate) fn precision(&self, class: usize) -> Option<f64> {
+        let answers = self.answers(class);
+        (answers > 0).then(|| f64::from(self.confusion[class][class]) / f64::from(answers))
+    }
+
+    /// The F1 score of a class; `None` if it has neither samples nor answers.
+    pub(crate) fn f1(&self, class: usize) -> Option<f64> {
+        let both = self.answers(class) + self.confusion[class].iter().sum::<u32>();
+        (both > 0).then(|| 2.0 * f64::from(self.confusion[class][class]) / f64::from(both))
+    }
+
+    fn answers(&self, class: usize) -> u32 {
+        self.confusion.iter().map(|row| row[class]).sum()
+    }
+
     /// The recall of a class; `None` if it has no samples.
     #[must_use]
     pub fn recognised(&self, class: usize) -> Option<f64> {

@@ -1,7 +1,6 @@
 //! Maps the labels of a data set to a model's classes.
 //!
-//! Rule: classes match by name. A class that the model lacks is an error, because its accuracy would
-//! mean nothing.
+//! Rule: classes match by name. A class that the model lacks is never passed over in silence.
 
 use crate::{
     data::{Data, listed_names},
@@ -41,8 +40,8 @@ pub enum MismatchError {
     Weights(String),
 }
 
-/// The labels of the test samples of `data`, as the model of `spec` numbers their classes.
-pub(super) fn labels_in(spec: &Spec, data: &Data) -> Result<Vec<u8>, MismatchError> {
+/// The label that the model of `spec` has for each class of `data`, if it has one.
+fn class_labels(spec: &Spec, data: &Data) -> Result<Vec<Option<u8>>, MismatchError> {
     let found = SampleForm::of(data);
     let wanted = &spec.form;
     if !found.has_samples_of(wanted) {
@@ -58,24 +57,36 @@ pub(super) fn labels_in(spec: &Spec, data: &Data) -> Result<Vec<u8>, MismatchErr
             .or_else(|| position(&names, &percent_decoded(name)))
             .map(|at| at as u8)
     };
-    let map: Vec<Option<u8>> = data.names().iter().map(label).collect();
-    let missing: Vec<String> = data
-        .names()
-        .iter()
-        .zip(&map)
-        .filter(|(_, label)| label.is_none())
-        .map(|(name, _)| name.clone())
-        .collect();
+    Ok(data.names().iter().map(label).collect())
+}
+
+/// The labels of the test samples of `data`, as the model of `spec` numbers their classes.
+pub(super) fn labels_in(spec: &Spec, data: &Data) -> Result<Vec<u8>, MismatchError> {
+    let map = class_labels(spec, data)?;
+    let unknown = data.names().iter().zip(&map).filter(|(_, label)| label.is_none());
+    let missing: Vec<String> = unknown.map(|(name, _)| name.clone()).collect();
     if !missing.is_empty() {
-        let missing = listed_names(&missing);
-        let found = listed_names(data.names());
-        let wanted = listed_names(&names);
-        return Err(MismatchError::Class { missing, found, wanted });
+        let wanted = listed_names(&spec.form.names(spec.network.classes));
+        return Err(MismatchError::Class {
+            missing: listed_names(&missing),
+            found: listed_names(data.names()),
+            wanted,
+        });
     }
-    let labels = data.test_labels().iter();
     let labels: Option<Vec<u8>> =
-        labels.map(|&label| map.get(usize::from(label)).copied().flatten()).collect();
+        data.test_labels().iter().map(|&label| *map.get(usize::from(label))?).collect();
     labels.filter(|labels| !labels.is_empty()).ok_or(MismatchError::Empty)
+}
+
+/// As [`labels_in`], with `None` for the samples of unknown classes, unless all are.
+pub(crate) fn known_labels_in(spec: &Spec, data: &Data) -> Result<Vec<Option<u8>>, MismatchError> {
+    let map = class_labels(spec, data)?;
+    let labels: Vec<_> =
+        data.test_labels().iter().map(|&label| *map.get(usize::from(label))?).collect();
+    if labels.iter().all(Option::is_none) {
+        labels_in(spec, data)?;
+    }
+    Ok(labels)
 }
 
 #[cfg(test)]

@@ -15,7 +15,7 @@ mod scoring;
 mod trained_network;
 
 pub(crate) use crate::ff::{Fit, HeldOut};
-pub(crate) use comparison::{Comparison, baseline_answers, baseline_file};
+pub(crate) use comparison::{Comparison, baseline_answers, baseline_file, can_be_beaten};
 pub use error::ModelError;
 pub(crate) use export_hint::{how_to_export, quoted};
 pub use formats::Format;
@@ -25,6 +25,7 @@ pub(crate) use initial_weights::begin_with;
 pub(crate) use judgement::MAX_MISTAKES;
 pub use judgement::{Judgement, Mistake};
 pub use labels::MismatchError;
+pub(crate) use labels::known_labels_in;
 pub use prediction::{Explanation, PredictError, Prediction, Sorter};
 pub(crate) use prediction::{ImageReader, OodDetector, UNLIKE};
 pub(crate) use provenance::{Trainers, trainers};

@@ -172,18 +172,20 @@ impl Model {
         workers: &dyn Workers,
         progress: &mut dyn FnMut(usize, usize),
     ) -> Result<Judgement, MismatchError> {
-        let mut found = self.judge_with_all_mistakes(data, workers, progress)?;
+        let labels = Vec::from_iter(labels_in(&self.spec, data)?.into_iter().map(Some));
+        let mut found = self.judge_with_all_mistakes(data, &labels, workers, progress)?;
         found.mistakes.truncate(MAX_MISTAKES);
         Ok(found)
     }
 
+    /// Leaves out the test samples without a label.
     pub(crate) fn judge_with_all_mistakes(
         &self,
         data: &Data,
+        labels: &[Option<u8>],
         workers: &dyn Workers,
         progress: &mut dyn FnMut(usize, usize),
     ) -> Result<Judgement, MismatchError> {
-        let labels = labels_in(&self.spec, data)?;
         attach_frozen(&self.spec).map_err(|error| MismatchError::Weights(error.to_string()))?;
         let mut found = Judgement::new(&self.spec);
         let threads = workers.count();
@@ -192,10 +194,12 @@ impl Model {
             Some(images) => gather(images, samples),
             None => data.test_batch(samples, threads),
         };
-        let all: Vec<u32> = (0..labels.len() as u32).collect();
+        let all: Vec<u32> =
+            (0..labels.len() as u32).filter(|at| labels[*at as usize].is_some()).collect();
+        let labels: Vec<u8> = labels.iter().map(|label| label.unwrap_or(0)).collect();
         let Ok(()) = each_block(&mut &self.network, pixels, &all, workers, |samples, answers| {
             found.add(&self.spec, &samples, &labels, answers);
-            progress(found.evaluation.samples as usize, labels.len());
+            progress(found.evaluation.samples as usize, all.len());
         });
         found.mistakes.sort_by(|a, b| b.probability.total_cmp(&a.probability));
         Ok(found)

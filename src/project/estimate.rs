@@ -18,6 +18,7 @@ use crate::{
     train::{
         TrainError, bench,
         config::{RunConfig, SpecArgsError},
+        pipeline::{USUAL_FEATURES, fine_tuning::cost::tuning_seconds},
     },
 };
 
@@ -25,8 +26,6 @@ use crate::{
 const MIN_PHOTOS: usize = 5;
 /// Photos that are timed.
 const TIMED: usize = 3;
-/// Seconds for the features of a photo, until the backbone is here to be timed.
-const USUAL_FEATURES: f64 = 0.08;
 /// Seconds to start a node and to train on features.
 const OVERHEAD: f64 = 4.0;
 
@@ -46,7 +45,7 @@ impl Project {
                 .frozen_weights()
                 .cloned()
                 .unwrap_or_else(|| resnet_weights(Fallback::Allowed));
-            if let Some(seconds) = bench::tuning_seconds(&weights, photos, self.photo_side()?) {
+            if let Some(seconds) = tuning_seconds(&weights, photos, self.photo_side()?) {
                 return Ok(OVERHEAD + seconds / threads as f64);
             }
         }

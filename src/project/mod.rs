@@ -32,6 +32,7 @@ pub use adding::{Added, MAX_PHOTOS};
 pub use classes::Class;
 pub(crate) use contributors::{
     Contributor, Kind,
+    host_classes::host_class_ids,
     room::Room,
     scores::{ROOM_SCORES, RoomScores},
 };

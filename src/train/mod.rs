@@ -3,21 +3,15 @@
 #[cfg(feature = "net")]
 pub(crate) mod advice;
 mod alone;
-#[cfg(feature = "net")]
-mod baseline;
 pub mod bench;
 mod checkpointer;
 #[cfg(feature = "net")]
 pub mod config;
-#[cfg(feature = "net")]
-pub(crate) mod cross_validation;
 pub mod diverged;
+#[cfg(feature = "net")]
+pub(crate) mod pipeline;
 pub(crate) mod random_starts;
-#[cfg(feature = "net")]
-pub(crate) mod reading;
 pub mod schedule;
-#[cfg(feature = "net")]
-mod selection;
 pub mod sequential;
 pub mod sim;
 

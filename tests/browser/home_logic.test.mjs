@@ -5,7 +5,7 @@ import test from 'node:test';
 
 import { isUnnamed, nameOf } from '../../src/app/dashboard/page/home/project_name.js';
 import { Teamwork, stages } from '../../src/app/dashboard/page/home/teamwork.js';
-import { leaks, plain, weaknesses } from '../../src/app/dashboard/page/home/wording.js';
+import { leaks, plain, storedWarnings, weaknesses } from '../../src/app/dashboard/page/home/wording.js';
 import { apply, fresh } from '../../src/app/dashboard/page/run_state.js';
 import { HOST, READY, replacement } from './tuned_run.mjs';
 
@@ -28,7 +28,7 @@ test('a message that is plain already keeps its names, and needs no details', ()
 test('a leak is a warning, and other notes are not', () => {
   const found = 'found 9 rows to train on; `paid` gives the label away (if new rows will not have it, add --ignore paid); '
     + 'about 80 % of the test rows have near copies in the training split, so the accuracy may be too high (name related rows in a column `group`)';
-  const [column, copies, ...others] = leaks([found, found, 'the recipe chose --epochs 3']);
+  const [column, copies, ...others] = leaks(storedWarnings([found, found, 'the recipe chose --epochs 3']));
   assert.match(column, /^“paid” gives the label away, so the accuracy may be too high/);
   assert.match(copies, /^About 80 % of the test rows are nearly the same/);
   assert.deepEqual(others, []);

@@ -1,6 +1,6 @@
 //! `ffp2p bench`: measures how fast this machine trains.
 
-use super::shared::{backbone::check_to_measure, checks::thread_count, error::CommandError};
+use super::shared::{backbone::prepare_to_measure, checks::thread_count, error::CommandError};
 use crate::{
     app::{
         cli::{BenchArgs, BenchCommand},
@@ -33,7 +33,7 @@ const PHASES: [(Phase, &str); 7] = [
 pub(super) fn run(args: BenchArgs) -> Result<(), CommandError> {
     let BenchCommand::Step(args) = args.command;
     let threads = thread_count(args.threads, 1)?;
-    let run = check_to_measure(args.spec)?;
+    let run = prepare_to_measure(args.spec)?;
     let pool = Pool::new(threads);
     let rounds = usize::from(args.rounds);
     let cost = pool.inside(|| step(&run, threads, rounds, &pool)).map_err(TrainError::from)?;

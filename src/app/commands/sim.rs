@@ -3,7 +3,7 @@
 use std::{fmt::Display, time::Instant};
 
 use super::shared::{
-    backbone::check_to_measure, checks::thread_count, error::CommandError,
+    backbone::prepare_to_measure, checks::thread_count, error::CommandError,
     protocol_config::protocol_config,
 };
 use crate::{
@@ -47,7 +47,7 @@ pub(super) fn run(args: SimArgs) -> Result<(), CommandError> {
     if !(0.0..=MAX_PER_HOUR).contains(&args.churn) {
         return Err(usage("churn", args.churn, format!("choose 0 to {MAX_PER_HOUR} an hour")));
     }
-    let run = check_to_measure(args.spec.clone())?;
+    let run = prepare_to_measure(args.spec.clone())?;
     let simulation = simulation(&args, &run)?;
     if !args.json {
         print_header(&simulation, &args);

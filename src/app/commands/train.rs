@@ -1,7 +1,7 @@
 //! `ffp2p train`: trains a whole run in one process, without a network.
 
 use super::shared::{
-    backbone::check_given,
+    backbone::prepare_given,
     checks::{check_ending, check_out, thread_count},
     error::CommandError,
     event_sinks::event_sinks,
@@ -10,7 +10,7 @@ use super::shared::{
 };
 use crate::{
     app::{awake::Awake, cli::TrainArgs},
-    events::notes::report_data,
+    events::{EventSink as _, notes::report_data},
     store::{
         StoreUser,
         kept::opening::{OpenStore, open_store},
@@ -31,7 +31,7 @@ pub(super) fn run(args: TrainArgs) -> Result<(), CommandError> {
     let mut sink = event_sinks(&args.output, false, args.store.is_none())?;
     let _awake = Awake::new("training");
     given.run_name().iter().for_each(|name| sink.on_run_name(name));
-    let run = check_given(&given, args.store.as_deref(), None, &mut *sink)?;
+    let run = prepare_given(&given, args.store.as_deref(), None, &mut *sink)?;
     let run = resume_across_upgrade(run, &given, args.store.as_deref(), &mut *sink);
     check_out(args.output.out.as_deref(), &run.spec)?;
     report_data(&mut *sink, &run.data);

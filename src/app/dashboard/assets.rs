@@ -78,6 +78,7 @@ const OTHERS: &[(&str, Asset)] = assets![
     "home/scores.js": SCRIPT,
     "home/sharing.js": SCRIPT,
     "home/sorting.js": SCRIPT,
+    "home/stages.js": SCRIPT,
     "home/start.css": STYLE,
     "home/table_rows.js": SCRIPT,
     "home/team_picture.js": SCRIPT,

@@ -15,7 +15,7 @@ use serde_json::json;
 
 use super::DashboardError;
 use crate::{
-    events::{Event, EventSink, log_file::read_from},
+    events::{Event, EventSink, NoteKind, log_file::read_from},
     store::StateDir,
 };
 
@@ -92,7 +92,19 @@ impl EventSink for Logged {
         self.sink.on_run_name(name);
     }
 
+    fn on_note(&mut self, kind: NoteKind, message: &str) {
+        self.record(&Event::Note { message: message.to_owned() });
+        self.sink.on_note(kind, message);
+    }
+
     fn on_event(&mut self, event: &Event) {
+        self.record(event);
+        self.sink.on_event(event);
+    }
+}
+
+impl Logged {
+    fn record(&mut self, event: &Event) {
         if let Event::Ready { run, .. } = event
             && let Some(kept) =
                 self.runs.take().and_then(|runs| open_for_append(&runs.log(run)).ok())
@@ -112,7 +124,6 @@ impl EventSink for Logged {
                 self.bytes_left -= len;
             }
         }
-        self.sink.on_event(event);
     }
 }
 
@@ -145,6 +156,7 @@ pub(super) fn is_transient(event: &Event) -> bool {
         Event::Progress { .. }
             | Event::Traffic { .. }
             | Event::Fetching { .. }
+            | Event::Stage(_)
             | Event::Waiting { .. }
             | Event::Taken { .. }
             | Event::Confusion { .. }

@@ -24,7 +24,7 @@ use std::{
 };
 
 use crate::{
-    events::{Event, EventSink, log_file},
+    events::{Event, EventSink, NoteKind, log_file},
     text::shown_path,
 };
 pub(crate) use assets::{GUEST, HOME, named as asset};
@@ -185,13 +185,24 @@ impl EventSink for Dashboard {
         self.sink.on_run_name(name);
     }
 
+    fn on_note(&mut self, kind: NoteKind, message: &str) {
+        self.record(&Event::Note { message: message.to_owned() });
+        self.sink.on_note(kind, message);
+    }
+
     fn on_event(&mut self, event: &Event) {
+        self.record(event);
+        self.sink.on_event(event);
+    }
+}
+
+impl Dashboard {
+    fn record(&mut self, event: &Event) {
         if let Some(message) = self.url_note.take() {
             self.sink.on_event(&Event::Note { message });
         }
         self.state.history.add(event);
         self.state.metrics.lock().add(event);
-        self.sink.on_event(event);
     }
 }
 

@@ -7,9 +7,12 @@ use super::{
     speed::{Estimate, SpeedEstimator},
 };
 use crate::{
-    events::{Event, speed},
+    events::{Event, Stage, StageProgress, speed},
     text::{duration, thousands},
 };
+
+/// A job without a report for so many seconds is over.
+const JOB_TIMEOUT: f64 = 3.0;
 
 /// The state of a run, built from its events.
 #[derive(Debug, Default)]
@@ -31,6 +34,8 @@ pub(super) struct Board {
     /// Whether it leaves out details, and shows the tasks before a run, which then get no lines of their own.
     is_brief: bool,
     task: Option<String>,
+    /// The latest report on the whole job, and its time.
+    job: Option<(StageProgress, f64)>,
 }
 
 impl Board {
@@ -40,6 +45,11 @@ impl Board {
 
     pub(super) fn end_task(&mut self) {
         self.task = None;
+        self.job = None;
+    }
+
+    pub(super) fn show_task(&mut self, task: String) {
+        self.task = Some(task);
     }
 
     /// Applies an event at `now` seconds.
@@ -48,6 +58,7 @@ impl Board {
         self.machines.apply(event);
         self.task = task_of(event).filter(|_| self.is_brief && self.shards == 0);
         match event {
+            Event::Stage(progress) => self.job = progress.fraction.map(|_| (*progress, now)),
             Event::Ready { peer, shards, steps, .. } if self.shards == 0 => {
                 self.peer.clone_from(peer);
                 self.shards = shards.len();
@@ -72,6 +83,7 @@ impl Board {
             Event::Done { .. } => {
                 self.speed.observe(now, &vec![self.steps; self.shards], self.peer.is_empty());
                 self.is_done = true;
+                self.job = None;
             }
             _ => {}
         }
@@ -81,13 +93,38 @@ impl Board {
         self.is_done
     }
 
-    pub(super) fn percent(&self) -> u64 {
-        self.speed.percent(self.steps)
+    fn job(&self, now: f64) -> Option<StageProgress> {
+        self.job.filter(|(_, at)| now - at < JOB_TIMEOUT).map(|(progress, _)| progress)
     }
 
-    /// The whole run in one line; `None` until the run is known.
+    /// Of the whole job if that is known, and otherwise of the run.
+    pub(super) fn percent(&self, now: f64) -> u64 {
+        let of_job = self.job(now).and_then(|job| job.fraction);
+        of_job.map_or_else(|| self.speed.percent(self.steps), |share| (100.0 * share) as u64)
+    }
+
+    /// `None` if the run has stalled or is paused, which its own summary explains.
+    fn job_summary(&self, now: f64) -> Option<String> {
+        let StageProgress { stage, done, of, seconds_left, .. } = self.job(now)?;
+        let mut text = format!("{} % done, {stage}", self.percent(now));
+        if of > 1 && matches!(stage, Stage::Resize | Stage::Features | Stage::Evaluate) {
+            text += &format!(" ({} of {})", thousands(done), thousands(of));
+        }
+        text.extend(seconds_left.map(|left| format!(", about {} left", duration(left))));
+        text.extend((self.peers > 1).then(|| format!(", {} peers", self.peers)));
+        (self.shards == 0 || seconds_left.is_some() && !self.is_paused).then_some(text)
+    }
+
+    /// The job or the run in one line; `None` until either is known.
     pub(super) fn summary(&self, now: f64) -> Option<String> {
-        let mut parts = vec![format!("{} % of {} steps", self.percent(), thousands(self.steps))];
+        if let Some(summary) = self.job_summary(now) {
+            return Some(summary);
+        }
+        let mut parts = vec![format!(
+            "{} % of {} steps",
+            self.speed.percent(self.steps),
+            thousands(self.steps)
+        )];
         parts.extend(self.is_paused.then(|| "paused".to_owned()));
         match self.speed.estimate(now, self.steps) {
             Estimate::NotStarted => parts.push("waiting for the first steps".to_owned()),

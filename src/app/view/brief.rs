@@ -4,31 +4,11 @@
 
 use super::sentences::{invite, sentence, trained};
 use crate::{
-    events::Event,
+    events::{Event, NoteKind},
     model::quoted,
     text::{duration, thousands},
 };
 
-/// The beginnings of notes that change no decision.
-const ROUTINE: [&str; 11] = [
-    "the recipe chose ",
-    "training on the features of ",
-    "each photo is squeezed ",
-    "it stops after ",
-    "this run gains no speed beyond ",
-    "its settings: ",
-    "the last chapter was ",
-    "another node reports ",
-    "the page closes with ",
-    "the fetched data set ",
-    "the reduced data set ",
-];
-
-/// The beginning of the note on a run that this node has started.
-const STARTED: &str = "started run ";
-
-/// The beginning of advice that matters only after a score below [`GOOD_SCORE`].
-const IF_POOR: &str = "left and right, or exact position, ";
 const GOOD_SCORE: f64 = 0.9;
 
 /// Characters of a progress bar.
@@ -36,9 +16,7 @@ const BAR: usize = 12;
 
 /// The words of a task under way, which the progress line shows in place of a line that stays.
 pub(super) fn task_of(event: &Event) -> Option<String> {
-    let is_progress = |message: &str| message.contains(", about ") && message.ends_with(" left");
-    let is_task = matches!(event, Event::Fetching { .. } | Event::Waiting { .. })
-        || matches!(event, Event::Note { message } if is_progress(message));
+    let is_task = matches!(event, Event::Fetching { .. } | Event::Waiting { .. });
     let text = sentence(event).filter(|_| is_task)?;
     let Event::Fetching { bytes, of, .. } = event else { return Some(text) };
     let filled = "#".repeat((bytes.min(of) * BAR as u64 / of.max(&1)) as usize);
@@ -85,7 +63,7 @@ impl Brief {
         match event {
             _ if task_of(event).is_some() => return None,
             Event::Ready { listen, .. } => self.invitation = invite(listen),
-            Event::Note { message } => return self.note(message),
+
             Event::Takeover { from, .. } | Event::ChapterOwner { from, .. } => {
                 let is_loss = from.as_ref()?.reason.as_deref() == Some("silent");
                 return sentence(event).filter(|_| is_loss);
@@ -115,15 +93,16 @@ impl Brief {
         None
     }
 
-    fn note(&mut self, message: &str) -> Option<String> {
-        if message.starts_with(IF_POOR) {
-            self.advice = Some(message.to_owned());
-            return None;
+    pub(super) fn note(&mut self, kind: NoteKind, message: String) -> Option<String> {
+        match kind {
+            NoteKind::Routine | NoteKind::Progress => None,
+            NoteKind::IfPoor => {
+                self.advice = Some(message);
+                None
+            }
+            NoteKind::Started => Some(message + &self.invitation),
+            NoteKind::Status | NoteKind::RoomScores => Some(message),
         }
-        if message.starts_with(STARTED) {
-            return Some(format!("{message}{}", self.invitation));
-        }
-        (!ROUTINE.iter().any(|routine| message.starts_with(routine))).then(|| message.to_owned())
     }
 
     fn result(&mut self, model: &str, seconds: f64) -> String {
@@ -159,9 +138,6 @@ mod tests {
             last_layer_accuracy: Some(0.1),
         };
         let events = [
-            note("reading files: 3 of 9, about 2 s left"),
-            note("the recipe chose --epochs 3"),
-            note("left and right, or exact position, may tell these classes apart"),
             note("a warning"),
             eval(3, accuracy),
             eval(2, 0.2),
@@ -169,6 +145,9 @@ mod tests {
             super::super::printer::tests::done(),
         ];
         let mut brief = Brief::default();
+        for kind in [NoteKind::Progress, NoteKind::Routine, NoteKind::IfPoor] {
+            assert_eq!(brief.note(kind, format!("{kind:?}")), None);
+        }
         let text: Vec<String> = events.iter().filter_map(|event| brief.apply(event)).collect();
         text.join("\n").lines().map(str::to_owned).collect()
     }
@@ -184,6 +163,6 @@ mod tests {
             lines.len() == 4 && lines[3].starts_with("written to my model; to use it"),
             "{lines:?}"
         );
-        assert!(lines_for(0.5)[4].starts_with(IF_POOR));
+        assert_eq!(lines_for(0.5)[4], "IfPoor");
     }
 }

@@ -15,7 +15,7 @@ use super::{
     sentences::sentence,
     terminal::{self, Terminal},
 };
-use crate::events::Event;
+use crate::events::{Event, NoteKind};
 
 /// The minimum time between two redraws.
 const TICK: Duration = Duration::from_millis(200);
@@ -66,7 +66,11 @@ pub(super) fn run(style: Style, queue: &Receiver) {
         }
         let now = started.elapsed().as_secs_f64();
         match item {
-            Ok(Item::Event(event)) => printer.apply(&event, now),
+            Ok(Item::Event(event)) => {
+                let event = printer.since_enter(event, now);
+                printer.apply(&event, now);
+            }
+            Ok(Item::Note(kind, message)) => printer.note(kind, message),
             // Already escaped by the logger, and possibly coloured.
             Ok(Item::Log(lines)) => printer.pending += &lines,
             Err(RecvTimeoutError::Timeout) => {}
@@ -99,6 +103,8 @@ struct Printer {
     pending: String,
     next_summary: Option<f64>,
     last_summary: String,
+    /// When a helper last waited for a run. Its job begins there.
+    began: f64,
 }
 
 impl Printer {
@@ -112,11 +118,31 @@ impl Printer {
         match event {
             Event::Eval { .. } => return,
             Event::ChapterOwner { from: None, .. } if self.has_board => return,
-            Event::Progress { .. } => _ = self.next_summary.get_or_insert(now + FIRST_SUMMARY),
+            Event::Progress { .. } | Event::Stage(_) => {
+                _ = self.next_summary.get_or_insert(now + FIRST_SUMMARY)
+            }
             Event::Done { .. } => self.push_summary(now),
             _ => {}
         }
         sentence(event).iter().for_each(|line| self.push(line));
+    }
+
+    /// `done` has the time of the run, and the user has also waited for its preparation.
+    fn since_enter(&mut self, mut event: Event, now: f64) -> Event {
+        if let Event::Done { seconds, .. } = &mut event {
+            *seconds = seconds.max(now - self.began);
+        } else if matches!(event, Event::Waiting { .. }) && self.board.summary(now).is_none() {
+            self.began = now;
+        }
+        event
+    }
+
+    fn note(&mut self, kind: NoteKind, message: String) {
+        let Some(brief) = &mut self.brief else { return self.push(&message) };
+        if kind == NoteKind::Progress {
+            self.board.show_task(message.clone());
+        }
+        brief.note(kind, message).iter().for_each(|line| self.push(line));
     }
 
     fn push(&mut self, line: &str) {

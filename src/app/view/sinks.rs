@@ -15,7 +15,7 @@ use super::{
     printer::{self, Style},
     queue::{Item, Log, Sender, queue},
 };
-use crate::events::{Event, EventSink};
+use crate::events::{Event, EventSink, NoteKind};
 
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -38,6 +38,10 @@ pub(crate) fn for_training(json: bool, verbose: bool) -> Box<dyn EventSink> {
 pub struct JsonLines;
 
 impl EventSink for JsonLines {
+    fn on_note(&mut self, kind: NoteKind, message: &str) {
+        line(&format!(r#"{{"event":"note","message":{},"kind":{}}}"#, json!(message), json!(kind)));
+    }
+
     fn on_event(&mut self, event: &Event) {
         line(&with_legacy_names(event));
         if let Event::ChapterOwner { chapter, peer, term, .. } = event {
@@ -97,6 +101,12 @@ impl TextView {
 }
 
 impl EventSink for TextView {
+    fn on_note(&mut self, kind: NoteKind, message: &str) {
+        if let Some(sender) = &self.sender {
+            sender.send(Item::Note(kind, message.to_owned()));
+        }
+    }
+
     fn on_event(&mut self, event: &Event) {
         if let Some(sender) = &self.sender {
             sender.send(Item::Event(event.clone()));

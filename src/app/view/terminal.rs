@@ -53,7 +53,7 @@ impl Terminal {
         }
         print(scrolling);
         if text != self.bar.as_ref().map(ProgressBar::message).unwrap_or_default() {
-            let bar = self.bar.take().unwrap_or_else(new_bar).with_position(board.percent());
+            let bar = self.bar.take().unwrap_or_else(new_bar).with_position(board.percent(now));
             self.bar.insert(bar).set_message(text);
             // At the right edge, an echoed key such as ^C would wrap and shift the board.
             print("\r");

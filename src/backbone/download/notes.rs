@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use super::Progress;
 use crate::{
-    events::{EventSink, notes::note},
+    events::{EventSink, NoteKind, notes::note},
     text::{duration, megabytes},
 };
 
@@ -42,7 +42,9 @@ pub(crate) fn download_notes(
                 let left = passed.as_secs_f64() * (size - done) as f64 / (done - before) as f64;
                 let done = megabytes(done);
                 let size = megabytes(size);
-                format!("downloading: {done} of {size}, about {} left", duration(left))
+                let message =
+                    format!("downloading: {done} of {size}, about {} left", duration(left));
+                return sink.on_note(NoteKind::Progress, &message);
             }
             Progress::Retry { why, wait } if wait.is_zero() => {
                 format!("download: {why}; trying again")

@@ -12,10 +12,11 @@ use self::{
     team::Team,
 };
 use super::{error::FeaturesError, weights::Backbone};
-use crate::cache::features::{KEY_START, PhotoCache};
 use crate::{
+    cache::features::{KEY_START, PhotoCache},
     data::{
-        BackboneId, Data, FileHash, Source, Tones, Turn, Watch, images_below, is_turned, photo,
+        BackboneId, Data, DecodedPhotos, FileHash, Source, Tones, Turn, Watch, images_below,
+        is_turned, photo,
     },
     ff::Workers as _,
     spec::feature_count,
@@ -41,7 +42,7 @@ pub fn extract(
     backbone: &BackboneId,
     watch: &mut Watch<'_>,
 ) -> Result<Data, FeaturesError> {
-    extract_with(images, source, backbone, Turn::First, None, watch)
+    extract_with(images, source, backbone, Turn::First, None, &DecodedPhotos::default(), watch)
 }
 
 /// As [`extract`], with a choice of when photos get their Exif orientation, and of a team that helps.
@@ -51,6 +52,7 @@ pub(crate) fn extract_with(
     backbone: &BackboneId,
     turn: Turn,
     team: Option<&Team>,
+    decoded: &DecodedPhotos,
     watch: &mut Watch<'_>,
 ) -> Result<Data, FeaturesError> {
     if !images.are_images() {
@@ -61,7 +63,7 @@ pub(crate) fn extract_with(
     let backbone = Loaded { id, network: &network, team };
     let features = match source {
         Some(Source::Folder { path }) if !images.files().is_empty() => {
-            of_files(&images, path, backbone, turn, watch)?
+            of_files(&images, path, backbone, turn, decoded, watch)?
         }
         _ => of_pixels(&images, backbone, watch),
     };
@@ -123,6 +125,7 @@ fn of_files(
     path: &Path,
     backbone: Loaded<'_>,
     turn: Turn,
+    decoded: &DecodedPhotos,
     watch: &mut Watch<'_>,
 ) -> Result<Vec<u8>, FeaturesError> {
     let tones = images.conventions().tones();
@@ -133,7 +136,7 @@ fn of_files(
             false => [Turn::Last, Turn::First],
         };
     let key = |file: &FileHash| file_key(file, tones, own);
-    let prepare = |file: &[u8]| photo(file, tones, backbone.id.frame().turned(own)).ok();
+    let prepare = |file: &[u8]| decoded.photo(file, tones, backbone.id.frame().turned(own)).ok();
     let mut work = Extraction::new(images.files().iter().map(key), backbone, &prepare, watch);
     if !work.missing.is_empty() {
         work.find_twins(

@@ -62,11 +62,13 @@ pub use crate::{
     formats::{
         csv::{PredictionInput, Spreadsheet, column_names, first_rows},
         folder::{FoundImage, count_images, images_below, is_container, visit_images},
+        png_writer::png_file,
     },
     frame::{Frame, PHOTO_SIDE, Turn},
     limits::{MAX_FILE, memory},
     picture::{
-        is_turned, photo, picture, png_file, preview, reframed, rescaled, shorter_side,
+        decoded::DecodedPhotos,
+        is_turned, photo, picture, preview, reframed, rescaled, shorter_side,
         tones::{Tones, Window},
     },
     probes::Cues,

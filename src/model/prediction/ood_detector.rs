@@ -2,7 +2,10 @@
 //!
 //! A few centres stand for the training photos, so that the summary fits into a spec.
 
-use std::ops::Range;
+use std::{
+    ops::Range,
+    sync::atomic::{AtomicUsize, Ordering},
+};
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 
@@ -20,9 +23,6 @@ const ROUNDS: usize = 8;
 /// Training photos that are used: at least, and at most.
 const MIN_PHOTOS: usize = 2 * CENTRES;
 const MAX_PHOTOS: usize = 3000;
-
-/// The most for which features are computed only for this.
-const MAX_COMPUTED_PHOTOS: usize = 300;
 
 /// One photo in this many shapes no centre, and shows how far new photos lie.
 const HELD_OUT: usize = 3;
@@ -81,11 +81,21 @@ impl OodDetector {
     /// The side at which the frozen network looks at a tuned model's photos. Tuned features show little but the class.
     pub(crate) const SIDE: usize = 84;
 
-    /// For the photos of a tuning.
-    pub(crate) fn of_photos(id: &BackboneId, backbone: &Backbone, photos: &Data) -> Option<Self> {
+    /// The most photos whose features are computed only for this.
+    pub(crate) const MAX_COMPUTED_PHOTOS: usize = 300;
+
+    /// For the photos of a tuning. `watch` gets the number that are done, and of all.
+    pub(crate) fn of_photos(
+        id: &BackboneId,
+        backbone: &Backbone,
+        photos: &Data,
+        watch: &(dyn Fn(usize, usize) + Sync),
+    ) -> Option<Self> {
         let mut samples = crate::ff::epoch_order(0, 0, photos.shape().train);
-        samples.truncate(MAX_COMPUTED_PHOTOS);
+        samples.truncate(Self::MAX_COMPUTED_PHOTOS);
+        let done = AtomicUsize::new(0);
         let features = Pool::new(Pool::default_threads(1)).map(&samples, |sample| {
+            watch(done.fetch_add(1, Ordering::Relaxed), samples.len());
             let pixels = photos.train_batch(&[*sample], 1, ndarray::Array2::default((0, 0)));
             let photo: Vec<u8> = pixels.iter().map(|pixel| (255.0 * pixel).round() as u8).collect();
             backbone

@@ -15,7 +15,7 @@ const LETTER: usize = 8;
 /// Longer class names are truncated in pictures.
 const MAX_LETTERS: usize = 18;
 
-/// The recall and the commonest confusion of each class, the worst class first.
+/// Recall, precision, F1 and the commonest confusion of each class, the worst class first.
 pub(crate) fn lines(judgement: &Judgement, names: &[String]) -> Vec<String> {
     let known = (0..names.len()).filter_map(|class| Some((class, judgement.recognised(class)?)));
     let mut known: Vec<(usize, f64)> = known.collect();
@@ -32,7 +32,15 @@ pub(crate) fn lines(judgement: &Judgement, names: &[String]) -> Vec<String> {
             let share = 100.0 * f64::from(count) / f64::from(all);
             format!(", {share:.1} % taken for {}", names[other])
         });
-        format!("{:width$}  {:5.1} %{taken}", names[class], 100.0 * share)
+        let percent = |share: Option<f64>| {
+            share.map_or("    - ".to_owned(), |share| format!("{:5.1} ", 100.0 * share))
+        };
+        let [precision, f1] = [judgement.precision(class), judgement.f1(class)].map(percent);
+        format!(
+            "{:width$}  {:5.1} % recall, {precision}% precision, {f1}% F1{taken}",
+            names[class],
+            100.0 * share
+        )
     };
     let rest = (left > 0).then(|| format!("and {left} classes that are recognised better"));
     shown.map(line).chain(rest).collect()

@@ -52,7 +52,7 @@ impl PhotoPaths {
 /// A sample whose answer is not its label.
 #[derive(Debug, Serialize)]
 pub(crate) struct NamedMistake {
-    /// Empty unless the sample is an image file.
+    /// Of its image or its table; empty for arrays.
     pub(crate) path: String,
     pub(crate) label: String,
     pub(crate) answer: String,
@@ -61,16 +61,31 @@ pub(crate) struct NamedMistake {
     pub(crate) split: &'static str,
     /// Its place among the test samples, from 0.
     pub(crate) sample: Option<u32>,
+    /// The line of a table's row, from 1.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) line: Option<usize>,
 }
 
-pub(crate) fn csv(mistakes: &[NamedMistake]) -> Vec<u8> {
+pub(crate) fn csv(mistakes: &[NamedMistake], has_lines: bool) -> Vec<u8> {
     let mut table = Spreadsheet::new(b',');
-    table.row(["path", "label", "answer", "confidence", "split", "sample"]);
-    for NamedMistake { path, label, answer, confidence, split, sample } in mistakes {
+    table.row(
+        ["path", "label", "answer", "confidence", "split", "sample"]
+            .into_iter()
+            .chain(has_lines.then_some("line")),
+    );
+    for NamedMistake { path, label, answer, confidence, split, sample, line } in mistakes {
         let [label, _] = Spreadsheet::answer(label, 0.0);
         let [answer, confidence] = Spreadsheet::answer(answer, *confidence);
         let sample = sample.map(|sample| sample.to_string()).unwrap_or_default();
-        table.row([&Spreadsheet::text(path), &*label, &answer, &confidence, split, &sample]);
+        let cells = [
+            Spreadsheet::text(path).into_owned(),
+            label,
+            answer,
+            confidence,
+            (*split).to_owned(),
+            sample,
+        ];
+        table.row(cells.into_iter().chain(line.map(|line| line.to_string())));
     }
     table.finish()
 }

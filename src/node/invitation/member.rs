@@ -19,15 +19,12 @@ use tokio::{
 
 use super::{
     photos::{Photos, RESCAN, UploadSource},
-    states::{HostState, MemberState, POLL_INTERVAL, Round, contributor_id, encoded},
+    states::{Class, HostState, MemberState, POLL_INTERVAL, Round, contributor_id, encoded},
 };
 use crate::{
     backbone::missing_networks,
     data::{counted, listed_names},
-    events::{
-        EventSink,
-        notes::{WaitReporter, note},
-    },
+    events::{Event, EventSink, NoteKind, notes::WaitReporter},
     node::{
         JoinError, NodeError,
         description::invitation::Invitation,
@@ -87,13 +84,14 @@ pub(crate) struct Invited {
 #[derive(Debug, Default)]
 struct LastNotes {
     classes: String,
+    host_classes: Vec<Class>,
     photos: String,
     model: String,
 }
 
-fn note_if_new(sink: &mut dyn EventSink, last: &mut String, text: String) {
+fn note_if_new(sink: &mut dyn EventSink, kind: NoteKind, last: &mut String, text: String) {
     if text != *last {
-        note(sink, text.clone());
+        sink.on_note(kind, &text);
         *last = text;
     }
 }
@@ -192,10 +190,10 @@ impl Member {
         })
     }
 
-    /// The names of the host's classes; `None` if it does not answer.
-    pub(crate) async fn classes(&mut self) -> Option<Vec<String>> {
+    /// The ids and names of the host's classes; `None` if it does not answer.
+    pub(crate) async fn classes(&mut self) -> Option<Vec<(String, String)>> {
         let host = self.host.wait_for(|host| host.state.is_some() || host.has_ended).await.ok()?;
-        Some(host.state.as_ref()?.class_names())
+        Some(host.state.as_ref()?.named_ids())
     }
 
     /// Keeps the host up to date until it starts a training for this machine. `None` if the invitation has ended.
@@ -210,7 +208,12 @@ impl Member {
             let host = self.host.borrow_and_update().clone();
             let round = host.round().filter(|round| self.trained.as_ref() == Some(&round.key));
             if let Some(scores) = round.and_then(|round| round.scores.as_ref()) {
-                note_if_new(sink, &mut self.last_notes.model, scores.in_words(&self.id));
+                note_if_new(
+                    sink,
+                    NoteKind::RoomScores,
+                    &mut self.last_notes.model,
+                    scores.in_words(&self.id),
+                );
             }
             if host.has_ended {
                 return Ok(None);
@@ -227,7 +230,7 @@ impl Member {
                 }
                 self.upload(host_state, sink).await?;
                 if let Some(text) = self.upload_status(host_state) {
-                    note_if_new(sink, &mut self.last_notes.photos, text);
+                    note_if_new(sink, NoteKind::Status, &mut self.last_notes.photos, text);
                 }
             }
             notes.update(sink, Some(waiting.clone()));
@@ -257,7 +260,8 @@ impl Member {
         let minutes = RESTART_TIMEOUT.as_secs() / 60;
         let waiting =
             format!("{host_name} has gone; waiting up to {minutes} minutes for it to come back");
-        let mut notes = WaitReporter::default();
+        sink.on_note(NoteKind::Status, &waiting);
+        let mut notes = WaitReporter::after_note(&waiting);
         let visitor = on_any_port(&as_visitor(self.network.clone()));
         let began = Instant::now();
         while began.elapsed() < RESTART_TIMEOUT {
@@ -294,7 +298,11 @@ impl Member {
             None => String::new(),
         };
         let text = format!("joined {name} on {host_name}, with the classes {classes}{privacy}");
-        note_if_new(sink, &mut self.last_notes.classes, text);
+        if self.last_notes.host_classes != host_state.classes {
+            self.last_notes.host_classes.clone_from(&host_state.classes);
+            sink.on_event(&Event::InvitationClasses { classes: host_state.named_ids() });
+        }
+        note_if_new(sink, NoteKind::Status, &mut self.last_notes.classes, text);
     }
 
     /// What has become of its photos; `None` while they are on their way.
@@ -343,7 +351,10 @@ impl Member {
         let missing = missing_networks(&host_state.backbone);
         let visitor = on_any_port(&as_visitor(self.network.clone()));
         if !missing.is_empty() {
-            note(sink, format!("asking {} for the pretrained network", self.invitation.host_name));
+            sink.on_note(
+                NoteKind::Status,
+                &format!("asking {} for the pretrained network", self.invitation.host_name),
+            );
             // What the host lacks is looked for elsewhere below.
             fetch_weights(&self.invitation.as_member(), &missing, &visitor, Patience::Short, sink)
                 .await;
@@ -352,13 +363,16 @@ impl Member {
         match with_backbone(supply, sink, |sink| photos.upload(host_state, sink)) {
             Ok((blob, remarks)) => {
                 for remark in remarks {
-                    note(sink, remark);
+                    sink.on_note(NoteKind::Status, &remark);
                 }
                 self.state.delivery = Some(blob);
                 self.net.post(encoded(&self.state));
             }
             Err(error) if self.state.delivery.is_none() => return Err(error),
-            Err(error) => note(sink, format!("the latest changes were not handed over: {error}")),
+            Err(error) => sink.on_note(
+                NoteKind::Status,
+                &format!("the latest changes were not handed over: {error}"),
+            ),
         }
         Ok(())
     }
@@ -375,7 +389,10 @@ impl Member {
         let failed = |error: &JoinError| {
             // A training that has its scores is over, so nobody misses this machine.
             if round.scores.is_none() {
-                note(sink, format!("this machine cannot take part in this training: {error}"));
+                sink.on_note(
+                    NoteKind::Status,
+                    &format!("this machine cannot take part in this training: {error}"),
+                );
             }
         };
         let invited = loaded?.inspect_err(failed).ok()?;

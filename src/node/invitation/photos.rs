@@ -18,8 +18,9 @@ use crate::{
         feature_upload::{FeatureUpload, HostClasses},
     },
     data::{BackboneId, Hints, Reading, Source, counted, is_container, listed_names},
-    events::{EventSink, notes::progress_notes},
+    events::{EventSink, Stage, progress::Progress},
     node::{JoinError, trainer::hashed},
+    project::host_class_ids,
     text::shown_path,
     train::config::RunConfig,
 };
@@ -142,7 +143,11 @@ impl Photos {
         let offered: Vec<_> =
             classes.iter().map(|class| [&class.id, &class.name, &class.folder]).collect();
         self.classes.update(&offered);
-        let mut watch = progress_notes(sink, "computing features");
+        host_class_ids(&self.folder)
+            .into_iter()
+            .for_each(|(id, folder)| self.classes.pin(folder, id));
+        let progress = Progress::new(sink);
+        let mut watch = progress.watch(Stage::Features);
         let (upload, remarks) =
             FeatureUpload::of_folder(&self.folder, &self.classes, backbone, &mut watch)?;
         let class_ids: Vec<_> = upload.photos().map(|photo| photo.class).collect();

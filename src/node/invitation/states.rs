@@ -126,6 +126,10 @@ impl HostState {
             && names.chain(refusals).all(|text| text.len() <= MAX_TEXT)
     }
 
+    pub(super) fn named_ids(&self) -> Vec<(String, String)> {
+        self.classes.iter().map(|class| (class.id.clone(), class.name.clone())).collect()
+    }
+
     pub(super) fn class_names(&self) -> Vec<String> {
         self.classes.iter().map(|class| class.name.clone()).collect()
     }

@@ -2,7 +2,7 @@
 //!
 //! Rule: the user is told what is downloaded, and may refuse.
 
-use std::path::Path;
+use std::{cell::OnceCell, path::Path};
 
 use bytes::Bytes;
 use ffp2p_net::Config;
@@ -19,10 +19,7 @@ use crate::{
     },
     cache::models::keep_model,
     data::BackboneId,
-    events::{
-        EventSink,
-        notes::{file_progress, note},
-    },
+    events::{EventSink, Stage, notes::note, progress::Progress},
     node::{
         JoinError,
         description::{aim, run_info},
@@ -30,9 +27,12 @@ use crate::{
     },
     spec::{Run, Spec},
     text::megabytes,
-    train::config::{
-        RunConfig, SpecArgsError,
-        upgrades::{begun_on_refused_files, begun_under_other_rules},
+    train::{
+        config::{
+            RunConfig, SpecArgsError,
+            upgrades::{begun_on_refused_files, begun_under_other_rules},
+        },
+        pipeline::Pipeline,
     },
 };
 
@@ -72,7 +72,7 @@ pub(crate) fn load_backbone(
 }
 
 /// Reads the data and builds the run that the flags describe, unless they began another one that `store` holds.
-pub(crate) fn check_or_resume(
+pub(crate) fn prepare_or_resume(
     given: &RunConfig,
     store: Option<&Path>,
     supply: Supply<'_>,
@@ -81,7 +81,7 @@ pub(crate) fn check_or_resume(
     if let Some(run) = begun_under_other_rules(given, store, sink) {
         return Ok(run);
     }
-    match check_with_best_weights(given, supply, sink) {
+    match prepare_with_best_weights(given, supply, sink) {
         Err(error @ JoinError::Spec(SpecArgsError::Data(_))) => {
             begun_on_refused_files(given, store, sink).ok_or(error)
         }
@@ -90,34 +90,44 @@ pub(crate) fn check_or_resume(
 }
 
 /// Falls back to the weights of an earlier version only after the default ones could not be had.
-pub(crate) fn check_with_best_weights(
+pub(crate) fn prepare_with_best_weights(
     given: &RunConfig,
     supply: Supply<'_>,
     sink: &mut dyn EventSink,
 ) -> Result<Run, JoinError> {
-    let mut lacking = None;
-    let best = with_backbone(supply, sink, |sink| {
-        let run = given.check_with(Fallback::Refused, supply.team, &mut file_progress(sink));
-        if let Err(SpecArgsError::Features(FeaturesError::Missing { id, .. })) = &run {
-            lacking = Some(id.clone());
-        }
-        run
-    });
-    let has_stand_in = |weights: fn(Fallback) -> BackboneId| {
-        lacking == Some(weights(Fallback::Refused)) && lacking != Some(weights(Fallback::Allowed))
-    };
-    match best {
-        Err(error @ JoinError::NoBackbone { .. })
-            if given.init.is_none()
-                && (has_stand_in(resnet_weights)
-                    || given.settings.features.is_none() && has_stand_in(default_weights)) =>
+    let failure = OnceCell::new();
+    let fetch = |id: &BackboneId, sink: &mut dyn EventSink| {
+        if failure.get().is_none()
+            && let Err(why) = get(id, supply, sink)
         {
-            let why = error.to_string().replacen("the pretrained network", "a better one", 1);
-            note(sink, format!("using the pretrained network of an earlier version: {why}"));
-            Ok(given.check_with(Fallback::Allowed, supply.team, &mut file_progress(sink))?)
+            failure.get_or_init(|| why);
         }
-        best => best,
+    };
+    let prepare = |fallback, sink: &mut dyn EventSink| {
+        Pipeline::new(given, fallback, sink)?.with_help(&fetch, supply.team).prepare()
+    };
+    let best = prepare(Fallback::Refused, sink);
+    let (Err(SpecArgsError::Features(FeaturesError::Missing { id, advice })), Some(why)) =
+        (&best, failure.get())
+    else {
+        return Ok(best?);
+    };
+    let has_stand_in = |weights: fn(Fallback) -> BackboneId| {
+        *id == weights(Fallback::Refused) && *id != weights(Fallback::Allowed)
+    };
+    let may_stand_in = has_stand_in(resnet_weights)
+        || given.settings.features.is_none() && has_stand_in(default_weights);
+    if given.init.is_some() || !may_stand_in {
+        let advice = format!("{advice}, or train on pixels with --features none");
+        return Err(JoinError::NoBackbone { why: why.clone(), advice });
     }
+    note(
+        sink,
+        format!(
+            "using the pretrained network of an earlier version: a better one is not on this machine, and {why}; {advice}"
+        ),
+    );
+    Ok(prepare(Fallback::Allowed, sink)?)
 }
 
 /// Runs `work`; if it lacks a backbone, gets that and runs it again.
@@ -128,10 +138,6 @@ pub(crate) fn with_backbone<T, E: Into<JoinError>>(
 ) -> Result<T, JoinError> {
     match work(sink).map_err(Into::into) {
         Err(JoinError::Features(FeaturesError::Missing { id, advice })) => {
-            get(&id, supply, sink).map_err(|why| JoinError::NoBackbone { why, advice })?;
-        }
-        Err(JoinError::Spec(SpecArgsError::Features(FeaturesError::Missing { id, advice }))) => {
-            let advice = format!("{advice}, or train on pixels with --features none");
             get(&id, supply, sink).map_err(|why| JoinError::NoBackbone { why, advice })?;
         }
         result => return result,
@@ -146,6 +152,7 @@ fn get(id: &BackboneId, supply: Supply<'_>, sink: &mut dyn EventSink) -> Result<
     // Only searched once, because that takes seconds.
     let mut runs = None;
     for network in missing_networks(id) {
+        Progress::new(sink).begin(Stage::Download);
         let from_peers = || {
             // The caller may be inside a runtime already.
             let file = std::thread::scope(|scope| {

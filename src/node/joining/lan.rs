@@ -8,7 +8,7 @@ use std::{
 use ffp2p_net::{Config as Network, DEFAULT_PORT, Listen, Secret};
 
 use super::{
-    backbone::{Supply, check_or_resume},
+    backbone::{Supply, prepare_or_resume},
     discovery::{FoundRun, add_details, discover_runs},
     error::JoinError,
     federated_tables::find_federated_run,
@@ -38,12 +38,12 @@ use crate::{
     },
     system::naming::host_name,
     train::{
-        advice::tuning::exposure_note,
         config::{
             RunConfig,
             run_inputs::{cache_start_model, record_data_path},
             upgrades::{record_start, resume_across_upgrade},
         },
+        pipeline::fine_tuning::advice::exposure_note,
     },
 };
 
@@ -192,7 +192,8 @@ impl Lan {
         mut sink: impl EventSink + 'static,
     ) -> Result<Node, JoinError> {
         let visitor = on_any_port(&as_visitor(self.network.clone()));
-        let run = check_or_resume(given, None, Supply::on(&visitor, self.may_download), &mut sink)?;
+        let run =
+            prepare_or_resume(given, None, Supply::on(&visitor, self.may_download), &mut sink)?;
         let run = resume_across_upgrade(run, given, None, &mut sink);
         let run = find_federated_run(&run, given, &visitor).await?.map_or(run, |(_, run)| run);
         report_data(&mut sink, &run.data);

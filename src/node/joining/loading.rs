@@ -12,10 +12,7 @@ use crate::{
     backbone::missing_networks,
     cache::SharingError,
     data::{Data, PRIVATE, Reading, Source},
-    events::{
-        EventSink,
-        notes::{file_progress, note},
-    },
+    events::{EventSink, NoteKind, notes::note},
     model::begin_with,
     node::{
         JoinError, NodeError,
@@ -30,7 +27,7 @@ use crate::{
             RunConfig,
             run_inputs::{local_data, with_local_start_model},
         },
-        reading,
+        pipeline,
     },
 };
 
@@ -56,7 +53,7 @@ pub(crate) async fn load_run(
     note(sink, format!("joining run {}", found.in_words()));
     let flags = found.flags();
     if !flags.is_empty() {
-        note(sink, format!("its settings: {flags}"));
+        sink.on_note(NoteKind::Routine, &format!("its settings: {flags}"));
     }
     if kept.is_none() && spec.network.shards().len() == 1 && spec.network.branches == 1 {
         note(
@@ -101,7 +98,7 @@ async fn load_data(
         let mut with = |test_share| {
             let reading = Reading { test_share, ..given.reading.clone() };
             with_backbone(Supply::on(network, may_download), sink, |sink| {
-                reading::read_for(spec, &source, reading.clone(), &mut file_progress(sink))
+                pipeline::read_for(spec, &source, reading.clone(), sink)
             })
         };
         let first = with(given.reading.test_share);

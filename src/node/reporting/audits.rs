@@ -3,7 +3,7 @@
 use ffp2p_proto::{Audits, Snapshot};
 
 use super::Reporter;
-use crate::events::Event;
+use crate::events::{Event, NoteKind};
 
 impl Reporter {
     /// Reports the counts of the nodes that have checked something since the last time.
@@ -34,14 +34,17 @@ impl Reporter {
             let peer = own.id.to_string();
             self.sink.on_event(&Event::Audits { peer, checked: 0, unchecked: 0, probed: 0 });
         }
-        self.note(if snapshot.peers.first().is_some_and(|own| own.audits.last) {
+        let message = if snapshot.peers.first().is_some_and(|own| own.audits.last) {
             "the last chapter was checked here by training it again"
         } else if self.spec.run_plan().is_private() {
-            "the model was not checked: no machine can repeat training on another's data"
+            return self.note(
+                "the model was not checked: no machine can repeat training on another's data",
+            );
         } else if snapshot.peers.iter().any(|peer| peer.audits.last) {
             "another node reports that it checked the last chapter"
         } else {
             "the last chapter was not checked here; `ffp2p verify FILE` checks the whole model"
-        });
+        };
+        self.sink.on_note(NoteKind::Routine, message);
     }
 }

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use crate::events::{Event, EventSink};
+use crate::events::{Event, EventSink, NoteKind};
 
 /// Limits for membership changes, owner changes, notes and fetches. Owners change with every chapter,
 /// which may take only milliseconds.
@@ -20,14 +20,28 @@ fn kind(event: &Event) -> Option<usize> {
     }
 }
 
-pub(super) fn rate_limited(mut sink: Box<dyn EventSink>) -> Box<dyn EventSink> {
-    let mut since = Instant::now();
-    let mut emitted = [0_u32; 4];
-    Box::new(move |event: &Event| {
+struct RateLimited {
+    sink: Box<dyn EventSink>,
+    since: Instant,
+    emitted: [u32; 4],
+}
+
+pub(super) fn rate_limited(sink: Box<dyn EventSink>) -> Box<dyn EventSink> {
+    Box::new(RateLimited { sink, since: Instant::now(), emitted: [0; 4] })
+}
+
+impl EventSink for RateLimited {
+    /// No peer can trigger a note that has a kind.
+    fn on_note(&mut self, kind: NoteKind, message: &str) {
+        self.sink.on_note(kind, message);
+    }
+
+    fn on_event(&mut self, event: &Event) {
+        let Self { sink, since, emitted } = self;
         let Some(kind) = kind(event) else { return sink.on_event(event) };
         if since.elapsed() >= Duration::from_secs(60) {
-            since = Instant::now();
-            emitted = [0; 4];
+            *since = Instant::now();
+            *emitted = [0; 4];
         }
         emitted[kind] = emitted[kind].saturating_add(1);
         if emitted[kind] <= MAX_PER_MINUTE[kind] {
@@ -37,7 +51,7 @@ pub(super) fn rate_limited(mut sink: Box<dyn EventSink>) -> Box<dyn EventSink> {
             let message = format!("too many {what}: the others of this minute are left out");
             sink.on_event(&Event::Note { message });
         }
-    })
+    }
 }
 
 #[cfg(test)]

@@ -3,6 +3,7 @@
 //! A contributor is a file `contributors/ID.json`. Its photos lie in the classes like any other, and their names
 //! begin with `from-ID-`, so moving, deleting and undo need no further record.
 
+pub(super) mod host_classes;
 pub(super) mod room;
 pub(super) mod scores;
 mod staging;

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::{
     data::{Data, FileHash, folds},
+    events::EventSink,
     model::{Model, Prediction},
     project::{
         error::{ProjectError, refused},
@@ -11,7 +12,7 @@ use crate::{
     },
     spec::SampleForm,
     system::pool::Pool,
-    train::cross_validation::{judge_fold, judge_training_photos},
+    train::pipeline::cross_validation::{CrossValidation, judge_folds},
 };
 
 /// With fewer contributors, leaving one out leaves too little to learn from.
@@ -31,13 +32,20 @@ fn answer(ids: &[String], prediction: &Prediction) -> Answer {
     Answer { class_id, probability: prediction.confidence() }
 }
 
+#[derive(Default)]
+pub(super) struct Judged {
+    pub(super) answers: BTreeMap<FileHash, Answer>,
+    pub(super) warning: Option<String>,
+}
+
 /// The model and the data each have their own order of class ids.
 pub(super) fn cross_validate(
     model: &Model,
     model_ids: &[String],
     data: &Data,
     data_ids: &[String],
-) -> Result<BTreeMap<FileHash, Answer>, ProjectError> {
+    sink: &mut dyn EventSink,
+) -> Result<Judged, ProjectError> {
     let pool = Pool::new(Pool::default_threads(1));
     let (_, test_files) = data.files().split_at(data.train_labels().len());
     if !SampleForm::of(data).has_samples_of(&model.spec.form) {
@@ -50,16 +58,23 @@ pub(super) fn cross_validate(
         .zip(answers.rows())
         .map(|(file, row)| (*file, answer(model_ids, &model.prediction(row.to_vec()))))
         .collect();
-    for judged in judge_training_photos::<ProjectError>(data, &pool)? {
-        all.insert(judged.file, answer(data_ids, &judged.prediction));
+    let mut warning = data.fold_warning().map(ToString::to_string);
+    if let Some(found) = CrossValidation::new(data) {
+        for fold in judge_folds::<ProjectError>(&found.data, &found.folds, sink) {
+            all.extend(
+                fold?.iter().map(|judged| (judged.file, answer(data_ids, &judged.prediction))),
+            );
+        }
+        warning = warning.or(found.warning);
     }
-    Ok(all)
+    Ok(Judged { answers: all, warning })
 }
 
 /// Whether each photo is recognised by a model that saw none of its contributor's. `photos` has their names and hashes.
 pub(super) fn leave_contributors_out(
     data: &Data,
     photos: &[(String, FileHash)],
+    sink: &mut dyn EventSink,
 ) -> BTreeMap<String, bool> {
     let owners: BTreeSet<_> = photos.iter().map(|(name, _)| contributor_of(name)).collect();
     if owners.len() < MIN_FOR_UNSEEN || data.backbone().is_none() {
@@ -71,11 +86,12 @@ pub(super) fn leave_contributors_out(
     let data = data.with_all_for_training();
     let groups: Vec<u32> =
         data.files().iter().map(|file| owner_of.get(file).copied().unwrap_or(0)).collect();
-    let pool = Pool::new(Pool::default_threads(1));
     let mut is_right = BTreeMap::new();
-    for fold in folds(data.train_labels(), &groups, MAX_FOLDS) {
+    for fold in
+        judge_folds::<ProjectError>(&data, &folds(data.train_labels(), &groups, MAX_FOLDS), sink)
+    {
         // The others may have too few photos to learn from; this contributor then gets no figure.
-        for judged in judge_fold::<ProjectError>(&data, &fold, &pool).unwrap_or_default() {
+        for judged in fold.unwrap_or_default() {
             is_right.insert(judged.file, judged.prediction.label == judged.label);
         }
     }

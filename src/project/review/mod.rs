@@ -14,7 +14,10 @@ use std::{
 use ffp2p_files::atomic_file;
 use serde::{Deserialize, Serialize};
 
-use self::{cross_validation::Answer, history::PastScore};
+use self::{
+    cross_validation::{Answer, Judged},
+    history::PastScore,
+};
 use super::{
     error::{ProjectError, failed, refused},
     folder::Project,
@@ -22,8 +25,9 @@ use super::{
 };
 use crate::{
     data::{FileHash, Reading},
+    events::{EventSink, Stage, progress::Progress},
     model::{Explanation, Model},
-    train::reading,
+    train::pipeline,
 };
 
 const FILE: &str = "review.json";
@@ -69,6 +73,13 @@ impl Project {
     /// # Errors
     /// If there is no model of photos, or they cannot be read.
     pub fn review(&self) -> Result<BTreeMap<String, Guess>, ProjectError> {
+        self.review_with_progress(&mut |_: &_| ())
+    }
+
+    pub(crate) fn review_with_progress(
+        &self,
+        sink: &mut dyn EventSink,
+    ) -> Result<BTreeMap<String, Guess>, ProjectError> {
         let trained = self.trained()?;
         if !trained.model().spec.form.table.is_empty() {
             return refused(
@@ -78,7 +89,7 @@ impl Project {
         let review = match self.kept_review(trained.model()) {
             Some(kept) => kept,
             None if trained.is_changed() => Review::default(),
-            None => self.compute_review(&trained)?,
+            None => self.compute_review(&trained, sink)?,
         };
         let names = trained.names();
         let ids = trained.class_ids();
@@ -153,8 +164,9 @@ impl Project {
 
     /// The training photos that are most like the explained one, as far as they can be read. Only a quick model can tell.
     pub(crate) fn nearest_photos(&self, model: &Model, explanation: &Explanation) -> Vec<String> {
-        let read =
-            |_| reading::read_for(&model.spec, &self.source(), Reading::default(), &mut |_, _| {});
+        let read = |_| {
+            pipeline::read_for(&model.spec, &self.source(), Reading::default(), &mut |_: &_| ())
+        };
         let Some(Ok(data)) = model.spec.form.backbone().map(read) else { return Vec::new() };
         let photos = self.hashed_photos();
         let name = |sample: usize| {
@@ -172,26 +184,34 @@ impl Project {
         kept.is_some_and(|kept| !kept.guesses.keys().eq(&photos))
     }
 
-    fn compute_review(&self, trained: &Trained) -> Result<Review, ProjectError> {
+    fn compute_review(
+        &self,
+        trained: &Trained,
+        sink: &mut dyn EventSink,
+    ) -> Result<Review, ProjectError> {
+        let progress = Progress::new(sink);
+        progress.begin(Stage::Review);
         let model = trained.model();
         let marks = self.marks();
         let path = self.path().join(FILE);
         let data =
-            reading::read_for(&model.spec, &self.source(), Reading::default(), &mut |_, _| {})?;
+            pipeline::read_for(&model.spec, &self.source(), Reading::default(), &mut |_: &_| ())?;
         let id = |folder: &String| {
             marks.iter().find(|mark| mark.folder == *folder).map(|mark| mark.id.clone())
         };
         let ids: Vec<_> =
             data.names().iter().map(|folder| id(folder).unwrap_or_default()).collect();
-        let answers = cross_validation::cross_validate(model, trained.class_ids(), &data, &ids)?;
+        let Judged { answers, warning } = progress.with_sink(|sink| {
+            cross_validation::cross_validate(model, trained.class_ids(), &data, &ids, sink)
+        })?;
         let photos = self.hashed_photos();
         let guesses = photos.iter().filter_map(|(name, file)| {
             let Answer { class_id: class, probability } = answers.get(file)?.clone();
             Some((name.clone(), Guess { class, probability, label: 0, truth: 0 }))
         });
         let guesses = guesses.collect();
-        let unseen = cross_validation::leave_contributors_out(&data, &photos);
-        let warning = data.fold_warning().map(ToString::to_string);
+        let unseen = progress
+            .with_sink(|sink| cross_validation::leave_contributors_out(&data, &photos, sink));
         let model = model.hash().to_string();
         let review = Review { model, guesses, unseen, keeps_groups: true, warning };
         if trained.is_changed() || marks != self.marks() {

@@ -14,14 +14,16 @@ use ffp2p_files::atomic_file;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
-pub(crate) use self::examples::Examples;
-pub(crate) use self::job::{Init, TrainingJob};
+pub(crate) use self::{
+    examples::Examples,
+    job::{Init, TrainingJob},
+};
 use super::{
     classes::{Mark, find},
     error::{ProjectError, failed, refused},
     folder::Project,
 };
-use crate::{data::Reading, model::Model, spec::MAX_SPEC_BYTES, train::reading};
+use crate::{data::Reading, model::Model, spec::MAX_SPEC_BYTES, train::pipeline};
 
 const FILE: &str = "trained.json";
 
@@ -105,7 +107,10 @@ impl Record {
         let old = model.spec.form.names(model.spec.network.classes);
         let mut names = old.clone();
         for (label, id) in self.labels.iter().enumerate().take(old.len()) {
-            if let Some(mark) = marks.iter().find(|mark| mark.id == *id) {
+            if let Some(mark) = marks
+                .iter()
+                .find(|mark| mark.id == *id || id.strip_prefix("//") == Some(&mark.folder))
+            {
                 names[label].clone_from(&mark.name);
                 continue;
             }
@@ -169,7 +174,8 @@ impl Project {
     fn presumed_examples(&self, model: &Model) -> Examples {
         let spec = &model.spec;
         let fits = if self.has_table() {
-            let data = reading::read_for(spec, &self.source(), Reading::default(), &mut |_, _| {});
+            let data =
+                pipeline::read_for(spec, &self.source(), Reading::default(), &mut |_: &_| ());
             data.is_ok_and(|data| data.has_id(&spec.data))
         } else {
             // Reading the photos would take too long, so only names are compared.

@@ -1,11 +1,10 @@
 //! The settings from which a spec is built. Start with `table.rs`.
 
-pub(super) mod adapters;
 pub(super) mod backbones;
 pub(super) mod builder;
 pub(super) mod defaults;
 mod dense_recipes;
+pub(super) mod fine_tuning;
 pub(super) mod flags;
 mod recipe;
 pub(super) mod table;
-pub(super) mod tuning;

@@ -6,7 +6,7 @@ use super::{
     builder::SpecBuilder,
     defaults::LONG_RUN_EPOCHS,
     dense_recipes::{epochs, for_features, paper, tables},
-    tuning::tuning,
+    fine_tuning::tuning,
 };
 use crate::{
     data::{Background, Cues, Data, SampleKind, Shape, kind_of},

@@ -9,7 +9,7 @@ use serde_json::json;
 
 use crate::{
     data::listed_names,
-    events::{Event, EventSink, log_file, report_parts::RunFacts},
+    events::{Event, EventSink, NoteKind, log_file, report_parts::RunFacts},
     spec::Spec,
     store::{KeptRun, StateDir},
     system::naming::host_name,
@@ -139,6 +139,10 @@ impl EventSink for SummaryWriter {
     fn on_run_name(&mut self, name: &str) {
         self.summary.name = Some(name.to_owned());
         self.sink.on_run_name(name);
+    }
+
+    fn on_note(&mut self, kind: NoteKind, message: &str) {
+        self.sink.on_note(kind, message);
     }
 
     fn on_event(&mut self, event: &Event) {

@@ -2,4 +2,3 @@
 
 pub(crate) mod pixels;
 pub(crate) mod recipe;
-pub(crate) mod tuning;

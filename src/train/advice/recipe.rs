@@ -1,9 +1,9 @@
 //! Notes before a new run: the recipe's choices, the limit on machines and the estimated duration.
 
-use super::{pixels::pixel_note, tuning::duration_note};
+use super::pixels::pixel_note;
 use crate::{
     data::{Cues, Data, SampleKind, counted, kind_of},
-    events::{EventSink, notes::note},
+    events::{EventSink, NoteKind, Stage, notes::note},
     ff::Objective,
     spec::{ActivationKind, Placement, Run, Spec, SpecBuilder},
     system::pool::Pool,
@@ -11,7 +11,7 @@ use crate::{
     train::{
         bench,
         config::RunConfig,
-        selection,
+        pipeline::{fine_tuning::advice::duration_note, selection},
         sim::{Change, helpful_changes, useful_machines},
     },
 };
@@ -31,7 +31,7 @@ pub(crate) fn report_recipe(
     let network = &spec.network;
     report_choices(sink, config, spec, data);
     if config.settings.crop.is_none() && config.init.is_none() {
-        crop_note(spec, data).into_iter().for_each(|message| note(sink, message));
+        report_crop(sink, spec, data);
     }
     if data.backbone().is_some() && config.settings.features.is_none() && config.init.is_none() {
         let Cues { handedness, position, .. } = data.previews().cues();
@@ -40,7 +40,10 @@ pub(crate) fn report_recipe(
         } else {
             "training on the features of a pretrained network; --features none trains on pixels"
         };
-        note(sink, advice);
+        sink.on_note(
+            if handedness || position { NoteKind::IfPoor } else { NoteKind::Routine },
+            advice,
+        );
     }
     pixel_note(config, data).into_iter().for_each(|message| note(sink, message));
     if !network.layers.is_convolutional() {
@@ -79,12 +82,18 @@ pub(crate) fn report_recipe(
     }
 }
 
-fn crop_note(spec: &Spec, data: &Data) -> Option<&'static str> {
-    match spec.form.frame()?.is_squeezed() {
-        true => Some("each photo is squeezed whole into a square; --crop true uses only its middle"),
-        false => data.has_oblong_files().then_some(
+fn report_crop(sink: &mut dyn EventSink, spec: &Spec, data: &Data) {
+    let Some(frame) = spec.form.frame() else { return };
+    if frame.is_squeezed() {
+        sink.on_note(
+            NoteKind::Routine,
+            "each photo is squeezed whole into a square; --crop true uses only its middle",
+        );
+    } else if data.has_oblong_files() {
+        note(
+            sink,
             "only the central square of a photo is used, so if objects lie near its ends, add --crop false",
-        ),
+        );
     }
 }
 
@@ -104,12 +113,10 @@ fn report_choices(sink: &mut dyn EventSink, config: &RunConfig, spec: &Spec, dat
     if chosen == SpecBuilder::default() || built != *spec {
         return;
     }
-    note(sink, format!("the recipe chose {}", chosen.to_flags().join(" ")));
+    sink.on_note(NoteKind::Routine, &format!("the recipe chose {}", chosen.to_flags().join(" ")));
     if let Some(longest) = longest {
         let epochs = counted(spec.epochs as usize, "epoch");
-        note(
-            sink,
-            format!(
+        sink.on_note(NoteKind::Routine, &format!(
                 "it stops after {epochs} of {longest}: in trials on the training rows, longer runs did worse"
             ),
         );
@@ -169,6 +176,7 @@ pub(crate) fn report_duration(sink: &mut dyn EventSink, run: &Run, threads: usiz
     if run.data.sample_kind() == SampleKind::Photos {
         return note(sink, duration_note(spec, seconds));
     }
+    sink.on_forecast(Stage::Train, seconds);
     let mut message =
         format!("the whole run will take about {} on this machine alone", duration(seconds));
     let fewer = spec.epochs.div_ceil(3);

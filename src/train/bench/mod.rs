@@ -3,8 +3,6 @@
 //! The two are timed alternately and the median counts, so a busy machine slows both alike.
 
 mod clock;
-#[cfg(feature = "net")]
-mod tuning;
 
 use std::time::{Duration, Instant};
 
@@ -21,8 +19,6 @@ use crate::{
     train::schedule::Schedule,
 };
 use clock::Clocked;
-#[cfg(feature = "net")]
-pub(crate) use tuning::tuning_seconds;
 
 /// The minimum duration of one measurement.
 const TURN: Duration = Duration::from_millis(250);

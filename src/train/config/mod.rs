@@ -1,8 +1,7 @@
-//! From flags and a TOML file to a checked run.
+//! From flags and a TOML file to the settings of a run. No data are read here.
 
 #[cfg(feature = "cli")]
 mod args;
-mod checking;
 #[cfg(test)]
 #[cfg(feature = "cli")]
 mod page_tests;
@@ -16,16 +15,15 @@ mod table_tests;
 #[cfg(test)]
 #[cfg(feature = "cli")]
 mod tests;
-mod tuning;
 pub(crate) mod upgrades;
 
 use std::path::PathBuf;
 
 use crate::{
-    backbone::{Fallback, FeaturesError},
-    data::{DataError, Reading, Source, Watch},
+    backbone::FeaturesError,
+    data::{DataError, Reading, Source},
     model::ModelError,
-    spec::{Run, SpecBuilder, SpecError},
+    spec::{SpecBuilder, SpecError},
     text::shown_path,
 };
 #[cfg(feature = "cli")]
@@ -92,20 +90,8 @@ pub struct RunConfig {
 }
 
 impl RunConfig {
-    /// Opens the data set and builds the spec.
-    ///
-    /// # Errors
-    /// The first invalid file or setting.
-    pub fn check(&self) -> Result<Run, SpecArgsError> {
-        self.check_watched(&mut |_, _| {})
-    }
-
-    /// Like [`RunConfig::check`], and reports the progress of reading to `watch`.
-    ///
-    /// # Errors
-    /// See [`RunConfig::check`].
-    pub fn check_watched(&self, watch: &mut Watch<'_>) -> Result<Run, SpecArgsError> {
-        self.check_with(Fallback::Allowed, None, watch)
+    pub(crate) fn source(&self) -> Result<Source, DataError> {
+        self.data.as_deref().map_or(Ok(Source::DIGITS), str::parse)
     }
 
     /// The name of the data's file or folder. That of private data is not given away.

@@ -8,15 +8,15 @@ use super::{RunConfig, run_inputs::with_local_start_model};
 use crate::{
     backbone::{causes_in_settings, initial_weights},
     data::{PRIVATE, Source, kind_of},
-    events::{
-        EventSink,
-        notes::{file_progress, note},
-    },
+    events::{EventSink, notes::note},
     ff::Delta,
     model::baseline_file,
     spec::{Placement, Run, Spec, shape_of},
     store::{Disk, Origin, StateDir, is_earlier_format, kept::opening::NONE},
-    train::reading,
+    train::{
+        pipeline,
+        pipeline::{DataRequest, Reader},
+    },
 };
 
 /// The kept run that these flags started under other defaults, or else `fresh`.
@@ -63,14 +63,13 @@ pub(crate) fn begun_under_other_rules(
     let has_files = |spec: &Spec| spec.baseline().is_none() || baseline_file(spec).is_some();
     let mut specs = unfinished_with_flags(config, store).into_iter().filter(has_files);
     let spec = &specs.find(|spec| may_get_features && has_pixels(spec) || is_refused(spec))?;
-    let source = config.data.as_ref().map_or(Some(Source::DIGITS), |data| data.parse().ok())?;
-    let watch = &mut file_progress(sink);
+    let request = DataRequest::from_flags(config, None).ok()?;
+    let reader = Reader::for_spec(spec, sink);
     // Small pictures take this path at every resume, so they are first read as a fresh run reads them, from the same cache.
-    let as_fresh = (!is_refused(spec))
-        .then(|| reading::read(&source, &config.reading, &config.hints(), watch));
+    let as_fresh = (!is_refused(spec)).then(|| reader.read(&request));
     let data = match as_fresh {
         Some(Ok(data)) if data.has_id(&spec.data) => data,
-        _ => reading::read_for(spec, &source, config.reading.clone(), watch).ok()?,
+        _ => reader.read_for(spec, &DataRequest { hints: spec.hints(), ..request }).ok()?,
     };
     with_local_start_model(Run::of(spec.clone(), data).ok()?, config.init.as_deref()).ok()
 }
@@ -83,7 +82,7 @@ pub(crate) fn begun_on_refused_files(
 ) -> Option<Run> {
     let source = config.source().ok()?;
     let spec = unfinished_with_flags(config, store).into_iter().next()?;
-    let data = reading::read_for(&spec, &source, config.reading.clone(), &mut file_progress(sink));
+    let data = pipeline::read_for(&spec, &source, config.reading.clone(), sink);
     with_local_start_model(Run::of(spec, data.ok()?).ok()?, config.init.as_deref()).ok()
 }
 
@@ -115,7 +114,7 @@ pub(crate) fn resume_chosen_run(
 
 /// Records the flags with the run, so that they find it again under other defaults, and its training samples.
 pub(crate) fn record_start(disk: Option<&Disk>, config: &RunConfig, run: &Run) {
-    reading::record_seen(run);
+    pipeline::record_seen(run);
     if let Some(Err(error)) = disk.map(|disk| Origin::record(disk, &flags(config))) {
         tracing::debug!(%error, "the flags of the run are not recorded");
     }
@@ -213,8 +212,7 @@ pub(crate) fn on_given_data(
 ) -> Option<Run> {
     let run = Run::of(spec.clone(), fresh.data.clone()).ok().or_else(|| {
         let source = config.data.as_ref()?.parse().ok()?;
-        let data =
-            reading::read_for(spec, &source, config.reading.clone(), &mut file_progress(sink));
+        let data = pipeline::read_for(spec, &source, config.reading.clone(), sink);
         Run::of(spec.clone(), data.ok()?).ok()
     })?;
     with_local_start_model(run, config.init.as_deref()).ok()
@@ -246,7 +244,7 @@ fn legacy_run(
         && (old.has_samples_of(new) || !old.table.is_empty())
     {
         let source = config.data.as_ref()?.parse().ok()?;
-        reading::read_for(&spec, &source, config.reading.clone(), &mut file_progress(sink)).ok()?
+        pipeline::read_for(&spec, &source, config.reading.clone(), sink).ok()?
     } else {
         return None;
     };

@@ -21,7 +21,7 @@ use crate::{
         },
         features::PhotoOwner,
         joining::{
-            backbone::{Supply, check_or_resume},
+            backbone::{Supply, prepare_or_resume},
             discovery::FoundRun,
             federated_tables::find_federated_run,
             lan::private_seed,
@@ -34,11 +34,12 @@ use crate::{
     store::{Guard, KeptRun},
     system::activity::Working,
     train::{
-        advice::{recipe::report_recipe, tuning::who_gets_photos},
+        advice::recipe::report_recipe,
         config::{
             RunConfig,
             upgrades::{resume_across_upgrade, resume_chosen_run},
         },
+        pipeline::fine_tuning::advice::sharing_note,
     },
 };
 
@@ -135,18 +136,11 @@ pub(super) async fn load(
     let _working = Working::new();
     // A name means that somebody wants this run.
     let is_demonstration = matches!(choice, Choice::Demonstration) && name.is_none();
-    let shares = match given.settings.tune {
-        // Tuning shares its photos anyway. Nodes of `up` all have the files.
-        Some(true) => given.makes_quick_model_first() && args.chosen.is_none(),
-        Some(false) | None => args.share_photos,
-    };
+    let shares = shares_features(args, given);
     let owner = shares
         .then(|| Arc::new(PhotoOwner::new(PieceLeases::new(args.node.keep.audit, private_seed()))));
     let announcement = if shares {
-        note(
-            sink,
-            format!("reduced copies of the photos leave this machine: {}", who_gets_photos(&node)),
-        );
+        note(sink, sharing_note(&node));
         Some(Announcement::serving(&node, sharing_announcement(name.clone()), owner.clone()))
     } else {
         (!is_demonstration).then(|| announce(&name, given.data.as_deref()))
@@ -156,7 +150,7 @@ pub(super) async fn load(
     let stores =
         if args.chosen.is_some() { store.and_then(std::path::Path::parent) } else { store };
     let supply = Supply { team: owner.as_deref().map(PhotoOwner::team), ..supply(Some(&beside)) };
-    let run = check_or_resume(given, stores, supply, sink)?;
+    let run = prepare_or_resume(given, stores, supply, sink)?;
     owner.iter().flat_map(|owner| owner.summary()).for_each(|message| note(sink, message));
     let run = match &args.chosen {
         Some(id) => resume_chosen_run(run, given, store, id, sink),
@@ -172,4 +166,13 @@ pub(super) async fn load(
     };
     let name = name.or_else(|| given.run_name());
     Ok(SelectedRun { run, name, is_new: true, is_resumed: false, is_demonstration, announcement })
+}
+
+/// Whether other machines help with the features of a new run.
+pub(super) fn shares_features(args: &JoinArgs, given: &RunConfig) -> bool {
+    match given.settings.tune {
+        // Tuning shares its photos anyway. Nodes of `up` all have the files.
+        Some(true) => given.makes_quick_model_first() && args.chosen.is_none(),
+        Some(false) | None => args.share_photos,
+    }
 }

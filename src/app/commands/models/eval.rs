@@ -1,6 +1,6 @@
 //! `ffp2p eval`: a model's accuracy, by classifier and by class.
 
-use std::path::Path;
+use std::{collections::BTreeMap, path::Path};
 
 use ffp2p_files::output_file;
 
@@ -9,21 +9,21 @@ use crate::{
     app::{
         cli::EvalArgs,
         commands::shared::{
-            backbone::{require_backbone, to_stderr},
+            backbone::require_backbone,
             checks::{check_writable, load_model, thread_count},
             error::CommandError,
         },
         view::{self, line},
     },
-    backbone::FeaturesError,
-    data::{Data, Hints, Reading, Source, Watch},
+    data::{Data, Reading, Source, counted, listed_names},
     events::{
-        notes::{file_progress, progress_notes},
+        Event, Stage,
+        progress::{JobProgress, Progress},
         reports::Report,
     },
     ff::{Objective, Workers as _},
     model::{
-        Judgement, MAX_MISTAKES, Model, other_correct,
+        Judgement, MAX_MISTAKES, Model, known_labels_in, other_correct,
         report::{
             columns, confusion,
             mistakes::{self, PhotoPaths},
@@ -33,7 +33,7 @@ use crate::{
     spec::{Classifier, Spec},
     system::pool::Pool,
     text::shown_path,
-    train::reading,
+    train::pipeline::{DataRequest, Reader},
 };
 
 pub(crate) fn run(args: EvalArgs) -> Result<(), CommandError> {
@@ -45,20 +45,68 @@ pub(crate) fn run(args: EvalArgs) -> Result<(), CommandError> {
     let source: Source = args.data.parse()?;
     let model = load_model(&args.model)?;
     require_backbone(&model.spec, None)?;
-    let network = &model.spec.network;
-    let mut sink = view::for_stdout(args.json);
-    let data = read(&args, &model.spec, &source, &mut file_progress(&mut *sink))?;
+    let mut sink = JobProgress::new(view::for_training(args.json, false)).after_a_second();
+    let request = request(&args, &model.spec, source);
+    let read = if args.test_share.is_none() { Reader::read_unseen } else { Reader::read_for };
+    let data = read(&Reader::for_spec(&model.spec, &mut sink), &model.spec, &request)?;
+    let mismatch = |error| CommandError::Usage(format!("--data {}: {error}", args.data));
+    let labels = known_labels_in(&model.spec, &data).map_err(mismatch)?;
+    let judged = model
+        .judge_with_all_mistakes(
+            &data,
+            &labels,
+            &pool,
+            &mut Progress::new(&mut sink).watch(Stage::Evaluate),
+        )
+        .map_err(mismatch)?;
+    data.check().map_err(|error| CommandError::Failed(error.to_string()))?;
+    // Flushes the progress notes before the result.
+    drop(sink);
     if let Some(found) =
         data.found().filter(|_| data.id() != model.spec.data && !data.remarks().is_empty())
     {
         view::complain(&format!("note: {found}"));
     }
-    let judged = model
-        .judge_with_all_mistakes(&data, &pool, &mut progress_notes(&mut *sink, "asking the model"))
-        .map_err(|error| CommandError::Usage(format!("--data {}: {error}", args.data)))?;
-    data.check().map_err(|error| CommandError::Failed(error.to_string()))?;
-    // Flushes the progress notes before the result.
-    drop(sink);
+    let mut unknown = BTreeMap::new();
+    for (own, _) in data.test_labels().iter().zip(&labels).filter(|(_, label)| label.is_none()) {
+        *unknown.entry(data.names()[usize::from(*own)].clone()).or_default() += 1;
+    }
+    report(&model, &data, &judged, unknown, args.json);
+    if !args.json {
+        columns::importance(&model, &data, &pool).iter().for_each(|text| line(text));
+    }
+    let names = model.spec.form.names(model.spec.network.classes);
+    if let Some(path) = &args.confusion {
+        let bytes = match has_extension(path, "csv") {
+            true => confusion::csv(&judged, &names),
+            false => confusion::svg(&judged, &names).into_bytes(),
+        };
+        save(path, &bytes)?;
+    }
+    args.worst.as_deref().map_or(Ok(()), |path| {
+        save(path, &worst_file(&request, args.json, path, &model, &data, &judged, &pool)?)
+    })
+}
+
+fn request(args: &EvalArgs, spec: &Spec, source: Source) -> DataRequest {
+    let mut request = DataRequest::from_spec(
+        spec,
+        source,
+        Reading { test_share: args.test_share, ..Reading::TO_TEST },
+    );
+    request.hints.date_order = args.date_order;
+    request.hints.labels = args.labels.or(request.hints.labels);
+    request
+}
+
+fn report(
+    model: &Model,
+    data: &Data,
+    judged: &Judgement,
+    unknown_classes: BTreeMap<String, usize>,
+    is_json: bool,
+) {
+    let network = &model.spec.network;
     let found = &judged.evaluation;
     let names = model.spec.form.names(network.classes);
     let fraction = |correct: u32| f64::from(correct) / f64::from(found.samples.max(1));
@@ -67,7 +115,10 @@ pub(crate) fn run(args: EvalArgs) -> Result<(), CommandError> {
     let by_goodness = network.objective == Objective::Goodness;
     let name = if by_goodness { "goodness" } else { "last layer" };
     let hash = model.hash().to_string();
-    if args.json {
+    if is_json {
+        let by_class = |figure: fn(&Judgement, usize) -> Option<f64>| {
+            (0..names.len()).map(|class| figure(judged, class)).collect()
+        };
         let report = Report::Eval {
             model: hash,
             samples: found.samples,
@@ -76,6 +127,10 @@ pub(crate) fn run(args: EvalArgs) -> Result<(), CommandError> {
             last_layer_accuracy: (!by_goodness).then_some(other),
             classes: names.clone(),
             confusion: judged.confusion.clone(),
+            precision: by_class(Judgement::precision),
+            recall: by_class(Judgement::recognised),
+            f1: by_class(Judgement::f1),
+            unknown_classes,
         };
         line(&report.to_json());
     } else {
@@ -85,39 +140,18 @@ pub(crate) fn run(args: EvalArgs) -> Result<(), CommandError> {
         line(&format!("{:10} {:.2} %{}", "softmax", softmax * 100.0, lead(by_softmax)));
         line(&format!("{name:10} {:.2} %{}", other * 100.0, lead(!by_softmax)));
         line(&format!("on {} test samples of {}", found.samples, data.id()));
-        confusion::lines(&judged, &names).iter().for_each(|text| line(text));
-        columns::importance(&model, &data, &pool).iter().for_each(|text| line(text));
-    }
-    if let Some(path) = &args.confusion {
-        let bytes = match has_extension(path, "csv") {
-            true => confusion::csv(&judged, &names),
-            false => confusion::svg(&judged, &names).into_bytes(),
-        };
-        save(path, &bytes)?;
-    }
-    args.worst
-        .as_deref()
-        .map_or(Ok(()), |path| save(path, &worst_file(&args, path, &model, &data, &judged, &pool)?))
-}
-
-fn read(
-    args: &EvalArgs,
-    spec: &Spec,
-    source: &Source,
-    watch: &mut Watch<'_>,
-) -> Result<Data, FeaturesError> {
-    let recorded = spec.hints();
-    let hints =
-        Hints { date_order: args.date_order, labels: args.labels.or(recorded.labels), ..recorded };
-    match args.test_share {
-        None => reading::read_unseen(spec, source, &hints, watch),
-        test_share => reading::read_with_hints(
-            spec,
-            source,
-            Reading { test_share, ..Reading::TO_TEST },
-            &hints,
-            watch,
-        ),
+        if !unknown_classes.is_empty() {
+            let count: usize = unknown_classes.values().sum();
+            let correct =
+                if by_softmax { found.softmax_correct } else { other_correct(&model.spec, found) };
+            line(&format!(
+                "{} left out, because the model does not know {}; counted as mistakes, they make it {:.2} %",
+                counted(count, "more sample"),
+                listed_names(&Vec::from_iter(unknown_classes.into_keys())),
+                100.0 * f64::from(correct) / (f64::from(found.samples) + count as f64)
+            ));
+        }
+        confusion::lines(judged, &names).iter().for_each(|text| line(text));
     }
 }
 
@@ -147,7 +181,8 @@ fn save(path: &Path, bytes: &[u8]) -> Result<(), CommandError> {
 
 /// The content of `--worst`, by the extension of its `path`.
 fn worst_file(
-    args: &EvalArgs,
+    request: &DataRequest,
+    is_json: bool,
     path: &Path,
     model: &Model,
     data: &Data,
@@ -155,7 +190,7 @@ fn worst_file(
     pool: &Pool,
 ) -> Result<Vec<u8>, CommandError> {
     let names = model.spec.form.names(model.spec.network.classes);
-    let paths = PhotoPaths::of(&args.data.parse()?);
+    let paths = PhotoPaths::of(&request.source);
     let mut all = worst::on_test_samples(&judged.mistakes, data, &names, &paths);
     if has_extension(path, "svg") {
         let surest = &judged.mistakes[..judged.mistakes.len().min(MAX_MISTAKES)];
@@ -166,13 +201,22 @@ fn worst_file(
         let sheet = worst_images::svg(data.previews(), pool.count(), surest, &files, &names);
         return Ok(sheet.map_err(|error| CommandError::Failed(error.to_string()))?.into_bytes());
     }
-    let mut notes = to_stderr;
-    let training =
-        worst::on_training_photos(args, model, data, &paths, pool, &mut file_progress(&mut notes));
-    match training {
+    // The report stays the last line of JSON.
+    let sink = if is_json { Box::new(|_: &Event| ()) } else { view::for_training(false, false) };
+    match worst::on_training_photos(
+        request,
+        model,
+        data,
+        &paths,
+        JobProgress::new(sink).after_a_second(),
+    ) {
         Ok(more) => all.extend(more),
         Err(error) => view::complain(&format!("note: the list has only test photos: {error}")),
     }
     all.sort_by(|one, other| other.confidence.total_cmp(&one.confidence));
-    Ok(if has_extension(path, "csv") { mistakes::csv(&all) } else { mistakes::json(&all) })
+    Ok(if has_extension(path, "csv") {
+        mistakes::csv(&all, data.test_row(0).is_some())
+    } else {
+        mistakes::json(&all)
+    })
 }

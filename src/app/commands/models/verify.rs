@@ -14,7 +14,8 @@ use crate::{
     data::{Data, PRIVATE, Reading, Source, kind_of},
     events::{
         EventSink,
-        notes::{file_progress, note, report_data},
+        notes::{note, report_data},
+        progress::JobProgress,
     },
     model::Model,
     spec::{Run, SampleForm, Spec},
@@ -22,7 +23,7 @@ use crate::{
     train::{
         TrainOptions,
         config::run_inputs::{local_data, with_local_start_model},
-        reading, train,
+        pipeline, train,
     },
 };
 
@@ -35,9 +36,9 @@ pub(crate) fn run(args: VerifyArgs) -> Result<(), CommandError> {
         let text = "it was taken out before its run was complete; export it again when the run is";
         return Err(CommandError::Usage(format!("{}: {text}", shown_path(&args.model))));
     }
-    let mut sink = view::for_stdout(args.json);
-    let data = data_of(&model.spec, &args, &mut *sink)?;
-    report_data(&mut *sink, &data);
+    let mut sink = JobProgress::new(view::for_stdout(args.json)).after_a_second();
+    let data = data_of(&model.spec, &args, &mut sink)?;
+    report_data(&mut sink, &data);
     let mut spec = model.spec.clone();
     if data.id() == spec.data && !spec.form.conventions.nameless {
         // A project gives the classes of its model other names than their folders have. No tensor depends on them.
@@ -52,9 +53,9 @@ pub(crate) fn run(args: VerifyArgs) -> Result<(), CommandError> {
     }
     let run = with_local_start_model(run, args.init.as_deref())?;
     let message = "training the run again, to compare; this takes as long as on one machine";
-    note(&mut *sink, message);
+    note(&mut sink, message);
     let options = TrainOptions { threads, stop: signals.flag(), ..TrainOptions::default() };
-    let again = train(&run, options, &mut *sink)?;
+    let again = train(&run, options, &mut sink)?;
     if let Some(tensor) = difference(&model, &again) {
         return Err(CommandError::Failed(format!(
             "{} is not what its run gives: {tensor} is the first tensor that differs; somebody changed it, or a \
@@ -62,7 +63,7 @@ pub(crate) fn run(args: VerifyArgs) -> Result<(), CommandError> {
             shown_path(&args.model)
         )));
     }
-    note(&mut *sink, "verified: the run gives this model, byte by byte");
+    note(&mut sink, "verified: the run gives this model, byte by byte");
     Ok(())
 }
 
@@ -84,7 +85,7 @@ fn data_of(spec: &Spec, args: &VerifyArgs, sink: &mut dyn EventSink) -> Result<D
         let source: Source = named.parse()?;
         let reading = Reading { test_share: args.test_share, ..Reading::default() };
         require_backbone(spec, None)?;
-        return Ok(reading::read_for(spec, &source, reading, &mut file_progress(sink))?);
+        return Ok(pipeline::read_for(spec, &source, reading, sink)?);
     }
     local_data(&spec.data)?.ok_or_else(|| {
         let model = shown_path(&args.model);

@@ -3,17 +3,17 @@
 use std::collections::BTreeSet;
 
 use crate::{
-    app::{cli::EvalArgs, commands::shared::error::CommandError, view::complain},
-    data::{Data, Reading, Source, Watch, counted},
+    app::{commands::shared::error::CommandError, view::complain},
+    data::{Data, Reading, counted},
+    events::EventSink,
     model::{
         Mistake, Model,
         report::mistakes::{NamedMistake, PhotoPaths},
     },
-    system::pool::Pool,
-    train::{
-        config::RunConfig,
-        cross_validation::{JudgedPhoto, judge_training_photos},
-        reading,
+    text::shown_path,
+    train::pipeline::{
+        DataRequest, Reader,
+        cross_validation::{CrossValidation, JudgedPhoto, judge_folds},
     },
 };
 
@@ -28,8 +28,10 @@ pub(super) fn on_test_samples(
         let label = names[usize::from(mistake.label)].clone();
         let file = data.files().get(data.train_labels().len() + mistake.sample as usize);
         let path = file.and_then(|file| paths.find(file, &["test", &label]));
+        let (table, line) = data.test_row(mistake.sample as usize).unzip();
         NamedMistake {
-            path: path.unwrap_or_default().to_owned(),
+            path: table.map_or_else(|| path.unwrap_or_default().to_owned(), shown_path),
+            line,
             label,
             answer: names[usize::from(mistake.taken_for)].clone(),
             confidence: mistake.probability,
@@ -42,28 +44,38 @@ pub(super) fn on_test_samples(
 
 /// The photos of the source that `tested` lacks, as far as a model that has not seen them disputes their labels.
 pub(super) fn on_training_photos(
-    args: &EvalArgs,
+    request: &DataRequest,
     model: &Model,
     tested: &Data,
     paths: &PhotoPaths,
-    pool: &Pool,
-    watch: &mut Watch<'_>,
+    mut sink: impl EventSink,
 ) -> Result<Vec<NamedMistake>, CommandError> {
     let tested: BTreeSet<_> = tested.files().iter().skip(tested.train_labels().len()).collect();
     if paths.are_all_among(&tested) {
         return Ok(Vec::new());
     }
-    let source: Source = args.data.parse()?;
-    let reading = Reading { test_share: args.test_share, ..Reading::default() };
-    let data = if model.spec.form.backbone().is_some() {
-        reading::read_for(&model.spec, &source, reading, watch)?
-    } else if model.spec.form.conventions.is_fine_tuning() {
-        let config = RunConfig { data: Some(args.data.clone()), reading, ..RunConfig::default() };
-        config.quick_twin(&model.spec, watch)?.data
-    } else {
+    let request = request.with_reading(Reading { test_only: false, ..request.reading.clone() });
+    let spec = &model.spec;
+    let data = match (spec.form.backbone(), spec.form.frame()) {
+        (Some(_), _) => Reader::for_spec(spec, &mut sink).read_for(spec, &request)?,
+        (None, Some(_)) => {
+            Reader::for_spec(spec, &mut sink).features_beside(spec, &request, None)?
+        }
+        (None, None) => return Err(CommandError::Usage(
+            "training photos are judged only for quick and tuned models, and this one reads pixels"
+                .to_owned(),
+        )),
+    };
+    let Some(CrossValidation { data, folds, warning }) = CrossValidation::new(&data) else {
         return Ok(Vec::new());
     };
-    let mut judged = judge_training_photos::<CommandError>(&data, pool)?;
+    let mut judged = Vec::new();
+    for fold in judge_folds::<CommandError>(&data, &folds, &mut sink) {
+        judged.extend(fold?);
+    }
+    // Clears the progress before the notes.
+    drop(sink);
+    warning.iter().for_each(|warning| complain(&format!("note: {warning}")));
     judged.retain(|photo| !tested.contains(&photo.file));
     let all = judged.len();
     judged.retain(|photo| photo.label != photo.prediction.label);
@@ -83,6 +95,7 @@ pub(super) fn on_training_photos(
             answer: prediction.class,
             split: "train",
             sample: None,
+            line: None,
         }
     };
     Ok(judged.into_iter().map(named).collect())

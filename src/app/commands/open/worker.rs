@@ -17,13 +17,13 @@ use crate::{
         awake::Awake,
         cli::NetworkArgs,
         commands::shared::{
-            backbone::check_given,
+            backbone::prepare_given,
             checks::{check_out, thread_count},
             error::CommandError,
         },
         view,
     },
-    events::notes::report_data,
+    events::{notes::report_data, progress::JobProgress},
     project::Project,
     store::{Disk, Durability},
     train::{
@@ -46,12 +46,12 @@ pub(super) fn run(project: &Project, network: &NetworkArgs) -> Result<(), Comman
     let given = job.given();
     let store = job.store();
     let _awake = Awake::new("training");
-    let mut sink = view::for_stdout(true);
-    let run = check_given(&given, Some(&store), Some(&network.visitor()?), &mut *sink)?;
-    let run = resume_across_upgrade(run, &given, Some(&store), &mut *sink);
+    let mut sink = JobProgress::new(view::for_stdout(true)).with_review(true);
+    let run = prepare_given(&given, Some(&store), Some(&network.visitor()?), &mut sink)?;
+    let run = resume_across_upgrade(run, &given, Some(&store), &mut sink);
     check_out(Some(&job.out()), &run.spec)?;
-    report_data(&mut *sink, &run.data);
-    report_recipe(&mut *sink, &given, &run);
+    report_data(&mut sink, &run.data);
+    report_recipe(&mut sink, &given, &run);
     let disk = Disk::open(&store, &run.spec)?;
     record_start(Some(&disk), &given, &run);
     let options = TrainOptions {
@@ -62,7 +62,7 @@ pub(super) fn run(project: &Project, network: &NetworkArgs) -> Result<(), Comman
         stop,
     };
     has_begun.store(true, Ordering::Relaxed);
-    Ok(train(&run, options, &mut *sink).map(drop)?)
+    Ok(train(&run, options, &mut sink).map(drop)?)
 }
 
 /// Sets `stop` when standard input closes, and ends the process soon after.

@@ -15,7 +15,7 @@ use crate::{
     model::{Explanation, Model, report::mistakes::PhotoPaths},
     system::pool::Pool,
     text::shown_path,
-    train::reading,
+    train::pipeline,
 };
 
 pub(super) fn explain(
@@ -65,7 +65,7 @@ fn name_nearest(
         complain("note: only a quick model can name similar photos; --data is not used");
         return Ok(());
     }
-    let data = reading::read_for(&model.spec, source, Reading::default(), &mut |_, _| {})?;
+    let data = pipeline::read_for(&model.spec, source, Reading::default(), &mut |_: &_| ())?;
     let paths = PhotoPaths::of(source);
     for sample in explanation.nearest(&data, Explanation::NEAREST) {
         let class = &data.names()[usize::from(data.train_labels()[sample])];

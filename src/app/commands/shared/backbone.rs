@@ -14,7 +14,7 @@ use crate::{
     backbone::{Backbone, initial_weights, weights_file},
     events::{Event, EventSink, notes::note},
     node::joining::backbone::{
-        Supply, check_or_resume, check_with_best_weights, load_backbone, with_backbone,
+        Supply, load_backbone, prepare_or_resume, prepare_with_best_weights, with_backbone,
     },
     spec::{Run, Spec},
     train::{
@@ -30,19 +30,19 @@ pub(crate) fn supply(network: Option<&Config>) -> Supply<'_> {
 }
 
 /// The run that the flags describe, unless they began another one that `store` holds.
-pub(crate) fn check_given(
+pub(crate) fn prepare_given(
     given: &RunConfig,
     store: Option<&Path>,
     network: Option<&Config>,
     sink: &mut dyn EventSink,
 ) -> Result<Run, CommandError> {
-    Ok(check_or_resume(given, store, supply(network), sink)?)
+    Ok(prepare_or_resume(given, store, supply(network), sink)?)
 }
 
 /// The run that the flags describe, for a command that only measures it. Notes go to standard error.
-pub(crate) fn check_to_measure(args: SpecFlags) -> Result<Run, CommandError> {
+pub(crate) fn prepare_to_measure(args: SpecFlags) -> Result<Run, CommandError> {
     let given = args.read()?;
-    let run = check_with_best_weights(&given, supply(None), &mut to_stderr)?;
+    let run = prepare_with_best_weights(&given, supply(None), &mut to_stderr)?;
     pixel_note(&given, &run.data).into_iter().for_each(|message| note(&mut to_stderr, message));
     Ok(run)
 }

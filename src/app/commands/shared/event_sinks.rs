@@ -7,7 +7,7 @@ use crate::{
         dashboard::{Dashboard, Logged},
         view,
     },
-    events::EventSink,
+    events::progress::JobProgress,
     store::{
         StateDir,
         kept::{opening::NONE, summary::SummaryWriter},
@@ -26,7 +26,7 @@ pub(crate) fn event_sinks(
     output: &OutputArgs,
     page_by_default: bool,
     is_default_store: bool,
-) -> Result<Box<dyn EventSink>, CommandError> {
+) -> Result<Box<JobProgress>, CommandError> {
     let mut sink = view::for_training(output.json, output.verbose);
     if let Some(path) = &output.log {
         sink = Box::new(Logged::to_file(sink, path)?);
@@ -38,9 +38,9 @@ pub(crate) fn event_sinks(
     }
     let asked = output.dashboard.clone().or(page_by_default.then_some(None));
     let Some(address) = asked.filter(|address| address.as_deref() != Some(NONE)) else {
-        return Ok(sink);
+        return Ok(Box::new(JobProgress::new(sink)));
     };
     let mut dashboard = Dashboard::new(sink);
     dashboard.serve(address.as_deref())?;
-    Ok(Box::new(dashboard))
+    Ok(Box::new(JobProgress::new(Box::new(dashboard))))
 }

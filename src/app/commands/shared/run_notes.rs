@@ -7,16 +7,14 @@ use std::thread::{self, JoinHandle};
 use crate::{
     app::{cli::OutputArgs, view::complain},
     cache::Cache,
-    events::{Event, EventSink},
+    events::{Event, EventSink, NoteKind, notes::forward},
     model::report::classes::class_report,
     spec::{Run, Spec},
     text::{megabytes, shown_path},
     train::{
-        advice::{
-            recipe::machine_limit,
-            tuning::{Verdict, baseline_note},
-        },
+        advice::recipe::machine_limit,
         config::RunConfig,
+        pipeline::fine_tuning::advice::{Verdict, baseline_note},
     },
 };
 
@@ -32,8 +30,8 @@ pub(crate) struct RunNotes {
     sink: Box<dyn EventSink>,
     is_json: bool,
     /// These follow `ready`, which scripts expect first.
-    first: Vec<String>,
-    last: Vec<String>,
+    first: Vec<Note>,
+    last: Vec<Note>,
     stays: Option<String>,
     is_done: bool,
     verdict: Option<PendingVerdict>,
@@ -42,6 +40,19 @@ pub(crate) struct RunNotes {
     unexplained: Option<Spec>,
     /// Whether the run is federated, and this machine has trained no step of it yet.
     has_unused_data: bool,
+}
+
+struct Note {
+    kind: Option<NoteKind>,
+    message: String,
+}
+
+fn plain(message: String) -> Note {
+    Note { kind: None, message }
+}
+
+fn routine(message: String) -> Note {
+    Note { kind: Some(NoteKind::Routine), message }
 }
 
 /// A verdict that waits for the end of the run.
@@ -71,20 +82,24 @@ impl RunNotes {
     pub(crate) fn started(&mut self, spec: &Spec, name: Option<&str>) {
         let id = spec.run_id().short();
         let called = name.map_or_else(|| id.clone(), |name| format!("{name} ({id})"));
-        self.first.push(format!("started run {called} on this machine"));
+        self.first.push(Note {
+            kind: Some(NoteKind::Started),
+            message: format!("started run {called} on this machine"),
+        });
     }
 
     pub(crate) fn invite(&mut self, name: &str) {
-        self.first.push(format!("other machines join this run with `ffp2p join --run {name}`"));
+        self.first
+            .push(plain(format!("other machines join this run with `ffp2p join --run {name}`")));
     }
 
     pub(crate) fn machine_limit(&mut self, given: &RunConfig, run: &Run) {
-        self.first.extend(machine_limit(given, run));
+        self.first.extend(machine_limit(given, run).map(routine));
     }
 
     /// Suggests `--tune` at the end, or compares its result with the quick model.
     pub(crate) fn judge_photos(&mut self, given: &RunConfig, run: &Run, threads: usize) {
-        self.first.extend(baseline_note(run));
+        self.first.extend(baseline_note(run).map(plain));
         self.verdict = Verdict::of(given, run, threads).map(|verdict| PendingVerdict {
             verdict,
             last_epoch: run.spec.epochs,
@@ -108,11 +123,11 @@ impl RunNotes {
             return;
         };
         match verdict {
-            Verdict::Offer(offer) => self.last.extend(offer(accuracy)),
+            Verdict::Offer(offer) => self.last.extend(offer(accuracy).map(plain)),
             Verdict::Comparison(compare) => {
-                self.last.push(
+                self.last.push(plain(
                     "the tuned model is complete; comparing it with the quick one".to_owned(),
-                );
+                ));
                 self.comparison = thread::Builder::new().spawn(move || compare(accuracy)).ok();
             }
         }
@@ -135,9 +150,9 @@ impl RunNotes {
             let size = megabytes(set.bytes);
             let folder = shown_path(&set.folder);
             let name = &set.name;
-            self.last.push(format!(
+            self.last.push(routine(format!(
                 "the {kind} data set ({size}) stays in {folder}; `ffp2p data rm {name}` removes it"
-            ));
+            )));
         }
     }
 
@@ -149,15 +164,21 @@ impl RunNotes {
             Some(log) => format!("`ffp2p replay {log}` shows it again"),
             None => "train with --log FILE to see it again with `ffp2p replay FILE`".to_owned(),
         };
-        self.last.push(format!("the page closes with this command; {advice}"));
+        self.last.push(routine(format!("the page closes with this command; {advice}")));
     }
 
-    fn emit(&mut self, notes: impl IntoIterator<Item = String>) {
-        notes.into_iter().for_each(|message| self.sink.on_event(&Event::Note { message }));
+    fn emit(&mut self, notes: impl IntoIterator<Item = Note>) {
+        for Note { kind, message } in notes {
+            forward(&mut *self.sink, &Event::Note { message }, kind);
+        }
     }
 }
 
 impl EventSink for RunNotes {
+    fn on_note(&mut self, kind: NoteKind, message: &str) {
+        self.sink.on_note(kind, message);
+    }
+
     fn on_event(&mut self, event: &Event) {
         if let Event::Eval { epoch, softmax_accuracy, .. } = event
             && let Some(pending) = &mut self.verdict
@@ -166,7 +187,7 @@ impl EventSink for RunNotes {
             pending.accuracy = Some(*softmax_accuracy);
         } else if matches!(event, Event::Done { .. }) {
             self.begin_verdict();
-            self.last.extend(self.has_unused_data.then(|| UNUSED.to_owned()));
+            self.last.extend(self.has_unused_data.then(|| plain(UNUSED.to_owned())));
         }
         self.has_unused_data &= !matches!(event, Event::Training { .. });
         if let Event::Confusion { epoch, counts } = event
@@ -178,7 +199,7 @@ impl EventSink for RunNotes {
                 counts,
                 form.conventions.details().balanced,
             );
-            self.last.splice(..0, report);
+            self.last.splice(..0, report.into_iter().map(plain));
         }
         // A node that stays computes the matrix after it is done.
         let is_end = self.is_done || matches!(event, Event::Done { .. } | Event::Stopped(_));
@@ -196,9 +217,10 @@ impl EventSink for RunNotes {
             notes.extend(
                 self.comparison
                     .take_if(|thread| thread.is_finished())
-                    .and_then(|thread| thread.join().ok()),
+                    .and_then(|thread| thread.join().ok())
+                    .map(plain),
             );
-            notes.extend(self.stays.take_if(|_| self.comparison.is_none()));
+            notes.extend(self.stays.take_if(|_| self.comparison.is_none()).map(plain));
         }
         self.emit(notes);
     }
@@ -210,7 +232,7 @@ impl Drop for RunNotes {
         let comparison = self.comparison.take().filter(|_| self.stays.is_none());
         match comparison.and_then(|thread| thread.join().ok()) {
             Some(message) if self.is_json => complain(&format!("note: {message}")),
-            message => self.emit(message),
+            message => self.emit(message.map(plain)),
         }
     }
 }

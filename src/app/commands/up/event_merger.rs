@@ -4,7 +4,7 @@ use std::{collections::BTreeSet, io::Write, path::Path, time::Instant};
 
 use crate::{
     app::{commands::shared::error::CommandError, view::Log},
-    events::{Event, EventSink, PROGRESS, StepRate, Stopped},
+    events::{Event, EventSink, NoteKind, PROGRESS, StepRate, Stopped, notes::forward},
 };
 
 /// The peer state that `state` cancels.
@@ -106,7 +106,7 @@ impl EventMerger {
     }
 
     #[expect(clippy::wildcard_enum_match_arm, reason = "other events are compared as JSON")]
-    pub(super) fn show(&mut self, mut event: Event) {
+    pub(super) fn show(&mut self, mut event: Event, kind: Option<NoteKind>) {
         clear_own(&mut event);
         if let Event::Takeover { shards, places, terms, .. } = &mut event {
             self.keep_new(shards, places, terms);
@@ -137,8 +137,8 @@ impl EventMerger {
             | Event::Ready { .. } => None,
             // The nodes of one host fetch checkpoints from each other all the time.
             Event::Fetched { what, .. } if what != "data" => return,
-            // Concerns only one node's store.
-            Event::Restored { .. } => return,
+            // Concerns only one node.
+            Event::Restored { .. } | Event::Stage(_) => return,
             Event::Chapter { shard, chapter, .. } => Some(format!("chapter {shard} {chapter}")),
             Event::Eval { epoch, .. } => Some(format!("eval {epoch}")),
             Event::Confusion { epoch, .. } => Some(format!("confusion {epoch}")),
@@ -163,7 +163,7 @@ impl EventMerger {
             _ => Some(event.to_json()),
         };
         if key.is_none_or(|key| self.seen.insert(key)) {
-            self.sink.on_event(&event);
+            forward(&mut *self.sink, &event, kind);
         }
     }
 

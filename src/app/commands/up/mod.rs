@@ -9,7 +9,7 @@ use ffp2p_files::output_file;
 use tokio::runtime::Runtime;
 
 use super::shared::{
-    backbone::check_given,
+    backbone::prepare_given,
     checks::{check_ending, check_out, thread_count},
     error::CommandError,
     event_sinks::event_sinks,
@@ -29,8 +29,9 @@ use crate::{
     spec::{Placement, Spec},
     system::{naming::run_name, pool::Pool},
     train::{
-        advice::{recipe::report_duration, tuning::exposure_note},
+        advice::recipe::report_duration,
         config::{RunConfig, SpecArgsError, upgrades::resume_across_upgrade},
+        pipeline::fine_tuning::advice::exposure_note,
     },
 };
 use event_merger::EventMerger;
@@ -60,7 +61,7 @@ pub(super) fn run(args: UpArgs) -> Result<(), CommandError> {
     let mut sink = event_sinks(&args.output, true, args.store.is_none())?;
     let runtime = runtime()?;
     let announced = announce(&args, &given, secret.as_deref(), &runtime)?;
-    let run = check_given(&given, args.store.as_deref(), None, &mut *sink)?;
+    let run = prepare_given(&given, args.store.as_deref(), None, &mut *sink)?;
     let run = resume_across_upgrade(run, &given, args.store.as_deref(), &mut *sink);
     let spec = run.spec.clone();
     spec.check_fetchable(ffp2p_net::MAX_BLOB).map_err(SpecArgsError::Spec)?;
@@ -150,7 +151,7 @@ async fn watch(
     while running > 0 {
         tokio::select! {
                     output = nodes.next() => match output {
-                        Some(Output::Event(event)) => merged.show(*event),
+                        Some(Output::Event(event, kind)) => merged.show(*event, kind),
                         Some(Output::Line(line)) => merged.forward_stderr(line),
                         Some(Output::Ended(number)) => {
                             running -= 1;
@@ -159,7 +160,7 @@ async fn watch(
          interrupted += 1;
         } else if let Some(end) = end.filter(|_| stops == 0) {
                                 let message = format!("node {number} of this host ended early ({end})");
-                                merged.show(Event::Note { message });
+                                merged.show(Event::Note { message }, None);
                             }
                             failed = failed.or(end);
                             if end.and_then(|end| end.code()) == Some(WRONG_INPUT) {

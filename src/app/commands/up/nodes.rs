@@ -18,7 +18,7 @@ use crate::{
         },
         own_program::{self, SECRET_VARIABLE},
     },
-    events::Event,
+    events::{Event, NoteKind},
     store::kept::opening::NONE,
     system::naming::{host_name, numbered},
 };
@@ -26,7 +26,7 @@ use crate::{
 const QUEUE_CAPACITY: usize = 1024;
 
 pub(super) enum Output {
-    Event(Box<Event>),
+    Event(Box<Event>, Option<NoteKind>),
     /// A line of its standard error.
     Line(String),
     /// The last item of the node with this number.
@@ -49,7 +49,11 @@ pub(super) struct Nodes {
 impl Nodes {
     pub(super) fn start(launch: &Launch<'_>, count: usize) -> Result<Self, CommandError> {
         let (sender, output) = mpsc::channel(QUEUE_CAPACITY);
-        let event = |line: String| serde_json::from_str(&line).ok().map(Output::Event);
+        let event = |line: String| {
+            serde_json::from_str(&line)
+                .ok()
+                .map(|event| Output::Event(event, NoteKind::from_line(&line)))
+        };
         let mut children = Vec::new();
         for number in 0..count {
             let lines = sender.clone();

@@ -25,7 +25,7 @@ use crate::{
         kept::{listing::kept_runs, summary::Summary},
     },
     system::pool::Pool,
-    train::advice::tuning::{GOOD_ENOUGH, offer},
+    train::pipeline::fine_tuning::advice::{GOOD_ENOUGH, offer},
 };
 
 /// A text that differs whenever the page must show these projects anew.
@@ -69,7 +69,9 @@ pub(super) fn overview(session: &Session) -> Value {
         let changed = if trained.is_changed() { "; changed since training" } else { "" };
         let about = format!("classes {}{changed}", listed_names(&trained.names()));
         let run = trained.model().spec.run_id().short();
-        Some(json!({ "run": run, "name": project.name(), "project": project.id(), "about": about }))
+        Some(
+            json!({ "run": run, "name": project.name(), "project": project.id(), "about": about, "changed": trained.is_changed() }),
+        )
     };
     let of_run = |run: &KeptRun| {
         let summary = Summary::of(run);

@@ -21,7 +21,7 @@ use crate::{
         dashboard::Logged,
         own_program::{self, GO, SECRET_VARIABLE},
     },
-    events::{Event, EventSink as _},
+    events::{Event, EventSink as _, progress::JobProgress},
     project::{Examples, Project, TrainingJob},
 };
 
@@ -120,6 +120,7 @@ fn follow(
     status: &Arc<Mutex<Status>>,
 ) -> bool {
     let mut saved = None;
+    let mut progress = None;
     for line in BufReader::new(stdout).lines().map_while(Result::ok) {
         note_fetch(job.project(), &line);
         let Ok(event) = serde_json::from_str::<Event>(&line) else { continue };
@@ -130,9 +131,10 @@ fn follow(
             saved = Some(PathBuf::from(file));
         }
         log.iter_mut().for_each(|log| log.on_event(&event));
-        if !matches!(event, Event::Done { .. }) || log.take().is_none() {
-            continue;
+        if let Event::Stage(latest) = event {
+            progress = Some(latest);
         }
+        let Some(log) = log.take_if(|_| matches!(event, Event::Done { .. })) else { continue };
         if let Err(error) = job.finish(saved.as_deref()) {
             status.lock().phase = Phase::Failed(error.to_string());
             continue;
@@ -141,7 +143,9 @@ fn follow(
         let status = Arc::clone(status);
         thread::spawn(move || {
             // The photos may be changed as soon as the phase does. The page asks again, and shows any error.
-            drop(project.review());
+            drop(
+                project.review_with_progress(&mut JobProgress::for_review(Box::new(log), progress)),
+            );
             status.lock().phase = Phase::Serving;
         });
     }

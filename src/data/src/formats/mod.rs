@@ -8,10 +8,12 @@ mod idx;
 mod input;
 mod mnist;
 mod npz;
+pub(crate) mod png_writer;
 pub(crate) mod zip_archive;
 
 use crate::{
     error::DataError,
+    picture::decoded::DecodedPhotos,
     set::Data,
     source::{
         MOST_DIGITS, Source,
@@ -61,6 +63,18 @@ impl Source {
         hints: &Hints,
         watch: &mut Watch<'_>,
     ) -> Result<Data, DataError> {
+        self.read_keeping(reading, hints, &DecodedPhotos::default(), watch)
+    }
+
+    /// As [`Source::read_with`], for a caller that needs the photos again at another size.
+    #[doc(hidden)]
+    pub fn read_keeping(
+        &self,
+        reading: &Reading,
+        hints: &Hints,
+        kept: &DecodedPhotos,
+        watch: &mut Watch<'_>,
+    ) -> Result<Data, DataError> {
         reading.check()?;
         if reading.image_size.is_some() && !matches!(self, Self::Folder { .. }) {
             return Err(DataError::Resized);
@@ -74,7 +88,9 @@ impl Source {
             }
             Self::Mnist { dir } => mnist::open(dir),
             Self::Cifar10 { dir } => cifar10::open(dir),
-            Self::Folder { path } => folder::open(path, reading, hints, watch),
+            Self::Folder { path } => {
+                folder::open(path, reading, hints, &mut folder::Pass { kept, watch })
+            }
             Self::Npz { file } => npz::open(file, reading),
             Self::Csv { path, label } => csv::open(path, label.as_deref(), reading, hints, watch),
         }

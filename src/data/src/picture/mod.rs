@@ -5,7 +5,7 @@
 
 mod bicubic;
 mod container;
-mod encode;
+pub(crate) mod decoded;
 mod exif;
 mod flaw;
 mod model_input;
@@ -29,7 +29,6 @@ use crate::{
 use container::{JPEG, MAX_SCANS, PNG, Stripped};
 use tones::{Converter, Seen, Tones};
 
-pub use encode::png_file;
 pub use flaw::ImageFlaw;
 pub(crate) use model_input::enlarged;
 pub use model_input::{photo, picture, preview, reframed, rescaled, shorter_side};
@@ -66,41 +65,65 @@ pub(crate) fn decode(
 }
 
 fn decode_for(bytes: &[u8], target: Target, tones: Tones) -> Result<Picture, ImageFlaw> {
-    let mut converter = Converter::new(tones);
-    let (image, exif) = if bytes.starts_with(PNG) {
-        let Stripped { image, exif } = container::png(bytes)?;
-        (decode_png(&image, target, &mut converter)?, exif)
-    } else if bytes.starts_with(JPEG) {
-        let Stripped { image, exif } = container::jpeg(bytes)?;
-        (decode_jpeg(&image, target)?, exif)
-    } else if tiff_page::is_tiff(bytes) {
-        // An Exif block has the form of a TIFF file.
-        (tiff_page::decode(bytes, target, &mut converter)?, bytes.to_vec())
-    } else if let Some(format) = other_formats::format(bytes) {
-        other_formats::decode(bytes, format, target, &mut converter)?
-    } else {
-        return Err(ImageFlaw::Format(
-            file_type::of(bytes).map_or("of another kind", |form| form.is),
-        ));
-    };
-    let mut orientation = exif::orientation(container::exif(&exif));
-    let rotated = orientation.is_some();
-    let shorter_side = image.dims.height.min(image.dims.columns);
-    let longer_side = image.dims.height.max(image.dims.columns);
-    let turns_first = matches!(target, Target::Photo(frame) if frame.turns_first());
-    let (image, margins) = match orientation.take_if(|_| turns_first) {
-        Some(orientation) => exif::upright(orientation, image)?,
-        None => (image, [0, 0]),
-    };
-    let (dims, interleaved) = match target {
-        Target::Resized(side) => resize::square(&image, side),
-        Target::Photo(frame) => bicubic::square(&image, margins, frame),
-        Target::AsIs => (image.dims, image.pixels),
-    };
-    let mut pixels = Vec::with_capacity(dims.values());
-    dims.planes(&interleaved, &mut pixels);
-    let dims = orientation.map_or(dims, |orientation| exif::apply(orientation, dims, &mut pixels));
-    Ok(Picture { dims, pixels, shorter_side, longer_side, rotated, seen: converter.seen })
+    Decoded::new(bytes, target, tones)?.to_picture(target)
+}
+
+/// A file's pixels, before they are turned and resized.
+#[derive(Debug)]
+struct Decoded {
+    image: Raster,
+    orientation: Option<image::metadata::Orientation>,
+    seen: Seen,
+    is_jpeg: bool,
+}
+
+impl Decoded {
+    fn new(bytes: &[u8], target: Target, tones: Tones) -> Result<Self, ImageFlaw> {
+        let mut converter = Converter::new(tones);
+        let (image, exif) = if bytes.starts_with(PNG) {
+            let Stripped { image, exif } = container::png(bytes)?;
+            (decode_png(&image, target, &mut converter)?, exif)
+        } else if bytes.starts_with(JPEG) {
+            let Stripped { image, exif } = container::jpeg(bytes)?;
+            (decode_jpeg(&image, target)?, exif)
+        } else if tiff_page::is_tiff(bytes) {
+            // An Exif block has the form of a TIFF file.
+            (tiff_page::decode(bytes, target, &mut converter)?, bytes.to_vec())
+        } else if let Some(format) = other_formats::format(bytes) {
+            other_formats::decode(bytes, format, target, &mut converter)?
+        } else {
+            return Err(ImageFlaw::Format(
+                file_type::of(bytes).map_or("of another kind", |form| form.is),
+            ));
+        };
+        let orientation = exif::orientation(container::exif(&exif));
+        Ok(Self { image, orientation, seen: converter.seen, is_jpeg: bytes.starts_with(JPEG) })
+    }
+
+    fn to_picture(&self, target: Target) -> Result<Picture, ImageFlaw> {
+        let image = &self.image;
+        let mut orientation = self.orientation;
+        let rotated = orientation.is_some();
+        let shorter_side = image.dims.height.min(image.dims.columns);
+        let longer_side = image.dims.height.max(image.dims.columns);
+        let turns_first = matches!(target, Target::Photo(frame) if frame.turns_first());
+        let upright = orientation
+            .take_if(|_| turns_first)
+            .map(|turn| exif::upright(turn, image.clone()))
+            .transpose()?;
+        let (image, margins) =
+            upright.as_ref().map_or((image, [0, 0]), |(image, margins)| (image, *margins));
+        let (dims, interleaved) = match target {
+            Target::Resized(side) => resize::square(image, side),
+            Target::Photo(frame) => bicubic::square(image, margins, frame),
+            Target::AsIs => (image.dims, image.pixels.clone()),
+        };
+        let mut pixels = Vec::with_capacity(dims.values());
+        dims.planes(&interleaved, &mut pixels);
+        let dims =
+            orientation.map_or(dims, |orientation| exif::apply(orientation, dims, &mut pixels));
+        Ok(Picture { dims, pixels, shorter_side, longer_side, rotated, seen: self.seen })
+    }
 }
 
 /// Whether a file asks to be rotated or mirrored. No pixel is decoded.
@@ -154,6 +177,14 @@ fn decode_png(
     Ok(Raster { dims, scale: 1, pixels })
 }
 
+fn min_side_for_block_means(target: Target) -> usize {
+    match target {
+        Target::AsIs => usize::MAX,
+        Target::Resized(side) => side * MIN_REDUCTION,
+        Target::Photo(frame) => frame.resized() * MIN_PHOTO_REDUCTION,
+    }
+}
+
 fn decode_jpeg(bytes: &[u8], target: Target) -> Result<Raster, ImageFlaw> {
     let options = DecoderOptions::new_safe()
         .set_strict_mode(true)
@@ -172,11 +203,7 @@ fn decode_jpeg(bytes: &[u8], target: Target) -> Result<Raster, ImageFlaw> {
         _ => return Err(ImageFlaw::Colours("in an unknown colour space")),
     };
     let dims = target.check(height, columns, channels);
-    let enough = match target {
-        Target::AsIs => usize::MAX,
-        Target::Resized(side) => side * MIN_REDUCTION,
-        Target::Photo(frame) => frame.resized() * MIN_PHOTO_REDUCTION,
-    };
+    let enough = min_side_for_block_means(target);
     // Only its block means keep a larger photo within the bound on memory.
     let is_too_large = dims.is_err() && target != Target::AsIs && height * columns > 0;
     if (height.min(columns) >= enough || is_too_large)

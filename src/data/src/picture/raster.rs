@@ -7,7 +7,7 @@ use crate::{
     shape::Dims,
 };
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Raster {
     pub(super) dims: Dims,
     /// Each stored pixel is the mean of `scale` x `scale` pixels, fewer at the right and bottom edges.

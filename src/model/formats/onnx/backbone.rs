@@ -2,6 +2,8 @@
 //!
 //! Resizing is two matrix products, because OpenCV has no `Resize` with antialiasing.
 
+use std::sync::Arc;
+
 use super::graph::{Graph, Number};
 use crate::{
     data::{BackboneId, Frame},
@@ -19,7 +21,7 @@ pub(super) fn photo(graph: &mut Graph, frame: Frame) -> OnnxValue {
 pub(super) fn features(
     graph: &mut Graph,
     id: &BackboneId,
-    frozen: &[FrozenNetwork],
+    frozen: &[Arc<FrozenNetwork>],
     pixels: &OnnxValue,
 ) -> OnnxValue {
     let mut each = Vec::new();

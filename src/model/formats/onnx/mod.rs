@@ -7,7 +7,7 @@ mod graph;
 mod layers;
 mod proto;
 
-use std::{collections::BTreeMap, io};
+use std::{collections::BTreeMap, io, sync::Arc};
 
 use crate::{
     data::Column,
@@ -29,7 +29,7 @@ const TINY: f32 = 1e-12;
 
 pub(crate) fn to_onnx(
     spec: &Spec,
-    backbone: Option<&[FrozenNetwork]>,
+    backbone: Option<&[Arc<FrozenNetwork>]>,
     network: &Network,
     metadata: &BTreeMap<String, String>,
 ) -> io::Result<Vec<u8>> {
@@ -84,7 +84,7 @@ fn by_layers(graph: &mut Graph, spec: &Spec, owned: &[Tensor], bytes: &OnnxValue
 
 /// The input as whole numbers from 0 to 255. `image` takes bytes; `row` takes raw numbers, with categories
 /// one-hot.
-fn input(graph: &mut Graph, spec: &Spec, backbone: Option<&[FrozenNetwork]>) -> OnnxValue {
+fn input(graph: &mut Graph, spec: &Spec, backbone: Option<&[Arc<FrozenNetwork>]>) -> OnnxValue {
     let form = &spec.form;
     let float = |graph: &mut Graph, value: &OnnxValue| graph.cast(value, Number::F32);
     if let Some(frame) = form.frame() {

@@ -10,7 +10,7 @@ use tokio::runtime::Runtime;
 
 use super::{
     run_selection::{choose, helps_all_day},
-    selected_run::{Choice, SelectedRun, Target, load},
+    selected_run::{Choice, SelectedRun, Target, load, shares_features},
 };
 use crate::{
     app::{
@@ -48,8 +48,9 @@ use crate::{
     },
     system::activity::is_paused,
     train::{
-        advice::{recipe::report_duration, tuning::exposure_note},
+        advice::recipe::report_duration,
         config::{RunConfig, SpecArgsError},
+        pipeline::fine_tuning::advice::exposure_note,
     },
 };
 
@@ -262,7 +263,9 @@ impl Session {
 
     fn sink(&self) -> Result<Box<dyn EventSink>, CommandError> {
         let JoinArgs { node, leave_on_eof, .. } = &self.args;
-        event_sinks(&node.output, false, node.store.is_none() && !leave_on_eof)
+        let sink = event_sinks(&node.output, false, node.store.is_none() && !leave_on_eof)?;
+        let is_for_page = *leave_on_eof && self.args.chosen.is_none();
+        Ok(Box::new(sink.with_review(is_for_page)))
     }
 
     /// Checks and reports a selected run. `visitor` has what the search has learnt.
@@ -290,8 +293,9 @@ impl Session {
         }
         // A newcomer that has fetched the photos needs no warning.
         let is_owner = selected.announcement.is_some() || self.given.data.is_some();
-        let exposure =
-            exposure_note(spec, &self.network).filter(|_| is_owner && !self.args.leave_on_eof);
+        let was_warned = selected.is_new && shares_features(&self.args, &self.given);
+        let exposure = exposure_note(spec, &self.network)
+            .filter(|_| is_owner && !was_warned && !self.args.leave_on_eof);
         exposure.into_iter().for_each(|message| note(sink, message));
         Ok(())
     }

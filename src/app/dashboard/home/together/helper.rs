@@ -20,7 +20,7 @@ use crate::{
         },
         own_program::{self, SECRET_VARIABLE},
     },
-    events::{Event, EventSink as _},
+    events::{Event, EventSink as _, NoteKind},
     project::{Project, ROOM_SCORES, Room},
 };
 
@@ -80,20 +80,19 @@ impl JoinTarget {
     }
 }
 
-/// The sentence for an event, if it tells news. Notes during a run, and those with flags or ids, are for a terminal.
+/// The sentence for an event, if it tells news. Most notes are for a terminal.
 #[expect(clippy::wildcard_enum_match_arm, reason = "other events tell no news")]
-fn in_words(event: &Event, steps: &mut Option<u64>) -> Option<String> {
+fn in_words(event: &Event, kind: Option<NoteKind>, steps: &mut Option<u64>) -> Option<String> {
     match event {
         Event::Ready { steps: all, .. } => *steps = Some(*all),
         Event::Done { .. } | Event::Stopped(_) => *steps = None,
         _ => {}
     }
     match event {
-        Event::Note { message } if steps.is_none() => {
-            let is_technical =
-                ["--", "`", "joining run", ROOM_SCORES].iter().any(|mark| message.contains(mark));
-            (!is_technical).then(|| message.clone())
+        Event::Note { message } if steps.is_none() && kind == Some(NoteKind::Status) => {
+            Some(message.clone())
         }
+        Event::Stage(progress) if steps.is_none() => Some(progress.stage.to_string()),
         Event::Fetching { .. } => Some("fetching the examples".to_owned()),
         Event::Progress { shards, .. } => {
             let percent = (100 * shards.iter().min()?).checked_div((*steps)?)?;
@@ -107,14 +106,14 @@ fn in_words(event: &Event, steps: &mut Option<u64>) -> Option<String> {
 }
 
 /// Notes in a contributed project whose model it has got, and then how the host has judged it.
-fn note_room(target: &JoinTarget, event: &Event, room: &mut Option<Room>) {
+fn note_room(target: &JoinTarget, event: &Event, kind: Option<NoteKind>, room: &mut Option<Room>) {
     let JoinTarget::Invitation { host, project: Some(project), .. } = target else { return };
     if let Event::Done { model, .. } = event {
         *room = Some(Room { model: model.clone(), host: host.clone(), scores: None });
     } else if let Event::Note { message } = event
-        && let Some((room, scores)) = room.as_mut().zip(message.strip_prefix(ROOM_SCORES))
+        && let Some(room) = room.as_mut().filter(|_| kind == Some(NoteKind::RoomScores))
     {
-        room.scores = Some(scores.to_owned());
+        room.scores = Some(message.trim_start_matches(ROOM_SCORES).to_owned());
     } else {
         return;
     }
@@ -138,10 +137,16 @@ fn follow(stdout: ChildStdout, target: &JoinTarget, status: &Mutex<Status>) {
                 .ok()
                 .and_then(|()| Logged::appending(&project.log_path()).ok());
         }
-        note_room(target, &event, &mut room);
+        if let (Some(project), Event::InvitationClasses { classes }) = (project, &event)
+            && let Err(error) = project.follow_host_classes(classes)
+        {
+            tracing::warn!(%error, "the classes do not follow those of the host");
+        }
+        let kind = NoteKind::from_line(&line);
+        note_room(target, &event, kind, &mut room);
         log.iter_mut().for_each(|log| log.on_event(&event));
         log.take_if(|_| matches!(event, Event::Done { .. } | Event::Stopped(_)));
-        if let Some(words) = in_words(&event, &mut steps).filter(|_| !is_over) {
+        if let Some(words) = in_words(&event, kind, &mut steps).filter(|_| !is_over) {
             status.lock().words = words;
         }
         // Only an invitation goes on after its run. Elsewhere a late note would hide the outcome.
@@ -162,8 +167,12 @@ impl Helper {
             .args(target.flags())
             .args(&host.flags)
             .envs(secret.iter().map(|secret| (SECRET_VARIABLE, secret)));
-        let status =
-            Arc::new(Mutex::new(Status { words: "looking around".to_owned(), ended: None }));
+        let words = if matches!(target, JoinTarget::AnyRun) {
+            "waiting for a run"
+        } else {
+            "looking around"
+        };
+        let status = Arc::new(Mutex::new(Status { words: words.to_owned(), ended: None }));
         let shared = Arc::clone(&status);
         let followed = target.clone();
         let child = ChildProcess::start(command, complaint, move |stdout, complaints| {

@@ -16,7 +16,7 @@ use crate::{
             network::{defaults::on_any_port, runtime::runtime},
         },
     },
-    project::{Project, ProjectError},
+    project::Project,
     store::kept::choice::check_id_prefix,
 };
 
@@ -89,11 +89,7 @@ fn project_for(
         let key = format!("{} {}", invitation.host_name, invitation.name);
         let project = session.projects().for_invitation(&invitation.name, &key)?;
         session.require_idle(&project)?;
-        for added in classes.iter().map(|name| project.add_class(name)) {
-            if !matches!(added, Err(ProjectError::Taken(_))) {
-                added?;
-            }
-        }
+        project.follow_host_classes(&classes)?;
         Ok(project)
     })
 }

@@ -19,9 +19,9 @@ import { percent } from '../format.js';
 /**
  * @typedef {object} Run
  * @property {boolean} isRunning
- * @property {number | null} done The part that is done, once the run has begun.
+ * @property {number | null} done The part that is done, once that is known.
  * @property {number[][] | null} counts The matrix behind the page's accuracy.
- * @property {string[]} notes
+ * @property {import('./wording.js').Warnings} warnings
  */
 
 /** @param {number[]} numbers */
@@ -60,6 +60,6 @@ export function drawOutcome(shown, run) {
   const reason = process?.phase === 'failed' ? process.reason ?? '' : '';
   element('failure').hidden = !reason;
   fill('failure', reason ? [make('div', {}, ...explained(reason))] : []);
-  const warnings = run.isRunning || !model ? [] : [...leaks(run.notes, model), ...(run.counts ? weaknesses(run.counts, model.classes) : [])];
+  const warnings = run.isRunning || !model ? [] : [...leaks(run.warnings, model), ...(run.counts ? weaknesses(run.counts, model.classes) : [])];
   refill(element('notes'), warnings.map((text) => keyed(text, make('li', {}, text))));
 }

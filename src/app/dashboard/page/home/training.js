@@ -8,9 +8,10 @@ import { fill, reveal } from './parts.js';
 import { announce } from './projector.js';
 import { score } from './review.js';
 import { drawSharing } from './sharing.js';
+import { stageName, timeLeft } from './stages.js';
 import { drawTeam } from './team_picture.js';
 import { Teamwork } from './teamwork.js';
-import { plain } from './wording.js';
+import { plain, storedWarnings } from './wording.js';
 import { confusion } from '../confusion.js';
 import { darkness } from '../colours.js';
 import { curves } from '../curves.js';
@@ -46,8 +47,12 @@ async function follow(own) {
         if (event.event === 'ready' && event.peer) apply(own.state, { ...event, event: 'peer', state: 'joined' });
         own.teamwork.apply(event);
         if (event.event === 'note') own.notes.push(event.message);
+        if (event.event === 'stage') own.progress = event;
+        if (event.event === 'warnings') own.warnings = event;
         if (event.event === 'done') own.model = event.model;
       }
+      // The model can be tried while its photos are reviewed.
+      if (process?.phase === 'training' && own.model && own.model !== project.shown.model?.hash) await project.refresh();
       drawRun(project);
       if (process?.phase === 'training' || project.shown.joined) await new Promise((resume) => setTimeout(resume, POLL_INTERVAL));
       else if (!lines) break;
@@ -69,6 +74,7 @@ function sentence(project, state) {
   if (process?.phase === 'failed') return 'The training has failed.';
   if (model?.room && !isRunning(project)) return `Trained with ${model.room.host}${model.room.scores ? `: ${model.room.scores}.` : ', which has its score'}`;
   if (project.shown.joined) return isRunning(project) ? 'Training' : model ? 'The model has arrived' : 'Waiting for the training';
+  if (process?.phase === 'training' && log.progress) return stageName(log.progress);
   if (process?.phase === 'training') return state.phase === 'done' ? 'Checking the model' : state.run ? 'Training' : 'Preparing';
   if (log.next > 0 && state.phase !== 'done' && log.isRead) return 'The training was interrupted. Train continues it.';
   if (photos) {
@@ -107,20 +113,23 @@ export function drawRun(project) {
   drawHistory(project.shown, running);
   // The log may be that of another model than the project has.
   const state = running || (model && (log.model === model.hash || joined)) ? log.state : fresh();
-  const notes = state.run || running ? log.notes.map((note) => classes.reduce((text, { folder, name }) => text.replace(folder, () => name), note)) : [];
-  const preparing = !state.run && /^(reading|download|fetch)/.test(notes.at(-1)) && plain(notes.at(-1)).text;
-  const left = state.speed > 0 && fraction(state) < 1 && `About ${duration((state.steps * (1 - fraction(state))) / state.speed)} left.`;
+  const named = (note) => classes.reduce((text, { folder, name }) => text.replace(folder, () => name), note);
+  const notes = state.run || running ? log.notes.map(named) : [];
+  const { data, split } = state.run ? log.warnings ?? storedWarnings(log.notes) : { data: [], split: [] };
+  const done = log.progress?.fraction ?? (state.run ? fraction(state) : null);
+  const preparing = log.progress?.stage === 'download' && notes.length > 0 && plain(notes.at(-1)).text;
+  const left = log.progress ? timeLeft(log.progress) : state.speed > 0 && done < 1 && `About ${duration((state.steps * (1 - done)) / state.speed)} left.`;
   // The host holds the start until the invitation's machines have the data.
   const held = state.done === 0 && state.machines.some((it) => it.state === 'paused' && state.names.has(it.peer)) && 'Waiting for the other machines.';
   setText($('activity'), (running && (preparing || held || left)) || '');
   setText($('log-notes'), [...new Set(notes)].join('\n'));
   $('log').hidden = notes.length === 0;
   $('progress').hidden = !running;
-  if (state.run) $('bar').value = fraction(state);
+  if (done !== null) $('bar').value = done;
   else $('bar').removeAttribute('value');
   const counts = table ? state.confusion?.epoch === state.evals.at(-1)?.epoch && state.confusion?.counts : score(project)?.counts;
   fill('phase', phase(headline, rest, Boolean(counts) && !running));
-  drawOutcome(project.shown, { isRunning: running, done: state.run ? fraction(state) : null, counts: counts || null, notes });
+  drawOutcome(project.shown, { isRunning: running, done, counts: counts || null, warnings: { data: data.map(named), split: split.map(named) } });
   for (const section of document.querySelectorAll('.curve')) section.hidden = !state.run;
   const options = { theme: darkness.matches, isPlain: true };
   curves(state, options);

@@ -70,19 +70,27 @@ export function plain(message) {
   return { text, isShortened: kept.some((it, at) => it !== clauses[at]) };
 }
 
-/** Warnings about the test split that the cross-validation of a model on features does not share. */
-const ONLY_OF_THE_SPLIT = /^there are too few series|^the initial model was trained on/;
+/** @typedef {{ data: string[], split: string[] }} Warnings As in the event of that name. */
 
 /**
- * The warnings in the training's notes that test examples, or a column, give the answer away.
+ * The warnings in a log of a version up to 0.4.0, which has them only as words.
  * @param {string[]} notes
- * @param {{ features?: boolean, warning?: string | null }} [model] Its warning outlasts the notes.
+ * @returns {Warnings}
  */
-export function leaks(notes, { features = false, warning = null } = {}) {
+export function storedWarnings(notes) {
   const clauses = notes.filter((note) => note.startsWith('found ')).flatMap((note) => note.split('; '));
-  const warnings = clauses.filter((clause) => /accuracy (?:may be|is) too high| the label away/.test(clause));
-  const shown = warnings.filter((clause) => !(features && ONLY_OF_THE_SPLIT.test(clause))).concat(warning ?? []);
-  return [...new Set(shown)].map((clause) => finished(reworded(clause)));
+  const all = clauses.filter((clause) => /accuracy (?:may be|is) too high| the label away/.test(clause)).map(reworded);
+  const split = all.filter((clause) => /^there are too few series|^the initial model was trained on/.test(clause));
+  return { data: all.filter((clause) => !split.includes(clause)), split };
+}
+
+/**
+ * The warnings that test examples, or a column, give the answer away. A model on features is cross-validated.
+ * @param {Warnings} warnings
+ * @param {{ features?: boolean, warning?: string | null }} [model] Its warning outlasts the log.
+ */
+export function leaks({ data, split }, { features = false, warning = null } = {}) {
+  return [...new Set(data.concat(features ? [] : split, warning ?? []))].map(finished);
 }
 
 /** Classes that one sentence names. */

@@ -11,7 +11,7 @@ use parking_lot::Mutex;
 use super::{file_tree::FileTree, pixel_buffer::PixelBuffer};
 use crate::{
     error::DataError,
-    picture::{self, tones::Tones},
+    picture::{decoded::DecodedPhotos, tones::Tones},
     source::reading::Watch,
 };
 
@@ -21,6 +21,12 @@ const MAX_THREADS: usize = 8;
 /// An image's row, and the bytes of its file.
 type File = (usize, Vec<u8>);
 
+/// What accompanies a reading without changing its result.
+pub(in crate::formats) struct Pass<'a, 'w> {
+    pub(in crate::formats) kept: &'a DecodedPhotos,
+    pub(in crate::formats) watch: &'a mut Watch<'w>,
+}
+
 /// Decodes the files, as squares of `side` pixels if that is given. `split` is the size of the larger split.
 pub(super) fn decode_all<T: FileTree>(
     tree: &T,
@@ -28,7 +34,7 @@ pub(super) fn decode_all<T: FileTree>(
     split: usize,
     side: Option<usize>,
     tones: Tones,
-    watch: &mut Watch<'_>,
+    Pass { kept, watch }: &mut Pass<'_, '_>,
 ) -> Result<PixelBuffer, DataError> {
     let buffer = Mutex::new(PixelBuffer::new(locations.len(), split, tree.max_bytes()));
     let threads = thread::available_parallelism().map_or(1, NonZeroUsize::get).min(MAX_THREADS);
@@ -39,8 +45,8 @@ pub(super) fn decode_all<T: FileTree>(
             // A separate statement, to release the lock before decoding.
             let next = receiver.lock().recv();
             let Ok((row, bytes)) = next else { return };
-            let image = picture::decode(&bytes, side, tones);
-            let image = image.map(|image| (image, *blake3::hash(&bytes).as_bytes()));
+            let hash = *blake3::hash(&bytes).as_bytes();
+            let image = kept.decode(&bytes, hash, side, tones).map(|image| (image, hash));
             buffer.lock().put(row, image, side.is_some());
         }
     };

@@ -28,11 +28,12 @@ use crate::{
     source::{
         choices::GroupBy,
         hints::{Hints, Rules},
-        reading::{Reading, Watch},
+        reading::Reading,
         remark::Remark,
     },
 };
 use archive::Archive;
+pub(super) use decode::Pass;
 use directory::Directory;
 use file_tree::FileTree;
 use labels::inventory;
@@ -60,9 +61,9 @@ pub(super) fn open(
     path: &Path,
     reading: &Reading,
     hints: &Hints,
-    watch: &mut Watch<'_>,
+    pass: &mut Pass<'_, '_>,
 ) -> Result<Data, DataError> {
-    with_tree!(path, hints, |tree| samples::load(&tree, reading, hints, watch))
+    with_tree!(path, hints, |tree| samples::load(&tree, reading, hints, pass))
 }
 
 /// Whether the path is a folder or an archive.

@@ -6,7 +6,7 @@
 use std::{collections::BTreeSet, mem::take};
 
 use super::{
-    decode::decode_all,
+    decode::{Pass, decode_all},
     file_tree::FileTree,
     labels::inventory,
     pixel_buffer::{Abort, PixelBuffer, check_split},
@@ -23,7 +23,7 @@ use crate::{
     shape::Dims,
     source::{
         hints::Hints,
-        reading::{Reading, SIDE, Watch},
+        reading::{Reading, SIDE},
         remark::{Remark, others},
     },
     split::{
@@ -45,7 +45,7 @@ pub(super) fn load<T: FileTree>(
     tree: &T,
     reading: &Reading,
     hints: &Hints,
-    watch: &mut Watch<'_>,
+    pass: &mut Pass<'_, '_>,
 ) -> Result<Data, DataError> {
     let mut set = inventory(tree, reading.test_only, hints)?;
     let [train, test] = take(&mut set.splits);
@@ -57,7 +57,7 @@ pub(super) fn load<T: FileTree>(
     let split = larger_split(train_count, share).max(test.len());
     let images: Vec<Image<T::Location>> = train.into_iter().chain(test).collect();
     let (mut buffer, tones) =
-        decode_uniform(tree, &images, split, reading, hints, &mut remarks, watch)?;
+        decode_uniform(tree, &images, split, reading, hints, &mut remarks, pass)?;
     let hashes = take(&mut buffer.hashes);
     let side = buffer.usual_side();
     let place = |row: usize| {
@@ -171,18 +171,20 @@ fn decode_uniform<T: FileTree>(
     reading: &Reading,
     hints: &Hints,
     remarks: &mut Vec<Remark>,
-    watch: &mut Watch<'_>,
+    pass: &mut Pass<'_, '_>,
 ) -> Result<(PixelBuffer, Tones), DataError> {
     let mut side = reading.image_size;
     let locations: Vec<_> = images.iter().map(|image| &image.location).collect();
-    let mut decode = |side, tones| decode_all(tree, &locations, split, side, tones, watch);
+    let kept = pass.kept;
+    let mut decode = |side, tones| decode_all(tree, &locations, split, side, tones, pass);
     let known = hints.tones.unwrap_or_default();
     let mut buffer = decode(side, known)?;
     let needs_resizing = match buffer.abort {
         Some(Abort::TooLarge(_)) if side.is_none() => {
             let some: Vec<_> =
                 locations.iter().copied().step_by(images.len().div_ceil(PROBES)).collect();
-            let probed = decode_all(tree, &some, 0, None, known, &mut |_, _| {})?;
+            let probed =
+                decode_all(tree, &some, 0, None, known, &mut Pass { kept, watch: &mut |_, _| {} })?;
             matches!(probed.abort, Some(Abort::NeedsResizing))
         }
         ref abort => matches!(abort, Some(Abort::NeedsResizing)),

@@ -56,7 +56,12 @@ impl FileTree for Repeated {
 fn a_split_above_its_limit_is_refused_at_once_unless_it_will_be_resized() {
     let message = |side| {
         let set = Repeated([png(147, 147, &[1, 2, 3]), png(side, side, &[1, 2, 3])]);
-        let loaded = samples::load(&set, &Reading::default(), &Hints::default(), &mut |_, _| {});
+        let loaded = samples::load(
+            &set,
+            &Reading::default(),
+            &Hints::default(),
+            &mut crate::formats::folder::Pass { kept: &Default::default(), watch: &mut |_, _| {} },
+        );
         loaded.unwrap_err().to_string()
     };
     let limit = "108,000 images of 147 x 147 RGB in a split take 6.6 GiB, where the limit is 6 GiB";

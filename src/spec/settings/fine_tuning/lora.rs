@@ -1,7 +1,19 @@
-//! The recipe of `--tune` for a network with adapters. It is measured in docs/reference/RESULTS.md, "Tuning".
+//! Fine-tuning with low-rank adapters (LoRA) beside frozen weights.
 
-use super::{builder::SpecBuilder, defaults::BRANCHES};
-use crate::ff::{Encoding, Head, Optimizer, Precision, Pretrained};
+use super::method::{Length, Method};
+use crate::{
+    ff::{Encoding, Head, Optimizer, Precision, Pretrained},
+    spec::{BRANCHES, SpecBuilder},
+};
+
+pub(super) const LORA: Method = Method {
+    side,
+    epochs,
+    batch_size: |_| ADAPTER_BATCH_SIZE,
+    slows_down: |_| true,
+    flips_when_federated: false,
+    settings,
+};
 
 /// Smaller photos are enlarged to the first side. Larger ones are reduced to the second.
 const SIDES: [usize; 2] = [84, 168];
@@ -22,7 +34,7 @@ const RESNET_RATE: f32 = 0.01;
 
 pub(crate) const ADAPTER_BATCH_SIZE: usize = 16;
 
-pub(super) fn side(pretrained: &Pretrained, of_files: usize, photos: u32) -> usize {
+fn side(pretrained: &Pretrained, of_files: usize, photos: u32) -> usize {
     let [smallest, largest] = SIDES;
     let affordable = (PIXELS / WANTED_EPOCHS / u64::from(photos.max(1))).isqrt() as usize;
     let of_quick = (pretrained.limit_side(of_files) * SECOND_SIDE_PERCENT / 100).max(smallest);
@@ -34,7 +46,7 @@ pub(super) fn side(pretrained: &Pretrained, of_files: usize, photos: u32) -> usi
 /// In a quick model, a second network sees this much of the first one's side. With more, it would take much longer.
 pub(crate) const SECOND_SIDE_PERCENT: usize = 70;
 
-pub(super) fn epochs(photos: u64, side: usize) -> u64 {
+fn epochs(photos: u64, side: usize) -> u64 {
     let wanted = (MIN_SEEN / photos.max(1)).clamp(WANTED_EPOCHS, MAX_EPOCHS);
     (PIXELS / photos.saturating_mul((side * side) as u64).max(1)).clamp(MIN_EPOCHS, wanted)
 }
@@ -46,10 +58,9 @@ const CHAPTERS: u64 = 20;
 const MAX_CHAPTER_STEPS: u64 = 48;
 
 /// `sharing` has the number of branches, unless the run is federated.
-pub(super) fn settings(
+fn settings(
     given: &SpecBuilder,
-    steps_per_epoch: u64,
-    epochs: u64,
+    Length { steps_per_epoch, epochs, .. }: Length,
     sharing: SpecBuilder,
 ) -> SpecBuilder {
     let branches = given.branches.or(sharing.branches).unwrap_or(BRANCHES).max(1);
@@ -73,23 +84,26 @@ pub(super) fn settings(
 }
 
 impl SpecBuilder {
-    /// Whether a network with adapters can have these settings. Others were written for tuning a ResNet, and still mean that.
-    pub(crate) fn suit_adapters(&self) -> bool {
+    /// The flag of a setting that a network with adapters cannot have. It was written for tuning a ResNet, and still means that.
+    pub(crate) fn rules_out_adapters(&self) -> Option<&'static str> {
         if let Some(layers) = &self.layers {
-            return layers.has_adapters();
+            return (!layers.has_adapters()).then_some("--layers");
         }
-        self.optimizer.is_none_or(|optimizer| optimizer == Optimizer::Adam)
-            && self.head.is_none_or(|head| head == Head::Linear)
-            && self.wire.is_none_or(|wire| wire == Encoding::F32)
-            && self.products.is_none_or(|products| products == Precision::I8)
-            && self.dropout.is_none_or(|dropout| dropout == 0.0)
-            && self.lr.is_none_or(|lr| lr < RESNET_RATE)
+        let unfit = [
+            ("--optimizer", self.optimizer.is_some_and(|optimizer| optimizer != Optimizer::Adam)),
+            ("--head", self.head.is_some_and(|head| head != Head::Linear)),
+            ("--wire", self.wire.is_some_and(|wire| wire != Encoding::F32)),
+            ("--products", self.products.is_some_and(|products| products != Precision::I8)),
+            ("--dropout", self.dropout.is_some_and(|dropout| dropout != 0.0)),
+            ("--lr", self.lr.is_some_and(|lr| lr >= RESNET_RATE)),
+        ];
+        unfit.into_iter().find_map(|(flag, is_unfit)| is_unfit.then_some(flag))
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use crate::{ff::Pretrained, spec::settings::tuning::tuning_effort};
+    use crate::{ff::Pretrained, spec::settings::fine_tuning::tuning_effort};
 
     #[test]
     fn many_photos_get_smaller_but_not_below_the_side_of_the_quick_model() {

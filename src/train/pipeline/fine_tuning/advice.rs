@@ -1,12 +1,16 @@
 //! What the user is told about `--tune`: its time, where the photos go, and how it compares with the quick model.
 
+use super::cost::tuning_seconds;
 use crate::{
     backbone::{Fallback, default_weights},
+    data::PHOTO_SIDE,
     events::Event,
     model::baseline_answers,
     spec::{MANY_PHOTOS, Placement, Run, Spec},
     text::duration,
-    train::{TrainOptions, bench::tuning_seconds, config::RunConfig, sim::ceiling, train},
+    train::{
+        TrainOptions, config::RunConfig, pipeline::preparation::Pipeline, sim::ceiling, train,
+    },
 };
 
 /// The part of the largest possible speed-up that four machines have reached (docs/reference/PERFORMANCE.md, "Tuning").
@@ -20,7 +24,8 @@ pub(crate) fn duration_note(spec: &Spec, seconds: f64) -> String {
     let photos = &spec.form;
     let epochs = spec.epochs;
     let speedup = (EFFICIENCY * ceiling(&spec.plan(), &[1.0; 4])).max(1.0);
-    format!("tuning for {epochs} epochs at {photos} takes {}", times(seconds, speedup))
+    let network = spec.network.layers.pretrained().map_or("", |pretrained| pretrained.title);
+    format!("tuning {network} for {epochs} epochs at {photos} takes {}", times(seconds, speedup))
 }
 
 fn times(seconds: f64, speedup: f64) -> String {
@@ -44,12 +49,24 @@ pub(crate) fn baseline_note(Run { spec, data, .. }: &Run) -> Option<String> {
 pub(crate) fn exposure_note(spec: &Spec, network: &ffp2p_net::Config) -> Option<String> {
     let is_served =
         spec.form.conventions.is_fine_tuning() && spec.placement != Placement::Federated;
-    let who = who_gets_photos(network);
-    let side = spec.form.height;
-    is_served.then(|| format!("the photos leave this machine, reduced to {side} x {side}: {who}"))
+    is_served.then(|| {
+        format!(
+            "the photos leave this machine, reduced to {0} x {0}: {1}",
+            spec.form.height,
+            who_gets_photos(network)
+        )
+    })
 }
 
-pub(crate) fn who_gets_photos(network: &ffp2p_net::Config) -> &'static str {
+/// The same before other machines help with the features, whose resolution is known only after the reading.
+pub(crate) fn sharing_note(network: &ffp2p_net::Config) -> String {
+    format!(
+        "the photos leave this machine, reduced to at most {PHOTO_SIDE} x {PHOTO_SIDE}: {}",
+        who_gets_photos(network)
+    )
+}
+
+fn who_gets_photos(network: &ffp2p_net::Config) -> &'static str {
     match network.secret.is_some() || network.allowed.is_some() {
         true => "the machines that this locked run admits get them",
         false => {
@@ -93,7 +110,8 @@ impl Verdict {
         Run { spec, data, .. }: &Run,
         threads: usize,
     ) -> Option<Self> {
-        if data.files().is_empty() && config.data.is_none() {
+        let could_not_win = config.settings.tune == Some(true) && data.backbone().is_some();
+        if could_not_win || data.files().is_empty() && config.data.is_none() {
             return None;
         }
         if spec.form.backbone().is_some() {
@@ -130,7 +148,9 @@ fn lacks_default() -> bool {
 }
 
 fn quick_accuracy(config: &RunConfig, tuned: &Spec, threads: usize) -> Result<f64, String> {
-    let run = config.quick_twin(tuned, &mut |_, _| {}).map_err(|error| error.to_string())?;
+    let prepare =
+        || Pipeline::new(config, Fallback::Allowed, &mut |_: &Event| ())?.quick_twin(tuned);
+    let run = prepare().map_err(|error| error.to_string())?;
     let mut accuracy = 0.0;
     let mut sink = |event: &Event| {
         if let Event::Eval { softmax_accuracy, .. } = event {

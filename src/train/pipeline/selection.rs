@@ -3,8 +3,12 @@
 //! Rule: they see only the training split, and their result is part of the spec. So the test score stays honest,
 //! and every peer, even one without the data, exports the same file.
 
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use super::{forecast::training_seconds, preparation::Pipeline};
 use crate::{
     data::{Column, Data, Fold, gather},
+    events::{Stage, progress::Progress},
     ff::{Answers, Inline, Objective, Pretrained},
     model::{Fit, HeldOut, OodDetector},
     spec::{MAX_SPEC_BYTES, Placement, Run, Spec, SpecBuilder},
@@ -46,34 +50,67 @@ fn applies(spec: &Spec) -> bool {
         && spec.network.objective == Objective::Softmax
 }
 
-/// The run with what its trials found. `settings` are those that built it.
-pub(crate) fn refined(mut run: Run, settings: &SpecBuilder) -> Run {
-    if !applies(&run.spec) {
-        return run;
-    }
-    if let Some((epochs, fit)) = best_trial(&run, settings.epochs.is_none()) {
-        if let Ok(spec) = settings.clone().epochs(epochs).build(&run.data) {
-            run.spec = spec;
+impl Pipeline<'_> {
+    /// For the trials, for the stage `training` that follows them, and for a review.
+    pub(super) fn forecast_trials(&self, run: &Run, training: Stage) {
+        let progress = &self.reader.progress;
+        let threads = Pool::default_threads(1);
+        let one = training_seconds(run, 1);
+        let all = if threads == 1 { one } else { training_seconds(run, threads) };
+        let share = 1.0 - 1.0 / FOLDS as f64;
+        let lengths = if chooses_epochs(&run.spec) { 2.0 } else { 1.0 };
+        progress.forecast(
+            Stage::Select,
+            lengths * share * one * folds_used(run).div_ceil(threads) as f64,
+        );
+        if training == Stage::QuickModel {
+            return progress.forecast(training, all + share * one);
         }
-        run.spec.form.conventions.edit(|details| details.temperature = Some(fit.hundredths));
+        progress.forecast(training, all);
+        if run.data.backbone().is_some() {
+            progress.forecast(
+                Stage::Review,
+                share * one * super::cross_validation::FOLDS.div_ceil(threads) as f64,
+            );
+        }
     }
-    if let Some(backbone) = run.spec.form.backbone() {
-        let ood_detector =
-            OodDetector::of(backbone, run.data.train(1)).map(|detector| detector.to_text());
-        run.spec.form.conventions.edit(|details| details.ood_detector = ood_detector);
+
+    /// The run with what its trials found. `settings` are those that built it, and `training` is its stage.
+    pub(super) fn select(&self, mut run: Run, settings: &SpecBuilder, training: Stage) -> Run {
+        if !applies(&run.spec) {
+            return run;
+        }
+        self.forecast_trials(&run, training);
+        if let Some((epochs, fit)) =
+            best_trial(&run, settings.epochs.is_none(), &self.reader.progress)
+        {
+            if let Ok(spec) = settings.clone().epochs(epochs).build(&run.data) {
+                let is_shorter = epochs < run.spec.epochs;
+                run.spec = spec;
+                if is_shorter {
+                    self.forecast_trials(&run, training);
+                }
+            }
+            run.spec.form.conventions.edit(|details| details.temperature = Some(fit.hundredths));
+        }
+        if let Some(backbone) = run.spec.form.backbone() {
+            let ood_detector =
+                OodDetector::of(backbone, run.data.train(1)).map(|detector| detector.to_text());
+            run.spec.form.conventions.edit(|details| details.ood_detector = ood_detector);
+        }
+        if run.spec.canonical().len() > MAX_SPEC_BYTES {
+            // The names of the classes have taken the room.
+            run.spec.form.conventions.edit(|details| {
+                details.ood_detector = None;
+                details.temperature = None;
+            });
+        }
+        run
     }
-    if run.spec.canonical().len() > MAX_SPEC_BYTES {
-        // The names of the classes have taken the room.
-        run.spec.form.conventions.edit(|details| {
-            details.ood_detector = None;
-            details.temperature = None;
-        });
-    }
-    run
 }
 
-fn best_trial(run: &Run, may_shorten: bool) -> Option<(u64, Fit)> {
-    let Run { spec, data, .. } = run;
+/// The folds that a trial holds out in turn; 0 if the run gets no trials.
+fn folds_used(Run { spec, data, .. }: &Run) -> usize {
     let macs = spec.network.shards().into_iter().map(|shard| spec.network.step_macs(shard));
     let macs = macs.fold(0, u64::saturating_add).saturating_mul(spec.network.steps);
     // More features take longer to compute, so longer trials go unnoticed beside them.
@@ -82,23 +119,32 @@ fn best_trial(run: &Run, may_shorten: bool) -> Option<(u64, Fit)> {
         .backbone()
         .map_or(1, |_| spec.form.width.div_ceil(Pretrained::DEFAULT.features()));
     if macs > MAX_MACS * allowance as u64 || data.shape().train < MIN_SAMPLES {
-        return None;
+        return 0;
     }
+    let used = ENOUGH_SAMPLES.div_ceil(data.shape().train as usize / FOLDS);
+    used.min(ENOUGH_MACS.div_ceil(macs.max(1)).min(FOLDS as u64) as usize)
+}
+
+fn best_trial(run: &Run, may_shorten: bool, progress: &Progress<'_>) -> Option<(u64, Fit)> {
+    let Run { spec, data, .. } = run;
+    let used = Some(folds_used(run)).filter(|used| *used > 0)?;
+    progress.begin(Stage::Select);
     let is_long_enough = |epochs: &u64| epochs * spec.network.steps_per_epoch >= MIN_STEPS;
     let shorter = |epochs: &u64| Some(epochs / 2).filter(is_long_enough);
     let lengths = std::iter::successors(Some(spec.epochs), shorter);
     let count = if may_shorten && chooses_epochs(spec) { usize::MAX } else { 1 };
     let lengths: Vec<u64> = lengths.take(count).collect();
-    let used = ENOUGH_SAMPLES.div_ceil(data.shape().train as usize / FOLDS);
-    let used = used.min(ENOUGH_MACS.div_ceil(macs.max(1)).min(FOLDS as u64) as usize);
     let folds = data.folds(FOLDS).into_iter().take(used);
     let folds: Vec<TrainingFold> = folds.map(|fold| TrainingFold::new(data, &fold)).collect();
     let pool = Pool::new(Pool::default_threads(1).min(used));
     let mut best = None::<(u64, Fit)>;
     let mut worse = 0;
+    let done = AtomicUsize::new(0);
+    let all = folds.len() * lengths.iter().sum::<u64>() as usize;
+    let after_epoch = || progress.report(Stage::Select, done.fetch_add(1, Ordering::Relaxed), all);
     for epochs in lengths.into_iter().rev() {
         let held_out: Option<Vec<HeldOut>> =
-            pool.map(&folds, |fold| fold.run(run, epochs)).into_iter().collect();
+            pool.map(&folds, |fold| fold.run(run, epochs, &after_epoch)).into_iter().collect();
         let fit = Fit::of(&held_out?, spec.form.conventions.details().balanced);
         let least = best.map_or(f64::INFINITY, |(_, best)| best.loss);
         worse = if fit.loss > WORSE * least { worse + 1 } else { 0 };
@@ -124,15 +170,18 @@ impl TrainingFold {
     }
 
     /// `None` if the settings do not fit the smaller set, or the training diverges.
-    pub(super) fn run(&self, whole: &Run, epochs: u64) -> Option<HeldOut> {
+    pub(super) fn run(&self, whole: &Run, epochs: u64, after_epoch: &dyn Fn()) -> Option<HeldOut> {
         let mut settings = SpecBuilder::of(&whole.spec).epochs(epochs);
         settings.batch_size = settings.batch_size.min(Some(self.learnt.shape().train as usize));
         settings.chapter_steps = None;
         settings.first_chapter_steps = None;
         let run = settings.check(self.learnt.clone()).ok()?;
         let mut training = Sequential::new(run.spec.clone(), Schedule::new(&run, 1).ok()?);
-        for chapter in 0..run.spec.run_plan().chapters() {
+        let plan = run.spec.run_plan();
+        for chapter in 0..plan.chapters() {
             training.chapter(chapter, &Inline).ok()?;
+            plan.epochs_ending(plan.chapter_end(plan.chapter_start(chapter)))
+                .for_each(|_| after_epoch());
         }
         let samples = gather(whole.data.train(1), &self.held_out);
         let scores = training.network().answer(&samples, false, &Inline).softmax;

@@ -5,8 +5,11 @@ use std::time::Instant;
 use crate::{
     backbone::Backbone,
     data::{BackboneId, Frame},
+    events::{Stage, progress::Progress},
     ff::{Kernel, Pretrained},
-    spec::tuning_effort,
+    model::OodDetector,
+    spec::{Run, tuning_effort},
+    train::pipeline::forecast::seconds_per_photo,
 };
 
 /// Tuning and scoring, in frozen forward passes per photo and epoch. Those of a ResNet use floats.
@@ -40,4 +43,32 @@ pub(crate) fn tuning_seconds(
     };
     let forward = (0..ROUNDS).map(timed).fold(f64::INFINITY, f64::min);
     Some(passes(pretrained) * forward * f64::from(photos) * epochs as f64)
+}
+
+/// The last score uses floats.
+const SCORING_PASSES: f64 = 1.0;
+
+/// Forecasts the stages that use the tuned network, which has been loaded.
+pub(super) fn forecast(
+    progress: &Progress<'_>,
+    Run { spec, data, .. }: &Run,
+    weights: &BackboneId,
+) {
+    let (Ok(network), Some(pretrained)) =
+        (Backbone::cached(weights), spec.network.layers.pretrained())
+    else {
+        return;
+    };
+    let side = spec.form.height;
+    let forward = seconds_per_photo(&network, &weights.clone().with_stages(side));
+    let seen = spec.network.steps as f64 * spec.network.batch_size as f64;
+    let profiled = OodDetector::MAX_COMPUTED_PHOTOS.min(data.shape().train as usize);
+    progress.forecast(
+        Stage::Profile,
+        forward * (profiled * OodDetector::SIDE.pow(2)) as f64 / side.pow(2) as f64,
+    );
+    progress.forecast(Stage::FineTune, passes(pretrained) * forward * seen);
+    for stage in [Stage::Evaluate, Stage::Review] {
+        progress.forecast(stage, SCORING_PASSES * forward * f64::from(data.shape().test));
+    }
 }

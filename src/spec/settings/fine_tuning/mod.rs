@@ -1,27 +1,21 @@
-//! The recipe of `--tune`. Its figures are those for a ResNet, and are measured in docs/reference/RESULTS.md, "Tuning".
+//! The recipe of `--tune`. It is measured in docs/reference/RESULTS.md, "Tuning".
 
-use super::{adapters, builder::SpecBuilder};
+mod full;
+pub(in crate::spec) mod lora;
+mod method;
+
+pub(crate) use self::full::MANY_PHOTOS;
+use self::{
+    full::{CAMERA_SIDE, FULL},
+    lora::LORA,
+    method::{Length, Method},
+};
+use super::builder::SpecBuilder;
 use crate::{
     data::{Cues, Data},
-    ff::{Architecture, Head, LrSchedule, Objective, Optimizer, Pretrained},
+    ff::{Architecture, LrSchedule, Objective, Pretrained},
     spec::{ActivationKind, Placement},
 };
-
-/// Smaller photos are enlarged to this side.
-const MIN_SIDE: usize = 96;
-
-/// The side of many photos whose files have at least this many pixels.
-const CAMERA_SIDE: usize = 128;
-
-/// The pixels of a whole run, unless the set is too large for that: with many photos, and with few.
-const PIXELS: u64 = 28_000 * 96 * 96;
-const PIXELS_OF_FEW: u64 = 12_000 * 96 * 96;
-
-const MIN_EPOCHS: u64 = 3;
-const MAX_EPOCHS: u64 = 12;
-
-/// Fewer photos cannot teach the lower stages much, so those change slowly.
-pub(crate) const MANY_PHOTOS: u32 = 500;
 
 /// Federated machines must agree without comparing their photos. Each is taken to have this many.
 const FEDERATED_PHOTOS: u32 = 1024;
@@ -29,6 +23,7 @@ const FEDERATED_PHOTOS: u32 = 1024;
 /// The side at which these images are tuned.
 pub(crate) fn tuning_side(given: &SpecBuilder, images: &Data) -> usize {
     let pretrained = tuned_network(given);
+    let Method { side, .. } = method(pretrained);
     let side = match given.layers.as_ref().filter(|layers| layers.has_stages()) {
         Some(layers) => layers.map(0).height,
         None if given.is_federated() => side(pretrained, CAMERA_SIDE, FEDERATED_PHOTOS),
@@ -37,20 +32,12 @@ pub(crate) fn tuning_side(given: &SpecBuilder, images: &Data) -> usize {
     pretrained.limit_side(side)
 }
 
-fn tuned_network(given: &SpecBuilder) -> &'static Pretrained {
-    given.pretrained().for_tuning().unwrap_or(Pretrained::DEFAULT)
+fn method(pretrained: &Pretrained) -> Method {
+    if pretrained.has_adapters { LORA } else { FULL }
 }
 
-fn side(pretrained: &Pretrained, of_files: usize, photos: u32) -> usize {
-    if pretrained.has_adapters {
-        return adapters::side(pretrained, of_files, photos);
-    }
-    let wanted = match (photos, of_files) {
-        (..MANY_PHOTOS, _) => of_files.max(MIN_SIDE),
-        (_, CAMERA_SIDE..) => CAMERA_SIDE,
-        _ => MIN_SIDE,
-    };
-    pretrained.limit_side(wanted / pretrained.side_step * pretrained.side_step)
+fn tuned_network(given: &SpecBuilder) -> &'static Pretrained {
+    given.pretrained().for_tuning().unwrap_or(Pretrained::DEFAULT)
 }
 
 /// The side and the epochs that the recipe chooses for these photos.
@@ -59,16 +46,9 @@ pub(crate) fn tuning_effort(
     side_of_files: usize,
     photos: u32,
 ) -> (usize, u64) {
+    let Method { side, epochs, .. } = method(pretrained);
     let side = side(pretrained, side_of_files, photos);
-    (side, epochs(pretrained, u64::from(photos), side))
-}
-
-fn epochs(pretrained: &Pretrained, photos: u64, side: usize) -> u64 {
-    if pretrained.has_adapters {
-        return adapters::epochs(photos, side);
-    }
-    let pixels = if photos < MANY_PHOTOS.into() { PIXELS_OF_FEW } else { PIXELS };
-    (pixels / photos.saturating_mul((side * side) as u64).max(1)).clamp(MIN_EPOCHS, MAX_EPOCHS)
+    (side, epochs(u64::from(photos), side))
 }
 
 pub(super) fn tuning(given: &SpecBuilder, data: &Data) -> SpecBuilder {
@@ -79,26 +59,19 @@ pub(super) fn tuning(given: &SpecBuilder, data: &Data) -> SpecBuilder {
         false => (data.shape().train, data.cues()),
     };
     let pretrained = tuned_network(given);
-    let batch_size = match photos {
-        _ if pretrained.has_adapters => adapters::ADAPTER_BATCH_SIZE,
-        ..MANY_PHOTOS => 16,
-        _ => 32,
-    };
-    let batch_size = given.batch_size_or(batch_size, photos);
+    let method = method(pretrained);
+    let batch_size = given.batch_size_or((method.batch_size)(photos), photos);
     let steps = (u64::from(photos) / batch_size.max(1) as u64).max(1);
     let steps = given.epoch_steps.filter(|_| is_federated).unwrap_or(steps);
     let epochs =
-        given.epochs.unwrap_or(epochs(pretrained, steps.saturating_mul(batch_size as u64), side));
-    // Federated machines cannot tell whether left and right matter.
-    let may_flip = !(cues.handedness || is_federated && pretrained.has_adapters);
+        given.epochs.unwrap_or((method.epochs)(steps.saturating_mul(batch_size as u64), side));
+    let may_flip = !cues.handedness && (!is_federated || method.flips_when_federated);
     let flips = given.flip.unwrap_or(may_flip || given.alternate_flip == Some(true));
     let stays = cues.position && given.reflect != Some(true);
     let shift = given.shift.unwrap_or(if stays { 0 } else { side / 12 });
     let sharing = sharing(given, batch_size, steps, epochs);
-    let of_network = match pretrained.has_adapters {
-        true => adapters::settings(given, steps, epochs, sharing),
-        false => for_resnet(given, photos, sharing),
-    };
+    let of_network =
+        (method.settings)(given, Length { photos, steps_per_epoch: steps, epochs }, sharing);
     SpecBuilder {
         tune: Some(true),
         layers: layers(pretrained, side, photos),
@@ -117,33 +90,11 @@ pub(super) fn tuning(given: &SpecBuilder, data: &Data) -> SpecBuilder {
     }
 }
 
-fn for_resnet(given: &SpecBuilder, photos: u32, sharing: SpecBuilder) -> SpecBuilder {
-    // With many photos Adam learns no better, and its moments would triple the traffic.
-    let usual = if photos < MANY_PHOTOS { Optimizer::Adam } else { Optimizer::Sgd };
-    let optimizer = given.optimizer.unwrap_or(usual);
-    let ([lr, branch_lr, head_lr], decay) = match (optimizer, photos) {
-        (Optimizer::Sgd, ..MANY_PHOTOS) => ([0.02, 0.03, 0.05], 0.0005),
-        (Optimizer::Sgd, _) => ([0.1, 0.15, 0.1], 0.0005),
-        (_, ..MANY_PHOTOS) => ([0.0002, 0.0003, 0.003], 0.01),
-        (_, _) => ([0.001, 0.0015, 0.003], 0.01),
-    };
-    SpecBuilder {
-        head: Some(Head::Mlp),
-        optimizer: Some(optimizer),
-        // Each branch takes half the steps.
-        lr: Some(if sharing.branches == Some(2) { branch_lr } else { lr }),
-        head_lr: Some(head_lr),
-        weight_decay: Some(decay),
-        head_weight_decay: Some(decay),
-        ..sharing
-    }
-}
-
 /// All stages of a pretrained network.
 fn layers(pretrained: &Pretrained, side: usize, photos: u32) -> Option<Architecture> {
     let mut notation = format!("3x{side}x{side}");
     for (channels, slowdown) in pretrained.channels.iter().zip(pretrained.slowdowns) {
-        let slowdown = if photos < MANY_PHOTOS || pretrained.has_adapters { *slowdown } else { 1 };
+        let slowdown = if (method(pretrained).slows_down)(photos) { *slowdown } else { 1 };
         notation += &format!(",{channels}{}/{slowdown}", pretrained.letter);
     }
     notation.parse().ok()

@@ -1,0 +1,33 @@
+//! What a note is for, so that no view has to read its words.
+
+use serde::{Deserialize, Serialize};
+
+/// A note without a kind may be a warning, and is always shown.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+#[non_exhaustive]
+pub enum NoteKind {
+    /// It changes no decision.
+    Routine,
+    /// The next one replaces it.
+    Progress,
+    /// This node has started a run, which others may join.
+    Started,
+    /// Advice that matters only after a poor score.
+    IfPoor,
+    /// What a member of an invitation is doing, in words that suit the page too.
+    Status,
+    /// How the host of an invitation has judged its model.
+    RoomScores,
+}
+
+impl NoteKind {
+    /// That of a line of `--json`.
+    pub(crate) fn from_line(line: &str) -> Option<Self> {
+        #[derive(Deserialize)]
+        struct Tagged {
+            kind: NoteKind,
+        }
+        serde_json::from_str(line).ok().map(|Tagged { kind }| kind)
+    }
+}

@@ -1,0 +1,169 @@
+//! The sink that follows a job through its stages and its run, and reports on the whole at a steady pace.
+
+use std::{
+    sync::{
+        Arc,
+        mpsc::{self, RecvTimeoutError},
+    },
+    thread::{self, JoinHandle},
+    time::{Duration, Instant},
+};
+
+use parking_lot::Mutex;
+
+use super::estimator::Estimator;
+use crate::events::{Event, EventSink, NoteKind, PROGRESS, Stage, StageProgress};
+
+/// Reports begin at this pace, and slow down to one in so many of the time so far.
+const MIN_TICK: Duration = Duration::from_millis(250);
+const TICKS: u32 = 40;
+
+struct Job {
+    sink: Box<dyn EventSink>,
+    estimator: Estimator,
+    began: Instant,
+    silent_for: Duration,
+    has_review: bool,
+    /// The steps of the run, and whether any progress of it has been seen.
+    steps: u64,
+    has_begun: bool,
+}
+
+impl Job {
+    fn tick(&mut self) {
+        let elapsed = self.began.elapsed();
+        let estimate = self.estimator.estimate(elapsed.as_secs_f64());
+        // A download has its own notes, and nothing may be drawn over its question.
+        if let Some(progress) = estimate
+            .filter(|progress| progress.stage != Stage::Download && elapsed >= self.silent_for)
+        {
+            self.sink.on_event(&Event::Stage(progress));
+        }
+    }
+
+    fn observe(&mut self, stage: Stage, done: u64, of: u64) {
+        self.estimator.observe(self.began.elapsed().as_secs_f64(), stage, done, of);
+    }
+
+    /// A run that was only joined or resumed is a job of its own, which its `progress` events show.
+    fn follow_run(&mut self, shards: &[u64]) {
+        let Some(stage @ (Stage::Train | Stage::FineTune)) = self.estimator.stage() else { return };
+        if !std::mem::replace(&mut self.has_begun, true) {
+            self.estimator.forget_speed();
+        }
+        let done = shards.iter().copied().fold(0, u64::saturating_add);
+        let of = self.steps.saturating_mul(shards.len() as u64);
+        if done < of { self.observe(stage, done, of) } else { self.observe(Stage::Evaluate, 0, 0) }
+    }
+}
+
+/// It has to come before all other sinks, because they do not pass forecasts on.
+pub(crate) struct JobProgress {
+    job: Arc<Mutex<Job>>,
+    /// From the first stage on. The thread ends when the sender is dropped.
+    ticker: Option<(mpsc::SyncSender<()>, JoinHandle<()>)>,
+}
+
+impl JobProgress {
+    pub(crate) fn new(sink: Box<dyn EventSink>) -> Self {
+        let job = Job {
+            sink,
+            estimator: Estimator::default(),
+            began: Instant::now(),
+            silent_for: Duration::ZERO,
+            has_review: false,
+            steps: 0,
+            has_begun: false,
+        };
+        Self { job: Arc::new(Mutex::new(job)), ticker: None }
+    }
+
+    /// For a command whose scripts expect nothing but the result of a short job.
+    pub(crate) fn after_a_second(self) -> Self {
+        self.job.lock().silent_for = PROGRESS;
+        self
+    }
+
+    /// Whether the page reviews the photos after the run, as a part of the job.
+    pub(crate) fn with_review(self, has_review: bool) -> Self {
+        self.job.lock().has_review = has_review;
+        self
+    }
+
+    /// Goes on with that review, from the last report of the process that has trained.
+    pub(crate) fn for_review(sink: Box<dyn EventSink>, last: Option<StageProgress>) -> Self {
+        let mut this = Self::new(sink).with_review(true);
+        if let Some(StageProgress { fraction: Some(fraction), seconds_left: Some(left), .. }) = last
+        {
+            this.job.lock().estimator = Estimator::starting_at(fraction);
+            this.on_forecast(Stage::Review, left);
+        }
+        this
+    }
+
+    fn start_ticker(&mut self) {
+        let (stop, stopped) = mpsc::sync_channel(0);
+        let job = Arc::clone(&self.job);
+        let began = Instant::now();
+        let thread = thread::Builder::new().spawn(move || {
+            let pause = || (began.elapsed() / TICKS).clamp(MIN_TICK, PROGRESS);
+            while stopped.recv_timeout(pause()) == Err(RecvTimeoutError::Timeout) {
+                job.lock().tick();
+            }
+        });
+        self.ticker = thread.ok().map(|thread| (stop, thread));
+    }
+}
+
+impl EventSink for JobProgress {
+    #[expect(clippy::wildcard_enum_match_arm, reason = "other events only pass through")]
+    fn on_event(&mut self, event: &Event) {
+        if matches!(event, Event::Stage(_)) && self.ticker.is_none() {
+            self.start_ticker();
+        }
+        let mut job = self.job.lock();
+        match *event {
+            Event::Stage(StageProgress { stage, done, of, .. }) => {
+                job.observe(stage, done, of);
+                if stage != Stage::Download {
+                    return;
+                }
+            }
+            Event::Ready { steps, .. } => {
+                job.steps = steps;
+                if job.estimator.stage() < Some(Stage::Train) {
+                    job.estimator = Estimator::default();
+                }
+            }
+            Event::Progress { ref shards, .. } => job.follow_run(shards),
+            Event::Done { .. } | Event::Stopped(_) => job.estimator = Estimator::default(),
+            _ => {}
+        }
+        job.sink.on_event(event);
+    }
+
+    fn on_run_name(&mut self, name: &str) {
+        self.job.lock().sink.on_run_name(name);
+    }
+
+    fn on_note(&mut self, kind: NoteKind, message: &str) {
+        self.job.lock().sink.on_note(kind, message);
+    }
+
+    fn on_forecast(&mut self, stage: Stage, seconds: f64) {
+        let mut job = self.job.lock();
+        if stage != Stage::Review || job.has_review {
+            job.estimator.forecast(stage, seconds);
+        }
+    }
+}
+
+impl Drop for JobProgress {
+    /// The sinks behind it flush when they are dropped, so the thread must let go of them first.
+    fn drop(&mut self) {
+        if let Some((stop, thread)) = self.ticker.take() {
+            drop(stop);
+            drop(thread.join());
+        }
+    }
+}

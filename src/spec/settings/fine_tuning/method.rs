@@ -1,0 +1,21 @@
+//! What differs between the ways to fine-tune.
+
+use crate::{ff::Pretrained, spec::SpecBuilder};
+
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Length {
+    pub(super) photos: u32,
+    pub(super) steps_per_epoch: u64,
+    pub(super) epochs: u64,
+}
+
+pub(super) struct Method {
+    pub(super) side: fn(&Pretrained, of_files: usize, photos: u32) -> usize,
+    pub(super) epochs: fn(photos: u64, side: usize) -> u64,
+    pub(super) batch_size: fn(photos: u32) -> usize,
+    /// Whether the lower layers learn more slowly.
+    pub(super) slows_down: fn(photos: u32) -> bool,
+    /// Federated machines cannot tell whether left and right matter.
+    pub(super) flips_when_federated: bool,
+    pub(super) settings: fn(given: &SpecBuilder, Length, sharing: SpecBuilder) -> SpecBuilder,
+}

@@ -1,0 +1,89 @@
+//! Prepares a run that starts from a model: `--init`.
+
+use std::path::Path;
+
+use super::{preparation::Pipeline, request::DataRequest};
+use crate::{
+    backbone::{self, Fallback, FeaturesError},
+    cache::seen,
+    data::{BackboneId, Data, Remark, SampleKind, listed_names},
+    events::Stage,
+    model::{Model, ModelError, begin_with},
+    spec::{Features, Preset, Run, Spec, shape_of},
+    text::position,
+    train::config::SpecArgsError,
+};
+
+impl Pipeline<'_> {
+    /// A run that starts from the model in a file.
+    pub(super) fn continuing(&self, path: &Path) -> Result<Run, SpecArgsError> {
+        let unreadable = |source| ModelError::Io { path: path.display().to_string(), source };
+        let file = std::fs::read(path).map_err(unreadable)?;
+        let model = Model::read(path, &file)?;
+        self.check_inherited(&model.spec)?;
+        model.spec.pretrained_weights().into_iter().for_each(|weights| self.reader.fetch(weights));
+        let data = self
+            .reader
+            .read_for(&model.spec, &DataRequest::from_flags(self.config, Some(&model.spec))?)?;
+        let data = with_remarks_on_start(data, &model.spec);
+        let mut inherited = shape_of(&model.spec);
+        let layers = &model.spec.network.layers;
+        if layers.is_convolutional()
+            && data.sample_kind() != SampleKind::Photos
+            && self.config.settings.wants_convolutions(&data)
+        {
+            inherited.recipe = Some(Preset::Images);
+        }
+        let settings = self.config.settings.clone().or(inherited.clone());
+        let spec =
+            self.config.settings.build_over(inherited, &data).map_err(SpecArgsError::Spec)?;
+        let run = self.select(Run { spec, data, start: None }, &settings, Stage::Train);
+        let run = begin_with(run, path, file.into())?;
+        match model.spec.frozen_weights() {
+            Some(weights) => self.profile(run, weights),
+            None => Ok(run),
+        }
+    }
+
+    fn check_inherited(&self, spec @ Spec { form, .. }: &Spec) -> Result<(), FeaturesError> {
+        if self.config.settings.tune.is_some_and(|tunes| tunes != form.conventions.is_fine_tuning())
+        {
+            return Err(FeaturesError::TuningInherited);
+        }
+        if form
+            .frame()
+            .zip(self.config.settings.crop)
+            .is_some_and(|(frame, crops)| frame.is_squeezed() == crops)
+        {
+            return Err(FeaturesError::CropInherited);
+        }
+        let own = spec.pretrained_weights().map(BackboneId::weights);
+        let is_same = match &self.config.settings.features {
+            None => true,
+            // Scripts name it with any model that had the default features.
+            Some(Features::Resnet18) => own.is_some_and(|weights| {
+                [
+                    BackboneId::resnet18(),
+                    BackboneId::torchvision(),
+                    backbone::default_weights(Fallback::Refused),
+                ]
+                .contains(&weights)
+            }),
+            Some(asked) => backbone::resolve(asked, Fallback::Allowed)? == own,
+        };
+        if is_same { Ok(()) } else { Err(FeaturesError::Inherited) }
+    }
+}
+
+/// Says which classes of the initial model are lost, and how many test photos it has seen.
+fn with_remarks_on_start(data: Data, start: &Spec) -> Data {
+    let mut lost = start.form.names(start.network.classes);
+    lost.retain(|name| position(data.names(), name).is_none());
+    let lost = (!lost.is_empty()).then(|| {
+        let names = listed_names(&lost);
+        format!("the new model no longer knows {names} (to keep the classes of --init, give their samples too)")
+    });
+    let seen = data.test_photos_among(&seen::recorded(&start.data));
+    let seen = (seen > 0).then_some(Remark::SeenByInitialModel(seen));
+    data.with_remark(lost.map(Remark::Other)).with_remark(seen)
+}

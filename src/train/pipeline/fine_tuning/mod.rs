@@ -1,0 +1,231 @@
+//! The stages of `--tune`: its network, its photos, and the quick model that it has to beat.
+
+pub(crate) mod advice;
+mod baseline;
+pub(crate) mod cost;
+
+use std::path::Path;
+
+use super::{
+    preparation::Pipeline, reader::Reader, request::DataRequest,
+    run_files::without_recorded_choices,
+};
+use crate::{
+    backbone::{self, Backbone, Fallback, FeaturesError},
+    data::{BackboneId, Data, Frame, Turn},
+    events::{Stage, notes::note},
+    ff::Pretrained,
+    model::{OodDetector, begin_with},
+    spec::{
+        Features, MAX_SPEC_BYTES, Problem, Run, Spec, SpecBuilder, SpecError, pretrained_of,
+        tuning_side,
+    },
+    train::config::{RunConfig, SpecArgsError},
+};
+
+/// The network that is tuned.
+pub(super) struct Tuned {
+    pretrained: &'static Pretrained,
+    weights: BackboneId,
+    /// Those of the quick model, of which it is the last.
+    networks: BackboneId,
+}
+
+impl RunConfig {
+    fn may_compare(&self) -> bool {
+        self.settings.compare != Some(false) && !self.settings.is_federated()
+    }
+
+    /// Whether a tuning with these flags is likely to need the features of its photos.
+    pub(crate) fn makes_quick_model_first(&self) -> bool {
+        self.init.is_none()
+            && self.may_compare()
+            && self.rules_out_lora().is_none()
+            && self.settings.features != Some(Features::Resnet18)
+    }
+
+    /// The flag because of which the default network is not tuned.
+    fn rules_out_lora(&self) -> Option<&'static str> {
+        let default = backbone::default_weights(Fallback::Refused);
+        let cannot_read =
+            |side| default.networks().any(|network| !pretrained_of(&network).sides.contains(&side));
+        self.settings.rules_out_adapters().or(self
+            .reading
+            .image_size
+            .is_some_and(cannot_read)
+            .then_some("--image-size"))
+    }
+
+    /// What the quick model shares with the tuning.
+    fn quick_settings(&self) -> SpecBuilder {
+        let mut plain = Spec::builder();
+        plain.balance = self.settings.balance;
+        plain.crop = self.settings.crop;
+        plain.classes = self.settings.classes;
+        plain
+    }
+}
+
+impl Reader<'_> {
+    /// The features that a quick model gets of a tuned model's photos, with the same labels, split and crop.
+    pub(crate) fn features_beside(
+        &self,
+        tuned: &Spec,
+        request: &DataRequest,
+        asked: Option<&Features>,
+    ) -> Result<Data, FeaturesError> {
+        let images = self.read_previews(request).or_else(|error| {
+            without_recorded_choices(tuned, &request.hints)
+                .map_or(Err(error), |hints| self.read_previews(&request.with_hints(hints)))
+        })?;
+        let settings = Spec::builder().crop(!tuned.form.conventions.details().squeezed);
+        let id = backbone::backbone_for(asked, &settings, &images, Fallback::Allowed)?;
+        self.features(
+            &request.source,
+            images,
+            &id.ok_or(FeaturesError::NothingToTune)?,
+            Turn::First,
+        )
+    }
+}
+
+impl Pipeline<'_> {
+    pub(super) fn network_to_tune(&self) -> Result<Tuned, FeaturesError> {
+        let networks = match (&self.config.settings.features, self.config.rules_out_lora()) {
+            (Some(asked), _) => {
+                backbone::resolve(asked, self.fallback)?.ok_or(FeaturesError::NothingToTune)?
+            }
+            (None, None) => backbone::default_weights(self.fallback),
+            (None, Some(_)) => backbone::resnet_weights(self.fallback),
+        };
+        let tunable = networks
+            .networks()
+            .filter_map(|weights| Some((pretrained_of(&weights).for_tuning()?, weights)));
+        let (pretrained, weights) = tunable.last().ok_or(FeaturesError::NotTunable)?;
+        if let Some(side) =
+            self.config.reading.image_size.filter(|side| !pretrained.sides.contains(side))
+        {
+            return Err(FeaturesError::TuningSide { side });
+        }
+        Ok(Tuned { pretrained, weights, networks })
+    }
+
+    /// Returns the backbone of the quick model, if that is made first.
+    pub(super) fn load_for_tuning(
+        &self,
+        network: &Tuned,
+        images: &Data,
+    ) -> Result<Option<BackboneId>, FeaturesError> {
+        self.reader.fetch(&network.networks);
+        backbone::require_files(&network.networks)?;
+        if !network.pretrained.has_adapters || !self.config.may_compare() {
+            self.reader.progress.forecast(Stage::Features, 0.0);
+            return self.reader.load(&network.weights).map(|_| None);
+        }
+        let settings = self.config.quick_settings();
+        let id = backbone::backbone_for(
+            self.config.settings.features.as_ref(),
+            &settings,
+            images,
+            Fallback::Allowed,
+        )?;
+        id.iter().try_for_each(|id| self.load(id, images, &settings, Stage::QuickModel))?;
+        Ok(id)
+    }
+
+    /// The run on the resized photos, still without weights.
+    pub(super) fn resize(&self, network: &Tuned, images: &Data) -> Result<Run, SpecArgsError> {
+        let settings = self.config.settings.for_network(network.pretrained);
+        let side = self.config.reading.image_size.unwrap_or_else(|| tuning_side(&settings, images));
+        let is_squeezed = backbone::squeezes(&settings, images);
+        let data = self.reader.resize(
+            &self.request.source,
+            images,
+            Frame::whole(side).squeezed(is_squeezed),
+        )?;
+        let spec = settings.crop(!is_squeezed).build(&data).map_err(SpecArgsError::Spec)?;
+        if spec.network.layers.pretrained() != Some(network.pretrained) {
+            let value = spec.network.layers.to_string();
+            return Err(SpecArgsError::Spec(SpecError {
+                setting: "layers",
+                value,
+                problem: Problem::TunedLayers { side },
+            }));
+        }
+        let run = Run { spec, data, start: None };
+        cost::forecast(&self.reader.progress, &run, &network.weights);
+        Ok(run)
+    }
+
+    pub(super) fn quick_run(&self, features: Data) -> Result<Run, SpecArgsError> {
+        let settings = self.config.quick_settings();
+        Ok(self.select(
+            settings.check(features).map_err(SpecArgsError::Spec)?,
+            &settings,
+            Stage::QuickModel,
+        ))
+    }
+
+    /// The run that a tuned model's photos give without `--tune`.
+    fn quick_twin(&self, tuned: &Spec) -> Result<Run, SpecArgsError> {
+        // The same hints as before find the same entry in the cache.
+        let request =
+            DataRequest::from_flags(self.config, self.config.init.as_ref().map(|_| tuned))?;
+        self.quick_run(self.reader.features_beside(
+            tuned,
+            &request,
+            self.config.settings.features.as_ref(),
+        )?)
+    }
+
+    pub(super) fn start_from(
+        &self,
+        Tuned { pretrained, weights, .. }: Tuned,
+        run: Run,
+    ) -> Result<Run, SpecArgsError> {
+        if pretrained.has_adapters {
+            return self.profile(run, &weights);
+        }
+        if let (None, Some(flag)) = (&self.config.settings.features, self.config.rules_out_lora()) {
+            let message = format!(
+                "this {flag} does not suit DINOv2 with LoRA, so {} is tuned instead, and is the result even if the quick model is better",
+                pretrained.title
+            );
+            self.reader.progress.with_sink(|sink| note(sink, message));
+        }
+        Ok(begin_with(run, Path::new(weights.hash()), backbone::weights_file(&weights)?)?)
+    }
+
+    /// Names the weights beside a run's adapters, loads them, and records what its photos are like.
+    pub(super) fn profile(&self, mut run: Run, weights: &BackboneId) -> Result<Run, SpecArgsError> {
+        let progress = &self.reader.progress;
+        progress.begin(Stage::Profile);
+        let id = weights.weights().with_stages(OodDetector::SIDE);
+        // Machines with private photos have to agree on a spec without comparing them.
+        let detector = match run.spec.run_plan().is_private() {
+            true => None,
+            false => {
+                OodDetector::of_photos(&id, &*Backbone::cached(&id)?, &run.data, &|done, of| {
+                    progress.report(Stage::Profile, done, of)
+                })
+            }
+        };
+        run.spec.form.conventions.edit(|details| {
+            details.frozen = Some(id);
+            details.ood_detector = detector.map(|detector| detector.to_text());
+        });
+        // The names of the classes may have taken the room.
+        if run.spec.canonical().len() > MAX_SPEC_BYTES {
+            run.spec.form.conventions.edit(|details| details.ood_detector = None);
+        }
+        if run.spec.canonical().len() > MAX_SPEC_BYTES {
+            return Err(SpecArgsError::Spec(SpecError {
+                setting: "data",
+                value: run.spec.data,
+                problem: Problem::ClassNames,
+            }));
+        }
+        backbone::attach_frozen(&run.spec)?;
+        Ok(run)
+    }
+}

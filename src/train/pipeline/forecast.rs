@@ -1,0 +1,67 @@
+//! How long the later stages will take: first by rules of thumb, then by timing this machine.
+
+use std::time::Instant;
+
+use crate::{
+    backbone::Backbone,
+    data::{BackboneId, Data},
+    events::{Stage, progress::Progress},
+    ff::Workers as _,
+    spec::Run,
+    system::pool::Pool,
+    train::bench,
+};
+
+/// Thread-seconds for a photo, until the network is here to be timed: for its features, and for all epochs of a tuning.
+pub(crate) const USUAL_FEATURES: f64 = 0.04;
+const USUAL_TUNING: f64 = 0.3;
+/// Seconds to load the networks, and to train on features.
+const USUAL_LOADING: f64 = 1.0;
+const USUAL_TRAINING: f64 = 3.0;
+
+/// What follows the reading, as far as the settings tell.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Job {
+    pub(super) has_network: bool,
+    /// The stage of the run, if there is one.
+    pub(super) run: Option<Stage>,
+}
+
+pub(super) fn while_decoding(progress: &Progress<'_>, job: Job, files: usize, seconds_each: f64) {
+    let per_thread = files as f64 / Pool::default_threads(1) as f64;
+    if job.has_network {
+        progress.forecast(Stage::Load, USUAL_LOADING);
+        progress.forecast(Stage::Features, per_thread * USUAL_FEATURES);
+    }
+    let Some(run) = job.run else { return };
+    let more = if run == Stage::FineTune {
+        per_thread * USUAL_TUNING
+    } else {
+        files as f64 * seconds_each
+    };
+    progress.forecast(run, USUAL_TRAINING + more);
+}
+
+/// Seconds for the features of each of many photos, with all threads at work.
+pub(super) fn seconds_per_photo(network: &Backbone, id: &BackboneId) -> f64 {
+    let pool = Pool::new(Pool::default_threads(1));
+    let blank = vec![0; id.frame().values()];
+    let photos = vec![&blank[..]; pool.count()];
+    let timed = |_| {
+        let began = Instant::now();
+        drop(network.features_on(&pool, id, &photos));
+        began.elapsed().as_secs_f64()
+    };
+    // The first round is slow, because it is the first to use its memory.
+    (0..2).map(timed).fold(f64::INFINITY, f64::min) / photos.len() as f64
+}
+
+pub(super) fn sample_count(data: &Data) -> f64 {
+    f64::from(data.shape().train) + f64::from(data.shape().test)
+}
+
+/// Seconds for a run of dense layers on so many threads.
+pub(super) fn training_seconds(run: &Run, threads: usize) -> f64 {
+    let pool = Pool::new(threads);
+    pool.inside(|| bench::whole_run(run, threads, &pool)).unwrap_or(USUAL_TRAINING)
+}

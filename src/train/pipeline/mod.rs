@@ -1,0 +1,59 @@
+//! From files to a run, in named stages. Every command, the page and the library take this way.
+//!
+//! The run itself then trains, chooses between a tuned model and the quick one, and evaluates.
+
+mod continuing;
+pub(crate) mod cross_validation;
+pub(crate) mod fine_tuning;
+mod forecast;
+mod preparation;
+mod reader;
+mod request;
+mod run_files;
+mod samples;
+pub(crate) mod selection;
+
+pub(crate) use self::{
+    forecast::USUAL_FEATURES,
+    preparation::Pipeline,
+    reader::Reader,
+    request::DataRequest,
+    run_files::{read_for, record_seen},
+};
+use crate::{events::Stage, spec::Run, train::config::SpecArgsError};
+
+impl Pipeline<'_> {
+    pub(crate) fn prepare(&self) -> Result<Run, SpecArgsError> {
+        let run = match &self.config.init {
+            Some(model) => self.continuing(model)?,
+            None if self.config.settings.tune == Some(true) => self.fine_tuning()?,
+            None => self.training()?,
+        };
+        self.begin_run(&run);
+        Ok(run)
+    }
+
+    fn training(&self) -> Result<Run, SpecArgsError> {
+        let settings = &self.config.settings;
+        self.check_features()?;
+        let mut data = self.scan_decode_and_split()?;
+        if let Some(backbone) = self.backbone_for(&data)? {
+            self.load(&backbone, &data, settings, Stage::Train)?;
+            data = self.features(data, &backbone)?;
+        }
+        Ok(self.select(self.build_run(data)?, settings, Stage::Train))
+    }
+
+    fn fine_tuning(&self) -> Result<Run, SpecArgsError> {
+        let network = self.network_to_tune()?;
+        let images = self.reader.read_previews(&self.request)?;
+        let of_quick_model = self.load_for_tuning(&network, &images)?;
+        let mut run = self.resize(&network, &images)?;
+        if let Some(backbone) = of_quick_model {
+            let quick = self.quick_run(self.features(images, &backbone)?)?;
+            let Some(rival) = self.train_quick_model(run, &quick)? else { return Ok(quick) };
+            run = rival;
+        }
+        self.start_from(network, run)
+    }
+}

@@ -1,0 +1,201 @@
+//! Reads files as an existing run or model did.
+//!
+//! Rule: the run's own files get their original split, also if an earlier version read them in another way.
+
+use std::{collections::BTreeSet, path::Path};
+
+use super::{forecast::Job, reader::Reader, request::DataRequest};
+use crate::{
+    backbone::{FeaturesError, pooled::Pooled},
+    cache::seen,
+    data::{
+        BackboneId, Data, Fingerprint, Hints, PRIVATE, Reading, Remark, Rules, Source, Turn,
+        kind_of,
+    },
+    events::EventSink,
+    model::Model,
+    spec::{Run, Spec},
+};
+
+/// Reads files with the options of the run `spec`.
+pub(crate) fn read_for(
+    spec: &Spec,
+    source: &Source,
+    reading: Reading,
+    sink: &mut dyn EventSink,
+) -> Result<Data, FeaturesError> {
+    Reader::for_spec(spec, sink)
+        .read_for(spec, &DataRequest::from_spec(spec, source.clone(), reading))
+}
+
+impl<'a> Reader<'a> {
+    pub(crate) fn for_spec(spec: &Spec, sink: &'a mut dyn EventSink) -> Self {
+        Self::new(Job { has_network: spec.form.frame().is_some(), run: None }, sink)
+    }
+
+    /// The samples that the run `spec` makes of these files.
+    pub(crate) fn read_for(
+        &self,
+        spec: &Spec,
+        request: &DataRequest,
+    ) -> Result<Data, FeaturesError> {
+        let source = &request.source;
+        if let Some(pooled) =
+            Pooled::find(source).filter(|pooled| spec.form.backbone() == Some(pooled.backbone()))
+        {
+            let by = |rules| self.read_pooled(&pooled, &request.with_rules(rules));
+            let found = by(Rules::Current);
+            if found.as_ref().is_ok_and(|data| data.has_id(&spec.data)) {
+                return found;
+            }
+            return by(Rules::V03).ok().filter(|data| data.has_id(&spec.data)).map_or(found, Ok);
+        }
+        let request = request.with_reading(request.reading.clone().or(spec.form.reading(source)));
+        let read = |request: &DataRequest| match spec.form.conventions.is_fine_tuning() {
+            true => Ok(in_classes_of(spec, self.read_previews(request)?)),
+            false => Ok(self.read(request)?),
+        };
+        let found = read(&request).or_else(|error| {
+            without_recorded_choices(spec, &request.hints)
+                .map_or(Err(error), |hints| read(&request.with_hints(hints)))
+        });
+        let earlier = earlier_rules(spec, source, found.as_ref().ok());
+        // Features and photos take long, so they are first made only of sets that have the run's classes.
+        let is_plain = !spec.form.conventions.is_fine_tuning() && spec.form.backbone().is_none();
+        let may_be_own =
+            |data: &Data| is_plain || data.names() == spec.form.names(spec.network.classes);
+        let (found, waiting) = match found {
+            Ok(data) if !may_be_own(&data) => (Ok(data), true),
+            found => (found.and_then(|data| self.as_samples(spec, data, source)), false),
+        };
+        if !waiting
+            && found.as_ref().is_ok_and(|data| earlier.is_empty() || data.has_id(&spec.data))
+        {
+            return found;
+        }
+        for rules in earlier {
+            let data = read(&request.with_rules(rules)).ok().filter(may_be_own);
+            let data = data.and_then(|data| self.as_samples(spec, data, source).ok());
+            if let Some(own) = data.filter(|data| data.has_id(&spec.data)) {
+                return Ok(own);
+            }
+        }
+        if waiting { self.as_samples(spec, found?, source) } else { found }
+    }
+
+    /// Reads files to test a model on: their own test split, or else all samples that the model has not seen.
+    pub(crate) fn read_unseen(
+        &self,
+        spec: &Spec,
+        request: &DataRequest,
+    ) -> Result<Data, FeaturesError> {
+        let held_out = self.read_for(spec, request);
+        let seen = seen::recorded(&spec.data);
+        // Without a record, the files of a federated run look like any others.
+        let may_be_own = |data: &Data| {
+            data.has_id(&spec.data) || seen.is_empty() && spec.data.starts_with(PRIVATE)
+        };
+        if held_out.as_ref().is_ok_and(|data| !data.is_held_out() || may_be_own(data)) {
+            return held_out;
+        }
+        let warning = seen.is_empty().then_some(
+        "this machine has no record of the training, so if the model has seen any of these, the accuracy is too high",
+    );
+        let all = Reading { test_share: Some(1.0), ..Reading::TO_TEST };
+        let hints = Hints { seen: seen.into(), ..request.hints.clone() };
+        match (self.read_for(spec, &request.with_reading(all).with_hints(hints)), held_out) {
+            (Ok(data), _) => {
+                Ok(data.with_remark(warning.map(|text| Remark::Other(text.to_owned()))))
+            }
+            (Err(_), Ok(data)) => Ok(data.with_remark(Some(Remark::Other(
+                "the model has seen all of them or related ones, so the accuracy is too high"
+                    .to_owned(),
+            )))),
+            (Err(_), Err(error)) => Err(error),
+        }
+    }
+
+    /// What the run takes as samples: the set as it was read, its features, or its photos.
+    fn as_samples(&self, spec: &Spec, data: Data, source: &Source) -> Result<Data, FeaturesError> {
+        match (spec.form.backbone(), spec.form.frame()) {
+            (Some(backbone), _) => self.features_for(spec, data, source, backbone),
+            (None, Some(frame)) => self.resize(source, &data, frame),
+            (None, None) => Ok(data),
+        }
+    }
+
+    /// The features of photos. A run of version 0.2.0 gets those that its data id names, so that it can go on.
+    fn features_for(
+        &self,
+        spec: &Spec,
+        photos: Data,
+        source: &Source,
+        backbone: &BackboneId,
+    ) -> Result<Data, FeaturesError> {
+        let data = self.features(source, photos.clone(), backbone, Turn::First)?;
+        let steps = u64::from(data.shape().train).checked_div(spec.network.batch_size as u64);
+        let may_be_own = kind_of(data.id()) == kind_of(&spec.data)
+            && steps == Some(spec.network.steps_per_epoch)
+            && data.names() == spec.form.names(spec.network.classes);
+        if data.has_id(&spec.data)
+            || !may_be_own
+            || backbone.side().is_some()
+            || !photos.has_turned_files()
+        {
+            return Ok(data);
+        }
+        let earlier = self.features(source, photos, backbone, Turn::Last)?;
+        Ok(if earlier.has_id(&spec.data) { earlier } else { data })
+    }
+}
+
+/// Records the training samples of a run, and those of the model that it starts from.
+pub(crate) fn record_seen(run: &Run) {
+    let mut samples: BTreeSet<Fingerprint> = run.data.fingerprints().into_iter().collect();
+    if samples.is_empty() {
+        return;
+    }
+    let start = run.start.as_ref().and_then(|start| Model::read(Path::new(""), &start.file).ok());
+    samples.extend(start.iter().flat_map(|model| seen::recorded(&model.spec.data)));
+    samples.extend(seen::recorded(&run.spec.data));
+    if let Err(error) = seen::write(&run.spec.data, &samples) {
+        tracing::debug!(%error, "the training samples are not recorded");
+    }
+}
+
+/// Other files than the training's may lack its list or its column of groups. `None` if that changes nothing.
+pub(super) fn without_recorded_choices(spec: &Spec, hints: &Hints) -> Option<Hints> {
+    let recorded = spec.form.conventions.details();
+    let labels = hints.labels.filter(|_| hints.labels != recorded.labels);
+    let group_by = hints.group_by.clone().filter(|_| hints.group_by != recorded.group_by);
+    (labels != hints.labels || group_by != hints.group_by).then(|| Hints {
+        labels,
+        group_by,
+        ..hints.clone()
+    })
+}
+
+/// A machine of a federated run need not have photos of every class.
+fn in_classes_of(spec: &Spec, images: Data) -> Data {
+    let names = spec.form.names(spec.network.classes);
+    let differs =
+        spec.data.starts_with(PRIVATE) && images.shape().train > 0 && images.names() != names;
+    differs.then(|| images.with_classes(&names)).flatten().unwrap_or(images)
+}
+
+/// The rules of earlier versions under which the files may be the run's set, and another than `found`.
+fn earlier_rules(spec: &Spec, source: &Source, found: Option<&Data>) -> Vec<Rules> {
+    let is_table = matches!(source, Source::Csv { .. });
+    if !is_table && !matches!(source, Source::Folder { .. })
+        || found.is_some_and(|data| kind_of(data.id()) != kind_of(&spec.data))
+    {
+        return Vec::new();
+    }
+    // Only a second read can tell an earlier split from other files of the same kind.
+    let may_be_split = found.is_none_or(|data| data.shape().train > 0);
+    let has_changed =
+        if is_table { may_be_split } else { found.is_none_or(Data::has_newer_layout) };
+    let may_be_legacy = may_be_split && spec.form.conventions.may_be_legacy();
+    let rules = [(Rules::V03, has_changed), (Rules::V02, has_changed), (Rules::V01, may_be_legacy)];
+    rules.into_iter().filter_map(|(rules, may_differ)| may_differ.then_some(rules)).collect()
+}

@@ -1,0 +1,118 @@
+//! The stages from files to the samples of a new run: pixels, rows or features.
+
+use super::{forecast, preparation::Pipeline};
+use crate::{
+    backbone::{self, FeaturesError, PixelCause, causes_in_settings, pixel_causes, pooled::Pooled},
+    data::{BackboneId, Data, Hints, Source, Turn},
+    events::Stage,
+    ff::Objective,
+    spec::{Features, Preset, Problem, Run, SpecBuilder, feature_count},
+    train::config::SpecArgsError,
+};
+
+/// The features of more photos take so long that the rest hardly counts.
+const MAX_FORECAST_PHOTOS: f64 = 20_000.0;
+
+impl Pipeline<'_> {
+    /// Before the reading, the download and the features, which take long.
+    pub(super) fn check_features(&self) -> Result<(), SpecArgsError> {
+        let Some(asked) =
+            self.config.settings.features.as_ref().filter(|asked| **asked != Features::None)
+        else {
+            return Ok(());
+        };
+        backbone::resolve(asked, self.fallback)?;
+        if self.config.reading.image_size.is_some() {
+            return Err(FeaturesError::ImageSize.into());
+        }
+        self.config.settings.check_for_features().map_err(SpecArgsError::Spec)
+    }
+
+    pub(super) fn scan_decode_and_split(&self) -> Result<Data, SpecArgsError> {
+        let is_plain = self.config.settings.features.is_none()
+            && causes_in_settings(&self.config.settings, &self.config.reading).is_empty();
+        match Pooled::find(&self.request.source).filter(|_| is_plain) {
+            Some(pooled) => Ok(self.reader.read_pooled(&pooled, &self.request)?),
+            None => self.read_files(),
+        }
+    }
+
+    /// Reads a table in detail, unless the settings were written for one input a number.
+    fn read_files(&self) -> Result<Data, SpecArgsError> {
+        let settings = &self.config.settings;
+        let read = |is_detailed| {
+            let ignored = settings.ignore.clone().unwrap_or_default();
+            let hints = Hints { ignored, is_detailed, ..self.request.hints.clone() };
+            self.reader.read(&self.request.with_hints(hints))
+        };
+        // Federated machines publish the scales of their inputs, and quantiles are the cells of single rows.
+        if !matches!(self.request.source, Source::Csv { .. }) || settings.is_federated() {
+            return Ok(read(false)?);
+        }
+        let Some(layers) = &settings.layers else {
+            let is_plain = settings.recipe == Some(Preset::Digits)
+                || settings.objective == Some(Objective::Goodness);
+            return Ok(read(!is_plain)?);
+        };
+        let plain = read(false).ok().filter(|data| data.shape().values() == layers.map(0).values());
+        Ok(plain.map_or_else(|| read(true), Ok)?)
+    }
+
+    /// `None` if the run trains on the samples as they are.
+    pub(super) fn backbone_for(&self, data: &Data) -> Result<Option<BackboneId>, FeaturesError> {
+        let asked = self.config.settings.features.as_ref();
+        if data.backbone().is_some()
+            || asked.is_none()
+                && !pixel_causes(&self.config.settings, &self.config.reading, data).is_empty()
+        {
+            return Ok(None);
+        }
+        match backbone::backbone_for(asked, &self.config.settings, data, self.fallback)? {
+            Some(_) if !data.are_images() => Err(FeaturesError::NotImages),
+            found => Ok(found),
+        }
+    }
+
+    /// Also forecasts the features, and the stage `training` that learns from them.
+    pub(super) fn load(
+        &self,
+        id: &BackboneId,
+        images: &Data,
+        settings: &SpecBuilder,
+        training: Stage,
+    ) -> Result<(), FeaturesError> {
+        let network = self.reader.load(id)?;
+        let photos = forecast::sample_count(images);
+        self.reader
+            .progress
+            .forecast(Stage::Features, photos * forecast::seconds_per_photo(&network, id));
+        let width = feature_count(id);
+        if photos <= MAX_FORECAST_PHOTOS
+            && let Ok(blank) = settings.check(images.clone().with_features(
+                id.clone(),
+                width,
+                vec![1; photos as usize * width],
+            ))
+        {
+            self.forecast_trials(&blank, training);
+        }
+        Ok(())
+    }
+
+    pub(super) fn features(&self, images: Data, id: &BackboneId) -> Result<Data, FeaturesError> {
+        self.reader.features(&self.request.source, images, id, Turn::First)
+    }
+
+    pub(super) fn build_run(&self, data: Data) -> Result<Run, SpecArgsError> {
+        self.config.settings.check(data.clone()).map_err(|mut error| {
+            if matches!(error.problem, Problem::Input { .. })
+                && pixel_causes(&self.config.settings, &self.config.reading, &data)
+                    == [PixelCause::DenseLayers]
+                && data.are_images()
+            {
+                error.problem = Problem::PhotoInput { pixels: data.shape().values() };
+            }
+            SpecArgsError::Spec(error)
+        })
+    }
+}
