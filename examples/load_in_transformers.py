@@ -11,6 +11,7 @@ import sys
 import torch
 from PIL import Image, ImageOps
 from safetensors.torch import load_file
+from torchvision.transforms.functional import center_crop
 from transformers import AutoImageProcessor, AutoModel
 
 # The classifier reads the tokens after this many blocks.
@@ -24,7 +25,9 @@ def main(folder: str, *paths: str) -> None:
     classifier = load_file(f"{folder}/classifier.safetensors")
     for path in paths:
         photo = ImageOps.exif_transpose(Image.open(path)).convert("RGB")
-        states = model(**prepare(photo, return_tensors="pt"), output_hidden_states=True).hidden_states
+        # The crop of transformers lies one pixel apart from that of the training for some shapes.
+        pixels = prepare(photo, do_center_crop=False, return_tensors="pt")["pixel_values"]
+        states = model(center_crop(pixels, [prepare.crop_size["height"]]), output_hidden_states=True).hidden_states
         features = []
         for depth in DEPTHS:
             tokens = model.layernorm(states[depth][0])

@@ -48,7 +48,7 @@ pub(super) fn data_folder() -> io::Result<PathBuf> {
 }
 
 /// The start of a file, up to `limit` bytes.
-pub(super) fn read_at_most(path: &Path, limit: u64) -> Option<Vec<u8>> {
+pub(crate) fn read_at_most(path: &Path, limit: u64) -> Option<Vec<u8>> {
     let mut bytes = Vec::new();
     File::open(path).ok()?.take(limit).read_to_end(&mut bytes).ok()?;
     Some(bytes)

@@ -25,14 +25,25 @@ pub(super) const TEST_ANSWERS: &str = "ffp2p.test_answers";
 /// (docs/reference/RESULTS.md, "Tuning"). The other model has to lead by a standard error: a smaller lead is mostly chance.
 const MANY_HELD_OUT: usize = 60;
 
+/// One of the two models of a tuning.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum Which {
+    /// The one that the comparison favours, and until then the quick one.
+    Best,
+    Quick,
+    Tuned,
+}
+
 /// How both models did on the held-out photos.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Comparison {
     photos: usize,
     quick_correct: usize,
     tuned_correct: usize,
-    /// The divisor that calibrates the tuned model's scores, if that model is the better one.
-    pub(super) tuned_temperature: Option<f32>,
+    /// The divisor that calibrates the tuned model's scores.
+    pub(super) temperature: f32,
+    pub(super) tuned_wins: bool,
 }
 
 impl Comparison {
@@ -58,9 +69,15 @@ impl Comparison {
         let tuned_correct = tuned.correct();
         // On so few photos, better probabilities alone prove little.
         let may_win = photos >= MANY_HELD_OUT || tuned_correct > baseline.correct;
-        let tuned_temperature =
-            (may_win && favours_tuned(&gains)).then_some(f32::from(fit.hundredths) / 100.0);
-        Some(Self { photos, quick_correct: baseline.correct, tuned_correct, tuned_temperature })
+        let tuned_wins = may_win && favours_tuned(&gains);
+        let temperature = f32::from(fit.hundredths) / 100.0;
+        Some(Self {
+            photos,
+            quick_correct: baseline.correct,
+            tuned_correct,
+            temperature,
+            tuned_wins,
+        })
     }
 }
 
@@ -80,16 +97,16 @@ fn favours_tuned(gains: &[f64]) -> bool {
 impl fmt::Display for Comparison {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { quick_correct, tuned_correct, .. } = self;
-        let result = match self.tuned_temperature {
-            Some(_) => "the result is the tuned model",
-            None => "the result is the quick model, because tuning was not clearly better",
+        let result = match self.tuned_wins {
+            true => "the result is the tuned model",
+            false => "the result is the quick model, because tuning was not clearly better",
         };
         let photos = counted(self.photos, "held-out training photo");
         write!(
             f,
             "{result}: of {photos}, tuned got {tuned_correct} right and quick {quick_correct}"
         )?;
-        let is_behind = self.tuned_temperature.is_some() && tuned_correct < quick_correct;
+        let is_behind = self.tuned_wins && tuned_correct < quick_correct;
         f.write_str(if is_behind { ", which is within chance" } else { "" })
     }
 }

@@ -85,7 +85,7 @@ fn answers_of_quick_result<L: Layers>(
 ) -> Result<Option<Answers>, L::Error> {
     let Some(all) = baseline_answers(spec) else { return Ok(None) };
     let comparison = Comparison::of(spec, &layers.layer(spec.network.depth() - 1)?[0]);
-    if comparison.is_some_and(|comparison| comparison.tuned_temperature.is_some()) {
+    if comparison.is_some_and(|comparison| comparison.tuned_wins) {
         return Ok(None);
     }
     let is_answer =

@@ -18,7 +18,7 @@ use safetensors::SafeTensors;
 use serde_json::json;
 
 use super::{
-    comparison::{Comparison, TEST_ANSWERS, baseline_file},
+    comparison::{Comparison, TEST_ANSWERS, Which, baseline_file},
     error::ModelError,
     formats::{
         FileKind, Format, from_safetensors, only_written, to_onnx, write_npz, write_published,
@@ -87,6 +87,7 @@ impl Model {
         spec: &Spec,
         step: u64,
         provenance: Vec<Span>,
+        which: Which,
         get: impl FnMut(ShardId) -> Option<Bytes>,
     ) -> Result<Self, ModelError> {
         let mut stored = Stored::at(spec, step, get);
@@ -95,21 +96,22 @@ impl Model {
             shards.extend(stored.layer(layer)?.into_owned());
         }
         let network = Network::from_shards(spec.network.clone(), shards)?;
-        Self { spec: spec.clone(), network, provenance, step }.into_result()
+        Self { spec: spec.clone(), network, provenance, step }.into_result(which)
     }
 
-    /// What its run gives. For a tuning with a baseline, that is the quick model unless the comparison favours the tuned one.
-    pub(crate) fn into_result(mut self) -> Result<Self, ModelError> {
-        if self.spec.baseline().is_none() {
-            return Ok(self);
-        }
-        let Some(temperature) =
-            self.comparison().and_then(|comparison| comparison.tuned_temperature)
-        else {
-            return Self::baseline_of(&self.spec);
+    /// Only a tuning with a baseline has more than this model.
+    pub(crate) fn into_result(mut self, which: Which) -> Result<Self, ModelError> {
+        let comparison = self.comparison();
+        let is_own = match which {
+            Which::Best => comparison.is_some_and(|comparison| comparison.tuned_wins),
+            Which::Quick => false,
+            Which::Tuned => true,
         };
+        if self.spec.baseline().is_some() && !is_own {
+            return Self::baseline_of(&self.spec);
+        }
         // The spec was fixed before the temperature was known, so that goes into the weights.
-        self.network.calibrate(temperature);
+        comparison.iter().for_each(|comparison| self.network.calibrate(comparison.temperature));
         Ok(self)
     }
 

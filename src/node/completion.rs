@@ -23,7 +23,7 @@ use super::{
 };
 use crate::{
     data::{Data, PRIVATE},
-    model::{Comparison, Model, ModelError, Stored, score},
+    model::{Comparison, Model, ModelError, Stored, Which, score},
     spec::Run,
     store::Durability,
     train::{random_starts::RandomStarts, sequential::made},
@@ -254,12 +254,14 @@ impl Completion {
                 let hash = Stored::new(&spec, get).hash();
                 hash.map(|model| Assembled { model, saved: Ok(()), rescued: None })
             } else {
-                Model::assemble(&spec, spec.network.steps, provenance, get).map(|model| {
-                    let saved = out.map(|path| model.save(&path));
-                    let is_lost = needs_file && !matches!(saved, Some(Ok(())));
-                    let rescued = is_lost.then(|| model.rescue()).flatten();
-                    Assembled { model: model.hash(), saved: saved.unwrap_or(Ok(())), rescued }
-                })
+                Model::assemble(&spec, spec.network.steps, provenance, Which::Best, get).map(
+                    |model| {
+                        let saved = out.map(|path| model.save(&path));
+                        let is_lost = needs_file && !matches!(saved, Some(Ok(())));
+                        let rescued = is_lost.then(|| model.rescue()).flatten();
+                        Assembled { model: model.hash(), saved: saved.unwrap_or(Ok(())), rescued }
+                    },
+                )
             };
             let steps = spec.network.steps;
             let culprit =
@@ -340,7 +342,7 @@ impl Completion {
     pub(super) fn read_model(&self, provenance: Vec<Span>) -> Option<Result<Model, ModelError>> {
         let spec = &self.run.spec;
         let get = |shard: ShardId| self.store.get(self.ends.get(usize::from(shard.0))?);
-        self.model.map(|_| Model::assemble(spec, spec.network.steps, provenance, get))
+        self.model.map(|_| Model::assemble(spec, spec.network.steps, provenance, Which::Best, get))
     }
 
     pub(super) fn unsaved(&self) -> Option<&ModelError> {

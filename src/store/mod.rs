@@ -13,6 +13,7 @@ mod guard;
 #[cfg(feature = "net")]
 pub(crate) mod kept;
 mod origin;
+pub(crate) mod quick_model;
 mod state_dir;
 mod writer;
 

@@ -14,7 +14,7 @@ use std::{
 use crate::{
     data::{BatchSizeError, LostSampleError},
     events::{Event, EventSink, PROGRESS, StepRate, Stopped, ready::ready},
-    model::{Model, ModelError, eval_event, how_to_export, score},
+    model::{Model, ModelError, Which, eval_event, how_to_export, score},
     spec::Run,
     store::{Disk, Durability, StoreError},
     system::pool::Pool,
@@ -104,13 +104,14 @@ pub fn train(
     options: TrainOptions,
     sink: &mut dyn EventSink,
 ) -> Result<Model, TrainError> {
-    train_and_store(run, options, sink).map(|(model, _)| model)
+    train_and_store(run, options, Which::Best, sink).map(|(model, _)| model)
 }
 
 /// As [`train`], with the failure of the store, for a caller that does not hold on to the model.
 pub(crate) fn train_and_store(
     run: &Run,
     options: TrainOptions,
+    which: Which,
     sink: &mut dyn EventSink,
 ) -> Result<(Model, Option<TrainError>), TrainError> {
     let started = Instant::now();
@@ -141,7 +142,7 @@ pub(crate) fn train_and_store(
     if let Some(comparison) = model.comparison() {
         sink.on_event(&Event::Note { message: comparison.to_string() });
     }
-    let model = model.into_result()?;
+    let model = model.into_result(which)?;
     let hash = model.hash().to_string();
     let saved = out.as_deref().map_or(Ok(()), |path| model.save(path));
     let needs_file = store.is_none() && (out.is_some() || durability != Durability::None);

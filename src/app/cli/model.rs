@@ -7,7 +7,7 @@ use clap::Args;
 use super::NetworkArgs;
 use crate::{
     data::{DateOrder, LabelSource},
-    model::{FileKind, Sorter},
+    model::{FileKind, Sorter, Which},
     train::config::choice,
 };
 
@@ -101,6 +101,9 @@ pub struct ExportArgs {
     /// Export the unfinished model as it is now
     #[arg(long, conflicts_with = "wait")]
     pub(crate) now: bool,
+    /// Which model of a run with --tune to export
+    #[arg(long, value_name = "NAME", default_value = "best", conflicts_with = "model", value_parser = choice::<Which>())]
+    pub(crate) which: Which,
     #[command(flatten)]
     pub(crate) network: NetworkArgs,
 }

@@ -11,6 +11,7 @@ use super::shared::{
 use crate::{
     app::{awake::Awake, cli::TrainArgs},
     events::{EventSink as _, notes::report_data},
+    model::Which,
     store::{
         StoreUser,
         kept::opening::{OpenStore, open_store},
@@ -50,6 +51,6 @@ pub(super) fn run(args: TrainArgs) -> Result<(), CommandError> {
     let out = args.output.out;
     let stop = signals.flag();
     let options = TrainOptions { threads, out, disk, durability, stop };
-    let (_, failure) = train_and_store(&run, options, &mut sink)?;
+    let (_, failure) = train_and_store(&run, options, Which::Best, &mut sink)?;
     failure.map_or(Ok(()), |error| Err(error.into()))
 }

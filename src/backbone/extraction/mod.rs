@@ -308,10 +308,46 @@ impl<'a, 'w> Extraction<'a, 'w> {
         self.missing.is_empty().then_some(self.features)
     }
 
+    /// Takes what helpers computed earlier, perhaps without any audit, if it passes the audits of this run.
+    fn adopt_if_sound(
+        &mut self,
+        cache: &PhotoCache,
+        team: &Team,
+        offer_all: impl Fn(&mut Self),
+    ) -> bool {
+        let mut claimed = BTreeMap::new();
+        cache.read(|key, features| {
+            claimed.extend(self.missing.contains_key(key).then(|| (*key, features.to_vec())))
+        });
+        let keys: Vec<&FileHash> = claimed.keys().collect();
+        let audited: BTreeMap<_, _> = team
+            .draw_audits(keys.len())
+            .into_iter()
+            .filter_map(|at| self.missing.remove_entry(keys[at]))
+            .collect();
+        if !audited.is_empty() {
+            let rest = mem::replace(&mut self.missing, audited.clone());
+            self.total = audited.len();
+            offer_all(self);
+            self.flush();
+            self.missing.extend(rest);
+        }
+        let width = feature_count(self.backbone.id);
+        let is_sound = audited
+            .iter()
+            .all(|(key, samples)| self.features[samples[0] * width..][..width] == claimed[key]);
+        if is_sound {
+            claimed.iter().for_each(|(key, features)| self.put(key, features));
+        }
+        is_sound
+    }
+
     fn share(&mut self, team: &'a Team, offer_all: impl Fn(&mut Self)) {
         let Loaded { id, network, .. } = self.backbone;
-        let cache = PhotoCache::of_helpers(id).ok();
-        cache.iter().for_each(|cache| cache.read(|key, features| self.put(key, features)));
+        let mut cache = PhotoCache::of_helpers(id).ok();
+        cache.take_if(|cache| {
+            !self.adopt_if_sound(cache, team, &offer_all) && cache.clear().is_err()
+        });
         self.total = self.missing.len();
         if self.missing.is_empty() {
             return;

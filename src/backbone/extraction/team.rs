@@ -132,6 +132,11 @@ impl Team {
         state.pieces.remove(&hash)
     }
 
+    /// Those of so many cached results that are audited.
+    pub(super) fn draw_audits(&self, photos: usize) -> Vec<usize> {
+        self.0.lock().leases.draw_audits(Hash::of(b"cached"), photos, true)
+    }
+
     pub(super) fn expel(&self, helper: NodeId) {
         self.0.lock().leases.expel(helper);
     }

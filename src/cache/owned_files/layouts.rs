@@ -48,7 +48,7 @@ pub(crate) fn store(name: &str, _: &Path) -> Option<Kind> {
 pub(crate) fn run_in_store(name: &str, _: &Path) -> Option<Kind> {
     match name {
         "spec.json" | "version" | "flags.json" | "needs-secret" | "needs-allow-list"
-        | "requests" | "facts.redb" | "facts.damaged" => Some(Kind::File),
+        | "requests" | "quick.safetensors" | "facts.redb" | "facts.damaged" => Some(Kind::File),
         "blobs" => Some(Kind::Folder(|name, _| {
             is_hex(name.strip_suffix(".damaged").unwrap_or(name), HASH).then_some(Kind::File)
         })),

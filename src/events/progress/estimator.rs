@@ -54,7 +54,10 @@ impl Estimator {
     }
 
     pub(super) fn observe(&mut self, now: f64, stage: Stage, done: u64, of: u64) {
-        if self.stage() != Some(stage) {
+        if self
+            .latest
+            .is_none_or(|latest| latest.stage != stage || latest.of > 0 && latest.of != of)
+        {
             if self.is_over() {
                 self.fraction = 0.0;
             }

@@ -86,6 +86,8 @@ pub(crate) fn write_transformers(
         constant("layernorm.bias", &[CHANNELS], 0.0),
         constant("embeddings.mask_token", &[1, CHANNELS], 0.0),
     ]);
+    // `AutoModelForImageClassification` can read only the last block, and would make up a head that it does not find.
+    tensors.extend(network.last_layer_classifier().into_iter().flatten());
     // A command checks this early too, but may have waited for hours since.
     check_transformers_folder(folder)?;
     fs::create_dir_all(folder)?;

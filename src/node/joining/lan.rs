@@ -25,7 +25,7 @@ use crate::{
         EventSink,
         notes::{note, report_data},
     },
-    model::Model,
+    model::{Model, Which},
     node::{
         driver::Node,
         invitation::{Invited, Member},
@@ -233,7 +233,7 @@ impl Lan {
     ) -> Result<Model, JoinError> {
         let mut visitor = as_visitor(self.network.clone());
         let mut found = await_run(&mut visitor, self.run.as_deref(), &mut sink).await?;
-        from_lan(&mut found, visitor, if_unfinished, &mut sink).await
+        from_lan(&mut found, visitor, if_unfinished, Which::Best, &mut sink).await
     }
 
     async fn node(

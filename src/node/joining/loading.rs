@@ -21,7 +21,7 @@ use crate::{
         sharing::{Patience, fetch_model, fetch_set, fetch_weights},
     },
     spec::{Run, StartName},
-    store::KeptRun,
+    store::{KeptRun, quick_model},
     train::{
         config::{
             RunConfig,
@@ -61,6 +61,7 @@ pub(crate) async fn load_run(
             "one machine is enough for this run; this one keeps a copy, and takes over if need be",
         );
     }
+    kept.iter().flat_map(|kept| &kept.stores).for_each(|store| quick_model::restore(store, &spec));
     // Without the quick model, this machine could end without the run's result.
     fetch_baseline(&spec, network, patience, sink).await?;
     if let Some(frozen) = spec.frozen_weights() {

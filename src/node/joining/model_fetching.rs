@@ -12,7 +12,7 @@ use crate::{
         EventSink,
         notes::{WaitReporter, note},
     },
-    model::{Model, eval_event},
+    model::{Model, Which, eval_event},
     node::{
         JoinError,
         description::run_info,
@@ -54,11 +54,15 @@ pub(crate) async fn from_lan(
     run: &mut FoundRun,
     network: ffp2p_net::Config,
     if_unfinished: IfUnfinished,
+    which: Which,
     sink: &mut dyn EventSink,
 ) -> Result<Model, JoinError> {
     let spec = &run.spec()?.clone();
     note(sink, format!("found run {}", spec.run_id().short()));
     fetch_baseline(spec, &network, Patience::WhileOffered, sink).await?;
+    if which == Which::Quick && spec.baseline().is_some() {
+        return Ok(Model::baseline_of(spec)?);
+    }
     let mut observer = Observer::join(spec, Role::Observer, network).await?;
     let takes_latest = if_unfinished == IfUnfinished::TakeLatest;
     let mut wait = if_unfinished == IfUnfinished::Wait;
@@ -68,7 +72,7 @@ pub(crate) async fn from_lan(
     let mut notes = WaitReporter::default();
     let model = loop {
         if let Some(complete) = observer.step().await? {
-            break final_model(&observer, spec, &complete);
+            break final_model(&observer, spec, which, &complete);
         }
         // A download that has begun outlasts a gap.
         wait |= observer.report_downloads(sink);
@@ -90,7 +94,9 @@ pub(crate) async fn from_lan(
             };
             notes.update(sink, wait.then_some(message));
         }
-        let is_tuning = spec.baseline().is_some() && missing(spec, &observer.snapshot()).is_some();
+        let is_tuning = which == Which::Best
+            && spec.baseline().is_some()
+            && missing(spec, &observer.snapshot()).is_some();
         if takes_latest && is_tuning && observer.elapsed() > ANNOUNCE_TIMEOUT {
             note(sink, "the tuning is not complete, so this is its quick model");
             break Model::baseline_of(spec).map_err(JoinError::from);
@@ -100,7 +106,7 @@ pub(crate) async fn from_lan(
             && latest_step(&observer).is_some()
             && observer.elapsed() > LISTEN_TIME
         {
-            break partial_model(&mut observer, spec, sink).await;
+            break partial_model(&mut observer, spec, which, sink).await;
         }
         let missing = missing(spec, &observer.snapshot()).filter(|_| !wait);
         if let Some(missing) = missing.filter(|_| observer.elapsed() > ANNOUNCE_TIMEOUT) {
@@ -134,16 +140,18 @@ pub(super) async fn fetch_baseline(
 fn final_model(
     observer: &Observer,
     spec: &Spec,
+    which: Which,
     complete: &[Checkpoint],
 ) -> Result<Model, JoinError> {
     let get = |shard: ShardId| observer.store().get(&complete.get(usize::from(shard.0))?.blob.hash);
-    Ok(Model::assemble(spec, spec.network.steps, observer.snapshot().provenance, get)?)
+    Ok(Model::assemble(spec, spec.network.steps, observer.snapshot().provenance, which, get)?)
 }
 
 /// The model of the latest step whose checkpoints can still be fetched.
 async fn partial_model(
     observer: &mut Observer,
     spec: &Spec,
+    which: Which,
     sink: &mut dyn EventSink,
 ) -> Result<Model, JoinError> {
     let deadline = observer.elapsed() + RETRY_TIME;
@@ -154,14 +162,16 @@ async fn partial_model(
             let done = thousands(step);
             let steps = thousands(spec.network.steps);
             note(sink, format!("this is the model after step {done} of {steps}"));
-            return Ok(Model::assemble(spec, step, provenance, |shard| found.remove(&shard))?);
+            return Ok(Model::assemble(spec, step, provenance, which, |shard| {
+                found.remove(&shard)
+            })?);
         }
         // Wait for a newly announced step: its checkpoints will last the longest.
         let known = latest_step(observer);
         let until = observer.elapsed() + NEXT_STEP_TIMEOUT;
         while latest_step(observer) <= known && observer.elapsed() < until {
             if let Some(complete) = observer.step().await? {
-                return final_model(observer, spec, &complete);
+                return final_model(observer, spec, which, &complete);
             }
         }
     }

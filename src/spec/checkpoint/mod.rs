@@ -8,7 +8,7 @@
 //! checkpoint of a run has no moments. The feedback shard stores one byte per training sample.
 
 use bincode::config::{Configuration, Fixint, Limit, LittleEndian};
-use ffp2p_proto::NodeId;
+use ffp2p_proto::{NodeId, ShardId};
 use ndarray::Array2;
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
@@ -20,10 +20,12 @@ mod merge;
 
 use self::body::{Body, Reader};
 pub(crate) use self::change::change_len;
-pub use self::change::{decode_change, encode_change};
-pub use self::error::CheckpointError;
 #[cfg(feature = "net")]
 pub(crate) use self::merge::{Cell, MergeError};
+pub use self::{
+    change::{decode_change, encode_change},
+    error::CheckpointError,
+};
 use crate::ff::{self, FeedbackTable, NetworkSpec, Optimizer, Shard, ShardState};
 
 /// The author of checkpoints that were trained without a network.
@@ -34,7 +36,7 @@ const MAGIC: [u8; 8] = *b"ffp2p-cp";
 /// Changes whenever the layout does.
 const VERSION: u32 = 2;
 
-const HEADER_LIMIT: usize = 128;
+pub(crate) const HEADER_LIMIT: usize = 128;
 
 const CONFIG: Configuration<LittleEndian, Fixint, Limit<HEADER_LIMIT>> =
     bincode::config::standard().with_fixed_int_encoding().with_limit::<HEADER_LIMIT>();
@@ -132,6 +134,14 @@ fn encode_header(header: &impl Serialize) -> Vec<u8> {
 /// Returns the header and its length.
 fn decode_header<T: DeserializeOwned>(bytes: &[u8]) -> Result<(T, usize), CheckpointError> {
     bincode::serde::decode_from_slice(bytes, CONFIG).map_err(|_| CheckpointError::Header)
+}
+
+/// The shard and the step of the checkpoint that begins with these bytes.
+pub(crate) fn identify(start: &[u8], spec: &NetworkSpec) -> Option<(ShardId, u64)> {
+    let (found, _): (Header, _) = decode_header(start).ok()?;
+    let at =
+        spec.shards().into_iter().position(|shard| header(spec, shard, found.step) == found)?;
+    Some((ShardId(at as u16), found.step))
 }
 
 /// Returns the header's length if it is the expected one.

@@ -9,9 +9,9 @@ use ffp2p_proto::{Checkpoint, NodeId, ShardId, Span};
 
 use super::{KeptError, choice::choose_run};
 use crate::{
-    model::Model,
+    model::{Model, ModelError, Which},
     spec::{Spec, checkpoint::NO_NODE},
-    store::{Disk, read_blob},
+    store::{Disk, StoreError, quick_model, read_blob},
 };
 
 /// The requested run, or the only one, and its stores. `dir` is a store, or a folder of stores as written by
@@ -30,12 +30,48 @@ pub(crate) fn run_in_store(
     Ok((spec, stores))
 }
 
+/// Tries at a store whose training replaces the checkpoints while they are read.
+const MAX_TRIES: usize = 20;
+
 /// Assembles the final model, or with `now` the latest complete step. One replica of each shard is read.
-pub(crate) fn assemble(spec: &Spec, stores: &[PathBuf], now: bool) -> Result<Model, KeptError> {
+pub(crate) fn assemble(
+    spec: &Spec,
+    stores: &[PathBuf],
+    now: bool,
+    which: Which,
+) -> Result<Model, KeptError> {
+    stores.iter().for_each(|store| quick_model::restore(store, spec));
+    let has_quick = spec.baseline().is_some();
+    if has_quick && which == Which::Quick {
+        return Ok(Model::baseline_of(spec)?);
+    }
+    let mut found = assemble_once(spec, stores, now, which);
+    for _ in 1..MAX_TRIES {
+        if !now || !matches!(found, Err(KeptError::Model(ModelError::Missing { .. }))) {
+            break;
+        }
+        found = match has_quick && which == Which::Best {
+            true => Ok(Model::baseline_of(spec)?),
+            false => assemble_once(spec, stores, now, which),
+        };
+    }
+    found
+}
+
+fn assemble_once(
+    spec: &Spec,
+    stores: &[PathBuf],
+    now: bool,
+    which: Which,
+) -> Result<Model, KeptError> {
     let plan = spec.run_plan();
     let mut copies = BTreeMap::<_, Vec<_>>::new();
     for store in stores {
-        for (checkpoint, blobs) in Disk::listed(store, spec)? {
+        let listed = match Disk::listed(store, spec) {
+            Err(StoreError::InUse(_)) if now => Disk::listed_while_in_use(store, spec),
+            listed => listed?,
+        };
+        for (checkpoint, blobs) in listed {
             copies
                 .entry((checkpoint.step, checkpoint.shard))
                 .or_default()
@@ -69,7 +105,7 @@ pub(crate) fn assemble(spec: &Spec, stores: &[PathBuf], now: bool) -> Result<Mod
     let provenance = trained.into_iter().map(span).collect();
     // If no step is complete, the error must name the shard that is really missing.
     let get = |shard| blobs.remove(&shard).or_else(|| at(shard, step));
-    Ok(Model::assemble(spec, step, provenance, get)?)
+    Ok(Model::assemble(spec, step, provenance, which, get)?)
 }
 
 /// `done` has the steps of each shard.

@@ -12,7 +12,7 @@ use crate::{
     ff::Delta,
     model::baseline_file,
     spec::{Placement, Run, Spec, shape_of},
-    store::{Disk, Origin, StateDir, is_earlier_format, kept::opening::NONE},
+    store::{Disk, Origin, StateDir, is_earlier_format, kept::opening::NONE, quick_model},
     train::{
         pipeline,
         pipeline::{DataRequest, Reader},
@@ -93,7 +93,10 @@ fn unfinished_with_flags(config: &RunConfig, store: Option<&Path>) -> Vec<Spec> 
     kept.sort_by_key(|run| Reverse(run.opened));
     let is_complete = |spec: &Spec| kept.iter().any(|run| run.spec == *spec && run.is_complete());
     let runs = kept.iter().filter(|run| run.flags.as_ref() == Some(&typed));
-    runs.map(|run| &run.spec).filter(|spec| !is_complete(spec)).cloned().collect()
+    let runs = runs.filter(|run| !is_complete(&run.spec));
+    runs.inspect(|run| quick_model::restore(&run.store, &run.spec))
+        .map(|run| run.spec.clone())
+        .collect()
 }
 
 /// For a node of `up`: the run that `up` chose. The node's store may be new, so the adjacent stores are searched.

@@ -87,6 +87,12 @@ impl PieceLeases {
         let helper = self.helpers.get_mut(&node)?;
         helper.pieces.remove(helper.pieces.iter().position(|leased| *leased == piece)?);
         let is_first = !std::mem::replace(&mut helper.has_delivered, true);
+        Some(self.draw_audits(piece, photos, is_first))
+    }
+
+    /// Those of so many photos that are audited.
+    #[doc(hidden)]
+    pub fn draw_audits(&self, piece: Hash, photos: usize, at_least_one: bool) -> Vec<usize> {
         let draw = |photo: &usize| {
             Hash::of(&[&piece.0[..], &self.seed.to_le_bytes(), &photo.to_le_bytes()].concat())
                 .head()
@@ -94,10 +100,10 @@ impl PieceLeases {
         };
         let mut audited: Vec<usize> =
             (0..photos).filter(|photo| draw(photo) < self.audit_percent).collect();
-        if audited.is_empty() && is_first && self.audit_percent > 0 {
+        if audited.is_empty() && at_least_one && self.audit_percent > 0 {
             audited.extend((0..photos).min_by_key(draw));
         }
-        Some(audited)
+        audited
     }
 
     /// A piece that has lost its helper.

@@ -15,12 +15,14 @@ use crate::{
         view,
     },
     events::{Event, EventSink, notes::note},
-    model::{FileKind, Model, check_transformers_folder},
-    node::description::aim,
-    node::joining::{
-        export_choice::{Place, Query, Sources},
-        model_fetching::{IfUnfinished, from_lan},
-        network::runtime::runtime,
+    model::{FileKind, Model, Which, check_transformers_folder},
+    node::{
+        description::aim,
+        joining::{
+            export_choice::{Place, Query, Sources},
+            model_fetching::{IfUnfinished, from_lan},
+            network::runtime::runtime,
+        },
     },
     store::{
         KeptRun,
@@ -46,6 +48,7 @@ pub(crate) fn run(args: ExportArgs) -> Result<(), CommandError> {
         (None, Some(dir)) => from_store(dir, &args, &mut *sink)?,
         (None, None) => from_anywhere(&args, network.insert(args.network.visitor()?), &mut *sink)?,
     };
+    check_which(args.which, &model)?;
     let format = args.format.unwrap_or_else(|| FileKind::of(&args.out));
     let unfit = |error| CommandError::Usage(format!("--out {}: {error}", shown_path(&args.out)));
     // A model that is too large for another format ends with code 1 when it is written, as in version 0.2.0.
@@ -64,6 +67,20 @@ pub(crate) fn run(args: ExportArgs) -> Result<(), CommandError> {
         note(&mut *sink, format!("model {model}"));
     }
     Ok(())
+}
+
+fn check_which(which: Which, model: &Model) -> Result<(), CommandError> {
+    let form = &model.spec.form;
+    let text = match which {
+        Which::Quick if form.backbone().is_none() => {
+            "--which quick: no quick model of this run is here; leave --which out, or export on a machine that took part"
+        }
+        Which::Tuned if !form.conventions.is_fine_tuning() => {
+            "--which tuned: no tuned model of this run is here; train with --tune --compare false, or export on a machine that took part"
+        }
+        Which::Best | Which::Quick | Which::Tuned => return Ok(()),
+    };
+    Err(CommandError::Usage(text.to_owned()))
 }
 
 /// `None` if `--out` names a folder.
@@ -96,7 +113,7 @@ fn from_store(
 ) -> Result<Model, CommandError> {
     let (spec, stores) = run_in_store(dir, args.run.as_deref())?;
     check_out(out_file(args), &spec)?;
-    let model = assemble(&spec, &stores, args.now)?;
+    let model = assemble(&spec, &stores, args.now, args.which)?;
     // Scripts read a single object here.
     if !args.json {
         note(sink, format!("run {} as kept in {}", spec.run_id().short(), shown_path(dir)));
@@ -155,7 +172,7 @@ async fn from_network(
                 let id = run.run_id();
                 let may_give_way = args.wait && asked.is_none() && run.is_demonstration();
                 chosen = tokio::select! {
-                    model = from_lan(run, network.clone(), if_unfinished, sink) => {
+                    model = from_lan(run, network.clone(), if_unfinished, args.which, sink) => {
                         break model.map(|model| (model, Some(run.summary.clone()))).map_err(Into::into);
                     }
                     finished = sources.until_finished_elsewhere(id) => finished,
@@ -215,16 +232,20 @@ fn from_kept(
     };
     note(sink, format!("exporting {which}: {}", kept_as_text(run)));
     check_out(out_file(args), &run.spec)?;
-    Ok(assemble(&run.spec, &run.stores, args.now)?)
+    Ok(assemble(&run.spec, &run.stores, args.now, args.which)?)
 }
 
 /// The reason not to export this kept run, if any.
 fn objection(run: &KeptRun, args: &ExportArgs, means_live: bool) -> Option<String> {
     let id = run.id().short();
-    let has_model = run.is_complete() || args.now && run.steps.iter().all(|step| *step > 0);
-    if run.in_use {
+    let takes_quick = run.spec.baseline().is_some()
+        && (args.which == Which::Quick || args.now && args.which == Which::Best);
+    let has_model = takes_quick
+        || run.is_complete()
+        || args.now && (run.in_use || run.steps.iter().all(|step| *step > 0));
+    if run.in_use && !takes_quick && !args.now {
         Some(format!(
-            "a process is training run {id}: give its --rendezvous or --peer, and --now or --wait"
+            "a process is training run {id}: --now takes its model as it is; for a node, --wait needs its --rendezvous or --peer"
         ))
     } else if means_live && args.run.is_none() {
         Some(format!(

@@ -17,13 +17,13 @@ use crate::{
         notes::{note, report_data},
         progress::JobProgress,
     },
-    model::Model,
+    model::{Model, Which},
     spec::{Run, SampleForm, Spec},
     text::shown_path,
     train::{
         TrainOptions,
         config::run_inputs::{local_data, with_local_start_model},
-        pipeline, train,
+        pipeline, train, train_and_store,
     },
 };
 
@@ -55,7 +55,8 @@ pub(crate) fn run(args: VerifyArgs) -> Result<(), CommandError> {
     let message = "training the run again, to compare; this takes as long as on one machine";
     note(&mut sink, message);
     let options = TrainOptions { threads, stop: signals.flag(), ..TrainOptions::default() };
-    let again = train(&run, options, &mut sink)?;
+    // A quick model has a spec of its own.
+    let (again, _) = train_and_store(&run, options, Which::Tuned, &mut sink)?;
     if let Some(tensor) = difference(&model, &again) {
         return Err(CommandError::Failed(format!(
             "{} is not what its run gives: {tensor} is the first tensor that differs; somebody changed it, or a \

@@ -53,7 +53,7 @@ impl Network {
                 |tensor: Tensor| Some(Tensor { name: names.remove(&tensor.name)?, ..tensor });
             tensors.extend(self.tensors().into_iter().filter_map(renamed));
         }
-        tensors.extend(folded_head(self, pretrained.classifier)?);
+        tensors.extend(folded_head(self, pretrained.classifier, true)?);
         Some(tensors)
     }
 
@@ -80,9 +80,16 @@ impl Network {
             graph.op("GlobalAveragePool", &[maps.last()?])
         };
         let rows = graph.flatten(&pooled);
-        let [weight, bias] = folded_head(self, pretrained.classifier)?
+        let [weight, bias] = folded_head(self, pretrained.classifier, true)?
             .map(|tensor| graph.floats(&tensor.shape, &tensor.data));
         Some(graph.linear(&[&rows, &weight, &bias]))
+    }
+
+    /// The weight and bias of the head that reads only the last layer.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn last_layer_classifier(&self) -> Option<[Tensor; 2]> {
+        folded_head(self, self.spec().layers.pretrained()?.classifier, false)
     }
 
     /// Divides the scores of a network with adapters.
@@ -107,11 +114,11 @@ impl Network {
 }
 
 /// The last head, whose normalisation is folded into a linear module with this name.
-fn folded_head(network: &Network, module: &str) -> Option<[Tensor; 2]> {
+fn folded_head(network: &Network, module: &str, may_be_joint: bool) -> Option<[Tensor; 2]> {
     let last = network.shards().last()?;
     let mut wiring = network.spec().wiring(network.spec().top_shard());
     // The joint head has its bias after the product, and any other before it.
-    let (weights, statistics, before, after) = match wiring.joint {
+    let (weights, statistics, before, after) = match wiring.joint.filter(|_| may_be_joint) {
         Some(place) => (
             last.parameter(place.weights).value.t(),
             place.statistics,
