@@ -7,6 +7,7 @@ mod support;
 
 mod commands {
     mod after_training;
+    mod answers;
     mod cli;
     mod data_sets;
     mod divergence;

@@ -4,7 +4,7 @@ use std::{fs, path::PathBuf, time::Instant};
 
 use super::{
     error::{ProjectError, failed, refused},
-    folder::Project,
+    folder::{Inputs, Project},
 };
 use crate::{
     backbone::{
@@ -69,7 +69,9 @@ impl Project {
     /// Whether training needs the pretrained network, as far as the size of the photos tells.
     pub(crate) fn needs_backbone(&self) -> bool {
         let is_large = || self.photo_side().is_ok_and(|side| side >= MIN_PHOTO_SIDE);
-        !self.has_table() && (is_large() || Pooled::find(&self.source()).is_some())
+        !self.has_table()
+            && (self.inputs().map_or_else(is_large, |inputs| inputs == Inputs::Features)
+                || Pooled::find(&self.source()).is_some())
     }
 
     /// The weights behind its contributed features, or else behind its model. A project keeps them.
@@ -128,7 +130,7 @@ impl Project {
         let side = self.photo_side()?;
         let id = match Pooled::find(&self.source()) {
             Some(pooled) => pooled.backbone().clone(),
-            None if side < MIN_PHOTO_SIDE => return Ok(None),
+            None if !self.needs_backbone() => return Ok(None),
             None => sized(&self.weights(), side),
         };
         let began = Instant::now();

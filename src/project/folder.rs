@@ -69,6 +69,16 @@ pub(super) struct Settings {
     pub(super) label: Option<String>,
     /// The secret that locks its runs.
     pub(super) secret: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) inputs: Option<Inputs>,
+}
+
+/// What a model of pictures learns from.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum Inputs {
+    Features,
+    Pixels,
 }
 
 impl Projects {
@@ -305,6 +315,7 @@ impl Project {
                 self.model().ok().and_then(|model| model.spec.form.backbone().map(Features::of));
             given.settings.features = own.filter(|own| *own != Features::for_photos());
         }
+        self.apply_inputs(&mut given);
         let example = fs::read_to_string(self.folder.join(EXAMPLE));
         if example.is_ok_and(|count| count == self.example_count().to_string()) {
             given.settings.epochs = Some(EXAMPLE_EPOCHS);

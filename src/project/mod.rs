@@ -37,6 +37,7 @@ pub(crate) use contributors::{
     scores::{ROOM_SCORES, RoomScores},
 };
 pub use error::ProjectError;
+pub(crate) use folder::Inputs;
 pub use folder::{Project, Projects};
 pub use review::Guess;
 pub use table::Table;

@@ -108,8 +108,34 @@ async function sortFolder(page) {
   const [zip] = await Promise.all([page.waitForEvent('download'), page.getByRole('link', { name: 'Download in folders' }).click()]);
   execFileSync('python3', ['-m', 'zipfile', '-e', await zip.path(), 'by-page'], options);
   execFileSync(program, ['predict', '.local/share/ffp2p/projects/signs/model.safetensors', 'new', '--sort=by-command'], options);
-  const sizes = (top) => JSON.stringify(readdirSync(join(home, top)).sort().map((name) => [name, filesIn(`${top}/${name}`).length]));
+  const sizes = (top) => JSON.stringify(readdirSync(join(home, top)).filter((name) => name !== '_origins.csv').sort().map((name) => [name, filesIn(`${top}/${name}`).length]));
   check(sizes('by-page') === sizes('by-command'), `the page sorts as predict does: ${sizes('by-page')}`);
+}
+
+async function correctSorting(page) {
+  const names = async () => {
+    const [zip] = await Promise.all([page.waitForEvent('download'), page.getByRole('link', { name: 'Download in folders' }).click()]);
+    return String(execFileSync('python3', ['-m', 'zipfile', '-l', await zip.path()], { ...options, stdio: 'pipe' }));
+  };
+  const tile = page.locator('#sorted-photos li').first();
+  const photo = await tile.locator('.hint').first().textContent();
+  await tile.locator('select').selectOption({ label: ZERO });
+  await tile.getByRole('button').click();
+  await tile.getByText(`Added to ${ZERO}`).waitFor();
+  check((await names()).includes(`${ZERO}/${photo}`), 'a corrected photo moves to its folder');
+  await page.locator('.naming input').first().fill('ring');
+  await page.keyboard.press('Enter');
+  await shows(page, 'sorted-folders', 'ring: ', 'the photos are sorted again after a rename');
+  check((await names()).includes(`ring/${photo}`), 'and the correction stays');
+}
+
+async function switchToPixels(page) {
+  await click(page, 'Train as drawings');
+  await shows(page, 'inputs-words', 'from the pixels', 'the page says that it trains on pixels');
+  await shows(page, 'activity', 'About .* left', 'and how long that takes');
+  await page.screenshot({ path: join(out, 'mending-pixels.png') });
+  await click(page, 'Train as photos');
+  await shows(page, 'phase', 'each judged by a model that had not seen it', 'and goes back to features');
 }
 
 await main(async () => {
@@ -122,7 +148,7 @@ await main(async () => {
   const errors = [];
   page.on('pageerror', (error) => errors.push(error.message));
   await page.goto(line.match(/http:\S+/)[0]);
-  for (const part of [mendLabels, addClass, askWhy, sortFolder]) await part(page);
+  for (const part of [mendLabels, addClass, askWhy, sortFolder, correctSorting, switchToPixels]) await part(page);
   check(errors.length === 0, `the page has thrown no error ${errors}`);
   await browser.close();
   process.exit(0);

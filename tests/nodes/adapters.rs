@@ -93,6 +93,15 @@ fn groups_give_the_same_bytes_in_each_placement_and_after_a_kill() {
 fn a_tuning_that_does_not_win_ends_with_the_quick_model_everywhere() {
     let folder = weights_and_photos();
     let folder = folder.path();
+    let hopeless = run(folder, "first", &format!("train {SMALL}"));
+    assert!(hopeless.out.contains("--compare false tunes anyway"), "{}", hopeless.out);
+    assert!(!last(&hopeless, "ready")["layers"].to_string().contains('d'));
+    // Half of the dogs become a class that no model can tell from the others.
+    fs::create_dir(folder.join("pets/wolf")).unwrap();
+    for name in (1..40).step_by(4).map(|number| format!("{number}.png")) {
+        fs::rename(folder.join("pets/dog").join(&name), folder.join("pets/wolf").join(name))
+            .unwrap();
+    }
     let quick = run(
         folder,
         "first",
@@ -112,11 +121,27 @@ fn a_tuning_that_does_not_win_ends_with_the_quick_model_everywhere() {
     assert_eq!(last(&second, "done")["model"], *model);
     assert!(second.out.contains("the result is the quick model"), "{}", second.out);
     last(&run(folder, "third", "export --json --no-mdns --out=fetched.safetensors"), "saved");
+    let tuned = last(
+        &run(folder, "third", "export --json --no-mdns --which=tuned --out=tuned"),
+        "saved",
+    )["model"]
+        .clone();
+    assert_ne!(tuned, *model);
+    for (which, expected) in [("best", model), ("quick", model), ("tuned", &tuned)] {
+        let while_in_use =
+            format!("export --json --store=store --now --which={which} --out=either");
+        assert_eq!(last(&run(folder, "fourth", &while_in_use), "saved")["model"], *expected);
+    }
+    last(&run(folder, "first", "verify --json tuned --data=folder:pets"), "done");
     drop(first);
     let from_store = "export --json --store=store --out=stored.safetensors";
     last(&run(folder, "first", from_store), "saved");
     let files = ["quick", "fetched", "stored"]
         .map(|name| fs::read(folder.join(format!("{name}.safetensors"))).unwrap());
     assert!(files[0] == files[1] && files[0] == files[2]);
-    assert!(run(folder, "fourth", from_store).err.contains("makes it again"));
+    assert_eq!(
+        last(&run(folder, "fourth", from_store), "saved")["model"],
+        *model,
+        "it needs no cache"
+    );
 }

@@ -52,4 +52,33 @@ fn helpers_compute_features_and_a_kill_changes_nothing() {
     assert_eq!(code, 0, "{err}");
     let alone = events(&out).into_iter().rfind(|event| event["event"] == "done").unwrap();
     assert_eq!(models.each_ref(), [&alone["model"]; 2]);
+
+    // Only the helpers' cache stays, as an unaudited liar would have left it.
+    drop((owner, helper));
+    const RECORD: usize = 32 + 2 * 960 + 32;
+    let sets =
+        fs::read_dir(folder.join("owner/ffp2p/data")).unwrap().map(|set| set.unwrap().path());
+    let mut caches: Vec<_> = sets
+        .filter(|set| set.to_string_lossy().contains("features-"))
+        .map(|set| set.join("content"))
+        .collect();
+    caches.sort_by_key(|file| file.metadata().unwrap().len());
+    let [of_helpers, own] = &caches[..] else { panic!("{caches:?}") };
+    let mut records = fs::read(of_helpers).unwrap();
+    records.truncate(RECORD);
+    let sound = fs::read(own).unwrap();
+    fs::write(
+        own,
+        Vec::from_iter(sound.chunks(RECORD).filter(|record| **record != records)).concat(),
+    )
+    .unwrap();
+    let (body, checksum) = records.split_at_mut(RECORD - 32);
+    body[32..].reverse();
+    checksum.copy_from_slice(ffp2p::blake3::hash(body).as_bytes());
+    fs::write(of_helpers, records).unwrap();
+    let mut again = join("owner", &[&["--share-photos", "--audit=all"], &spec[..]].concat());
+    assert_eq!(
+        again.wait("ready")["run"],
+        events(&out).iter().find(|event| event["event"] == "ready").unwrap()["run"]
+    );
 }

@@ -33,6 +33,11 @@ def make_files(folder):
         path.parent.mkdir(parents=True, exist_ok=True)
         tones = random.integers(0, [255, 255 - 90 * (number % 2), 255], (12, 16, 3), np.uint8)
         Image.fromarray(tones).resize((128, 100)).save(path)
+    # No model can tell these from the pale ones, so the quick model leaves room for a tuning.
+    (folder / "cells/wan").mkdir()
+    for number in range(10):
+        tones = random.integers(0, 255, (12, 16, 3), np.uint8)
+        Image.fromarray(tones).resize((128, 100)).save(folder / f"cells/wan/w{number}.png")
     Image.open(path).resize((400, 300)).save(folder / "photo.jpg")
 
 
@@ -141,11 +146,16 @@ def export_dinov2(program, folder, weights):
     Image.new("RGB", (99, 99), "white").save(folder / "wall.png")
     assert "unlike the training photos" in run("ffp2p predict tuned wall.png", program, folder, "first")
     run("ffp2p export tuned --format transformers --out dinov2", program, folder, "first")
-    assert shapes_in(folder / "dinov2/model.safetensors") == shapes_in(weights)
+    head = {"classifier.weight": (2, 768), "classifier.bias": (2,)}
+    assert shapes_in(folder / "dinov2/model.safetensors") == shapes_in(weights) | head
     if importlib.util.find_spec("transformers"):
         script = ROOT / "examples/load_in_transformers.py"
         lines = subprocess.check_output([sys.executable, script, folder / "dinov2", *paths]).splitlines()
         np.testing.assert_allclose([float(line.split()[-1]) for line in lines], ours, atol=1e-2)
+        from transformers import pipeline
+
+        answers = pipeline("image-classification", str(folder / "dinov2"))(list(map(str, paths)))
+        assert [ranked[0]["label"] for ranked in answers] == [path.parent.name for path in paths]
         print("transformers agrees")
 
 
@@ -157,6 +167,7 @@ def main(program, resnet, dinov2):
         make_files(folder)
         give_weights(folder / "first", resnet, dinov2)
         follow_readme(program, folder)
+        shutil.rmtree(folder / "cells/wan")
         export_resnet(program, folder, resnet)
         export_dinov2(program, folder, dinov2)
 

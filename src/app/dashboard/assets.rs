@@ -63,6 +63,7 @@ const OTHERS: &[(&str, Asset)] = assets![
     "home/explained.js": SCRIPT,
     "home/files.js": SCRIPT,
     "home/home.css": STYLE,
+    "home/inputs.js": SCRIPT,
     "home/invitation.js": SCRIPT,
     "home/main.js": SCRIPT,
     "home/outcome.js": SCRIPT,

@@ -189,6 +189,9 @@ impl TrainingJob {
     pub(crate) fn given(&self) -> RunConfig {
         let init = Some(self.folder.join(START)).filter(|start| start.exists());
         let mut given = RunConfig { init, ..self.project.given(true) };
+        if given.init.is_some() {
+            given.settings.features = None;
+        }
         if self.note.tunes {
             given.settings = Spec::builder().tune(true);
         }

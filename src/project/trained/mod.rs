@@ -4,6 +4,7 @@
 
 mod examples;
 mod federation;
+mod inputs;
 mod job;
 #[cfg(test)]
 mod tests;
@@ -168,6 +169,13 @@ impl Project {
         let record: Record =
             serde_json::from_slice(&fs::read(self.path().join(FILE)).ok()?).ok()?;
         Some((record.model, record.examples.photos().cloned().collect()))
+    }
+
+    /// Differs whenever its model or the names of the classes do, but not after new photos. This does not read the model.
+    pub(crate) fn model_stamp(&self) -> String {
+        let hash = self.trained_photos().map(|(hash, _)| hash);
+        let written = self.model_path().metadata().and_then(|file| file.modified()).ok();
+        format!("{:?}", (self.path(), hash, written, self.marks()))
     }
 
     /// For a model that another command wrote: the present examples, as far as the model does not rule them out.

@@ -68,7 +68,7 @@ fn harmless_settings_keep_features_and_build() {
     {
         assert_eq!(causes(flag, &photos).len(), 1, "{flag}");
     }
-    let error = given("layers=100,8").check_samples(photos).unwrap_err().to_string();
+    let error = given("layers=100,8").build_run(photos).unwrap_err().to_string();
     assert!(error.contains("4032 to train on features, or with 4096"), "{error}");
 }
 

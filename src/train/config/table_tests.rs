@@ -9,6 +9,7 @@ use crate::{
     data::{Column, PredictionInput},
     ff::{Inline, Key, Purpose},
     model::{Judgement, Model},
+    spec::Run,
     train::{TrainOptions, train},
 };
 

@@ -41,7 +41,7 @@ impl Pipeline<'_> {
             self.load(&backbone, &data, settings, Stage::Train)?;
             data = self.features(data, &backbone)?;
         }
-        Ok(self.select(self.build_run(data)?, settings, Stage::Train))
+        Ok(self.select(self.config.build_run(data)?, settings, Stage::Train))
     }
 
     fn fine_tuning(&self) -> Result<Run, SpecArgsError> {

@@ -7,7 +7,7 @@ use crate::{
     events::Stage,
     ff::Objective,
     spec::{Features, Preset, Problem, Run, SpecBuilder, feature_count},
-    train::config::SpecArgsError,
+    train::config::{RunConfig, SpecArgsError},
 };
 
 /// The features of more photos take so long that the rest hardly counts.
@@ -102,12 +102,13 @@ impl Pipeline<'_> {
     pub(super) fn features(&self, images: Data, id: &BackboneId) -> Result<Data, FeaturesError> {
         self.reader.features(&self.request.source, images, id, Turn::First)
     }
+}
 
-    pub(super) fn build_run(&self, data: Data) -> Result<Run, SpecArgsError> {
-        self.config.settings.check(data.clone()).map_err(|mut error| {
+impl RunConfig {
+    pub(in crate::train) fn build_run(&self, data: Data) -> Result<Run, SpecArgsError> {
+        self.settings.check(data.clone()).map_err(|mut error| {
             if matches!(error.problem, Problem::Input { .. })
-                && pixel_causes(&self.config.settings, &self.config.reading, &data)
-                    == [PixelCause::DenseLayers]
+                && pixel_causes(&self.settings, &self.reading, &data) == [PixelCause::DenseLayers]
                 && data.are_images()
             {
                 error.problem = Problem::PhotoInput { pixels: data.shape().values() };

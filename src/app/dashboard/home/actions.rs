@@ -14,7 +14,7 @@ use super::{
     together::{inviting, joining},
 };
 use crate::{
-    project::{Init, Project, Step},
+    project::{Init, Inputs, Project, Step},
     system::naming::random_text,
 };
 
@@ -69,6 +69,7 @@ enum Change {
     MovePhoto { photo: String, class: String },
     RemovePhoto { photo: String },
     SetLabel { column: String },
+    SetInputs { inputs: Option<Inputs> },
     Lock { locked: bool },
     Train { afresh: bool },
     Tune {},
@@ -212,6 +213,10 @@ fn apply(
         Change::MovePhoto { photo, class } => json!(project.move_photo_of(within, &photo, &class)?),
         Change::RemovePhoto { photo } => json!(project.remove_photo_of(within, &photo)?),
         Change::SetLabel { column } => json!(project.set_label(&column)?),
+        Change::SetInputs { inputs } => {
+            session.trainer().release(project, "the project's settings were changed");
+            json!(project.set_inputs(inputs)?)
+        }
         Change::Lock { locked } => json!(lock(session, project, locked)?),
         Change::Train { afresh } => {
             let beginning = if afresh { Init::Afresh } else { Init::Continue };

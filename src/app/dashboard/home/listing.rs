@@ -130,7 +130,8 @@ pub(super) fn project(session: &Session, project: &Project) -> Value {
     json!({
         "invitation": invitation, "contributors": inviting::contributors(session, project), "joined": joined,
         "name": project.name(), "id": project.id(), "pulse": pulse, "folder": project.path().display().to_string(),
-        "classes": project.classes(), "table": project.table(), "model": project.trained().ok().map(|trained| model(project, &trained)),
+        "classes": project.classes(), "table": project.table(),
+        "inputs": project.inputs(), "model": project.trained().ok().map(|trained| model(project, &trained)),
         "process": state.process, "sharing": state, "shareable": is_shareable, "fetched": fetches(project),
         "secret": secret, "inherits_secret": inherits_secret, "problem": problem, "qr": qr_code(&join), "join": join,
         "federated": job.as_ref().is_some_and(|job| job.federation().is_some()),

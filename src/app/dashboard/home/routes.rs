@@ -58,6 +58,7 @@ struct Parameters {
     large: bool,
     upload: String,
     path: String,
+    class_id: String,
     format: String,
     /// A stored run, instead of a project.
     run: Option<String>,
@@ -79,6 +80,7 @@ pub(crate) fn routes(session: Arc<Session>, access: Arc<Access>) -> Router {
         .route("/do", post(act).layer(DefaultBodyLimit::max(MAX_ACTION_BYTES)))
         .route("/upload", post(upload))
         .route("/predict", post(predict).layer(DefaultBodyLimit::max(MAX_FILE as usize)))
+        .route("/correct", post(correct).layer(DefaultBodyLimit::max(MAX_FILE as usize)))
         .route("/explain", post(explain).layer(DefaultBodyLimit::max(MAX_FILE as usize)))
         .route("/thumbnail", get(thumbnail))
         .route("/download", get(download))
@@ -118,6 +120,20 @@ async fn thumbnail(
     })
     .await?;
     Ok(([(header::CONTENT_TYPE, "image/png")], png).into_response())
+}
+
+/// The body is a photo that has been sorted.
+async fn correct(
+    State(session): Shared,
+    Query(asked): Query<Parameters>,
+    body: Bytes,
+) -> Result<Response, Refusal> {
+    let moved = blocking(move || {
+        let class = asked.project(&session)?.class_with_id(&asked.class_id)?;
+        session.upload(&asked.upload)?.correct(&asked.path, &body, &class)
+    });
+    moved.await?;
+    Ok(as_json(&Value::Null))
 }
 
 /// The body is an image, or a table of one row. With an upload, the image is also sorted.

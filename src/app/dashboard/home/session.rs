@@ -56,8 +56,7 @@ pub(crate) struct Session {
 
 #[derive(Debug)]
 struct LoadedModel {
-    /// The stamp of its project, and the number of changes, when it was read.
-    state: (String, u64),
+    state: String,
     model: Arc<Model>,
 }
 
@@ -189,7 +188,7 @@ impl Session {
 
     /// A project's model, with its backbone. A camera asks several times a second, so the latest stays loaded.
     pub(super) fn model(&self, project: &Project) -> Result<Arc<Model>, PageError> {
-        let state = (project.stamp(), self.changes());
+        let state = project.model_stamp();
         let mut loaded = self.model.lock();
         if let Some(loaded) = loaded.as_ref().filter(|loaded| loaded.state == state) {
             return Ok(Arc::clone(&loaded.model));

@@ -128,10 +128,22 @@ impl Upload {
         let open = || Sorter::open(model, &self.folder.path().join("sorted"));
         let sorter = slot.take().map_or_else(open, Ok).map_err(unwritable)?;
         let sorter = slot.insert(sorter);
-        // The browser's path means nothing on this machine, so it only gives the name.
-        let name = file_name(path.rsplit('/').next().unwrap_or_default());
-        sorter.place(&self.folder.path().join(name), file, prediction).map_err(unwritable)?;
+        sorter.place(&self.source(path), file, prediction).map_err(unwritable)?;
         Ok(sorter.folder_for(prediction) == Sorter::UNSURE)
+    }
+
+    /// The browser's path means nothing on this machine, so it only gives the name.
+    fn source(&self, path: &str) -> PathBuf {
+        self.folder.path().join(file_name(path.rsplit('/').next().unwrap_or_default()))
+    }
+
+    /// Moves a sorted photo to the class that the user has chosen.
+    pub(super) fn correct(&self, path: &str, file: &[u8], class: &str) -> Result<(), PageError> {
+        self.sorter
+            .lock()
+            .iter_mut()
+            .try_for_each(|sorter| sorter.correct(&self.source(path), file, class))
+            .map_err(unwritable)
     }
 
     /// Writes the sorted photos as a zip of folders.

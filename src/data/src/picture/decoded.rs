@@ -18,7 +18,7 @@ const MODEST_BYTES: u64 = 128 << 20;
 /// At most one part in so many of the free memory is taken.
 const MEMORY_PARTS: u64 = 16;
 /// Smaller images decode in no time.
-const MIN_SIDE: usize = 128;
+const MIN_SIDE: usize = 64;
 
 #[derive(Debug, Default)]
 struct Kept {
@@ -79,5 +79,27 @@ impl DecodedPhotos {
     /// Gives the memory back.
     pub fn clear(&self) {
         *self.0.lock() = Kept::default();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_kept_photo_gives_the_bytes_of_its_file() {
+        let pixels = Vec::from_iter((0..3 * 130 * 171).map(|at: u32| (at * 31 % 251) as u8));
+        let png = crate::png_file([3, 130, 171], &pixels).unwrap();
+        let jpeg = include_bytes!("../../../../tests/data/wide.jpg");
+        let tones = Tones::default();
+        // The smallest sides take a JPEG's block means.
+        for (file, side) in [(&png[..], 64), (jpeg, 64), (jpeg, 3)] {
+            let kept = DecodedPhotos::with_room();
+            kept.decode(file, *blake3::hash(file).as_bytes(), Some(side), tones).unwrap();
+            assert_eq!(kept.0.lock().photos.len(), 1);
+            for frame in [Frame::whole(4), Frame::TIMM, Frame::whole(50).squeezed(true)] {
+                assert_eq!(kept.photo(file, tones, frame), photo(file, tones, frame));
+            }
+        }
     }
 }

@@ -134,7 +134,7 @@ mod tests {
     #[test]
     fn few_large_photos_keep_more_pixels() {
         assert_eq!(
-            [32, 64, 100, 130].map(|files| side(Pretrained::DEFAULT, files, 200)),
+            [32, 64, 100, 130].map(|files| (FULL.side)(Pretrained::DEFAULT, files, 200)),
             [96, 96, 96, 128]
         );
         let efforts = [1, 244, 499, 500, 2000, 50_000]

@@ -72,6 +72,8 @@ struct Guests {
     uploads: Semaphore,
     /// A small file can decode to a very large image, so one is decoded or answered at a time.
     decoding: Mutex<()>,
+    /// The same for predictions, so that no upload waits for one.
+    predicting: Mutex<()>,
 }
 
 #[derive(Debug, Default, Deserialize)]
@@ -101,6 +103,7 @@ pub(super) fn serve(session: &Arc<Session>) -> Result<SocketAddr, PageError> {
         session: Arc::clone(session),
         devices: Arc::clone(&devices),
         uploads: Semaphore::new(MAX_UPLOADS),
+        predicting: Mutex::default(),
         decoding: Mutex::default(),
     };
     let limit = |listener| BoundedListener { listener, devices };
@@ -303,7 +306,7 @@ async fn predict(
     let (_permit, file) = guests.photo(body).await?;
     let answer = blocking(move || {
         let (project, _) = shared.guest(&token, &asked.key)?;
-        let _decoding = shared.decoding.lock();
+        let _predicting = shared.predicting.lock();
         plainly(Project::check_photo(&file))?;
         // The reason may name the host's files.
         let Ok(model) = shared.session.model(&project) else {

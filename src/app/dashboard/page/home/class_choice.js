@@ -16,9 +16,10 @@ import { button, make } from './dom.js';
  * @param {string} choice.prompt The list's first entry.
  * @param {string} [choice.guess] The name of the class that is chosen at first.
  * @param {() => Blob} choice.photo
+ * @param {(classId: string) => Promise<void>} [choice.onAdded]
  * @returns {HTMLElement}
  */
-export function classChoice(project, { name, prompt, guess, photo }) {
+export function classChoice(project, { name, prompt, guess, photo, onAdded }) {
   const options = project.shown.classes.map((it) => new Option(it.name, it.id, false, it.name === guess));
   const list = make('select', { ariaLabel: `The class of ${name}` }, new Option(prompt, ''), ...options);
   const outcome = make('span', { className: 'hint', role: 'status' });
@@ -27,7 +28,9 @@ export function classChoice(project, { name, prompt, guess, photo }) {
     const file = photo();
     const path = file instanceof File ? file.name : `photo-${Date.now()}.jpg`;
     const words = `Added to ${list.selectedOptions[0].text}`;
-    await project.add(list.value, [{ path, file }]);
+    const classId = list.value;
+    await project.add(classId, [{ path, file }]);
+    await onAdded?.(classId);
     outcome.textContent = words;
     list.value = '';
   });

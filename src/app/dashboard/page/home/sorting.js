@@ -2,16 +2,16 @@
 
 import { address, ask, naming, post } from './api.js';
 import { classChoice } from './class_choice.js';
-import { labelColours, tag } from './class_colours.js';
+import { classColour, labelColours, tag } from './class_colours.js';
 import { make } from './dom.js';
 import { element, reveal, say } from './parts.js';
 import { count, percent } from '../format.js';
 
 /**
- * @typedef {import('./class_choice.js').Project & { name: string, shown: import('./class_colours.js').Trained }} Project
- * @typedef {{ path: string, file: File }} Photo
- * @typedef {Photo & { label: number, confidence: number, isUnsure: boolean, isUnfamiliar: boolean }} Answer
- * @typedef {{ upload?: string, answers: Answer[], failures: string[], pictures: string[] }} Sorting
+ * @typedef {import('./class_choice.js').Project & { name: string, shown: import('./class_colours.js').Trained & { model: { hash: string } } }} Project
+ * @typedef {{ path: string, file: File, classId?: string }} Photo With the class that the user has chosen for it.
+ * @typedef {{ photo: Photo, label: number, confidence: number, isUnsure: boolean, isUnfamiliar: boolean }} Answer
+ * @typedef {{ upload?: string, model: string, photos: Photo[], answers: Answer[], failures: string[], pictures: string[] }} Sorting
  */
 
 /** Each answer takes one core. */
@@ -20,6 +20,12 @@ const SHOWN_AT_ONCE = 24;
 
 /** @type {Sorting | null} */
 let current = null;
+
+/**
+ * Differs whenever the answers or their names would.
+ * @param {Project} project
+ */
+const modelOf = ({ shown }) => JSON.stringify([shown.model.hash, shown.model.classes]);
 
 /** Ends the sorting, and frees what it holds here and in the program. */
 export function stopSorting() {
@@ -31,12 +37,56 @@ export function stopSorting() {
 }
 
 /**
+ * Sorts the same photos again after a training or a rename.
+ * @param {Project} project
+ */
+export async function updateSorting(project) {
+  if (!project.shown.model) stopSorting();
+  else if (current && current.model !== modelOf(project)) await sortPhotos(project, current.photos);
+}
+
+/**
+ * Moves a photo to the folder of the class that the user has chosen, if any.
+ * @param {Project} project
+ * @param {Sorting} sorting
+ * @param {Photo} photo
+ */
+async function correct(project, { upload }, photo) {
+  if (!project.shown.classes.some((it) => it.id === photo.classId)) delete photo.classId;
+  else await post('correct', { ...naming(project), upload, path: photo.path, class_id: photo.classId }, photo.file);
+}
+
+/**
+ * @param {Project} project
+ * @param {Sorting} sorting
+ */
+function drawFolders({ shown }, { answers }) {
+  const colours = labelColours(shown);
+  const folders = new Map([
+    ...shown.model.ids.map((id, label) => ({ id, name: shown.model.classes[label], colour: colours[label] })),
+    ...shown.classes.map(({ id, name }, at) => ({ id, name, colour: classColour(at) })),
+    { id: '', name: 'unsure or unfamiliar', colour: 'var(--muted)' },
+  ].map((it) => [it.id, it]));
+  const places = answers.map(({ photo, label, isUnsure }) => photo.classId ?? (isUnsure ? '' : shown.model.ids[label]));
+  const sized = [...folders.values()].map((it) => ({ ...it, size: places.filter((id) => id === it.id).length }));
+  element('sorted-folders').replaceChildren(...sized.filter((it) => it.size > 0).map((it) => tag(`${it.name}: ${it.size}`, it.colour)));
+}
+
+/**
  * @param {Project} project
  * @param {Sorting} sorting
  * @param {Answer} answer
  * @param {{ name: string, colour: string }} guess Its class.
  */
-function tile(project, sorting, { path, file, confidence, isUnfamiliar }, guess) {
+function tile(project, sorting, { photo, confidence, isUnfamiliar }, guess) {
+  const { path, file } = photo;
+  /** @param {string} classId */
+  const onAdded = async (classId) => {
+    photo.classId = classId;
+    if (current !== sorting) return;
+    await correct(project, sorting, photo);
+    drawFolders(project, sorting);
+  };
   const picture = URL.createObjectURL(file);
   sorting.pictures.push(picture);
   const words = isUnfamiliar ? 'unlike the training photos' : `${percent(confidence)} sure`;
@@ -44,7 +94,7 @@ function tile(project, sorting, { path, file, confidence, isUnfamiliar }, guess)
     make('img', { src: picture, alt: '', loading: 'lazy' }),
     make('span', { className: 'hint', title: path }, file.name),
     make('span', {}, tag(guess.name, guess.colour), `, ${words}`),
-    classChoice(project, { name: path, prompt: 'Class…', guess: guess.name, photo: () => file }));
+    classChoice(project, { name: path, prompt: 'Class…', guess: guess.name, photo: () => file, onAdded }));
 }
 
 /**
@@ -54,12 +104,9 @@ function tile(project, sorting, { path, file, confidence, isUnfamiliar }, guess)
  */
 function drawResult(project, sorting, classes) {
   const { answers, failures, upload } = sorting;
-  const unsure = answers.filter((it) => it.isUnsure).length;
-  const sizes = classes.map((it, label) => ({ ...it, size: answers.filter((answer) => answer.label === label && !answer.isUnsure).length }));
-  const folders = [...sizes, { name: 'unsure or unfamiliar', colour: 'var(--muted)', size: unsure }].filter((it) => it.size > 0);
   const unread = failures.length > 0 ? ` ${count(failures.length, 'file')} could not be read, such as ${failures[0]}.` : '';
   say('sorted-words', `${count(answers.length, 'photo')} sorted.${unread}`);
-  element('sorted-folders').replaceChildren(...folders.map((it) => tag(`${it.name}: ${it.size}`, it.colour)));
+  drawFolders(project, sorting);
   element('sorted-result').hidden = answers.length === 0;
   Object.assign(element('sorted-zip'), { href: address('download', { ...naming(project), format: 'zip', upload }), download: `${project.name} sorted.zip` });
   const waiting = answers.toSorted((one, other) => one.confidence - other.confidence);
@@ -77,9 +124,10 @@ function drawResult(project, sorting, classes) {
  * @param {Photo[]} photos
  */
 export async function sortPhotos(project, photos) {
+  const isRepeat = current?.photos === photos;
   stopSorting();
   /** @type {Sorting} */
-  const sorting = { answers: [], failures: [], pictures: [] };
+  const sorting = { model: modelOf(project), photos, answers: [], failures: [], pictures: [] };
   current = sorting;
   const colours = labelColours(project.shown);
   const classes = project.shown.model.classes.map((name, label) => ({ name, colour: colours[label] }));
@@ -98,7 +146,8 @@ export async function sortPhotos(project, photos) {
         /** @type {{ probabilities: number[], note: string | null, is_unsure: boolean }} */
         const found = await post('predict', { ...naming(project), upload: sorting.upload, path: photo.path }, photo.file);
         const confidence = Math.max(...found.probabilities);
-        sorting.answers.push({ ...photo, confidence, label: found.probabilities.indexOf(confidence), isUnsure: found.is_unsure, isUnfamiliar: found.note !== null });
+        await correct(project, sorting, photo);
+        sorting.answers.push({ photo, confidence, label: found.probabilities.indexOf(confidence), isUnsure: found.is_unsure, isUnfamiliar: found.note !== null });
       } catch (error) {
         sorting.failures.push(`${photo.path} (${/** @type {Error} */ (error).message})`);
       }
@@ -112,7 +161,7 @@ export async function sortPhotos(project, photos) {
   element('sorted-working').hidden = false;
   element('sorted').hidden = false;
   drawProgress();
-  reveal('sorted');
+  if (!isRepeat) reveal('sorted');
   await Promise.all(Array.from({ length: PARALLEL }, answerNext));
   if (current !== sorting) return;
   element('sorted-working').hidden = true;

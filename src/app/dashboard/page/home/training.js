@@ -3,6 +3,7 @@
 import { ask } from './api.js';
 import { labelColours, tagHeadings } from './class_colours.js';
 import { $, make } from './dom.js';
+import { drawInputs } from './inputs.js';
 import { drawOutcome } from './outcome.js';
 import { fill, reveal } from './parts.js';
 import { announce } from './projector.js';
@@ -136,6 +137,7 @@ export function drawRun(project) {
   const tested = state.evals.length > 0 && count(state.evals.at(-1).samples, table ? 'test row' : 'test photo');
   setText($('accuracy-words'), tested ? `After each pass over the examples, on ${table ? '' : 'only '}${tested}.` : 'The first test follows one pass over the examples.');
   drawTeam(state, log.teamwork, { isRunning: running && state.phase !== 'done', isShared: sharing.shared || Boolean(joined) });
+  drawInputs(project, state.layers ?? '');
   $('ask-help').hidden = !project.isTraining || !tunes || sharing.shared;
   // The review takes the place of this matrix for photos.
   confusion(table && !running ? state : fresh(), options);

@@ -8,7 +8,7 @@ import { $, hint, keyed, make, refill, trouble } from './dom.js';
 import { chosen } from './files.js';
 import { fill } from './parts.js';
 import { showReasons } from './reasons.js';
-import { sortPhotos } from './sorting.js';
+import { sortPhotos, updateSorting } from './sorting.js';
 import { plain } from './wording.js';
 import { percent } from '../format.js';
 import { setText } from '../header.js';
@@ -136,6 +136,7 @@ export function drawTrying(project) {
   if (shownModel !== model?.hash) stopTrying();
   if (project.isExample && model && shownModel !== model.hash) tryExample(project);
   shownModel = model?.hash;
+  updateSorting(project);
   if (latest) drawAnswer(project, model.classes);
   const known = model ? inOrder(project, model.classes) : (table ? [] : classes).map(({ name }, at) => ({ name, colour: classColour(at) }));
   $('no-bars').replaceChildren(...known.slice(0, MAX_BARS).map((it) => bar({ ...it, value: 0 }, '')));

@@ -1,0 +1,29 @@
+// Says whether a model of pictures learns from features or from pixels, and offers the other way.
+
+import { element, say } from './parts.js';
+
+/**
+ * @typedef {object} Project
+ * @property {{ table: object | null, classes: { photos: string[] }[], model: { features: boolean, tuned: boolean } | null }} shown
+ * @property {boolean} isTraining
+ * @property {(action: string, fields: object) => Promise<unknown>} change
+ */
+
+/**
+ * @param {Project} project
+ * @param {string} layers Those of the run under way, as `--layers` takes them; empty before it has begun.
+ */
+export function drawInputs(project, layers) {
+  const { table, classes, model } = project.shown;
+  // Convolutions begin with the shape of a picture. So do the stages of a pretrained network, which have a letter of their own.
+  const usesPixels = project.isTraining ? layers.includes('x') && !/\d[rd]\b/.test(layers) : !model?.features && !model?.tuned;
+  const hasRemotePhotos = classes.some((it) => it.photos.some((photo) => photo.endsWith('.features')));
+  element('inputs').hidden = Boolean(table) || hasRemotePhotos || (project.isTraining ? !usesPixels : !model);
+  say('inputs-words', usesPixels ? 'Learns from the pixels, which suits drawings.' : 'Uses a pretrained network.');
+  say('switch-inputs', usesPixels ? 'Train as photos' : 'Train as drawings');
+  element('switch-inputs').hidden = project.isTraining;
+  element('switch-inputs').onclick = async () => {
+    await project.change('set-inputs', { inputs: usesPixels ? 'features' : 'pixels' });
+    await project.change('train', { afresh: true });
+  };
+}

@@ -1,0 +1,103 @@
+//! What `predict` and `eval` write, and how ambiguous labels and groups are read.
+
+use std::{fs, path::Path};
+
+use super::features::{backbone_and_photos, on, write_many_photos};
+use crate::support::{Node, Outcome, events, said};
+
+fn run(folder: &Path, line: &str) -> Outcome {
+    said(on(folder, "desk", &Vec::from_iter(line.split(' '))))
+}
+
+fn output(folder: &Path, line: &str) -> String {
+    let Outcome { code, out, err } = run(folder, line);
+    assert_eq!(code, 0, "{line}: {err}");
+    out + &err
+}
+
+fn lines_of(folder: &Path, file: &str) -> Vec<String> {
+    fs::read_to_string(folder.join(file)).unwrap().lines().map(str::to_owned).collect()
+}
+
+#[test]
+fn answers_outlive_a_kill_and_a_sorted_folder_can_be_trained_on() {
+    let folder = tempfile::tempdir().unwrap();
+    let folder = folder.path();
+    write_many_photos(folder, 70);
+    output(folder, "train --data=pets --image-size=8 --epochs=5 --batch-size=4 --out=model");
+    output(folder, "predict model pets --out=plain.csv --sort=sorted --min-confidence=0");
+    assert_eq!(lines_of(folder, "plain.csv")[0], "\u{feff}file,prediction,confidence");
+    assert!(!folder.join("plain.unfinished.csv").exists());
+
+    let mut waiting = on(
+        folder,
+        "desk",
+        &["predict", "model", "pets", "-", "--json", "--top=3", "--out=plain.csv"],
+    );
+    waiting.stdin(std::process::Stdio::piped());
+    let mut waiting = Node::start(waiting);
+    (0..50).for_each(|_| drop(waiting.wait_for("an answer", |_| true)));
+    drop(waiting);
+    let kept = lines_of(folder, "plain.unfinished.csv");
+    assert!(kept.len() >= 50 && kept[0].ends_with(",prediction_2,confidence_2,unfamiliar"));
+    assert_eq!(lines_of(folder, "plain.csv").len(), 71);
+
+    let odd = "\u{200e}odd.png";
+    fs::copy(folder.join("pets/cat/0.png"), folder.join(odd)).unwrap();
+    output(folder, &format!("predict model {odd} --sort=sorted --min-confidence=1 --link"));
+    assert!(folder.join("sorted/_unsure").join(odd).exists());
+    let said = output(folder, "train --data=sorted --image-size=8 --epochs=1");
+    assert!(said.contains("2 classes: cat, dog") && !said.contains("_origins"), "{said}");
+}
+
+#[test]
+fn eval_names_unknown_classes_and_the_lines_of_mistakes() {
+    let folder = tempfile::tempdir().unwrap();
+    let folder = folder.path();
+    let row = |at: usize| format!("{}.5,p1,{}\n", at % 2 * 100 + at, ["a", "b"][at % 2]);
+    fs::write(
+        folder.join("old.csv"),
+        format!("x,patient,label\n{}", String::from_iter((0..60).map(row))),
+    )
+    .unwrap();
+    fs::write(
+        folder.join("new.csv"),
+        "x,patient,label\n7.1,p2,a\n8.1,p2,b\n130.1,p2,b\n9.1,p2,c\n",
+    )
+    .unwrap();
+    assert!(run(folder, "train --data=old.csv --group-by=patient").err.contains("too few groups"));
+    output(folder, "train --data=old.csv --out=model");
+    let report = events(&run(folder, "eval model --data=new.csv --json --worst=worst.csv").out)
+        .pop()
+        .unwrap();
+    let figures =
+        ["samples", "precision", "recall", "unknown_classes"].map(|name| report[name].to_string());
+    assert_eq!(figures, ["3", "[0.5,1.0]", "[1.0,0.5]", r#"{"c":1}"#]);
+    let mistake = &lines_of(folder, "worst.csv")[1];
+    assert!(mistake.starts_with("new.csv,b,a,") && mistake.ends_with(",3"), "{mistake}");
+}
+
+#[test]
+fn a_list_in_any_encoding_labels_a_few_photos() {
+    let folder = tempfile::tempdir().unwrap();
+    write_many_photos(folder.path(), 40);
+    let rows: String =
+        (0..20).map(|at| format!("{}.png,{}\n", 2 * at, ["a", "b"][at % 2])).collect();
+    let list: Vec<u8> =
+        format!("\u{feff}file,label\n{rows}").encode_utf16().flat_map(u16::to_le_bytes).collect();
+    fs::write(folder.path().join("pets/cat/labels.csv"), list).unwrap();
+    assert!(
+        output(folder.path(), "train --data=pets/cat --image-size=8 --epochs=1")
+            .contains("images to train on")
+    );
+}
+
+#[test]
+fn the_stages_of_a_job_fill_one_bar() {
+    let folder = backbone_and_photos();
+    let all =
+        events(&run(folder.path(), "train --json --data=pets --features=net.safetensors").out);
+    let fractions: Vec<f64> = all.iter().filter_map(|event| event["fraction"].as_f64()).collect();
+    assert!(fractions.is_sorted() && fractions.iter().all(|share| *share < 1.0), "{fractions:?}");
+    assert_eq!(all.last().unwrap()["event"], "done");
+}
