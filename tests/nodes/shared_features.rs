@@ -74,7 +74,7 @@ fn helpers_compute_features_and_a_kill_changes_nothing() {
     .unwrap();
     let (body, checksum) = records.split_at_mut(RECORD - 32);
     body[32..].reverse();
-    checksum.copy_from_slice(ffp2p::blake3::hash(body).as_bytes());
+    checksum.copy_from_slice(blake3::hash(body).as_bytes());
     fs::write(of_helpers, records).unwrap();
     let mut again = join("owner", &[&["--share-photos", "--audit=all"], &spec[..]].concat());
     assert_eq!(

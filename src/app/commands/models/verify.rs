@@ -23,7 +23,7 @@ use crate::{
     train::{
         TrainOptions,
         config::run_inputs::{local_data, with_local_start_model},
-        pipeline, train, train_and_store,
+        pipeline, train_and_store,
     },
 };
 

@@ -89,7 +89,7 @@ impl Source {
             Self::Mnist { dir } => mnist::open(dir),
             Self::Cifar10 { dir } => cifar10::open(dir),
             Self::Folder { path } => {
-                folder::open(path, reading, hints, &mut folder::Pass { kept, watch })
+                folder::read(path, reading, hints, &mut folder::Pass { kept, watch })
             }
             Self::Npz { file } => npz::open(file, reading),
             Self::Csv { path, label } => csv::open(path, label.as_deref(), reading, hints, watch),

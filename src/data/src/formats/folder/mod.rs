@@ -57,7 +57,7 @@ fn open_archive<'a>(path: &'a Path, hints: &Hints) -> Result<Archive<'a>, DataEr
     tar_file::open(path)
 }
 
-pub(super) fn open(
+pub(super) fn read(
     path: &Path,
     reading: &Reading,
     hints: &Hints,
@@ -224,6 +224,16 @@ pub(super) fn stamp(path: &Path, reading: &Reading, hints: &Hints) -> Option<Str
         add(&path.canonicalize().ok()?)?;
     }
     Some(all.finalize().to_hex().to_string())
+}
+
+#[cfg(test)]
+fn open(
+    path: &Path,
+    reading: &Reading,
+    hints: &Hints,
+    watch: &mut crate::Watch<'_>,
+) -> Result<Data, DataError> {
+    read(path, reading, hints, &mut Pass { kept: &Default::default(), watch })
 }
 
 #[cfg(test)]

@@ -179,7 +179,9 @@ fn every_row_is_answered_and_comes_back() {
         (asked.note(0), asked.note(1)),
         (Some("`old` in `age` is not a number and was ignored"), None)
     );
-    let back = String::from_utf8(asked.answered([("=1+1", 0.5), ("-1", 1.0)].into_iter())).unwrap();
+    let back =
+        String::from_utf8(asked.answered(1, [vec![("=1+1", 0.5)], vec![("-1", 1.0)]].into_iter()))
+            .unwrap();
     assert_eq!(
         back,
         "\u{feff}Price;age;prediction;confidence\n1,234;old;'=1+1;0,5000\n2,468;2,5;-1;1,0000\n"

@@ -96,7 +96,7 @@ fn few_series_are_still_apart_in_folds_and_a_single_one_is_warned_of() {
     assert!(folds_are_apart(&few.with_all_for_training()) && few.fold_warning().is_none());
     assert!(few.found().unwrap().contains("too few series"));
     let one = read(&photos("@/camera-#-frame~.png", 2), 0.2, &Hints::default());
-    assert!(one.fold_warning().unwrap().contains("one series in a, b"));
+    assert!(one.fold_warning().unwrap().to_string().contains("one series in a, b"));
 }
 
 #[test]

@@ -60,7 +60,7 @@ fn a_split_above_its_limit_is_refused_at_once_unless_it_will_be_resized() {
             &set,
             &Reading::default(),
             &Hints::default(),
-            &mut crate::formats::folder::Pass { kept: &Default::default(), watch: &mut |_, _| {} },
+            &mut Pass { kept: &Default::default(), watch: &mut |_, _| {} },
         );
         loaded.unwrap_err().to_string()
     };

@@ -10,6 +10,7 @@ use tar::EntryType;
 
 use super::{gzip, png, put, tar};
 use crate::formats::folder::*;
+use crate::text::shown_path;
 
 fn open(path: &Path, test_only: bool) -> Result<Data, DataError> {
     crate::formats::folder::open(

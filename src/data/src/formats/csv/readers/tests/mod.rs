@@ -134,7 +134,9 @@ fn written_back(bytes: impl AsRef<[u8]>) -> String {
     let inputs = open(csv()).unwrap().table().to_vec();
     let asked = PredictionInput::read(file.path(), &inputs, &Hints::default()).unwrap();
     let answers = (0..asked.samples().count()).map(|_| ("a", 1.0));
-    String::from_utf8(asked.answered(answers)).unwrap().replace(",a,1.0000", "")
+    String::from_utf8(asked.answered(1, answers.map(|best| vec![best])))
+        .unwrap()
+        .replace(",a,1.0000", "")
 }
 
 fn formats() -> Vec<Vec<u8>> {

@@ -138,6 +138,6 @@ fn a_wrong_label_column_is_named() {
 fn copied_cells_stay_text() {
     let trained = open(csv()).unwrap();
     let asked = ask(&trained, "x,colour,=note\n-1.5,red,=1+1\n", None).unwrap();
-    let written = String::from_utf8(asked.answered([("a", 1.0)].into_iter())).unwrap();
+    let written = String::from_utf8(asked.answered(1, [vec![("a", 1.0)]].into_iter())).unwrap();
     assert!(written.ends_with("x,colour,'=note,prediction,confidence\n-1.5,red,'=1+1,a,1.0000\n"));
 }
