@@ -54,8 +54,9 @@ fn squares() -> tempfile::TempDir {
 }
 
 fn count_files(folder: &Path) -> usize {
-    let classes = fs::read_dir(folder).unwrap();
-    classes.map(|class| fs::read_dir(class.unwrap().path()).unwrap().count()).sum()
+    let entries = fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path());
+    let classes = entries.filter(|path| !path.ends_with("_origins.csv"));
+    classes.map(|class| fs::read_dir(class).unwrap().count()).sum()
 }
 
 #[test]

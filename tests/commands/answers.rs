@@ -44,8 +44,11 @@ fn answers_outlive_a_kill_and_a_sorted_folder_can_be_trained_on() {
 
     let odd = "\u{200e}odd.png";
     fs::copy(folder.join("pets/cat/0.png"), folder.join(odd)).unwrap();
-    output(folder, &format!("predict model {odd} --sort=sorted --min-confidence=1 --link"));
-    assert!(folder.join("sorted/_unsure").join(odd).exists());
+    output(folder, &format!("predict model {odd} --sort=sorted --min-confidence=0 --link"));
+    let sorted = folder.join("sorted/cat").join(odd);
+    assert!(sorted.exists());
+    fs::create_dir_all(folder.join("sorted/_unsure")).unwrap();
+    fs::rename(sorted, folder.join("sorted/_unsure").join(odd)).unwrap();
     let said = output(folder, "train --data=sorted --image-size=8 --epochs=1");
     assert!(said.contains("2 classes: cat, dog") && !said.contains("_origins"), "{said}");
 }

@@ -134,7 +134,10 @@ mod tests {
         let (found, names) = found();
         assert_eq!(
             lines(&found, &names),
-            ["cat     75.0 %, 25.0 % taken for <dog>", "<dog>  100.0 %"]
+            [
+                "cat     75.0 % recall, 100.0 % precision,  85.7 % F1, 25.0 % taken for <dog>",
+                "<dog>  100.0 % recall,  80.0 % precision,  88.9 % F1"
+            ]
         );
     }
 

@@ -1,20 +1,13 @@
 //! Where a data set comes from, and the table of file formats.
 
 pub(crate) mod choices;
+mod detect;
 pub(crate) mod hints;
 mod parse;
 pub(crate) mod reading;
 pub(crate) mod remark;
 
-use std::{
-    fmt,
-    path::{Path, PathBuf},
-};
-
-use crate::{
-    contents::{holds_arrays, holds_table},
-    file_type::{GZIP, TAR, ZIP, has_ending, of_file},
-};
+use std::{fmt, path::PathBuf};
 
 /// The largest generated split: 500,000 images take 392 MB.
 pub const MOST_DIGITS: u32 = 500_000;
@@ -72,42 +65,14 @@ struct Format {
     syntax: &'static str,
     /// Makes the source from a path, and a label column if the syntax has one.
     source: fn(PathBuf, Option<String>) -> Source,
-    /// Recognises a path that was given without its kind.
-    detect: fn(&Path) -> bool,
 }
 
 const FORMATS: &[Format] = &[
-    Format {
-        syntax: "mnist:DIR",
-        source: |dir, _| Source::Mnist { dir },
-        detect: |path| {
-            contains(path, &["train-images-idx3-ubyte", "train-images.idx3-ubyte"])
-                || contains(path, &["train-images-idx3-ubyte.gz", "train-images.idx3-ubyte.gz"])
-        },
-    },
-    Format {
-        syntax: "cifar10:DIR",
-        source: |dir, _| Source::Cifar10 { dir },
-        detect: |path| {
-            contains(path, &["data_batch_1.bin", "data_batch_1", "cifar-10-batches-bin"])
-        },
-    },
-    Format {
-        syntax: "folder:PATH",
-        source: |path, _| Source::Folder { path },
-        detect: |path| {
-            let is_archive = [TAR, ZIP].contains(&of_file(path).is)
-                || of_file(path).is == GZIP && has_ending(path, &[".tar.gz", ".tgz"])
-                || path.is_file() && has_ending(path, &[".tar"]);
-            is_archive && !holds_arrays(path) && !holds_table(path)
-        },
-    },
-    Format { syntax: "npz:FILE", source: |file, _| Source::Npz { file }, detect: holds_arrays },
-    Format {
-        syntax: "csv:FILE[:LABEL]",
-        source: |path, label| Source::Csv { path, label },
-        detect: holds_table,
-    },
+    Format { syntax: "mnist:DIR", source: |dir, _| Source::Mnist { dir } },
+    Format { syntax: "cifar10:DIR", source: |dir, _| Source::Cifar10 { dir } },
+    Format { syntax: "folder:PATH", source: |path, _| Source::Folder { path } },
+    Format { syntax: "npz:FILE", source: |file, _| Source::Npz { file } },
+    Format { syntax: "csv:FILE[:LABEL]", source: |path, label| Source::Csv { path, label } },
 ];
 
 const DIGITS_SYNTAX: [&str; 3] = ["digits", "digits:TRAIN+TEST", "digits:TRAIN+TEST:SEED"];
@@ -120,17 +85,6 @@ impl Format {
     fn takes_label(&self) -> bool {
         self.syntax.ends_with("[:LABEL]")
     }
-}
-
-fn contains(folder: &Path, names: &[&str]) -> bool {
-    names.iter().any(|name| folder.join(name).exists())
-}
-
-/// The source at `path`, by what is there. A folder that no format claims is assumed to hold images.
-fn detect(path: &Path) -> Option<Source> {
-    let format = FORMATS.iter().find(|format| (format.detect)(path));
-    let source = format.map(|format| (format.source)(path.to_owned(), None));
-    source.or_else(|| path.is_dir().then(|| Source::Folder { path: path.to_owned() }))
 }
 
 /// The kind that an id starts with. The id may come from an untrusted peer.

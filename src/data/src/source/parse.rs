@@ -5,7 +5,7 @@ use std::{
     str::FromStr,
 };
 
-use super::{FORMATS, MOST_DIGITS, Source, detect};
+use super::{FORMATS, MOST_DIGITS, Source, detect::detect};
 use crate::{digits::VERSION, error::DataError, file_type};
 
 impl Source {

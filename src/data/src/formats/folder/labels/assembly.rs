@@ -104,13 +104,12 @@ pub(super) fn assemble<T: FileTree>(
     let origin = Remark::NewerLayout(format!("the labels are taken from {}", labels.origin));
     let remarks = others(remarks.into_iter().flatten());
     let remarks = [origin].into_iter().chain(remarks).chain(tree.remark()).collect();
-    let has_test_split = test.is_some();
     Ok(Inventory {
         classes,
         splits,
         prefixes,
         has_class_folders: false,
-        has_test_split,
+        has_test_split: test.is_some(),
         columns: Vec::new(),
         remarks,
     })
