@@ -108,7 +108,7 @@ async function sortFolder(page) {
   const [zip] = await Promise.all([page.waitForEvent('download'), page.getByRole('link', { name: 'Download in folders' }).click()]);
   execFileSync('python3', ['-m', 'zipfile', '-e', await zip.path(), 'by-page'], options);
   execFileSync(program, ['predict', '.local/share/ffp2p/projects/signs/model.safetensors', 'new', '--sort=by-command'], options);
-  const sizes = (top) => JSON.stringify(readdirSync(join(home, top)).filter((name) => name !== '_origins.csv').sort().map((name) => [name, filesIn(`${top}/${name}`).length]));
+  const sizes = (top) => JSON.stringify(readdirSync(join(home, top)).filter((name) => name !== '.origins.csv').sort().map((name) => [name, filesIn(`${top}/${name}`).length]));
   check(sizes('by-page') === sizes('by-command'), `the page sorts as predict does: ${sizes('by-page')}`);
 }
 

@@ -55,7 +55,7 @@ fn squares() -> tempfile::TempDir {
 
 fn count_files(folder: &Path) -> usize {
     let entries = fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path());
-    let classes = entries.filter(|path| !path.ends_with("_origins.csv"));
+    let classes = entries.filter(|path| !path.ends_with(".origins.csv"));
     classes.map(|class| fs::read_dir(class).unwrap().count()).sum()
 }
 

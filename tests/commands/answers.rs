@@ -50,7 +50,7 @@ fn answers_outlive_a_kill_and_a_sorted_folder_can_be_trained_on() {
     fs::create_dir_all(folder.join("sorted/_unsure")).unwrap();
     fs::rename(sorted, folder.join("sorted/_unsure").join(odd)).unwrap();
     let said = output(folder, "train --data=sorted --image-size=8 --epochs=1");
-    assert!(said.contains("2 classes: cat, dog") && !said.contains("_origins"), "{said}");
+    assert!(said.contains("2 classes: cat, dog") && !said.contains("origins"), "{said}");
 }
 
 #[test]
@@ -77,7 +77,7 @@ fn eval_names_unknown_classes_and_the_lines_of_mistakes() {
         ["samples", "precision", "recall", "unknown_classes"].map(|name| report[name].to_string());
     assert_eq!(figures, ["3", "[0.5,1.0]", "[1.0,0.5]", r#"{"c":1}"#]);
     let mistake = &lines_of(folder, "worst.csv")[1];
-    assert!(mistake.starts_with("new.csv,b,a,") && mistake.ends_with(",3"), "{mistake}");
+    assert!(mistake.starts_with(",b,a,") && mistake.ends_with(",new.csv,3"), "{mistake}");
 }
 
 #[test]

@@ -61,6 +61,9 @@ pub(crate) struct NamedMistake {
     pub(crate) split: &'static str,
     /// Its place among the test samples, from 0.
     pub(crate) sample: Option<u32>,
+    /// The file of a table's row. Scripts rely on its `path` being empty.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) table: Option<String>,
     /// The line of a table's row, from 1.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) line: Option<usize>,
@@ -71,9 +74,11 @@ pub(crate) fn csv(mistakes: &[NamedMistake], has_lines: bool) -> Vec<u8> {
     table.row(
         ["path", "label", "answer", "confidence", "split", "sample"]
             .into_iter()
-            .chain(has_lines.then_some("line")),
+            .chain(["table", "line"].into_iter().filter(|_| has_lines)),
     );
-    for NamedMistake { path, label, answer, confidence, split, sample, line } in mistakes {
+    for NamedMistake { path, label, answer, confidence, split, sample, table: file, line } in
+        mistakes
+    {
         let [label, _] = Spreadsheet::answer(label, 0.0);
         let [answer, confidence] = Spreadsheet::answer(answer, *confidence);
         let sample = sample.map(|sample| sample.to_string()).unwrap_or_default();
@@ -85,7 +90,8 @@ pub(crate) fn csv(mistakes: &[NamedMistake], has_lines: bool) -> Vec<u8> {
             (*split).to_owned(),
             sample,
         ];
-        table.row(cells.into_iter().chain(line.map(|line| line.to_string())));
+        let file = file.as_ref().map(|file| Spreadsheet::text(file).into_owned());
+        table.row(cells.into_iter().chain(file).chain(line.map(|line| line.to_string())));
     }
     table.finish()
 }

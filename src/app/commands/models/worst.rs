@@ -30,7 +30,8 @@ pub(super) fn on_test_samples(
         let path = file.and_then(|file| paths.find(file, &["test", &label]));
         let (table, line) = data.test_row(mistake.sample as usize).unzip();
         NamedMistake {
-            path: table.map_or_else(|| path.unwrap_or_default().to_owned(), shown_path),
+            path: path.unwrap_or_default().to_owned(),
+            table: table.map(shown_path),
             line,
             label,
             answer: names[usize::from(mistake.taken_for)].clone(),
@@ -95,6 +96,7 @@ pub(super) fn on_training_photos(
             answer: prediction.class,
             split: "train",
             sample: None,
+            table: None,
             line: None,
         }
     };

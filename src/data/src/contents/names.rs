@@ -4,8 +4,8 @@ use crate::file_type::{self, Form};
 
 /// What `predict --sort` writes beside the classes: the folder of doubtful photos, and the list of all origins.
 pub const UNSURE_FOLDER: &str = "_unsure";
-/// See [`UNSURE_FOLDER`].
-pub const ORIGINS_FILE: &str = "_origins.csv";
+/// Where sorted photos came from. It is hidden, because scripts take every visible file there for a photo.
+pub const ORIGINS_FILE: &str = ".origins.csv";
 
 /// Endings of tables, in order of preference, with how much each says.
 const TABLES: [(&str, Confidence); 4] = [

@@ -5,10 +5,7 @@
 use std::collections::BTreeMap;
 
 use crate::{
-    contents::{
-        image_names::{ending, unsupported_image},
-        names::ORIGINS_FILE,
-    },
+    contents::image_names::{ending, unsupported_image},
     file_type::HEIC,
     summary::{counted, listed},
     text::{shown_bytes, thousands},
@@ -39,11 +36,10 @@ const SYSTEM: [&str; 16] = [
     "desktop.ini",
 ];
 
-/// Whether this is a hidden or a system file, or the record of a sorting.
+/// Whether this is a hidden or a system file.
 pub(super) fn is_ignored(name: &[u8]) -> bool {
     let lower = name.to_ascii_lowercase();
     name.starts_with(b".")
-        || lower == ORIGINS_FILE.as_bytes()
         || lower.ends_with(b"zone.identifier")
         || SYSTEM.iter().any(|system| system.as_bytes() == lower)
 }
