@@ -1,7 +1,7 @@
 //! Whether a project of pictures trains on features or on pixels.
 
 use crate::{
-    backbone::pooled::Pooled,
+    backbone::{Fallback, default_weights, pooled::Pooled},
     project::{
         error::ProjectError,
         folder::{Inputs, Project, Settings},
@@ -32,7 +32,16 @@ impl Project {
         given.settings.features = match inputs {
             _ if given.init.is_some() => None,
             Inputs::Pixels => Some(Features::None),
-            Inputs::Features => given.settings.features.take().or(Some(Features::for_photos())),
+            Inputs::Features => given.settings.features.take().or_else(|| Some(features_at_hand())),
         };
+    }
+}
+
+/// A network that is named has no fallback, so a machine that has only the ResNet names that.
+fn features_at_hand() -> Features {
+    if default_weights(Fallback::Allowed) == default_weights(Fallback::Refused) {
+        Features::for_photos()
+    } else {
+        Features::from("resnet18".to_owned())
     }
 }
