@@ -45,7 +45,7 @@ fn answers_outlive_a_kill_and_a_sorted_folder_can_be_trained_on() {
     let odd = "\u{200e}odd.png";
     fs::copy(folder.join("pets/cat/0.png"), folder.join(odd)).unwrap();
     output(folder, &format!("predict model {odd} --sort=sorted --min-confidence=0 --link"));
-    let sorted = folder.join("sorted/cat").join(odd);
+    let sorted = folder.join("sorted/cat/_odd.png");
     assert!(sorted.exists());
     fs::create_dir_all(folder.join("sorted/_unsure")).unwrap();
     fs::rename(sorted, folder.join("sorted/_unsure").join(odd)).unwrap();
