@@ -7,7 +7,7 @@ use crate::{
     data::{BackboneId, Data},
     events::{Stage, progress::Progress},
     ff::Workers as _,
-    spec::Run,
+    spec::{Run, weights},
     system::pool::Pool,
     train::bench,
 };
@@ -18,6 +18,8 @@ const USUAL_TUNING: f64 = 0.3;
 /// Seconds to load the networks, and to train on features.
 const USUAL_LOADING: f64 = 1.0;
 const USUAL_TRAINING: f64 = 3.0;
+/// Seconds for each weight at the end of a chapter. With few photos, that is more than the chapter's steps take.
+const USUAL_CHAPTER_END: f64 = 7e-9;
 
 /// What follows the reading, as far as the settings tell.
 #[derive(Clone, Copy, Debug)]
@@ -63,5 +65,7 @@ pub(super) fn sample_count(data: &Data) -> f64 {
 /// Seconds for a run of dense layers on so many threads.
 pub(super) fn training_seconds(run: &Run, threads: usize) -> f64 {
     let pool = Pool::new(threads);
-    pool.inside(|| bench::whole_run(run, threads, &pool)).unwrap_or(USUAL_TRAINING)
+    let steps = pool.inside(|| bench::whole_run(run, threads, &pool)).unwrap_or(USUAL_TRAINING);
+    let chapters = run.spec.run_plan().chapters() as f64;
+    steps + chapters * weights(&run.spec.network) as f64 * USUAL_CHAPTER_END
 }
