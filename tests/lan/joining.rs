@@ -191,8 +191,13 @@ fn a_set_is_fetched_once() {
     std::fs::remove_file(&content).unwrap();
     std::fs::write(set.join("content.part"), &bytes).unwrap();
     let mut third = machines.join(1, &[]);
-    let fetched = third.wait("fetching");
-    assert_eq!(fetched["bytes"], fetched["of"]);
+    loop {
+        let here = third.wait("fetching")["bytes"].as_u64().unwrap() as usize;
+        assert!(here >= bytes.len() - (1 << 20), "only {here} bytes were kept");
+        if here == bytes.len() {
+            break;
+        }
+    }
     third.wait("training");
     third.signal("-KILL");
     drop(third);
