@@ -140,7 +140,7 @@ await main(async () => {
   const line = await page.locator('#invite-line').textContent();
   check((await machine.run('runs')).some((it) => it.includes(line)), `ffp2p runs shows ${line}`);
   const member = machine.start(...line.replace('MY-PHOTOS', 'mine').split(' ').slice(1), '--json');
-  await member.says(/computing features/);
+  await member.says(/"stage":"features"/);
   const before = machine.sentBytes();
   await member.says(/arrived at teacher/);
   const [sent, mine] = [machine.sentBytes() - before, filesIn(join(folder, 'mine'))];
