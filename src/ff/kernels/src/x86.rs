@@ -17,12 +17,6 @@ pub(crate) fn with_avx_vnni() -> Option<Multiply> {
     has.then_some(|product, sums| unsafe { avx_vnni(product, sums) })
 }
 
-pub(crate) fn with_avx512() -> Option<Multiply> {
-    let has = is_x86_feature_detected!("avx2") && is_x86_feature_detected!("avx512bw");
-    // SAFETY: as above.
-    has.then_some(|product, sums| unsafe { avx512(product, sums) })
-}
-
 pub(crate) fn with_avx2() -> Option<Multiply> {
     // SAFETY: as above.
     is_x86_feature_detected!("avx2").then_some(|product, sums| unsafe { avx2(product, sums) })
@@ -32,18 +26,9 @@ pub(crate) fn with_avx2() -> Option<Multiply> {
 fn avx512_vnni(product: &Product<'_>, sums: &mut [i32]) {
     // SAFETY: this function enables the instructions, and each call ends at a whole register.
     unsafe {
-        let next = panels::<Wide<true>, 6, 4>(product, 0, sums);
-        let next = panels::<Wide<true>, 8, 2>(product, next, sums);
-        panels::<Wide<true>, 8, 1>(product, next, sums);
-    }
-}
-
-#[target_feature(enable = "avx512bw")]
-fn avx512(product: &Product<'_>, sums: &mut [i32]) {
-    // SAFETY: as above.
-    unsafe {
-        let next = panels::<Wide<false>, 8, 2>(product, 0, sums);
-        panels::<Wide<false>, 8, 1>(product, next, sums);
+        let next = panels::<Wide, 6, 4>(product, 0, sums);
+        let next = panels::<Wide, 8, 2>(product, next, sums);
+        panels::<Wide, 8, 1>(product, next, sums);
     }
 }
 
@@ -60,9 +45,9 @@ fn avx2(product: &Product<'_>, sums: &mut [i32]) {
 }
 
 #[derive(Clone, Copy)]
-struct Wide<const HAS_VNNI: bool>(__m512i);
+struct Wide(__m512i);
 
-impl<const HAS_VNNI: bool> Vector for Wide<HAS_VNNI> {
+impl Vector for Wide {
     const LANES: usize = 16;
 
     #[inline(always)]
@@ -86,14 +71,7 @@ impl<const HAS_VNNI: bool> Vector for Wide<HAS_VNNI> {
     #[inline(always)]
     unsafe fn add_products(self, left: Self, right: Self) -> Self {
         // SAFETY: as above.
-        Self(unsafe {
-            if HAS_VNNI {
-                _mm512_dpbusd_epi32(self.0, left.0, right.0)
-            } else {
-                let pairs = _mm512_maddubs_epi16(left.0, right.0);
-                _mm512_add_epi32(self.0, _mm512_madd_epi16(pairs, _mm512_set1_epi16(1)))
-            }
-        })
+        Self(unsafe { _mm512_dpbusd_epi32(self.0, left.0, right.0) })
     }
 }
 
