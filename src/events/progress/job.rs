@@ -14,7 +14,7 @@ use parking_lot::Mutex;
 use super::estimator::Estimator;
 use crate::events::{Event, EventSink, NoteKind, PROGRESS, Stage, StageProgress};
 
-/// Reports begin at this pace, and slow down to one in so many of the time so far.
+/// The interval between reports is the elapsed time divided by `TICKS`, but at least this.
 const MIN_TICK: Duration = Duration::from_millis(250);
 const TICKS: u32 = 40;
 

@@ -37,7 +37,7 @@ impl Project {
     }
 }
 
-/// A network that is named has no fallback, so a machine that has only the ResNet names that.
+/// An explicit `--features` never falls back, so ask for the ResNet if only that is cached.
 fn features_at_hand() -> Features {
     if default_weights(Fallback::Allowed) == default_weights(Fallback::Refused) {
         Features::for_photos()

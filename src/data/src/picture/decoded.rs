@@ -15,7 +15,7 @@ use crate::{frame::Frame, limits::memory};
 const MAX_BYTES: u64 = 1 << 30;
 /// Where the free memory is unknown.
 const MODEST_BYTES: u64 = 128 << 20;
-/// At most one part in so many of the free memory is taken.
+/// The budget is at most the free memory divided by this.
 const MEMORY_PARTS: u64 = 16;
 /// Smaller images decode in no time.
 const MIN_SIDE: usize = 64;
