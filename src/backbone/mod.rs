@@ -46,4 +46,6 @@ pub(crate) use hub_file::{HubFile, blob_of, initial_weights};
 pub(crate) use names::{Fallback, default_weights, resnet_weights, resolve};
 pub(crate) use reduction::reduce;
 pub use weights::Backbone;
-pub(crate) use weights::{cached_file, missing_networks, require_files, tensors_in, weights_file};
+pub(crate) use weights::{
+    cached_file, manual_downloads, missing_networks, require_files, tensors_in, weights_file,
+};

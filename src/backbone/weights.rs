@@ -263,15 +263,26 @@ pub(crate) fn missing_networks(id: &BackboneId) -> Vec<BackboneId> {
     missing
 }
 
+fn shown_place(name: String) -> String {
+    models::model_path(&name).map_or(name, |path| shown_path(&path))
+}
+
+/// The address on the hub and the place in the cache of each published file that is missing.
+pub(crate) fn manual_downloads(id: &BackboneId) -> Vec<(String, String)> {
+    let download = |id: &BackboneId| {
+        HubFile::of(id).map(|file| (file.address(HUB, file.revision), shown_place(copied_name(id))))
+    };
+    missing_networks(id).iter().filter_map(download).collect()
+}
+
 fn missing(id: &BackboneId) -> FeaturesError {
     let copy = |id: &BackboneId| {
-        let (what, name) = match HubFile::of(id) {
-            Some(file) => (file.address(HUB, file.revision), copied_name(id)),
-            None => {
-                ("the file that --features named for the training".to_owned(), id.hash().to_owned())
-            }
-        };
-        let place = models::model_path(&name).map_or(name, |path| shown_path(&path));
+        let (what, place) = manual_downloads(id).pop().unwrap_or_else(|| {
+            (
+                "the file that --features named for the training".to_owned(),
+                shown_place(id.hash().to_owned()),
+            )
+        });
         format!("{what} ({}) to {place}", megabytes(id.size()))
     };
     let copies: Vec<String> = missing_networks(id).iter().map(copy).collect();

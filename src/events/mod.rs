@@ -363,6 +363,12 @@ pub enum Event {
         /// These hold for the test split, but not for a cross-validation.
         split: Vec<String>,
     },
+    /// The job is about to fail, because it could not get a pretrained network.
+    #[non_exhaustive]
+    MissingWeights {
+        /// The address of each file, and the path to which it can be copied by hand.
+        files: Vec<(String, String)>,
+    },
     /// The classes of the invitation that this machine has joined, whenever they change.
     #[non_exhaustive]
     InvitationClasses {

@@ -14,10 +14,7 @@ test('messages lose their flags, paths and system errors', () => {
     ['ffp2p: /home/a b/projects/p/table.csv: it has only one column; separate the cells with commas', 'table.csv: it has only one column. Separate the cells with commas.'],
     ['C:\\Users\\a\\p\\photos: No space left on device (os error 28); check the disk', 'photos: No space left on device. Check the disk.'],
     ['too large for a project; add fewer images, or train on it with --data folder:PATH', 'Too large for a project.'],
-    ['/p/table.csv, line 4, column `fare`: 27.9 is a fraction; a quantity cannot be learnt (regression), only classes; choose another label column with csv:FILE:COLUMN',
-      '“fare” holds quantities, and only classes can be learnt. Choose another column.'],
-    ['found 9 rows to train on and 3 to test on, 4 numbers each, 2 classes; label: `y`, by its name (csv:FILE:COLUMN chooses another); the test rows are held out of each class (--test-share)',
-      'Found 9 rows to train on and 3 to test on, in 2 classes.'],
+    ['/p/table.csv, column `fare`: any words (an aside); choose another (csv:FILE:COLUMN)', 'table.csv, column “fare”: any words (an aside). Choose another.'],
   ]) assert.deepEqual(plain(message), { text, isShortened: true });
 });
 

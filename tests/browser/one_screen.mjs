@@ -165,7 +165,7 @@ async function folders(page) {
   await shows(page, 'failure', 'pretrained network', 'a missing pretrained network is named');
   check(!/--|\/|error/.test(await page.locator('#failure').innerText()), 'without a flag, a path or an error chain');
   await page.getByText('Without the internet').click();
-  check((await page.getByRole('link', { name: 'this file' }).getAttribute('href')).startsWith('https://'), 'its address is a link');
+  check((await page.getByRole('link', { name: 'this file' }).first().getAttribute('href')).startsWith('https://'), 'its address is a link');
   check(await page.getByRole('button', { name: 'Try again' }).isEnabled(), 'and a button tries again');
 }
 
@@ -180,7 +180,7 @@ async function table(page) {
   await shows(page, 'notes', 'Mostly missed: “ill”', 'a missed class stands beside the accuracy');
   await suitsEverybody(page, 'table');
   await page.getByLabel('The column to learn').selectOption('weight');
-  await shows(page, 'found', '“weight” holds quantities', 'a column that cannot be learnt gets a plain sentence');
+  await shows(page, 'found', '“weight”.*quantity cannot be learnt.*Choose another label column', 'a column that cannot be learnt gets a plain sentence');
 }
 
 async function helping(browser, host) {

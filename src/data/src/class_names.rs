@@ -77,7 +77,7 @@ pub(crate) fn quantity_refusal(column: &str, labels: &BTreeMap<String, usize>) -
     let refusal = |range: &str| {
         format!(
             "its {count} different numbers{range} look like a quantity, which cannot be \
-             learnt (regression); sort them into a few ranges, or if they are classes, name the column \
+             learnt (regression); sort them into a few ranges; if they are classes, name the column \
              `label` or give --classes {count}"
         )
     };

@@ -48,7 +48,7 @@ pub(crate) const LFS: Form =
 
 pub(crate) const HEIC: Form = Form {
     is: "a HEIC or AVIF image or a film",
-    way: "export HEIC and AVIF photos as JPEG, for example with `heif-convert` or `magick mogrify -format jpg`; \
+    way: "export HEIC and AVIF photos as JPEG (for example with `heif-convert` or `magick mogrify -format jpg`); \
           an iPhone takes JPEGs with Settings > Camera > Formats > Most Compatible",
 };
 

@@ -18,7 +18,7 @@ use crate::events::{Event, EventSink, NoteKind, PROGRESS, Stage, StageProgress};
 const MIN_TICK: Duration = Duration::from_millis(250);
 const TICKS: u32 = 40;
 
-struct Job {
+struct Tracker {
     sink: Box<dyn EventSink>,
     estimator: Estimator,
     began: Instant,
@@ -29,7 +29,7 @@ struct Job {
     has_begun: bool,
 }
 
-impl Job {
+impl Tracker {
     fn tick(&mut self) {
         let elapsed = self.began.elapsed();
         let estimate = self.estimator.estimate(elapsed.as_secs_f64());
@@ -59,14 +59,14 @@ impl Job {
 
 /// It has to come before all other sinks, because they do not pass forecasts on.
 pub(crate) struct JobProgress {
-    job: Arc<Mutex<Job>>,
+    job: Arc<Mutex<Tracker>>,
     /// From the first stage on. The thread ends when the sender is dropped.
     ticker: Option<(mpsc::SyncSender<()>, JoinHandle<()>)>,
 }
 
 impl JobProgress {
     pub(crate) fn new(sink: Box<dyn EventSink>) -> Self {
-        let job = Job {
+        let job = Tracker {
             sink,
             estimator: Estimator::default(),
             began: Instant::now(),

@@ -15,11 +15,11 @@ use crate::{
     backbone::{
         Backbone, Fallback, FeaturesError, HubFile, Team, attach_frozen, blob_of, default_weights,
         download::{DownloadError, Hub, notes::download_notes},
-        initial_weights, missing_networks, resnet_weights,
+        initial_weights, manual_downloads, missing_networks, resnet_weights,
     },
     cache::models::keep_model,
     data::BackboneId,
-    events::{EventSink, Stage, notes::note, progress::Progress},
+    events::{Event, EventSink, Stage, notes::note, progress::Progress},
     node::{
         JoinError,
         description::{aim, run_info},
@@ -118,6 +118,7 @@ pub(crate) fn prepare_with_best_weights(
     let may_stand_in = has_stand_in(resnet_weights)
         || given.settings.features.is_none() && has_stand_in(default_weights);
     if given.init.is_some() || !may_stand_in {
+        sink.on_event(&Event::MissingWeights { files: manual_downloads(id) });
         let advice = format!("{advice}, or train on pixels with --features none");
         return Err(JoinError::NoBackbone { why: why.clone(), advice });
     }

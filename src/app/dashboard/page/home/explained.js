@@ -13,17 +13,32 @@ function holding(name, ...children) {
   return element;
 }
 
+/** @param {string} message */
+const details = (message) => holding('details', holding('summary', 'Details'), Object.assign(holding('p', message), { className: 'original' }));
+
 /**
  * @param {string} message
  * @returns {(Node | string)[]}
  */
 export function explained(message) {
   if (!message) return [];
-  const { text, isShortened, file } = plain(message);
-  if (!isShortened) return [text];
-  const details = holding('details', holding('summary', 'Details'), Object.assign(holding('p', message), { className: 'original' }));
-  if (!file) return [text, details];
-  const link = Object.assign(holding('a', 'this file'), { href: file.address, rel: 'noreferrer', target: '_blank' });
-  const byHand = holding('p', 'Download ', link, ' on another machine, and save it here as ', holding('code', file.place));
-  return [text, holding('details', holding('summary', 'Without the internet'), byHand), details];
+  const { text, isShortened } = plain(message);
+  return isShortened ? [text, details(message)] : [text];
+}
+
+/** @typedef {[address: string, place: string]} MissingFile */
+
+/**
+ * For a training that has failed for lack of these files.
+ * @param {string} message
+ * @param {MissingFile[]} files
+ * @returns {(Node | string)[]}
+ */
+export function missingNetwork(message, files) {
+  const byHand = files.map(([address, place]) => {
+    const link = Object.assign(holding('a', 'this file'), { href: address, rel: 'noreferrer', target: '_blank' });
+    return holding('p', 'Download ', link, ' on another machine, and save it here as ', holding('code', place));
+  });
+  const text = 'Photos need a pretrained network, and this machine could not get it. Check its internet connection, and try again.';
+  return [text, holding('details', holding('summary', 'Without the internet'), ...byHand), details(message)];
 }

@@ -3,7 +3,7 @@
 import { classColour, labelColours } from './class_colours.js';
 import { drawDial } from './dial.js';
 import { keyed, make, refill } from './dom.js';
-import { explained } from './explained.js';
+import { explained, missingNetwork } from './explained.js';
 import { element, fill } from './parts.js';
 import { leaks, weaknesses } from './wording.js';
 import { percent } from '../format.js';
@@ -22,6 +22,7 @@ import { percent } from '../format.js';
  * @property {number | null} done The part that is done, once that is known.
  * @property {number[][] | null} counts The matrix behind the page's accuracy.
  * @property {import('./wording.js').Warnings} warnings
+ * @property {import('./explained.js').MissingFile[]} missing
  */
 
 /** @param {number[]} numbers */
@@ -59,7 +60,8 @@ export function drawOutcome(shown, run) {
   element('bench').classList.toggle('trained', Boolean(model));
   const reason = process?.phase === 'failed' ? process.reason ?? '' : '';
   element('failure').hidden = !reason;
-  fill('failure', reason ? [make('div', {}, ...explained(reason))] : []);
+  const why = run.missing.length > 0 ? missingNetwork(reason, run.missing) : explained(reason);
+  fill('failure', reason ? [make('div', {}, ...why)] : []);
   const warnings = run.isRunning || !model ? [] : [...leaks(run.warnings, model), ...(run.counts ? weaknesses(run.counts, model.classes) : [])];
   refill(element('notes'), warnings.map((text) => keyed(text, make('li', {}, text))));
 }

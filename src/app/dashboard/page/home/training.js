@@ -50,6 +50,8 @@ async function follow(own) {
         if (event.event === 'note') own.notes.push(event.message);
         if (event.event === 'stage') own.progress = event;
         if (event.event === 'warnings') own.warnings = event;
+        if (event.event === 'missing-weights') own.missing = event.files;
+        if (event.event === 'ready' || event.stage === 'features') own.missing = [];
         if (event.event === 'done') own.model = event.model;
       }
       // The model can be tried while its photos are reviewed.
@@ -68,36 +70,43 @@ async function follow(own) {
 /** A project that is contributed to another machine has no process of its own. */
 const isRunning = (project) => project.isTraining || Boolean(project.shown.joined && log.state.run && ['waiting', 'training'].includes(log.state.phase));
 
-/** One figure: for photos that of the review, and otherwise that of the test rows. */
-function sentence(project, state) {
+/** What is going on, unless there is a score to show. */
+function status(project, state) {
   const { process, model } = project.shown;
-  const [last, photos] = [state.evals.at(-1), score(project)];
   if (process?.phase === 'failed') return 'The training has failed.';
   if (model?.room && !isRunning(project)) return `Trained with ${model.room.host}${model.room.scores ? `: ${model.room.scores}.` : ', which has its score'}`;
   if (project.shown.joined) return isRunning(project) ? 'Training' : model ? 'The model has arrived' : 'Waiting for the training';
   if (process?.phase === 'training' && log.progress) return stageName(log.progress);
   if (process?.phase === 'training') return state.phase === 'done' ? 'Checking the model' : state.run ? 'Training' : 'Preparing';
   if (log.next > 0 && state.phase !== 'done' && log.isRead) return 'The training was interrupted. Train continues it.';
+  return null;
+}
+
+/** One figure: for photos that of the review, and otherwise that of the test rows. */
+function sentence(project, state) {
+  const headline = status(project, state);
+  if (headline !== null) return { headline };
+  const { model } = project.shown;
+  const [last, photos] = [state.evals.at(-1), score(project)];
   if (photos) {
     const of = model.features ? `${count(photos.all, 'photo')}, each judged by a model that had not seen it` : `${count(photos.all, 'test picture')} that it was not trained on`;
     const { quick, tunes } = project.shown;
     const advice = quick > photos.right / photos.all ? ', which is better; Train from the start brings it back' : '';
     const before = model.tuned && quick ? `. On the same pictures the quick model had ${percent(quick, 1)}${advice}.` : '';
     const stays = tunes && !model.tuned && log.model === model.hash ? '. Tuning was not clearly better, so the quick model stays.' : '';
-    return `${model.tuned ? 'Tuned' : 'Trained'}: ${percent(photos.right / photos.all, 1)} right (${photos.right} of ${of})${before}${stays}`;
+    return { headline: `${model.tuned ? 'Tuned' : 'Trained'}: ${percent(photos.right / photos.all, 1)} right`, detail: `${photos.right} of ${of}`, end: before + stays };
   }
   if (model?.inputs.length > 0 && last && log.model === model.hash) {
-    return `Trained: ${percent(last.softmax_accuracy, 1)} right (of ${count(last.samples, 'test row')} that it was not trained on)`;
+    return { headline: `Trained: ${percent(last.softmax_accuracy, 1)} right`, detail: `of ${count(last.samples, 'test row')} that it was not trained on` };
   }
-  return model ? 'Trained' : '';
+  return { headline: model ? 'Trained' : '' };
 }
 
 /** If the ring shows the score, only screen readers get it again. */
-function phase(headline, rest, hasRing) {
-  const [, detail, end] = (hasRing && rest.match(/^ \(([^)]*)\)(.*)$/s)) || [];
+function phase({ headline, detail, end = '' }, hasRing) {
   const unseen = (tag, text) => make(tag, { className: 'unseen' }, text);
-  if (detail) return [unseen('strong', headline), unseen('span', ' ('), detail, unseen('span', ')'), end];
-  return headline ? [make('strong', {}, headline), rest] : [];
+  if (detail && hasRing) return [unseen('strong', headline), unseen('span', ' ('), detail, unseen('span', ')'), end];
+  return headline ? [make('strong', {}, headline), detail ? ` (${detail})${end}` : ''] : [];
 }
 
 function drawHistory({ history, model }, isRunning) {
@@ -108,9 +117,9 @@ function drawHistory({ history, model }, isRunning) {
 
 export function drawRun(project) {
   const { model, table, sharing, classes, joined, tunes } = project.shown;
-  const [, headline, rest] = sentence(project, log.state).match(/^(.*? % right|.*)(.*)$/s);
+  const said = sentence(project, log.state);
   const running = isRunning(project);
-  announce(headline);
+  announce(said.headline);
   drawHistory(project.shown, running);
   // The log may be that of another model than the project has.
   const state = running || (model && (log.model === model.hash || joined)) ? log.state : fresh();
@@ -129,8 +138,8 @@ export function drawRun(project) {
   if (done !== null) $('bar').value = done;
   else $('bar').removeAttribute('value');
   const counts = table ? state.confusion?.epoch === state.evals.at(-1)?.epoch && state.confusion?.counts : score(project)?.counts;
-  fill('phase', phase(headline, rest, Boolean(counts) && !running));
-  drawOutcome(project.shown, { isRunning: running, done, counts: counts || null, warnings: { data: data.map(named), split: split.map(named) } });
+  fill('phase', phase(said, Boolean(counts) && !running));
+  drawOutcome(project.shown, { isRunning: running, done, counts: counts || null, missing: log.missing ?? [], warnings: { data: data.map(named), split: split.map(named) } });
   for (const section of document.querySelectorAll('.curve')) section.hidden = !state.run;
   const options = { theme: darkness.matches, isPlain: true };
   curves(state, options);

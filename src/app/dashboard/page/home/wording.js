@@ -1,39 +1,19 @@
 // Turns the program's messages, which are written for a terminal, into sentences without flags, paths and system errors.
 //
 // Rule: no DOM, and nothing is lost, because the caller offers the original whenever `isShortened` is set.
+// It goes by form, never by words: a clause or an aside with a flag or a command is for the terminal.
 
 /**
  * @typedef {object} Plain
  * @property {string} text
  * @property {boolean} isShortened
- * @property {{ address: string, place: string }} [file] A file that the user can fetch by hand.
  */
 
 const FLAG = /(?:^|[ (`])--[a-z]|\bcsv:FILE|`(?:ffp2p|git|magick|heif-convert) |\bpandas\./;
 const PATH = /(?<=^|\s)(?:~|[A-Z]:)?[\\/](?:[^\\/:;]+[\\/])+(?=[^\\/\s])/g;
 
-/**
- * Clauses that have a wording of their own.
- * @type {[RegExp, string][]}
- */
-const CLAUSES = [
-  [/^export HEIC and AVIF photos as JPEG.*/, 'save HEIC and AVIF photos as JPEG first'],
-  [/^an iPhone takes JPEGs.*/, ''],
-  [/^the test (?:rows|images) are held out.*/, ''],
-  [/^too few (images|rows) to hold some out.*/, 'there are too few $1 to test the model; add some more'],
-  [/^(found .* to test on), .*?(?:each|RGB|grey), (\d+ classes).*/, '$1, in $2'],
-  [/^label: .*/, ''],
-  [/^give --labels .*/, 'add the photos of each class to that class instead'],
-  [/^(.*), or give --(?:labels|date-order) .*/, '$1'],
-  [/^(.* the label away) \(if new rows.*/, '$1, so the accuracy may be too high. If new rows will not have that, take it out of the table'],
-  [/^(about \d+ % of the test \w+) have near copies in the training split.*\(put photos.*/, '$1 are nearly the same as training images, so the accuracy may be too high. Add photos of other scenes'],
-  [/^(about \d+ % of the test rows) have near copies in the training split.*/, '$1 are nearly the same as training rows, so the accuracy may be too high. Name related rows in a column “group”'],
-];
-
 /** @param {string} clause */
-function reworded(clause) {
-  const known = CLAUSES.find(([pattern]) => pattern.test(clause));
-  if (known) return clause.replace(...known);
+function withoutFlags(clause) {
   const bare = clause.replace(/ \((?:[^()]|\([^()]*\))*\)/g, (aside) => (FLAG.test(aside) || aside.includes('os error') ? '' : aside));
   return FLAG.test(bare) ? '' : bare.replace(PATH, '');
 }
@@ -55,22 +35,29 @@ const finished = (clause) => sentence(clause.replace(/`([^`]*)`/g, '“$1”'));
  * @returns {Plain}
  */
 export function plain(message) {
-  if (message.includes('the pretrained network is not on this machine')) {
-    const [, address, place] = message.match(/copy (https:\/\/\S+) \([^)]*\) to (.*?)(?:, or train on pixels.*)?$/) ?? [];
-    const text = /cannot be downloaded/.test(message)
-      ? 'Photos need a pretrained network, and it could not be downloaded. Connect this machine to the internet, and try again.'
-      : 'Photos need a pretrained network, and this machine could not get it.';
-    return { text, isShortened: true, file: address ? { address, place } : undefined };
-  }
-  const [, column] = message.match(/column `(.*)`: .*a quantity(?:, which)? cannot be learnt/) ?? [];
-  if (column) return { text: `“${column}” holds quantities, and only classes can be learnt. Choose another column.`, isShortened: true };
   const clauses = message.replace(/^ffp2p: /, '').split('; ');
-  const kept = clauses.map(reworded);
+  const kept = clauses.map(withoutFlags);
   const text = kept.filter(Boolean).map(finished).join(' ') || 'That did not work.';
   return { text, isShortened: kept.some((it, at) => it !== clauses[at]) };
 }
 
 /** @typedef {{ data: string[], split: string[] }} Warnings As in the event of that name. */
+
+/**
+ * The words of versions up to 0.4.0, and the page's for them.
+ * @type {[RegExp, string][]}
+ */
+const STORED = [
+  [/^(.* the label away) \(if new rows.*/, '$1, so the accuracy may be too high. If new rows will not have that, take it out of the table'],
+  [/^(about \d+ % of the test \w+) have near copies in the training split.*\(put photos.*/, '$1 are nearly the same as training images, so the accuracy may be too high. Add photos of other scenes'],
+  [/^(about \d+ % of the test rows) have near copies in the training split.*/, '$1 are nearly the same as training rows, so the accuracy may be too high. Name related rows in a column “group”'],
+];
+
+/** @param {string} clause */
+function reworded(clause) {
+  const known = STORED.find(([pattern]) => pattern.test(clause));
+  return known ? clause.replace(...known) : withoutFlags(clause);
+}
 
 /**
  * The warnings in a log of a version up to 0.4.0, which has them only as words.

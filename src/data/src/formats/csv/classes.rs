@@ -50,7 +50,7 @@ impl Classes {
         let error_at = |row, reason| Err(sheet.error_at(row, Some(column), reason));
         let are_numbers = texts.iter().all(|(text, number)| number.is_some() || is_missing(text));
         let quantity = "a quantity cannot be learnt (regression), only classes: names or whole \
-                        numbers; choose another label column with csv:FILE:COLUMN";
+                        numbers; choose another label column (csv:FILE:COLUMN)";
         // A few sizes such as `0.5 l` are names; hundreds of prices are not.
         let is_varied = texts.len() > MANY_LABELS && texts.len() * 2 > rows.len();
         let has_fraction =

@@ -144,8 +144,8 @@ fn too_few_rows(table: &LabelledRows, classes: &Classes, group: Option<usize>) -
     }
     let labels = counted(classes.names.len(), "different label");
     let reason = format!(
-        "too few rows to hold some out: {} of {} have a label here, with {labels}; choose another \
-         label column with csv:FILE:COLUMN, or give --test-share 0.5, or a folder with train.csv and test.csv",
+        "too few rows to hold some out: {} of {} have a label here, with {labels}; add rows, or choose another \
+         label column (csv:FILE:COLUMN); or give --test-share 0.5, or a folder with train.csv and test.csv",
         thousands(rows.len() as u64),
         counted(sheet.rows(), "row"),
     );

@@ -36,7 +36,8 @@ use crate::{
     text::{shown, shown_bytes},
 };
 
-const TOO_FEW: &str = "too few images to hold some out: give --test-share 0.5, or a folder test/";
+const TOO_FEW: &str =
+    "too few images to hold some out; add some more (or give --test-share 0.5, or a folder test/)";
 
 /// Images that are looked at, to tell a set that is too large from one of mixed sizes, which will be resized.
 const PROBES: usize = 256;

@@ -15,7 +15,7 @@ use crate::{
 };
 
 const NAME_THE_ORDER: &str =
-    "write dates as 2024-05-17, or give --date-order day-first or month-first";
+    "write dates as 2024-05-17 (or give --date-order day-first or month-first)";
 
 fn date_evidence(sheet: &Sheet, column: usize) -> OrderEvidence<'_> {
     OrderEvidence::of(sheet.cells(column))

@@ -163,7 +163,7 @@ impl Sources<'_> {
             }
             Err(NoLabels::Refused(why)) if !is_settled && self.lists.rival_the_folders() => {
                 return Err(format!(
-                    "{why}, or give --labels folders if the folders are the classes"
+                    "{why} (or give --labels folders if the folders are the classes)"
                 ));
             }
             Err(NoLabels::Refused(why)) => return Ok(not(&format!("a list ({why})"))),
@@ -189,7 +189,7 @@ impl Sources<'_> {
         }
         let names = listed(seen.classes.iter().map(|name| format!("{}/", shown(name))));
         Err(format!(
-            "the classes may be the folders ({names}) or {}; give --labels folders or --labels names",
+            "the classes may be the folders ({names}) or {}; sort the photos into one folder for each class (or give --labels folders or --labels names)",
             labels.origin
         ))
     }

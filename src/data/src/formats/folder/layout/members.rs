@@ -105,7 +105,7 @@ impl<T: FileTree> Finder<'_, T> {
             Outer::Unclear => {
                 let inner: BTreeSet<_> = inner.iter().map(prefix).collect();
                 Err(self.tree.choice_error(format!(
-                    "the classes may be the outer folders ({}) or the inner ones ({}); give --labels folders or --labels inner-folders",
+                    "the classes may be the outer folders ({}) or the inner ones ({}); sort the photos into one folder for each class (or give --labels folders or --labels inner-folders)",
                     listed(outer.iter().map(prefix)),
                     listed(inner.into_iter())
                 )))

@@ -266,7 +266,10 @@ fn an_invalid_layout_is_refused() {
     let dir = small();
     fs::remove_dir_all(dir.path().join("test")).unwrap();
     let few = message(dir.path());
-    assert!(few.contains("too few images to hold some out: give --test-share"), "{few}");
+    assert!(
+        few.contains("too few images to hold some out; add some more (or give --test-share"),
+        "{few}"
+    );
     let dir = small();
     fs::remove_dir_all(dir.path().join("train/dog")).unwrap();
     assert!(message(dir.path()).contains("1 class in train/, where 2 to 256 are needed"));
