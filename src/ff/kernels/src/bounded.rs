@@ -1,14 +1,15 @@
-//! The kernel of AVX2 for two factors that are used only once.
+//! The kernels without VNNI, for two factors that are used only once.
 //!
-//! As `grouped`, it widens its 16-bit sums only once for a group of lines. There is no time to search for groups, so
+//! As in `grouped`, they widen their 16-bit sums only once for a group of lines. There is no time to search for groups, so
 //! they are consecutive lines. A sum is at most the product of its factors' lengths (Cauchy-Schwarz). The few groups
 //! for which that bound exceeds 16 bits are summed line by line, so the result is exact.
 
 use std::arch::x86_64::*;
 use std::ops::Range;
 
-use crate::grouped::{GROUP, ROWS, add_groups, each_tile, halves};
-use crate::product::{Line, Product, TERMS};
+use crate::grouped::halves;
+use crate::narrow_sums::{GROUP, Grouping};
+use crate::product::{Line, TERMS};
 
 /// The largest product of two halved squared lengths for which a sum fits.
 const LIMIT: u32 = (i16::MAX as u32).pow(2) / 4;
@@ -30,9 +31,9 @@ struct Schedule {
 }
 
 #[target_feature(enable = "avx2")]
-pub(crate) fn schedules(left: &[u8], right: &[Line], lines: usize) -> Schedules {
+pub(crate) fn schedules(left: &[u8], right: &[Line], lines: usize, tile_rows: usize) -> Schedules {
     let right_lengths = right_lengths(right, lines);
-    let tiles = left.chunks(ROWS * lines * TERMS);
+    let tiles = left.chunks(tile_rows * lines * TERMS);
     let mut groups = Vec::with_capacity(tiles.len() * (lines / GROUP));
     let mut singles = Vec::with_capacity(tiles.len() * GROUP);
     let mut left_lengths = vec![0; lines / GROUP];
@@ -102,24 +103,21 @@ fn lanes(vector: __m256i) -> [u16; 16] {
     unsafe { std::mem::transmute(vector) }
 }
 
-/// # Safety
-/// The schedules from `first_tile` on must be those of the product's rows, and its steps must pair each line with the word of that number.
-#[target_feature(enable = "avx2")]
-pub(crate) unsafe fn multiply(
-    product: &Product<'_>,
-    schedules: &Schedules,
-    first_tile: usize,
-    sums: &mut [i32],
-) {
-    each_tile(product, sums, |tile| {
-        let schedule = &schedules.tiles[first_tile + tile.number];
-        let groups = &schedules.groups[schedule.groups.clone()];
-        let singles = &schedules.singles[schedule.singles.clone()];
-        let lines_from = |first: &u32| std::array::from_fn(|line| *first as usize + line);
-        // SAFETY: a schedule names lines of a block, and `Product::new` has checked that rows have their words.
-        unsafe {
-            add_groups::<GROUP>(tile, groups.iter().map(lines_from));
-            add_groups(tile, singles.iter().map(|line| [*line as usize]));
-        }
-    });
+/// The schedules of the rows from some tile on.
+pub(crate) struct FromTile<'a> {
+    pub(crate) all: &'a Schedules,
+    pub(crate) first: usize,
+}
+
+impl Grouping for FromTile<'_> {
+    #[inline(always)]
+    fn groups(&self, _: usize, tile: usize) -> impl Iterator<Item = [usize; GROUP]> {
+        let firsts = &self.all.groups[self.all.tiles[self.first + tile].groups.clone()];
+        firsts.iter().map(|first| std::array::from_fn(|line| *first as usize + line))
+    }
+
+    #[inline(always)]
+    fn singles(&self, _: usize, tile: usize) -> &[u32] {
+        &self.all.singles[self.all.tiles[self.first + tile].singles.clone()]
+    }
 }

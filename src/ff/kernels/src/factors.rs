@@ -5,6 +5,8 @@ use std::ops::Range;
 #[cfg(target_arch = "x86_64")]
 use crate::bounded::{self, Schedules};
 use crate::kernel::Kernel;
+#[cfg(target_arch = "x86_64")]
+use crate::narrow_sums::{self, tile_rows};
 use crate::product::{Line, Product, Steps, TERMS};
 
 /// The factors of a plain matrix product: word n of each row meets line n of each block.
@@ -17,7 +19,7 @@ pub struct Factors<'a> {
     /// Words of a row, and lines of a block.
     lines: usize,
     steps: Steps,
-    /// Present if the kernel is that of AVX2 and the processor has it.
+    /// Present if the kernel sums in groups.
     #[cfg(target_arch = "x86_64")]
     schedules: Option<Schedules>,
 }
@@ -33,9 +35,9 @@ impl<'a> Factors<'a> {
         assert!(stride > 0 && left.len().is_multiple_of(stride), "the rows are whole");
         Self {
             #[cfg(target_arch = "x86_64")]
-            schedules: (kernel == Kernel::Avx2 && kernel.is_available()).then(|| {
+            schedules: kernel.sums_in_groups().then(|| {
                 // SAFETY: the processor has AVX2.
-                unsafe { bounded::schedules(left, right, lines) }
+                unsafe { bounded::schedules(left, right, lines, tile_rows(kernel)) }
             }),
             starts: (0..left.len()).step_by(stride).collect(),
             steps: (0..lines).map(|line| (TERMS * line, line)).collect(),
@@ -56,11 +58,12 @@ impl<'a> Factors<'a> {
         let product = Product::new(left, &self.steps, (right, self.lines));
         #[cfg(target_arch = "x86_64")]
         if let Some(schedules) = &self.schedules
-            && rows.start.is_multiple_of(crate::grouped::ROWS)
+            && rows.start.is_multiple_of(tile_rows(self.kernel))
         {
-            let first_tile = rows.start / crate::grouped::ROWS;
-            // SAFETY: there are schedules only with AVX2. They are those of these rows, and the steps are plain.
-            return unsafe { bounded::multiply(&product, schedules, first_tile, sums) };
+            let tiles =
+                bounded::FromTile { all: schedules, first: rows.start / tile_rows(self.kernel) };
+            // SAFETY: there are schedules only for such a kernel. They are those of these rows, and the steps are plain.
+            return unsafe { narrow_sums::multiply(self.kernel, &product, tiles, sums) };
         }
         self.kernel.multiply(&product, sums);
     }

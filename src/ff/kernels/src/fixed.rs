@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 #[cfg(target_arch = "x86_64")]
-use crate::grouped::{self, Schedule};
+use crate::grouped::Schedule;
 use crate::kernel::Kernel;
 use crate::product::{Line, Product, Steps, TERMS};
 
@@ -15,7 +15,7 @@ pub struct FixedFactor {
     /// Lines of a block.
     lines: usize,
     steps: Steps,
-    /// One for each block, if the kernel is that of AVX2 and the processor has it.
+    /// One for each block, if the kernel sums in groups.
     #[cfg(target_arch = "x86_64")]
     schedules: Option<Vec<Schedule>>,
 }
@@ -30,7 +30,7 @@ impl FixedFactor {
         assert!(lines > 0, "a block has lines");
         Self {
             #[cfg(target_arch = "x86_64")]
-            schedules: (kernel == Kernel::Avx2 && kernel.is_available()).then(|| {
+            schedules: kernel.sums_in_groups().then(|| {
                 // SAFETY: the processor has AVX2.
                 right.chunks_exact(lines).map(|block| unsafe { Schedule::of(block) }).collect()
             }),
@@ -58,8 +58,10 @@ impl FixedFactor {
         let product = Product::new(left, &self.steps, (self.blocks(blocks.clone()), self.lines));
         #[cfg(target_arch = "x86_64")]
         if let Some(schedules) = &self.schedules {
-            // SAFETY: there are schedules only with AVX2. They are those of these blocks, and the steps are plain.
-            return unsafe { grouped::multiply(&product, &schedules[blocks], sums) };
+            // SAFETY: there are schedules only for such a kernel. They are those of these blocks, and the steps are plain.
+            return unsafe {
+                crate::narrow_sums::multiply(self.kernel, &product, &schedules[blocks], sums)
+            };
         }
         self.kernel.multiply(&product, sums);
     }

@@ -24,12 +24,21 @@ pub enum Kernel {
     Neon,
     /// The definition, in plain Rust.
     Plain,
+    /// x86-64 with AVX-512, but without VNNI.
+    Avx512,
 }
 
 impl Kernel {
     /// All kernels, the fastest first.
-    pub const ALL: &[Self] =
-        &[Self::Avx512Vnni, Self::AvxVnni, Self::Avx2, Self::NeonDot, Self::Neon, Self::Plain];
+    pub const ALL: &[Self] = &[
+        Self::Avx512Vnni,
+        Self::AvxVnni,
+        Self::Avx512,
+        Self::Avx2,
+        Self::NeonDot,
+        Self::Neon,
+        Self::Plain,
+    ];
 
     /// Its name for users.
     #[must_use]
@@ -37,6 +46,7 @@ impl Kernel {
         match self {
             Self::Avx512Vnni => "avx512-vnni",
             Self::AvxVnni => "avx-vnni",
+            Self::Avx512 => "avx512",
             Self::Avx2 => "avx2",
             Self::NeonDot => "neon-dot",
             Self::Neon => "neon",
@@ -50,12 +60,20 @@ impl Kernel {
         self.function().is_some()
     }
 
+    /// Whether it is available, and sums in 16 bits as far as it can. It then has AVX2.
+    #[cfg(target_arch = "x86_64")]
+    pub(crate) fn sums_in_groups(self) -> bool {
+        matches!(self, Self::Avx2 | Self::Avx512) && self.is_available()
+    }
+
     fn function(self) -> Option<Multiply> {
         match self {
             #[cfg(target_arch = "x86_64")]
             Self::Avx512Vnni => crate::x86::with_avx512_vnni(),
             #[cfg(target_arch = "x86_64")]
             Self::AvxVnni => crate::x86::with_avx_vnni(),
+            #[cfg(target_arch = "x86_64")]
+            Self::Avx512 => crate::x86::with_avx512(),
             #[cfg(target_arch = "x86_64")]
             Self::Avx2 => crate::x86::with_avx2(),
             #[cfg(target_arch = "aarch64")]

@@ -15,6 +15,8 @@ mod fixed;
 #[cfg(target_arch = "x86_64")]
 mod grouped;
 mod kernel;
+#[cfg(target_arch = "x86_64")]
+mod narrow_sums;
 mod product;
 #[cfg(test)]
 mod tests;

@@ -10,6 +10,10 @@ pub(crate) trait Vector: Copy {
     /// Divides [`COLUMNS`].
     const LANES: usize;
 
+    /// Asks for a line that is needed later.
+    #[inline(always)]
+    fn prefetch(_: *const u32) {}
+
     unsafe fn splat(word: u32) -> Self;
     /// `from` must point to [`Self::LANES`] words.
     unsafe fn load(from: *const u32) -> Self;
@@ -33,20 +37,23 @@ pub(crate) unsafe fn panels<V: Vector, const R: usize, const N: usize>(
     while first + N * V::LANES <= columns {
         let (whole, rest) = product.rows.as_chunks::<R>();
         let (sums, last) = sums.split_at_mut(whole.len() * R * columns);
-        for (rows, sums) in whole.iter().zip(sums.chunks_exact_mut(R * columns)) {
+        for (at, (rows, sums)) in whole.iter().zip(sums.chunks_exact_mut(R * columns)).enumerate() {
             // SAFETY: the caller vouches for the processor. The rows are the product's, and the panel fits.
-            unsafe { tile::<V, R, N>(product, *rows, first, sums) };
+            unsafe {
+                tile::<V, R, N>(product, *rows, first, if at < N { N + at } else { 0 }, sums)
+            };
         }
         for (rows, sums) in rest.chunks(2).zip(last.chunks_mut(2 * columns)) {
             // SAFETY: as above. A single row is computed twice.
-            unsafe { tile::<V, 2, N>(product, [rows[0], rows[rows.len() - 1]], first, sums) };
+            unsafe { tile::<V, 2, N>(product, [rows[0], rows[rows.len() - 1]], first, 0, sums) };
         }
         first += N * V::LANES;
     }
     first
 }
 
-/// Writes `N` registers from column `first` on, to as many rows as `to` has.
+/// Writes `N` registers from column `first` on, to as many rows as `to` has. Meanwhile it prefetches a later
+/// block, because a network's weights do not fit into the near caches.
 ///
 /// # Safety
 /// As [`panels`]. Also, `rows` must be among the product's, and the registers within its columns.
@@ -55,6 +62,7 @@ unsafe fn tile<V: Vector, const R: usize, const N: usize>(
     product: &Product<'_>,
     rows: [usize; R],
     first: usize,
+    blocks_ahead: usize,
     to: &mut [i32],
 ) {
     let left = product.left.as_ptr();
@@ -68,7 +76,9 @@ unsafe fn tile<V: Vector, const R: usize, const N: usize>(
             *block = right.add(column / COLUMNS * product.lines * COLUMNS + column % COLUMNS);
         }
         let mut sums = [[V::splat(0); N]; R];
+        let later = blocks[0].wrapping_add(blocks_ahead * product.lines * COLUMNS);
         for &(byte, line) in product.steps {
+            V::prefetch(later.wrapping_add(line * COLUMNS));
             let mut words = [V::splat(0); N];
             for at in 0..N {
                 words[at] = V::load(blocks[at].add(line * COLUMNS));

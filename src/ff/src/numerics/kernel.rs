@@ -45,11 +45,11 @@ impl Panel {
 }
 
 /// The extra values that let a buffer begin at a cache line.
-pub(super) const PADDING: usize = LINE - 1;
+pub(crate) const PADDING: usize = LINE - 1;
 
 /// Where `len` values begin at a cache line, if there is room for that. Left to the allocator, products would take a
 /// tenth longer in some processes than in others.
-pub(super) fn aligned_start(values: &[f32], len: usize) -> usize {
+pub(crate) fn aligned_start(values: &[f32], len: usize) -> usize {
     values.as_ptr().align_offset(LINE * size_of::<f32>()).min(PADDING).min(values.len() - len)
 }
 
@@ -123,7 +123,9 @@ impl<S: Simd, L: Left, const V: usize> NullaryFnOnce for Kernel<'_, '_, S, L, V>
         let sums = sums;
         for (row, sums) in c.iter_mut().zip(&sums) {
             let (whole, rest) = S::as_mut_simd_f32s(&mut row[columns.clone()]);
-            for (c, sum) in whole.iter_mut().zip(sums) {
+            // With a length that the compiler does not know, the loop would become a call of `memcpy`.
+            for (at, sum) in sums.iter().enumerate() {
+                let Some(c) = whole.get_mut(at) else { continue };
                 *c = if add { simd.add_f32s(*c, *sum) } else { *sum };
             }
             if let Some(sum) = sums.get(whole.len()) {

@@ -13,18 +13,12 @@ pub(crate) const TINY: f32 = 1e-12;
 /// The fixed tree: lane k meets lane k+8, then k+4, k+2, k+1.
 /// Inlined, it would narrow the vectors of the loop before it.
 #[inline(never)]
-fn reduce(mut lanes: [f32; LANES]) -> f32 {
-    let mut half = LANES / 2;
-    while half > 0 {
-        for k in 0..half {
-            lanes[k] += lanes[k + half];
-        }
-        half /= 2;
-    }
-    lanes[0]
+fn reduce(lanes: [f32; LANES]) -> f32 {
+    let quarter = |k: usize| (lanes[k] + lanes[k + 8]) + (lanes[k + 4] + lanes[k + 12]);
+    (quarter(0) + quarter(2)) + (quarter(1) + quarter(3))
 }
 
-#[inline]
+#[inline(always)]
 pub(crate) fn sum(row: &[f32]) -> f32 {
     let mut lanes = [0.0; LANES];
     let chunks = row.chunks_exact(LANES);

@@ -18,7 +18,7 @@ fn passes(pretrained: &Pretrained) -> f64 {
         _ if pretrained.has_adapters => 2.1,
         Kernel::Avx512Vnni | Kernel::AvxVnni | Kernel::NeonDot => 1.4,
         Kernel::Plain => 10.0,
-        Kernel::Avx2 | Kernel::Neon | _ => 2.1,
+        Kernel::Avx512 | Kernel::Avx2 | Kernel::Neon | _ => 2.1,
     }
 }
 

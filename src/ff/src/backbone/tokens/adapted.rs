@@ -4,12 +4,13 @@ use ndarray::Array2;
 
 use super::functions::{gelu_with_slope, unstandardize};
 use super::linear::{Adapter, FrozenLinear};
+use super::quantized::Base;
 use crate::numerics::Inline;
 use crate::numerics::matrix::{flat, flat_mut, matrix, matrix_mut};
-use crate::numerics::multiply::{multiply, multiply_add};
+use crate::numerics::multiply::multiply;
 use crate::numerics::product::times;
 use crate::numerics::reductions::add;
-use crate::numerics::simd::vectorized;
+use crate::numerics::simd::{preload, vectorized};
 
 /// The weights of one step, laid out for their products.
 pub(crate) struct AdaptedLinear<'a> {
@@ -47,20 +48,37 @@ impl<'a> AdaptedLinear<'a> {
     pub(crate) fn forward(
         &self,
         period: usize,
+        is_learning: bool,
         inputs: &[f32],
         outputs: &mut [f32],
     ) -> AdapterTape {
         let width = self.bias.len();
         let normalized = self.frozen.normalized(inputs);
+        preload(&normalized);
         let tokens = matrix(&normalized, self.adapter.down.ncols());
         let reduced = times(tokens, self.down_transposed.view(), &Inline);
-        outputs.chunks_exact_mut(width).for_each(|token| token.copy_from_slice(&self.bias));
-        multiply_add(reduced.view(), matrix(&self.up, width), matrix_mut(outputs, width));
-        self.frozen.weights.add_product(period, &normalized, outputs);
-        let mut slopes = vec![0.0; if self.frozen.has_gelu { outputs.len() } else { 0 }];
-        vectorized!(for (x, slope) in outputs.iter_mut().zip(&mut slopes) {
-            [*x, *slope] = gelu_with_slope(*x);
-        });
+        multiply(reduced.view(), matrix(&self.up, width), matrix_mut(outputs, width));
+        self.frozen.weights.add_product(
+            period,
+            &normalized,
+            Base::OutputsAndBias(&self.bias),
+            outputs,
+        );
+        let mut slopes = Vec::new();
+        if self.frozen.has_gelu && is_learning {
+            slopes.reserve_exact(outputs.len());
+            let mut of_token = vec![0.0; width];
+            vectorized!(for token in outputs.chunks_exact_mut(width) {
+                for (x, slope) in token.iter_mut().zip(&mut of_token) {
+                    [*x, *slope] = gelu_with_slope(*x);
+                }
+                slopes.extend_from_slice(&of_token);
+            });
+        } else if self.frozen.has_gelu {
+            vectorized!(for x in outputs.iter_mut() {
+                [*x, _] = gelu_with_slope(*x);
+            });
+        }
         AdapterTape { reduced, slopes }
     }
 
@@ -86,11 +104,12 @@ impl<'a> AdaptedLinear<'a> {
         });
         let of_reduced = times(matrix(gradients, width), self.up_transposed.view(), &Inline);
         let of_up = times(tape.reduced.t(), matrix(gradients, width), &Inline);
-        let of_down =
-            times(of_reduced.t(), matrix(&self.frozen.normalized(inputs), channels), &Inline);
+        let normalized = self.frozen.normalized(inputs);
+        preload(&normalized);
+        let of_down = times(of_reduced.t(), matrix(&normalized, channels), &Inline);
         if let Some(to) = input_gradients {
             multiply(of_reduced.view(), self.adapter.down.view(), matrix_mut(to, channels));
-            self.frozen.transposed().add_product(period, gradients, to);
+            self.frozen.transposed().add_product(period, gradients, Base::Outputs, to);
             if let Some(gain) = &self.frozen.norm_gain {
                 vectorized!(for token in to.chunks_exact_mut(channels) {
                     token.iter_mut().zip(gain).for_each(|(gradient, gain)| *gradient *= gain);

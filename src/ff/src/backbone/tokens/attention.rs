@@ -5,7 +5,7 @@ use crate::map::Map;
 use crate::numerics::matrix::{columns, columns_mut, matrix, matrix_mut};
 use crate::numerics::multiply::multiply;
 use crate::numerics::reductions::dot;
-use crate::numerics::simd::vectorized;
+use crate::numerics::simd::{preload, vectorized};
 use crate::onnx::{Attribute, OnnxGraph, OnnxValue};
 
 fn score_factor(head_channels: usize) -> f32 {
@@ -19,6 +19,7 @@ pub(super) fn run(map: Map, heads: usize, inputs: &[f32], outputs: &mut [f32]) {
     let mut scores = vec![0.0; tokens * tokens];
     let photos = inputs.chunks_exact(3 * map.values()).zip(outputs.chunks_exact_mut(map.values()));
     for (input, output) in photos {
+        preload(input);
         let input = matrix(input, 3 * channels);
         let mut output = matrix_mut(output, channels);
         for first in (0..channels).step_by(head_channels) {
@@ -42,7 +43,9 @@ pub(crate) fn backward(map: Map, heads: usize, inputs: &[f32], gradients: &[f32]
     let mut of_scores = vec![0.0; tokens * tokens];
     let photos = inputs.chunks_exact(3 * map.values()).zip(gradients.chunks_exact(map.values()));
     for ((input, gradients), to) in photos.zip(to.chunks_exact_mut(3 * map.values())) {
+        preload(input);
         let input = matrix(input, 3 * channels);
+        preload(gradients);
         let gradients = matrix(gradients, channels);
         let mut to = matrix_mut(to, 3 * channels);
         for first in (0..channels).step_by(head_channels) {

@@ -6,7 +6,7 @@ use std::sync::OnceLock;
 use ndarray::Array2;
 
 use super::functions::{gelu, standardize, write_gelu, write_layer_norm};
-use super::quantized::PackedWeights;
+use super::quantized::{Base, PackedWeights};
 use crate::network::{NetworkError, Tensor, find_tensor};
 use crate::numerics::matrix::{flat, rows};
 use crate::numerics::multiply::multiply_add;
@@ -87,7 +87,11 @@ impl FrozenLinear {
 
     /// Rows of outputs, times the LayerScale.
     pub(super) fn scaled(&self, rows: &[f32]) -> Vec<f32> {
-        rows.iter().zip(self.layer_scale.iter().cycle()).map(|(x, scale)| x * scale).collect()
+        let mut rows = rows.to_vec();
+        for row in rows.chunks_mut(self.layer_scale.len()) {
+            row.iter_mut().zip(&self.layer_scale).for_each(|(x, scale)| *x *= scale);
+        }
+        rows
     }
 
     /// The tokens as the product reads them.
@@ -104,8 +108,7 @@ impl FrozenLinear {
     /// Without the shortcut. `period` is that of [`PackedWeights::add_product`].
     pub(super) fn run(&self, period: usize, inputs: &[f32], outputs: &mut [f32]) {
         let bias = self.scaled(&self.bias);
-        outputs.chunks_exact_mut(bias.len()).for_each(|token| token.copy_from_slice(&bias));
-        self.weights.add_product(period, &self.normalized(inputs), outputs);
+        self.weights.add_product(period, &self.normalized(inputs), Base::Bias(&bias), outputs);
         if self.has_gelu {
             vectorized!(for x in outputs.iter_mut() {
                 *x = gelu(*x);

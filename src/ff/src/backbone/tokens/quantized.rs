@@ -13,7 +13,7 @@ use ffp2p_kernels::{COLUMNS, FixedFactor, Kernel, Line, TERMS};
 use ndarray::Array2;
 
 use crate::layer::quantized::rounding::{RowScale, TOP, magnitude, scales};
-use crate::numerics::kernel::ranges;
+use crate::numerics::kernel::{PADDING, aligned_start, ranges};
 use crate::numerics::matrix::flat_mut;
 use crate::numerics::reductions::{byte, largest};
 use crate::numerics::simd::vectorized;
@@ -39,23 +39,47 @@ fn hadamard_order(channels: usize) -> usize {
 /// The fast Walsh-Hadamard transform of a row's slices.
 #[inline(always)]
 fn rotate(row: &mut [f32]) {
-    for stride in strides(row.len()) {
-        for pair in row.chunks_exact_mut(2 * stride) {
-            let (lower, upper) = pair.split_at_mut(stride);
-            butterflies(lower, upper);
+    let mut rounds = strides(row.len()).count();
+    let mut length = row.len();
+    while rounds > 0 {
+        let taken = rounds.min(2);
+        for part in row.chunks_exact_mut(length) {
+            match taken {
+                2 if length.is_multiple_of(8 * LANES) => two_rounds::<{ 2 * LANES }>(part),
+                2 => two_rounds::<LANES>(part),
+                _ => one_round(part),
+            }
         }
+        rounds -= taken;
+        length >>= taken;
     }
 }
 
 #[inline(always)]
-fn butterflies(lower: &mut [f32], upper: &mut [f32]) {
-    for (lower, upper) in
-        lower.as_chunks_mut::<LANES>().0.iter_mut().zip(upper.as_chunks_mut::<LANES>().0)
-    {
-        let a = *lower;
-        let b = *upper;
-        *lower = array::from_fn(|lane| a[lane] + b[lane]);
-        *upper = array::from_fn(|lane| a[lane] - b[lane]);
+fn butterfly<const N: usize>(a: [f32; N], b: [f32; N]) -> [[f32; N]; 2] {
+    [array::from_fn(|lane| a[lane] + b[lane]), array::from_fn(|lane| a[lane] - b[lane])]
+}
+
+#[inline(always)]
+fn one_round(part: &mut [f32]) {
+    let (lower, upper) = part.split_at_mut(part.len() / 2);
+    for (a, b) in lower.iter_mut().zip(upper) {
+        [[*a], [*b]] = butterfly([*a], [*b]);
+    }
+}
+
+/// The values stay in registers between the two.
+#[inline(always)]
+fn two_rounds<const N: usize>(part: &mut [f32]) {
+    let (all, _) = part.as_chunks_mut::<N>();
+    let quarter = all.len() / 4;
+    for at in 0..quarter {
+        // Keeps the compiler from vectorising across the iterations, with gathers.
+        let at = std::hint::black_box(at);
+        let [a, c] = butterfly(all[at], all[at + 2 * quarter]);
+        let [b, d] = butterfly(all[at + quarter], all[at + 3 * quarter]);
+        [all[at], all[at + quarter]] = butterfly(a, b);
+        [all[at + 2 * quarter], all[at + 3 * quarter]] = butterfly(c, d);
     }
 }
 
@@ -71,19 +95,29 @@ impl QuantizedTokens {
         let tokens = inputs.len() / channels;
         let mut scales = vec![RowScale::default(); tokens + tokens / period];
         let mut bytes = vec![0; scales.len() * channels];
-        let mut row = vec![0.0; channels];
+        let mut memory = vec![0.0; channels + PADDING];
+        let start = aligned_start(&memory, channels);
+        let row = &mut memory[start..][..channels];
         for (token, input) in inputs.chunks_exact(channels).enumerate() {
             row.copy_from_slice(input);
-            rotate(&mut row);
-            scales[token] = RowScale::quantize(&row, &mut bytes[token * channels..]);
+            rotate(row);
+            scales[token] = RowScale::quantize(row, &mut bytes[token * channels..]);
             if token.is_multiple_of(period) {
-                scales[token].subtract(&bytes[token * channels..], &mut row);
+                scales[token].subtract(&bytes[token * channels..], row);
                 let second = tokens + token / period;
-                scales[second] = RowScale::quantize(&row, &mut bytes[second * channels..]);
+                scales[second] = RowScale::quantize(row, &mut bytes[second * channels..]);
             }
         }
         Self { bytes, scales }
     }
+}
+
+/// What a product is added to. Doing that in the same pass saves one through memory.
+#[derive(Clone, Copy)]
+pub(super) enum Base<'a> {
+    Outputs,
+    Bias(&'a [f32]),
+    OutputsAndBias(&'a [f32]),
 }
 
 /// A matrix of weights, rotated, rounded and packed for the kernels.
@@ -128,8 +162,14 @@ impl PackedWeights {
         Self { inputs, factor, scales: output_scales, sums }
     }
 
-    /// Adds the product of tokens with these weights to `outputs`. The first of every `period` tokens gets a second row.
-    pub(super) fn add_product(&self, period: usize, inputs: &[f32], outputs: &mut [f32]) {
+    /// Adds the product of tokens with these weights to `base`. The first of every `period` tokens gets a second row.
+    pub(super) fn add_product(
+        &self,
+        period: usize,
+        inputs: &[f32],
+        base: Base<'_>,
+        outputs: &mut [f32],
+    ) {
         let QuantizedTokens { bytes, scales } =
             vectorized!(QuantizedTokens::new(inputs, self.inputs, period));
         let tokens = inputs.len() / self.inputs;
@@ -143,10 +183,16 @@ impl PackedWeights {
             self.factor.multiply((&bytes, &starts), blocks, sums);
             vectorized!(for token in 0..tokens {
                 let to = &mut outputs[token * channels..][columns.clone()];
-                self.add_row(&sums[token * width..], scales[token], columns.start, to);
+                self.add_row(&sums[token * width..], scales[token], columns.start, base, to);
                 if token.is_multiple_of(period) {
                     let second = tokens + token / period;
-                    self.add_row(&sums[second * width..], scales[second], columns.start, to);
+                    self.add_row(
+                        &sums[second * width..],
+                        scales[second],
+                        columns.start,
+                        Base::Outputs,
+                        to,
+                    );
                 }
             });
         }
@@ -154,10 +200,28 @@ impl PackedWeights {
 
     /// Adds the floats that a row's integer sums stand for. They are those of the outputs from `first` on.
     #[inline(always)]
-    fn add_row(&self, sums: &[i32], row: RowScale, first: usize, to: &mut [f32]) {
+    fn add_row(&self, sums: &[i32], row: RowScale, first: usize, base: Base<'_>, to: &mut [f32]) {
         let of_weights = self.scales[first..].iter().zip(&self.sums[first..]);
-        for ((to, sum), (scale, weight_sum)) in to.iter_mut().zip(sums).zip(of_weights) {
-            *to += (*sum as f32 * row.step + weight_sum * row.lowest) * scale;
+        let terms = sums.iter().zip(of_weights).map(|(sum, (scale, weight_sum))| {
+            (*sum as f32 * row.step + weight_sum * row.lowest) * scale
+        });
+        let pairs = to.iter_mut().zip(terms);
+        match base {
+            Base::Outputs => {
+                for (to, term) in pairs {
+                    *to += term;
+                }
+            }
+            Base::Bias(bias) => {
+                for ((to, term), bias) in pairs.zip(&bias[first..]) {
+                    *to = bias + term;
+                }
+            }
+            Base::OutputsAndBias(bias) => {
+                for ((to, term), bias) in pairs.zip(&bias[first..]) {
+                    *to = (bias + *to) + term;
+                }
+            }
         }
     }
 

@@ -73,19 +73,22 @@ impl<'a> Step<'a> {
         let count = self.pass.value(op.input).nrows();
         let mut outputs = cx.buffers.take((count, op.output().values()));
         let adapted = self.adapted(state);
+        let is_learning = !matches!(mode, Mode::Inference);
         let mut tapes = Vec::new();
         tapes.resize_with(count.div_ceil(self.photos), AdapterTape::default);
         let parts = flat_mut(&mut outputs).chunks_mut(self.photos * op.output().values());
         each(cx.workers, parts.zip(&mut tapes).enumerate(), |(at, (to, tape))| {
             let inputs = self.part(op.input, at);
             match (&adapted, self.frozen) {
-                (Some(adapted), _) => *tape = adapted.forward(self.fidelity.period(op), inputs, to),
+                (Some(adapted), _) => {
+                    *tape = adapted.forward(self.fidelity.period(op), is_learning, inputs, to)
+                }
                 (None, Some(frozen)) => frozen.run(op, self.fidelity, inputs, to),
                 (None, None) => to.fill(f32::NAN),
             }
             op.shortcut().into_iter().for_each(|shortcut| add(to, self.part(shortcut, at)));
         });
-        if matches!(mode, Mode::Inference) {
+        if !is_learning {
             tapes.clear();
         }
         Record { outputs, saved: None, tapes }

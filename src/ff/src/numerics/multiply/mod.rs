@@ -3,6 +3,8 @@
 //! Rule: the order of summation depends only on the inner dimension, not on the register width or
 //! the output's size. So a product may be split along its output, and only there.
 
+mod thin;
+
 use std::ops::Range;
 
 use ndarray::linalg::general_mat_mul;
@@ -47,6 +49,9 @@ fn dispatch(
         // No fused multiply-add, an unknown processor, or an empty inner dimension.
         return general_mat_mul(1.0, &a, &b, f32::from(u8::from(add)), &mut c);
     }
+    if !add && thin::multiply(arch, a, b, &mut c).is_some() {
+        return;
+    }
     let inner = a.ncols();
     let a = Factor::of(&a);
     let b = Factor::of(&b);
@@ -62,9 +67,15 @@ enum Factor<'a> {
 
 impl<'a> Factor<'a> {
     fn of(matrix: &'a ArrayView2<'_, f32>) -> Self {
-        let lines = |axis| matrix.axis_iter(axis).map(|line| line.to_slice()).collect();
-        let rows: Option<Vec<&[f32]>> = lines(Axis(0));
-        rows.map(Self::Rows)
+        let lines = |axis| -> Option<Vec<&[f32]>> {
+            let mut lines = Vec::with_capacity(matrix.len_of(axis));
+            for line in matrix.axis_iter(axis) {
+                lines.push(line.to_slice()?);
+            }
+            Some(lines)
+        };
+        lines(Axis(0))
+            .map(Self::Rows)
             .or_else(|| lines(Axis(1)).map(Self::Columns))
             .expect("contiguous rows or columns")
     }
@@ -167,7 +178,16 @@ fn pack_columns(b: &Factor<'_>, inner: &Range<usize>, columns: &Range<usize>, pa
             }
         }
         Factor::Columns(all) => {
-            for (at, column) in all[columns.clone()].iter().enumerate() {
+            let (fours, rest) = all[columns.clone()].as_chunks::<4>();
+            for (at, four) in fours.iter().enumerate() {
+                let [a, b, c, d] = four.map(|column| &column[inner.clone()]);
+                for (packed, (((a, b), c), d)) in
+                    panel.chunks_exact_mut(width).zip(a.iter().zip(b).zip(c).zip(d))
+                {
+                    packed.as_chunks_mut().0[at] = [*a, *b, *c, *d];
+                }
+            }
+            for (at, column) in (4 * fours.len()..).zip(rest) {
                 let packed = panel[at..].iter_mut().step_by(width);
                 packed.zip(&column[inner.clone()]).for_each(|(packed, value)| *packed = *value);
             }
