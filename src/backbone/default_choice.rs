@@ -10,7 +10,8 @@ use crate::{
     data::{BackboneId, Data, PHOTO_SIDE, Reading, kind_of},
     ff::{Map, Pretrained},
     spec::{
-        Features, Preset, SECOND_SIDE_PERCENT, SpecBuilder, default_feature_count, pretrained_of,
+        Features, Preset, SpecBuilder, default_feature_count, nearest_side, pretrained_of,
+        second_side,
     },
 };
 
@@ -18,12 +19,11 @@ use crate::{
 pub(crate) const MIN_PHOTO_SIDE: usize = 64;
 /// Smaller pictures gain nothing.
 const SMALL_SIDE: usize = 32;
+/// Smaller grey pictures are mostly characters.
+const SMALL_GREY_SIDE: usize = 40;
 
 /// Smaller photos are enlarged to this side, and gain nothing from more.
 const ENLARGED_SIDE: usize = 96;
-
-/// With less, the features of a second network make the model worse.
-const MIN_SECOND_SIDE: usize = 84;
 
 /// Why images are trained on as pixels.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -73,7 +73,7 @@ pub(crate) fn pixel_causes(
 ) -> Vec<PixelCause> {
     let shape = images.shape();
     let side = shape.height.min(shape.columns());
-    let gains = side >= MIN_PHOTO_SIDE || side >= SMALL_SIDE && shape.channels == 3;
+    let gains = side >= if shape.channels == 3 { SMALL_SIDE } else { SMALL_GREY_SIDE };
     let in_images = if kind_of(images.id()) != "folder" {
         Some(PixelCause::NoFolder)
     } else if reading.image_size.is_some() {
@@ -94,20 +94,16 @@ pub(crate) fn pixel_causes(
 
 /// The features of these weights for photos whose files usually have this shorter side.
 pub(crate) fn sized(weights: &BackboneId, of_files: usize) -> BackboneId {
-    let mut wanted = of_files.max(ENLARGED_SIDE);
-    let with_side = |network: BackboneId| {
-        let pretrained = pretrained_of(&network);
-        let step = pretrained.side_step;
-        let side = pretrained.limit_side((wanted + step / 2) / step * step);
-        wanted = (side * SECOND_SIDE_PERCENT / 100).max(MIN_SECOND_SIDE);
-        network.with_stages(side)
+    with_sides(weights, of_files, None)
+}
+
+fn with_sides(weights: &BackboneId, of_files: usize, resolution: Option<usize>) -> BackboneId {
+    let side = nearest_side(pretrained_of(weights), of_files.max(ENLARGED_SIDE));
+    let beside = |first: BackboneId, second: BackboneId| {
+        let usual = second_side(pretrained_of(&second), side);
+        first.beside(second.with_stages(resolution.unwrap_or(usual)))
     };
-    weights
-        .weights()
-        .networks()
-        .map(with_side)
-        .reduce(BackboneId::beside)
-        .expect("an id has a network")
+    weights.weights().networks().reduce(beside).expect("an id has a network").with_stages(side)
 }
 
 /// The backbone that `--features`, or its absence, means for these images.
@@ -132,9 +128,14 @@ pub(crate) fn backbone_for(
         None if inputs.is_some() => Some(default_weights(Fallback::Refused)),
         None => Some(default_weights(fallback)),
     };
+    Ok(weights.map(|weights| framed(&weights, settings, images)))
+}
+
+/// The features of these weights, at the sides and with the crop that the settings mean for these images.
+pub(crate) fn framed(weights: &BackboneId, settings: &SpecBuilder, images: &Data) -> BackboneId {
     // Federated machines must choose alike without comparing their images.
     let of_files = if settings.is_federated() { PHOTO_SIDE } else { images.usual_side() };
-    Ok(weights.map(|weights| sized(&weights, of_files).squeezed(squeezes(settings, images))))
+    with_sides(weights, of_files, settings.resolution).squeezed(squeezes(settings, images))
 }
 
 /// Whether whole photos are squeezed into their square, rather than cropped to it.

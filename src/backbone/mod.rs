@@ -31,14 +31,15 @@ mod reduction;
 mod weights;
 
 pub(crate) use default_choice::{
-    MIN_PHOTO_SIDE, PixelCause, backbone_for, causes_in_settings, pixel_causes, sized, squeezes,
+    MIN_PHOTO_SIDE, PixelCause, backbone_for, causes_in_settings, framed, pixel_causes, sized,
+    squeezes,
 };
 pub use error::FeaturesError;
 pub use extraction::extract;
 #[cfg(feature = "net")]
 pub(crate) use extraction::forget_photos;
 pub(crate) use extraction::{
-    extract_with,
+    extract_some, extract_with,
     team::{MAX_PIECE_BYTES, Team},
 };
 pub(crate) use frozen_weights::attach_frozen;

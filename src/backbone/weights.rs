@@ -127,7 +127,9 @@ impl Backbone {
 
     /// As [`Backbone::features`], on all threads of a pool.
     pub(crate) fn features_on(&self, pool: &Pool, id: &BackboneId, photos: &[&[u8]]) -> Vec<u8> {
-        let parts: Vec<_> = photos.chunks(photos.len().div_ceil(pool.count()).max(1)).collect();
+        // More parts than threads, so that fast cores do not wait for slow ones.
+        let count = if pool.count() == 1 { 1 } else { 4 * pool.count() };
+        let parts: Vec<_> = photos.chunks(photos.len().div_ceil(count).max(1)).collect();
         pool.map(&parts, |part| self.features(id, part)).concat()
     }
 

@@ -19,6 +19,8 @@ pub enum Stage {
     Download,
     /// Quantizes the pretrained network.
     Load,
+    /// Tries resolutions and crops on a sample of the photos.
+    Probe,
     /// Writes the photos at the resolution of the fine-tuning.
     Resize,
     /// Passes the photos through the pretrained network.
@@ -47,6 +49,7 @@ impl fmt::Display for Stage {
             Self::Split => "splitting the data",
             Self::Download => "getting the pretrained network",
             Self::Load => "loading the pretrained network",
+            Self::Probe => "choosing resolution and crop",
             Self::Resize => "resizing the photos",
             Self::Features => "computing features",
             Self::Select => "running trials",

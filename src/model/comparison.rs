@@ -56,7 +56,7 @@ impl Comparison {
         logits.slice_axis_inplace(Axis(0), Slice::from(..photos));
         let tuned =
             HeldOut::new(&Answers::probabilities(&spec.network, &logits), baseline.labels.clone());
-        let is_balanced = spec.form.conventions.details().balanced;
+        let is_balanced = spec.is_balanced();
         let fit = Fit::of(std::slice::from_ref(&tuned), is_balanced);
         let weight = |label: &u8| match is_balanced {
             true => 1.0 / baseline.labels.iter().filter(|other| *other == label).count() as f64,

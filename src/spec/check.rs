@@ -5,7 +5,7 @@ use ffp2p_proto::MAX_SHARDS;
 use super::{
     ActivationKind, Features, Placement, Preset, Problem, SampleForm, Spec, SpecBuilder, SpecError,
     canonical::{MAX_CLASSES, MAX_EPOCH_STEPS, MAX_EPOCHS, MAX_EXTRA_LAG, MAX_WEIGHTS, weights},
-    name_of,
+    name_of, resolution_of,
 };
 use crate::{
     data::{Column, Data, Shape},
@@ -60,6 +60,14 @@ impl SpecBuilder {
         let fits =
             form.conventions.is_fine_tuning() || self.crop.is_none_or(|crops| crops != is_squeezed);
         require(fits, "crop", is_squeezed, Problem::Crop)?;
+        if let Some(side) = self.resolution.filter(|_| !form.conventions.is_fine_tuning()) {
+            require(
+                form.backbone().and_then(resolution_of) == Some(side),
+                "resolution",
+                side,
+                Problem::Resolution,
+            )?;
+        }
         let ignored = self.ignore.as_deref().unwrap_or_default();
         let is_input = |column| ignored.iter().any(|name| name == Column::source(column));
         let fits = ignored.is_empty()

@@ -41,6 +41,16 @@ impl Spec {
         self.form.conventions.details().baseline.as_deref()
     }
 
+    /// Its own backbone, or that of the quick model that it has to beat.
+    pub(crate) fn quick_backbone(&self) -> Option<&BackboneId> {
+        self.form.backbone().or(self.baseline().map(|baseline| &baseline.backbone))
+    }
+
+    /// Whether all classes count the same, however many samples they have.
+    pub(crate) fn is_balanced(&self) -> bool {
+        self.form.conventions.details().balanced || self.network.adjusts_logits()
+    }
+
     /// The background of the training images.
     pub(crate) fn background(&self) -> Background {
         let recorded = self.form.conventions.recorded_background();

@@ -228,6 +228,16 @@ pub enum Problem {
     /// Too long a lag.
     #[error("choose 0 to {MAX_EXTRA_LAG}")]
     ExtraLag,
+    /// Logit adjustment where it has no effect.
+    #[error(
+        "it needs --objective softmax, and neither --balance nor --placement federated; leave it out"
+    )]
+    AdjustLogits,
+    /// A resolution that no network of the run has.
+    #[error(
+        "it needs photos with two pretrained networks, as by default; choose a multiple of 14 from 42 to 224, or leave it out"
+    )]
+    Resolution,
 }
 
 /// Why bytes are not a spec that this program can run.

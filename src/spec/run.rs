@@ -3,7 +3,10 @@
 use super::{
     MAX_SPEC_BYTES, Problem, Spec, SpecBuilder, SpecError, Start, UnfitError, check::require,
 };
-use crate::data::{Data, SampleKind};
+use crate::{
+    data::{Data, SampleKind},
+    ff::Objective,
+};
 
 /// A checked spec with its open data set.
 #[derive(Clone, Debug)]
@@ -29,6 +32,12 @@ impl SpecBuilder {
     pub(crate) fn build_over(&self, inherited: Self, data: &Data) -> Result<Spec, SpecError> {
         self.check_for_samples(data)?;
         let spec = self.clone().or(inherited).build_valid(data)?;
+        require(
+            self.adjust_logits != Some(true) || spec.network.adjusts_logits(),
+            "adjust_logits",
+            "",
+            Problem::AdjustLogits,
+        )?;
         spec.check_learns()?;
         Ok(spec)
     }
@@ -44,6 +53,12 @@ impl SpecBuilder {
                 settings.first_chapter_steps.filter(|steps| *steps != spec.chapter_steps);
             details.extra_lag = settings.extra_lag.filter(|lag| *lag > 0);
         });
+        let may_adjust = spec.network.objective == Objective::Softmax
+            && !settings.is_federated()
+            && !spec.is_balanced();
+        if may_adjust && settings.adjust_logits == Some(true) {
+            spec.network.adjust_logits_for(data.train_labels());
+        }
         spec.check_first_chapter()?;
         spec.check_lag()?;
         require(spec.canonical().len() <= MAX_SPEC_BYTES, "data", data.id(), Problem::ClassNames)?;

@@ -63,7 +63,7 @@ pub(crate) fn extract_with(
     let backbone = Loaded { id, network: &network, team };
     let features = match source {
         Some(Source::Folder { path }) if !images.files().is_empty() => {
-            of_files(&images, path, backbone, turn, decoded, watch)?
+            of_files(&images, images.files(), path, backbone, turn, decoded, watch)?
         }
         _ => of_pixels(&images, backbone, watch),
     };
@@ -120,8 +120,23 @@ pub(crate) fn forget_photos(files: &std::collections::BTreeSet<FileHash>) {
     crate::cache::features::erase(&keys.filter_map(|key| key.first_chunk().copied()).collect());
 }
 
+/// The features of some samples of a folder. They are cached, so the whole set does not compute them again.
+pub(crate) fn extract_some(
+    images: &Data,
+    samples: &[usize],
+    path: &Path,
+    id: &BackboneId,
+    decoded: &DecodedPhotos,
+    watch: &mut Watch<'_>,
+) -> Result<Vec<u8>, FeaturesError> {
+    let files: Vec<FileHash> = samples.iter().map(|sample| images.files()[*sample]).collect();
+    let backbone = Loaded { id, network: &*Backbone::cached(id)?, team: None };
+    of_files(images, &files, path, backbone, Turn::First, decoded, watch)
+}
+
 fn of_files(
     images: &Data,
+    files: &[FileHash],
     path: &Path,
     backbone: Loaded<'_>,
     turn: Turn,
@@ -137,11 +152,9 @@ fn of_files(
         };
     let key = |file: &FileHash| file_key(file, tones, own);
     let prepare = |file: &[u8]| decoded.photo(file, tones, backbone.id.frame().turned(own)).ok();
-    let mut work = Extraction::new(images.files().iter().map(key), backbone, &prepare, watch);
+    let mut work = Extraction::new(files.iter().map(key), backbone, &prepare, watch);
     if !work.missing.is_empty() {
-        work.find_twins(
-            images.files().iter().map(|file| [key(file), file_key(file, tones, other)]),
-        );
+        work.find_twins(files.iter().map(|file| [key(file), file_key(file, tones, other)]));
     }
     let offer_all = |work: &mut Extraction<'_, '_>| {
         // An unreadable file matters only if it is a sample, which the count reveals.

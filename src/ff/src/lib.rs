@@ -85,6 +85,8 @@ pub use network::{
 pub use network::{Fit, HeldOut};
 #[doc(hidden)]
 pub use numerics::bytes::{byte_dot, floats_from_bytes};
+#[doc(hidden)]
+pub use numerics::ridge::probe_score;
 pub use numerics::{Buffers, Inline, Mark, Phase, Task, Workers};
 #[doc(hidden)]
 pub use onnx::{Attribute, OnnxGraph, OnnxValue};

@@ -12,7 +12,7 @@ const MAX_NAMED: usize = 5;
 const UNEQUAL: f64 = 1.2;
 const NEAR: f64 = 0.1;
 
-/// A missed class is worth `--balance` if the largest has this many times its samples.
+/// A missed class is rare if the largest has this many times its samples.
 const RARE: u64 = 2;
 
 /// How a model did on the test samples of one class.
@@ -37,11 +37,11 @@ impl ClassResult<'_> {
     }
 }
 
-/// Sentences about a confusion matrix, whose rows are the true classes.
+/// Sentences about a confusion matrix, whose rows are the true classes. `remedy` is the flag that would favour rare ones.
 pub(crate) fn class_report(
     names: &[String],
     confusion: &[Vec<u32>],
-    is_balanced: bool,
+    remedy: Option<&str>,
 ) -> Vec<String> {
     let mut classes = Vec::new();
     let mut untested = Vec::new();
@@ -67,7 +67,7 @@ pub(crate) fn class_report(
         let mean_recall =
             classes.iter().map(ClassResult::recall).sum::<f64>() / classes.len() as f64;
         notes.push(format!(
-            "always answering {} would score {:.1} %; with all classes weighed equally, this model scores {:.1} %",
+            "always answering {} would score {:.1} %; with all classes weighed equally, this model scores {:.1} % (balanced accuracy)",
             shown(largest.name),
             100.0 * baseline,
             100.0 * mean_recall
@@ -80,9 +80,10 @@ pub(crate) fn class_report(
         let named: Vec<_> = missed.iter().take(MAX_NAMED).map(|class| class.in_words()).collect();
         let more = missed.len().saturating_sub(MAX_NAMED);
         let more = if more > 0 { format!(" and {more} more") } else { String::new() };
-        let helps = !is_balanced && missed.iter().any(|class| RARE * class.size <= largest.size);
-        let advice =
-            if helps { "; --balance finds more of them, and raises more false alarms" } else { "" };
+        let helps = missed.iter().any(|class| RARE * class.size <= largest.size);
+        let advice = remedy.filter(|_| helps).map_or_else(String::new, |flag| {
+            format!("; {flag} finds more of them, and raises more false alarms")
+        });
         notes.push(format!("mostly missed: {}{more}{advice}", named.join(", ")));
     }
     if !untested.is_empty() {
@@ -103,7 +104,7 @@ mod tests {
         class_report(
             &["well", "ill", "other"].map(str::to_owned)[..confusion.len()],
             &confusion,
-            is_balanced,
+            (!is_balanced).then_some("--balance"),
         )
     }
 

@@ -10,7 +10,7 @@ use crate::{
         error::{ProjectError, refused},
         folder::Project,
     },
-    spec::{ADAPTER_BATCH_SIZE, Placement, pretrained_of, tuning_effort},
+    spec::{ADAPTER_BATCH_SIZE, Placement, Spec, pretrained_of, tuning_effort},
     train::config::RunConfig,
 };
 
@@ -70,7 +70,12 @@ impl Project {
         let pretrained = network
             .and_then(|weights| pretrained_of(&weights).for_tuning())
             .unwrap_or(Pretrained::DEFAULT);
-        let (side, _) = tuning_effort(pretrained, self.photo_side()?, trained as u32);
+        let (side, _) = tuning_effort(
+            &Spec::builder().placement(Placement::Federated),
+            pretrained,
+            self.photo_side()?,
+            trained as u32,
+        );
         let epoch_steps = (trained / batch_size).next_multiple_of(machines.len() + 1) as u64;
         let photos =
             blake3::hash(serde_json::json!([Examples::of(self), machines]).to_string().as_bytes());

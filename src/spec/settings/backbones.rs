@@ -32,6 +32,34 @@ pub(crate) fn published_weights(pretrained: &Pretrained) -> impl Iterator<Item =
     files.map(|file| weights_for(pretrained, BackboneId::of_hash(file.hash, file.size)))
 }
 
+/// In a quick model, a second network sees this much of the first one's side. With more, it would take much longer.
+const SECOND_SIDE_PERCENT: usize = 70;
+/// With less, the features of a second network make the model worse.
+const MIN_SECOND_SIDE: usize = 84;
+
+/// The side nearest to `wanted` that a network can read.
+pub(crate) fn nearest_side(pretrained: &Pretrained, wanted: usize) -> usize {
+    let step = pretrained.side_step;
+    pretrained.limit_side(wanted.saturating_add(step / 2) / step * step)
+}
+
+/// The side of a second network, unless `--resolution` says otherwise.
+pub(crate) fn second_side(pretrained: &Pretrained, first_side: usize) -> usize {
+    nearest_side(pretrained, (first_side * SECOND_SIDE_PERCENT / 100).max(MIN_SECOND_SIDE))
+}
+
+/// The side of its second network.
+pub(crate) fn resolution_of(backbone: &BackboneId) -> Option<usize> {
+    backbone.networks().nth(1)?.side()
+}
+
+/// The same, if it takes `--resolution` to get it.
+pub(super) fn unusual_resolution(backbone: &BackboneId) -> Option<usize> {
+    let second = backbone.networks().nth(1)?;
+    let usual = second_side(pretrained_of(&second), backbone.side()?);
+    second.side().filter(|side| *side != usual)
+}
+
 /// The number of features that a backbone gives for a photo.
 pub(crate) fn feature_count(backbone: &BackboneId) -> usize {
     let count = |network: BackboneId| match network.is_last_stage_only() {

@@ -2,7 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use super::{backbones::further_network, table::settings_table};
+use super::{
+    backbones::{further_network, unusual_resolution},
+    table::settings_table,
+};
 use crate::{
     ff::{self, NetworkSpec},
     spec::{self, Placement, Spec},
@@ -136,6 +139,8 @@ macro_rules! builder {
                     labels: None,
                     date_order: None,
                     balance: spec.form.conventions.details().balanced.then_some(true),
+                    adjust_logits: network.adjusts_logits().then_some(true),
+                    resolution: spec.quick_backbone().and_then(unusual_resolution),
                     first_chapter_steps: spec.form.conventions.details().first_chapter_steps,
                     extra_lag: spec.form.conventions.details().extra_lag,
                     crop: spec.form.frame().is_some_and(|frame| frame.is_squeezed()).then_some(false),
@@ -186,6 +191,12 @@ impl SpecBuilder {
 
     pub(crate) fn is_federated(&self) -> bool {
         self.placement.unwrap_or(DEFAULT.placement) == Placement::Federated
+    }
+
+    /// Whether a recipe may adapt to the photos. Given layers may spell out an earlier run, whose bytes must not change,
+    /// and federated machines must choose alike.
+    pub(crate) fn may_adapt(&self) -> bool {
+        self.layers.is_none() && !self.is_federated()
     }
 
     /// The given settings as flags for another process, in alphabetical order.

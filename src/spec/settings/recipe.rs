@@ -3,6 +3,7 @@
 //! Rule: a recipe only fills in missing settings. The spec records the result, so peers need not know the recipe.
 
 use super::{
+    backbones::unusual_resolution,
     builder::SpecBuilder,
     defaults::LONG_RUN_EPOCHS,
     dense_recipes::{epochs, for_features, paper, tables},
@@ -85,6 +86,15 @@ fn convolutions(shape: &Shape, filters: usize, pairs: bool) -> Architecture {
         layer(channels, false);
     }
     text.parse().unwrap_or_else(|_| [shape.values()].into())
+}
+
+/// Whether a quarter of the classes have at most a third of the largest one's samples.
+fn has_rare_classes(labels: &[u8]) -> bool {
+    let mut sizes = vec![0_usize; 1 << u8::BITS];
+    labels.iter().for_each(|label| sizes[usize::from(*label)] += 1);
+    sizes.retain(|size| *size > 0);
+    let largest = sizes.iter().copied().max().unwrap_or(0);
+    4 * sizes.iter().filter(|size| 3 * **size <= largest).count() >= sizes.len()
 }
 
 impl Preset {
@@ -170,7 +180,16 @@ impl SpecBuilder {
         }
         if let Some(backbone) = data.backbone() {
             let chosen = for_features(self, &data.shape(), backbone);
-            return Self { features: Some(Features::of(backbone)), ..chosen }.except(self);
+            let is_default =
+                self.features.is_none() && chosen.objective == Some(Objective::Softmax);
+            return Self {
+                features: Some(Features::of(backbone)),
+                resolution: unusual_resolution(backbone),
+                crop: backbone.frame().is_squeezed().then_some(false),
+                adjust_logits: self.suits_adjustment(data).filter(|_| is_default),
+                ..chosen
+            }
+            .except(self);
         }
         let allows_recipe = self
             .layers
@@ -186,6 +205,12 @@ impl SpecBuilder {
         let conflicts = self.clone().or(chosen.clone()).build_without_recipe(data).is_err()
             && self.build_without_recipe(data).is_ok();
         if conflicts { Self::default() } else { chosen }
+    }
+
+    /// `Some(true)` if these photos get logit adjustment by default.
+    pub(super) fn suits_adjustment(&self, data: &Data) -> Option<bool> {
+        (self.may_adapt() && self.balance.is_none() && has_rare_classes(data.train_labels()))
+            .then_some(true)
     }
 
     /// The spec that version 0.1.0 built from these settings.

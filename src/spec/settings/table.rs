@@ -25,6 +25,10 @@ macro_rules! settings_table {
                 /// The model then finds more of a rare class, and raises more false alarms.
                 balance(BOOL): bool, rule: "false";
 
+                /// Let rare classes count as much as common ones, by logit adjustment.
+                /// On photos it finds more of them than `--balance`. Needs the softmax objective.
+                adjust_logits(BOOL): bool, rule: "true for photos with rare classes", inherited: true;
+
                 /// Leave out these columns of a table.
                 /// Separate their names with commas, or repeat the flag.
                 ignore(COLUMNS): Vec<String>, rule: "none";
@@ -43,7 +47,11 @@ macro_rules! settings_table {
 
                 /// Use the central square of each photo; `false` squeezes the whole photo into the square.
                 /// `false` needs features or `--tune`.
-                crop(BOOL): bool, rule: "true, unless most photos are twice as long as wide", inherited: true;
+                crop(BOOL): bool, rule: "true, unless most photos are oblong", inherited: true;
+
+                /// Side in pixels at which DINOv2 sees photos beside ResNet-18.
+                /// A multiple of 14, from 42 to 224. `--tune` uses at least this side, unless `--image-size` is given.
+                resolution(N): usize, rule: "by the photos, or by a trial";
             }
             "Fine-tuning" {
                 /// Fine-tune a pretrained network on the photos.

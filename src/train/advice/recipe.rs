@@ -105,6 +105,11 @@ fn report_choices(sink: &mut dyn EventSink, config: &RunConfig, spec: &Spec, dat
         .chosen(data);
     let longest =
         chosen.epochs.filter(|epochs| *epochs > spec.epochs && selection::chooses_epochs(spec));
+    if tuned.is_some() {
+        let all = SpecBuilder::of(spec);
+        chosen.crop = all.crop.filter(|_| config.settings.crop.is_none());
+        chosen.resolution = all.resolution.filter(|_| config.settings.resolution.is_none());
+    }
     chosen.epochs = longest.map(|_| spec.epochs).or(chosen.epochs);
     let Ok(mut built) = config.settings.clone().or(chosen.clone()).build(data) else { return };
     built.start = spec.start.clone().filter(|_| config.init.is_none());

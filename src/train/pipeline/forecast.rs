@@ -14,7 +14,7 @@ use crate::{
 
 /// Thread-seconds for a photo, until the network is here to be timed: for its features, and for all epochs of a tuning.
 pub(crate) const USUAL_FEATURES: f64 = 0.04;
-const USUAL_TUNING: f64 = 0.3;
+const USUAL_TUNING: f64 = 0.12;
 /// Seconds to load the networks, and to train on features.
 const USUAL_LOADING: f64 = 1.0;
 const USUAL_TRAINING: f64 = 3.0;

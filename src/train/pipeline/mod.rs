@@ -6,6 +6,7 @@ mod continuing;
 pub(crate) mod cross_validation;
 pub(crate) mod fine_tuning;
 mod forecast;
+mod framing;
 mod preparation;
 mod reader;
 mod request;
@@ -24,6 +25,7 @@ use crate::{events::Stage, spec::Run, train::config::SpecArgsError};
 
 impl Pipeline<'_> {
     pub(crate) fn prepare(&self) -> Result<Run, SpecArgsError> {
+        self.check_resolution()?;
         let run = match &self.config.init {
             Some(model) => self.continuing(model)?,
             None if self.config.settings.tune == Some(true) => self.fine_tuning()?,
@@ -37,7 +39,7 @@ impl Pipeline<'_> {
         let settings = &self.config.settings;
         self.check_features()?;
         let mut data = self.scan_decode_and_split()?;
-        if let Some(backbone) = self.backbone_for(&data)? {
+        if let Some(backbone) = self.choose_backbone(&data)? {
             self.load(&backbone, &data, settings, Stage::Train)?;
             data = self.features(data, &backbone)?;
         }
@@ -47,8 +49,9 @@ impl Pipeline<'_> {
     fn fine_tuning(&self) -> Result<Run, SpecArgsError> {
         let network = self.network_to_tune()?;
         let images = self.reader.read_previews(&self.request)?;
-        let of_quick_model = self.load_for_tuning(&network, &images)?;
-        let mut run = self.resize(&network, &images)?;
+        let settings = self.frame_for_tuning(&network, &images)?;
+        let of_quick_model = self.load_for_tuning(&network, &images, &settings)?;
+        let mut run = self.resize(&network, &images, &settings)?;
         if let Some(backbone) = of_quick_model {
             let quick = self.quick_run(self.features(images, &backbone)?)?;
             let Some(rival) = self.train_quick_model(run, &quick)? else { return Ok(quick) };

@@ -1,6 +1,7 @@
 //! The stages that read files. What is slow to decode is cached, and any cache error falls back to reading the files.
 
 use std::{
+    cell::Cell,
     sync::Arc,
     time::{Duration, Instant},
 };
@@ -30,7 +31,8 @@ pub(crate) type Fetch<'a> = dyn Fn(&BackboneId, &mut dyn EventSink) + 'a;
 pub(crate) struct Reader<'a> {
     pub(super) progress: Progress<'a>,
     pub(super) job: Job,
-    decoded: DecodedPhotos,
+    pub(super) decoded: DecodedPhotos,
+    is_loaded: Cell<bool>,
     team: Option<&'a Team>,
     fetch: Option<&'a Fetch<'a>>,
 }
@@ -39,7 +41,14 @@ impl<'a> Reader<'a> {
     pub(super) fn new(job: Job, sink: &'a mut dyn EventSink) -> Self {
         let decoded =
             if job.has_network { DecodedPhotos::with_room() } else { DecodedPhotos::default() };
-        Self { progress: Progress::new(sink), job, decoded, team: None, fetch: None }
+        Self {
+            progress: Progress::new(sink),
+            job,
+            decoded,
+            is_loaded: Cell::new(false),
+            team: None,
+            fetch: None,
+        }
     }
 
     pub(super) fn with_help(self, fetch: &'a Fetch<'a>, team: Option<&'a Team>) -> Self {
@@ -100,7 +109,9 @@ impl<'a> Reader<'a> {
 
     pub(super) fn load(&self, id: &BackboneId) -> Result<Arc<Backbone>, FeaturesError> {
         self.fetch(id);
-        self.progress.begin(Stage::Load);
+        if !self.is_loaded.replace(true) {
+            self.progress.begin(Stage::Load);
+        }
         Backbone::cached(id)
     }
 

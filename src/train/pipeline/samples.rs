@@ -2,11 +2,16 @@
 
 use super::{forecast, preparation::Pipeline};
 use crate::{
-    backbone::{self, FeaturesError, PixelCause, causes_in_settings, pixel_causes, pooled::Pooled},
+    backbone::{
+        self, Fallback, FeaturesError, PixelCause, causes_in_settings, pixel_causes, pooled::Pooled,
+    },
     data::{BackboneId, Data, Hints, Source, Turn},
     events::Stage,
     ff::Objective,
-    spec::{Features, Preset, Problem, Run, SpecBuilder, feature_count},
+    spec::{
+        Features, Preset, Problem, Run, SpecBuilder, SpecError, feature_count, nearest_side,
+        pretrained_of, resolution_of,
+    },
     train::config::{RunConfig, SpecArgsError},
 };
 
@@ -14,6 +19,19 @@ use crate::{
 const MAX_FORECAST_PHOTOS: f64 = 20_000.0;
 
 impl Pipeline<'_> {
+    pub(super) fn check_resolution(&self) -> Result<(), SpecArgsError> {
+        let Some(side) = self.config.settings.resolution else { return Ok(()) };
+        let second = backbone::default_weights(Fallback::Refused).networks().nth(1);
+        if second.is_some_and(|network| nearest_side(pretrained_of(&network), side) == side) {
+            return Ok(());
+        }
+        Err(SpecArgsError::Spec(SpecError {
+            setting: "resolution",
+            value: side.to_string(),
+            problem: Problem::Resolution,
+        }))
+    }
+
     /// Before the reading, the download and the features, which take long.
     pub(super) fn check_features(&self) -> Result<(), SpecArgsError> {
         let Some(asked) =
@@ -59,7 +77,7 @@ impl Pipeline<'_> {
     }
 
     /// `None` if the run trains on the samples as they are.
-    pub(super) fn backbone_for(&self, data: &Data) -> Result<Option<BackboneId>, FeaturesError> {
+    pub(super) fn choose_backbone(&self, data: &Data) -> Result<Option<BackboneId>, FeaturesError> {
         let asked = self.config.settings.features.as_ref();
         if data.backbone().is_some()
             || asked.is_none()
@@ -69,6 +87,11 @@ impl Pipeline<'_> {
         }
         match backbone::backbone_for(asked, &self.config.settings, data, self.fallback)? {
             Some(_) if !data.are_images() => Err(FeaturesError::NotImages),
+            Some(id) if resolution_of(&id).is_some() => {
+                let settings =
+                    self.reader.frame(&self.request.source, data, &id, &self.config.settings)?;
+                Ok(Some(backbone::framed(&id, &settings, data)))
+            }
             found => Ok(found),
         }
     }

@@ -145,7 +145,7 @@ fn best_trial(run: &Run, may_shorten: bool, progress: &Progress<'_>) -> Option<(
     for epochs in lengths.into_iter().rev() {
         let held_out: Option<Vec<HeldOut>> =
             pool.map(&folds, |fold| fold.run(run, epochs, &after_epoch)).into_iter().collect();
-        let fit = Fit::of(&held_out?, spec.form.conventions.details().balanced);
+        let fit = Fit::of(&held_out?, spec.is_balanced());
         let least = best.map_or(f64::INFINITY, |(_, best)| best.loss);
         worse = if fit.loss > WORSE * least { worse + 1 } else { 0 };
         if fit.loss < least {

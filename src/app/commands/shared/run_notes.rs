@@ -191,13 +191,17 @@ impl EventSink for RunNotes {
         }
         self.has_unused_data &= !matches!(event, Event::Training { .. });
         if let Event::Confusion { epoch, counts } = event
-            && let Some(Spec { form, network, .. }) =
-                self.unexplained.take_if(|spec| spec.epochs == *epoch)
+            && let Some(spec) = self.unexplained.take_if(|spec| spec.epochs == *epoch)
         {
+            let remedy = if spec.form.frame().is_some() && !spec.run_plan().is_private() {
+                "--adjust-logits"
+            } else {
+                "--balance"
+            };
             let report = class_report(
-                &form.names(network.classes),
+                &spec.form.names(spec.network.classes),
                 counts,
-                form.conventions.details().balanced,
+                (!spec.is_balanced()).then_some(remedy),
             );
             self.last.splice(..0, report.into_iter().map(plain));
         }

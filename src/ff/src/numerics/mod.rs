@@ -9,6 +9,7 @@ pub(crate) mod orthogonal;
 pub(crate) mod patches;
 pub(crate) mod product;
 pub(crate) mod reductions;
+pub(crate) mod ridge;
 pub(crate) mod simd;
 pub(crate) mod workers;
 

@@ -79,8 +79,7 @@ impl ShardState {
         let layer = Pass::of_layer(&wiring, inputs).forward(cx, self, mode);
         let head =
             HeadPass::new(cx, self, &wiring, layer.outputs(), Mode::Training(&Dropout::none()));
-        let mut errors =
-            self.logits(cx, head.features(), &Array2::zeros((labels.len(), cx.spec.classes)));
+        let mut errors = self.logits(cx, head.features(), &cx.spec.prior_logits(labels.len()));
         let outcome = head::gradients(&mut errors, labels, cx.spec.label_smoothing);
         let gradients = head.backward(cx, self, rule, &errors);
         match &layer_rule {
@@ -192,8 +191,7 @@ impl ShardState {
         labels: &[u8],
     ) -> StepReport {
         let Outputs { states, slope } = outputs;
-        let zeros = Array2::zeros((labels.len(), cx.spec.classes));
-        let mut errors = self.logits(cx, states.view(), &zeros);
+        let mut errors = self.logits(cx, states.view(), &cx.spec.prior_logits(labels.len()));
         let outcome = head::gradients(&mut errors, labels, cx.spec.label_smoothing);
         product(errors.view(), self.head.value.t(), cx.buffers.h.view_mut(), cx.workers);
         cx.mark(Phase::Directions);

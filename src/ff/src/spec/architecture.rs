@@ -37,6 +37,7 @@ pub struct Architecture {
     bodies: Vec<Body>,
     products: Precision,
     validation_steps: u16,
+    pub(super) class_sizes: Vec<u32>,
     frozen: FrozenSlot,
 }
 
@@ -67,6 +68,8 @@ pub(super) struct SpecFields {
     products: Precision,
     #[serde(default, skip_serializing_if = "is_zero")]
     validation_steps: u16,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    class_sizes: Vec<u32>,
 }
 
 fn is_zero(steps: &u16) -> bool {
@@ -83,12 +86,17 @@ impl SpecFields {
         to: S,
     ) -> Result<S::Ok, S::Error> {
         let Architecture { products, validation_steps, .. } = *layers;
-        Serialize::serialize(&Self { layers: layers.clone(), products, validation_steps }, to)
+        let class_sizes = layers.class_sizes.clone();
+        Serialize::serialize(
+            &Self { layers: layers.clone(), products, validation_steps, class_sizes },
+            to,
+        )
     }
 
     pub(super) fn deserialize<'a, D: Deserializer<'a>>(from: D) -> Result<Architecture, D::Error> {
-        let Self { layers, products, validation_steps } = Deserialize::deserialize(from)?;
-        Ok(Architecture { validation_steps, ..layers.with_products(products) })
+        let Self { layers, products, validation_steps, class_sizes } =
+            Deserialize::deserialize(from)?;
+        Ok(Architecture { validation_steps, class_sizes, ..layers.with_products(products) })
     }
 }
 
@@ -104,6 +112,7 @@ impl Architecture {
             bodies,
             products: Precision::F32,
             validation_steps: 0,
+            class_sizes: Vec::new(),
             frozen: FrozenSlot::default(),
         };
         if new.is_convolutional() { new } else { Self { input: Map::flat(input.values()), ..new } }
@@ -199,6 +208,7 @@ impl Architecture {
         let frozen = self.frozen.clone();
         Self {
             validation_steps: self.validation_steps,
+            class_sizes: self.class_sizes.clone(),
             frozen,
             ..other.with_products(self.products)
         }

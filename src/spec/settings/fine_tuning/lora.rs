@@ -1,22 +1,21 @@
-//! Fine-tuning with low-rank adapters (LoRA) beside frozen weights.
+//! Fine-tuning with low-rank adapters (LoRA) beside frozen weights, in its long recipe.
 
 use super::method::{Length, Method};
 use crate::{
     ff::{Encoding, Head, Optimizer, Precision, Pretrained},
-    spec::{BRANCHES, SpecBuilder},
+    spec::{BRANCHES, SpecBuilder, second_side},
 };
 
 pub(super) const LORA: Method = Method {
     side,
     epochs,
     batch_size: |_| ADAPTER_BATCH_SIZE,
-    slows_down: |_| true,
+    max_slowdown: |_| u16::MAX,
     flips_when_federated: false,
     settings,
 };
 
-/// Smaller photos are enlarged to the first side. Larger ones are reduced to the second.
-const SIDES: [usize; 2] = [84, 168];
+const MAX_SIDE: usize = 168;
 
 /// The pixels of a whole run, unless the set is too large for that.
 const PIXELS: u64 = 12_000 * 112 * 112;
@@ -35,16 +34,15 @@ const RESNET_RATE: f32 = 0.01;
 pub(crate) const ADAPTER_BATCH_SIZE: usize = 16;
 
 fn side(pretrained: &Pretrained, of_files: usize, photos: u32) -> usize {
-    let [smallest, largest] = SIDES;
     let affordable = (PIXELS / WANTED_EPOCHS / u64::from(photos.max(1))).isqrt() as usize;
-    let of_quick = (pretrained.limit_side(of_files) * SECOND_SIDE_PERCENT / 100).max(smallest);
     let step = pretrained.side_step;
-    // The quick model rounds its side to the nearest step.
-    of_files.min(largest).min(affordable).max(of_quick + step / 2) / step * step
+    (of_files.min(MAX_SIDE).min(affordable) / step * step).max(quick_side(pretrained, of_files))
 }
 
-/// In a quick model, a second network sees this much of the first one's side. With more, it would take much longer.
-pub(crate) const SECOND_SIDE_PERCENT: usize = 70;
+/// The side at which a quick model shows such photos to this network.
+pub(super) fn quick_side(pretrained: &Pretrained, of_files: usize) -> usize {
+    second_side(pretrained, pretrained.limit_side(of_files))
+}
 
 fn epochs(photos: u64, side: usize) -> u64 {
     let wanted = (MIN_SEEN / photos.max(1)).clamp(WANTED_EPOCHS, MAX_EPOCHS);
@@ -58,7 +56,7 @@ const CHAPTERS: u64 = 20;
 const MAX_CHAPTER_STEPS: u64 = 48;
 
 /// `sharing` has the number of branches, unless the run is federated.
-fn settings(
+pub(super) fn settings(
     given: &SpecBuilder,
     Length { steps_per_epoch, epochs, .. }: Length,
     sharing: SpecBuilder,
@@ -109,7 +107,14 @@ mod tests {
     fn many_photos_get_smaller_but_not_below_the_side_of_the_quick_model() {
         let network = Pretrained::named("dinov2").and_then(Pretrained::for_tuning).unwrap();
         let efforts = [(32, 1), (3000, 244), (3000, 1000), (3000, 50_000), (160, 2000)];
-        let efforts = efforts.map(|(side, photos)| tuning_effort(network, side, photos));
+        let efforts = efforts.map(|(side, photos)| {
+            tuning_effort(
+                &crate::spec::Spec::builder().placement(crate::spec::Placement::Federated),
+                network,
+                side,
+                photos,
+            )
+        });
         assert_eq!(efforts, [(84, 12), (168, 12), (154, 6), (154, 2), (112, 6)]);
     }
 }

@@ -13,8 +13,8 @@ pub(super) struct Method {
     pub(super) side: fn(&Pretrained, of_files: usize, photos: u32) -> usize,
     pub(super) epochs: fn(photos: u64, side: usize) -> u64,
     pub(super) batch_size: fn(photos: u32) -> usize,
-    /// Whether the lower layers learn more slowly.
-    pub(super) slows_down: fn(photos: u32) -> bool,
+    /// How many times more slowly the lower layers may learn.
+    pub(super) max_slowdown: fn(photos: u32) -> u16,
     /// Federated machines cannot tell whether left and right matter.
     pub(super) flips_when_federated: bool,
     pub(super) settings: fn(given: &SpecBuilder, Length, sharing: SpecBuilder) -> SpecBuilder,

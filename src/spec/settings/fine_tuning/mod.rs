@@ -3,12 +3,14 @@
 mod full;
 pub(in crate::spec) mod lora;
 mod method;
+mod short_lora;
 
 pub(crate) use self::full::MANY_PHOTOS;
 use self::{
     full::{CAMERA_SIDE, FULL},
     lora::LORA,
     method::{Length, Method},
+    short_lora::SHORT_LORA,
 };
 use super::builder::SpecBuilder;
 use crate::{
@@ -23,17 +25,22 @@ const FEDERATED_PHOTOS: u32 = 1024;
 /// The side at which these images are tuned.
 pub(crate) fn tuning_side(given: &SpecBuilder, images: &Data) -> usize {
     let pretrained = tuned_network(given);
-    let Method { side, .. } = method(pretrained);
+    let Method { side, .. } = method(pretrained, given);
     let side = match given.layers.as_ref().filter(|layers| layers.has_stages()) {
         Some(layers) => layers.map(0).height,
         None if given.is_federated() => side(pretrained, CAMERA_SIDE, FEDERATED_PHOTOS),
-        None => side(pretrained, images.usual_side(), images.shape().train),
+        None => side(pretrained, images.usual_side(), images.shape().train)
+            .max(given.resolution.unwrap_or(0)),
     };
     pretrained.limit_side(side)
 }
 
-fn method(pretrained: &Pretrained) -> Method {
-    if pretrained.has_adapters { LORA } else { FULL }
+fn method(pretrained: &Pretrained, given: &SpecBuilder) -> Method {
+    match pretrained.has_adapters {
+        true if given.may_adapt() => SHORT_LORA,
+        true => LORA,
+        false => FULL,
+    }
 }
 
 fn tuned_network(given: &SpecBuilder) -> &'static Pretrained {
@@ -42,12 +49,13 @@ fn tuned_network(given: &SpecBuilder) -> &'static Pretrained {
 
 /// The side and the epochs that the recipe chooses for these photos.
 pub(crate) fn tuning_effort(
+    given: &SpecBuilder,
     pretrained: &Pretrained,
     side_of_files: usize,
     photos: u32,
 ) -> (usize, u64) {
-    let Method { side, epochs, .. } = method(pretrained);
-    let side = side(pretrained, side_of_files, photos);
+    let Method { side, epochs, .. } = method(pretrained, given);
+    let side = side(pretrained, side_of_files, photos).max(given.resolution.unwrap_or(0));
     (side, epochs(u64::from(photos), side))
 }
 
@@ -59,7 +67,7 @@ pub(super) fn tuning(given: &SpecBuilder, data: &Data) -> SpecBuilder {
         false => (data.shape().train, data.cues()),
     };
     let pretrained = tuned_network(given);
-    let method = method(pretrained);
+    let method = method(pretrained, given);
     let batch_size = given.batch_size_or((method.batch_size)(photos), photos);
     let steps = (u64::from(photos) / batch_size.max(1) as u64).max(1);
     let steps = given.epoch_steps.filter(|_| is_federated).unwrap_or(steps);
@@ -74,7 +82,8 @@ pub(super) fn tuning(given: &SpecBuilder, data: &Data) -> SpecBuilder {
         (method.settings)(given, Length { photos, steps_per_epoch: steps, epochs }, sharing);
     SpecBuilder {
         tune: Some(true),
-        layers: layers(pretrained, side, photos),
+        layers: layers(pretrained, side, (method.max_slowdown)(photos)),
+        adjust_logits: given.suits_adjustment(data).filter(|_| pretrained.has_adapters),
         objective: Some(Objective::Softmax),
         epochs: Some(epochs),
         epoch_steps: is_federated.then_some(steps),
@@ -91,10 +100,10 @@ pub(super) fn tuning(given: &SpecBuilder, data: &Data) -> SpecBuilder {
 }
 
 /// All stages of a pretrained network.
-fn layers(pretrained: &Pretrained, side: usize, photos: u32) -> Option<Architecture> {
+fn layers(pretrained: &Pretrained, side: usize, max_slowdown: u16) -> Option<Architecture> {
     let mut notation = format!("3x{side}x{side}");
     for (channels, slowdown) in pretrained.channels.iter().zip(pretrained.slowdowns) {
-        let slowdown = if (method(pretrained).slows_down)(photos) { *slowdown } else { 1 };
+        let slowdown = max_slowdown.min(*slowdown);
         notation += &format!(",{channels}{}/{slowdown}", pretrained.letter);
     }
     notation.parse().ok()
@@ -137,9 +146,13 @@ mod tests {
             [32, 64, 100, 130].map(|files| (FULL.side)(Pretrained::DEFAULT, files, 200)),
             [96, 96, 96, 128]
         );
-        let efforts = [1, 244, 499, 500, 2000, 50_000]
-            .map(|photos| tuning_effort(Pretrained::DEFAULT, 3000, photos));
+        let efforts = [1, 244, 499, 500, 2000, 50_000].map(|photos| {
+            tuning_effort(&SpecBuilder::default(), Pretrained::DEFAULT, 3000, photos)
+        });
         assert_eq!(efforts, [(224, 12), (224, 9), (224, 4), (128, 12), (128, 7), (128, 3)]);
-        assert_eq!(tuning_effort(Pretrained::DEFAULT, 100, 2000), (96, 12));
+        assert_eq!(
+            tuning_effort(&SpecBuilder::default(), Pretrained::DEFAULT, 100, 2000),
+            (96, 12)
+        );
     }
 }

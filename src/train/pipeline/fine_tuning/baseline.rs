@@ -66,8 +66,7 @@ impl Pipeline<'_> {
             return Ok(Some(run));
         };
         record_seen(quick);
-        let fit =
-            Fit::of(std::slice::from_ref(&trial), quick.spec.form.conventions.details().balanced);
+        let fit = Fit::of(std::slice::from_ref(&trial), quick.spec.is_balanced());
         let baseline = Baseline {
             file: keep(&model, &quick.data)
                 .map_err(|error| FeaturesError::QuickModel(error.to_string()))?,

@@ -8,8 +8,8 @@ use crate::{
     events::{Stage, progress::Progress},
     ff::{Kernel, Pretrained},
     model::OodDetector,
-    spec::{Run, tuning_effort},
-    train::pipeline::forecast::seconds_per_photo,
+    spec::{Run, Spec, tuning_effort},
+    train::pipeline::{forecast::seconds_per_photo, framing::least_resolution},
 };
 
 /// Tuning and scoring, in frozen forward passes per photo and epoch. Those of a ResNet use floats.
@@ -34,7 +34,9 @@ pub(crate) fn tuning_seconds(
     let backbone = Backbone::cached(weights).ok()?;
     let network = backbone.frozen().last()?;
     let pretrained = network.pretrained().for_tuning()?;
-    let (side, epochs) = tuning_effort(pretrained, side_of_files, photos);
+    let mut given = Spec::builder();
+    given.resolution = least_resolution(photos).filter(|_| pretrained.has_adapters);
+    let (side, epochs) = tuning_effort(&given, pretrained, side_of_files, photos);
     let blank = vec![0; Frame::whole(side).values()];
     let timed = |_| {
         let began = Instant::now();

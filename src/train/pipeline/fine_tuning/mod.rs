@@ -18,7 +18,7 @@ use crate::{
     model::{OodDetector, begin_with},
     spec::{
         Features, MAX_SPEC_BYTES, Problem, Run, Spec, SpecBuilder, SpecError, pretrained_of,
-        tuning_side,
+        resolution_of, tuning_side,
     },
     train::config::{RunConfig, SpecArgsError},
 };
@@ -60,6 +60,8 @@ impl RunConfig {
     fn quick_settings(&self) -> SpecBuilder {
         let mut plain = Spec::builder();
         plain.balance = self.settings.balance;
+        plain.adjust_logits =
+            self.settings.adjust_logits.or((!self.settings.may_adapt()).then_some(false));
         plain.crop = self.settings.crop;
         plain.classes = self.settings.classes;
         plain
@@ -78,14 +80,17 @@ impl Reader<'_> {
             without_recorded_choices(tuned, &request.hints)
                 .map_or(Err(error), |hints| self.read_previews(&request.with_hints(hints)))
         })?;
-        let settings = Spec::builder().crop(!tuned.form.conventions.details().squeezed);
-        let id = backbone::backbone_for(asked, &settings, &images, Fallback::Allowed)?;
-        self.features(
-            &request.source,
-            images,
-            &id.ok_or(FeaturesError::NothingToTune)?,
-            Turn::First,
-        )
+        let mut settings = Spec::builder().crop(!tuned.form.conventions.details().squeezed);
+        settings.features = asked.cloned();
+        settings.resolution = tuned.quick_backbone().and_then(resolution_of);
+        let weights = backbone::backbone_for(asked, &settings, &images, Fallback::Allowed)?
+            .ok_or(FeaturesError::NothingToTune)?;
+        let id = backbone::framed(
+            &weights,
+            &self.frame(&request.source, &images, &weights, &settings)?,
+            &images,
+        );
+        self.features(&request.source, images, &id, Turn::First)
     }
 }
 
@@ -110,32 +115,41 @@ impl Pipeline<'_> {
         Ok(Tuned { pretrained, weights, networks })
     }
 
+    /// The settings with the resolution and the crop of the quick model, which the tuning shares.
+    pub(super) fn frame_for_tuning(
+        &self,
+        network: &Tuned,
+        images: &Data,
+    ) -> Result<SpecBuilder, FeaturesError> {
+        self.reader.fetch(&network.networks);
+        backbone::require_files(&network.networks)?;
+        self.reader.frame(&self.request.source, images, &network.networks, &self.config.settings)
+    }
+
     /// Returns the backbone of the quick model, if that is made first.
     pub(super) fn load_for_tuning(
         &self,
         network: &Tuned,
         images: &Data,
+        settings: &SpecBuilder,
     ) -> Result<Option<BackboneId>, FeaturesError> {
-        self.reader.fetch(&network.networks);
-        backbone::require_files(&network.networks)?;
         if !network.pretrained.has_adapters || !self.config.may_compare() {
             self.reader.progress.forecast(Stage::Features, 0.0);
             return self.reader.load(&network.weights).map(|_| None);
         }
-        let settings = self.config.quick_settings();
-        let id = backbone::backbone_for(
-            self.config.settings.features.as_ref(),
-            &settings,
-            images,
-            Fallback::Allowed,
-        )?;
-        id.iter().try_for_each(|id| self.load(id, images, &settings, Stage::QuickModel))?;
-        Ok(id)
+        let id = backbone::framed(&network.networks, settings, images);
+        self.load(&id, images, &self.config.quick_settings(), Stage::QuickModel)?;
+        Ok(Some(id))
     }
 
     /// The run on the resized photos, still without weights.
-    pub(super) fn resize(&self, network: &Tuned, images: &Data) -> Result<Run, SpecArgsError> {
-        let settings = self.config.settings.for_network(network.pretrained);
+    pub(super) fn resize(
+        &self,
+        network: &Tuned,
+        images: &Data,
+        settings: &SpecBuilder,
+    ) -> Result<Run, SpecArgsError> {
+        let settings = settings.for_network(network.pretrained);
         let side = self.config.reading.image_size.unwrap_or_else(|| tuning_side(&settings, images));
         let is_squeezed = backbone::squeezes(&settings, images);
         let data = self.reader.resize(

@@ -9,6 +9,7 @@ const NAMES = {
   split: 'Splitting the data',
   download: 'Getting the pretrained network',
   load: 'Loading the pretrained network',
+  probe: 'Choosing resolution and crop',
   resize: 'Resizing the photos',
   features: 'Computing features',
   select: 'Running trials',

@@ -15,6 +15,7 @@ use crate::numerics::kernel::ranges;
 use crate::numerics::matrix::{flat, flat_mut, rows};
 use crate::numerics::multiply::multiply_add;
 use crate::numerics::product::times;
+use crate::numerics::ridge::solve;
 use crate::shard::batch_norm::scale;
 use crate::shard::state::ShardState;
 use crate::shard::{Activations, Context};
@@ -81,8 +82,9 @@ impl ShardState {
         features: &Array2<f32>,
         labels: &[u8],
     ) {
+        let offsets = spec.target_offsets();
         let target = |(row, class): (usize, usize)| {
-            if usize::from(labels[row]) == class { TARGET } else { 0.0 }
+            TARGET * (f32::from(usize::from(labels[row]) == class) + offsets[class])
         };
         let targets = Array2::from_shape_fn((labels.len(), spec.classes), target);
         self.update_means(place, features, &targets);
@@ -126,19 +128,5 @@ fn blend(running: &mut [f32], rows: &Array2<f32>, share: f32) {
     running.iter_mut().for_each(|mean| *mean *= 1.0 - share);
     for row in flat(rows).chunks_exact(rows.ncols()) {
         running.iter_mut().zip(row).for_each(|(mean, x)| *mean += weight * x);
-    }
-}
-
-/// Replaces `right` with the solution of `left x = right`. `left` is positive definite, and so needs no pivoting.
-fn solve(mut left: Array2<f32>, right: &mut Array2<f32>) {
-    for pivot in 0..left.nrows() {
-        let column = left.column(pivot).to_vec();
-        for side in [&mut left, &mut *right] {
-            let unit = &side.row(pivot) / column[pivot];
-            for (mut row, factor) in side.rows_mut().into_iter().zip(&column) {
-                row.scaled_add(-factor, &unit);
-            }
-            side.row_mut(pivot).assign(&unit);
-        }
     }
 }

@@ -1,0 +1,94 @@
+//! Ridge regression in closed form, as a linear probe of features.
+
+use ndarray::{Array2, Axis};
+
+use super::Inline;
+use super::matrix::{flat, flat_mut};
+use super::product::times;
+use super::reductions::{dot, sum};
+
+/// For each standardised feature. Cross-validation chose 0.1 to 0.3 on all sets of photos that were tried.
+const PENALTY: f32 = 0.3;
+/// Added to each variance, because the features are rounded to bytes.
+const ROUNDING_VARIANCE: f32 = 1.0;
+
+/// The share of the labels' variance that a ridge classifier explains on held-out samples (R squared). `features` has
+/// a row of bytes for each label, and `folds` the samples that are held out in turn.
+#[must_use]
+pub fn probe_score(features: &[u8], labels: &[u8], folds: &[Vec<usize>]) -> f32 {
+    let count = labels.len();
+    let width = features.len() / count;
+    let mut by_feature = centred(Array2::from_shape_fn((width, count), |(at, sample)| {
+        features[sample * width + at].into()
+    }));
+    for values in flat_mut(&mut by_feature).chunks_exact_mut(count) {
+        let deviation = (dot(values, values) / count as f32 + ROUNDING_VARIANCE).sqrt();
+        values.iter_mut().for_each(|x| *x /= deviation);
+    }
+    // The constant stands for a bias.
+    let gram = times(by_feature.t(), by_feature.view(), &Inline) / width as f32 + 1.0;
+    let classes = labels.iter().max().map_or(0, |last| usize::from(*last) + 1);
+    let targets = centred(Array2::from_shape_fn((classes, count), |(class, sample)| {
+        (usize::from(labels[sample]) == class).into()
+    }));
+    let mut error = 0.0;
+    for held_out in folds {
+        let learnt: Vec<usize> = (0..count).filter(|sample| !held_out.contains(sample)).collect();
+        let against_learnt = |rows: &[usize]| {
+            Array2::from_shape_fn((rows.len(), learnt.len()), |(row, at)| {
+                gram[[rows[row], learnt[at]]]
+            })
+        };
+        let mut system = against_learnt(&learnt);
+        system.diag_mut().mapv_inplace(|square| square + PENALTY);
+        let mut weights = targets.t().select(Axis(0), &learnt);
+        solve(system, &mut weights);
+        let errors = times(against_learnt(held_out).view(), weights.view(), &Inline)
+            - targets.t().select(Axis(0), held_out);
+        error += dot(flat(&errors), flat(&errors));
+    }
+    1.0 - error / dot(flat(&targets), flat(&targets)).max(1.0)
+}
+
+fn centred(mut rows: Array2<f32>) -> Array2<f32> {
+    let count = rows.ncols();
+    for row in flat_mut(&mut rows).chunks_exact_mut(count) {
+        let mean = sum(row) / count as f32;
+        row.iter_mut().for_each(|x| *x -= mean);
+    }
+    rows
+}
+
+/// Replaces `right` with the solution of `left x = right`. `left` is positive definite, and so needs no pivoting.
+pub(crate) fn solve(mut left: Array2<f32>, right: &mut Array2<f32>) {
+    for pivot in 0..left.nrows() {
+        let column = left.column(pivot).to_vec();
+        for side in [&mut left, &mut *right] {
+            let unit = &side.row(pivot) / column[pivot];
+            for (mut row, factor) in side.rows_mut().into_iter().zip(&column) {
+                row.scaled_add(-factor, &unit);
+            }
+            side.row_mut(pivot).assign(&unit);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::rng::{Key, Purpose};
+
+    #[test]
+    fn the_score_grows_with_the_signal_and_noise_earns_none() {
+        let labels: Vec<u8> = (0..60).map(|sample| sample % 3).collect();
+        let folds = [0, 15, 30, 45].map(|first| Vec::from_iter(first..first + 15));
+        let [none, weak, strong] = [0, 15, 120].map(|signal| {
+            let mut noise = Key::new(1, Purpose::Data).stream();
+            let feature = |at: usize| {
+                (100.0 * noise.unit()) as u8 + signal * u8::from(at / 300 % 3 == at % 3)
+            };
+            probe_score(&Vec::from_iter((0..60 * 300).map(feature)), &labels, &folds)
+        });
+        assert!(none < 0.05 && weak > 0.3 && strong > weak.max(0.95), "{none} {weak} {strong}");
+    }
+}

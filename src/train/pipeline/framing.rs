@@ -1,0 +1,144 @@
+//! Chooses `--resolution` and `--crop`, by a linear probe on a sample of the training photos.
+//!
+//! Rule: the choice follows from the photos alone, so every machine makes the same.
+
+use super::{
+    forecast::{sample_count, seconds_per_photo},
+    reader::Reader,
+};
+use crate::{
+    backbone::{self, FeaturesError},
+    data::{BackboneId, Data, Source},
+    events::Stage,
+    ff::{epoch_order, probe_score},
+    spec::{SpecBuilder, resolution_of},
+};
+
+/// DINOv2 does better on ten patches a side than on fewer, even if the photos have to be enlarged.
+const ENLARGED: usize = 140;
+/// Up to this many photos are enlarged without a trial, which would cost much of what it could save.
+const FEW_PHOTOS: u32 = 1200;
+/// More are enlarged if that raises the probe's score by this share, because it doubles their time.
+const WORTH_ENLARGING: f32 = 0.3;
+/// The ends of oblong photos are cut off only for this gain, and only on the evidence of this many photos.
+const WORTH_CROPPING: f32 = 0.05;
+const MIN_PROBED: u32 = 100;
+/// A lower score is mostly noise, so gains are measured against this one.
+const MIN_SCORE: f32 = 0.1;
+const FOLDS: usize = 8;
+const PHOTOS_PER_FOLD: usize = 32;
+
+/// The resolution that so many photos get at least, without a trial.
+pub(crate) fn least_resolution(photos: u32) -> Option<usize> {
+    (photos <= FEW_PHOTOS).then_some(ENLARGED)
+}
+
+/// A sample of the training photos, in folds that keep related photos together.
+struct Sample {
+    photos: Vec<usize>,
+    /// Positions in `photos`.
+    folds: Vec<Vec<usize>>,
+}
+
+impl Sample {
+    fn of(images: &Data) -> Self {
+        let mut photos = Vec::new();
+        let mut folds = Vec::new();
+        for fold in images.folds(FOLDS) {
+            let first = photos.len();
+            let drawn =
+                epoch_order(0, 0, fold.held_out.len() as u32).into_iter().take(PHOTOS_PER_FOLD);
+            photos.extend(drawn.map(|at| fold.held_out[at as usize] as usize));
+            folds.push((first..photos.len()).collect());
+        }
+        Self { photos, folds }
+    }
+}
+
+/// Another way to see the photos, and the gain for which it is taken.
+#[derive(Clone, Copy)]
+enum Trial {
+    Crop,
+    Enlarge,
+}
+
+impl Trial {
+    fn apply(self, settings: SpecBuilder) -> SpecBuilder {
+        match self {
+            Self::Crop => settings.crop(true),
+            Self::Enlarge => settings.resolution(ENLARGED),
+        }
+    }
+
+    fn is_worth(self, before: f32, after: f32) -> bool {
+        let share = match self {
+            Self::Crop => WORTH_CROPPING,
+            Self::Enlarge => WORTH_ENLARGING,
+        };
+        after - before > share * before.max(MIN_SCORE)
+    }
+}
+
+impl Reader<'_> {
+    /// `given`, with a resolution and a crop for these weights where it leaves them open.
+    pub(super) fn frame(
+        &self,
+        source: &Source,
+        images: &Data,
+        weights: &BackboneId,
+        given: &SpecBuilder,
+    ) -> Result<SpecBuilder, FeaturesError> {
+        let mut best = given.clone();
+        let id = |settings: &SpecBuilder| backbone::framed(weights, settings, images);
+        let (Source::Folder { path }, Some(usual)) = (source, resolution_of(&id(given))) else {
+            return Ok(best);
+        };
+        if !given.may_adapt() || given.features.is_some() || images.files().is_empty() {
+            return Ok(best);
+        }
+        let photos = images.shape().train;
+        let mut trials = Vec::new();
+        if given.crop.is_none() && images.has_oblong_files() && !images.has_narrow_files() {
+            best.crop = Some(false);
+            trials.extend((photos >= MIN_PROBED).then_some(Trial::Crop));
+        }
+        if given.resolution.is_none() && usual < ENLARGED {
+            best.resolution = least_resolution(photos);
+            trials.extend(best.resolution.is_none().then_some(Trial::Enlarge));
+        }
+        let sample = Sample::of(images);
+        if trials.is_empty() || sample.folds.len() < 2 {
+            return Ok(best);
+        }
+        let each = seconds_per_photo(&*self.load(&id(&best))?, &id(&best));
+        let count = sample.photos.len();
+        let all = count * (1 + trials.len());
+        self.progress.forecast(Stage::Probe, each * all as f64);
+        self.progress.forecast(Stage::Features, each * (sample_count(images) - count as f64));
+        let labels: Vec<u8> =
+            sample.photos.iter().map(|photo| images.train_labels()[*photo]).collect();
+        let score = |round: usize, settings: &SpecBuilder| {
+            let mut watch = |done, _| self.progress.report(Stage::Probe, round * count + done, all);
+            let features = backbone::extract_some(
+                images,
+                &sample.photos,
+                path,
+                &id(settings),
+                &self.decoded,
+                &mut watch,
+            );
+            features.map(|features| probe_score(&features, &labels, &sample.folds))
+        };
+        let mut best_score = score(0, &best)?;
+        for (round, trial) in (1..).zip(trials) {
+            let other = trial.apply(best.clone());
+            let other_score = score(round, &other)?;
+            tracing::debug!(best_score, other_score, "a trial of resolution or crop");
+            if trial.is_worth(best_score, other_score) {
+                best = other;
+                best_score = other_score;
+            }
+        }
+        Ok(best)
+    }
+}
