@@ -50,6 +50,7 @@ pub use message::{
     Message, Role, Score, Span, Task,
 };
 #[doc(hidden)]
+pub use placement::pace::{Idle, Pace};
 pub use placement::pieces::PieceLeases;
 pub use plan::uniform::Plan;
 pub use plan::{LayerPlan, MAX_SHARDS, Placement, RunPlan};

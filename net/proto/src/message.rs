@@ -199,7 +199,8 @@ pub struct Heartbeat {
     pub complete: bool,
     /// The digest of all its [`Correction`]s; 0 for none.
     pub basis: u64,
-    /// Measured speed in millions of multiply-accumulates a second; 0 when unknown.
+    /// Measured speed in millions of multiply-accumulates a second; 0 when unknown. After
+    /// [`State::measure_link`](crate::State::measure_link), the bits from 40 up have the link's bytes per millisecond.
     pub speed: u64,
     /// The current leases that it knows, of any owner.
     pub leases: Vec<Lease>,
@@ -221,6 +222,24 @@ pub struct Heartbeat {
     pub avoids: Vec<NodeId>,
     /// Its audits, for display only.
     pub audits: Audits,
+}
+
+/// A heartbeat cannot get another field, and no honest speed needs more bits.
+const SPEED_BITS: u32 = 40;
+pub(crate) const MAX_SPEED: u64 = (1 << SPEED_BITS) - 1;
+
+impl Heartbeat {
+    pub(crate) fn speeds(compute: u64, link: Option<u64>) -> u64 {
+        compute.min(MAX_SPEED) | link.unwrap_or(0).min(u64::MAX >> SPEED_BITS) << SPEED_BITS
+    }
+
+    pub(crate) fn compute_speed(&self) -> u64 {
+        self.speed & MAX_SPEED
+    }
+
+    pub(crate) fn link(&self) -> Option<u64> {
+        Some(self.speed >> SPEED_BITS).filter(|link| *link > 0)
+    }
 }
 
 /// Consecutive chapters of a shard that one peer trained. Merged federated runs count branches instead.

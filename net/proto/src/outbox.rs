@@ -13,6 +13,8 @@ use crate::{
 /// An internal event: a duty's finding or request. New blobs in it are already held.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Signal {
+    /// A peer has held the run up again and again.
+    Straggler(NodeId),
     /// This peer took these leases, or gave them away.
     Leases(Vec<Lease>),
     /// The trainer made a checkpoint.

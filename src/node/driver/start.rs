@@ -200,6 +200,7 @@ fn random_starts(run: &Run) -> RandomStarts {
 fn first_state(me: NodeId, run: &Run, config: Config) -> State {
     let mut state = State::with_plan(me, Role::Worker, run.spec.run_plan(), config, Time(0));
     state.queue_short_steps();
+    state.measure_link();
     if shares_last_score(&run.spec, run.data.shape().test) {
         state.share_last_score();
     }

@@ -14,6 +14,9 @@ const STEPS: u32 = 32;
 /// Minimum weight of the newest measurement. The first few are averaged equally with the benchmark.
 const SHARE: f64 = 0.2;
 
+/// A speed below a third of the estimate replaces it after this long, because peers plan with it.
+const DROP_SECONDS: f64 = 1.0;
+
 /// Idle time before a trainer's first benchmark.
 const FIRST_IDLE: Duration = Duration::from_secs(1);
 
@@ -74,10 +77,13 @@ impl Speed {
 
     /// Millions of multiply-accumulates a second, every [`STEPS`] steps.
     pub(super) fn report(&mut self) -> Option<u64> {
+        let measured = self.work as f64 / self.seconds;
+        if self.seconds >= DROP_SECONDS && 3.0 * measured < self.smoothed {
+            return Some(self.renew(measured, 1));
+        }
         if self.steps < STEPS || self.seconds <= 0.0 {
             return None;
         }
-        let measured = self.work as f64 / self.seconds;
         let count = self.measured.saturating_add(1);
         let share = SHARE.max(1.0 / f64::from(count));
         Some(self.renew(self.smoothed + share * (measured - self.smoothed), count))
@@ -189,7 +195,7 @@ mod tests {
     }
 
     #[test]
-    fn a_benchmark_counts_no_more_than_training_after_it() {
+    fn measurements_are_averaged_unless_the_speed_collapses() {
         let mut speed = Speed::default();
         speed.renew(4e9, 1);
         let mut report = |thousands: u64| {
@@ -198,8 +204,8 @@ mod tests {
             speed.report()
         };
         assert_eq!(
-            [8, 9, 7, 7, 2].map(&mut report),
-            [6, 7, 7, 7, 6].map(|billions| Some(1000 * billions))
+            [8, 9, 7, 7, 12, 2].map(&mut report),
+            [6, 7, 7, 7, 8, 2].map(|billions| Some(1000 * billions))
         );
     }
 

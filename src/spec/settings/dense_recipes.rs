@@ -73,6 +73,8 @@ pub(super) fn tables(given: &SpecBuilder, shape: &Shape) -> SpecBuilder {
 const PAPER_LAYERS: [usize; 4] = [2000; 4];
 const PAPER_EPOCHS: u64 = 100;
 const PAPER_CHAPTERS: u64 = 100;
+/// Enough for a chapter in every shard, so that fast machines can work ahead of slow ones.
+const PAPER_EXTRA_LAG: u16 = 6;
 
 /// The paper's experiment. A shard's chapters follow each other, so whole layers would limit four machines to 3.1 times.
 pub(super) fn paper(given: &SpecBuilder, shape: &Shape) -> SpecBuilder {
@@ -87,10 +89,13 @@ pub(super) fn paper(given: &SpecBuilder, shape: &Shape) -> SpecBuilder {
     let is_adaptive = given.objective != Some(Objective::Softmax)
         && given.branches.is_none_or(|branches| branches == 1)
         && !given.is_federated();
+    let lags =
+        is_adaptive && given.negatives.is_none_or(|negatives| negatives == Negatives::Adaptive);
     SpecBuilder {
         layers: Some(layers),
         shards: halves.then_some(2),
         negatives: is_adaptive.then_some(Negatives::Adaptive),
+        extra_lag: (lags && given.chapter_steps.is_none()).then_some(PAPER_EXTRA_LAG),
         epochs: Some(PAPER_EPOCHS),
         chapter_steps: (!given.is_federated())
             .then(|| steps.div_ceil(PAPER_CHAPTERS).min(epoch).max(1)),

@@ -88,11 +88,18 @@ impl Jobs {
         let open = known.open_chapters();
         let again = known.chapter_to_repeat();
         let tasks = again.into_iter().flat_map(|chapter| known.plan().tasks_of(chapter));
-        let own = known.leases().of(known.me()).map(|lease| lease.task).chain(tasks);
+        let own = known
+            .leases()
+            .of(known.me())
+            .map(|lease| lease.task)
+            .chain(tasks)
+            .chain(known.own().backup);
         let stays = |task: &Task| {
             let chapter = branch::chapter(*task);
             // Running or overdue work is not given up for a change that may never be delivered.
-            let insists = self.jobs.contains_key(task) || again == Some(chapter);
+            let insists = self.jobs.contains_key(task)
+                || again == Some(chapter)
+                || known.own().backup == Some(*task);
             let is_done = if insists { known.is_done_here(*task) } else { known.is_done(*task) };
             known.takes_work() && open.contains(&chapter) && !is_done
         };

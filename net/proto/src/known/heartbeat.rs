@@ -9,9 +9,6 @@ use super::Known;
 use crate::outbox::Outbox;
 use crate::{BatchRun, Checkpoint, Heartbeat, Kept, MAX_LIST, NodeId};
 
-/// No honest peer is faster, in millions of multiply-accumulates a second.
-const MAX_SPEED: u64 = 1 << 40;
-
 /// Checkpoints per heartbeat: more than there are shards.
 const MAX_HELD: usize = MAX_LIST / 2;
 
@@ -35,7 +32,6 @@ enum Priority {
 impl Known {
     /// Updates the member `from`. Returns whether it is new; `None` if the heartbeat is stale.
     pub(crate) fn on_heartbeat(&mut self, from: NodeId, heartbeat: &mut Heartbeat) -> Option<bool> {
-        heartbeat.speed = heartbeat.speed.min(MAX_SPEED);
         heartbeat.batches.retain(|run| run.from < run.until && run.until <= self.plan.steps);
         let is_new = self.members.heartbeat(from, heartbeat, self.now, &self.config)?;
         if is_new {
@@ -81,7 +77,7 @@ impl Known {
             leaving: self.is_leaving(),
             complete: self.own.complete.is_some() && !self.own.audits.is_open,
             basis: self.basis(),
-            speed: self.own.speed,
+            speed: Heartbeat::speeds(self.own.speed, self.own.link),
             leases: self.leases.iter().take(MAX_LEASES).copied().collect(),
             progress: self.own_progress(),
             held: self.listed_checkpoints(),
@@ -216,7 +212,7 @@ mod tests {
         scene.meet(A, Heartbeat { speed: u64::MAX, batches, ..heartbeat() });
         let member =
             scene.known.members().get(A).map(|member| (member.speed, member.batches.clone()));
-        assert_eq!(member, Some((MAX_SPEED, vec![run_of(0, 30, 40)])));
+        assert_eq!(member, Some((crate::message::MAX_SPEED, vec![run_of(0, 30, 40)])));
     }
 
     #[test]

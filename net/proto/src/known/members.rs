@@ -19,6 +19,8 @@ pub(crate) struct Member {
     pub(crate) basis: u64,
     /// Millions of multiply-accumulates a second, 0 when unknown.
     pub(crate) speed: u64,
+    /// Bytes per ms.
+    pub(crate) link: Option<u64>,
     pub(crate) batches: Vec<BatchRun>,
     /// The epoch that it is scoring, 0 for none.
     pub(crate) evaluating: u64,
@@ -98,7 +100,7 @@ impl Members {
             || member.leaving != beat.leaving
             || member.avoids != beat.avoids
             || member.basis != beat.basis
-            || member.speed != beat.speed;
+            || member.speed != beat.compute_speed();
         let is_update = member.complete != beat.complete
             || member.batches != beat.batches
             || member.evaluating != beat.evaluating
@@ -110,7 +112,8 @@ impl Members {
         member.leaving = beat.leaving;
         member.complete = beat.complete;
         member.basis = beat.basis;
-        member.speed = beat.speed;
+        member.speed = beat.compute_speed();
+        member.link = beat.link();
         member.batches.clone_from(&beat.batches);
         member.evaluating = beat.evaluating;
         member.kept = beat.kept;

@@ -21,6 +21,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::known::trust::corrections::Corrections;
 use crate::outbox::Outbox;
+use crate::recent::Backoff;
 use crate::{Config, Lease, NodeId, Notice, Role, RunPlan, Score, ShardId, Task, Time};
 use changes::Changes;
 use checkpoints::Checkpoints;
@@ -57,6 +58,8 @@ pub(crate) struct Known {
     /// Counts changes of `progress` that can move a window.
     progress_updates: u64,
     trust: Trust,
+    /// Peers that keep taking longer than they announce.
+    benched: Backoff,
     connectivity: Connectivity,
     own: Own,
     /// Grows with every change of this peer that affects the assignment.
@@ -94,6 +97,7 @@ impl Known {
             progress: BTreeMap::new(),
             progress_updates: 0,
             trust: Trust::default(),
+            benched: Backoff::default(),
             connectivity: Connectivity::default(),
             own: Own::default(),
             own_version: 0,
@@ -227,7 +231,7 @@ impl Known {
         self.tables_from = step;
     }
 
-    /// Ignores changes within 10 %. Returns whether this is the first speed, which others wait for.
+    /// Ignores changes within 10 %. Returns whether others should hear of it at once.
     pub(crate) fn set_speed(&mut self, speed: u64) -> bool {
         let before = self.own.speed;
         let low = before.saturating_mul(9) / 10;
@@ -237,7 +241,28 @@ impl Known {
         }
         self.own.speed = speed;
         self.own_version += 1;
-        before == 0
+        before == 0 || (1..before / 2).contains(&speed)
+    }
+
+    /// Ignores changes within a half. Returns whether the link has changed.
+    pub(crate) fn set_link(&mut self, link: Option<u64>) -> bool {
+        let is_near =
+            link.zip(self.own.link).is_some_and(|(new, old)| new.abs_diff(old) <= new.min(old) / 2);
+        !is_near && std::mem::replace(&mut self.own.link, link) != link
+    }
+
+    /// The link of this peer or of another, in bytes per ms.
+    pub(crate) fn link_of(&self, id: NodeId) -> Option<u64> {
+        if id == self.me { self.own.link } else { self.members.get(id)?.link }
+    }
+
+    pub(crate) fn publish_backup(&mut self, backup: Option<Task>) {
+        self.own.backup = backup;
+    }
+
+    /// Ignores the leases of `peer` for a while.
+    pub(crate) fn bench(&mut self, peer: NodeId) {
+        self.benched.pause(peer, self.now);
     }
 
     pub(crate) fn leave(&mut self) {

@@ -94,6 +94,10 @@ pub(crate) struct AuditsView {
 pub(crate) struct Own {
     /// In millions of multiply-accumulates a second; 0 when unknown.
     pub(crate) speed: u64,
+    /// Bytes per ms.
+    pub(crate) link: Option<u64>,
+    /// Another peer's branch that it trains too.
+    pub(crate) backup: Option<Task>,
     /// When it was asked to leave.
     pub(crate) leaving: Option<Time>,
     pub(crate) paused: bool,

@@ -60,7 +60,9 @@ impl Known {
         let is_forked = member.is_some_and(|member| member.heard && member.basis != basis);
         let withholds = self.withholds(peer);
         // A branch is useless without its result, whereas a shard's batches may still flow.
-        let is_stalled = self.trust.is_stalled(peer) || (withholds && self.plan.is_by_chapter());
+        let is_stalled = self.trust.is_stalled(peer)
+            || self.benched.is_paused(peer, self.now)
+            || (withholds && self.plan.is_by_chapter());
         Standing {
             part: member.map_or(Part::Looks, |member| part(member, basis)),
             is_reachable: !withholds && !self.connectivity.is_avoided(peer),

@@ -6,13 +6,12 @@
 //! - Federated branches rotate instead, so that all data count equally.
 //! - A peer that misses its turn is skipped until it takes a branch.
 
-use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound::{Excluded, Unbounded};
 
-use super::assignment::time;
 use super::branch_pace;
 use super::candidates::{Candidate, Candidates};
+use super::team::team;
 use crate::known::Known;
 use crate::outbox::{Outbox, Signal};
 use crate::turn::Turns;
@@ -38,11 +37,15 @@ impl BranchClaims {
         }
         let mine = self.turns.waiting().filter(|(_, taker)| *taker == known.me());
         let mut mine: Vec<Lease> = mine.map(|(task, _)| lease(known, task)).collect();
-        if mine.is_empty() && !known.plan().is_private() {
+        let is_stuck = known.own().jobs().next().is_some() && known.is_blocked();
+        if mine.is_empty() && is_stuck && !known.plan().is_private() {
             // Winning the race for a free peer's branch would leave that peer idle.
             let mut spare = takeable;
             spare.retain(|task| self.turns.waiting().all(|(named, _)| named != *task));
-            mine.extend(branch_pace::extra_branch(known, &spare).map(|task| lease(known, task)));
+            let team = team(known, &Candidates::of(known).list);
+            mine.extend(
+                branch_pace::extra_branch(known, &spare, &team).map(|task| lease(known, task)),
+            );
         }
         if !mine.is_empty() {
             out.signal(Signal::Leases(mine.clone()));
@@ -85,8 +88,7 @@ fn takers_of(
         let roster: BTreeSet<NodeId> = candidates.iter().map(|candidate| candidate.id).collect();
         return in_round(known, &roster, takeable);
     }
-    candidates.sort_by_key(|candidate| (Reverse(candidate.speed), candidate.id));
-    candidates.truncate(worthwhile(known, &candidates));
+    let candidates = team(known, &candidates);
     let open = known.open_chapters();
     let (busy, free): (Vec<Candidate>, Vec<Candidate>) =
         candidates.into_iter().partition(|candidate| known.has_branch(candidate.id, &open));
@@ -132,43 +134,6 @@ fn branch_before(plan: &RunPlan, task: Task) -> Option<Task> {
         Task::Branch { chapter, branch } => Some(Task::Branch { chapter, branch: branch - 1 }),
         Task::Shard(_) => None,
     }
-}
-
-/// How many of the `candidates`, the fastest first, should take branches.
-fn worthwhile(known: &Known, candidates: &[Candidate]) -> usize {
-    let plan = known.plan();
-    // Fast peers make up for a slow one by working ahead, which needs more open chapters than peers.
-    let has_slack = plan.feedback_lag().is_none_or(|lag| lag > candidates.len() as u64);
-    if plan.merged && has_slack {
-        return branch_pace::worthwhile(known, candidates);
-    }
-    let costs: Vec<u64> = plan.shards().map(|shard| plan.cost(shard)).collect();
-    in_turn(&costs, candidates)
-}
-
-/// The fewest peers that give the most chapters per round, if none works ahead. Chapters finish in order, so an
-/// extra peer must add more than it slows the others.
-fn in_turn(costs: &[u64], candidates: &[Candidate]) -> usize {
-    let Some(fastest) = candidates.first() else { return 0 };
-    let all = costs.iter().sum::<u64>();
-    let largest = costs.iter().copied().max().unwrap_or(0);
-    let rest = time(all.saturating_sub(largest), fastest.speed);
-    let mut begin = 0u64;
-    let mut best_count = 0u64;
-    let mut best_round = u64::MAX;
-    for (candidate, count) in candidates.iter().zip(1u64..) {
-        // A peer begins once its predecessors finish the first shard. The fastest begins its next round
-        // so that its last shard follows this peer's.
-        let alone = time(all, candidate.speed);
-        let round = alone.max(begin.saturating_add(alone).saturating_sub(rest));
-        // Compares chapters per round by cross-multiplying.
-        if u128::from(count) * u128::from(best_round) > u128::from(best_count) * u128::from(round) {
-            best_count = count;
-            best_round = round;
-        }
-        begin = begin.saturating_add(time(largest, candidate.speed));
-    }
-    best_count as usize
 }
 
 #[cfg(test)]

@@ -4,10 +4,10 @@
 //! ahead of their equals, which would only change the order.
 
 use super::assignment::time;
-use super::candidates::{Candidate, Candidates};
+use super::candidates::Candidate;
 use crate::known::Known;
 use crate::turn::place;
-use crate::{NodeId, Task};
+use crate::{NodeId, RunPlan, Task};
 
 /// Peers count as equally fast down to this many quarters of the speed.
 const EQUAL_QUARTERS: u64 = 3;
@@ -17,7 +17,44 @@ const EQUAL_QUARTERS: u64 = 3;
 pub(super) fn worthwhile(known: &Known, candidates: &[Candidate]) -> usize {
     let plan = known.plan();
     let costs: Vec<u64> = plan.shards().map(|shard| plan.cost(shard)).collect();
-    of_branches(plan.branches, left(known), &costs, candidates)
+    // Fast peers make up for a slow one by working ahead, which needs more open chapters than peers.
+    let count = of_branches(plan.branches, left(known), &costs, candidates);
+    let has_slack = plan.feedback_lag().is_none_or(|lag| lag > count as u64);
+    if plan.merged && has_slack { count } else { in_turn(&costs, candidates) }
+}
+
+/// The speed of these peers together: their sum, unless the slowest one's shards hold the chapters up.
+pub(super) fn joint_speed(plan: &RunPlan, team: &[Candidate]) -> u64 {
+    let costs = || plan.shards().map(|shard| plan.cost(shard));
+    let speeds = || team.iter().map(|candidate| candidate.speed);
+    let chapter = costs().sum::<u64>().saturating_mul(plan.branches.into());
+    let limit = speeds().min().unwrap_or(0).saturating_mul(chapter) / costs().max().unwrap_or(1);
+    speeds().fold(0, u64::saturating_add).min(limit)
+}
+
+/// The fewest peers that give the most chapters per round, if none works ahead. Chapters finish in order, so an
+/// extra peer must add more than it slows the others.
+pub(super) fn in_turn(costs: &[u64], candidates: &[Candidate]) -> usize {
+    let Some(fastest) = candidates.first() else { return 0 };
+    let all = costs.iter().sum::<u64>();
+    let largest = costs.iter().copied().max().unwrap_or(0);
+    let rest = time(all.saturating_sub(largest), fastest.speed);
+    let mut begin = 0u64;
+    let mut best_count = 0u64;
+    let mut best_round = u64::MAX;
+    for (candidate, count) in candidates.iter().zip(1u64..) {
+        // A peer begins once its predecessors finish the first shard. The fastest begins its next round
+        // so that its last shard follows this peer's.
+        let alone = time(all, candidate.speed);
+        let round = alone.max(begin.saturating_add(alone).saturating_sub(rest));
+        // Compares chapters per round by cross-multiplying.
+        if u128::from(count) * u128::from(best_round) > u128::from(best_count) * u128::from(round) {
+            best_count = count;
+            best_round = round;
+        }
+        begin = begin.saturating_add(time(largest, candidate.speed));
+    }
+    best_count as usize
 }
 
 /// Branches of the run that are not done.
@@ -54,19 +91,20 @@ fn of_branches(branches: u16, left: u64, costs: &[u64], candidates: &[Candidate]
 
 /// An extra branch for a blocked peer: from the lowest chapter, or a later one if it waits for a slower
 /// peer. Peers pick different entries to avoid collisions.
-pub(super) fn extra_branch(known: &Known, takeable: &[Task]) -> Option<Task> {
+pub(super) fn extra_branch(
+    known: &Known,
+    takeable: &[Task],
+    candidates: &[Candidate],
+) -> Option<Task> {
     let jobs = known.own().jobs().count() as u64;
-    if jobs == 0 || !known.is_blocked() {
-        return None;
-    }
+
     let start = known.open_chapters().start;
     let is_first = |task: &Task| matches!(task, Task::Branch { chapter, .. } if *chapter == start);
     let first: Vec<Task> = takeable.iter().copied().filter(is_first).collect();
     let goes_ahead = || {
-        let candidates = Candidates::of(known).list;
-        jobs < share(known, &candidates)
-            && waits_for_slower(known, &candidates)
-            && is_in_time(known, jobs + 1, &candidates)
+        jobs < share(known, candidates)
+            && waits_for_slower(known, candidates)
+            && is_in_time(known, jobs + 1, candidates)
     };
     let list = if !first.is_empty() {
         &first
@@ -113,7 +151,7 @@ fn waits_for_slower(known: &Known, candidates: &[Candidate]) -> bool {
         (known.open_chapters().start..lowest).flat_map(|chapter| known.plan().tasks_of(chapter));
     below.any(|task| {
         let owner = known.leases().owner(task).filter(|_| !known.is_done(task));
-        owner.and_then(|owner| speed_of(candidates, owner)).is_some_and(is_slower)
+        owner.is_some_and(|owner| speed_of(candidates, owner).is_none_or(is_slower))
     })
 }
 

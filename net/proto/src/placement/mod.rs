@@ -1,22 +1,26 @@
 //! Gives each task an owner, by claims and hand-overs.
 //!
 //! Rule: a task is claimed only if its owner is gone, unreachable or not trusted. Otherwise only the
-//! owner gives it away.
+//! owner gives it away. A slow owner keeps its lease, and gets a backup.
 
 pub(crate) mod assignment;
+mod backups;
 pub(crate) mod branch_claims;
 mod branch_pace;
 pub(crate) mod candidates;
 pub(crate) mod lease_handover;
+pub(crate) mod pace;
 pub(crate) mod pieces;
 pub(crate) mod shard_claims;
+mod team;
 
 use std::collections::BTreeSet;
 
 use crate::known::Known;
 use crate::outbox::Outbox;
-use crate::{MAX_TRAIN_IN_FLIGHT, NodeId, ShardId};
+use crate::{MAX_TRAIN_IN_FLIGHT, NodeId, ShardId, Task};
 use assignment::Assignment;
+use backups::Backups;
 use branch_claims::BranchClaims;
 use lease_handover::HandOver;
 use shard_claims::ShardClaims;
@@ -27,12 +31,14 @@ pub(crate) struct Placer {
     claiming: ShardClaims,
     hand_over: HandOver,
     chapters: BranchClaims,
+    backups: Backups,
     moves: BTreeSet<(ShardId, u64)>,
 }
 
 impl Placer {
     pub(crate) fn settle(&mut self, known: &Known, out: &mut Outbox) {
         if known.plan().is_by_chapter() {
+            self.backups.settle(known, out);
             return self.chapters.settle(known, out);
         }
         let margin =
@@ -60,6 +66,10 @@ impl Placer {
             moves.extend(gives.map(|step| (job.shard, step)));
         }
         moves
+    }
+
+    pub(crate) fn backup(&self) -> Option<Task> {
+        self.backups.own()
     }
 
     pub(crate) fn timed_out(&mut self, peer: NodeId, known: &Known) {

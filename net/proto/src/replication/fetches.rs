@@ -5,6 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::fetch_pace::Pacing;
+use super::link_meter::{LinkMeter, MIN_BYTES};
 use super::replicas::{Shortages, bridges, copy_duties, rescues};
 use crate::known::Known;
 use crate::known::own::Phase;
@@ -17,17 +18,24 @@ type Cell = (ShardId, u64);
 /// A blob, and a peer that has it.
 type Source = (BlobRef, NodeId);
 
+const CONGESTED_MS: u64 = 100;
+
 /// A request for a blob.
 #[derive(Debug)]
 struct Request {
     from: NodeId,
     size: u64,
+    since: Time,
+    /// The bytes that have arrived meanwhile, for requests that are no older.
+    alongside: u64,
 }
 
 #[derive(Debug)]
 pub(crate) struct Fetcher {
     in_flight: BTreeMap<Hash, Request>,
     pacing: Pacing,
+    /// `None` unless the shell has asked for it.
+    meter: Option<LinkMeter>,
     shortages: Shortages,
     routes: BTreeSet<Cell>,
 }
@@ -37,6 +45,7 @@ impl Fetcher {
         Self {
             in_flight: BTreeMap::new(),
             pacing: Pacing::new(now),
+            meter: None,
             shortages: Shortages::default(),
             routes: BTreeSet::new(),
         }
@@ -56,28 +65,40 @@ impl Fetcher {
         let changes = known.own().jobs.changes.iter().copied();
         let waited_for = announced(known).into_iter().chain(changes).chain(rescues(known));
         for source in waited_for.chain(sources_of(known, needed)) {
-            self.ask(source, None, out);
+            self.ask(source, None, known.now(), out);
         }
         for source in sources_of(known, wanted) {
-            self.ask(source, Some(MAX_FETCH_BYTES), out);
+            self.ask(source, Some(MAX_FETCH_BYTES), known.now(), out);
         }
         if self.pacing.may_ask(known) {
             let (rebuilt, whole) = audit_starts(known);
             self.routes.append(&mut routes(known, rebuilt.iter()));
             for source in sources_of(known, rebuilt).into_iter().chain(whole) {
-                self.ask(source, Some(MAX_FETCH_BYTES), out);
+                self.ask(source, Some(MAX_FETCH_BYTES), known.now(), out);
             }
             let cells = background(known, &self.shortages);
             self.routes.append(&mut routes(known, cells.iter()));
             let mut due = sources_of(known, cells);
-            due.retain(|(blob, _)| !self.in_flight.contains_key(&blob.hash));
+            due.retain(|(blob, from)| {
+                !self.in_flight.contains_key(&blob.hash) && !self.is_congested(*from, known.now())
+            });
             self.pacing.due(due.len());
             if let Some(&(blob, from)) = due.first()
-                && self.ask((blob, from), Some(MAX_FETCH_BYTES), out)
+                && self.ask((blob, from), Some(MAX_FETCH_BYTES), known.now(), out)
             {
                 self.pacing.asked(blob.hash, known.now());
             }
         }
+    }
+
+    /// Whether background fetches from `source` would only queue up before urgent ones.
+    fn is_congested(&self, source: NodeId, now: Time) -> bool {
+        self.meter.is_some()
+            && self.in_flight.values().any(|request| {
+                request.from == source
+                    && request.size >= MIN_BYTES
+                    && now.since(request.since) >= CONGESTED_MS
+            })
     }
 
     /// The checkpoints to rebuild from local means.
@@ -86,7 +107,13 @@ impl Fetcher {
     }
 
     /// Requests a blob unless it is here, in flight or over a limit. Returns whether it did.
-    fn ask(&mut self, (blob, from): Source, most_bytes: Option<u64>, out: &mut Outbox) -> bool {
+    fn ask(
+        &mut self,
+        (blob, from): Source,
+        most_bytes: Option<u64>,
+        now: Time,
+        out: &mut Outbox,
+    ) -> bool {
         // Peers can claim any size, so sizes never block urgent blobs.
         let bytes =
             self.in_flight.values().map(|request| request.size).fold(0, u64::saturating_add);
@@ -99,7 +126,8 @@ impl Fetcher {
             out.signal(Signal::Here(blob.hash));
             return false;
         }
-        self.in_flight.insert(blob.hash, Request { from, size: blob.size });
+        self.in_flight
+            .insert(blob.hash, Request { from, size: blob.size, since: now, alongside: 0 });
         out.push(Output::Fetch { blob, from });
         true
     }
@@ -109,14 +137,30 @@ impl Fetcher {
         self.in_flight.get(&hash).map(|request| request.from)
     }
 
+    pub(crate) fn measure_link(&mut self) {
+        self.meter.get_or_insert_default();
+    }
+
+    /// In bytes per ms, if it is known.
+    pub(crate) fn link(&mut self, known: &Known) -> Option<u64> {
+        self.meter.as_mut()?.rate(known)
+    }
+
     pub(crate) fn fetched(&mut self, hash: Hash, now: Time) {
-        self.in_flight.remove(&hash);
         self.pacing.ended(hash, now);
+        let Some((done, meter)) = self.in_flight.remove(&hash).zip(self.meter.as_mut()) else {
+            return;
+        };
+        meter.add(done.from, done.size.saturating_add(done.alongside), done.since, now);
+        for older in self.in_flight.values_mut().filter(|request| request.since <= done.since) {
+            older.alongside = older.alongside.saturating_add(done.size);
+        }
     }
 
     pub(crate) fn failed(&mut self, hash: Hash, from: NodeId, now: Time) {
         if self.sender_of(hash) == Some(from) {
-            self.fetched(hash, now);
+            self.in_flight.remove(&hash);
+            self.pacing.ended(hash, now);
         }
     }
 

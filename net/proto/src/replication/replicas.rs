@@ -134,7 +134,8 @@ fn is_among_first(
     }
     // The epoch's scorer fetches it anyway, so it comes first.
     let scorer = scorer_at(known, entry.checkpoint.step);
-    let rank = |id: NodeId| (scorer != Some(id), shard.rank_of(id));
+    let slowness = known.link_ranks();
+    let rank = |id: NodeId| (scorer != Some(id), slowness(id), shard.rank_of(id));
     // Each rank costs a hash, so counting stops early.
     let mine = rank(known.me());
     let before = others.iter().filter(|id| lacks(id) && rank(**id) < mine);

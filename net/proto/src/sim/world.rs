@@ -37,8 +37,17 @@ pub struct World {
     /// The moment at which a machine was last started.
     started: Moment,
     crashes: u64,
+    slowdown: Option<Slowdown>,
     /// Steps of the plan, over all shards.
     steps: u64,
+}
+
+#[derive(Debug)]
+struct Slowdown {
+    machine: usize,
+    after_steps: u64,
+    factor: u64,
+    admits: bool,
 }
 
 impl World {
@@ -56,9 +65,32 @@ impl World {
             progress: Progress::new(&plan),
             started: Moment::default(),
             crashes: 0,
+            slowdown: None,
             steps: plan.shards().map(|shard| plan.end(shard)).sum(),
             shells: Shells::new(Scenario { plan: plan.uniform(), ..scenario }, plan, trace),
         }
+    }
+
+    /// Gives a machine a link of its own speed. The weather must limit the others.
+    #[must_use]
+    pub fn with_link(mut self, machine: usize, bytes_per_ms: u64) -> Self {
+        self.shells.transport.links.cables.set_rate(machine, bytes_per_ms);
+        self
+    }
+
+    /// Lets only one machine send at a time, as on Wi-Fi.
+    #[must_use]
+    pub fn with_shared_medium(mut self) -> Self {
+        self.shells.transport.links.cables.share_medium();
+        self
+    }
+
+    /// Makes a machine `factor` times slower once `per_mille` of the work is done. Unless it `admits` that, it goes on
+    /// announcing its old speed.
+    #[must_use]
+    pub fn with_slowdown(self, machine: usize, per_mille: u64, factor: u64, admits: bool) -> Self {
+        let after_steps = self.steps * per_mille / 1_000;
+        Self { slowdown: Some(Slowdown { machine, after_steps, factor, admits }), ..self }
     }
 
     /// Runs the scenario to its end.
@@ -230,6 +262,12 @@ impl World {
     /// Plans the next entry of the schedule, if it is due or waits for a time.
     fn arm(&mut self) {
         let done = self.shells.training.steps();
+        let nodes = &mut self.shells.stage.nodes;
+        if let Some(slowdown) = self.slowdown.take_if(|slowdown| done > slowdown.after_steps)
+            && let Some(node) = nodes.running(slowdown.machine)
+        {
+            nodes[node].trainer.slow_down(slowdown.factor, slowdown.admits);
+        }
         let all = self.steps;
         let is_done = |share| done * 1_000 >= share * all;
         self.schedule.arm(&mut self.shells.stage.events, is_done);

@@ -22,6 +22,16 @@ impl State {
         self.jobs.queue_short_steps(self.known.plan());
     }
 
+    /// From now on, times fetches and announces the speed of the link, so that work is not placed behind a slow one.
+    pub fn measure_link(&mut self) {
+        self.fetcher.measure_link();
+    }
+
+    /// The speeds of all workers, and why some are idle.
+    pub fn paces(&self) -> Vec<crate::Pace> {
+        crate::placement::pace::paces(&self.known)
+    }
+
     /// Spares `peer` the check of its first result, because it is a process that the same command started.
     pub fn vouch_for(&mut self, peer: NodeId) {
         self.known.note_verdict(peer, true);

@@ -120,6 +120,7 @@ impl State {
             Signal::DropCheckpoint(shard, step) => known.drop_checkpoint(shard, step, out),
             Signal::FirstTable(step) => known.set_first_table(step),
             Signal::Undelivered(shard, step) => known.suspect_holders(shard, step),
+            Signal::Straggler(peer) => known.bench(peer),
             Signal::Retry(shard) => known.retry(shard),
             Signal::Here(hash) => self.on_fetched(hash),
             Signal::Corrupt(hash) => self.on_lost(hash),

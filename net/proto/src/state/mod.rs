@@ -140,12 +140,17 @@ impl State {
             self.on_gone(peer, role, false);
         }
         self.absorb();
+        let link = self.fetcher.link(&self.known);
+        if self.known.set_link(link) {
+            self.timers.beat_now(self.known.now());
+        }
         self.known.update();
         if self.known.plan().is_by_chapter() {
             self.jobs.follow(&self.known, &mut self.out);
             self.absorb();
         }
         self.placement.settle(&self.known, &mut self.out);
+        self.known.publish_backup(self.placement.backup());
         self.known.publish_moves(self.placement.view());
         self.absorb();
         self.starvation.settle(&self.known, &mut self.out);

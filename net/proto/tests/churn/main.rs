@@ -9,5 +9,7 @@ mod faults;
 mod federated;
 mod pauses;
 mod promises;
+mod room;
 mod support;
+mod unequal;
 mod waste;

@@ -34,6 +34,7 @@ pub(crate) struct Changes {
     map: BTreeMap<Cell, ChangeEntry>,
     /// Blobs that did not decode. They are not learned again.
     refused: VecDeque<Hash>,
+    sizes: BTreeMap<ShardId, u64>,
     /// Counts the times that a holder was added or removed.
     updates: u64,
 }
@@ -51,6 +52,8 @@ impl Changes {
         if self.refused.contains(&change.blob.hash) {
             return;
         }
+        let size = self.sizes.entry(change.shard).or_insert(u64::MAX);
+        *size = change.blob.size.min(*size);
         let new = || ChangeEntry { change, holders: BTreeSet::new(), announcer: holder };
         let entry = self.map.entry(cell(&change)).or_insert_with(new);
         self.updates += u64::from(entry.change.blob == change.blob && entry.holders.insert(holder));
@@ -63,6 +66,11 @@ impl Changes {
         branch: Option<u16>,
     ) -> Option<&ChangeEntry> {
         self.map.get(&(chapter, shard, branch))
+    }
+
+    /// The bytes of a change of `shard`. Peers can claim any size, so the smallest counts.
+    pub(crate) fn size(&self, shard: ShardId) -> Option<u64> {
+        self.sizes.get(&shard).copied()
     }
 
     /// The changes that `holder` holds, the earliest chapters first.
@@ -134,7 +142,22 @@ impl Known {
     }
 
     fn is_done_by(&self, task: Task, counts: impl Fn(&ChangeEntry) -> bool) -> bool {
-        let Task::Branch { chapter, branch } = task else { return false };
+        self.plan.merged && task.shard().is_none() && self.first_missing_by(task, counts).is_none()
+    }
+
+    /// The lowest shard for which a branch has no result.
+    pub(crate) fn first_missing(&self, task: Task) -> Option<ShardId> {
+        let undelivered = || self.first_missing_by(task, |entry| entry.holders.contains(&self.me));
+        let are_all_done = self.plan.tasks_of(task.in_chapter()?).all(|other| self.is_done(other));
+        if are_all_done { undelivered() } else { self.first_missing_by(task, |_| true) }
+    }
+
+    fn first_missing_by(
+        &self,
+        task: Task,
+        counts: impl Fn(&ChangeEntry) -> bool,
+    ) -> Option<ShardId> {
+        let Task::Branch { chapter, branch } = task else { return None };
         let begin = self.plan.chapter_start(chapter);
         let end = self.plan.chapter_start(chapter + 1);
         let is_there = |shard| {
@@ -144,7 +167,7 @@ impl Known {
                 || self.checkpoints.at(shard, end).is_some()
                 || self.changes.at(chapter, shard, Some(branch)).is_some_and(&counts)
         };
-        self.plan.merged && self.plan.shards().all(is_there)
+        self.plan.shards().find(|shard| !is_there(*shard))
     }
 
     /// Whether a change can be dropped because `copies` peers hold its checkpoint. Means are kept a few

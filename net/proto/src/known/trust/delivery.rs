@@ -15,6 +15,9 @@ const MAX_FAILURES: u32 = 5;
 /// The least time that they must span, ms: parallel fetches fail together.
 const FAILING_MS: u64 = 2_000;
 
+/// Faster links than this many bytes per ms count as equal. That also limits what a peer gains by boasting.
+const GOOD_LINK: u64 = 25_000;
+
 /// The failed fetches since a peer's last delivery.
 #[derive(Debug, Default)]
 struct Failures {
@@ -64,7 +67,19 @@ impl Known {
         }
     }
 
-    /// The holder to fetch `blob` from: connected and reliable if possible, and not the same for all peers.
+    /// Ranks peers by their links, the best first. Similar ones rank equally, so that they share the load.
+    pub(crate) fn link_ranks(&self) -> impl Fn(NodeId) -> u32 {
+        let best = self
+            .workers()
+            .filter_map(|(_, worker)| worker.link)
+            .chain(self.own.link)
+            .max()
+            .unwrap_or(0)
+            .min(GOOD_LINK);
+        move |id| self.link_of(id).map_or(0, |link| (best / link).checked_ilog(3).unwrap_or(0))
+    }
+
+    /// The holder to fetch `blob` from: connected, reliable and fast if possible, and not the same for all peers.
     pub(crate) fn source(
         &self,
         blob: BlobRef,
@@ -75,7 +90,9 @@ impl Known {
         let turn = usize::from(self.me.0[0] ^ blob.hash.0[0]).checked_rem(holders.len())?;
         let in_turn = holders.iter().cycle().skip(turn).take(holders.len());
         let others = in_turn.filter(|id| **id != self.me);
-        let best = others.min_by_key(|id| (!self.connectivity.is_linked(**id), failures(*id)));
+        let slowness = self.link_ranks();
+        let best = others
+            .min_by_key(|id| (!self.connectivity.is_linked(**id), failures(*id), slowness(**id)));
         best.map(|id| (blob, *id))
     }
 }

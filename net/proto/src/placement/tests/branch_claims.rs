@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::known::own::{JobStatus, Phase};
+use crate::placement::branch_pace::{in_turn, worthwhile};
 use crate::testing::*;
 use crate::{Config, Heartbeat, Output, Role, RunPlan};
 

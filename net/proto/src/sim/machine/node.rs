@@ -82,6 +82,7 @@ impl Node {
         let config = scenario.config_of(machine, what);
         let own = on_clock(now, clock, what.clock_rate);
         let mut state = State::with_plan(id, what.role, plan, config, own);
+        state.measure_link();
         if scenario.costs.is_some() {
             state.share_last_score();
             state.queue_short_steps();

@@ -8,6 +8,9 @@ const STEPS: u64 = 32;
 /// Share of the newest measurement in the reported speed, percent.
 const NEWEST_PERCENT: u64 = 20;
 
+/// A speed below a third of the last one is believed after this long, microseconds.
+const DROP_US: u64 = 1_000_000;
+
 /// Measures of the steps since the last report, and the speed that was reported.
 #[derive(Debug, Default)]
 pub(crate) struct Speedometer {
@@ -31,12 +34,13 @@ impl Speedometer {
         self.steps += 1;
         self.work += work;
         self.us += us;
-        if self.steps < STEPS {
+        let measured = self.work * 1_000 / self.us.max(1);
+        let has_dropped = self.us >= DROP_US && measured < self.reported / 3;
+        if self.steps < STEPS && !has_dropped {
             return None;
         }
-        let measured = self.work * 1_000 / self.us.max(1);
         self.reported = match self.reported {
-            0 => measured,
+            old if old == 0 || has_dropped => measured,
             old => (old * (100 - NEWEST_PERCENT) + measured * NEWEST_PERCENT) / 100,
         };
         self.steps = 0;

@@ -91,6 +91,11 @@ impl Trainer {
         }
     }
 
+    pub(crate) fn slow_down(&mut self, factor: u64, admits: bool) {
+        self.speed = (self.speed / factor.max(1)).max(1);
+        self.speedometer.take_if(|_| !admits);
+    }
+
     pub(crate) fn name(&self, bytes: &[u8]) -> BlobRef {
         blob(&*self.mathematics, bytes)
     }

@@ -45,6 +45,10 @@ pub(crate) struct Cables {
     cuts: BTreeSet<(usize, usize)>,
     /// By machine.
     busy: BTreeMap<usize, BusyUntil>,
+    /// Bytes per ms of the machines whose cable differs from the weather's.
+    rates: BTreeMap<usize, u64>,
+    /// Until when the medium is busy, if all machines share one.
+    medium: Option<Moment>,
 }
 
 impl Cables {
@@ -55,12 +59,22 @@ impl Cables {
             latency: BTreeMap::new(),
             cuts: BTreeSet::new(),
             busy: BTreeMap::new(),
+            rates: BTreeMap::new(),
+            medium: None,
         }
     }
 
     /// Changes the weather; latencies of links already in use stay.
     pub(crate) fn set_weather(&mut self, weather: Weather) {
         self.weather = weather;
+    }
+
+    pub(crate) fn set_rate(&mut self, machine: usize, bytes_per_ms: u64) {
+        self.rates.insert(machine, bytes_per_ms.max(1));
+    }
+
+    pub(crate) fn share_medium(&mut self) {
+        self.medium.get_or_insert_default();
     }
 
     /// Lets nothing pass from any of `from` to any of `to` any more.
@@ -135,14 +149,20 @@ impl Cables {
         if self.weather.bytes_per_ms == 0 {
             return now;
         }
-        let takes = size * 1_000 / self.weather.bytes_per_ms;
+        let [sending, receiving] = [from, to].map(|machine| {
+            size * 1_000 / self.rates.get(&machine).unwrap_or(&self.weather.bytes_per_ms)
+        });
+        if let Some(medium) = &mut self.medium {
+            *medium = (*medium).max(now).after_us(sending.max(receiving));
+            return *medium;
+        }
         let out = &mut self.busy.entry(from).or_default().outward;
         let begin = (*out).max(now);
-        *out = begin.after_us(takes);
-        // The first byte comes in as soon as it went out.
+        *out = begin.after_us(sending);
+        // The first byte comes in as soon as it went out. A slower sender leaves room for others meanwhile.
         let inward = &mut self.busy.entry(to).or_default().inward;
-        *inward = (*inward).max(begin).after_us(takes);
-        *inward
+        *inward = (*inward).max(if sending > receiving { now } else { begin }).after_us(receiving);
+        (*inward).max(begin.after_us(sending))
     }
 
     /// The time in which an end of a link notices what happened to it, ms.

@@ -1,0 +1,176 @@
+//! Backup tasks, as in MapReduce: an idle peer also trains the branch that all wait for, if it would finish sooner.
+//!
+//! Any two results of a branch are equal, so a backup needs no lease, and the first result counts.
+//!
+//! Rule: a peer has one backup at a time. Further peers join in only after the first has had its time.
+
+use super::candidates::{Candidate, Candidates};
+use super::team::{branch_work, team, with_transfers};
+use crate::known::Known;
+use crate::outbox::{Outbox, Signal};
+use crate::recent::Recent;
+use crate::turn::Turns;
+use crate::{NodeId, ShardId, Task, Time};
+
+/// News of a result may take this long, ms.
+const LATENCY_MS: u64 = 250;
+/// An owner may take this many times as long for a shard as it has announced.
+const TOLERANCE: u64 = 2;
+/// After so many late branches in a row, an owner's leases are ignored for a while.
+const MAX_STRIKES: u32 = 2;
+
+/// A branch of the first open chapter that another peer has yet to deliver.
+#[derive(Debug)]
+struct Awaited {
+    task: Task,
+    owner: NodeId,
+    /// Its lowest shard without a result, and since when that is so.
+    shard: ShardId,
+    since: Time,
+    was_late: bool,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Backups {
+    awaited: Vec<Awaited>,
+    /// The branches that are worth a backup.
+    turns: Turns<Task>,
+    strikes: Recent<NodeId, u32>,
+    own: Option<Task>,
+}
+
+impl Backups {
+    pub(super) fn own(&self) -> Option<Task> {
+        self.own
+    }
+
+    pub(super) fn settle(&mut self, known: &Known, out: &mut Outbox) {
+        if known.plan().is_private()
+            || !known.takes_work()
+            || known.only_listens()
+            || known.own().speed == 0
+        {
+            *self = Self::default();
+            return;
+        }
+        self.track(known);
+        self.own.take_if(|task| !is_open(known, *task));
+        if self.awaited.is_empty() {
+            return;
+        }
+        let candidates = Candidates::of(known).list;
+        let all = with_transfers(known, &candidates);
+        let team = team(known, &candidates);
+        let work = branch_work(known.plan());
+        let mut due = Vec::new();
+        for awaited in &mut self.awaited {
+            let Some(owner) = all.iter().find(|candidate| candidate.id == awaited.owner) else {
+                continue;
+            };
+            let Some(best) = team.iter().chain(&all).find(|other| other.id != owner.id) else {
+                continue;
+            };
+            let is_late = awaited.is_late(known, owner);
+            let is_surplus = team.iter().all(|member| member.id != owner.id);
+            if !(is_late || is_surplus)
+                || awaited.ms_left(known, owner) <= work / best.speed + LATENCY_MS
+            {
+                continue;
+            }
+            due.push((owner.speed, awaited.task, owner.id));
+            if awaited.has_start(known) && !std::mem::replace(&mut awaited.was_late, true) {
+                let strikes = self.strikes.entry(owner.id);
+                *strikes = strikes.saturating_add(1);
+                if *strikes >= MAX_STRIKES {
+                    out.signal(Signal::Straggler(owner.id));
+                }
+            }
+        }
+        due.sort_unstable();
+        self.turns.track(due.iter().map(|(_, task, _)| *task), known.now());
+        let rest =
+            all.iter().filter(|candidate| team.iter().all(|member| member.id != candidate.id));
+        let mut helpers = team
+            .iter()
+            .chain(rest)
+            .filter(|helper| due.iter().all(|(.., owner)| *owner != helper.id));
+        let Some(place) =
+            helpers.position(|helper| helper.id == known.me()).filter(|_| !due.is_empty())
+        else {
+            return;
+        };
+        let (_, task, _) = due[place % due.len()];
+        let turn =
+            self.turns.turn(task, known.now(), TOLERANCE * (work / known.own().speed + LATENCY_MS));
+        if known.own().jobs.in_trainer.is_empty() && (place / due.len()) as u64 <= turn {
+            self.own.get_or_insert(task);
+        }
+    }
+
+    fn track(&mut self, known: &Known) {
+        let mut before = std::mem::take(&mut self.awaited);
+        for task in known
+            .plan()
+            .tasks_of(known.open_chapters().start)
+            .filter(|task| is_open(known, *task) && known.is_taken(*task))
+        {
+            let Some(owner) = known.leases().owner(task).filter(|owner| *owner != known.me())
+            else {
+                continue;
+            };
+            let Some(shard) = known.first_missing(task) else { continue };
+            let earlier = before
+                .extract_if(.., |earlier| (earlier.task, earlier.owner) == (task, owner))
+                .next();
+            let was_late = earlier.as_ref().is_some_and(|earlier| earlier.was_late);
+            let since = earlier
+                .filter(|earlier| earlier.shard == shard)
+                .map_or(known.now(), |earlier| earlier.since);
+            self.awaited.push(Awaited { task, owner, shard, since, was_late });
+        }
+        for punctual in before.iter().filter(|ended| !ended.was_late) {
+            *self.strikes.entry(punctual.owner) = 0;
+        }
+    }
+}
+
+fn is_open(known: &Known, task: Task) -> bool {
+    task.in_chapter().is_some_and(|chapter| known.open_chapters().contains(&chapter))
+        && !known.is_done_here(task)
+}
+
+impl Awaited {
+    /// The owner's time for the awaited shard, by what it has announced.
+    fn announced_ms(&self, known: &Known, owner: &Candidate) -> u64 {
+        let plan = known.plan();
+        plan.cost(self.shard)
+            .saturating_mul(plan.chapter_steps.div_ceil(plan.branches.max(1).into()))
+            / owner.speed
+    }
+
+    /// Whether the owner could have had the shard's start. If nobody else got it either, its maker is at fault.
+    fn has_start(&self, known: &Known) -> bool {
+        let step = known.plan().chapter_start(self.task.in_chapter().unwrap_or(0));
+        let is_pair = known.workers().count() == 1;
+        known.checkpoints().at(self.shard, step).is_none_or(|start| {
+            is_pair || start.holders.len() > 1 || start.holders.contains(&self.owner)
+        })
+    }
+
+    fn is_late(&self, known: &Known, owner: &Candidate) -> bool {
+        known.now().since(self.since).saturating_sub(LATENCY_MS) / TOLERANCE
+            > self.announced_ms(known, owner)
+    }
+
+    /// Each shard is expected to take as long as this one.
+    fn ms_left(&self, known: &Known, owner: &Candidate) -> u64 {
+        let shards = known.plan().model_shards().skip(self.shard.index()).count().max(1);
+        let waited = known.now().since(self.since);
+        match self.is_late(known, owner) {
+            true => waited.saturating_mul(shards as u64),
+            false => {
+                self.announced_ms(known, owner).saturating_mul(shards as u64).saturating_sub(waited)
+            }
+        }
+    }
+}

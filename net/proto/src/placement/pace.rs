@@ -1,0 +1,57 @@
+//! What the placement makes of each worker, for display.
+
+use super::candidates::{Candidate, Candidates};
+use super::team::{team, with_transfers};
+use crate::NodeId;
+use crate::known::Known;
+
+/// Why a worker gets no branches.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Idle {
+    /// Its transfers would take longer than its help saves.
+    SlowLink,
+    /// The faster machines fill the pipeline, or will have finished before it.
+    NotNeeded,
+    /// It has held the run up, so its leases are ignored for now.
+    Late,
+}
+
+/// The speeds of a worker.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Pace {
+    /// Its key.
+    pub peer: NodeId,
+    /// Millions of multiply-accumulates a second; 0 when unknown.
+    pub speed: u64,
+    /// The bytes per millisecond of its fetches, once that is known.
+    pub link: Option<u64>,
+    /// Set if it gets no branches.
+    pub idle: Option<Idle>,
+}
+
+pub(crate) fn paces(known: &Known) -> Vec<Pace> {
+    let candidates = Candidates::of(known).list;
+    let together = with_transfers(known, &candidates);
+    let team = team(known, &candidates);
+    let is_chosen = known.plan().is_by_chapter()
+        && !known.plan().is_private()
+        && !known.open_chapters().is_empty();
+    let pace = |(peer, speed)| {
+        let among =
+            |list: &[Candidate]| list.iter().find(|candidate| candidate.id == peer).copied();
+        let idle = match among(&candidates) {
+            _ if !is_chosen || among(&team).is_some() => None,
+            None => Some(Idle::Late),
+            alone if alone != among(&together) => Some(Idle::SlowLink),
+            Some(_) => Some(Idle::NotNeeded),
+        };
+        Pace { peer, speed, link: known.link_of(peer), idle }
+    };
+    let own = known.takes_work().then(|| (known.me(), known.own().speed));
+    own.into_iter()
+        .chain(known.workers().map(|(id, worker)| (id, worker.speed)))
+        .map(pace)
+        .collect()
+}

@@ -1,0 +1,66 @@
+//! Slow machines and weak links help, or at least do little harm.
+
+use ffp2p_proto::sim::{Fault, When};
+
+use crate::room::{PAPER, SMALL, TUNING, forecast, random_room, wired};
+use crate::support::chosen;
+
+#[test]
+fn a_helper_on_a_weak_link_costs_nothing() {
+    for seed in chosen(3) {
+        for recipe in [TUNING, PAPER, SMALL] {
+            let speed_up = recipe
+                .speed_up(&forecast(recipe.world(seed, &wired(&[10.0; 2])).with_link(1, 375)));
+            assert!(speed_up >= 0.95, "seed {seed}, {recipe:?}: {speed_up}");
+        }
+    }
+}
+
+#[test]
+fn unequal_machines_share_the_work_even_on_one_medium() {
+    let mut room = wired(&[10.0, 7.5, 5.0, 2.5]);
+    room.iter_mut().for_each(|seat| seat.mbit = 50);
+    for (recipe, least) in [(TUNING, 1.95), (PAPER, 2.1)] {
+        let found = forecast(recipe.world(1, &room).with_shared_medium());
+        assert!(recipe.speed_up(&found) >= least, "{recipe:?}: {}", recipe.speed_up(&found));
+        assert!(100 * found.trained <= 105 * found.steps, "backups are rare");
+    }
+}
+
+#[test]
+fn a_straggler_costs_little_more_than_its_leaving_even_if_it_lies_about_its_speed() {
+    let room = wired(&[10.0; 4]);
+    for recipe in [TUNING, PAPER, SMALL] {
+        let left = forecast(
+            recipe.world_with(1, &room, |scenario| scenario.then(When::Done(400), Fault::Leave(1))),
+        );
+        for (admits, most) in [(true, 110), (false, 135)] {
+            let slowed = forecast(recipe.world(1, &room).with_slowdown(1, 400, 10, admits));
+            let percent = 100 * slowed.took_us / left.took_us;
+            assert!(percent <= most, "{recipe:?}, admits {admits}: {percent} % of the time");
+        }
+    }
+}
+
+/// With `--nocapture` it prints the figures of docs/reference/PERFORMANCE.md.
+#[test]
+#[ignore = "long: run by .ci/run"]
+fn random_rooms_are_faster_than_their_fastest_machine() {
+    let mut gains = Vec::new();
+    let mut hurt = 0;
+    for seed in chosen(9) {
+        let recipe = [TUNING, PAPER, SMALL][seed as usize % 3];
+        let room = random_room(seed);
+        let [without_last, all] = [&room[..room.len() - 1], &room]
+            .map(|room| recipe.speed_up(&forecast(recipe.world(seed, room))));
+        hurt += usize::from(without_last > 1.05 * all);
+        gains.push(10.0 * all / room.iter().map(|seat| seat.speed).fold(0.0, f64::max));
+    }
+    gains.sort_by(f64::total_cmp);
+    let median = gains[gains.len() / 2];
+    println!(
+        "lowest {:.2}, median {median:.2}; the last machine cost over 5 % in {hurt} rooms",
+        gains[0]
+    );
+    assert!(gains[0] > 0.6 && median > 1.3, "{gains:?}");
+}
