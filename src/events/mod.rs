@@ -20,7 +20,7 @@ use serde::{Deserialize, Serialize};
 #[doc(hidden)]
 pub use note_kind::NoteKind;
 use parts::is_false;
-pub use parts::{Former, LinkTraffic, StageProgress, Stopped};
+pub use parts::{Former, LinkTraffic, MachinePace, StageProgress, Stopped};
 pub(crate) use rate::{PROGRESS, StepRate, speed};
 pub use stage::Stage;
 
@@ -362,6 +362,14 @@ pub enum Event {
         data: Vec<String>,
         /// These hold for the test split, but not for a cross-validation.
         split: Vec<String>,
+    },
+    /// The speeds of the machines, when they change; at most every second.
+    #[non_exhaustive]
+    Pace {
+        /// Those that take work.
+        machines: Vec<MachinePace>,
+        /// As in `contribution`, so far.
+        speedup: Option<f64>,
     },
     /// The job is about to fail, because it could not get a pretrained network.
     #[non_exhaustive]

@@ -1,5 +1,6 @@
 //! Structs inside events. The same compatibility rule applies.
 
+use ffp2p_proto::{Idle, Pace};
 use serde::{Deserialize, Serialize};
 
 use super::stage::Stage;
@@ -15,6 +16,36 @@ pub struct LinkTraffic {
     pub bytes_out: u64,
     /// Round-trip time in milliseconds.
     pub round_trip_ms: f64,
+}
+
+/// The speeds of a machine.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct MachinePace {
+    /// First digits of its key.
+    pub peer: String,
+    /// Its speed of training; 0 when unknown.
+    pub gflops: f64,
+    /// The speed of its fetches in Mbit/s, or null.
+    pub link_mbit: Option<f64>,
+    /// Why it gets no work, in words, or null.
+    pub idle: Option<String>,
+}
+
+impl MachinePace {
+    pub(crate) fn of(pace: &Pace) -> Self {
+        let why = |idle| match idle {
+            Idle::SlowLink => "its link is too slow for this run",
+            Idle::Late => "it has held the run up, and is passed over for now",
+            Idle::NotNeeded | _ => "the run has no work left over for it",
+        };
+        Self {
+            peer: pace.peer.to_string(),
+            gflops: pace.speed as f64 / 500.0,
+            link_mbit: pace.link.map(|bytes_per_ms| bytes_per_ms as f64 / 125.0),
+            idle: pace.idle.map(|idle| why(idle).to_owned()),
+        }
+    }
 }
 
 /// The progress of a stopped run, and how much of it is saved.

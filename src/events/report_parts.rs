@@ -67,6 +67,10 @@ pub(crate) struct PeerStatus {
     pub(crate) age_seconds: Option<u64>,
     /// Its speed, in millions of multiply-accumulates.
     pub(crate) mmacs_per_second: u64,
+    /// As in `pace`.
+    pub(crate) link_mbit: Option<f64>,
+    /// As in `pace`.
+    pub(crate) idle: Option<String>,
     /// As in `contribution`, or null.
     pub(crate) share: Option<f64>,
     /// Likewise.

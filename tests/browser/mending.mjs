@@ -56,6 +56,10 @@ async function mendLabels(page) {
   await click(page, 'Train');
   await page.locator('#see-missed').waitFor();
   check(await page.locator('#classes .mark').count() >= 2 * SWAPPED, 'missed photos are marked in their classes');
+  await page.locator('#classes .mark').first().press('Enter');
+  check(/^Move to/.test(await page.locator('#relabel :focus').textContent()), 'a marked photo can be relabelled in place');
+  await page.screenshot({ path: join(out, 'mending-relabel.png') });
+  await click(page, 'Leave it');
   await page.screenshot({ path: join(out, 'mending-trained.png') });
   await accessible(page, 'light');
   await page.locator('#see-missed').click();

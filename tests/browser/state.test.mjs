@@ -117,3 +117,17 @@ test('each node counts with its latest audits', () => {
   const { state } = after(audits(1, 'aa', 1), audits(2, 'bb', 4), audits(3, 'aa', 2));
   assert.deepEqual([...state.audits.values()], [{ checked: 2, unchecked: 1 }, { checked: 4, unchecked: 1 }]);
 });
+
+test('the timeline shows layers side by side, a loss and its takeover', () => {
+  const { bars, marks } = after(
+    took(10, 0, 0, ATTIC), trained(20, 0, 0, 'aa'), took(22, 1, 0, KITCHEN), trained(30, 1, 0, 'aa'), trained(32, 0, 1, 'bb'),
+    { at: 50, event: 'peer', ...KITCHEN, state: 'silent' }, took(51, 1, 0, ATTIC, { ...KITCHEN, reason: 'silent' }), trained(70, 1, 1, 'aa'),
+  ).state.timeline;
+  assert.deepEqual(bars.map(({ peer, shard, from, to }) => [peer, shard, from, to]), [['aa', 0, 10, 20], ['aa', 1, 20, 30], ['bb', 0, 22, 32], ['aa', 1, 51, 70]]);
+  assert.deepEqual(marks.map(({ peer, text }) => [peer, text]), [['bb', 'lost'], ['aa', 'takes over from kitchen']]);
+});
+
+test('the speed-up is over the fastest machine, and absent if the program gives none', () => {
+  const pace = (speedup) => after({ at: 5, event: 'pace', speedup, machines: [{ peer: 'aa', gflops: 10 }, { peer: 'bb', gflops: 20 }] }).state.speedup;
+  assert.deepEqual([3, null].map(pace), [1.5, null]);
+});

@@ -135,7 +135,10 @@ fn a_terminal_keeps_only_the_result_unless_more_is_asked_for() {
     };
     let lines = lasting_lines(&["train"]);
     let result = lines.iter().position(|line| line.starts_with("done in")).unwrap();
-    assert!(lines[result].ends_with("% by goodness)") && lines.len() <= 6, "{lines:#?}");
+    assert!(
+        lines[result].contains("% by goodness), so probably") && lines.len() <= 6,
+        "{lines:#?}"
+    );
     assert!(lines[result].contains("% right on 50 test samples"), "{lines:#?}");
     let lines = lasting_lines(&["train", "--verbose"]);
     assert!(lines.iter().any(|line| line.starts_with("epoch 1: ")), "{lines:#?}");

@@ -32,7 +32,7 @@ pub struct PredictArgs {
     /// Sort a photo into `_unsure` if its class has a lower probability, from 0 to 1
     #[arg(long, value_name = "P", requires = "sort", default_value_t = Sorter::MIN_CONFIDENCE, value_parser = probability)]
     pub(crate) min_confidence: f32,
-    /// Write a picture (.png) of one photo, in which the parts that counted for the answer are bright
+    /// Write a picture (.png) of one photo, in which the parts that counted for the answer are orange
     #[arg(long, value_name = "FILE", conflicts_with_all = ["sort", "out"])]
     pub(crate) why: Option<PathBuf>,
     /// With --why, also name the most similar training photos of this set

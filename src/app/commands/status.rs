@@ -138,6 +138,7 @@ impl Status<'_> {
     }
 
     fn peer(&self, peer: &PeerView) -> PeerStatus {
+        let pace = self.observer.pace(peer.id);
         let contribution = self.observer.contribution(peer.id);
         PeerStatus {
             peer: peer.id.to_string(),
@@ -150,6 +151,8 @@ impl Status<'_> {
             leaving: peer.leaving,
             age_seconds: self.age_of(peer),
             mmacs_per_second: peer.speed,
+            link_mbit: pace.as_ref().and_then(|pace| pace.link_mbit),
+            idle: pace.and_then(|pace| pace.idle),
             share: contribution.map(Contribution::share),
             speedup: contribution.and_then(Contribution::speedup),
             time: contribution.map(time_shares),
@@ -183,6 +186,11 @@ impl Status<'_> {
                 "node {name:width$}  {role:7}  {speed:6.1} GFLOP/s{}",
                 storage(&peer.kept)
             ));
+            if let Some(pace) = self.observer.pace(peer.id) {
+                let link = pace.link_mbit.map(|mbit| format!("fetches at {mbit:.1} Mbit/s"));
+                let both = link.into_iter().chain(pace.idle.map(|why| format!("idle: {why}")));
+                lines.extend(both.map(|text| format!("     {:width$}  {text}", "")));
+            }
             if let Some(done) = self.observer.contribution(peer.id) {
                 let time = time_spent(&time_shares(done), self.awaited(done).as_deref());
                 let both = [trained(done.share(), done.speedup())].into_iter().chain(time);

@@ -155,6 +155,7 @@ pub(super) fn is_transient(event: &Event) -> bool {
         event,
         Event::Progress { .. }
             | Event::Traffic { .. }
+            | Event::Pace { .. }
             | Event::Fetching { .. }
             | Event::Stage(_)
             | Event::Waiting { .. }

@@ -10,6 +10,7 @@ pub(crate) mod home;
 pub(crate) mod http;
 mod log;
 mod prometheus;
+mod result;
 mod server;
 
 use std::{
@@ -129,6 +130,7 @@ impl Dashboard {
         let unreadable = read(path, |event, at, name| {
             name.into_iter().for_each(|name| history.set_name(name));
             history.add_at(event, at.into());
+            self.state.result.add(event);
         })?;
         if let Some(url_note) = self.url_note.take() {
             let separator = if url_note.contains('?') { '&' } else { '?' };
@@ -201,6 +203,7 @@ impl Dashboard {
         if let Some(message) = self.url_note.take() {
             self.sink.on_event(&Event::Note { message });
         }
+        self.state.result.add(event);
         self.state.history.add(event);
         self.state.metrics.lock().add(event);
     }

@@ -13,11 +13,11 @@ use std::{
 use axum::{
     Router,
     body::{Body, Bytes},
-    extract::{Path, Request, State},
+    extract::{DefaultBodyLimit, Path, Request, State},
     http::{HeaderMap, HeaderName, HeaderValue, StatusCode, Uri, header},
     middleware::{Next, from_fn_with_state},
     response::{IntoResponse, Response},
-    routing::get,
+    routing::{get, post},
 };
 use futures::{StreamExt as _, stream};
 use parking_lot::Mutex;
@@ -31,9 +31,11 @@ use super::{
     event_history::{History, Line},
     http::Server,
     prometheus::Metrics,
+    result::RunResult,
 };
 
 const MAX_VIEWERS: usize = 64;
+const MAX_PICTURE_BYTES: usize = 16 << 20;
 const KEEP_ALIVE: Duration = Duration::from_secs(15);
 
 /// The content security policy: same origin only.
@@ -53,13 +55,20 @@ pub(super) struct ServerState {
     pub(super) metrics: Mutex<Metrics>,
     /// The hash of the access token; `None` on loopback.
     pub(super) token: Option<blake3::Hash>,
+    pub(super) result: Arc<RunResult>,
     viewers: Arc<Semaphore>,
 }
 
 impl ServerState {
     pub(super) fn new(token: Option<blake3::Hash>) -> Self {
         let viewers = Arc::new(Semaphore::new(MAX_VIEWERS));
-        Self { history: History::new(), metrics: Mutex::default(), token, viewers }
+        Self {
+            history: History::new(),
+            metrics: Mutex::default(),
+            token,
+            result: Arc::default(),
+            viewers,
+        }
     }
 }
 
@@ -71,6 +80,8 @@ pub(super) fn start(listener: TcpListener, state: Arc<ServerState>) -> io::Resul
 fn routes(state: Arc<ServerState>) -> Router {
     let asset =
         |Path(name): Path<String>| async move { assets::named(&name).ok_or(StatusCode::NOT_FOUND) };
+    let result = |state: State<Arc<ServerState>>| Arc::clone(&state.result);
+    let predict = post(move |state, headers, picture| result(state).predict(headers, picture));
     Router::new()
         .route("/", get(|| async { assets::INDEX }))
         .route("/{name}", get(asset))
@@ -78,6 +89,9 @@ fn routes(state: Arc<ServerState>) -> Router {
         .route("/log.jsonl", get(log))
         .route("/curves.csv", get(curves))
         .route("/metrics", get(metrics))
+        .route("/model.json", get(move |state| result(state).describe()))
+        .route("/model.safetensors", get(move |state| result(state).download()))
+        .route("/predict", predict.layer(DefaultBodyLimit::max(MAX_PICTURE_BYTES)))
         .layer(from_fn_with_state(Arc::clone(&state), guard))
         .with_state(state)
 }

@@ -31,15 +31,31 @@ struct Score {
     by_goodness: Option<f64>,
 }
 
+/// A score on fewer samples comes with its uncertainty.
+const FEW_SAMPLES: u32 = 200;
+
+/// The 95 % confidence interval of a share.
+fn wilson_interval(share: f64, samples: f64) -> [f64; 2] {
+    const Z: f64 = 1.96;
+    let centre = share * samples + Z * Z / 2.0;
+    let radius = Z * (samples * share * (1.0 - share) + Z * Z / 4.0).sqrt();
+    [centre - radius, centre + radius].map(|bound| bound.max(0.0) / (samples + Z * Z))
+}
+
 impl Score {
     fn in_words(self) -> String {
         let Self { samples, accuracy, by_goodness, .. } = self;
         let other = by_goodness.map(|share| format!(" ({:.2} % by goodness)", 100.0 * share));
+        let doubt = (1..FEW_SAMPLES).contains(&samples).then(|| {
+            let [low, high] = wilson_interval(accuracy, samples.into()).map(|share| 100.0 * share);
+            format!(", so probably {low:.0} to {high:.0} % on new ones")
+        });
         let samples = thousands(samples.into());
         format!(
-            "{:.2} % right on {samples} test samples{}",
+            "{:.2} % right on {samples} test samples{}{}",
             100.0 * accuracy,
-            other.unwrap_or_default()
+            other.unwrap_or_default(),
+            doubt.unwrap_or_default()
         )
     }
 }
@@ -164,5 +180,11 @@ mod tests {
             "{lines:?}"
         );
         assert_eq!(lines_for(0.5)[4], "IfPoor");
+    }
+
+    #[test]
+    fn a_score_on_few_samples_has_its_interval() {
+        let score = Score { epoch: 1, samples: 12, accuracy: 10.0 / 12.0, by_goodness: None };
+        assert!(score.in_words().ends_with("probably 55 to 95 % on new ones"));
     }
 }

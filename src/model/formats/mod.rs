@@ -99,7 +99,7 @@ impl FileKind {
         let layers = &spec.network.layers;
         if self == Self::Transformers && !layers.has_adapters() {
             return Err(std::io::Error::other(
-                "this model is no tuned DINOv2, as that of --tune --compare false always is; leave --format out",
+                "this format needs a fine-tuned DINOv2; export one with --which tuned, or leave --format out",
             ));
         }
         if self == Self::Timm && (layers.has_adapters() || !layers.is_whole_pretrained()) {

@@ -23,8 +23,12 @@ const PLACES: usize = CELLS - HIDDEN + 1;
 /// The longer side of the picture, in pixels.
 const PICTURE_SIDE: usize = 448;
 
-/// The brightness of a part that did not count.
-const DIMMEST: f32 = 0.2;
+/// The colour of the parts that counted, and its opacity on the one that counted most.
+const HIGHLIGHT: [f32; 3] = [255.0, 80.0, 0.0];
+const OPACITY: f32 = 0.75;
+
+/// A smaller change of the log-odds is noise.
+const MIN_LOSS: f32 = 0.05;
 
 /// An answer for a photo, with its reasons.
 #[derive(Clone, Debug)]
@@ -69,7 +73,8 @@ fn cell_weights(losses: &[f32]) -> [[f32; CELLS]; CELLS] {
     let means: [[f32; CELLS]; CELLS] =
         std::array::from_fn(|row| std::array::from_fn(|column| mean(row, column)));
     let largest = means.as_flattened().iter().copied().fold(f32::MIN_POSITIVE, f32::max);
-    means.map(|row| row.map(|mean| mean / largest))
+    let matters = losses.iter().any(|loss| *loss >= MIN_LOSS);
+    means.map(|row| row.map(|mean| if matters { mean / largest } else { 0.0 }))
 }
 
 impl Model {
@@ -136,7 +141,15 @@ impl Explanation {
         along(&self.weights[row]) * (1.0 - lower) + along(&self.weights[row + 1]) * lower
     }
 
-    /// A PNG file of what the model sees, in which the parts that did not count are dark.
+    /// What [`Explanation::picture`] shows.
+    pub(crate) fn caption(&self) -> &'static str {
+        match self.weights().iter().any(|weight| *weight > 0.0) {
+            true => "hiding the orange parts makes the model less sure",
+            false => "no single part mattered: hiding any one leaves the model as sure",
+        }
+    }
+
+    /// A PNG file of what the model sees, and beside it a grey copy with the parts that counted in orange.
     ///
     /// # Errors
     /// If it cannot be encoded.
@@ -146,14 +159,21 @@ impl Explanation {
         let rows = zoom * height;
         let columns = zoom * width;
         let mut planes = Vec::new();
-        for plane in self.pixels.chunks_exact(height * width) {
-            for (y, x) in (0..rows).flat_map(|y| (0..columns).map(move |x| (y, x))) {
-                let weight = self.weight_at(y as f32 / rows as f32, x as f32 / columns as f32);
-                let value = f32::from(plane[y / zoom * width + x / zoom]);
-                planes.push((value * (DIMMEST + (1.0 - DIMMEST) * weight)) as u8);
+        let pixel = |plane: usize, y: usize, x: usize| {
+            self.pixels[(plane % channels * height + y / zoom) * width + x / zoom]
+        };
+        for (plane, highlight) in HIGHLIGHT.into_iter().enumerate() {
+            for y in 0..rows {
+                planes.extend((0..columns).map(|x| pixel(plane, y, x)));
+                planes.extend((0..columns).map(|x| {
+                    let grey = (0..3).map(|plane| f32::from(pixel(plane, y, x))).sum::<f32>() / 3.0;
+                    let opacity =
+                        OPACITY * self.weight_at(y as f32 / rows as f32, x as f32 / columns as f32);
+                    (grey + opacity * (highlight - grey)) as u8
+                }));
             }
         }
-        png_file([channels, rows, columns], &planes).map_err(std::io::Error::other)
+        png_file([3, rows, 2 * columns], &planes).map_err(std::io::Error::other)
     }
 
     /// The training samples of `data` that resemble the photo most, the nearest first. Only features can tell, so the
@@ -222,5 +242,10 @@ mod tests {
     fn a_feature_that_all_photos_share_does_not_make_them_similar() {
         let rows: [&[u8]; 3] = [&[250, 0, 20], &[250, 20, 0], &[250, 12, 10]];
         assert_eq!(by_similarity(&[0, 19, 1], &rows), [1, 2, 0]);
+    }
+
+    #[test]
+    fn noise_is_not_blown_up_into_a_map() {
+        assert_eq!(cell_weights(&[0.001; PLACES * PLACES]), [[0.0; CELLS]; CELLS]);
     }
 }

@@ -114,7 +114,7 @@ mod tests {
         assert_eq!(
             report(&confusion, false),
             [
-                "always answering well would score 95.1 %; with all classes weighed equally, this model scores 51.2 %",
+                "always answering well would score 95.1 %; with all classes weighed equally, this model scores 51.2 % (balanced accuracy)",
                 "mostly missed: ill (2 of 62 found); --balance finds more of them, and raises more false alarms",
                 "never tested, so the accuracy says nothing about it: other (add examples, or raise --test-share)",
             ]

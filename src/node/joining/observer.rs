@@ -11,7 +11,7 @@ use ffp2p_proto::{
 use tokio::{sync::mpsc, task::JoinSet, time::Instant};
 
 use crate::{
-    events::EventSink,
+    events::{EventSink, MachinePace},
     node::{
         BlobStore, JoinError, Names, NodeError,
         description::run_info,
@@ -219,6 +219,10 @@ impl Observer {
 
     pub(crate) fn snapshot(&self) -> Snapshot {
         self.state.snapshot()
+    }
+
+    pub(crate) fn pace(&self, peer: NodeId) -> Option<MachinePace> {
+        self.state.paces().iter().find(|pace| pace.peer == peer).map(MachinePace::of)
     }
 
     pub(crate) fn store(&self) -> &BlobStore {

@@ -18,11 +18,11 @@ use std::{
 };
 
 use ffp2p_net::{Contribution, Link, Traffic};
-use ffp2p_proto::{Audits, Hash, NodeId, Role, ShardId, Snapshot};
+use ffp2p_proto::{Audits, Hash, NodeId, Pace, Role, ShardId, Snapshot};
 use tokio::time::Instant;
 
 use crate::{
-    events::{Event, EventSink, Former, StepRate, Stopped, ready::ready},
+    events::{Event, EventSink, Former, MachinePace, StepRate, Stopped, ready::ready},
     node::sharing::Fetched,
     spec::Spec,
     text::shard_label,
@@ -33,6 +33,8 @@ pub(crate) use names::Names;
 use network::NetworkNotes;
 use takeovers::{Reason, Takeover, Takeovers};
 pub(super) use warning::warning;
+
+const MAX_PACES: usize = 64;
 
 pub(super) struct Reporter {
     sink: Box<dyn EventSink>,
@@ -53,6 +55,7 @@ pub(super) struct Reporter {
     /// Steps done here, per shard.
     own_steps: Vec<u64>,
     effort: Effort,
+    last_pace: Option<Event>,
     /// Chapters trained here, per shard.
     chapters: Vec<u64>,
     /// The counts of each node as last reported.
@@ -93,6 +96,7 @@ impl Reporter {
             chapters: zeros,
             audits: BTreeMap::new(),
             had_peers: false,
+            last_pace: None,
             paused: BTreeSet::new(),
             is_complete: false,
         }
@@ -137,7 +141,8 @@ impl Reporter {
             if self.names.learn(peer, name) {
                 self.sink.on_event(&self.peer_event(peer, "joined"));
             }
-        } else if let Some(note) = self.network.of(event, self.is_complete) {
+        } else if let Some(note) = self.network.of(event, self.is_complete || self.effort.is_shared)
+        {
             self.note(note);
         }
     }
@@ -243,6 +248,15 @@ impl Reporter {
         });
         let millisteps = (steps_per_second * 1e3) as u64;
         ffp2p_net::Progress { permille, workers, millisteps }
+    }
+
+    pub(super) fn paces(&mut self, paces: &[Pace]) {
+        let machines = paces.iter().take(MAX_PACES).map(MachinePace::of).collect();
+        let speedup = self.contribution().speedup().map(|speedup| (10.0 * speedup).round() / 10.0);
+        let event = Event::Pace { machines, speedup };
+        if self.effort.is_shared && !self.is_complete && self.last_pace.as_ref() != Some(&event) {
+            self.sink.on_event(self.last_pace.insert(event));
+        }
     }
 
     /// Counts a local step. Reports the node's first step, and the first after each shard load.

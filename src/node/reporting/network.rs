@@ -11,7 +11,7 @@ pub(super) struct NetworkNotes {
 
 impl NetworkNotes {
     #[expect(clippy::wildcard_enum_match_arm, reason = "other events need no note")]
-    pub(super) fn of(&mut self, event: Event, is_complete: bool) -> Option<String> {
+    pub(super) fn of(&mut self, event: Event, needs_no_invitation: bool) -> Option<String> {
         Some(match event {
             Event::NotReached { address, why } => {
                 format!("{address} is not reached: {why}; still trying")
@@ -25,7 +25,7 @@ impl NetworkNotes {
                 Finding::CopiedIdentity(at).to_string()
             }
             Event::Alone(report) if has_fault(&report) => report.to_string(),
-            Event::Alone(report) if !is_complete => format!(
+            Event::Alone(report) if !needs_no_invitation => format!(
                 "this machine trains alone for now; {}",
                 if is_offline(&report) { OFFLINE } else { INVITATION }
             ),

@@ -54,8 +54,8 @@ macro_rules! settings_table {
                 resolution(N): usize, rule: "by the photos, or by a trial";
             }
             "Fine-tuning" {
-                /// Fine-tune a pretrained network on the photos.
-                /// It takes minutes, and several machines share the work. They receive the photos at a reduced size.
+                /// Fine-tune a pretrained network on the photos, with LoRA.
+                /// It takes minutes, and several machines share the work. They receive downscaled photos.
                 tune(BOOL): bool, rule: "false", inherited: true;
 
                 /// Compare the tuned model with the quick one.
@@ -63,7 +63,7 @@ macro_rules! settings_table {
                 compare(BOOL): bool, rule: "true";
             }
             "Speed" {
-                /// Numbers that the layers multiply in training.
+                /// Precision of the layers' matrix products in training; `i8` is int8 quantization.
                 /// `i8` is faster than `f32` for convolutions and wide dense layers. The model has floats either way.
                 products(NAME): ff::Precision, rule: "i8 for convolutions and `--recipe paper`; f32 for other dense networks, and with `--recipe none`";
 
@@ -73,7 +73,7 @@ macro_rules! settings_table {
 
                 /// Use adaptive negatives that are N chapters older, so that N more machines can train at once.
                 /// They always lag by one chapter for each layer. At most 32.
-                extra_lag(N): u16, rule: "0";
+                extra_lag(N): u16, rule: "0; 6 with `--recipe paper`";
             }
         }
     };

@@ -76,8 +76,11 @@ pub(crate) fn report_recipe(
             true => format!("which {flag} preserves"),
             false => format!("but these settings discard that: try {flag}"),
         };
-        if matters {
-            note(sink, format!("{cue} may tell these classes apart, {effect}"));
+        let message = format!("{cue} may tell these classes apart, {effect}");
+        match (matters, is_kept) {
+            (true, true) => sink.on_note(NoteKind::Routine, &message),
+            (true, false) => note(sink, message),
+            (false, _) => {}
         }
     }
 }

@@ -83,5 +83,59 @@ fn a_border_does_not_make_a_photo_a_drawing() {
         let disc = |is_inside, tone| if is_inside { 100 + tone / 32 } else { border };
         assert_eq!(of(64, &disc), [PixelCause::Drawings]);
     }
-    assert_eq!(of(48, &|_, tone| tone), [PixelCause::Small(48)]);
+    assert_eq!(of(36, &|_, tone| tone), [PixelCause::Small(36)]);
+}
+
+#[test]
+fn rare_classes_get_logit_adjustment_unless_the_network_is_spelled_out() {
+    let folder = tempfile::tempdir().unwrap();
+    let features = |photos: Data| {
+        let width = Pretrained::DEFAULT.features();
+        let count = (photos.shape().train + photos.shape().test) as usize;
+        photos.with_features(
+            BackboneId::torchvision().with_stages(96),
+            width,
+            vec![1; count * width],
+        )
+    };
+    let even = features(pictures(folder.path(), 64, |_, _, tone| tone));
+    (0..15).for_each(|number| {
+        fs::remove_file(folder.path().join(format!("a/{}.png", 2 * number))).unwrap()
+    });
+    let uneven = features(Source::Folder { path: folder.path().to_owned() }.open().unwrap());
+    let adjusts =
+        |flags, data: &Data| given(flags).settings.build(data).unwrap().network.adjusts_logits();
+    assert!(adjusts("", &uneven) && !adjusts("", &even) && adjusts("adjust-logits=true", &even));
+    for flags in [
+        "adjust-logits=false",
+        "balance=true",
+        "layers=960,8",
+        "features=resnet18",
+        "objective=goodness",
+    ] {
+        assert!(!adjusts(flags, &uneven), "{flags}");
+    }
+    let spec = given("").settings.build(&uneven).unwrap();
+    assert!(crate::spec::Run::of(spec, uneven.clone()).is_ok(), "a peer builds the same spec");
+    let refused = given("adjust-logits=true balance=true").settings.build(&uneven).unwrap_err();
+    assert_eq!(refused.problem, Problem::AdjustLogits);
+}
+
+#[test]
+fn a_resolution_is_among_the_settings_only_if_it_is_unusual() {
+    let folder = tempfile::tempdir().unwrap();
+    let photos = pictures(folder.path(), 48, |_, _, tone| tone);
+    assert_eq!(causes("", &photos), []);
+    let weights = crate::backbone::default_weights(crate::backbone::Fallback::Refused);
+    for (flags, recorded) in [("", None), ("resolution=84", None), ("resolution=140", Some(140))] {
+        let id = crate::backbone::framed(&weights, &given(flags).settings, &photos);
+        let width = crate::spec::feature_count(&id);
+        let data = photos.clone().with_features(id, width, vec![1; 40 * width]);
+        let spec = given(flags).settings.build(&data).unwrap();
+        assert_eq!(crate::spec::SpecBuilder::of(&spec).resolution, recorded);
+        assert_eq!(
+            given("resolution=98").settings.build(&data).unwrap_err().problem,
+            Problem::Resolution
+        );
+    }
 }

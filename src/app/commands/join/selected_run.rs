@@ -140,6 +140,8 @@ pub(super) async fn load(
     let owner = shares
         .then(|| Arc::new(PhotoOwner::new(PieceLeases::new(args.node.keep.audit, private_seed()))));
     let announcement = if shares {
+        let unlock = if node.secret.is_some() { " --secret" } else { "" };
+        note(sink, format!("on the other machines, type `ffp2p join{unlock}` now"));
         note(sink, sharing_note(&node));
         Some(Announcement::serving(&node, sharing_announcement(name.clone()), owner.clone()))
     } else {

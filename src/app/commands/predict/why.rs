@@ -52,7 +52,7 @@ pub(super) fn explain(
         .picture()
         .and_then(|png| output_file::replace(picture, &png))
         .map_err(|error| CommandError::Failed(format!("{}: {error}", shown_path(picture))))?;
-    complain(&format!("note: the parts that counted are bright in {}", shown_path(picture)));
+    complain(&format!("note: {}: {}", shown_path(picture), explanation.caption()));
     args.data.as_deref().map_or(Ok(()), |data| name_nearest(model, &explanation, &data.parse()?))
 }
 

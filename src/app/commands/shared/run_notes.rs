@@ -164,7 +164,12 @@ impl RunNotes {
             Some(log) => format!("`ffp2p replay {log}` shows it again"),
             None => "train with --log FILE to see it again with `ffp2p replay FILE`".to_owned(),
         };
-        self.last.push(routine(format!("the page closes with this command; {advice}")));
+        let message = format!("the page closes with this command; {advice}");
+        self.last.push(if is_kept {
+            plain(message + ", and lets you try the model")
+        } else {
+            routine(message)
+        });
     }
 
     fn emit(&mut self, notes: impl IntoIterator<Item = Note>) {

@@ -20,6 +20,8 @@ fn opposite(state: &str) -> Option<&'static str> {
 fn clear_own(event: &mut Event) {
     if let Event::Owner { own, .. } = event {
         *own = false;
+    } else if let Event::Pace { speedup, .. } = event {
+        *speedup = None;
     } else if let Event::Contribution { own, speedup, .. } = event {
         // The nodes share this machine, so none of them knows its speed alone.
         *own = false;
@@ -129,6 +131,9 @@ impl EventMerger {
                 self.gossip_in += gossip_in;
                 return;
             }
+            Event::Pace { .. } => Some(format!("pace {}", self.started.elapsed().as_secs())),
+            // Every node leaves in the end.
+            Event::Peer { state, .. } if state == "left" && !self.models.is_empty() => return,
             // Each node does its own first step.
             Event::Training { .. }
             | Event::Taken { .. }

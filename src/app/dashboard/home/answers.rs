@@ -70,7 +70,8 @@ pub(super) fn reasons(project: &Project, model: &Model, file: &[u8]) -> Result<V
     let explanation = model.explain(NAME, file, &pool).map_err(unusable)?;
     let picture = STANDARD.encode(explanation.picture().map_err(failed)?);
     Ok(json!({
-        "picture": format!("data:image/png;base64,{picture}"), "class": explanation.prediction().class,
+        "picture": format!("data:image/png;base64,{picture}"), "caption": explanation.caption(),
+        "class": explanation.prediction().class,
         "nearest": project.nearest_photos(model, &explanation),
     }))
 }

@@ -23,6 +23,7 @@ function figures(state, live) {
   if (last) all.push([`test accuracy, epoch ${last.epoch}`, percent(last.softmax_accuracy, 1)]);
   const here = state.machines.filter((machine) => machine.state === 'here').length;
   if (state.machines.length > 0 && state.phase !== 'done') all.push([here === 1 ? 'machine here' : 'machines here', `${here}`]);
+  if (state.speedup) all.push(['the fastest machine alone (estimate)', `${state.speedup.toFixed(1)} ×`]);
   if (state.speed >= 1) all.push(['steps a second', `${Math.round(state.speed)}`]);
   else if (state.speed > 0) all.push(['steps a minute', `${Number((state.speed * 60).toPrecision(2))}`]);
   const seconds = left(state);
@@ -34,7 +35,7 @@ function figures(state, live) {
   const named = state.machines.filter((machine) => machine.state !== 'earlier').length;
   if (state.phase === 'done' && named > 0) all.push([named === 1 ? 'machine took part' : 'machines took part', `${named}`]);
   const audits = (kind) => [...state.audits.values()].reduce((sum, counts) => sum + counts[kind], 0);
-  if (state.audits.size > 0) all.push([`audits done, ${audits('unchecked')} missed`, `${audits('checked')}`]);
+  if (audits('checked') + audits('unchecked') > 0) all.push([`audits done, ${audits('unchecked')} missed`, `${audits('checked')}`]);
   return all;
 }
 

@@ -7,7 +7,7 @@ import { setText } from './header.js';
 import { link } from './run_state.js';
 import { list, percent, place, rate } from './format.js';
 
-const STATES = { here: '', silent: 'silent', left: 'left', paused: 'paused', earlier: '' };
+const STATES = { here: '', silent: 'lost', left: 'left', paused: 'paused', earlier: '' };
 
 /** A machine's current task. */
 function task(state, machine, now) {
@@ -15,7 +15,7 @@ function task(state, machine, now) {
   if (machine.state === 'earlier') return 'trained before this node started';
   if (machine.state === 'left') return 'said goodbye';
   if (machine.state === 'paused') return 'takes no work for now';
-  if (!now) return state.phase === 'done' ? 'has finished' : 'waits for work';
+  if (!now) return state.phase === 'done' ? 'has finished' : machine.pace?.idle ?? 'waits for work';
   const layers = now.shards.map((shard) => place(state, shard));
   const parts = [
     layers.length > 0 && `${layers.length === 1 ? 'layer' : 'layers'} ${list(layers)}`,
@@ -25,9 +25,13 @@ function task(state, machine, now) {
   return parts.filter(Boolean).join(', ');
 }
 
-/** A machine's traffic and round-trip time. */
+/** A machine's speeds, or in an older log its traffic and round-trip time. */
 function exchange(machine) {
   const { rates, ms } = link(machine);
+  if (machine.pace) {
+    const { gflops, link_mbit: mbit } = machine.pace;
+    return [gflops > 0 && `${Math.round(gflops)} GFLOP/s`, mbit && `link ${Number(Number(mbit).toPrecision(2))} Mbit/s`].filter(Boolean).join(', ');
+  }
   const parts = [rates && `${rate(rates.in)} in, ${rate(rates.out)} out`, ms !== null && `${ms < 10 ? ms.toFixed(1) : Math.round(ms)} ms`];
   return parts.filter(Boolean).join(', ');
 }
@@ -38,13 +42,12 @@ function make(choose, number) {
   button.type = 'button';
   button.className = 'machine';
   button.addEventListener('click', () => choose(number));
-  for (const name of ['name', 'state', 'share', 'track', 'now', 'rates']) {
+  for (const name of ['name', 'state', 'share', 'now', 'rates']) {
     const part = document.createElement('span');
     part.className = name;
     button.append(part, ' ');
   }
-  button.querySelector('.track').append(document.createElement('span'));
-  item.append(button);
+  item.append(button, Object.assign(document.createElement('canvas'), { role: 'img' }));
   return item;
 }
 
@@ -53,7 +56,7 @@ export function machines(state, { work, chosen, choose }) {
   const box = document.getElementById('machines');
   while (box.children.length > state.machines.length) box.lastChild.remove();
   while (box.children.length < state.machines.length) box.append(make(choose, box.children.length + 1));
-  box.classList.toggle('many', state.machines.length > 12);
+  box.classList.toggle('many', state.machines.length > 6);
   const all = work.reduce((sum, one) => sum + one.cells, 0);
   // Processes without a name share one card.
   const earlier = work.filter((_, index) => state.machines[index].state === 'earlier');
@@ -70,7 +73,6 @@ export function machines(state, { work, chosen, choose }) {
     setText(part('name'), machine.name);
     setText(part('state'), STATES[machine.state] ?? machine.state);
     setText(part('share'), `${percent(share)} of the work`);
-    part('track').firstChild.style.width = `${share * 100}%`;
     setText(part('now'), task(state, machine, work[index].now));
     setText(part('rates'), machine.state === 'here' && state.phase !== 'done' ? exchange(machine) : '');
   });

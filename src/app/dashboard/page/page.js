@@ -8,8 +8,10 @@ import { curves, startCurves } from './curves.js';
 import { grid, gridAsTable, startGrid } from './grid.js';
 import { head } from './header.js';
 import { History } from './history.js';
+import { lanes } from './lanes.js';
 import { machines } from './machines.js';
 import { advance, controls, startReplay } from './replay.js';
+import { result } from './result.js';
 import { tally } from './run_state.js';
 import { story } from './event_list.js';
 import { Stream } from './event_stream.js';
@@ -19,6 +21,7 @@ const SLOW_INTERVAL = 300; // milliseconds between updates of charts and lists
 const history = new History();
 
 let link = 'wait';
+let opened = 0; // logs; a replay's first one is the server's
 let chosen = 0;
 let asked = false; // for a frame
 let timer = 0;
@@ -48,6 +51,8 @@ function draw() {
   grid(state, options);
   head(state, options);
   machines(state, options);
+  lanes(state);
+  result(history.latest, link, opened <= Number(isReplay));
   controls(options);
   const late = performance.now() - slowDrawn >= SLOW_INTERVAL;
   if (late) {
@@ -88,6 +93,7 @@ const open = startReplay(history, () => redraw(), (message, isOpen) => {
   if (isOpen) {
     stream.close();
     link = 'file';
+    opened += 1;
   }
   document.getElementById('message').textContent = message;
   redraw();

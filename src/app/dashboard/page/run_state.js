@@ -4,6 +4,7 @@
 
 import { observe, unmeasured } from './speed.js';
 import { sentence } from './format.js';
+import { emptyTimeline, record } from './timeline.js';
 
 /** The trainer of a cell that was finished before the log began. */
 export const UNKNOWN = 0xffff;
@@ -30,6 +31,7 @@ export function fresh() {
     done: 0,
     evals: [], confusion: null,
     audits: new Map(), // by node: its latest counts
+    timeline: emptyTimeline(), speedup: null,
     story: [], told: 0,
   };
 }
@@ -40,6 +42,7 @@ export function apply(state, event) {
   const text = sentence(event, state);
   const before = state.machines.length;
   if (Object.hasOwn(HANDLERS, event.event)) HANDLERS[event.event](state, event);
+  record(state, event);
   if (event.event === 'peer' || state.machines.length > before) mergeRestarts(state);
   if (text) {
     state.told += 1;
@@ -253,6 +256,15 @@ const HANDLERS = {
       // The directions swap for the other end.
       measure(seen, state.at, link.bytes_out, link.bytes_in);
     }
+  },
+  pace(state, event) {
+    for (const pace of event.machines) {
+      const machine = state.machines[state.numbers.get(pace.peer) - 1];
+      if (machine) machine.pace = pace;
+    }
+    // The node compares the run with itself, and may not be the fastest.
+    const own = event.machines.find((pace) => state.names.has(pace.peer))?.gflops;
+    state.speedup = (event.speedup * own) / Math.max(...event.machines.map((pace) => pace.gflops)) || null;
   },
   audits(state, event) {
     state.audits.set(event.peer, { checked: Number(event.checked) || 0, unchecked: Number(event.unchecked) || 0 });

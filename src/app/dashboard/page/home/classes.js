@@ -8,6 +8,7 @@ import { $, button, freeName, hint, keyed, make, refill } from './dom.js';
 import { explained } from './explained.js';
 import { chosen } from './files.js';
 import { fill } from './parts.js';
+import { relabel } from './relabel.js';
 import { drawRows } from './table_rows.js';
 import { count } from '../format.js';
 
@@ -47,10 +48,10 @@ function card(project, id) {
   };
   const mark = (it) => {
     const words = `The model sees ${project.missed.get(it)}`;
-    return project.missed.has(it) && make('span', { className: 'mark', role: 'img', ariaLabel: words, title: words }, '?');
+    return project.missed.has(it) && make('button', { type: 'button', className: 'mark', ariaLabel: `${words}: relabel ${it}`, title: words, onclick: () => relabel(project, it, id, thumbnail(project, it)) }, '?');
   };
   const photo = (it) => keyed(it, make('li', {}, thumbnail(project, it), mark(it), button('×', `Delete ${it}`, () => project.change('remove-photo', { photo: it, within: id }))));
-  const field = make('input', { type: 'text', maxLength: 100, onchange: rename });
+  const field = make('input', { type: 'text', maxLength: 100, onchange: rename, onfocus: (event) => event.target.select() });
   const files = make('input', { type: 'file', multiple: true, accept: 'image/*,.zip', onchange: () => project.add(id, chosen(files)) });
   const [number, empty, list] = [hint(''), make('p', { className: 'hint empty' }, 'Drop photos here'), make('ul', { className: 'photos' })];
   const [camera, deletion] = [button('Camera', '', () => record(name, save)), button('Delete', '', remove)];

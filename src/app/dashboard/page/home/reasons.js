@@ -5,6 +5,7 @@ import { classColour, tag } from './class_colours.js';
 import { thumbnail } from './classes.js';
 import { make } from './dom.js';
 import { element, say } from './parts.js';
+import { plain } from './wording.js';
 
 /** Counts the questions, so that a late answer does not replace a newer one. */
 let asked = 0;
@@ -20,7 +21,7 @@ export async function showReasons(project, photo) {
   element('reasons-found').hidden = true;
   element('reasons-close').onclick = () => dialog.close();
   dialog.showModal();
-  /** @type {{ class: string, picture: string, nearest: string[] }} */
+  /** @type {{ class: string, caption: string, picture: string, nearest: string[] }} */
   const found = await post('explain', naming(project), photo).catch((error) => {
     dialog.close();
     throw error;
@@ -32,6 +33,7 @@ export async function showReasons(project, photo) {
     return position < 0 ? [] : [make('li', {}, thumbnail(project, name), tag(classes[position].name, classColour(position)))];
   });
   say('reasons-title', `Why ${found.class}?`);
+  say('reasons-caption', plain(found.caption).text);
   Object.assign(element('reasons-picture'), { src: found.picture });
   element('reasons-photos').replaceChildren(...similar);
   element('reasons-similar').hidden = similar.length === 0;
