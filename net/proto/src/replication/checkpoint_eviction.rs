@@ -12,6 +12,9 @@ use crate::{Role, ShardId};
 /// Unscored epochs whose checkpoints are kept. Several short ones can be in the pipeline at once.
 const MAX_UNSCORED: usize = 8;
 
+/// Old checkpoints of a shard that wait for replicas, which a weak link may never deliver.
+const MAX_BACKLOG: usize = 8;
+
 pub(crate) fn settle(known: &Known, out: &mut Outbox) {
     let copies = known.wanted_holders();
     let floors = floors(known, &needed_steps(known, copies), copies);
@@ -76,6 +79,14 @@ fn floors(known: &Known, needed: &[u64], copies: usize) -> Vec<u64> {
     floor
 }
 
+/// Whether a checkpoint is long over and has never got its replicas. They would take a newer one.
+fn is_backlog(known: &Known, shard: ShardId, step: u64) -> bool {
+    let is_over = |step: u64| step.saturating_add(known.history_steps()) < known.start(ShardId(0));
+    let held = known.checkpoints().of(shard).filter(|entry| entry.holders.contains(&known.me()));
+    let newer = held.filter(|entry| entry.checkpoint.step > step && is_over(entry.checkpoint.step));
+    known.plan().is_by_chapter() && is_over(step) && newer.count() >= MAX_BACKLOG
+}
+
 /// This peer's checkpoints below the floors, except those needed for a score.
 fn stale_checkpoints(known: &Known, floor: &[u64]) -> Vec<(ShardId, u64)> {
     let plan = known.plan();
@@ -107,7 +118,8 @@ fn stale_checkpoints(known: &Known, floor: &[u64]) -> Vec<(ShardId, u64)> {
     let history = known.history_steps();
     let is_stale = |(shard, step): &(ShardId, u64)| {
         let is_table = plan.feedback_shard() == Some(*shard);
-        step.saturating_add(history) < floor[shard.index()]
+        (step.saturating_add(history) < floor[shard.index()]
+            || !is_table && *step > floor[shard.index()] && is_backlog(known, *shard, *step))
             && newest(*shard) != Some(*step)
             && (is_table || !pinned.contains(step))
     };

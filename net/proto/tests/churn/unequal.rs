@@ -1,6 +1,7 @@
 //! Slow machines and weak links help, or at least do little harm.
 
-use ffp2p_proto::sim::{Fault, When};
+use ffp2p_proto::Message;
+use ffp2p_proto::sim::{Fault, Scenario, Sent, Tap, When};
 
 use crate::room::{PAPER, SMALL, TUNING, forecast, random_room, wired};
 use crate::support::chosen;
@@ -63,4 +64,18 @@ fn random_rooms_are_faster_than_their_fastest_machine() {
         gains[0]
     );
     assert!(gains[0] > 0.6 && median > 1.3, "{gains:?}");
+}
+
+#[test]
+fn replicas_that_never_arrive_leave_no_growing_backlog() {
+    let tap = Tap::default();
+    let tapped = |scenario| Scenario { tap: Some(Tap::clone(&tap)), ..scenario };
+    forecast(SMALL.world_with(1, &wired(&[10.0, 1.0]), tapped).with_link(1, 1));
+    let held = |sent: &Sent| {
+        let Sent::Message(message) = sent else { return None };
+        let Message::Heartbeat(beat) = &**message else { return None };
+        Some(beat.held.len())
+    };
+    let most = tap.borrow().iter().filter_map(held).max().unwrap();
+    assert!(most <= 40, "{most} of the run's 200 checkpoints were held at once");
 }

@@ -181,7 +181,8 @@ impl Known {
         // An unreadable checkpoint must be merged again.
         let is_made =
             self.checkpoints.at(shard, end).is_some() || chapter < self.open_chapters().start;
-        is_made && self.checkpoints.stable(shard, copies) >= until
+        chapter < self.remembered().start
+            || is_made && self.checkpoints.stable(shard, copies) >= until
     }
 
     /// The held checkpoint, and the chapters whose means lead from it to `step` in less than `most`
