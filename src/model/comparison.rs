@@ -69,7 +69,10 @@ impl Comparison {
         let tuned_correct = tuned.correct();
         // On so few photos, better probabilities alone prove little.
         let may_win = photos >= MANY_HELD_OUT || tuned_correct > baseline.correct;
-        let tuned_wins = may_win && favours_tuned(&gains);
+        let is_close = baseline
+            .margin
+            .is_some_and(|margin| baseline.correct.saturating_sub(tuned_correct) <= margin);
+        let tuned_wins = is_close || may_win && favours_tuned(&gains);
         let temperature = f32::from(fit.hundredths) / 100.0;
         Some(Self {
             photos,

@@ -20,6 +20,9 @@ pub struct Baseline {
     pub errors: Vec<u8>,
     /// How many of them that model got right.
     pub correct: usize,
+    /// If set, it stays the result only if it leads by more than this many right answers.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub margin: Option<usize>,
 }
 
 impl Baseline {

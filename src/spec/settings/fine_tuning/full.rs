@@ -10,7 +10,7 @@ pub(super) const FULL: Method = Method {
     side,
     epochs,
     batch_size: |photos| if photos < MANY_PHOTOS { 16 } else { 32 },
-    max_slowdown: |photos| if photos < MANY_PHOTOS { u16::MAX } else { 1 },
+    max_slowdown: |photos, _| if photos < MANY_PHOTOS { u16::MAX } else { 1 },
     flips_when_federated: true,
     settings,
 };

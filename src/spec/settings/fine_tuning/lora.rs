@@ -1,4 +1,4 @@
-//! Fine-tuning with low-rank adapters (LoRA) beside frozen weights, in its long recipe.
+//! Fine-tuning with low-rank adapters (LoRA) beside frozen weights, in its long recipe: for given layers, and federated runs.
 
 use super::method::{Length, Method};
 use crate::{
@@ -10,7 +10,7 @@ pub(super) const LORA: Method = Method {
     side,
     epochs,
     batch_size: |_| ADAPTER_BATCH_SIZE,
-    max_slowdown: |_| u16::MAX,
+    max_slowdown: |_, _| u16::MAX,
     flips_when_federated: false,
     settings,
 };
@@ -35,13 +35,13 @@ pub(crate) const ADAPTER_BATCH_SIZE: usize = 16;
 
 fn side(pretrained: &Pretrained, of_files: usize, photos: u32) -> usize {
     let affordable = (PIXELS / WANTED_EPOCHS / u64::from(photos.max(1))).isqrt() as usize;
-    let step = pretrained.side_step;
-    (of_files.min(MAX_SIDE).min(affordable) / step * step).max(quick_side(pretrained, of_files))
+    side_within(pretrained, of_files, affordable.min(MAX_SIDE))
 }
 
-/// The side at which a quick model shows such photos to this network.
-pub(super) fn quick_side(pretrained: &Pretrained, of_files: usize) -> usize {
-    second_side(pretrained, pretrained.limit_side(of_files))
+/// The side of the files up to `most`, but not below that at which the quick model shows them to this network.
+pub(super) fn side_within(pretrained: &Pretrained, of_files: usize, most: usize) -> usize {
+    let step = pretrained.side_step;
+    (of_files.min(most) / step * step).max(second_side(pretrained, pretrained.limit_side(of_files)))
 }
 
 fn epochs(photos: u64, side: usize) -> u64 {
@@ -55,18 +55,18 @@ const CHAPTERS: u64 = 20;
 /// A machine keeps the activations of its branch in memory.
 const MAX_CHAPTER_STEPS: u64 = 48;
 
-/// `sharing` has the number of branches, unless the run is federated.
-pub(super) fn settings(
-    given: &SpecBuilder,
+pub(super) fn chapter_steps(
     Length { steps_per_epoch, epochs, .. }: Length,
-    sharing: SpecBuilder,
-) -> SpecBuilder {
+    chapters: u64,
+    branches: u16,
+) -> u64 {
+    let steps = steps_per_epoch.saturating_mul(epochs).div_ceil(chapters).min(MAX_CHAPTER_STEPS);
+    steps.next_multiple_of(branches.into()).min(steps_per_epoch)
+}
+
+/// `sharing` has the number of branches, unless the run is federated.
+pub(super) fn settings(given: &SpecBuilder, length: Length, sharing: SpecBuilder) -> SpecBuilder {
     let branches = given.branches.or(sharing.branches).unwrap_or(BRANCHES).max(1);
-    let chapter_steps = steps_per_epoch
-        .saturating_mul(epochs)
-        .div_ceil(CHAPTERS)
-        .min(MAX_CHAPTER_STEPS)
-        .next_multiple_of(branches.into());
     SpecBuilder {
         head: Some(Head::Linear),
         wire: Some(Encoding::F32),
@@ -76,7 +76,7 @@ pub(super) fn settings(
         head_lr: Some(0.001),
         weight_decay: Some(0.01),
         head_weight_decay: Some(0.01),
-        chapter_steps: Some(chapter_steps.min(steps_per_epoch)),
+        chapter_steps: Some(chapter_steps(length, CHAPTERS, branches)),
         ..sharing
     }
 }

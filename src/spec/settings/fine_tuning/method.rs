@@ -5,6 +5,7 @@ use crate::{ff::Pretrained, spec::SpecBuilder};
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Length {
     pub(super) photos: u32,
+    pub(super) side: usize,
     pub(super) steps_per_epoch: u64,
     pub(super) epochs: u64,
 }
@@ -14,7 +15,7 @@ pub(super) struct Method {
     pub(super) epochs: fn(photos: u64, side: usize) -> u64,
     pub(super) batch_size: fn(photos: u32) -> usize,
     /// How many times more slowly the lower layers may learn.
-    pub(super) max_slowdown: fn(photos: u32) -> u16,
+    pub(super) max_slowdown: fn(photos: u32, side: usize) -> u16,
     /// Federated machines cannot tell whether left and right matter.
     pub(super) flips_when_federated: bool,
     pub(super) settings: fn(given: &SpecBuilder, Length, sharing: SpecBuilder) -> SpecBuilder,

@@ -79,10 +79,10 @@ pub(super) fn tuning(given: &SpecBuilder, data: &Data) -> SpecBuilder {
     let shift = given.shift.unwrap_or(if stays { 0 } else { side / 12 });
     let sharing = sharing(given, batch_size, steps, epochs);
     let of_network =
-        (method.settings)(given, Length { photos, steps_per_epoch: steps, epochs }, sharing);
+        (method.settings)(given, Length { photos, side, steps_per_epoch: steps, epochs }, sharing);
     SpecBuilder {
         tune: Some(true),
-        layers: layers(pretrained, side, (method.max_slowdown)(photos)),
+        layers: layers(pretrained, side, (method.max_slowdown)(photos, side)),
         adjust_logits: given.suits_adjustment(data).filter(|_| pretrained.has_adapters),
         objective: Some(Objective::Softmax),
         epochs: Some(epochs),

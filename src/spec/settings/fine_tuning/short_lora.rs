@@ -1,36 +1,67 @@
-//! The default recipe of LoRA: few epochs of small batches, at higher rates.
+//! The default recipe of LoRA: few epochs of small batches.
 
 use super::{
     lora::{self, LORA},
     method::{Length, Method},
 };
-use crate::spec::SpecBuilder;
+use crate::{ff::Pretrained, spec::SpecBuilder};
 
 pub(super) const SHORT_LORA: Method = Method {
-    side: |pretrained, of_files, _| lora::quick_side(pretrained, of_files),
+    side,
     epochs,
     batch_size: |_| 8,
-    max_slowdown: |_| 2,
+    max_slowdown: |photos, side| if learns_fast(photos, side) { 2 } else { u16::MAX },
     settings,
     ..LORA
 };
 
-/// A run sees this many photos, as far as the limits on its epochs allow.
-const SEEN: std::ops::RangeInclusive<u64> = 1500..=4800;
-const MIN_EPOCHS: u64 = 2;
-const USUAL_EPOCHS: u64 = 3;
-const MAX_EPOCHS: u64 = 8;
+/// The pixels of a whole run, as far as the limits on its side and its epochs allow.
+const PIXELS: u64 = 60_000_000;
+const MAX_SIDE: usize = 154;
+const WANTED_EPOCHS: u64 = 4;
+const MAX_EPOCHS: u64 = 6;
+/// Only with more photos do two epochs leave the last fit enough steps.
+const MANY_PHOTOS: u64 = 2500;
+/// Short chapters let more machines share a short run.
+const CHAPTERS: u64 = 32;
 
-fn epochs(photos: u64, _side: usize) -> u64 {
-    let seen = photos.saturating_mul(USUAL_EPOCHS).clamp(*SEEN.start(), *SEEN.end());
-    (seen / photos.max(1)).clamp(MIN_EPOCHS, MAX_EPOCHS)
+/// Many photos at a low resolution gain from higher rates. On others, these distort good features.
+fn learns_fast(photos: u32, side: usize) -> bool {
+    photos > 1200 && side < 140
+}
+
+fn side(pretrained: &Pretrained, of_files: usize, photos: u32) -> usize {
+    let affordable = (PIXELS / WANTED_EPOCHS / u64::from(photos.max(1))).isqrt() as usize;
+    lora::side_within(pretrained, of_files, affordable.min(MAX_SIDE))
+}
+
+fn epochs(photos: u64, side: usize) -> u64 {
+    let least = if photos > MANY_PHOTOS { 2 } else { 3 };
+    (PIXELS / photos.saturating_mul((side * side) as u64).max(1)).clamp(least, MAX_EPOCHS)
 }
 
 fn settings(given: &SpecBuilder, length: Length, sharing: SpecBuilder) -> SpecBuilder {
-    let branches = given.branches.or(sharing.branches).unwrap_or(1);
+    let branches = given.branches.or(sharing.branches).unwrap_or(1).max(1);
+    let long = lora::settings(given, length, sharing);
     SpecBuilder {
-        lr: Some(if branches > 1 { 0.004 } else { 0.002 }),
-        head_lr: Some(0.002),
-        ..lora::settings(given, length, sharing)
+        lr: if learns_fast(length.photos, length.side) { Some(0.002) } else { long.lr },
+        head_lr: Some(0.0007),
+        chapter_steps: Some(lora::chapter_steps(length, CHAPTERS, branches)),
+        ..long
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::spec::tuning_effort;
+
+    #[test]
+    fn more_photos_get_fewer_epochs() {
+        let network = Pretrained::named("dinov2").and_then(Pretrained::for_tuning).unwrap();
+        let sets = [(3000, 244), (100, 1500), (160, 2000), (64, 3000)];
+        let efforts = sets
+            .map(|(side, photos)| tuning_effort(&SpecBuilder::default(), network, side, photos));
+        assert_eq!(efforts, [(154, 6), (98, 4), (112, 3), (84, 2)]);
     }
 }

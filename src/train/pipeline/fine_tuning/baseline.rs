@@ -79,11 +79,20 @@ impl Pipeline<'_> {
             held_out: fold.held_out,
             errors: trial.errors(fit),
             correct: trial.correct(),
+            margin: margin(photos, trial.correct())
+                .filter(|_| self.config.settings.may_adapt() && !quick.spec.is_balanced()),
         };
         run.spec.network = network;
         run.spec.form.conventions.edit(|details| details.baseline = Some(Box::new(baseline)));
         Ok(Some(run))
     }
+}
+
+/// A standard error of the difference in right answers. Held-out photos often have near copies among the others, which
+/// the quick model has learnt by heart and a short tuning has not. On many photos, that alone would decide.
+fn margin(photos: usize, correct: usize) -> Option<usize> {
+    const MANY_PHOTOS: usize = 200;
+    (photos >= MANY_PHOTOS).then(|| (2 * (photos - correct)).isqrt() + 1)
 }
 
 /// Photos that belong together stay on one side, unless such groups are too large or too few for that.

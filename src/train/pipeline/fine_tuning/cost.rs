@@ -15,7 +15,7 @@ use crate::{
 /// Tuning and scoring, in frozen forward passes per photo and epoch. Those of a ResNet use floats.
 fn passes(pretrained: &Pretrained) -> f64 {
     match Kernel::chosen() {
-        _ if pretrained.has_adapters => 2.1,
+        _ if pretrained.has_adapters => 1.9,
         Kernel::Avx512Vnni | Kernel::AvxVnni | Kernel::NeonDot => 1.4,
         Kernel::Plain => 10.0,
         Kernel::Avx512 | Kernel::Avx2 | Kernel::Neon | _ => 2.1,
