@@ -54,19 +54,28 @@ pub(super) struct Speed {
     is_known: bool,
     /// Benchmarks since it last trained.
     benchmarks: u32,
+    next_benchmark: Option<Instant>,
 }
 
 impl Speed {
     /// Counts a step of `work` multiply-accumulates that began at `begin`.
     pub(super) fn trained(&mut self, work: u64, begin: Instant) {
         self.benchmarks = 0;
+        self.next_benchmark = None;
         self.steps += 1;
         self.work += work;
         self.seconds += begin.elapsed().as_secs_f64();
     }
 
+    /// Only training puts a benchmark off. A machine without work still rebuilds replicas.
+    pub(super) fn until_benchmark(&mut self, now: Instant) -> Duration {
+        let due = self.next_benchmark.unwrap_or_else(|| now + self.idle_timeout());
+        self.next_benchmark = Some(due).filter(|due| *due > now);
+        due.saturating_duration_since(now)
+    }
+
     /// Idle time before the next [`Speed::benchmark`].
-    pub(super) fn idle_timeout(&mut self) -> Duration {
+    fn idle_timeout(&mut self) -> Duration {
         let doublings = self.benchmarks.saturating_sub(STARTUP_BENCHMARKS).min(MAX_DOUBLINGS);
         if std::mem::replace(&mut self.is_known, true) {
             IDLE * (1 << doublings)
@@ -228,5 +237,16 @@ mod tests {
             let spec = NetworkSpec::default_for(objective, Optimizer::Sgd, vec![20, 30], 4);
             assert!(Speed::default().benchmark(&spec, &mut Buffers::default(), &Inline) > 0);
         }
+    }
+
+    #[test]
+    fn other_work_does_not_put_a_benchmark_off() {
+        let mut speed = Speed { is_known: true, ..Speed::default() };
+        let now = Instant::now();
+        assert_eq!(
+            [0, 4, 10, 10]
+                .map(|seconds| speed.until_benchmark(now + Duration::from_secs(seconds)).as_secs()),
+            [10, 6, 0, 10]
+        );
     }
 }

@@ -129,7 +129,7 @@ impl<'a> Worker<'a> {
             let Some(shard) = starts.missing() else { break };
             drop(self.gate.train(|| starts.state(self.schedule.network(), shard)));
         }
-        let timeout = self.speed.idle_timeout();
+        let timeout = self.speed.until_benchmark(Instant::now());
         // A node without work may never load the checkpoint that releases them.
         self.gate.idle(|| queue.recv_timeout(timeout)).inspect_err(|_| starts.release())
     }
