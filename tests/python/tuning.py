@@ -78,10 +78,10 @@ def kill(node):
 
 def follow_readme(program, folder):
     blocks = re.findall(r"```sh\n(.*?)```", (ROOT / "README.md").read_text(), re.DOTALL)
-    lines = [line for block in blocks for line in block.splitlines() if line.startswith("ffp2p ")]
+    lines = [line.split("#")[0].strip() for block in blocks for line in block.splitlines() if line.startswith("ffp2p ")]
     at = next(at for at, line in enumerate(lines) if "--tune" in line)
-    quick, tune, join, export, predict = lines[at - 1 : at + 4]
-    run(quick, program, folder, "first")
+    tune, join, export, predict = lines[at : at + 4]
+    run("ffp2p train --data folder:cells --out quick.safetensors", program, folder, "first")
     nodes = [start(command, program, folder, home) for command, home in [(tune, "first"), (join, "b"), (join, "c")]]
     try:
         first, second, third = nodes
