@@ -24,7 +24,10 @@ impl State {
 
     /// From now on, times fetches and announces the speed of the link, so that work is not placed behind a slow one.
     pub fn measure_link(&mut self) {
-        self.fetcher.measure_link();
+        // Streams of activations would hide the link's speed, and their placement does not use it.
+        if self.known.plan().is_by_chapter() {
+            self.fetcher.measure_link();
+        }
     }
 
     /// The speeds of all workers, and why some are idle.
