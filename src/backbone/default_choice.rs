@@ -97,7 +97,11 @@ pub(crate) fn sized(weights: &BackboneId, of_files: usize) -> BackboneId {
     with_sides(weights, of_files, None)
 }
 
-fn with_sides(weights: &BackboneId, of_files: usize, resolution: Option<usize>) -> BackboneId {
+pub(crate) fn with_sides(
+    weights: &BackboneId,
+    of_files: usize,
+    resolution: Option<usize>,
+) -> BackboneId {
     let side = nearest_side(pretrained_of(weights), of_files.max(ENLARGED_SIDE));
     let beside = |first: BackboneId, second: BackboneId| {
         let usual = second_side(pretrained_of(&second), side);

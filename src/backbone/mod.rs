@@ -32,7 +32,7 @@ mod weights;
 
 pub(crate) use default_choice::{
     MIN_PHOTO_SIDE, PixelCause, backbone_for, causes_in_settings, framed, pixel_causes, sized,
-    squeezes,
+    squeezes, with_sides,
 };
 pub use error::FeaturesError;
 pub use extraction::extract;

@@ -10,15 +10,16 @@ use crate::{
     backbone::{
         Backbone, Fallback, FeaturesError, MIN_PHOTO_SIDE, default_weights,
         pooled::{Pooled, is_features},
-        resnet_weights, sized,
+        resnet_weights, sized, with_sides,
     },
     data::{BackboneId, PHOTO_SIDE, Tones, photo, shorter_side},
+    spec::resolution_of,
     system::pool::Pool,
     text::shown,
     train::{
         TrainError, bench,
         config::{RunConfig, SpecArgsError},
-        pipeline::{USUAL_FEATURES, fine_tuning::cost::tuning_seconds},
+        pipeline::{USUAL_FEATURES, fine_tuning::cost::tuning_seconds, least_resolution},
     },
 };
 
@@ -131,7 +132,14 @@ impl Project {
         let id = match Pooled::find(&self.source()) {
             Some(pooled) => pooled.backbone().clone(),
             None if !self.needs_backbone() => return Ok(None),
-            None => sized(&self.weights(), side),
+            None => {
+                let usual = sized(&self.weights(), side);
+                with_sides(
+                    &usual,
+                    side,
+                    resolution_of(&usual).max(least_resolution(self.photo_count())),
+                )
+            }
         };
         let began = Instant::now();
         let pixels: Vec<_> = timed
