@@ -78,6 +78,8 @@ impl Brief {
     pub(super) fn apply(&mut self, event: &Event) -> Option<String> {
         match event {
             _ if task_of(event).is_some() => return None,
+            // Nodes leave once the model is written.
+            Event::Peer { state, .. } if state == "left" && self.file.is_some() => return None,
             Event::Ready { listen, .. } => self.invitation = invite(listen),
 
             Event::Takeover { from, .. } | Event::ChapterOwner { from, .. } => {

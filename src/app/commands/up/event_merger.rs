@@ -132,8 +132,6 @@ impl EventMerger {
                 return;
             }
             Event::Pace { .. } => Some(format!("pace {}", self.started.elapsed().as_secs())),
-            // Every node leaves in the end.
-            Event::Peer { state, .. } if state == "left" && !self.models.is_empty() => return,
             // Each node does its own first step.
             Event::Training { .. }
             | Event::Taken { .. }
