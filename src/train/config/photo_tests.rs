@@ -132,7 +132,7 @@ fn a_resolution_is_among_the_settings_only_if_it_is_unusual() {
         let width = crate::spec::feature_count(&id);
         let data = photos.clone().with_features(id, width, vec![1; 40 * width]);
         let spec = given(flags).settings.build(&data).unwrap();
-        assert_eq!(crate::spec::SpecBuilder::of(&spec).resolution, recorded);
+        assert_eq!(SpecBuilder::of(&spec).resolution, recorded);
         assert_eq!(
             given("resolution=98").settings.build(&data).unwrap_err().problem,
             Problem::Resolution
