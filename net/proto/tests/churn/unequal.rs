@@ -43,7 +43,7 @@ fn a_straggler_costs_little_more_than_its_leaving_even_if_it_lies_about_its_spee
     }
 }
 
-/// With `--nocapture` it prints the figures of docs/reference/PERFORMANCE.md.
+/// With `--nocapture` it also prints how often the last machine slowed a room down.
 #[test]
 #[ignore = "long: run by .ci/run"]
 fn random_rooms_are_faster_than_their_fastest_machine() {
