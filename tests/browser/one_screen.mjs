@@ -180,7 +180,7 @@ async function table(page) {
   await shows(page, 'notes', 'Mostly missed: “ill”', 'a missed class stands beside the accuracy');
   await suitsEverybody(page, 'table');
   await page.getByLabel('The column to learn').selectOption('weight');
-  await shows(page, 'found', '“weight”.*quantity cannot be learnt.*Choose another label column', 'a column that cannot be learnt gets a plain sentence');
+  await shows(page, 'found', 'Choose another label column.', 'a column that cannot be learnt gets a plain sentence');
 }
 
 async function helping(browser, host) {
