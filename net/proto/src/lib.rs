@@ -49,8 +49,8 @@ pub use message::{
     Audits, Batch, BatchRun, Change, Checkpoint, Correction, Heartbeat, Kept, Lease, MAX_LIST,
     Message, Role, Score, Span, Task,
 };
-#[doc(hidden)]
 pub use placement::pace::{Idle, Pace};
+#[doc(hidden)]
 pub use placement::pieces::PieceLeases;
 pub use plan::uniform::Plan;
 pub use plan::{LayerPlan, MAX_SHARDS, Placement, RunPlan};
