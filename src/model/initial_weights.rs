@@ -29,9 +29,9 @@ pub(crate) fn begin_with(mut run: Run, name: &Path, file: Bytes) -> Result<Run, 
     let wrong = |reason: String| ModelError::File { path: name.display().to_string(), reason };
     let pretrained =
         spec.network.layers.pretrained().filter(|_| spec.form.conventions.is_fine_tuning());
-    let network = match pretrained
-        .filter(|pretrained| !pretrained.has_adapters && has_weights_for(pretrained, &file))
-    {
+    let network = match pretrained.filter(|pretrained| {
+        !pretrained.tuning.freezes_weights && has_weights_for(pretrained, &file)
+    }) {
         Some(pretrained) => {
             let tensors = tensors_in(pretrained, &file).map_err(wrong)?;
             Network::from_published(spec.network.clone(), &tensors)?

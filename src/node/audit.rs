@@ -96,7 +96,7 @@ fn goes_by_layers(spec: &Spec) -> bool {
     let step: usize = network.shards().into_iter().map(|shard| encoded_len(network, shard)).sum();
     spec.activations == ActivationKind::Online
         && network.feedback_shard().is_none()
-        && (network.layers.has_adapters()
+        && (network.layers.tuning().freezes_weights
             || (step as u64).saturating_mul(spec.chapter_steps.div_ceil(network.branches.into()))
                 < (weights(network) * MODEL_BYTES) as u64)
 }

@@ -82,7 +82,7 @@ impl SpecBuilder {
         require(self.tune.is_none_or(|tunes| tunes == are_photos), "tune", "", Problem::Tune)?;
         require(self.compare.is_none() || are_photos, "compare", "", Problem::NeedsTune)?;
         require(
-            !network.layers.has_adapters() || are_photos,
+            !network.layers.tuning().freezes_weights || are_photos,
             "layers",
             &network.layers,
             Problem::NeedsTune,

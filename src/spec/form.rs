@@ -139,7 +139,7 @@ impl SampleForm {
                 && layers.is_whole_pretrained()
                 && self.conventions.is_fine_tuning()
         };
-        frozen.is_some() == layers.has_adapters()
+        frozen.is_some() == layers.tuning().freezes_weights
             && frozen.iter().all(are_its_weights)
             && baseline
                 .iter()

@@ -45,7 +45,7 @@ impl Spec {
         require(!(is_row && network.flip), "flip", "", Problem::Rows)?;
         require(!(is_row && network.views > 1), "views", "", Problem::Rows)?;
         let has_single_values = network.head == Head::Mlp
-            || network.layers.has_adapters()
+            || network.layers.tuning().has_tokens
             || network.shards().into_iter().any(|shard| network.output(shard).positions() == 1);
         let is_blank = network.batch_size == 1 && network.norm == Norm::Batch && has_single_values;
         require(!is_blank, "batch_size", 1, Problem::BatchOfOne)?;

@@ -97,12 +97,12 @@ impl FileKind {
     /// Checks that the model of a run fits into such a file.
     pub(crate) fn check(self, spec: &Spec) -> std::io::Result<()> {
         let layers = &spec.network.layers;
-        if self == Self::Transformers && !layers.has_adapters() {
+        if self == Self::Transformers && !layers.tuning().has_tokens {
             return Err(std::io::Error::other(
                 "this format needs a fine-tuned DINOv2; export one with --which tuned, or leave --format out",
             ));
         }
-        if self == Self::Timm && (layers.has_adapters() || !layers.is_whole_pretrained()) {
+        if self == Self::Timm && (layers.tuning().has_tokens || !layers.is_whole_pretrained()) {
             return Err(std::io::Error::other(
                 "only a model of --tune --features resnet18 is an ordinary ResNet-18; leave --format out",
             ));

@@ -29,7 +29,7 @@ fn needed(spec: &Spec) -> u64 {
         network.shards().into_iter().map(|shard| encoded_len(network, shard) as u64).sum();
     let frozen = spec.frozen_weights().map_or(0, |weights| weights.size());
     let holds_floats = network.encoding == Encoding::F32;
-    let activation_copies = match (network.layers.has_adapters(), holds_floats) {
+    let activation_copies = match (network.layers.tuning().has_tokens, holds_floats) {
         (true, _) => TOKEN_COPIES,
         (false, true) => ACTIVATION_COPIES / 4,
         (false, false) => ACTIVATION_COPIES,

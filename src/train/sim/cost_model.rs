@@ -103,7 +103,7 @@ impl CostModel {
         let all: f64 =
             network.shards().into_iter().map(|shard| network.step_macs(shard) as f64).sum();
         let share = (network.step_macs(first) * network.shards_per_layer as u64) as f64 / all;
-        let has_maps = network.layers.is_convolutional() && !network.layers.has_adapters();
+        let has_maps = network.layers.is_convolutional() && !network.layers.tuning().has_tokens;
         let own = if gain(network) > 1.0 && share < 0.5 && has_maps { FIRST_LAYER } else { 1.0 };
         let others = (1.0 - own * share) / (1.0 - share).max(1e-9);
         let layer = |layer| if layer == 0 { own } else { others };

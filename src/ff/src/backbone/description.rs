@@ -4,6 +4,7 @@ use std::fmt;
 use std::ops::{Range, RangeInclusive};
 
 use super::readout::Readout;
+use super::tuning::Tuning;
 use crate::map::Map;
 use crate::ops::{Op, OpList};
 use crate::samples::photo::PixelScaling;
@@ -18,8 +19,8 @@ pub struct Pretrained {
     pub title: &'static str,
     /// What marks its stages in `--layers`: the `r` of `64r`.
     pub letter: char,
-    /// Whether tuning leaves its weights frozen, and trains adapters beside them.
-    pub has_adapters: bool,
+    /// How its stages are fine-tuned.
+    pub tuning: Tuning,
     /// The files of its weights, the default one first.
     pub weights: &'static [PublishedWeights],
     /// The sides of the square photos that it can read.
@@ -63,6 +64,12 @@ pub struct PublishedWeights {
 }
 
 impl Pretrained {
+    /// Whether it is fine-tuned with LoRA.
+    #[must_use]
+    pub fn uses_lora(&self) -> bool {
+        self.tuning == Tuning::LORA
+    }
+
     /// The number of features of all stages.
     #[must_use]
     pub fn features(&self) -> usize {

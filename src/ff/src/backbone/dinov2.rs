@@ -2,6 +2,7 @@
 
 use super::description::{Pretrained, PublishedWeights};
 use super::readout::{Readout, TokenScales};
+use super::tuning::Tuning;
 use crate::ops::{AdapterNames, Embedding, INPUT, NormLinearAct, OpList, TokenKind, adapter_names};
 use crate::samples::photo::PixelScaling;
 
@@ -9,7 +10,7 @@ pub(super) const DINOV2: Pretrained = Pretrained {
     name: "dinov2",
     title: "DINOv2",
     letter: 'd',
-    has_adapters: false,
+    tuning: Tuning::FULL,
     weights: &[PublishedWeights {
         repository: "facebook/dinov2-small",
         revision: "ed25f3a31f01632728cabb09d1542f84ab7b0056",
@@ -38,7 +39,7 @@ pub(super) const DINOV2: Pretrained = Pretrained {
 
 /// The same network for tuning. A tuned block costs as much as two frozen ones, so all five groups take equally long.
 pub(super) const DINOV2_GROUPS: Pretrained = Pretrained {
-    has_adapters: true,
+    tuning: Tuning::LORA,
     channels: &[384; 5],
     slowdowns: &[1, 8, 4, 2, 1],
     stage: group,

@@ -66,7 +66,7 @@ impl FrozenNetwork {
         }
         let channels = channels.to_vec();
         let network = Self { pretrained, channels, weights, quantizers: Vec::new() };
-        if pretrained.has_adapters {
+        if pretrained.tuning.freezes_weights {
             // Its groups are tuned, and give no features.
             return Ok(network);
         }

@@ -13,6 +13,7 @@ mod resnet18;
 #[cfg(test)]
 mod tiny_tests;
 pub(crate) mod tokens;
+mod tuning;
 
 pub use self::convolution::FoldedConvolution;
 pub use self::description::{Pretrained, PublishedWeights};
@@ -20,6 +21,7 @@ pub use self::fidelity::Fidelity;
 pub use self::frozen::FrozenNetwork;
 pub(crate) use self::frozen_op::FrozenOp;
 pub use self::resnet::{ResNet, ResidualBlock};
+pub use self::tuning::Tuning;
 
 impl Pretrained {
     /// All pretrained networks.

@@ -2,6 +2,7 @@
 
 use super::description::{Pretrained, PublishedWeights};
 use super::readout::Readout;
+use super::tuning::Tuning;
 use crate::layer::Window;
 use crate::ops::{ConvNormAct, INPUT, Names, OpList, pretrained_names};
 use crate::samples::photo::PixelScaling;
@@ -12,7 +13,7 @@ pub(super) const RESNET18: Pretrained = Pretrained {
     name: "resnet18",
     title: "ResNet-18",
     letter: 'r',
-    has_adapters: false,
+    tuning: Tuning::FULL,
     weights: &[
         PublishedWeights {
             repository: "timm/resnet18.tv_in1k",

@@ -5,6 +5,7 @@ use ndarray::Array2;
 use super::description::Pretrained;
 use super::frozen::FrozenNetwork;
 use super::readout::Readout;
+use super::tuning::Tuning;
 use crate::layer::{Sign, Window};
 use crate::ops::{ConvNormAct, INPUT, OpList, pretrained_names};
 use crate::samples::photo::PixelScaling;
@@ -17,7 +18,7 @@ pub(super) const TINY: Pretrained = Pretrained {
     name: "tiny",
     title: "TinyNet",
     letter: 't',
-    has_adapters: false,
+    tuning: Tuning::FULL,
     weights: &[],
     sides: 8..=64,
     side_step: 4,

@@ -127,7 +127,7 @@ fn read_states<'a>(
     rows: impl ExactSizeIterator<Item = &'a mut [f32]>,
 ) -> Result<(), DecodeError> {
     let Some(quantizer) = Quantizer::of(spec.encoding) else {
-        let lowest = if spec.layers.has_adapters() { f32::MIN } else { 0.0 };
+        let lowest = if spec.layers.tuning().has_tokens { f32::MIN } else { 0.0 };
         for (row, bytes) in rows.zip(bytes.chunks_exact(4 * width)) {
             row.iter_mut().zip(floats(bytes)).for_each(|(to, from)| *to = from);
             if !all(row, |x| (lowest..=f32::MAX).contains(&x)) {

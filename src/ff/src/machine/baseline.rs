@@ -141,7 +141,7 @@ impl ProductBaseline {
     /// The products of a step of this network.
     #[must_use]
     pub fn new(spec: &NetworkSpec) -> Self {
-        if spec.layers.has_adapters() {
+        if spec.layers.tuning().has_tokens {
             let ops = (0..spec.depth()).flat_map(|layer| spec.ops(layer));
             return Self(
                 ops.filter_map(|op| ShardProducts::of_linear(&op, spec.batch_size)).collect(),

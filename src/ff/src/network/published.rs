@@ -39,7 +39,7 @@ impl Network {
     pub fn to_published(&self) -> Option<Vec<Tensor>> {
         let pretrained = self.spec().layers.pretrained()?;
         let mut tensors = Vec::new();
-        if pretrained.has_adapters {
+        if pretrained.tuning.freezes_weights {
             let frozen = self.spec().layers.frozen()?;
             for (layer, adapters) in self.adapters().into_iter().enumerate() {
                 for (at, (op, adapter)) in self.spec().ops(layer).iter().zip(adapters).enumerate() {
@@ -66,7 +66,7 @@ impl Network {
     ) -> Option<OnnxValue> {
         let layers = &self.spec().layers;
         let pretrained = layers.pretrained()?;
-        let pooled = if pretrained.has_adapters {
+        let pooled = if pretrained.tuning.has_joint_head {
             let maps = layers.frozen()?.write_onnx(graph, layers.map(0), &self.adapters(), pixels);
             let each: Vec<_> = maps
                 .iter()

@@ -11,7 +11,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::body::Body;
 use super::choices::Precision;
-use crate::backbone::{FrozenNetwork, Pretrained};
+use crate::backbone::{FrozenNetwork, Pretrained, Tuning};
 use crate::layer::Layer;
 use crate::map::{Layout, Map};
 use crate::ops::Op;
@@ -224,7 +224,14 @@ impl Architecture {
     /// Whether its layers are groups of frozen blocks with adapters, such as `384d`.
     #[must_use]
     pub fn has_adapters(&self) -> bool {
-        self.pretrained().is_some_and(|pretrained| pretrained.has_adapters)
+        self.tuning() == Tuning::LORA
+    }
+
+    /// What follows from the way in which its layers learn.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn tuning(&self) -> Tuning {
+        self.pretrained().map_or(Tuning::FULL, |pretrained| pretrained.tuning)
     }
 
     /// Gives such layers, and all their clones, their frozen weights. Until then, their outputs are not numbers.

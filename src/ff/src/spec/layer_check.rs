@@ -1,10 +1,9 @@
 //! Checks that the layers fit together and into memory.
 
-use super::{Encoding, NetworkSpec, Norm, Objective, Precision};
+use super::{NetworkSpec, Norm, Objective};
 use crate::limits::{MAX_BATCH_MAP, MAX_LAYERS, MAX_MAP, MAX_VALIDATED, MAX_WIDTH, SpecError};
 use crate::map::{Layout, Map};
 use crate::ops::Op;
-use crate::optimizer::Optimizer;
 
 impl NetworkSpec {
     /// Units or channels of the layers.
@@ -56,7 +55,8 @@ impl NetworkSpec {
         self.check_adapters()?;
         for at in 0..self.depth() {
             let ops = self.layers.ops(at, Layout::of(self.layers.map(at)), 1);
-            if self.layers.has_adapters() && !ops.iter().flatten().all(|op| fits(op.output())) {
+            if self.layers.tuning().has_tokens && !ops.iter().flatten().all(|op| fits(op.output()))
+            {
                 return Err(SpecError::Map);
             }
             let products = ops.iter().flatten().filter_map(Op::product);
@@ -92,35 +92,6 @@ impl NetworkSpec {
             ("views", "a pretrained network looks at a photo once; leave it out", self.views != 1),
         ];
         match wrong.into_iter().find(|(.., is_wrong)| *is_wrong && self.layers.has_stages()) {
-            Some((name, reason, _)) => Err(SpecError::Alone(name, reason)),
-            None => Ok(()),
-        }
-    }
-
-    fn check_adapters(&self) -> Result<(), SpecError> {
-        let Some(pretrained) = self.layers.pretrained().filter(|_| self.layers.has_adapters())
-        else {
-            return Ok(());
-        };
-        let Map { height, width, .. } = self.layers.map(0);
-        let is_readable = height == width && pretrained.sides.contains(&height);
-        let wrong = [
-            ("layers", "DINOv2 reads squares of 42 to 224 pixels a side", !is_readable),
-            ("wire", "DINOv2's outputs are signed; choose f32", self.encoding != Encoding::F32),
-            (
-                "products",
-                "DINOv2's weights are rounded; choose i8",
-                self.layers.products() != Precision::I8,
-            ),
-            (
-                "optimizer",
-                "adapters learn with adam; leave it out",
-                self.optimizer != Optimizer::Adam,
-            ),
-            ("head", "DINOv2 has linear heads; leave it out", !self.head.is_linear()),
-            ("dropout", "DINOv2 has none; leave it out", self.dropout != 0.0),
-        ];
-        match wrong.into_iter().find(|(.., is_wrong)| *is_wrong) {
             Some((name, reason, _)) => Err(SpecError::Alone(name, reason)),
             None => Ok(()),
         }

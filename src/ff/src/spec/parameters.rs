@@ -81,7 +81,7 @@ impl NetworkSpec {
             (Objective::Goodness, 0) => (2, 2),
             (Objective::Goodness, _) => (5, 2),
             // Frozen weights need no gradient.
-            (Objective::Softmax, _) if self.layers.has_adapters() => (1, 3),
+            (Objective::Softmax, _) if self.layers.tuning().freezes_weights => (1, 3),
             (Objective::Softmax, _) => (2, 3),
         };
         let head = self.head_ops(shard);
@@ -89,8 +89,8 @@ impl NetworkSpec {
         let head = head.finish().iter().map(Op::macs).sum::<u64>() + output_layer;
         // These also pass the gradient on.
         let inner = self.ops(shard.layer).into_iter().filter(|op| op.input() != INPUT);
-        let is_frozen =
-            self.layers.has_adapters() && !self.ops(shard.layer).iter().any(Op::has_adapter);
+        let is_frozen = self.layers.tuning().freezes_weights
+            && !self.ops(shard.layer).iter().any(Op::has_adapter);
         let inside: u64 = if is_frozen { 0 } else { inner.map(|op| op.macs()).sum() };
         let layer = layer_products * self.product_macs(shard) + inside;
         self.batch_size as u64 * (layer + head_products * head)

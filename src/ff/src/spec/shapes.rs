@@ -103,7 +103,9 @@ impl NetworkSpec {
     pub fn output_logits(&self) -> usize {
         match self.objective {
             Objective::Goodness => self.classes,
-            Objective::Softmax if self.layers.has_adapters() => self.pooled_features(self.depth()),
+            Objective::Softmax if self.layers.tuning().has_joint_head => {
+                self.pooled_features(self.depth())
+            }
             Objective::Softmax => 0,
         }
     }

@@ -114,7 +114,7 @@ impl NetworkSpec {
         let layer_signs = signs(&ops, if reads_pixels { Sign::Signed } else { Sign::Unsigned });
         let output_sign = layer_signs[ops.len()];
         assert!(
-            output_sign == Sign::Unsigned || self.layers.has_adapters(),
+            output_sign == Sign::Unsigned || self.layers.tuning().has_tokens,
             "a layer ends with a ReLU"
         );
         ops.rotate_right(1);
@@ -130,7 +130,7 @@ impl NetworkSpec {
                 ["weight", "bias"].map(|name| ParameterSpec::new(name, Group::Weights, nothing, 0)),
             );
         }
-        if self.layers.has_adapters() && shard == self.top_shard() {
+        if self.layers.tuning().has_joint_head && shard == self.top_shard() {
             wiring.place_joint(self.classes, self.output_logits());
         }
 
@@ -166,9 +166,11 @@ impl NetworkSpec {
         let mut ops = OpList::new(map);
         match self.head {
             // It folds into the single linear layer that the pretrained network ends with.
-            _ if self.layers.has_adapters() || has_stages && shard.layer + 1 == self.depth() => {
+            _ if self.layers.tuning().has_tokens
+                || has_stages && shard.layer + 1 == self.depth() =>
+            {
                 let names = Names { bias: Some("head.bias"), ..HEAD_NAMES[0] };
-                let means = if self.layers.has_adapters() {
+                let means = if self.layers.tuning().has_tokens {
                     ops.tokens(INPUT, 2 * map.channels, TokenKind::Pooling)
                 } else {
                     ops.average(INPUT, map.within(1))

@@ -36,7 +36,7 @@ pub(crate) fn tuning_side(given: &SpecBuilder, images: &Data) -> usize {
 }
 
 fn method(pretrained: &Pretrained, given: &SpecBuilder) -> Method {
-    match pretrained.has_adapters {
+    match pretrained.uses_lora() {
         true if given.may_adapt() => SHORT_LORA,
         true => LORA,
         false => FULL,
@@ -83,7 +83,7 @@ pub(super) fn tuning(given: &SpecBuilder, data: &Data) -> SpecBuilder {
     SpecBuilder {
         tune: Some(true),
         layers: layers(pretrained, side, (method.max_slowdown)(photos, side)),
-        adjust_logits: given.suits_adjustment(data).filter(|_| pretrained.has_adapters),
+        adjust_logits: given.suits_adjustment(data).filter(|_| pretrained.uses_lora()),
         objective: Some(Objective::Softmax),
         epochs: Some(epochs),
         epoch_steps: is_federated.then_some(steps),

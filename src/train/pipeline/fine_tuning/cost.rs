@@ -15,7 +15,7 @@ use crate::{
 /// Tuning and scoring, in frozen forward passes per photo and epoch. Those of a ResNet use floats.
 fn passes(pretrained: &Pretrained) -> f64 {
     match Kernel::chosen() {
-        _ if pretrained.has_adapters => 1.9,
+        _ if pretrained.uses_lora() => 1.9,
         Kernel::Avx512Vnni | Kernel::AvxVnni | Kernel::NeonDot => 1.4,
         Kernel::Plain => 10.0,
         Kernel::Avx512 | Kernel::Avx2 | Kernel::Neon | _ => 2.1,
@@ -35,7 +35,7 @@ pub(crate) fn tuning_seconds(
     let network = backbone.frozen().last()?;
     let pretrained = network.pretrained().for_tuning()?;
     let mut given = Spec::builder();
-    given.resolution = least_resolution(photos).filter(|_| pretrained.has_adapters);
+    given.resolution = least_resolution(photos).filter(|_| pretrained.uses_lora());
     let (side, epochs) = tuning_effort(&given, pretrained, side_of_files, photos);
     let blank = vec![0; Frame::whole(side).values()];
     let timed = |_| {

@@ -133,7 +133,7 @@ impl Pipeline<'_> {
         images: &Data,
         settings: &SpecBuilder,
     ) -> Result<Option<BackboneId>, FeaturesError> {
-        if !network.pretrained.has_adapters || !self.config.may_compare() {
+        if !network.pretrained.uses_lora() || !self.config.may_compare() {
             self.reader.progress.forecast(Stage::Features, 0.0);
             return self.reader.load(&network.weights).map(|_| None);
         }
@@ -197,7 +197,7 @@ impl Pipeline<'_> {
         Tuned { pretrained, weights, .. }: Tuned,
         run: Run,
     ) -> Result<Run, SpecArgsError> {
-        if pretrained.has_adapters {
+        if pretrained.uses_lora() {
             return self.profile(run, &weights);
         }
         if let (None, Some(flag)) = (&self.config.settings.features, self.config.rules_out_lora()) {

@@ -40,7 +40,7 @@ pub(in crate::shard) fn passed_up(
     below: &Array2<f32>,
 ) -> Activations {
     let mut logits = below.clone();
-    if cx.spec.layers.has_adapters() {
+    if cx.spec.layers.tuning().has_joint_head {
         let map = cx.spec.output(cx.shard);
         let first = cx.spec.pooled_features(cx.shard.layer);
         let all = flat_mut(&mut logits).chunks_exact_mut(below.ncols());

@@ -1,0 +1,23 @@
+//! The two ways to fine-tune a pretrained network. Other code asks for the one property that concerns it.
+
+/// What a way of fine-tuning implies.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Tuning {
+    /// The pretrained weights do not change. The spec names their file, and no checkpoint contains them.
+    pub freezes_weights: bool,
+    /// Layers pass on tokens: signed floats, which a head reads only after pooling.
+    pub has_tokens: bool,
+    /// The answer comes from a head over the pooled outputs of all layers. It alone learns in the last steps.
+    pub has_joint_head: bool,
+}
+
+impl Tuning {
+    /// All weights learn, as they do in a network that is not pretrained.
+    pub const FULL: Self =
+        Self { freezes_weights: false, has_tokens: false, has_joint_head: false };
+
+    /// Low-rank adapters learn beside the frozen weights of a transformer (Hu et al. 2021).
+    pub const LORA: Self = Self { freezes_weights: true, has_tokens: true, has_joint_head: true };
+}

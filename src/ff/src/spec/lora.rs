@@ -1,0 +1,68 @@
+//! What LoRA changes in a spec: when adapters learn, the last fit of the joint head, and the settings that it rules out.
+
+use std::ops::Range;
+
+use super::{Encoding, NetworkSpec, Precision};
+use crate::limits::SpecError;
+use crate::map::Map;
+use crate::ops::Op;
+use crate::optimizer::{Optimizer, Rule};
+
+/// The last fit takes an epoch, but at most one of this many parts of a run.
+const MIN_PARTS: u64 = 4;
+
+impl NetworkSpec {
+    /// The update rule of the operations below a head; `None` while they are frozen. Adapters wait for half of the
+    /// warm-up, because the gradient of an untrained head would distort good features (Kumar et al. 2022).
+    pub(crate) fn layer_rule(&self, layer: usize, step: u64, batch: usize) -> Option<Rule> {
+        if !self.layers.has_adapters() {
+            return Some(self.rule(layer, step, batch));
+        }
+        let end = self.last_fit().start;
+        let first = (f64::from(self.warmup) * end as f64 / 2.0) as u64;
+        let learns = (first..end).contains(&step) && self.ops(layer).iter().any(Op::has_adapter);
+        learns.then(|| self.rule_since(first, layer, step, batch))
+    }
+
+    /// The steps in which only the joint head of a network with adapters learns, on photos that are not augmented.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn last_fit(&self) -> Range<u64> {
+        let end = self.learning_steps();
+        let steps = if self.layers.tuning().has_joint_head {
+            self.steps_per_epoch.min(end / MIN_PARTS)
+        } else {
+            0
+        };
+        end - steps..end
+    }
+
+    pub(super) fn check_adapters(&self) -> Result<(), SpecError> {
+        let Some(pretrained) = self.layers.pretrained().filter(|_| self.layers.has_adapters())
+        else {
+            return Ok(());
+        };
+        let Map { height, width, .. } = self.layers.map(0);
+        let is_readable = height == width && pretrained.sides.contains(&height);
+        let wrong = [
+            ("layers", "DINOv2 reads squares of 42 to 224 pixels a side", !is_readable),
+            ("wire", "DINOv2's outputs are signed; choose f32", self.encoding != Encoding::F32),
+            (
+                "products",
+                "DINOv2's weights are rounded; choose i8",
+                self.layers.products() != Precision::I8,
+            ),
+            (
+                "optimizer",
+                "adapters learn with adam; leave it out",
+                self.optimizer != Optimizer::Adam,
+            ),
+            ("head", "DINOv2 has linear heads; leave it out", !self.head.is_linear()),
+            ("dropout", "DINOv2 has none; leave it out", self.dropout != 0.0),
+        ];
+        match wrong.into_iter().find(|(.., is_wrong)| *is_wrong) {
+            Some((name, reason, _)) => Err(SpecError::Alone(name, reason)),
+            None => Ok(()),
+        }
+    }
+}
