@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 
 use ffp2p_proto::NodeId;
 
+use crate::connection::dial_failure::DialFailure;
 use crate::connection::static_addresses::MAX_GIVEN;
 use crate::discovery::report::Report;
 use crate::wire::greeting::{MAX_NODE_NAME, MAX_SWARM_NAME};
@@ -87,12 +88,12 @@ impl StartError {
 }
 
 /// Formats a system error in lower case, without its code.
-pub(crate) fn plain(error: &dyn std::error::Error) -> String {
+pub(crate) fn plain(error: &(dyn std::error::Error + 'static)) -> String {
+    if let Some(failure) = DialFailure::from_error(error) {
+        return failure.to_string();
+    }
     let text = error.to_string();
     let text = text.split(" (os error").next().unwrap_or_default();
-    if text == "Timeout has been reached" {
-        return "timed out".to_owned();
-    }
     let mut letters = text.chars();
     let first = letters.next().into_iter().flat_map(char::to_lowercase);
     first.chain(letters).collect()

@@ -29,8 +29,9 @@ const REJECT: u8 = 0;
 const CLOSED_BY_PEER: [io::ErrorKind; 3] =
     [io::ErrorKind::UnexpectedEof, io::ErrorKind::ConnectionReset, io::ErrorKind::BrokenPipe];
 
-/// The text of the Noise error for a wrong key, whose type libp2p does not export.
-const WRONG_KEY: &str = "decrypt error";
+fn is_wrong_key(error: &io::Error) -> bool {
+    error.get_ref().and_then(|cause| cause.downcast_ref()) == Some(&snow::Error::Decrypt)
+}
 
 /// The connection upgrade that authenticates and admits both sides.
 #[derive(Clone)]
@@ -78,7 +79,7 @@ impl Handshake {
         let kind = if let noise::Error::Io(error) = &error { Some(error.kind()) } else { None };
         let has_left = kind.is_some_and(|kind| CLOSED_BY_PEER.contains(&kind));
         let has_other_key =
-            !listens && matches!(&error, noise::Error::Io(cause) if cause.to_string() == WRONG_KEY);
+            !listens && matches!(&error, noise::Error::Io(cause) if is_wrong_key(cause));
         match (has_other_key, self.has_secret) {
             (true, true) => Rejection::OtherSecret.into(),
             (true, false) => Rejection::Locked.into(),

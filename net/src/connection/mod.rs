@@ -5,6 +5,7 @@
 
 mod backoff;
 pub(crate) mod connections;
+pub(crate) mod dial_failure;
 pub(crate) mod dialer;
 mod discovered_peers;
 pub(crate) mod listening;

@@ -3,6 +3,8 @@
 
 use std::fmt;
 
+use super::dial_failure::DialFailure;
+
 /// How a peer was discovered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
@@ -30,14 +32,18 @@ impl UnreachablePeer {
     /// Whether its host answers that nothing listens there: the peer has exited.
     #[must_use]
     pub fn has_left(&self) -> bool {
-        !self.tried.is_empty() && self.tried.iter().all(|(_, why)| why.contains("refused"))
+        self.always_failed_with(DialFailure::Refused)
+    }
+
+    fn always_failed_with(&self, failure: DialFailure) -> bool {
+        !self.tried.is_empty()
+            && self.tried.iter().all(|(_, why)| DialFailure::from_report(why) == Some(failure))
     }
 
     /// An address of a live peer, if this host has no route to any of them.
     pub(crate) fn without_route(&self) -> Option<&str> {
-        let no_route = |(_, why): &(String, String)| why.contains("unreachable");
         let (at, _) = self.tried.first().filter(|_| self.via == Via::Mdns)?;
-        self.tried.iter().all(no_route).then_some(at)
+        self.always_failed_with(DialFailure::NoRoute).then_some(at)
     }
 
     /// The port to open on a live peer that seems to be firewalled.

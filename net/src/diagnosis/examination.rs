@@ -10,6 +10,7 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout, timeout_at};
 
 use crate::config::Config;
+use crate::connection::dial_failure::DialFailure;
 use crate::diagnosis::facts::{Interface, Neighbour, port_of};
 use crate::diagnosis::findings::{Finding, findings};
 use crate::discovery::multicast::{Echo, echo};
@@ -100,6 +101,6 @@ async fn try_port(at: SocketAddr) -> Result<(), String> {
     match timeout(DIAL_TIMEOUT, TcpStream::connect(at)).await {
         Ok(Ok(_)) => Ok(()),
         Ok(Err(error)) => Err(plain(&error)),
-        Err(_) => Err("timed out".to_owned()),
+        Err(_) => Err(DialFailure::TimedOut.to_string()),
     }
 }

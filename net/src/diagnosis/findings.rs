@@ -5,6 +5,7 @@ use std::net::{IpAddr, SocketAddr};
 
 use super::facts::{Interface, Neighbour, port_of};
 use crate::access::refusal::Refusal;
+use crate::connection::dial_failure::DialFailure;
 use crate::connection::unreachable::{UnreachablePeer, Via};
 use crate::discovery::multicast::Echo;
 use crate::discovery::report::{MdnsReport, Report};
@@ -191,13 +192,11 @@ fn unreached(peer: &UnreachablePeer) -> Option<Finding> {
 /// Classifies a dial error. A node `heard` by mDNS is known to be up.
 fn not_reached(at: &str, why: &str, heard: bool) -> Finding {
     let at = at.to_owned();
-    if why.contains("unreachable") {
-        return Finding::OtherSubnet(at);
-    }
-    match why {
-        "timed out" if heard => Finding::FirewallsOnBoth(at),
-        "connection refused" => Finding::NobodyThere(at),
-        _ => Finding::NotReached(at, why.to_owned()),
+    match DialFailure::from_report(why) {
+        Some(DialFailure::NoRoute) => Finding::OtherSubnet(at),
+        Some(DialFailure::TimedOut) if heard => Finding::FirewallsOnBoth(at),
+        Some(DialFailure::Refused) => Finding::NobodyThere(at),
+        Some(DialFailure::TimedOut) | None => Finding::NotReached(at, why.to_owned()),
     }
 }
 
@@ -208,7 +207,10 @@ fn one_way(neighbour: &Neighbour, hears: bool) -> Option<Finding> {
         return None;
     }
     match &neighbour.port {
-        Some(Err(why)) if neighbour.met.came && why == "timed out" => {
+        Some(Err(why))
+            if neighbour.met.came
+                && DialFailure::from_report(why) == Some(DialFailure::TimedOut) =>
+        {
             Some(Finding::FirewallThere(at.to_string()))
         }
         _ if hears && !neighbour.met.heard => Some(Finding::MulticastLost(at.to_string())),

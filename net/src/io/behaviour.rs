@@ -4,11 +4,13 @@
 //! `ffp2p-proto` decides whether a peer is alive.
 
 use std::collections::HashSet;
+use std::io;
 use std::time::Duration;
 
 use futures::io::BufReader;
 use libp2p::connection_limits::{self, ConnectionLimits};
 use libp2p::core::Transport as _;
+use libp2p::core::transport::timeout::{TransportTimeout, TransportTimeoutError};
 use libp2p::core::upgrade::Version;
 use libp2p::gossipsub::{
     self, IdentTopic, IdentityTransform, MessageAuthenticity, ValidationMode,
@@ -21,6 +23,7 @@ use libp2p::swarm::behaviour::toggle::Toggle;
 use libp2p::{Swarm, SwarmBuilder, identify, mdns, ping, yamux};
 
 use crate::access::handshake::Handshake;
+use crate::connection::dial_failure::as_source;
 use crate::error::StartError;
 use crate::io::limit::{Limit, Metered, PacedCodec};
 use crate::io::transport::{DIAL_TIMEOUT, Tcp};
@@ -135,7 +138,12 @@ pub(crate) fn swarm(
                 BufReader::with_capacity(READ_BUFFER, Metered::new(stream, limit))
             });
             let upgrade = limited.upgrade(Version::V1Lazy).authenticate(handshake);
-            upgrade.multiplex(yamux::Config::default())
+            let multiplexed = upgrade.multiplex(yamux::Config::default());
+            TransportTimeout::new(multiplexed, DIAL_TIMEOUT).map_err(|error| match error {
+                TransportTimeoutError::Timeout => as_source(io::ErrorKind::TimedOut.into()),
+                TransportTimeoutError::TimerError(error) => error,
+                TransportTimeoutError::Other(error) => io::Error::other(error),
+            })
         })
         .map_err(|error| setup(&error))?
         .with_behaviour(|_| behaviour)
@@ -146,7 +154,8 @@ pub(crate) fn swarm(
                 // One round trip less for every request.
                 .with_substream_upgrade_protocol_override(Version::V1Lazy)
         })
-        .with_connection_timeout(DIAL_TIMEOUT)
+        // The timeout above comes first: the type of this one's error cannot be named.
+        .with_connection_timeout(2 * DIAL_TIMEOUT)
         .build();
     Ok((swarm, no_mdns4.and(no_mdns6)))
 }
@@ -163,7 +172,7 @@ fn multicast(
     key: &Keypair,
     over_ipv4: Queries,
     over_ipv6: bool,
-) -> std::io::Result<mdns::tokio::Behaviour> {
+) -> io::Result<mdns::tokio::Behaviour> {
     let (query_interval, ttl) = if over_ipv6 { QUERIES_6 } else { over_ipv4 };
     let config = mdns::Config { ttl, query_interval, enable_ipv6: over_ipv6 };
     mdns::tokio::Behaviour::new(config, key.public().to_peer_id())

@@ -21,6 +21,7 @@ use libp2p::{Multiaddr, tcp};
 use tokio::net::TcpStream;
 
 use crate::address::{self, is_link_local};
+use crate::connection::dial_failure::as_source;
 
 /// Connecting takes milliseconds on a LAN; without a timeout the system would retry for minutes.
 pub(crate) const DIAL_TIMEOUT: Duration = Duration::from_millis(2_500);
@@ -60,12 +61,13 @@ impl Transport for Tcp {
         address: Multiaddr,
         options: DialOpts,
     ) -> Result<Self::Dial, TransportError<io::Error>> {
-        if let Some(SocketAddr::V6(at)) = address::socket(&address)
-            && is_link_local((*at.ip()).into())
-        {
-            return Ok(dial_on_links(at).boxed());
-        }
-        self.0.dial(address, DialOpts { port_use: PortUse::New, ..options })
+        let dial = match address::socket(&address) {
+            Some(SocketAddr::V6(at)) if is_link_local((*at.ip()).into()) => {
+                dial_on_links(at).boxed()
+            }
+            _ => self.0.dial(address, DialOpts { port_use: PortUse::New, ..options })?,
+        };
+        Ok(dial.map(|outcome| outcome.map_err(as_source)).boxed())
     }
 
     fn poll(

@@ -63,7 +63,7 @@ impl DownloadError {
         };
         #[expect(clippy::wildcard_enum_match_arm, reason = "the rest are failures to connect")]
         match error {
-            _ if why.contains("certificate") => {
+            _ if is_about_certificates(error) => {
                 // The details in braces can be long lists of bytes.
                 let why = why.split(" {").next().unwrap_or_default().to_owned();
                 Self::Certificate { host, why }
@@ -83,6 +83,19 @@ impl DownloadError {
             false => format!("the connection broke: {}", shown(&error.to_string())),
         })
     }
+}
+
+fn is_about_certificates(error: &ureq::Error) -> bool {
+    use rustls::Error::{General, InvalidCertificate, NoCertificatesPresented};
+    let of_tls = if let ureq::Error::Io(error) = error {
+        error.get_ref().and_then(|inner| inner.downcast_ref())
+    } else if let ureq::Error::Rustls(error) = error {
+        Some(error)
+    } else {
+        None
+    };
+    // The verifier reports a system without any certificates as a general error.
+    matches!(of_tls, Some(InvalidCertificate(_) | NoCertificatesPresented | General(_)))
 }
 
 /// The host and any unusual port of an address.

@@ -30,6 +30,8 @@ use leases::Leases;
 use members::Members;
 use own::{AuditsView, BatchesView, JobsView, Own, ScoringView};
 use provenance::Provenance;
+#[cfg(feature = "sim")]
+pub(crate) use results::CONFLICT;
 use trust::{Trust, stalls::Awaited};
 
 /// A peer without any input for this long was asleep, ms.

@@ -15,6 +15,9 @@ use crate::{Output, Score, ShardId};
 /// Needed tables of other peers to remember: one per layer, plus some in progress.
 const MAX_TABLES: usize = 2 * MAX_SHARDS;
 
+/// The reason for blaming a peer when only a comparison, and no audit, speaks against it.
+pub(crate) const CONFLICT: &str = "a checkpoint unlike another's";
+
 impl Known {
     /// `holder` says that it holds `checkpoint`.
     pub(crate) fn learn_from(&mut self, checkpoint: Checkpoint, holder: NodeId, out: &mut Outbox) {
@@ -222,7 +225,7 @@ impl Known {
                     // An audit will show which one is wrong.
                     out.signal(Signal::Disputed(self.plan.chapter_ending(checkpoint.step), holder));
                 } else {
-                    self.blame(holder, "a checkpoint unlike another's", out);
+                    self.blame(holder, CONFLICT, out);
                 }
             }
         }

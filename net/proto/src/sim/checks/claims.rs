@@ -1,5 +1,6 @@
 //! Checks that a node's messages and notices match the sequential run and its store.
 
+use crate::known::CONFLICT;
 use crate::sim::checks::facts::{Facts, ensure};
 use crate::sim::machine::store::Store;
 use crate::{Change, Checkpoint, Hash, Heartbeat, Message, Notice};
@@ -105,7 +106,7 @@ pub(crate) fn notify(facts: &Facts, notice: &Notice) -> Result<(), String> {
         Notice::Score(score) => facts.score(score),
         Notice::Blame { peer, reason } => {
             // Until it is tried, a forged checkpoint looks as good as the right one.
-            let is_odd = reason.contains("unlike another's") && facts.has_false();
+            let is_odd = *reason == CONFLICT && facts.has_false();
             let is_fair = facts.liars.contains(peer) || is_odd;
             ensure(is_fair, || format!("honest {peer} is blamed: {reason}"))
         }
