@@ -13,7 +13,7 @@ mod speed;
 mod terminal;
 
 pub use output::complain;
-pub(crate) use output::line;
+pub(crate) use output::{error_in, is_complaint, line, remark};
 pub use queue::Log;
 pub(crate) use sentences::{sentence, time_spent, trained};
 pub(crate) use sinks::for_training;

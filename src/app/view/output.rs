@@ -6,6 +6,9 @@ use std::{borrow::Cow, io::Write};
 
 use crate::text::acts;
 
+const PREFIX: &str = "ffp2p: ";
+const REMARK_PREFIX: &str = "note: ";
+
 /// Prints a line on standard output.
 pub(crate) fn line(text: &str) {
     print(&(escaped(text) + "\n"));
@@ -22,7 +25,22 @@ pub(super) fn print(text: &str) {
 
 /// Prints an error or a warning on standard error.
 pub fn complain(text: &str) {
-    let _ = writeln!(std::io::stderr(), "ffp2p: {}", escaped(text));
+    let _ = writeln!(std::io::stderr(), "{PREFIX}{}", escaped(text));
+}
+
+/// Prints something that is no error on standard error.
+pub(crate) fn remark(text: &str) {
+    complain(&format!("{REMARK_PREFIX}{text}"));
+}
+
+/// Whether another `ffp2p` wrote this line with [`complain`] or [`remark`].
+pub(crate) fn is_complaint(line: &str) -> bool {
+    line.starts_with(PREFIX)
+}
+
+/// The error that another `ffp2p` reported in this line.
+pub(crate) fn error_in(line: &str) -> Option<&str> {
+    line.strip_prefix(PREFIX).filter(|text| !text.starts_with(REMARK_PREFIX))
 }
 
 fn needs_escape(letter: char) -> bool {

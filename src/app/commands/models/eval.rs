@@ -65,7 +65,7 @@ pub(crate) fn run(args: EvalArgs) -> Result<(), CommandError> {
     if let Some(found) =
         data.found().filter(|_| data.id() != model.spec.data && !data.remarks().is_empty())
     {
-        view::complain(&format!("note: {found}"));
+        view::remark(&found);
     }
     let mut unknown = BTreeMap::new();
     for (own, _) in data.test_labels().iter().zip(&labels).filter(|(_, label)| label.is_none()) {
@@ -211,7 +211,7 @@ fn worst_file(
         JobProgress::new(sink).after_a_second(),
     ) {
         Ok(more) => all.extend(more),
-        Err(error) => view::complain(&format!("note: the list has only test photos: {error}")),
+        Err(error) => view::remark(&format!("the list has only test photos: {error}")),
     }
     all.sort_by(|one, other| other.confidence.total_cmp(&one.confidence));
     Ok(if has_extension(path, "csv") {

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::{
-    app::{commands::shared::error::CommandError, view::complain},
+    app::{commands::shared::error::CommandError, view},
     data::{Data, Reading, counted},
     events::EventSink,
     model::{
@@ -76,13 +76,13 @@ pub(super) fn on_training_photos(
     }
     // Clears the progress before the notes.
     drop(sink);
-    warning.iter().for_each(|warning| complain(&format!("note: {warning}")));
+    warning.iter().for_each(|warning| view::remark(warning));
     judged.retain(|photo| !tested.contains(&photo.file));
     let all = judged.len();
     judged.retain(|photo| photo.label != photo.prediction.label);
     if all > 0 {
-        complain(&format!(
-            "note: the list also has {} of {}, each judged by a quick model that had not seen it",
+        view::remark(&format!(
+            "the list also has {} of {}, each judged by a quick model that had not seen it",
             judged.len(),
             counted(all, "training photo")
         ));

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use crate::{
     app::{
         cli::PredictArgs,
-        view::{complain, line},
+        view::{self, complain, line},
     },
     model::{Model, Prediction, UNLIKE},
     text::shown,
@@ -73,7 +73,7 @@ impl Answers {
         if !self.json {
             if let Some(note) = note {
                 let in_line = number.map(|number| format!(" (line {number})")).unwrap_or_default();
-                complain(&format!("note: {sample}{in_line}: {note}"));
+                view::remark(&format!("{sample}{in_line}: {note}"));
             }
             if !self.is_quiet {
                 let classes =

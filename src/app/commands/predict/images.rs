@@ -9,7 +9,10 @@ use std::{
 
 use super::{answers::Answers, photo_table::PhotoTable, sorting::Sorting};
 use crate::{
-    app::{cli::PredictArgs, view::complain},
+    app::{
+        cli::PredictArgs,
+        view::{self, complain},
+    },
     data::{self, ImageFlaw},
     ff::Workers as _,
     model::{ImageReader, Model, Prediction},
@@ -69,7 +72,7 @@ pub(super) fn answer(
             Some(Ok(None)) => {}
             Some(Ok(Some(remark))) => {
                 queue.flush();
-                queue.report(|_| complain(&format!("note: {name}: {remark}")));
+                queue.report(|_| view::remark(&format!("{name}: {remark}")));
             }
             Some(Err(error)) => queue.fail(&name, &error.to_string()),
             None => match content(path) {

@@ -14,7 +14,7 @@ use super::shared::{
     error::CommandError,
 };
 use crate::{
-    app::{cli::PredictArgs, view::complain},
+    app::{cli::PredictArgs, view},
     data::{Hints, PredictionInput},
     model::{ImageReader, Model},
     system::pool::Pool,
@@ -53,7 +53,7 @@ pub(super) fn run(args: PredictArgs) -> Result<(), CommandError> {
     };
     if let Some((written, out)) = written.zip(out) {
         written.map_err(|error| CommandError::Failed(format!("{}: {error}", shown_path(out))))?;
-        complain(&format!("note: the answers are in {}", shown_path(out)));
+        view::remark(&format!("the answers are in {}", shown_path(out)));
     }
     Err(CommandError::Usage(match answers.failed() {
         0 if is_table || has_sorted || answers.has_photos() => return Ok(()),
@@ -88,7 +88,7 @@ fn rows(model: &Model, args: &PredictArgs, pool: &Pool, answers: &mut Answers) -
         else {
             continue;
         };
-        questions.remarks().iter().for_each(|remark| complain(&format!("note: {name}: {remark}")));
+        questions.remarks().iter().for_each(|remark| view::remark(&format!("{name}: {remark}")));
         let found = model.probabilities(questions.samples(), pool);
         for (row, probabilities) in found.rows().into_iter().enumerate() {
             let sample = format!("{name} row {}", row + 1);

@@ -9,7 +9,7 @@ use crate::{
     app::{
         cli::PredictArgs,
         commands::shared::{checks::check_writable, error::CommandError},
-        view::complain,
+        view,
     },
     data::{Reading, Source},
     model::{Explanation, Model, report::mistakes::PhotoPaths},
@@ -52,7 +52,7 @@ pub(super) fn explain(
         .picture()
         .and_then(|png| output_file::replace(picture, &png))
         .map_err(|error| CommandError::Failed(format!("{}: {error}", shown_path(picture))))?;
-    complain(&format!("note: {}: {}", shown_path(picture), explanation.caption()));
+    view::remark(&format!("{}: {}", shown_path(picture), explanation.caption()));
     args.data.as_deref().map_or(Ok(()), |data| name_nearest(model, &explanation, &data.parse()?))
 }
 
@@ -62,7 +62,7 @@ fn name_nearest(
     source: &Source,
 ) -> Result<(), CommandError> {
     if model.spec.form.backbone().is_none() {
-        complain("note: only a quick model can name similar photos; --data is not used");
+        view::remark("only a quick model can name similar photos; --data is not used");
         return Ok(());
     }
     let data = pipeline::read_for(&model.spec, source, Reading::default(), &mut |_: &_| ())?;
@@ -70,7 +70,7 @@ fn name_nearest(
     for sample in explanation.nearest(&data, Explanation::NEAREST) {
         let class = &data.names()[usize::from(data.train_labels()[sample])];
         if let Some(path) = data.files().get(sample).and_then(|file| paths.find(file, &[class])) {
-            complain(&format!("note: it resembles {path} ({class})"));
+            view::remark(&format!("it resembles {path} ({class})"));
         }
     }
     Ok(())

@@ -10,7 +10,7 @@ use ffp2p_net::Config;
 
 use super::error::CommandError;
 use crate::{
-    app::{cli::NetworkArgs, view::complain},
+    app::{cli::NetworkArgs, view},
     backbone::{Backbone, initial_weights, weights_file},
     events::{Event, EventSink, notes::note},
     node::joining::backbone::{
@@ -68,7 +68,7 @@ pub(crate) fn require_initial_weights(spec: &Spec) -> Result<(), CommandError> {
 
 pub(crate) fn to_stderr(event: &Event) {
     if let Event::Note { message } = event {
-        complain(&format!("note: {message}"));
+        view::remark(message);
     }
 }
 

@@ -5,7 +5,7 @@
 use std::thread::{self, JoinHandle};
 
 use crate::{
-    app::{cli::OutputArgs, view::complain},
+    app::{cli::OutputArgs, view},
     cache::Cache,
     events::{Event, EventSink, NoteKind, notes::forward},
     model::report::classes::class_report,
@@ -240,7 +240,7 @@ impl Drop for RunNotes {
     fn drop(&mut self) {
         let comparison = self.comparison.take().filter(|_| self.stays.is_none());
         match comparison.and_then(|thread| thread.join().ok()) {
-            Some(message) if self.is_json => complain(&format!("note: {message}")),
+            Some(message) if self.is_json => view::remark(&message),
             message => self.emit(message.map(plain)),
         }
     }

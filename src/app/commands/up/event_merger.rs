@@ -3,7 +3,10 @@
 use std::{collections::BTreeSet, io::Write, path::Path, time::Instant};
 
 use crate::{
-    app::{commands::shared::error::CommandError, view::Log},
+    app::{
+        commands::shared::error::CommandError,
+        view::{Log, is_complaint},
+    },
     events::{Event, EventSink, NoteKind, PROGRESS, StepRate, Stopped, notes::forward},
 };
 
@@ -204,7 +207,7 @@ impl EventMerger {
 
     /// All nodes tend to fail with the same error, which is shown once.
     pub(super) fn forward_stderr(&mut self, line: String) {
-        if !line.starts_with("ffp2p: ") || self.seen.insert(line.clone()) {
+        if !is_complaint(&line) || self.seen.insert(line.clone()) {
             // Standard error may be closed.
             let _ = Log.write_all((line + "\n").as_bytes());
         }

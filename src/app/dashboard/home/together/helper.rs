@@ -19,6 +19,7 @@ use crate::{
             home::{Host, PageError, error::failed, training::complaint},
         },
         own_program::{self, SECRET_VARIABLE},
+        view::error_in,
     },
     events::{Event, EventSink as _, NoteKind},
     project::{Project, ROOM_SCORES, Room},
@@ -179,9 +180,7 @@ impl Helper {
             follow(stdout, &followed, &shared);
             let last = complaints.join().unwrap_or_default();
             let mut status = shared.lock();
-            if let Some(failure) =
-                last.strip_prefix("ffp2p: ").filter(|text| !text.starts_with("note: "))
-            {
+            if let Some(failure) = error_in(&last) {
                 failure.clone_into(&mut status.words);
             }
             status.ended = Some(Instant::now());
