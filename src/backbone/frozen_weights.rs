@@ -8,7 +8,11 @@ use super::{
     error::FeaturesError,
     weights::{parse, weights_file},
 };
-use crate::{data::BackboneId, ff::FrozenNetwork, spec::Spec};
+use crate::{
+    data::BackboneId,
+    ff::{FrozenNetwork, Pretrained},
+    spec::Spec,
+};
 
 /// The weights that were used last. Rounding and packing them takes longer than many photos.
 static LATEST: Mutex<Option<(BackboneId, Arc<FrozenNetwork>)>> = Mutex::new(None);
@@ -21,14 +25,23 @@ pub(crate) fn attach_frozen(spec: &Spec) -> Result<(), FeaturesError> {
     else {
         return Ok(());
     };
+    layers.attach(frozen_network(id, pretrained)?);
+    Ok(())
+}
+
+/// These weights as `pretrained` groups them.
+pub(crate) fn frozen_network(
+    id: &BackboneId,
+    pretrained: &'static Pretrained,
+) -> Result<Arc<FrozenNetwork>, FeaturesError> {
+    let weights = id.weights();
     let mut latest = LATEST.lock();
-    let network = match latest.take_if(|(loaded, _)| loaded == id) {
+    let network = match latest.take_if(|(loaded, _)| *loaded == weights) {
         Some((_, network)) => network,
         None => parse(pretrained, &weights_file(id)?)
             .map_err(|reason| FeaturesError::File { path: id.hash().into(), reason })?
             .into(),
     };
-    layers.attach(Arc::clone(&network));
-    *latest = Some((id.clone(), network));
-    Ok(())
+    *latest = Some((weights, Arc::clone(&network)));
+    Ok(network)
 }

@@ -55,6 +55,14 @@ pub(crate) fn blob_of(id: &BackboneId) -> BlobRef {
     BlobRef { hash: Hash::from_hex(id.hash()).unwrap_or(Hash([0; 32])), size: id.size() }
 }
 
+/// The quantized file that peers send; `None` unless these are the default weights of a network with integer products.
+pub(crate) fn compact_blob(id: &BackboneId) -> Option<BlobRef> {
+    let pretrained = pretrained_of(id);
+    let is_default = pretrained.weights.first()?.hash == id.hash();
+    let compact = pretrained.compact.as_ref().filter(|_| is_default)?;
+    Some(BlobRef { hash: Hash::from_hex(compact.hash)?, size: compact.size })
+}
+
 /// The weights on the hub that have this hash.
 pub(super) fn weights_with_hash(hash: &str) -> Option<BackboneId> {
     let mut all = Pretrained::ALL.iter().copied().flat_map(published_weights);

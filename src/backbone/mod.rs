@@ -15,6 +15,8 @@
 //! # Ok::<_, Box<dyn std::error::Error>>(())
 //! ```
 
+#[cfg(feature = "net")]
+mod compact_file;
 mod default_choice;
 #[cfg(feature = "net")]
 pub(crate) mod download;
@@ -30,6 +32,8 @@ pub(crate) mod pooled;
 mod reduction;
 mod weights;
 
+#[cfg(feature = "net")]
+pub(crate) use compact_file::compact_file;
 pub(crate) use default_choice::{
     MIN_PHOTO_SIDE, PixelCause, backbone_for, causes_in_settings, framed, pixel_causes, sized,
     squeezes, with_sides,
@@ -42,8 +46,8 @@ pub(crate) use extraction::{
     extract_some, extract_with,
     team::{MAX_PIECE_BYTES, Team},
 };
-pub(crate) use frozen_weights::attach_frozen;
-pub(crate) use hub_file::{HubFile, blob_of, initial_weights};
+pub(crate) use frozen_weights::{attach_frozen, frozen_network};
+pub(crate) use hub_file::{HubFile, blob_of, compact_blob, initial_weights};
 pub(crate) use names::{Fallback, default_weights, resnet_weights, resolve};
 pub(crate) use reduction::reduce;
 pub use weights::Backbone;

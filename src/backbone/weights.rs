@@ -8,7 +8,7 @@ use safetensors::{Dtype, SafeTensors};
 
 use super::{
     error::FeaturesError,
-    hub_file::{HUB, HubFile, blob_of, weights_with_hash},
+    hub_file::{HUB, HubFile, blob_of, compact_blob, weights_with_hash},
 };
 use crate::{
     cache::models,
@@ -93,7 +93,7 @@ impl Backbone {
         }
         let mut networks = Vec::new();
         for network in weights.networks() {
-            let file = cached_file(&network).ok_or_else(|| missing(&weights))?;
+            let file = loadable_file(&network).ok_or_else(|| missing(&weights))?;
             networks.push(parse(pretrained_of(&network), &file).map_err(wrong)?.into());
         }
         Ok(Self::remembered(weights, networks))
@@ -190,13 +190,19 @@ pub(super) fn parse(
         .map_err(|error| not_weights_for(pretrained, &error))
 }
 
-/// The floating-point tensors of a file. Batch normalisation also stores an integer, which nothing needs.
+/// The floats and the signed bytes of a file. Batch normalisation also stores a long integer, which nothing needs.
 pub(crate) fn tensors_in(pretrained: &Pretrained, bytes: &[u8]) -> Result<Vec<Tensor>, String> {
     let file =
         SafeTensors::deserialize(bytes).map_err(|error| not_weights_for(pretrained, &error))?;
-    let tensors = file.iter().filter(|(_, view)| view.dtype() == Dtype::F32).map(|(name, view)| {
-        let data = crate::ff::floats_from_bytes(view.data());
-        Tensor { name: name.to_owned(), shape: view.shape().to_vec(), data }
+    let tensors = file.iter().filter_map(|(name, view)| {
+        let mut tensor =
+            Tensor { name: name.to_owned(), shape: view.shape().to_vec(), data: Vec::new() };
+        tensor.data = if view.dtype() == Dtype::I8 && tensor.holds_bytes() {
+            view.data().iter().map(|byte| byte.cast_signed().into()).collect()
+        } else {
+            (view.dtype() == Dtype::F32).then(|| crate::ff::floats_from_bytes(view.data()))?
+        };
+        Some(tensor)
     });
     Ok(tensors.collect())
 }
@@ -247,9 +253,14 @@ pub(crate) fn cached_file(id: &BackboneId) -> Option<Bytes> {
     models::kept_model(blob_of(id)).or_else(copied)
 }
 
-/// As [`cached_file`], with advice if it is missing.
+/// That file, or else its compact form.
+fn loadable_file(id: &BackboneId) -> Option<Bytes> {
+    cached_file(id).or_else(|| models::kept_model(compact_blob(id)?))
+}
+
+/// As [`loadable_file`], with advice if it is missing.
 pub(crate) fn weights_file(id: &BackboneId) -> Result<Bytes, FeaturesError> {
-    cached_file(id).ok_or_else(|| missing(&id.weights()))
+    loadable_file(id).ok_or_else(|| missing(&id.weights()))
 }
 
 /// Fails with advice if the cache lacks a network of this backbone.
@@ -260,7 +271,9 @@ pub(crate) fn require_files(id: &BackboneId) -> Result<(), FeaturesError> {
 /// The networks of a backbone that the cache lacks.
 pub(crate) fn missing_networks(id: &BackboneId) -> Vec<BackboneId> {
     let mut missing: Vec<_> =
-        id.weights().networks().filter(|network| cached_file(network).is_none()).collect();
+        id.weights().networks().filter(|network| loadable_file(network).is_none()).collect();
+    // If two share their weights, the published file serves both.
+    missing.sort_by_key(|network| compact_blob(network).is_some());
     missing.dedup_by_key(|network| blob_of(network));
     missing
 }

@@ -32,6 +32,7 @@ pub(super) struct SharedWork<'a> {
     team: &'a Team,
     photo_len: usize,
     row_len: usize,
+    piece_photos: usize,
     cache: Option<PhotoCache>,
     /// A photo may be offered several times.
     seen: BTreeSet<FileHash>,
@@ -46,10 +47,13 @@ pub(super) struct SharedWork<'a> {
 impl<'a> SharedWork<'a> {
     pub(super) fn new(team: &'a Team, backbone: &BackboneId, cache: Option<PhotoCache>) -> Self {
         team.begin(backbone);
+        // The second network may see the photos enlarged.
+        let largest = backbone.networks().map(|network| network.frame().values()).max();
         Self {
             team,
             photo_len: backbone.frame().values(),
             row_len: feature_count(backbone),
+            piece_photos: MAX_PIECE_BYTES / largest.unwrap_or(MAX_PIECE_BYTES),
             cache,
             seen: BTreeSet::new(),
             keys: Vec::new(),
@@ -66,7 +70,7 @@ impl<'a> SharedWork<'a> {
         }
         self.keys.push(key);
         self.pixels.extend(photo);
-        if self.pixels.len() + self.photo_len <= MAX_PIECE_BYTES {
+        if self.keys.len() < self.piece_photos {
             return;
         }
         self.audit_deliveries(compute);

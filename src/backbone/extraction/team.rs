@@ -8,9 +8,12 @@ use bytes::Bytes;
 use ffp2p_proto::{BlobRef, Hash, NodeId, PieceLeases};
 use parking_lot::Mutex;
 
-use crate::data::{BackboneId, FileHash, PHOTO_SIDE};
+use crate::{
+    backbone::missing_networks,
+    data::{BackboneId, Data, FileHash, PHOTO_SIDE},
+};
 
-/// The largest piece: about half a second of one core's work, whatever the size of the photos.
+/// The largest piece, and the most that a network sees of one: about half a second of one core's work.
 pub(crate) const MAX_PIECE_BYTES: usize = 8 * 3 * PHOTO_SIDE * PHOTO_SIDE;
 
 /// Reduced photos, one after the other, and their cache keys.
@@ -42,6 +45,9 @@ pub(crate) struct Tally {
 
 #[derive(Debug)]
 struct State {
+    /// What helpers may fetch before they need it: the networks, and the data set of a tuning.
+    weights: Option<BackboneId>,
+    photos: Option<Data>,
     /// Set once there is work.
     backbone: Option<BackboneId>,
     leases: PieceLeases,
@@ -58,6 +64,8 @@ pub(crate) struct Team(Mutex<State>);
 impl Team {
     pub(crate) fn new(leases: PieceLeases) -> Self {
         Self(Mutex::new(State {
+            weights: None,
+            photos: None,
             backbone: None,
             leases,
             pieces: BTreeMap::new(),
@@ -68,6 +76,14 @@ impl Team {
 
     pub(crate) fn backbone(&self) -> Option<BackboneId> {
         self.0.lock().backbone.clone()
+    }
+
+    pub(crate) fn weights(&self) -> Option<BackboneId> {
+        self.0.lock().weights.clone()
+    }
+
+    pub(crate) fn photos(&self) -> Option<Data> {
+        self.0.lock().photos.clone()
     }
 
     pub(crate) fn admit(&self, helper: NodeId) {
@@ -105,8 +121,22 @@ impl Team {
 
 /// The extraction's side.
 impl Team {
+    /// Lets helpers fetch these networks, if they are here.
+    pub(crate) fn offer_weights(&self, id: &BackboneId) {
+        let weights = Some(id.weights());
+        if self.weights() != weights && missing_networks(id).is_empty() {
+            self.0.lock().weights = weights;
+        }
+    }
+
+    pub(crate) fn offer_photos(&self, photos: &Data) {
+        self.0.lock().photos = Some(photos.clone());
+    }
+
     pub(super) fn begin(&self, backbone: &BackboneId) {
-        self.0.lock().backbone = Some(backbone.clone());
+        let mut state = self.0.lock();
+        state.weights = Some(backbone.weights());
+        state.backbone = Some(backbone.clone());
     }
 
     /// Whether a helper has taken the piece.

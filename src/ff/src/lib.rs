@@ -66,7 +66,7 @@ mod spec;
 mod tests;
 
 #[doc(hidden)]
-pub use backbone::{Fidelity, FrozenNetwork, Pretrained, PublishedWeights, Tuning};
+pub use backbone::{CompactWeights, Fidelity, FrozenNetwork, Pretrained, PublishedWeights, Tuning};
 pub use backbone::{FoldedConvolution, ResNet, ResidualBlock};
 pub use change::{Change, Mean, RowKind};
 #[expect(deprecated, reason = "the old names stay public")]

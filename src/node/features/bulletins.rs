@@ -20,6 +20,10 @@ pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 #[derive(Clone, Debug, Deserialize, Serialize)]
 pub(super) struct OwnerState {
+    /// The networks that it serves, as soon as it knows them.
+    pub(super) weights: Option<BackboneId>,
+    /// The id of the data set that its run will have, if that is known already.
+    pub(super) photos: Option<String>,
     /// `None` until the owner has read its files.
     pub(super) backbone: Option<BackboneId>,
     pub(super) rounding: Rounding,
@@ -41,7 +45,8 @@ impl OwnerState {
 
     /// Whether this machine would compute the same features.
     pub(super) fn is_compatible(&self) -> bool {
-        self.backbone.iter().all(is_usable) && self.rounding == Rounding::measured()
+        self.backbone.iter().chain(&self.weights).all(is_usable)
+            && self.rounding == Rounding::measured()
     }
 }
 
@@ -85,8 +90,14 @@ mod tests {
         let taken = |size| {
             let lease = (helper, BlobRef { hash: Hash([255; 32]), size });
             let leases = vec![lease; PieceLeases::MAX_HELPERS * PieceLeases::MAX_LEASES];
-            let state =
-                OwnerState { backbone: None, rounding: Rounding::USUAL, leases, has_ended: false };
+            let state = OwnerState {
+                weights: None,
+                photos: None,
+                backbone: None,
+                rounding: Rounding::USUAL,
+                leases,
+                has_ended: false,
+            };
             assert!(serde_json::to_vec(&state).unwrap().len() < ffp2p_net::MAX_BULLETIN);
             state.pieces_of(helper, &backbone).len()
         };

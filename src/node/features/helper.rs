@@ -1,6 +1,7 @@
 //! The side of a helper: it fetches the pieces that are leased to it, and serves their features.
+//! Meanwhile it fetches what the run will need.
 //!
-//! Rule: photos stay in memory, and only as long as their lease. Helping is a courtesy, so no failure of it is an error.
+//! Rule: pieces stay in memory, and only as long as their lease. Helping is a courtesy, so no failure of it is an error.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -10,13 +11,13 @@ use ffp2p_proto::{BlobRef, Hash, NodeId};
 use parking_lot::Mutex;
 use tokio::{
     sync::{mpsc, watch},
-    task::JoinSet,
+    task::{JoinSet, spawn_blocking},
     time::{Instant, sleep},
 };
 
 use super::bulletins::{HelperState, OwnerState, POLL_INTERVAL, PieceResult, parse, post};
 use crate::{
-    backbone::{Backbone, missing_networks},
+    backbone::{Backbone, frozen_network, missing_networks},
     data::{BackboneId, counted},
     events::{
         EventSink,
@@ -26,8 +27,9 @@ use crate::{
         description::preparation::Preparation,
         joining::network::defaults::on_any_port,
         peers::bulletins::read_bulletin,
-        sharing::{Patience, fetch_weights},
+        sharing::{Patience, fetch_weights, prefetch_set},
     },
+    spec::pretrained_of,
     system::{activity::Working, pool::Pool},
 };
 
@@ -98,14 +100,14 @@ pub(crate) async fn help(
     sink: &mut dyn EventSink,
 ) -> bool {
     let owner = preparation.announcer;
-    let run = preparation.as_helper();
-    let network = Config { run: Some(run.clone()), visits: true, ..on_any_port(network) };
+    let network =
+        Config { run: Some(preparation.as_helper()), visits: true, ..on_any_port(network) };
     let pieces = Arc::new(Pieces::default());
     let Ok((net, events)) = ffp2p_net::spawn(network.clone(), Arc::<Pieces>::clone(&pieces)).await
     else {
         return false;
     };
-    let (sender, mut states) = watch::channel(None);
+    let (sender, states) = watch::channel(None);
     let mut tasks = JoinSet::new();
     let receiving = receive(events, owner, Arc::clone(&pieces));
     let following = follow(net.clone(), owner, sender);
@@ -115,41 +117,88 @@ pub(crate) async fn help(
             has_ended = following => has_ended,
         }
     });
-    let first_state = async { states.wait_for(Option::is_some).await.ok()?.clone() };
-    let offer = remind_during(first_state, format!("{preparation}; waiting for it"), sink)
-        .await
-        .and_then(|state| Some((state.backbone.clone()?, state.is_compatible())));
-    let mut is_unable = offer.is_some();
-    match offer {
-        None => {}
-        Some((_, false)) => note(
-            sink,
-            "this machine cannot help with the photos: it rounds differently, or needs a newer ffp2p",
-        ),
-        Some((id, true)) => {
-            fetch_weights(&run, &missing_networks(&id), &network, Patience::WhileOffered, sink)
-                .await;
-            match Backbone::cached(&id) {
-                Ok(backbone) => {
-                    is_unable = false;
-                    let worker = Arc::new(Worker { id, backbone, pool: Arc::clone(pool), pieces });
-                    let photos = worker.run(&net, owner, states, sink).await;
-                    note(
-                        sink,
-                        format!(
-                            "this machine computed the features of {}",
-                            counted(photos, "photo")
-                        ),
-                    );
-                }
-                Err(error) => {
-                    note(sink, format!("this machine cannot help with the photos: {error}"))
-                }
-            }
+    let mut helper = Helper { preparation, network: &network, states };
+    let loaded = helper.load_backbone(sink).await;
+    let is_unable = loaded.is_err();
+    match loaded {
+        Ok(None) => {}
+        Ok(Some((id, backbone))) => {
+            let worker = Arc::new(Worker { id, backbone, pool: Arc::clone(pool), pieces });
+            let computing = async {
+                let photos = worker.run(&net, owner, helper.states.clone(), sink).await;
+                let photos = counted(photos, "photo");
+                note(sink, format!("this machine computed the features of {photos}"));
+                helper.load_frozen_weights().await;
+            };
+            tokio::join!(computing, helper.prefetch_photos());
         }
+        Err(why) => note(sink, format!("this machine cannot help with the photos: {why}")),
     }
     net.shutdown().await;
     is_unable || matches!(tasks.join_next().await, Some(Ok(true)))
+}
+
+/// Gets the inputs that the owner's states name.
+struct Helper<'a> {
+    preparation: &'a Preparation,
+    network: &'a Config,
+    states: watch::Receiver<Option<OwnerState>>,
+}
+
+impl Helper<'_> {
+    /// `None` if the owner has no work after all. An error says why this machine cannot help.
+    async fn load_backbone(
+        &mut self,
+        sink: &mut dyn EventSink,
+    ) -> Result<Option<(BackboneId, Arc<Backbone>)>, String> {
+        // The first is known while the owner still reads its files.
+        if self.fetch_named(|state| state.weights.as_ref(), sink).await?.is_none() {
+            return Ok(None);
+        }
+        let Some(id) = self.fetch_named(|state| state.backbone.as_ref(), sink).await? else {
+            return Ok(None);
+        };
+        let backbone = Backbone::cached(&id).map_err(|error| error.to_string())?;
+        Ok(Some((id, backbone)))
+    }
+
+    /// Waits until the owner names these networks, and fetches them.
+    async fn fetch_named(
+        &mut self,
+        named: fn(&OwnerState) -> Option<&BackboneId>,
+        sink: &mut dyn EventSink,
+    ) -> Result<Option<BackboneId>, String> {
+        let is_named = |state: &Option<OwnerState>| state.as_ref().and_then(named).is_some();
+        let waiting = async { self.states.wait_for(is_named).await.ok()?.clone() };
+        let reminder = format!("{}; waiting for it", self.preparation);
+        let Some(state) = remind_during(waiting, reminder, sink).await else { return Ok(None) };
+        if !state.is_compatible() {
+            return Err("it rounds differently, or needs a newer ffp2p".to_owned());
+        }
+        let missing = named(&state).map(missing_networks).unwrap_or_default();
+        let run = self.preparation.as_helper();
+        fetch_weights(&run, &missing, self.network, Patience::WhileOffered, sink).await;
+        Ok(named(&state).cloned())
+    }
+
+    fn latest(&self) -> Option<OwnerState> {
+        self.states.borrow().clone()
+    }
+
+    async fn prefetch_photos(&self) {
+        if let Some(id) = self.latest().and_then(|state| state.photos) {
+            prefetch_set(&id, self.preparation.as_helper(), self.network).await;
+        }
+    }
+
+    /// Uses the time in which the owner fits its quick model. Of two networks, a tuning takes the last.
+    async fn load_frozen_weights(&self) {
+        let of_tuning = self.latest().filter(|state| state.photos.is_some());
+        let Some(id) = of_tuning.and_then(|state| state.weights?.networks().last()) else { return };
+        if let Some(pretrained) = pretrained_of(&id).for_tuning() {
+            drop(spawn_blocking(move || frozen_network(&id, pretrained)).await);
+        }
+    }
 }
 
 /// Takes the pieces that arrive, until the owner leaves.
@@ -166,7 +215,7 @@ async fn receive(mut events: mpsc::Receiver<Event>, owner: NodeId, pieces: Arc<P
     }
 }
 
-/// Passes on the owner's states from the beginning of the work. Returns whether it saw the end.
+/// Passes on the owner's states. Returns whether it saw the end.
 async fn follow(net: Handle, owner: NodeId, states: watch::Sender<Option<OwnerState>>) -> bool {
     let mut last_answer = Instant::now();
     while last_answer.elapsed() < SILENCE {
@@ -175,9 +224,7 @@ async fn follow(net: Handle, owner: NodeId, states: watch::Sender<Option<OwnerSt
             if state.has_ended {
                 return true;
             }
-            if state.backbone.is_some() {
-                states.send_replace(Some(state));
-            }
+            states.send_replace(Some(state));
         }
         sleep(POLL_INTERVAL).await;
     }

@@ -1,9 +1,12 @@
 //! The side of the machine with the photos: it posts the leases, serves the pieces and fetches their features.
 
-use std::{collections::BTreeMap, sync::OnceLock};
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, OnceLock},
+};
 
 use bytes::Bytes;
-use ffp2p_net::{BlobSource, Event, Handle};
+use ffp2p_net::{BlobSource, Event, Handle, cut, index_of};
 use ffp2p_proto::{BlobRef, Hash, NodeId, PieceLeases};
 use parking_lot::Mutex;
 use tokio::sync::mpsc;
@@ -11,11 +14,11 @@ use tokio::sync::mpsc;
 use super::bulletins::{HelperState, OwnerState, POLL_INTERVAL, parse, post};
 use crate::{
     backbone::Team,
-    data::counted,
+    data::{BackboneId, counted},
     ff::Rounding,
     node::{
         peers::bulletins::{BulletinReader, News},
-        sharing::ServedWeights,
+        sharing::{ServedSet, ServedWeights},
     },
     text::thousands,
 };
@@ -26,7 +29,9 @@ const MAX_NAMES: usize = 1024;
 #[derive(Debug)]
 pub(crate) struct PhotoOwner {
     team: Team,
-    weights: OnceLock<ServedWeights>,
+    /// They change if the photos get other networks than expected.
+    weights: Mutex<Option<(BackboneId, Arc<ServedWeights>)>>,
+    photos: OnceLock<Option<ServedSet>>,
     names: Mutex<BTreeMap<NodeId, String>>,
 }
 
@@ -41,15 +46,47 @@ type Peers = BTreeMap<NodeId, Peer>;
 
 impl BlobSource for PhotoOwner {
     fn get(&self, hash: &Hash) -> Option<Bytes> {
-        let backbone = self.team.backbone()?;
-        let weights = self.weights.get_or_init(|| ServedWeights::of(&backbone));
-        self.team.pixels(hash).or_else(|| weights.get(hash))
+        self.team.pixels(hash).or_else(|| self.served_weights()?.get(hash))
+    }
+
+    fn part(&self, hash: &Hash, offset: u64, len: u32) -> Option<Bytes> {
+        match self.served_photos(hash) {
+            Some(set) => set.part(offset, len),
+            None => cut(&self.get(hash)?, offset, len),
+        }
+    }
+
+    fn index(&self, file: BlobRef) -> Option<Bytes> {
+        match self.served_photos(&file.hash) {
+            Some(set) => Some(set.manifest()),
+            None => index_of(file.size, |offset, len| self.part(&file.hash, offset, len)),
+        }
     }
 }
 
 impl PhotoOwner {
     pub(crate) fn new(leases: PieceLeases) -> Self {
-        Self { team: Team::new(leases), weights: OnceLock::new(), names: Mutex::default() }
+        Self {
+            team: Team::new(leases),
+            weights: Mutex::default(),
+            photos: OnceLock::new(),
+            names: Mutex::default(),
+        }
+    }
+
+    fn served_weights(&self) -> Option<Arc<ServedWeights>> {
+        let id = self.team.weights()?;
+        let mut served = self.weights.lock();
+        served.take_if(|(earlier, _)| *earlier != id);
+        let (_, weights) =
+            served.get_or_insert_with(|| (id.clone(), ServedWeights::of(&id).into()));
+        Some(Arc::clone(weights))
+    }
+
+    fn served_photos(&self, hash: &Hash) -> Option<&ServedSet> {
+        let photos = self.team.photos()?;
+        let set = self.photos.get_or_init(|| ServedSet::new(&photos));
+        set.as_ref().filter(|set| set.hash() == *hash)
     }
 
     pub(crate) fn team(&self) -> &Team {
@@ -76,6 +113,8 @@ impl PhotoOwner {
     fn state(&self) -> OwnerState {
         static ROUNDING: OnceLock<Rounding> = OnceLock::new();
         OwnerState {
+            weights: self.team.weights(),
+            photos: self.team.photos().map(|photos| photos.id().to_owned()),
             backbone: self.team.backbone(),
             rounding: *ROUNDING.get_or_init(Rounding::measured),
             leases: self.team.leases(),

@@ -23,7 +23,7 @@ use crate::{
     node::{
         JoinError,
         description::{aim, run_info},
-        sharing::{Patience, fetch_model},
+        sharing::{Patience, fetch_network},
     },
     spec::{Run, Spec},
     text::megabytes,
@@ -154,24 +154,20 @@ fn get(id: &BackboneId, supply: Supply<'_>, sink: &mut dyn EventSink) -> Result<
     let mut runs = None;
     for network in missing_networks(id) {
         Progress::new(sink).begin(Stage::Download);
-        let from_peers = || {
-            // The caller may be inside a runtime already.
-            let file = std::thread::scope(|scope| {
-                scope.spawn(|| from_peers(&network, supply, &mut runs, sink)).join().ok()
-            })??;
-            note(
-                sink,
-                format!(
-                    "fetched the pretrained network ({}) from a peer",
-                    megabytes(network.size())
-                ),
-            );
-            Some(file)
-        };
         let on_hub = HubFile::of(&network);
-        match on_hub.and_then(|file| hub.cached_by_client(&file)).or_else(from_peers) {
-            Some(file) => keep_model(blob_of(&network), &file)
-                .map_err(|error| format!("it cannot be cached ({error})"))?,
+        if let Some(file) = on_hub.and_then(|file| hub.cached_by_client(&file)) {
+            keep_model(blob_of(&network), &file)
+                .map_err(|error| format!("it cannot be cached ({error})"))?;
+            continue;
+        }
+        // The caller may be inside a runtime already.
+        let fetched = std::thread::scope(|scope| {
+            scope.spawn(|| from_peers(&network, supply, &mut runs, sink)).join().ok()?
+        });
+        match fetched.map(|file| megabytes(file.len() as u64)) {
+            Some(size) => {
+                note(sink, format!("fetched the pretrained network ({size}) from a peer"))
+            }
             None => downloads.push(on_hub.ok_or("no peer has it")?),
         }
     }
@@ -197,7 +193,7 @@ fn from_peers(
         for (run, spec) in runs.filter(|(_, spec)| has_it(spec)).take(MAX_RUNS) {
             aim(&mut network, run);
             let run = run_info(spec, &network, None, None);
-            if let Ok(file) = fetch_model(run, blob_of(id), &network, Patience::Short, sink).await {
+            if let Ok(file) = fetch_network(&run, id, &network, Patience::Short, sink).await {
                 return Some(file);
             }
         }

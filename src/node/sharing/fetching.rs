@@ -20,7 +20,7 @@ use crate::{
         Data, kind_of,
         manifest::{Manifest, PIECE},
     },
-    events::EventSink,
+    events::{Event, EventSink},
 };
 
 const _: () = assert!(PIECE as u64 == transfer::PIECE);
@@ -32,28 +32,58 @@ pub(crate) async fn fetch_set(
     network: &Config,
     sink: &mut dyn EventSink,
 ) -> Result<Data, SharingError> {
-    let malformed = || SharingError::Malformed(id.to_owned());
-    let hash = hash_in(id).ok_or_else(malformed)?;
-    let spool = match Spool::open(id, || Cache::of_user().ok()?.open(id), sink).await {
+    hash_in(id).ok_or_else(|| malformed(id))?;
+    let spool = match open_spool(id, sink).await {
         ControlFlow::Break(data) => return Ok(data),
         ControlFlow::Continue(spool) => spool,
     };
+    let (spool, manifest) = download_set(id, spool, run, network, sink).await?;
+    match spool {
+        Spool::Disk { file, path } => Partial::from_download(id, &path, file, manifest).finish(),
+        Spool::Memory(content) => {
+            let data =
+                assemble_in_memory(id, &manifest, &content[..]).map_err(SharingError::NoRoom)?;
+            data.filter(|data| data.id() == id).ok_or_else(|| malformed(id))
+        }
+    }
+}
+
+/// Fetches the set of a run that has not begun. It stays an unfinished download, which [`fetch_set`] completes. So the
+/// bound on those also removes it if the run never begins.
+pub(crate) async fn prefetch_set(id: &str, run: RunInfo, network: &Config) {
+    let sink = &mut |_: &Event| ();
+    if let ControlFlow::Continue(spool @ Spool::Disk { .. }) = open_spool(id, sink).await
+        && let Err(error) = download_set(id, spool, run, network, sink).await
+    {
+        tracing::debug!(%error, "a set is not fetched in advance");
+    }
+}
+
+fn malformed(id: &str) -> SharingError {
+    SharingError::Malformed(id.to_owned())
+}
+
+async fn open_spool(id: &str, sink: &mut dyn EventSink) -> ControlFlow<Data, Spool> {
+    Spool::open(id, || Cache::of_user().ok()?.open(id), sink).await
+}
+
+async fn download_set(
+    id: &str,
+    spool: Spool,
+    run: RunInfo,
+    network: &Config,
+    sink: &mut dyn EventSink,
+) -> Result<(Spool, Manifest), SharingError> {
+    let hash = hash_in(id).ok_or_else(|| malformed(id))?;
     let visit = Visit::start(network, Some(run)).await?;
     let mut download =
         Download::new(&visit, hash, Progress::new(kind_of(id), Patience::Endless, sink));
     let manifest =
         download.index(0, |bytes| (Hash::of(bytes) == hash).then(|| Manifest::read(bytes)));
-    let manifest = manifest.await?.ok_or_else(malformed)?;
+    let manifest = manifest.await?.ok_or_else(|| malformed(id))?;
     let hashes: Vec<Hash> = manifest.hashes().map(Hash).collect();
     let verifies = |number: usize, piece: &[u8]| hashes.get(number) == Some(&Hash::of(piece));
     let spool = download.pieces(spool, manifest.content_len() as u64, &verifies).await;
     visit.end().await;
-    match spool? {
-        Spool::Disk { file, path } => Partial::from_download(id, &path, file, manifest).finish(),
-        Spool::Memory(content) => {
-            let data =
-                assemble_in_memory(id, &manifest, &content[..]).map_err(SharingError::NoRoom)?;
-            data.filter(|data| data.id() == id).ok_or_else(malformed)
-        }
-    }
+    Ok((spool?, manifest))
 }

@@ -13,24 +13,14 @@ use ffp2p_proto::{BlobRef, Hash, NodeId};
 
 use super::{
     fetch_log::{FetchLog, Fetched},
+    served_set::ServedSet,
     weights::ServedWeights,
 };
 use crate::{
     backbone::blob_of,
-    data::{
-        Data,
-        manifest::{MAX_MANIFEST, PIECE},
-    },
     spec::Run,
     system::activity::{is_paused, note_transfer},
 };
-
-/// A data set as a file, whose name is the hash of its manifest.
-struct Set {
-    data: Data,
-    hash: Hash,
-    manifest: Bytes,
-}
 
 /// The kinds of blob requested since these flags were last cleared.
 #[derive(Debug, Default)]
@@ -43,7 +33,7 @@ pub(crate) struct Demand {
 /// The node's blob source.
 pub(crate) struct Serving {
     store: Arc<dyn BlobSource>,
-    set: Option<Set>,
+    set: Option<ServedSet>,
     /// The initial model.
     start: Option<(Hash, Bytes)>,
     weights: ServedWeights,
@@ -55,19 +45,17 @@ pub(crate) struct Serving {
 
 /// The manifest of the run's data set, if the set is shared.
 pub(crate) fn manifest(run: &Run) -> Option<Bytes> {
+    served_set(run).map(|set| set.manifest())
+}
+
+fn served_set(run: &Run) -> Option<ServedSet> {
     // With private data the spec identifies only the sample format, so the ids differ.
-    let is_named = run.spec.data == run.data.id();
-    let manifest = run.data.manifest().filter(|_| is_named)?.to_bytes();
-    (manifest.len() <= MAX_MANIFEST).then(|| manifest.into())
+    (run.spec.data == run.data.id()).then(|| ServedSet::new(&run.data))?
 }
 
 impl Serving {
     pub(crate) fn new(store: Arc<dyn BlobSource>, run: &Run) -> Self {
-        let set = manifest(run).map(|manifest| Set {
-            data: run.data.clone(),
-            hash: Hash::of(&manifest),
-            manifest,
-        });
+        let set = served_set(run);
         let start = run.start.as_ref().map(|start| (Hash::of(&start.file), start.file.clone()));
         let weights = ServedWeights::of_run(&run.spec);
         let baseline = run.spec.baseline().map(|baseline| blob_of(&baseline.file).hash);
@@ -91,8 +79,8 @@ impl Serving {
         start.map(|(_, file)| file.clone()).or_else(|| self.weights.get(hash))
     }
 
-    fn set(&self, hash: &Hash) -> Option<&Set> {
-        self.set.as_ref().filter(|set| set.hash == *hash)
+    fn set(&self, hash: &Hash) -> Option<&ServedSet> {
+        self.set.as_ref().filter(|set| set.hash() == *hash)
     }
 }
 
@@ -102,10 +90,8 @@ impl BlobSource for Serving {
     }
 
     fn part(&self, hash: &Hash, offset: u64, len: u32) -> Option<Bytes> {
-        if let Some(Set { data, .. }) = self.set(hash) {
-            let content_len = data.manifest()?.content_len();
-            let offset = usize::try_from(offset).ok().filter(|offset| *offset < content_len)?;
-            return data.piece(offset / PIECE, offset % PIECE, len as usize).map(Bytes::from);
+        if let Some(set) = self.set(hash) {
+            return set.part(offset, len);
         }
         match self.model(hash) {
             Some(file) => cut(&file, offset, len),
@@ -115,7 +101,7 @@ impl BlobSource for Serving {
 
     fn index(&self, file: BlobRef) -> Option<Bytes> {
         match self.set(&file.hash) {
-            Some(set) => Some(set.manifest.clone()),
+            Some(set) => Some(set.manifest()),
             None => index_of(file.size, |offset, len| self.part(&file.hash, offset, len)),
         }
     }

@@ -1,52 +1,94 @@
 //! Hands the files of a backbone from peer to peer, so that only one machine needs the internet.
 
-use std::sync::OnceLock;
-
 use bytes::Bytes;
 use ffp2p_net::{BlobSource, Config, RunInfo};
 use ffp2p_proto::Hash;
+use parking_lot::Mutex;
 
 use super::{model_file::fetch_model, progress::Patience};
 use crate::{
-    backbone::{blob_of, cached_file},
+    backbone::{blob_of, cached_file, compact_blob, compact_file},
+    cache::SharingError,
     data::BackboneId,
     events::EventSink,
     spec::Spec,
 };
 
-/// A file is read from the cache on the first request, because most peers never need it.
+/// A file is read or made on the first request, because most peers never need it.
+#[derive(Debug)]
+struct ServedFile {
+    hash: Hash,
+    network: BackboneId,
+    read: fn(&BackboneId) -> Option<Bytes>,
+    /// Locked meanwhile, so that requests that come together share the work.
+    content: Mutex<Option<Bytes>>,
+}
+
 #[derive(Debug, Default)]
-pub(crate) struct ServedWeights(Vec<(BackboneId, OnceLock<Bytes>)>);
+pub(crate) struct ServedWeights(Vec<ServedFile>);
 
 impl ServedWeights {
     pub(crate) fn of(backbone: &BackboneId) -> Self {
-        Self(backbone.networks().map(|network| (network, OnceLock::new())).collect())
+        Self::from_networks(backbone.networks())
     }
 
     /// Those that a run's result may need, and its quick model.
     pub(super) fn of_run(spec: &Spec) -> Self {
         let quick = spec.baseline().map(|baseline| baseline.file.clone());
-        Self(spec.networks_of_result().chain(quick).map(|file| (file, OnceLock::new())).collect())
+        Self::from_networks(spec.networks_of_result().chain(quick))
+    }
+
+    fn from_networks(networks: impl Iterator<Item = BackboneId>) -> Self {
+        let mut files = Vec::new();
+        for network in networks {
+            let mut add = |hash, read| {
+                let content = Mutex::default();
+                files.push(ServedFile { hash, network: network.clone(), read, content });
+            };
+            add(blob_of(&network).hash, cached_file);
+            if let Some(blob) = compact_blob(&network) {
+                add(blob.hash, compact_file);
+            }
+        }
+        Self(files)
     }
 
     pub(super) fn contains(&self, hash: &Hash) -> bool {
-        self.0.iter().any(|(network, _)| blob_of(network).hash == *hash)
+        self.0.iter().any(|file| file.hash == *hash)
     }
 }
 
 impl BlobSource for ServedWeights {
     fn get(&self, hash: &Hash) -> Option<Bytes> {
-        let (network, kept) = self.0.iter().find(|(network, _)| blob_of(network).hash == *hash)?;
-        if let Some(file) = kept.get() {
-            return Some(file.clone());
-        }
+        let file = self.0.iter().find(|file| file.hash == *hash)?;
+        let mut content = file.content.lock();
         // A missing file is not remembered: this machine may get it later.
-        let file = cached_file(network)?;
-        Some(kept.get_or_init(|| file).clone())
+        if content.is_none() {
+            *content = (file.read)(&file.network);
+        }
+        content.clone()
     }
 }
 
-/// Fetches these networks into the cache from the peers of `run`. A failure shows when they are loaded.
+/// Fetches a network into the cache from the peers of `run`: in its compact form if they have that. Returns the file.
+pub(crate) async fn fetch_network(
+    run: &RunInfo,
+    network: &BackboneId,
+    visitor: &Config,
+    patience: Patience,
+    sink: &mut dyn EventSink,
+) -> Result<Bytes, SharingError> {
+    if let Some(blob) = compact_blob(network) {
+        let patience =
+            if patience == Patience::Endless { Patience::WhileOffered } else { patience };
+        if let Ok(file) = fetch_model(run.clone(), blob, visitor, patience, sink).await {
+            return Ok(file);
+        }
+    }
+    fetch_model(run.clone(), blob_of(network), visitor, patience, sink).await
+}
+
+/// The same for several. A failure shows when they are loaded.
 pub(crate) async fn fetch_weights(
     run: &RunInfo,
     networks: &[BackboneId],
@@ -54,7 +96,7 @@ pub(crate) async fn fetch_weights(
     patience: Patience,
     sink: &mut dyn EventSink,
 ) {
-    for blob in networks.iter().map(blob_of) {
-        drop(fetch_model(run.clone(), blob, visitor, patience, sink).await);
+    for network in networks {
+        drop(fetch_network(run, network, visitor, patience, sink).await);
     }
 }

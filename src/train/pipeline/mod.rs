@@ -39,6 +39,7 @@ impl Pipeline<'_> {
     fn training(&self) -> Result<Run, SpecArgsError> {
         let settings = &self.config.settings;
         self.check_features()?;
+        self.offer_default_weights();
         let mut data = self.scan_decode_and_split()?;
         if let Some(backbone) = self.choose_backbone(&data)? {
             self.load(&backbone, &data, settings, Stage::Train)?;
@@ -49,15 +50,17 @@ impl Pipeline<'_> {
 
     fn fine_tuning(&self) -> Result<Run, SpecArgsError> {
         let network = self.network_to_tune()?;
+        self.reader.offer_weights(&network.networks);
         let images = self.reader.read_previews(&self.request)?;
         let settings = self.frame_for_tuning(&network, &images)?;
         let of_quick_model = self.load_for_tuning(&network, &images, &settings)?;
-        let mut run = self.resize(&network, &images, &settings)?;
-        if let Some(backbone) = of_quick_model {
-            let quick = self.quick_run(self.features(images, &backbone)?)?;
-            let Some(rival) = self.train_quick_model(run, &quick)? else { return Ok(quick) };
-            run = rival;
+        let run = self.resize(&network, &images, &settings)?;
+        let Some(backbone) = of_quick_model else { return self.start_from(network, run) };
+        let (features, profile) = self.features_and_profile(images, &backbone, &network, &run)?;
+        let quick = self.quick_run(features)?;
+        match self.train_quick_model(run, &quick)? {
+            Some(run) => self.with_profile(run, &network.weights, profile),
+            None => Ok(quick),
         }
-        self.start_from(network, run)
     }
 }

@@ -33,7 +33,7 @@ pub(crate) struct Reader<'a> {
     pub(super) job: Job,
     pub(super) decoded: DecodedPhotos,
     is_loaded: Cell<bool>,
-    team: Option<&'a Team>,
+    pub(super) team: Option<&'a Team>,
     fetch: Option<&'a Fetch<'a>>,
 }
 
@@ -105,6 +105,12 @@ impl<'a> Reader<'a> {
         if let Some(fetch) = self.fetch {
             self.progress.with_sink(|sink| fetch(&id.weights(), sink));
         }
+        self.offer_weights(id);
+    }
+
+    /// Helpers then fetch these networks while this machine reads on.
+    pub(super) fn offer_weights(&self, id: &BackboneId) {
+        self.team.iter().for_each(|team| team.offer_weights(id));
     }
 
     pub(super) fn load(&self, id: &BackboneId) -> Result<Arc<Backbone>, FeaturesError> {

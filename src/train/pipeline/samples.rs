@@ -46,6 +46,13 @@ impl Pipeline<'_> {
         self.config.settings.check_for_features().map_err(SpecArgsError::Spec)
     }
 
+    /// Before the photos are read, these are the networks that they will most likely get.
+    pub(super) fn offer_default_weights(&self) {
+        if self.config.settings.features.is_none() && self.reader.job.has_network {
+            self.reader.offer_weights(&backbone::default_weights(Fallback::Refused));
+        }
+    }
+
     pub(super) fn scan_decode_and_split(&self) -> Result<Data, SpecArgsError> {
         let is_plain = self.config.settings.features.is_none()
             && causes_in_settings(&self.config.settings, &self.config.reading).is_empty();

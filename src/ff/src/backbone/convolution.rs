@@ -2,13 +2,14 @@
 
 use std::sync::Arc;
 
-use ndarray::Array2;
+use ndarray::{Array2, ArrayView1};
 
+use super::compact::CompactModule;
 use super::fidelity::Fidelity;
 use crate::layer::{Layer, PackedFilters, ProductSpec, Window};
 use crate::map::Map;
 use crate::network::{NetworkError, Tensor, find_tensor};
-use crate::numerics::matrix::flat_mut;
+use crate::numerics::matrix::{flat_mut, matrix};
 use crate::numerics::reductions::{byte, nearest};
 use crate::numerics::{Buffers, Inline};
 use crate::onnx::{OnnxGraph, OnnxValue};
@@ -70,6 +71,29 @@ impl FoldedConvolution {
             }
         }
         Self { packed: Some(Arc::new(packed)), ..self }
+    }
+
+    /// The same from the compact form.
+    pub(super) fn from_compact(compact: &CompactModule<'_>, input: Map, window: Window) -> Self {
+        let mut weights = matrix(compact.integers, compact.scales.len()).to_owned();
+        // The largest integer of each filter is the top one, so packing rounds nothing.
+        let packed = PackedFilters::new(&weights, input, window).with_scales(compact.scales);
+        weights *= &ArrayView1::from(compact.scales);
+        Self {
+            window,
+            weights: Arc::new(weights),
+            bias: compact.bias.to_vec(),
+            packed: Some(Arc::new(packed)),
+        }
+    }
+
+    /// Its tensors in the compact form; `None` if it multiplies floats.
+    pub(super) fn compact(&self, name: &str) -> Option<Vec<Tensor>> {
+        let scales = self.packed.as_ref()?.scales();
+        let scaled = self.weights.iter().zip(scales.iter().cycle());
+        let integers: Vec<f32> = scaled.map(|(weight, scale)| steps(*weight, *scale)).collect();
+        let module = CompactModule { integers: &integers, scales, bias: &self.bias };
+        Some(module.to_tensors(name, self.weights.dim().into()))
     }
 
     pub(crate) fn window(&self) -> Window {

@@ -23,6 +23,8 @@ pub struct Pretrained {
     pub tuning: Tuning,
     /// The files of its weights, the default one first.
     pub weights: &'static [PublishedWeights],
+    /// The compact form of the default weights, if its products are quantized.
+    pub compact: Option<CompactWeights>,
     /// The sides of the square photos that it can read.
     pub sides: RangeInclusive<usize>,
     /// Sides that are multiples of this waste nothing.
@@ -57,6 +59,17 @@ pub struct PublishedWeights {
     pub revision: &'static str,
     /// Its licence, for the user.
     pub licence: &'static str,
+    /// Its BLAKE3 hash, in hexadecimal digits.
+    pub hash: &'static str,
+    /// Its length in bytes.
+    pub size: u64,
+}
+
+/// A file of [`FrozenNetwork::compact`](super::FrozenNetwork::compact), which peers make and send in place of the published one.
+#[doc(hidden)]
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct CompactWeights {
     /// Its BLAKE3 hash, in hexadecimal digits.
     pub hash: &'static str,
     /// Its length in bytes.

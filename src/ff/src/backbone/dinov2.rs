@@ -1,6 +1,6 @@
 //! DINOv2 ViT-S/14 (Oquab et al. 2023), with the tensor names of `transformers`.
 
-use super::description::{Pretrained, PublishedWeights};
+use super::description::{CompactWeights, Pretrained, PublishedWeights};
 use super::readout::{Readout, TokenScales};
 use super::tuning::Tuning;
 use crate::ops::{AdapterNames, Embedding, INPUT, NormLinearAct, OpList, TokenKind, adapter_names};
@@ -18,6 +18,10 @@ pub(super) const DINOV2: Pretrained = Pretrained {
         hash: "8b32450d810ab3239793e7e99ac1dcf8c401a051e0d9e4566a371a8558f45e5f",
         size: 88_249_960,
     }],
+    compact: Some(CompactWeights {
+        hash: "4d3b61506bcc5f8823763dc00375685309c99cfe8ca71d5e34b8776ead486902",
+        size: 24_670_328,
+    }),
     sides: 42..=224,
     side_step: EMBEDDING.patch,
     scaling: PixelScaling::IMAGENET,

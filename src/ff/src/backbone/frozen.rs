@@ -73,6 +73,20 @@ impl FrozenNetwork {
         Ok(Self { quantizers: network.calibrate(), ..network })
     }
 
+    /// Its tensors with the weights already quantized, from which [`FrozenNetwork::new`] makes the same network.
+    /// `published` are those that it was made from.
+    #[must_use]
+    pub fn compact(&self, published: &[Tensor]) -> Vec<Tensor> {
+        let mut tensors = Vec::new();
+        let stages = self.stages(self.pretrained.smallest_photo());
+        for (stage, (ops, weights)) in stages.iter().zip(&self.weights).enumerate() {
+            for (op, weights) in ops.iter().zip(weights) {
+                tensors.extend(weights.compact(op, stage, published));
+            }
+        }
+        tensors
+    }
+
     /// Its description.
     #[must_use]
     pub fn pretrained(&self) -> &'static Pretrained {

@@ -4,6 +4,7 @@ use std::mem;
 
 use ndarray::Array2;
 
+use super::compact::CompactModule;
 use super::convolution::FoldedConvolution;
 use super::fidelity::Fidelity;
 use super::tokens::FrozenTokenOp;
@@ -35,6 +36,14 @@ impl FrozenOp {
                 let (product, modules) = op.product.zip(op.names.published).expect(PUBLISHED);
                 let [name, norm] = modules.in_stage(stage);
                 let channels = [op.map.channels, product.input.map.channels];
+                let shape = [product.window.side.pow(2) * channels[1], channels[0]];
+                if quantizes
+                    && let Some(compact) = CompactModule::find(tensors, &name, shape, channels[0])?
+                {
+                    let input = product.input.map;
+                    let folded = FoldedConvolution::from_compact(&compact, input, product.window);
+                    return Ok(Self::Convolution(folded));
+                }
                 let folded =
                     FoldedConvolution::load(tensors, [&name, &norm], channels, product.window)?;
                 Self::Convolution(if quantizes {
@@ -46,6 +55,23 @@ impl FrozenOp {
             Op::Tokens(op) => Self::Tokens(FrozenTokenOp::load(op, tensors)?),
             Op::AveragePool { .. } => Self::Weightless,
         })
+    }
+
+    /// Its tensors in the compact form. A convolution in floats keeps those that it has among the `published` ones.
+    pub(super) fn compact(&self, op: &Op, stage: usize, published: &[Tensor]) -> Vec<Tensor> {
+        match op {
+            Op::ConvNormAct(convolution) => {
+                let [name, _] = convolution.names.published.expect(PUBLISHED).in_stage(stage);
+                self.convolution().compact(&name).unwrap_or_else(|| {
+                    let names: Vec<_> = op.published_names(stage).into_iter().collect();
+                    let is_own =
+                        |tensor: &&Tensor| names.iter().any(|(_, name)| *name == tensor.name);
+                    published.iter().filter(is_own).cloned().collect()
+                })
+            }
+            Op::Tokens(op) => self.tokens().compact(op),
+            Op::AveragePool { .. } => Vec::new(),
+        }
     }
 
     pub(crate) fn convolution(&self) -> &FoldedConvolution {

@@ -1,6 +1,7 @@
 //! Pretrained networks. Each is described in one file and listed here; frozen features, tuning, tensor names,
 //! costs and exports follow from its description.
 
+mod compact;
 mod convolution;
 mod description;
 mod dinov2;
@@ -16,7 +17,7 @@ pub(crate) mod tokens;
 mod tuning;
 
 pub use self::convolution::FoldedConvolution;
-pub use self::description::{Pretrained, PublishedWeights};
+pub use self::description::{CompactWeights, Pretrained, PublishedWeights};
 pub use self::fidelity::Fidelity;
 pub use self::frozen::FrozenNetwork;
 pub(crate) use self::frozen_op::FrozenOp;

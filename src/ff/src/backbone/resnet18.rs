@@ -1,6 +1,6 @@
 //! ResNet-18 (He et al. 2016), with the tensor names of torchvision and timm.
 
-use super::description::{Pretrained, PublishedWeights};
+use super::description::{CompactWeights, Pretrained, PublishedWeights};
 use super::readout::Readout;
 use super::tuning::Tuning;
 use crate::layer::Window;
@@ -30,6 +30,7 @@ pub(super) const RESNET18: Pretrained = Pretrained {
             size: 46_807_446,
         },
     ],
+    compact: None,
     sides: 32..=224,
     side_step: 32,
     scaling: PixelScaling::IMAGENET,
@@ -45,8 +46,15 @@ pub(super) const RESNET18: Pretrained = Pretrained {
 };
 
 /// The same weights with integer products. It has its own name, because its features are other bytes.
-pub(super) const RESNET18_I8: Pretrained =
-    Pretrained { name: "resnet18-i8", is_quantized: true, ..RESNET18 };
+pub(super) const RESNET18_I8: Pretrained = Pretrained {
+    name: "resnet18-i8",
+    is_quantized: true,
+    compact: Some(CompactWeights {
+        hash: "a893069878021466cde1b862471ba44bb87acd3d1d66d14fb5c2866f10ea17ee",
+        size: 11_239_376,
+    }),
+    ..RESNET18
+};
 
 pub(super) const STEM: Names = pretrained_names!("stem", "conv1", "bn1");
 pub(super) const DOWNSAMPLE: Names =

@@ -20,6 +20,7 @@ pub(super) const TINY: Pretrained = Pretrained {
     letter: 't',
     tuning: Tuning::FULL,
     weights: &[],
+    compact: None,
     sides: 8..=64,
     side_step: 4,
     scaling: PixelScaling { means: [0.5; 3], deviations: [0.25; 3] },

@@ -3,6 +3,7 @@
 pub(crate) mod advice;
 mod baseline;
 pub(crate) mod cost;
+mod profile;
 
 use std::path::Path;
 
@@ -11,14 +12,14 @@ use super::{
     run_files::without_recorded_choices,
 };
 use crate::{
-    backbone::{self, Backbone, Fallback, FeaturesError},
+    backbone::{self, Fallback, FeaturesError},
     data::{BackboneId, Data, Frame, Turn},
     events::{Stage, notes::note},
     ff::Pretrained,
-    model::{OodDetector, begin_with},
+    model::begin_with,
     spec::{
-        Features, MAX_SPEC_BYTES, Problem, Run, Spec, SpecBuilder, SpecError, pretrained_of,
-        resolution_of, tuning_side,
+        Features, Problem, Run, Spec, SpecBuilder, SpecError, pretrained_of, resolution_of,
+        tuning_side,
     },
     train::config::{RunConfig, SpecArgsError},
 };
@@ -26,9 +27,9 @@ use crate::{
 /// The network that is tuned.
 pub(super) struct Tuned {
     pretrained: &'static Pretrained,
-    weights: BackboneId,
+    pub(super) weights: BackboneId,
     /// Those of the quick model, of which it is the last.
-    networks: BackboneId,
+    pub(super) networks: BackboneId,
 }
 
 impl RunConfig {
@@ -198,7 +199,7 @@ impl Pipeline<'_> {
         run: Run,
     ) -> Result<Run, SpecArgsError> {
         if pretrained.uses_lora() {
-            return self.profile(run, &weights);
+            return self.with_profile(run, &weights, None);
         }
         if let (None, Some(flag)) = (&self.config.settings.features, self.config.rules_out_lora()) {
             let message = format!(
@@ -208,38 +209,5 @@ impl Pipeline<'_> {
             self.reader.progress.with_sink(|sink| note(sink, message));
         }
         Ok(begin_with(run, Path::new(weights.hash()), backbone::weights_file(&weights)?)?)
-    }
-
-    /// Names the weights beside a run's adapters, loads them, and records what its photos are like.
-    pub(super) fn profile(&self, mut run: Run, weights: &BackboneId) -> Result<Run, SpecArgsError> {
-        let progress = &self.reader.progress;
-        progress.begin(Stage::Profile);
-        let id = weights.weights().with_stages(OodDetector::SIDE);
-        // Machines with private photos have to agree on a spec without comparing them.
-        let detector = match run.spec.run_plan().is_private() {
-            true => None,
-            false => {
-                OodDetector::of_photos(&id, &*Backbone::cached(&id)?, &run.data, &|done, of| {
-                    progress.report(Stage::Profile, done, of)
-                })
-            }
-        };
-        run.spec.form.conventions.edit(|details| {
-            details.frozen = Some(id);
-            details.ood_detector = detector.map(|detector| detector.to_text());
-        });
-        // The names of the classes may have taken the room.
-        if run.spec.canonical().len() > MAX_SPEC_BYTES {
-            run.spec.form.conventions.edit(|details| details.ood_detector = None);
-        }
-        if run.spec.canonical().len() > MAX_SPEC_BYTES {
-            return Err(SpecArgsError::Spec(SpecError {
-                setting: "data",
-                value: run.spec.data,
-                problem: Problem::ClassNames,
-            }));
-        }
-        backbone::attach_frozen(&run.spec)?;
-        Ok(run)
     }
 }

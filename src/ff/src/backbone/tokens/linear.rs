@@ -7,6 +7,7 @@ use ndarray::Array2;
 
 use super::functions::{gelu, standardize, write_gelu, write_layer_norm};
 use super::quantized::{Base, PackedWeights};
+use crate::backbone::compact::CompactModule;
 use crate::network::{NetworkError, Tensor, find_tensor};
 use crate::numerics::matrix::{flat, rows};
 use crate::numerics::multiply::multiply_add;
@@ -38,31 +39,56 @@ impl FrozenLinear {
     ) -> Result<Self, NetworkError> {
         let inputs = op.input_map.channels;
         let find = |name: &str, shape: &[usize]| find_tensor(tensors, &linear.name(name), shape);
-        let outputs = op.channels / linear.modules.len();
-        let mut rows = Vec::new();
-        let mut biases = Vec::new();
-        for [weight, bias] in linear.modules.iter().copied().map(weight_and_bias) {
-            rows.extend(find(&weight, &[outputs, inputs])?.chunks_exact(inputs));
-            biases.extend_from_slice(find(&bias, &[outputs])?);
-        }
-        let mut norm_gain = None;
-        if let Some([gain, shift]) = linear.norm.map(weight_and_bias) {
-            norm_gain = Some(find(&gain, &[inputs])?.to_vec());
-            let shift = find(&shift, &[inputs])?;
-            biases.iter_mut().zip(&rows).for_each(|(bias, row)| *bias += dot(row, shift));
-        }
+        let norm = linear.norm.map(weight_and_bias);
+        let norm_gain = norm.as_ref().map(|[gain, _]| find(gain, &[inputs])).transpose()?;
         let layer_scale = match linear.layer_scale {
             Some(name) => find(name, &[op.channels])?.to_vec(),
             None => vec![1.0; op.channels],
         };
+        let name = linear.name(linear.modules[0]);
+        let compact = CompactModule::find(tensors, &name, [op.channels, inputs], op.channels)?;
+        let (weights, bias) = if let Some(compact) = compact {
+            let weights = PackedWeights::from_bytes(&compact.bytes(), compact.scales.to_vec());
+            (weights, compact.bias.to_vec())
+        } else {
+            let outputs = op.channels / linear.modules.len();
+            let mut rows = Vec::new();
+            let mut biases = Vec::new();
+            for [weight, bias] in linear.modules.iter().copied().map(weight_and_bias) {
+                rows.extend(find(&weight, &[outputs, inputs])?.chunks_exact(inputs));
+                biases.extend_from_slice(find(&bias, &[outputs])?);
+            }
+            if let Some([_, shift]) = &norm {
+                let shift = find(shift, &[inputs])?;
+                biases.iter_mut().zip(&rows).for_each(|(bias, row)| *bias += dot(row, shift));
+            }
+            (PackedWeights::new(&rows, &layer_scale), biases)
+        };
         Ok(Self {
-            norm_gain,
-            weights: PackedWeights::new(&rows, &layer_scale),
+            norm_gain: norm_gain.map(<[f32]>::to_vec),
+            weights,
             transposed: OnceLock::new(),
-            bias: biases,
+            bias,
             layer_scale,
             has_gelu: linear.has_gelu,
         })
+    }
+
+    /// The tensors from which [`FrozenLinear::load`] makes the same module, without rounding anything.
+    pub(super) fn compact(&self, op: NormLinearAct) -> Vec<Tensor> {
+        let bytes = self.weights.bytes();
+        let integers: Vec<f32> = bytes.iter().map(|byte| byte.cast_signed().into()).collect();
+        let outputs = self.bias.len();
+        let module =
+            CompactModule { integers: &integers, scales: self.weights.scales(), bias: &self.bias };
+        let mut tensors =
+            module.to_tensors(&op.name(op.modules[0]), [outputs, bytes.len() / outputs]);
+        let vector = |name: &str, data: &[f32]| Tensor::new(&op.name(name), &[data.len()], data);
+        if let Some(([name, _], gain)) = op.norm.map(weight_and_bias).zip(self.norm_gain.as_ref()) {
+            tensors.push(vector(&name, gain));
+        }
+        tensors.extend(op.layer_scale.map(|name| vector(name, &self.layer_scale)));
+        tensors
     }
 
     /// The weights after their rounding, without the LayerScale: outputs x inputs.

@@ -65,6 +65,14 @@ impl FrozenTokenOp {
         }
     }
 
+    /// Its tensors in the [compact form](super::compact).
+    pub(super) fn compact(&self, op: &TokenOp) -> Vec<Tensor> {
+        match (self, op.kind) {
+            (Self::Linear(linear), TokenKind::Linear(op)) => linear.compact(op),
+            _ => self.published(op, None),
+        }
+    }
+
     /// Its nodes, without the shortcut.
     pub(crate) fn write_onnx(
         &self,

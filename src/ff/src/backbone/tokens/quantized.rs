@@ -139,27 +139,40 @@ impl PackedWeights {
     #[inline(always)]
     fn pack(rows: &[&[f32]], gains: &[f32]) -> Self {
         let inputs = rows[0].len();
-        let words = inputs / TERMS;
-        let mut lines = vec![Line::default(); rows.len().div_ceil(COLUMNS) * words];
         let mut output_scales = Vec::new();
-        let mut sums = Vec::new();
         let mut rotated = vec![0.0; inputs];
-        let mut bytes = vec![0; inputs];
-        for (output, (row, gain)) in rows.iter().zip(gains).enumerate() {
+        let mut bytes = Vec::with_capacity(rows.len() * inputs);
+        for (row, gain) in rows.iter().zip(gains) {
             rotated.copy_from_slice(row);
             rotate(&mut rotated);
             let (scale, inverse) = scales(magnitude(largest(&rotated)), TOP);
-            bytes.iter_mut().zip(&rotated).for_each(|(to, weight)| *to = byte(weight * inverse));
-            let block = &mut lines[output / COLUMNS * words..];
-            for (line, word) in block.iter_mut().zip(bytes.as_chunks().0) {
-                line.words()[output % COLUMNS] = u32::from_le_bytes(*word);
-            }
-            let sum: i32 = bytes.iter().map(|byte| i32::from(byte.cast_signed())).sum();
-            sums.push(sum as f32);
+            bytes.extend(rotated.iter().map(|weight| byte(weight * inverse)));
             output_scales.push(scale * gain / hadamard_order(inputs) as f32);
         }
+        Self::from_bytes(&bytes, output_scales)
+    }
+
+    /// The inverse of [`PackedWeights::bytes`] and [`PackedWeights::scales`].
+    pub(super) fn from_bytes(bytes: &[u8], scales: Vec<f32>) -> Self {
+        let inputs = bytes.len() / scales.len();
+        let words = inputs / TERMS;
+        let mut lines = vec![Line::default(); scales.len().div_ceil(COLUMNS) * words];
+        let mut sums = Vec::new();
+        for (output, row) in bytes.chunks_exact(inputs).enumerate() {
+            let block = &mut lines[output / COLUMNS * words..];
+            for (line, word) in block.iter_mut().zip(row.as_chunks().0) {
+                line.words()[output % COLUMNS] = u32::from_le_bytes(*word);
+            }
+            let sum: i32 = row.iter().map(|byte| i32::from(byte.cast_signed())).sum();
+            sums.push(sum as f32);
+        }
         let factor = FixedFactor::new(Kernel::chosen(), lines, words);
-        Self { inputs, factor, scales: output_scales, sums }
+        Self { inputs, factor, scales, sums }
+    }
+
+    /// One for each output.
+    pub(super) fn scales(&self) -> &[f32] {
+        &self.scales
     }
 
     /// Adds the product of tokens with these weights to `base`. The first of every `period` tokens gets a second row.
@@ -226,7 +239,7 @@ impl PackedWeights {
     }
 
     /// Outputs x inputs, still rotated.
-    fn bytes(&self) -> Vec<u8> {
+    pub(super) fn bytes(&self) -> Vec<u8> {
         let mut bytes = Vec::new();
         for output in 0..self.scales.len() {
             let block = output / COLUMNS;

@@ -99,3 +99,16 @@ fn extreme_weights_give_features_and_a_missing_tensor_is_named() {
     let error = FrozenNetwork::new(&DINOV2, CHANNELS, &tensors).unwrap_err().to_string();
     assert!(error.contains("encoder.layer.1.mlp.fc2.bias"), "{error}");
 }
+
+#[test]
+fn the_compact_form_gives_the_same_features_and_exports() {
+    let original = FrozenNetwork::new(&DINOV2, CHANNELS, &tensors()).unwrap();
+    let compact = original.compact(&tensors());
+    let loaded = FrozenNetwork::new(&DINOV2, CHANNELS, &compact).unwrap();
+    let photo = photo("photo", SIDE);
+    for fidelity in [Fidelity::Fast, Fidelity::Precise] {
+        let features = |network: &FrozenNetwork| network.features_with(&[&photo], SIDE, fidelity);
+        assert_eq!(features(&loaded), features(&original));
+    }
+    assert_eq!(loaded.compact(&compact), compact);
+}

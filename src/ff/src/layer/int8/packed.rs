@@ -32,6 +32,11 @@ impl PackedFilters {
         Self { window, lines, scales: filters.scales().to_vec() }
     }
 
+    /// The same bytes with other scales.
+    pub(crate) fn with_scales(self, scales: &[f32]) -> Self {
+        Self { scales: scales.to_vec(), ..self }
+    }
+
     /// One for each filter.
     pub(crate) fn scales(&self) -> &[f32] {
         &self.scales

@@ -1,0 +1,78 @@
+//! The file that peers send in place of a pretrained network's floats: its weights, already quantized.
+//!
+//! Rule: it is used only if it has the hash that the network's description pins.
+
+use bytes::Bytes;
+use ffp2p_proto::Hash;
+use safetensors::{Dtype, tensor::TensorView};
+
+use super::{
+    hub_file::compact_blob,
+    weights::{cached_file, tensors_in},
+};
+use crate::{
+    cache::models::kept_model,
+    data::BackboneId,
+    ff::{FrozenNetwork, Pretrained, Tensor},
+    spec::pretrained_of,
+};
+
+/// From the cache, or else made from the published file.
+pub(crate) fn compact_file(id: &BackboneId) -> Option<Bytes> {
+    let blob = compact_blob(id)?;
+    kept_model(blob).or_else(|| {
+        let file = from_published(pretrained_of(id), &cached_file(id)?)?;
+        (Hash::of(&file) == blob.hash).then(|| file.into())
+    })
+}
+
+fn from_published(pretrained: &'static Pretrained, file: &[u8]) -> Option<Vec<u8>> {
+    let published = tensors_in(pretrained, file).ok()?;
+    let network = FrozenNetwork::new(pretrained, pretrained.channels, &published).ok()?;
+    let tensors = network.compact(&published);
+    let encoded: Vec<(Dtype, Vec<u8>)> = tensors.iter().map(encode).collect();
+    let views = tensors.iter().zip(&encoded).map(|(tensor, (dtype, bytes))| {
+        Some((&tensor.name, TensorView::new(*dtype, tensor.shape.clone(), bytes).ok()?))
+    });
+    safetensors::serialize(views.collect::<Option<Vec<_>>>()?, None).ok()
+}
+
+fn encode(tensor: &Tensor) -> (Dtype, Vec<u8>) {
+    let values = tensor.data.iter();
+    match tensor.holds_bytes() {
+        true => (Dtype::I8, values.map(|value| (*value as i8).cast_unsigned()).collect()),
+        false => (Dtype::F32, values.flat_map(|value| value.to_le_bytes()).collect()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+
+    use super::*;
+    use crate::{backbone::weights::parse, ff::Fidelity};
+
+    #[test]
+    #[ignore = "needs the published weights in FFP2P_BACKBONE: run by .ci/run"]
+    fn the_published_weights_give_the_pinned_files_and_those_the_same_features() {
+        let folder = std::env::var("FFP2P_BACKBONE").unwrap();
+        for (name, file) in [("resnet18-i8", "resnet18.tv_in1k"), ("dinov2", "dinov2.safetensors")]
+        {
+            let pretrained = Pretrained::named(name).unwrap();
+            let published = std::fs::read(Path::new(&folder).join(file)).unwrap();
+            let compact = from_published(pretrained, &published).unwrap();
+            let photo: Vec<u8> = (0..3 * 96 * 96_u32).map(|at| (at * at / 97) as u8).collect();
+            let features = |file: &[u8]| {
+                let network = parse(pretrained, file).unwrap();
+                [Fidelity::Fast, Fidelity::Precise]
+                    .map(|of| network.features_with(&[&photo], 96, of))
+            };
+            assert_eq!(features(&compact), features(&published));
+            let pinned = pretrained.compact.as_ref().unwrap();
+            assert_eq!(
+                (Hash::of(&compact).to_string().as_str(), compact.len() as u64),
+                (pinned.hash, pinned.size)
+            );
+        }
+    }
+}

@@ -1,0 +1,63 @@
+//! The compact form of a pretrained network: its weights as it computes with them, at about a quarter of their size.
+//!
+//! Rule: a network that is loaded from this form computes the same bytes as one from the published floats.
+
+use crate::network::{NetworkError, Tensor, find_tensor};
+use crate::numerics::reductions::byte;
+
+/// The suffix of the tensors that hold only whole numbers of -127 to 127.
+const INTEGERS: &str = ".int8";
+
+/// The tensors of a module whose weights are quantized.
+pub(super) struct CompactModule<'a> {
+    pub(super) integers: &'a [f32],
+    /// One for each output, as is the bias. Any normalisation is folded into both.
+    pub(super) scales: &'a [f32],
+    pub(super) bias: &'a [f32],
+}
+
+impl<'a> CompactModule<'a> {
+    /// `None` if the tensors are not in this form.
+    pub(super) fn find(
+        tensors: &'a [Tensor],
+        name: &str,
+        shape: [usize; 2],
+        outputs: usize,
+    ) -> Result<Option<Self>, NetworkError> {
+        let [integers, scales, bias] = names(name);
+        if tensors.iter().all(|tensor| tensor.name != integers) {
+            return Ok(None);
+        }
+        Ok(Some(Self {
+            integers: find_tensor(tensors, &integers, &shape)?,
+            scales: find_tensor(tensors, &scales, &[outputs])?,
+            bias: find_tensor(tensors, &bias, &[outputs])?,
+        }))
+    }
+
+    pub(super) fn bytes(&self) -> Vec<u8> {
+        self.integers.iter().map(|integer| byte(*integer)).collect()
+    }
+
+    pub(super) fn to_tensors(&self, name: &str, shape: [usize; 2]) -> Vec<Tensor> {
+        let [integers, scales, bias] = names(name);
+        vec![
+            Tensor::new(&integers, &shape, self.integers),
+            Tensor::new(&scales, &[self.scales.len()], self.scales),
+            Tensor::new(&bias, &[self.bias.len()], self.bias),
+        ]
+    }
+}
+
+fn names(module: &str) -> [String; 3] {
+    [INTEGERS, ".scales", ".folded_bias"].map(|suffix| format!("{module}{suffix}"))
+}
+
+impl Tensor {
+    /// Whether it is a tensor of a compact network that a file can store as signed bytes.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn holds_bytes(&self) -> bool {
+        self.name.ends_with(INTEGERS)
+    }
+}

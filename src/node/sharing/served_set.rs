@@ -1,0 +1,42 @@
+//! A data set as a file, whose name is the hash of its manifest.
+
+use bytes::Bytes;
+use ffp2p_proto::Hash;
+
+use crate::data::{
+    Data,
+    manifest::{MAX_MANIFEST, PIECE},
+};
+
+#[derive(Debug)]
+pub(crate) struct ServedSet {
+    data: Data,
+    hash: Hash,
+    manifest: Bytes,
+}
+
+impl ServedSet {
+    /// `None` if the set cannot be shared.
+    pub(crate) fn new(data: &Data) -> Option<Self> {
+        let manifest = data.manifest()?.to_bytes();
+        (manifest.len() <= MAX_MANIFEST).then(|| Self {
+            data: data.clone(),
+            hash: Hash::of(&manifest),
+            manifest: manifest.into(),
+        })
+    }
+
+    pub(crate) fn hash(&self) -> Hash {
+        self.hash
+    }
+
+    pub(crate) fn manifest(&self) -> Bytes {
+        self.manifest.clone()
+    }
+
+    pub(crate) fn part(&self, offset: u64, len: u32) -> Option<Bytes> {
+        let content_len = self.data.manifest()?.content_len();
+        let offset = usize::try_from(offset).ok().filter(|offset| *offset < content_len)?;
+        self.data.piece(offset / PIECE, offset % PIECE, len as usize).map(Bytes::from)
+    }
+}
