@@ -73,6 +73,9 @@ pub(super) fn tables(given: &SpecBuilder, shape: &Shape) -> SpecBuilder {
 const PAPER_LAYERS: [usize; 4] = [2000; 4];
 const PAPER_EPOCHS: u64 = 100;
 const PAPER_CHAPTERS: u64 = 100;
+/// A short run has fewer chapters, of this many steps: the end of each costs every machine as much as several steps.
+const PAPER_CHAPTER_STEPS: u64 = 120;
+const PAPER_MIN_CHAPTERS: u64 = 40;
 /// Enough for a chapter in every shard, so that fast machines can work ahead of slow ones.
 const PAPER_EXTRA_LAG: u16 = 6;
 
@@ -86,6 +89,7 @@ pub(super) fn paper(given: &SpecBuilder, shape: &Shape) -> SpecBuilder {
     let batch_size = given.batch_size_or(DEFAULT.batch_size, shape.train).max(1);
     let epoch = u64::from(shape.train) / batch_size as u64;
     let steps = epoch.saturating_mul(given.epochs.unwrap_or(PAPER_EPOCHS));
+    let shortest = PAPER_CHAPTER_STEPS.min(steps / PAPER_MIN_CHAPTERS);
     let is_adaptive = given.objective != Some(Objective::Softmax)
         && given.branches.is_none_or(|branches| branches == 1)
         && !given.is_federated();
@@ -98,7 +102,7 @@ pub(super) fn paper(given: &SpecBuilder, shape: &Shape) -> SpecBuilder {
         extra_lag: (lags && given.chapter_steps.is_none()).then_some(PAPER_EXTRA_LAG),
         epochs: Some(PAPER_EPOCHS),
         chapter_steps: (!given.is_federated())
-            .then(|| steps.div_ceil(PAPER_CHAPTERS).min(epoch).max(1)),
+            .then(|| steps.div_ceil(PAPER_CHAPTERS).max(shortest).min(epoch).max(1)),
         products: Some(Precision::I8),
         dropout: Some(0.05),
         weight_decay: Some(0.002),
