@@ -260,6 +260,10 @@ pub(crate) enum Report {
         together_seconds: f64,
         /// The first over the second.
         speed_up: f64,
+        /// Time on all, with the work and the downloads before the run.
+        job_seconds: f64,
+        /// The speed-up of that.
+        job_speed_up: f64,
         /// The most that the run allows.
         ceiling: f64,
         /// The speed-up over the ceiling.

@@ -360,6 +360,9 @@ pub struct SimArgs {
     /// MS is the one-way delay and LOSS the packet loss in percent. lan is 1000 Mbit/s, and wifi is 100/3/0.1.
     #[arg(long, value_name = "LINK", default_value = "lan")]
     pub(crate) link: String,
+    /// Let all machines take turns on one such link, as on one Wi-Fi channel
+    #[arg(long)]
+    pub(crate) shared_medium: bool,
     /// Crashes per machine and hour; a machine returns within a minute, without its state
     #[arg(long, value_name = "N", default_value_t = 0.0, allow_negative_numbers = true)]
     pub(crate) churn: f64,

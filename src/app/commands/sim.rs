@@ -17,8 +17,8 @@ use crate::{
     train::{
         TrainError, bench,
         sim::{
-            Change, Churn, CostModel, Link, MAX_NODES, MAX_PER_HOUR, Newcomer, Prediction,
-            Simulation, helpful_changes,
+            Change, Churn, CostModel, Link, MAX_NODES, MAX_PER_HOUR, Medium, Newcomer, Prediction,
+            Simulation, Start, WholeJob, helpful_changes,
         },
     },
 };
@@ -52,7 +52,7 @@ pub(super) fn run(args: SimArgs) -> Result<(), CommandError> {
     if !args.json {
         print_header(&simulation, &args);
     }
-    let (found, stalled) = print_rows(&simulation, &nodes, args.json)?;
+    let (found, stalled) = print_rows(&simulation, Start::new(&run, &simulation), &nodes, &args)?;
     let remedy = scaling_limit(&found).and_then(|limit| remedy(&args, &run, &found, limit));
     print_conclusion(&found, stalled, remedy.as_ref(), args.json);
     Ok(())
@@ -78,7 +78,8 @@ fn remedy(args: &SimArgs, run: &Run, found: &[Prediction], limit: usize) -> Opti
     let best =
         found.iter().filter(|row| row.nodes <= nodes).map(Prediction::speed_up).fold(0.0, f64::max);
     let gain = |changed: &Run| {
-        let speed_up = simulation(args, changed).ok()?.predict(nodes).ok()?.speed_up();
+        let speed_up =
+            simulation(args, changed).ok()?.predict_on(nodes, medium(args)).ok()?.speed_up();
         (speed_up >= best * (1.0 + MIN_GAIN_PERCENT / 100.0)).then_some(speed_up)
     };
     helpful_changes(run, &Change::ALL, gain)
@@ -89,14 +90,17 @@ fn remedy(args: &SimArgs, run: &Run, found: &[Prediction], limit: usize) -> Opti
 /// One line for each number of nodes, up to the first with which the run stalls.
 fn print_rows(
     simulation: &Simulation,
+    start: Start,
     nodes: &[usize],
-    as_json: bool,
+    args: &SimArgs,
 ) -> Result<(Vec<Prediction>, bool), CommandError> {
+    let as_json = args.json;
     let mut found = Vec::new();
     for &nodes in nodes {
-        match simulation.predict(nodes) {
+        match simulation.predict_on(nodes, medium(args)) {
             Ok(next) => {
-                line(&if as_json { report(&next).to_json() } else { row(&next) });
+                let job = start.before(&next, simulation);
+                line(&if as_json { report(&next, job).to_json() } else { row(&next, job) });
                 if let Some(newcomer) = next.newcomer.filter(|_| !as_json) {
                     line(&newcomer_line(newcomer));
                 }
@@ -119,6 +123,10 @@ fn print_rows(
         }
     }
     Ok((found, false))
+}
+
+fn medium(args: &SimArgs) -> Medium {
+    if args.shared_medium { Medium::Shared } else { Medium::Switched }
 }
 
 fn usage(flag: &str, value: impl Display, reason: impl Display) -> CommandError {
@@ -169,13 +177,14 @@ fn print_header(simulation: &Simulation, args: &SimArgs) {
         args.link, args.churn
     ));
     line(
-        "nodes  busy    alone s  together s  speed-up  ceiling  share  MB/epoch  network %  again %  chapters",
+        "nodes  busy    alone s  together s  speed-up  ceiling  share  MB/epoch  network %  again %  chapters      whole job",
     );
 }
 
-fn row(found: &Prediction) -> String {
+fn row(found: &Prediction, job: WholeJob) -> String {
+    let chapters = format!("{} of {}", found.chapters_simulated, found.chapters);
     format!(
-        "{:>5} {:>5} {:>10.1} {:>11.1} {:>9.2} {:>8.2} {:>6.3} {:>9.2} {:>10.1} {:>8.1}  {} of {}",
+        "{:>5} {:>5} {:>10.1} {:>11.1} {:>9.2} {:>8.2} {:>6.3} {:>9.2} {:>10.1} {:>8.1}  {chapters:<12} {:>10.2}",
         found.nodes,
         found.busy,
         found.alone_seconds,
@@ -186,8 +195,7 @@ fn row(found: &Prediction) -> String {
         found.megabytes,
         found.network * 100.0,
         found.again * 100.0,
-        found.chapters_simulated,
-        found.chapters,
+        job.speed_up(),
     )
 }
 
@@ -199,13 +207,15 @@ fn newcomer_line(newcomer: Newcomer) -> String {
     )
 }
 
-fn report(found: &Prediction) -> Report {
+fn report(found: &Prediction, job: WholeJob) -> Report {
     Report::Sim {
         nodes: found.nodes,
         busy: found.busy,
         alone_seconds: found.alone_seconds,
         together_seconds: found.together_seconds,
         speed_up: found.speed_up(),
+        job_seconds: job.together,
+        job_speed_up: job.speed_up(),
         ceiling: found.ceiling,
         share: found.speed_up() / found.ceiling,
         megabytes_a_link_and_epoch: found.megabytes,

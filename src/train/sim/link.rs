@@ -15,6 +15,14 @@ pub struct Link {
     pub loss: f64,
 }
 
+/// Whether machines can send at the same time.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Medium {
+    Switched,
+    /// All take turns on one link, as on Wi-Fi.
+    Shared,
+}
+
 /// Fraction of the bytes on a cable that are payload.
 const PAYLOAD: f64 = 0.94;
 
@@ -33,7 +41,7 @@ impl Link {
 
     /// The throughput of one connection: the line rate or TCP's limit under loss (Mathis et al. 1997), whichever is
     /// less.
-    fn bytes_per_ms(self) -> f64 {
+    pub(super) fn bytes_per_ms(self) -> f64 {
         let cable = self.mbit * 125.0 * PAYLOAD;
         let round_trip = 2.0 * self.ms.max(MIN_DELAY_MS);
         let lossy = PACKET / round_trip * 1.22 / libm::sqrt(self.loss / 100.0);

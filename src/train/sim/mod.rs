@@ -9,6 +9,7 @@ mod cost_model;
 mod link;
 mod newcomer;
 mod remedy;
+mod whole_job;
 
 use std::rc::Rc;
 
@@ -32,9 +33,11 @@ use ceiling::run_ceiling;
 pub(crate) use ceiling::useful_machines;
 pub use churn::{Churn, MAX_PER_HOUR};
 pub use cost_model::CostModel;
+pub(crate) use link::Medium;
 pub use link::{Link, LinkError};
 pub use newcomer::Newcomer;
 pub(crate) use remedy::{Change, helpful_changes};
+pub(crate) use whole_job::{Start, WholeJob};
 
 /// The largest number of nodes in a prediction: the size of a node's member table.
 pub const MAX_NODES: usize = ffp2p_proto::MAX_MEMBERS;
@@ -187,6 +190,14 @@ impl Simulation {
     /// # Errors
     /// If the run does not finish.
     pub fn predict(&self, nodes: usize) -> Result<Prediction, StalledError> {
+        self.predict_on(nodes, Medium::Switched)
+    }
+
+    pub(crate) fn predict_on(
+        &self,
+        nodes: usize,
+        medium: Medium,
+    ) -> Result<Prediction, StalledError> {
         let whole = self.spec.run_plan();
         let all: Vec<f64> = self.gflops.iter().copied().cycle().take(nodes).collect();
         let idle = Idle::of(self, &whole, nodes.saturating_sub(MAX_SIMULATED));
@@ -201,8 +212,9 @@ impl Simulation {
         plan.steps = steps;
         let limit = 60.0 + STALL_FACTOR * self.alone(steps, slowest);
         let scenario = self.scenario(&plan, &speeds, weather, limit);
-        let forecast =
-            World::with_plan(scenario, plan.clone(), None).forecast((limit * 1e3) as u64)?;
+        let world = World::with_plan(scenario, plan.clone(), None);
+        let world = if medium == Medium::Shared { world.with_shared_medium() } else { world };
+        let forecast = world.forecast((limit * 1e3) as u64)?;
         let steady = Steady::of(&forecast, &plan);
         let rest = (whole.steps - steps) as f64 * steady.seconds + self.longer_last_score(&speeds);
         let epoch = whole.epoch_steps as f64;
