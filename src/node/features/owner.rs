@@ -1,7 +1,7 @@
 //! The side of the machine with the photos: it posts the leases, serves the pieces and fetches their features.
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     sync::{Arc, OnceLock},
 };
 
@@ -15,10 +15,11 @@ use super::bulletins::{HelperState, OwnerState, POLL_INTERVAL, parse, post};
 use crate::{
     backbone::Team,
     data::{BackboneId, counted},
+    events::{self, EventSink, NoteKind, notes::note},
     ff::Rounding,
     node::{
         peers::bulletins::{BulletinReader, News},
-        sharing::{ServedSet, ServedWeights},
+        sharing::{Fetched, ServedSet, ServedWeights},
     },
     text::thousands,
 };
@@ -33,6 +34,8 @@ pub(crate) struct PhotoOwner {
     weights: Mutex<Option<(BackboneId, Arc<ServedWeights>)>>,
     photos: OnceLock<Option<ServedSet>>,
     names: Mutex<BTreeMap<NodeId, String>>,
+    /// The peers that have asked for the data set.
+    fetchers: Mutex<BTreeSet<NodeId>>,
 }
 
 #[derive(Debug, Default)]
@@ -56,6 +59,13 @@ impl BlobSource for PhotoOwner {
         }
     }
 
+    fn on_served(&self, hash: &Hash, to: NodeId) {
+        let mut fetchers = self.fetchers.lock();
+        if self.served_photos(hash).is_some() && fetchers.len() < MAX_NAMES {
+            fetchers.insert(to);
+        }
+    }
+
     fn index(&self, file: BlobRef) -> Option<Bytes> {
         match self.served_photos(&file.hash) {
             Some(set) => Some(set.manifest()),
@@ -71,6 +81,7 @@ impl PhotoOwner {
             weights: Mutex::default(),
             photos: OnceLock::new(),
             names: Mutex::default(),
+            fetchers: Mutex::default(),
         }
     }
 
@@ -168,15 +179,17 @@ impl PhotoOwner {
         }
     }
 
-    /// Who has computed what, for the user.
-    pub(crate) fn summary(&self) -> Vec<String> {
-        let Some(tally) = self.team.tally() else {
-            return vec![
-                "no photo was shared, because there were no features to compute".to_owned(),
-            ];
-        };
-        let names = self.names.lock();
+    /// Tells the user who has fetched the photos, and who has computed what.
+    pub(crate) fn report(&self, sink: &mut dyn EventSink) {
+        let names = self.names.lock().clone();
         let name = |node: &NodeId| names.get(node).cloned().unwrap_or_else(|| node.to_string());
+        let fetchers: BTreeSet<String> = self.fetchers.lock().iter().map(name).collect();
+        for by in fetchers {
+            sink.on_event(&events::Event::Fetched { by, what: Fetched::Data.name().to_owned() });
+        }
+        let Some(tally) = self.team.tally() else {
+            return sink.on_note(NoteKind::Routine, "there were no features to compute");
+        };
         let mut shares =
             format!("this machine computed the features of {}", counted(tally.own, "photo"));
         for (helper, photos) in &tally.helpers {
@@ -185,12 +198,12 @@ impl PhotoOwner {
         if tally.audited > 0 {
             shares += &format!("; it checked {} of the others", counted(tally.audited, "photo"));
         }
-        let expelled = |helper| {
-            format!(
-                "{} sent wrong features, so all its photos were computed again here",
-                name(helper)
-            )
-        };
-        [shares].into_iter().chain(tally.expelled.iter().map(expelled)).collect()
+        sink.on_note(NoteKind::Routine, &shares);
+        for helper in tally.expelled.iter().map(name) {
+            note(
+                sink,
+                format!("{helper} sent wrong features, so all its photos were computed again here"),
+            );
+        }
     }
 }

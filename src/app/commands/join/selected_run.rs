@@ -153,7 +153,7 @@ pub(super) async fn load(
         if args.chosen.is_some() { store.and_then(std::path::Path::parent) } else { store };
     let supply = Supply { team: owner.as_deref().map(PhotoOwner::team), ..supply(Some(&beside)) };
     let run = prepare_or_resume(given, stores, supply, sink)?;
-    owner.iter().flat_map(|owner| owner.summary()).for_each(|message| note(sink, message));
+    owner.iter().for_each(|owner| owner.report(sink));
     let run = match &args.chosen {
         Some(id) => resume_chosen_run(run, given, store, id, sink),
         None => resume_across_upgrade(run, given, store, sink),
