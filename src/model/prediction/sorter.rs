@@ -139,6 +139,12 @@ impl Sorter {
         self.find(source, file).is_some()
     }
 
+    /// The name of the folder that has this photo already.
+    pub(crate) fn folder_of(&self, source: &Path, file: &[u8]) -> Option<String> {
+        let folder = self.find(source, file)?.parent().and_then(Path::file_name);
+        Some(folder.unwrap_or_default().to_string_lossy().into_owned())
+    }
+
     fn find(&self, source: &Path, file: &[u8]) -> Option<&PathBuf> {
         let names = names_for(source, file);
         let mut alike = names.iter().filter_map(|name| self.placed.get(&key(name))).flatten();

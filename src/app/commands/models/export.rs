@@ -60,11 +60,18 @@ pub(crate) fn run(args: ExportArgs) -> Result<(), CommandError> {
     }
     model.write(&args.out, format)?;
     args.trained_by.iter().try_for_each(|path| model.save_trained_by(path))?;
+    let lacks_backbone =
+        format == FileKind::Safetensors && model.spec.pretrained_weights().is_some();
     let file = args.out.display().to_string();
     let model = model.hash().to_string();
     sink.on_event(&Event::Saved { file, model: model.clone() });
     if !args.json {
         note(&mut *sink, format!("model {model}"));
+        if lacks_backbone {
+            view::remark(
+                "the file does not contain its pretrained network, which the first `predict` on a machine gets from a peer or the internet; an .onnx or .html file contains it",
+            );
+        }
     }
     Ok(())
 }

@@ -20,7 +20,8 @@ pub(super) struct Sorting {
     /// Hidden unless standard error is a terminal.
     bar: ProgressBar,
     by_folder: BTreeMap<String, u64>,
-    earlier: usize,
+    /// The same for the photos that an earlier command has sorted.
+    earlier: BTreeMap<String, u64>,
     /// The first failure ends the sorting, because a full disk would refuse the rest too.
     failure: Option<io::Error>,
 }
@@ -30,6 +31,10 @@ fn is_within(path: &Path, folder: &Path) -> bool {
     let path = std::path::absolute(path).unwrap_or_default();
     let existing = path.ancestors().find_map(|above| above.canonicalize().ok());
     existing.zip(folder.canonicalize().ok()).is_some_and(|(path, folder)| path.starts_with(folder))
+}
+
+fn with_counts(folders: &BTreeMap<String, u64>) -> Vec<String> {
+    folders.iter().map(|(folder, count)| format!("{folder} ({})", thousands(*count))).collect()
 }
 
 impl Sorting {
@@ -64,7 +69,7 @@ impl Sorting {
             answers_all: args.json || args.out.is_some(),
             bar,
             by_folder: BTreeMap::new(),
-            earlier: 0,
+            earlier: BTreeMap::new(),
             failure: None,
         })
     }
@@ -75,13 +80,11 @@ impl Sorting {
     }
 
     fn count_if_sorted(&mut self, path: &Path, file: &[u8]) -> bool {
-        let is_sorted = self.sorter.has(path, file);
-        if is_sorted {
-            self.earlier += 1;
-            self.bar.inc(1);
-            self.bar.reset_eta();
-        }
-        is_sorted
+        let Some(folder) = self.sorter.folder_of(path, file) else { return false };
+        *self.earlier.entry(folder).or_default() += 1;
+        self.bar.inc(1);
+        self.bar.reset_eta();
+        true
     }
 
     pub(super) fn place(&mut self, path: &Path, file: &[u8], prediction: &Prediction) {
@@ -108,8 +111,7 @@ impl Sorting {
         }
         let sorted: u64 = self.by_folder.values().sum();
         let unsure = self.by_folder.remove(Sorter::UNSURE);
-        let named = |(folder, count): (&String, &u64)| format!("{folder} ({})", thousands(*count));
-        let folders: Vec<String> = self.by_folder.iter().map(named).collect();
+        let folders = with_counts(&self.by_folder);
         let mut parts = vec![format!("sorted {} into {out}", counted(sorted as usize, "photo"))];
         if !folders.is_empty() {
             parts[0] += &format!(": {}", listed_names(&folders));
@@ -117,10 +119,13 @@ impl Sorting {
         parts.extend(unsure.map(|count| {
             format!("{} unsure or unfamiliar, in {}", thousands(count), Sorter::UNSURE)
         }));
-        if self.earlier > 0 {
-            parts.push(format!("left out {} that it had already", counted(self.earlier, "photo")));
+        let earlier: u64 = self.earlier.values().sum();
+        if earlier > 0 {
+            let photos = counted(earlier as usize, "photo");
+            let folders = listed_names(&with_counts(&self.earlier));
+            parts.push(format!("left out {photos} that it had already: {folders}"));
         }
         complain(&parts.join("; "));
-        Ok(sorted > 0 || self.earlier > 0)
+        Ok(sorted > 0 || earlier > 0)
     }
 }
