@@ -165,6 +165,7 @@ impl Duties {
                 if self.connections.is_dead(&ping) {
                     self.close(ping.peer);
                 } else if let Some(peer) = self.connections.peers().get(&ping.peer) {
+                    self.io.counters.note_host(peer.is_local());
                     let _ = ping.result.map(|after| self.io.counters.answered(peer.node(), after));
                 }
             }

@@ -176,6 +176,11 @@ impl Handle {
         self.shared.counters.traffic()
     }
 
+    /// Whether it has had a connection other than over loopback.
+    pub fn has_met_other_host(&self) -> bool {
+        self.shared.counters.has_met_other_host()
+    }
+
     /// Traffic statistics for each connected peer.
     pub fn links(&self) -> Vec<(NodeId, Link)> {
         self.shared.counters.links()

@@ -1,7 +1,7 @@
 //! Thread-safe traffic counters, for reporting only.
 
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use ffp2p_proto::NodeId;
@@ -36,6 +36,8 @@ pub struct Link {
 pub(crate) struct Counters {
     /// Peers that are connected and have answered a ping.
     links: Mutex<BTreeMap<NodeId, Link>>,
+    /// Whether any peer so far was on another host.
+    has_met_other_host: AtomicBool,
     bytes_in: AtomicU64,
     bytes_out: AtomicU64,
     gossip_in: AtomicU64,
@@ -70,6 +72,14 @@ impl Counters {
         let mut links = self.links.lock();
         let link = links.entry(peer).or_insert(Link { round_trip: after, ..Link::default() });
         link.round_trip = (link.round_trip * 7 + after) / 8;
+    }
+
+    pub(crate) fn note_host(&self, is_local: bool) {
+        self.has_met_other_host.fetch_or(!is_local, Ordering::Relaxed);
+    }
+
+    pub(crate) fn has_met_other_host(&self) -> bool {
+        self.has_met_other_host.load(Ordering::Relaxed)
     }
 
     pub(crate) fn gone(&self, peer: NodeId) {

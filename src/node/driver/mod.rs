@@ -336,6 +336,7 @@ impl Node {
     fn report_progress(&mut self) {
         let progress = self.shell.reporter.progress(&self.state.snapshot());
         self.shell.net.describe(progress);
+        self.shell.reporter.set_spans_hosts(self.shell.net.has_met_other_host());
         self.shell.reporter.paces(&self.state.paces());
         self.shell.reporter.time(self.shell.trainer.spent());
         self.shell.store.expire();

@@ -20,6 +20,8 @@ struct Progress {
 pub(super) struct Effort {
     /// Whether another worker has ever joined.
     pub(super) is_shared: bool,
+    /// Nodes of one host share its cores, so none of them knows its speed alone.
+    pub(super) spans_hosts: bool,
     /// Of a step, per shard.
     costs: Vec<f64>,
     steps: u64,
@@ -74,7 +76,7 @@ impl Effort {
 
     /// How many times as fast the run has advanced since the first step here as it would on this node alone.
     fn speedup(&self) -> Option<f64> {
-        let first = self.first?;
+        let first = self.first.filter(|_| self.spans_hosts)?;
         let time = self.latest.at.checked_sub(first.at).filter(|time| *time >= MIN_MEASURED)?;
         let speed_together = (self.latest.work - first.work) / time.as_secs_f64();
         let speedup = speed_together * self.busy.as_secs_f64() / self.own;
@@ -112,6 +114,8 @@ mod tests {
         });
         effort.progress(&[100, 100], seconds(35));
         effort.progress(&[100, 100], seconds(90));
+        assert_eq!(effort.contribution(), Contribution::new(0.125, None), "all on one host");
+        effort.spans_hosts = true;
         assert_eq!(effort.contribution(), Contribution::new(0.125, Some(3.2)));
     }
 }

@@ -22,7 +22,7 @@ use ffp2p_proto::{Audits, Hash, NodeId, Pace, Role, ShardId, Snapshot};
 use tokio::time::Instant;
 
 use crate::{
-    events::{Event, EventSink, Former, MachinePace, StepRate, Stopped, ready::ready},
+    events::{Event, EventSink, Former, MachinePace, NoteKind, StepRate, Stopped, ready::ready},
     node::sharing::Fetched,
     spec::Spec,
     text::shard_label,
@@ -129,7 +129,7 @@ impl Reporter {
             self.sink.on_event(&event);
         }
         if let Some(warning) = self.warning.take() {
-            self.note(warning);
+            self.sink.on_note(NoteKind::Exposure, warning);
         }
     }
 
@@ -248,6 +248,10 @@ impl Reporter {
         });
         let millisteps = (steps_per_second * 1e3) as u64;
         ffp2p_net::Progress { permille, workers, millisteps }
+    }
+
+    pub(super) fn set_spans_hosts(&mut self, spans_hosts: bool) {
+        self.effort.spans_hosts = spans_hosts;
     }
 
     pub(super) fn paces(&mut self, paces: &[Pace]) {
