@@ -13,6 +13,8 @@ pub enum NoteKind {
     Progress,
     /// This node has started a run, which others may join.
     Started,
+    /// Who can get the data. A terminal says that once.
+    Exposure,
     /// Advice that matters only after a poor score.
     IfPoor,
     /// What a member of an invitation is doing, in words that suit the page too.

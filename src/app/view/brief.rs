@@ -2,11 +2,13 @@
 //!
 //! Rule: a note is shown unless it is known to be routine, so that no warning is lost.
 
+use std::mem::{replace, take};
+
 use super::sentences::{invite, sentence, trained};
 use crate::{
     events::{Event, NoteKind},
     model::quoted,
-    text::{duration, thousands},
+    text::{duration, megabytes, thousands},
 };
 
 const GOOD_SCORE: f64 = 0.9;
@@ -70,6 +72,9 @@ pub(super) struct Brief {
     /// The model's file, which is announced before the end.
     file: Option<String>,
     is_done: bool,
+    has_shown_exposure: bool,
+    /// The bytes of the downloads that have ended since the last run began.
+    fetched: u64,
 }
 
 impl Brief {
@@ -77,11 +82,15 @@ impl Brief {
     #[expect(clippy::wildcard_enum_match_arm, reason = "other events keep their sentences")]
     pub(super) fn apply(&mut self, event: &Event) -> Option<String> {
         match event {
+            Event::Fetching { bytes, of, .. } if bytes == of => self.fetched += of,
             _ if task_of(event).is_some() => return None,
             // Nodes leave once the model is written.
             Event::Peer { state, .. } if state == "left" && self.file.is_some() => return None,
-            Event::Ready { listen, .. } => self.invitation = invite(listen),
-
+            Event::Ready { listen, .. } => {
+                self.invitation = invite(listen);
+                let bytes = Some(take(&mut self.fetched)).filter(|bytes| *bytes > 0)?;
+                return Some(format!("fetched {} from other machines", megabytes(bytes)));
+            }
             Event::Takeover { from, .. } | Event::ChapterOwner { from, .. } => {
                 let is_loss = from.as_ref()?.reason.as_deref() == Some("silent");
                 return sentence(event).filter(|_| is_loss);
@@ -119,6 +128,7 @@ impl Brief {
                 None
             }
             NoteKind::Started => Some(message + &self.invitation),
+            NoteKind::Exposure => (!replace(&mut self.has_shown_exposure, true)).then_some(message),
             NoteKind::Status | NoteKind::RoomScores => Some(message),
         }
     }
@@ -182,6 +192,13 @@ mod tests {
             "{lines:?}"
         );
         assert_eq!(lines_for(0.5)[4], "IfPoor");
+    }
+
+    #[test]
+    fn who_gets_the_data_is_said_once() {
+        let mut brief = Brief::default();
+        let shown = ["photos", "open"].map(|text| brief.note(NoteKind::Exposure, text.into()));
+        assert_eq!(shown, [Some("photos".into()), None]);
     }
 
     #[test]

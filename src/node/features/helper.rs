@@ -20,7 +20,7 @@ use crate::{
     backbone::{Backbone, frozen_network, missing_networks},
     data::{BackboneId, counted},
     events::{
-        EventSink,
+        EventSink, NoteKind,
         notes::{WaitReporter, note, remind_during},
     },
     node::{
@@ -127,7 +127,10 @@ pub(crate) async fn help(
             let computing = async {
                 let photos = worker.run(&net, owner, helper.states.clone(), sink).await;
                 let photos = counted(photos, "photo");
-                note(sink, format!("this machine computed the features of {photos}"));
+                sink.on_note(
+                    NoteKind::Routine,
+                    &format!("this machine computed the features of {photos}"),
+                );
                 helper.load_frozen_weights().await;
             };
             tokio::join!(computing, helper.prefetch_photos());

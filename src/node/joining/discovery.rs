@@ -11,6 +11,7 @@ use futures::future::join_all;
 use super::observer::Observer;
 use crate::{
     data::{PRIVATE, kind_of},
+    events::{EventSink, NoteKind, notes::note},
     events::{reports::Report, speed},
     model::eval_event,
     node::{
@@ -300,6 +301,17 @@ impl FoundRun {
             text.push_str("; this machine rounds differently, and can only keep copies");
         }
         text
+    }
+
+    pub(crate) fn report_joining(&self, sink: &mut dyn EventSink) {
+        let is_usual = self.spec.as_ref().is_ok_and(Spec::is_trainable_here);
+        note(
+            sink,
+            format!("joining run {}", if is_usual { self.label() } else { self.in_words() }),
+        );
+        if is_usual {
+            sink.on_note(NoteKind::Routine, &format!("run {}", self.in_words()));
+        }
     }
 
     /// The flags that differ from their defaults.

@@ -50,7 +50,7 @@ pub(crate) async fn load_run(
     if kept.is_none() {
         aim(network, found.id);
     }
-    note(sink, format!("joining run {}", found.in_words()));
+    found.report_joining(sink);
     let flags = found.flags();
     if !flags.is_empty() {
         sink.on_note(NoteKind::Routine, &format!("its settings: {flags}"));

@@ -57,8 +57,8 @@ pub(crate) fn report_recipe(
     }
     let Cues { handedness, brightness, position } = data.cues();
     if network.flip && !handedness && config.settings.flip.is_none() && !data.is_drawn() {
-        note(
-            sink,
+        sink.on_note(
+            NoteKind::IfPoor,
             "mirrored images count as the same class; if left and right matter, add --flip false",
         );
     }

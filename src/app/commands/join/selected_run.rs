@@ -12,7 +12,7 @@ use crate::{
             error::CommandError,
         },
     },
-    events::{EventSink, notes::note},
+    events::{EventSink, NoteKind, notes::note},
     node::{
         Announcement,
         description::{
@@ -142,7 +142,7 @@ pub(super) async fn load(
     let announcement = if shares {
         let unlock = if node.secret.is_some() { " --secret" } else { "" };
         note(sink, format!("on the other machines, type `ffp2p join{unlock}` now"));
-        note(sink, sharing_note(&node));
+        sink.on_note(NoteKind::Exposure, &sharing_note(&node));
         Some(Announcement::serving(&node, sharing_announcement(name.clone()), owner.clone()))
     } else {
         (!is_demonstration).then(|| announce(&name, given.data.as_deref()))
@@ -161,7 +161,7 @@ pub(super) async fn load(
     report_recipe(sink, given, &run);
     let (run, name) = match find_federated_run(&run, given, &beside).await? {
         Some((found, run)) => {
-            note(sink, format!("joining run {}", found.in_words()));
+            found.report_joining(sink);
             (run, name.or_else(|| found.name()))
         }
         None => (run, name),

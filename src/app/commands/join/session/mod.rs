@@ -26,7 +26,7 @@ use crate::{
         },
     },
     events::{
-        EventSink,
+        EventSink, NoteKind,
         notes::{note, report_data},
     },
     model::FileKind,
@@ -296,7 +296,7 @@ impl Session {
         let was_warned = selected.is_new && shares_features(&self.args, &self.given);
         let exposure = exposure_note(spec, &self.network)
             .filter(|_| is_owner && !was_warned && !self.args.leave_on_eof);
-        exposure.into_iter().for_each(|message| note(sink, message));
+        exposure.into_iter().for_each(|message| sink.on_note(NoteKind::Exposure, &message));
         Ok(())
     }
 
