@@ -155,9 +155,11 @@ impl Helper<'_> {
         sink: &mut dyn EventSink,
     ) -> Result<Option<(BackboneId, Arc<Backbone>)>, String> {
         // The first is known while the owner still reads its files.
-        if self.fetch_named(|state| state.weights.as_ref(), sink).await?.is_none() {
+        let Some(weights) = self.fetch_named(|state| state.weights.as_ref(), sink).await? else {
             return Ok(None);
-        }
+        };
+        // Loading takes seconds, and the result is remembered.
+        drop(spawn_blocking(move || Backbone::cached(&weights)).await);
         let Some(id) = self.fetch_named(|state| state.backbone.as_ref(), sink).await? else {
             return Ok(None);
         };

@@ -11,7 +11,10 @@ use crate::{
     train::{
         bench,
         config::RunConfig,
-        pipeline::{fine_tuning::advice::duration_note, selection},
+        pipeline::{
+            fine_tuning::{advice::duration_note, cost::lora_seconds},
+            selection,
+        },
         sim::{Change, helpful_changes, useful_machines},
     },
 };
@@ -180,7 +183,8 @@ pub(crate) fn report_duration(sink: &mut dyn EventSink, run: &Run, threads: usiz
         return;
     }
     let pool = Pool::new(threads);
-    let Ok(seconds) = pool.inside(|| bench::whole_run(run, threads, &pool)) else { return };
+    let timed = || pool.inside(|| bench::whole_run(run, threads, &pool)).ok();
+    let Some(seconds) = lora_seconds(run, &pool).or_else(timed) else { return };
     if run.data.sample_kind() == SampleKind::Photos {
         return note(sink, duration_note(spec, seconds));
     }

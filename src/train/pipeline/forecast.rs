@@ -46,12 +46,15 @@ pub(super) fn while_decoding(progress: &Progress<'_>, job: Job, files: usize, se
 
 /// Seconds for the features of each of many photos, with all threads at work.
 pub(super) fn seconds_per_photo(network: &Backbone, id: &BackboneId) -> f64 {
-    let pool = Pool::new(Pool::default_threads(1));
+    seconds_per_photo_on(&Pool::new(Pool::default_threads(1)), network, id)
+}
+
+pub(super) fn seconds_per_photo_on(pool: &Pool, network: &Backbone, id: &BackboneId) -> f64 {
     let blank = vec![0; id.frame().values()];
     let photos = vec![&blank[..]; pool.count()];
     let timed = |_| {
         let began = Instant::now();
-        drop(network.features_on(&pool, id, &photos));
+        drop(network.features_on(pool, id, &photos));
         began.elapsed().as_secs_f64()
     };
     // The first round is slow, because it is the first to use its memory.

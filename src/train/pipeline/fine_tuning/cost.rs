@@ -9,7 +9,11 @@ use crate::{
     ff::{Kernel, Pretrained},
     model::OodDetector,
     spec::{Run, Spec, tuning_effort},
-    train::pipeline::{forecast::seconds_per_photo, framing::least_resolution},
+    system::pool::Pool,
+    train::pipeline::{
+        forecast::{seconds_per_photo, seconds_per_photo_on},
+        framing::least_resolution,
+    },
 };
 
 /// Tuning and scoring, in frozen forward passes per photo and epoch. Those of a ResNet use floats.
@@ -50,6 +54,22 @@ pub(crate) fn tuning_seconds(
 /// The last score uses floats.
 const SCORING_PASSES: f64 = 1.0;
 
+/// The photos that a run's steps see.
+fn photos_seen(spec: &Spec) -> f64 {
+    spec.network.steps as f64 * spec.network.batch_size as f64
+}
+
+/// Seconds for a run with LoRA, from forward passes: timing its steps would delay every machine by seconds.
+pub(crate) fn lora_seconds(Run { spec, data, .. }: &Run, pool: &Pool) -> Option<f64> {
+    let weights = spec.frozen_weights()?;
+    let pretrained = spec.network.layers.pretrained()?;
+    let network = Backbone::cached(weights).ok()?;
+    let id = weights.clone().with_stages(spec.form.height);
+    let scoring = SCORING_PASSES * f64::from(data.shape().test);
+    let forward = seconds_per_photo_on(pool, &network, &id);
+    Some(forward * (passes(pretrained) * photos_seen(spec) + scoring))
+}
+
 /// Forecasts the stages that use the tuned network, which has been loaded.
 pub(super) fn forecast(
     progress: &Progress<'_>,
@@ -63,13 +83,12 @@ pub(super) fn forecast(
     };
     let side = spec.form.height;
     let forward = seconds_per_photo(&network, &weights.clone().with_stages(side));
-    let seen = spec.network.steps as f64 * spec.network.batch_size as f64;
     let profiled = OodDetector::MAX_COMPUTED_PHOTOS.min(data.shape().train as usize);
     progress.forecast(
         Stage::Profile,
         forward * (profiled * OodDetector::SIDE.pow(2)) as f64 / side.pow(2) as f64,
     );
-    progress.forecast(Stage::FineTune, passes(pretrained) * forward * seen);
+    progress.forecast(Stage::FineTune, passes(pretrained) * forward * photos_seen(spec));
     for stage in [Stage::Evaluate, Stage::Review] {
         progress.forecast(stage, SCORING_PASSES * forward * f64::from(data.shape().test));
     }
