@@ -53,9 +53,9 @@ mod tests {
     use crate::{backbone::weights::parse, ff::Fidelity};
 
     #[test]
-    #[ignore = "needs the published weights in FFP2P_BACKBONE: run by .ci/run"]
+    #[ignore = "needs the published weights in FFP2P_WEIGHTS: run by .ci/run"]
     fn the_published_weights_give_the_pinned_files_and_those_the_same_features() {
-        let folder = std::env::var("FFP2P_BACKBONE").unwrap();
+        let folder = std::env::var("FFP2P_WEIGHTS").unwrap();
         for (name, file) in [("resnet18-i8", "resnet18.tv_in1k"), ("dinov2", "dinov2.safetensors")]
         {
             let pretrained = Pretrained::named(name).unwrap();

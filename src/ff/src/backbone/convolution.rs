@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use ndarray::{Array2, ArrayView1};
 
-use super::compact::CompactModule;
 use super::fidelity::Fidelity;
+use super::frozen::compact::CompactModule;
 use crate::layer::{Layer, PackedFilters, ProductSpec, Window};
 use crate::map::Map;
 use crate::network::{NetworkError, Tensor, find_tensor};

@@ -4,9 +4,9 @@ use std::mem;
 
 use ndarray::Array2;
 
-use super::compact::CompactModule;
 use super::convolution::FoldedConvolution;
 use super::fidelity::Fidelity;
+use super::frozen::compact::CompactModule;
 use super::tokens::FrozenTokenOp;
 use crate::layer::pooling::pool_overlapping;
 use crate::network::{NetworkError, Tensor};

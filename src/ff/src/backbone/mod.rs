@@ -1,7 +1,6 @@
 //! Pretrained networks. Each is described in one file and listed here; frozen features, tuning, tensor names,
 //! costs and exports follow from its description.
 
-mod compact;
 mod convolution;
 mod description;
 mod dinov2;

@@ -7,7 +7,7 @@ use ndarray::Array2;
 
 use super::functions::{gelu, standardize, write_gelu, write_layer_norm};
 use super::quantized::{Base, PackedWeights};
-use crate::backbone::compact::CompactModule;
+use crate::backbone::frozen::compact::CompactModule;
 use crate::network::{NetworkError, Tensor, find_tensor};
 use crate::numerics::matrix::{flat, rows};
 use crate::numerics::multiply::multiply_add;

@@ -2,6 +2,8 @@
 //!
 //! Rule: it uses the ordered matrix product or exact sums of integers, so features are the same bytes wherever models are.
 
+pub(super) mod compact;
+
 use ndarray::Array2;
 
 use super::convolution::FoldedConvolution;

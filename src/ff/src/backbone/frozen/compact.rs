@@ -9,16 +9,16 @@ use crate::numerics::reductions::byte;
 const INTEGERS: &str = ".int8";
 
 /// The tensors of a module whose weights are quantized.
-pub(super) struct CompactModule<'a> {
-    pub(super) integers: &'a [f32],
+pub(in crate::backbone) struct CompactModule<'a> {
+    pub(in crate::backbone) integers: &'a [f32],
     /// One for each output, as is the bias. Any normalisation is folded into both.
-    pub(super) scales: &'a [f32],
-    pub(super) bias: &'a [f32],
+    pub(in crate::backbone) scales: &'a [f32],
+    pub(in crate::backbone) bias: &'a [f32],
 }
 
 impl<'a> CompactModule<'a> {
     /// `None` if the tensors are not in this form.
-    pub(super) fn find(
+    pub(in crate::backbone) fn find(
         tensors: &'a [Tensor],
         name: &str,
         shape: [usize; 2],
@@ -35,11 +35,11 @@ impl<'a> CompactModule<'a> {
         }))
     }
 
-    pub(super) fn bytes(&self) -> Vec<u8> {
+    pub(in crate::backbone) fn bytes(&self) -> Vec<u8> {
         self.integers.iter().map(|integer| byte(*integer)).collect()
     }
 
-    pub(super) fn to_tensors(&self, name: &str, shape: [usize; 2]) -> Vec<Tensor> {
+    pub(in crate::backbone) fn to_tensors(&self, name: &str, shape: [usize; 2]) -> Vec<Tensor> {
         let [integers, scales, bias] = names(name);
         vec![
             Tensor::new(&integers, &shape, self.integers),

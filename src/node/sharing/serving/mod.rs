@@ -2,6 +2,8 @@
 //!
 //! Rule: private data is never served.
 
+pub(super) mod served_set;
+
 use std::sync::{
     Arc,
     atomic::{AtomicBool, Ordering},
@@ -11,9 +13,9 @@ use bytes::Bytes;
 use ffp2p_net::{BlobSource, cut, index_of};
 use ffp2p_proto::{BlobRef, Hash, LINK_PROBE, NodeId};
 
+use self::served_set::ServedSet;
 use super::{
     fetch_log::{FetchLog, Fetched},
-    served_set::ServedSet,
     weights::ServedWeights,
 };
 use crate::{
