@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 
 use ffp2p_proto::NodeId;
 
-use crate::connection::dial_failure::DialFailure;
+use crate::connection::dialer::failure::DialFailure;
 use crate::connection::static_addresses::MAX_GIVEN;
 use crate::discovery::report::Report;
 use crate::wire::greeting::{MAX_NODE_NAME, MAX_SWARM_NAME};

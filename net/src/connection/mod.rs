@@ -5,7 +5,6 @@
 
 mod backoff;
 pub(crate) mod connections;
-pub(crate) mod dial_failure;
 pub(crate) mod dialer;
 mod discovered_peers;
 pub(crate) mod listening;

@@ -3,7 +3,7 @@
 
 use std::fmt;
 
-use super::dial_failure::DialFailure;
+use super::dialer::failure::DialFailure;
 
 /// How a peer was discovered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -10,7 +10,7 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout, timeout_at};
 
 use crate::config::Config;
-use crate::connection::dial_failure::DialFailure;
+use crate::connection::dialer::failure::DialFailure;
 use crate::diagnosis::facts::{Interface, Neighbour, port_of};
 use crate::diagnosis::findings::{Finding, findings};
 use crate::discovery::multicast::{Echo, echo};

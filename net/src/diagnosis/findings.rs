@@ -5,7 +5,7 @@ use std::net::{IpAddr, SocketAddr};
 
 use super::facts::{Interface, Neighbour, port_of};
 use crate::access::refusal::Refusal;
-use crate::connection::dial_failure::DialFailure;
+use crate::connection::dialer::failure::DialFailure;
 use crate::connection::unreachable::{UnreachablePeer, Via};
 use crate::discovery::multicast::Echo;
 use crate::discovery::report::{MdnsReport, Report};

@@ -23,7 +23,7 @@ use libp2p::swarm::behaviour::toggle::Toggle;
 use libp2p::{Swarm, SwarmBuilder, identify, mdns, ping, yamux};
 
 use crate::access::handshake::Handshake;
-use crate::connection::dial_failure::as_source;
+use crate::connection::dialer::failure::as_source;
 use crate::error::StartError;
 use crate::io::limit::{Limit, Metered, PacedCodec};
 use crate::io::transport::{DIAL_TIMEOUT, Tcp};

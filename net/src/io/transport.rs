@@ -21,7 +21,7 @@ use libp2p::{Multiaddr, tcp};
 use tokio::net::TcpStream;
 
 use crate::address::{self, is_link_local};
-use crate::connection::dial_failure::as_source;
+use crate::connection::dialer::failure::as_source;
 
 /// Connecting takes milliseconds on a LAN; without a timeout the system would retry for minutes.
 pub(crate) const DIAL_TIMEOUT: Duration = Duration::from_millis(2_500);

@@ -1,5 +1,7 @@
 //! Dials discovered peers and static addresses. The latest errors are kept for the search report.
 
+pub(crate) mod failure;
+
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 
