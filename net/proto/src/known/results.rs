@@ -206,7 +206,7 @@ impl Known {
                     out.signal(Signal::Disputed(chapter, self.me));
                 }
                 self.corrections.saw(&checkpoint);
-                if !self.plan.merges(shard) {
+                if !self.plan.merges(shard) || self.is_relayed_merge(&checkpoint, holder) {
                     self.note_result(by, holder, shard, chapter, out);
                 }
                 let is_model = self.plan.feedback_shard() != Some(shard);

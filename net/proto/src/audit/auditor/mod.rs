@@ -212,7 +212,11 @@ impl Auditor {
                 self.dismiss(trial, known, out);
             }
         }
-        made.ends.iter().for_each(|blob| out.release(blob.hash));
+        for blob in &made.ends {
+            // The next chapter's case may need it when no peer has it any more.
+            self.fetched(blob.hash, known.now(), out);
+            out.release(blob.hash);
+        }
     }
 
     fn judge(&mut self, chapter: u64, made: &Recomputed, known: &Known, out: &mut Outbox) {

@@ -145,6 +145,22 @@ impl Known {
         has_room && !self.record_of(maker).has_failed && self.can_recompute(shard, chapter)
     }
 
+    /// Whether a verified peer passes on another's merge of branches that never came here. Nothing else would lead
+    /// to a check of them, and that peer's own verdict may come after this one has left.
+    pub(in crate::known) fn is_relayed_merge(
+        &self,
+        checkpoint: &Checkpoint,
+        holder: NodeId,
+    ) -> bool {
+        let Checkpoint { shard, step, by, .. } = *checkpoint;
+        let chapter = self.plan.chapter_ending(step);
+        let is_unseen = |branch| self.changes.at(chapter, shard, Some(branch)).is_none();
+        by != holder
+            && by != self.me
+            && self.is_verified(holder)
+            && (0..self.plan.branches_of(chapter)).all(is_unseen)
+    }
+
     /// A result that `maker` trained was accepted from `holder`.
     pub(in crate::known) fn note_result(
         &mut self,
