@@ -54,7 +54,6 @@ pub use placement::pace::{Idle, Pace};
 pub use placement::pieces::PieceLeases;
 pub use plan::uniform::Plan;
 pub use plan::{LayerPlan, MAX_SHARDS, Placement, RunPlan};
-pub use replication::link_meter::LINK_PROBE;
 pub use scores::parts::SCORE_PARTS;
 pub use snapshot::{PeerView, ShardView, Snapshot};
 pub use state::State;

@@ -229,7 +229,7 @@ const SPEED_BITS: u32 = 40;
 pub(crate) const MAX_SPEED: u64 = (1 << SPEED_BITS) - 1;
 
 impl Heartbeat {
-    pub(crate) fn pack_speeds(compute: u64, link: Option<u64>) -> u64 {
+    pub(crate) fn speeds(compute: u64, link: Option<u64>) -> u64 {
         compute.min(MAX_SPEED) | link.unwrap_or(0).min(u64::MAX >> SPEED_BITS) << SPEED_BITS
     }
 

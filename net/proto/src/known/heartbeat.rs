@@ -77,7 +77,7 @@ impl Known {
             leaving: self.is_leaving(),
             complete: self.own.complete.is_some() && !self.own.audits.is_open,
             basis: self.basis(),
-            speed: Heartbeat::pack_speeds(self.own.speed, self.own.link),
+            speed: Heartbeat::speeds(self.own.speed, self.own.link),
             leases: self.leases.iter().take(MAX_LEASES).copied().collect(),
             progress: self.own_progress(),
             held: self.listed_checkpoints(),

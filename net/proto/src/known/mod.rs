@@ -32,7 +32,6 @@ use own::{AuditsView, BatchesView, JobsView, Own, ScoringView};
 use provenance::Provenance;
 #[cfg(feature = "sim")]
 pub(crate) use results::CONFLICT;
-pub(crate) use trust::delivery::GOOD_LINK;
 use trust::{Trust, stalls::Awaited};
 
 /// A peer without any input for this long was asleep, ms.

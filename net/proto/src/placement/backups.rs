@@ -30,22 +30,6 @@ struct Awaited {
     was_late: bool,
 }
 
-/// A branch that is worth a backup, and the speed of its owner.
-#[derive(PartialEq, Eq, PartialOrd, Ord)]
-struct Due {
-    speed: u64,
-    task: Task,
-    owner: NodeId,
-}
-
-/// All candidates, those that should take branches, and those that may take backups.
-#[derive(Clone, Copy)]
-struct Ranking<'a> {
-    all: &'a [Candidate],
-    team: &'a [Candidate],
-    helpers: &'a [Candidate],
-}
-
 #[derive(Debug, Default)]
 pub(super) struct Backups {
     awaited: Vec<Awaited>,
@@ -77,29 +61,23 @@ impl Backups {
         let candidates = Candidates::of(known).list;
         let all = with_transfers(known, &candidates);
         let team = team(known, &candidates);
-        // A result behind a weak link would hold the others up even longer.
-        let is_spare =
-            |other: &&Candidate| !is_among(&team, other.id) && candidates.contains(other);
-        let helpers: Vec<Candidate> =
-            team.iter().chain(all.iter().filter(is_spare)).copied().collect();
-        let due = self.due(known, Ranking { all: &all, team: &team, helpers: &helpers }, out);
-        self.turns.track(due.iter().map(|due| due.task), known.now());
-        self.take_turn(known, &due, &helpers);
-    }
-
-    /// The awaited branches that another peer would finish sooner, those of the slowest owners first.
-    fn due(&mut self, known: &Known, ranking: Ranking<'_>, out: &mut Outbox) -> Vec<Due> {
         let work = branch_work(known.plan());
         let mut due = Vec::new();
         for awaited in &mut self.awaited {
-            let owner = ranking.all.iter().find(|candidate| candidate.id == awaited.owner);
-            let best = ranking.helpers.iter().find(|other| other.id != awaited.owner);
-            let Some((owner, best)) = owner.zip(best) else { continue };
-            let is_expected = is_among(ranking.team, owner.id) && !awaited.is_late(known, owner);
-            if is_expected || awaited.ms_left(known, owner) <= work / best.speed + LATENCY_MS {
+            let Some(owner) = all.iter().find(|candidate| candidate.id == awaited.owner) else {
+                continue;
+            };
+            let Some(best) = team.iter().chain(&all).find(|other| other.id != owner.id) else {
+                continue;
+            };
+            let is_late = awaited.is_late(known, owner);
+            let is_surplus = team.iter().all(|member| member.id != owner.id);
+            if !(is_late || is_surplus)
+                || awaited.ms_left(known, owner) <= work / best.speed + LATENCY_MS
+            {
                 continue;
             }
-            due.push(Due { speed: owner.speed, task: awaited.task, owner: owner.id });
+            due.push((owner.speed, awaited.task, owner.id));
             if awaited.has_start(known) && !std::mem::replace(&mut awaited.was_late, true) {
                 let strikes = self.strikes.entry(owner.id);
                 *strikes = strikes.saturating_add(1);
@@ -109,17 +87,21 @@ impl Backups {
             }
         }
         due.sort_unstable();
-        due
-    }
-
-    /// Takes a backup if this peer is idle, and the helpers before it have had their time.
-    fn take_turn(&mut self, known: &Known, due: &[Due], helpers: &[Candidate]) {
-        let mut free = helpers.iter().filter(|helper| due.iter().all(|due| due.owner != helper.id));
-        let place = free.position(|helper| helper.id == known.me());
-        let Some(place) = place.filter(|_| !due.is_empty()) else { return };
-        let task = due[place % due.len()].task;
-        let own_ms = branch_work(known.plan()) / known.own().speed + LATENCY_MS;
-        let turn = self.turns.turn(task, known.now(), TOLERANCE * own_ms);
+        self.turns.track(due.iter().map(|(_, task, _)| *task), known.now());
+        let rest =
+            all.iter().filter(|candidate| team.iter().all(|member| member.id != candidate.id));
+        let mut helpers = team
+            .iter()
+            .chain(rest)
+            .filter(|helper| due.iter().all(|(.., owner)| *owner != helper.id));
+        let Some(place) =
+            helpers.position(|helper| helper.id == known.me()).filter(|_| !due.is_empty())
+        else {
+            return;
+        };
+        let (_, task, _) = due[place % due.len()];
+        let turn =
+            self.turns.turn(task, known.now(), TOLERANCE * (work / known.own().speed + LATENCY_MS));
         if known.own().jobs.in_trainer.is_empty() && (place / due.len()) as u64 <= turn {
             self.own.get_or_insert(task);
         }
@@ -150,10 +132,6 @@ impl Backups {
             *self.strikes.entry(punctual.owner) = 0;
         }
     }
-}
-
-fn is_among(candidates: &[Candidate], id: NodeId) -> bool {
-    candidates.iter().any(|candidate| candidate.id == id)
 }
 
 fn is_open(known: &Known, task: Task) -> bool {

@@ -23,12 +23,13 @@ pub(super) fn worthwhile(known: &Known, candidates: &[Candidate]) -> usize {
     if plan.merged && has_slack { count } else { in_turn(&costs, candidates) }
 }
 
-/// The speed of these peers together: their sum, unless the shards of one with the `slowest` speed hold the chapters up.
-pub(super) fn joint_speed(plan: &RunPlan, team: &[Candidate], slowest: u64) -> u64 {
+/// The speed of these peers together: their sum, unless the slowest one's shards hold the chapters up.
+pub(super) fn joint_speed(plan: &RunPlan, team: &[Candidate]) -> u64 {
     let costs = || plan.shards().map(|shard| plan.cost(shard));
+    let speeds = || team.iter().map(|candidate| candidate.speed);
     let chapter = costs().sum::<u64>().saturating_mul(plan.branches.into());
-    let limit = slowest.saturating_mul(chapter) / costs().max().unwrap_or(1);
-    team.iter().map(|candidate| candidate.speed).fold(0, u64::saturating_add).min(limit)
+    let limit = speeds().min().unwrap_or(0).saturating_mul(chapter) / costs().max().unwrap_or(1);
+    speeds().fold(0, u64::saturating_add).min(limit)
 }
 
 /// The fewest peers that give the most chapters per round, if none works ahead. Chapters finish in order, so an

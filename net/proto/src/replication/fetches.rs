@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::fetch_pace::Pacing;
-use super::link_meter::{LINK_PROBE, LinkMeter, MIN_BYTES};
+use super::link_meter::{LinkMeter, MIN_BYTES};
 use super::replicas::{Shortages, bridges, copy_duties, rescues};
 use crate::known::Known;
 use crate::known::own::Phase;
@@ -70,7 +70,6 @@ impl Fetcher {
         for source in sources_of(known, wanted) {
             self.ask(source, Some(MAX_FETCH_BYTES), known.now(), out);
         }
-        self.probe_link(known, out);
         if self.pacing.may_ask(known) {
             let (rebuilt, whole) = audit_starts(known);
             self.routes.append(&mut routes(known, rebuilt.iter()));
@@ -89,18 +88,6 @@ impl Fetcher {
             {
                 self.pacing.asked(blob.hash, known.now());
             }
-        }
-    }
-
-    /// Without it, a peer would learn its link only from its first task, or never if it has only slow sources.
-    fn probe_link(&mut self, known: &Known, out: &mut Outbox) {
-        let matters =
-            known.takes_work() && !known.plan().is_private() && !known.open_chapters().is_empty();
-        let has_room =
-            self.in_flight.len() < MAX_FETCHES && !self.in_flight.contains_key(&LINK_PROBE.hash);
-        let meter = self.meter.as_mut().filter(|_| matters && has_room);
-        if let Some(peer) = meter.and_then(|meter| meter.probe(known)) {
-            self.ask((LINK_PROBE, peer), None, known.now(), out);
         }
     }
 

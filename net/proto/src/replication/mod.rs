@@ -3,5 +3,5 @@
 pub(crate) mod checkpoint_eviction;
 pub(crate) mod fetch_pace;
 pub(crate) mod fetches;
-pub(crate) mod link_meter;
+mod link_meter;
 pub(crate) mod replicas;

@@ -23,7 +23,6 @@ impl State {
     }
 
     /// From now on, times fetches and announces the speed of the link, so that work is not placed behind a slow one.
-    /// The shell must serve [`LINK_PROBE`](crate::LINK_PROBE).
     pub fn measure_link(&mut self) {
         // Streams of activations would hide the link's speed, and their placement does not use it.
         if self.known.plan().is_by_chapter() {

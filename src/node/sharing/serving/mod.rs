@@ -11,7 +11,7 @@ use std::sync::{
 
 use bytes::Bytes;
 use ffp2p_net::{BlobSource, cut, index_of};
-use ffp2p_proto::{BlobRef, Hash, LINK_PROBE, NodeId};
+use ffp2p_proto::{BlobRef, Hash, NodeId};
 
 use self::served_set::ServedSet;
 use super::{
@@ -86,20 +86,16 @@ impl Serving {
     }
 }
 
-fn link_probe(hash: &Hash) -> Option<Bytes> {
-    (*hash == LINK_PROBE.hash).then(|| vec![0; LINK_PROBE.size as usize].into())
-}
-
 impl BlobSource for Serving {
     fn get(&self, hash: &Hash) -> Option<Bytes> {
-        self.model(hash).or_else(|| link_probe(hash)).or_else(|| self.store.get(hash))
+        self.model(hash).or_else(|| self.store.get(hash))
     }
 
     fn part(&self, hash: &Hash, offset: u64, len: u32) -> Option<Bytes> {
         if let Some(set) = self.set(hash) {
             return set.part(offset, len);
         }
-        match self.model(hash).or_else(|| link_probe(hash)) {
+        match self.model(hash) {
             Some(file) => cut(&file, offset, len),
             None => self.store.part(hash, offset, len),
         }
@@ -113,9 +109,6 @@ impl BlobSource for Serving {
     }
 
     fn on_served(&self, hash: &Hash, to: NodeId) {
-        if *hash == LINK_PROBE.hash {
-            return;
-        }
         self.store.on_served(hash, to);
         let is_set = self.set(hash).is_some();
         let is_input = is_set || self.model(hash).is_some();

@@ -6,7 +6,7 @@
 mod acceptance;
 mod audit_policy;
 pub(crate) mod corrections;
-pub(super) mod delivery;
+mod delivery;
 pub(super) mod stalls;
 
 use crate::outbox::Outbox;

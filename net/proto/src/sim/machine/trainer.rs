@@ -15,10 +15,7 @@ use crate::sim::mathematics::digest::loss_micro;
 use crate::sim::mathematics::{Mathematics, blob};
 use crate::sim::rng::Rng;
 use crate::sim::scenario::Scenario;
-use crate::{BlobRef, Input, LINK_PROBE, Merge, Output, Parts, RunPlan, ShardId};
-
-/// What stands for the zeros of [`LINK_PROBE`].
-pub(crate) const PROBE_BYTES: &[u8] = b"link probe";
+use crate::{BlobRef, Input, Merge, Output, Parts, RunPlan, ShardId};
 
 /// A cheat trains this many chapters honestly first.
 const HONEST_CHAPTERS: u64 = 2;
@@ -100,7 +97,7 @@ impl Trainer {
     }
 
     pub(crate) fn name(&self, bytes: &[u8]) -> BlobRef {
-        if bytes == PROBE_BYTES { LINK_PROBE } else { blob(&*self.mathematics, bytes) }
+        blob(&*self.mathematics, bytes)
     }
 
     /// Delays the current job by the cost of this traffic. Returns that cost, microseconds.

@@ -6,13 +6,12 @@ use std::rc::Rc;
 use crate::sim::clock::Moment;
 use crate::sim::events::Event;
 use crate::sim::forecast::message_size;
-use crate::sim::machine::trainer::PROBE_BYTES;
 use crate::sim::network::byzantine;
 use crate::sim::network::links::Links;
 use crate::sim::network::traffic::Traffic;
 use crate::sim::scenario::{Scenario, Sent};
 use crate::sim::stage::Stage;
-use crate::{BlobRef, Hash, Input, LINK_PROBE, Message, NodeId};
+use crate::{BlobRef, Hash, Input, Message, NodeId};
 
 /// The time after which a fetch that got no answer fails, ms.
 const FETCH_TIMEOUT_MS: u64 = 2_000;
@@ -177,9 +176,7 @@ impl Transport {
             return Err(format!("{} gives an activation batch away", stage.nodes[node].id));
         }
         let mut bytes = stage.nodes[node].store.get(&hash).cloned();
-        if hash == LINK_PROBE.hash {
-            bytes = Some(PROBE_BYTES.to_vec());
-        } else if bytes.is_some() && stage.draws_loss() {
+        if bytes.is_some() && stage.draws_loss() {
             stage.lose(node, hash);
             bytes = None;
         }
