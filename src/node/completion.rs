@@ -29,7 +29,8 @@ use crate::{
     train::{random_starts::RandomStarts, sequential::made},
 };
 
-const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long a closing node waits for a computation whose result it no longer needs.
+pub(super) const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
 
 #[derive(Debug)]
 pub(super) enum TaskResult {

@@ -324,7 +324,7 @@ impl Shell {
 
     /// Joins all background work except the network. The trainer's reply channel must be closed first.
     pub(super) async fn close(&mut self) -> Result<(), NodeError> {
-        let trained = self.trainer.close().await.map_err(|_| NodeError::Panicked("trainer"));
+        let trained = self.trainer.close().await;
         let completed = self.completion.close().await;
         let completed = completed.map_err(|error| failed("scoring", &error));
         self.other_runs.close().await;

@@ -1,6 +1,6 @@
 //! The node's event loop. It feeds inputs to [`State::handle`] and executes the outputs in order.
 //!
-//! Rule: slow work (training, scoring, disk writes) runs off the loop, and is joined at shutdown.
+//! Rule: slow work (training, scoring, disk writes) runs off the loop. Shutdown waits for all writes.
 
 mod start;
 #[cfg(test)]

@@ -15,13 +15,12 @@ use std::{
         Arc,
         mpsc::{SyncSender, TrySendError, sync_channel},
     },
-    thread::JoinHandle,
 };
 
 use ffp2p_proto::MAX_SHARDS;
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, oneshot};
 
-use super::error::NodeError;
+use super::{completion::CLOSE_TIMEOUT, error::NodeError};
 use crate::train::schedule::Schedule;
 pub(super) use commands::{BranchEnd, Command, Merged, Reply};
 pub(super) use compute_gate::{ComputeGate, Scorer};
@@ -36,7 +35,8 @@ const QUEUE: usize = 8 * MAX_SHARDS;
 pub(super) struct Trainer {
     /// `None` after closing.
     commands: Option<SyncSender<Command>>,
-    thread: Option<JoinHandle<()>>,
+    /// A panic drops the sender without a message.
+    ended: Option<oneshot::Receiver<()>>,
     gate: Arc<ComputeGate>,
 }
 
@@ -51,6 +51,7 @@ impl Trainer {
         by_chapter: bool,
     ) -> io::Result<Self> {
         let (commands, queue) = sync_channel(QUEUE);
+        let (end, ended) = oneshot::channel();
         let shared = Arc::clone(&gate);
         let work = move || {
             let gate = &shared;
@@ -60,9 +61,11 @@ impl Trainer {
                     worker.run(queue, &answers);
                 }
             });
+            // Fails if the node has stopped waiting.
+            let _ = end.send(());
         };
-        let thread = std::thread::Builder::new().name("train".to_owned()).spawn(work)?;
-        Ok(Self { commands: Some(commands), thread: Some(thread), gate })
+        std::thread::Builder::new().name("train".to_owned()).spawn(work)?;
+        Ok(Self { commands: Some(commands), ended: Some(ended), gate })
     }
 
     /// The time of each activity of this node.
@@ -88,11 +91,32 @@ impl Trainer {
         }
     }
 
-    /// Joins the thread after its current command. The reply channel must be closed first.
-    pub(super) async fn close(&mut self) -> std::thread::Result<()> {
+    /// Ends the thread after its current command. The reply channel must be closed first.
+    ///
+    /// With `--nice` on a busy machine, that command can take minutes. It writes nothing, so the wait is bounded.
+    pub(super) async fn close(&mut self) -> Result<(), NodeError> {
         self.commands = None;
-        let Some(thread) = self.thread.take() else { return Ok(()) };
-        let joined = tokio::task::spawn_blocking(move || thread.join()).await;
-        joined.unwrap_or_else(|error| Err(Box::new(error)))
+        let Some(ended) = self.ended.take() else { return Ok(()) };
+        let ended = tokio::time::timeout(CLOSE_TIMEOUT, ended).await.unwrap_or(Ok(()));
+        ended.map_err(|_| NodeError::Panicked("trainer"))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{data::Data, spec::Spec, system::pool::Pool};
+
+    #[test]
+    fn closing_does_not_wait_for_a_stalled_thread() {
+        let settings = Spec::builder().layers([784, 8]).batch_size(20);
+        let run = settings.check(Data::open("digits:40+10").unwrap()).unwrap();
+        let gate = Arc::new(ComputeGate::new(Pool::new(1)));
+        let _stall = gate.buffers();
+        let (answers, _) = mpsc::channel(1);
+        let schedule = Schedule::new(&run, 1).unwrap();
+        let mut trainer = Trainer::start(schedule, Arc::clone(&gate), answers, true).unwrap();
+        let runtime = tokio::runtime::Runtime::new().unwrap();
+        assert!(runtime.block_on(trainer.close()).is_ok());
     }
 }

@@ -138,7 +138,7 @@ impl<'a> Worker<'a> {
     /// has stopped.
     pub(super) fn prepare(&mut self, answers: &mpsc::Sender<Vec<Reply>>, by_chapter: bool) -> bool {
         let is_there = answers.blocking_send(vec![Reply::Speed(self.benchmark())]).is_ok();
-        if by_chapter {
+        if is_there && by_chapter {
             self.schedule.draw(self.pool_threads());
         }
         is_there
