@@ -65,7 +65,7 @@ impl FrozenTokenOp {
         }
     }
 
-    /// Its tensors in the [compact form](super::compact).
+    /// Its tensors in the [compact form](super::frozen::compact).
     pub(super) fn compact(&self, op: &TokenOp) -> Vec<Tensor> {
         match (self, op.kind) {
             (Self::Linear(linear), TokenKind::Linear(op)) => linear.compact(op),
