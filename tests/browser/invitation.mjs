@@ -102,6 +102,8 @@ async function guestMeetsModel(page, browser, link) {
     await phone.getByLabel(`Choose photos for ${name}`).setInputFiles([0, 1, 2, 3].map((at) => join(folder, `guest/${from}/${at}.jpg`)));
   }
   await shows(page, 'poster-count', '^3 people, 28 photos$', 'the projector counts people and photos');
+  await shows(page, 'poster-classes', 'emmet bee', 'names the classes');
+  await shows(page, 'poster-phase', '^Ready to train again$', 'drops the score of fewer photos');
   await until(page, 'and shows the photos as they come', () => document.querySelectorAll('#poster-photos img').length === 8);
   await accessible(page, 'light');
   await page.screenshot({ path: join(out, 'invitation-projector.png') });
@@ -169,6 +171,16 @@ await main(async () => {
   check((await reduceStripes(named, true)).includes('fingerprinting'), 'and a scrambled canvas is refused');
 
   const other = await openPage(machine);
+  const runs = await other.page.evaluate(async () => (await import('/files/home/api.js')).ask('', 'runs'));
+  const ended = '0'.repeat(16) + runs.find((it) => it.kind === 'invitation').run.slice(16);
+  await other.page.route('**/do?*', (route) => {
+    const request = route.request().postDataJSON();
+    if (!request.runs || other.hasListed) return route.continue();
+    // The first list has an invitation of the same project that has ended since.
+    other.hasListed = true;
+    return route.fulfill({ json: [{ kind: 'invitation', name: 'signs', host: 'teacher', run: ended, words: '' }] });
+  });
+  await click(other.page, 'Look again');
   await other.page.getByRole('button', { name: /Join with my photos/ }).click({ timeout: PATIENCE });
   await other.page.locator('#joined').waitFor({ timeout: PATIENCE });
   await drop(other.page, 'h1', [join(folder, 'mine')]);
@@ -182,12 +194,17 @@ await main(async () => {
   const score = (await page.locator('#phase').textContent()).match(/[\d.]+ % right/)[0];
   await shows(other.page, 'phase', `teacher: ${score} .*60 photos of 2 contributors.* of 20 right`, 'the machine shows the room’s score and its own');
   const phone = await guestMeetsModel(page, browser, link);
+  await page.screenshot({ path: join(out, 'invitation-host.png'), fullPage: true });
   const latest = (await page.locator('#phase').textContent()).match(/[\d.]+ % right/)[0];
   await shows(other.page, 'phase', `teacher: ${latest} .*68 photos`, 'the machine has the second model too');
 
   server.kill();
   await server.ended;
-  await page.goto(`${await addressOf(host.start('open', '--no-browser', listen))}#signs`);
+  await page.locator('#lost').waitFor();
+  const restarted = await addressOf(host.start('open', '--no-browser', listen));
+  await page.locator('#restarted').waitFor();
+  check(await page.locator('#lost').isHidden(), 'the old tab no longer says that nothing is shared');
+  await page.goto(`${restarted}#signs`);
   await shows(page, 'invite-link', `^${link}$`, 'the invitation outlives a restart, with its link');
   await phone.reload();
   await shows(phone, 'standing', 'Your 8 photos have arrived', 'the guest is still known');
@@ -198,6 +215,8 @@ await main(async () => {
   await other.page.locator('#joined').waitFor({ state: 'hidden', timeout: PATIENCE });
   await shows(other.page, 'phase', `teacher: ${latest}`, 'the machine keeps that score');
   await picture(other.page, join(out, 'invitation-contributor.png'), SCREEN);
+  const { models: listed } = await other.page.evaluate(async () => (await import('/files/home/api.js')).ask('', 'overview'));
+  check(new Set(listed.map((it) => it.run)).size === listed.length, 'lists that model once');
   check(await networkEmpties(), 'and finds nothing on the network');
 
   await host.run('projects', 'add', 'tuned', 'mine');

@@ -70,6 +70,7 @@ async function mendLabels(page) {
     await page.getByRole('button', { name: /^Move to .*: swapped/ }).first().click();
     await shows(page, 'cell-title', `${moved} moved`, 'one click mends a label');
   }
+  check(await page.locator('#purge').isHidden(), 'a move leaves nothing to delete for good');
   await click(page, 'Put aside');
 }
 

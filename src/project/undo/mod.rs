@@ -100,6 +100,11 @@ impl Step {
         shown(&words).into_owned()
     }
 
+    #[cfg(feature = "cli")]
+    pub(crate) fn is_move(&self) -> bool {
+        matches!(self.act, Act::MovedPhoto { .. })
+    }
+
     /// The days for which it is still kept, rounded up.
     #[must_use]
     pub fn days_left(&self) -> u64 {

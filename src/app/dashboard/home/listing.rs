@@ -46,7 +46,10 @@ pub(super) fn pulse(session: &Session, projects: &[Project]) -> String {
 }
 
 fn step(step: &Step) -> Value {
-    json!({ "id": step.id(), "words": step.in_words(), "days": step.days_left(), "project": step.deleted_project() })
+    json!({
+        "id": step.id(), "words": step.in_words(), "days": step.days_left(), "project": step.deleted_project(),
+        "is_move": step.is_move(),
+    })
 }
 
 /// The projects, their models, and the models in other stored runs.
@@ -75,11 +78,17 @@ pub(super) fn overview(session: &Session) -> Value {
     };
     let of_run = |run: &KeptRun| {
         let summary = Summary::of(run);
-        json!({ "run": run.id().short(), "name": summary.name, "about": summary.in_words(&run.spec) })
+        let facts = summary.facts(Some(&run.spec));
+        json!({
+            "run": run.id().short(), "name": summary.name, "about": summary.in_words(&run.spec),
+            "classes": facts.classes.map(|names| listed_names(&names)), "accuracy": facts.accuracy,
+        })
     };
     let helping = session.helper().as_ref().map(Helper::overview);
-    let owned: Vec<_> =
-        projects.iter().flat_map(|project| project.own_runs(&runs)).map(KeptRun::id).collect();
+    let started = projects.iter().flat_map(|project| project.own_runs(&runs)).map(KeptRun::id);
+    // A contributor's project has the model of a run that another machine started.
+    let received = projects.iter().filter_map(|project| Some(project.model().ok()?.spec.run_id()));
+    let owned: Vec<_> = started.chain(received).collect();
     let others = runs.iter().filter(|run| run.is_complete() && !owned.contains(&run.id()));
     json!({
         "helping": helping, "pulse": pulse, "projects": projects.iter().map(project).collect::<Vec<_>>(),
@@ -117,8 +126,9 @@ pub(super) fn project(session: &Session, project: &Project) -> Value {
     let join = format!("ffp2p join --run={}{unlock}", run_name(project));
     let steps = project.steps();
     let job = project.job();
+    let has_deletions = !steps.iter().all(Step::is_move);
     let undo = steps.first().map(
-        |latest| json!({ "latest": step(latest), "count": steps.len(), "most": MAX_UNDO_STEPS }),
+        |latest| json!({ "latest": step(latest), "count": steps.len(), "most": MAX_UNDO_STEPS, "has_deletions": has_deletions }),
     );
     let invitation = session.invitation_of(project).map(|open| {
         json!({

@@ -56,6 +56,7 @@ pub(in crate::app::dashboard::home) fn runs(
     let invited = others.map(|invitation| {
         json!({
             "about": invitation.to_string(), "join": contributing_line(&invitation.name), "kind": "invitation", "name": invitation.name,
+            "host": invitation.host_name,
             "run": invitation.id.to_string(), "words": format!("{} invites you to add photos to {}", invitation.host_name, invitation.name), "finished": false,
         })
     });

@@ -14,7 +14,7 @@ export async function post(path, parameters, body) {
   const response = await fetch(`${path}?${new URLSearchParams(parameters)}`, request).catch(() => {
     throw new Error('ffp2p does not answer. If it has ended, start it again: your projects are on disk.');
   });
-  if (!response.ok) throw new Error((await response.text()).trim());
+  if (!response.ok) throw Object.assign(new Error((await response.text()).trim()), { status: response.status });
   return response.json();
 }
 

@@ -48,7 +48,7 @@ function card(project, id) {
   };
   const mark = (it) => {
     const words = `The model sees ${project.missed.get(it)}`;
-    return project.missed.has(it) && make('button', { type: 'button', className: 'mark', ariaLabel: `${words}: relabel ${it}`, title: words, onclick: () => relabel(project, it, id, thumbnail(project, it)) }, '?');
+    return project.missed.has(it) && !origin(project.shown, it).isRemote && make('button', { type: 'button', className: 'mark', ariaLabel: `${words}: relabel ${it}`, title: words, onclick: () => relabel(project, it, id, thumbnail(project, it)) }, '?');
   };
   const photo = (it) => keyed(it, make('li', {}, thumbnail(project, it), mark(it), button('×', `Delete ${it}`, () => project.change('remove-photo', { photo: it, within: id }))));
   const field = make('input', { type: 'text', maxLength: 100, onchange: rename, onfocus: (event) => event.target.select() });

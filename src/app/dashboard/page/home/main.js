@@ -24,6 +24,7 @@ import { startCurves } from '../curves.js';
 
 const TITLE = $('title').textContent;
 const PULSE_INTERVAL = 600; // milliseconds
+const FORBIDDEN = 403;
 
 let project = null;
 
@@ -41,7 +42,7 @@ function draw(shown) {
   for (const part of [drawInvitation, drawContributors]) part(shown.shown, change);
   drawJoined(shown.shown, () => ask('', 'leave').then(() => shown.refresh()));
   drawScores(shown, score(shown) !== null);
-  drawUndo(() => shown.shown.undo, change);
+  drawUndo(() => shown.shown.undo, change, shown.isTraining);
   drawBench();
 }
 
@@ -71,8 +72,13 @@ async function show() {
 async function follow() {
   const own = project;
   const seen = own ? own.shown?.pulse : overviewPulse();
-  const pulse = await ask(own ?? '', 'pulse').catch(() => null);
-  $('lost').hidden = pulse !== null;
+  let isRestarted = false;
+  const pulse = await ask(own ?? '', 'pulse').catch((error) => {
+    isRestarted = error.status === FORBIDDEN;
+    return null;
+  });
+  $('lost').hidden = pulse !== null || isRestarted;
+  $('restarted').hidden = !isRestarted;
   if (pulse === null || pulse === seen || own !== project) return;
   if (!own) return drawOverview();
   if (await own.refresh().then(() => true, () => false)) return;

@@ -5,7 +5,7 @@ import { classColour, stripes } from './class_colours.js';
 import { $, button, freeName, hint, keyed, make, refill, trouble } from './dom.js';
 import { UNNAMED } from './project_name.js';
 import { drawHelping } from './runs.js';
-import { count } from '../format.js';
+import { count, percent } from '../format.js';
 
 export const link = (name) => `#${encodeURIComponent(name)}`;
 
@@ -57,8 +57,8 @@ function deleted({ id, project, days }) {
     button('Delete for good', `Delete for good: ${project}`, () => confirm(`Delete ${project} for good? This cannot be undone.`) && act('purge-project'))));
 }
 
-function model({ run, name, about }) {
-  const words = about.split('; ').filter((part) => !/^objective /.test(part)).join('; ');
+function model({ run, name, about, classes, accuracy }) {
+  const words = `classes ${classes}${accuracy === null ? '' : `; ${percent(accuracy, 1)} right on its test set`}`;
   return keyed(run, make('li', {}, make('div', { className: 'what', title: about }, make('strong', {}, name ?? run), hint(words)), downloads({ run }, name ?? run)));
 }
 

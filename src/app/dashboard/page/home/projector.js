@@ -1,9 +1,9 @@
 // The invitation as a room sees it on a wall: how to join, the photos as they come, and then the machines at work.
 
-import { classColour, coloured } from './class_colours.js';
+import { classColour, coloured, tag } from './class_colours.js';
 import { thumbnail } from './classes.js';
 import { keyed, make, refill } from './dom.js';
-import { element, input, say } from './parts.js';
+import { element, fill, input, say } from './parts.js';
 import { drawCode } from './qr_code.js';
 import { count } from '../format.js';
 
@@ -12,10 +12,11 @@ import { count } from '../format.js';
  * @property {string} id
  * @property {boolean} isTraining
  * @property {(project: Project) => void} draw
- * @property {import('./invitation.js').Shown & { classes: { photos: string[] }[] }} shown
+ * @property {import('./invitation.js').Shown & { classes: { name: string, photos: string[] }[] }} shown
  */
 
 const MAX_PHOTOS = 24;
+const MAX_CLASSES = 12;
 
 /**
  * The contributed photos in the order of their arrival, and the id of their project.
@@ -42,7 +43,7 @@ export const announce = (headline) => say('poster-phase', headline);
 
 /** @param {Project} project */
 export function drawProjector(project) {
-  const { name, invitation, contributors = [] } = project.shown;
+  const { name, classes, invitation, contributors = [] } = project.shown;
   const poster = /** @type {HTMLDialogElement} */ (element('poster'));
   if (!invitation) return poster.close();
   const photos = contributors.flatMap((it) => [it.waiting, ...Object.values(it.photos)]).reduce((all, it) => all + it, 0);
@@ -51,6 +52,8 @@ export function drawProjector(project) {
   say('poster-link', invitation.short);
   say('poster-line', invitation.line);
   say('poster-count', contributors.length > 0 ? `${people}, ${count(photos, 'photo')}` : 'Scan the code with a phone on this network');
+  const tags = classes.slice(0, MAX_CLASSES).flatMap((it, at) => [tag(it.name, classColour(at)), ' ']);
+  fill('poster-classes', classes.length > MAX_CLASSES ? [...tags, `and ${classes.length - MAX_CLASSES} more`] : tags);
   drawCode('poster-qr', invitation.qr);
   drawPhotos(project);
   const open = () => {

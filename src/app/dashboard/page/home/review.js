@@ -41,7 +41,8 @@ export function missed(project) {
 function doubt(project, { photo, label, truth, probability }) {
   const own = project.classOf(project.shown.model.ids[truth]);
   const move = (id) => project.change('move-photo', { photo, class: id, class_id: id, within: own.id });
-  const seen = project.classOf(project.shown.model.ids[label]);
+  // A photo that stayed on another machine cannot be looked at, so no move is suggested.
+  const seen = origin(project.shown, photo).isRemote ? undefined : project.classOf(project.shown.model.ids[label]);
   const others = project.shown.classes.filter((it) => it !== own && it !== seen);
   const choice = make('select', { ariaLabel: `Another class for ${photo}` }, ...others.map(({ name, id }) => new Option(name, id)));
   return keyed(`${own.id} ${label} ${photo}`, make('li', {}, thumbnail(project, photo), make('span', {}, origin(project.shown, photo).words), make('span', { className: 'hint' }, `In ${own.name}; ${percent(probability)} sure of ${project.shown.model.classes[label]}`),
@@ -76,7 +77,7 @@ function draw(project) {
   const all = review.cell ? cells[truth][seen] : mistakes();
   const photos = stillThere(project, all);
   const gone = all.length > photos.length ? `; ${all.length - photos.length} moved or deleted since` : '';
-  const which = review.cell ? `in ${names[truth]}, seen as ${names[seen]}` : 'missed, the surest first';
+  const which = review.cell ? `in ${names[truth]}, seen as ${names[seen]}` : 'missed, the most confident first';
   $('cell-title').hidden = !review.cell && all.length === 0;
   $('cell-title').textContent = `${count(all.length, 'photo')} ${which}${gone}`;
   refill($('cell-photos'), photos.slice(0, MAX_SHOWN).map((it) => doubt(project, it)));

@@ -10,6 +10,7 @@ import { plain } from './wording.js';
  * @property {'run' | 'invitation' | 'locked'} kind
  * @property {string | null} name
  * @property {string | null} run
+ * @property {string} [host] Of an invitation.
  * @property {string} words
  * @property {boolean} finished
  * @property {string} [secret] That with which it was found.
@@ -27,14 +28,29 @@ let timer = 0;
 let onJoined = () => {};
 
 /**
- * @param {Run} found
+ * The list may be seconds old. If the host has since invited again to the same project, that invitation is joined.
+ * @param {Run} listed
  * @param {boolean} photos
  */
-async function join({ run, secret }, photos) {
+async function requestJoin({ run, secret, host, name }, photos) {
+  try {
+    return await ask('', 'join', { run, photos, secret });
+  } catch (error) {
+    const renewed = host && (await found()).find((it) => it.host === host && it.name === name && it.secret === secret && it.run !== run);
+    if (!renewed) throw error;
+    return ask('', 'join', { run: renewed.run, photos, secret });
+  }
+}
+
+/**
+ * @param {Run} listed
+ * @param {boolean} photos
+ */
+async function join(listed, photos) {
   trouble('');
   element('runs').ariaBusy = 'true';
   try {
-    await onJoined(await ask('', 'join', { run, photos, secret }));
+    await onJoined(await requestJoin(listed, photos));
   } finally {
     element('runs').ariaBusy = null;
   }

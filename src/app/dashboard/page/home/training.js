@@ -109,9 +109,10 @@ function phase({ headline, detail, end = '' }, hasRing) {
   return headline ? [make('strong', {}, headline), detail ? ` (${detail})${end}` : ''] : [];
 }
 
-function drawHistory({ history, model }, isRunning) {
+function drawHistory({ history, model, contributors = [] }, isRunning) {
   const scores = history.filter((it) => it.of > 0).slice(-SCORES_SHOWN);
-  $('history').hidden = isRunning || scores.length < 2 || scores.at(-1).model !== model?.hash;
+  // Each contributor changes what is measured, so a room's scores cannot be compared.
+  $('history').hidden = isRunning || contributors.length > 0 || scores.length < 2 || scores.at(-1).model !== model?.hash;
   setText($('history'), `By training: ${scores.map((it) => percent(it.right / it.of, 1)).join(' → ')}`);
 }
 
@@ -119,7 +120,7 @@ export function drawRun(project) {
   const { model, table, sharing, classes, joined, tunes } = project.shown;
   const said = sentence(project, log.state);
   const running = isRunning(project);
-  announce(said.headline);
+  announce(said.detail && model.changed ? 'Ready to train again' : said.headline);
   drawHistory(project.shown, running);
   // The log may be that of another model than the project has.
   const state = running || (model && (log.model === model.hash || joined)) ? log.state : fresh();

@@ -4,7 +4,8 @@ import { element } from './parts.js';
 
 /**
  * @typedef {object} Steps
- * @property {{ id: number, words: string, days: number }} latest
+ * @property {{ id: number, words: string, days: number, is_move: boolean }} latest
+ * @property {boolean} has_deletions
  * @property {number} count
  * @property {number} most
  */
@@ -15,8 +16,9 @@ const DOCKED = 'docked';
 /**
  * @param {() => Steps | null} steps What can be undone, as the page shows it at that moment.
  * @param {(action: string, fields: () => object | null) => Promise<unknown>} change
+ * @param {boolean} isTraining A training puts the bar aside.
  */
-export function drawUndo(steps, change) {
+export function drawUndo(steps, change, isTraining) {
   const now = steps();
   if (!now && element('undo-bar').contains(document.activeElement)) element('classes').focus({ preventScroll: true });
   element('undo-bar').hidden = !now;
@@ -30,7 +32,9 @@ export function drawUndo(steps, change) {
     const isDocked = sessionStorage.getItem(DOCKED) === String(latest.id);
     element('undo-bar').classList.toggle('floating', !isDocked);
     element('undo-dock').hidden = isDocked;
+    element('purge').hidden = isDocked ? !now.has_deletions : latest.is_move;
   };
+  if (isTraining) sessionStorage.setItem(DOCKED, String(latest.id));
   dock();
   element('undo-dock').onclick = () => {
     sessionStorage.setItem(DOCKED, String(latest.id));
