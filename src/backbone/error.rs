@@ -69,7 +69,7 @@ pub enum FeaturesError {
         side: usize,
     },
     /// The reduced photos cannot be written.
-    #[error("the reduced photos cannot be kept: {0}")]
+    #[error("the downscaled photos cannot be kept: {0}")]
     Disk(String),
     /// The quick model of a tuning cannot be written.
     #[error(

@@ -104,7 +104,7 @@ impl fmt::Display for Comparison {
             true => "the result is the tuned model",
             false => "the result is the quick model, because tuning was not clearly better",
         };
-        let photos = counted(self.photos, "held-out training photo");
+        let photos = counted(self.photos, "validation photo");
         write!(
             f,
             "{result}: of {photos}, tuned got {tuned_correct} right and quick {quick_correct}"

@@ -108,7 +108,7 @@ impl Project {
         found.ok_or_else(|| ProjectError::Unknown { kind: "class", name: class.to_owned() })
     }
 
-    /// Writes the hidden file into `folder`, which is made if need be.
+    /// Writes the hidden file into `folder`, which is created if necessary.
     pub(super) fn write_mark(&self, folder: &str, mark: &Mark) -> Result<(), ProjectError> {
         let folder = self.class_path(SPLITS[0], folder);
         let bytes = serde_json::json!(mark);

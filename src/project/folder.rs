@@ -95,7 +95,7 @@ impl Projects {
         Some(etcetera::choose_base_strategy().ok()?.data_dir().join("ffp2p").join("projects"))
     }
 
-    /// The projects in `folder`, which is made if need be.
+    /// The projects in `folder`, which is created if necessary.
     ///
     /// # Errors
     /// If it cannot be made.

@@ -78,7 +78,7 @@ async fn train_with_a_liar() {
     assert_eq!(ends, [Ending::Done(alone); 2], "{said:?}");
     // It may not have had its turn.
     let made = format!("{MADE}{}", notes[2].lock().unwrap()[0]);
-    let names = |message: &String| message.contains("was false") && message.contains(LIAR);
+    let names = |message: &String| message.contains("failed an audit") && message.contains(LIAR);
     assert!(said.iter().any(names) || !said.contains(&made), "{said:?}");
     for _ in 0..2 {
         let _ = stop.send(Control::Stop).await;

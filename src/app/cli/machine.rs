@@ -9,13 +9,13 @@ use super::NetworkArgs;
 /// `ffp2p invite`
 #[derive(Args, Clone, Debug)]
 pub struct InviteArgs {
-    /// Also serve this ffp2p program for another system, or those that release.sh put into this folder
+    /// Also serve this ffp2p binary for another system, or those that release.sh put into this folder
     #[arg(long, value_name = "FILE|DIR")]
     pub(crate) add: Vec<PathBuf>,
     /// Invite to the run with this name or id prefix [default: the run on this network, or else the next one]
     #[arg(long, value_name = "NAME|ID")]
     pub(crate) run: Option<String>,
-    /// Serve the programs at this TCP port
+    /// Serve the binaries at this TCP port
     #[arg(long, value_name = "N", default_value_t = 4479)]
     pub(crate) port: u16,
     #[command(flatten)]

@@ -93,7 +93,7 @@ pub enum Command {
         after_help = "Examples:\n  ffp2p projects\n  ffp2p projects add pets --class cat photos/"
     )]
     Projects(ProjectsArgs),
-    /// Hand this program to other machines: print a line that they paste to fetch it and join
+    /// Serve this binary to other machines, and print a command that downloads it and joins
     #[command(after_help = "Examples:\n  ffp2p invite\n  ffp2p invite --add ffp2p.exe")]
     Invite(InviteArgs),
     /// Pause your nodes on this machine until `resume`; they hand over their work
@@ -136,7 +136,7 @@ pub struct JoinArgs {
     /// Train the run that the flags describe, without looking for other runs
     #[arg(long, conflicts_with = "run")]
     pub(crate) new: bool,
-    /// Let the machines that join compute the features of the photos; they get reduced copies
+    /// Let the machines that join compute the features of the photos; they get downscaled copies
     #[arg(long, conflicts_with_all = ["run", "wait"])]
     pub(crate) share_photos: bool,
     /// Limit network traffic to this many Mbit/s in each direction

@@ -23,16 +23,16 @@ pub struct PredictArgs {
     /// Write a CSV file: the input rows or image names, plus the columns prediction and confidence
     #[arg(long, value_name = "FILE")]
     pub(crate) out: Option<PathBuf>,
-    /// Copy each photo into a folder of its class below DIR; the same command goes on after an interruption
+    /// Copy each photo into a folder of its class below DIR; the same command resumes after an interruption
     #[arg(long, value_name = "DIR")]
     pub(crate) sort: Option<PathBuf>,
-    /// Sort by hard links, which take no room, wherever the disk allows that
+    /// Sort by hard links, which take no space, if the file system has them
     #[arg(long, requires = "sort")]
     pub(crate) link: bool,
     /// Sort a photo into `_unsure` if its class has a lower probability, from 0 to 1
     #[arg(long, value_name = "P", requires = "sort", default_value_t = Sorter::MIN_CONFIDENCE, value_parser = probability)]
     pub(crate) min_confidence: f32,
-    /// Write a picture (.png) of one photo, in which the parts that counted for the answer are orange
+    /// Write a picture (.png) of one photo, in which the parts that mattered for the prediction are orange
     #[arg(long, value_name = "FILE", conflicts_with_all = ["sort", "out"])]
     pub(crate) why: Option<PathBuf>,
     /// With --why, also name the most similar training photos of this set
@@ -129,7 +129,7 @@ pub struct EvalArgs {
     /// Write the confusion matrix to this file, as a table (.csv) or a picture (.svg)
     #[arg(long, value_name = "FILE")]
     pub(crate) confusion: Option<PathBuf>,
-    /// Write the mistakes to this file, the surest first: all with their paths (.csv, .json), or 60 as a picture (.svg)
+    /// Write the mistakes to this file, the most confident first: all with their paths (.csv, .json), or 60 as a picture (.svg)
     #[arg(long, value_name = "FILE")]
     pub(crate) worst: Option<PathBuf>,
     /// Print one JSON object per line

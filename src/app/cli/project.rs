@@ -40,7 +40,7 @@ pub enum ProjectsCommand {
         /// The project
         project: String,
     },
-    /// Copy photos, folders, archives or one table into a project, which is made if need be
+    /// Copy photos, folders, archives or one table into a project, which is created if necessary
     #[command(
         after_help = "Examples:\n  ffp2p projects add pets pets.zip\n  ffp2p projects add pets --class cat tom.jpg"
     )]
@@ -54,7 +54,7 @@ pub enum ProjectsCommand {
         #[arg(long, value_name = "NAME")]
         class: Option<String>,
     },
-    /// Choose the column of a project's table that is learnt
+    /// Choose the label column of a project's table
     #[command(after_help = "Example:\n  ffp2p projects label flowers species")]
     Label {
         /// The project
@@ -110,13 +110,13 @@ pub enum ProjectsCommand {
         #[arg(value_name = "FILE")]
         out: PathBuf,
     },
-    /// Take back the latest deletion or move, also of a whole project
+    /// Undo the latest deletion or move, also of a whole project
     #[command(after_help = "Example:\n  ffp2p projects undo pets")]
     Undo {
         /// The project [default: the one with the latest such change]
         project: Option<String>,
     },
-    /// Delete for good what is kept for `undo`
+    /// Permanently delete what is kept for `undo`
     #[command(after_help = "Example:\n  ffp2p projects purge pets")]
     Purge {
         /// The project, which may be a deleted one [default: all]

@@ -85,7 +85,7 @@ impl NetworkArgs {
 #[derive(Args, Clone, Debug)]
 #[command(next_help_heading = "Recovery and audits (not part of the spec: nodes may differ)")]
 pub struct KeepArgs {
-    /// Copies of each checkpoint on other nodes
+    /// Replicas of each checkpoint on other nodes
     #[arg(long, value_name = "N", default_value_t = 2)]
     pub(crate) replicas: usize,
     /// Seconds of silence after which a node's shards are taken over

@@ -115,7 +115,7 @@ pub(crate) fn collect(added: &[PathBuf]) -> Result<BTreeMap<System, Program>, St
         })?);
     }
     if programs.is_empty() {
-        return Err("this program cannot be handed over; name one with --add FILE".to_owned());
+        return Err("this binary cannot be served; name one with --add FILE".to_owned());
     }
     Ok(programs)
 }

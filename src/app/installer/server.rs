@@ -40,7 +40,7 @@ async fn answer(
         (StatusCode::NOT_FOUND, "use a line that `ffp2p invite` printed, on its network\n");
     let (system, bytes) = found.filter(|_| is_nearby(peer.ip())).ok_or(refusal)?;
     if let Some(system) = system {
-        line(&format!("{} fetches the program for {}", peer.ip(), system.uname()));
+        line(&format!("{} downloads the binary for {}", peer.ip(), system.uname()));
     }
     Ok(bytes.clone())
 }

@@ -36,7 +36,7 @@ pub enum SpecError {
     Width(usize),
     /// A convolution on a flat input.
     #[error(
-        "a convolution reads a map: write the input as planes x height x width (3x32x32), and dense \
+        "a convolution reads a map: write the input as channels x height x width (3x32x32), and dense \
          layers last"
     )]
     NoMap,

@@ -81,7 +81,7 @@ pub(crate) fn svg(data: &Data, mistakes: &[Mistake], names: &[String]) -> String
     let title = if mistakes.is_empty() {
         "No mistakes"
     } else {
-        "The surest mistakes (numbers are approximate)"
+        "The most confident mistakes (numbers are approximate)"
     };
     let lines: Vec<String> =
         [title.to_owned()].into_iter().chain(mistakes.iter().map(line)).collect();

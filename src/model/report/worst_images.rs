@@ -38,7 +38,7 @@ pub(crate) fn svg(
     let height = rows * (TILE + 32) + 8;
     let mut text = format!(
         "<svg xmlns='http://www.w3.org/2000/svg' width='{width}' height='{height}' viewBox='0 0 {width} {height}' \
-         font-family='sans-serif' font-size='12' text-anchor='middle'><title>The surest mistakes</title>\
+         font-family='sans-serif' font-size='12' text-anchor='middle'><title>The most confident mistakes</title>\
          <rect width='100%' height='100%' fill='white'/>"
     );
     if mistakes.is_empty() {

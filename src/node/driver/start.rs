@@ -38,7 +38,7 @@ const REPLY_QUEUE: usize = 64;
 const STORE_QUEUE: usize = 8;
 
 const NO_FMA: &str = "this run is for processors without a fused multiply-add, as this machine has: \
-     others can only keep copies; begin it on a newer machine if there is one";
+     others can only keep replicas; begin it on a newer machine if there is one";
 
 impl Node {
     /// Starts the network and the trainer, and restores stored checkpoints. Needs a Tokio runtime.

@@ -298,7 +298,7 @@ impl FoundRun {
             text.push_str(&format!("; {state}, {peers}; {access}"));
         }
         if !spec.is_trainable_here() {
-            text.push_str("; this machine rounds differently, and can only keep copies");
+            text.push_str("; this machine rounds differently, and can only keep replicas");
         }
         text
     }

@@ -35,7 +35,7 @@ impl Reporter {
             Notice::Corrected { chapter, against } => return self.corrected(chapter, against),
             Notice::Uncorrected { chapter } => {
                 return self.note(format!(
-                    "chapter {chapter} was false, and the run cannot be repaired: start it \
+                    "chapter {chapter} failed an audit, and the run cannot be repaired: start it \
                      again with --secret, and give the secret only to people you trust"
                 ));
             }
@@ -63,7 +63,7 @@ impl Reporter {
             format!("it is the work of {}", self.names.of(peer))
         });
         self.note(format!(
-            "chapter {chapter} was false, as training it again has shown ({whose}); the run continues from the correct result"
+            "chapter {chapter} failed an audit ({whose}); the run continues from the correct result"
         ));
     }
 

@@ -49,8 +49,8 @@ macro_rules! settings_table {
                 /// `false` needs features or `--tune`.
                 crop(BOOL): bool, rule: "true, unless most photos are oblong", inherited: true;
 
-                /// Side in pixels at which DINOv2 sees photos beside ResNet-18.
-                /// A multiple of 14, from 42 to 224. `--tune` uses at least this side, unless `--image-size` is given.
+                /// Resolution in pixels at which DINOv2 sees photos beside ResNet-18.
+                /// A multiple of 14, from 42 to 224. `--tune` uses at least this resolution, unless `--image-size` is given.
                 resolution(N): usize, rule: "by the photos, or by a trial";
             }
             "Fine-tuning" {
@@ -59,7 +59,7 @@ macro_rules! settings_table {
                 tune(BOOL): bool, rule: "false", inherited: true;
 
                 /// Compare the tuned model with the quick one.
-                /// With `false`, no photos are held out for that, and the result is always the tuned model.
+                /// With `false`, there is no validation set, and the result is always the tuned model.
                 compare(BOOL): bool, rule: "true";
             }
             "Speed" {

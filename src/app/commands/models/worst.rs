@@ -63,7 +63,7 @@ pub(super) fn on_training_photos(
             Reader::for_spec(spec, &mut sink).features_beside(spec, &request, None)?
         }
         (None, None) => return Err(CommandError::Usage(
-            "training photos are judged only for quick and tuned models, and this one reads pixels"
+            "training photos are evaluated only for quick and tuned models, and this one reads pixels"
                 .to_owned(),
         )),
     };
@@ -82,7 +82,7 @@ pub(super) fn on_training_photos(
     judged.retain(|photo| photo.label != photo.prediction.label);
     if all > 0 {
         view::remark(&format!(
-            "the list also has {} of {}, each judged by a quick model that had not seen it",
+            "the list also has {} of {}, each classified by a quick model that had not seen it",
             judged.len(),
             counted(all, "training photo")
         ));

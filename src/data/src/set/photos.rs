@@ -25,7 +25,7 @@ use crate::{
 
 /// A sample of a set on disk could not be read.
 #[derive(Clone, Debug, thiserror::Error)]
-#[error("the reduced photos in the cache cannot be read any more ({0}); run the command again")]
+#[error("the downscaled photos in the cache cannot be read any more ({0}); run the command again")]
 pub struct LostSampleError(String);
 
 /// The photos of one split.

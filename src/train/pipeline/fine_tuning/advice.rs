@@ -51,7 +51,7 @@ pub(crate) fn exposure_note(spec: &Spec, network: &ffp2p_net::Config) -> Option<
         spec.form.conventions.is_fine_tuning() && spec.placement != Placement::Federated;
     is_served.then(|| {
         format!(
-            "the photos leave this machine, reduced to {0} x {0}: {1}",
+            "the photos leave this machine, downscaled to {0} x {0}: {1}",
             spec.form.height,
             who_gets_photos(network)
         )
@@ -61,7 +61,7 @@ pub(crate) fn exposure_note(spec: &Spec, network: &ffp2p_net::Config) -> Option<
 /// The same before other machines help with the features, whose resolution is known only after the reading.
 pub(crate) fn sharing_note(network: &ffp2p_net::Config) -> String {
     format!(
-        "the photos leave this machine, reduced to at most {PHOTO_SIDE} x {PHOTO_SIDE}: {}",
+        "the photos leave this machine, downscaled to at most {PHOTO_SIDE} x {PHOTO_SIDE}: {}",
         who_gets_photos(network)
     )
 }

@@ -46,7 +46,7 @@ impl Pipeline<'_> {
         let photos = fold.held_out.len();
         if trial.as_ref().is_some_and(|trial| !can_be_beaten(trial.correct(), photos)) {
             let message = format!(
-                "the result is the quick model: it gets all {photos} held-out training photos right, so tuning cannot beat it; --compare false tunes anyway"
+                "the result is the quick model: it gets all {photos} validation photos right, so tuning cannot beat it; --compare false tunes anyway"
             );
             progress.with_sink(|sink| note(sink, message));
             self.forecast_trials(quick, Stage::Train);
