@@ -258,6 +258,11 @@ fn loadable_file(id: &BackboneId) -> Option<Bytes> {
     cached_file(id).or_else(|| models::kept_model(compact_blob(id)?))
 }
 
+fn is_loadable(id: &BackboneId) -> bool {
+    let blobs = [Some(blob_of(id)), compact_blob(id)];
+    blobs.into_iter().flatten().any(models::is_known_intact) || loadable_file(id).is_some()
+}
+
 /// As [`loadable_file`], with advice if it is missing.
 pub(crate) fn weights_file(id: &BackboneId) -> Result<Bytes, FeaturesError> {
     loadable_file(id).ok_or_else(|| missing(&id.weights()))
@@ -271,7 +276,7 @@ pub(crate) fn require_files(id: &BackboneId) -> Result<(), FeaturesError> {
 /// The networks of a backbone that the cache lacks.
 pub(crate) fn missing_networks(id: &BackboneId) -> Vec<BackboneId> {
     let mut missing: Vec<_> =
-        id.weights().networks().filter(|network| loadable_file(network).is_none()).collect();
+        id.weights().networks().filter(|network| !is_loadable(network)).collect();
     // If two share their weights, the published file serves both.
     missing.sort_by_key(|network| compact_blob(network).is_some());
     missing.dedup_by_key(|network| blob_of(network));

@@ -5,6 +5,7 @@
 use std::{
     io,
     path::{Path, PathBuf},
+    time::SystemTime,
 };
 
 use bytes::Bytes;
@@ -18,16 +19,25 @@ use super::{
 };
 
 /// A run needs at most two pretrained networks, a quick model and an initial one.
-const MAX_IN_MEMORY: usize = 4;
+const MAX_FILES: usize = 4;
 
 /// The files that the disk could not take, the latest first.
 static IN_MEMORY: Mutex<Vec<(Hash, Bytes)>> = Mutex::new(Vec::new());
+
+/// The files on disk whose hashes were right, the latest first.
+static VERIFIED: Mutex<Vec<Verified>> = Mutex::new(Vec::new());
+
+struct Verified {
+    hash: Hash,
+    path: PathBuf,
+    modified: SystemTime,
+}
 
 /// Keeps a verified file for this process only.
 pub(crate) fn keep_in_memory(hash: Hash, file: Bytes) {
     let mut files = IN_MEMORY.lock();
     files.insert(0, (hash, file));
-    files.truncate(MAX_IN_MEMORY);
+    files.truncate(MAX_FILES);
 }
 
 /// The place of the model file with this name.
@@ -67,6 +77,40 @@ pub(crate) fn kept_model(blob: BlobRef) -> Option<Bytes> {
 
 /// The content of a file, if it is this blob.
 pub(crate) fn read_verified(path: &Path, blob: BlobRef) -> Option<Bytes> {
-    let bytes = read_at_most(path, blob.size + 1)?;
-    (Hash::of(&bytes) == blob.hash).then(|| bytes.into())
+    let modified = modified_at(path);
+    let bytes = read_at_most(path, blob.size + 1).filter(|bytes| Hash::of(bytes) == blob.hash);
+    let mut verified = VERIFIED.lock();
+    verified.retain(|file| file.path != path);
+    if let Some(modified) = modified.filter(|_| bytes.is_some()) {
+        verified.insert(0, Verified { hash: blob.hash, path: path.to_owned(), modified });
+        verified.truncate(MAX_FILES);
+    }
+    bytes.map(Bytes::from)
+}
+
+/// Whether this process has verified a file of this blob, which has not changed since. That saves hashing it just to
+/// learn that it is there.
+pub(crate) fn is_known_intact(blob: BlobRef) -> bool {
+    let is_unchanged = |file: &Verified| modified_at(&file.path) == Some(file.modified);
+    VERIFIED.lock().iter().any(|file| file.hash == blob.hash && is_unchanged(file))
+}
+
+fn modified_at(path: &Path) -> Option<SystemTime> {
+    path.metadata().ok()?.modified().ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_verified_file_is_known_until_it_changes() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, b"weights").unwrap();
+        let blob = BlobRef { hash: Hash::of(b"weights"), size: 7 };
+        assert!(!is_known_intact(blob));
+        assert!(read_verified(file.path(), blob).is_some() && is_known_intact(blob));
+        file.as_file().set_modified(SystemTime::UNIX_EPOCH).unwrap();
+        assert!(!is_known_intact(blob));
+    }
 }

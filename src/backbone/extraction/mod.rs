@@ -365,7 +365,7 @@ impl<'a, 'w> Extraction<'a, 'w> {
         if self.missing.is_empty() {
             return;
         }
-        self.shared = Some(SharedWork::new(team, id, cache));
+        self.shared = Some(SharedWork::new(team, id, cache, BATCH * self.pool.count()));
         offer_all(self);
         self.flush();
         let Some(mut shared) = self.shared.take() else { return };

@@ -33,6 +33,8 @@ pub(super) struct SharedWork<'a> {
     photo_len: usize,
     row_len: usize,
     piece_photos: usize,
+    /// Photos that this machine computes at a time. A helper that arrives meanwhile has to wait for them.
+    own_photos: usize,
     cache: Option<PhotoCache>,
     /// A photo may be offered several times.
     seen: BTreeSet<FileHash>,
@@ -45,7 +47,12 @@ pub(super) struct SharedWork<'a> {
 }
 
 impl<'a> SharedWork<'a> {
-    pub(super) fn new(team: &'a Team, backbone: &BackboneId, cache: Option<PhotoCache>) -> Self {
+    pub(super) fn new(
+        team: &'a Team,
+        backbone: &BackboneId,
+        cache: Option<PhotoCache>,
+        own_photos: usize,
+    ) -> Self {
         team.begin(backbone);
         // The second network may see the photos enlarged.
         let largest = backbone.networks().map(|network| network.frame().values()).max();
@@ -54,6 +61,7 @@ impl<'a> SharedWork<'a> {
             photo_len: backbone.frame().values(),
             row_len: feature_count(backbone),
             piece_photos: MAX_PIECE_BYTES / largest.unwrap_or(MAX_PIECE_BYTES),
+            own_photos,
             cache,
             seen: BTreeSet::new(),
             keys: Vec::new(),
@@ -77,7 +85,11 @@ impl<'a> SharedWork<'a> {
         while let Some(orphan) = self.team.take_back(PieceLeases::take_orphan) {
             self.compute_here(&orphan, compute);
         }
-        let piece = self.take_piece();
+        if !self.team.has_room() {
+            let few = self.take_photos(self.own_photos.min(self.piece_photos));
+            return self.compute_here(&few, compute);
+        }
+        let piece = self.take_photos(self.piece_photos);
         if !self.team.lease(&piece) {
             self.compute_here(&piece, compute);
         }
@@ -95,7 +107,7 @@ impl<'a> SharedWork<'a> {
 
     /// Computes what is still open, and returns the helpers' features. Those of an expelled helper are left out.
     pub(super) fn finish(&mut self, compute: &Compute<'_>) -> Rows {
-        let mut next = Some(self.take_piece());
+        let mut next = Some(self.take_photos(self.keys.len()));
         while let Some(piece) = next {
             self.compute_here(&piece, compute);
             next = self.team.take_back(PieceLeases::reclaim);
@@ -106,8 +118,12 @@ impl<'a> SharedWork<'a> {
         mem::take(&mut self.by_helper).into_values().flatten().collect()
     }
 
-    fn take_piece(&mut self) -> Piece {
-        Piece { keys: mem::take(&mut self.keys), pixels: mem::take(&mut self.pixels).into() }
+    fn take_photos(&mut self, count: usize) -> Piece {
+        let kept = self.keys.len() - count;
+        Piece {
+            keys: self.keys.split_off(kept),
+            pixels: self.pixels.split_off(kept * self.photo_len).into(),
+        }
     }
 
     fn compute_here(&mut self, piece: &Piece, compute: &Compute<'_>) {
@@ -166,7 +182,7 @@ mod tests {
         let [honest, late_liar, truncating, _stalled, vanishing] = helpers;
         let team = Team::new(PieceLeases::new(50, 1));
         helpers.into_iter().for_each(|helper| team.admit(helper));
-        let mut work = SharedWork::new(&team, &backbone, None);
+        let mut work = SharedWork::new(&team, &backbone, None, 4);
         let mut voided = Vec::new();
         for number in 1..=PHOTOS {
             work.add([number; 32], &vec![number; photo_len], &compute);

@@ -139,6 +139,10 @@ impl Team {
         state.backbone = Some(backbone.clone());
     }
 
+    pub(super) fn has_room(&self) -> bool {
+        self.0.lock().leases.has_room()
+    }
+
     /// Whether a helper has taken the piece.
     pub(super) fn lease(&self, piece: &Piece) -> bool {
         let hash = Hash::of(&piece.pixels);

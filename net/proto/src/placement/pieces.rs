@@ -65,6 +65,11 @@ impl PieceLeases {
         self.expelled.insert(node);
     }
 
+    /// Whether a helper would take another piece.
+    pub fn has_room(&self) -> bool {
+        self.helpers.values().any(|helper| helper.pieces.len() < Self::MAX_LEASES)
+    }
+
     /// Gives a piece to the helper that has the fewest. `false` means that the owner computes it.
     pub fn lease(&mut self, piece: Hash) -> bool {
         let with_room =
