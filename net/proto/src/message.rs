@@ -214,7 +214,8 @@ pub struct Heartbeat {
     pub batches: Vec<BatchRun>,
     /// The latest scores it knows of.
     pub scores: Vec<Score>,
-    /// The epoch that it is scoring, from 1; 0 for none.
+    /// The epoch that it is scoring, from 1; 0 for none. After
+    /// [`State::share_last_score`](crate::State::share_last_score), `u64::MAX` stands for a random audit.
     pub evaluating: u64,
     /// How much it keeps, and whether it has room for more.
     pub kept: Kept,
@@ -229,7 +230,9 @@ const SPEED_BITS: u32 = 40;
 pub(crate) const MAX_SPEED: u64 = (1 << SPEED_BITS) - 1;
 
 impl Heartbeat {
-    pub(crate) fn speeds(compute: u64, link: Option<u64>) -> u64 {
+    pub(crate) const AUDITING: u64 = u64::MAX;
+
+    pub(crate) fn pack_speeds(compute: u64, link: Option<u64>) -> u64 {
         compute.min(MAX_SPEED) | link.unwrap_or(0).min(u64::MAX >> SPEED_BITS) << SPEED_BITS
     }
 

@@ -54,6 +54,15 @@ impl Known {
         })
     }
 
+    /// Whether `id` is busy with a score or a random audit, in a run where those take long.
+    pub(crate) fn has_side_task(&self, id: NodeId) -> bool {
+        let is_busy = match id == self.me {
+            true => self.evaluating() > 0,
+            false => self.workers().any(|(other, worker)| other == id && worker.evaluating > 0),
+        };
+        is_busy && self.score_parts().is_some()
+    }
+
     /// The cost of one step of a peer's shards; by chapter, 1 if it has an `open` branch.
     pub(crate) fn work_of(&self, id: NodeId, open: &Range<u64>) -> u64 {
         if self.plan.is_by_chapter() {

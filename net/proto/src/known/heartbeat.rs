@@ -77,18 +77,29 @@ impl Known {
             leaving: self.is_leaving(),
             complete: self.own.complete.is_some() && !self.own.audits.is_open,
             basis: self.basis(),
-            speed: Heartbeat::speeds(self.own.speed, self.own.link),
+            speed: Heartbeat::pack_speeds(self.own.speed, self.own.link),
             leases: self.leases.iter().take(MAX_LEASES).copied().collect(),
             progress: self.own_progress(),
             held: self.listed_checkpoints(),
             changes: self.listed_changes(),
             batches: runs.collect(),
             scores: self.scores.values().rev().take(MAX_SCORES).copied().collect(),
-            evaluating: self.own.scoring.evaluating.unwrap_or(0),
+            evaluating: self.evaluating(),
             kept: self.kept(),
             avoids: self.avoids(),
             audits: self.own.audits.counts,
         }
+    }
+
+    /// This peer's [`Heartbeat::evaluating`].
+    pub(crate) fn evaluating(&self) -> u64 {
+        self.own.scoring.evaluating.unwrap_or(self.auditing())
+    }
+
+    /// The same, as if it scored nothing.
+    pub(crate) fn auditing(&self) -> u64 {
+        let is_long = self.own.audits.is_sampling && self.score_parts().is_some();
+        if is_long { Heartbeat::AUDITING } else { 0 }
     }
 
     /// A heartbeat without the counts that change with every step.

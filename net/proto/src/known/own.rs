@@ -84,6 +84,8 @@ pub(crate) struct AuditsView {
     pub(crate) sources: Vec<(BlobRef, NodeId)>,
     /// Whether a chapter is still to be checked.
     pub(crate) is_open: bool,
+    /// Whether a random audit is being computed.
+    pub(crate) is_sampling: bool,
     /// Whether there is no room for another case.
     pub(crate) is_full: bool,
     pub(crate) counts: Audits,

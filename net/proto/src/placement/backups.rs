@@ -5,7 +5,7 @@
 //! Rule: a peer has one backup at a time. Further peers join in only after the first has had its time.
 
 use super::candidates::{Candidate, Candidates};
-use super::team::{branch_work, team, with_transfers};
+use super::team::{Team, branch_work};
 use crate::known::Known;
 use crate::outbox::{Outbox, Signal};
 use crate::recent::Recent;
@@ -28,6 +28,13 @@ struct Awaited {
     shard: ShardId,
     since: Time,
     was_late: bool,
+}
+
+/// A branch that is worth a backup.
+#[derive(Clone, Copy)]
+struct Due {
+    task: Task,
+    owner: Candidate,
 }
 
 #[derive(Debug, Default)]
@@ -58,26 +65,26 @@ impl Backups {
         if self.awaited.is_empty() {
             return;
         }
-        let candidates = Candidates::of(known).list;
-        let all = with_transfers(known, &candidates);
-        let team = team(known, &candidates);
+        let team = Team::new(known, &Candidates::of(known).list);
+        let due = self.find_due(known, &team, out);
+        self.turns.track(due.iter().map(|due| due.task), known.now());
+        if self.own.is_none() && known.own().jobs.in_trainer.is_empty() {
+            self.own = self.own_turn(known, &team, &due);
+        }
+    }
+
+    /// Those of the slowest owners come first. Each is a strike against its owner.
+    fn find_due(&mut self, known: &Known, team: &Team, out: &mut Outbox) -> Vec<Due> {
         let work = branch_work(known.plan());
         let mut due = Vec::new();
         for awaited in &mut self.awaited {
-            let Some(owner) = all.iter().find(|candidate| candidate.id == awaited.owner) else {
-                continue;
-            };
-            let Some(best) = team.iter().chain(&all).find(|other| other.id != owner.id) else {
-                continue;
-            };
-            let is_late = awaited.is_late(known, owner);
-            let is_surplus = team.iter().all(|member| member.id != owner.id);
-            if !(is_late || is_surplus)
-                || awaited.ms_left(known, owner) <= work / best.speed + LATENCY_MS
-            {
+            let Some(owner) = team.candidate(awaited.owner) else { continue };
+            let Some(best) = team.ranking().find(|other| other.id != owner.id) else { continue };
+            let is_as_planned = team.has(owner.id) && !awaited.is_late(known, &owner);
+            if is_as_planned || awaited.ms_left(known, &owner) <= work / best.speed + LATENCY_MS {
                 continue;
             }
-            due.push((owner.speed, awaited.task, owner.id));
+            due.push(Due { task: awaited.task, owner });
             if awaited.has_start(known) && !std::mem::replace(&mut awaited.was_late, true) {
                 let strikes = self.strikes.entry(owner.id);
                 *strikes = strikes.saturating_add(1);
@@ -86,25 +93,19 @@ impl Backups {
                 }
             }
         }
-        due.sort_unstable();
-        self.turns.track(due.iter().map(|(_, task, _)| *task), known.now());
-        let rest =
-            all.iter().filter(|candidate| team.iter().all(|member| member.id != candidate.id));
-        let mut helpers = team
-            .iter()
-            .chain(rest)
-            .filter(|helper| due.iter().all(|(.., owner)| *owner != helper.id));
-        let Some(place) =
-            helpers.position(|helper| helper.id == known.me()).filter(|_| !due.is_empty())
-        else {
-            return;
-        };
-        let (_, task, _) = due[place % due.len()];
-        let turn =
-            self.turns.turn(task, known.now(), TOLERANCE * (work / known.own().speed + LATENCY_MS));
-        if known.own().jobs.in_trainer.is_empty() && (place / due.len()) as u64 <= turn {
-            self.own.get_or_insert(task);
-        }
+        due.sort_unstable_by_key(|due| (due.owner.speed, due.task));
+        due
+    }
+
+    /// The branch that falls to this peer, once the peers before it have had their time.
+    fn own_turn(&self, known: &Known, team: &Team, due: &[Due]) -> Option<Task> {
+        let mut helpers =
+            team.ranking().filter(|helper| due.iter().all(|due| due.owner.id != helper.id));
+        let place = helpers.position(|helper| helper.id == known.me())?;
+        let task = due[place.checked_rem(due.len())?].task;
+        let patience = TOLERANCE * (branch_work(known.plan()) / known.own().speed + LATENCY_MS);
+        let turn = self.turns.turn(task, known.now(), patience);
+        ((place / due.len()) as u64 <= turn).then_some(task)
     }
 
     fn track(&mut self, known: &Known) {

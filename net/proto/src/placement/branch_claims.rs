@@ -1,6 +1,7 @@
 //! Claims leases on the branches of chapters.
 //!
 //! - A branch that can begin goes to the fastest free peer. Peers that would delay the others get none.
+//! - A peer with a long score or audit finishes that first.
 //! - A peer whose branches are all blocked takes another that no free peer is about to take.
 //! - Without merging, if all are busy, the peer furthest ahead takes an orphaned lowest chapter.
 //! - Federated branches rotate instead, so that all data count equally.
@@ -11,7 +12,7 @@ use std::ops::Bound::{Excluded, Unbounded};
 
 use super::branch_pace;
 use super::candidates::{Candidate, Candidates};
-use super::team::team;
+use super::team::Team;
 use crate::known::Known;
 use crate::outbox::{Outbox, Signal};
 use crate::turn::Turns;
@@ -42,10 +43,11 @@ impl BranchClaims {
             // Winning the race for a free peer's branch would leave that peer idle.
             let mut spare = takeable;
             spare.retain(|task| self.turns.waiting().all(|(named, _)| named != *task));
-            let team = team(known, &Candidates::of(known).list);
-            mine.extend(
-                branch_pace::extra_branch(known, &spare, &team).map(|task| lease(known, task)),
-            );
+            let team = Team::new(known, &Candidates::of(known).list);
+            if team.available(known).iter().any(|member| member.id == known.me()) {
+                let extra = branch_pace::extra_branch(known, &spare, team.members());
+                mine.extend(extra.map(|task| lease(known, task)));
+            }
         }
         if !mine.is_empty() {
             out.signal(Signal::Leases(mine.clone()));
@@ -88,7 +90,7 @@ fn takers_of(
         let roster: BTreeSet<NodeId> = candidates.iter().map(|candidate| candidate.id).collect();
         return in_round(known, &roster, takeable);
     }
-    let candidates = team(known, &candidates);
+    let candidates = Team::new(known, &candidates).available(known);
     let open = known.open_chapters();
     let (busy, free): (Vec<Candidate>, Vec<Candidate>) =
         candidates.into_iter().partition(|candidate| known.has_branch(candidate.id, &open));

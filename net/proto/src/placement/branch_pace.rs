@@ -128,12 +128,16 @@ fn is_in_time(known: &Known, jobs: u64, candidates: &[Candidate]) -> bool {
     time(all.saturating_mul(jobs), mine) <= rest.saturating_add(time(all, mine))
 }
 
-/// This peer's share of the branches that can be in progress at once, at least 1.
+/// The branches that can be in progress at once.
+pub(super) fn max_open_branches(plan: &RunPlan) -> u64 {
+    let chapters = plan.feedback_lag().unwrap_or(u64::MAX).min(plan.shard_count() as u64);
+    chapters.saturating_mul(u64::from(plan.branches))
+}
+
+/// This peer's share of those, at least 1.
 fn share(known: &Known, candidates: &[Candidate]) -> u64 {
     let all: u64 = candidates.iter().fold(0, |sum, candidate| sum.saturating_add(candidate.speed));
-    let plan = known.plan();
-    let chapters = plan.feedback_lag().unwrap_or(u64::MAX).min(plan.shard_count() as u64);
-    let branches = chapters.saturating_mul(u64::from(plan.branches));
+    let branches = max_open_branches(known.plan());
     let mine = speed_of(candidates, known.me()).unwrap_or(0);
     branches.saturating_mul(mine).checked_div(all).unwrap_or(0).max(1)
 }

@@ -1,7 +1,7 @@
 //! What the placement makes of each worker, for display.
 
-use super::candidates::{Candidate, Candidates};
-use super::team::{team, with_transfers};
+use super::candidates::Candidates;
+use super::team::Team;
 use crate::NodeId;
 use crate::known::Known;
 
@@ -33,18 +33,15 @@ pub struct Pace {
 
 pub(crate) fn paces(known: &Known) -> Vec<Pace> {
     let candidates = Candidates::of(known).list;
-    let together = with_transfers(known, &candidates);
-    let team = team(known, &candidates);
+    let team = Team::new(known, &candidates);
     let is_chosen = known.plan().is_by_chapter()
         && !known.plan().is_private()
         && !known.open_chapters().is_empty();
     let pace = |(peer, speed)| {
-        let among =
-            |list: &[Candidate]| list.iter().find(|candidate| candidate.id == peer).copied();
-        let idle = match among(&candidates) {
-            _ if !is_chosen || among(&team).is_some() => None,
+        let idle = match candidates.iter().find(|candidate| candidate.id == peer).copied() {
+            _ if !is_chosen || team.has(peer) => None,
             None => Some(Idle::Late),
-            alone if alone != among(&together) => Some(Idle::SlowLink),
+            alone if alone != team.candidate(peer) => Some(Idle::SlowLink),
             Some(_) => Some(Idle::NotNeeded),
         };
         Pace { peer, speed, link: known.link_of(peer), idle }

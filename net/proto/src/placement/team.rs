@@ -7,8 +7,8 @@ use std::cmp::Reverse;
 use super::assignment::time;
 use super::branch_pace;
 use super::candidates::Candidate;
-use crate::RunPlan;
 use crate::known::Known;
+use crate::{NodeId, RunPlan};
 
 /// For each own branch, a link carries about this many results: those of the chapters in between, and replicas.
 const TRANSFERS: u64 = 5;
@@ -33,7 +33,7 @@ fn branch_bytes(known: &Known) -> u64 {
 }
 
 /// The candidates with the speeds that they reach together with others, the fastest first.
-pub(super) fn with_transfers(known: &Known, candidates: &[Candidate]) -> Vec<Candidate> {
+fn with_transfers(known: &Known, candidates: &[Candidate]) -> Vec<Candidate> {
     let work = branch_work(known.plan());
     let bytes = branch_bytes(known).saturating_mul(TRANSFERS);
     let slowed = |candidate: &Candidate| {
@@ -49,16 +49,54 @@ pub(super) fn with_transfers(known: &Known, candidates: &[Candidate]) -> Vec<Can
     all
 }
 
-/// The candidates that should take branches, the fastest first.
-pub(super) fn team(known: &Known, candidates: &[Candidate]) -> Vec<Candidate> {
-    let mut team = with_transfers(known, candidates);
-    team.truncate(branch_pace::worthwhile(known, &team));
-    let together = branch_pace::joint_speed(known.plan(), &team);
-    // Only a present owner can go on without a transfer.
-    let owners =
-        candidates.iter().filter(|candidate| known.leases().of(candidate.id).next().is_some());
-    match owners.max_by_key(|owner| (owner.speed, Reverse(owner.id))) {
-        Some(alone) if alone.speed > together => vec![*alone],
-        _ => team,
+/// The candidates, and those of them that should take branches.
+pub(super) struct Team {
+    all: Vec<Candidate>,
+    members: Vec<Candidate>,
+}
+
+impl Team {
+    pub(super) fn new(known: &Known, candidates: &[Candidate]) -> Self {
+        let all = with_transfers(known, candidates);
+        let best = &all[..branch_pace::worthwhile(known, &all)];
+        let together = branch_pace::joint_speed(known.plan(), best);
+        // Only a present owner can go on without a transfer.
+        let owners =
+            candidates.iter().filter(|candidate| known.leases().of(candidate.id).next().is_some());
+        let members = match owners.max_by_key(|owner| (owner.speed, Reverse(owner.id))) {
+            Some(alone) if alone.speed > together => vec![*alone],
+            _ => best.to_vec(),
+        };
+        Self { all, members }
+    }
+
+    /// The fastest first.
+    pub(super) fn members(&self) -> &[Candidate] {
+        &self.members
+    }
+
+    pub(super) fn has(&self, id: NodeId) -> bool {
+        self.members.iter().any(|member| member.id == id)
+    }
+
+    /// A candidate, with the speed that its link leaves it.
+    pub(super) fn candidate(&self, id: NodeId) -> Option<Candidate> {
+        self.all.iter().find(|candidate| candidate.id == id).copied()
+    }
+
+    /// The members, and then the other candidates.
+    pub(super) fn ranking(&self) -> impl Iterator<Item = &Candidate> {
+        self.members.iter().chain(self.all.iter().filter(|other| !self.has(other.id)))
+    }
+
+    /// The members without a side task, or all if each has one. Beside a branch, such a task would slow down every
+    /// chapter that follows.
+    pub(super) fn available(&self, known: &Known) -> Vec<Candidate> {
+        let mut free = self.members.clone();
+        // Members of a nearly full pipeline often wait for each other, and do their side tasks meanwhile.
+        if 2 * free.len() as u64 <= branch_pace::max_open_branches(known.plan()) {
+            free.retain(|member| !known.has_side_task(member.id));
+        }
+        if free.is_empty() { self.members.clone() } else { free }
     }
 }

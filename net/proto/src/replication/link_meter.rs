@@ -15,7 +15,7 @@ const LATENCY_MS: u64 = 20;
 const MIN_LIFE_MS: u64 = 60_000;
 const LIFE_FACTOR: u64 = 200;
 /// A link is clearly better if it is this many times as fast.
-const CLEARLY: u64 = 3;
+const BETTER_LINK_FACTOR: u64 = 3;
 
 #[derive(Debug)]
 struct Sample {
@@ -51,7 +51,9 @@ impl LinkMeter {
         self.0.retain(|id, sample| known.now() < sample.until && known.members().contains(*id));
         let best = self.0.values().map(|sample| sample.rate).max()?;
         let better = || {
-            known.workers().filter(|(_, worker)| worker.link > Some(best.saturating_mul(CLEARLY)))
+            known
+                .workers()
+                .filter(|(_, worker)| worker.link > Some(best.saturating_mul(BETTER_LINK_FACTOR)))
         };
         let is_clear = match better().next() {
             Some(_) => better().any(|(id, _)| self.0.contains_key(&id)),

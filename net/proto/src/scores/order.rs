@@ -10,7 +10,7 @@ use crate::{Hash, NodeId, ShardId, Task};
 /// A peer's rank for scoring an epoch; the smallest comes first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Place {
-    /// 0 if it is scoring this epoch, 1 if none, 2 if another.
+    /// 0 if it is scoring this epoch, 1 if none, 2 if another, or if it is auditing.
     readiness: u8,
     /// Whether it has to fetch the checkpoints.
     fetches: bool,
@@ -23,7 +23,7 @@ struct Place {
 /// This peer's place in the order for `epoch`.
 pub(crate) fn own_place(known: &Known, epoch: u64) -> u64 {
     let place = places(known, epoch);
-    let mine = place(known.me(), known.own().speed, 0);
+    let mine = place(known.me(), known.own().speed, known.auditing());
     let others = known.workers();
     let others = others.map(|(id, worker)| place(id, worker.speed, worker.evaluating));
     turn::place(mine, others)
@@ -35,7 +35,7 @@ pub(crate) fn scorer_at(known: &Known, step: u64) -> Option<NodeId> {
     let epoch = epochs.find(|epoch| !known.scores().contains_key(epoch))?;
     let place = places(known, epoch);
     let own = known.own();
-    let scores = own.scoring.evaluating.unwrap_or(0);
+    let scores = known.evaluating();
     let mine = (place(known.me(), own.speed, scores), known.me());
     let others = known.workers();
     let others = others.map(|(id, worker)| (place(id, worker.speed, worker.evaluating), id));

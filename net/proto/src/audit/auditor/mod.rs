@@ -172,10 +172,11 @@ impl Auditor {
     pub(crate) fn yields_to_training(&self, known: &Known) -> bool {
         let late = self.late.and_then(|chapter| self.cases.get(&chapter));
         // Any other reason for an audit is urgent, and waits for this job.
-        late.is_some_and(|case| case.outlasts_run(known))
-            && self.trial.is_none()
-            && self.cases.values().all(Case::is_only_drawn)
-            && !known.checks_all()
+        late.is_some_and(|case| case.outlasts_run(known)) && self.are_all_random(known)
+    }
+
+    fn are_all_random(&self, known: &Known) -> bool {
+        self.trial.is_none() && self.cases.values().all(Case::is_only_drawn) && !known.checks_all()
     }
 
     /// The own branches that the current job leaves out.
@@ -305,6 +306,7 @@ impl Auditor {
         AuditsView {
             sources: cases.flat_map(|case| case.sources(known)).collect(),
             is_open: !self.cases.is_empty(),
+            is_sampling: self.under_way.is_some() && self.are_all_random(known),
             is_full: self.is_full(),
             counts: self.counts,
         }

@@ -1,7 +1,7 @@
 //! Tests of who takes the next branch.
 
 use super::*;
-use crate::known::own::{JobStatus, Phase};
+use crate::known::own::{AuditsView, JobStatus, Phase};
 use crate::placement::branch_pace::{in_turn, worthwhile};
 use crate::testing::*;
 use crate::{Config, Heartbeat, Output, Role, RunPlan};
@@ -280,4 +280,19 @@ fn a_blocked_peer_leaves_a_free_peer_its_branch() {
     let mut scene = waits(0, 1);
     scene.meet(B, heartbeat());
     assert_eq!(taken(&mut scene), [branch(1, 2)], "B takes the one before");
+}
+
+#[test]
+fn a_peer_with_a_long_side_task_takes_no_branch_unless_all_have_one() {
+    let taken_beside = |evaluating, is_sampling| {
+        let mut scene = Scene::new(by_chapter(chain(4, 40, 10)));
+        scene.known.share_last_score();
+        scene.meet(A, Heartbeat { evaluating, ..of_speed(SPEED + 1) });
+        scene.known.publish_audits(AuditsView { is_sampling, ..AuditsView::default() });
+        taken(&mut scene)
+    };
+    assert_eq!(taken_beside(0, false), [], "A is faster");
+    assert_eq!(taken_beside(1, false), [Task::chapter(0)]);
+    assert_eq!(taken_beside(Heartbeat::AUDITING, false), [Task::chapter(0)]);
+    assert_eq!(taken_beside(1, true), []);
 }
