@@ -41,6 +41,12 @@ pub enum Stage {
     Review,
 }
 
+impl Stage {
+    pub(crate) fn is_run(self) -> bool {
+        matches!(self, Self::Train | Self::FineTune)
+    }
+}
+
 impl fmt::Display for Stage {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {

@@ -31,6 +31,8 @@ pub(super) struct Estimator {
     marks: VecDeque<Mark>,
     /// For that stage and the later ones.
     forecasts: BTreeMap<Stage, f64>,
+    /// The pause between the start of a run and its first step.
+    run_delay: f64,
     fraction: f64,
     estimated_at: f64,
 }
@@ -46,6 +48,10 @@ impl Estimator {
 
     pub(super) fn forecast(&mut self, stage: Stage, seconds: f64) {
         self.forecasts.insert(stage, seconds);
+    }
+
+    pub(super) fn delay_run(&mut self, seconds: f64) {
+        self.run_delay = seconds;
     }
 
     /// The next count is no advance: the work before it was done earlier, or elsewhere.
@@ -80,12 +86,16 @@ impl Estimator {
         if self.marks.len() == MAX_MARKS {
             self.marks.pop_front();
         }
-        self.marks.push_back(Mark { at: now, share });
+        let delay = if stage.is_run() && done == 0 { self.run_delay } else { 0.0 };
+        self.marks.push_back(Mark { at: now + delay, share });
     }
 
     fn later_seconds(&self) -> f64 {
         let later = self.forecasts.iter().filter(|(stage, _)| Some(**stage) > self.stage());
-        later.map(|(_, seconds)| seconds).sum()
+        let with_delay = |(stage, seconds): (&Stage, &f64)| {
+            seconds + if stage.is_run() && *seconds > 0.0 { self.run_delay } else { 0.0 }
+        };
+        later.map(with_delay).sum()
     }
 
     /// Whether its stage is complete, and no other is expected.
@@ -98,7 +108,7 @@ impl Estimator {
     fn seconds_left(&self, now: f64) -> Option<f64> {
         let first = self.marks.front()?;
         let last = self.marks.back()?;
-        let seconds = last.at - first.at;
+        let seconds = (last.at - first.at).max(0.0);
         let share = last.share - first.share;
         let later = self.later_seconds();
         let whole = match self.forecasts.get(&self.stage()?) {
@@ -149,6 +159,23 @@ mod tests {
                 before = found.fraction.unwrap();
             }
             assert!((0.97..1.0).contains(&before));
+        }
+    }
+
+    #[test]
+    fn the_wait_before_a_run_counts_once() {
+        let mut estimator = Estimator::default();
+        estimator.delay_run(2.0);
+        estimator.forecast(Stage::Features, 4.0);
+        estimator.forecast(Stage::Train, 4.0);
+        for second in 0..10_u64 {
+            let now = second as f64;
+            match second {
+                ..4 => estimator.observe(now, Stage::Features, second, 4),
+                _ => estimator.observe(now, Stage::Train, second.saturating_sub(6), 4),
+            }
+            let left = estimator.estimate(now).unwrap().seconds_left.unwrap();
+            assert!((now + left - 10.0).abs() < 0.01, "{left} at {second}");
         }
     }
 

@@ -17,6 +17,8 @@ use crate::events::{Event, EventSink, NoteKind, PROGRESS, Stage, StageProgress};
 /// The interval between reports is the elapsed time divided by `TICKS`, but at least this.
 const MIN_TICK: Duration = Duration::from_millis(250);
 const TICKS: u32 = 40;
+/// About the time in which a node opens its store and measures its speed.
+const NODE_START: Duration = Duration::from_millis(500);
 
 struct Tracker {
     sink: Box<dyn EventSink>,
@@ -47,11 +49,11 @@ impl Tracker {
 
     /// A run that was only joined or resumed is a job of its own, which its `progress` events show.
     fn follow_run(&mut self, shards: &[u64]) {
-        let Some(stage @ (Stage::Train | Stage::FineTune)) = self.estimator.stage() else { return };
-        if !std::mem::replace(&mut self.has_begun, true) {
+        let Some(stage) = self.estimator.stage().filter(|stage| stage.is_run()) else { return };
+        let done = shards.iter().copied().fold(0, u64::saturating_add);
+        if !std::mem::replace(&mut self.has_begun, true) && done > 0 {
             self.estimator.forget_speed();
         }
-        let done = shards.iter().copied().fold(0, u64::saturating_add);
         let of = self.steps.saturating_mul(shards.len() as u64);
         if done < of { self.observe(stage, done, of) } else { self.observe(Stage::Evaluate, 0, 0) }
     }
@@ -82,6 +84,12 @@ impl JobProgress {
     pub(crate) fn after_a_second(self) -> Self {
         self.job.lock().silent_for = PROGRESS;
         self
+    }
+
+    /// For a run on nodes, which listen for peers before their first step.
+    pub(crate) fn expect_nodes(&self) {
+        let listening = Duration::from_millis(ffp2p_proto::Config::default().listen_ms);
+        self.job.lock().estimator.delay_run((listening + NODE_START).as_secs_f64());
     }
 
     /// Whether the page reviews the photos after the run, as a part of the job.

@@ -69,8 +69,7 @@ impl Drop for Progress<'_> {
     /// Ends the last stage, unless a run goes on with it.
     fn drop(&mut self) {
         let latest = self.0.get_mut().latest.map(|(stage, _)| stage);
-        if let Some(stage) = latest.filter(|stage| !matches!(stage, Stage::Train | Stage::FineTune))
-        {
+        if let Some(stage) = latest.filter(|stage| !stage.is_run()) {
             self.report(stage, 1, 1);
         }
     }

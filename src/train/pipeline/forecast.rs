@@ -1,6 +1,9 @@
 //! How long the later stages will take: first by rules of thumb, then by timing this machine.
 
-use std::time::Instant;
+use std::{
+    cell::{Cell, RefCell},
+    time::Instant,
+};
 
 use crate::{
     backbone::Backbone,
@@ -20,6 +23,8 @@ const USUAL_LOADING: f64 = 1.0;
 const USUAL_TRAINING: f64 = 3.0;
 /// Seconds for each weight at the end of a chapter. With few photos, that is more than the chapter's steps take.
 const USUAL_CHAPTER_END: f64 = 7e-9;
+/// The same for a checkpoint, which trials do without.
+const USUAL_CHECKPOINT: f64 = 8e-9;
 
 /// What follows the reading, as far as the settings tell.
 #[derive(Clone, Copy, Debug)]
@@ -69,6 +74,49 @@ pub(super) fn sample_count(data: &Data) -> f64 {
 pub(super) fn training_seconds(run: &Run, threads: usize) -> f64 {
     let pool = Pool::new(threads);
     let steps = pool.inside(|| bench::whole_run(run, threads, &pool)).unwrap_or(USUAL_TRAINING);
-    let chapters = run.spec.run_plan().chapters() as f64;
-    steps + chapters * weights(&run.spec.network) as f64 * USUAL_CHAPTER_END
+    steps + weights_of_all_chapters(run) * USUAL_CHAPTER_END
+}
+
+pub(super) fn checkpoint_seconds(run: &Run) -> f64 {
+    weights_of_all_chapters(run) * USUAL_CHECKPOINT
+}
+
+fn weights_of_all_chapters(run: &Run) -> f64 {
+    run.spec.run_plan().chapters() as f64 * weights(&run.spec.network) as f64
+}
+
+/// The stages that helpers will share. They are expected to gain as much as the features do.
+#[derive(Default)]
+pub(super) struct SharedStages {
+    /// Seconds on this machine alone: for a photo's features, and for each later stage.
+    per_photo: Cell<f64>,
+    later: RefCell<Vec<(Stage, f64)>>,
+}
+
+impl SharedStages {
+    pub(super) fn set_seconds_per_photo(&self, seconds: f64) {
+        self.per_photo.set(seconds);
+    }
+
+    pub(super) fn add(&self, stage: Stage, seconds: f64) {
+        self.later.borrow_mut().push((stage, seconds));
+    }
+
+    /// The callback for the counts of features. It ignores their first quarter, in which helpers are still arriving.
+    pub(super) fn watch(&self, progress: &Progress<'_>) -> impl FnMut(usize, usize) {
+        let mut began = Instant::now();
+        let mut ignored = 0;
+        move |done, of| {
+            if 4 * done <= of {
+                began = Instant::now();
+                ignored = done;
+            } else if 2 * done >= of {
+                let alone = self.per_photo.get() * done.saturating_sub(ignored) as f64;
+                let share = (began.elapsed().as_secs_f64() / alone).min(1.0);
+                for (stage, seconds) in self.later.borrow().iter() {
+                    progress.forecast(*stage, share * seconds);
+                }
+            }
+        }
+    }
 }

@@ -9,7 +9,7 @@ use std::{
 use ffp2p_files::create_private_folder;
 
 use super::{
-    forecast::{self, Job},
+    forecast::{self, Job, SharedStages},
     request::DataRequest,
 };
 use crate::{
@@ -34,6 +34,7 @@ pub(crate) struct Reader<'a> {
     pub(super) decoded: DecodedPhotos,
     is_loaded: Cell<bool>,
     pub(super) team: Option<&'a Team>,
+    pub(super) shared_stages: SharedStages,
     fetch: Option<&'a Fetch<'a>>,
 }
 
@@ -47,6 +48,7 @@ impl<'a> Reader<'a> {
             decoded,
             is_loaded: Cell::new(false),
             team: None,
+            shared_stages: SharedStages::default(),
             fetch: None,
         }
     }
@@ -161,7 +163,14 @@ impl<'a> Reader<'a> {
         id: &BackboneId,
         turn: Turn,
     ) -> Result<Data, FeaturesError> {
-        let mut watch = self.progress.watch(Stage::Features);
+        let mut report = self.progress.watch(Stage::Features);
+        let mut revise = self.shared_stages.watch(&self.progress);
+        let mut watch = |done, of| {
+            report(done, of);
+            if self.team.is_some() {
+                revise(done, of);
+            }
+        };
         let features = backbone::extract_with(
             images,
             Some(source),

@@ -113,9 +113,9 @@ impl Pipeline<'_> {
     ) -> Result<(), FeaturesError> {
         let network = self.reader.load(id)?;
         let photos = forecast::sample_count(images);
-        self.reader
-            .progress
-            .forecast(Stage::Features, photos * forecast::seconds_per_photo(&network, id));
+        let each = forecast::seconds_per_photo(&network, id);
+        self.reader.progress.forecast(Stage::Features, photos * each);
+        self.reader.shared_stages.set_seconds_per_photo(each);
         let width = feature_count(id);
         if photos <= MAX_FORECAST_PHOTOS
             && let Ok(blank) = settings.check(images.clone().with_features(

@@ -5,7 +5,10 @@
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use super::{forecast::training_seconds, preparation::Pipeline};
+use super::{
+    forecast::{checkpoint_seconds, training_seconds},
+    preparation::Pipeline,
+};
 use crate::{
     data::{Column, Data, Fold, gather},
     events::{Stage, progress::Progress},
@@ -57,6 +60,7 @@ impl Pipeline<'_> {
         let threads = Pool::default_threads(1);
         let one = training_seconds(run, 1);
         let all = if threads == 1 { one } else { training_seconds(run, threads) };
+        let all = all + checkpoint_seconds(run);
         let share = 1.0 - 1.0 / FOLDS as f64;
         let lengths = if chooses_epochs(&run.spec) { 2.0 } else { 1.0 };
         progress.forecast(

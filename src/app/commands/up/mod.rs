@@ -59,6 +59,7 @@ pub(super) fn run(args: UpArgs) -> Result<(), CommandError> {
     // A wrong spec is reported once, here, not by every node.
     let given = args.spec.clone().read()?;
     let mut sink = event_sinks(&args.output, true, args.store.is_none())?;
+    sink.expect_nodes();
     let runtime = runtime()?;
     let announced = announce(&args, &given, secret.as_deref(), &runtime)?;
     let run = prepare_given(&given, args.store.as_deref(), None, &mut *sink)?;

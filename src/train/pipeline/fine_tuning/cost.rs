@@ -5,7 +5,7 @@ use std::time::Instant;
 use crate::{
     backbone::Backbone,
     data::{BackboneId, Frame},
-    events::{Stage, progress::Progress},
+    events::Stage,
     ff::{Kernel, Pretrained},
     model::OodDetector,
     spec::{Run, Spec, tuning_effort},
@@ -13,13 +13,14 @@ use crate::{
     train::pipeline::{
         forecast::{seconds_per_photo, seconds_per_photo_on},
         framing::least_resolution,
+        reader::Reader,
     },
 };
 
 /// Tuning and scoring, in frozen forward passes per photo and epoch. Those of a ResNet use floats.
 fn passes(pretrained: &Pretrained) -> f64 {
     match Kernel::chosen() {
-        _ if pretrained.uses_lora() => 1.9,
+        _ if pretrained.uses_lora() => 2.4,
         Kernel::Avx512Vnni | Kernel::AvxVnni | Kernel::NeonDot => 1.4,
         Kernel::Plain => 10.0,
         Kernel::Avx512 | Kernel::Avx2 | Kernel::Neon | _ => 2.1,
@@ -52,7 +53,7 @@ pub(crate) fn tuning_seconds(
 }
 
 /// The last score uses floats.
-const SCORING_PASSES: f64 = 1.0;
+const SCORING_PASSES: f64 = 1.6;
 
 /// The photos that a run's steps see.
 fn photos_seen(spec: &Spec) -> f64 {
@@ -72,7 +73,7 @@ pub(crate) fn lora_seconds(Run { spec, data, .. }: &Run, pool: &Pool) -> Option<
 
 /// Forecasts the stages that use the tuned network, which has been loaded.
 pub(super) fn forecast(
-    progress: &Progress<'_>,
+    Reader { progress, shared_stages, .. }: &Reader<'_>,
     Run { spec, data, .. }: &Run,
     weights: &BackboneId,
 ) {
@@ -88,8 +89,11 @@ pub(super) fn forecast(
         Stage::Profile,
         forward * (profiled * OodDetector::SIDE.pow(2)) as f64 / side.pow(2) as f64,
     );
-    progress.forecast(Stage::FineTune, passes(pretrained) * forward * photos_seen(spec));
-    for stage in [Stage::Evaluate, Stage::Review] {
-        progress.forecast(stage, SCORING_PASSES * forward * f64::from(data.shape().test));
+    let tuning = passes(pretrained) * forward * photos_seen(spec);
+    let scoring = SCORING_PASSES * forward * f64::from(data.shape().test);
+    for (stage, seconds) in [(Stage::FineTune, tuning), (Stage::Evaluate, scoring)] {
+        progress.forecast(stage, seconds);
+        shared_stages.add(stage, seconds);
     }
+    progress.forecast(Stage::Review, scoring);
 }

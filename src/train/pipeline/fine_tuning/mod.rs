@@ -168,7 +168,7 @@ impl Pipeline<'_> {
             }));
         }
         let run = Run { spec, data, start: None };
-        cost::forecast(&self.reader.progress, &run, &network.weights);
+        cost::forecast(&self.reader, &run, &network.weights);
         Ok(run)
     }
 

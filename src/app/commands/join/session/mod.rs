@@ -264,6 +264,7 @@ impl Session {
     fn sink(&self) -> Result<Box<dyn EventSink>, CommandError> {
         let JoinArgs { node, leave_on_eof, .. } = &self.args;
         let sink = event_sinks(&node.output, false, node.store.is_none() && !leave_on_eof)?;
+        sink.expect_nodes();
         let is_for_page = *leave_on_eof && self.args.chosen.is_none();
         Ok(Box::new(sink.with_review(is_for_page)))
     }
