@@ -11,6 +11,9 @@ use crate::ff::{Activations, Buffers, FirstInput, NetworkSpec, Shard, ShardState
 /// Steps between two reports.
 const STEPS: u32 = 32;
 
+/// Once the first few reports are in, each also covers this much training. Shorter ones vary by half, from shard to shard.
+const MIN_SECONDS: f64 = 0.5;
+
 /// Minimum weight of the newest measurement. The first few are averaged equally with the benchmark.
 const SHARE: f64 = 0.2;
 
@@ -27,8 +30,8 @@ const MAX_DOUBLINGS: u32 = 3;
 /// The benchmark at the start and the one after [`FIRST_IDLE`]. They do not lengthen the idle time.
 const STARTUP_BENCHMARKS: u32 = 2;
 
-/// Rounds of a benchmark; the best counts, because other programs may be busy, too.
-const ROUNDS: u32 = 4;
+/// Rounds of a benchmark.
+const ROUNDS: usize = 4;
 
 /// Minimum duration of a round.
 const ROUND: Duration = Duration::from_millis(20);
@@ -52,6 +55,7 @@ pub(super) struct Speed {
     measured: u32,
     /// Whether it trained or ran a benchmark yet.
     is_known: bool,
+    has_trained: bool,
     /// Benchmarks since it last trained.
     benchmarks: u32,
     next_benchmark: Option<Instant>,
@@ -60,6 +64,7 @@ pub(super) struct Speed {
 impl Speed {
     /// Counts a step of `work` multiply-accumulates that began at `begin`.
     pub(super) fn trained(&mut self, work: u64, begin: Instant) {
+        self.has_trained = true;
         self.benchmarks = 0;
         self.next_benchmark = None;
         self.steps += 1;
@@ -94,7 +99,11 @@ impl Speed {
             return None;
         }
         let count = self.measured.saturating_add(1);
-        let share = SHARE.max(1.0 / f64::from(count));
+        let equal_share = 1.0 / f64::from(count);
+        if equal_share < SHARE && self.seconds < MIN_SECONDS {
+            return None;
+        }
+        let share = SHARE.max(equal_share);
         Some(self.renew(self.smoothed + share * (measured - self.smoothed), count))
     }
 
@@ -125,15 +134,20 @@ impl Speed {
             work as f64 / begin.elapsed().as_secs_f64()
         };
         let begin = Instant::now();
-        let mut best = round();
-        for _ in 1..ROUNDS {
-            if begin.elapsed() > LONG_BENCHMARK {
-                break;
-            }
-            best = best.max(round());
+        let mut rounds = vec![round()];
+        while rounds.len() < ROUNDS && begin.elapsed() <= LONG_BENCHMARK {
+            rounds.push(round());
         }
+        self.benchmarked(&rounds)
+    }
+
+    /// At first the best round counts, because a starting node is busy with other things. Later that would flatter a
+    /// machine that has proved too slow, and it would hold the run up again.
+    fn benchmarked(&mut self, rounds: &[f64]) -> u64 {
+        let best = rounds.iter().copied().fold(0.0, f64::max);
+        let mean = rounds.iter().sum::<f64>() / rounds.len() as f64;
         self.benchmarks = self.benchmarks.saturating_add(1);
-        self.renew(best, 1)
+        self.renew(if self.has_trained { mean.midpoint(self.smoothed) } else { best }, 1)
     }
 
     fn renew(&mut self, smoothed: f64, measured: u32) -> u64 {
@@ -141,6 +155,7 @@ impl Speed {
             smoothed,
             measured,
             is_known: true,
+            has_trained: self.has_trained,
             benchmarks: self.benchmarks,
             ..Self::default()
         };
@@ -216,6 +231,18 @@ mod tests {
             [8, 9, 7, 7, 12, 2].map(&mut report),
             [6, 7, 7, 7, 8, 2].map(|billions| Some(1000 * billions))
         );
+    }
+
+    #[test]
+    fn a_burst_does_not_outweigh_what_training_has_shown() {
+        let rounds = [4e9, 12e9, 4e9, 4e9];
+        let mut speed = Speed::default();
+        assert_eq!(speed.benchmarked(&rounds), 12_000);
+        speed.has_trained = true;
+        speed.renew(4e9, 9);
+        speed = Speed { steps: STEPS, work: 1_000_000_000, seconds: 0.1, ..speed };
+        assert_eq!(speed.report(), None);
+        assert_eq!(speed.benchmarked(&rounds), 5_000);
     }
 
     #[test]
