@@ -93,8 +93,8 @@ impl Team {
     /// chapter that follows.
     pub(super) fn available(&self, known: &Known) -> Vec<Candidate> {
         let mut free = self.members.clone();
-        // Members of a nearly full pipeline often wait for each other, and do their side tasks meanwhile.
-        if 2 * free.len() as u64 <= branch_pace::max_open_branches(known.plan()) {
+        // Members that fill half of the pipeline often wait for each other, and do their side tasks meanwhile.
+        if branch_pace::max_open_branches(known.plan()) > 2 * free.len() as u64 {
             free.retain(|member| !known.has_side_task(member.id));
         }
         if free.is_empty() { self.members.clone() } else { free }

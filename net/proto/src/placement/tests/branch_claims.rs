@@ -285,7 +285,7 @@ fn a_blocked_peer_leaves_a_free_peer_its_branch() {
 #[test]
 fn a_peer_with_a_long_side_task_takes_no_branch_unless_all_have_one() {
     let taken_beside = |evaluating, is_sampling| {
-        let mut scene = Scene::new(by_chapter(chain(4, 40, 10)));
+        let mut scene = Scene::new(by_chapter(chain(5, 40, 10)));
         scene.known.share_last_score();
         scene.meet(A, Heartbeat { evaluating, ..of_speed(SPEED + 1) });
         scene.known.publish_audits(AuditsView { is_sampling, ..AuditsView::default() });
