@@ -82,6 +82,7 @@ async function example(page) {
   const cards = await colours(page, '.class');
   const names = await page.locator('.class input[type="text"]').evaluateAll((all) => all.map((it) => it.value));
   for (const selector of ['#bars li', '#review-table tbody .tag']) {
+    await page.locator(selector).first().waitFor();
     const [texts, found] = [await page.locator(selector).allTextContents(), await colours(page, selector)];
     const isSame = names.every((name, at) => found[texts.findIndex((it) => it.startsWith(name))] === cards[at]);
     check(new Set(cards).size === names.length && isSame, `each class has its own colour in ${selector}`);

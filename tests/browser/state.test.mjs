@@ -127,6 +127,15 @@ test('the timeline shows layers side by side, a loss and its takeover', () => {
   assert.deepEqual(marks.map(({ peer, text }) => [peer, text]), [['bb', 'lost'], ['aa', 'takes over from kitchen']]);
 });
 
+test('the timeline credits a backup, and shows that a lost machine is back', () => {
+  const kitchen = (at, state) => ({ at, event: 'peer', ...KITCHEN, state });
+  const { bars, marks } = after(
+    kitchen(5, 'joined'), took(10, 0, 0, KITCHEN), trained(20, 0, 0, 'bb'), trained(40, 1, 0, 'aa'), kitchen(50, 'silent'), kitchen(60, 'joined'),
+  ).state.timeline;
+  assert.deepEqual(bars.map(({ peer }) => peer), ['bb', 'aa']);
+  assert.deepEqual(marks.map(({ peer, text }) => [peer, text]), [['bb', 'lost'], ['aa', 'takes over from kitchen'], ['bb', 'is back']]);
+});
+
 test('the speed-up is over the fastest machine, and absent if the program gives none', () => {
   const pace = (speedup) => after({ at: 5, event: 'pace', speedup, machines: [{ peer: 'aa', gflops: 10 }, { peer: 'bb', gflops: 20 }] }).state.speedup;
   assert.deepEqual([3, null].map(pace), [1.5, null]);

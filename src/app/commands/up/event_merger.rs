@@ -15,6 +15,8 @@ fn opposite(state: &str) -> Option<&'static str> {
     match state {
         "paused" => Some("resumed"),
         "resumed" => Some("paused"),
+        "silent" => Some("joined"),
+        "joined" => Some("silent"),
         _ => None,
     }
 }
@@ -156,7 +158,7 @@ impl EventMerger {
             // The name is not known yet; another node will report it.
             Event::Peer { peer, name, .. } if name == peer => return,
             Event::Peer { peer, state, .. } => {
-                // It may pause again.
+                // It may pause or fall silent again.
                 if let Some(ended) = opposite(state) {
                     self.seen.remove(&format!("peer {peer} {ended}"));
                 }
@@ -276,6 +278,23 @@ mod tests {
         let mut event = serde_json::from_str(text).unwrap();
         clear_own(&mut event);
         assert!(!event.to_json().contains(r#""own""#));
+    }
+
+    #[test]
+    fn a_node_that_was_only_slow_is_shown_to_be_back() {
+        let (sender, shown) = std::sync::mpsc::sync_channel(8);
+        let sink = move |event: &Event| sender.send(event.to_json()).unwrap();
+        let mut merged = EventMerger::new(Box::new(sink), None);
+        let event = |state: &str| Event::Peer {
+            peer: "a".into(),
+            name: "attic".into(),
+            state: state.into(),
+        };
+        for state in ["joined", "joined", "silent", "silent", "joined", "silent"] {
+            merged.show(event(state), None);
+        }
+        let expected = ["joined", "silent", "joined", "silent"].map(|state| event(state).to_json());
+        assert!(shown.try_iter().eq(expected));
     }
 
     #[test]
