@@ -5,9 +5,16 @@ import test from 'node:test';
 
 import { isUnnamed, nameOf } from '../../src/app/dashboard/page/home/project_name.js';
 import { Teamwork, stages } from '../../src/app/dashboard/page/home/teamwork.js';
+import { uncertainty } from '../../src/app/dashboard/page/home/uncertainty.js';
 import { leaks, plain, storedWarnings, weaknesses } from '../../src/app/dashboard/page/home/wording.js';
 import { apply, fresh } from '../../src/app/dashboard/page/run_state.js';
 import { HOST, READY, replacement } from './tuned_run.mjs';
+
+test('a score on few samples has an interval', () => {
+  assert.match(uncertainty(1, 15), / 80 to 100 %/);
+  assert.match(uncertainty(0, 15), / 0 to 20 %/);
+  assert.equal(uncertainty(0.9, 200), '');
+});
 
 test('messages lose their flags, paths and system errors', () => {
   for (const [message, text] of [

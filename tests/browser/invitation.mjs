@@ -171,7 +171,7 @@ await main(async () => {
   check((await reduceStripes(named, true)).includes('fingerprinting'), 'and a scrambled canvas is refused');
 
   const other = await openPage(machine);
-  const runs = await other.page.evaluate(async () => (await import('/files/home/api.js')).ask('', 'runs'));
+  const runs = await other.page.evaluate(async () => (await import('/home/api.js')).ask('', 'runs'));
   const ended = '0'.repeat(16) + runs.find((it) => it.kind === 'invitation').run.slice(16);
   await other.page.route('**/do?*', (route) => {
     const request = route.request().postDataJSON();
@@ -215,7 +215,7 @@ await main(async () => {
   await other.page.locator('#joined').waitFor({ state: 'hidden', timeout: PATIENCE });
   await shows(other.page, 'phase', `teacher: ${latest}`, 'the machine keeps that score');
   await picture(other.page, join(out, 'invitation-contributor.png'), SCREEN);
-  const { models: listed } = await other.page.evaluate(async () => (await import('/files/home/api.js')).ask('', 'overview'));
+  const { models: listed } = await other.page.evaluate(async () => (await import('/home/api.js')).ask('', 'overview'));
   check(new Set(listed.map((it) => it.run)).size === listed.length, 'lists that model once');
   check(await networkEmpties(), 'and finds nothing on the network');
 

@@ -88,6 +88,7 @@ const OTHERS: &[(&str, Asset)] = assets![
     "home/together.css": STYLE,
     "home/training.js": SCRIPT,
     "home/trying.js": SCRIPT,
+    "home/uncertainty.js": SCRIPT,
     "home/undo.js": SCRIPT,
     "home/wires.js": SCRIPT,
     "home/wording.js": SCRIPT,

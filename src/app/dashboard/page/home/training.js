@@ -12,6 +12,7 @@ import { drawSharing } from './sharing.js';
 import { stageName, timeLeft } from './stages.js';
 import { drawTeam } from './team_picture.js';
 import { Teamwork } from './teamwork.js';
+import { uncertainty } from './uncertainty.js';
 import { plain, storedWarnings } from './wording.js';
 import { confusion } from '../confusion.js';
 import { darkness } from '../colours.js';
@@ -94,10 +95,10 @@ function sentence(project, state) {
     const advice = quick > photos.right / photos.all ? ', which is better; Train from the start brings it back' : '';
     const before = model.tuned && quick ? `. On the same pictures the quick model had ${percent(quick, 1)}${advice}.` : '';
     const stays = tunes && !model.tuned && log.model === model.hash ? '. Tuning was not clearly better, so the quick model stays.' : '';
-    return { headline: `${model.tuned ? 'Tuned' : 'Trained'}: ${percent(photos.right / photos.all, 1)} right`, detail: `${photos.right} of ${of}`, end: before + stays };
+    return { headline: `${model.tuned ? 'Tuned' : 'Trained'}: ${percent(photos.right / photos.all, 1)} right`, detail: `${photos.right} of ${of}`, end: uncertainty(photos.right / photos.all, photos.all) + before + stays };
   }
   if (model?.inputs.length > 0 && last && log.model === model.hash) {
-    return { headline: `Trained: ${percent(last.softmax_accuracy, 1)} right`, detail: `of ${count(last.samples, 'test row')} that it was not trained on` };
+    return { headline: `Trained: ${percent(last.softmax_accuracy, 1)} right`, detail: `of ${count(last.samples, 'test row')} that it was not trained on`, end: uncertainty(last.softmax_accuracy, last.samples) };
   }
   return { headline: model ? 'Trained' : '' };
 }
