@@ -11,7 +11,7 @@ use crate::{
     ff::{Map, Pretrained},
     spec::{
         Features, Preset, SpecBuilder, default_feature_count, nearest_side, pretrained_of,
-        second_side,
+        resolution_of, second_side,
     },
 };
 
@@ -92,16 +92,23 @@ pub(crate) fn pixel_causes(
     causes_in_settings(settings, reading).into_iter().chain(in_images).collect()
 }
 
-/// The features of these weights for photos whose files usually have this shorter side.
-pub(crate) fn sized(weights: &BackboneId, of_files: usize) -> BackboneId {
-    with_sides(weights, of_files, None)
+/// DINOv2 does better on ten patches a side than on fewer, even if the photos have to be enlarged.
+pub(crate) const UPSCALED_RESOLUTION: usize = 140;
+/// Up to this many photos are enlarged without a trial, which would cost much of what it could save.
+const FEW_PHOTOS: u32 = 1200;
+
+/// The resolution that so many photos get at least, without a trial.
+pub(crate) fn least_resolution(photos: u32) -> Option<usize> {
+    (photos <= FEW_PHOTOS).then_some(UPSCALED_RESOLUTION)
 }
 
-pub(crate) fn with_sides(
-    weights: &BackboneId,
-    of_files: usize,
-    resolution: Option<usize>,
-) -> BackboneId {
+/// The features of these weights for so many photos, whose files usually have this shorter side.
+pub(crate) fn sized(weights: &BackboneId, of_files: usize, photos: u32) -> BackboneId {
+    let usual = resolution_of(&with_sides(weights, of_files, None));
+    with_sides(weights, of_files, usual.max(least_resolution(photos)))
+}
+
+fn with_sides(weights: &BackboneId, of_files: usize, resolution: Option<usize>) -> BackboneId {
     let side = nearest_side(pretrained_of(weights), of_files.max(ENLARGED_SIDE));
     let beside = |first: BackboneId, second: BackboneId| {
         let usual = second_side(pretrained_of(&second), side);

@@ -195,8 +195,11 @@ impl FeatureUpload {
     ) -> Result<(Self, Vec<String>), FeaturesError> {
         let mut listing = Listing::of(folder, classes)?;
         let own_side = listing.sides.iter().copied().max().unwrap_or(PHOTO_SIDE);
-        let backbone =
-            if backbone.side().is_some() { backbone.clone() } else { sized(backbone, own_side) };
+        let backbone = if backbone.side().is_some() {
+            backbone.clone()
+        } else {
+            sized(backbone, own_side, listing.photos.len() as u32)
+        };
         let files: Vec<_> = listing.photos.keys().take(MAX_UPLOAD_PHOTOS).copied().collect();
         let mut visit = |take_file: &mut dyn FnMut(&[u8])| {
             // A file that cannot be read again counts as unusable below.

@@ -35,8 +35,8 @@ mod weights;
 #[cfg(feature = "net")]
 pub(crate) use compact_file::compact_file;
 pub(crate) use default_choice::{
-    MIN_PHOTO_SIDE, PixelCause, backbone_for, causes_in_settings, framed, pixel_causes, sized,
-    squeezes, with_sides,
+    MIN_PHOTO_SIDE, PixelCause, UPSCALED_RESOLUTION, backbone_for, causes_in_settings, framed,
+    least_resolution, pixel_causes, sized, squeezes,
 };
 pub use error::FeaturesError;
 pub use extraction::extract;

@@ -10,16 +10,15 @@ use crate::{
     backbone::{
         Backbone, Fallback, FeaturesError, MIN_PHOTO_SIDE, default_weights,
         pooled::{Pooled, is_features},
-        resnet_weights, sized, with_sides,
+        resnet_weights, sized,
     },
     data::{BackboneId, PHOTO_SIDE, Tones, photo, shorter_side},
-    spec::resolution_of,
     system::pool::Pool,
     text::shown,
     train::{
         TrainError, bench,
         config::{RunConfig, SpecArgsError},
-        pipeline::{USUAL_FEATURES, fine_tuning::cost::tuning_seconds, least_resolution},
+        pipeline::{USUAL_FEATURES, fine_tuning::cost::tuning_seconds},
     },
 };
 
@@ -132,14 +131,7 @@ impl Project {
         let id = match Pooled::find(&self.source()) {
             Some(pooled) => pooled.backbone().clone(),
             None if !self.needs_backbone() => return Ok(None),
-            None => {
-                let usual = sized(&self.weights(), side);
-                with_sides(
-                    &usual,
-                    side,
-                    resolution_of(&usual).max(least_resolution(self.photo_count())),
-                )
-            }
+            None => sized(&self.weights(), side, self.photo_count()),
         };
         let began = Instant::now();
         let pixels: Vec<_> = timed

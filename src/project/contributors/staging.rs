@@ -259,7 +259,7 @@ impl Project {
         if may_have_features && pinned_backbone(&folder).is_some() || !folder.exists() {
             return Ok(());
         }
-        let id = self.side_of_photos()?.map(|side| sized(weights, side));
+        let id = self.side_of_photos()?.map(|side| sized(weights, side, self.photo_count()));
         pin_backbone(&folder, id.as_ref()).map_err(failed(&folder))
     }
 

@@ -7,18 +7,14 @@ use super::{
     reader::Reader,
 };
 use crate::{
-    backbone::{self, FeaturesError},
+    backbone::{self, FeaturesError, UPSCALED_RESOLUTION, least_resolution},
     data::{BackboneId, Data, Source},
     events::Stage,
     ff::{epoch_order, probe_score},
     spec::{SpecBuilder, resolution_of},
 };
 
-/// DINOv2 does better on ten patches a side than on fewer, even if the photos have to be enlarged.
-const ENLARGED: usize = 140;
-/// Up to this many photos are enlarged without a trial, which would cost much of what it could save.
-const FEW_PHOTOS: u32 = 1200;
-/// More are enlarged if that raises the probe's score by this share, because it doubles their time.
+/// Many photos are enlarged only if that raises the probe's score by this share, because it doubles their time.
 const WORTH_ENLARGING: f32 = 0.3;
 /// The ends of oblong photos are cut off only for this gain, and only on the evidence of this many photos.
 const WORTH_CROPPING: f32 = 0.05;
@@ -27,11 +23,6 @@ const MIN_PROBED: u32 = 100;
 const MIN_SCORE: f32 = 0.1;
 const FOLDS: usize = 8;
 const PHOTOS_PER_FOLD: usize = 32;
-
-/// The resolution that so many photos get at least, without a trial.
-pub(crate) fn least_resolution(photos: u32) -> Option<usize> {
-    (photos <= FEW_PHOTOS).then_some(ENLARGED)
-}
 
 /// A sample of the training photos, in folds that keep related photos together.
 struct Sample {
@@ -66,7 +57,7 @@ impl Trial {
     fn apply(self, settings: SpecBuilder) -> SpecBuilder {
         match self {
             Self::Crop => settings.crop(true),
-            Self::Enlarge => settings.resolution(ENLARGED),
+            Self::Enlarge => settings.resolution(UPSCALED_RESOLUTION),
         }
     }
 
@@ -102,7 +93,7 @@ impl Reader<'_> {
             best.crop = Some(false);
             trials.extend((photos >= MIN_PROBED).then_some(Trial::Crop));
         }
-        if given.resolution.is_none() && usual < ENLARGED {
+        if given.resolution.is_none() && usual < UPSCALED_RESOLUTION {
             best.resolution = least_resolution(photos);
             trials.extend(best.resolution.is_none().then_some(Trial::Enlarge));
         }

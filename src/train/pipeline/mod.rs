@@ -16,7 +16,6 @@ pub(crate) mod selection;
 
 pub(crate) use self::{
     forecast::USUAL_FEATURES,
-    framing::least_resolution,
     preparation::Pipeline,
     reader::Reader,
     request::DataRequest,

@@ -3,7 +3,7 @@
 use std::time::Instant;
 
 use crate::{
-    backbone::Backbone,
+    backbone::{Backbone, least_resolution},
     data::{BackboneId, Frame},
     events::Stage,
     ff::{Kernel, Pretrained},
@@ -12,7 +12,6 @@ use crate::{
     system::pool::Pool,
     train::pipeline::{
         forecast::{seconds_per_photo, seconds_per_photo_on},
-        framing::least_resolution,
         reader::Reader,
     },
 };
