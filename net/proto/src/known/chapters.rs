@@ -58,7 +58,7 @@ impl Known {
     pub(crate) fn has_side_task(&self, id: NodeId) -> bool {
         let is_busy = match id == self.me {
             true => self.evaluating() > 0,
-            false => self.workers().any(|(other, worker)| other == id && worker.evaluating > 0),
+            false => self.members.get(id).is_some_and(|member| member.evaluating > 0),
         };
         is_busy && self.score_parts().is_some()
     }

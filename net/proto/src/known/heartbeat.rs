@@ -96,7 +96,7 @@ impl Known {
         self.own.scoring.evaluating.unwrap_or(self.auditing())
     }
 
-    /// The same, as if it scored nothing.
+    /// [`Heartbeat::AUDITING`] during a long random audit, and otherwise 0.
     pub(crate) fn auditing(&self) -> u64 {
         let is_long = self.own.audits.is_sampling && self.score_parts().is_some();
         if is_long { Heartbeat::AUDITING } else { 0 }

@@ -79,7 +79,7 @@ impl Team {
         self.members.iter().any(|member| member.id == id)
     }
 
-    /// A candidate, with the speed that its link leaves it.
+    /// A candidate, with its speed capped by its link.
     pub(super) fn candidate(&self, id: NodeId) -> Option<Candidate> {
         self.all.iter().find(|candidate| candidate.id == id).copied()
     }
