@@ -39,7 +39,8 @@ async function watch(page) {
   await page.goto(url);
   await reaches(page, 0.3);
   process.kill(Number(execFileSync('pgrep', ['-n', '-P', String(child.pid)])), 'SIGKILL');
-  await page.getByRole('img', { name: /lost at/ }).waitFor();
+  // On a crowded host, other nodes may be lost for a moment and come back.
+  await page.getByRole('img', { name: /lost at [\d:]+$/ }).waitFor();
   await reaches(page, 0.7);
   await page.screenshot({ path: join(out, `timeline-${nodes}.png`) });
   const { y, height } = await page.locator('.axis').boundingBox();
@@ -78,7 +79,8 @@ await main(async () => {
     await tryModel(page);
   } finally {
     await browser.close();
-    children.forEach((child) => child.kill());
+    // Nodes write to their stores until they have left.
+    await Promise.all(children.filter((child) => child.kill()).map((child) => once(child, 'exit')));
     rmSync(home, { recursive: true, force: true, maxRetries: 5 });
   }
 });
