@@ -57,6 +57,10 @@ pub trait EventSink: Send {
     /// Receives the time that a stage is expected to take.
     #[doc(hidden)]
     fn on_forecast(&mut self, _stage: Stage, _seconds: f64) {}
+
+    /// Receives the part of a fine-tuning whose steps have a backward pass, as shares of all steps.
+    #[doc(hidden)]
+    fn on_backward_steps(&mut self, _shares: std::ops::Range<f64>) {}
 }
 
 impl<F: FnMut(&Event) + Send> EventSink for F {

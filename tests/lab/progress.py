@@ -1,25 +1,55 @@
 """How honest the progress of a job is. Run it with an empty cache of features.
 
     python3 tests/lab/progress.py target/release/ffp2p train --data DIR --tune --store none
+    python3 tests/lab/progress.py target/release/ffp2p page DIR    # adds the project "progress", and presses Train
 """
 
 import itertools
 import json
+import re
 import subprocess
 import sys
 import time
+import urllib.request
 
 
-def main(command):
+def command_events(command):
+    """Each event with its time. The job ends with the last `done`."""
     began = time.monotonic()
-    reports = []
     with subprocess.Popen([*command, "--json"], stdout=subprocess.PIPE) as job:
-        for event in map(json.loads, job.stdout):
-            now = time.monotonic() - began
-            if "fraction" in event:
-                reports.append((now, event))
-            elif event["event"] == "done":
-                whole = now
+        for line in job.stdout:
+            yield time.monotonic() - began, json.loads(line)
+
+
+def page_events(program, folder):
+    subprocess.run([program, "projects", "add", "progress", folder], check=True, stdout=subprocess.DEVNULL)
+    with subprocess.Popen([program, "open", "--no-browser", "--no-mdns"], stdout=subprocess.PIPE, text=True) as server:
+        origin, token = re.search(r"(http://[^/]+)/.*token=(\w+)", server.stdout.readline()).groups()
+
+        def ask(**action):
+            body = json.dumps({"project": "progress", **action}).encode()
+            with urllib.request.urlopen(urllib.request.Request(f"{origin}/do", body, {"x-ffp2p-token": token})) as response:
+                return json.load(response)
+
+        try:
+            print(f"before the start, the page expects {ask(estimate={})['seconds']:.1f} s")
+            began = time.monotonic()
+            ask(change={"train": {"afresh": True}})
+            answer = {"next": 0, "process": {"phase": "training"}}
+            while answer["process"] == {"phase": "training"}:
+                time.sleep(0.1)
+                answer = ask(events={"from": answer["next"]})
+                for line in answer["lines"].splitlines():
+                    yield time.monotonic() - began, json.loads(line)
+            yield time.monotonic() - began, {"event": "done"}
+        finally:
+            server.terminate()
+
+
+def main(program, command, *flags):
+    events = list(page_events(program, *flags) if command == "page" else command_events([program, command, *flags]))
+    reports = [(at, event) for at, event in events if "fraction" in event]
+    whole = max(at for at, event in events if event["event"] == "done")
     for stage, group in itertools.groupby(reports, lambda report: report[1]["stage"]):
         at, event = next(group)
         print(f"{at:6.1f} s  {stage:12} {event['fraction']:4.0%}, expects {at + event.get('seconds_left', 0):.1f} s")
@@ -35,4 +65,4 @@ def main(command):
 
 
 if __name__ == "__main__":
-    main(sys.argv[1:]) if len(sys.argv) > 2 else sys.exit(__doc__)
+    main(*sys.argv[1:]) if len(sys.argv) > 2 else sys.exit(__doc__)

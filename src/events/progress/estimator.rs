@@ -2,12 +2,17 @@
 //!
 //! Rule: the bar never goes back, and it stands still if the work does.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::{
+    collections::{BTreeMap, VecDeque},
+    ops::Range,
+};
 
 use crate::events::{Stage, StageProgress};
 
-/// A forecast weighs as much as a measurement of this share of its stage.
-const FORECAST_WEIGHT: f64 = 0.05;
+/// A forecast weighs as much as a measurement of this many seconds, within these shares of its stage.
+const FORECAST_SECONDS: f64 = 4.0;
+const MIN_FORECAST_WEIGHT: f64 = 0.05;
+const MAX_FORECAST_WEIGHT: f64 = 0.3;
 /// The speed is that of the latest marks, which are at least this far apart.
 const MARK_INTERVAL: f64 = 0.5;
 const MAX_MARKS: usize = 180;
@@ -33,6 +38,8 @@ pub(super) struct Estimator {
     forecasts: BTreeMap<Stage, f64>,
     /// The pause between the start of a run and its first step.
     run_delay: f64,
+    /// The shares of a fine-tuning's steps that take twice as long as the others.
+    backward_steps: Range<f64>,
     fraction: f64,
     estimated_at: f64,
 }
@@ -54,16 +61,29 @@ impl Estimator {
         self.run_delay = seconds;
     }
 
+    pub(super) fn set_backward_steps(&mut self, shares: Range<f64>) {
+        self.backward_steps = shares;
+    }
+
+    fn share_of_work(&self, stage: Stage, share_of_steps: f64) -> f64 {
+        if stage != Stage::FineTune {
+            return share_of_steps;
+        }
+        let Range { start, end } = self.backward_steps;
+        let backward = share_of_steps.max(start).min(end) - start;
+        (share_of_steps + backward) / (1.0 + end - start)
+    }
+
     /// The next count is no advance: the work before it was done earlier, or elsewhere.
     pub(super) fn forget_speed(&mut self) {
         self.marks.clear();
     }
 
     pub(super) fn observe(&mut self, now: f64, stage: Stage, done: u64, of: u64) {
-        if self
-            .latest
-            .is_none_or(|latest| latest.stage != stage || latest.of > 0 && latest.of != of)
-        {
+        // The time before a stage's first count went into its setup. That of a run is `run_delay`.
+        let is_new_count =
+            |latest: StageProgress| latest.of != of && (latest.of > 0 || !stage.is_run());
+        if self.latest.is_none_or(|latest| latest.stage != stage || is_new_count(latest)) {
             if self.is_over() {
                 self.fraction = 0.0;
             }
@@ -71,7 +91,7 @@ impl Estimator {
             self.marks.clear();
         }
         self.latest = Some(StageProgress { stage, done, of, fraction: None, seconds_left: None });
-        let share = done as f64 / of.max(1) as f64;
+        let share = self.share_of_work(stage, done as f64 / of.max(1) as f64);
         if self.marks.back().is_some_and(|last| share <= last.share) {
             return;
         }
@@ -112,7 +132,11 @@ impl Estimator {
         let share = last.share - first.share;
         let later = self.later_seconds();
         let whole = match self.forecasts.get(&self.stage()?) {
-            Some(forecast) => (seconds + FORECAST_WEIGHT * forecast) / (share + FORECAST_WEIGHT),
+            Some(forecast) => {
+                let weight =
+                    (FORECAST_SECONDS / forecast).clamp(MIN_FORECAST_WEIGHT, MAX_FORECAST_WEIGHT);
+                (seconds + weight * forecast) / (share + weight)
+            }
             None if share > 0.0 => seconds / share,
             None if later > 0.0 => 0.0,
             None => return None,
@@ -159,6 +183,20 @@ mod tests {
                 before = found.fraction.unwrap();
             }
             assert!((0.97..1.0).contains(&before));
+        }
+    }
+
+    #[test]
+    fn steps_without_a_backward_pass_are_expected_to_be_fast() {
+        let mut estimator = Estimator::default();
+        estimator.set_backward_steps(0.1..0.7);
+        estimator.observe(0.0, Stage::FineTune, 0, 10);
+        let mut now = 0.0;
+        for step in 0..9 {
+            now += if (1..7).contains(&step) { 2.0 } else { 1.0 };
+            estimator.observe(now, Stage::FineTune, step + 1, 10);
+            let left = estimator.estimate(now).unwrap().seconds_left.unwrap();
+            assert!((now + left - 16.0).abs() < 0.01, "{left} after step {step}");
         }
     }
 

@@ -1,6 +1,7 @@
 //! The sink that follows a job through its stages and its run, and reports on the whole at a steady pace.
 
 use std::{
+    ops::Range,
     sync::{
         Arc,
         mpsc::{self, RecvTimeoutError},
@@ -156,6 +157,10 @@ impl EventSink for JobProgress {
 
     fn on_note(&mut self, kind: NoteKind, message: &str) {
         self.job.lock().sink.on_note(kind, message);
+    }
+
+    fn on_backward_steps(&mut self, shares: Range<f64>) {
+        self.job.lock().estimator.set_backward_steps(shares);
     }
 
     fn on_forecast(&mut self, stage: Stage, seconds: f64) {

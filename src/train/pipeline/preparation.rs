@@ -47,6 +47,11 @@ impl<'a> Pipeline<'a> {
     /// Generated digits and arrays have no stages before their run, and need none for it.
     pub(super) fn begin_run(&self, run: &Run) {
         let progress = &self.reader.progress;
+        if run.spec.frozen_weights().is_some() {
+            let steps = run.spec.network.adapter_steps();
+            let share = |step: u64| step as f64 / run.spec.network.steps as f64;
+            progress.with_sink(|sink| sink.on_backward_steps(share(steps.start)..share(steps.end)));
+        }
         if run.spec.form.conventions.is_fine_tuning() {
             progress.begin(Stage::FineTune);
         } else if progress.has_begun() {

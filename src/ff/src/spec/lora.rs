@@ -18,10 +18,17 @@ impl NetworkSpec {
         if !self.layers.has_adapters() {
             return Some(self.rule(layer, step, batch));
         }
+        let steps = self.adapter_steps();
+        let learns = steps.contains(&step) && self.ops(layer).iter().any(Op::has_adapter);
+        learns.then(|| self.rule_since(steps.start, layer, step, batch))
+    }
+
+    /// The steps in which LoRA adapters learn. Before and after them, only heads do.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn adapter_steps(&self) -> Range<u64> {
         let end = self.last_fit().start;
-        let first = (f64::from(self.warmup) * end as f64 / 2.0) as u64;
-        let learns = (first..end).contains(&step) && self.ops(layer).iter().any(Op::has_adapter);
-        learns.then(|| self.rule_since(first, layer, step, batch))
+        (f64::from(self.warmup) * end as f64 / 2.0) as u64..end
     }
 
     /// The steps in which only the joint head of a network with adapters learns, on photos that are not augmented.
