@@ -65,9 +65,14 @@ impl Workers for Inline {
     }
 }
 
-/// The size of an equal share of `total` items, rounded up to a multiple of `unit`.
+/// With one part each, performance cores would wait for efficiency cores. Dual-core processors have only one kind.
+const PARTS_PER_THREAD: usize = 2;
+
+/// The size of one part of `total` items, rounded up to a multiple of `unit`.
 pub(crate) fn share(total: usize, unit: usize, workers: &dyn Workers) -> usize {
-    let share = total.div_ceil(workers.count().max(1));
+    let threads = workers.count().max(1);
+    let parts = if threads > 2 { PARTS_PER_THREAD * threads } else { threads };
+    let share = total.div_ceil(parts);
     share.next_multiple_of(unit).max(1)
 }
 

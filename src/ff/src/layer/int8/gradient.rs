@@ -18,7 +18,7 @@ use crate::numerics::Buffers;
 use crate::numerics::kernel::ranges;
 use crate::numerics::reductions::byte;
 use crate::numerics::simd::vectorized;
-use crate::numerics::workers::{Workers, each};
+use crate::numerics::workers::{Workers, each, share};
 
 /// Steps of a tile, unless four samples have more positions. The gradients of a tile share their scales.
 const TILE_STEPS: usize = 512;
@@ -63,7 +63,7 @@ impl Factors {
             (samples, Tile { inputs, gradients, lines, scales: Vec::new(), steps: Vec::new() })
         };
         let mut tiles: Vec<_> = samples.map(empty).collect();
-        let part = tiles.len().div_ceil(workers.count().max(1));
+        let part = share(tiles.len(), 1, workers);
         let parts = tiles.chunks_mut(part);
         let spread = if layer.pools { TERMS * map.values() } else { 0 };
         let blocks = buffers.blocks.reserve(parts.len(), spread);
