@@ -6,7 +6,7 @@ use super::ood_detector::OodDetector;
 use crate::{
     backbone::{Backbone, FeaturesError, attach_frozen},
     data::{BackboneId, Background, Frame, ImageFlaw, Images, Tones, photo, picture, rescaled},
-    ff::Fidelity,
+    ff::{Fidelity, Workers as _},
     spec::Spec,
     system::pool::Pool,
 };
@@ -80,9 +80,14 @@ impl ImageReader {
     /// The samples for decoded images.
     pub(crate) fn samples(&self, images: &[Vec<u8>], pool: &Pool) -> Images {
         let values = match &self.backbone {
-            Some((id, backbone)) => pool
-                .map(images, |image| backbone.features_with(id, &[image], Fidelity::Precise))
-                .concat(),
+            Some((id, backbone)) => {
+                // Photos that pass together share the packing of the float weights.
+                let photos: Vec<&[u8]> = images.iter().map(Vec::as_slice).collect();
+                let parts: Vec<_> =
+                    photos.chunks(photos.len().div_ceil(pool.count()).max(1)).collect();
+                pool.map(&parts, |part| backbone.features_with(id, part, Fidelity::Precise))
+                    .concat()
+            }
             None => images.concat(),
         };
         Images::new(self.measures.iter().product(), values)
