@@ -12,7 +12,7 @@ use super::{
 use crate::{
     data::{Column, Data, Fold, gather},
     events::{Stage, progress::Progress},
-    ff::{Answers, Inline, Objective, Pretrained},
+    ff::{Answers, Inline, Objective, Pretrained, Workers},
     model::{Fit, HeldOut, OodDetector},
     spec::{MAX_SPEC_BYTES, Placement, Run, Spec, SpecBuilder},
     system::pool::Pool,
@@ -60,17 +60,18 @@ impl Pipeline<'_> {
         let threads = Pool::default_threads(1);
         let one = training_seconds(run, 1);
         let all = if threads == 1 { one } else { training_seconds(run, threads) };
-        let all = all + checkpoint_seconds(run);
+        let trials = match folds_used(run) {
+            1 => all,
+            folds => one * folds.div_ceil(threads) as f64,
+        };
+        let stored = all + checkpoint_seconds(run);
         let share = 1.0 - 1.0 / FOLDS as f64;
         let lengths = if chooses_epochs(&run.spec) { 2.0 } else { 1.0 };
-        progress.forecast(
-            Stage::Select,
-            lengths * share * one * folds_used(run).div_ceil(threads) as f64,
-        );
+        progress.forecast(Stage::Select, lengths * share * trials);
         if training == Stage::QuickModel {
-            return progress.forecast(training, all + share * one);
+            return progress.forecast(training, stored + share * all);
         }
-        progress.forecast(training, all);
+        progress.forecast(training, stored);
         if run.data.backbone().is_some() {
             progress.forecast(
                 Stage::Review,
@@ -140,15 +141,19 @@ fn best_trial(run: &Run, may_shorten: bool, progress: &Progress<'_>) -> Option<(
     let lengths: Vec<u64> = lengths.take(count).collect();
     let folds = data.folds(FOLDS).into_iter().take(used);
     let folds: Vec<TrainingFold> = folds.map(|fold| TrainingFold::new(data, &fold)).collect();
-    let pool = Pool::new(Pool::default_threads(1).min(used));
+    let pool = Pool::new(Pool::default_threads(1));
+    // Folds run side by side. A single one splits its steps instead.
+    let workers: &dyn Workers = if used == 1 { &pool } else { &Inline };
     let mut best = None::<(u64, Fit)>;
     let mut worse = 0;
     let done = AtomicUsize::new(0);
     let all = folds.len() * lengths.iter().sum::<u64>() as usize;
     let after_epoch = || progress.report(Stage::Select, done.fetch_add(1, Ordering::Relaxed), all);
     for epochs in lengths.into_iter().rev() {
-        let held_out: Option<Vec<HeldOut>> =
-            pool.map(&folds, |fold| fold.run(run, epochs, &after_epoch)).into_iter().collect();
+        let held_out: Option<Vec<HeldOut>> = pool
+            .map(&folds, |fold| fold.run(run, epochs, workers, &after_epoch))
+            .into_iter()
+            .collect();
         let fit = Fit::of(&held_out?, spec.is_balanced());
         let least = best.map_or(f64::INFINITY, |(_, best)| best.loss);
         worse = if fit.loss > WORSE * least { worse + 1 } else { 0 };
@@ -174,7 +179,13 @@ impl TrainingFold {
     }
 
     /// `None` if the settings do not fit the smaller set, or the training diverges.
-    pub(super) fn run(&self, whole: &Run, epochs: u64, after_epoch: &dyn Fn()) -> Option<HeldOut> {
+    pub(super) fn run(
+        &self,
+        whole: &Run,
+        epochs: u64,
+        workers: &dyn Workers,
+        after_epoch: &dyn Fn(),
+    ) -> Option<HeldOut> {
         let mut settings = SpecBuilder::of(&whole.spec).epochs(epochs);
         settings.batch_size = settings.batch_size.min(Some(self.learnt.shape().train as usize));
         settings.chapter_steps = None;
@@ -183,12 +194,12 @@ impl TrainingFold {
         let mut training = Sequential::new(run.spec.clone(), Schedule::new(&run, 1).ok()?);
         let plan = run.spec.run_plan();
         for chapter in 0..plan.chapters() {
-            training.chapter(chapter, &Inline).ok()?;
+            training.chapter(chapter, workers).ok()?;
             plan.epochs_ending(plan.chapter_end(plan.chapter_start(chapter)))
                 .for_each(|_| after_epoch());
         }
         let samples = gather(whole.data.train(1), &self.held_out);
-        let scores = training.network().answer(&samples, false, &Inline).softmax;
+        let scores = training.network().answer(&samples, false, workers).softmax;
         let labels = self.held_out.iter().map(|at| whole.data.train_labels()[*at as usize]);
         Some(HeldOut::new(&Answers::probabilities(&run.spec.network, &scores), labels.collect()))
     }

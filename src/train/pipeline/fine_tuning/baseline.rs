@@ -1,6 +1,6 @@
 //! Trains the quick model before a tuning, and holds out the photos on which the two are compared.
 
-use std::cell::Cell;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 use crate::{
     backbone::{FeaturesError, blob_of},
@@ -9,6 +9,7 @@ use crate::{
     events::{Event, Stage, notes::note},
     model::{Fit, Model, can_be_beaten},
     spec::Run,
+    system::pool::Pool,
     train::{
         alone::{TrainOptions, train},
         pipeline::{preparation::Pipeline, run_files::record_seen, selection::TrainingFold},
@@ -38,11 +39,12 @@ impl Pipeline<'_> {
         }
         let progress = &self.reader.progress;
         let epochs = quick.spec.epochs as usize;
-        let done = Cell::new(0);
+        let done = AtomicUsize::new(0);
         let after_epoch =
-            || progress.report(Stage::QuickModel, done.replace(done.get() + 1), 2 * epochs);
-        let trial =
-            TrainingFold::new(&quick.data, &fold).run(quick, quick.spec.epochs, &after_epoch);
+            || progress.report(Stage::QuickModel, done.fetch_add(1, Ordering::Relaxed), 2 * epochs);
+        let pool = Pool::new(Pool::default_threads(1));
+        let training = TrainingFold::new(&quick.data, &fold);
+        let trial = pool.inside(|| training.run(quick, quick.spec.epochs, &pool, &after_epoch));
         let photos = fold.held_out.len();
         if trial.as_ref().is_some_and(|trial| !can_be_beaten(trial.correct(), photos)) {
             let message = format!(
