@@ -16,6 +16,12 @@ const MIN_LIFE_MS: u64 = 60_000;
 const LIFE_FACTOR: u64 = 200;
 /// A link is clearly better if it is this many times as fast.
 const BETTER_LINK_FACTOR: u64 = 3;
+/// A slow fetch has usually waited behind others, so it takes only one part in this many off the rate. A rate that
+/// followed each fetch would move its peer in and out of the team, and each return costs whole checkpoints.
+const DECAY: u64 = 16;
+/// A fetch that is this many times as slow halves the rate.
+const COLLAPSE_FACTOR: u64 = 8;
+const FADE: u64 = 64;
 
 #[derive(Debug)]
 struct Sample {
@@ -35,11 +41,13 @@ impl LinkMeter {
         }
         let ms = now.since(since);
         let measured = (bytes / ms.saturating_sub(LATENCY_MS).max(ms / 4).max(1)).max(1);
-        // One slow fetch may have waited behind others.
-        let rate = self.0.get(&source).map_or(0, |before| before.rate / 2).max(measured);
+        let before = self.0.get(&source).map_or(0, |before| before.rate);
+        let has_collapsed = measured < before / COLLAPSE_FACTOR;
+        let decay = if has_collapsed { 2 } else { DECAY };
+        let rate = measured.max(before - before / decay);
         // The link itself may have got worse, so sources that are not asked any more fade.
         for other in self.0.values_mut() {
-            other.rate -= other.rate.saturating_sub(rate) / 16;
+            other.rate -= other.rate.saturating_sub(rate) / FADE;
         }
         self.0.insert(
             source,
@@ -59,6 +67,38 @@ impl LinkMeter {
             Some(_) => better().any(|(id, _)| self.0.contains_key(&id)),
             None => self.0.len() >= known.workers().take(2).count(),
         };
-        is_clear.then_some(best)
+        // An unknown link counts as fast, so an announced rate is not withdrawn.
+        (is_clear || known.own().link.is_some()).then_some(best)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing::{A, B, Scene, chain};
+
+    fn fetch(meter: &mut LinkMeter, scene: &Scene, rate: u64) -> Option<u64> {
+        let now = scene.known.now();
+        meter.add(A, 1_000 * rate, now, now.after(1_000 + LATENCY_MS));
+        meter.rate(&scene.known)
+    }
+
+    #[test]
+    fn queueing_hardly_lowers_the_rate_but_a_collapse_does() {
+        let mut scene = Scene::new(chain(1, 40, 10));
+        scene.meet_all(&[A]);
+        let mut meter = LinkMeter::default();
+        let rates = [1_600, 400, 1_600, 50, 50].map(|rate| fetch(&mut meter, &scene, rate));
+        assert_eq!(rates, [1_600, 1_500, 1_600, 800, 400].map(Some));
+    }
+
+    #[test]
+    fn one_source_among_several_is_enough_only_for_an_announced_rate() {
+        let mut scene = Scene::new(chain(1, 40, 10));
+        scene.meet_all(&[A, B]);
+        let mut meter = LinkMeter::default();
+        assert_eq!(fetch(&mut meter, &scene, 100), None);
+        scene.known.set_link(Some(100));
+        assert_eq!(fetch(&mut meter, &scene, 100), Some(100));
     }
 }

@@ -3,7 +3,7 @@
 use ffp2p_proto::Message;
 use ffp2p_proto::sim::{Fault, Scenario, Sent, Tap, When};
 
-use crate::room::{PAPER, SMALL, TUNING, forecast, random_room, wired};
+use crate::room::{PAPER, SMALL, Seat, TUNING, forecast, random_room, wired};
 use crate::support::chosen;
 
 #[test]
@@ -41,6 +41,13 @@ fn a_straggler_costs_little_more_than_its_leaving_even_if_it_lies_about_its_spee
             assert!(percent <= most, "{recipe:?}, admits {admits}: {percent} % of the time");
         }
     }
+}
+
+#[test]
+fn a_busy_link_is_not_taken_for_a_weak_one() {
+    let room = [(10.0, 20), (8.0, 20), (5.0, 10)].map(|(speed, mbit)| Seat { speed, mbit });
+    let speed_up = SMALL.speed_up(&forecast(SMALL.world(5, &room)));
+    assert!(speed_up >= 1.25, "{speed_up}");
 }
 
 /// With `--nocapture` it also prints how often the last machine slowed a room down.
