@@ -20,15 +20,12 @@ const SHARE: f64 = 0.2;
 /// A speed below a third of the estimate replaces it after this long, because peers plan with it.
 const DROP_SECONDS: f64 = 1.0;
 
-/// Idle time before a trainer's first benchmark.
-const FIRST_IDLE: Duration = Duration::from_secs(1);
-
-/// Idle time before each later benchmark. It doubles while there is nothing to train.
+/// Idle time before a benchmark. It doubles while there is nothing to train.
 const IDLE: Duration = Duration::from_secs(10);
-const MAX_DOUBLINGS: u32 = 3;
+const MAX_IDLE: Duration = Duration::from_secs(80);
 
-/// The benchmark at the start and the one after [`FIRST_IDLE`]. They do not lengthen the idle time.
-const STARTUP_BENCHMARKS: u32 = 2;
+/// The same before the first step. A starting node is busy, so its first benchmark may be too low to get it any work.
+const STARTUP_IDLE: Duration = Duration::from_secs(1);
 
 /// Rounds of a benchmark.
 const ROUNDS: usize = 4;
@@ -53,8 +50,6 @@ pub(super) struct Speed {
     smoothed: f64,
     /// Measurements in the estimate, starting with the last benchmark.
     measured: u32,
-    /// Whether it trained or ran a benchmark yet.
-    is_known: bool,
     has_trained: bool,
     /// Benchmarks since it last trained.
     benchmarks: u32,
@@ -80,13 +75,14 @@ impl Speed {
     }
 
     /// Idle time before the next [`Speed::benchmark`].
-    fn idle_timeout(&mut self) -> Duration {
-        let doublings = self.benchmarks.saturating_sub(STARTUP_BENCHMARKS).min(MAX_DOUBLINGS);
-        if std::mem::replace(&mut self.is_known, true) {
-            IDLE * (1 << doublings)
-        } else {
-            FIRST_IDLE
-        }
+    fn idle_timeout(&self) -> Duration {
+        let first = if self.has_trained { IDLE } else { STARTUP_IDLE };
+        first.saturating_mul(2_u32.saturating_pow(self.benchmarks)).min(MAX_IDLE)
+    }
+
+    /// Whether its first task may still be on its way.
+    pub(super) fn is_starting(&self) -> bool {
+        self.idle_timeout() < IDLE
     }
 
     /// Millions of multiply-accumulates a second, every [`STEPS`] steps.
@@ -154,7 +150,6 @@ impl Speed {
         *self = Self {
             smoothed,
             measured,
-            is_known: true,
             has_trained: self.has_trained,
             benchmarks: self.benchmarks,
             ..Self::default()
@@ -207,9 +202,8 @@ mod tests {
         let spec =
             NetworkSpec::default_for(Objective::Goodness, Optimizer::Sgd, vec![20, 30, 30], 4);
         let mut speed = Speed::default();
-        assert_eq!((speed.report(), speed.idle_timeout()), (None, FIRST_IDLE));
+        assert_eq!(speed.report(), None);
         assert!(speed.benchmark(&spec, &mut Buffers::default(), &Inline) > 0);
-        assert_eq!(speed.idle_timeout(), IDLE);
         let begin = Instant::now();
         (1..STEPS).for_each(|_| speed.trained(1_000_000_000_000, begin));
         assert_eq!(speed.report(), None);
@@ -267,8 +261,19 @@ mod tests {
     }
 
     #[test]
+    fn a_machine_without_work_is_soon_measured_again_and_then_ever_less_often() {
+        let mut speed = Speed::default();
+        for seconds in [2, 4, 8, 16, 32, 64, 80, 80] {
+            speed.benchmarked(&[1e9]);
+            assert_eq!(speed.idle_timeout().as_secs(), seconds);
+        }
+        speed.trained(1, Instant::now());
+        assert_eq!(speed.idle_timeout(), IDLE);
+    }
+
+    #[test]
     fn other_work_does_not_put_a_benchmark_off() {
-        let mut speed = Speed { is_known: true, ..Speed::default() };
+        let mut speed = Speed { has_trained: true, ..Speed::default() };
         let now = Instant::now();
         assert_eq!(
             [0, 4, 10, 10]

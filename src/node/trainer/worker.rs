@@ -130,8 +130,12 @@ impl<'a> Worker<'a> {
             drop(self.gate.train(|| starts.state(self.schedule.network(), shard)));
         }
         let timeout = self.speed.until_benchmark(Instant::now());
+        let received = self.gate.idle(|| queue.recv_timeout(timeout));
         // A node without work may never load the checkpoint that releases them.
-        self.gate.idle(|| queue.recv_timeout(timeout)).inspect_err(|_| starts.release())
+        if received.is_err() && !self.speed.is_starting() {
+            starts.release();
+        }
+        received
     }
 
     /// Runs the benchmark and, with `by_chapter`, prepares the images. Returns false if the node
