@@ -144,6 +144,16 @@ mod tests {
     }
 
     #[test]
+    fn the_paper_gets_four_shards_unless_its_layers_or_their_schedule_are_given() {
+        let paper = Spec::builder().preset(crate::spec::Preset::Paper);
+        let data = Data::open("digits:400+50").unwrap();
+        let cases = [paper.clone(), paper.clone().layers([784, 500]), paper.extra_lag(0)];
+        let specs = cases.map(|settings| settings.build(&data).unwrap());
+        let found = specs.map(|spec| (spec.network.shards_per_layer, spec.run_plan().extra_lag));
+        assert_eq!(found, [(4, 12), (2, 6), (2, 0)]);
+    }
+
+    #[test]
     fn a_run_of_the_paper_in_floats_still_matches_its_recipe() {
         let paper = Spec::builder().preset(crate::spec::Preset::Paper);
         let data = Data::open("digits:400+50").unwrap();

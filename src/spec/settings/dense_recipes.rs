@@ -76,8 +76,8 @@ const PAPER_CHAPTERS: u64 = 100;
 /// A short run has fewer chapters, of this many steps: the end of each costs every machine as much as several steps.
 const PAPER_CHAPTER_STEPS: u64 = 120;
 const PAPER_MIN_CHAPTERS: u64 = 40;
-/// Enough for a chapter in every shard, so that fast machines can work ahead of slow ones.
-const PAPER_EXTRA_LAG: u16 = 6;
+/// Times the shards of a layer, it allows a chapter in every shard, so that fast machines can work ahead of slow ones.
+const PAPER_LAG_PER_SHARD: u16 = 3;
 
 /// The paper's experiment. A shard's chapters follow each other, so whole layers would limit four machines to 3.1 times.
 pub(super) fn paper(given: &SpecBuilder, shape: &Shape) -> SpecBuilder {
@@ -85,6 +85,12 @@ pub(super) fn paper(given: &SpecBuilder, shape: &Shape) -> SpecBuilder {
         .layers
         .clone()
         .unwrap_or_else(|| [&[shape.values()][..], &PAPER_LAYERS].concat().into());
+    // Each shard decodes and quantizes the whole input, which narrower layers would feel.
+    let is_default = given.layers.is_none()
+        && given.shards.is_none()
+        && given.chapter_steps.is_none()
+        && given.extra_lag.is_none();
+    let shards: u16 = if is_default { 4 } else { 2 };
     let halves = layers.channels().iter().all(|width| width.is_multiple_of(2));
     let batch_size = given.batch_size_or(DEFAULT.batch_size, shape.train).max(1);
     let epoch = u64::from(shape.train) / batch_size as u64;
@@ -97,9 +103,9 @@ pub(super) fn paper(given: &SpecBuilder, shape: &Shape) -> SpecBuilder {
         is_adaptive && given.negatives.is_none_or(|negatives| negatives == Negatives::Adaptive);
     SpecBuilder {
         layers: Some(layers),
-        shards: halves.then_some(2),
+        shards: halves.then_some(shards.into()),
         negatives: is_adaptive.then_some(Negatives::Adaptive),
-        extra_lag: (lags && given.chapter_steps.is_none()).then_some(PAPER_EXTRA_LAG),
+        extra_lag: (lags && given.chapter_steps.is_none()).then_some(PAPER_LAG_PER_SHARD * shards),
         epochs: Some(PAPER_EPOCHS),
         chapter_steps: (!given.is_federated())
             .then(|| steps.div_ceil(PAPER_CHAPTERS).max(shortest).min(epoch).max(1)),

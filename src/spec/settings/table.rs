@@ -73,7 +73,7 @@ macro_rules! settings_table {
 
                 /// Use adaptive negatives that are N chapters older, so that N more machines can train at once.
                 /// They always lag by one chapter for each layer. At most 32.
-                extra_lag(N): u16, rule: "0; 6 with `--recipe paper`";
+                extra_lag(N): u16, rule: "0; 6 or 12 with `--recipe paper`";
             }
         }
     };
