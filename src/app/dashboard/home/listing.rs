@@ -67,15 +67,20 @@ pub(super) fn overview(session: &Session) -> Value {
             "invited": session.invitation_of(project).is_some(),
         })
     };
-    let of_project = |project: &Project| {
-        let trained = project.trained().ok()?;
+    let mut models = Vec::new();
+    let mut owned = Vec::new();
+    for project in &projects {
+        owned.extend(project.own_runs(&runs).into_iter().map(KeptRun::id));
+        let Ok(trained) = project.trained() else { continue };
         let changed = if trained.is_changed() { "; changed since training" } else { "" };
         let about = format!("classes {}{changed}", listed_names(&trained.names()));
-        let run = trained.model().spec.run_id().short();
-        Some(
-            json!({ "run": run, "name": project.name(), "project": project.id(), "about": about, "changed": trained.is_changed() }),
-        )
-    };
+        let run = trained.model().spec.run_id();
+        // A contributor's project has the model of a run that another machine started.
+        owned.push(run);
+        models.push(
+            json!({ "run": run.short(), "name": project.name(), "project": project.id(), "about": about, "changed": trained.is_changed() }),
+        );
+    }
     let of_run = |run: &KeptRun| {
         let summary = Summary::of(run);
         let facts = summary.facts(Some(&run.spec));
@@ -85,14 +90,11 @@ pub(super) fn overview(session: &Session) -> Value {
         })
     };
     let helping = session.helper().as_ref().map(Helper::overview);
-    let started = projects.iter().flat_map(|project| project.own_runs(&runs)).map(KeptRun::id);
-    // A contributor's project has the model of a run that another machine started.
-    let received = projects.iter().filter_map(|project| Some(project.model().ok()?.spec.run_id()));
-    let owned: Vec<_> = started.chain(received).collect();
     let others = runs.iter().filter(|run| run.is_complete() && !owned.contains(&run.id()));
+    models.extend(others.map(of_run));
     json!({
         "helping": helping, "pulse": pulse, "projects": projects.iter().map(project).collect::<Vec<_>>(),
-        "models": projects.iter().filter_map(of_project).chain(others.map(of_run)).collect::<Vec<_>>(),
+        "models": models,
         "deleted": session.projects().steps().iter().map(step).collect::<Vec<_>>(),
     })
 }
