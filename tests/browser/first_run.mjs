@@ -45,6 +45,8 @@ async function watch(page) {
   await page.screenshot({ path: join(out, `timeline-${nodes}.png`) });
   const { y, height } = await page.locator('.axis').boundingBox();
   check(y + height < 720, 'the whole timeline is on the first screen');
+  const curves = await page.locator('#accuracy').boundingBox();
+  if (nodes === '4') check(curves.y + curves.height < (await page.locator('.replay').boundingBox()).y, 'and so is the accuracy');
   check((await ended)[0] === 0 && !lines.join().includes('doctor'), 'the run ends without a warning');
   await page.locator('#answer', { hasText: 'ffp2p replay' }).waitFor();
 }

@@ -93,6 +93,7 @@ const OTHERS: &[(&str, Asset)] = assets![
     "home/wires.js": SCRIPT,
     "home/wording.js": SCRIPT,
     "lanes.js": SCRIPT,
+    "machine_card.js": SCRIPT,
     "machines.js": SCRIPT,
     "page.css": STYLE,
     "page.js": SCRIPT,

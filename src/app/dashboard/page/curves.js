@@ -4,7 +4,7 @@ import { FONT, layer, styled } from './colours.js';
 import { setText } from './header.js';
 import { percent, place } from './format.js';
 
-const HEIGHT = 220;
+const HEIGHT = 195;
 const DASHES = [[], [7, 4], [2, 3]];
 const SCORES = [
   ['softmax_accuracy', 'all heads'],

@@ -2,19 +2,16 @@
 //
 // Rule: cards are updated in place, so that focus and selection survive.
 
-import { css, machine as colour } from './colours.js';
-import { setText } from './header.js';
+import { drawMachine } from './machine_card.js';
 import { link } from './run_state.js';
-import { list, percent, place, rate } from './format.js';
-
-const STATES = { here: '', silent: 'lost', left: 'left', paused: 'paused', earlier: '' };
+import { list, place, rate } from './format.js';
 
 /** A machine's current task. */
 function task(state, machine, now) {
-  if (machine.state === 'silent') return 'no longer answers';
+  if (machine.state === 'silent') return 'lost: no longer answers';
   if (machine.state === 'earlier') return 'trained before this node started';
-  if (machine.state === 'left') return 'said goodbye';
-  if (machine.state === 'paused') return 'takes no work for now';
+  if (machine.state === 'left') return 'has left';
+  if (machine.state === 'paused') return 'paused';
   if (!now) return state.phase === 'done' ? 'has finished' : machine.pace?.idle ?? 'waits for work';
   const layers = now.shards.map((shard) => place(state, shard));
   const parts = [
@@ -40,13 +37,7 @@ function make(choose, number) {
   const item = document.createElement('li');
   const button = document.createElement('button');
   button.type = 'button';
-  button.className = 'machine';
   button.addEventListener('click', () => choose(number));
-  for (const name of ['name', 'state', 'share', 'now', 'rates']) {
-    const part = document.createElement('span');
-    part.className = name;
-    button.append(part, ' ');
-  }
   item.append(button, Object.assign(document.createElement('canvas'), { role: 'img' }));
   return item;
 }
@@ -65,15 +56,14 @@ export function machines(state, { work, chosen, choose }) {
     const cells = isEarlier ? earlier.reduce((sum, one) => sum + one.cells, 0) : work[index].cells;
     box.children[index].style.display = isEarlier && work[index] !== earlier[0] ? 'none' : '';
     const button = box.children[index].firstChild;
-    const part = (name) => button.querySelector(`.${name}`);
-    const share = all ? cells / all : 0;
-    button.style.setProperty('--own', css(colour(index + 1)));
     button.setAttribute('aria-pressed', String(chosen === index + 1));
-    button.dataset.state = machine.state;
-    setText(part('name'), machine.name);
-    setText(part('state'), STATES[machine.state] ?? machine.state);
-    setText(part('share'), `${percent(share)} of the work`);
-    setText(part('now'), task(state, machine, work[index].now));
-    setText(part('rates'), machine.state === 'here' && state.phase !== 'done' ? exchange(machine) : '');
+    drawMachine(button, {
+      number: index + 1,
+      name: machine.name,
+      share: all ? cells / all : 0,
+      task: task(state, machine, work[index].now),
+      isGone: machine.state === 'silent' || (machine.state === 'left' && state.phase !== 'done'),
+      rates: machine.state === 'here' && state.phase !== 'done' ? exchange(machine) : '',
+    });
   });
 }

@@ -9,8 +9,9 @@ import { element, say } from './parts.js';
 import { stages } from './teamwork.js';
 import { drawWires } from './wires.js';
 import { css, machine } from '../colours.js';
-import { count, duration, percent } from '../format.js';
+import { count, duration } from '../format.js';
 import { setText } from '../header.js';
+import { drawMachine } from '../machine_card.js';
 
 /** @typedef {import('./teamwork.js').State} State */
 /** @typedef {import('./teamwork.js').Teamwork} Teamwork */
@@ -75,15 +76,10 @@ function task({ presence, heir, stage }, noun) {
  */
 function drawMachines(members, noun, isRunning) {
   element('machines').classList.toggle('small', members.length > MAX_LARGE);
-  items('machines', members.length, ['screen', 'name', 'task']).forEach((item, at) => {
+  items('machines', members.length, []).forEach((item, at) => {
     const member = members[at];
-    const [screen, name, doing] = item.children;
     const isGone = !['here', 'paused'].includes(member.presence) && (isRunning || Boolean(member.heir));
-    setText(screen, percent(member.share));
-    setText(name, member.name);
-    setText(doing, isRunning || isGone ? task(member, noun) : member.isOwn ? 'this machine' : '');
-    item.title = `${member.name} did ${percent(member.share)} of the work${isRunning ? ' so far' : ''}`;
-    coloured(item, colour(member.number)).classList.toggle('gone', isGone);
+    drawMachine(item, { ...member, isGone, task: isRunning || isGone ? task(member, noun) : member.isOwn ? 'this machine' : '' });
   });
 }
 
