@@ -46,7 +46,7 @@ struct Header {
 /// Recognises a file again, whatever its class.
 pub(crate) type FileTag = u32;
 
-fn tag_of(file: &FileHash) -> FileTag {
+pub(crate) fn tag_of(file: &FileHash) -> FileTag {
     blake3::keyed_hash(file, b"tag").as_bytes().first_chunk().copied().map_or(0, u32::from_le_bytes)
 }
 

@@ -387,6 +387,14 @@ pub enum Event {
         /// The id and the name of each. An id outlasts a rename.
         classes: Vec<(String, String)>,
     },
+    /// The host of that invitation has evaluated its model.
+    #[non_exhaustive]
+    InvitationScores {
+        /// The scores, in words.
+        summary: String,
+        /// This machine's misclassified photos: a short hash of each file, and the predicted label.
+        missed: Vec<(u32, usize)>,
+    },
 }
 
 impl Event {

@@ -19,8 +19,6 @@ pub enum NoteKind {
     IfPoor,
     /// What a member of an invitation is doing, in words that suit the page too.
     Status,
-    /// How the host of an invitation has judged its model.
-    RoomScores,
 }
 
 impl NoteKind {

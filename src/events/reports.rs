@@ -39,7 +39,7 @@ pub(crate) enum Report {
         peers: Option<u16>,
         /// Whether it was found with a secret.
         locked: bool,
-        /// False where this machine rounds differently, and could only keep copies.
+        /// False where this machine rounds differently, and could only keep replicas.
         trainable: Option<bool>,
         /// Why its spec cannot be used.
         problem: Option<String>,

@@ -31,10 +31,7 @@ pub(crate) use adding::is_table;
 pub use adding::{Added, MAX_PHOTOS};
 pub use classes::Class;
 pub(crate) use contributors::{
-    Contributor, Kind,
-    host_classes::host_class_ids,
-    room::Room,
-    scores::{ROOM_SCORES, RoomScores},
+    Contributor, Kind, host_classes::host_class_ids, room::Room, scores::RoomScores,
 };
 pub use error::ProjectError;
 pub(crate) use folder::Inputs;

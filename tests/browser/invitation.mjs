@@ -30,14 +30,14 @@ function put(path, bytes) {
   writeFileSync(join(folder, path), bytes);
 }
 
-/** Deals two signs to the host and the machine, and makes series of one photo each, in classes that mean nothing. */
+/** Deals two signs to the host and the machine, which gets one wrong label, and makes series of one photo each, in classes that mean nothing. */
 function deal() {
   execFileSync('tar', ['xf', archive, '-C', folder]);
   const signs = readdirSync(join(folder, 'train')).map((sign) => join(folder, 'train', sign));
   const photo = (sign, at) => readFileSync(join(signs[sign], readdirSync(signs[sign]).sort()[at]));
   CLASSES.forEach((name, sign) => {
     for (let at = 0; at < 4; at++) put(`guest/${name}/${at}.jpg`, photo(at === 0 ? 1 - sign : sign, 100 + 3 * at));
-    for (let at = 0; at < 30; at++) put(`${at < 20 ? 'signs' : 'mine'}/${name}/${at}.jpg`, photo(sign, 3 * at));
+    for (let at = 0; at < 30; at++) put(`${at < 20 ? 'signs' : 'mine'}/${name}/${at}.jpg`, at === 29 && sign === 0 ? photo(1, 120) : photo(sign, 3 * at));
   });
   for (let series = 0; series < SERIES; series++) {
     for (let frame = 0; frame < FRAMES; frame++) {
@@ -193,6 +193,9 @@ await main(async () => {
   await shows(page, 'phase', 'of 60 photos', 'the room trains on all photos');
   const score = (await page.locator('#phase').textContent()).match(/[\d.]+ % right/)[0];
   await shows(other.page, 'phase', `teacher: ${score} .*60 photos of 2 contributors.* of 20 right`, 'the machine shows the room’s score and its own');
+  const wrong = 20 - Number((await other.page.locator('#phase').textContent()).match(/(\d+) of 20 right/)[1]);
+  check(wrong > 0 && await other.page.locator('#classes .mark').count() === wrong, `and marks its ${wrong} missed photos`);
+  await other.page.screenshot({ path: join(out, 'invitation-marks.png') });
   const phone = await guestMeetsModel(page, browser, link);
   await page.screenshot({ path: join(out, 'invitation-host.png'), fullPage: true });
   const latest = (await page.locator('#phase').textContent()).match(/[\d.]+ % right/)[0];

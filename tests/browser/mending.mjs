@@ -56,6 +56,7 @@ async function mendLabels(page) {
   await click(page, 'Train');
   await page.locator('#see-missed').waitFor();
   check(await page.locator('#classes .mark').count() >= 2 * SWAPPED, 'missed photos are marked in their classes');
+  check(await page.locator('#classes .mark').evaluateAll((all) => all.every((it) => getComputedStyle(it).opacity === '1')), 'also without the pointer on them');
   await page.locator('#classes .mark').first().press('Enter');
   check(/^Move to/.test(await page.locator('#relabel :focus').textContent()), 'a marked photo can be relabelled in place');
   await page.screenshot({ path: join(out, 'mending-relabel.png') });
@@ -140,7 +141,7 @@ async function switchToPixels(page) {
   await shows(page, 'activity', 'About .* left', 'and how long that takes');
   await page.screenshot({ path: join(out, 'mending-pixels.png') });
   await click(page, 'Train as photos');
-  await shows(page, 'phase', 'each judged by a model that had not seen it', 'and goes back to features');
+  await shows(page, 'phase', 'each tested by a model that had not seen it', 'and goes back to features');
 }
 
 await main(async () => {

@@ -92,7 +92,7 @@ fn describe_rounding() -> String {
         rounding if rounding.is_usual() => "as most processors: it can train with them".to_owned(),
         rounding => format!(
             "{rounding}, unlike most: this processor has no fused multiply-add; it can train with others like it, \
-             and keeps copies for other machines"
+             and keeps replicas for other machines"
         ),
     }
 }

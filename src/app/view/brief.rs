@@ -129,7 +129,7 @@ impl Brief {
             }
             NoteKind::Started => Some(message + &self.invitation),
             NoteKind::Exposure => (!replace(&mut self.has_shown_exposure, true)).then_some(message),
-            NoteKind::Status | NoteKind::RoomScores => Some(message),
+            NoteKind::Status => Some(message),
         }
     }
 

@@ -74,7 +74,7 @@ pub(crate) fn difference(theirs: Side<'_>, ours: Side<'_>) -> String {
     }
     if theirs.spec.rounding != ours.spec.rounding {
         causes.push(
-            "its processors round differently, so this machine could keep copies only".into(),
+            "its processors round differently, so this machine could only keep replicas".into(),
         );
     }
     if theirs.spec.start != ours.spec.start {

@@ -38,7 +38,7 @@ use crate::{
 const OTHER_TABLE: &str = "another machine started with these flags and its own table; it joins this run, or says why not";
 
 const REPLICA_ONLY: &str = "this machine's processor rounds differently from those that train this run: it keeps \
-     copies and gets the model, and trains nothing";
+     replicas and gets the model, and trains nothing";
 
 const STOPPED: &str =
     "this run was stopped with `ffp2p stop`; the command that started it resumes it";

@@ -24,7 +24,10 @@ use super::{
 use crate::{
     backbone::missing_networks,
     data::{counted, listed_names},
-    events::{Event, EventSink, NoteKind, notes::WaitReporter},
+    events::{
+        Event, EventSink, NoteKind,
+        notes::{WaitReporter, note},
+    },
     node::{
         JoinError, NodeError,
         description::invitation::Invitation,
@@ -38,6 +41,7 @@ use crate::{
         peers::bulletins::read_bulletin,
         sharing::{Patience, fetch_weights},
     },
+    project::RoomScores,
     spec::Run,
     text::shown,
     train::config::RunConfig,
@@ -89,9 +93,9 @@ struct LastNotes {
     model: String,
 }
 
-fn note_if_new(sink: &mut dyn EventSink, kind: NoteKind, last: &mut String, text: String) {
+fn note_if_new(sink: &mut dyn EventSink, last: &mut String, text: String) {
     if text != *last {
-        sink.on_note(kind, &text);
+        sink.on_note(NoteKind::Status, &text);
         *last = text;
     }
 }
@@ -208,12 +212,7 @@ impl Member {
             let host = self.host.borrow_and_update().clone();
             let round = host.round().filter(|round| self.trained.as_ref() == Some(&round.key));
             if let Some(scores) = round.and_then(|round| round.scores.as_ref()) {
-                note_if_new(
-                    sink,
-                    NoteKind::RoomScores,
-                    &mut self.last_notes.model,
-                    scores.in_words(&self.id),
-                );
+                self.report_scores(scores, sink);
             }
             if host.has_ended {
                 return Ok(None);
@@ -230,7 +229,7 @@ impl Member {
                 }
                 self.upload(host_state, sink).await?;
                 if let Some(text) = self.upload_status(host_state) {
-                    note_if_new(sink, NoteKind::Status, &mut self.last_notes.photos, text);
+                    note_if_new(sink, &mut self.last_notes.photos, text);
                 }
             }
             notes.update(sink, Some(waiting.clone()));
@@ -288,6 +287,15 @@ impl Member {
         self.net.shutdown().await;
     }
 
+    fn report_scores(&mut self, scores: &RoomScores, sink: &mut dyn EventSink) {
+        let summary = scores.in_words(&self.id);
+        if summary != self.last_notes.model {
+            self.last_notes.model.clone_from(&summary);
+            note(sink, format!("the room's model: {summary}"));
+            sink.on_event(&Event::InvitationScores { summary, missed: scores.missed_by(&self.id) });
+        }
+    }
+
     fn greet(&mut self, host_state: &HostState, sink: &mut dyn EventSink) {
         let Invitation { name, host_name, .. } = &self.invitation;
         let classes = listed_names(&host_state.class_names());
@@ -302,7 +310,7 @@ impl Member {
             self.last_notes.host_classes.clone_from(&host_state.classes);
             sink.on_event(&Event::InvitationClasses { classes: host_state.named_ids() });
         }
-        note_if_new(sink, NoteKind::Status, &mut self.last_notes.classes, text);
+        note_if_new(sink, &mut self.last_notes.classes, text);
     }
 
     /// What has become of its photos; `None` while they are on their way.

@@ -6,11 +6,14 @@ use serde::{Deserialize, Serialize};
 
 use super::Kind;
 use crate::{
+    backbone::feature_upload::FileTag,
     data::counted,
     project::{error::ProjectError, folder::Project, names::contributor_of},
 };
 
 const HOST: &str = "This machine";
+/// The misclassified photos that a bulletin lists, for all machines together.
+const MAX_MISSED: usize = 1024;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 pub(crate) struct Score {
@@ -22,10 +25,10 @@ pub(crate) struct Score {
     of: usize,
     /// How many of them a model gets right that saw none of its photos.
     unseen: Option<usize>,
+    /// For a machine: its misclassified photos with the predicted labels, the most confident first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    missed: Vec<(FileTag, usize)>,
 }
-
-/// The start of the sentence in which a machine tells of the host's scores.
-pub(crate) const ROOM_SCORES: &str = "the room's model: ";
 
 /// What the machines of an invitation are told of its model.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
@@ -39,6 +42,11 @@ pub(crate) struct RoomScores {
 }
 
 impl RoomScores {
+    pub(crate) fn missed_by(&self, id: &str) -> Vec<(FileTag, usize)> {
+        let own = self.each.iter().find(|score| score.id == id);
+        own.map(|score| score.missed.clone()).unwrap_or_default()
+    }
+
     /// For the contributor with this id.
     pub(crate) fn in_words(&self, id: &str) -> String {
         let Self { right, of, contributors, each } = self;
@@ -46,7 +54,7 @@ impl RoomScores {
         let photos = counted(*of, "photo");
         let contributors = counted(*contributors, "contributor");
         let mut words = format!(
-            "{ROOM_SCORES}{percent:.1} % right ({right} of {photos} of {contributors}, each judged by a model that had not seen it)"
+            "{percent:.1} % right ({right} of {photos} of {contributors}, each tested by a model that had not seen it)"
         );
         if let Some(Score { right, of, unseen, .. }) = each.iter().find(|score| score.id == id) {
             words += &format!(". Of this machine's photos it gets {right} of {of} right");
@@ -68,7 +76,17 @@ impl Project {
             self.contributor(&score.id)
                 .is_some_and(|contributor| contributor.kind() == Kind::Machine)
         });
-        each.iter_mut().for_each(|score| score.name.clear());
+        let mut wrong: Vec<_> =
+            guesses.iter().filter(|(_, guess)| guess.label != guess.truth).collect();
+        wrong.sort_by(|(_, a), (_, b)| b.probability.total_cmp(&a.probability));
+        let limit = MAX_MISSED / each.len().max(1);
+        for score in &mut each {
+            let tags = self.tags_by_name(&score.id);
+            let own =
+                wrong.iter().filter_map(|(photo, guess)| Some((*tags.get(*photo)?, guess.label)));
+            score.missed = own.take(limit).collect();
+            score.name.clear();
+        }
         Ok(RoomScores { right, of: guesses.len(), contributors, each })
     }
 

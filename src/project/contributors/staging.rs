@@ -107,6 +107,14 @@ impl Project {
         lines.map(|(photo, tag)| (photo.to_owned(), tag.parse().ok())).collect()
     }
 
+    /// The tags of a machine's photos, by their names in this project.
+    pub(super) fn tags_by_name(&self, id: &str) -> BTreeMap<String, FileTag> {
+        let photos = self.delivered(id).into_iter();
+        photos
+            .filter_map(|(photo, tag)| Some((contributed_name(id, &photo, ENDING), tag?)))
+            .collect()
+    }
+
     fn stage(&self, name: &str, bytes: &[u8]) -> Result<(), ProjectError> {
         let folder = self.waiting_path();
         // The project's own folder is not made again if it was deleted meanwhile.

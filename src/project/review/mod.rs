@@ -32,7 +32,7 @@ use crate::{
 
 const FILE: &str = "review.json";
 
-const DIVIDED_SERIES: &str = "an earlier version judged each frame of a series on its own, so the accuracy may be too high (train again)";
+const DIVIDED_SERIES: &str = "an earlier version tested each frame of a series on its own, so the accuracy may be too high (train again)";
 
 /// The class that a model sees in a photo.
 #[derive(Clone, Debug, PartialEq, Deserialize, Serialize)]

@@ -110,7 +110,7 @@ impl CrossValidation {
         let names: Vec<String> =
             lonely.iter().map(|label| data.names()[usize::from(*label)].clone()).collect();
         let warning = format!(
-            "the photos of {} are of too few groups to hold one out, so they were judged by models that had seen related ones, and the accuracy may be too high",
+            "the photos of {} are of too few groups to hold one out, so they were tested by models that had seen related ones, and the accuracy may be too high",
             listed_names(&names)
         );
         Some(Self { data, folds, warning: Some(warning) })

@@ -106,7 +106,7 @@ impl Sorting {
         self.bar.finish_and_clear();
         let out = &self.out;
         if let Some(error) = self.failure {
-            let advice = "once that is mended, the same command goes on from here";
+            let advice = "once that is fixed, the same command resumes from here";
             return Err(CommandError::Failed(format!("--sort {out}: {error}; {advice}")));
         }
         let sorted: u64 = self.by_folder.values().sum();

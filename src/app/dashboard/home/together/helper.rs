@@ -22,7 +22,7 @@ use crate::{
         view::error_in,
     },
     events::{Event, EventSink as _, NoteKind},
-    project::{Project, ROOM_SCORES, Room},
+    project::{Project, Room},
 };
 
 /// The time to hand over its work.
@@ -107,14 +107,20 @@ fn in_words(event: &Event, kind: Option<NoteKind>, steps: &mut Option<u64>) -> O
 }
 
 /// Notes in a contributed project whose model it has got, and then how the host has judged it.
-fn note_room(target: &JoinTarget, event: &Event, kind: Option<NoteKind>, room: &mut Option<Room>) {
+fn note_room(target: &JoinTarget, event: &Event, room: &mut Option<Room>) {
     let JoinTarget::Invitation { host, project: Some(project), .. } = target else { return };
     if let Event::Done { model, .. } = event {
-        *room = Some(Room { model: model.clone(), host: host.clone(), scores: None });
-    } else if let Event::Note { message } = event
-        && let Some(room) = room.as_mut().filter(|_| kind == Some(NoteKind::RoomScores))
+        *room = Some(Room {
+            model: model.clone(),
+            host: host.clone(),
+            scores: None,
+            missed: Vec::new(),
+        });
+    } else if let Event::InvitationScores { summary, missed } = event
+        && let Some(room) = room
     {
-        room.scores = Some(message.trim_start_matches(ROOM_SCORES).to_owned());
+        room.scores = Some(summary.clone());
+        room.missed = project.find_missed(missed);
     } else {
         return;
     }
@@ -144,7 +150,7 @@ fn follow(stdout: ChildStdout, target: &JoinTarget, status: &Mutex<Status>) {
             tracing::warn!(%error, "the classes do not follow those of the host");
         }
         let kind = NoteKind::from_line(&line);
-        note_room(target, &event, kind, &mut room);
+        note_room(target, &event, &mut room);
         log.iter_mut().for_each(|log| log.on_event(&event));
         log.take_if(|_| matches!(event, Event::Done { .. } | Event::Stopped(_)));
         if let Some(words) = in_words(&event, kind, &mut steps).filter(|_| !is_over) {

@@ -34,7 +34,8 @@ const mistakes = () => review.guesses.filter((it) => it.label !== it.truth);
 
 /** For each photo that the review got wrong, the name of the class that it saw. */
 export function missed(project) {
-  const guesses = score(project) && !project.isTraining ? stillThere(project, mistakes()) : [];
+  const fromHost = project.shown.model?.room?.missed.filter((it) => project.classOf(it.within)?.photos.includes(it.photo));
+  const guesses = fromHost ?? (score(project) && !project.isTraining ? stillThere(project, mistakes()) : []);
   return new Map(guesses.map((it) => [it.photo, project.shown.model.classes[it.label]]));
 }
 
@@ -58,7 +59,7 @@ function draw(project) {
   const { classes: names, changed, features } = project.shown.model;
   const cells = names.map(() => names.map(() => []));
   for (const guess of review.guesses) cells[guess.truth][guess.label].push(guess);
-  const how = features ? 'Each photo was judged by a model that had not seen it.' : 'These are the test pictures, which the model was not trained on.';
+  const how = features ? 'Each photo was tested by a model that had not seen it.' : 'These are the test pictures, which the model was not trained on.';
   $('review-words').textContent = review.guesses.length === 0 ? 'Changed since training: train again to see this.'
     : `${changed ? 'Changed since training: these numbers are those of the training. ' : ''}${how} Choose a number to see its photos: some may be in the wrong class.`;
   // The matrix has the order of the cards.
@@ -88,7 +89,7 @@ function draw(project) {
 export async function drawReview(project) {
   const { model, table } = project.shown;
   $('review').hidden = !model || model.inputs.length > 0 || Boolean(table) || project.isTraining || Boolean(project.shown.joined || model.room);
-  $('missed-line').hidden ||= project.missed.size === 0;
+  $('missed-line').hidden ||= project.missed.size === 0 || $('review').hidden;
   if ($('review').hidden) return void (review = {});
   // An undo may have made a review possible.
   const isDue = review.wasChanged && !model.changed && !score(project);

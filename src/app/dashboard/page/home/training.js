@@ -75,7 +75,7 @@ const isRunning = (project) => project.isTraining || Boolean(project.shown.joine
 function status(project, state) {
   const { process, model } = project.shown;
   if (process?.phase === 'failed') return 'The training has failed.';
-  if (model?.room && !isRunning(project)) return `Trained with ${model.room.host}${model.room.scores ? `: ${model.room.scores}.` : ', which has its score'}`;
+  if (model?.room && !isRunning(project)) return `Trained with ${model.room.host}${model.room.scores ? ':' : ', which has its score'}`;
   if (project.shown.joined) return isRunning(project) ? 'Training' : model ? 'The model has arrived' : 'Waiting for the training';
   if (process?.phase === 'training' && log.progress) return stageName(log.progress);
   if (process?.phase === 'training') return state.phase === 'done' ? 'Checking the model' : state.run ? 'Training' : 'Preparing';
@@ -86,11 +86,12 @@ function status(project, state) {
 /** One figure: for photos that of the review, and otherwise that of the test rows. */
 function sentence(project, state) {
   const headline = status(project, state);
-  if (headline !== null) return { headline };
-  const { model } = project.shown;
+  const { model, process } = project.shown;
+  const ofRoom = !isRunning(project) && process?.phase !== 'failed' && model?.room?.scores;
+  if (headline !== null) return { headline, end: ofRoom ? ` ${ofRoom}.` : '' };
   const [last, photos] = [state.evals.at(-1), score(project)];
   if (photos) {
-    const of = model.features ? `${count(photos.all, 'photo')}, each judged by a model that had not seen it` : `${count(photos.all, 'test picture')} that it was not trained on`;
+    const of = model.features ? `${count(photos.all, 'photo')}, each tested by a model that had not seen it` : `${count(photos.all, 'test picture')} that it was not trained on`;
     const { quick, tunes } = project.shown;
     const advice = quick > photos.right / photos.all ? ', which is better; Train from the start brings it back' : '';
     const before = model.tuned && quick ? `. On the same pictures the quick model had ${percent(quick, 1)}${advice}.` : '';
@@ -107,7 +108,7 @@ function sentence(project, state) {
 function phase({ headline, detail, end = '' }, hasRing) {
   const unseen = (tag, text) => make(tag, { className: 'unseen' }, text);
   if (detail && hasRing) return [unseen('strong', headline), unseen('span', ' ('), detail, unseen('span', ')'), end];
-  return headline ? [make('strong', {}, headline), detail ? ` (${detail})${end}` : ''] : [];
+  return headline ? [make('strong', {}, headline), detail ? ` (${detail})${end}` : end] : [];
 }
 
 function drawHistory({ history, model, contributors = [] }, isRunning) {
