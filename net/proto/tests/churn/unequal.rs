@@ -22,9 +22,11 @@ fn unequal_machines_share_the_work_even_on_one_medium() {
     let mut room = wired(&[10.0, 7.5, 5.0, 2.5]);
     room.iter_mut().for_each(|seat| seat.mbit = 50);
     for (recipe, least) in [(TUNING, 1.95), (PAPER, 2.1)] {
-        let found = forecast(recipe.world(1, &room).with_shared_medium());
-        assert!(recipe.speed_up(&found) >= least, "{recipe:?}: {}", recipe.speed_up(&found));
-        assert!(100 * found.trained <= 105 * found.steps, "backups are rare");
+        // Single seeds differ by 7 %.
+        let runs = [1, 2, 3].map(|seed| forecast(recipe.world(seed, &room).with_shared_medium()));
+        let mean = runs.iter().map(|run| recipe.speed_up(run)).sum::<f64>() / runs.len() as f64;
+        assert!(mean >= least, "{recipe:?}: {mean}");
+        assert!(runs.iter().all(|run| 100 * run.trained <= 105 * run.steps), "backups are rare");
     }
 }
 
