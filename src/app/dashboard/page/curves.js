@@ -33,7 +33,7 @@ function plot(id, { names, theme, data, x, log, show }) {
     return;
   }
   chart?.plot.destroy();
-  const only = log && { grid: { stroke: styled('line'), width: 1, filter: decades }, filter: decades };
+  const only = log ? { grid: { stroke: styled('line'), width: 1, filter: decades }, filter: decades } : { incrs: [0.001, 0.002, 0.005, 0.01, 0.02, 0.05, 0.1, 0.2, 0.5, 1] };
   const axis = {
     stroke: styled('muted'),
     font: FONT,
