@@ -75,7 +75,6 @@ await main(async () => {
   const browser = await launch();
   try {
     const page = await browser.newPage({ viewport: { width: 1280, height: 800 }, bypassCSP: true });
-    page.setDefaultTimeout(180_000);
     page.on('pageerror', (error) => check(false, error.message));
     await watch(page);
     await tryModel(page);
