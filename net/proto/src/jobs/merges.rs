@@ -222,22 +222,10 @@ fn upcoming(known: &Known) -> impl Iterator<Item = Cell> + '_ {
         (step < plan.end(shard) && plan.merges(shard)).then(|| (plan.chapter_of(step), shard))
     };
     plan.shards().filter_map(next).filter(move |&(chapter, shard)| {
-        let branch = merging_branch((chapter, shard), known);
+        let branch = plan.merging_branch(chapter, shard);
         known.leases().owner(Task::Branch { chapter, branch }) == Some(known.me())
             && !known.is_all_changed(chapter, shard)
     })
-}
-
-/// The branch whose maker merges a cell. Makers take turns, except those on a worse link: all peers fetch from the merger.
-fn merging_branch((chapter, shard): Cell, known: &Known) -> u16 {
-    let first = known.plan().merging_branch(chapter, shard);
-    let slowness = known.link_ranks();
-    let rank = |&branch: &u16| {
-        let made = known.changes().at(chapter, shard, Some(branch)).map(|entry| entry.change.by);
-        made.or_else(|| known.leases().owner(Task::Branch { chapter, branch })).map_or(0, &slowness)
-    };
-    let in_turn = (first..known.plan().branches_of(chapter)).chain(0..first);
-    in_turn.min_by_key(rank).unwrap_or(first)
 }
 
 fn held(known: &Known, (chapter, shard): Cell, branch: Option<u16>) -> Option<Change> {
@@ -257,11 +245,12 @@ fn patience_ms((chapter, shard): Cell, known: &Known) -> u64 {
 /// This peer's place in the order of mergers. First comes the maker of the merging branch, then all
 /// holders of the start, then everybody, because the holders may be unable to reach each other.
 fn place((chapter, shard): Cell, known: &Known) -> u64 {
+    let plan = known.plan();
     let start = known.plan().chapter_start(chapter);
     if start > 0 && !known.holds(shard, start) {
         return 2;
     }
-    let branch = known.changes().at(chapter, shard, Some(merging_branch((chapter, shard), known)));
+    let branch = known.changes().at(chapter, shard, Some(plan.merging_branch(chapter, shard)));
     let is_another = |maker| maker != known.me() && known.members().contains(maker);
     u64::from(branch.is_none_or(|entry| is_another(entry.change.by)))
 }

@@ -5,7 +5,7 @@ use crate::testing::{
     A, B, ME, Scene, all_changes, blob, branch_lease, by_chapter, chain, change, checkpoint,
     heartbeat, merged, other_checkpoint, private,
 };
-use crate::{Config, Heartbeat, RunPlan};
+use crate::{Config, RunPlan};
 
 #[path = "means.rs"]
 mod means;
@@ -376,20 +376,4 @@ fn where_checkpoints_are_trained_nothing_is_merged() {
     bench.scene.meet(A, heartbeat());
     bench.scene.make_changes([change(0, 0, Some(0)), change(0, 0, None)]);
     assert_eq!((bench.settle(), bench.wanted()), (vec![], vec![]));
-}
-
-#[test]
-fn a_maker_on_a_weak_link_never_merges() {
-    let plan = merged(chain(2, 40, 10), 2);
-    let mut scene = Scene::new(plan.clone());
-    let with_link =
-        |link| Heartbeat { speed: Heartbeat::pack_speeds(10, Some(link)), ..heartbeat() };
-    scene.meet(A, with_link(10_000));
-    scene.meet(B, with_link(9_000));
-    scene.lease(&[branch_lease(&plan, (0, 0), 1, A), branch_lease(&plan, (0, 1), 1, B)]);
-    let mergers =
-        |scene: &Scene| [0, 1].map(|shard| merging_branch((0, ShardId(shard)), &scene.known));
-    assert_eq!(mergers(&scene), [0, 1]);
-    scene.meet(A, with_link(300));
-    assert_eq!(mergers(&scene), [1, 1]);
 }
