@@ -8,6 +8,8 @@ set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 ffp2p=$1 pictures=$2
 work=$(mktemp -d)
+# `tail` may start before the node's shell has made the file.
+touch "$work/said"
 trap 'kill $(jobs -p) 2>/dev/null || true; wait || true; rm -rf "$work"' EXIT
 
 "$ffp2p" up --name=pets --nodes=4 --data=digits:6000+1000 --layers=784,300,300,300 --objective=softmax --epochs=1000 \

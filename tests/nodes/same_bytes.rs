@@ -284,8 +284,15 @@ fn a_fifth_joins_and_three_of_four_leave() {
     let node = ["--no-mdns", "--threads=1", "--exit-when-done", &meet];
     let args = [&node[..], LONG].concat();
     let mut nodes: Vec<Node> = (0..4).map(|_| Node::join(&args)).collect();
+    // On a busy host, a node may measure so slow that it gets no shard. Of two owners, at least one leaves below.
     for node in &mut nodes {
-        node.wait("training");
+        node.wait_for("two owners at work", |event| {
+            let has_begun = event["peers"] == 4 && event["shards"][0].as_u64() > Some(0);
+            let Some(owners) = event["owners"].as_array() else { return false };
+            has_begun
+                && owners.iter().all(|owner| owner != "")
+                && owners.iter().any(|owner| *owner != owners[0])
+        });
     }
     let mut fifth = Node::join(&args);
     fifth.wait_for("somebody", |event| event["event"] == "peer" && event["state"] == "joined");
