@@ -80,11 +80,6 @@ impl Speed {
         first.saturating_mul(2_u32.saturating_pow(self.benchmarks)).min(MAX_IDLE)
     }
 
-    /// Whether its first task may still be on its way.
-    pub(super) fn is_starting(&self) -> bool {
-        self.idle_timeout() < IDLE
-    }
-
     /// Millions of multiply-accumulates a second, every [`STEPS`] steps.
     pub(super) fn report(&mut self) -> Option<u64> {
         let measured = self.work as f64 / self.seconds;
@@ -143,7 +138,9 @@ impl Speed {
         let best = rounds.iter().copied().fold(0.0, f64::max);
         let mean = rounds.iter().sum::<f64>() / rounds.len() as f64;
         self.benchmarks = self.benchmarks.saturating_add(1);
-        self.renew(if self.has_trained { mean.midpoint(self.smoothed) } else { best }, 1)
+        let estimate =
+            if self.has_trained { mean.midpoint(self.smoothed) } else { best.max(self.smoothed) };
+        self.renew(estimate, 1)
     }
 
     fn renew(&mut self, smoothed: f64, measured: u32) -> u64 {
@@ -232,6 +229,7 @@ mod tests {
         let rounds = [4e9, 12e9, 4e9, 4e9];
         let mut speed = Speed::default();
         assert_eq!(speed.benchmarked(&rounds), 12_000);
+        assert_eq!(speed.benchmarked(&[4e9]), 12_000);
         speed.has_trained = true;
         speed.renew(4e9, 9);
         speed = Speed { steps: STEPS, work: 1_000_000_000, seconds: 0.1, ..speed };

@@ -7,7 +7,7 @@ use std::{
     collections::{BTreeMap, VecDeque},
     hash::{BuildHasher, RandomState},
     sync::mpsc::{Receiver, RecvTimeoutError},
-    time::Instant,
+    time::{Duration, Instant},
 };
 
 use bytes::Bytes;
@@ -32,6 +32,9 @@ use crate::{
 /// Replies are held back while this many steps are queued.
 const LOOKAHEAD: usize = 3;
 const MAX_HELD_REPLIES: usize = 64;
+
+/// How long an idle node keeps the random starts for its first task.
+const FIRST_TASK_WAIT: Duration = Duration::from_secs(10);
 
 struct StepResult {
     /// The shard's outputs; the feedback shard has none.
@@ -68,6 +71,7 @@ pub(super) struct Worker<'a> {
     shards: BTreeMap<ShardId, Loaded>,
     cache: InputCache,
     speed: Speed,
+    created: Instant,
     salt: u64,
 }
 
@@ -85,7 +89,17 @@ impl<'a> Worker<'a> {
         let shards = BTreeMap::new();
         let cache = InputCache::default();
         let salt = RandomState::new().hash_one(());
-        Self { schedule, plan, gate, by_id, shards, cache, salt, speed: Speed::default() }
+        Self {
+            schedule,
+            plan,
+            gate,
+            by_id,
+            shards,
+            cache,
+            salt,
+            speed: Speed::default(),
+            created: Instant::now(),
+        }
     }
 
     /// Executes commands until either channel closes.
@@ -132,7 +146,7 @@ impl<'a> Worker<'a> {
         let timeout = self.speed.until_benchmark(Instant::now());
         let received = self.gate.idle(|| queue.recv_timeout(timeout));
         // A node without work may never load the checkpoint that releases them.
-        if received.is_err() && !self.speed.is_starting() {
+        if received.is_err() && self.created.elapsed() >= FIRST_TASK_WAIT {
             starts.release();
         }
         received
