@@ -200,6 +200,9 @@ await main(async () => {
   await page.screenshot({ path: join(out, 'invitation-host.png'), fullPage: true });
   const latest = (await page.locator('#phase').textContent()).match(/[\d.]+ % right/)[0];
   await shows(other.page, 'phase', `teacher: ${latest} .*68 photos`, 'the machine has the second model too');
+  await other.page.locator('#classes .mark').first().click();
+  await other.page.locator('#relabel').getByRole('button', { name: /^Move to/ }).first().click();
+  await shows(page, 'contributors', 'pc-02: (9|11) \\w+\\D+(11|9) ', 'a label that is mended there reaches the host');
 
   server.kill();
   await server.ended;

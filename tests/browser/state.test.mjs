@@ -136,6 +136,12 @@ test('the timeline credits a backup, and shows that a lost machine is back', () 
   assert.deepEqual(marks.map(({ peer, text }) => [peer, text]), [['bb', 'lost'], ['aa', 'takes over from kitchen'], ['bb', 'is back']]);
 });
 
+test('an old backup is not the takeover of a later loss', () => {
+  const loss = { at: 60_000, event: 'peer', ...KITCHEN, state: 'silent' };
+  const { marks } = after(took(10, 0, 0, KITCHEN), trained(20, 0, 0, 'aa'), loss).state.timeline;
+  assert.deepEqual(marks.map(({ text }) => text), ['lost']);
+});
+
 test('the speed-up is over the fastest machine, and absent if the program gives none', () => {
   const pace = (speedup) => after({ at: 5, event: 'pace', speedup, machines: [{ peer: 'aa', gflops: 10 }, { peer: 'bb', gflops: 20 }] }).state.speedup;
   assert.deepEqual([3, null].map(pace), [1.5, null]);

@@ -17,6 +17,8 @@
 const MAX_BARS = 2400;
 const MAX_MARKS = 64;
 const MAX_CLAIMS = 256;
+/** A loss is noticed within this many milliseconds. Older backups had other causes. */
+const DETECTION_TIME = 6000;
 
 /** @returns {Timeline} */
 export const emptyTimeline = () => ({ bars: [], marks: [], claims: new Map(), ends: [], owners: [], began: 0 });
@@ -72,7 +74,7 @@ export function record({ timeline, at, places, phase, branches }, event) {
     addMark(timeline, { peer, at, text: 'lost', isLoss: true });
     // A backup is often done before the loss is noticed.
     const last = timeline.bars.findLast((bar) => bar.owner === peer);
-    if (last && last.peer !== peer) addMark(timeline, { peer: last.peer, at: last.from, text: `takes over from ${event.name || peer}`, isLoss: false });
+    if (last && last.peer !== peer && at - last.to < DETECTION_TIME) addMark(timeline, { peer: last.peer, at: last.from, text: `takes over from ${event.name || peer}`, isLoss: false });
   } else if (event.event === 'peer' && event.state === 'joined' && timeline.marks.findLast((mark) => mark.peer === peer)?.isLoss) {
     addMark(timeline, { peer, at, text: 'is back', isLoss: false });
   } else if (event.event === 'owner' && event.shard < places.length) {

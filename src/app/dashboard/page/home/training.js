@@ -71,11 +71,13 @@ async function follow(own) {
 /** A project that is contributed to another machine has no process of its own. */
 const isRunning = (project) => project.isTraining || Boolean(project.shown.joined && log.state.run && ['waiting', 'training'].includes(log.state.phase));
 
+const showsRoom = (project) => project.shown.model?.room && !isRunning(project) && project.shown.process?.phase !== 'failed';
+
 /** What is going on, unless there is a score to show. */
 function status(project, state) {
   const { process, model } = project.shown;
   if (process?.phase === 'failed') return 'The training has failed.';
-  if (model?.room && !isRunning(project)) return `Trained with ${model.room.host}${model.room.scores ? ':' : ', which has its score'}`;
+  if (showsRoom(project)) return `Trained with ${model.room.host}${model.room.scores ? ':' : ', which has its score'}`;
   if (project.shown.joined) return isRunning(project) ? 'Training' : model ? 'The model has arrived' : 'Waiting for the training';
   if (process?.phase === 'training' && log.progress) return stageName(log.progress);
   if (process?.phase === 'training') return state.phase === 'done' ? 'Checking the model' : state.run ? 'Training' : 'Preparing';
@@ -86,8 +88,8 @@ function status(project, state) {
 /** One figure: for photos that of the review, and otherwise that of the test rows. */
 function sentence(project, state) {
   const headline = status(project, state);
-  const { model, process } = project.shown;
-  const ofRoom = !isRunning(project) && process?.phase !== 'failed' && model?.room?.scores;
+  const { model } = project.shown;
+  const ofRoom = showsRoom(project) && model.room.scores;
   if (headline !== null) return { headline, end: ofRoom ? ` ${ofRoom}.` : '' };
   const [last, photos] = [state.evals.at(-1), score(project)];
   if (photos) {
