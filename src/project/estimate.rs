@@ -29,7 +29,7 @@ const TIMED: usize = 3;
 /// Seconds to start a node and to train on features.
 const OVERHEAD: f64 = 4.0;
 /// Seconds for the cross-validation that follows on features.
-const REVIEW: f64 = 3.0;
+const REVIEW_SECONDS: f64 = 3.0;
 
 impl Project {
     /// The seconds that training will take.
@@ -54,7 +54,7 @@ impl Project {
         if !self.has_table()
             && let Some(seconds) = self.seconds_for_features()?
         {
-            return Ok(OVERHEAD + REVIEW + seconds / threads as f64);
+            return Ok(OVERHEAD + REVIEW_SECONDS + seconds / threads as f64);
         }
         // Rows and small pictures are read in a moment, so their run itself is timed.
         let run = match RunConfig::check(&self.given(false)) {

@@ -8,7 +8,7 @@ use crate::support::{machines::Machines, says};
 fn a_transfer_that_is_cut_five_times_moves_little_more_than_its_size() {
     let Some(machines) = Machines::in_a_lan(2) else { return };
     let Some(lan) = machines.lan.as_ref().filter(|lan| lan.share_medium(12)) else { return };
-    // Each cut loses one window, whatever the size. On a busy host, five of them come to over a megabyte.
+    // On a busy host, five cuts can cost nearly two megabytes.
     let size = 24_200 * 785;
     let data = files_of(&machines.folder("files"), 24_000);
     let mut first = machines.join(0, &[&data, "--layers=784,8", "--epochs=9000"]);

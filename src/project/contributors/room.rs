@@ -42,12 +42,14 @@ pub(crate) struct MissedPhoto {
 impl Project {
     /// Finds the photos that the host knows only by their tags.
     pub(crate) fn find_missed(&self, missed: &[(FileTag, usize)]) -> Vec<MissedPhoto> {
+        if missed.is_empty() {
+            return Vec::new();
+        }
         let labels: BTreeMap<FileTag, usize> = missed.iter().copied().collect();
         let mut found = Vec::new();
         for class in self.marks() {
-            for (photo, path) in self.files(&class.folder) {
-                let Ok(file) = fs::read(path) else { continue };
-                if let Some(&label) = labels.get(&tag_of(blake3::hash(&file).as_bytes())) {
+            for (photo, hash) in self.hashed_photos_in(&class.folder) {
+                if let Some(&label) = labels.get(&tag_of(&hash)) {
                     found.push(MissedPhoto { photo, within: class.id.clone(), label });
                 }
             }

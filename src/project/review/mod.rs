@@ -157,9 +157,12 @@ impl Project {
 
     /// The name and the hash of each photo.
     fn hashed_photos(&self) -> Vec<(String, FileHash)> {
-        let files = self.marks().into_iter().flat_map(|class| self.files(&class.folder));
+        self.marks().iter().flat_map(|class| self.hashed_photos_in(&class.folder)).collect()
+    }
+
+    pub(super) fn hashed_photos_in(&self, folder: &str) -> Vec<(String, FileHash)> {
         let hashed = |(name, file)| Some((name, *blake3::hash(&fs::read(file).ok()?).as_bytes()));
-        files.filter_map(hashed).collect()
+        self.files(folder).into_iter().filter_map(hashed).collect()
     }
 
     /// The training photos that are most like the explained one, as far as they can be read. Only a quick model can tell.

@@ -76,7 +76,7 @@ const PAPER_CHAPTERS: u64 = 100;
 /// A short run has fewer chapters, of this many steps: the end of each costs every machine as much as several steps.
 const PAPER_CHAPTER_STEPS: u64 = 120;
 const PAPER_MIN_CHAPTERS: u64 = 40;
-/// Times the shards of a layer, it allows a chapter in every shard, so that fast machines can work ahead of slow ones.
+/// The extra lag grows with the shards: when each can be in another chapter, fast machines can work ahead of slow ones.
 const PAPER_LAG_PER_SHARD: u16 = 3;
 
 /// The paper's experiment. A shard's chapters follow each other, so whole layers would limit four machines to 3.1 times.

@@ -21,7 +21,7 @@ const BETTER_LINK_FACTOR: u64 = 3;
 const DECAY: u64 = 16;
 /// A fetch that is this many times as slow halves the rate.
 const COLLAPSE_FACTOR: u64 = 8;
-const FADE: u64 = 64;
+const FADE_DIVISOR: u64 = 64;
 
 #[derive(Debug)]
 struct Sample {
@@ -47,7 +47,7 @@ impl LinkMeter {
         let rate = measured.max(before - before / decay);
         // The link itself may have got worse, so sources that are not asked any more fade.
         for other in self.0.values_mut() {
-            other.rate -= other.rate.saturating_sub(rate) / FADE;
+            other.rate -= other.rate.saturating_sub(rate) / FADE_DIVISOR;
         }
         self.0.insert(
             source,
