@@ -1,5 +1,6 @@
 //! Serves blobs to peers, off the event loop because a source may read from disk.
 
+use std::num::NonZeroU16;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -35,6 +36,11 @@ pub trait BlobSource: Send + Sync + 'static {
     /// file, and `None` for an unknown one.
     fn missing_pieces(&self, file: &Hash) -> Option<Bytes> {
         self.part(file, 0, 0)
+    }
+
+    /// The width of the images in a blob of pixels. Such a blob is compressed in transit.
+    fn image_width(&self, _hash: &Hash) -> Option<usize> {
+        None
     }
 
     /// Learns that a part of this blob is sent to a peer.
@@ -83,12 +89,16 @@ pub(crate) fn serve(
                 .part(&asked.hash, asked.offset, asked.len)
                 .inspect(|_| blobs.on_served(&asked.hash, to))
         };
-        let parts = match lookup {
-            Lookup::Parts(parts) => parts.iter().map(give).collect(),
-            Lookup::Index(file) => vec![blobs.index(file)],
-            Lookup::Missing(file) => vec![blobs.missing_pieces(&file)],
+        let answer = match lookup {
+            Lookup::Parts(parts) => {
+                let width = parts.first().and_then(|part| blobs.image_width(&part.hash));
+                let row_len = width.and_then(|width| NonZeroU16::new(width.try_into().ok()?));
+                Answer::from_parts(parts.iter().map(give).collect(), row_len)
+            }
+            Lookup::Index(file) => Answer::Parts(vec![blobs.index(file)]),
+            Lookup::Missing(file) => Answer::Parts(vec![blobs.missing_pieces(&file)]),
         };
-        WorkResult::Answer(to, channel, Answer::Parts(parts))
+        WorkResult::Answer(to, channel, answer)
     });
 }
 

@@ -200,7 +200,7 @@ impl Outbound {
         answer: Answer,
     ) -> Vec<PeerAddresses> {
         match self.pending.remove(&request) {
-            Some(Pending::Parts(wanted)) => self.on_parts(io, peers, &wanted, answer),
+            Some(Pending::Parts(wanted)) => self.on_parts(io, peers, &wanted, &answer),
             Some(Pending::Spec(reply)) => {
                 io.counters.add_in(answer.payload());
                 // The caller may have stopped waiting.
@@ -208,7 +208,7 @@ impl Outbound {
             }
             Some(Pending::File(from, reply)) => {
                 io.counters.add_from(from, answer.payload());
-                let _ = reply.send(only_part(answer));
+                let _ = reply.send(only_part(&answer));
             }
             Some(Pending::Peers) => return listed(&answer),
             Some(Pending::Message(id)) => self.acknowledged(&id),
@@ -267,20 +267,20 @@ impl Outbound {
         }
     }
 
-    fn on_parts(&mut self, io: &mut Io, peers: &Peers, wanted: &[WantedPart], answer: Answer) {
-        let Answer::Parts(parts) = answer else {
-            return self.on_no_parts(io, peers, wanted, &error_of(&answer));
+    fn on_parts(&mut self, io: &mut Io, peers: &Peers, wanted: &[WantedPart], answer: &Answer) {
+        let Some(parts) = answer.parts() else {
+            return self.on_no_parts(io, peers, wanted, &error_of(answer));
         };
         if parts.len() != wanted.len() {
             return self.on_no_parts(io, peers, wanted, &FetchError::WrongBytes);
         }
+        if let Some(first) = wanted.first() {
+            io.counters.add_from(first.from, answer.payload());
+        }
         let mut ends = Vec::new();
         for (wanted, part) in wanted.iter().zip(parts) {
             ends.extend(match part {
-                Some(bytes) => {
-                    io.counters.add_from(wanted.from, bytes.len());
-                    self.fetches.arrived(wanted, bytes)
-                }
+                Some(bytes) => self.fetches.arrived(wanted, bytes),
                 None => self.fetches.failed(wanted, FetchError::NotFound),
             });
         }
@@ -347,8 +347,8 @@ fn listed(answer: &Answer) -> Vec<PeerAddresses> {
         .unwrap_or_default()
 }
 
-fn only_part(answer: Answer) -> Result<Bytes, FetchError> {
-    let Answer::Parts(mut parts) = answer else { return Err(error_of(&answer)) };
+fn only_part(answer: &Answer) -> Result<Bytes, FetchError> {
+    let Some(mut parts) = answer.parts() else { return Err(error_of(answer)) };
     parts.pop().flatten().ok_or(FetchError::NotFound)
 }
 
@@ -369,6 +369,7 @@ fn error_of(answer: &Answer) -> FetchError {
         | Answer::Bulletin(_)
         | Answer::Contribution(_)
         | Answer::Parts(_)
+        | Answer::CompressedParts { .. }
         | Answer::Spec { .. }
         | Answer::Peers(_) => FetchError::WrongBytes,
     }

@@ -4,8 +4,10 @@
 //! or unknown frame ends the stream.
 
 use std::io;
+use std::num::NonZeroU16;
 
 use bytes::Bytes;
+use ffp2p_proto::transfer::pixel_compression::{compress, decompress};
 use ffp2p_proto::{BlobRef, Hash};
 use futures::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use libp2p::StreamProtocol;
@@ -66,6 +68,11 @@ pub(crate) enum Answer {
     Ack,
     /// The parts, in the order of the request; `None` for those the peer does not have.
     Parts(Vec<Option<Bytes>>),
+    /// The same, each compressed as rows of pixels.
+    CompressedParts {
+        row_len: NonZeroU16,
+        parts: Vec<Option<Bytes>>,
+    },
     /// The spec and a description of the run, encoded.
     Spec {
         /// Canonical bytes.
@@ -87,10 +94,37 @@ pub(crate) enum Answer {
 }
 
 impl Answer {
+    /// Compresses parts of images, unless that saves nothing.
+    pub(crate) fn from_parts(parts: Vec<Option<Bytes>>, row_len: Option<NonZeroU16>) -> Self {
+        let compressed = row_len.map(|row_len| {
+            let parts = parts.iter().map(|part| Some(compress(part.as_ref()?, row_len).into()));
+            Self::CompressedParts { row_len, parts: parts.collect() }
+        });
+        let plain = Self::Parts(parts);
+        compressed.filter(|answer| answer.payload() < plain.payload()).unwrap_or(plain)
+    }
+
+    /// Its parts, of [`MAX_CHUNK`] bytes at most; `None` if it has none, or they cannot be decompressed.
+    pub(crate) fn parts(&self) -> Option<Vec<Option<Bytes>>> {
+        if let Self::Parts(parts) = self {
+            return Some(parts.clone());
+        }
+        let Self::CompressedParts { row_len, parts } = self else { return None };
+        let mut parts = parts.clone();
+        let mut room = MAX_CHUNK;
+        for part in parts.iter_mut().flatten() {
+            *part = decompress(part, *row_len, room)?.into();
+            room -= part.len();
+        }
+        Some(parts)
+    }
+
     /// Bytes of the payload.
     pub(crate) fn payload(&self) -> usize {
         match self {
-            Self::Parts(parts) => parts.iter().flatten().map(Bytes::len).sum(),
+            Self::Parts(parts) | Self::CompressedParts { parts, .. } => {
+                parts.iter().flatten().map(Bytes::len).sum()
+            }
             Self::Spec { spec, about } => spec.len() + about.len(),
             Self::Peers(_)
             | Self::Bulletin(_)
@@ -249,6 +283,11 @@ pub(crate) async fn read_answer<T: AsyncRead + Unpin>(io: &mut T) -> io::Result<
         6 => Answer::OtherRun,
         7 => Answer::Contribution(Contribution::from_bytes(read_array(io).await?)),
         8 => Answer::Bulletin(read_bytes(io, MAX_BULLETIN).await?),
+        9 => Answer::CompressedParts {
+            row_len: NonZeroU16::new(u16::from_be_bytes(read_array(io).await?))
+                .ok_or_else(|| invalid("rows of no pixels"))?,
+            parts: read_parts(io).await?,
+        },
         other => return Err(invalid(format!("unknown answer {other}"))),
     })
 }
@@ -311,10 +350,15 @@ pub(crate) async fn write_answer<T: AsyncWrite + Unpin>(
         Answer::OtherRun => 6,
         Answer::Contribution(_) => 7,
         Answer::Bulletin(_) => 8,
+        Answer::CompressedParts { .. } => 9,
     };
     io.write_all(&[tag]).await?;
     match answer {
         Answer::Parts(parts) => write_parts(io, &parts).await,
+        Answer::CompressedParts { row_len, parts } => {
+            io.write_all(&row_len.get().to_be_bytes()).await?;
+            write_parts(io, &parts).await
+        }
         Answer::Spec { spec, about } => {
             write_bytes(io, &spec, MAX_SPEC).await?;
             write_bytes(io, &about, MAX_ABOUT).await

@@ -58,6 +58,7 @@ pub fn frames(bytes: &[u8]) {
     }
     written.clear();
     if let Ok(answer) = block_on(read_answer(&mut Cursor::new(bytes))) {
+        let _ = answer.parts();
         let sent = answer.clone();
         assert!(block_on(write_answer(&mut written, sent)).is_ok());
         let again = block_on(read_answer(&mut Cursor::new(&written)));

@@ -31,6 +31,30 @@ async fn blobs_of_every_size_arrive() {
     assert!(b.handle.traffic().bytes_out > 5_000_000);
 }
 
+struct Images(Bytes);
+
+impl BlobSource for Images {
+    fn get(&self, _: &Hash) -> Option<Bytes> {
+        Some(self.0.clone())
+    }
+
+    fn image_width(&self, _: &Hash) -> Option<usize> {
+        Some(140)
+    }
+}
+
+#[tokio::test]
+async fn images_travel_compressed_and_arrive_unchanged() {
+    let temp = tempdir().unwrap();
+    let bytes: Bytes = (0..1_500_000_u32).map(|at| (at % 140 + at / 700) as u8).collect();
+    let (mut a, b) = pair(temp.path(), Images(bytes.clone())).await;
+    let part = a.handle.fetch_part(b.id(), Hash::of(&bytes), 77, 500_000).await;
+    assert_eq!(part, Ok(bytes.slice(77..500_077)));
+    a.handle.fetch(name(&bytes), b.id());
+    a.wait_for(Event::Fetched { blob: name(&bytes), bytes }).await;
+    assert!(a.handle.traffic().bytes_in < 400_000);
+}
+
 #[tokio::test]
 async fn wrong_bytes_are_rejected() {
     let temp = tempdir().unwrap();

@@ -59,6 +59,13 @@ impl BlobSource for PhotoOwner {
         }
     }
 
+    fn image_width(&self, hash: &Hash) -> Option<usize> {
+        match self.team.pixels(hash) {
+            Some(_) => Some(self.team.backbone()?.frame().side()),
+            None => self.served_photos(hash)?.image_width(),
+        }
+    }
+
     fn on_served(&self, hash: &Hash, to: NodeId) {
         let mut fetchers = self.fetchers.lock();
         if self.served_photos(hash).is_some() && fetchers.len() < MAX_NAMES {

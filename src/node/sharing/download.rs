@@ -124,11 +124,13 @@ impl<'a> Download<'a> {
         mut self,
         mut spool: Spool,
         len: u64,
+        image_width: Option<usize>,
         verifies: Verifier<'_>,
     ) -> Result<Spool, SharingError> {
         let is_resumed = spool.resize(len, self.progress.sink()).map_err(SharingError::NoRoom)?;
         let schedule = Schedule::new(len, self.visit.net().id());
-        let mut file = Unfinished { file: self.file, index: self.index.clone(), spool, schedule };
+        let mut file =
+            Unfinished { file: self.file, index: self.index.clone(), image_width, spool, schedule };
         if is_resumed {
             file.resume(len, verifies).map_err(SharingError::NoRoom)?;
         }

@@ -83,7 +83,8 @@ async fn download_set(
     let manifest = manifest.await?.ok_or_else(|| malformed(id))?;
     let hashes: Vec<Hash> = manifest.hashes().map(Hash).collect();
     let verifies = |number: usize, piece: &[u8]| hashes.get(number) == Some(&Hash::of(piece));
-    let spool = download.pieces(spool, manifest.content_len() as u64, &verifies).await;
+    let len = manifest.content_len() as u64;
+    let spool = download.pieces(spool, len, manifest.image_width(), &verifies).await;
     visit.end().await;
     Ok((spool?, manifest))
 }

@@ -19,6 +19,7 @@ pub(super) type Verifier<'a> = &'a (dyn Fn(usize, &[u8]) -> bool + Sync);
 pub(super) struct Unfinished {
     pub(super) file: Hash,
     pub(super) index: Bytes,
+    pub(super) image_width: Option<usize>,
     pub(super) spool: Spool,
     pub(super) schedule: Schedule,
 }
@@ -64,6 +65,10 @@ impl BlobSource for Incoming {
 
     fn index(&self, file: BlobRef) -> Option<Bytes> {
         self.with(&file.hash, |file| file.index.clone())
+    }
+
+    fn image_width(&self, hash: &Hash) -> Option<usize> {
+        self.with(hash, |file| file.image_width)?
     }
 
     fn missing_pieces(&self, file: &Hash) -> Option<Bytes> {

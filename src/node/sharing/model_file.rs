@@ -75,7 +75,7 @@ async fn download(
     let mut download = Download::new(visit, blob.hash, Progress::new(MODEL_KIND, patience, sink));
     let index = download.index(blob.size, |bytes| PieceIndex::from_bytes(blob, bytes)).await?;
     let verifies = |number: usize, piece: &[u8]| index.verifies(number, piece);
-    let mut spool = download.pieces(spool, blob.size, &verifies).await?;
+    let mut spool = download.pieces(spool, blob.size, None, &verifies).await?;
     let file = spool.read(0, blob.size).map_err(SharingError::NoRoom)?.into();
     keep(&file, sink);
     spool.discard();

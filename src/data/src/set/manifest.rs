@@ -95,6 +95,13 @@ impl Manifest {
         Self { pieces, ..self }
     }
 
+    /// The width of a sample; `None` unless the samples are images.
+    #[doc(hidden)]
+    pub fn image_width(&self) -> Option<usize> {
+        matches!(self.sample_kind(), SampleKind::Photos | SampleKind::Pixels)
+            .then_some(self.columns)
+    }
+
     /// What the samples are.
     pub fn sample_kind(&self) -> SampleKind {
         if self.photos {

@@ -108,6 +108,10 @@ impl BlobSource for Serving {
         }
     }
 
+    fn image_width(&self, hash: &Hash) -> Option<usize> {
+        self.set(hash)?.image_width()
+    }
+
     fn on_served(&self, hash: &Hash, to: NodeId) {
         self.store.on_served(hash, to);
         let is_set = self.set(hash).is_some();

@@ -34,6 +34,10 @@ impl ServedSet {
         self.manifest.clone()
     }
 
+    pub(crate) fn image_width(&self) -> Option<usize> {
+        self.data.manifest()?.image_width()
+    }
+
     pub(crate) fn part(&self, offset: u64, len: u32) -> Option<Bytes> {
         let content_len = self.data.manifest()?.content_len();
         let offset = usize::try_from(offset).ok().filter(|offset| *offset < content_len)?;

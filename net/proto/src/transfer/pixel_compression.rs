@@ -1,0 +1,74 @@
+//! Lossless compression of images in transit: each byte is predicted from its neighbours, and the errors are deflated.
+//!
+//! The bytes need not begin or end with a row. A wrong row length only makes the result larger.
+
+use std::num::NonZeroU16;
+
+/// `row_len` is the width of the images, whose channels are separate planes.
+#[must_use]
+pub fn compress(pixels: &[u8], row_len: NonZeroU16) -> Vec<u8> {
+    let vertical = differences(pixels, row_len.get().into());
+    fdeflate::compress_to_vec(&differences(&vertical, 1))
+}
+
+/// `None` if the bytes are damaged, or hold more than `max_len` pixels.
+#[must_use]
+pub fn decompress(bytes: &[u8], row_len: NonZeroU16, max_len: usize) -> Option<Vec<u8>> {
+    let mut pixels = fdeflate::decompress_to_vec_bounded(bytes, max_len).ok()?;
+    let mut left = 0_u8;
+    for pixel in &mut pixels {
+        left = left.wrapping_add(*pixel);
+        *pixel = left;
+    }
+    let mut above: &[u8] = &[];
+    for row in pixels.chunks_mut(row_len.get().into()) {
+        row.iter_mut().zip(above).for_each(|(pixel, above)| *pixel = pixel.wrapping_add(*above));
+        above = row;
+    }
+    Some(pixels)
+}
+
+/// Each value minus the one `distance` before it.
+fn differences(values: &[u8], distance: usize) -> Vec<u8> {
+    let (first, rest) = values.split_at(distance.min(values.len()));
+    let mut differences = first.to_vec();
+    differences.extend(rest.iter().zip(values).map(|(value, before)| value.wrapping_sub(*before)));
+    differences
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn noise(seed: usize, len: usize) -> Vec<u8> {
+        let mut bytes = vec![0; len];
+        blake3::Hasher::new().update(&seed.to_le_bytes()).finalize_xof().fill(&mut bytes);
+        bytes
+    }
+
+    #[test]
+    fn any_bytes_come_back_within_their_own_length() {
+        for len in (0..40).chain([1023, 1024, 1025, 33_792]) {
+            for row_len in [1, 7, 140, u16::MAX].into_iter().filter_map(NonZeroU16::new) {
+                for pixels in [noise(len, len), vec![9; len]] {
+                    let bytes = compress(&pixels, row_len);
+                    assert_eq!(decompress(&bytes, row_len, len), Some(pixels), "{len} {row_len}");
+                    assert!(len == 0 || decompress(&bytes, row_len, len - 1).is_none());
+                }
+            }
+        }
+    }
+
+    #[test]
+    fn a_smooth_image_shrinks_and_damage_is_noticed() {
+        let row_len = NonZeroU16::new(64).unwrap();
+        let pixels: Vec<u8> = (0..4096_u32).map(|at| ((at % 64) * (at / 64) / 16) as u8).collect();
+        let bytes = compress(&pixels, row_len);
+        assert!(2 * bytes.len() < pixels.len(), "{}", bytes.len());
+        for at in (0..bytes.len()).step_by(7) {
+            assert_eq!(decompress(&bytes[..at], row_len, pixels.len()), None);
+            let damaged = [&bytes[..at], &noise(at, 64)].concat();
+            assert_eq!(decompress(&damaged, row_len, pixels.len()), None);
+        }
+    }
+}
