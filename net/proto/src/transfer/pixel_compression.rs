@@ -14,6 +14,11 @@ pub fn compress(pixels: &[u8], row_len: NonZeroU16) -> Vec<u8> {
 /// `None` if the bytes are damaged, or hold more than `max_len` pixels.
 #[must_use]
 pub fn decompress(bytes: &[u8], row_len: NonZeroU16, max_len: usize) -> Option<Vec<u8>> {
+    // Each block has its own Huffman tables, so thousands of empty ones would be slow to read.
+    let is_one_block = matches!(bytes, [_, _, block_header, ..] if block_header & 1 == 1);
+    if !is_one_block {
+        return None;
+    }
     let mut pixels = fdeflate::decompress_to_vec_bounded(bytes, max_len).ok()?;
     let mut left = 0_u8;
     for pixel in &mut pixels {
@@ -57,6 +62,15 @@ mod tests {
                 }
             }
         }
+    }
+
+    #[test]
+    fn a_valid_stream_of_several_blocks_is_refused() {
+        let one = compress(&[7; 9], NonZeroU16::MIN);
+        let empty_block = [0, 0, 0, 0xff, 0xff];
+        let two = [&one[..2], &empty_block, &one[2..]].concat();
+        assert!(fdeflate::decompress_to_vec(&two).is_ok());
+        assert_eq!(decompress(&two, NonZeroU16::MIN, 9), None);
     }
 
     #[test]
