@@ -10,7 +10,13 @@ fn a_transfer_that_is_cut_five_times_moves_little_more_than_its_size() {
     let Some(lan) = machines.lan.as_ref().filter(|lan| lan.share_medium(12)) else { return };
     // On a busy host, five cuts can cost nearly two megabytes.
     let size = 24_200 * 785;
-    let data = files_of(&machines.folder("files"), 24_000);
+    let folder = machines.folder("files");
+    let data = files_of(&folder, 24_000);
+    // Compression would hide repeated bytes, so the pixels after the header become noise.
+    let path = folder.join("train-images-idx3-ubyte");
+    let mut images = std::fs::read(&path).unwrap();
+    blake3::Hasher::new().finalize_xof().fill(&mut images[16..]);
+    std::fs::write(path, images).unwrap();
     let mut first = machines.join(0, &[&data, "--layers=784,8", "--epochs=9000"]);
     first.wait("ready");
     first.signal("-USR1");
