@@ -92,8 +92,8 @@ pub(crate) fn serve(
         let answer = match lookup {
             Lookup::Parts(parts) => {
                 let width = parts.first().and_then(|part| blobs.image_width(&part.hash));
-                let row_len = width.and_then(|width| NonZeroU16::new(width.try_into().ok()?));
-                Answer::from_parts(parts.iter().map(give).collect(), row_len)
+                let image_width = width.and_then(|width| NonZeroU16::new(width.try_into().ok()?));
+                Answer::from_parts(parts.iter().map(give).collect(), image_width)
             }
             Lookup::Index(file) => Answer::Parts(vec![blobs.index(file)]),
             Lookup::Missing(file) => Answer::Parts(vec![blobs.missing_pieces(&file)]),

@@ -70,7 +70,7 @@ pub(crate) enum Answer {
     Parts(Vec<Option<Bytes>>),
     /// The same, each compressed as rows of pixels.
     CompressedParts {
-        row_len: NonZeroU16,
+        image_width: NonZeroU16,
         parts: Vec<Option<Bytes>>,
     },
     /// The spec and a description of the run, encoded.
@@ -95,10 +95,10 @@ pub(crate) enum Answer {
 
 impl Answer {
     /// Compresses parts of images, unless that saves nothing.
-    pub(crate) fn from_parts(parts: Vec<Option<Bytes>>, row_len: Option<NonZeroU16>) -> Self {
-        let compressed = row_len.map(|row_len| {
-            let parts = parts.iter().map(|part| Some(compress(part.as_ref()?, row_len).into()));
-            Self::CompressedParts { row_len, parts: parts.collect() }
+    pub(crate) fn from_parts(parts: Vec<Option<Bytes>>, image_width: Option<NonZeroU16>) -> Self {
+        let compressed = image_width.map(|image_width| {
+            let parts = parts.iter().map(|part| Some(compress(part.as_ref()?, image_width).into()));
+            Self::CompressedParts { image_width, parts: parts.collect() }
         });
         let plain = Self::Parts(parts);
         compressed.filter(|answer| answer.payload() < plain.payload()).unwrap_or(plain)
@@ -109,11 +109,11 @@ impl Answer {
         if let Self::Parts(parts) = self {
             return Some(parts.clone());
         }
-        let Self::CompressedParts { row_len, parts } = self else { return None };
+        let Self::CompressedParts { image_width, parts } = self else { return None };
         let mut parts = parts.clone();
         let mut room = MAX_CHUNK;
         for part in parts.iter_mut().flatten() {
-            *part = decompress(part, *row_len, room)?.into();
+            *part = decompress(part, *image_width, room)?.into();
             room -= part.len();
         }
         Some(parts)
@@ -284,7 +284,7 @@ pub(crate) async fn read_answer<T: AsyncRead + Unpin>(io: &mut T) -> io::Result<
         7 => Answer::Contribution(Contribution::from_bytes(read_array(io).await?)),
         8 => Answer::Bulletin(read_bytes(io, MAX_BULLETIN).await?),
         9 => Answer::CompressedParts {
-            row_len: NonZeroU16::new(u16::from_be_bytes(read_array(io).await?))
+            image_width: NonZeroU16::new(u16::from_be_bytes(read_array(io).await?))
                 .ok_or_else(|| invalid("rows of no pixels"))?,
             parts: read_parts(io).await?,
         },
@@ -355,8 +355,8 @@ pub(crate) async fn write_answer<T: AsyncWrite + Unpin>(
     io.write_all(&[tag]).await?;
     match answer {
         Answer::Parts(parts) => write_parts(io, &parts).await,
-        Answer::CompressedParts { row_len, parts } => {
-            io.write_all(&row_len.get().to_be_bytes()).await?;
+        Answer::CompressedParts { image_width, parts } => {
+            io.write_all(&image_width.get().to_be_bytes()).await?;
             write_parts(io, &parts).await
         }
         Answer::Spec { spec, about } => {

@@ -69,7 +69,10 @@ fn answers() -> Vec<(&'static str, Answer)> {
         ("answer-other-run", Answer::OtherRun),
         ("answer-contribution", Answer::Contribution(Contribution::new(0.27, Some(3.2)))),
         ("answer-bulletin", Answer::Bulletin(Bytes::from_static(b"posted"))),
-        ("answer-compressed-parts", Answer::CompressedParts { row_len: NonZeroU16::MIN, parts }),
+        (
+            "answer-compressed-parts",
+            Answer::CompressedParts { image_width: NonZeroU16::MIN, parts },
+        ),
     ]
 }
 
@@ -111,14 +114,14 @@ async fn answers_round_trip() {
 
 #[test]
 fn parts_are_compressed_only_if_they_shrink_and_never_grow_beyond_a_chunk() {
-    let row_len = NonZeroU16::new(140);
+    let image_width = NonZeroU16::new(140);
     let part = |len| Some(Bytes::from(vec![5; len]));
     let full = vec![part(MAX_CHUNK - 7), None, part(7), part(0)];
-    let answer = Answer::from_parts(full.clone(), row_len);
+    let answer = Answer::from_parts(full.clone(), image_width);
     assert!(answer.payload() < MAX_CHUNK / 10);
     assert_eq!(answer.parts(), Some(full));
-    assert_eq!(Answer::from_parts(vec![part(MAX_CHUNK), part(1)], row_len).parts(), None);
-    assert_eq!(Answer::from_parts(vec![part(3)], row_len), Answer::Parts(vec![part(3)]));
+    assert_eq!(Answer::from_parts(vec![part(MAX_CHUNK), part(1)], image_width).parts(), None);
+    assert_eq!(Answer::from_parts(vec![part(3)], image_width), Answer::Parts(vec![part(3)]));
 }
 
 #[tokio::test]

@@ -33,7 +33,7 @@ use crate::{
 const LOOKAHEAD: usize = 3;
 const MAX_HELD_REPLIES: usize = 64;
 
-/// How long an idle node keeps the random starts for its first task.
+/// How long an idle node keeps the initial weights for its first task.
 const FIRST_TASK_WAIT: Duration = Duration::from_secs(10);
 
 struct StepResult {
@@ -133,7 +133,7 @@ impl<'a> Worker<'a> {
         }
     }
 
-    /// Waits for a command. Meanwhile it draws the random starts, so that the first chapter need not wait for them.
+    /// Waits for a command. Meanwhile it draws the initial weights, so that the first chapter need not wait for them.
     fn receive(&mut self, queue: &Receiver<Command>) -> Result<Command, RecvTimeoutError> {
         let starts = self.schedule.random_starts();
         loop {

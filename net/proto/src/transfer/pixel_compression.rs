@@ -1,19 +1,19 @@
-//! Lossless compression of images in transit: each byte is predicted from its neighbours, and the errors are deflated.
+//! Lossless compression of images in transit: each byte is predicted from its neighbours, and the residuals are deflated.
 //!
-//! The bytes need not begin or end with a row. A wrong row length only makes the result larger.
+//! The bytes need not begin or end with a row. A wrong width only makes the result larger.
 
 use std::num::NonZeroU16;
 
-/// `row_len` is the width of the images, whose channels are separate planes.
+/// The channels of the images are separate planes.
 #[must_use]
-pub fn compress(pixels: &[u8], row_len: NonZeroU16) -> Vec<u8> {
-    let vertical = differences(pixels, row_len.get().into());
+pub fn compress(pixels: &[u8], image_width: NonZeroU16) -> Vec<u8> {
+    let vertical = differences(pixels, image_width.get().into());
     fdeflate::compress_to_vec(&differences(&vertical, 1))
 }
 
 /// `None` if the bytes are damaged, or hold more than `max_len` pixels.
 #[must_use]
-pub fn decompress(bytes: &[u8], row_len: NonZeroU16, max_len: usize) -> Option<Vec<u8>> {
+pub fn decompress(bytes: &[u8], image_width: NonZeroU16, max_len: usize) -> Option<Vec<u8>> {
     // Each block has its own Huffman tables, so thousands of empty ones would be slow to read.
     let is_one_block = matches!(bytes, [_, _, block_header, ..] if block_header & 1 == 1);
     if !is_one_block {
@@ -26,7 +26,7 @@ pub fn decompress(bytes: &[u8], row_len: NonZeroU16, max_len: usize) -> Option<V
         *pixel = left;
     }
     let mut above: &[u8] = &[];
-    for row in pixels.chunks_mut(row_len.get().into()) {
+    for row in pixels.chunks_mut(image_width.get().into()) {
         row.iter_mut().zip(above).for_each(|(pixel, above)| *pixel = pixel.wrapping_add(*above));
         above = row;
     }
@@ -54,11 +54,15 @@ mod tests {
     #[test]
     fn any_bytes_come_back_within_their_own_length() {
         for len in (0..40).chain([1023, 1024, 1025, 33_792]) {
-            for row_len in [1, 7, 140, u16::MAX].into_iter().filter_map(NonZeroU16::new) {
+            for image_width in [1, 7, 140, u16::MAX].into_iter().filter_map(NonZeroU16::new) {
                 for pixels in [noise(len, len), vec![9; len]] {
-                    let bytes = compress(&pixels, row_len);
-                    assert_eq!(decompress(&bytes, row_len, len), Some(pixels), "{len} {row_len}");
-                    assert!(len == 0 || decompress(&bytes, row_len, len - 1).is_none());
+                    let bytes = compress(&pixels, image_width);
+                    assert_eq!(
+                        decompress(&bytes, image_width, len),
+                        Some(pixels),
+                        "{len} {image_width}"
+                    );
+                    assert!(len == 0 || decompress(&bytes, image_width, len - 1).is_none());
                 }
             }
         }
@@ -75,14 +79,14 @@ mod tests {
 
     #[test]
     fn a_smooth_image_shrinks_and_damage_is_noticed() {
-        let row_len = NonZeroU16::new(64).unwrap();
+        let image_width = NonZeroU16::new(64).unwrap();
         let pixels: Vec<u8> = (0..4096_u32).map(|at| ((at % 64) * (at / 64) / 16) as u8).collect();
-        let bytes = compress(&pixels, row_len);
+        let bytes = compress(&pixels, image_width);
         assert!(2 * bytes.len() < pixels.len(), "{}", bytes.len());
         for at in (0..bytes.len()).step_by(7) {
-            assert_eq!(decompress(&bytes[..at], row_len, pixels.len()), None);
+            assert_eq!(decompress(&bytes[..at], image_width, pixels.len()), None);
             let damaged = [&bytes[..at], &noise(at, 64)].concat();
-            assert_eq!(decompress(&damaged, row_len, pixels.len()), None);
+            assert_eq!(decompress(&damaged, image_width, pixels.len()), None);
         }
     }
 }
