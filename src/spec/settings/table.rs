@@ -47,7 +47,7 @@ macro_rules! settings_table {
 
                 /// Use the central square of each photo; `false` squeezes the whole photo into the square.
                 /// `false` needs features or `--tune`.
-                crop(BOOL): bool, rule: "true, unless most photos are oblong", inherited: true;
+                crop(BOOL): bool, rule: "true, unless many photos are oblong", inherited: true;
 
                 /// Resolution in pixels at which DINOv2 sees photos beside ResNet-18.
                 /// A multiple of 14, from 42 to 224. `--tune` uses at least this resolution, unless `--image-size` is given.

@@ -61,13 +61,15 @@ impl Data {
         self.remarks.iter().any(|remark| matches!(remark, Remark::Turned(_)))
     }
 
-    /// Whether the central square of most of its files loses more than a quarter.
+    /// Whether the central square loses more than a quarter of most of its files, or half of many.
     #[doc(hidden)]
     pub fn has_oblong_files(&self) -> bool {
-        self.has_narrow_files() || self.remarks.contains(&Remark::Oblong)
+        self.remarks
+            .iter()
+            .any(|remark| matches!(remark, Remark::Oblong | Remark::Narrow | Remark::SomeNarrow))
     }
 
-    /// Whether it loses half.
+    /// Whether it loses half of most.
     #[doc(hidden)]
     pub fn has_narrow_files(&self) -> bool {
         self.remarks.contains(&Remark::Narrow)

@@ -22,6 +22,8 @@ pub enum Remark {
     Oblong,
     /// It loses half.
     Narrow,
+    /// Most files are nearly square, but over a tenth lose half.
+    SomeNarrow,
     /// The set has no test split of its own.
     HeldOutImages,
     /// The same for a table.
@@ -62,6 +64,9 @@ impl fmt::Display for Remark {
                 f.write_str("most images are at least 1.4 times as long as they are wide")
             }
             Self::Narrow => f.write_str("most images are at least twice as long as they are wide"),
+            Self::SomeNarrow => {
+                f.write_str("many images are at least twice as long as they are wide")
+            }
             Self::HeldOutImages => {
                 f.write_str("the test images are held out of each class (--test-share)")
             }

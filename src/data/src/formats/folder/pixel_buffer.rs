@@ -151,13 +151,16 @@ impl PixelBuffer {
         [self.shape_remark(), rotated, blank.map(Remark::Other)].into_iter().flatten()
     }
 
-    /// Says so if most files are far from square.
+    /// Says so if many files are far from square.
     fn shape_remark(&self) -> Option<Remark> {
-        let remarks = [(self.narrow, Remark::Narrow), (self.oblong, Remark::Oblong)];
-        remarks
-            .into_iter()
-            .find(|(count, _)| 2 * count > self.sides.len())
-            .map(|(_, remark)| remark)
+        let files = self.sides.len();
+        if 2 * self.narrow > files {
+            Some(Remark::Narrow)
+        } else if 2 * self.oblong > files {
+            Some(Remark::Oblong)
+        } else {
+            (10 * self.narrow > files).then_some(Remark::SomeNarrow)
+        }
     }
 
     /// The median of the files' shorter sides.

@@ -388,3 +388,17 @@ fn no_damage_makes_the_reader_panic_or_wait() {
     }
     assert!(answers.len() == 2, "some damage matters and some does not: {answers:?}");
 }
+
+#[test]
+fn a_minority_of_narrow_photos_makes_a_set_oblong() {
+    for (narrow, expected) in [(1, (false, false)), (4, (true, false)), (12, (true, true))] {
+        let dir = tempfile::tempdir().unwrap();
+        for number in 0..20 {
+            let width = if number < narrow { 100 } else { 50 };
+            let file = crate::png_file([1, 40, width], &vec![10 * number; 40 * width]).unwrap();
+            put(dir.path(), &format!("{}/{number}.png", number % 2), &file);
+        }
+        let data = Source::Folder { path: dir.path().to_owned() }.open().unwrap();
+        assert_eq!((data.has_oblong_files(), data.has_narrow_files()), expected, "{narrow}");
+    }
+}
