@@ -4,14 +4,20 @@ use std::cmp::Reverse;
 
 use crate::known::Known;
 use crate::placement::assignment::time;
+use crate::placement::pace::{Idle, Pace, paces};
 use crate::turn;
 use crate::{Hash, NodeId, ShardId, Task};
+
+/// An epoch's training is about as much work as this many scores.
+const SCORES_PER_EPOCH: u64 = 12;
 
 /// A peer's rank for scoring an epoch; the smallest comes first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Place {
     /// 0 if it is scoring this epoch, 1 if none, 2 if another, or if it is auditing.
     readiness: u8,
+    /// False for a spare peer, whose score takes no time from the training.
+    is_needed: bool,
     /// Whether it has to fetch the checkpoints.
     fetches: bool,
     /// How long its share of a step takes.
@@ -49,6 +55,7 @@ fn places(known: &Known, epoch: u64) -> impl Fn(NodeId, u64, u64) -> Place {
     let open = known.open_chapters();
     let chapter = plan.chapter_of(plan.epoch_end(epoch).saturating_sub(1));
     let maker = known.leases().owner(Task::chapter(chapter));
+    let spare = if is_last { Vec::new() } else { spare_peers(known) };
     move |id, speed, scores| {
         let readiness = match scores {
             at if at == epoch => 0,
@@ -57,8 +64,30 @@ fn places(known: &Known, epoch: u64) -> impl Fn(NodeId, u64, u64) -> Place {
         };
         let busy = if is_last { 0 } else { time(known.work_of(id, &open), speed) };
         let rank = ShardId(epoch as u16).rank_of(id);
-        Place { readiness, fetches: maker != Some(id), busy, speed: Reverse(speed), rank }
+        let is_needed = busy > 0 || !spare.contains(&id);
+        Place {
+            readiness,
+            is_needed,
+            fetches: maker != Some(id),
+            busy,
+            speed: Reverse(speed),
+            rank,
+        }
     }
+}
+
+/// The peers without branches that can keep up with long scores.
+fn spare_peers(known: &Known) -> Vec<NodeId> {
+    if known.score_parts().is_none() {
+        return Vec::new();
+    }
+    let paces = paces(known);
+    let training = paces.iter().filter(|pace| pace.idle.is_none());
+    let joint_speed = training.map(|pace| pace.speed).fold(0, u64::saturating_add);
+    let keeps_up =
+        |pace: &&Pace| pace.link.is_some() && pace.speed >= joint_speed / SCORES_PER_EPOCH;
+    let spare = paces.iter().filter(|pace| pace.idle == Some(Idle::NotNeeded));
+    spare.filter(keeps_up).map(|pace| pace.peer).collect()
 }
 
 #[cfg(test)]
@@ -135,6 +164,22 @@ mod tests {
         assert_eq!(order(&scene, 1).1, Some(B), "though it has another chapter to do");
         scene.lease(&[chapter_lease(&plan, 0, 2, A)]);
         assert_eq!(order(&scene, 1).1, Some(A));
+    }
+
+    #[test]
+    fn a_spare_peer_scores_if_it_can_keep_up() {
+        let plan = by_chapter(RunPlan { epoch_steps: 10, ..chain(2, 100, 10) });
+        let scorer = |speed, link| {
+            let mut scene = Scene::new(plan.clone());
+            scene.known.share_last_score();
+            scene.known.set_speed(100);
+            scene.meet(A, Heartbeat { speed: Heartbeat::pack_speeds(speed, link), ..heartbeat() });
+            scene.lease(&[chapter_lease(&plan, 0, 1, ME)]);
+            order(&scene, 1).1
+        };
+        assert_eq!(scorer(15, Some(10_000)), Some(A));
+        assert_eq!(scorer(5, Some(10_000)), Some(ME), "A would fall behind");
+        assert_eq!(scorer(15, None), Some(ME), "its link may be weak");
     }
 
     #[test]
