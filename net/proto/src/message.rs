@@ -215,7 +215,7 @@ pub struct Heartbeat {
     /// The latest scores it knows of.
     pub scores: Vec<Score>,
     /// The epoch that it is scoring, from 1; 0 for none. After
-    /// [`State::share_last_score`](crate::State::share_last_score), `u64::MAX` stands for a random audit.
+    /// [`State::share_last_score`](crate::State::share_last_score), it may be a part of the last score, or `u64::MAX` for a random audit.
     pub evaluating: u64,
     /// How much it keeps, and whether it has room for more.
     pub kept: Kept,

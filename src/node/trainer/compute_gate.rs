@@ -35,7 +35,7 @@ struct Turns {
     is_waiting: bool,
     /// Whether scoring has the same priority as training.
     is_urgent: bool,
-    /// Whether an audit gets only idle time, unless there is a score, too.
+    /// Whether an audit gets only the time that training and scores leave.
     audit_yields: bool,
     /// When training became idle.
     idle: Option<Instant>,
@@ -74,12 +74,14 @@ impl Turns {
     fn scored(&mut self, activity: Activity, seconds: f64) {
         self.credit -= seconds;
         let own = if activity == Activity::Checking { -seconds } else { seconds };
-        self.lead = if self.are_both_active() { self.lead + own } else { 0.0 };
+        self.lead =
+            if self.are_both_active() && !self.audit_yields { self.lead + own } else { 0.0 };
     }
 
     /// Scores and audits get equal time, not equal turns: an audit's turns are far longer.
     fn is_next(&self, activity: Activity) -> bool {
-        !self.are_both_active() || (activity == Activity::Checking) == (self.lead > 0.0)
+        let is_audit_next = self.lead > 0.0 && !self.audit_yields;
+        !self.are_both_active() || (activity == Activity::Checking) == is_audit_next
     }
 
     /// Seconds until scoring may run, after `idled` seconds of idleness. It may run at zero or below.

@@ -107,6 +107,9 @@ fn long_turns_of_an_audit_do_not_starve_a_score() {
         spent[usize::from(activity == Activity::Checking)] += seconds;
     }
     assert!(spent[0] > 9.7 && spent[0] < 10.3, "{spent:?}");
+    turns.scored(Activity::Scoring, 1.0);
+    turns.audit_yields = true;
+    assert!(turns.is_next(Activity::Scoring) && !turns.is_next(Activity::Checking));
     turns.scores = 0;
     assert!(turns.is_next(Activity::Checking), "alone, it has every turn");
 }

@@ -104,7 +104,9 @@ impl Scorer {
             && self.evaluating.or_else(|| self.due_epoch(known)).is_none_or(|epoch| epoch == last);
         let next = is_due.then(|| parts::next_part(known).zip(known.held_at(known.plan().steps)));
         let Some((part, held)) = next.flatten() else { return false };
+        self.evaluating = Some(part);
         self.start(part, &held, out);
+        out.heartbeat(Vec::new());
         true
     }
 

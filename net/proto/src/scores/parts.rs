@@ -2,10 +2,10 @@
 //!
 //! Part `n` travels as the score of epoch `epochs + 1 + n`, which peers without parts ignore.
 //!
-//! Rule: nobody waits for another peer. Each does its own parts, and then those that are still missing.
+//! Rule: nobody waits for another peer. Each takes parts that nobody has claimed, and then repeats the claimed ones.
 
-use super::order::own_place;
 use crate::known::Known;
+use crate::turn;
 use crate::{RunPlan, Score};
 
 /// The parts of the last score. Two, three, four and six peers get equal shares.
@@ -27,15 +27,17 @@ pub(super) fn next_part(known: &Known) -> Option<u64> {
     if peers == 1 && done.is_empty() {
         return None;
     }
-    let place = own_place(known, last);
-    let first_part_of = |place: u64| (place * SCORE_PARTS).div_ceil(peers);
-    let first = first_part_of(place);
-    let end = first_part_of(place + 1);
-    // Another peer reaches its last parts last.
-    let others = (0..first).rev().chain((end..SCORE_PARTS).rev());
-    let is_needed = first < end || peers <= SCORE_PARTS || !done.is_empty();
-    let part = (first..end).chain(others).find(|part| is_needed && !done.contains_key(part));
-    part.map(|part| last + 1 + part)
+    let missing = (0..SCORE_PARTS).filter(|part| !done.contains_key(part));
+    let missing = missing.map(|part| last + 1 + part);
+    let claimed_speed = |epoch: &u64| {
+        let claimants = known.workers().filter(|(_, worker)| worker.evaluating == *epoch);
+        claimants.map(|(_, worker)| worker.speed).max()
+    };
+    let free: Vec<u64> = missing.clone().filter(|epoch| claimed_speed(epoch).is_none()).collect();
+    // Peers that choose at the same moment spread out. Unlike speeds, keys give all of them the same order.
+    let place = turn::place(known.me(), known.workers().map(|(id, _)| id));
+    let own = free.get((place * free.len() as u64 / peers) as usize);
+    own.copied().or_else(|| missing.min_by_key(claimed_speed))
 }
 
 /// The score of `epoch` that these parts add up to.
@@ -52,17 +54,17 @@ pub(crate) fn total<'a>(epoch: u64, parts: impl Iterator<Item = &'a Score>) -> S
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::{A, B, Scene, chain, score};
-    use crate::{Config, Notice, Output, Role};
+    use crate::testing::{A, B, Scene, chain, heartbeat, score};
+    use crate::{Config, Heartbeat, Notice, Output, Role};
 
     #[test]
-    fn a_peer_does_its_share_and_then_what_the_others_left() {
+    fn a_peer_does_the_free_parts_and_then_that_of_the_slowest_claimant() {
         let mut scene = Scene::with(Role::Worker, chain(2, 40, 10), Config::default());
         let last = scene.known.plan().epochs();
         scene.known.share_last_score();
         assert_eq!(next_part(&scene.known), None, "alone");
-        scene.meet_all(&[A, B]);
-        let first = 4 * own_place(&scene.known, last);
+        scene.meet(A, Heartbeat { evaluating: last + 1, speed: 9, ..heartbeat() });
+        scene.meet(B, Heartbeat { evaluating: last + 6, speed: 2, ..heartbeat() });
         let mut order = Vec::new();
         scene.out.drain();
         while let Some(epoch) = next_part(&scene.known) {
@@ -72,7 +74,7 @@ mod tests {
             scene.known.learn_score(score(epoch), &mut scene.out);
             scene.known.learn_score(Score { samples: 99, ..score(epoch) }, &mut scene.out);
         }
-        assert!(order.len() == 12 && order[..4].iter().copied().eq(first..first + 4), "{order:?}");
+        assert_eq!(order[10..], [5, 0]);
         let all = Score { epoch: last, samples: 120, softmax_correct: 84, other_correct: 96 };
         assert_eq!(scene.out.drain().0, [Output::Notify(Notice::Score(all))]);
     }

@@ -176,8 +176,8 @@ impl State {
         self.jobs.hand_out(&self.known, &mut self.out);
         self.absorb();
         self.scoring.settle(&self.known, &mut self.out);
-        self.absorb();
         self.known.publish_scoring(self.scoring.view(&self.known));
+        self.absorb();
         self.completion.settle(&self.known, &mut self.out);
         self.absorb();
         self.finish();

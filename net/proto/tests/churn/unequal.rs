@@ -1,7 +1,7 @@
 //! Slow machines and weak links help, or at least do little harm.
 
 use ffp2p_proto::Message;
-use ffp2p_proto::sim::{Fault, Scenario, Sent, Tap, When};
+use ffp2p_proto::sim::{Costs, Fault, Scenario, Sent, Tap, When};
 
 use crate::room::{PAPER, SMALL, Seat, TUNING, forecast, random_room, wired};
 use crate::support::chosen;
@@ -87,4 +87,26 @@ fn replicas_that_never_arrive_leave_no_growing_backlog() {
     };
     let most = tap.borrow().iter().filter_map(held).max().unwrap();
     assert!(most <= 40, "{most} of the run's 200 checkpoints were held at once");
+}
+
+#[test]
+fn unequal_machines_share_the_last_score_without_doing_it_twice() {
+    // A minute at speed 10.
+    const SCORE_COST: u64 = 6_000_000_000;
+    for speeds in [&[10.0, 7.5, 5.0, 2.5][..], &[10.0, 10.0, 10.0, 1.0], &[10.0; 6]] {
+        for seed in chosen(2) {
+            let [without, with] = [0, SCORE_COST].map(|evaluate| {
+                let scored = |scenario: Scenario| Scenario {
+                    costs: scenario.costs.map(|costs| Costs { evaluate, ..costs }),
+                    ..scenario
+                };
+                forecast(TUNING.world_with(seed, &wired(speeds), scored)).took_us as f64 / 1e6
+            });
+            let ratio = (with - without) / (600.0 / speeds.iter().sum::<f64>());
+            assert!(
+                (0.9..1.3).contains(&ratio),
+                "seed {seed}, {speeds:?}: {ratio} of the ideal time"
+            );
+        }
+    }
 }

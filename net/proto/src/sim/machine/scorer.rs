@@ -51,6 +51,13 @@ impl Scorer {
         matches!(self.jobs[..], [Job { work: Background::Audit(_), left_us: 1.. }])
     }
 
+    /// Gives the audit's turn to an unfinished score.
+    pub(crate) fn skip_audit(&mut self) {
+        if matches!(self.jobs.last(), Some(Job { work: Background::Score(_), left_us: 1.. })) {
+            self.jobs.rotate_right(1);
+        }
+    }
+
     /// Gives the next job a slice; returns the time until the next one, microseconds, or `None` if a job
     /// is done.
     pub(crate) fn slice(&mut self, trains: bool) -> Option<u64> {

@@ -190,6 +190,9 @@ impl Trainer {
         if trains && audit_yields && self.scoring.only_audits() {
             return Some(SLICE_US);
         }
+        if audit_yields {
+            self.scoring.skip_audit();
+        }
         self.scoring.slice(trains)
     }
 
