@@ -104,6 +104,18 @@ def follow_readme(program, folder):
     assert model_in(run(f"ffp2p verify {file} --data folder:cells", program, folder, "first")) == model
 
 
+def early_fit_gives_the_same_run(program, folder):
+    """With an empty cache, `join` fits the quick model before it has the features of the test photos."""
+    runs = []
+    for command, home in [("join", "uncached"), ("train", "first")]:
+        node = start(f"ffp2p {command} --data folder:cells --tune --store none --json", program, folder, home)
+        said = until(node, '"event":"ready"')
+        kill(node)
+        assert not re.search(r'"stage":"quick-model".*"stage":"(features|select)"', said, re.DOTALL), said
+        runs += re.findall(r'"run":"(\w{64})"', said)[-1:]
+    assert runs[0] == runs[1]
+
+
 def by_timm(file, photos):
     import timm
     import torch
@@ -167,6 +179,8 @@ def main(program, resnet, dinov2):
         make_files(folder)
         give_weights(folder / "first", resnet, dinov2)
         follow_readme(program, folder)
+        give_weights(folder / "uncached", resnet, dinov2)
+        early_fit_gives_the_same_run(program, folder)
         shutil.rmtree(folder / "cells/wan")
         export_resnet(program, folder, resnet)
         export_dinov2(program, folder, dinov2)

@@ -4,12 +4,13 @@
 
 mod shared;
 pub(super) mod team;
+pub(super) mod with_help;
 
 use std::{collections::BTreeMap, mem, path::Path};
 
 use self::{
     shared::{SharedWork, keyed_rows},
-    team::Team,
+    with_help::Help,
 };
 use super::{error::FeaturesError, weights::Backbone};
 use crate::{
@@ -51,7 +52,7 @@ pub(crate) fn extract_with(
     source: Option<&Source>,
     backbone: &BackboneId,
     turn: Turn,
-    team: Option<&Team>,
+    help: Option<Help<'_>>,
     decoded: &DecodedPhotos,
     watch: &mut Watch<'_>,
 ) -> Result<Data, FeaturesError> {
@@ -60,7 +61,7 @@ pub(crate) fn extract_with(
     }
     let id = backbone;
     let network = Backbone::cached(id)?;
-    let backbone = Loaded { id, network: &network, team };
+    let backbone = Loaded { id, network: &network, help };
     let features = match source {
         Some(Source::Folder { path }) if !images.files().is_empty() => {
             of_files(&images, images.files(), path, backbone, turn, decoded, watch)?
@@ -84,7 +85,7 @@ pub(super) fn of_image_files(
         return Ok(Vec::new());
     }
     let network = Backbone::cached(id)?;
-    let backbone = Loaded { id, network: &network, team: None };
+    let backbone = Loaded { id, network: &network, help: None };
     let key = |file: &FileHash| file_key(file, Tones::default(), Turn::First);
     let prepare = |file: &[u8]| photo(file, Tones::default(), id.frame()).ok();
     let mut work = Extraction::new(files.iter().map(key), backbone, &prepare, watch);
@@ -130,7 +131,7 @@ pub(crate) fn extract_some(
     watch: &mut Watch<'_>,
 ) -> Result<Vec<u8>, FeaturesError> {
     let files: Vec<FileHash> = samples.iter().map(|sample| images.files()[*sample]).collect();
-    let backbone = Loaded { id, network: &*Backbone::cached(id)?, team: None };
+    let backbone = Loaded { id, network: &*Backbone::cached(id)?, help: None };
     of_files(images, &files, path, backbone, Turn::First, decoded, watch)
 }
 
@@ -186,7 +187,7 @@ const PAUSE_POLL: std::time::Duration = std::time::Duration::from_millis(250);
 struct Loaded<'a> {
     id: &'a BackboneId,
     network: &'a Backbone,
-    team: Option<&'a Team>,
+    help: Option<Help<'a>>,
 }
 
 /// Turns a file or an image into the backbone's input.
@@ -207,6 +208,8 @@ struct Extraction<'a, 'w> {
     /// Cached features of missing images, which are right if the image has no Exif orientation.
     twins: BTreeMap<FileHash, Vec<u8>>,
     batch: BTreeMap<FileHash, Vec<u8>>,
+    /// Reduced test photos, which helpers get last.
+    deferred: BTreeMap<FileHash, Vec<u8>>,
     features: Vec<u8>,
 }
 
@@ -238,6 +241,7 @@ impl<'a, 'w> Extraction<'a, 'w> {
             total: 0,
             twins: BTreeMap::new(),
             batch,
+            deferred: BTreeMap::new(),
             features,
         };
         let cache = PhotoCache::of_user(backbone.id);
@@ -286,17 +290,30 @@ impl<'a, 'w> Extraction<'a, 'w> {
     }
 
     fn flush(&mut self) {
+        let prepare = self.prepare;
+        let batch: Vec<_> = mem::take(&mut self.batch).into_iter().collect();
+        let photos = self.pool.map(&batch, |(key, image)| Some((*key, prepare(image)?)));
+        let mut due = Vec::new();
+        for (key, photo) in photos.into_iter().flatten() {
+            if self.may_defer(&key) {
+                self.deferred.insert(key, photo);
+            } else {
+                due.push((key, photo));
+            }
+        }
+        self.compute(&due);
+    }
+
+    /// Computes the features of reduced photos, or hands them to a helper.
+    fn compute(&mut self, photos: &[(FileHash, Vec<u8>)]) {
         let _working = Working::new();
-        while is_paused() && !self.batch.is_empty() {
+        while is_paused() && !photos.is_empty() {
             self.report();
             std::thread::sleep(PAUSE_POLL);
         }
-        let prepare = self.prepare;
         let Loaded { id, network, .. } = self.backbone;
-        let batch: Vec<_> = mem::take(&mut self.batch).into_iter().collect();
-        let photos = self.pool.map(&batch, |(key, image)| Some((*key, prepare(image)?)));
         let (keys, photos): (Vec<_>, Vec<_>) =
-            photos.iter().flatten().map(|(key, photo)| (*key, &photo[..])).unzip();
+            photos.iter().map(|(key, photo)| (*key, &photo[..])).unzip();
         let compute = |photos: &[&[u8]]| network.features_on(&self.pool, id, photos);
         let rows = if let Some(shared) = &mut self.shared {
             keys.into_iter().zip(photos).for_each(|(key, photo)| shared.add(key, photo, &compute));
@@ -310,8 +327,8 @@ impl<'a, 'w> Extraction<'a, 'w> {
 
     /// Computes the missing features of the images that `offer_all` offers; `None` if one is never offered.
     fn complete(mut self, offer_all: impl Fn(&mut Self)) -> Option<Vec<u8>> {
-        if let Some(team) = self.backbone.team {
-            self.share(team, &offer_all);
+        if let Some(help) = self.backbone.help {
+            self.share(help, &offer_all);
         }
         // After a team, only the photos of expelled helpers are left.
         if !self.missing.is_empty() {
@@ -319,58 +336,5 @@ impl<'a, 'w> Extraction<'a, 'w> {
         }
         self.flush();
         self.missing.is_empty().then_some(self.features)
-    }
-
-    /// Takes what helpers computed earlier, perhaps without any audit, if it passes the audits of this run.
-    fn adopt_if_sound(
-        &mut self,
-        cache: &PhotoCache,
-        team: &Team,
-        offer_all: impl Fn(&mut Self),
-    ) -> bool {
-        let mut claimed = BTreeMap::new();
-        cache.read(|key, features| {
-            claimed.extend(self.missing.contains_key(key).then(|| (*key, features.to_vec())))
-        });
-        let keys: Vec<&FileHash> = claimed.keys().collect();
-        let audited: BTreeMap<_, _> = team
-            .draw_audits(keys.len())
-            .into_iter()
-            .filter_map(|at| self.missing.remove_entry(keys[at]))
-            .collect();
-        if !audited.is_empty() {
-            let rest = mem::replace(&mut self.missing, audited.clone());
-            self.total = audited.len();
-            offer_all(self);
-            self.flush();
-            self.missing.extend(rest);
-        }
-        let width = feature_count(self.backbone.id);
-        let is_sound = audited
-            .iter()
-            .all(|(key, samples)| self.features[samples[0] * width..][..width] == claimed[key]);
-        if is_sound {
-            claimed.iter().for_each(|(key, features)| self.put(key, features));
-        }
-        is_sound
-    }
-
-    fn share(&mut self, team: &'a Team, offer_all: impl Fn(&mut Self)) {
-        let Loaded { id, network, .. } = self.backbone;
-        let mut cache = PhotoCache::of_helpers(id).ok();
-        cache.take_if(|cache| {
-            !self.adopt_if_sound(cache, team, &offer_all) && cache.clear().is_err()
-        });
-        self.total = self.missing.len();
-        if self.missing.is_empty() {
-            return;
-        }
-        self.shared = Some(SharedWork::new(team, id, cache, BATCH * self.pool.count()));
-        offer_all(self);
-        self.flush();
-        let Some(mut shared) = self.shared.take() else { return };
-        let by_helpers = shared.finish(&|photos| network.features_on(&self.pool, id, photos));
-        by_helpers.iter().for_each(|(key, features)| self.put(key, features));
-        shared.take_own().iter().for_each(|(key, features)| self.put_and_cache(key, features));
     }
 }

@@ -17,6 +17,9 @@ use crate::{
     spec::feature_count,
 };
 
+/// As many as four helpers can hold.
+const MAX_DEFERRED_PIECES: usize = 4 * PieceLeases::MAX_LEASES;
+
 /// Computes the features of reduced photos on this machine.
 pub(super) type Compute<'a> = dyn Fn(&[&[u8]]) -> Vec<u8> + 'a;
 
@@ -105,14 +108,29 @@ impl<'a> SharedWork<'a> {
         self.by_helper.values().map(Vec::len).sum()
     }
 
-    /// Computes what is still open, and returns the helpers' features. Those of an expelled helper are left out.
-    pub(super) fn finish(&mut self, compute: &Compute<'_>) -> Rows {
+    /// The number of photos that may wait in memory until the others are done.
+    pub(super) fn max_deferred(&self) -> usize {
+        MAX_DEFERRED_PIECES * self.piece_photos
+    }
+
+    /// Computes what is still open.
+    pub(super) fn catch_up(&mut self, compute: &Compute<'_>) {
         let mut next = Some(self.take_photos(self.keys.len()));
         while let Some(piece) = next {
             self.compute_here(&piece, compute);
             next = self.team.take_back(PieceLeases::reclaim);
             self.audit_deliveries(compute);
         }
+    }
+
+    /// The helpers' features so far. A later audit may void them.
+    pub(super) fn provisional(&self) -> impl Iterator<Item = &(FileHash, Vec<u8>)> {
+        self.by_helper.values().flatten()
+    }
+
+    /// Computes what is still open, and returns the helpers' features. Those of an expelled helper are left out.
+    pub(super) fn finish(&mut self, compute: &Compute<'_>) -> Rows {
+        self.catch_up(compute);
         let helpers = self.by_helper.iter().map(|(helper, rows)| (*helper, rows.len())).collect();
         self.team.end(Tally { helpers, ..self.tally.clone() });
         mem::take(&mut self.by_helper).into_values().flatten().collect()

@@ -5,6 +5,7 @@ use std::fmt;
 use ndarray::{Array2, aview1};
 
 /// Images of one shape, a byte a pixel: 0 (background, black) to 255 (ink, full colour).
+#[derive(PartialEq, Eq)]
 pub struct Images {
     pub(crate) width: usize,
     pub(crate) pixels: Vec<u8>,

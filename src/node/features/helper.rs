@@ -131,9 +131,8 @@ pub(crate) async fn help(
                     NoteKind::Routine,
                     &format!("this machine computed the features of {photos}"),
                 );
-                helper.load_frozen_weights().await;
             };
-            tokio::join!(computing, helper.prefetch_photos());
+            tokio::join!(computing, helper.prefetch_photos(), helper.load_frozen_weights());
         }
         Err(why) => note(sink, format!("this machine cannot help with the photos: {why}")),
     }
@@ -196,7 +195,7 @@ impl Helper<'_> {
         }
     }
 
-    /// Uses the time in which the owner fits its quick model. Of two networks, a tuning takes the last.
+    /// Lets this machine train as soon as the run begins. Of two networks, a tuning takes the last.
     async fn load_frozen_weights(&self) {
         let of_tuning = self.latest().filter(|state| state.photos.is_some());
         let Some(id) = of_tuning.and_then(|state| state.weights?.networks().last()) else { return };

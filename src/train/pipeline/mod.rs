@@ -55,11 +55,10 @@ impl Pipeline<'_> {
         let of_quick_model = self.load_for_tuning(&network, &images, &settings)?;
         let run = self.resize(&network, &images, &settings)?;
         let Some(backbone) = of_quick_model else { return self.start_from(network, run) };
-        let (features, profile) = self.features_and_profile(images, &backbone, &network, &run)?;
-        let quick = self.quick_run(features)?;
-        match self.train_quick_model(run, &quick)? {
+        let (quick, profile) = self.quick_model_and_profile(&images, &backbone, &network, &run)?;
+        match self.with_baseline(run, &quick)? {
             Some(run) => self.with_profile(run, &network.weights, profile),
-            None => Ok(quick),
+            None => Ok(quick.into_run()),
         }
     }
 }

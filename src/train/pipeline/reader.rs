@@ -13,7 +13,7 @@ use super::{
     request::DataRequest,
 };
 use crate::{
-    backbone::{self, Backbone, FeaturesError, Team, pooled::Pooled},
+    backbone::{self, Backbone, FeaturesError, Help, Meanwhile, Team, pooled::Pooled},
     cache::{Cache, decoded::DecodedSet},
     data::{BackboneId, Data, DataError, DecodedPhotos, Frame, Reading, Source, Turn, Watch},
     events::{EventSink, Stage, progress::Progress},
@@ -163,9 +163,24 @@ impl<'a> Reader<'a> {
         id: &BackboneId,
         turn: Turn,
     ) -> Result<Data, FeaturesError> {
+        self.overlapped_features(source, images, id, turn, None)
+    }
+
+    /// As [`Self::features`]. With a team, `meanwhile` may begin later stages before this one ends.
+    pub(super) fn overlapped_features(
+        &self,
+        source: &Source,
+        images: Data,
+        id: &BackboneId,
+        turn: Turn,
+        meanwhile: Option<Meanwhile<'_>>,
+    ) -> Result<Data, FeaturesError> {
         let mut report = self.progress.watch(Stage::Features);
         let mut revise = self.shared_stages.watch(&self.progress);
         let mut watch = |done, of| {
+            if done == of && self.progress.is_past(Stage::Features) {
+                return;
+            }
             report(done, of);
             if self.team.is_some() {
                 revise(done, of);
@@ -176,7 +191,7 @@ impl<'a> Reader<'a> {
             Some(source),
             id,
             turn,
-            self.team,
+            self.team.map(|team| Help { team, meanwhile }),
             &self.decoded,
             &mut watch,
         );

@@ -1,17 +1,22 @@
 //! Trains the quick model before a tuning, and holds out the photos on which the two are compared.
 
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::{
+    cell::Cell,
+    sync::atomic::{AtomicUsize, Ordering},
+};
 
 use crate::{
-    backbone::{FeaturesError, blob_of},
+    backbone::{FeaturesError, Meanwhile, blob_of},
     cache::models::keep_model,
-    data::{BackboneId, Baseline, Data, Fold, folds},
+    data::{BackboneId, Baseline, Data, Fold, Turn, folds},
     events::{Event, Stage, notes::note},
-    model::{Fit, Model, can_be_beaten},
+    ff::NetworkSpec,
+    model::{Fit, HeldOut, Model, can_be_beaten},
     spec::Run,
     system::pool::Pool,
     train::{
         alone::{TrainOptions, train},
+        config::SpecArgsError,
         pipeline::{preparation::Pipeline, run_files::record_seen, selection::TrainingFold},
     },
 };
@@ -20,22 +25,76 @@ use crate::{
 const FOLDS: usize = 8;
 const ENOUGH_PHOTOS: usize = 300;
 
+/// The quick run, and what came of its training. Only the id of its data depends on the test photos.
+pub(in crate::train::pipeline) struct QuickModel {
+    run: Run,
+    outcome: Outcome,
+}
+
+enum Outcome {
+    /// The tuning is too small to hold photos out.
+    NotComparable,
+    /// It gets all validation photos right.
+    Unbeatable {
+        photos: usize,
+    },
+    Failed,
+    Trained {
+        held_out: Vec<u32>,
+        trial: HeldOut,
+        model: Box<Model>,
+    },
+}
+
+impl QuickModel {
+    /// The same for these features; `None` if their training split differs.
+    fn for_features(mut self, features: &Data) -> Option<Self> {
+        if self.run.data.train(1) != features.train(1) {
+            return None;
+        }
+        self.run.data = features.clone();
+        self.run.spec.data = features.id().to_owned();
+        if let Outcome::Trained { model, .. } = &mut self.outcome {
+            model.spec = self.run.spec.clone();
+        }
+        Some(self)
+    }
+
+    pub(in crate::train::pipeline) fn into_run(self) -> Run {
+        self.run
+    }
+}
+
 impl Pipeline<'_> {
-    /// The same tuning, which ends with the model of `quick` unless it beats that; `None` if it cannot. A run that is too
-    /// small to hold photos out stays as it is.
-    pub(in crate::train::pipeline) fn train_quick_model(
+    /// Computes the features, and trains on them. Helpers compute those of the test photos during the training.
+    pub(super) fn quick_model(
         &self,
-        mut run: Run,
-        quick: &Run,
-    ) -> Result<Option<Run>, FeaturesError> {
-        let Some(fold) = held_out_fold(&quick.data) else { return Ok(Some(run)) };
-        let Some(backbone) = quick.data.backbone().cloned() else { return Ok(Some(run)) };
-        let mut network = run.spec.network.clone();
-        network
-            .layers
-            .set_validation_steps(fold.held_out.len().div_ceil(network.batch_size) as u16);
+        images: &Data,
+        backbone: &BackboneId,
+        tuning: &Run,
+    ) -> Result<QuickModel, SpecArgsError> {
+        let fit = |features| {
+            let run = self.quick_run(features)?;
+            Ok(QuickModel { outcome: self.train_quick_model(tuning, &run), run })
+        };
+        let early = Cell::new(None);
+        let features = self.reader.overlapped_features(
+            &self.request.source,
+            images.clone(),
+            backbone,
+            Turn::First,
+            Some(Meanwhile { images, work: &|features| early.set(fit(features).ok()) }),
+        )?;
+        let early = early.into_inner().and_then(|quick| quick.for_features(&features));
+        early.map_or_else(|| fit(features), Ok)
+    }
+
+    fn train_quick_model(&self, tuning: &Run, quick: &Run) -> Outcome {
+        let Some(fold) = held_out_fold(&quick.data) else { return Outcome::NotComparable };
+        let photos = fold.held_out.len();
+        let network = with_validation(&tuning.spec.network, photos);
         if fold.learnt.len() < network.batch_size || network.check().is_err() {
-            return Ok(Some(run));
+            return Outcome::NotComparable;
         }
         let progress = &self.reader.progress;
         let epochs = quick.spec.epochs as usize;
@@ -45,49 +104,71 @@ impl Pipeline<'_> {
         let pool = Pool::new(Pool::default_threads(1));
         let training = TrainingFold::new(&quick.data, &fold);
         let trial = pool.inside(|| training.run(quick, quick.spec.epochs, &pool, &after_epoch));
-        let photos = fold.held_out.len();
-        if trial.as_ref().is_some_and(|trial| !can_be_beaten(trial.correct(), photos)) {
-            let message = format!(
-                "the result is the quick model: it gets all {photos} validation photos right, so tuning cannot beat it; --compare false tunes anyway"
-            );
-            progress.with_sink(|sink| note(sink, message));
-            self.forecast_trials(quick, Stage::Train);
-            progress.forecast(Stage::Evaluate, 0.0);
-            return Ok(None);
+        let Some(trial) = trial else { return Outcome::Failed };
+        if !can_be_beaten(trial.correct(), photos) {
+            return Outcome::Unbeatable { photos };
         }
         let mut follow = |event: &Event| {
             if let Event::Eval { epoch, .. } = event {
                 progress.report(Stage::QuickModel, epochs + *epoch as usize, 2 * epochs);
             }
         };
-        let model = train(quick, TrainOptions::default(), &mut follow).ok();
-        let Some((trial, model)) = trial.zip(model) else {
-            progress.with_sink(|sink| {
-                note(sink, "the quick model could not be trained, so the result is the tuned one")
-            });
-            return Ok(Some(run));
+        match train(quick, TrainOptions::default(), &mut follow) {
+            Ok(model) => Outcome::Trained { held_out: fold.held_out, trial, model: model.into() },
+            Err(_) => Outcome::Failed,
+        }
+    }
+
+    /// The same tuning, which ends with the quick model unless it beats that; `None` if it cannot.
+    pub(in crate::train::pipeline) fn with_baseline(
+        &self,
+        mut run: Run,
+        QuickModel { run: quick, outcome }: &QuickModel,
+    ) -> Result<Option<Run>, FeaturesError> {
+        let progress = &self.reader.progress;
+        let Some(backbone) = quick.data.backbone().cloned() else { return Ok(Some(run)) };
+        let (held_out, trial, model) = match outcome {
+            Outcome::Trained { held_out, trial, model } => (held_out, trial, model),
+            Outcome::NotComparable => return Ok(Some(run)),
+            Outcome::Failed => {
+                let message =
+                    "the quick model could not be trained, so the result is the tuned one";
+                progress.with_sink(|sink| note(sink, message));
+                return Ok(Some(run));
+            }
+            Outcome::Unbeatable { photos } => {
+                let message = format!(
+                    "the result is the quick model: it gets all {photos} validation photos right, so tuning cannot beat it; --compare false tunes anyway"
+                );
+                progress.with_sink(|sink| note(sink, message));
+                self.forecast_trials(quick, Stage::Train);
+                progress.forecast(Stage::Evaluate, 0.0);
+                return Ok(None);
+            }
         };
         record_seen(quick);
-        let fit = Fit::of(std::slice::from_ref(&trial), quick.spec.is_balanced());
+        let fit = Fit::of(std::slice::from_ref(trial), quick.spec.is_balanced());
         let baseline = Baseline {
-            file: keep(&model, &quick.data)
+            file: keep(model, &quick.data)
                 .map_err(|error| FeaturesError::QuickModel(error.to_string()))?,
             backbone,
-            labels: fold
-                .held_out
-                .iter()
-                .map(|at| quick.data.train_labels()[*at as usize])
-                .collect(),
-            held_out: fold.held_out,
+            labels: held_out.iter().map(|at| quick.data.train_labels()[*at as usize]).collect(),
+            held_out: held_out.clone(),
             errors: trial.errors(fit),
             correct: trial.correct(),
-            margin: margin(photos, trial.correct())
+            margin: margin(held_out.len(), trial.correct())
                 .filter(|_| self.config.settings.may_adapt() && !quick.spec.is_balanced()),
         };
-        run.spec.network = network;
+        run.spec.network = with_validation(&run.spec.network, held_out.len());
         run.spec.form.conventions.edit(|details| details.baseline = Some(Box::new(baseline)));
         Ok(Some(run))
     }
+}
+
+fn with_validation(network: &NetworkSpec, photos: usize) -> NetworkSpec {
+    let mut network = network.clone();
+    network.layers.set_validation_steps(photos.div_ceil(network.batch_size) as u16);
+    network
 }
 
 /// A standard error of the difference in right answers. Held-out photos often have near copies among the others, which
@@ -118,4 +199,25 @@ fn keep(model: &Model, data: &Data) -> std::io::Result<BackboneId> {
     let id = BackboneId::of(&file);
     keep_model(blob_of(&id), &file)?;
     Ok(id)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::spec::Spec;
+
+    #[test]
+    fn an_early_fit_counts_only_if_the_training_features_stay() {
+        let features = |train: u8, test: u8| {
+            let values = [vec![train; 40 * 960], vec![test; 10 * 960]].concat();
+            let backbone = BackboneId::torchvision().with_stages(96);
+            Data::open("digits:40+10").unwrap().with_features(backbone, 960, values)
+        };
+        let run = |features| Spec::builder().check(features).unwrap();
+        let early = || QuickModel { run: run(features(1, 0)), outcome: Outcome::NotComparable };
+        let completed = early().for_features(&features(1, 7)).unwrap().into_run();
+        assert_eq!(completed.spec.run_id(), run(features(1, 7)).spec.run_id());
+        assert_eq!(completed.data.id(), completed.spec.data);
+        assert!(early().for_features(&features(2, 7)).is_none());
+    }
 }

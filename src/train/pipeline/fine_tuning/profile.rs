@@ -2,7 +2,7 @@
 
 use std::{panic::resume_unwind, thread};
 
-use super::Tuned;
+use super::{Tuned, baseline::QuickModel};
 use crate::{
     backbone::{self, Backbone, FeaturesError},
     data::{BackboneId, Data},
@@ -35,17 +35,17 @@ impl Profile {
 }
 
 impl Pipeline<'_> {
-    /// The features of the quick model. With helpers, this machine profiles the photos meanwhile, and so takes fewer
-    /// features itself. Afterwards they would all wait for it.
-    pub(in crate::train::pipeline) fn features_and_profile(
+    /// With helpers, this machine profiles the photos while the features are computed, and so takes fewer of those itself.
+    /// Afterwards they would all wait for it.
+    pub(in crate::train::pipeline) fn quick_model_and_profile(
         &self,
-        images: Data,
+        images: &Data,
         backbone: &BackboneId,
         network: &Tuned,
         run: &Run,
-    ) -> Result<(Data, Option<Profile>), FeaturesError> {
+    ) -> Result<(QuickModel, Option<Profile>), SpecArgsError> {
         let Some(team) = self.reader.team else {
-            return Ok((self.features(images, backbone)?, None));
+            return Ok((self.quick_model(images, backbone, run)?, None));
         };
         team.offer_photos(&run.data);
         self.reader.progress.forecast(Stage::Profile, 0.0);
@@ -54,9 +54,9 @@ impl Pipeline<'_> {
                 backbone::frozen_network(&network.weights, network.pretrained)?;
                 Profile::new(run, &network.weights, &|_, _| {})
             });
-            let features = self.features(images, backbone)?;
+            let quick = self.quick_model(images, backbone, run)?;
             let profile = profiling.join().unwrap_or_else(|panic| resume_unwind(panic))?;
-            Ok((features, Some(profile)))
+            Ok((quick, Some(profile)))
         })
     }
 
