@@ -11,13 +11,22 @@ use crate::{Hash, NodeId, ShardId, Task};
 /// An epoch's training is about as much work as this many scores.
 const SCORES_PER_EPOCH: u64 = 12;
 
+/// How well a long score suits a peer, the best first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Suitability {
+    /// Its score takes no time from the training.
+    Spare,
+    Usual,
+    /// It has less than half the top speed, so its score might arrive after the next one.
+    Slow,
+}
+
 /// A peer's rank for scoring an epoch; the smallest comes first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Place {
     /// 0 if it is scoring this epoch, 1 if none, 2 if another, or if it is auditing.
     readiness: u8,
-    /// False for a spare peer, whose score takes no time from the training.
-    is_needed: bool,
+    suitability: Suitability,
     /// Whether it has to fetch the checkpoints.
     fetches: bool,
     /// How long its share of a step takes.
@@ -55,7 +64,12 @@ fn places(known: &Known, epoch: u64) -> impl Fn(NodeId, u64, u64) -> Place {
     let open = known.open_chapters();
     let chapter = plan.chapter_of(plan.epoch_end(epoch).saturating_sub(1));
     let maker = known.leases().owner(Task::chapter(chapter));
-    let spare = if is_last { Vec::new() } else { spare_peers(known) };
+    let is_long = known.score_parts().is_some() && plan.is_by_chapter();
+    // The last score is shared, and would overtake a slow one just before it.
+    let may_take_time = is_long && epoch + 1 < plan.epochs();
+    let spare = if may_take_time { spare_peers(known) } else { Vec::new() };
+    let top_speed =
+        known.workers().map(|(_, worker)| worker.speed).fold(known.own().speed, u64::max);
     move |id, speed, scores| {
         let readiness = match scores {
             at if at == epoch => 0,
@@ -64,10 +78,16 @@ fn places(known: &Known, epoch: u64) -> impl Fn(NodeId, u64, u64) -> Place {
         };
         let busy = if is_last { 0 } else { time(known.work_of(id, &open), speed) };
         let rank = ShardId(epoch as u16).rank_of(id);
-        let is_needed = busy > 0 || !spare.contains(&id);
+        let suitability = if busy == 0 && spare.contains(&id) {
+            Suitability::Spare
+        } else if is_long && speed < top_speed / 2 {
+            Suitability::Slow
+        } else {
+            Suitability::Usual
+        };
         Place {
             readiness,
-            is_needed,
+            suitability,
             fetches: maker != Some(id),
             busy,
             speed: Reverse(speed),
@@ -78,9 +98,6 @@ fn places(known: &Known, epoch: u64) -> impl Fn(NodeId, u64, u64) -> Place {
 
 /// The peers without branches that can keep up with long scores.
 fn spare_peers(known: &Known) -> Vec<NodeId> {
-    if known.score_parts().is_none() {
-        return Vec::new();
-    }
     let paces = paces(known);
     let training = paces.iter().filter(|pace| pace.idle.is_none());
     let joint_speed = training.map(|pace| pace.speed).fold(0, u64::saturating_add);
@@ -169,17 +186,18 @@ mod tests {
     #[test]
     fn a_spare_peer_scores_if_it_can_keep_up() {
         let plan = by_chapter(RunPlan { epoch_steps: 10, ..chain(2, 100, 10) });
-        let scorer = |speed, link| {
+        let scorer = |epoch, speed, link| {
             let mut scene = Scene::new(plan.clone());
             scene.known.share_last_score();
             scene.known.set_speed(100);
             scene.meet(A, Heartbeat { speed: Heartbeat::pack_speeds(speed, link), ..heartbeat() });
             scene.lease(&[chapter_lease(&plan, 0, 1, ME)]);
-            order(&scene, 1).1
+            order(&scene, epoch).1
         };
-        assert_eq!(scorer(15, Some(10_000)), Some(A));
-        assert_eq!(scorer(5, Some(10_000)), Some(ME), "A would fall behind");
-        assert_eq!(scorer(15, None), Some(ME), "its link may be weak");
+        assert_eq!(scorer(1, 15, Some(10_000)), Some(A));
+        assert_eq!(scorer(9, 15, Some(10_000)), Some(ME), "the last score follows");
+        assert_eq!(scorer(1, 5, Some(10_000)), Some(ME), "A would fall behind");
+        assert_eq!(scorer(1, 15, None), Some(ME), "its link may be weak");
     }
 
     #[test]
