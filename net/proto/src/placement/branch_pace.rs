@@ -80,7 +80,11 @@ fn of_branches(branches: u16, left: u64, costs: &[u64], candidates: &[Candidate]
         }
         speed = speed.saturating_add(candidate.speed.max(1));
         let together = time(all.saturating_mul(u64::from(branches)), speed);
-        let chapter = together.max(time(largest, candidate.speed));
+        let shard = time(largest, candidate.speed);
+        // Results queue behind a slow branch at each merge, and the next one cannot start until they are through.
+        let behind = shard.saturating_sub(time(largest, candidates[0].speed));
+        let margin = if branches > 1 { behind / 2 } else { 0 };
+        let chapter = together.max(shard.saturating_add(margin));
         if chapter < best_chapter {
             best_count = count;
             best_chapter = chapter;
@@ -177,6 +181,7 @@ mod tests {
         assert_eq!(count(4, 999, &[100; 17]), 16, "a shard's branches follow each other");
         assert_eq!(count(4, 99, &[100, 100, 50, 25]), 4);
         assert_eq!(count(4, 99, &[100, 100, 50, 5]), 3, "the last one is too slow");
+        assert_eq!(count(2, 99, &[100, 75, 50, 30]), 3, "merges would wait for the last one");
         assert_eq!(count(1, 99, &[100, 100, 50, 25]), 2, "a third ends no chapter sooner");
     }
 
