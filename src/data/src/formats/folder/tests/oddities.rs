@@ -398,7 +398,7 @@ fn a_minority_of_narrow_photos_makes_a_set_oblong() {
             let file = crate::png_file([1, 40, width], &vec![10 * number; 40 * width]).unwrap();
             put(dir.path(), &format!("{}/{number}.png", number % 2), &file);
         }
-        let data = Source::Folder { path: dir.path().to_owned() }.open().unwrap();
+        let data = crate::Source::Folder { path: dir.path().to_owned() }.open().unwrap();
         assert_eq!((data.has_oblong_files(), data.has_narrow_files()), expected, "{narrow}");
     }
 }
