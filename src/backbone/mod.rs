@@ -45,7 +45,7 @@ pub(crate) use extraction::forget_photos;
 pub(crate) use extraction::{
     extract_some, extract_with,
     team::{MAX_PIECE_BYTES, Team},
-    with_help::{Help, Meanwhile},
+    with_help::{Help, OverlappedWork},
 };
 pub(crate) use frozen_weights::{attach_frozen, frozen_network};
 pub(crate) use hub_file::{HubFile, blob_of, compact_blob, initial_weights};

@@ -179,6 +179,12 @@ fn of_pixels(images: &Data, backbone: Loaded<'_>, watch: &mut Watch<'_>) -> Vec<
     work.complete(|work| rows().for_each(|row| work.offer(key(row), row))).unwrap_or_default()
 }
 
+fn fill_rows(features: &mut [u8], samples: &[usize], row: &[u8]) {
+    for sample in samples {
+        features[sample * row.len()..][..row.len()].copy_from_slice(row);
+    }
+}
+
 /// How often a paused extraction looks whether it may go on.
 const PAUSE_POLL: std::time::Duration = std::time::Duration::from_millis(250);
 
@@ -252,9 +258,7 @@ impl<'a, 'w> Extraction<'a, 'w> {
     }
 
     fn put(&mut self, key: &FileHash, features: &[u8]) {
-        for sample in self.missing.remove(key).unwrap_or_default() {
-            self.features[sample * features.len()..][..features.len()].copy_from_slice(features);
-        }
+        fill_rows(&mut self.features, &self.missing.remove(key).unwrap_or_default(), features);
     }
 
     /// Looks up the missing images by their other keys: `keys` has pairs of an image's own and its other one.
@@ -289,7 +293,18 @@ impl<'a, 'w> Extraction<'a, 'w> {
         (self.watch)(self.total - self.missing.len() + delivered, self.total);
     }
 
+    fn wait_while_paused(&mut self) {
+        while is_paused() {
+            self.report();
+            std::thread::sleep(PAUSE_POLL);
+        }
+    }
+
     fn flush(&mut self) {
+        let _working = Working::new();
+        if !self.batch.is_empty() {
+            self.wait_while_paused();
+        }
         let prepare = self.prepare;
         let batch: Vec<_> = mem::take(&mut self.batch).into_iter().collect();
         let photos = self.pool.map(&batch, |(key, image)| Some((*key, prepare(image)?)));
@@ -306,11 +321,6 @@ impl<'a, 'w> Extraction<'a, 'w> {
 
     /// Computes the features of reduced photos, or hands them to a helper.
     fn compute(&mut self, photos: &[(FileHash, Vec<u8>)]) {
-        let _working = Working::new();
-        while is_paused() && !photos.is_empty() {
-            self.report();
-            std::thread::sleep(PAUSE_POLL);
-        }
         let Loaded { id, network, .. } = self.backbone;
         let (keys, photos): (Vec<_>, Vec<_>) =
             photos.iter().map(|(key, photo)| (*key, &photo[..])).unzip();

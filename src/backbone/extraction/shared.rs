@@ -114,7 +114,7 @@ impl<'a> SharedWork<'a> {
     }
 
     /// Computes what is still open.
-    pub(super) fn catch_up(&mut self, compute: &Compute<'_>) {
+    pub(super) fn drain(&mut self, compute: &Compute<'_>) {
         let mut next = Some(self.take_photos(self.keys.len()));
         while let Some(piece) = next {
             self.compute_here(&piece, compute);
@@ -130,7 +130,7 @@ impl<'a> SharedWork<'a> {
 
     /// Computes what is still open, and returns the helpers' features. Those of an expelled helper are left out.
     pub(super) fn finish(&mut self, compute: &Compute<'_>) -> Rows {
-        self.catch_up(compute);
+        self.drain(compute);
         let helpers = self.by_helper.iter().map(|(helper, rows)| (*helper, rows.len())).collect();
         self.team.end(Tally { helpers, ..self.tally.clone() });
         mem::take(&mut self.by_helper).into_values().flatten().collect()

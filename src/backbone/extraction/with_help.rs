@@ -2,30 +2,31 @@
 
 use std::{collections::BTreeMap, mem};
 
-use super::{BATCH, Extraction, Loaded, shared::SharedWork, team::Team};
+use super::{BATCH, Extraction, Loaded, fill_rows, shared::SharedWork, team::Team};
 use crate::{
     cache::features::PhotoCache,
     data::{Data, FileHash},
     ff::Workers as _,
     spec::feature_count,
+    system::activity::Working,
 };
 
 /// The machines that help with the features of a set.
 #[derive(Clone, Copy)]
 pub(crate) struct Help<'a> {
     pub(crate) team: &'a Team,
-    pub(crate) meanwhile: Option<Meanwhile<'a>>,
+    pub(crate) overlapped: Option<OverlappedWork<'a>>,
 }
 
 /// Work on the training features, which this machine does while helpers compute those of the test photos.
 #[derive(Clone, Copy)]
-pub(crate) struct Meanwhile<'a> {
+pub(crate) struct OverlappedWork<'a> {
     pub(crate) images: &'a Data,
     /// Called once at most. Its set lacks test features, and an audit may yet change the others.
     pub(crate) work: &'a dyn Fn(Data),
 }
 
-impl Meanwhile<'_> {
+impl OverlappedWork<'_> {
     fn needs(&self, samples: &[usize]) -> bool {
         samples.iter().any(|sample| *sample < self.images.train_labels().len())
     }
@@ -68,7 +69,7 @@ impl<'a> Extraction<'a, '_> {
 
     pub(super) fn share(
         &mut self,
-        Help { team, meanwhile }: Help<'a>,
+        Help { team, overlapped }: Help<'a>,
         offer_all: impl Fn(&mut Self),
     ) {
         let Loaded { id, network, .. } = self.backbone;
@@ -83,8 +84,8 @@ impl<'a> Extraction<'a, '_> {
         self.shared = Some(SharedWork::new(team, id, cache, BATCH * self.pool.count()));
         offer_all(self);
         self.flush();
-        if let Some(meanwhile) = meanwhile.filter(|_| !self.deferred.is_empty()) {
-            self.overlap(meanwhile);
+        if let Some(overlapped) = overlapped.filter(|_| !self.deferred.is_empty()) {
+            self.overlap(overlapped);
         }
         let Some(mut shared) = self.shared.take() else { return };
         let by_helpers = shared.finish(&|photos| network.features_on(&self.pool, id, photos));
@@ -94,36 +95,37 @@ impl<'a> Extraction<'a, '_> {
 
     /// Whether this photo should wait until the training photos are done.
     pub(super) fn may_defer(&self, key: &FileHash) -> bool {
-        let meanwhile = self.backbone.help.and_then(|help| help.meanwhile);
-        let (Some(meanwhile), Some(shared)) = (meanwhile, &self.shared) else { return false };
+        let overlapped = self.backbone.help.and_then(|help| help.overlapped);
+        let (Some(overlapped), Some(shared)) = (overlapped, &self.shared) else { return false };
         self.deferred.len() < shared.max_deferred()
-            && self.missing.get(key).is_some_and(|samples| !meanwhile.needs(samples))
+            && self.missing.get(key).is_some_and(|samples| !overlapped.needs(samples))
     }
 
     /// Completes the training features, hands out the deferred photos, and then does the other work.
-    fn overlap(&mut self, meanwhile: Meanwhile<'_>) {
+    fn overlap(&mut self, overlapped: OverlappedWork<'_>) {
         let Loaded { id, network, .. } = self.backbone;
         if let Some(shared) = &mut self.shared {
-            shared.catch_up(&|photos| network.features_on(&self.pool, id, photos));
+            shared.drain(&|photos| network.features_on(&self.pool, id, photos));
         }
         let deferred = Vec::from_iter(mem::take(&mut self.deferred));
-        deferred.chunks(BATCH * self.pool.count()).for_each(|photos| self.compute(photos));
-        if let Some(features) = self.provisional_features(meanwhile) {
-            let images = meanwhile.images.clone();
-            (meanwhile.work)(images.with_features(id.clone(), feature_count(id), features));
+        for photos in deferred.chunks(BATCH * self.pool.count()) {
+            let _working = Working::new();
+            self.wait_while_paused();
+            self.compute(photos);
+        }
+        if let Some(features) = self.provisional_features(overlapped) {
+            let images = overlapped.images.clone();
+            (overlapped.work)(images.with_features(id.clone(), feature_count(id), features));
         }
     }
 
     /// `None` if a training photo has none.
-    fn provisional_features(&self, meanwhile: Meanwhile<'_>) -> Option<Vec<u8>> {
+    fn provisional_features(&self, overlapped: OverlappedWork<'_>) -> Option<Vec<u8>> {
         let rows = self.shared.as_ref()?.provisional();
         let rows: BTreeMap<_, _> = rows.map(|(key, row)| (key, row)).collect();
         let mut features = self.features.clone();
-        for (key, samples) in self.missing.iter().filter(|(_, samples)| meanwhile.needs(samples)) {
-            let row = rows.get(key)?;
-            for sample in samples {
-                features[sample * row.len()..][..row.len()].copy_from_slice(row);
-            }
+        for (key, samples) in self.missing.iter().filter(|(_, samples)| overlapped.needs(samples)) {
+            fill_rows(&mut features, samples, rows.get(key)?);
         }
         Some(features)
     }

@@ -13,7 +13,7 @@ use super::{
     request::DataRequest,
 };
 use crate::{
-    backbone::{self, Backbone, FeaturesError, Help, Meanwhile, Team, pooled::Pooled},
+    backbone::{self, Backbone, FeaturesError, Help, OverlappedWork, Team, pooled::Pooled},
     cache::{Cache, decoded::DecodedSet},
     data::{BackboneId, Data, DataError, DecodedPhotos, Frame, Reading, Source, Turn, Watch},
     events::{EventSink, Stage, progress::Progress},
@@ -166,14 +166,14 @@ impl<'a> Reader<'a> {
         self.overlapped_features(source, images, id, turn, None)
     }
 
-    /// As [`Self::features`]. With a team, `meanwhile` may begin later stages before this one ends.
+    /// As [`Self::features`]. With a team, `overlapped` may begin later stages before this one ends.
     pub(super) fn overlapped_features(
         &self,
         source: &Source,
         images: Data,
         id: &BackboneId,
         turn: Turn,
-        meanwhile: Option<Meanwhile<'_>>,
+        overlapped: Option<OverlappedWork<'_>>,
     ) -> Result<Data, FeaturesError> {
         let mut report = self.progress.watch(Stage::Features);
         let mut revise = self.shared_stages.watch(&self.progress);
@@ -191,7 +191,7 @@ impl<'a> Reader<'a> {
             Some(source),
             id,
             turn,
-            self.team.map(|team| Help { team, meanwhile }),
+            self.team.map(|team| Help { team, overlapped }),
             &self.decoded,
             &mut watch,
         );

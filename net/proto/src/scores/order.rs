@@ -9,7 +9,7 @@ use crate::turn;
 use crate::{Hash, NodeId, ShardId, Task};
 
 /// An epoch's training is about as much work as this many scores.
-const SCORES_PER_EPOCH: u64 = 12;
+const EPOCH_TO_SCORE_COST: u64 = 12;
 
 /// How well a long score suits a peer, the best first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -102,7 +102,7 @@ fn spare_peers(known: &Known) -> Vec<NodeId> {
     let training = paces.iter().filter(|pace| pace.idle.is_none());
     let joint_speed = training.map(|pace| pace.speed).fold(0, u64::saturating_add);
     let keeps_up =
-        |pace: &&Pace| pace.link.is_some() && pace.speed >= joint_speed / SCORES_PER_EPOCH;
+        |pace: &&Pace| pace.link.is_some() && pace.speed >= joint_speed / EPOCH_TO_SCORE_COST;
     let spare = paces.iter().filter(|pace| pace.idle == Some(Idle::NotNeeded));
     spare.filter(keeps_up).map(|pace| pace.peer).collect()
 }

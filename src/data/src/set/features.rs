@@ -69,7 +69,7 @@ impl Data {
             .any(|remark| matches!(remark, Remark::Oblong | Remark::Narrow | Remark::SomeNarrow))
     }
 
-    /// Whether it loses half of most.
+    /// Whether the central square cuts off half of the image in most of its files.
     #[doc(hidden)]
     pub fn has_narrow_files(&self) -> bool {
         self.remarks.contains(&Remark::Narrow)

@@ -6,7 +6,7 @@ use std::{
 };
 
 use crate::{
-    backbone::{FeaturesError, Meanwhile, blob_of},
+    backbone::{FeaturesError, OverlappedWork, blob_of},
     cache::models::keep_model,
     data::{BackboneId, Baseline, Data, Fold, Turn, folds},
     events::{Event, Stage, notes::note},
@@ -83,7 +83,7 @@ impl Pipeline<'_> {
             images.clone(),
             backbone,
             Turn::First,
-            Some(Meanwhile { images, work: &|features| early.set(fit(features).ok()) }),
+            Some(OverlappedWork { images, work: &|features| early.set(fit(features).ok()) }),
         )?;
         let early = early.into_inner().and_then(|quick| quick.for_features(&features));
         early.map_or_else(|| fit(features), Ok)
