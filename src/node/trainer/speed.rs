@@ -30,8 +30,8 @@ const STARTUP_IDLE: Duration = Duration::from_secs(1);
 /// Rounds of a benchmark.
 const ROUNDS: usize = 4;
 
-/// Minimum duration of a round.
-const ROUND: Duration = Duration::from_millis(20);
+/// Minimum duration of a round. Shorter ones would measure the bursts of a throttled processor.
+const ROUND: Duration = Duration::from_millis(40);
 
 /// Caps the benchmark's step: a full one takes seconds on a slow machine, and would overlap startup work.
 const MAX_STEP_MACS: u64 = 500_000_000;
@@ -132,14 +132,13 @@ impl Speed {
         self.benchmarked(&rounds)
     }
 
-    /// At first the best round counts, because a starting node is busy with other things. Later that would flatter a
+    /// At first the best benchmark counts, because a starting node is busy with other things. Later that would flatter a
     /// machine that has proved too slow, and it would hold the run up again.
     fn benchmarked(&mut self, rounds: &[f64]) -> u64 {
-        let best = rounds.iter().copied().fold(0.0, f64::max);
         let mean = rounds.iter().sum::<f64>() / rounds.len() as f64;
         self.benchmarks = self.benchmarks.saturating_add(1);
         let estimate =
-            if self.has_trained { mean.midpoint(self.smoothed) } else { best.max(self.smoothed) };
+            if self.has_trained { mean.midpoint(self.smoothed) } else { mean.max(self.smoothed) };
         self.renew(estimate, 1)
     }
 
@@ -228,8 +227,8 @@ mod tests {
     fn a_burst_does_not_outweigh_what_training_has_shown() {
         let rounds = [4e9, 12e9, 4e9, 4e9];
         let mut speed = Speed::default();
-        assert_eq!(speed.benchmarked(&rounds), 12_000);
-        assert_eq!(speed.benchmarked(&[4e9]), 12_000);
+        assert_eq!(speed.benchmarked(&rounds), 6_000);
+        assert_eq!(speed.benchmarked(&[4e9]), 6_000);
         speed.has_trained = true;
         speed.renew(4e9, 9);
         speed = Speed { steps: STEPS, work: 1_000_000_000, seconds: 0.1, ..speed };
