@@ -36,7 +36,7 @@ impl Reporter {
         }
         let message = if snapshot.peers.first().is_some_and(|own| own.audits.last) {
             "the last chapter was checked here by training it again"
-        } else if self.spec.run_plan().is_private() {
+        } else if self.plan.is_private() {
             return self.note(
                 "the model was not checked: no machine can repeat training on another's data",
             );

@@ -18,7 +18,7 @@ use std::{
 };
 
 use ffp2p_net::{Contribution, Link, Traffic};
-use ffp2p_proto::{Audits, Hash, NodeId, Pace, Role, ShardId, Snapshot};
+use ffp2p_proto::{Audits, Hash, NodeId, Pace, Role, RunPlan, ShardId, Snapshot};
 use tokio::time::Instant;
 
 use crate::{
@@ -42,6 +42,7 @@ pub(super) struct Reporter {
     me: NodeId,
     names: Names,
     network: NetworkNotes,
+    plan: RunPlan,
     takeovers: Takeovers,
     started: Instant,
     rate: StepRate,
@@ -77,10 +78,12 @@ impl Reporter {
     ) -> Self {
         let mut names = Names::new(me, name);
         names.came(me);
-        let zeros = vec![0; spec.run_plan().shard_count()];
+        let plan = spec.run_plan();
+        let zeros = vec![0; plan.shard_count()];
         Self {
             sink: rate_limit::rate_limited(sink),
-            effort: Effort::new(&spec.run_plan()),
+            effort: Effort::new(&plan),
+            plan,
             spec,
             me,
             names,

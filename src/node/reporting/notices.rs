@@ -92,7 +92,7 @@ impl Reporter {
     fn chapter_event(&self, checkpoint: Checkpoint) -> Event {
         Event::Chapter {
             shard: checkpoint.shard.0,
-            chapter: self.spec.run_plan().chapter_ending(checkpoint.step),
+            chapter: self.plan.chapter_ending(checkpoint.step),
             loss: checkpoint.loss_micro as f64 / 1e6,
             peer: checkpoint.by.to_string(),
         }
