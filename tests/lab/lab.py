@@ -141,7 +141,8 @@ CASES = [
     Case("speeds 1, 1, 0.5, 0.25, 4 branches, LAN", UNEQUAL, "all-layers", LONG, 1, more=BRANCHES),
     Case("4 machines, MNIST, LAN", EQUAL, "all-layers", MNIST, 1, more=BRANCHES),
     Case("4 machines, the paper", EQUAL, "all-layers", PAPER, 2, more=("--recipe=paper",)),
-    Case("4 machines, 100 epochs", EQUAL, "all-layers", replace(PAPER, steps=600, epochs=100), 2, more=("--recipe=paper",)),
+    Case("4 machines, 100 epochs", EQUAL, "all-layers", replace(PAPER, steps=600, epochs=100), 2,
+         more=("--recipe=paper", "--extra-lag=6")),  # The recipe's own lag, which typed chapter lengths switch off.
     Case("4 machines, tuning", EQUAL, "all-layers", PHOTOS, 1, more=("--tune",)),
     Case("4 machines, --tune without audits", EQUAL, "all-layers", PHOTOS, 1, more=("--tune",), audit=0),
     Case("4 machines, --tune over Wi-Fi", EQUAL, "all-layers", PHOTOS, 1, link=WIFI, more=("--tune",)),
