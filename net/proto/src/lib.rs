@@ -54,6 +54,7 @@ pub use placement::pace::{Idle, Pace};
 pub use placement::pieces::PieceLeases;
 pub use plan::uniform::Plan;
 pub use plan::{LayerPlan, MAX_SHARDS, Placement, RunPlan};
+pub use replication::speed_tests::speed_test_len;
 pub use scores::parts::SCORE_PARTS;
 pub use snapshot::{PeerView, ShardView, Snapshot};
 pub use state::State;

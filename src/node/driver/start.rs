@@ -12,7 +12,7 @@ use tokio::{
 use super::{Node, REPLICA_ONLY};
 use crate::{
     events::EventSink,
-    ff::encoded_len,
+    ff::{NetworkSpec, encoded_len},
     model::shares_last_score,
     node::{
         blobs::BlobStore,
@@ -27,7 +27,10 @@ use crate::{
         trainer::{ComputeGate, Trainer},
         types::Settings,
     },
-    spec::{Run, Spec, checkpoint::checkpoints_len},
+    spec::{
+        Run, Spec,
+        checkpoint::{change_len, checkpoints_len},
+    },
     store::Guard,
     system::{activity::Working, pool::Pool},
     train::{random_starts::RandomStarts, schedule::Schedule},
@@ -189,6 +192,13 @@ fn branch_batches_len(spec: &Spec) -> u64 {
     (largest.unwrap_or(0) as u64).saturating_mul(shards).saturating_mul(steps)
 }
 
+fn branch_results_len(network: &NetworkSpec) -> u64 {
+    if !network.is_merged() {
+        return checkpoints_len(network);
+    }
+    network.shards().into_iter().map(|shard| change_len(network, shard) as u64).sum()
+}
+
 /// In a merged run every node needs the first state of every shard, and most need it several times.
 fn random_starts(run: &Run) -> RandomStarts {
     let network = &run.spec.network;
@@ -200,7 +210,7 @@ fn random_starts(run: &Run) -> RandomStarts {
 fn first_state(me: NodeId, run: &Run, config: Config) -> State {
     let mut state = State::with_plan(me, Role::Worker, run.spec.run_plan(), config, Time(0));
     state.queue_short_steps();
-    state.measure_link();
+    state.measure_link(branch_results_len(&run.spec.network));
     if shares_last_score(&run.spec, run.data.shape().test) {
         state.share_last_score();
     }

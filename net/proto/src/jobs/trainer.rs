@@ -2,7 +2,7 @@
 //!
 //! Rule: a request's inputs stay held until its answer, even if the job is closed meanwhile.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use crate::RunPlan;
 use crate::outbox::Outbox;
@@ -70,7 +70,7 @@ impl InTrainer {
     }
 
     /// Load and step of each unanswered step.
-    pub(super) fn steps(&self) -> BTreeSet<(u64, u64)> {
+    pub(super) fn steps(&self) -> Vec<(u64, u64)> {
         self.steps.keys().copied().collect()
     }
 

@@ -48,11 +48,17 @@ impl Known {
                 self.note_progress(shard, done);
             }
         }
-        self.checkpoints.replace(from, &heartbeat.held, heartbeat.held.len() < MAX_HELD);
+        // Forgetting a new result would stall the run until the next heartbeat.
+        if !self.members.has_just_announced(from, self.now) {
+            self.checkpoints.replace(from, &heartbeat.held, heartbeat.held.len() < MAX_HELD);
+            self.forget_unlisted_changes(from, &heartbeat.changes);
+        }
         for checkpoint in heartbeat.held {
             self.learn_from(checkpoint, from, out);
         }
-        self.replace_changes(from, heartbeat.changes, out);
+        for change in heartbeat.changes {
+            self.learn_change(change, from, out);
+        }
         if heartbeat.basis == self.basis() {
             heartbeat.scores.into_iter().for_each(|score| self.learn_score(score, out));
             let training = heartbeat.progress.iter().map(|(_, done)| *done);
@@ -60,6 +66,10 @@ impl Known {
                 self.note_training(self.plan.chapter_of(step), out);
             }
         }
+    }
+
+    pub(crate) fn note_announcement(&mut self, from: NodeId) {
+        self.members.note_announcement(from, self.now);
     }
 
     pub(crate) fn heartbeat_interval_ms(&self) -> u64 {

@@ -10,6 +10,9 @@ use crate::{Audits, BatchRun, Config, Heartbeat, Kept, MAX_MEMBERS, NodeId, Role
 /// Lower sequence numbers count as reordered for this long, ms. After that, the high one was wrong.
 const OVERTAKEN_MS: u64 = 10_000;
 
+/// Messages that arrive this close together may have changed places, ms.
+const JITTER_MS: u64 = 10;
+
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Member {
     pub(crate) role: Role,
@@ -36,6 +39,8 @@ pub(crate) struct Member {
     /// When its last heartbeat was accepted.
     last_heartbeat: Time,
     request_seq: u64,
+    /// When it last announced a result.
+    last_result: Option<Time>,
 }
 
 impl Member {
@@ -122,6 +127,18 @@ impl Members {
         self.version += u64::from(changed);
         self.updates += u64::from(is_update);
         Some(is_new)
+    }
+
+    pub(crate) fn note_announcement(&mut self, id: NodeId, now: Time) {
+        if let Some(member) = self.map.get_mut(&id) {
+            member.last_result = Some(now);
+        }
+    }
+
+    /// Whether a heartbeat that arrives now may be older than the peer's last announcement of a result.
+    pub(crate) fn has_just_announced(&self, id: NodeId, now: Time) -> bool {
+        let last = self.get(id).and_then(|member| member.last_result);
+        last.is_some_and(|last| now.since(last) < JITTER_MS)
     }
 
     /// Frees the scorer of `epoch` without waiting for its next heartbeat.

@@ -32,7 +32,7 @@ use own::{AuditsView, BatchesView, JobsView, Own, ScoringView};
 use provenance::Provenance;
 #[cfg(feature = "sim")]
 pub(crate) use results::CONFLICT;
-use trust::{Trust, stalls::Awaited};
+use trust::{Trust, delivery::GOOD_LINK, stalls::Awaited};
 
 /// A peer without any input for this long was asleep, ms.
 const AWAY_MS: u64 = 30_000;
@@ -177,9 +177,11 @@ impl Known {
         self.tables_from
     }
 
-    /// Whether this peer has just started and is still waiting to hear of others.
+    /// Whether this peer has just started and is still waiting to hear of others, or to learn its link's speed.
     pub(crate) fn only_listens(&self) -> bool {
-        self.now < self.started.after(self.config.listen_ms)
+        let awaits_link = self.own.tests_link && self.own.link.is_none();
+        let periods = if awaits_link { 2 } else { 1 };
+        self.now < self.started.after(self.config.listen_ms.saturating_mul(periods))
     }
 
     pub(crate) fn age_ms(&self) -> u64 {
@@ -246,16 +248,29 @@ impl Known {
         before == 0 || (1..before / 2).contains(&speed)
     }
 
-    /// Ignores changes within a half. Returns whether the link has changed.
+    /// Ignores changes within a half. Returns whether others should hear of it at once.
     pub(crate) fn set_link(&mut self, link: Option<u64>) -> bool {
         let is_near =
             link.zip(self.own.link).is_some_and(|(new, old)| new.abs_diff(old) <= new.min(old) / 2);
-        !is_near && std::mem::replace(&mut self.own.link, link) != link
+        let stays_good = link.min(self.own.link) >= Some(GOOD_LINK);
+        !is_near && std::mem::replace(&mut self.own.link, link) != link && !stays_good
     }
 
     /// The link of this peer or of another, in bytes per ms.
     pub(crate) fn link_of(&self, id: NodeId) -> Option<u64> {
         if id == self.me { self.own.link } else { self.members.get(id)?.link }
+    }
+
+    pub(crate) fn is_linked(&self, peer: NodeId) -> bool {
+        self.connectivity.is_linked(peer)
+    }
+
+    pub(crate) fn expect_branch_bytes(&mut self, bytes: u64) {
+        self.own.expected_branch_bytes = bytes;
+    }
+
+    pub(crate) fn publish_link_test(&mut self, is_running: bool) {
+        self.own.tests_link = is_running;
     }
 
     pub(crate) fn publish_backup(&mut self, backup: Option<Task>) {

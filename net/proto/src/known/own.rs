@@ -56,7 +56,7 @@ pub(crate) struct JobsView {
     /// Changes to fetch for merging, and peers that have them.
     pub(crate) changes: Vec<(BlobRef, NodeId)>,
     /// Load and step of each step in flight.
-    pub(crate) in_trainer: BTreeSet<(u64, u64)>,
+    pub(crate) in_trainer: Vec<(u64, u64)>,
     /// Bytes of the branches' unread batches.
     pub(crate) bytes: u64,
 }
@@ -98,6 +98,9 @@ pub(crate) struct Own {
     pub(crate) speed: u64,
     /// Bytes per ms.
     pub(crate) link: Option<u64>,
+    pub(crate) tests_link: bool,
+    /// The size of a branch's results, for as long as none is known.
+    pub(crate) expected_branch_bytes: u64,
     /// Another peer's branch that it trains too.
     pub(crate) backup: Option<Task>,
     /// When it was asked to leave.

@@ -5,8 +5,10 @@
 //! Rule: a peer has one backup at a time. Further peers join in only after the first has had its time.
 
 use super::candidates::{Candidate, Candidates};
-use super::team::{Team, branch_work};
+use super::finish_time::branch_work;
+use super::team::Team;
 use crate::known::Known;
+use crate::known::checkpoints::Entry;
 use crate::outbox::{Outbox, Signal};
 use crate::recent::Recent;
 use crate::turn::Turns;
@@ -80,8 +82,20 @@ impl Backups {
         for awaited in &mut self.awaited {
             let Some(owner) = team.candidate(awaited.owner) else { continue };
             let Some(best) = team.ranking().find(|other| other.id != owner.id) else { continue };
-            let is_as_planned = team.has(owner.id) && !awaited.is_late(known, &owner);
-            if is_as_planned || awaited.ms_left(known, &owner) <= work / best.speed + LATENCY_MS {
+            // A backup behind the slow link would keep the run there, and the team would never catch up.
+            let holders = awaited.start(known).map(|start| &start.holders);
+            if team.has(owner.id)
+                && holders.is_some_and(|ids| ids.iter().all(|id| team.is_out_for_its_link(*id)))
+            {
+                awaited.since = known.now();
+            }
+            let is_late = awaited.is_late(known, &owner);
+            let is_as_planned = team.has(owner.id) && !is_late;
+            // A backup keeps a peer from other work, so a punctual owner has to be much slower.
+            let backup_ms = (work / best.speed).saturating_mul(if is_late { 1 } else { TOLERANCE });
+            if is_as_planned
+                || awaited.ms_left(known, &owner).saturating_sub(LATENCY_MS) <= backup_ms
+            {
                 continue;
             }
             due.push(Due { task: awaited.task, owner });
@@ -129,7 +143,8 @@ impl Backups {
                 .map_or(known.now(), |earlier| earlier.since);
             self.awaited.push(Awaited { task, owner, shard, since, was_late });
         }
-        for punctual in before.iter().filter(|ended| !ended.was_late) {
+        for punctual in before.iter().filter(|ended| !ended.was_late && !ended.was_overtaken(known))
+        {
             *self.strikes.entry(punctual.owner) = 0;
         }
     }
@@ -149,13 +164,24 @@ impl Awaited {
             / owner.speed
     }
 
+    fn start<'a>(&self, known: &'a Known) -> Option<&'a Entry> {
+        known.checkpoints().at(self.shard, known.plan().chapter_start(self.task.in_chapter()?))
+    }
+
     /// Whether the owner could have had the shard's start. If nobody else got it either, its maker is at fault.
     fn has_start(&self, known: &Known) -> bool {
-        let step = known.plan().chapter_start(self.task.in_chapter().unwrap_or(0));
         let is_pair = known.workers().count() == 1;
-        known.checkpoints().at(self.shard, step).is_none_or(|start| {
+        self.start(known).is_none_or(|start| {
             is_pair || start.holders.len() > 1 || start.holders.contains(&self.owner)
         })
+    }
+
+    /// Whether another peer has taken the branch over, or made the awaited result.
+    fn was_overtaken(&self, known: &Known) -> bool {
+        let Task::Branch { chapter, branch } = self.task else { return false };
+        let result = known.changes().at(chapter, self.shard, Some(branch));
+        let maker = result.map(|entry| entry.change.by);
+        known.leases().owner(self.task).into_iter().chain(maker).any(|id| id != self.owner)
     }
 
     fn is_late(&self, known: &Known, owner: &Candidate) -> bool {

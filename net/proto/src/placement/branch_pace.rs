@@ -5,32 +5,13 @@
 
 use super::assignment::time;
 use super::candidates::Candidate;
+use super::finish_time::branch_work;
 use crate::known::Known;
 use crate::turn::place;
 use crate::{NodeId, RunPlan, Task};
 
 /// Peers count as equally fast down to this many quarters of the speed.
 const EQUAL_QUARTERS: u64 = 3;
-
-/// How many `candidates`, fastest first, finish a chapter soonest. A chapter takes their joint time,
-/// but at least the slowest one's time for a shard. Near the end, slow peers drop out.
-pub(super) fn worthwhile(known: &Known, candidates: &[Candidate]) -> usize {
-    let plan = known.plan();
-    let costs: Vec<u64> = plan.shards().map(|shard| plan.cost(shard)).collect();
-    // Fast peers make up for a slow one by working ahead, which needs more open chapters than peers.
-    let count = of_branches(plan.branches, left(known), &costs, candidates);
-    let has_slack = plan.feedback_lag().is_none_or(|lag| lag > count as u64);
-    if plan.merged && has_slack { count } else { in_turn(&costs, candidates) }
-}
-
-/// The speed of these peers together: their sum, unless the slowest one's shards hold the chapters up.
-pub(super) fn joint_speed(plan: &RunPlan, team: &[Candidate]) -> u64 {
-    let costs = || plan.shards().map(|shard| plan.cost(shard));
-    let speeds = || team.iter().map(|candidate| candidate.speed);
-    let chapter = costs().sum::<u64>().saturating_mul(plan.branches.into());
-    let limit = speeds().min().unwrap_or(0).saturating_mul(chapter) / costs().max().unwrap_or(1);
-    speeds().fold(0, u64::saturating_add).min(limit)
-}
 
 /// The fewest peers that give the most chapters per round, if none works ahead. Chapters finish in order, so an
 /// extra peer must add more than it slows the others.
@@ -66,31 +47,17 @@ fn left(known: &Known) -> u64 {
     far + tasks.filter(|task| !known.is_done(*task)).count() as u64
 }
 
-fn of_branches(branches: u16, left: u64, costs: &[u64], candidates: &[Candidate]) -> usize {
-    let all = costs.iter().sum::<u64>();
-    let largest = costs.iter().copied().max().unwrap_or(0);
-    let mut speed = 0u64;
-    let mut best_count = 0;
-    let mut best_chapter = u64::MAX;
-    for (candidate, count) in candidates.iter().zip(1..) {
-        let one = time(all, candidate.speed);
-        let rest = time(all.saturating_mul(left.saturating_sub(1)), speed);
-        if count > 1 && one > rest.saturating_add(time(all, candidates[0].speed)) {
-            break;
-        }
-        speed = speed.saturating_add(candidate.speed.max(1));
-        let together = time(all.saturating_mul(u64::from(branches)), speed);
-        let shard = time(largest, candidate.speed);
-        // Results queue behind a slow branch at each merge, and the next one cannot start until they are through.
-        let behind = shard.saturating_sub(time(largest, candidates[0].speed));
-        let margin = if branches > 1 { behind / 2 } else { 0 };
-        let chapter = together.max(shard.saturating_add(margin));
-        if chapter < best_chapter {
-            best_count = count;
-            best_chapter = chapter;
-        }
-    }
-    best_count
+/// How many `candidates`, fastest first, would finish a branch before the faster ones finish the run.
+pub(super) fn in_time_count(known: &Known, candidates: &[Candidate]) -> usize {
+    let work = branch_work(known.plan());
+    let other_work = work.saturating_mul(left(known).saturating_sub(1));
+    let mut faster = 0u64;
+    let is_in_time = |candidate: &&Candidate| {
+        let rest = time(other_work, faster).saturating_add(time(work, candidates[0].speed));
+        faster = faster.saturating_add(candidate.speed);
+        time(work, candidate.speed) <= rest
+    };
+    candidates.iter().take_while(is_in_time).count()
 }
 
 /// An extra branch for a blocked peer: from the lowest chapter, or a later one if it waits for a slower
@@ -161,35 +128,4 @@ fn waits_for_slower(known: &Known, candidates: &[Candidate]) -> bool {
         let owner = known.leases().owner(task).filter(|_| !known.is_done(task));
         owner.is_some_and(|owner| speed_of(candidates, owner).is_none_or(is_slower))
     })
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn count(branches: u16, left: u64, speeds: &[u64]) -> usize {
-        let candidate = |(n, &speed)| Candidate { id: NodeId([n as u8; 32]), speed };
-        let candidates: Vec<Candidate> = speeds.iter().enumerate().map(candidate).collect();
-        of_branches(branches, left, &[10; 4], &candidates)
-    }
-
-    #[test]
-    fn peers_take_branches_as_long_as_they_hold_up_nobody() {
-        assert_eq!((count(4, 99, &[]), count(4, 99, &[1])), (0, 1));
-        assert_eq!(count(4, 99, &[100; 4]), 4);
-        assert_eq!(count(4, 999, &[100; 16]), 16);
-        assert_eq!(count(4, 999, &[100; 17]), 16, "a shard's branches follow each other");
-        assert_eq!(count(4, 99, &[100, 100, 50, 25]), 4);
-        assert_eq!(count(4, 99, &[100, 100, 50, 5]), 3, "the last one is too slow");
-        assert_eq!(count(2, 99, &[100, 75, 50, 30]), 3, "merges would wait for the last one");
-        assert_eq!(count(1, 99, &[100, 100, 50, 25]), 2, "a third ends no chapter sooner");
-    }
-
-    #[test]
-    fn slow_peers_drop_out_near_the_end() {
-        assert_eq!(count(4, 12, &[100, 100, 50, 25]), 4);
-        assert_eq!(count(4, 4, &[100, 100, 50, 25]), 3);
-        assert_eq!(count(4, 2, &[100, 100, 50, 25]), 2);
-        assert_eq!(count(4, 1, &[100, 100]), 2, "equals may");
-    }
 }

@@ -8,11 +8,12 @@ mod backups;
 pub(crate) mod branch_claims;
 mod branch_pace;
 pub(crate) mod candidates;
-pub(crate) mod lease_handover;
+pub(crate) mod finish_time;
+mod lease_handover;
 pub(crate) mod pace;
 pub(crate) mod pieces;
 pub(crate) mod shard_claims;
-mod team;
+pub(crate) mod team;
 
 use std::collections::BTreeSet;
 

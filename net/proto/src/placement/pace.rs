@@ -38,10 +38,10 @@ pub(crate) fn paces(known: &Known) -> Vec<Pace> {
         && !known.plan().is_private()
         && !known.open_chapters().is_empty();
     let pace = |(peer, speed)| {
-        let idle = match candidates.iter().find(|candidate| candidate.id == peer).copied() {
+        let idle = match team.candidate(peer) {
             _ if !is_chosen || team.has(peer) => None,
             None => Some(Idle::Late),
-            alone if alone != team.candidate(peer) => Some(Idle::SlowLink),
+            Some(_) if team.is_out_for_its_link(peer) => Some(Idle::SlowLink),
             Some(_) => Some(Idle::NotNeeded),
         };
         Pace { peer, speed, link: known.link_of(peer), idle }

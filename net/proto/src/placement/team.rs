@@ -7,17 +7,12 @@ use std::cmp::Reverse;
 use super::assignment::time;
 use super::branch_pace;
 use super::candidates::Candidate;
+use super::finish_time::{Times, branch_work, chapter_times, percent};
+use crate::NodeId;
 use crate::known::Known;
-use crate::{NodeId, RunPlan};
 
-/// For each own branch, a link carries about this many results: those of the chapters in between, and replicas.
-const TRANSFERS: u64 = 5;
-
-/// The work of a whole branch, in thousands of multiply-accumulates. Divided by a speed, it gives milliseconds.
-pub(super) fn branch_work(plan: &RunPlan) -> u64 {
-    let step: u64 = plan.shards().map(|shard| plan.cost(shard)).sum();
-    step.saturating_mul(plan.chapter_steps.div_ceil(plan.branches.max(1).into()))
-}
+/// The estimate for a team is rough, so it must be below this share of the time that one peer takes alone.
+const MAX_TEAM_TIME_PERCENT: u64 = 90;
 
 /// The bytes of a branch's results. Shards without a result yet count as the mean of the others.
 fn branch_bytes(known: &Known) -> u64 {
@@ -29,45 +24,78 @@ fn branch_bytes(known: &Known) -> u64 {
     };
     let shards = || known.plan().model_shards();
     let sum = shards().filter_map(size).fold(0, u64::saturating_add);
-    sum.saturating_mul(shards().count() as u64) / shards().filter_map(size).count().max(1) as u64
+    sum.saturating_mul(shards().count() as u64)
+        .checked_div(shards().filter_map(size).count() as u64)
+        .unwrap_or(known.own().expected_branch_bytes)
+}
+
+/// The bytes per ms at which this peer sends a branch's results as fast as it trains them.
+pub(crate) fn result_rate(known: &Known) -> u64 {
+    let training_ms = branch_work(known.plan()) / known.own().speed.max(1);
+    branch_bytes(known) / training_ms.max(1)
 }
 
 /// The candidates with the speeds that they reach together with others, the fastest first.
-fn with_transfers(known: &Known, candidates: &[Candidate]) -> Vec<Candidate> {
+fn with_transfers(known: &Known, candidates: &[Candidate]) -> (Vec<Candidate>, Vec<Times>) {
     let work = branch_work(known.plan());
-    let bytes = branch_bytes(known).saturating_mul(TRANSFERS);
-    let slowed = |candidate: &Candidate| {
-        let training = time(work, candidate.speed);
-        // Most transfers run beside the training.
-        let transfers = known.link_of(candidate.id).map_or(0, |link| time(bytes, link));
-        let speed =
-            if transfers > training { time(work, transfers).max(1) } else { candidate.speed };
-        Candidate { speed, ..*candidate }
+    let bytes = branch_bytes(known);
+    let slowed = |&Candidate { id, speed }: &Candidate| {
+        let transfer = known.link_of(id).map_or(0, |link| time(bytes, link));
+        let times = Times { speed, training: time(work, speed), transfer };
+        let speed = if transfer > 0 { time(work, times.turn()).clamp(1, speed) } else { speed };
+        (Candidate { id, speed }, times)
     };
-    let mut all: Vec<Candidate> = candidates.iter().map(slowed).collect();
-    all.sort_by_key(|candidate| (Reverse(candidate.speed), candidate.id));
-    all
+    let mut all: Vec<_> = candidates.iter().map(slowed).collect();
+    all.sort_by_key(|(candidate, _)| (Reverse(candidate.speed), candidate.id));
+    all.into_iter().unzip()
+}
+
+/// How many of `all` should take branches, given the chapter time for each number.
+fn best_count(known: &Known, all: &[Candidate], chapter_times: &[u64]) -> usize {
+    let plan = known.plan();
+    let most =
+        branch_pace::in_time_count(known, all).min(plan.shard_count() * usize::from(plan.branches));
+    let count = (1..=most).min_by_key(|count| chapter_times[count - 1]).unwrap_or(0);
+    // Fast peers make up for a slow one by working ahead, which needs more open chapters than peers.
+    let has_slack = plan.feedback_lag().is_none_or(|lag| lag > count as u64);
+    if plan.merged && has_slack {
+        return count;
+    }
+    branch_pace::in_turn(&Vec::from_iter(plan.shards().map(|shard| plan.cost(shard))), all)
+}
+
+/// The fastest candidate that can go on without a transfer: a present owner, once the run has begun.
+fn fastest_alone(known: &Known, candidates: &[Candidate]) -> Option<Candidate> {
+    let is_start = known.open_chapters().start == 0;
+    let is_owner = |id| known.leases().of(id).next().is_some();
+    let able = candidates.iter().filter(|candidate| is_start || is_owner(candidate.id));
+    able.max_by_key(|candidate| (candidate.speed, is_owner(candidate.id), Reverse(candidate.id)))
+        .copied()
 }
 
 /// The candidates, and those of them that should take branches.
 pub(super) struct Team {
     all: Vec<Candidate>,
+    /// In the order of `all`.
+    times: Vec<Times>,
     members: Vec<Candidate>,
 }
 
 impl Team {
     pub(super) fn new(known: &Known, candidates: &[Candidate]) -> Self {
-        let all = with_transfers(known, candidates);
-        let best = &all[..branch_pace::worthwhile(known, &all)];
-        let together = branch_pace::joint_speed(known.plan(), best);
-        // Only a present owner can go on without a transfer.
-        let owners =
-            candidates.iter().filter(|candidate| known.leases().of(candidate.id).next().is_some());
-        let members = match owners.max_by_key(|owner| (owner.speed, Reverse(owner.id))) {
-            Some(alone) if alone.speed > together => vec![*alone],
-            _ => best.to_vec(),
+        let plan = known.plan();
+        let (all, times) = with_transfers(known, candidates);
+        let chapter_times = chapter_times(plan, &times);
+        let count = best_count(known, &all, &chapter_times);
+        let together = chapter_times[..count].last().copied().unwrap_or(u64::MAX);
+        let work = branch_work(plan).saturating_mul(plan.branches.into());
+        let members = match fastest_alone(known, candidates) {
+            Some(alone) if percent(time(work, alone.speed), MAX_TEAM_TIME_PERCENT) <= together => {
+                vec![alone]
+            }
+            _ => all[..count].to_vec(),
         };
-        Self { all, members }
+        Self { all, times, members }
     }
 
     /// The fastest first.
@@ -79,7 +107,14 @@ impl Team {
         self.members.iter().any(|member| member.id == id)
     }
 
-    /// A candidate, with its speed capped by its link.
+    /// Whether a peer is no member, and transfers would add more than half to its time.
+    pub(super) fn is_out_for_its_link(&self, id: NodeId) -> bool {
+        let is_slowed = |times: &Times| times.turn() / 3 > times.training / 2;
+        let mut peers = self.all.iter().zip(&self.times);
+        !self.has(id) && peers.any(|(peer, times)| peer.id == id && is_slowed(times))
+    }
+
+    /// A candidate, with its speed lowered by its transfers.
     pub(super) fn candidate(&self, id: NodeId) -> Option<Candidate> {
         self.all.iter().find(|candidate| candidate.id == id).copied()
     }
@@ -98,5 +133,56 @@ impl Team {
             free.retain(|member| !known.has_side_task(member.id));
         }
         if free.is_empty() { self.members.clone() } else { free }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing::{Scene, heartbeat, merged};
+    use crate::{Heartbeat, RunPlan};
+
+    /// The members among peers with these speeds and links. At 100, both take equally long for a branch.
+    fn members(branches: u16, chapters: u64, peers: &[(u64, Option<u64>)]) -> Vec<u8> {
+        let plan = merged(RunPlan::example(&[1; 4], 12 * chapters, 12), branches);
+        let mut scene = Scene::new(plan);
+        scene.known.expect_branch_bytes(branch_work(scene.known.plan()));
+        let mut candidates = Vec::new();
+        for (&(speed, link), number) in peers.iter().zip(100..) {
+            let id = NodeId([number; 32]);
+            scene.meet(id, Heartbeat { speed: Heartbeat::pack_speeds(speed, link), ..heartbeat() });
+            candidates.push(Candidate { id, speed });
+        }
+        let team = Team::new(&scene.known, &candidates);
+        team.members().iter().map(|member| member.id.0[0] - 100).collect()
+    }
+
+    fn count(branches: u16, chapters: u64, speeds: &[u64]) -> usize {
+        members(branches, chapters, &Vec::from_iter(speeds.iter().map(|speed| (*speed, None))))
+            .len()
+    }
+
+    #[test]
+    fn peers_take_branches_as_long_as_they_hold_up_nobody() {
+        assert_eq!((count(4, 99, &[]), count(4, 99, &[1])), (0, 1));
+        assert_eq!(count(4, 99, &[100; 4]), 4);
+        assert_eq!(count(4, 99, &[100; 17]), 16, "a shard's branches follow each other");
+        assert_eq!(count(4, 99, &[100, 100, 50, 35]), 4);
+        assert_eq!(count(4, 99, &[100, 100, 50, 5]), 3, "the last one is too slow");
+        assert_eq!(count(2, 99, &[100, 75, 50, 30]), 3, "merges would wait for the last one");
+    }
+
+    #[test]
+    fn slow_peers_drop_out_near_the_end() {
+        assert_eq!(count(4, 3, &[100, 100, 50, 35]), 4);
+        assert_eq!(count(4, 1, &[100, 100, 50, 35]), 3);
+    }
+
+    #[test]
+    fn a_fast_peer_on_a_weak_link_trains_alone_or_not_at_all() {
+        let weak = (100, Some(20));
+        let wired = |speed| (speed, Some(100_000));
+        assert_eq!(members(2, 99, &[weak, wired(80), wired(70)]), [1, 2]);
+        assert_eq!(members(2, 99, &[weak, wired(50), wired(40)]), [0]);
     }
 }

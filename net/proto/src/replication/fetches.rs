@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::fetch_pace::Pacing;
 use super::link_meter::{LinkMeter, MIN_BYTES};
 use super::replicas::{Shortages, bridges, copy_duties, rescues};
+use super::speed_tests::{SpeedTests, speed_test_len};
 use crate::known::Known;
 use crate::known::own::Phase;
 use crate::outbox::{Outbox, Signal};
@@ -36,6 +37,7 @@ pub(crate) struct Fetcher {
     pacing: Pacing,
     /// `None` unless the shell has asked for it.
     meter: Option<LinkMeter>,
+    speed_tests: SpeedTests,
     shortages: Shortages,
     routes: BTreeSet<Cell>,
 }
@@ -46,6 +48,7 @@ impl Fetcher {
             in_flight: BTreeMap::new(),
             pacing: Pacing::new(now),
             meter: None,
+            speed_tests: SpeedTests::default(),
             shortages: Shortages::default(),
             routes: BTreeSet::new(),
         }
@@ -141,9 +144,24 @@ impl Fetcher {
         self.meter.get_or_insert_default();
     }
 
-    /// In bytes per ms, if it is known.
-    pub(crate) fn link(&mut self, known: &Known) -> Option<u64> {
-        self.meter.as_mut()?.rate(known)
+    /// Begins the speed tests that are due. Returns the rate to announce, in bytes per ms.
+    pub(crate) fn test_link(&mut self, known: &Known, out: &mut Outbox) -> Option<u64> {
+        self.meter.as_mut()?.expire(known);
+        let mut running = self.running_tests();
+        while let Some((blob, from)) = self.speed_tests.next(known, self.meter.as_ref()?, &running)
+            && self.ask((blob, from), None, known.now(), out)
+        {
+            running.push((blob.hash, from));
+        }
+        let measured = self.meter.as_ref()?.best();
+        let announced = known.own().link;
+        // The tests may yet show that the sources were slow.
+        if running.is_empty() { measured.or(announced) } else { measured.max(announced) }
+    }
+
+    pub(crate) fn running_tests(&self) -> Vec<(Hash, NodeId)> {
+        let tests = self.in_flight.iter().filter(|(hash, _)| speed_test_len(hash).is_some());
+        tests.map(|(hash, request)| (*hash, request.from)).collect()
     }
 
     pub(crate) fn fetched(&mut self, hash: Hash, now: Time) {

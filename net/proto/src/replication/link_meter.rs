@@ -1,6 +1,6 @@
 //! Measures this peer's link by its fetches, in bytes per millisecond.
 //!
-//! A slow fetch may be the fault of either end. So the best source counts, and only once the blame is clear.
+//! A slow fetch may be the fault of either end. So the best source counts.
 
 use std::collections::BTreeMap;
 
@@ -9,13 +9,11 @@ use crate::{NodeId, Time};
 
 /// Smaller transfers show only the latency.
 pub(super) const MIN_BYTES: u64 = 32 << 10;
-/// A busy peer answers this late on any link, ms.
+/// A busy peer answers this late on any link, ms. That much of a fetch's time never lowers the rate.
 const LATENCY_MS: u64 = 20;
-/// A measurement expires, so that an idle peer is tried again: after a minute, and this many times its own duration.
+/// A measurement expires after a minute, and this many times its own duration.
 const MIN_LIFE_MS: u64 = 60_000;
 const LIFE_FACTOR: u64 = 200;
-/// A link is clearly better if it is this many times as fast.
-const BETTER_LINK_FACTOR: u64 = 3;
 /// A slow fetch has usually waited behind others, so it takes only one part in this many off the rate. A rate that
 /// followed each fetch would move its peer in and out of the team, and each return costs whole checkpoints.
 const DECAY: u64 = 16;
@@ -40,11 +38,12 @@ impl LinkMeter {
             return;
         }
         let ms = now.since(since);
-        let measured = (bytes / ms.saturating_sub(LATENCY_MS).max(ms / 4).max(1)).max(1);
+        let at_least = (bytes / ms.max(1)).max(1);
+        let at_most = bytes / ms.saturating_sub(LATENCY_MS).max(1);
         let before = self.0.get(&source).map_or(0, |before| before.rate);
-        let has_collapsed = measured < before / COLLAPSE_FACTOR;
+        let has_collapsed = at_most < before / COLLAPSE_FACTOR;
         let decay = if has_collapsed { 2 } else { DECAY };
-        let rate = measured.max(before - before / decay);
+        let rate = at_most.clamp(before - before / decay, before).max(at_least);
         // The link itself may have got worse, so sources that are not asked any more fade.
         for other in self.0.values_mut() {
             other.rate -= other.rate.saturating_sub(rate) / FADE_DIVISOR;
@@ -55,50 +54,42 @@ impl LinkMeter {
         );
     }
 
-    pub(super) fn rate(&mut self, known: &Known) -> Option<u64> {
+    pub(super) fn expire(&mut self, known: &Known) {
         self.0.retain(|id, sample| known.now() < sample.until && known.members().contains(*id));
-        let best = self.0.values().map(|sample| sample.rate).max()?;
-        let better = || {
-            known
-                .workers()
-                .filter(|(_, worker)| worker.link > Some(best.saturating_mul(BETTER_LINK_FACTOR)))
-        };
-        let is_clear = match better().next() {
-            Some(_) => better().any(|(id, _)| self.0.contains_key(&id)),
-            None => self.0.len() >= known.workers().take(2).count(),
-        };
-        // An unknown link counts as fast, so an announced rate is not withdrawn.
-        (is_clear || known.own().link.is_some()).then_some(best)
+    }
+
+    pub(super) fn best(&self) -> Option<u64> {
+        self.0.values().map(|sample| sample.rate).max()
+    }
+
+    pub(super) fn rate_from(&self, source: NodeId) -> Option<u64> {
+        self.0.get(&source).map(|sample| sample.rate)
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::{A, B, Scene, chain};
+    use crate::testing::{A, B};
 
-    fn fetch(meter: &mut LinkMeter, scene: &Scene, rate: u64) -> Option<u64> {
-        let now = scene.known.now();
-        meter.add(A, 1_000 * rate, now, now.after(1_000 + LATENCY_MS));
-        meter.rate(&scene.known)
+    fn fetch(meter: &mut LinkMeter, source: NodeId, bytes: u64, ms: u64) -> u64 {
+        meter.add(source, bytes, Time(0), Time(ms));
+        meter.best().unwrap()
     }
 
     #[test]
     fn queueing_hardly_lowers_the_rate_but_a_collapse_does() {
-        let mut scene = Scene::new(chain(1, 40, 10));
-        scene.meet_all(&[A]);
         let mut meter = LinkMeter::default();
-        let rates = [1_600, 400, 1_600, 50, 50].map(|rate| fetch(&mut meter, &scene, rate));
-        assert_eq!(rates, [1_600, 1_500, 1_600, 800, 400].map(Some));
+        let rates =
+            [1_600, 400, 1_600, 50, 50].map(|rate| fetch(&mut meter, A, 1_000 * rate, 1_000));
+        assert_eq!(rates, [1_600, 1_500, 1_600, 800, 400]);
     }
 
     #[test]
-    fn one_source_among_several_is_enough_only_for_an_announced_rate() {
-        let mut scene = Scene::new(chain(1, 40, 10));
-        scene.meet_all(&[A, B]);
+    fn latency_and_slow_sources_are_not_blamed_on_the_link() {
         let mut meter = LinkMeter::default();
-        assert_eq!(fetch(&mut meter, &scene, 100), None);
-        scene.known.set_link(Some(100));
-        assert_eq!(fetch(&mut meter, &scene, 100), Some(100));
+        assert_eq!(fetch(&mut meter, A, 1_000_000, 100), 10_000);
+        assert_eq!(fetch(&mut meter, A, MIN_BYTES, LATENCY_MS), 10_000);
+        assert!(fetch(&mut meter, B, 1_000_000, 10_000) > 9_800);
     }
 }

@@ -5,3 +5,4 @@ pub(crate) mod fetch_pace;
 pub(crate) mod fetches;
 mod link_meter;
 pub(crate) mod replicas;
+pub(crate) mod speed_tests;

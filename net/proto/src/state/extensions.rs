@@ -23,7 +23,11 @@ impl State {
     }
 
     /// From now on, times fetches and announces the speed of the link, so that work is not placed behind a slow one.
-    pub fn measure_link(&mut self) {
+    ///
+    /// `branch_bytes` is the expected size of all results of a branch. The shell must serve the blobs that
+    /// [`speed_test_len`](crate::speed_test_len) knows.
+    pub fn measure_link(&mut self, branch_bytes: u64) {
+        self.known.expect_branch_bytes(branch_bytes);
         // Streams of activations would hide the link's speed, and their placement does not use it.
         if self.known.plan().is_by_chapter() {
             self.fetcher.measure_link();

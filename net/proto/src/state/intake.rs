@@ -7,7 +7,7 @@ use crate::jobs::Answered;
 use crate::outbox::Signal;
 use crate::{
     Checkpoint, Correction, Hash, Heartbeat, Input, Lease, MAX_LIST, Message, NodeId, Notice,
-    Output, Role, ShardId,
+    Output, Role, ShardId, speed_test_len,
 };
 
 const FALSE_BATCH: &str = "an activation batch of the wrong shape or with numbers out of range";
@@ -172,6 +172,10 @@ impl State {
         if is_other && !known.admit(from) {
             return;
         }
+        if matches!(message, Message::Checkpoints(_) | Message::Changes(_) | Message::Merged { .. })
+        {
+            known.note_announcement(from);
+        }
         match message {
             Message::Heartbeat(heartbeat) => self.on_heartbeat(from, heartbeat),
             Message::Leases(leases) => self.merge_leases(from, &leases),
@@ -289,7 +293,10 @@ impl State {
     }
 
     fn on_fetched(&mut self, hash: Hash) {
-        if let Some(sender) = self.fetcher.sender_of(hash) {
+        // A speed test does not make up for results that a peer withholds.
+        if let Some(sender) = self.fetcher.sender_of(hash)
+            && speed_test_len(&hash).is_none()
+        {
             self.known.note_delivery(sender);
         }
         self.fetcher.fetched(hash, self.known.now());

@@ -39,6 +39,7 @@ pub struct State {
     completion: Completion,
     timers: Timers,
     /// What the last periodic heartbeat said, without its progress, if this peer was at rest or inside a branch then.
+    /// `None` once there is news.
     last_status: Option<Heartbeat>,
     out: Outbox,
     /// The outputs for the current input.
@@ -140,7 +141,8 @@ impl State {
             self.on_gone(peer, role, false);
         }
         self.absorb();
-        let link = self.fetcher.link(&self.known);
+        let link = self.fetcher.test_link(&self.known, &mut self.out);
+        self.known.publish_link_test(!self.fetcher.running_tests().is_empty());
         if self.known.set_link(link) {
             self.timers.beat_now(self.known.now());
         }
@@ -213,11 +215,10 @@ impl State {
         let usual_ms = self.known.heartbeat_interval_ms();
         // Building a status costs as much as a heartbeat.
         let slow_ms = slow_ms.filter(|slow_ms| *slow_ms > usual_ms);
-        let status = slow_ms.map(|_| self.known.status());
-        let has_news = status != self.last_status;
-        let pause_ms = slow_ms.filter(|_| !has_news).unwrap_or(usual_ms);
+        self.last_status.take_if(|last| slow_ms.is_none() || *last != self.known.status());
+        let pause_ms = slow_ms.filter(|_| self.last_status.is_some()).unwrap_or(usual_ms);
         if self.timers.beat(self.known.now(), pause_ms) {
-            self.last_status = status;
+            self.last_status = slow_ms.map(|_| self.known.status());
             let heartbeat = self.heartbeat();
             self.outputs.push(Output::Broadcast(heartbeat));
         }

@@ -37,7 +37,7 @@ fn a_straggler_costs_little_more_than_its_leaving_even_if_it_lies_about_its_spee
         let left = forecast(
             recipe.world_with(1, &room, |scenario| scenario.then(When::Done(400), Fault::Leave(1))),
         );
-        for (admits, most) in [(true, 110), (false, 135)] {
+        for (admits, most) in [(true, 105), (false, 135)] {
             let slowed = forecast(recipe.world(1, &room).with_slowdown(1, 400, 10, admits));
             let percent = 100 * slowed.took_us / left.took_us;
             assert!(percent <= most, "{recipe:?}, admits {admits}: {percent} % of the time");
@@ -50,6 +50,32 @@ fn a_busy_link_is_not_taken_for_a_weak_one() {
     let room = [(10.0, 20), (8.0, 20), (5.0, 10)].map(|(speed, mbit)| Seat { speed, mbit });
     let speed_up = SMALL.speed_up(&forecast(SMALL.world(5, &room)));
     assert!(speed_up >= 1.25, "{speed_up}");
+}
+
+#[test]
+fn a_fast_machine_on_a_weak_link_is_found_out_before_it_gets_a_task() {
+    let mut room = wired(&[7.0, 6.0, 5.0]);
+    room.push(Seat { speed: 10.0, mbit: 2 });
+    for recipe in [TUNING, PAPER, SMALL] {
+        let [without, with] = [&room[..3], &room].map(|room| forecast(recipe.world(1, room)));
+        let percent = 100 * with.took_us / without.took_us;
+        assert!(percent <= 105, "{recipe:?}: {percent} % of the time");
+    }
+}
+
+#[test]
+fn a_machine_on_a_weak_link_hands_its_run_over_to_a_faster_team() {
+    let mut room = wired(&[10.0; 4]);
+    room[0].mbit = 5;
+    let start = |machine| {
+        let when = if machine == 0 { When::At(0) } else { When::Done(100) };
+        (when, Fault::Start { machine, disk: false })
+    };
+    let late = |scenario| Scenario { schedule: (0..4).map(start).collect(), ..scenario };
+    for recipe in [TUNING, PAPER, SMALL] {
+        let speed_up = recipe.speed_up(&forecast(recipe.world_with(1, &room, late)));
+        assert!(speed_up >= 1.5, "{recipe:?}: {speed_up}");
+    }
 }
 
 /// With `--nocapture` it also prints how often the last machine slowed a room down.
@@ -72,7 +98,8 @@ fn random_rooms_are_faster_than_their_fastest_machine() {
         "lowest {:.2}, median {median:.2}; the last machine cost over 5 % in {hurt} rooms",
         gains[0]
     );
-    assert!(gains[0] > 0.6 && median > 1.3, "{gains:?}");
+    assert!(gains[0] > 0.9 && median > 1.3, "{gains:?}");
+    assert!(hurt <= gains.len().div_ceil(15), "the last machine hurt in {hurt} rooms");
 }
 
 #[test]

@@ -11,7 +11,7 @@ use std::sync::{
 
 use bytes::Bytes;
 use ffp2p_net::{BlobSource, cut, index_of};
-use ffp2p_proto::{BlobRef, Hash, NodeId};
+use ffp2p_proto::{BlobRef, Hash, NodeId, speed_test_len};
 
 use self::served_set::ServedSet;
 use super::{
@@ -55,6 +55,10 @@ fn served_set(run: &Run) -> Option<ServedSet> {
     (run.spec.data == run.data.id()).then(|| ServedSet::new(&run.data))?
 }
 
+fn speed_test(hash: &Hash) -> Option<Bytes> {
+    Some(vec![0; speed_test_len(hash)?].into())
+}
+
 impl Serving {
     pub(crate) fn new(store: Arc<dyn BlobSource>, run: &Run) -> Self {
         let set = served_set(run);
@@ -88,14 +92,14 @@ impl Serving {
 
 impl BlobSource for Serving {
     fn get(&self, hash: &Hash) -> Option<Bytes> {
-        self.model(hash).or_else(|| self.store.get(hash))
+        self.model(hash).or_else(|| speed_test(hash)).or_else(|| self.store.get(hash))
     }
 
     fn part(&self, hash: &Hash, offset: u64, len: u32) -> Option<Bytes> {
         if let Some(set) = self.set(hash) {
             return set.part(offset, len);
         }
-        match self.model(hash) {
+        match self.model(hash).or_else(|| speed_test(hash)) {
             Some(file) => cut(&file, offset, len),
             None => self.store.part(hash, offset, len),
         }
@@ -113,6 +117,9 @@ impl BlobSource for Serving {
     }
 
     fn on_served(&self, hash: &Hash, to: NodeId) {
+        if speed_test_len(hash).is_some() {
+            return;
+        }
         self.store.on_served(hash, to);
         let is_set = self.set(hash).is_some();
         let is_input = is_set || self.model(hash).is_some();

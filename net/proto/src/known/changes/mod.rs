@@ -201,10 +201,10 @@ impl Known {
             let mean = &self.changes.at(chapter, shard, None)?.change;
             (!self.is_obsolete(mean, copies)).then_some(mean.blob.size)
         };
-        let sizes = chapters.clone().map(size);
         // Peers can claim any size.
-        let bytes = sizes.reduce(|sum, size| Some(sum?.saturating_add(size?))).flatten();
-        bytes.filter(|bytes| *bytes < most).map(|_| (from, chapters))
+        let add = |sum: u64, chapter| Some(sum.saturating_add(size(chapter)?));
+        let bytes = chapters.clone().try_fold(0, add)?;
+        (bytes < most && !chapters.is_empty()).then_some((from, chapters))
     }
 
     /// `holder` says that it holds `change`.
@@ -317,8 +317,8 @@ impl Known {
         out.release_all(self.changes.remove_holder(self.me, |held| cell(held) == cell(change)));
     }
 
-    /// Replaces the changes of `holder` with a heartbeat's list, which may be truncated.
-    pub(super) fn replace_changes(&mut self, holder: NodeId, held: Vec<Change>, out: &mut Outbox) {
+    /// Removes `holder` from the changes that its heartbeat omits. The list may be truncated.
+    pub(super) fn forget_unlisted_changes(&mut self, holder: NodeId, held: &[Change]) {
         let are_all = held.len() < MAX_LISTED;
         let told: BTreeSet<(Cell, Hash)> =
             held.iter().map(|change| (cell(change), change.blob.hash)).collect();
@@ -335,7 +335,6 @@ impl Known {
             let had_room = are_all || change.chapter < last_listed;
             had_room && !told.contains(&(cell(change), change.blob.hash))
         });
-        held.into_iter().for_each(|change| self.learn_change(change, holder, out));
     }
 
     /// The changes for a heartbeat. Branches come first, because a checkpoint can replace a mean.

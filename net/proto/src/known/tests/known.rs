@@ -1,9 +1,11 @@
 //! Tests of leases, membership, speeds and versions.
 
+use super::Known;
+use crate::outbox::Outbox;
 use crate::testing::*;
 use crate::{
     Config, Heartbeat, Lease, MAX_MEMBERS, NodeId, Notice, Output, Role, RunPlan, ShardId, Task,
-    Term,
+    Term, Time,
 };
 
 const S0: ShardId = ShardId(0);
@@ -193,4 +195,31 @@ fn a_plan_without_the_shard_answers_nothing_of_it() {
     let unknown = ShardId(7);
     assert_eq!((scene.known.start(unknown), scene.known.owner(unknown)), (0, None));
     assert_eq!((scene.known.position(unknown), scene.known.first_table()), (0, 0));
+}
+
+#[test]
+fn an_unanswered_speed_test_delays_the_start_by_one_more_listening_period() {
+    let config = Config::default();
+    let period = config.listen_ms;
+    let mut known = Known::new(ME, Role::Worker, chain(1, 40, 10), config, Time(0));
+    known.publish_link_test(true);
+    known.set_now(Time(period));
+    assert!(known.only_listens());
+    known.set_now(Time(2 * period));
+    assert!(!known.only_listens());
+}
+
+#[test]
+fn a_heartbeat_that_an_announcement_has_overtaken_does_not_retract_it() {
+    let mut scene = Scene::new(merged(chain(1, 40, 10), 2));
+    scene.meet_all(&[A]);
+    scene.learn_changes(A, [change(0, 0, Some(0))]);
+    scene.known.note_announcement(A);
+    let mut is_done_after = |ms| {
+        scene.wait(ms);
+        scene.known.learn_status(A, heartbeat(), &mut Outbox::new(ME));
+        scene.known.is_done(Task::chapter(0))
+    };
+    assert!(is_done_after(1));
+    assert!(!is_done_after(500));
 }

@@ -6,7 +6,7 @@
 mod acceptance;
 mod audit_policy;
 pub(crate) mod corrections;
-mod delivery;
+pub(super) mod delivery;
 pub(super) mod stalls;
 
 use crate::outbox::Outbox;

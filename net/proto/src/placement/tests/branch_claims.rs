@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::known::own::{AuditsView, JobStatus, Phase};
-use crate::placement::branch_pace::{in_turn, worthwhile};
+use crate::placement::branch_pace::in_turn;
 use crate::testing::*;
 use crate::{Config, Heartbeat, Output, Role, RunPlan};
 
@@ -161,7 +161,7 @@ fn on_private_data_a_peer_that_left_is_passed_over() {
 fn how_many_peers_are_worth_having_depends_on_whether_they_merge() {
     let candidate = |n, speed| Candidate { id: NodeId([n; 32]), speed };
     let candidates = [candidate(1, 100), candidate(2, 40)];
-    let worth = |plan| worthwhile(&Scene::new(plan).known, &candidates);
+    let worth = |plan| Team::new(&Scene::new(plan).known, &candidates).members().len();
     assert_eq!(worth(by_chapter(chain(2, 40, 10))), 1);
     assert_eq!(worth(merged(chain(2, 40, 10), 4)), 2);
 }
@@ -270,7 +270,8 @@ fn a_slow_peer_takes_part_only_if_the_lag_lets_others_work_ahead() {
     let candidates = [(ME, 100), (A, 100), (B, 55)].map(|(id, speed)| Candidate { id, speed });
     let plan = with_feedback(merged(RunPlan::example(&[3, 3, 3, 1], 400, 10), 1));
     let with = |extra_lag| {
-        worthwhile(&Scene::new(RunPlan { extra_lag, ..plan.clone() }).known, &candidates)
+        let scene = Scene::new(RunPlan { extra_lag, ..plan.clone() });
+        Team::new(&scene.known, &candidates).members().len()
     };
     assert_eq!([0, 3].map(with), [2, 3]);
 }

@@ -7,6 +7,7 @@ use crate::sim::checks::watch::Watch;
 use crate::sim::clock::Moment;
 use crate::sim::machine::store::Store;
 use crate::sim::machine::trainer::Trainer;
+use crate::sim::mathematics::branch_bytes;
 use crate::sim::rng::Rng;
 use crate::sim::scenario::{Machine, Scenario};
 use crate::{
@@ -81,13 +82,15 @@ impl Node {
         let clock = rng.below(1_000_000);
         let config = scenario.config_of(machine, what);
         let own = on_clock(now, clock, what.clock_rate);
+        let mathematics = scenario.mathematics_of(machine);
+        let branch_bytes =
+            if scenario.costs.is_some() { branch_bytes(&*mathematics, &plan) } else { 0 };
         let mut state = State::with_plan(id, what.role, plan, config, own);
-        state.measure_link();
+        state.measure_link(branch_bytes);
         if scenario.costs.is_some() {
             state.share_last_score();
             state.queue_short_steps();
         }
-        let mathematics = scenario.mathematics_of(machine);
         let trainer = Trainer::new(scenario, what.speed, what.cheats, rng, mathematics);
         let store = disk
             .values()

@@ -11,7 +11,7 @@ pub(crate) mod shapes;
 
 use std::fmt;
 
-use crate::{BlobRef, Hash, ShardId};
+use crate::{BlobRef, Hash, RunPlan, ShardId, speed_test_len};
 
 /// The computation of a step: hashes that stand for training, or real training.
 pub trait Mathematics: fmt::Debug {
@@ -73,5 +73,16 @@ pub trait Mathematics: fmt::Debug {
 }
 
 pub(crate) fn blob(mathematics: &dyn Mathematics, bytes: &[u8]) -> BlobRef {
-    BlobRef { hash: Hash::of(bytes), size: mathematics.size(bytes) }
+    let hash = Hash::of(bytes);
+    let size = speed_test_len(&hash).map_or_else(|| mathematics.size(bytes), |len| len as u64);
+    BlobRef { hash, size }
+}
+
+/// The size of all results of a branch.
+pub(crate) fn branch_bytes(mathematics: &dyn Mathematics, plan: &RunPlan) -> u64 {
+    let result = |shard| {
+        let state = mathematics.initial(shard);
+        if plan.merges(shard) { mathematics.change(shard, &state, &state) } else { state }
+    };
+    plan.model_shards().map(|shard| mathematics.size(&result(shard))).sum()
 }

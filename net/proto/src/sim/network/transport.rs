@@ -11,7 +11,7 @@ use crate::sim::network::links::Links;
 use crate::sim::network::traffic::Traffic;
 use crate::sim::scenario::{Scenario, Sent};
 use crate::sim::stage::Stage;
-use crate::{BlobRef, Hash, Input, Message, NodeId};
+use crate::{BlobRef, Hash, Input, Message, NodeId, speed_test_len};
 
 /// The time after which a fetch that got no answer fails, ms.
 const FETCH_TIMEOUT_MS: u64 = 2_000;
@@ -180,6 +180,7 @@ impl Transport {
             stage.lose(node, hash);
             bytes = None;
         }
+        bytes = bytes.or_else(|| Some(vec![0; speed_test_len(&hash)?]));
         byzantine::spoil_answer(stage, node, &mut bytes);
         bytes.iter().for_each(|bytes| record(stage, || Sent::Blob(bytes.clone())));
         let size = bytes.as_ref().map_or(0, |bytes| stage.nodes[node].trainer.name(bytes).size);

@@ -1,0 +1,67 @@
+//! Estimates how long a chapter of a merged run takes a team.
+//!
+//! Three times bound it: the team's joint training, the slowest member's turn at a shard, and the slowest link. They
+//! overlap only in part, so the estimate is their Euclidean norm. The weights are fitted to simulated teams.
+
+use super::assignment::time;
+use crate::RunPlan;
+
+/// The transfers between one chapter's result for a shard and the next one's, in percent of one.
+const TURN_TRANSFERS_PERCENT: u64 = 270;
+/// The slowest member has no branch in some chapters, so its turn counts only in part.
+const TURN_PERCENT: u64 = 85;
+/// With one branch, no merge waits for it either.
+const SINGLE_BRANCH_TURN_PERCENT: u64 = 65;
+
+/// A peer's speed, and its times for a branch in the unit of [`time`].
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Times {
+    pub(super) speed: u64,
+    pub(super) training: u64,
+    /// To send or receive its results once.
+    pub(super) transfer: u64,
+}
+
+impl Times {
+    /// From the previous chapter's results until the next chapter has those of this peer.
+    pub(super) fn turn(self) -> u64 {
+        self.training.saturating_add(percent(self.transfer, TURN_TRANSFERS_PERCENT))
+    }
+}
+
+/// The work of a whole branch, in thousands of multiply-accumulates. Divided by a speed, it gives milliseconds.
+pub(super) fn branch_work(plan: &RunPlan) -> u64 {
+    let step: u64 = plan.shards().map(|shard| plan.cost(shard)).sum();
+    step.saturating_mul(plan.chapter_steps.div_ceil(plan.branches.max(1).into()))
+}
+
+/// The chapter times of the first peer, of the first two, and so on. The shortest turns must come first.
+pub(super) fn chapter_times(plan: &RunPlan, peers: &[Times]) -> Vec<u64> {
+    let costs = || plan.shards().map(|shard| plan.cost(shard));
+    let largest_percent =
+        costs().max().unwrap_or(0).saturating_mul(100) / costs().sum::<u64>().max(1);
+    let work = branch_work(plan).saturating_mul(plan.branches.into());
+    let turn_percent = if plan.branches > 1 { TURN_PERCENT } else { SINGLE_BRANCH_TURN_PERCENT };
+    let mut speed = 0u64;
+    let mut longest_transfer = 0;
+    let mut times = Vec::new();
+    for peer in peers {
+        speed = speed.saturating_add(peer.speed);
+        // Every member has to receive every chapter's result.
+        longest_transfer = peer.transfer.max(longest_transfer);
+        let training = time(work, speed);
+        let turn = percent(percent(peer.turn(), largest_percent), turn_percent);
+        let is_alone = times.is_empty();
+        times.push(if is_alone { training } else { norm([training, turn, longest_transfer]) });
+    }
+    times
+}
+
+pub(super) fn percent(time: u64, percent: u64) -> u64 {
+    time.saturating_mul(percent) / 100
+}
+
+fn norm(times: [u64; 3]) -> u64 {
+    let squares = times.into_iter().map(|time| u128::from(time).pow(2));
+    squares.fold(0, u128::saturating_add).isqrt() as u64
+}

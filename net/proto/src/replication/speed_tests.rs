@@ -1,0 +1,145 @@
+//! Tests the link by fetching blobs of zeros, which every worker serves.
+//!
+//! Learning of a slow link from a task would hold up all peers, and an idle peer would never learn that its link has
+//! recovered. Tests run in rounds, and only while the link is not known to be fast enough.
+
+use std::collections::BTreeMap;
+use std::sync::LazyLock;
+
+use super::link_meter::{LinkMeter, MIN_BYTES};
+use crate::known::Known;
+use crate::placement::team::result_rate;
+use crate::{BlobRef, Hash, NodeId, Time};
+
+/// The sizes of the tests with one peer. Small ones spare a slow link, and large ones outweigh the latency.
+const SIZES: [u64; 3] = [MIN_BYTES, 4 * MIN_BYTES, 16 * MIN_BYTES];
+/// The peers that get the smallest test at once, since some of them may be slow themselves.
+const PARALLEL_TESTS: u64 = 3;
+/// A larger test must be expected to end within this time, ms.
+const MAX_TEST_MS: u64 = 300;
+const MAX_PEERS_PER_ROUND: usize = 8;
+/// The time between rounds doubles within these bounds, ms.
+const FIRST_PAUSE_MS: u64 = 2_000;
+const MAX_PAUSE_MS: u64 = 64_000;
+/// A round ends once a transfer takes less than one part in this many of the training.
+const AMPLE_FACTOR: u64 = 50;
+/// No further round begins while it takes less than one part in this many.
+const ADEQUATE_FACTOR: u64 = 10;
+/// One rate is clearly above another if it is this many times as high.
+const CLEAR_FACTOR: u64 = 3;
+
+/// The blobs for each of [`SIZES`]. Parallel tests need different hashes, so their lengths differ.
+static BLOBS: LazyLock<[Vec<BlobRef>; 3]> = LazyLock::new(|| {
+    SIZES.map(|size| {
+        let count = if size == MIN_BYTES { PARALLEL_TESTS } else { 1 };
+        let zeros = |size| BlobRef { hash: Hash::of(&vec![0; size as usize]), size };
+        (size..size + count).map(zeros).collect()
+    })
+});
+
+/// The number of zeros to serve for `hash`, if it names a speed test. See [`State::measure_link`](crate::State::measure_link).
+pub fn speed_test_len(hash: &Hash) -> Option<usize> {
+    BLOBS.iter().flatten().find(|blob| blob.hash == *hash).map(|blob| blob.size as usize)
+}
+
+#[derive(Debug, Default)]
+pub(super) struct SpeedTests {
+    /// The tests that each peer has had in this round.
+    counts: BTreeMap<NodeId, usize>,
+    round_ends: Option<Time>,
+    pause_ms: u64,
+}
+
+impl SpeedTests {
+    /// The next test to begin, given those that are `running`.
+    pub(super) fn next(
+        &mut self,
+        known: &Known,
+        meter: &LinkMeter,
+        running: &[(Hash, NodeId)],
+    ) -> Option<(BlobRef, NodeId)> {
+        let rate = meter.best().unwrap_or(0);
+        if !self.open_round(known, rate) {
+            return None;
+        }
+        let link = |id| known.link_of(id).unwrap_or(0);
+        // If a peer with a faster link delivers slowly, further peers would too.
+        let is_own_fault = rate > 0 && self.counts.keys().any(|id| link(*id) / CLEAR_FACTOR > rate);
+        let has_room = !is_own_fault && self.counts.len() < MAX_PEERS_PER_ROUND;
+        let test_with = |id: NodeId| {
+            let count = self.counts.get(&id).copied().unwrap_or(0);
+            let is_free = |blob: &&BlobRef| {
+                running.iter().all(|(hash, peer)| *hash != blob.hash && *peer != id)
+            };
+            let blob = BLOBS.get(count)?.iter().find(is_free)?;
+            let is_worthwhile = match count {
+                0 => has_room && known.link_of(id).is_none_or(|link| link >= rate / CLEAR_FACTOR),
+                _ => meter.rate_from(id) == Some(rate) && blob.size / MAX_TEST_MS <= rate,
+            };
+            is_worthwhile.then_some((*blob, id))
+        };
+        let peers = known.workers().map(|(id, _)| id).filter(|id| known.is_linked(*id));
+        let slowness = known.link_ranks();
+        // Peers differ in their order, so that they do not all ask the same one.
+        let order = |id: NodeId| (slowness(id), id.0[0] ^ known.me().0[0]);
+        let (blob, peer) = peers.filter_map(test_with).min_by_key(|(_, id)| order(*id))?;
+        *self.counts.entry(peer).or_default() += 1;
+        if self.round_ends.is_none() {
+            self.pause_ms = (2 * self.pause_ms).clamp(FIRST_PAUSE_MS, MAX_PAUSE_MS);
+            self.round_ends = Some(known.now().after(self.pause_ms));
+        }
+        Some((blob, peer))
+    }
+
+    /// Begins a new round if one is due. Returns whether tests are wanted now.
+    fn open_round(&mut self, known: &Known, rate: u64) -> bool {
+        let may_train =
+            known.takes_work() && !known.plan().is_private() && !known.open_chapters().is_empty();
+        let is_over = self.round_ends.is_some_and(|end| known.now() >= end);
+        let factor = if is_over { ADEQUATE_FACTOR } else { AMPLE_FACTOR };
+        let is_wanted = may_train && rate / factor <= result_rate(known);
+        if is_wanted && is_over {
+            self.round_ends = None;
+            self.counts.clear();
+        }
+        is_wanted
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing::{A, Scene, by_chapter, chain};
+
+    /// The sizes of the tests in the next `seconds`, over a link of `rate`.
+    fn tests_during(seconds: u64, rate: u64, branch_bytes: u64) -> Vec<u64> {
+        let mut scene = Scene::new(by_chapter(chain(1, 40, 10)));
+        scene.known.expect_branch_bytes(branch_bytes);
+        let mut meter = LinkMeter::default();
+        let mut tests = SpeedTests::default();
+        let mut sizes = Vec::new();
+        for _ in 0..seconds {
+            scene.meet_all(&[A]);
+            while let Some((blob, from)) = tests.next(&scene.known, &meter, &[]) {
+                assert_eq!(speed_test_len(&blob.hash), Some(blob.size as usize));
+                meter.add(from, blob.size, Time(0), Time(blob.size / rate));
+                sizes.push(blob.size);
+            }
+            scene.wait(1_000);
+        }
+        sizes
+    }
+
+    #[test]
+    fn tests_grow_as_far_as_the_link_bears_and_the_run_needs() {
+        assert_eq!(tests_during(1, 250, 1 << 30), SIZES[..1]);
+        assert_eq!(tests_during(1, 5_000, 1 << 30), SIZES);
+        assert_eq!(tests_during(600, 5_000, 1), SIZES[..1]);
+    }
+
+    #[test]
+    fn a_weak_link_is_tested_again_about_once_a_minute() {
+        let [early, all] = [60, 700].map(|seconds| tests_during(seconds, 250, 1 << 30).len());
+        assert_eq!((early, all - early), (5, 10));
+    }
+}
