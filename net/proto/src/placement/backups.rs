@@ -83,19 +83,15 @@ impl Backups {
             let Some(owner) = team.candidate(awaited.owner) else { continue };
             let Some(best) = team.ranking().find(|other| other.id != owner.id) else { continue };
             // A backup behind the slow link would keep the run there, and the team would never catch up.
-            let holders = awaited.start(known).map(|start| &start.holders);
-            if team.has(owner.id)
-                && holders.is_some_and(|ids| ids.iter().all(|id| team.is_out_for_its_link(*id)))
-            {
+            if team.has(owner.id) && awaited.is_behind_slow_links(known, team) {
                 awaited.since = known.now();
             }
             let is_late = awaited.is_late(known, &owner);
             let is_as_planned = team.has(owner.id) && !is_late;
             // A backup keeps a peer from other work, so a punctual owner has to be much slower.
             let backup_ms = (work / best.speed).saturating_mul(if is_late { 1 } else { TOLERANCE });
-            if is_as_planned
-                || awaited.ms_left(known, &owner).saturating_sub(LATENCY_MS) <= backup_ms
-            {
+            let owner_ms = awaited.ms_left(known, &owner).saturating_sub(LATENCY_MS);
+            if is_as_planned || owner_ms <= backup_ms {
                 continue;
             }
             due.push(Due { task: awaited.task, owner });
@@ -166,6 +162,12 @@ impl Awaited {
 
     fn start<'a>(&self, known: &'a Known) -> Option<&'a Entry> {
         known.checkpoints().at(self.shard, known.plan().chapter_start(self.task.in_chapter()?))
+    }
+
+    /// Whether only peers that are left out for their links hold the shard's start.
+    fn is_behind_slow_links(&self, known: &Known, team: &Team) -> bool {
+        self.start(known)
+            .is_some_and(|start| start.holders.iter().all(|id| team.is_out_for_its_link(*id)))
     }
 
     /// Whether the owner could have had the shard's start. If nobody else got it either, its maker is at fault.

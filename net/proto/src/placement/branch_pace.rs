@@ -1,4 +1,4 @@
-//! How many peers take branches, and how many each takes at once, when speeds differ.
+//! Limits on the peers that take branches, and on how many each takes at once, when speeds differ.
 //!
 //! A slow peer takes part while its help outweighs the delay. Faster peers work ahead of it, but never
 //! ahead of their equals, which would only change the order.

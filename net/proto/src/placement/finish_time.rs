@@ -1,4 +1,4 @@
-//! Estimates how long a chapter of a merged run takes a team.
+//! Estimates how long a chapter takes a team.
 //!
 //! Three times bound it: the team's joint training, the slowest member's turn at a shard, and the slowest link. They
 //! overlap only in part, so the estimate is their Euclidean norm. The weights are fitted to simulated teams.
