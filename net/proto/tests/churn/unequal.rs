@@ -89,6 +89,7 @@ fn random_rooms_are_faster_than_their_fastest_machine() {
         let room = random_room(seed);
         let [without_last, all] = [&room[..room.len() - 1], &room]
             .map(|room| recipe.speed_up(&forecast(recipe.world(seed, room))));
+        assert!(without_last <= 1.2 * all, "seed {seed}: from {without_last} to {all}");
         hurt += usize::from(without_last > 1.05 * all);
         gains.push(10.0 * all / room.iter().map(|seat| seat.speed).fold(0.0, f64::max));
     }
@@ -99,7 +100,6 @@ fn random_rooms_are_faster_than_their_fastest_machine() {
         gains[0]
     );
     assert!(gains[0] > 0.9 && median > 1.3, "{gains:?}");
-    assert!(hurt <= gains.len().div_ceil(15), "the last machine hurt in {hurt} rooms");
 }
 
 #[test]
