@@ -10,7 +10,7 @@ use crate::{Audits, BatchRun, Config, Heartbeat, Kept, MAX_MEMBERS, NodeId, Role
 /// Lower sequence numbers count as reordered for this long, ms. After that, the high one was wrong.
 const OVERTAKEN_MS: u64 = 10_000;
 
-/// Messages that arrive this close together may have changed places, ms.
+/// Messages that arrive this close together may have been reordered, ms.
 const JITTER_MS: u64 = 10;
 
 #[derive(Clone, Debug, Default)]

@@ -179,8 +179,10 @@ impl Known {
 
     /// Whether this peer has just started and is still waiting to hear of others, or to learn its link's speed.
     pub(crate) fn only_listens(&self) -> bool {
-        let awaits_link = self.own.tests_link && self.own.link.is_none();
-        let periods = if awaits_link { 2 } else { 1 };
+        /// A first speed test may prolong the listening to this many periods.
+        const MAX_PERIODS: u64 = 2;
+        let awaits_link = self.own.is_testing_link && self.own.link.is_none();
+        let periods = if awaits_link { MAX_PERIODS } else { 1 };
         self.now < self.started.after(self.config.listen_ms.saturating_mul(periods))
     }
 
@@ -270,7 +272,7 @@ impl Known {
     }
 
     pub(crate) fn publish_link_test(&mut self, is_running: bool) {
-        self.own.tests_link = is_running;
+        self.own.is_testing_link = is_running;
     }
 
     pub(crate) fn publish_backup(&mut self, backup: Option<Task>) {

@@ -98,7 +98,7 @@ pub(crate) struct Own {
     pub(crate) speed: u64,
     /// Bytes per ms.
     pub(crate) link: Option<u64>,
-    pub(crate) tests_link: bool,
+    pub(crate) is_testing_link: bool,
     /// The size of a branch's results, for as long as none is known.
     pub(crate) expected_branch_bytes: u64,
     /// Another peer's branch that it trains too.

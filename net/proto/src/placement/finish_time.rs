@@ -1,17 +1,17 @@
 //! Estimates how long a chapter takes a team.
 //!
-//! Three times bound it: the team's joint training, the slowest member's turn at a shard, and the slowest link. They
+//! Three times bound it: the team's joint training, the slowest member's latency for a shard, and the slowest link. They
 //! overlap only in part, so the estimate is their Euclidean norm. The weights are fitted to simulated teams.
 
 use super::assignment::time;
 use crate::RunPlan;
 
-/// The transfers between one chapter's result for a shard and the next one's, in percent of one.
-const TURN_TRANSFERS_PERCENT: u64 = 270;
-/// The slowest member has no branch in some chapters, so its turn counts only in part.
-const TURN_PERCENT: u64 = 85;
+/// What sending, merging and fetching add to the latency, as a percentage of a single transfer.
+const TRANSFERS_PERCENT: u64 = 270;
+/// The slowest member has no branch in some chapters, so its latency counts only in part.
+const LATENCY_PERCENT: u64 = 85;
 /// With one branch, no merge waits for it either.
-const SINGLE_BRANCH_TURN_PERCENT: u64 = 65;
+const SINGLE_BRANCH_LATENCY_PERCENT: u64 = 65;
 
 /// A peer's speed, and its times for a branch in the unit of [`time`].
 #[derive(Clone, Copy, Debug)]
@@ -24,8 +24,8 @@ pub(super) struct Times {
 
 impl Times {
     /// From the previous chapter's results until the next chapter has those of this peer.
-    pub(super) fn turn(self) -> u64 {
-        self.training.saturating_add(percent(self.transfer, TURN_TRANSFERS_PERCENT))
+    pub(super) fn latency(self) -> u64 {
+        self.training.saturating_add(percent(self.transfer, TRANSFERS_PERCENT))
     }
 }
 
@@ -35,13 +35,17 @@ pub(super) fn branch_work(plan: &RunPlan) -> u64 {
     step.saturating_mul(plan.chapter_steps.div_ceil(plan.branches.max(1).into()))
 }
 
-/// The chapter times of the first peer, of the first two, and so on. The shortest turns must come first.
+pub(super) fn chapter_work(plan: &RunPlan) -> u64 {
+    branch_work(plan).saturating_mul(plan.branches.into())
+}
+
+/// The chapter times of the first peer, of the first two, and so on. The lowest latencies must come first.
 pub(super) fn chapter_times(plan: &RunPlan, peers: &[Times]) -> Vec<u64> {
     let costs = || plan.shards().map(|shard| plan.cost(shard));
     let largest_percent =
         costs().max().unwrap_or(0).saturating_mul(100) / costs().sum::<u64>().max(1);
-    let work = branch_work(plan).saturating_mul(plan.branches.into());
-    let turn_percent = if plan.branches > 1 { TURN_PERCENT } else { SINGLE_BRANCH_TURN_PERCENT };
+    let work = chapter_work(plan);
+    let latency_percent = if plan.branches > 1 { LATENCY_PERCENT } else { SINGLE_BRANCH_LATENCY_PERCENT };
     let mut speed = 0u64;
     let mut longest_transfer = 0;
     let mut times = Vec::new();
@@ -50,9 +54,9 @@ pub(super) fn chapter_times(plan: &RunPlan, peers: &[Times]) -> Vec<u64> {
         // Every member has to receive every chapter's result.
         longest_transfer = peer.transfer.max(longest_transfer);
         let training = time(work, speed);
-        let turn = percent(percent(peer.turn(), largest_percent), turn_percent);
+        let latency = percent(percent(peer.latency(), largest_percent), latency_percent);
         let is_alone = times.is_empty();
-        times.push(if is_alone { training } else { norm([training, turn, longest_transfer]) });
+        times.push(if is_alone { training } else { norm([training, latency, longest_transfer]) });
     }
     times
 }

@@ -7,7 +7,7 @@ use std::cmp::Reverse;
 use super::assignment::time;
 use super::branch_pace;
 use super::candidates::Candidate;
-use super::finish_time::{Times, branch_work, chapter_times, percent};
+use super::finish_time::{Times, branch_work, chapter_times, chapter_work, percent};
 use crate::NodeId;
 use crate::known::Known;
 
@@ -42,7 +42,7 @@ fn with_transfers(known: &Known, candidates: &[Candidate]) -> (Vec<Candidate>, V
     let slowed = |&Candidate { id, speed }: &Candidate| {
         let transfer = known.link_of(id).map_or(0, |link| time(bytes, link));
         let times = Times { speed, training: time(work, speed), transfer };
-        let speed = if transfer > 0 { time(work, times.turn()).clamp(1, speed) } else { speed };
+        let speed = if transfer > 0 { time(work, times.latency()).clamp(1, speed) } else { speed };
         (Candidate { id, speed }, times)
     };
     let mut all: Vec<_> = candidates.iter().map(slowed).collect();
@@ -76,8 +76,8 @@ fn fastest_alone(known: &Known, candidates: &[Candidate]) -> Option<Candidate> {
 /// The candidates, and those of them that should take branches.
 pub(super) struct Team {
     all: Vec<Candidate>,
-    /// In the order of `all`.
-    times: Vec<Times>,
+    /// Those to whose time transfers add more than half.
+    on_slow_links: Vec<NodeId>,
     members: Vec<Candidate>,
 }
 
@@ -88,14 +88,16 @@ impl Team {
         let chapter_times = chapter_times(plan, &times);
         let count = best_count(known, &all, &chapter_times);
         let together = chapter_times[..count].last().copied().unwrap_or(u64::MAX);
-        let work = branch_work(plan).saturating_mul(plan.branches.into());
+        let work = chapter_work(plan);
         let members = match fastest_alone(known, candidates) {
             Some(alone) if percent(time(work, alone.speed), MAX_TEAM_TIME_PERCENT) <= together => {
                 vec![alone]
             }
             _ => all[..count].to_vec(),
         };
-        Self { all, times, members }
+        let slowed = all.iter().zip(times).filter(|(_, times)| times.latency() / 3 > times.training / 2);
+        let on_slow_links = slowed.map(|(peer, _)| peer.id).collect();
+        Self { all, on_slow_links, members }
     }
 
     /// The fastest first.
@@ -107,11 +109,8 @@ impl Team {
         self.members.iter().any(|member| member.id == id)
     }
 
-    /// Whether a peer is no member, and transfers would add more than half to its time.
     pub(super) fn is_out_for_its_link(&self, id: NodeId) -> bool {
-        let is_slowed = |times: &Times| times.turn() / 3 > times.training / 2;
-        let mut peers = self.all.iter().zip(&self.times);
-        !self.has(id) && peers.any(|(peer, times)| peer.id == id && is_slowed(times))
+        !self.has(id) && self.on_slow_links.contains(&id)
     }
 
     /// A candidate, with its speed lowered by its transfers.

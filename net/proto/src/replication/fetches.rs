@@ -148,7 +148,8 @@ impl Fetcher {
     pub(crate) fn test_link(&mut self, known: &Known, out: &mut Outbox) -> Option<u64> {
         self.meter.as_mut()?.expire(known);
         let mut running = self.running_tests();
-        while let Some((blob, from)) = self.speed_tests.next(known, self.meter.as_ref()?, &running)
+        while self.in_flight.len() < MAX_FETCHES
+ && let Some((blob, from)) = self.speed_tests.next(known, self.meter.as_ref()?, &running)
             && self.ask((blob, from), None, known.now(), out)
         {
             running.push((blob.hash, from));
@@ -159,7 +160,11 @@ impl Fetcher {
         if running.is_empty() { measured.or(announced) } else { measured.max(announced) }
     }
 
-    pub(crate) fn running_tests(&self) -> Vec<(Hash, NodeId)> {
+    pub(crate) fn is_testing_link(&self) -> bool {
+        self.in_flight.keys().any(|hash| speed_test_len(hash).is_some())
+    }
+
+    fn running_tests(&self) -> Vec<(Hash, NodeId)> {
         let tests = self.in_flight.iter().filter(|(hash, _)| speed_test_len(hash).is_some());
         tests.map(|(hash, request)| (*hash, request.from)).collect()
     }

@@ -142,7 +142,7 @@ impl State {
         }
         self.absorb();
         let link = self.fetcher.test_link(&self.known, &mut self.out);
-        self.known.publish_link_test(!self.fetcher.running_tests().is_empty());
+        self.known.publish_link_test(self.fetcher.is_testing_link());
         if self.known.set_link(link) {
             self.timers.beat_now(self.known.now());
         }
