@@ -1,5 +1,6 @@
 //! What the placement makes of each worker, for display.
 
+use super::branch_pace::max_open_branches;
 use super::candidates::Candidates;
 use super::team::Team;
 use crate::NodeId;
@@ -37,11 +38,13 @@ pub(crate) fn paces(known: &Known) -> Vec<Pace> {
     let is_chosen = known.plan().is_by_chapter()
         && !known.plan().is_private()
         && !known.open_chapters().is_empty();
+    // In a full team, a faster link would not get a peer any work either.
+    let has_room = (team.members().len() as u64) < max_open_branches(known.plan());
     let pace = |(peer, speed)| {
         let idle = match team.candidate(peer) {
             _ if !is_chosen || team.has(peer) => None,
             None => Some(Idle::Late),
-            Some(_) if team.is_out_for_its_link(peer) => Some(Idle::SlowLink),
+            Some(_) if has_room && team.is_out_for_its_link(peer) => Some(Idle::SlowLink),
             Some(_) => Some(Idle::NotNeeded),
         };
         Pace { peer, speed, link: known.link_of(peer), idle }
@@ -51,4 +54,24 @@ pub(crate) fn paces(known: &Known) -> Vec<Pace> {
         .chain(known.workers().map(|(id, worker)| (id, worker.speed)))
         .map(pace)
         .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing::{A, SPEED, Scene, heartbeat, merged};
+    use crate::{Heartbeat, RunPlan};
+
+    #[test]
+    fn a_link_is_blamed_only_if_the_run_has_room_for_another_machine() {
+        for (branches, reason) in [(1, Idle::NotNeeded), (4, Idle::SlowLink)] {
+            let mut scene = Scene::new(merged(RunPlan::example(&[1], 120, 12), branches));
+            scene.known.expect_branch_bytes(1 << 30);
+            scene.meet(
+                A,
+                Heartbeat { speed: Heartbeat::pack_speeds(SPEED / 2, Some(20)), ..heartbeat() },
+            );
+            assert_eq!(paces(&scene.known)[1].idle, Some(reason));
+        }
+    }
 }
