@@ -1,9 +1,9 @@
 //! Slow machines and weak links help, or at least do little harm.
 
 use ffp2p_proto::Message;
-use ffp2p_proto::sim::{Costs, Fault, Scenario, Sent, Tap, When};
+use ffp2p_proto::sim::{Costs, Fault, Scenario, Sent, Tap, When, World};
 
-use crate::room::{PAPER, SMALL, Seat, TUNING, forecast, random_room, wired};
+use crate::room::{PAPER, Recipe, SMALL, Seat, TUNING, forecast, random_room, wired};
 use crate::support::chosen;
 
 #[test]
@@ -63,8 +63,8 @@ fn a_fast_machine_on_a_weak_link_is_found_out_before_it_gets_a_task() {
     }
 }
 
-#[test]
-fn a_machine_on_a_weak_link_hands_its_run_over_to_a_faster_team() {
+/// The first of four machines has a weak link, and trains a tenth of the run before the others come.
+fn begun_behind_a_weak_link(recipe: Recipe) -> World {
     let mut room = wired(&[10.0; 4]);
     room[0].mbit = 5;
     let start = |machine| {
@@ -72,9 +72,39 @@ fn a_machine_on_a_weak_link_hands_its_run_over_to_a_faster_team() {
         (when, Fault::Start { machine, disk: false })
     };
     let late = |scenario| Scenario { schedule: (0..4).map(start).collect(), ..scenario };
+    recipe.world_with(1, &room, late)
+}
+
+#[test]
+fn a_machine_on_a_weak_link_hands_its_run_over_to_a_faster_team() {
     for recipe in [TUNING, PAPER, SMALL] {
-        let speed_up = recipe.speed_up(&forecast(recipe.world_with(1, &room, late)));
+        let speed_up = recipe.speed_up(&forecast(begun_behind_a_weak_link(recipe)));
         assert!(speed_up >= 1.5, "{recipe:?}: {speed_up}");
+    }
+}
+
+#[test]
+fn a_liar_cannot_hold_a_run_behind_a_weak_link() {
+    for recipe in [TUNING, PAPER, SMALL] {
+        for liar in 1..4 {
+            let world = begun_behind_a_weak_link(recipe).with_slowdown(liar, 102, 1000, false);
+            let speed_up = recipe.speed_up(&forecast(world));
+            assert!(speed_up >= 1.0, "{recipe:?}, liar {liar}: {speed_up}");
+        }
+    }
+}
+
+#[test]
+fn a_crash_or_a_cut_during_the_speed_tests_costs_only_that_machine() {
+    let room = [Seat { speed: 10.0, mbit: 20 }; 4];
+    let without = forecast(TUNING.world(1, &room[..3]));
+    for ms in [20, 60, 150, 400] {
+        for fault in [Fault::Crash(3), Fault::Cut(vec![3], vec![0, 1, 2])] {
+            let struck = |scenario: Scenario| scenario.then(When::After(ms), fault.clone());
+            let percent =
+                100 * forecast(TUNING.world_with(1, &room, struck)).took_us / without.took_us;
+            assert!(percent <= 105, "{fault:?} after {ms} ms: {percent} % of the time");
+        }
     }
 }
 
