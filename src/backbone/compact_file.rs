@@ -8,27 +8,32 @@ use safetensors::{Dtype, tensor::TensorView};
 
 use super::{
     hub_file::compact_blob,
-    weights::{cached_file, tensors_in},
+    weights::{cached_file, cached_network, tensors_in},
 };
 use crate::{
     cache::models::kept_model,
     data::BackboneId,
-    ff::{FrozenNetwork, Pretrained, Tensor},
-    spec::pretrained_of,
+    ff::{FrozenNetwork, Tensor},
 };
 
 /// From the cache, or else made from the published file.
 pub(crate) fn compact_file(id: &BackboneId) -> Option<Bytes> {
     let blob = compact_blob(id)?;
     kept_model(blob).or_else(|| {
-        let file = from_published(pretrained_of(id), &cached_file(id)?)?;
+        let network = cached_network(id).ok()?;
+        let file = from_network(&network, || cached_file(id))?;
         (Hash::of(&file) == blob.hash).then(|| file.into())
     })
 }
 
-fn from_published(pretrained: &'static Pretrained, file: &[u8]) -> Option<Vec<u8>> {
-    let published = tensors_in(pretrained, file).ok()?;
-    let network = FrozenNetwork::new(pretrained, pretrained.channels, &published).ok()?;
+fn from_network(
+    network: &FrozenNetwork,
+    published_file: impl Fn() -> Option<Bytes>,
+) -> Option<Vec<u8>> {
+    let published = match network.has_convolutions() {
+        true => tensors_in(network.pretrained(), &published_file()?).ok()?,
+        false => Vec::new(),
+    };
     let tensors = network.compact(&published);
     let encoded: Vec<(Dtype, Vec<u8>)> = tensors.iter().map(encode).collect();
     let views = tensors.iter().zip(&encoded).map(|(tensor, (dtype, bytes))| {
@@ -50,7 +55,10 @@ mod tests {
     use std::path::Path;
 
     use super::*;
-    use crate::{backbone::weights::parse, ff::Fidelity};
+    use crate::{
+        backbone::weights::parse,
+        ff::{Fidelity, Pretrained},
+    };
 
     #[test]
     #[ignore = "needs the published weights in FFP2P_WEIGHTS: run by .ci/run"]
@@ -60,7 +68,12 @@ mod tests {
         {
             let pretrained = Pretrained::named(name).unwrap();
             let published = std::fs::read(Path::new(&folder).join(file)).unwrap();
-            let compact = from_published(pretrained, &published).unwrap();
+            let network = parse(pretrained, &published).unwrap();
+            let compact = from_network(&network, || Some(published.clone().into())).unwrap();
+            if let Some(groups) = network.for_lora() {
+                let parsed = parse(groups.pretrained(), &published).unwrap();
+                assert!(groups.compact(&[]) == parsed.compact(&[]), "regrouping changes no weight");
+            }
             let photo: Vec<u8> = (0..3 * 96 * 96_u32).map(|at| (at * at / 97) as u8).collect();
             let features = |file: &[u8]| {
                 let network = parse(pretrained, file).unwrap();

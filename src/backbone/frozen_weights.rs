@@ -4,10 +4,7 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 
-use super::{
-    error::FeaturesError,
-    weights::{parse, weights_file},
-};
+use super::{error::FeaturesError, loaded_networks, weights::parse_cached};
 use crate::{
     data::BackboneId,
     ff::{FrozenNetwork, Pretrained},
@@ -30,17 +27,17 @@ pub(crate) fn attach_frozen(spec: &Spec) -> Result<(), FeaturesError> {
 }
 
 /// These weights as `pretrained` groups them.
-pub(crate) fn frozen_network(
+fn frozen_network(
     id: &BackboneId,
     pretrained: &'static Pretrained,
 ) -> Result<Arc<FrozenNetwork>, FeaturesError> {
     let weights = id.weights();
     let mut latest = LATEST.lock();
-    let network = match latest.take_if(|(loaded, _)| *loaded == weights) {
-        Some((_, network)) => network,
-        None => parse(pretrained, &weights_file(id)?)
-            .map_err(|reason| FeaturesError::File { path: id.hash().into(), reason })?
-            .into(),
+    let remembered = latest.take_if(|(loaded, _)| *loaded == weights).map(|(_, network)| network);
+    let regrouped = || loaded_networks::find(id)?.for_lora().map(Arc::new);
+    let network = match remembered.or_else(regrouped) {
+        Some(network) => network,
+        None => parse_cached(pretrained, id)?.into(),
     };
     *latest = Some((weights, Arc::clone(&network)));
     Ok(network)

@@ -26,6 +26,7 @@ mod extraction;
 pub(crate) mod feature_upload;
 mod frozen_weights;
 mod hub_file;
+mod loaded_networks;
 mod names;
 #[cfg(feature = "net")]
 pub(crate) mod pooled;
@@ -44,10 +45,11 @@ pub use extraction::extract;
 pub(crate) use extraction::forget_photos;
 pub(crate) use extraction::{
     extract_some, extract_with,
+    pending::PendingFeatures,
     team::{MAX_PIECE_BYTES, Team},
-    with_help::{Help, OverlappedWork},
+    with_help::{Help, OverlappedStep},
 };
-pub(crate) use frozen_weights::{attach_frozen, frozen_network};
+pub(crate) use frozen_weights::attach_frozen;
 pub(crate) use hub_file::{HubFile, blob_of, compact_blob, initial_weights};
 pub(crate) use names::{Fallback, default_weights, resnet_weights, resolve};
 pub(crate) use reduction::reduce;

@@ -9,6 +9,7 @@ use safetensors::{Dtype, SafeTensors};
 use super::{
     error::FeaturesError,
     hub_file::{HUB, HubFile, blob_of, compact_blob, weights_with_hash},
+    loaded_networks,
 };
 use crate::{
     cache::models,
@@ -93,8 +94,9 @@ impl Backbone {
         }
         let mut networks = Vec::new();
         for network in weights.networks() {
-            let file = loadable_file(&network).ok_or_else(|| missing(&weights))?;
-            networks.push(parse(pretrained_of(&network), &file).map_err(wrong)?.into());
+            // The advice has to name every file that is missing.
+            let explain = |error| require_files(&weights).err().unwrap_or(error);
+            networks.push(cached_network(&network).map_err(explain)?);
         }
         Ok(Self::remembered(weights, networks))
     }
@@ -164,6 +166,19 @@ impl Backbone {
         }
         rows.concat()
     }
+}
+
+/// One network, from memory or else from the user's cache.
+pub(super) fn cached_network(id: &BackboneId) -> Result<Arc<FrozenNetwork>, FeaturesError> {
+    loaded_networks::find_or_load(id, || parse_cached(pretrained_of(id), id))
+}
+
+pub(super) fn parse_cached(
+    pretrained: &'static Pretrained,
+    id: &BackboneId,
+) -> Result<FrozenNetwork, FeaturesError> {
+    parse(pretrained, &weights_file(id)?)
+        .map_err(|reason| FeaturesError::File { path: id.hash().into(), reason })
 }
 
 fn features_of(

@@ -1,12 +1,13 @@
 //! Machines that wait for a run compute the features of its photos.
 
-use std::fs;
+use std::{fs, path::PathBuf};
 
+use ffp2p::ff::{Key, Purpose};
 use serde_json::Value;
 
 use crate::{
     commands::features::{backbone_and_photos, on, write_many_photos},
-    support::{Node, Outcome, events, said},
+    support::{Node, Outcome, events, grey_png, said},
 };
 
 fn wait_for_note(node: &mut Node, words: &str) -> String {
@@ -81,4 +82,47 @@ fn helpers_compute_features_and_a_kill_changes_nothing() {
         again.wait("ready")["run"],
         events(&out).iter().find(|event| event["event"] == "ready").unwrap()["run"]
     );
+}
+
+#[test]
+#[ignore = "needs the published weights in FFP2P_WEIGHTS: run by .ci/run"]
+fn helpers_share_the_probes_of_a_tuning_and_a_kill_during_the_fit_changes_nothing() {
+    const PHOTOS: usize = 200;
+    let weights = PathBuf::from(std::env::var("FFP2P_WEIGHTS").unwrap());
+    let folder = tempfile::tempdir().unwrap();
+    let folder = folder.path();
+    // Oblong photos get a probe of the crop, and noise leaves the tuning something to win.
+    let mut stream = Key::new(2, Purpose::Data).stream();
+    for number in 0..PHOTOS {
+        let class = folder.join("pets").join(["cat", "dog"][number % 2]);
+        let pixels: Vec<u8> = (0..96 * 60).map(|_| stream.below(256) as u8).collect();
+        fs::create_dir_all(&class).unwrap();
+        fs::write(class.join(format!("{number}.png")), grey_png(96, &pixels)).unwrap();
+    }
+    let start = |machine: &str, command: &[&str], flags: &[&str]| {
+        let models = folder.join(machine).join("ffp2p/models");
+        fs::create_dir_all(&models).unwrap();
+        fs::copy(weights.join("resnet18.tv_in1k"), models.join("resnet18.safetensors")).unwrap();
+        fs::copy(weights.join("dinov2.safetensors"), models.join("dinov2.safetensors")).unwrap();
+        let common = ["--json", "--threads=1", "--store=none"];
+        Node::start(on(folder, machine, &[command, &common, flags].concat()))
+    };
+    let join =
+        |machine, flags| start(machine, &["join", "--no-mdns", "--node-name", machine], flags);
+    let tune = ["--data=folder:pets", "--tune"];
+    let [helper, doomed] = ["helper", "doomed"].map(|machine| join(machine, &["--wait"]));
+    let mut owner = join("owner", &tune);
+    owner
+        .wait_for("the fit", |event| event["stage"] == "select" || event["stage"] == "quick-model");
+    doomed.signal("-KILL");
+
+    let shares = wait_for_note(&mut owner, "computed the features");
+    let counts = shares.split(';').next().unwrap().split([' ', ',']);
+    let computed: usize = counts.filter_map(|word| word.parse::<usize>().ok()).sum();
+    // The set and its profile make less than that, so the probes are among them.
+    assert!(computed > 2 * PHOTOS && shares.contains("helper those of"), "{shares}");
+    // The id covers the crop, and the quick model with its trials.
+    let run = owner.wait("ready")["run"].clone();
+    drop((owner, helper));
+    assert_eq!(start("owner", &["train"], &tune).wait("ready")["run"], run);
 }

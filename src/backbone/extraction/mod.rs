@@ -2,6 +2,7 @@
 //!
 //! Labels, splits and order come from the set as it was read. Its files are then read again, at the backbone's size.
 
+pub(super) mod pending;
 mod shared;
 pub(super) mod team;
 pub(super) mod with_help;
@@ -127,11 +128,12 @@ pub(crate) fn extract_some(
     samples: &[usize],
     path: &Path,
     id: &BackboneId,
+    help: Option<Help<'_>>,
     decoded: &DecodedPhotos,
     watch: &mut Watch<'_>,
 ) -> Result<Vec<u8>, FeaturesError> {
     let files: Vec<FileHash> = samples.iter().map(|sample| images.files()[*sample]).collect();
-    let backbone = Loaded { id, network: &*Backbone::cached(id)?, help: None };
+    let backbone = Loaded { id, network: &*Backbone::cached(id)?, help };
     of_files(images, &files, path, backbone, Turn::First, decoded, watch)
 }
 
@@ -214,8 +216,8 @@ struct Extraction<'a, 'w> {
     /// Cached features of missing images, which are right if the image has no Exif orientation.
     twins: BTreeMap<FileHash, Vec<u8>>,
     batch: BTreeMap<FileHash, Vec<u8>>,
-    /// Reduced test photos, which helpers get last.
-    deferred: BTreeMap<FileHash, Vec<u8>>,
+    /// Reduced photos that helpers get later, by the number of overlapped steps that can do without them.
+    deferred: BTreeMap<usize, BTreeMap<FileHash, Vec<u8>>>,
     features: Vec<u8>,
 }
 
@@ -310,8 +312,8 @@ impl<'a, 'w> Extraction<'a, 'w> {
         let photos = self.pool.map(&batch, |(key, image)| Some((*key, prepare(image)?)));
         let mut due = Vec::new();
         for (key, photo) in photos.into_iter().flatten() {
-            if self.may_defer(&key) {
-                self.deferred.insert(key, photo);
+            if let Some(steps) = self.deferral(&key) {
+                self.deferred.entry(steps).or_default().insert(key, photo);
             } else {
                 due.push((key, photo));
             }

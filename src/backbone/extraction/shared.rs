@@ -8,7 +8,7 @@ use std::{
     mem,
 };
 
-use ffp2p_proto::{NodeId, PieceLeases};
+use ffp2p_proto::{Hash, NodeId, PieceLeases};
 
 use super::team::{Delivery, MAX_PIECE_BYTES, Piece, Tally, Team};
 use crate::{
@@ -56,7 +56,7 @@ impl<'a> SharedWork<'a> {
         cache: Option<PhotoCache>,
         own_photos: usize,
     ) -> Self {
-        team.begin(backbone);
+        team.begin_round(backbone);
         // The second network may see the photos enlarged.
         let largest = backbone.networks().map(|network| network.frame().values()).max();
         Self {
@@ -92,8 +92,13 @@ impl<'a> SharedWork<'a> {
             let few = self.take_photos(self.own_photos.min(self.piece_photos));
             return self.compute_here(&few, compute);
         }
-        let piece = self.take_photos(self.piece_photos);
-        if !self.team.lease(&piece) {
+        self.hand_out(compute);
+    }
+
+    /// Leases the piece that is being filled, or computes it if nobody has room.
+    pub(super) fn hand_out(&mut self, compute: &Compute<'_>) {
+        let piece = self.take_photos(self.keys.len());
+        if !piece.keys.is_empty() && !self.team.lease(&piece) {
             self.compute_here(&piece, compute);
         }
     }
@@ -108,18 +113,35 @@ impl<'a> SharedWork<'a> {
         self.by_helper.values().map(Vec::len).sum()
     }
 
-    /// The number of photos that may wait in memory until the others are done.
+    /// The number of photos that may wait in memory for each overlapped step.
     pub(super) fn max_deferred(&self) -> usize {
         MAX_DEFERRED_PIECES * self.piece_photos
     }
 
-    /// Computes what is still open.
-    pub(super) fn drain(&mut self, compute: &Compute<'_>) {
-        let mut next = Some(self.take_photos(self.keys.len()));
-        while let Some(piece) = next {
+    /// Computes a piece that is still open. Returns false once all are done and audited.
+    pub(super) fn drain_piece(&mut self, compute: &Compute<'_>) -> bool {
+        let rest = self.take_photos(self.keys.len());
+        self.compute_here(&rest, compute);
+        // Asked before the audits, so that they see the last delivery.
+        let is_busy = self.team.is_busy();
+        self.audit_deliveries(compute);
+        if let Some(piece) = self.team.take_back(PieceLeases::reclaim_queued) {
             self.compute_here(&piece, compute);
-            next = self.team.take_back(PieceLeases::reclaim);
-            self.audit_deliveries(compute);
+        } else if let Some((hash, piece)) = self.team.straggler() {
+            self.back_up(hash, &piece, compute);
+        }
+        is_busy
+    }
+
+    /// Duplicates a piece that its helper may have nearly finished. The first result counts.
+    fn back_up(&mut self, hash: Hash, piece: &Piece, compute: &Compute<'_>) {
+        let photos: Vec<&[u8]> = piece.pixels.chunks_exact(self.photo_len).collect();
+        let while_open =
+            photos.chunks(self.own_photos).take_while(|_| self.team.pixels(&hash).is_some());
+        let features: Vec<u8> = while_open.flat_map(compute).collect();
+        if self.team.cancel(hash) {
+            self.own.extend(keyed_rows(&piece.keys, &features));
+            self.tally.own += photos.len();
         }
     }
 
@@ -130,9 +152,9 @@ impl<'a> SharedWork<'a> {
 
     /// Computes what is still open, and returns the helpers' features. Those of an expelled helper are left out.
     pub(super) fn finish(&mut self, compute: &Compute<'_>) -> Rows {
-        self.drain(compute);
+        while self.drain_piece(compute) {}
         let helpers = self.by_helper.iter().map(|(helper, rows)| (*helper, rows.len())).collect();
-        self.team.end(Tally { helpers, ..self.tally.clone() });
+        self.team.end_round(Tally { helpers, ..self.tally.clone() });
         mem::take(&mut self.by_helper).into_values().flatten().collect()
     }
 
@@ -211,6 +233,10 @@ mod tests {
             for (helper, piece) in
                 team.leases().into_iter().filter(|(helper, _)| *helper <= truncating)
             {
+                if !team.leases().contains(&(helper, piece)) {
+                    // A faster helper has taken it.
+                    continue;
+                }
                 let pixels = team.pixels(&piece.hash).unwrap();
                 let mut features = compute(&pixels.chunks(photo_len).collect::<Vec<_>>());
                 if helper != honest {
@@ -221,7 +247,7 @@ mod tests {
                 } else if helper == late_liar && number > 60 {
                     features.fill(0);
                 }
-                team.deliver(helper, piece.hash, features.into());
+                team.deliver(helper, &backbone, piece.hash, features.into());
             }
         }
         let rows = [work.finish(&compute), work.take_own()].concat();
@@ -230,8 +256,58 @@ mod tests {
         all.append(&mut voided);
         all.sort_unstable();
         assert!(all.into_iter().eq(1..=PHOTOS), "only the liars' photos are left to do");
+        team.end();
         let tally = team.tally().unwrap();
         assert_eq!(tally.expelled, [truncating, late_liar]);
         assert!(tally.helpers.keys().eq([&honest]));
+        assert!(!team.is_discredited(), "nothing had been chosen by their features");
+    }
+
+    const HELPER: NodeId = NodeId([1; 32]);
+    const PHOTOS: usize = 8;
+
+    fn ones(photos: &[&[u8]]) -> Vec<u8> {
+        vec![1; 960 * photos.len()]
+    }
+
+    /// A round in which the helper holds one piece.
+    fn round<'a>(team: &'a Team, backbone: &BackboneId) -> (SharedWork<'a>, Hash) {
+        team.admit(HELPER);
+        let mut work = SharedWork::new(team, backbone, None, 2);
+        for number in 0..PHOTOS as u8 {
+            work.add([number; 32], &vec![number; backbone.frame().values()], &ones);
+        }
+        work.hand_out(&ones);
+        (work, team.leases()[0].1.hash)
+    }
+
+    #[test]
+    fn a_backup_ends_as_soon_as_the_helper_delivers() {
+        let backbone = BackboneId::torchvision().with_stages(32);
+        let team = Team::new(PieceLeases::new(0, 1));
+        let (mut work, piece) = round(&team, &backbone);
+        let computed = std::cell::Cell::new(0);
+        let by_helper = work.finish(&|photos| {
+            computed.set(computed.get() + photos.len());
+            if !photos.is_empty() {
+                team.deliver(HELPER, &backbone, piece, vec![1; 960 * PHOTOS].into());
+            }
+            ones(photos)
+        });
+        assert_eq!((computed.get(), by_helper.len(), work.take_own().len()), (2, PHOTOS, 0));
+    }
+
+    #[test]
+    fn a_lie_discredits_earlier_rounds_but_a_late_result_does_not() {
+        let [first, second] = [32, 64].map(|side| BackboneId::torchvision().with_stages(side));
+        let team = Team::new(PieceLeases::new(100, 1));
+        let accepted = |backbone, claimed, value| {
+            let (mut work, piece) = round(&team, backbone);
+            team.deliver(HELPER, claimed, piece, vec![value; 960 * PHOTOS].into());
+            (work.finish(&ones).len(), team.is_discredited())
+        };
+        assert_eq!(accepted(&first, &first, 1), (PHOTOS, false));
+        assert_eq!(accepted(&second, &first, 2), (0, false));
+        assert_eq!(accepted(&second, &second, 2), (0, true));
     }
 }

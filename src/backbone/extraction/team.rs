@@ -1,5 +1,7 @@
 //! Where the extraction of features meets the node that talks to its helpers.
 //!
+//! The work comes in rounds, each with its own backbone: the probes of resolution and crop, the whole set, and its profile.
+//!
 //! Rule: a piece stays in memory until its features are there, and the leases bound the number of pieces.
 
 use std::collections::BTreeMap;
@@ -48,12 +50,17 @@ struct State {
     /// What helpers may fetch before they need it: the networks, and the data set of a tuning.
     weights: Option<BackboneId>,
     photos: Option<Data>,
-    /// Set once there is work.
+    /// That of the latest round.
     backbone: Option<BackboneId>,
     leases: PieceLeases,
     pieces: BTreeMap<Hash, Piece>,
     deliveries: Vec<Delivery>,
-    tally: Option<Tally>,
+    /// Of the rounds that are over.
+    tally: Tally,
+    /// Whether a round has used what helpers computed for an earlier run.
+    has_adopted: bool,
+    is_discredited: bool,
+    has_ended: bool,
 }
 
 /// The machines that compute features for this one.
@@ -70,7 +77,10 @@ impl Team {
             leases,
             pieces: BTreeMap::new(),
             deliveries: Vec::new(),
-            tally: None,
+            tally: Tally::default(),
+            has_adopted: false,
+            is_discredited: false,
+            has_ended: false,
         }))
     }
 
@@ -104,18 +114,29 @@ impl Team {
         Some(self.0.lock().pieces.get(piece)?.pixels.clone())
     }
 
-    /// A result without a lease is ignored.
-    pub(crate) fn deliver(&self, helper: NodeId, hash: Hash, features: Bytes) {
+    /// A result without a lease is ignored. So is one of an earlier round, which may have had the same pixels.
+    pub(crate) fn deliver(
+        &self,
+        helper: NodeId,
+        backbone: &BackboneId,
+        hash: Hash,
+        features: Bytes,
+    ) {
         let mut state = self.0.lock();
+        if state.backbone.as_ref() != Some(backbone) {
+            return;
+        }
         let Some(piece) = state.pieces.get(&hash).cloned() else { return };
         let Some(audited) = state.leases.complete(helper, hash, piece.keys.len()) else { return };
         state.pieces.remove(&hash);
+        state.leases.steal_for(helper);
         state.deliveries.push(Delivery { helper, piece, features, audited });
     }
 
     /// Set when all features are there.
     pub(crate) fn tally(&self) -> Option<Tally> {
-        self.0.lock().tally.clone()
+        let state = self.0.lock();
+        (state.has_ended && state.backbone.is_some()).then(|| state.tally.clone())
     }
 }
 
@@ -133,13 +154,15 @@ impl Team {
         self.0.lock().photos = Some(photos.clone());
     }
 
-    pub(super) fn begin(&self, backbone: &BackboneId) {
+    pub(super) fn begin_round(&self, backbone: &BackboneId) {
         let mut state = self.0.lock();
-        state.weights = Some(backbone.weights());
+        if state.backbone.is_none() {
+            state.weights = Some(backbone.weights());
+        }
         state.backbone = Some(backbone.clone());
     }
 
-    pub(super) fn has_room(&self) -> bool {
+    pub(crate) fn has_room(&self) -> bool {
         self.0.lock().leases.has_room()
     }
 
@@ -166,16 +189,59 @@ impl Team {
         state.pieces.remove(&hash)
     }
 
+    /// Whether any piece still lacks its features.
+    pub(super) fn is_busy(&self) -> bool {
+        !self.0.lock().pieces.is_empty()
+    }
+
+    pub(super) fn straggler(&self) -> Option<(Hash, Piece)> {
+        let state = self.0.lock();
+        let hash = state.leases.straggler()?;
+        Some((hash, state.pieces.get(&hash)?.clone()))
+    }
+
+    /// Returns false if the piece has been delivered already.
+    pub(super) fn cancel(&self, piece: Hash) -> bool {
+        let mut state = self.0.lock();
+        state.leases.cancel(piece);
+        state.pieces.remove(&piece).is_some()
+    }
+
     /// Those of so many cached results that are audited.
     pub(super) fn draw_audits(&self, photos: usize) -> Vec<usize> {
         self.0.lock().leases.draw_audits(Hash::of(b"cached"), photos, true)
     }
 
-    pub(super) fn expel(&self, helper: NodeId) {
-        self.0.lock().leases.expel(helper);
+    /// Cached results do not say who computed them, so a wrong one casts doubt on all that were used.
+    pub(super) fn on_cache_audited(&self, is_sound: bool) {
+        let mut state = self.0.lock();
+        state.is_discredited |= !is_sound && (state.has_adopted || !state.tally.helpers.is_empty());
+        state.has_adopted |= is_sound;
     }
 
-    pub(super) fn end(&self, tally: Tally) {
-        self.0.lock().tally = Some(tally);
+    pub(super) fn expel(&self, helper: NodeId) {
+        let mut state = self.0.lock();
+        state.leases.expel(helper);
+        state.is_discredited |= state.tally.helpers.remove(&helper).is_some();
+    }
+
+    /// Whether a failed audit has voided features of a round that is over, and so whatever was chosen by them.
+    pub(crate) fn is_discredited(&self) -> bool {
+        self.0.lock().is_discredited
+    }
+
+    pub(super) fn end_round(&self, round: Tally) {
+        let tally = &mut self.0.lock().tally;
+        tally.own += round.own;
+        tally.audited += round.audited;
+        tally.expelled.extend(round.expelled);
+        for (helper, photos) in round.helpers {
+            *tally.helpers.entry(helper).or_default() += photos;
+        }
+    }
+
+    /// Lets the helpers go.
+    pub(crate) fn end(&self) {
+        self.0.lock().has_ended = true;
     }
 }

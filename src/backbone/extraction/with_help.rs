@@ -1,13 +1,10 @@
-//! The order of an extraction with helpers: their cached features first, and the test photos last.
+//! The order of an extraction with helpers: their cached features first, and last the photos that this machine needs last.
 
 use std::{collections::BTreeMap, mem};
 
 use super::{BATCH, Extraction, Loaded, fill_rows, shared::SharedWork, team::Team};
 use crate::{
-    cache::features::PhotoCache,
-    data::{Data, FileHash},
-    ff::Workers as _,
-    spec::feature_count,
+    cache::features::PhotoCache, data::FileHash, ff::Workers as _, spec::feature_count,
     system::activity::Working,
 };
 
@@ -15,20 +12,20 @@ use crate::{
 #[derive(Clone, Copy)]
 pub(crate) struct Help<'a> {
     pub(crate) team: &'a Team,
-    pub(crate) overlapped: Option<OverlappedWork<'a>>,
+    pub(crate) steps: &'a [OverlappedStep<'a>],
 }
 
-/// Work on the training features, which this machine does while helpers compute those of the test photos.
+/// Work on the features of some samples, which this machine does while helpers compute those of others.
 #[derive(Clone, Copy)]
-pub(crate) struct OverlappedWork<'a> {
-    pub(crate) images: &'a Data,
-    /// Called once at most. Its set lacks test features, and an audit may yet change the others.
-    pub(crate) work: &'a dyn Fn(Data),
+pub(crate) struct OverlappedStep<'a> {
+    pub(crate) needs: &'a dyn Fn(usize) -> bool,
+    /// Skipped if no helper is busy. Only the rows that it needs are filled, and an audit may yet change them.
+    pub(crate) work: &'a dyn Fn(Vec<u8>),
 }
 
-impl OverlappedWork<'_> {
-    fn needs(&self, samples: &[usize]) -> bool {
-        samples.iter().any(|sample| *sample < self.images.train_labels().len())
+impl OverlappedStep<'_> {
+    fn needs_any(&self, samples: &[usize]) -> bool {
+        samples.iter().copied().any(self.needs)
     }
 }
 
@@ -61,18 +58,18 @@ impl<'a> Extraction<'a, '_> {
         let is_sound = audited
             .iter()
             .all(|(key, samples)| self.features[samples[0] * width..][..width] == claimed[key]);
+        if !claimed.is_empty() {
+            team.on_cache_audited(is_sound);
+        }
         if is_sound {
             claimed.iter().for_each(|(key, features)| self.put(key, features));
         }
         is_sound
     }
 
-    pub(super) fn share(
-        &mut self,
-        Help { team, overlapped }: Help<'a>,
-        offer_all: impl Fn(&mut Self),
-    ) {
+    pub(super) fn share(&mut self, help: Help<'a>, offer_all: impl Fn(&mut Self)) {
         let Loaded { id, network, .. } = self.backbone;
+        let team = help.team;
         let mut cache = PhotoCache::of_helpers(id).ok();
         cache.take_if(|cache| {
             !self.adopt_if_sound(cache, team, &offer_all) && cache.clear().is_err()
@@ -84,47 +81,66 @@ impl<'a> Extraction<'a, '_> {
         self.shared = Some(SharedWork::new(team, id, cache, BATCH * self.pool.count()));
         offer_all(self);
         self.flush();
-        if let Some(overlapped) = overlapped.filter(|_| !self.deferred.is_empty()) {
-            self.overlap(overlapped);
+        for (number, step) in help.steps.iter().enumerate() {
+            self.hand_out_deferred(number + 1);
+            if team.is_busy()
+                && let Some(features) = self.provisional_features(step)
+            {
+                (step.work)(features);
+            }
         }
+        self.drain();
         let Some(mut shared) = self.shared.take() else { return };
         let by_helpers = shared.finish(&|photos| network.features_on(&self.pool, id, photos));
         by_helpers.iter().for_each(|(key, features)| self.put(key, features));
-        shared.take_own().iter().for_each(|(key, features)| self.put_and_cache(key, features));
     }
 
-    /// Whether this photo should wait until the training photos are done.
-    pub(super) fn may_defer(&self, key: &FileHash) -> bool {
-        let overlapped = self.backbone.help.and_then(|help| help.overlapped);
-        let (Some(overlapped), Some(shared)) = (overlapped, &self.shared) else { return false };
-        self.deferred.len() < shared.max_deferred()
-            && self.missing.get(key).is_some_and(|samples| !overlapped.needs(samples))
-    }
-
-    /// Completes the training features, hands out the deferred photos, and then does the other work.
-    fn overlap(&mut self, overlapped: OverlappedWork<'_>) {
+    /// Completes the photos that have been handed out.
+    fn drain(&mut self) {
         let Loaded { id, network, .. } = self.backbone;
-        if let Some(shared) = &mut self.shared {
-            shared.drain(&|photos| network.features_on(&self.pool, id, photos));
+        let _working = Working::new();
+        while let Some(shared) = &mut self.shared {
+            let has_more =
+                shared.drain_piece(&|photos| network.features_on(&self.pool, id, photos));
+            shared.take_own().iter().for_each(|(key, features)| self.put_and_cache(key, features));
+            self.report();
+            if !has_more {
+                return;
+            }
+            self.wait_while_paused();
         }
-        let deferred = Vec::from_iter(mem::take(&mut self.deferred));
+    }
+
+    /// The number of steps that can do without this photo, if it should wait for them.
+    pub(super) fn deferral(&self, key: &FileHash) -> Option<usize> {
+        let samples = self.missing.get(key)?;
+        let steps =
+            self.backbone.help?.steps.iter().take_while(|step| !step.needs_any(samples)).count();
+        let waiting = self.deferred.get(&steps).map_or(0, BTreeMap::len);
+        (steps > 0 && waiting < self.shared.as_ref()?.max_deferred()).then_some(steps)
+    }
+
+    /// Completes the features so far, and then hands out the photos that were deferred by so many steps.
+    fn hand_out_deferred(&mut self, steps: usize) {
+        let Loaded { id, network, .. } = self.backbone;
+        self.drain();
+        let deferred = Vec::from_iter(self.deferred.remove(&steps).unwrap_or_default());
         for photos in deferred.chunks(BATCH * self.pool.count()) {
             let _working = Working::new();
             self.wait_while_paused();
             self.compute(photos);
         }
-        if let Some(features) = self.provisional_features(overlapped) {
-            let images = overlapped.images.clone();
-            (overlapped.work)(images.with_features(id.clone(), feature_count(id), features));
+        if let Some(shared) = &mut self.shared {
+            shared.hand_out(&|photos| network.features_on(&self.pool, id, photos));
         }
     }
 
-    /// `None` if a training photo has none.
-    fn provisional_features(&self, overlapped: OverlappedWork<'_>) -> Option<Vec<u8>> {
+    /// `None` if a sample that the step needs has none.
+    fn provisional_features(&self, step: &OverlappedStep<'_>) -> Option<Vec<u8>> {
         let rows = self.shared.as_ref()?.provisional();
         let rows: BTreeMap<_, _> = rows.map(|(key, row)| (key, row)).collect();
         let mut features = self.features.clone();
-        for (key, samples) in self.missing.iter().filter(|(_, samples)| overlapped.needs(samples)) {
+        for (key, samples) in self.missing.iter().filter(|(_, samples)| step.needs_any(samples)) {
             fill_rows(&mut features, samples, rows.get(key)?);
         }
         Some(features)

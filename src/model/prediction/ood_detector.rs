@@ -84,6 +84,17 @@ impl OodDetector {
     /// The most photos whose features are computed only for this.
     pub(crate) const MAX_COMPUTED_PHOTOS: usize = 300;
 
+    /// The photos of a tuning that it is made from, as `id` sees them.
+    pub(crate) fn sample_of(id: &BackboneId, photos: &Data) -> Vec<Vec<u8>> {
+        let mut samples = crate::ff::epoch_order(0, 0, photos.shape().train);
+        samples.truncate(Self::MAX_COMPUTED_PHOTOS);
+        Pool::new(Pool::default_threads(1)).map(&samples, |sample| {
+            let pixels = photos.train_batch(&[*sample], 1, ndarray::Array2::default((0, 0)));
+            let photo: Vec<u8> = pixels.iter().map(|pixel| (255.0 * pixel).round() as u8).collect();
+            rescaled(&photo, Frame::whole(photos.shape().height), id.frame())
+        })
+    }
+
     /// For the photos of a tuning. `watch` gets the number that are done, and of all.
     pub(crate) fn of_photos(
         id: &BackboneId,
@@ -91,15 +102,11 @@ impl OodDetector {
         photos: &Data,
         watch: &(dyn Fn(usize, usize) + Sync),
     ) -> Option<Self> {
-        let mut samples = crate::ff::epoch_order(0, 0, photos.shape().train);
-        samples.truncate(Self::MAX_COMPUTED_PHOTOS);
+        let sample = Self::sample_of(id, photos);
         let done = AtomicUsize::new(0);
-        let features = Pool::new(Pool::default_threads(1)).map(&samples, |sample| {
-            watch(done.fetch_add(1, Ordering::Relaxed), samples.len());
-            let pixels = photos.train_batch(&[*sample], 1, ndarray::Array2::default((0, 0)));
-            let photo: Vec<u8> = pixels.iter().map(|pixel| (255.0 * pixel).round() as u8).collect();
-            backbone
-                .features(id, &[&rescaled(&photo, Frame::whole(photos.shape().height), id.frame())])
+        let features = Pool::new(Pool::default_threads(1)).map(&sample, |photo| {
+            watch(done.fetch_add(1, Ordering::Relaxed), sample.len());
+            backbone.features(id, &[photo])
         });
         Self::of(id, &Images::new(feature_count(id), features.concat()))
     }

@@ -24,7 +24,7 @@ pub(super) struct OwnerState {
     pub(super) weights: Option<BackboneId>,
     /// The id of the data set that its run will have, if that is known already.
     pub(super) photos: Option<String>,
-    /// `None` until the owner has read its files.
+    /// `None` until the owner has read its files. It changes from round to round, within the same networks.
     pub(super) backbone: Option<BackboneId>,
     pub(super) rounding: Rounding,
     pub(super) leases: Vec<(NodeId, BlobRef)>,
@@ -53,6 +53,8 @@ impl OwnerState {
 /// A helper posts it once it is ready.
 #[derive(Debug, Deserialize, Serialize)]
 pub(super) struct HelperState {
+    /// That of its results.
+    pub(super) backbone: BackboneId,
     pub(super) results: Vec<PieceResult>,
 }
 
@@ -65,6 +67,9 @@ pub(super) struct PieceResult {
 impl HelperState {
     /// The features of a piece, if they are done. Their size follows from the piece, not from the helper's word.
     pub(super) fn result_of(&self, piece: BlobRef, backbone: &BackboneId) -> Option<BlobRef> {
+        if self.backbone != *backbone {
+            return None;
+        }
         let result = self.results.iter().find(|result| result.piece == piece.hash)?;
         let photos = piece.size / backbone.frame().values() as u64;
         Some(BlobRef { hash: result.features, size: photos * feature_count(backbone) as u64 })

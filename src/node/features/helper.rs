@@ -17,7 +17,7 @@ use tokio::{
 
 use super::bulletins::{HelperState, OwnerState, POLL_INTERVAL, PieceResult, parse, post};
 use crate::{
-    backbone::{Backbone, frozen_network, missing_networks},
+    backbone::{Backbone, missing_networks},
     data::{BackboneId, counted},
     events::{
         EventSink, NoteKind,
@@ -29,7 +29,7 @@ use crate::{
         peers::bulletins::read_bulletin,
         sharing::{Patience, fetch_weights, prefetch_set},
     },
-    spec::pretrained_of,
+    spec::is_usable,
     system::{activity::Working, pool::Pool},
 };
 
@@ -83,12 +83,15 @@ impl Pieces {
         Some((hash, pixels))
     }
 
-    fn state(&self) -> HelperState {
+    fn state(&self, backbone: &BackboneId) -> HelperState {
         let result = |(piece, progress): (&Hash, &Progress)| {
             let Progress::Done { hash, .. } = progress else { return None };
             Some(PieceResult { piece: *piece, features: *hash })
         };
-        HelperState { results: self.0.lock().iter().filter_map(result).collect() }
+        HelperState {
+            backbone: backbone.clone(),
+            results: self.0.lock().iter().filter_map(result).collect(),
+        }
     }
 }
 
@@ -123,7 +126,7 @@ pub(crate) async fn help(
     match loaded {
         Ok(None) => {}
         Ok(Some((id, backbone))) => {
-            let worker = Arc::new(Worker { id, backbone, pool: Arc::clone(pool), pieces });
+            let worker = Worker { id, backbone, pool: Arc::clone(pool), pieces };
             let computing = async {
                 let photos = worker.run(&net, owner, helper.states.clone(), sink).await;
                 let photos = counted(photos, "photo");
@@ -132,7 +135,7 @@ pub(crate) async fn help(
                     &format!("this machine computed the features of {photos}"),
                 );
             };
-            tokio::join!(computing, helper.prefetch_photos(), helper.load_frozen_weights());
+            tokio::join!(computing, helper.prefetch_photos());
         }
         Err(why) => note(sink, format!("this machine cannot help with the photos: {why}")),
     }
@@ -185,22 +188,16 @@ impl Helper<'_> {
         Ok(named(&state).cloned())
     }
 
-    fn latest(&self) -> Option<OwnerState> {
-        self.states.borrow().clone()
-    }
-
     async fn prefetch_photos(&self) {
-        if let Some(id) = self.latest().and_then(|state| state.photos) {
+        let named = |state: &Option<OwnerState>| state.as_ref()?.photos.clone();
+        let mut states = self.states.clone();
+        let id = states
+            .wait_for(|state| named(state).is_some())
+            .await
+            .ok()
+            .and_then(|state| named(&state));
+        if let Some(id) = id {
             prefetch_set(&id, self.preparation.as_helper(), self.network).await;
-        }
-    }
-
-    /// Lets this machine train as soon as the run begins. Of two networks, a tuning takes the last.
-    async fn load_frozen_weights(&self) {
-        let of_tuning = self.latest().filter(|state| state.photos.is_some());
-        let Some(id) = of_tuning.and_then(|state| state.weights?.networks().last()) else { return };
-        if let Some(pretrained) = pretrained_of(&id).for_tuning() {
-            drop(spawn_blocking(move || frozen_network(&id, pretrained)).await);
         }
     }
 }
@@ -235,6 +232,7 @@ async fn follow(net: Handle, owner: NodeId, states: watch::Sender<Option<OwnerSt
     false
 }
 
+#[derive(Clone)]
 struct Worker {
     id: BackboneId,
     backbone: Arc<Backbone>,
@@ -245,7 +243,7 @@ struct Worker {
 impl Worker {
     /// Returns the number of photos that it has computed.
     async fn run(
-        self: Arc<Self>,
+        mut self,
         net: &Handle,
         owner: NodeId,
         mut states: watch::Receiver<Option<OwnerState>>,
@@ -257,18 +255,24 @@ impl Worker {
         let mut notes = WaitReporter::default();
         let _working = Working::new();
         loop {
-            let leased = states
-                .borrow_and_update()
-                .as_ref()
+            let state = states.borrow_and_update().clone();
+            // A result that is still being computed must not pass for one of the next round.
+            if computing.is_empty()
+                && let Some(id) = state.as_ref().and_then(|state| state.backbone.as_ref())
+            {
+                self.follow_round(id);
+            }
+            let leased = state
+                .filter(|state| state.backbone.as_ref() == Some(&self.id))
                 .map(|state| state.pieces_of(net.id(), &self.id))
                 .unwrap_or_default();
             self.pieces.renew(&leased).into_iter().for_each(|piece| net.fetch(piece, owner));
-            post(net, &self.pieces.state());
+            post(net, &self.pieces.state(&self.id));
             if computing.is_empty()
                 && let Some((piece, pixels)) = self.pieces.begin(&leased)
             {
                 has_begun = true;
-                let worker = Arc::clone(&self);
+                let worker = self.clone();
                 computing.spawn_blocking(move || worker.compute(piece, &pixels));
             }
             notes.update(
@@ -281,6 +285,19 @@ impl Worker {
                 },
                 Some(Ok(count)) = computing.join_next() => photos += count,
             }
+        }
+    }
+
+    fn follow_round(&mut self, id: &BackboneId) {
+        let is_loaded = |network| self.id.weights().networks().any(|loaded| loaded == network);
+        if *id != self.id
+            && is_usable(id)
+            && id.weights().networks().all(is_loaded)
+            && let Ok(backbone) = Backbone::cached(id)
+        {
+            self.backbone = backbone;
+            self.id = id.clone();
+            self.pieces.renew(&[]);
         }
     }
 

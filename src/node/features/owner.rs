@@ -41,7 +41,13 @@ pub(crate) struct PhotoOwner {
 #[derive(Debug, Default)]
 struct Peer {
     /// The features that are on their way, by piece.
-    fetching: BTreeMap<Hash, BlobRef>,
+    fetching: BTreeMap<Hash, Incoming>,
+}
+
+#[derive(Debug)]
+struct Incoming {
+    backbone: BackboneId,
+    features: BlobRef,
 }
 
 /// The limit on connections bounds them.
@@ -147,7 +153,7 @@ impl PhotoOwner {
             if !peer.fetching.contains_key(&piece.hash)
                 && let Some(features) = state.result_of(piece, &backbone)
             {
-                peer.fetching.insert(piece.hash, features);
+                peer.fetching.insert(piece.hash, Incoming { backbone: backbone.clone(), features });
                 net.fetch(features, node);
             }
         }
@@ -169,17 +175,17 @@ impl PhotoOwner {
             }
             Event::Fetched { blob, bytes } => {
                 for (node, peer) in peers {
-                    for (piece, _) in
-                        peer.fetching.iter().filter(|(_, features)| **features == blob)
+                    for (piece, incoming) in
+                        peer.fetching.iter().filter(|(_, incoming)| incoming.features == blob)
                     {
-                        self.team.deliver(*node, *piece, bytes.clone());
+                        self.team.deliver(*node, &incoming.backbone, *piece, bytes.clone());
                     }
-                    peer.fetching.retain(|_, features| *features != blob);
+                    peer.fetching.retain(|_, incoming| incoming.features != blob);
                 }
             }
             Event::FetchFailed { hash, from, .. } => {
                 if let Some(peer) = peers.get_mut(&from) {
-                    peer.fetching.retain(|_, features| features.hash != hash);
+                    peer.fetching.retain(|_, incoming| incoming.features.hash != hash);
                 }
             }
             _ => {}

@@ -91,11 +91,19 @@ pub(super) struct SharedStages {
     /// Seconds on this machine alone: for a photo's features, and for each later stage.
     per_photo: Cell<f64>,
     later: RefCell<Vec<(Stage, f64)>>,
+    /// The side at which the last network saw that photo.
+    side: Cell<Option<usize>>,
 }
 
 impl SharedStages {
-    pub(super) fn set_seconds_per_photo(&self, seconds: f64) {
+    pub(super) fn set_seconds_per_photo(&self, id: &BackboneId, seconds: f64) {
         self.per_photo.set(seconds);
+        self.side.set(id.networks().last().and_then(|network| network.side()));
+    }
+
+    /// A photo's features include a forward pass of the tuned network, so their time bounds that of a pass at `side`.
+    pub(super) fn max_forward_seconds(&self, side: usize) -> Option<f64> {
+        Some(self.per_photo.get() * side.pow(2) as f64 / self.side.get()?.pow(2) as f64)
     }
 
     pub(super) fn add(&self, stage: Stage, seconds: f64) {

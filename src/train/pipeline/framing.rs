@@ -115,6 +115,7 @@ impl Reader<'_> {
                 &sample.photos,
                 path,
                 &id(settings),
+                self.help(&[]),
                 &self.decoded,
                 &mut watch,
             );

@@ -13,6 +13,7 @@ mod request;
 mod run_files;
 mod samples;
 pub(crate) mod selection;
+mod trial;
 
 pub(crate) use self::{
     forecast::USUAL_FEATURES,
@@ -21,18 +22,27 @@ pub(crate) use self::{
     request::DataRequest,
     run_files::{read_for, record_seen},
 };
-use crate::{events::Stage, spec::Run, train::config::SpecArgsError};
+use crate::{backbone::Team, events::Stage, spec::Run, train::config::SpecArgsError};
 
 impl Pipeline<'_> {
     pub(crate) fn prepare(&self) -> Result<Run, SpecArgsError> {
         self.check_resolution()?;
-        let run = match &self.config.init {
-            Some(model) => self.continuing(model)?,
-            None if self.config.settings.tune == Some(true) => self.fine_tuning()?,
-            None => self.training()?,
-        };
+        let mut run = self.stages()?;
+        self.reader.team.iter().for_each(|team| team.end());
+        if self.reader.team.is_some_and(Team::is_discredited) {
+            // Nobody helps this time, and the cache has what this machine computed itself.
+            run = self.stages()?;
+        }
         self.begin_run(&run);
         Ok(run)
+    }
+
+    fn stages(&self) -> Result<Run, SpecArgsError> {
+        match &self.config.init {
+            Some(model) => self.continuing(model),
+            None if self.config.settings.tune == Some(true) => self.fine_tuning(),
+            None => self.training(),
+        }
     }
 
     fn training(&self) -> Result<Run, SpecArgsError> {
@@ -42,7 +52,7 @@ impl Pipeline<'_> {
         let mut data = self.scan_decode_and_split()?;
         if let Some(backbone) = self.choose_backbone(&data)? {
             self.load(&backbone, &data, settings, Stage::Train)?;
-            data = self.features(data, &backbone)?;
+            data = self.features(&data, &backbone, settings, None)?;
         }
         Ok(self.select(self.config.build_run(data)?, settings, Stage::Train))
     }
@@ -55,9 +65,12 @@ impl Pipeline<'_> {
         let of_quick_model = self.load_for_tuning(&network, &images, &settings)?;
         let run = self.resize(&network, &images, &settings)?;
         let Some(backbone) = of_quick_model else { return self.start_from(network, run) };
-        let (quick, profile) = self.quick_model_and_profile(&images, &backbone, &network, &run)?;
+        self.reader.team.iter().for_each(|team| team.offer_photos(&run.data));
+        let quick = self.quick_model(&images, &backbone, &run)?;
+        let profiling =
+            quick.is_beatable().then(|| self.share_profile(&run, &network.weights)).flatten();
         match self.with_baseline(run, &quick)? {
-            Some(run) => self.with_profile(run, &network.weights, profile),
+            Some(run) => self.with_profile(run, &network.weights, profiling),
             None => Ok(quick.into_run()),
         }
     }

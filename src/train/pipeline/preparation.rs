@@ -1,11 +1,12 @@
 //! The state of one preparation, and the ways to start one.
 
-use std::{sync::mpsc, thread};
+use std::{cell::Cell, sync::mpsc, thread};
 
 use super::{
     forecast::Job,
     reader::{Fetch, Reader},
     request::DataRequest,
+    trial::EarlyTrial,
 };
 use crate::{
     backbone::{Fallback, Team, causes_in_settings},
@@ -20,6 +21,7 @@ pub(crate) struct Pipeline<'a> {
     pub(super) request: DataRequest,
     pub(super) fallback: Fallback,
     pub(super) reader: Reader<'a>,
+    pub(super) early_trial: Cell<Option<EarlyTrial>>,
 }
 
 impl<'a> Pipeline<'a> {
@@ -36,7 +38,13 @@ impl<'a> Pipeline<'a> {
             has_network: tunes || may_be_photos,
             run: Some(if tunes { Stage::FineTune } else { Stage::Train }),
         };
-        Ok(Self { config, request, fallback, reader: Reader::new(job, sink) })
+        Ok(Self {
+            config,
+            request,
+            fallback,
+            reader: Reader::new(job, sink),
+            early_trial: Cell::default(),
+        })
     }
 
     /// Without this, a missing network is an error, and this machine computes all features.

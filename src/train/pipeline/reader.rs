@@ -13,7 +13,7 @@ use super::{
     request::DataRequest,
 };
 use crate::{
-    backbone::{self, Backbone, FeaturesError, Help, OverlappedWork, Team, pooled::Pooled},
+    backbone::{self, Backbone, FeaturesError, Help, OverlappedStep, Team, pooled::Pooled},
     cache::{Cache, decoded::DecodedSet},
     data::{BackboneId, Data, DataError, DecodedPhotos, Frame, Reading, Source, Turn, Watch},
     events::{EventSink, Stage, progress::Progress},
@@ -55,6 +55,10 @@ impl<'a> Reader<'a> {
 
     pub(super) fn with_help(self, fetch: &'a Fetch<'a>, team: Option<&'a Team>) -> Self {
         Self { team, fetch: Some(fetch), ..self }
+    }
+
+    pub(super) fn help<'s>(&'s self, steps: &'s [OverlappedStep<'s>]) -> Option<Help<'s>> {
+        self.team.filter(|team| !team.is_discredited()).map(|team| Help { team, steps })
     }
 
     /// Scans, decodes and splits a set, unless the cache has it.
@@ -163,22 +167,22 @@ impl<'a> Reader<'a> {
         id: &BackboneId,
         turn: Turn,
     ) -> Result<Data, FeaturesError> {
-        self.overlapped_features(source, images, id, turn, None)
+        self.overlapped_features(source, images, id, turn, &[])
     }
 
-    /// As [`Self::features`]. With a team, `overlapped` may begin later stages before this one ends.
+    /// As [`Self::features`]. With a team, `steps` may begin later stages before this one ends.
     pub(super) fn overlapped_features(
         &self,
         source: &Source,
         images: Data,
         id: &BackboneId,
         turn: Turn,
-        overlapped: Option<OverlappedWork<'_>>,
+        steps: &[OverlappedStep<'_>],
     ) -> Result<Data, FeaturesError> {
         let mut report = self.progress.watch(Stage::Features);
         let mut revise = self.shared_stages.watch(&self.progress);
         let mut watch = |done, of| {
-            if done == of && self.progress.is_past(Stage::Features) {
+            if self.progress.is_past(Stage::Features) {
                 return;
             }
             report(done, of);
@@ -191,7 +195,7 @@ impl<'a> Reader<'a> {
             Some(source),
             id,
             turn,
-            self.team.map(|team| Help { team, overlapped }),
+            self.help(steps),
             &self.decoded,
             &mut watch,
         );

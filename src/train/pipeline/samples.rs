@@ -1,9 +1,12 @@
 //! The stages from files to the samples of a new run: pixels, rows or features.
 
-use super::{forecast, preparation::Pipeline};
+use std::collections::BTreeSet;
+
+use super::{forecast, preparation::Pipeline, selection};
 use crate::{
     backbone::{
-        self, Fallback, FeaturesError, PixelCause, causes_in_settings, pixel_causes, pooled::Pooled,
+        self, Fallback, FeaturesError, OverlappedStep, PixelCause, causes_in_settings,
+        pixel_causes, pooled::Pooled,
     },
     data::{BackboneId, Data, Hints, Source, Turn},
     events::Stage,
@@ -115,7 +118,7 @@ impl Pipeline<'_> {
         let photos = forecast::sample_count(images);
         let each = forecast::seconds_per_photo(&network, id);
         self.reader.progress.forecast(Stage::Features, photos * each);
-        self.reader.shared_stages.set_seconds_per_photo(each);
+        self.reader.shared_stages.set_seconds_per_photo(id, each);
         let width = feature_count(id);
         if photos <= MAX_FORECAST_PHOTOS
             && let Ok(blank) = settings.check(images.clone().with_features(
@@ -129,8 +132,43 @@ impl Pipeline<'_> {
         Ok(())
     }
 
-    pub(super) fn features(&self, images: Data, id: &BackboneId) -> Result<Data, FeaturesError> {
-        self.reader.features(&self.request.source, images, id, Turn::First)
+    /// With helpers, this machine begins to train before all features are there. First comes a trial with `settings`, which
+    /// needs only the photos that it learns from, and then `fit`, which needs no test photos.
+    pub(super) fn features(
+        &self,
+        images: &Data,
+        id: &BackboneId,
+        settings: &SpecBuilder,
+        fit: Option<&dyn Fn(Data)>,
+    ) -> Result<Data, FeaturesError> {
+        let as_set =
+            |features| images.clone().with_features(id.clone(), feature_count(id), features);
+        let learnt: BTreeSet<u32> =
+            selection::first_fold(images).into_iter().flat_map(|fold| fold.learnt).collect();
+        let steps = [
+            OverlappedStep {
+                needs: &|sample| learnt.contains(&(sample as u32)),
+                work: &|features| {
+                    self.early_trial.set(self.first_trial(as_set(features), settings))
+                },
+            },
+            OverlappedStep {
+                needs: &|sample| sample < images.train_labels().len(),
+                work: &|features| {
+                    if let Some(fit) = fit {
+                        fit(as_set(features));
+                    }
+                },
+            },
+        ];
+        let steps = if fit.is_some() { &steps[..] } else { &steps[..1] };
+        self.reader.overlapped_features(
+            &self.request.source,
+            images.clone(),
+            id,
+            Turn::First,
+            steps,
+        )
     }
 }
 

@@ -8,15 +8,15 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use super::{
     forecast::{checkpoint_seconds, training_seconds},
     preparation::Pipeline,
+    trial::{EarlyTrial, TrainingFold},
 };
 use crate::{
-    data::{Column, Data, Fold, gather},
+    data::{Column, Data, Fold},
     events::{Stage, progress::Progress},
-    ff::{Answers, Inline, Objective, Pretrained, Workers},
+    ff::{Inline, Objective, Pretrained, Workers},
     model::{Fit, HeldOut, OodDetector},
     spec::{MAX_SPEC_BYTES, Placement, Run, Spec, SpecBuilder},
     system::pool::Pool,
-    train::{schedule::Schedule, sequential::Sequential},
 };
 
 /// Each trial holds out one of this many folds.
@@ -53,7 +53,20 @@ fn applies(spec: &Spec) -> bool {
         && spec.network.objective == Objective::Softmax
 }
 
+pub(super) fn first_fold(data: &Data) -> Option<Fold> {
+    data.folds(FOLDS).into_iter().next()
+}
+
 impl Pipeline<'_> {
+    /// Trains on the [`first_fold`], whose held-out samples may still be blank. `None` if the run gets no trials.
+    pub(super) fn first_trial(&self, data: Data, settings: &SpecBuilder) -> Option<EarlyTrial> {
+        let run =
+            settings.check(data).ok().filter(|run| applies(&run.spec) && folds_used(run) > 0)?;
+        let fold = TrainingFold::new(&run.data, &first_fold(&run.data)?);
+        let pool = Pool::new(Pool::default_threads(1));
+        pool.inside(|| fold.train_early(&run, &pool))
+    }
+
     /// For the trials, for the stage `training` that follows them, and for a review.
     pub(super) fn forecast_trials(&self, run: &Run, training: Stage) {
         let progress = &self.reader.progress;
@@ -86,9 +99,12 @@ impl Pipeline<'_> {
             return run;
         }
         self.forecast_trials(&run, training);
-        if let Some((epochs, fit)) =
-            best_trial(&run, settings.epochs.is_none(), &self.reader.progress)
-        {
+        if let Some((epochs, fit)) = best_trial(
+            &run,
+            settings.epochs.is_none(),
+            self.early_trial.take().as_ref(),
+            &self.reader.progress,
+        ) {
             if let Ok(spec) = settings.clone().epochs(epochs).build(&run.data) {
                 let is_shorter = epochs < run.spec.epochs;
                 run.spec = spec;
@@ -130,7 +146,12 @@ fn folds_used(Run { spec, data, .. }: &Run) -> usize {
     used.min(ENOUGH_MACS.div_ceil(macs.max(1)).min(FOLDS as u64) as usize)
 }
 
-fn best_trial(run: &Run, may_shorten: bool, progress: &Progress<'_>) -> Option<(u64, Fit)> {
+fn best_trial(
+    run: &Run,
+    may_shorten: bool,
+    early: Option<&EarlyTrial>,
+    progress: &Progress<'_>,
+) -> Option<(u64, Fit)> {
     let Run { spec, data, .. } = run;
     let used = Some(folds_used(run)).filter(|used| *used > 0)?;
     progress.begin(Stage::Select);
@@ -151,7 +172,10 @@ fn best_trial(run: &Run, may_shorten: bool, progress: &Progress<'_>) -> Option<(
     let after_epoch = || progress.report(Stage::Select, done.fetch_add(1, Ordering::Relaxed), all);
     for epochs in lengths.into_iter().rev() {
         let held_out: Option<Vec<HeldOut>> = pool
-            .map(&folds, |fold| fold.run(run, epochs, workers, &after_epoch))
+            .map(&folds, |fold| {
+                let reused = early.and_then(|early| fold.reuse(early, run, epochs, workers));
+                reused.or_else(|| fold.run(run, epochs, workers, &after_epoch))
+            })
             .into_iter()
             .collect();
         let fit = Fit::of(&held_out?, spec.is_balanced());
@@ -165,42 +189,4 @@ fn best_trial(run: &Run, may_shorten: bool, progress: &Progress<'_>) -> Option<(
         }
     }
     best
-}
-
-/// The samples that a trial learns from in one fold, and those that it holds out.
-pub(super) struct TrainingFold {
-    learnt: Data,
-    held_out: Vec<u32>,
-}
-
-impl TrainingFold {
-    pub(super) fn new(data: &Data, fold: &Fold) -> Self {
-        Self { learnt: data.part(&fold.learnt, 1), held_out: fold.held_out.clone() }
-    }
-
-    /// `None` if the settings do not fit the smaller set, or the training diverges.
-    pub(super) fn run(
-        &self,
-        whole: &Run,
-        epochs: u64,
-        workers: &dyn Workers,
-        after_epoch: &dyn Fn(),
-    ) -> Option<HeldOut> {
-        let mut settings = SpecBuilder::of(&whole.spec).epochs(epochs);
-        settings.batch_size = settings.batch_size.min(Some(self.learnt.shape().train as usize));
-        settings.chapter_steps = None;
-        settings.first_chapter_steps = None;
-        let run = settings.check(self.learnt.clone()).ok()?;
-        let mut training = Sequential::new(run.spec.clone(), Schedule::new(&run, 1).ok()?);
-        let plan = run.spec.run_plan();
-        for chapter in 0..plan.chapters() {
-            training.chapter(chapter, workers).ok()?;
-            plan.epochs_ending(plan.chapter_end(plan.chapter_start(chapter)))
-                .for_each(|_| after_epoch());
-        }
-        let samples = gather(whole.data.train(1), &self.held_out);
-        let scores = training.network().answer(&samples, false, workers).softmax;
-        let labels = self.held_out.iter().map(|at| whole.data.train_labels()[*at as usize]);
-        Some(HeldOut::new(&Answers::probabilities(&run.spec.network, &scores), labels.collect()))
-    }
 }

@@ -45,7 +45,8 @@ pub(super) fn chapter_times(plan: &RunPlan, peers: &[Times]) -> Vec<u64> {
     let largest_percent =
         costs().max().unwrap_or(0).saturating_mul(100) / costs().sum::<u64>().max(1);
     let work = chapter_work(plan);
-    let latency_percent = if plan.branches > 1 { LATENCY_PERCENT } else { SINGLE_BRANCH_LATENCY_PERCENT };
+    let latency_percent =
+        if plan.branches > 1 { LATENCY_PERCENT } else { SINGLE_BRANCH_LATENCY_PERCENT };
     let mut speed = 0u64;
     let mut longest_transfer = 0;
     let mut times = Vec::new();

@@ -1,8 +1,9 @@
 //! Leases on work without weights: pieces of one machine's photos, whose features any helper can compute.
 //!
-//! Rule: the owner never waits for a helper. It computes what no helper has room for, and in the end takes back what is
-//! still leased. So a lease needs no timeout, and a helper that stalls or vanishes holds nothing up.
+//! Rule: the owner never waits for a helper. It computes what no helper has room for, and in the end takes back or
+//! duplicates what is still leased. So a lease needs no timeout, and a helper that stalls or vanishes holds nothing up.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::{Hash, NodeId};
@@ -23,7 +24,14 @@ pub struct PieceLeases {
 struct Helper {
     /// The oldest first.
     pieces: Vec<Hash>,
-    has_delivered: bool,
+    delivered: usize,
+}
+
+impl Helper {
+    /// Of two equal queues, the slower helper's takes longer.
+    fn backlog(&self) -> impl Ord + use<> {
+        (self.pieces.len(), Reverse(self.delivered))
+    }
 }
 
 impl PieceLeases {
@@ -91,7 +99,8 @@ impl PieceLeases {
     pub fn complete(&mut self, node: NodeId, piece: Hash, photos: usize) -> Option<Vec<usize>> {
         let helper = self.helpers.get_mut(&node)?;
         helper.pieces.remove(helper.pieces.iter().position(|leased| *leased == piece)?);
-        let is_first = !std::mem::replace(&mut helper.has_delivered, true);
+        let is_first = helper.delivered == 0;
+        helper.delivered += 1;
         Some(self.draw_audits(piece, photos, is_first))
     }
 
@@ -122,6 +131,45 @@ impl PieceLeases {
             self.helpers.values_mut().max_by_key(|helper| helper.pieces.len())?.pieces.pop()
         })
     }
+
+    /// As [`Self::reclaim`], but leaves each helper the piece that it is computing.
+    #[doc(hidden)]
+    pub fn reclaim_queued(&mut self) -> Option<Hash> {
+        self.take_orphan().or_else(|| {
+            let with_queue = self.helpers.values_mut().filter(|helper| helper.pieces.len() > 1);
+            with_queue.max_by_key(|helper| helper.backlog())?.pieces.pop()
+        })
+    }
+
+    /// Work stealing: a helper that is about to run dry takes a piece from the longest queue of those that are no faster.
+    #[doc(hidden)]
+    pub fn steal_for(&mut self, node: NodeId) {
+        let Some(mut thief) = self.helpers.remove(&node) else { return };
+        if thief.pieces.len() <= 1 {
+            let is_behind = |other: &Helper| {
+                other.delivered <= thief.delivered && other.pieces.len() > thief.pieces.len() + 1
+            };
+            let behind = self.helpers.values_mut().filter(|other| is_behind(other));
+            let stolen =
+                behind.max_by_key(|other| other.backlog()).and_then(|other| other.pieces.pop());
+            thief.pieces.extend(stolen);
+        }
+        self.helpers.insert(node, thief);
+    }
+
+    /// The piece that the slowest helper is computing.
+    #[doc(hidden)]
+    pub fn straggler(&self) -> Option<Hash> {
+        let busy = self.helpers.values().filter(|helper| !helper.pieces.is_empty());
+        busy.min_by_key(|helper| helper.delivered)?.pieces.first().copied()
+    }
+
+    /// Forgets a piece that the owner has computed first.
+    #[doc(hidden)]
+    pub fn cancel(&mut self, piece: Hash) {
+        let lists = self.helpers.values_mut().map(|helper| &mut helper.pieces);
+        lists.chain([&mut self.orphans]).for_each(|list| list.retain(|other| *other != piece));
+    }
 }
 
 #[cfg(test)]
@@ -149,6 +197,15 @@ mod tests {
                     (50..120, Some((holder, old))) => {
                         assert!(node == holder || leases.complete(node, old, 8).is_none());
                         assert!(leases.complete(holder, old, 8).is_some() && open.remove(&old));
+                        leases.steal_for(holder);
+                    }
+                    (120..130, _) => {
+                        assert!(leases.reclaim_queued().is_none_or(|piece| open.remove(&piece)));
+                    }
+                    (130..140, Some(_)) => {
+                        let piece = leases.straggler().unwrap();
+                        leases.cancel(piece);
+                        assert!(open.remove(&piece));
                     }
                     _ => open.extend(leases.lease(new).then_some(new)),
                 }
@@ -162,6 +219,22 @@ mod tests {
             }
             assert!(open.is_empty(), "seed {seed}");
         }
+    }
+
+    #[test]
+    fn a_fast_helper_empties_the_queue_of_a_slow_one() {
+        let [fast, slow] = [1, 2].map(|number| NodeId([number; 32]));
+        let mut leases = PieceLeases::new(0, 1);
+        [fast, slow].into_iter().for_each(|node| leases.admit(node));
+        assert!((0..12).all(|number| leases.lease(piece(number))));
+        let next_of =
+            |leases: &PieceLeases, node| leases.leases().find(|(helper, _)| *helper == node);
+        let begun = next_of(&leases, slow);
+        while let Some((_, piece)) = next_of(&leases, fast) {
+            leases.complete(fast, piece, 1).unwrap();
+            leases.steal_for(fast);
+        }
+        assert!(leases.leases().eq(begun));
     }
 
     #[test]

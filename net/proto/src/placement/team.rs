@@ -95,7 +95,8 @@ impl Team {
             }
             _ => all[..count].to_vec(),
         };
-        let slowed = all.iter().zip(times).filter(|(_, times)| times.latency() / 3 > times.training / 2);
+        let slowed =
+            all.iter().zip(times).filter(|(_, times)| times.latency() / 3 > times.training / 2);
         let on_slow_links = slowed.map(|(peer, _)| peer.id).collect();
         Self { all, on_slow_links, members }
     }

@@ -149,7 +149,7 @@ impl Fetcher {
         self.meter.as_mut()?.expire(known);
         let mut running = self.running_tests();
         while self.in_flight.len() < MAX_FETCHES
- && let Some((blob, from)) = self.speed_tests.next(known, self.meter.as_ref()?, &running)
+            && let Some((blob, from)) = self.speed_tests.next(known, self.meter.as_ref()?, &running)
             && self.ask((blob, from), None, known.now(), out)
         {
             running.push((blob.hash, from));

@@ -6,18 +6,21 @@ use std::{
 };
 
 use crate::{
-    backbone::{FeaturesError, OverlappedWork, blob_of},
+    backbone::{FeaturesError, blob_of},
     cache::models::keep_model,
-    data::{BackboneId, Baseline, Data, Fold, Turn, folds},
-    events::{Event, Stage, notes::note},
+    data::{BackboneId, Baseline, Data, Fold, folds},
+    events::{Stage, notes::note},
     ff::NetworkSpec,
     model::{Fit, HeldOut, Model, can_be_beaten},
     spec::Run,
     system::pool::Pool,
     train::{
-        alone::{TrainOptions, train},
         config::SpecArgsError,
-        pipeline::{preparation::Pipeline, run_files::record_seen, selection::TrainingFold},
+        pipeline::{
+            preparation::Pipeline,
+            run_files::record_seen,
+            trial::{TrainingFold, fit_network},
+        },
     },
 };
 
@@ -25,7 +28,7 @@ use crate::{
 const FOLDS: usize = 8;
 const ENOUGH_PHOTOS: usize = 300;
 
-/// The quick run, and what came of its training. Only the id of its data depends on the test photos.
+/// The quick run, and what came of its trial. Only the id of its data depends on the test photos.
 pub(in crate::train::pipeline) struct QuickModel {
     run: Run,
     outcome: Outcome,
@@ -39,10 +42,9 @@ enum Outcome {
         photos: usize,
     },
     Failed,
-    Trained {
+    Beatable {
         held_out: Vec<u32>,
         trial: HeldOut,
-        model: Box<Model>,
     },
 }
 
@@ -54,10 +56,11 @@ impl QuickModel {
         }
         self.run.data = features.clone();
         self.run.spec.data = features.id().to_owned();
-        if let Outcome::Trained { model, .. } = &mut self.outcome {
-            model.spec = self.run.spec.clone();
-        }
         Some(self)
+    }
+
+    pub(in crate::train::pipeline) fn is_beatable(&self) -> bool {
+        matches!(self.outcome, Outcome::Beatable { .. })
     }
 
     pub(in crate::train::pipeline) fn into_run(self) -> Run {
@@ -66,8 +69,8 @@ impl QuickModel {
 }
 
 impl Pipeline<'_> {
-    /// Computes the features, and trains on them. Helpers compute those of the test photos during the training.
-    pub(super) fn quick_model(
+    /// Computes the features, and runs the trials. Helpers compute those of the test photos during the last one.
+    pub(in crate::train::pipeline) fn quick_model(
         &self,
         images: &Data,
         backbone: &BackboneId,
@@ -75,32 +78,24 @@ impl Pipeline<'_> {
     ) -> Result<QuickModel, SpecArgsError> {
         let fit = |features| {
             let run = self.quick_run(features)?;
-            Ok(QuickModel { outcome: self.train_quick_model(tuning, &run), run })
+            Ok(QuickModel { outcome: self.try_quick_model(tuning, &run), run })
         };
         let early = Cell::new(None);
-        let features = self.reader.overlapped_features(
-            &self.request.source,
-            images.clone(),
-            backbone,
-            Turn::First,
-            Some(OverlappedWork { images, work: &|features| early.set(fit(features).ok()) }),
-        )?;
+        let fit_early = |features| early.set(fit(features).ok());
+        let features =
+            self.features(images, backbone, &self.config.quick_settings(), Some(&fit_early))?;
         let early = early.into_inner().and_then(|quick| quick.for_features(&features));
         early.map_or_else(|| fit(features), Ok)
     }
 
-    fn train_quick_model(&self, tuning: &Run, quick: &Run) -> Outcome {
+    fn try_quick_model(&self, tuning: &Run, quick: &Run) -> Outcome {
         let Some(fold) = held_out_fold(&quick.data) else { return Outcome::NotComparable };
         let photos = fold.held_out.len();
         let network = with_validation(&tuning.spec.network, photos);
         if fold.learnt.len() < network.batch_size || network.check().is_err() {
             return Outcome::NotComparable;
         }
-        let progress = &self.reader.progress;
-        let epochs = quick.spec.epochs as usize;
-        let done = AtomicUsize::new(0);
-        let after_epoch =
-            || progress.report(Stage::QuickModel, done.fetch_add(1, Ordering::Relaxed), 2 * epochs);
+        let after_epoch = self.count_epochs(quick, 0);
         let pool = Pool::new(Pool::default_threads(1));
         let training = TrainingFold::new(&quick.data, &fold);
         let trial = pool.inside(|| training.run(quick, quick.spec.epochs, &pool, &after_epoch));
@@ -108,15 +103,27 @@ impl Pipeline<'_> {
         if !can_be_beaten(trial.correct(), photos) {
             return Outcome::Unbeatable { photos };
         }
-        let mut follow = |event: &Event| {
-            if let Event::Eval { epoch, .. } = event {
-                progress.report(Stage::QuickModel, epochs + *epoch as usize, 2 * epochs);
-            }
-        };
-        match train(quick, TrainOptions::default(), &mut follow) {
-            Ok(model) => Outcome::Trained { held_out: fold.held_out, trial, model: model.into() },
-            Err(_) => Outcome::Failed,
-        }
+        Outcome::Beatable { held_out: fold.held_out, trial }
+    }
+
+    fn train_quick_model(&self, quick: &Run) -> Option<Model> {
+        let after_epoch = self.count_epochs(quick, 1);
+        let pool = Pool::new(Pool::default_threads(1));
+        let network = pool.inside(|| fit_network(quick, &pool, &after_epoch))?;
+        Some(Model {
+            spec: quick.spec.clone(),
+            network,
+            provenance: Vec::new(),
+            step: quick.spec.network.steps,
+        })
+    }
+
+    /// The stage has two trainings: the trial, and the model.
+    fn count_epochs(&self, quick: &Run, trainings_before: usize) -> impl Fn() + Sync {
+        let progress = &self.reader.progress;
+        let epochs = quick.spec.epochs as usize;
+        let next = AtomicUsize::new(trainings_before * epochs + 1);
+        move || progress.report(Stage::QuickModel, next.fetch_add(1, Ordering::Relaxed), 2 * epochs)
     }
 
     /// The same tuning, which ends with the quick model unless it beats that; `None` if it cannot.
@@ -127,15 +134,15 @@ impl Pipeline<'_> {
     ) -> Result<Option<Run>, FeaturesError> {
         let progress = &self.reader.progress;
         let Some(backbone) = quick.data.backbone().cloned() else { return Ok(Some(run)) };
-        let (held_out, trial, model) = match outcome {
-            Outcome::Trained { held_out, trial, model } => (held_out, trial, model),
+        let failed = |run| {
+            let message = "the quick model could not be trained, so the result is the tuned one";
+            progress.with_sink(|sink| note(sink, message));
+            Ok(Some(run))
+        };
+        let (held_out, trial) = match outcome {
+            Outcome::Beatable { held_out, trial } => (held_out, trial),
             Outcome::NotComparable => return Ok(Some(run)),
-            Outcome::Failed => {
-                let message =
-                    "the quick model could not be trained, so the result is the tuned one";
-                progress.with_sink(|sink| note(sink, message));
-                return Ok(Some(run));
-            }
+            Outcome::Failed => return failed(run),
             Outcome::Unbeatable { photos } => {
                 let message = format!(
                     "the result is the quick model: it gets all {photos} validation photos right, so tuning cannot beat it; --compare false tunes anyway"
@@ -146,10 +153,11 @@ impl Pipeline<'_> {
                 return Ok(None);
             }
         };
+        let Some(model) = self.train_quick_model(quick) else { return failed(run) };
         record_seen(quick);
         let fit = Fit::of(std::slice::from_ref(trial), quick.spec.is_balanced());
         let baseline = Baseline {
-            file: keep(model, &quick.data)
+            file: keep(&model, &quick.data)
                 .map_err(|error| FeaturesError::QuickModel(error.to_string()))?,
             backbone,
             labels: held_out.iter().map(|at| quick.data.train_labels()[*at as usize]).collect(),

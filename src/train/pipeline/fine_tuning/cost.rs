@@ -82,7 +82,9 @@ pub(super) fn forecast(
         return;
     };
     let side = spec.form.height;
-    let forward = seconds_per_photo(&network, &weights.clone().with_stages(side));
+    let timed = seconds_per_photo(&network, &weights.clone().with_stages(side));
+    // By now this machine may be sending the weights to its helpers, which inflates that time severalfold.
+    let forward = shared_stages.max_forward_seconds(side).map_or(timed, |most| timed.min(most));
     let profiled = OodDetector::MAX_COMPUTED_PHOTOS.min(data.shape().train as usize);
     progress.forecast(
         Stage::Profile,

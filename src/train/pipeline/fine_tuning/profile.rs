@@ -1,79 +1,62 @@
 //! Completes the spec of a run with LoRA: its frozen weights, and what its training photos are like.
 
-use std::{panic::resume_unwind, thread};
-
-use super::{Tuned, baseline::QuickModel};
 use crate::{
-    backbone::{self, Backbone, FeaturesError},
-    data::{BackboneId, Data},
+    backbone::{self, Backbone, FeaturesError, PendingFeatures},
+    data::{BackboneId, Images},
     events::Stage,
     model::OodDetector,
-    spec::{MAX_SPEC_BYTES, Problem, Run, SpecError},
+    spec::{MAX_SPEC_BYTES, Problem, Run, SpecError, feature_count},
     train::{config::SpecArgsError, pipeline::preparation::Pipeline},
 };
-
-/// It has no detector if the photos are too few, or private.
-pub(in crate::train::pipeline) struct Profile(Option<OodDetector>);
 
 fn profiled_by(weights: &BackboneId) -> BackboneId {
     weights.weights().with_stages(OodDetector::SIDE)
 }
 
-impl Profile {
-    fn new(
+impl Pipeline<'_> {
+    /// Hands the photos of the profile to helpers, which would otherwise wait for the quick model. `None` if there are none.
+    pub(in crate::train::pipeline) fn share_profile(
+        &self,
         run: &Run,
         weights: &BackboneId,
-        watch: &(dyn Fn(usize, usize) + Sync),
-    ) -> Result<Self, FeaturesError> {
+    ) -> Option<PendingFeatures<'_>> {
+        let team = self.reader.help(&[]).map(|help| help.team).filter(|team| team.has_room())?;
+        let id = profiled_by(weights);
+        let network = Backbone::cached(&id).ok()?;
+        let photos = OodDetector::sample_of(&id, &run.data);
+        self.reader.progress.forecast(Stage::Profile, 0.0);
+        Some(PendingFeatures::begin(team, id, network, photos))
+    }
+
+    /// `None` if the photos are too few, or private.
+    fn profile(
+        &self,
+        run: &Run,
+        id: &BackboneId,
+        shared: Option<PendingFeatures<'_>>,
+    ) -> Result<Option<OodDetector>, FeaturesError> {
+        let progress = &self.reader.progress;
+        progress.begin(Stage::Profile);
         // Machines with private photos have to agree on a spec without comparing them.
         if run.spec.run_plan().is_private() {
-            return Ok(Self(None));
+            return Ok(None);
         }
-        let id = profiled_by(weights);
-        Ok(Self(OodDetector::of_photos(&id, &*Backbone::cached(&id)?, &run.data, watch)))
-    }
-}
-
-impl Pipeline<'_> {
-    /// With helpers, this machine profiles the photos while the features are computed, and so takes fewer of those itself.
-    /// Afterwards they would all wait for it.
-    pub(in crate::train::pipeline) fn quick_model_and_profile(
-        &self,
-        images: &Data,
-        backbone: &BackboneId,
-        network: &Tuned,
-        run: &Run,
-    ) -> Result<(QuickModel, Option<Profile>), SpecArgsError> {
-        let Some(team) = self.reader.team else {
-            return Ok((self.quick_model(images, backbone, run)?, None));
-        };
-        team.offer_photos(&run.data);
-        self.reader.progress.forecast(Stage::Profile, 0.0);
-        thread::scope(|scope| {
-            let profiling = scope.spawn(|| {
-                backbone::frozen_network(&network.weights, network.pretrained)?;
-                Profile::new(run, &network.weights, &|_, _| {})
-            });
-            let quick = self.quick_model(images, backbone, run)?;
-            let profile = profiling.join().unwrap_or_else(|panic| resume_unwind(panic))?;
-            Ok((quick, Some(profile)))
+        let watch = |done, of| progress.report(Stage::Profile, done, of);
+        Ok(match shared {
+            Some(shared) => OodDetector::of(id, &Images::new(feature_count(id), shared.finish())),
+            None => OodDetector::of_photos(id, &*Backbone::cached(id)?, &run.data, &watch),
         })
     }
 
-    /// Names the weights beside a run's adapters, loads them, and records the profile, which it makes if need be.
+    /// Names the weights beside a run's adapters, loads them, and records the profile.
     pub(in crate::train::pipeline) fn with_profile(
         &self,
         mut run: Run,
         weights: &BackboneId,
-        profile: Option<Profile>,
+        shared: Option<PendingFeatures<'_>>,
     ) -> Result<Run, SpecArgsError> {
-        let progress = &self.reader.progress;
-        let make = || {
-            progress.begin(Stage::Profile);
-            Profile::new(&run, weights, &|done, of| progress.report(Stage::Profile, done, of))
-        };
-        let Profile(detector) = profile.map_or_else(make, Ok)?;
         let id = profiled_by(weights);
+        let detector = self.profile(&run, &id, shared)?;
         run.spec.form.conventions.edit(|details| {
             details.frozen = Some(id);
             details.ood_detector = detector.map(|detector| detector.to_text());

@@ -76,7 +76,7 @@ impl FrozenNetwork {
     }
 
     /// Its tensors with the weights already quantized, from which [`FrozenNetwork::new`] makes the same network.
-    /// `published` are those that it was made from.
+    /// `published` are those that it was made from; only convolutions need them.
     #[must_use]
     pub fn compact(&self, published: &[Tensor]) -> Vec<Tensor> {
         let mut tensors = Vec::new();
@@ -87,6 +87,23 @@ impl FrozenNetwork {
             }
         }
         tensors
+    }
+
+    /// The same weights in the groups that are tuned with LoRA. `None` if it is not tuned in that way.
+    #[must_use]
+    pub fn for_lora(&self) -> Option<Self> {
+        let pretrained = self.pretrained.for_tuning().filter(|groups| groups.uses_lora())?;
+        let channels = pretrained.channels.to_vec();
+        let mut all = self.weights.iter().flatten().cloned();
+        let groups = pretrained.stages(&channels, pretrained.smallest_photo());
+        let weights = groups.iter().map(|ops| all.by_ref().take(ops.len()).collect()).collect();
+        Some(Self { pretrained, channels, weights, quantizers: Vec::new() })
+    }
+
+    /// Whether any of its operations is a convolution.
+    #[must_use]
+    pub fn has_convolutions(&self) -> bool {
+        self.weights.iter().flatten().any(|op| matches!(op, FrozenOp::Convolution(_)))
     }
 
     /// Its description.
