@@ -16,6 +16,17 @@ fn wait_for_note(node: &mut Node, words: &str) -> String {
     node.wait_for(words, has_words)["message"].to_string()
 }
 
+/// Each stage gets the time limit of a wait, which all together could exceed on a busy machine.
+fn wait_across_stages(node: &mut Node, is_it: impl Fn(&Value) -> bool) -> Value {
+    let mut last = Value::Null;
+    while !is_it(&last) {
+        let is_new_stage =
+            |event: &Value| event["event"] == "stage" && event["stage"] != last["stage"];
+        last = node.wait_for("next stage", |event| is_it(event) || is_new_stage(event));
+    }
+    last
+}
+
 #[test]
 #[ignore = "long: run by .ci/run"]
 fn helpers_compute_features_and_a_kill_changes_nothing() {
@@ -112,11 +123,14 @@ fn helpers_share_the_probes_of_a_tuning_and_a_kill_during_the_fit_changes_nothin
     let tune = ["--data=folder:pets", "--tune"];
     let [helper, doomed] = ["helper", "doomed"].map(|machine| join(machine, &["--wait"]));
     let mut owner = join("owner", &tune);
-    owner
-        .wait_for("the fit", |event| event["stage"] == "select" || event["stage"] == "quick-model");
+    let is_tally = |event: &Value| event["message"].to_string().contains("computed the features");
+    // Stages are sampled, so a very fast machine may be past the fit before it reports it.
+    let event =
+        wait_across_stages(&mut owner, |event| event["stage"] == "quick-model" || is_tally(event));
     doomed.signal("-KILL");
 
-    let shares = wait_for_note(&mut owner, "computed the features");
+    let tally = if is_tally(&event) { event } else { wait_across_stages(&mut owner, is_tally) };
+    let shares = tally["message"].to_string();
     let counts = shares.split(';').next().unwrap().split([' ', ',']);
     let computed: usize = counts.filter_map(|word| word.parse::<usize>().ok()).sum();
     // The set and its profile make less than that, so the probes are among them.
@@ -124,5 +138,6 @@ fn helpers_share_the_probes_of_a_tuning_and_a_kill_during_the_fit_changes_nothin
     // The id covers the crop, and the quick model with its trials.
     let run = owner.wait("ready")["run"].clone();
     drop((owner, helper));
-    assert_eq!(start("owner", &["train"], &tune).wait("ready")["run"], run);
+    let mut alone = start("owner", &["train"], &tune);
+    assert_eq!(wait_across_stages(&mut alone, |event| event["event"] == "ready")["run"], run);
 }
