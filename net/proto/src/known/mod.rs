@@ -22,7 +22,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::known::trust::corrections::Corrections;
 use crate::outbox::Outbox;
 use crate::recent::Backoff;
-use crate::{Config, Lease, NodeId, Notice, Role, RunPlan, Score, ShardId, Task, Time};
+use crate::{Config, Hash, Lease, NodeId, Notice, Role, RunPlan, Score, ShardId, Task, Time};
 use changes::Changes;
 use checkpoints::Checkpoints;
 use connectivity::Connectivity;
@@ -323,6 +323,10 @@ impl Known {
         self.own.routes = routes;
     }
 
+    pub(crate) fn publish_in_flight(&mut self, hashes: BTreeSet<Hash>) {
+        self.checkpoints.set_in_flight(hashes);
+    }
+
     pub(crate) fn publish_audits(&mut self, audits: AuditsView) {
         self.own.audits = audits;
     }
@@ -396,6 +400,15 @@ impl Known {
         self.checkpoints.forget_peer(peer);
         self.changes.forget_peer(peer);
         self.trust.clear_suspicion(peer);
+        // Otherwise the run would seem to stand still while lost chapters are trained again.
+        if self.plan.is_by_chapter() && self.takes_work() && self.own.complete.is_none() {
+            for shard in self.plan.model_shards() {
+                let saved =
+                    self.checkpoints.latest(shard).map_or(0, |latest| latest.checkpoint.step);
+                let most = saved.saturating_add(self.plan.chapter_steps);
+                self.progress.entry(shard).and_modify(|done| *done = most.min(*done));
+            }
+        }
     }
 
     pub(crate) fn blame(&mut self, peer: NodeId, reason: &'static str, out: &mut Outbox) {

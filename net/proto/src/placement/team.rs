@@ -13,6 +13,11 @@ use crate::known::Known;
 
 /// The estimate for a team is rough, so it must be below this share of the time that one peer takes alone.
 const MAX_TEAM_TIME_PERCENT: u64 = 90;
+/// The measured speeds of equal machines often differ by this much, so a peer needs this lead to take a run over.
+const ENTRY_LEAD_PERCENT: u64 = 25;
+/// The run stands still while it moves. The longer that takes, the surer the gain must be.
+const MOVE_MS_PER_PERCENT: u64 = 50;
+const MAX_MOVE_LEAD_PERCENT: u64 = 75;
 
 /// The bytes of a branch's results. Shards without a result yet count as the mean of the others.
 fn branch_bytes(known: &Known) -> u64 {
@@ -39,8 +44,10 @@ pub(crate) fn result_rate(known: &Known) -> u64 {
 fn with_transfers(known: &Known, candidates: &[Candidate]) -> (Vec<Candidate>, Vec<Times>) {
     let work = branch_work(known.plan());
     let bytes = branch_bytes(known);
+    // A link that is not measured yet ends at one of the others.
+    let best_link = candidates.iter().filter_map(|candidate| known.link_of(candidate.id)).max();
     let slowed = |&Candidate { id, speed }: &Candidate| {
-        let transfer = known.link_of(id).map_or(0, |link| time(bytes, link));
+        let transfer = known.link_of(id).or(best_link).map_or(0, |link| time(bytes, link));
         let times = Times { speed, training: time(work, speed), transfer };
         let speed = if transfer > 0 { time(work, times.latency()).clamp(1, speed) } else { speed };
         (Candidate { id, speed }, times)
@@ -64,19 +71,42 @@ fn best_count(known: &Known, all: &[Candidate], chapter_times: &[u64]) -> usize 
     branch_pace::in_turn(&Vec::from_iter(plan.shards().map(|shard| plan.cost(shard))), all)
 }
 
-/// The fastest candidate that can go on without a transfer: a present owner, once the run has begun.
-fn fastest_alone(known: &Known, candidates: &[Candidate]) -> Option<Candidate> {
+/// Whether `id` has a lease, or has made the latest result of a shard. A backup does that without a lease.
+fn is_training(known: &Known, id: NodeId) -> bool {
+    let mut latest =
+        known.plan().model_shards().filter_map(|shard| known.checkpoints().latest(shard));
+    known.leases().of(id).next().is_some() || latest.any(|entry| entry.checkpoint.by == id)
+}
+
+/// A peer's time for a chapter if it trains alone, with a surcharge for moving the run to it.
+fn time_alone(known: &Known, candidate: &Candidate) -> u64 {
+    let training = time(chapter_work(known.plan()), candidate.speed);
+    let open = known.open_chapters();
+    if open.start == 0 {
+        return training;
+    }
+    let move_ms = known.catch_up_ms(candidate.id);
+    let entry_lead = if is_training(known, candidate.id) { 0 } else { ENTRY_LEAD_PERCENT };
+    let move_lead = (move_ms / MOVE_MS_PER_PERCENT).min(MAX_MOVE_LEAD_PERCENT);
+    percent(training, 100 + entry_lead + move_lead)
+        .saturating_add(time(move_ms, open.end - open.start))
+}
+
+/// The peer that would finish first alone. Against a team, only those that train now compete.
+fn best_alone(known: &Known, candidates: &[Candidate], has_team: bool) -> Option<Candidate> {
     let is_start = known.open_chapters().start == 0;
-    let is_owner = |id| known.leases().of(id).next().is_some();
-    let able = candidates.iter().filter(|candidate| is_start || is_owner(candidate.id));
-    able.max_by_key(|candidate| (candidate.speed, is_owner(candidate.id), Reverse(candidate.id)))
-        .copied()
+    let is_able = |id| is_start || !has_team || is_training(known, id);
+    let able = candidates.iter().filter(|candidate| is_able(candidate.id));
+    able.min_by_key(|candidate| {
+        (time_alone(known, candidate), !is_training(known, candidate.id), candidate.id)
+    })
+    .copied()
 }
 
 /// The candidates, and those of them that should take branches.
 pub(super) struct Team {
     all: Vec<Candidate>,
-    /// Those to whose time transfers add more than half.
+    /// The candidates whose transfers take more than half as long as their training.
     on_slow_links: Vec<NodeId>,
     members: Vec<Candidate>,
 }
@@ -89,8 +119,11 @@ impl Team {
         let count = best_count(known, &all, &chapter_times);
         let together = chapter_times[..count].last().copied().unwrap_or(u64::MAX);
         let work = chapter_work(plan);
-        let members = match fastest_alone(known, candidates) {
-            Some(alone) if percent(time(work, alone.speed), MAX_TEAM_TIME_PERCENT) <= together => {
+        let members = match best_alone(known, candidates, count > 1) {
+            Some(alone)
+                if count == 1
+                    || percent(time(work, alone.speed), MAX_TEAM_TIME_PERCENT) <= together =>
+            {
                 vec![alone]
             }
             _ => all[..count].to_vec(),

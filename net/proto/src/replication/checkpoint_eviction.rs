@@ -109,11 +109,7 @@ fn stale_checkpoints(known: &Known, floor: &[u64]) -> Vec<(ShardId, u64)> {
     });
     // A worker rebuilds later checkpoints from its newest.
     let makes = plan.merged && known.role() == Role::Worker;
-    let newest = |shard| {
-        let mut held =
-            known.checkpoints().of(shard).rev().filter(|entry| entry.holders.contains(&me));
-        held.next().map(|entry| entry.checkpoint.step).filter(|_| makes)
-    };
+    let newest = |shard| makes.then(|| known.checkpoints().newest_step(shard, me));
     let held = known.checkpoints().held_by(me).map(|held| (held.shard, held.step));
     let history = known.history_steps();
     let is_stale = |(shard, step): &(ShardId, u64)| {

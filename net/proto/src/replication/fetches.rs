@@ -73,13 +73,17 @@ impl Fetcher {
         for source in sources_of(known, wanted) {
             self.ask(source, Some(MAX_FETCH_BYTES), known.now(), out);
         }
-        if self.pacing.may_ask(known) {
+        // A replica would hold up the first speed test, and peers would plan without its result.
+        let awaits_link = known.only_listens() && self.is_testing_link();
+        if !awaits_link && self.pacing.may_ask(known) {
             let (rebuilt, whole) = audit_starts(known);
             self.routes.append(&mut routes(known, rebuilt.iter()));
             for source in sources_of(known, rebuilt).into_iter().chain(whole) {
                 self.ask(source, Some(MAX_FETCH_BYTES), known.now(), out);
             }
-            let cells = background(known, &self.shortages);
+            let mut copies = copy_duties(known, &self.shortages);
+            copies.retain(|cell| !self.is_fetching_older(known, *cell));
+            let cells: Vec<Cell> = to_score(known).chain(copies).collect();
             self.routes.append(&mut routes(known, cells.iter()));
             let mut due = sources_of(known, cells);
             due.retain(|(blob, from)| {
@@ -102,6 +106,19 @@ impl Fetcher {
                     && request.size >= MIN_BYTES
                     && now.since(request.since) >= CONGESTED_MS
             })
+    }
+
+    /// Whether a holder of this checkpoint is still sending an older one of the shard. Both would arrive late.
+    fn is_fetching_older(&self, known: &Known, (shard, step): Cell) -> bool {
+        let Some(wanted) = known.checkpoints().at(shard, step) else { return false };
+        let older = known.checkpoints().of(shard).filter(|entry| entry.checkpoint.step < step);
+        let mut senders = older.filter_map(|entry| self.sender_of(entry.checkpoint.blob.hash));
+        let is_table = known.plan().feedback_shard() == Some(shard);
+        !is_table && senders.any(|sender| wanted.holders.contains(&sender))
+    }
+
+    pub(crate) fn in_flight(&self) -> BTreeSet<Hash> {
+        self.in_flight.keys().copied().collect()
     }
 
     /// The checkpoints to rebuild from local means.
@@ -241,13 +258,12 @@ fn audit_starts(known: &Known) -> (Vec<Cell>, Vec<Source>) {
     (rebuilt, whole)
 }
 
-/// Background fetches: checkpoints to score, and replicas.
-fn background(known: &Known, shortages: &Shortages) -> Vec<Cell> {
+/// The checkpoints of the epoch that this peer is about to score.
+fn to_score(known: &Known) -> impl Iterator<Item = Cell> {
     let scoring = known.own().scoring;
     let scored = scoring.evaluating.filter(|_| !scoring.under_way);
     let scored = scored.map(|epoch| known.plan().epoch_end(epoch)).into_iter();
-    let scored = scored.flat_map(|end| known.plan().model_shards().map(move |shard| (shard, end)));
-    scored.chain(copy_duties(known, shortages)).collect()
+    scored.flat_map(|end| known.plan().model_shards().map(move |shard| (shard, end)))
 }
 
 /// The blobs to fetch for these cells: each missing checkpoint, or the means that rebuild it.

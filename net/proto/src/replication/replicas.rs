@@ -84,7 +84,9 @@ pub(crate) fn copy_duties(known: &Known, shortages: &Shortages) -> Vec<(ShardId,
     let mut mine: Vec<_> =
         mine.map(|entry| (entry.checkpoint.shard, entry.checkpoint.step)).collect();
     let stable = |shard| known.checkpoints().stable(shard, wanted);
-    mine.sort_by_cached_key(|&(shard, step)| (stable(shard), step, shard));
+    // A copy that arrives after its maker has dropped it is never stable, but it saves the work all the same.
+    let saved = |shard| stable(shard).max(known.checkpoints().newest_step(shard, known.me()));
+    mine.sort_by_cached_key(|&(shard, step)| (saved(shard), step, shard));
     mine
 }
 

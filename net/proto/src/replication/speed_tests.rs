@@ -78,7 +78,7 @@ impl SpeedTests {
             };
             is_worthwhile.then_some((*blob, id))
         };
-        let peers = known.workers().map(|(id, _)| id).filter(|id| known.is_linked(*id));
+        let peers = known.keepers().map(|(id, _)| id).filter(|id| known.is_linked(*id));
         let slowness = known.link_ranks();
         // Peers differ in their order, so that they do not all ask the same one.
         let order = |id: NodeId| (slowness(id), id.0[0] ^ known.me().0[0]);

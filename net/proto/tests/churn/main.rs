@@ -13,3 +13,4 @@ mod room;
 mod support;
 mod unequal;
 mod waste;
+mod weak_links;

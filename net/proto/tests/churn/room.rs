@@ -42,6 +42,15 @@ pub(crate) const SMALL: Recipe = Recipe {
     extra_lag: None,
     change: 100_000,
 };
+/// On a weak link, dozens of its chapters pass while a checkpoint is sent.
+pub(crate) const RAPID: Recipe = Recipe {
+    layers: &[36, 12],
+    shards: 1,
+    branches: 4,
+    chapters: 700,
+    extra_lag: None,
+    change: 400_000,
+};
 
 const BRANCH_STEPS: u64 = 4;
 

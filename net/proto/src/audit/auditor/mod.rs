@@ -15,7 +15,7 @@ use crate::known::Known;
 use crate::known::own::AuditsView;
 use crate::outbox::Outbox;
 use crate::recent::{Backoff, Recent};
-use crate::{Audits, Hash, NodeId, Notice, Output, Recomputed, ShardId, Time};
+use crate::{Audits, BlobRef, Hash, NodeId, Notice, Output, Recomputed, ShardId, Time};
 
 /// Open cases beyond which no chapter is drawn.
 const MAX_DRAWN: usize = 64;
@@ -301,10 +301,22 @@ impl Auditor {
         self.cases.values().any(|case| case.is_probing(known))
     }
 
+    /// The missing starts. Random checks ask a peer for one chapter at a time, or they would fill a weak link.
+    fn sources(&self, known: &Known) -> Vec<(BlobRef, NodeId)> {
+        let mut all: Vec<(BlobRef, NodeId)> = Vec::new();
+        for case in self.trial.iter().chain(self.cases.values()) {
+            let mut sources = case.sources(known);
+            if case.is_only_drawn() && !known.checks_all() {
+                sources.retain(|(_, peer)| all.iter().all(|(_, asked)| asked != peer));
+            }
+            all.append(&mut sources);
+        }
+        all
+    }
+
     pub(crate) fn view(&self, known: &Known) -> AuditsView {
-        let cases = self.trial.iter().chain(self.cases.values());
         AuditsView {
-            sources: cases.flat_map(|case| case.sources(known)).collect(),
+            sources: self.sources(known),
             is_open: !self.cases.is_empty(),
             is_sampling: self.under_way.is_some() && self.are_all_random(known),
             is_full: self.is_full(),

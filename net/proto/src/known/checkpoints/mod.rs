@@ -41,6 +41,8 @@ pub(crate) struct Checkpoints {
     shards: BTreeMap<ShardId, BTreeMap<u64, Entry>>,
     /// Blobs that did not decode. They are not learned from others again.
     unreadable: VecDeque<Unreadable>,
+    /// The blobs on their way here. On a weak link, a holder drops a checkpoint long before it has arrived.
+    in_flight: BTreeSet<Hash>,
     /// Counts the times that a holder was added or removed.
     updates: u64,
 }
@@ -48,6 +50,10 @@ pub(crate) struct Checkpoints {
 impl Checkpoints {
     pub(super) fn updates(&self) -> u64 {
         self.updates
+    }
+
+    pub(super) fn set_in_flight(&mut self, hashes: BTreeSet<Hash>) {
+        self.in_flight = hashes;
     }
 
     fn is_unreadable(&self, checkpoint: &Checkpoint) -> bool {
@@ -130,8 +136,10 @@ impl Checkpoints {
     }
 
     /// Removes `holder` from the checkpoints that its heartbeat omits. A truncated list names the
-    /// newest of each shard, and says nothing about older ones.
+    /// newest of each shard, and says nothing about older ones. A checkpoint in flight stays if the
+    /// holder has only moved on.
     pub(crate) fn replace(&mut self, holder: NodeId, held: &[Checkpoint], are_all: bool) {
+        let in_flight = self.in_flight.clone();
         self.remove_holder(holder, |known| {
             let mut of_shard = held.iter().filter(|listed| listed.shard == known.shard);
             let oldest_listed = of_shard.clone().map(|listed| listed.step).min();
@@ -139,7 +147,9 @@ impl Checkpoints {
             let is_same = |listed: &Checkpoint| {
                 listed.step == known.step && listed.blob.hash == known.blob.hash
             };
-            !is_older && !of_shard.any(is_same)
+            let is_arriving = in_flight.contains(&known.blob.hash)
+                && of_shard.clone().any(|listed| listed.step > known.step);
+            !is_older && !is_arriving && !of_shard.any(is_same)
         });
     }
 
@@ -183,7 +193,8 @@ impl Checkpoints {
     }
 
     /// Bounds the checkpoints that only others hold. The newest and oldest stay and the rest are
-    /// thinned evenly, so that no rollback is long. Up to `most` wanted ones per shard are exempt.
+    /// thinned evenly, so that no rollback is long. Up to `most` wanted ones per shard are exempt, and
+    /// so are those in flight.
     pub(crate) fn trim(
         &mut self,
         me: NodeId,
@@ -191,7 +202,10 @@ impl Checkpoints {
         most: impl Fn(ShardId) -> usize,
     ) {
         for (&of, shard) in &mut self.shards {
-            let others = shard.iter().filter(|(_, entry)| !entry.holders.contains(&me));
+            let others = shard.iter().filter(|(_, entry)| {
+                !entry.holders.contains(&me)
+                    && !self.in_flight.contains(&entry.checkpoint.blob.hash)
+            });
             let (wanted, mut steps): (Vec<u64>, Vec<u64>) =
                 others.map(|(&step, _)| step).partition(|&step| is_wanted(of, step));
             steps.extend(wanted.iter().rev().skip(most(of)));
@@ -215,6 +229,12 @@ impl Checkpoints {
 
     pub(crate) fn latest(&self, shard: ShardId) -> Option<&Entry> {
         self.of(shard).next_back()
+    }
+
+    /// The furthest step of `shard` whose checkpoint `holder` has; 0 without one.
+    pub(crate) fn newest_step(&self, shard: ShardId, holder: NodeId) -> u64 {
+        let newest = self.of(shard).rfind(|entry| entry.holders.contains(&holder));
+        newest.map_or(0, |entry| entry.checkpoint.step)
     }
 
     /// The furthest checkpoint of `shard` at or below `limit`.

@@ -79,6 +79,23 @@ impl Known {
         move |id| self.link_of(id).map_or(0, |link| (best / link).checked_ilog(3).unwrap_or(0))
     }
 
+    /// The time until `id` could have the checkpoints that the run goes on from, ms.
+    pub(crate) fn catch_up_ms(&self, id: NodeId) -> u64 {
+        let fetch_ms = |shard| {
+            let start = self.checkpoints.at(shard, self.start(shard))?;
+            let steps_behind =
+                start.checkpoint.step.saturating_sub(self.checkpoints.newest_step(shard, id));
+            let whole = start.checkpoint.blob.size;
+            let per_chapter = self.changes.size(shard).unwrap_or(whole);
+            let bytes = per_chapter
+                .saturating_mul(steps_behind.div_ceil(self.plan.chapter_steps))
+                .min(whole);
+            let source = start.holders.iter().filter_map(|holder| self.link_of(*holder)).max();
+            bytes.checked_div(source.into_iter().chain(self.link_of(id)).min()?)
+        };
+        self.plan.model_shards().filter_map(fetch_ms).fold(0, u64::saturating_add)
+    }
+
     /// The holder to fetch `blob` from: connected, reliable and fast if possible, and not the same for all peers.
     pub(crate) fn source(
         &self,

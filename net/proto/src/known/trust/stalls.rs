@@ -13,6 +13,12 @@ pub(in crate::known) const PATIENCE: u64 = 8;
 /// Extra time for fetching the inputs, ms.
 pub(in crate::known) const GRACE_MS: u64 = 10_000;
 
+/// An owner that lacks the model gets this many times as long as fetching it should take, on top.
+const CATCH_UP_FACTOR: u64 = 3;
+
+/// But no more than this, ms, since it may lie about its link.
+const MAX_CATCH_UP_MS: u64 = 60_000;
+
 /// The work that all others wait for.
 #[derive(Debug)]
 pub(in crate::known) struct Awaited {
@@ -22,11 +28,13 @@ pub(in crate::known) struct Awaited {
     since: Time,
     /// When each owner's time began.
     owners: BTreeMap<NodeId, Time>,
+    /// The extra time for owners that have to fetch the model.
+    catch_up_ms: u64,
 }
 
 impl Awaited {
     pub(in crate::known) fn new(now: Time) -> Self {
-        Self { at: 0, since: now, owners: BTreeMap::new() }
+        Self { at: 0, since: now, owners: BTreeMap::new(), catch_up_ms: 0 }
     }
 }
 
@@ -42,6 +50,11 @@ impl Known {
         let begins = if self.plan.is_by_chapter() { self.awaited.since } else { self.now };
         let owners = tasks.into_iter().filter_map(|task| self.leases.owner(task));
         for owner in owners.filter(|owner| *owner != self.me).collect::<Vec<_>>() {
+            if self.plan.is_by_chapter() {
+                let extra_ms = self.catch_up_ms(owner).saturating_mul(CATCH_UP_FACTOR);
+                self.awaited.catch_up_ms =
+                    extra_ms.clamp(self.awaited.catch_up_ms, MAX_CATCH_UP_MS);
+            }
             if self.awaited.owners.len() < MAX_MEMBERS {
                 self.awaited.owners.entry(owner).or_insert(begins);
             }
@@ -106,7 +119,7 @@ impl Known {
 
     /// Whether a chapter that was begun at `since` should have been done long ago.
     fn is_too_long(&self, since: Time) -> bool {
-        let late = self.now.since(since).saturating_sub(GRACE_MS);
+        let late = self.now.since(since).saturating_sub(GRACE_MS + self.awaited.catch_up_ms);
         // A federated peer cannot do another's part.
         if late == 0 || self.plan.is_private() {
             return false;
