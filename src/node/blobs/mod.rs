@@ -114,7 +114,7 @@ impl BlobStore {
     }
 
     fn put(&self, hash: Hash, bytes: Bytes, is_public: bool) {
-        self.retention.lock().needed(hash, None);
+        self.retention.lock().needed(hash);
         let mut blobs = self.shared.blobs.lock();
         blobs.insert(hash, bytes, is_public);
         let fits = blobs.fits();
@@ -192,7 +192,7 @@ impl BlobStore {
 
     /// Persists a checkpoint, if the store has a disk.
     pub(super) fn keep(&self, checkpoint: Checkpoint) {
-        self.retention.lock().needed(checkpoint.blob.hash, Some(checkpoint.step));
+        self.retention.lock().add(checkpoint);
         if let (Some(disk), Some(bytes)) = (&self.disk, self.get(&checkpoint.blob.hash)) {
             disk.keep(checkpoint, bytes);
         }
@@ -208,7 +208,7 @@ impl BlobStore {
         self.retention.lock().set_observer(peer, is_observer);
     }
 
-    /// Removes the checkpoints that stayed for an observer that is done.
+    /// Removes the checkpoints that stayed for a peer that is done.
     pub(super) fn expire(&self) {
         let expired = self.retention.lock().expired(Instant::now());
         for hash in &expired {
@@ -263,6 +263,8 @@ impl BlobSource for BlobStore {
 
     fn part(&self, hash: &Hash, offset: u64, len: u32) -> Option<Bytes> {
         let blobs = self.shared.blobs.lock();
+        // Under the lock, so that the blob cannot expire before its last part is read.
+        self.retention.lock().sent_part(*hash, len, Instant::now());
         let read = match &blobs.all.get(hash).filter(|blob| blob.is_public)?.location {
             Location::Memory(_, bytes) => return cut(bytes, offset, len),
             Location::File(extent) => {

@@ -1,28 +1,38 @@
-//! Keeps the checkpoints of a step while an observer fetches them, which on a slow link outlasts many chapters.
+//! Keeps checkpoints while peers fetch them, which on a slow link outlasts many chapters.
 //!
-//! Rule: observers can hold back the checkpoints of [`MAX_STEPS`] steps, and no more.
+//! An observer needs all checkpoints of a step. A worker needs the rest of the one that it has begun.
+//!
+//! Rule: peers can hold back [`MAX_STEPS`] steps and [`MAX_PARTLY_SENT`] single checkpoints, and no more.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
     time::{Duration, Instant},
 };
 
-use ffp2p_proto::{Hash, NodeId};
+use ffp2p_proto::{Checkpoint, Hash, NodeId};
 
 const MAX_STEPS: usize = 2;
+const MAX_PARTLY_SENT: usize = 8;
 
 /// A fetch that asks for nothing for this long has ended.
 const QUIET: Duration = Duration::from_secs(60);
+
+#[derive(Debug)]
+struct PartlySent {
+    /// The bytes sent to all peers, modulo the checkpoint's size.
+    bytes: u64,
+    last: Instant,
+}
 
 #[derive(Debug, Default)]
 pub(super) struct Retention {
     /// The members that take no work.
     observers: BTreeSet<NodeId>,
-    /// The step of each stored checkpoint.
-    steps: BTreeMap<Hash, u64>,
+    checkpoints: BTreeMap<Hash, Checkpoint>,
     /// When an observer was last sent a part of each step.
     fetched: BTreeMap<u64, Instant>,
-    /// Checkpoints that only observers still need.
+    partly_sent: BTreeMap<Hash, PartlySent>,
+    /// Checkpoints that only peers still need.
     retained: BTreeSet<Hash>,
 }
 
@@ -35,15 +45,29 @@ impl Retention {
         }
     }
 
-    /// The node needs this blob (again). A checkpoint has a `step`.
-    pub(super) fn needed(&mut self, hash: Hash, step: Option<u64>) {
+    /// The node needs this blob (again).
+    pub(super) fn needed(&mut self, hash: Hash) {
         self.retained.remove(&hash);
-        self.steps.extend(step.map(|step| (hash, step)));
+    }
+
+    pub(super) fn add(&mut self, checkpoint: Checkpoint) {
+        self.needed(checkpoint.blob.hash);
+        self.checkpoints.insert(checkpoint.blob.hash, checkpoint);
+    }
+
+    /// Counts bytes, because parts are served in any order.
+    pub(super) fn sent_part(&mut self, hash: Hash, len: u32, now: Instant) {
+        let Some(checkpoint) = self.checkpoints.get(&hash) else { return };
+        let before = self.partly_sent.remove(&hash).map_or(0, |sent| sent.bytes);
+        let bytes = (before + u64::from(len)) % checkpoint.blob.size.max(1);
+        if bytes > 0 && self.partly_sent.len() < MAX_PARTLY_SENT {
+            self.partly_sent.insert(hash, PartlySent { bytes, last: now });
+        }
     }
 
     pub(super) fn served(&mut self, hash: &Hash, to: NodeId, now: Instant) {
         let has_room = |step| self.fetched.len() < MAX_STEPS || self.fetched.contains_key(step);
-        if let Some(step) = self.steps.get(hash)
+        if let Some(Checkpoint { step, .. }) = self.checkpoints.get(hash)
             && self.observers.contains(&to)
             && has_room(step)
         {
@@ -53,11 +77,13 @@ impl Retention {
 
     /// The node no longer needs this blob. Returns whether it has to stay.
     pub(super) fn retains(&mut self, hash: Hash) -> bool {
-        let stays = self.steps.get(&hash).is_some_and(|step| self.fetched.contains_key(step));
+        let is_observed = |checkpoint: &Checkpoint| self.fetched.contains_key(&checkpoint.step);
+        let stays = self.partly_sent.contains_key(&hash)
+            || self.checkpoints.get(&hash).is_some_and(is_observed);
         if stays {
             self.retained.insert(hash);
         } else {
-            self.steps.remove(&hash);
+            self.checkpoints.remove(&hash);
         }
         stays
     }
@@ -65,6 +91,7 @@ impl Retention {
     /// The retained checkpoints whose fetch has ended.
     pub(super) fn expired(&mut self, now: Instant) -> Vec<Hash> {
         self.fetched.retain(|_, last| !self.observers.is_empty() && now - *last < QUIET);
+        self.partly_sent.retain(|_, sent| now - sent.last < QUIET);
         let retained = std::mem::take(&mut self.retained);
         retained.into_iter().filter(|hash| !self.retains(*hash)).collect()
     }
@@ -72,7 +99,40 @@ impl Retention {
 
 #[cfg(test)]
 mod tests {
+    use ffp2p_proto::{BlobRef, ShardId};
+
     use super::*;
+
+    fn checkpoint(hash: Hash, step: u64) -> Checkpoint {
+        let blob = BlobRef { hash, size: 25 };
+        Checkpoint {
+            shard: ShardId(0),
+            step,
+            blob,
+            by: NodeId([0; 32]),
+            loss_micro: 0,
+            basis: 0,
+            from: 0,
+        }
+    }
+
+    #[test]
+    fn a_few_checkpoints_stay_until_their_last_part_is_sent() {
+        let mut retention = Retention::default();
+        let now = Instant::now();
+        for number in 0..=MAX_PARTLY_SENT {
+            let hash = Hash([number as u8; 32]);
+            retention.add(checkpoint(hash, 1));
+            retention.sent_part(hash, 10, now);
+            assert_eq!(retention.retains(hash), number < MAX_PARTLY_SENT);
+        }
+        let first = Hash([0; 32]);
+        retention.sent_part(first, 5, now);
+        assert_eq!(retention.expired(now), []);
+        retention.sent_part(first, 10, now);
+        assert_eq!(retention.expired(now), [first]);
+        assert_eq!(retention.expired(now + QUIET).len(), MAX_PARTLY_SENT - 1);
+    }
 
     #[test]
     fn a_step_stays_while_an_observer_fetches_any_of_it() {
@@ -83,7 +143,7 @@ mod tests {
         let hash = |step: u8, shard: u8| Hash([10 * step + shard; 32]);
         retention.set_observer(observer, true);
         for step in 1..=4 {
-            (0..2).for_each(|shard| retention.needed(hash(step, shard), Some(step.into())));
+            (0..2).for_each(|shard| retention.add(checkpoint(hash(step, shard), step.into())));
             retention.served(&hash(step, 0), if step == 1 { worker } else { observer }, now);
         }
         assert_eq!(
@@ -93,7 +153,7 @@ mod tests {
         retention.served(&hash(3, 1), observer, now + QUIET / 2);
         assert_eq!(retention.expired(now + QUIET), [hash(2, 1)]);
         assert!(retention.retains(hash(3, 0)));
-        retention.needed(hash(3, 0), None);
+        retention.needed(hash(3, 0));
         retention.set_observer(observer, false);
         assert_eq!(retention.expired(now + QUIET), [hash(3, 1)]);
     }
