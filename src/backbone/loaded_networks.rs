@@ -7,7 +7,7 @@ use parking_lot::Mutex;
 use super::error::FeaturesError;
 use crate::{data::BackboneId, ff::FrozenNetwork};
 
-/// Those of one backbone.
+/// A backbone has two networks at most.
 const MAX_NETWORKS: usize = 2;
 
 /// The latest first. Locked during a load, so that two threads do not both do it.

@@ -45,7 +45,7 @@ pub use extraction::extract;
 pub(crate) use extraction::forget_photos;
 pub(crate) use extraction::{
     extract_some, extract_with,
-    pending::PendingFeatures,
+    pending_features::PendingFeatures,
     team::{MAX_PIECE_BYTES, Team},
     with_help::{Help, OverlappedStep},
 };

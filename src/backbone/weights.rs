@@ -32,7 +32,7 @@ pub struct Backbone {
     resnet: Option<ResNet>,
 }
 
-/// The backbone that was used last. Loading one takes longer than a photo.
+/// The backbone that was used last. Copying its [`ResNet`] takes longer than a photo.
 static LATEST: Mutex<Option<Arc<Backbone>>> = Mutex::new(None);
 
 impl Backbone {
@@ -55,9 +55,10 @@ impl Backbone {
                 ))
             })?;
         let pretrained = recognize(&bytes).map_err(wrong)?;
-        let network = parse(pretrained, &bytes).map_err(wrong)?;
-        let backbone =
-            Self::remembered(weights_for(pretrained, BackboneId::of(&bytes)), vec![network.into()]);
+        let id = weights_for(pretrained, BackboneId::of(&bytes));
+        let network =
+            loaded_networks::find_or_load(&id, || parse(pretrained, &bytes).map_err(wrong))?;
+        let backbone = Self::remembered(id, vec![network]);
         models::keep_model(blob_of(&backbone.id), &bytes).map_err(|error| {
             wrong(format!(
                 "it cannot be cached ({error}); name a writable folder in XDG_CACHE_HOME"
@@ -72,19 +73,8 @@ impl Backbone {
     /// If it is not there.
     pub fn cached(id: &BackboneId) -> Result<Arc<Self>, FeaturesError> {
         let weights = id.weights();
-        let latest = LATEST.lock().clone();
-        if let Some(latest) = latest {
-            if latest.id == weights {
-                return Ok(latest);
-            }
-            if let Some(at) = latest.id.networks().position(|network| network == weights) {
-                let network = Arc::clone(&latest.networks[at]);
-                return Ok(Arc::new(Self {
-                    id: weights,
-                    resnet: ResNet::of(&network),
-                    networks: vec![network],
-                }));
-            }
+        if let Some(latest) = LATEST.lock().clone().filter(|latest| latest.id == weights) {
+            return Ok(latest);
         }
         let wrong = |reason| FeaturesError::File { path: id.hash().into(), reason };
         if !is_usable(&weights) {

@@ -2,12 +2,12 @@
 //!
 //! Labels, splits and order come from the set as it was read. Its files are then read again, at the backbone's size.
 
-pub(super) mod pending;
+pub(super) mod pending_features;
 mod shared;
 pub(super) mod team;
 pub(super) mod with_help;
 
-use std::{collections::BTreeMap, mem, path::Path};
+use std::{collections::BTreeMap, mem, path::Path, rc::Rc};
 
 use self::{
     shared::{SharedWork, keyed_rows},
@@ -205,7 +205,7 @@ struct Extraction<'a, 'w> {
     backbone: Loaded<'a>,
     prepare: &'a Prepare<'a>,
     watch: &'a mut Watch<'w>,
-    pool: Pool,
+    pool: Rc<Pool>,
     cache: Option<PhotoCache>,
     /// Set while a team helps.
     shared: Option<SharedWork<'a>>,
@@ -235,7 +235,7 @@ impl<'a, 'w> Extraction<'a, 'w> {
             missing.entry(key).or_default().push(count);
             count += 1;
         }
-        let pool = Pool::new(Pool::default_threads(1).min(MAX_THREADS));
+        let pool = Rc::new(Pool::new(Pool::default_threads(1).min(MAX_THREADS)));
         let batch = BTreeMap::new();
         let features = vec![0; count * feature_count(backbone.id)];
         let mut work = Self {
@@ -326,12 +326,11 @@ impl<'a, 'w> Extraction<'a, 'w> {
         let Loaded { id, network, .. } = self.backbone;
         let (keys, photos): (Vec<_>, Vec<_>) =
             photos.iter().map(|(key, photo)| (*key, &photo[..])).unzip();
-        let compute = |photos: &[&[u8]]| network.features_on(&self.pool, id, photos);
         let rows = if let Some(shared) = &mut self.shared {
-            keys.into_iter().zip(photos).for_each(|(key, photo)| shared.add(key, photo, &compute));
+            keys.into_iter().zip(photos).for_each(|(key, photo)| shared.add(key, photo));
             shared.take_own()
         } else {
-            keyed_rows(&keys, &compute(&photos))
+            keyed_rows(&keys, &network.features_on(&self.pool, id, &photos))
         };
         rows.iter().for_each(|(key, features)| self.put_and_cache(key, features));
         self.report();

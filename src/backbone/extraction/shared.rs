@@ -21,7 +21,7 @@ use crate::{
 const MAX_DEFERRED_PIECES: usize = 4 * PieceLeases::MAX_LEASES;
 
 /// Computes the features of reduced photos on this machine.
-pub(super) type Compute<'a> = dyn Fn(&[&[u8]]) -> Vec<u8> + 'a;
+type Compute<'a> = Box<dyn Fn(&[&[u8]]) -> Vec<u8> + 'a>;
 
 /// The features of photos, by their keys.
 pub(super) type Rows = Vec<(FileHash, Vec<u8>)>;
@@ -33,6 +33,7 @@ pub(super) fn keyed_rows(keys: &[FileHash], features: &[u8]) -> Rows {
 
 pub(super) struct SharedWork<'a> {
     team: &'a Team,
+    compute: Compute<'a>,
     photo_len: usize,
     row_len: usize,
     piece_photos: usize,
@@ -55,12 +56,14 @@ impl<'a> SharedWork<'a> {
         backbone: &BackboneId,
         cache: Option<PhotoCache>,
         own_photos: usize,
+        compute: Compute<'a>,
     ) -> Self {
         team.begin_round(backbone);
         // The second network may see the photos enlarged.
         let largest = backbone.networks().map(|network| network.frame().values()).max();
         Self {
             team,
+            compute,
             photo_len: backbone.frame().values(),
             row_len: feature_count(backbone),
             piece_photos: MAX_PIECE_BYTES / largest.unwrap_or(MAX_PIECE_BYTES),
@@ -75,7 +78,7 @@ impl<'a> SharedWork<'a> {
         }
     }
 
-    pub(super) fn add(&mut self, key: FileHash, photo: &[u8], compute: &Compute<'_>) {
+    pub(super) fn add(&mut self, key: FileHash, photo: &[u8]) {
         if !self.seen.insert(key) {
             return;
         }
@@ -84,22 +87,22 @@ impl<'a> SharedWork<'a> {
         if self.keys.len() < self.piece_photos {
             return;
         }
-        self.audit_deliveries(compute);
+        self.audit_deliveries();
         while let Some(orphan) = self.team.take_back(PieceLeases::take_orphan) {
-            self.compute_here(&orphan, compute);
+            self.compute_here(&orphan);
         }
         if !self.team.has_room() {
             let few = self.take_photos(self.own_photos.min(self.piece_photos));
-            return self.compute_here(&few, compute);
+            return self.compute_here(&few);
         }
-        self.hand_out(compute);
+        self.hand_out();
     }
 
     /// Leases the piece that is being filled, or computes it if nobody has room.
-    pub(super) fn hand_out(&mut self, compute: &Compute<'_>) {
+    pub(super) fn hand_out(&mut self) {
         let piece = self.take_photos(self.keys.len());
         if !piece.keys.is_empty() && !self.team.lease(&piece) {
-            self.compute_here(&piece, compute);
+            self.compute_here(&piece);
         }
     }
 
@@ -119,26 +122,26 @@ impl<'a> SharedWork<'a> {
     }
 
     /// Computes a piece that is still open. Returns false once all are done and audited.
-    pub(super) fn drain_piece(&mut self, compute: &Compute<'_>) -> bool {
+    pub(super) fn drain_piece(&mut self) -> bool {
         let rest = self.take_photos(self.keys.len());
-        self.compute_here(&rest, compute);
+        self.compute_here(&rest);
         // Asked before the audits, so that they see the last delivery.
         let is_busy = self.team.is_busy();
-        self.audit_deliveries(compute);
+        self.audit_deliveries();
         if let Some(piece) = self.team.take_back(PieceLeases::reclaim_queued) {
-            self.compute_here(&piece, compute);
+            self.compute_here(&piece);
         } else if let Some((hash, piece)) = self.team.straggler() {
-            self.back_up(hash, &piece, compute);
+            self.back_up(hash, &piece);
         }
         is_busy
     }
 
     /// Duplicates a piece that its helper may have nearly finished. The first result counts.
-    fn back_up(&mut self, hash: Hash, piece: &Piece, compute: &Compute<'_>) {
+    fn back_up(&mut self, hash: Hash, piece: &Piece) {
         let photos: Vec<&[u8]> = piece.pixels.chunks_exact(self.photo_len).collect();
         let while_open =
             photos.chunks(self.own_photos).take_while(|_| self.team.pixels(&hash).is_some());
-        let features: Vec<u8> = while_open.flat_map(compute).collect();
+        let features: Vec<u8> = while_open.flat_map(&self.compute).collect();
         if self.team.cancel(hash) {
             self.own.extend(keyed_rows(&piece.keys, &features));
             self.tally.own += photos.len();
@@ -151,8 +154,8 @@ impl<'a> SharedWork<'a> {
     }
 
     /// Computes what is still open, and returns the helpers' features. Those of an expelled helper are left out.
-    pub(super) fn finish(&mut self, compute: &Compute<'_>) -> Rows {
-        while self.drain_piece(compute) {}
+    pub(super) fn finish(&mut self) -> Rows {
+        while self.drain_piece() {}
         let helpers = self.by_helper.iter().map(|(helper, rows)| (*helper, rows.len())).collect();
         self.team.end_round(Tally { helpers, ..self.tally.clone() });
         mem::take(&mut self.by_helper).into_values().flatten().collect()
@@ -166,20 +169,24 @@ impl<'a> SharedWork<'a> {
         }
     }
 
-    fn compute_here(&mut self, piece: &Piece, compute: &Compute<'_>) {
+    pub(super) fn compute_rows(&self, keys: &[FileHash], photos: &[&[u8]]) -> Rows {
+        keyed_rows(keys, &(self.compute)(photos))
+    }
+
+    fn compute_here(&mut self, piece: &Piece) {
         let photos: Vec<&[u8]> = piece.pixels.chunks_exact(self.photo_len).collect();
-        self.own.extend(keyed_rows(&piece.keys, &compute(&photos)));
+        self.own.extend(self.compute_rows(&piece.keys, &photos));
         self.tally.own += photos.len();
     }
 
-    fn audit_deliveries(&mut self, compute: &Compute<'_>) {
+    fn audit_deliveries(&mut self) {
         for delivery in self.team.take_deliveries() {
             let helper = delivery.helper;
             if self.tally.expelled.contains(&helper) {
                 continue;
             }
             self.tally.audited += delivery.audited.len();
-            if self.passes(&delivery, compute) {
+            if self.passes(&delivery) {
                 let rows = keyed_rows(&delivery.piece.keys, &delivery.features);
                 self.cache
                     .take_if(|cache| rows.iter().any(|(key, row)| cache.add(key, row).is_err()));
@@ -194,15 +201,11 @@ impl<'a> SharedWork<'a> {
         }
     }
 
-    fn passes(
-        &self,
-        Delivery { piece, features, audited, .. }: &Delivery,
-        compute: &Compute<'_>,
-    ) -> bool {
+    fn passes(&self, Delivery { piece, features, audited, .. }: &Delivery) -> bool {
         let photo = |at: &usize| &piece.pixels[at * self.photo_len..][..self.photo_len];
         let photos: Vec<&[u8]> = audited.iter().map(photo).collect();
         let claimed = audited.iter().flat_map(|at| &features[at * self.row_len..][..self.row_len]);
-        features.len() == piece.keys.len() * self.row_len && claimed.eq(&compute(&photos))
+        features.len() == piece.keys.len() * self.row_len && claimed.eq(&(self.compute)(&photos))
     }
 }
 
@@ -222,10 +225,10 @@ mod tests {
         let [honest, late_liar, truncating, _stalled, vanishing] = helpers;
         let team = Team::new(PieceLeases::new(50, 1));
         helpers.into_iter().for_each(|helper| team.admit(helper));
-        let mut work = SharedWork::new(&team, &backbone, None, 4);
+        let mut work = SharedWork::new(&team, &backbone, None, 4, Box::new(compute));
         let mut voided = Vec::new();
         for number in 1..=PHOTOS {
-            work.add([number; 32], &vec![number; photo_len], &compute);
+            work.add([number; 32], &vec![number; photo_len]);
             if number % 60 > 0 {
                 continue;
             }
@@ -250,7 +253,7 @@ mod tests {
                 team.deliver(helper, &backbone, piece.hash, features.into());
             }
         }
-        let rows = [work.finish(&compute), work.take_own()].concat();
+        let rows = [work.finish(), work.take_own()].concat();
         assert!(rows.iter().all(|(key, row)| *row == [key[0]; 960]));
         let mut all: Vec<u8> = rows.iter().map(|(key, _)| key[0]).collect();
         all.append(&mut voided);
@@ -260,7 +263,7 @@ mod tests {
         let tally = team.tally().unwrap();
         assert_eq!(tally.expelled, [truncating, late_liar]);
         assert!(tally.helpers.keys().eq([&honest]));
-        assert!(!team.is_discredited(), "nothing had been chosen by their features");
+        assert!(!team.is_tainted(), "nothing had been chosen by their features");
     }
 
     const HELPER: NodeId = NodeId([1; 32]);
@@ -273,11 +276,11 @@ mod tests {
     /// A round in which the helper holds one piece.
     fn round<'a>(team: &'a Team, backbone: &BackboneId) -> (SharedWork<'a>, Hash) {
         team.admit(HELPER);
-        let mut work = SharedWork::new(team, backbone, None, 2);
+        let mut work = SharedWork::new(team, backbone, None, 2, Box::new(ones));
         for number in 0..PHOTOS as u8 {
-            work.add([number; 32], &vec![number; backbone.frame().values()], &ones);
+            work.add([number; 32], &vec![number; backbone.frame().values()]);
         }
-        work.hand_out(&ones);
+        work.hand_out();
         (work, team.leases()[0].1.hash)
     }
 
@@ -285,26 +288,28 @@ mod tests {
     fn a_backup_ends_as_soon_as_the_helper_delivers() {
         let backbone = BackboneId::torchvision().with_stages(32);
         let team = Team::new(PieceLeases::new(0, 1));
-        let (mut work, piece) = round(&team, &backbone);
         let computed = std::cell::Cell::new(0);
-        let by_helper = work.finish(&|photos| {
+        let (mut work, _) = round(&team, &backbone);
+        work.compute = Box::new(|photos| {
             computed.set(computed.get() + photos.len());
             if !photos.is_empty() {
+                let piece = team.leases()[0].1.hash;
                 team.deliver(HELPER, &backbone, piece, vec![1; 960 * PHOTOS].into());
             }
             ones(photos)
         });
+        let by_helper = work.finish();
         assert_eq!((computed.get(), by_helper.len(), work.take_own().len()), (2, PHOTOS, 0));
     }
 
     #[test]
-    fn a_lie_discredits_earlier_rounds_but_a_late_result_does_not() {
+    fn a_lie_taints_earlier_rounds_but_a_late_result_does_not() {
         let [first, second] = [32, 64].map(|side| BackboneId::torchvision().with_stages(side));
         let team = Team::new(PieceLeases::new(100, 1));
         let accepted = |backbone, claimed, value| {
             let (mut work, piece) = round(&team, backbone);
             team.deliver(HELPER, claimed, piece, vec![value; 960 * PHOTOS].into());
-            (work.finish(&ones).len(), team.is_discredited())
+            (work.finish().len(), team.is_tainted())
         };
         assert_eq!(accepted(&first, &first, 1), (PHOTOS, false));
         assert_eq!(accepted(&second, &first, 2), (0, false));

@@ -59,7 +59,7 @@ struct State {
     tally: Tally,
     /// Whether a round has used what helpers computed for an earlier run.
     has_adopted: bool,
-    is_discredited: bool,
+    is_tainted: bool,
     has_ended: bool,
 }
 
@@ -79,7 +79,7 @@ impl Team {
             deliveries: Vec::new(),
             tally: Tally::default(),
             has_adopted: false,
-            is_discredited: false,
+            is_tainted: false,
             has_ended: false,
         }))
     }
@@ -215,19 +215,19 @@ impl Team {
     /// Cached results do not say who computed them, so a wrong one casts doubt on all that were used.
     pub(super) fn on_cache_audited(&self, is_sound: bool) {
         let mut state = self.0.lock();
-        state.is_discredited |= !is_sound && (state.has_adopted || !state.tally.helpers.is_empty());
+        state.is_tainted |= !is_sound && (state.has_adopted || !state.tally.helpers.is_empty());
         state.has_adopted |= is_sound;
     }
 
     pub(super) fn expel(&self, helper: NodeId) {
         let mut state = self.0.lock();
         state.leases.expel(helper);
-        state.is_discredited |= state.tally.helpers.remove(&helper).is_some();
+        state.is_tainted |= state.tally.helpers.remove(&helper).is_some();
     }
 
     /// Whether a failed audit has voided features of a round that is over, and so whatever was chosen by them.
-    pub(crate) fn is_discredited(&self) -> bool {
-        self.0.lock().is_discredited
+    pub(crate) fn is_tainted(&self) -> bool {
+        self.0.lock().is_tainted
     }
 
     pub(super) fn end_round(&self, round: Tally) {

@@ -1,6 +1,6 @@
 //! The order of an extraction with helpers: their cached features first, and last the photos that this machine needs last.
 
-use std::{collections::BTreeMap, mem};
+use std::{collections::BTreeMap, mem, rc::Rc};
 
 use super::{BATCH, Extraction, Loaded, fill_rows, shared::SharedWork, team::Team};
 use crate::{
@@ -78,7 +78,9 @@ impl<'a> Extraction<'a, '_> {
         if self.missing.is_empty() {
             return;
         }
-        self.shared = Some(SharedWork::new(team, id, cache, BATCH * self.pool.count()));
+        let pool = Rc::clone(&self.pool);
+        let compute = Box::new(move |photos: &[&[u8]]| network.features_on(&pool, id, photos));
+        self.shared = Some(SharedWork::new(team, id, cache, BATCH * self.pool.count(), compute));
         offer_all(self);
         self.flush();
         for (number, step) in help.steps.iter().enumerate() {
@@ -91,17 +93,15 @@ impl<'a> Extraction<'a, '_> {
         }
         self.drain();
         let Some(mut shared) = self.shared.take() else { return };
-        let by_helpers = shared.finish(&|photos| network.features_on(&self.pool, id, photos));
+        let by_helpers = shared.finish();
         by_helpers.iter().for_each(|(key, features)| self.put(key, features));
     }
 
     /// Completes the photos that have been handed out.
     fn drain(&mut self) {
-        let Loaded { id, network, .. } = self.backbone;
         let _working = Working::new();
         while let Some(shared) = &mut self.shared {
-            let has_more =
-                shared.drain_piece(&|photos| network.features_on(&self.pool, id, photos));
+            let has_more = shared.drain_piece();
             shared.take_own().iter().for_each(|(key, features)| self.put_and_cache(key, features));
             self.report();
             if !has_more {
@@ -122,7 +122,6 @@ impl<'a> Extraction<'a, '_> {
 
     /// Completes the features so far, and then hands out the photos that were deferred by so many steps.
     fn hand_out_deferred(&mut self, steps: usize) {
-        let Loaded { id, network, .. } = self.backbone;
         self.drain();
         let deferred = Vec::from_iter(self.deferred.remove(&steps).unwrap_or_default());
         for photos in deferred.chunks(BATCH * self.pool.count()) {
@@ -131,7 +130,7 @@ impl<'a> Extraction<'a, '_> {
             self.compute(photos);
         }
         if let Some(shared) = &mut self.shared {
-            shared.hand_out(&|photos| network.features_on(&self.pool, id, photos));
+            shared.hand_out();
         }
     }
 

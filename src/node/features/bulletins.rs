@@ -53,7 +53,7 @@ impl OwnerState {
 /// A helper posts it once it is ready.
 #[derive(Debug, Deserialize, Serialize)]
 pub(super) struct HelperState {
-    /// That of its results.
+    /// The backbone that computed the results.
     pub(super) backbone: BackboneId,
     pub(super) results: Vec<PieceResult>,
 }

@@ -29,7 +29,7 @@ impl Pipeline<'_> {
         self.check_resolution()?;
         let mut run = self.stages()?;
         self.reader.team.iter().for_each(|team| team.end());
-        if self.reader.team.is_some_and(Team::is_discredited) {
+        if self.reader.team.is_some_and(Team::is_tainted) {
             // Nobody helps this time, and the cache has what this machine computed itself.
             run = self.stages()?;
         }

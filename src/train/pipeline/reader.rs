@@ -58,7 +58,7 @@ impl<'a> Reader<'a> {
     }
 
     pub(super) fn help<'s>(&'s self, steps: &'s [OverlappedStep<'s>]) -> Option<Help<'s>> {
-        self.team.filter(|team| !team.is_discredited()).map(|team| Help { team, steps })
+        self.team.filter(|team| !team.is_tainted()).map(|team| Help { team, steps })
     }
 
     /// Scans, decodes and splits a set, unless the cache has it.

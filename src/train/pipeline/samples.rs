@@ -143,31 +143,22 @@ impl Pipeline<'_> {
     ) -> Result<Data, FeaturesError> {
         let as_set =
             |features| images.clone().with_features(id.clone(), feature_count(id), features);
-        let learnt: BTreeSet<u32> =
-            selection::first_fold(images).into_iter().flat_map(|fold| fold.learnt).collect();
-        let steps = [
-            OverlappedStep {
-                needs: &|sample| learnt.contains(&(sample as u32)),
-                work: &|features| {
-                    self.early_trial.set(self.first_trial(as_set(features), settings))
-                },
-            },
-            OverlappedStep {
-                needs: &|sample| sample < images.train_labels().len(),
-                work: &|features| {
-                    if let Some(fit) = fit {
-                        fit(as_set(features));
-                    }
-                },
-            },
-        ];
-        let steps = if fit.is_some() { &steps[..] } else { &steps[..1] };
+        let fold = self.reader.team.and_then(|_| selection::first_fold(images));
+        let learnt: BTreeSet<u32> = fold.into_iter().flat_map(|fold| fold.learnt).collect();
+        let trial = OverlappedStep {
+            needs: &|sample| learnt.contains(&(sample as u32)),
+            work: &|features| self.early_trial.set(self.first_trial(as_set(features), settings)),
+        };
+        let is_for_training = |sample| sample < images.train_labels().len();
+        let fit = fit.map(|fit| |features| fit(as_set(features)));
+        let mut steps = vec![trial];
+        steps.extend(fit.as_ref().map(|work| OverlappedStep { needs: &is_for_training, work }));
         self.reader.overlapped_features(
             &self.request.source,
             images.clone(),
             id,
             Turn::First,
-            steps,
+            &steps,
         )
     }
 }

@@ -78,7 +78,7 @@ impl Pipeline<'_> {
     ) -> Result<QuickModel, SpecArgsError> {
         let fit = |features| {
             let run = self.quick_run(features)?;
-            Ok(QuickModel { outcome: self.try_quick_model(tuning, &run), run })
+            Ok(QuickModel { outcome: self.validate_quick_model(tuning, &run), run })
         };
         let early = Cell::new(None);
         let fit_early = |features| early.set(fit(features).ok());
@@ -88,7 +88,7 @@ impl Pipeline<'_> {
         early.map_or_else(|| fit(features), Ok)
     }
 
-    fn try_quick_model(&self, tuning: &Run, quick: &Run) -> Outcome {
+    fn validate_quick_model(&self, tuning: &Run, quick: &Run) -> Outcome {
         let Some(fold) = held_out_fold(&quick.data) else { return Outcome::NotComparable };
         let photos = fold.held_out.len();
         let network = with_validation(&tuning.spec.network, photos);
