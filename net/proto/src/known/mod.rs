@@ -402,10 +402,10 @@ impl Known {
         self.trust.clear_suspicion(peer);
         // Otherwise the run would seem to stand still while lost chapters are trained again.
         if self.plan.is_by_chapter() && self.takes_work() && self.own.complete.is_none() {
-            for shard in self.plan.model_shards() {
-                let saved =
-                    self.checkpoints.latest(shard).map_or(0, |latest| latest.checkpoint.step);
-                let most = saved.saturating_add(self.plan.chapter_steps);
+            let starts = self.start_points();
+            let in_progress = self.plan.chapter_steps.saturating_mul(starts.len() as u64);
+            for (shard, start) in self.plan.shards().zip(starts) {
+                let most = start.saturating_add(in_progress);
                 self.progress.entry(shard).and_modify(|done| *done = most.min(*done));
             }
         }

@@ -81,8 +81,11 @@ impl Fetcher {
             for source in sources_of(known, rebuilt).into_iter().chain(whole) {
                 self.ask(source, Some(MAX_FETCH_BYTES), known.now(), out);
             }
-            let mut copies = copy_duties(known, &self.shortages);
-            copies.retain(|cell| !self.is_fetching_older(known, *cell));
+            let (tables, mut copies): (Vec<Cell>, Vec<Cell>) = copy_duties(known, &self.shortages)
+                .into_iter()
+                .partition(|(shard, _)| known.plan().feedback_shard() == Some(*shard));
+            let has_all_tables = self.ask_for_tables(known, tables, out);
+            copies.retain(|cell| has_all_tables && !self.is_fetching_older(known, *cell));
             let cells: Vec<Cell> = to_score(known).chain(copies).collect();
             self.routes.append(&mut routes(known, cells.iter()));
             let mut due = sources_of(known, cells);
@@ -96,6 +99,18 @@ impl Fetcher {
                 self.pacing.asked(blob.hash, known.now());
             }
         }
+    }
+
+    /// Tables are small, and a gap in them makes the other replicas useless. Returns whether all are requested.
+    fn ask_for_tables(&mut self, known: &Known, tables: Vec<Cell>, out: &mut Outbox) -> bool {
+        for source in sources_of(known, tables) {
+            // The rest is left for urgent blobs.
+            if self.in_flight.len() >= MAX_FETCHES / 2 {
+                return false;
+            }
+            self.ask(source, None, known.now(), out);
+        }
+        true
     }
 
     /// Whether background fetches from `source` would only queue up before urgent ones.
@@ -113,8 +128,7 @@ impl Fetcher {
         let Some(wanted) = known.checkpoints().at(shard, step) else { return false };
         let older = known.checkpoints().of(shard).filter(|entry| entry.checkpoint.step < step);
         let mut senders = older.filter_map(|entry| self.sender_of(entry.checkpoint.blob.hash));
-        let is_table = known.plan().feedback_shard() == Some(shard);
-        !is_table && senders.any(|sender| wanted.holders.contains(&sender))
+        senders.any(|sender| wanted.holders.contains(&sender))
     }
 
     pub(crate) fn in_flight(&self) -> BTreeSet<Hash> {

@@ -51,6 +51,8 @@ pub(crate) const RAPID: Recipe = Recipe {
     extra_lag: None,
     change: 400_000,
 };
+pub(crate) const RAPID_PAPER: Recipe =
+    Recipe { layers: &[36, 12], chapters: 1_500, change: 100_000, ..PAPER };
 
 const BRANCH_STEPS: u64 = 4;
 

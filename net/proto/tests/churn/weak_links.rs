@@ -2,16 +2,20 @@
 
 use ffp2p_proto::sim::{Fault, Scenario, When, World};
 
-use crate::room::{RAPID, Seat, forecast};
+use crate::room::{RAPID, RAPID_PAPER, Recipe, Seat, forecast};
 
 const JOIN: Fault = Fault::Start { machine: 1, disk: false };
 const EARLY: When = When::Done(50);
 
 /// Machine 0 begins alone, at speed 10. Sending the model takes it 9 s, and training it 134 s.
 fn pair(helper_speed: f64, faults: &[(When, Fault)]) -> World {
+    pair_with(RAPID, helper_speed, faults)
+}
+
+fn pair_with(recipe: Recipe, helper_speed: f64, faults: &[(When, Fault)]) -> World {
     let room = [Seat { speed: 10.0, mbit: 1000 }, Seat { speed: helper_speed, mbit: 3 }];
     let begin = [(When::At(0), Fault::Start { machine: 0, disk: false })];
-    RAPID.world_with(1, &room, |scenario| Scenario {
+    recipe.world_with(1, &room, |scenario| Scenario {
         schedule: [&begin, faults].concat(),
         ..scenario
     })
@@ -62,4 +66,15 @@ fn a_crash_of_the_trainer_loses_a_few_transfer_times_however_late_it_comes() {
         let percent = 100 * run.trained / run.steps;
         assert!(percent <= 125, "{percent} % of the steps, after a crash at {per_mille}");
     }
+}
+
+#[test]
+fn late_replicas_come_with_the_tables_that_they_need() {
+    let run = forecast(pair_with(
+        RAPID_PAPER,
+        10.0,
+        &[(EARLY, JOIN), (When::Done(950), Fault::Crash(0))],
+    ));
+    let percent = 100 * run.trained / run.steps;
+    assert!(percent <= 160, "{percent} % of the steps");
 }
