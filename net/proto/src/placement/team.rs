@@ -44,7 +44,7 @@ pub(crate) fn result_rate(known: &Known) -> u64 {
 fn with_transfers(known: &Known, candidates: &[Candidate]) -> (Vec<Candidate>, Vec<Times>) {
     let work = branch_work(known.plan());
     let bytes = branch_bytes(known);
-    // A link that is not measured yet ends at one of the others.
+    // An unmeasured link is assumed to be as fast as the best measured one.
     let best_link = candidates.iter().filter_map(|candidate| known.link_of(candidate.id)).max();
     let slowed = |&Candidate { id, speed }: &Candidate| {
         let transfer = known.link_of(id).or(best_link).map_or(0, |link| time(bytes, link));

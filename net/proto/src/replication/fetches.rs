@@ -21,6 +21,9 @@ type Source = (BlobRef, NodeId);
 
 const CONGESTED_MS: u64 = 100;
 
+/// No table is replicated beyond this many fetches in flight, which leaves room for urgent blobs.
+const MAX_FETCHES_FOR_TABLES: usize = MAX_FETCHES / 2;
+
 /// A request for a blob.
 #[derive(Debug)]
 struct Request {
@@ -84,8 +87,8 @@ impl Fetcher {
             let (tables, mut copies): (Vec<Cell>, Vec<Cell>) = copy_duties(known, &self.shortages)
                 .into_iter()
                 .partition(|(shard, _)| known.plan().feedback_shard() == Some(*shard));
-            let has_all_tables = self.ask_for_tables(known, tables, out);
-            copies.retain(|cell| has_all_tables && !self.is_fetching_older(known, *cell));
+            let are_tables_requested = self.ask_for_tables(known, tables, out);
+            copies.retain(|cell| are_tables_requested && !self.is_fetching_older(known, *cell));
             let cells: Vec<Cell> = to_score(known).chain(copies).collect();
             self.routes.append(&mut routes(known, cells.iter()));
             let mut due = sources_of(known, cells);
@@ -104,8 +107,7 @@ impl Fetcher {
     /// Tables are small, and a gap in them makes the other replicas useless. Returns whether all are requested.
     fn ask_for_tables(&mut self, known: &Known, tables: Vec<Cell>, out: &mut Outbox) -> bool {
         for source in sources_of(known, tables) {
-            // The rest is left for urgent blobs.
-            if self.in_flight.len() >= MAX_FETCHES / 2 {
+            if self.in_flight.len() >= MAX_FETCHES_FOR_TABLES {
                 return false;
             }
             self.ask(source, None, known.now(), out);

@@ -43,14 +43,8 @@ pub(crate) const SMALL: Recipe = Recipe {
     change: 100_000,
 };
 /// On a weak link, dozens of its chapters pass while a checkpoint is sent.
-pub(crate) const RAPID: Recipe = Recipe {
-    layers: &[36, 12],
-    shards: 1,
-    branches: 4,
-    chapters: 700,
-    extra_lag: None,
-    change: 400_000,
-};
+pub(crate) const RAPID: Recipe =
+    Recipe { layers: &[36, 12], chapters: 700, change: 400_000, ..SMALL };
 pub(crate) const RAPID_PAPER: Recipe =
     Recipe { layers: &[36, 12], chapters: 1_500, change: 100_000, ..PAPER };
 

@@ -79,7 +79,7 @@ impl Known {
         move |id| self.link_of(id).map_or(0, |link| (best / link).checked_ilog(3).unwrap_or(0))
     }
 
-    /// The time until `id` could have the checkpoints that the run goes on from, ms.
+    /// The expected time for `id` to fetch the checkpoints from which training continues, ms.
     pub(crate) fn catch_up_ms(&self, id: NodeId) -> u64 {
         let fetch_ms = |shard| {
             let start = self.checkpoints.at(shard, self.start(shard))?;

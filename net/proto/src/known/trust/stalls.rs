@@ -13,10 +13,10 @@ pub(in crate::known) const PATIENCE: u64 = 8;
 /// Extra time for fetching the inputs, ms.
 pub(in crate::known) const GRACE_MS: u64 = 10_000;
 
-/// An owner that lacks the model gets this many times as long as fetching it should take, on top.
+/// Extra time for an owner that lacks the model, as a multiple of the expected download time.
 const CATCH_UP_FACTOR: u64 = 3;
 
-/// But no more than this, ms, since it may lie about its link.
+/// Caps that extra time, ms, because the owner may lie about its link.
 const MAX_CATCH_UP_MS: u64 = 60_000;
 
 /// The work that all others wait for.
