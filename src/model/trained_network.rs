@@ -255,16 +255,17 @@ impl Model {
     }
 
     pub(crate) fn write(&self, path: &Path, format: FileKind) -> Result<(), ModelError> {
-        self.write_ordered(path, format, &[])
+        self.write_ordered(path, format, &[]).map(drop)
     }
 
-    /// A web page lists and colours the classes in the order of these names.
+    /// A web page lists and colours the classes in the order of these names. Returns a note if the file
+    /// can answer differently from the model.
     pub(crate) fn write_ordered(
         &self,
         path: &Path,
         format: FileKind,
         order: &[String],
-    ) -> Result<(), ModelError> {
+    ) -> Result<Option<String>, ModelError> {
         let io = |source| ModelError::Io { path: path.display().to_string(), source };
         format.check(&self.spec).map_err(io)?;
         let network = &self.network;
@@ -288,7 +289,7 @@ impl Model {
                 write_published(file, &network.to_published().unwrap_or_default(), &metadata)
             }
         };
-        output_file::replace_with(path, fill).map_err(io)
+        output_file::replace_with(path, fill).map(|()| None).map_err(io)
     }
 
     /// Writes a model that has no other place into the current folder. Its hash is in the name, so that no other

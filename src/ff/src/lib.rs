@@ -77,6 +77,8 @@ pub use layer::Layer;
 pub use limits::{MAX_BRANCHES, SpecError};
 pub use machine::{ProductBaseline, Rounding};
 pub use map::Map;
+#[doc(hidden)]
+pub use network::DistillationSet;
 pub use network::{
     Answers, Below, Evaluation, Layers, Network, NetworkError, Tensor, TensorView, answer,
     evaluate, hash_layers, model_hash,

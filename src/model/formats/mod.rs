@@ -1,5 +1,6 @@
 //! The file formats of a model.
 
+mod last_block_head;
 mod npz;
 mod onnx;
 mod published;

@@ -10,7 +10,7 @@ use std::{
 use ffp2p_files::output_file;
 use serde_json::{Value, json};
 
-use super::published::write_published;
+use super::{last_block_head::LastBlockHead, published::write_published};
 use crate::{
     data::Frame,
     ff::{Network, Tensor},
@@ -68,12 +68,13 @@ fn read_header(path: &Path) -> Option<Value> {
     serde_json::from_slice(&header).ok()
 }
 
+/// Returns a note on where the export differs from the model.
 pub(crate) fn write_transformers(
     folder: &Path,
     spec: &Spec,
     network: &Network,
     metadata: &BTreeMap<String, String>,
-) -> io::Result<()> {
+) -> io::Result<Option<String>> {
     let constant = |name: &str, shape: &[usize], value| Tensor {
         name: name.to_owned(),
         shape: shape.to_vec(),
@@ -87,7 +88,9 @@ pub(crate) fn write_transformers(
         constant("embeddings.mask_token", &[1, CHANNELS], 0.0),
     ]);
     // `AutoModelForImageClassification` can read only the last block, and would make up a head that it does not find.
-    tensors.extend(network.last_layer_classifier().into_iter().flatten());
+    let head = LastBlockHead::of(spec, network);
+    let caveat = head.as_ref().map(LastBlockHead::caveat);
+    tensors.extend(head.into_iter().flat_map(|head| head.tensors));
     // A command checks this early too, but may have waited for hours since.
     check_transformers_folder(folder)?;
     fs::create_dir_all(folder)?;
@@ -100,7 +103,7 @@ pub(crate) fn write_transformers(
     for (name, content) in [(CONFIG, config(spec)), (PREPROCESSOR, preprocessor(frame))] {
         output_file::replace(&folder.join(name), format!("{content:#}\n").as_bytes())?;
     }
-    Ok(())
+    Ok(caveat)
 }
 
 fn config(spec: &Spec) -> Value {

@@ -58,7 +58,12 @@ pub(crate) fn run(args: ExportArgs) -> Result<(), CommandError> {
     if format.is_complete() {
         require_backbone(&model.spec, network.as_ref())?;
     }
-    model.write(&args.out, format)?;
+    if format == FileKind::Transformers && !args.json {
+        note(&mut *sink, "preparing a head for transformers, which can take minutes");
+    }
+    if let Some(caveat) = model.write_ordered(&args.out, format, &[])? {
+        view::remark(&caveat);
+    }
     args.trained_by.iter().try_for_each(|path| model.save_trained_by(path))?;
     let lacks_backbone =
         format == FileKind::Safetensors && model.spec.pretrained_weights().is_some();

@@ -3,7 +3,7 @@
 //! Activations are not rounded. Images pass through one layer at a time, in blocks, so memory stays
 //! bounded and training can take over between blocks.
 
-use ndarray::{Array2, Axis};
+use ndarray::{Array2, ArrayView2, Axis};
 
 use super::layers::Layers;
 use crate::numerics::Buffers;
@@ -109,6 +109,18 @@ pub fn answer<L: Layers>(
         all.layers.iter_mut().zip(&block.layers).for_each(|(to, more)| add(to, more));
     })?;
     Ok(all)
+}
+
+/// Passes the pooled outputs of all groups with adapters, and the logits, to `done`: block by block, a row an image.
+pub(super) fn pooled_outputs<L: Layers>(
+    layers: &mut L,
+    pixels: &Array2<f32>,
+    workers: &dyn Workers,
+    mut done: impl FnMut(ArrayView2<'_, f32>, Array2<f32>),
+) -> Result<(), L::Error> {
+    forward(layers, pixels, 0, workers, |spec, block| {
+        done(rows(&block.pooled, 0..block.images), block.logits(spec))
+    })
 }
 
 /// Runs images through all layers, and passes each block to `done` in order.

@@ -5,6 +5,7 @@
 
 mod answers;
 mod calibration;
+mod distillation;
 mod error;
 mod evaluate;
 mod hash;
@@ -15,6 +16,7 @@ mod tensors;
 
 pub use answers::{Answers, answer};
 pub use calibration::{Fit, HeldOut};
+pub use distillation::DistillationSet;
 pub use error::NetworkError;
 pub use evaluate::{Evaluation, evaluate};
 pub use hash::{hash_layers, model_hash};

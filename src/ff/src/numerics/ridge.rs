@@ -1,4 +1,4 @@
-//! Ridge regression in closed form, as a linear probe of features.
+//! Ridge regression in closed form, as a linear probe of features and as the head of an export.
 
 use ndarray::{Array2, Axis};
 
@@ -11,6 +11,8 @@ use super::reductions::{dot, sum};
 const PENALTY: f32 = 0.3;
 /// Added to each variance, because the features are rounded to bytes.
 const ROUNDING_VARIANCE: f32 = 1.0;
+/// Keeps the system of [`fit`] regular where a feature is constant.
+const MIN_VARIANCE: f32 = 1e-5;
 
 /// The share of the labels' variance that a ridge classifier explains on held-out samples (R squared). `features` has
 /// a row of bytes for each label, and `folds` the samples that are held out in turn.
@@ -50,6 +52,39 @@ pub fn probe_score(features: &[u8], labels: &[u8], folds: &[Vec<usize>]) -> f32 
     1.0 - error / dot(flat(&targets), flat(&targets)).max(1.0)
 }
 
+/// A linear function of features.
+pub(crate) struct LinearFit {
+    /// Outputs x features.
+    pub(crate) weights: Array2<f32>,
+    pub(crate) bias: Vec<f32>,
+}
+
+/// Fits the targets (N x outputs) to the features (N x D). `penalty` is for each standardised feature.
+pub(crate) fn fit(features: &Array2<f32>, targets: &Array2<f32>, penalty: f32) -> LinearFit {
+    let (count, width) = features.dim();
+    let transposed = |all: &Array2<f32>| {
+        Array2::from_shape_fn((all.ncols(), count), |(at, sample)| all[[sample, at]])
+    };
+    let means = |rows: &Array2<f32>| {
+        Vec::from_iter(flat(rows).chunks_exact(count).map(|row| sum(row) / count as f32))
+    };
+    let by_feature = transposed(features);
+    let feature_means = means(&by_feature);
+    let by_feature = centred(by_feature);
+    let mut system = times(by_feature.view(), by_feature.t(), &Inline);
+    // A penalty in proportion to the variance is the same as standardising.
+    system.diag_mut().mapv_inplace(|square| {
+        square + penalty * width as f32 * (square / count as f32 + MIN_VARIANCE)
+    });
+    let mut solution = times(by_feature.view(), targets.view(), &Inline);
+    solve(system, &mut solution);
+    let weights =
+        Array2::from_shape_fn((targets.ncols(), width), |(output, at)| solution[[at, output]]);
+    let outputs = flat(&weights).chunks_exact(width).zip(means(&transposed(targets)));
+    let bias = outputs.map(|(weights, mean)| mean - dot(weights, &feature_means)).collect();
+    LinearFit { weights, bias }
+}
+
 fn centred(mut rows: Array2<f32>) -> Array2<f32> {
     let count = rows.ncols();
     for row in flat_mut(&mut rows).chunks_exact_mut(count) {
@@ -77,6 +112,19 @@ pub(crate) fn solve(mut left: Array2<f32>, right: &mut Array2<f32>) {
 mod tests {
     use super::*;
     use crate::rng::{Key, Purpose};
+
+    #[test]
+    fn a_fit_recovers_a_linear_function_beside_a_constant_feature() {
+        let mut noise = Key::new(1, Purpose::Data).stream();
+        let features =
+            Array2::from_shape_fn((500, 3), |(_, at)| 4.0 + [1.0, 10.0, 0.0][at] * noise.normal());
+        let target = |(sample, _)| 2.0 * features[[sample, 0]] - features[[sample, 1]] + 7.0;
+        let LinearFit { weights, bias } =
+            fit(&features, &Array2::from_shape_fn((500, 1), target), 0.1);
+        for (found, expected) in weights.iter().chain(&bias).zip([2.0, -1.0, 0.0, 7.0]) {
+            assert!((found - expected).abs() < 0.02, "{weights} {bias:?}");
+        }
+    }
 
     #[test]
     fn the_score_grows_with_the_signal_and_noise_earns_none() {

@@ -1,0 +1,102 @@
+//! The head for `AutoModelForImageClassification`, which reads only the last block, where the model's reads five.
+
+use ndarray::Array2;
+
+use crate::{
+    cache::Cache,
+    data::{Data, counted},
+    ff::{DistillationSet, Network, NetworkSpec, Tensor, augment, epoch_order},
+    spec::Spec,
+    system::{activity::Working, pool::Pool},
+};
+
+/// The photos that an export runs through the network, to fit the head and to test it.
+const MAX_FITTED: usize = 2000;
+const MAX_TESTED: usize = 200;
+/// Few photos are fitted in several augmented views.
+const MAX_VIEWS: usize = 8;
+const BATCH: usize = 32;
+
+const DIFFERENCE: &str = "`pipeline()` and `AutoModelForImageClassification` read only the last block, so their answers can differ from those of `predict`";
+const EXACT_WAY: &str = "for the same answers, load classifier.safetensors as examples/load_in_transformers.py does, or export an .onnx file";
+
+pub(super) struct LastBlockHead {
+    pub(super) tensors: [Tensor; 2],
+    /// What is known of its agreement with the model.
+    finding: String,
+}
+
+impl LastBlockHead {
+    /// It is fitted to the model's answers if the cache has the run's photos. Otherwise it is the last layer's own head.
+    pub(super) fn of(spec: &Spec, network: &Network) -> Option<Self> {
+        let own = network.last_layer_classifier()?;
+        let photos = Cache::of_user().ok().and_then(|cache| cache.open(&spec.data));
+        let photos = photos.filter(|photos| {
+            photos.shape().train > 0
+                && photos.shape().values() == spec.network.layers.map(0).values()
+        });
+        let fitted = photos.and_then(|photos| Self::fitted(network, &own, &photos));
+        Some(fitted.unwrap_or_else(|| Self {
+            tensors: own,
+            finding: "their head was not fitted to the model, which needs a machine that has the run's photos in its cache".to_owned(),
+        }))
+    }
+
+    /// `None` if the photos cannot be read.
+    fn fitted(network: &Network, own: &[Tensor; 2], photos: &Data) -> Option<Self> {
+        let _working = Working::new();
+        let pool = Pool::new(Pool::default_threads(1));
+        let shape = photos.shape();
+        let learnt = drawn(shape.train, MAX_FITTED);
+        let training = DistillationSet::new(
+            network,
+            &mut training_batches(network.spec(), photos, &learnt),
+            &pool,
+        );
+        let tested = drawn(shape.test, MAX_TESTED);
+        let mut test_batches = tested.chunks(BATCH).map(|samples| photos.test_batch(samples, 1));
+        let test = DistillationSet::new(network, &mut test_batches, &pool);
+        photos.check().ok()?;
+        let mut tensors = training.refit(own.clone());
+        // The layer's own head has then learnt from more photos.
+        if shape.train as usize > MAX_FITTED && test.agreements(own) > test.agreements(&tensors) {
+            tensors.clone_from(own);
+        }
+        let finding = match tested.len() {
+            0 => "the run has no test photos to compare them on".to_owned(),
+            tested => format!(
+                "they agree on {} of {}",
+                test.agreements(&tensors),
+                counted(tested, "test photo")
+            ),
+        };
+        Some(Self { tensors, finding })
+    }
+
+    /// Where the export differs from `predict`.
+    pub(super) fn caveat(&self) -> String {
+        format!("{DIFFERENCE}; {}; {EXACT_WAY}", self.finding)
+    }
+}
+
+fn drawn(count: u32, most: usize) -> Vec<u32> {
+    epoch_order(0, 0, count).into_iter().take(most).collect()
+}
+
+/// The photos as they are, and then as the run augments them.
+fn training_batches(
+    spec: &NetworkSpec,
+    photos: &Data,
+    samples: &[u32],
+) -> impl Iterator<Item = Array2<f32>> {
+    let views = (MAX_FITTED / samples.len()).min(MAX_VIEWS) as u64;
+    (0..views).flat_map(move |view| {
+        samples.chunks(BATCH).map(move |batch| {
+            let mut pixels = photos.train_batch(batch, 1, Array2::default((0, 0)));
+            if view > 0 {
+                augment(spec, view, batch, spec.layers.map(0), &mut pixels);
+            }
+            pixels
+        })
+    })
+}
