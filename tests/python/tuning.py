@@ -4,11 +4,9 @@
     unshare -rn python tests/python/tuning.py target/debug/ffp2p RESNET DINOV2
 
 Those are model.safetensors of timm/resnet18.tv_in1k and facebook/dinov2-small; only the first machine has them.
-Needs numpy, onnxruntime, pillow and safetensors, and a network namespace of its own. With timm or transformers
-installed, their answers are compared too.
+Needs numpy, onnxruntime, pillow, safetensors, timm and transformers, and a network namespace of its own.
 """
 
-import importlib.util
 import json
 import re
 import shutil
@@ -19,9 +17,12 @@ from pathlib import Path
 
 import numpy as np
 import onnxruntime
+import timm
+import torch
 from manual import ROOT, start
 from PIL import Image
 from safetensors.numpy import load_file
+from transformers import pipeline
 
 SIDE = 96
 
@@ -117,9 +118,6 @@ def early_fit_gives_the_same_run(program, folder):
 
 
 def by_timm(file, photos):
-    import timm
-    import torch
-
     network = timm.create_model("resnet18", num_classes=2, checkpoint_path=str(file)).eval()
     prepare = timm.data.create_transform(SIDE, crop_pct=1.0, interpolation="bicubic")
     with torch.no_grad():
@@ -148,27 +146,27 @@ def export_resnet(program, folder, weights):
     paths, ours = answers_of_onnx_agree(program, folder, "--features resnet18")
     run("ffp2p export tuned --format timm --out timm.safetensors", program, folder, "d")
     assert shapes_in(folder / "timm.safetensors") == shapes_in(weights) | {"fc.weight": (2, 512), "fc.bias": (2,)}
-    if importlib.util.find_spec("timm"):
-        np.testing.assert_allclose(by_timm(folder / "timm.safetensors", map(Image.open, paths)).max(1), ours, atol=1e-4)
-        print("timm agrees")
+    np.testing.assert_allclose(by_timm(folder / "timm.safetensors", map(Image.open, paths)).max(1), ours, atol=1e-4)
+    print("timm agrees")
 
 
 def export_dinov2(program, folder, weights):
     paths, ours = answers_of_onnx_agree(program, folder, "--epochs 4")
     Image.new("RGB", (99, 99), "white").save(folder / "wall.png")
     assert "unlike the training photos" in run("ffp2p predict tuned wall.png", program, folder, "first")
-    run("ffp2p export tuned --format transformers --out dinov2", program, folder, "first")
+    said = run("ffp2p export tuned --format transformers --out dinov2", program, folder, "first")
+    assert "can differ from those of `predict`; they agree on" in said, said
     head = {"classifier.weight": (2, 768), "classifier.bias": (2,)}
     assert shapes_in(folder / "dinov2/model.safetensors") == shapes_in(weights) | head
-    if importlib.util.find_spec("transformers"):
-        script = ROOT / "examples/load_in_transformers.py"
-        lines = subprocess.check_output([sys.executable, script, folder / "dinov2", *paths]).splitlines()
-        np.testing.assert_allclose([float(line.split()[-1]) for line in lines], ours, atol=1e-2)
-        from transformers import pipeline
-
-        answers = pipeline("image-classification", str(folder / "dinov2"))(list(map(str, paths)))
-        assert [ranked[0]["label"] for ranked in answers] == [path.parent.name for path in paths]
-        print("transformers agrees")
+    script = ROOT / "examples/load_in_transformers.py"
+    lines = subprocess.check_output([sys.executable, script, folder / "dinov2", *paths]).splitlines()
+    np.testing.assert_allclose([float(line.split()[-1]) for line in lines], ours, atol=1e-2)
+    answers = pipeline("image-classification", str(folder / "dinov2"))(list(map(str, paths)))
+    assert [ranked[0]["label"] for ranked in answers] == [path.parent.name for path in paths]
+    said = run("ffp2p export tuned --format transformers --out unfitted", program, folder, "uncached")
+    assert "was not fitted" in said, said
+    assert shapes_in(folder / "unfitted/model.safetensors") == shapes_in(weights) | head
+    print("transformers agrees")
 
 
 def main(program, resnet, dinov2):
