@@ -13,7 +13,7 @@ mod window;
 
 use std::collections::BTreeMap;
 
-use self::window::Window;
+use self::window::{BaseDelay, Window};
 use crate::{Hash, NodeId, Time};
 
 /// Bytes of a piece. The last one may be shorter.
@@ -77,6 +77,7 @@ struct Holder {
     missing: Vec<u8>,
     /// How long its answers take, smoothed.
     answer_ms: u64,
+    base_delay: BaseDelay,
     rests_until: Option<Time>,
 }
 
@@ -239,7 +240,9 @@ impl Schedule {
     pub fn arrived(&mut self, request: Request, now: Time) -> Option<usize> {
         let took_ms = now.since(request.sent);
         self.end(request, took_ms);
-        self.window.answered(request.len, took_ms);
+        if let Some(holder) = self.holders.get_mut(&request.from) {
+            self.window.answered(request.len, holder.base_delay.observe(took_ms, now));
+        }
         let number = request.piece();
         self.pieces[number].received |= request.blocks();
         (self.pieces[number].received == blocks_for(self.piece_len(number))).then_some(number)
