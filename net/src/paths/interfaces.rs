@@ -43,8 +43,18 @@ const BRIDGES: &[&str] = &[
 ];
 
 /// Words in the descriptions of VPN adapters on Windows, where they pose as Ethernet.
-const VPN_DRIVERS: &[&str] =
-    &["anyconnect", "fortinet", "juniper", "pangp", "tap-", "tunnel", "vpn", "wintun", "zscaler"];
+const VPN_DRIVERS: &[&str] = &[
+    "anyconnect",
+    "fortinet",
+    "juniper",
+    "netextender",
+    "pangp",
+    "tap-",
+    "tunnel",
+    "vpn",
+    "wintun",
+    "zscaler",
+];
 
 /// Windows gives these names to built-in adapters, and numbers those that are added later.
 const BUILT_IN: &[&str] = &["ethernet", "wi-fi", "wifi", "wlan"];
@@ -132,6 +142,13 @@ impl Interfaces {
         }
     }
 
+    /// On Windows, an added adapter with the default route is a dock or an unknown VPN. Its driver tells which.
+    fn is_physical(&self, entry: &Entry) -> bool {
+        let is_hardware = !entry.description.is_empty() && !entry.description.contains("virtual");
+        BUILT_IN.contains(&entry.name.as_str())
+            || is_hardware && self.default_source == Some(entry.ip)
+    }
+
     fn lan(&self) -> impl Iterator<Item = &Entry> {
         self.all.iter().filter(|entry| self.kind(entry) == Kind::Lan)
     }
@@ -162,12 +179,12 @@ impl Interfaces {
             let ip = at.ip();
             let kind = self.entry(ip).map_or(Kind::Down, |entry| self.kind(entry));
             let is_self_assigned = matches!(ip, IpAddr::V4(ip) if ip.is_link_local());
-            let is_built_in = !is_self_assigned
-                && self.entry(ip).is_some_and(|entry| BUILT_IN.contains(&entry.name.as_str()));
+            let is_physical =
+                !is_self_assigned && self.entry(ip).is_some_and(|entry| self.is_physical(entry));
             (
                 is_link_local(ip),
                 kind,
-                !is_built_in,
+                !is_physical,
                 Some(ip) != self.default_source,
                 ip.is_ipv6(),
                 is_self_assigned,
@@ -235,7 +252,13 @@ mod tests {
     fn machine(all: &[(&str, &str, u8)]) -> Interfaces {
         let entry = |&(name, ip, prefix): &(&str, &str, u8)| Entry {
             name: name.to_owned(),
-            description: if name == "ethernet 9" { "cisco anyconnect" } else { "" }.to_owned(),
+            description: match name {
+                "ethernet 2" => "realtek usb gbe family controller",
+                "ethernet 8" => "check point virtual network adapter",
+                "ethernet 9" => "cisco anyconnect",
+                _ => "",
+            }
+            .to_owned(),
             ip: ip.parse().unwrap(),
             prefix,
             is_point_to_point: name == "office",
@@ -273,12 +296,22 @@ mod tests {
 
     #[test]
     fn a_vpn_that_poses_as_ethernet_is_passed_over() {
-        for (vpn, lan) in [("ethernet 5", "wi-fi"), ("ethernet 9", "ethernet 2")] {
+        for (vpn, lan) in
+            [("ethernet 5", "wi-fi"), ("ethernet 8", "wi-fi"), ("ethernet 9", "ethernet 2")]
+        {
             let all = [(vpn, "10.200.3.7", 20), (lan, "192.168.1.2", 24)];
             assert_eq!(sorted(&all)[0], "192.168.1.2");
         }
         let docked = [("ethernet 2", "10.0.0.2", 24), ("wi-fi", "169.254.0.9", 16)];
         assert_eq!(sorted(&docked)[0], "10.0.0.2");
+    }
+
+    #[test]
+    fn the_default_route_decides_between_a_dock_and_wifi() {
+        let dock = ("ethernet 2", "192.168.1.2", 24);
+        let wifi = ("wi-fi", "172.20.0.9", 16);
+        assert_eq!(sorted(&[dock, wifi])[0], "192.168.1.2");
+        assert_eq!(sorted(&[wifi, dock])[0], "172.20.0.9");
     }
 
     #[test]
