@@ -8,6 +8,7 @@ mod support;
 mod commands {
     mod after_training;
     mod answers;
+    mod awake;
     mod cli;
     mod data_sets;
     mod divergence;

@@ -42,21 +42,47 @@ fn hold(reason: &str, wait: impl FnOnce()) -> Result<(), keepawake::Error> {
     Ok(())
 }
 
-/// systemd's own tool spares the build a D-Bus library. `cat` ends with its input, even if this process is killed.
+/// The system's own tools spare the build a D-Bus library. Each holds its lock while `cat` runs, which ends with its
+/// input, even if this process is killed.
 #[cfg(not(any(windows, target_os = "macos")))]
-fn hold(reason: &str, wait: impl FnOnce()) -> std::io::Result<()> {
-    use std::process::{Command, Stdio};
+fn hold(reason: &'static str, wait: impl FnOnce()) -> std::io::Result<()> {
+    use std::{
+        io::{self, PipeReader},
+        process::{Command, ExitStatus, Stdio},
+    };
 
-    let (reader, _writer) = std::io::pipe()?;
-    let why = format!("--why={reason}");
-    // Not `idle`, which keeps some desktops from locking the screen.
-    let inhibit = move |mode: &str| {
-        Command::new("systemd-inhibit")
-            .args(["--what=sleep", mode, "--who=ffp2p", &why, "cat"])
-            .stdin(reader.try_clone()?)
+    fn run(program: &str, args: &[&str], input: PipeReader) -> io::Result<ExitStatus> {
+        Command::new(program)
+            .args(args)
+            .stdin(input)
             .stdout(Stdio::null())
             .stderr(Stdio::null())
             .status()
+    }
+
+    let (reader, _writer) = io::pipe()?;
+    // A desktop suspends in the name of its user, and systemd lets that pass the user's own lock.
+    let desktops = [
+        (
+            "gnome-session-inhibit",
+            vec!["--inhibit", "suspend", "--app-id", "ffp2p", "--reason", reason, "cat"],
+        ),
+        // KDE's tool does not pass its input on, so `cat` opens it by name.
+        ("/bin/sh", vec!["-c", "exec kde-inhibit --power cat /proc/$$/fd/0"]),
+    ];
+    for (program, args) in desktops {
+        let input = reader.try_clone()?;
+        // The tool of another desktop is missing, or has no effect.
+        thread::Builder::new().spawn(move || drop(run(program, &args, input)))?;
+    }
+    let why = format!("--why={reason}");
+    // Not `idle`, which keeps some desktops from locking the screen.
+    let inhibit = move |mode: &str| {
+        run(
+            "systemd-inhibit",
+            &["--what=sleep", mode, "--who=ffp2p", &why, "cat"],
+            reader.try_clone()?,
+        )
     };
     thread::Builder::new().spawn(move || {
         static WARNING: std::sync::Once = std::sync::Once::new();

@@ -25,7 +25,10 @@ pub use crate::app::own_program::is_started_by_a_loader;
 pub use open::is_started_by_a_person;
 pub use shared::error::CommandError;
 
-use crate::app::cli::Command;
+use crate::app::{
+    awake::{Awake, stay_awake_while_busy},
+    cli::Command,
+};
 
 /// Runs a command.
 ///
@@ -45,6 +48,15 @@ pub fn run(command: Command) -> Result<(), CommandError> {
         shared::signals::survive_pauses();
     }
     shared::kernel::choose()?;
+    // These never wait for peers or for the user.
+    let only_computes = matches!(
+        command,
+        Command::Predict(_) | Command::Eval(_) | Command::Verify(_) | Command::Bench(_)
+    );
+    let _awake = only_computes.then(|| Awake::new("running a model"));
+    if matches!(command, Command::Open(_) | Command::Projects(_)) {
+        stay_awake_while_busy();
+    }
     match command {
         Command::Open(args) => open::run(args),
         Command::Projects(args) => projects::run(args),
