@@ -40,12 +40,17 @@ fn a_node_pauses_on_request_and_leaves_no_trace_when_forgotten() {
     let mut node = Node::start(inside(home.path(), &join));
     node.wait("chapter");
     for (command, state) in [("pause", "paused"), ("resume", "resumed")] {
-        assert_eq!(ask(&[command]).code, 0);
+        let Outcome { code, out, .. } = ask(&[command]);
+        assert!(code == 0 && out.contains("reached 1 node"), "{out}");
+        let other_account = tempfile::tempdir().unwrap();
+        let Outcome { code, out, .. } = said(inside(other_account.path(), &[command]));
+        assert!(code == 0 && out.contains("no node") && out.contains("another account"), "{out}");
         node.wait_for(state, |event| event["state"] == state);
     }
     let Outcome { code, err: complaint, .. } = ask(&["forget", "--all"]);
     assert!(code == 2 && complaint.contains("in use"), "{complaint}");
     drop(node);
+    assert!(ask(&["resume"]).out.contains("no node"));
 
     let exists = |path| home.path().join(path).exists();
     for folder in

@@ -11,7 +11,11 @@ use ffp2p_files::{
 
 use super::kept_files;
 use crate::{
-    app::{cli::ForgetArgs, commands::shared::error::CommandError, view::line},
+    app::{
+        cli::ForgetArgs,
+        commands::shared::{error::CommandError, signals::is_node_lock},
+        view::line,
+    },
     cache::owned_files::{Kind, Layout, OwnedFiles, layouts},
     node::joining::network::rendezvous::default_folders,
     project::Projects,
@@ -38,7 +42,7 @@ fn state(name: &str, path: &Path) -> Option<Kind> {
     match name {
         "runs" => Some(Kind::Folder(layouts::runs)),
         "identity" | "pause" => Some(Kind::File),
-        _ => (is_identity || is_record(name)).then_some(Kind::File),
+        _ => (is_identity || is_node_lock(name) || is_record(name)).then_some(Kind::File),
     }
 }
 

@@ -1,19 +1,41 @@
 //! `ffp2p pause` and `ffp2p resume`.
 
-use crate::app::{
-    commands::shared::{error::CommandError, signals::ask_nodes},
-    view::line,
+use crate::{
+    app::{
+        commands::shared::{error::CommandError, signals::ask_nodes},
+        view::line,
+    },
+    data::counted,
 };
 
 pub(crate) fn pause(paused: bool) -> Result<(), CommandError> {
-    ask_nodes(paused).map_err(|error| {
+    let reached = ask_nodes(paused).map_err(|error| {
         CommandError::Failed(format!(
             "the nodes cannot be told: {error}; check that your home folder is writable"
         ))
     })?;
-    line(match paused {
-        true => "your nodes on this machine hand over their work and pause until `ffp2p resume`",
-        false => "your nodes on this machine train again",
-    });
+    let command = if paused { "pause" } else { "resume" };
+    if reached > 0 {
+        let effect = if paused {
+            "hand over any work and pause until `ffp2p resume`"
+        } else {
+            "train again"
+        };
+        line(&format!(
+            "reached {} of yours on this machine, which will {effect}",
+            counted(reached, "node")
+        ));
+        return Ok(());
+    }
+    let effect = if paused { "stay paused until `ffp2p resume`" } else { "train" };
+    line(&format!(
+        "reached no node of yours on this machine; those that you start later will {effect}"
+    ));
+    let advice = if cfg!(unix) {
+        format!("`sudo -H -u ACCOUNT ffp2p {command}`")
+    } else {
+        format!("`ffp2p {command}` as that account")
+    };
+    line(&format!("for a service under another account, run {advice}"));
     Ok(())
 }

@@ -2,6 +2,7 @@
 //!
 //! Rule: a signal that was ignored at start-up, as under `nohup`, stays ignored.
 
+mod node_locks;
 mod pause_file;
 #[cfg_attr(unix, path = "unix.rs")]
 #[cfg_attr(windows, path = "windows.rs")]
@@ -22,6 +23,7 @@ use tokio::sync::mpsc;
 use self::{pause_file::PauseFile, system::Sources};
 use super::error::CommandError;
 use crate::{node::Control, system::activity::set_paused};
+pub(crate) use node_locks::is_node_lock;
 pub(crate) use pause_file::ask_nodes;
 pub(crate) use system::survive_pauses;
 
@@ -138,7 +140,7 @@ impl Signals {
         };
         let dispatcher = Arc::new(Mutex::new(Dispatcher::of(Listener::Nobody)));
         let shared = Arc::clone(&dispatcher);
-        let mut pauses = PauseFile::new();
+        let mut pauses = PauseFile::new(is_node);
         let starts_paused = is_node && pauses.is_paused();
         dispatcher.lock().pause(starts_paused);
         set_paused(starts_paused);

@@ -8,9 +8,9 @@ use std::{
     time::{Duration, SystemTime},
 };
 
-use ffp2p_files::{atomic_file::replace_private, create_private_folder};
+use ffp2p_files::{LockedFile, atomic_file::replace_private, create_private_folder};
 
-use super::Request;
+use super::{Request, node_locks};
 use crate::system::folders;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
@@ -23,23 +23,27 @@ fn path() -> io::Result<PathBuf> {
     Ok(folders::runs()?.with_file_name("pause"))
 }
 
-/// Asks this user's nodes to pause or to resume.
-pub(crate) fn ask_nodes(paused: bool) -> io::Result<()> {
+/// Asks this user's nodes to pause or to resume, and returns how many are running.
+pub(crate) fn ask_nodes(paused: bool) -> io::Result<usize> {
     let path = path()?;
     let word = if paused { PAUSE } else { "resume" };
     path.parent().map_or(Ok(()), create_private_folder)?;
-    replace_private(&path, format!("{word} {:?}\n", SystemTime::now()).as_bytes())
+    replace_private(&path, format!("{word} {:?}\n", SystemTime::now()).as_bytes())?;
+    Ok(node_locks::count(&path))
 }
 
 #[derive(Debug)]
 pub(super) struct PauseFile {
     path: Option<PathBuf>,
     seen: Option<Vec<u8>>,
+    _node_lock: Option<LockedFile>,
 }
 
 impl PauseFile {
-    pub(super) fn new() -> Self {
-        let mut file = Self { path: path().ok(), seen: None };
+    pub(super) fn new(is_node: bool) -> Self {
+        let path = path().ok();
+        let node_lock = path.as_deref().filter(|_| is_node).and_then(node_locks::register);
+        let mut file = Self { path, seen: None, _node_lock: node_lock };
         file.seen = file.read();
         file
     }
