@@ -12,7 +12,7 @@ use super::{
 use crate::{
     contents::image_names::is_image,
     formats::csv::{is_id, is_missing, is_subject},
-    source::hints::Hints,
+    source::hints::{Hints, Rules},
     split::subjects::{ListColumn, is_subject_word},
     text::{folded, has_word, shown, words},
 };
@@ -23,6 +23,8 @@ const MAX_PROBED: usize = 200_000;
 const ONE_IN: usize = 20;
 /// Words in the name of a column of files.
 const FILES: &str = "file filename filepath path image img imageid photo picture name";
+/// Columns of a list with a row for each object in an image, without their signs.
+const BOXES: &str = "xmin x1 xcenter bbox bboxx box encodedpixels";
 
 /// Columns that are kept because they may name subjects.
 pub(super) const MAX_SUBJECT_COLUMNS: usize = 6;
@@ -50,6 +52,8 @@ pub(super) struct List<'a> {
     pub(super) missing: usize,
     /// Whether its cells have the names of the folders that their images are in.
     pub(super) names_folders: bool,
+    /// Whether several rows for one image may be opinions on its class.
+    pub(super) may_have_votes: bool,
     /// With a cell for each entry.
     pub(super) subjects: Vec<ListColumn>,
     pub(super) remarks: Vec<String>,
@@ -115,6 +119,7 @@ impl<'a> List<'a> {
             column,
             missing,
             names_folders,
+            may_have_votes: hints.rules > Rules::V03 && !has_boxes(&rows.header),
             subjects,
             remarks: table.remarks().to_vec(),
         })
@@ -136,6 +141,11 @@ pub(super) fn is_certain(column: &Result<Column, LabelError>) -> bool {
         Ok(column) => column.is_certain,
         Err(error) => matches!(error, LabelError::Unusable(_)),
     }
+}
+
+fn has_boxes(header: &[String]) -> bool {
+    let plain = |name: &String| folded(name).replace(|sign: char| !sign.is_alphanumeric(), "");
+    header.iter().any(|name| has_word(BOXES, &plain(name)))
 }
 
 /// A list that is mostly about its own folder does not mean a namesake elsewhere when one of its images is gone.

@@ -8,6 +8,7 @@ use super::{
     list::{List, MAX_SUBJECT_COLUMNS, is_certain},
     matching::Finder,
     table::Table,
+    votes::{self, Verdict},
     words::{Path, Split},
 };
 use crate::{
@@ -163,33 +164,38 @@ struct Claim {
 
 fn join(lists: &[(&List<'_>, &Column)], images: &[Path]) -> Result<Labels, String> {
     let mut claims: Vec<Option<Claim>> = vec![None; images.len()];
+    let mut majorities = BTreeSet::new();
+    let mut ties = BTreeSet::new();
     for (at, (list, column)) in lists.iter().enumerate() {
+        let verdict = Verdict::of(list, column, images)?;
+        majorities.extend(verdict.majorities);
+        ties.extend(verdict.ties);
         let rows = list.entries.iter().zip(&column.labels);
-        for (entry, label) in rows.filter(|(_, label)| !label.is_empty()) {
+        for (entry, _) in rows.filter(|(_, label)| !label.is_empty()) {
+            let Some(&label) = verdict.labels.get(&entry.image) else { continue };
             let first =
-                || Claim { label: label.clone(), split: None, lacks_split: false, list: at };
+                || Claim { label: label.to_owned(), split: None, lacks_split: false, list: at };
             let claim = claims[entry.image].get_or_insert_with(first);
             claim.split = claim.split.max(entry.split);
             claim.lacks_split |= entry.lacks_split;
             if composed(&claim.label) != composed(label) {
                 let [image, first, label] =
-                    [&images[entry.image].text, &claim.label, label].map(|text| shown(text));
+                    [images[entry.image].text.as_str(), &claim.label, label].map(shown);
                 let (first_list, _) = lists[claim.list];
                 let one = first_list.name();
                 let other = list.name();
-                return Err(match claim.list == at {
-                    true => format!(
-                        "{one} gives {image} several labels ({first}, {label}), where an image \
-                         has one class; keep one label for each"
-                    ),
-                    false => format!(
-                        "the lists disagree: {image} has the label {first} in {one}, and {label} \
-                         in {other}; correct or remove one of them"
-                    ),
-                });
+                return Err(format!(
+                    "the lists disagree: {image} has the label {first} in {one}, and {label} \
+                     in {other}; correct or remove one of them"
+                ));
             }
         }
     }
+    // Another list may have settled a tie.
+    ties.retain(|image| claims[*image].is_none());
+    let paths =
+        |indices: BTreeSet<usize>| Vec::from_iter(indices.into_iter().map(|at| &images[at]));
+    let disputes = votes::remarks(&paths(majorities), &paths(ties));
     let of_images = claims.into_iter().zip(images).map(|(claim, path)| {
         let Claim { label, split, lacks_split, .. } = claim?;
         let split = split.or(path.split()).or((!lacks_split).then_some(Split::Train));
@@ -208,6 +214,6 @@ fn join(lists: &[(&List<'_>, &Column)], images: &[Path]) -> Result<Labels, Strin
         origin: format!("{} of {}", listed(columns.into_iter()), listed(names)),
         are_certain: lists.iter().all(|(_, column)| column.is_certain),
         lists: lists.len(),
-        remarks: remarks.chain(missing).collect(),
+        remarks: remarks.chain(missing).chain(disputes).collect(),
     })
 }

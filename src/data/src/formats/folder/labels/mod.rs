@@ -12,6 +12,7 @@ mod split_column;
 mod table;
 #[cfg(test)]
 mod tests;
+mod votes;
 mod words;
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -378,3 +378,40 @@ fn no_damaged_list_makes_the_reader_panic() {
         }
     }
 }
+
+#[test]
+fn the_majority_of_rows_decides_in_any_order() {
+    let id = |list| {
+        read(folder(&files("#.png", &[list])).path(), false, &Hints::default())
+            .unwrap()
+            .id()
+            .to_owned()
+    };
+    for list in [
+        "a.csv:image,label:#.png,~\n#.png,@\n#.png,@",
+        "a.csv:image,label:#.png,@\n#.png,@\n#.png,~\n#.png,z",
+        "a.csv:image,label:#.png,\n#.png,\n#.png,@",
+        "a.csv:image,cat,dog:#.png,&,%\n#.png,%,&\n#.png,%,&",
+        "a.csv:image,worker_id,label:#.png,1,@\n#.png,2,cat\n#.png,3,@",
+    ] {
+        assert_eq!(id(list), id("a.csv:image,label:#.png,@"), "{list}");
+    }
+}
+
+#[test]
+fn ties_are_named_and_left_out() {
+    let list = "a.csv:image,label\n3.png,cat\n4.png,dog\n5.png,cat\n5.png,dog:#.png,@";
+    check(&[
+        ("#.png", &[list], "disagree: 5.png .. 2 images left out for a tie .. : 3.png, 4.png"),
+        (
+            "#.png",
+            &["a.csv:image,x_min,label:#.png,2,@\n#.png,3,@\n#.png,4,~"],
+            "refused .. several labels",
+        ),
+    ]);
+    let count = |lists: &[&str]| {
+        read(folder(&files("#.png", lists)).path(), false, &Hints::default()).unwrap().files().len()
+    };
+    assert_eq!(count(&[list]), 18);
+    assert_eq!(count(&[list, "b.csv:image,label:#.png,@"]), 20);
+}

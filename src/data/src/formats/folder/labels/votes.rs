@@ -1,0 +1,94 @@
+//! Settles a list that has several rows for an image, as one with a row for each annotator.
+//!
+//! Rule: the label with the most rows wins, whatever their order. A tie gives no label.
+
+use std::collections::BTreeMap;
+
+use super::{column::Column, list::List, words::Path};
+use crate::{
+    summary::{counted, listed},
+    text::{composed, shown},
+};
+
+/// Tied images that a remark names.
+const MAX_NAMED: usize = 50;
+
+/// The rows of one image, by their label in its composed form.
+type Votes<'a> = BTreeMap<String, Vec<&'a str>>;
+
+/// What one list says of the images, by their indices.
+#[derive(Default)]
+pub(super) struct Verdict<'a> {
+    pub(super) labels: BTreeMap<usize, &'a str>,
+    pub(super) ties: Vec<usize>,
+    /// The images whose label has outvoted another.
+    pub(super) majorities: Vec<usize>,
+}
+
+impl<'a> Verdict<'a> {
+    /// Refuses a list whose rows are not votes, but name several things in one image.
+    pub(super) fn of(list: &List<'_>, column: &'a Column, images: &[Path]) -> Result<Self, String> {
+        let mut rows: Vec<(usize, &str)> = list
+            .entries
+            .iter()
+            .zip(&column.labels)
+            .map(|(entry, label)| (entry.image, label.as_str()))
+            .collect();
+        rows.retain(|(_, label)| !label.is_empty());
+        rows.sort_by_key(|(image, _)| *image);
+        let mut verdict = Self::default();
+        let mut first_dispute = None;
+        for rows in rows.chunk_by(|(one, _), (other, _)| one == other) {
+            let (image, _) = rows[0];
+            let mut votes = Votes::new();
+            for (_, label) in rows {
+                votes.entry(composed(label)).or_default().push(label);
+            }
+            let winner = winner(&votes);
+            verdict.labels.extend(winner.map(|label| (image, label)));
+            if votes.len() > 1 {
+                first_dispute.get_or_insert((image, votes));
+                match winner {
+                    Some(_) => verdict.majorities.push(image),
+                    None => verdict.ties.push(image),
+                }
+            }
+        }
+        let is_multi_label = !list.may_have_votes || verdict.ties.len() > verdict.labels.len();
+        let Some((image, votes)) = first_dispute.filter(|_| is_multi_label) else {
+            return Ok(verdict);
+        };
+        Err(format!(
+            "{} gives {} several labels ({}), where an image has one class; keep one label for each",
+            list.name(),
+            shown(&images[image].text),
+            listed(votes.keys().map(|label| shown(label).into_owned()))
+        ))
+    }
+}
+
+fn winner<'a>(votes: &Votes<'a>) -> Option<&'a str> {
+    let most = votes.values().map(Vec::len).max()?;
+    let mut leaders = votes.values().filter(|rows| rows.len() == most);
+    leaders.next().filter(|_| leaders.next().is_none()).map(|rows| rows[0])
+}
+
+/// Names the images on which rows disagree.
+pub(super) fn remarks(majorities: &[&Path], ties: &[&Path]) -> Vec<String> {
+    let name = |image: &&Path| shown(&image.text).into_owned();
+    let mut remarks = Vec::new();
+    if !majorities.is_empty() {
+        let count = counted(majorities.len(), "image");
+        let names = listed(majorities.iter().map(name));
+        remarks.push(format!("the majority decides for {count} whose rows disagree: {names}"));
+    }
+    if !ties.is_empty() {
+        let count = counted(ties.len(), "image");
+        let names = ties.iter().take(MAX_NAMED).map(name).collect::<Vec<_>>().join(", ");
+        let more = if ties.len() > MAX_NAMED { " and others" } else { "" };
+        remarks.push(format!(
+            "{count} left out for a tie between labels (add a row to decide): {names}{more}"
+        ));
+    }
+    remarks
+}
