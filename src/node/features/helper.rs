@@ -191,13 +191,21 @@ impl Helper<'_> {
     async fn prefetch_photos(&self) {
         let named = |state: &Option<OwnerState>| state.as_ref()?.photos.clone();
         let mut states = self.states.clone();
-        let id = states
-            .wait_for(|state| named(state).is_some())
+        let mut fetched = None;
+        // The owner names another set if its photos have changed.
+        while let Some(id) = states
+            .wait_for(|state| named(state) != fetched)
             .await
             .ok()
-            .and_then(|state| named(&state));
-        if let Some(id) = id {
-            prefetch_set(&id, self.preparation.as_helper(), self.network).await;
+            .and_then(|state| named(&state))
+        {
+            fetched = Some(id.clone());
+            let is_replaced =
+                async { states.wait_for(|state| named(state) != fetched).await.is_ok() };
+            tokio::select! {
+                () = prefetch_set(&id, self.preparation.as_helper(), self.network) => return,
+                true = is_replaced => {}
+            }
         }
     }
 }

@@ -32,7 +32,8 @@ pub(crate) struct PhotoOwner {
     team: Team,
     /// They change if the photos get other networks than expected.
     weights: Mutex<Option<(BackboneId, Arc<ServedWeights>)>>,
-    photos: OnceLock<Option<ServedSet>>,
+    /// With the id of their set, which changes if the folder is read again.
+    photos: Mutex<Option<(String, Option<Arc<ServedSet>>)>>,
     names: Mutex<BTreeMap<NodeId, String>>,
     /// The peers that have asked for the data set.
     fetchers: Mutex<BTreeSet<NodeId>>,
@@ -92,7 +93,7 @@ impl PhotoOwner {
         Self {
             team: Team::new(leases),
             weights: Mutex::default(),
-            photos: OnceLock::new(),
+            photos: Mutex::default(),
             names: Mutex::default(),
             fetchers: Mutex::default(),
         }
@@ -107,10 +108,13 @@ impl PhotoOwner {
         Some(Arc::clone(weights))
     }
 
-    fn served_photos(&self, hash: &Hash) -> Option<&ServedSet> {
+    fn served_photos(&self, hash: &Hash) -> Option<Arc<ServedSet>> {
         let photos = self.team.photos()?;
-        let set = self.photos.get_or_init(|| ServedSet::new(&photos));
-        set.as_ref().filter(|set| set.hash() == *hash)
+        let mut served = self.photos.lock();
+        served.take_if(|(earlier, _)| earlier != photos.id());
+        let (_, set) = served
+            .get_or_insert_with(|| (photos.id().to_owned(), ServedSet::new(&photos).map(Arc::new)));
+        set.clone().filter(|set| set.hash() == *hash)
     }
 
     pub(crate) fn team(&self) -> &Team {
