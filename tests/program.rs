@@ -9,6 +9,7 @@ mod commands {
     mod after_training;
     mod answers;
     mod awake;
+    mod changing_photos;
     mod cli;
     mod data_sets;
     mod divergence;

@@ -80,6 +80,6 @@ pub enum FeaturesError {
     #[error("{}: too few examples to train and to test on; add more to at least two classes", shown_path(.0))]
     TooFew(PathBuf),
     /// A photo disappeared or changed between listing and reading.
-    #[error("{}: a photo changed while it was read; run the command again", shown_path(.0))]
+    #[error("{}: photos changed while they were read; run the command again when nothing edits them, or use a copy", shown_path(.0))]
     Changed(PathBuf),
 }

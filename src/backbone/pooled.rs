@@ -102,6 +102,10 @@ impl Pooled {
         &self.backbone
     }
 
+    pub(crate) fn feature_only_photos(&self) -> usize {
+        self.examples.iter().filter(|example| example.is_features).count()
+    }
+
     /// Computes the features of the photos that are here, and joins them with the others.
     pub(crate) fn read(
         &self,

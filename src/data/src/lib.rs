@@ -61,7 +61,7 @@ pub use crate::{
     file_type::lfs_pointer,
     formats::{
         csv::{PredictionInput, Spreadsheet, column_names, first_rows},
-        folder::{FoundImage, count_images, images_below, is_container, visit_images},
+        folder::{FoundImage, count_images, image_paths, images_below, is_container, visit_images},
         png_writer::png_file,
     },
     frame::{Frame, PHOTO_SIDE, Turn},

@@ -20,6 +20,7 @@ impl Pipeline<'_> {
         let unreadable = |source| ModelError::Io { path: path.display().to_string(), source };
         let file = std::fs::read(path).map_err(unreadable)?;
         let model = Model::read(path, &file)?;
+        self.warn_of_feature_only_photos(model.spec.form.backbone());
         self.check_inherited(&model.spec)?;
         model.spec.pretrained_weights().into_iter().for_each(|weights| self.reader.fetch(weights));
         let data = self

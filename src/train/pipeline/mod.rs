@@ -27,11 +27,12 @@ use crate::{backbone::Team, events::Stage, spec::Run, train::config::SpecArgsErr
 impl Pipeline<'_> {
     pub(crate) fn prepare(&self) -> Result<Run, SpecArgsError> {
         self.check_resolution()?;
-        let mut run = self.stages()?;
+        let stages = || self.reader.following_changes(&self.request.source, || self.stages());
+        let mut run = stages()?;
         self.reader.team.iter().for_each(|team| team.end());
         if self.reader.team.is_some_and(Team::is_tainted) {
             // Nobody helps this time, and the cache has what this machine computed itself.
-            run = self.stages()?;
+            run = stages()?;
         }
         self.begin_run(&run);
         Ok(run)
@@ -59,6 +60,7 @@ impl Pipeline<'_> {
 
     fn fine_tuning(&self) -> Result<Run, SpecArgsError> {
         let network = self.network_to_tune()?;
+        self.warn_of_feature_only_photos(None);
         self.reader.offer_weights(&network.networks);
         let images = self.reader.read_previews(&self.request)?;
         let settings = self.frame_for_tuning(&network, &images)?;

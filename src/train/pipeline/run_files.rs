@@ -24,8 +24,9 @@ pub(crate) fn read_for(
     reading: Reading,
     sink: &mut dyn EventSink,
 ) -> Result<Data, FeaturesError> {
-    Reader::for_spec(spec, sink)
-        .read_for(spec, &DataRequest::from_spec(spec, source.clone(), reading))
+    let reader = Reader::for_spec(spec, sink);
+    let request = DataRequest::from_spec(spec, source.clone(), reading);
+    reader.surviving_changes(source, || reader.read_for(spec, &request))
 }
 
 impl<'a> Reader<'a> {

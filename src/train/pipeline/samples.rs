@@ -8,8 +8,8 @@ use crate::{
         self, Fallback, FeaturesError, OverlappedStep, PixelCause, causes_in_settings,
         pixel_causes, pooled::Pooled,
     },
-    data::{BackboneId, Data, Hints, Source, Turn},
-    events::Stage,
+    data::{BackboneId, Data, Hints, Source, Turn, counted},
+    events::{Stage, notes::note},
     ff::Objective,
     spec::{
         Features, Preset, Problem, Run, SpecBuilder, SpecError, feature_count, nearest_side,
@@ -57,11 +57,68 @@ impl Pipeline<'_> {
     }
 
     pub(super) fn scan_decode_and_split(&self) -> Result<Data, SpecArgsError> {
-        let is_plain = self.config.settings.features.is_none()
-            && causes_in_settings(&self.config.settings, &self.config.reading).is_empty();
-        match Pooled::find(&self.request.source).filter(|_| is_plain) {
-            Some(pooled) => Ok(self.reader.read_pooled(&pooled, &self.request)?),
-            None => self.read_files(),
+        match Pooled::find(&self.request.source) {
+            Some(pooled) if self.can_train_on(pooled.backbone())? => {
+                Ok(self.reader.read_pooled(&pooled, &self.request)?)
+            }
+            _ => {
+                self.warn_of_feature_only_photos(None);
+                self.read_files()
+            }
+        }
+    }
+
+    /// Whether the settings allow the features that a project's contributors have sent.
+    fn can_train_on(&self, sent: &BackboneId) -> Result<bool, FeaturesError> {
+        let settings = &self.config.settings;
+        let Some(asked) = &settings.features else {
+            return Ok(causes_in_settings(settings, &self.config.reading).is_empty());
+        };
+        let resolutions = settings.resolution.zip(resolution_of(sent));
+        Ok(backbone::resolve(asked, self.fallback)? == Some(sent.weights())
+            && !settings.is_federated()
+            && resolutions.is_none_or(|(typed, own)| typed == own)
+            && settings.crop.is_none_or(|crops| crops != sent.frame().is_squeezed())
+            && settings
+                .layers
+                .as_ref()
+                .is_none_or(|layers| layers.map(0).values() == feature_count(sent)))
+    }
+
+    /// Says so if a project has photos only as features, and these are not the ones that the run `uses`.
+    pub(super) fn warn_of_feature_only_photos(&self, uses: Option<&BackboneId>) {
+        let Some(pooled) = Pooled::find(&self.request.source) else { return };
+        // In a federated run, the contributors train on their own photos.
+        if uses == Some(pooled.backbone()) || self.config.settings.is_federated() {
+            return;
+        }
+        let message = format!(
+            "{} left out: their contributors sent only features ({}), which {} cannot use; to include them, train with --data alone",
+            counted(pooled.feature_only_photos(), "photo"),
+            Features::of(pooled.backbone()),
+            self.flags_that_choose_inputs(),
+        );
+        self.reader.progress.with_sink(|sink| note(sink, message));
+    }
+
+    fn flags_that_choose_inputs(&self) -> String {
+        let settings = &self.config.settings;
+        let flags = [
+            ("--init", self.config.init.is_some()),
+            ("--tune", settings.tune == Some(true)),
+            ("--recipe", settings.recipe.is_some()),
+            ("--features", settings.features.is_some()),
+            ("--layers", settings.layers.is_some()),
+            ("--resolution", settings.resolution.is_some()),
+            ("--crop", settings.crop.is_some()),
+            ("--image-size", self.config.reading.image_size.is_some()),
+        ];
+        let typed: Vec<_> =
+            flags.into_iter().filter_map(|(flag, is_typed)| is_typed.then_some(flag)).collect();
+        if typed.is_empty() {
+            "these settings".to_owned()
+        } else {
+            format!("this {}", typed.join(" with "))
         }
     }
 

@@ -48,7 +48,10 @@ pub(crate) fn run(args: EvalArgs) -> Result<(), CommandError> {
     let mut sink = JobProgress::new(view::for_training(args.json, false)).after_a_second();
     let request = request(&args, &model.spec, source);
     let read = if args.test_share.is_none() { Reader::read_unseen } else { Reader::read_for };
-    let data = read(&Reader::for_spec(&model.spec, &mut sink), &model.spec, &request)?;
+    let data = {
+        let reader = Reader::for_spec(&model.spec, &mut sink);
+        reader.following_changes(&request.source, || read(&reader, &model.spec, &request))?
+    };
     let mismatch = |error| CommandError::Usage(format!("--data {}: {error}", args.data));
     let labels = known_labels_in(&model.spec, &data).map_err(mismatch)?;
     let judged = model

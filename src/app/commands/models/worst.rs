@@ -57,16 +57,19 @@ pub(super) fn on_training_photos(
     }
     let request = request.with_reading(Reading { test_only: false, ..request.reading.clone() });
     let spec = &model.spec;
+    let reader = Reader::for_spec(spec, &mut sink);
+    let source = &request.source;
     let data = match (spec.form.backbone(), spec.form.frame()) {
-        (Some(_), _) => Reader::for_spec(spec, &mut sink).read_for(spec, &request)?,
+        (Some(_), _) => reader.surviving_changes(source, || reader.read_for(spec, &request))?,
         (None, Some(_)) => {
-            Reader::for_spec(spec, &mut sink).features_beside(spec, &request, None)?
+            reader.surviving_changes(source, || reader.features_beside(spec, &request, None))?
         }
         (None, None) => return Err(CommandError::Usage(
             "training photos are evaluated only for quick and tuned models, and this one reads pixels"
                 .to_owned(),
         )),
     };
+    drop(reader);
     let Some(CrossValidation { data, folds, warning }) = CrossValidation::new(&data) else {
         return Ok(Vec::new());
     };

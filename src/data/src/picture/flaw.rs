@@ -40,10 +40,18 @@ pub enum ImageFlaw {
     Damaged(String),
 }
 
+const GONE: &str = "no longer there";
+
+impl ImageFlaw {
+    /// The file was deleted after it had been listed. The released enum cannot get a variant for that.
+    pub(crate) const VANISHED: Self = Self::Format(GONE);
+}
+
 /// The rest of the sentence about a file of this kind.
 fn advice_for(kind: &str) -> String {
     match [HEIC, LFS].iter().find(|form| form.is == kind) {
         Some(form) => format!("; {}", form.way),
+        None if kind == GONE => String::new(),
         None => ", no PNG, JPEG, WebP, GIF or BMP; convert it to one of these".to_owned(),
     }
 }

@@ -80,7 +80,16 @@ impl FileTree for Directory<'_> {
 
     fn read(&self, files: &[&PathBuf], each: &mut OnFile<'_>) -> Result<(), DataError> {
         for (i, file) in files.iter().enumerate() {
-            if !each(i, read_file(file, MAX_FILE)?.as_deref().ok_or(ImageFlaw::Heavy)) {
+            let bytes = match read_file(file, MAX_FILE) {
+                // If the whole folder has gone, what was read so far is not the set.
+                Err(DataError::Unreadable { source, .. })
+                    if source.kind() == io::ErrorKind::NotFound && self.root.is_dir() =>
+                {
+                    Err(ImageFlaw::VANISHED)
+                }
+                read => read?.ok_or(ImageFlaw::Heavy),
+            };
+            if !each(i, bytes.as_deref().map_err(Clone::clone)) {
                 return Ok(());
             }
         }

@@ -72,6 +72,7 @@ impl LeftOut {
     pub(super) fn count_by_ending(&mut self, name: &[u8]) {
         match unsupported_image(name) {
             Some(known) => self.count(&format!(".{known}")),
+            None if name.ends_with(b".features") => self.count("with only the features of a photo"),
             None => self.count("not images"),
         }
     }

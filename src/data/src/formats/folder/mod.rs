@@ -159,6 +159,12 @@ pub fn count_images(path: &Path) -> Option<usize> {
     is_container(path).then(count)?.ok()
 }
 
+/// The paths that [`images_below`] would visit, relative to the folder. `None` if that cannot be listed.
+pub fn image_paths(folder: &Path) -> Option<Vec<PathBuf>> {
+    let (images, _) = walk::all_images(&Directory::open(folder).ok()?, Rules::V03).ok()?;
+    Some(images.iter().map(|image| path_from_bytes(&image.name)).collect())
+}
+
 /// An archive is one batch. A folder is read file by file, so that an unreadable file does not stop the rest.
 fn read_all<T: FileTree>(
     tree: &T,

@@ -1,5 +1,7 @@
 //! The stages that read files. What is slow to decode is cached, and any cache error falls back to reading the files.
 
+mod changed_photos;
+
 use std::{
     cell::Cell,
     sync::Arc,
@@ -217,13 +219,18 @@ fn read_with(
         return source.read_keeping(reading, hints, decoded, watch);
     };
     let key = format!("{:?} {reading:?} {hints:?}", source.clone().anywhere());
-    let cached = DecodedSet::new(cache, &key, stamp);
+    let cached = DecodedSet::new(cache, &key, stamp.clone());
     if let Some(data) = cached.load() {
         return Ok(data);
     }
     let began = Instant::now();
     let data = source.read_keeping(reading, hints, decoded, watch)?;
-    if began.elapsed() >= threshold && cached.save(&data, has_unfinished_run).is_none() {
+    // A photo that was missing meanwhile may come back, and with it the stamp.
+    let is_unchanged = || source.stamp(reading, hints) == Some(stamp);
+    if began.elapsed() >= threshold
+        && is_unchanged()
+        && cached.save(&data, has_unfinished_run).is_none()
+    {
         tracing::debug!(id = data.id(), "a set that took long to read could not be kept");
     }
     Ok(data)

@@ -1,0 +1,184 @@
+//! Repeats a job's reading if photos are deleted, moved or edited meanwhile. Their features stay cached.
+//!
+//! Rule: the set is read anew, not patched, so the same command later finds the same run.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    path::{Path, PathBuf},
+    time::SystemTime,
+};
+
+use super::Reader;
+use crate::{
+    backbone::FeaturesError,
+    data::{Source, counted, image_paths, listed_names},
+    events::notes::note,
+    train::config::SpecArgsError,
+};
+
+/// The readings of one job, if each loses a photo that it needs.
+const MAX_READINGS: usize = 8;
+
+/// An error that may mean that a photo was not found again.
+pub(crate) trait ReadError {
+    fn is_lost_photo(&self) -> bool;
+}
+
+impl ReadError for FeaturesError {
+    fn is_lost_photo(&self) -> bool {
+        matches!(self, Self::Changed(_))
+    }
+}
+
+impl ReadError for SpecArgsError {
+    fn is_lost_photo(&self) -> bool {
+        matches!(self, Self::Features(error) if error.is_lost_photo())
+    }
+}
+
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct FileState {
+    len: u64,
+    modified: Option<SystemTime>,
+}
+
+/// The photos of a folder at one moment. It is empty for an archive.
+struct Listing(BTreeMap<PathBuf, FileState>);
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Change {
+    Vanished,
+    Moved,
+    Edited,
+}
+
+impl Listing {
+    fn of(folder: &Path) -> Self {
+        let with_state = |path: PathBuf| {
+            let file = folder.join(&path).metadata().ok()?;
+            Some((path, FileState { len: file.len(), modified: file.modified().ok() }))
+        };
+        Self(image_paths(folder).into_iter().flatten().filter_map(with_state).collect())
+    }
+
+    /// New photos are no change: they wait for the next job.
+    fn changes(&self, later: &Self) -> BTreeMap<Change, Vec<String>> {
+        let arrived = later.0.iter().filter(|(path, _)| !self.0.contains_key(*path));
+        let arrived: BTreeSet<_> = arrived.map(|(path, state)| (path.file_name(), state)).collect();
+        let mut changes = BTreeMap::<_, Vec<_>>::new();
+        for (path, state) in &self.0 {
+            let change = match later.0.get(path) {
+                Some(now) if now == state => continue,
+                Some(_) => Change::Edited,
+                None if arrived.contains(&(path.file_name(), state)) => Change::Moved,
+                None => Change::Vanished,
+            };
+            changes.entry(change).or_default().push(path.display().to_string());
+        }
+        changes
+    }
+}
+
+impl Change {
+    fn verb(self) -> &'static str {
+        match self {
+            Self::Vanished => "vanished",
+            Self::Moved => "moved",
+            Self::Edited => "changed",
+        }
+    }
+}
+
+impl Reader<'_> {
+    /// The result of `read` for the photos as they are at its end. Notes name those that have changed.
+    pub(crate) fn following_changes<T, E: ReadError>(
+        &self,
+        source: &Source,
+        read: impl Fn() -> Result<T, E>,
+    ) -> Result<T, E> {
+        self.repeat_reading(source, true, read)
+    }
+
+    /// The same for the files of an existing run, where a complete reading is kept whatever has changed since.
+    pub(crate) fn surviving_changes<T, E: ReadError>(
+        &self,
+        source: &Source,
+        read: impl Fn() -> Result<T, E>,
+    ) -> Result<T, E> {
+        self.repeat_reading(source, false, read)
+    }
+
+    fn repeat_reading<T, E: ReadError>(
+        &self,
+        source: &Source,
+        mut may_discard: bool,
+        read: impl Fn() -> Result<T, E>,
+    ) -> Result<T, E> {
+        let Source::Folder { path } = source else { return read() };
+        let mut before = Listing::of(path);
+        let mut readings = 0;
+        loop {
+            let result = read();
+            readings += 1;
+            let after = Listing::of(path);
+            let changes = before.changes(&after);
+            let is_stale = match &result {
+                // An unplugged disk is no reason to give up a complete set.
+                Ok(_) => may_discard && !changes.is_empty() && !after.0.is_empty(),
+                Err(error) => error.is_lost_photo() || !changes.is_empty(),
+            };
+            let repeats = is_stale && readings < MAX_READINGS;
+            for (change, names) in changes {
+                let outcome = match change {
+                    Change::Vanished if repeats => ", and will be left out",
+                    Change::Moved | Change::Edited if repeats => ", and will be read again",
+                    _ if result.is_ok() => ", but what was already read is used",
+                    Change::Vanished | Change::Moved | Change::Edited => "",
+                };
+                let count = counted(names.len(), "photo");
+                let message = format!(
+                    "{count} {} during the job{outcome}: {}",
+                    change.verb(),
+                    listed_names(&names)
+                );
+                self.progress.with_sink(|sink| note(sink, message));
+            }
+            if !repeats {
+                return result;
+            }
+            // Somebody who keeps sorting photos must not hold the job up.
+            may_discard &= result.is_err();
+            before = after;
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::{cell::Cell, fs};
+
+    use super::{super::Job, *};
+
+    /// The readings of a folder that loses a photo during each.
+    fn readings(result: fn() -> Result<(), FeaturesError>) -> usize {
+        let folder = tempfile::tempdir().unwrap();
+        let photo = |number: usize| folder.path().join(format!("{number}.png"));
+        (0..2 * MAX_READINGS).for_each(|number| fs::write(photo(number), "x").unwrap());
+        let count = Cell::new(0);
+        let mut sink = |_: &_| ();
+        let reader = Reader::new(Job { has_network: false, run: None }, &mut sink);
+        let outcome =
+            reader.following_changes(&Source::Folder { path: folder.path().into() }, || {
+                fs::remove_file(photo(count.replace(count.get() + 1))).unwrap();
+                result()
+            });
+        assert_eq!(outcome.is_ok(), result().is_ok());
+        count.get()
+    }
+
+    #[test]
+    fn a_folder_that_never_settles_is_not_read_for_ever() {
+        assert_eq!(readings(|| Ok(())), 2);
+        assert_eq!(readings(|| Err(FeaturesError::Changed(PathBuf::new()))), MAX_READINGS);
+    }
+}
