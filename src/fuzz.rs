@@ -70,7 +70,8 @@ pub fn spec(bytes: &[u8]) {
 /// A model file, and a peer's catalogue of them.
 pub fn model(bytes: &[u8]) {
     #[cfg(feature = "net")]
-    crate::node::lifecycle::archive::read_catalogue(bytes);
+    crate::node::lifecycle::offers::read_listing(bytes);
+    crate::node::lifecycle::offers::Offer::read(bytes, ffp2p_proto::Hash([0; 32]));
     let _ = Model::read(Path::new("model"), bytes);
 }
 

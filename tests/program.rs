@@ -31,6 +31,7 @@ mod lan {
     mod invite;
     mod joining;
     mod meeting;
+    mod next_day;
     mod transfers;
 }
 

@@ -104,6 +104,16 @@ impl Config {
         self.targets().map(drop)
     }
 
+    /// Stands for the swarm, the secret and whether there is an allow list. It tells nothing without the machine's key.
+    #[doc(hidden)]
+    pub fn access_digest(&self) -> Hash {
+        let secret = self.secret.as_ref().map(Secret::prologue).unwrap_or_default();
+        let has_list = [u8::from(self.allowed.is_some())];
+        Hash::of(
+            &self.machine.sign(&[b"ffp2p-a1", self.swarm.as_bytes(), &has_list, &secret].concat()),
+        )
+    }
+
     /// Validates the settings and parses the peer addresses, each paired with its original text.
     pub(crate) fn targets(&self) -> Result<Vec<(String, Target)>, StartError> {
         if !is_swarm_name(&self.swarm) {

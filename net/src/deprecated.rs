@@ -4,14 +4,14 @@ use std::time::Duration;
 
 use crate::{
     access::{rejection::Rejection, secret},
+    connection::remote_nodes,
     connection::unreachable::UnreachablePeer,
-    discovery::search_log,
     wire::limits,
 };
 
 /// Time after which a node that has found nobody says so.
 #[deprecated(note = "it may change with any version")]
-pub const ALONE_AFTER: Duration = search_log::ALONE_AFTER;
+pub const ALONE_AFTER: Duration = remote_nodes::ALONE_AFTER;
 
 /// The largest encoded message to all peers, in bytes.
 #[deprecated(note = "it may change with any version")]

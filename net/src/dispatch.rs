@@ -1,12 +1,11 @@
-//! Routes commands and network events to the node's duties.
+//! Routes commands and network events to the endpoint's duties, and to its [`Nodes`].
 //!
-//! Each duty owns its state and gets anything else as arguments. Peers' requests go to [`Inbound`];
-//! our requests and their answers go to [`Outbound`].
+//! Each duty owns its state and gets anything else as arguments.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use ffp2p_proto::{Hash, NodeId};
+use ffp2p_proto::Hash;
 use libp2p::core::ConnectedPoint;
 use libp2p::swarm::{ConnectionId, SwarmEvent};
 use libp2p::{Multiaddr, PeerId, gossipsub, identify, mdns, request_response};
@@ -14,9 +13,9 @@ use tokio::task::JoinError;
 use tokio::time::Instant;
 
 use crate::access::aborted_handshakes::AbortedHandshakes;
-use crate::access::same_identity::SameIdentity;
-use crate::address::{self, is_dialable};
-use crate::connection::connections::{Connections, Introduction};
+use crate::access::certified::Certified;
+use crate::address::{self, Target, is_dialable};
+use crate::connection::connections::Connections;
 use crate::connection::dialer::Dialer;
 use crate::connection::listening::{self, Listening};
 use crate::connection::peers::Peer;
@@ -26,26 +25,37 @@ use crate::discovery::multicast::with_echo;
 use crate::discovery::rendezvous::Entry;
 use crate::discovery::report::Report;
 use crate::discovery::search_log::SearchLog;
-use crate::error::FetchError;
+
 use crate::event::Event;
-use crate::exchange::broadcasts::Broadcasts;
-use crate::exchange::inbound::Inbound;
-use crate::exchange::outbound::Outbound;
-use crate::exchange::request_relay::RequestRelay;
+use crate::exchange::presence_sender::PresenceSender;
 use crate::handle::Command;
 use crate::io::behaviour::BehaviourEvent;
 use crate::io::ticker::TICK;
 use crate::io::{Io, WorkResult};
+use crate::nodes::Nodes;
+use crate::nodes::local_node::{LocalNode, Wakeup};
 use crate::paths::Paths;
-use crate::wire::frames::{Answer, Request, RequestKind};
-use crate::wire::messages::PeerAddresses;
-use crate::wire::node_id::peer_id;
+use crate::wire::frames::{Answer, Envelope, RequestKind};
+use crate::wire::messages::{PeerAddresses, decode_presence};
+use crate::wire::node_id::{Slot, peer_id};
 
 /// Interval of peer exchange.
 const ASK_FOR_PEERS: Duration = Duration::from_secs(3);
 
 /// Interval of saving the address book.
 const SAVE_ADDRESSES: Duration = Duration::from_secs(10);
+
+/// A refused peer stays connected this long, so that it gets our greeting and can name the reason too.
+const REFUSAL_DELAY: Duration = Duration::from_secs(1);
+
+const MAX_OTHER_RUNS: usize = 16;
+
+/// A node that is to start.
+pub(crate) struct Arrival {
+    pub(crate) node: LocalNode,
+    /// Where it expects peers, each with its text.
+    pub(crate) addresses: Vec<(String, Target)>,
+}
 
 pub(crate) struct Duties {
     pub(crate) io: Io,
@@ -54,65 +64,77 @@ pub(crate) struct Duties {
     pub(crate) dialer: Dialer,
     pub(crate) discovery: Discovery,
     pub(crate) search: SearchLog,
-    pub(crate) same_identity: SameIdentity,
+    pub(crate) certified: Certified,
     pub(crate) aborted: AbortedHandshakes,
     pub(crate) paths: Paths,
-    pub(crate) broadcasts: Broadcasts,
-    pub(crate) inbound: Inbound,
-    pub(crate) outbound: Outbound,
-    pub(crate) relay: RequestRelay,
+    pub(crate) nodes: Nodes,
+    pub(crate) presence: PresenceSender,
+    /// Connected peers that were refused, and when.
+    pub(crate) refused: BTreeMap<PeerId, Instant>,
+    /// The revision of the nodes at the last [`Duties::settle`]; `None` if a peer has changed since.
+    pub(crate) settled: Option<u64>,
 }
 
 impl Duties {
-    /// Executes commands, batching the blob requests to each peer.
-    pub(crate) fn on_commands(&mut self, batch: &mut Vec<Command>) {
-        let mut sources = BTreeSet::new();
-        for command in batch.drain(..) {
-            if let Command::Fetch(_, from) = command {
-                sources.insert(from);
+    pub(crate) fn on_arrival(&mut self, Arrival { mut node, addresses }: Arrival) {
+        node.emit(Event::Listening(listening::addresses(&self.io.swarm)));
+        for (address, error) in self.dialer.given() {
+            if let Some(why) = error {
+                node.emit(Event::NotReached { address, why });
             }
-            self.on_command(command);
         }
-        for from in sources {
-            self.outbound.request_parts(&mut self.io, self.connections.peers(), from);
+        for (text, target) in addresses {
+            self.dialer.add_remembered(text, target, Instant::now());
         }
+        self.nodes.add(&mut self.io, self.connections.peers(), node);
     }
 
-    fn on_command(&mut self, command: Command) {
-        let io = &mut self.io;
-        let peers = self.connections.peers();
+    pub(crate) fn on_wakeup(&mut self, slot: Slot, wakeup: Wakeup) {
+        let is_last = matches!(wakeup, Wakeup::LastCommands(_));
+        let (Wakeup::Commands(batch) | Wakeup::LastCommands(batch)) = wakeup else { return };
+        let Some(node) = self.nodes.get_mut(slot) else { return };
+        let others = node.on_commands(&mut self.io, self.connections.peers(), batch);
+        if is_last {
+            node.begin_leaving(&mut self.io, self.connections.peers());
+        }
+        others.into_iter().for_each(|command| self.on_command(slot, command));
+    }
+
+    #[expect(clippy::wildcard_enum_match_arm, reason = "the node has executed the others")]
+    fn on_command(&mut self, slot: Slot, command: Command) {
+        let Some(node) = self.nodes.get_mut(slot) else { return };
         match command {
-            Command::Broadcast(message) => self.broadcasts.publish(io, peers, &message),
-            Command::Send(to, message) => self.outbound.send(io, peers, to, &message),
-            Command::Fetch(blob, from) => self.outbound.fetch(io, peers, blob, from),
-            Command::FetchSpec(from, run, reply) => {
-                self.outbound.fetch_spec(io, peers, from, run, reply);
+            Command::SetArchive(archive) => self.nodes.set_archive(archive),
+            Command::Disconnect(remote) => {
+                node.remotes().address(remote).into_iter().for_each(|at| self.close(at.peer));
             }
-            Command::AskAboutFile(from, kind, reply) => {
-                self.outbound.ask_about_file(io, peers, from, kind, reply);
-            }
-            Command::ListPeers(reply) => drop(reply.send(peers.runs())),
-            Command::ShareRequests(requests) => self.relay.share(requests),
-            Command::SetArchive(archive) => self.inbound.set_archive(archive),
-            Command::Disconnect(node) => {
-                peer_id(node).into_iter().for_each(|id| self.close(id));
-            }
-            Command::Describe(progress) => self.inbound.describe(progress),
-            Command::SetContribution(own) => self.inbound.set_contribution(own),
-            Command::FetchContribution(from, reply) => {
-                self.outbound.fetch_contribution(io, peers, from, reply);
-            }
-            Command::Post(bulletin) => self.inbound.post(bulletin),
-            Command::FetchBulletin(from, to) => self.outbound.fetch_bulletin(io, peers, from, to),
             Command::Report(reply) => {
-                let report = self.report();
+                let run = node.listed().run;
+                let report = self.report(run);
                 self.io.work.spawn_blocking(move || {
                     // The caller may have stopped waiting.
                     drop(reply.send(with_echo(report)));
-                    WorkResult::Events(Vec::new())
+                    WorkResult::Events(slot, Vec::new())
                 });
             }
+            _ => {}
         }
+    }
+
+    /// Tells nodes and peers what the last event has changed.
+    pub(crate) fn settle(&mut self) {
+        if self.nodes.remove_departed(&mut self.io) {
+            self.search.forget_refusals();
+        }
+        let revision = self.nodes.revision();
+        if self.settled.replace(revision) != Some(revision) {
+            self.nodes.update(&mut self.io, self.connections.peers());
+            self.send_presence();
+        }
+    }
+
+    fn send_presence(&mut self) {
+        self.presence.send_news(&mut self.io, self.connections.peers(), &self.nodes);
     }
 
     #[expect(clippy::wildcard_enum_match_arm, reason = "libp2p may add events at any time")]
@@ -164,9 +186,10 @@ impl Duties {
             BehaviourEvent::Ping(ping) => {
                 if self.connections.is_dead(&ping) {
                     self.close(ping.peer);
-                } else if let Some(peer) = self.connections.peers().get(&ping.peer) {
-                    self.io.counters.note_host(peer.is_local());
-                    let _ = ping.result.map(|after| self.io.counters.answered(peer.node(), after));
+                } else if let Ok(round_trip) = ping.result {
+                    self.nodes
+                        .iter_mut()
+                        .for_each(|node| node.on_ping(&mut self.io, &ping.peer, round_trip));
                 }
             }
             BehaviourEvent::Identify(_) => {}
@@ -174,26 +197,38 @@ impl Duties {
         }
     }
 
-    fn on_requests(&mut self, event: request_response::Event<Request, Answer>) {
+    fn on_requests(&mut self, event: request_response::Event<Envelope, Answer>) {
         use request_response::{Event, Message};
         if let Event::Message { peer, .. } = &event {
             self.connections.heard(peer, Instant::now());
         }
-        let io = &mut self.io;
-        let peers = self.connections.peers();
         match event {
             Event::Message { peer, message: Message::Request { request, channel, .. }, .. } => {
-                if let RequestKind::RunRequests(records) = &request.kind {
-                    self.relay.on_records(request.run, records);
+                let peers = self.connections.peers();
+                if let RequestKind::Presence(bytes) = &request.request.kind {
+                    self.on_presence(&peer, bytes);
+                    self.io.respond(channel, Answer::Ack);
+                } else if let Some(peer) =
+                    peers.get(&peer).filter(|_| !self.refused.contains_key(&peer))
+                {
+                    self.nodes.on_request(&mut self.io, peers, peer, request, channel);
                 }
-                self.inbound.on_request(io, peers, &peer, request, channel);
             }
-            Event::Message { message: Message::Response { request_id, response }, .. } => {
-                let listed = self.outbound.on_answer(io, peers, request_id, response);
-                self.on_peers_listed(listed);
+            Event::Message {
+                peer, message: Message::Response { request_id, response }, ..
+            } => {
+                if self.presence.on_answer(&peer, request_id) {
+                    self.send_presence();
+                } else if let Some(node) = self.nodes.awaiting(request_id) {
+                    let listed = node.on_answer(&mut self.io, request_id, response);
+                    self.on_peers_listed(listed);
+                }
             }
-            Event::OutboundFailure { request_id, error, .. } => {
-                self.outbound.on_failure(io, peers, request_id, &error);
+            Event::OutboundFailure { peer, request_id, error, .. } => {
+                self.presence.on_failure(&peer, request_id);
+                if let Some(node) = self.nodes.awaiting(request_id) {
+                    node.on_failure(&mut self.io, request_id, &error);
+                }
             }
             Event::InboundFailure { peer, error, .. } => {
                 tracing::debug!(%peer, "a request was not answered: {error}");
@@ -202,21 +237,38 @@ impl Duties {
         }
     }
 
+    fn on_presence(&mut self, id: &PeerId, bytes: &[u8]) {
+        match decode_presence(bytes) {
+            Ok(presence) => self.connections.set_presence(id, presence),
+            Err(error) => return tracing::debug!(peer = %id, "its presence is refused: {error}"),
+        }
+        if let Some(peer) = self.connections.peers().get(id) {
+            self.nodes.take_records(peer, |_| true);
+        }
+        self.settled = None;
+    }
+
     fn on_gossip(&mut self, event: gossipsub::Event) {
         match event {
-            gossipsub::Event::Message { propagation_source, message_id, message } => {
-                self.connections.heard(&propagation_source, Instant::now());
-                let io = &mut self.io;
+            gossipsub::Event::Message { propagation_source: from, message_id, message } => {
+                self.connections.heard(&from, Instant::now());
                 let peers = self.connections.peers();
-                self.broadcasts.on_message(io, peers, &propagation_source, &message_id, &message);
+                let acceptance =
+                    match peers.get(&from).filter(|_| !self.refused.contains_key(&from)) {
+                        Some(peer) => self.nodes.on_broadcast(&mut self.io, peers, peer, &message),
+                        None => gossipsub::MessageAcceptance::Ignore,
+                    };
+                let gossip = &mut self.io.swarm.behaviour_mut().gossip;
+                gossip.report_message_validation_result(&message_id, &from, acceptance);
             }
-            gossipsub::Event::Subscribed { peer_id, .. } => {
-                self.connections.subscribed(&peer_id);
-                self.announce(&peer_id, Instant::now());
+            gossipsub::Event::Subscribed { peer_id, topic, .. } => {
+                self.connections.set_subscribed(&peer_id, topic, true);
+                self.settled = None;
             }
-            gossipsub::Event::Unsubscribed { .. }
-            | gossipsub::Event::GossipsubNotSupported { .. }
-            | gossipsub::Event::SlowPeer { .. } => {}
+            gossipsub::Event::Unsubscribed { peer_id, topic } => {
+                self.connections.set_subscribed(&peer_id, topic, false);
+            }
+            gossipsub::Event::GossipsubNotSupported { .. } | gossipsub::Event::SlowPeer { .. } => {}
         }
     }
 
@@ -225,32 +277,20 @@ impl Duties {
         if self.paths.opened(id, connection, at) {
             self.connections.may_move(&id);
         }
-        if !self.connections.on_established(&mut self.dialer, id, connection, at) {
+        self.settled = None;
+        let machine = self.certified.machine_of(&id);
+        if !self.connections.on_established(&mut self.dialer, id, machine, connection, at) {
             self.close(id);
         }
     }
 
     fn on_identified(&mut self, id: PeerId, info: &identify::Info) {
-        match self.connections.on_identified(&mut self.io, &mut self.dialer, id, info) {
-            Introduction::Member => {
-                self.announce(&id, Instant::now());
-                self.outbound.ask_for_peers(&mut self.io, &id);
+        self.settled = None;
+        if let Err(why) = self.connections.on_identified(&mut self.io, &mut self.dialer, id, info) {
+            if let Some(ip) = self.connections.peers().get(&id).and_then(Peer::ip) {
+                self.search.refused(&[ip], ip.to_string(), &why);
             }
-            Introduction::OtherRun(run) => self.search.other_run(run),
-            Introduction::Refused(why) => {
-                if let Some(ip) = self.connections.peers().get(&id).and_then(Peer::ip) {
-                    self.search.refused(&[ip], ip.to_string(), &why);
-                }
-                self.close(id);
-            }
-            Introduction::Other => {}
-        }
-        self.relay.send_news(&mut self.io, self.connections.peers(), Instant::now());
-    }
-
-    fn announce(&mut self, id: &PeerId, now: Instant) {
-        if self.connections.announce(&mut self.io, id, now) {
-            self.search.found();
+            self.refused.entry(id).or_insert_with(Instant::now);
         }
     }
 
@@ -265,18 +305,12 @@ impl Duties {
         let was_silent = self.connections.peers().is_silent(id, now);
         let Some(peer) = self.connections.remove(id) else { return };
         self.aborted.forget(|ip| peer.is_at(ip));
-        self.io.counters.gone(peer.node());
+
         // A visitor that falls silent has not left: its machine may be asleep.
         self.dialer.gone(id, peer.is_visitor() && !was_silent, now);
-        self.outbound.on_gone(&mut self.io, id, peer.node());
-        self.relay.on_gone(id);
-        if peer.is_announced() {
-            tracing::info!(peer = %peer.node(), "disconnected");
-            self.io.emit(Event::Disconnected(peer.node()));
-            if !self.connections.peers().any_announced() {
-                self.search.lost_all(now);
-            }
-        }
+        self.presence.on_gone(id);
+        self.refused.remove(id);
+        self.settled = None;
     }
 
     /// Publishes new or changed listen addresses.
@@ -291,7 +325,7 @@ impl Duties {
         let all: Vec<_> = loopback.chain(addresses.iter().copied()).collect();
         self.io.advertise(all.into_iter().map(address::tcp));
         tracing::info!(?addresses, "listening");
-        self.io.emit(Event::Listening(addresses));
+        self.nodes.emit(Event::Listening(addresses));
     }
 
     fn on_heard(&mut self, found: Vec<(PeerId, Multiaddr)>) {
@@ -328,28 +362,27 @@ impl Duties {
         self.dialer.dial_due(&mut self.io, self.connections.peers(), now);
     }
 
-    fn report(&self) -> Report {
+    fn report(&self, run: Option<Hash>) -> Report {
         let addresses = listening::addresses(&self.io.swarm);
         let peers = self.connections.peers();
         let everywhere = self.listening.is_everywhere();
         let report = self.search.report(peers.own(), addresses, everywhere, &self.dialer);
-        let met = |id: PeerId| peers.get(&id)?.met(self.search.has_heard(&id));
-        Report { met: peers.ids().into_iter().filter_map(met).collect(), ..report }
-    }
-
-    /// Reports fetches that were never started.
-    pub(crate) fn on_lost_fetches(&mut self, lost: impl IntoIterator<Item = (Hash, NodeId)>) {
-        for (hash, from) in lost {
-            self.io.emit(Event::FetchFailed { hash, from, reason: FetchError::Busy });
-        }
+        let met =
+            peers.iter().filter_map(|(id, peer)| peer.met(self.search.has_heard(id))).collect();
+        let runs: BTreeSet<Hash> = peers.greeted().flat_map(|(_, peer)| peer.runs()).collect();
+        let other_runs =
+            runs.into_iter().filter(|other| Some(*other) != run).take(MAX_OTHER_RUNS).collect();
+        Report { run, met, other_runs, ..report }
     }
 
     /// Handles the result of background work.
     pub(crate) fn on_done(&mut self, done: Result<WorkResult, JoinError>) {
         match done {
-            Ok(WorkResult::Answer(to, channel, answer)) => self.io.respond(to, channel, answer),
-            Ok(WorkResult::Events(events)) => {
-                events.into_iter().for_each(|event| self.io.emit(event))
+            Ok(WorkResult::Answer(channel, answer)) => self.io.respond(channel, answer),
+            Ok(WorkResult::Events(slot, events)) => {
+                if let Some(node) = self.nodes.get_mut(slot) {
+                    events.into_iter().for_each(|event| node.emit(event));
+                }
             }
             Ok(WorkResult::Resolved(index, addresses)) => {
                 let peers = self.connections.peers();
@@ -366,36 +399,35 @@ impl Duties {
 
     /// Runs the periodic work.
     pub(crate) fn on_tick(&mut self, ticks: u32, now: Instant) {
-        for id in self.connections.peers().ids() {
-            self.announce(&id, now);
+        let refused = self.refused.iter().filter(|(_, at)| now >= **at + REFUSAL_DELAY);
+        let mut closing: Vec<PeerId> = refused.map(|(id, _)| *id).collect();
+        let mut alone = Vec::new();
+        for node in self.nodes.iter_mut() {
+            if node.on_tick(&mut self.io, round(ticks, ASK_FOR_PEERS), now) {
+                alone.push(node.listed());
+            }
+            if round(ticks, SAVE_ADDRESSES).is_some() {
+                node.save_addresses(&mut self.io, self.connections.peers());
+            }
+            for id in node.remotes().without_subscription(now) {
+                tracing::warn!(peer = %id, "its gossip subscription was lost; connecting again");
+                closing.push(id);
+            }
         }
-        for id in self.connections.peers().without_subscription(now) {
-            tracing::warn!(peer = %id, "its gossip subscription was lost; connecting again");
-            self.close(id);
-        }
-        self.relay.send_news(&mut self.io, self.connections.peers(), now);
+        closing.into_iter().for_each(|id| self.close(id));
+        self.presence.retry();
+        self.send_presence();
         self.report_aborted(now);
-        self.paths.on_tick(&mut self.io, self.connections.peers(), now);
+        let staying = self.nodes.listed().into_iter().filter(|node| !node.visits);
+        let runs: Vec<Hash> = staying.filter_map(|node| node.run).collect();
+        self.paths.on_tick(&mut self.io, self.connections.peers(), &runs, now);
         self.dial_due(now);
         self.discovery.announce(self.io.swarm.listeners(), now);
-        if let Some(round) = round(ticks, ASK_FOR_PEERS) {
-            let peers = self.connections.peers();
-            self.outbound.ask_next_for_peers(&mut self.io, peers, round);
-        }
-        if round(ticks, SAVE_ADDRESSES).is_some() {
-            self.save_addresses();
-        }
-        if self.search.should_report_alone(now) {
-            let report = self.report();
+        for node in alone {
+            let report = self.report(node.run);
             self.io.work.spawn_blocking(move || {
-                WorkResult::Events(vec![Event::Alone(Box::new(with_echo(report)))])
+                WorkResult::Events(node.slot, vec![Event::Alone(Box::new(with_echo(report)))])
             });
-        }
-    }
-
-    pub(crate) fn save_addresses(&mut self) {
-        if let Some(save) = self.discovery.save_addresses(self.connections.peers()) {
-            self.io.work.spawn_blocking(move || WorkResult::Saved(save()));
         }
     }
 }

@@ -7,47 +7,50 @@ use std::time::Duration;
 
 use futures::StreamExt as _;
 use libp2p::swarm::SwarmEvent;
+use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep_until};
 
 use crate::connection::listening::EarlyEvents;
-use crate::dispatch::Duties;
-use crate::handle::Commands;
+use crate::dispatch::{Arrival, Duties};
+use crate::event::Event;
 use crate::io::behaviour::BehaviourEvent;
 use crate::io::ticker::Ticker;
 
-/// Maximum commands per batch.
-const MAX_COMMANDS: usize = 64;
-
-/// Shutdown timeout for flushing messages.
-const FLUSH: Duration = Duration::from_millis(700);
-
-/// Shutdown timeout for closing connections, and again for background work.
+/// The timeout of each step of the shutdown.
 const CLOSE: Duration = Duration::from_millis(300);
 
-/// Handles the startup events and returns the loop, which runs until it is stopped or all handles
-/// are dropped.
-pub(crate) fn run(
-    mut duties: Duties,
-    mut commands: Commands,
-    early: EarlyEvents,
-) -> impl Future<Output = ()> + Send {
-    duties.on_listening();
-    early.into_iter().for_each(|event| duties.on_swarm(event));
-    async move {
-        work(&mut duties, &mut commands).await;
-        finish(duties).await;
-    }
+/// What an endpoint's handles ask of its loop.
+pub(crate) enum Order {
+    Add(Box<Arrival>),
+    Close,
 }
 
-async fn work(duties: &mut Duties, commands: &mut Commands) {
-    let mut batch = Vec::new();
+/// Runs until it is closed or all its handles are dropped. `events` are those for all nodes.
+pub(crate) async fn run(
+    mut duties: Duties,
+    mut orders: mpsc::Receiver<Order>,
+    events: mpsc::Receiver<Event>,
+    early: EarlyEvents,
+) {
+    duties.on_listening();
+    early.into_iter().for_each(|event| duties.on_swarm(event));
+    work(&mut duties, &mut orders, events).await;
+    // `orders` stays open meanwhile: a handle waits for it to close.
+    finish(duties).await;
+}
+
+async fn work(
+    duties: &mut Duties,
+    orders: &mut mpsc::Receiver<Order>,
+    mut events: mpsc::Receiver<Event>,
+) {
     let mut ticker = Ticker::new(Instant::now());
     let mut tick = std::pin::pin!(sleep_until(ticker.due()));
     loop {
         if tick.deadline() != ticker.due() {
             tick.as_mut().reset(ticker.due());
         }
-        let open = duties.io.outbox.has_room();
+        let open = duties.nodes.has_room();
         tokio::select! {
             event = duties.io.swarm.select_next_some(), if open => {
                 if !is_routine(&event) {
@@ -55,13 +58,13 @@ async fn work(duties: &mut Duties, commands: &mut Commands) {
                 }
                 duties.on_swarm(event);
             }
-            1.. = commands.queue.recv_many(&mut batch, MAX_COMMANDS), if open => {
-                duties.on_commands(&mut batch);
+            (slot, wakeup) = duties.nodes.next_wakeup() => duties.on_wakeup(slot, wakeup),
+            order = orders.recv() => {
+                let Some(Order::Add(arrival)) = order else { return };
+                ticker.note_change(Instant::now());
+                duties.on_arrival(*arrival);
             }
-            _ = commands.stop.recv() => break,
-            () = commands.shared.some_lost(), if open => {
-                duties.on_lost_fetches(commands.shared.take_lost());
-            }
+            Some(event) = events.recv() => duties.nodes.emit(event),
             () = duties.io.outbox.deliver(), if !duties.io.outbox.is_empty() => {}
             Some(done) = duties.io.work.join_next() => duties.on_done(done),
             Some(entries) = duties.discovery.neighbours() => duties.on_neighbours(entries),
@@ -70,12 +73,8 @@ async fn work(duties: &mut Duties, commands: &mut Commands) {
                 duties.on_tick(ticker.tick(now), now);
             }
         }
+        duties.settle();
     }
-    // Drain the commands queued before the stop request.
-    while let Ok(command) = commands.queue.try_recv() {
-        batch.push(command);
-    }
-    duties.on_commands(&mut batch);
 }
 
 /// Whether an event is only traffic on a connection.
@@ -84,12 +83,11 @@ fn is_routine(event: &SwarmEvent<BehaviourEvent>) -> bool {
     matches!(event, SwarmEvent::Behaviour(Gossip(_) | Ping(_) | Requests(_)))
 }
 
-/// Flushes messages, closes connections, removes the rendezvous file and joins background work.
+/// Passes on the last requests, closes connections, removes the rendezvous file and joins background work.
 async fn finish(mut duties: Duties) {
-    duties.save_addresses();
-    duties.outbound.flush(&mut duties.io, duties.connections.peers());
-    let deadline = Instant::now() + FLUSH;
-    while duties.outbound.has_messages_in_flight()
+    duties.settle();
+    let deadline = Instant::now() + CLOSE;
+    while duties.presence.is_sending()
         && let Ok(event) =
             tokio::time::timeout_at(deadline, duties.io.swarm.select_next_some()).await
     {

@@ -1,4 +1,4 @@
-//! The application's handle to the event loop.
+//! The application's handle to a node.
 //!
 //! Only async methods wait. Commands that overflow the queue are dropped and logged, and a dropped
 //! fetch is still reported as failed.
@@ -13,11 +13,11 @@ use parking_lot::Mutex;
 use tokio::sync::{Notify, mpsc, oneshot};
 use tokio::task::JoinHandle;
 
+use crate::connection::peers::PeerInfo;
 use crate::discovery::report::Report;
 use crate::error::FetchError;
-use crate::exchange::blob_serving::BlobSource;
+use crate::exchange::blob_serving::ArchiveSource;
 use crate::exchange::outbound::{FileReply, SpecReply};
-use crate::exchange::run_requests::RunRequests;
 use crate::io::counters::{Counters, Link, Traffic};
 use crate::wire::about::{Contribution, Described, Progress};
 use crate::wire::frames::{Part, RequestKind};
@@ -34,8 +34,8 @@ pub(crate) enum Command {
     FetchSpec(NodeId, Hash, SpecReply),
     AskAboutFile(NodeId, RequestKind, FileReply),
     ListPeers(oneshot::Sender<BTreeMap<NodeId, Option<Hash>>>),
-    ShareRequests(RunRequests),
-    SetArchive(Arc<dyn BlobSource>),
+    ListEndpoints(oneshot::Sender<Vec<PeerInfo>>),
+    SetArchive(ArchiveSource),
     Disconnect(NodeId),
     Describe(Progress),
     SetContribution(Contribution),
@@ -87,10 +87,10 @@ pub(crate) struct Commands {
     pub(crate) shared: Arc<Shared>,
 }
 
-/// The event loop's task; `None` once it has been joined.
+/// Ends with the node; `None` once it has been joined.
 type Task = Arc<tokio::sync::Mutex<Option<JoinHandle<()>>>>;
 
-/// A cloneable handle to the event loop, which ends when the last handle is dropped.
+/// A cloneable handle to a node, which ends when the last handle is dropped.
 #[derive(Clone, Debug)]
 pub struct Handle {
     id: NodeId,
@@ -242,27 +242,29 @@ impl Handle {
         answer.await.ok()
     }
 
-    /// Passes these requests on to peers, and adds theirs.
-    pub fn share_requests(&self, requests: RunRequests) {
-        self.queue(Command::ShareRequests(requests));
+    /// The connected processes; `None` once the node is shut down.
+    pub async fn endpoints(&self) -> Option<Vec<PeerInfo>> {
+        let (reply, answer) = oneshot::channel();
+        self.commands.send(Command::ListEndpoints(reply)).await.ok()?;
+        answer.await.ok()
     }
 
-    /// Sets the blobs for peers that have no run.
-    pub fn set_archive(&self, archive: Arc<dyn BlobSource>) {
+    /// Sets the blobs for peers that have no run. They are served as long as the endpoint lives.
+    pub fn set_archive(&self, archive: ArchiveSource) {
         self.queue(Command::SetArchive(archive));
     }
 
-    /// A peer's [`BlobSource::index`].
+    /// A peer's [`BlobSource::index`](crate::BlobSource::index).
     pub async fn fetch_index(&self, from: NodeId, file: BlobRef) -> Result<Bytes, FetchError> {
         self.ask_about_file(from, RequestKind::Index(file)).await
     }
 
-    /// A peer's [`BlobSource::missing_pieces`].
+    /// A peer's [`BlobSource::missing_pieces`](crate::BlobSource::missing_pieces).
     pub async fn fetch_missing(&self, from: NodeId, file: Hash) -> Result<Bytes, FetchError> {
         self.ask_about_file(from, RequestKind::Missing(file)).await
     }
 
-    /// A peer's [`BlobSource::part`].
+    /// A peer's [`BlobSource::part`](crate::BlobSource::part).
     pub async fn fetch_part(
         &self,
         from: NodeId,

@@ -5,6 +5,7 @@
 //! `ffp2p-proto` decides on placement, trust and liveness.
 //!
 //! - `config`, `handle`, `event`, `error` and `survey` are the public interface.
+//! - An `endpoint` has the key and the connections, which its `nodes` share.
 //! - `discovery` finds peers, and `diagnosis` explains why nodes cannot connect.
 //! - `access` is the handshake: secret, machine identity and allow list.
 //! - `connection` listens, dials and tracks connected peers.
@@ -21,12 +22,14 @@ mod deprecated;
 mod diagnosis;
 mod discovery;
 mod dispatch;
+mod endpoint;
 mod error;
 mod event;
 mod event_loop;
 mod exchange;
 mod handle;
 mod io;
+mod nodes;
 mod paths;
 mod start;
 mod survey;
@@ -54,6 +57,7 @@ pub use exchange::blob_fetching::MAX_BLOB;
 pub use exchange::blob_serving::{BlobSource, NoBlobs, cut};
 #[doc(hidden)]
 pub use exchange::{
+    blob_serving::ArchiveSource,
     piece_index::{PieceIndex, index_of},
     run_requests::RunRequests,
 };
@@ -70,3 +74,8 @@ pub use wire::about::{About, AboutData, Activity, Contribution, Described, Progr
 pub use wire::fuzz;
 pub use wire::greeting::{MAX_NODE_NAME, is_node_name, to_node_name};
 pub use wire::limits::{MAX_BULLETIN, MAX_CHUNK, MAX_SPEC};
+#[doc(hidden)]
+pub use {
+    connection::peers::PeerInfo,
+    endpoint::{Endpoint, Started},
+};

@@ -86,6 +86,11 @@ impl Cache {
         Some(self.0.join(format!("{kind}-{digits}")))
     }
 
+    /// Whether the set with this id is complete here. It is not verified.
+    pub(crate) fn has(&self, id: &str) -> bool {
+        self.folder(id).is_some_and(|folder| folder.join(CONTENT).is_file())
+    }
+
     /// The set with this id, if it is complete and intact.
     #[must_use]
     pub fn open(&self, id: &str) -> Option<Data> {

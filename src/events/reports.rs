@@ -74,6 +74,15 @@ pub(crate) enum Report {
         /// The host's name.
         machine: String,
     },
+    /// Of `runs`: a finished run whose machines have left it, and whose model a helper still offers.
+    Offered {
+        /// The run id.
+        run: String,
+        /// Its name, or null.
+        name: Option<String>,
+        /// The names of the machines that offer it.
+        holders: Vec<String>,
+    },
     /// Of `runs`: a run on this machine's disk.
     Kept {
         /// The run id.
@@ -88,6 +97,10 @@ pub(crate) enum Report {
         steps: u64,
         /// Whether it has the whole model.
         complete: bool,
+        /// Whether this machine asked for it, rather than helped.
+        asked: bool,
+        /// Whether all requests for it are withdrawn.
+        stopped: bool,
         /// Whether a process has it open.
         in_use: bool,
         /// Its size on disk.
@@ -123,6 +136,10 @@ pub(crate) enum Report {
         audits: Audits,
         /// The other members.
         peers: Vec<PeerStatus>,
+        /// The names of the helpers that wait for a run.
+        idle_helpers: Vec<String>,
+        /// The ids of the latest runs that were stopped.
+        stopped_runs: Vec<String>,
         /// Bottom first.
         shards: Vec<ShardStatus>,
         /// The earlier name of `shards`.

@@ -19,12 +19,12 @@ use tokio::task::{JoinError, JoinSet};
 use super::{
     audit::{ChapterInputs, Outcome, Scope, recompute},
     blobs::BlobStore,
+    driver::launch::Inputs,
     trainer::ComputeGate,
 };
 use crate::{
     data::{Data, PRIVATE},
     model::{Comparison, Model, ModelError, Stored, Which, score},
-    spec::Run,
     store::Durability,
     train::{random_starts::RandomStarts, sequential::made},
 };
@@ -59,7 +59,7 @@ pub(super) struct Assembled {
 }
 
 pub(super) struct Completion {
-    run: Run,
+    inputs: Inputs,
     random_starts: RandomStarts,
     out: Option<PathBuf>,
     durability: Durability,
@@ -75,7 +75,7 @@ pub(super) struct Completion {
     /// Whether the running assembly uses retracted checkpoints.
     outdated: bool,
     /// The run's final checkpoints.
-    ends: Vec<Hash>,
+    ends: Vec<Checkpoint>,
     /// Checkpoints and provenance to assemble next, if the running assembly fails or is outdated.
     pending: Option<(Vec<Checkpoint>, Vec<Span>)>,
     model: Option<Hash>,
@@ -85,7 +85,7 @@ pub(super) struct Completion {
 
 impl Completion {
     pub(super) fn new(
-        run: Run,
+        inputs: Inputs,
         random_starts: RandomStarts,
         out: Option<PathBuf>,
         durability: Durability,
@@ -94,7 +94,7 @@ impl Completion {
         ends_by_itself: bool,
     ) -> Self {
         Self {
-            run,
+            inputs,
             random_starts,
             out,
             durability,
@@ -120,8 +120,8 @@ impl Completion {
 
     /// Scores the network made of these checkpoints.
     pub(super) fn score(&mut self, epoch: u64, checkpoints: Vec<Hash>) {
-        let spec = self.run.spec.clone();
-        let data = self.run.data.clone();
+        let Some(data) = self.data().cloned() else { return };
+        let spec = self.inputs.spec().clone();
         let gate = Arc::clone(&self.gate);
         // Set now: by the time the task starts, the state machine may have raised the priority.
         self.gate.hurry(false);
@@ -153,14 +153,15 @@ impl Completion {
 
     /// Asks for the confusion matrix of the final model. Not with private data, where each node has its own test set.
     pub(super) fn want_confusion(&mut self) {
-        self.lacks_confusion = !self.run.spec.data.starts_with(PRIVATE);
+        self.lacks_confusion = !self.inputs.spec().data.starts_with(PRIVATE);
     }
 
     /// A task that computes that matrix, if it is wanted: peers share only the accuracy.
     fn confusion(&mut self) -> Option<impl FnOnce() -> Vec<TaskResult> + use<>> {
-        let Run { spec, data, .. } = self.run.clone();
+        let data = self.data()?.clone();
+        let spec = self.inputs.spec().clone();
         let gate = Arc::clone(&self.gate);
-        let get = self.reader(self.ends.clone());
+        let get = self.reader(hashes(&self.ends));
         self.lacks_confusion.then_some(move || {
             let scorer = gate.scorer(Activity::Scoring);
             let epoch = spec.run_plan().epochs();
@@ -178,7 +179,10 @@ impl Completion {
         scope: Scope,
         own: Vec<(u16, Vec<Hash>)>,
     ) {
-        let run = self.run.clone();
+        let Some(run) = self.inputs.run().cloned() else {
+            self.tasks.spawn(async move { vec![TaskResult::Audited(chapter, None)] });
+            return;
+        };
         let random_starts = self.random_starts.clone();
         let shards = starts.len();
         let store = Arc::clone(&self.store);
@@ -218,9 +222,8 @@ impl Completion {
 
     /// Called whenever all final checkpoints are available. Returns whether the model is already assembled.
     pub(super) fn complete(&mut self, checkpoints: Vec<Checkpoint>, provenance: Vec<Span>) -> bool {
-        let ends: Vec<Hash> = checkpoints.iter().map(|checkpoint| checkpoint.blob.hash).collect();
-        if ends != self.ends {
-            self.ends = ends;
+        if hashes(&checkpoints) != hashes(&self.ends) {
+            self.ends.clone_from(&checkpoints);
             // The two sides of a partition finished differently, and this result has won.
             self.retract();
         }
@@ -237,11 +240,10 @@ impl Completion {
         self.assembling = true;
         // Training is over, and whatever follows it needs the room.
         self.gate.free_buffers();
-        let spec = self.run.spec.clone();
+        let spec = self.inputs.spec().clone();
         let store = Arc::clone(&self.store);
         let out = self.out.clone();
-        let checkpoints: Vec<Hash> =
-            checkpoints.iter().map(|checkpoint| checkpoint.blob.hash).collect();
+        let checkpoints = hashes(&checkpoints);
         let mut get = self.reader(checkpoints.clone());
         let confusion = self.confusion().filter(|_| self.ends_by_itself);
         let must_persist = out.is_some() || self.durability != Durability::None;
@@ -287,8 +289,8 @@ impl Completion {
         }
     }
 
-    pub(super) fn data(&self) -> &Data {
-        &self.run.data
+    pub(super) fn data(&self) -> Option<&Data> {
+        self.inputs.run().map(|run| &run.data)
     }
 
     pub(super) fn is_assembling(&self) -> bool {
@@ -341,9 +343,15 @@ impl Completion {
 
     /// The whole model, once the run is complete.
     pub(super) fn read_model(&self, provenance: Vec<Span>) -> Option<Result<Model, ModelError>> {
-        let spec = &self.run.spec;
-        let get = |shard: ShardId| self.store.get(self.ends.get(usize::from(shard.0))?);
+        let spec = self.inputs.spec();
+        let get = |shard: ShardId| self.store.get(&self.ends.get(usize::from(shard.0))?.blob.hash);
         self.model.map(|_| Model::assemble(spec, spec.network.steps, provenance, Which::Best, get))
+    }
+
+    /// The checkpoints of that model.
+    pub(super) fn read_checkpoints(&self) -> Option<Vec<(Checkpoint, Bytes)>> {
+        self.model?;
+        self.ends.iter().map(|end| Some((*end, self.store.get(&end.blob.hash)?))).collect()
     }
 
     pub(super) fn unsaved(&self) -> Option<&ModelError> {
@@ -369,6 +377,10 @@ impl Completion {
         }
         closed
     }
+}
+
+fn hashes(checkpoints: &[Checkpoint]) -> Vec<Hash> {
+    checkpoints.iter().map(|checkpoint| checkpoint.blob.hash).collect()
 }
 
 /// The checkpoint that caused `error`, if any.

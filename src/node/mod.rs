@@ -25,6 +25,7 @@ mod types;
 
 pub(crate) use blobs::BlobStore;
 pub use driver::Node;
+pub(crate) use driver::launch::{Inputs, Launch};
 pub(crate) use error::MAX_MACHINES;
 pub use error::NodeError;
 pub use ffp2p_net::{Config as Network, Listen};
@@ -32,7 +33,7 @@ pub(crate) use inputs::input_of;
 pub use joining::{FoundRun, JoinError, Lan};
 pub(crate) use peers::{
     announcement::Announcement,
-    departure::{Departure, Dismissal, Finished, Fits, Move},
+    departure::{Departure, Dismissal, Finished, Fits, Move, OwnState},
 };
 pub(crate) use reporting::{Names, time_shares};
 pub use types::{Control, Ending, Settings};

@@ -106,7 +106,7 @@ impl Shell {
             Output::Diverged => {
                 // Spares peers the failure timeout: they take over and diverge as well.
                 self.net.broadcast(Message::Goodbye);
-                self.completion.data().check()?;
+                self.completion.data().into_iter().try_for_each(|data| data.check())?;
                 let diverged = self.diverged.take().map(NodeError::from);
                 return Err(diverged.unwrap_or(NodeError::Stopped("trainer")));
             }

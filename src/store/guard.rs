@@ -1,5 +1,4 @@
-//! Records that a run was protected, so that it is not resumed unprotected. Neither the secret nor
-//! the allow list is stored.
+//! Records that a run was protected, so that it is not resumed unprotected. The secret is not stored.
 
 use std::path::{Path, PathBuf};
 
@@ -30,7 +29,12 @@ impl Guard {
 
     pub(crate) fn is_recorded_for(self, run: &KeptRun) -> bool {
         let id = run.id().to_string();
-        run.stores.iter().any(|store| store.join(RUNS).join(&id).join(self.name()).exists())
+        run.stores.iter().any(|store| self.is_recorded_in(&store.join(RUNS).join(&id)))
+    }
+
+    /// `run` is a run's folder in a store.
+    pub(crate) fn is_recorded_in(self, run: &Path) -> bool {
+        run.join(self.name()).exists()
     }
 
     /// Records the guards that are given, and refuses if one that the run had is missing. `siblings` also

@@ -12,7 +12,7 @@ use crate::{
     spec::Spec,
 };
 
-fn path(store: &Path, spec: &Spec) -> PathBuf {
+pub(crate) fn path(store: &Path, spec: &Spec) -> PathBuf {
     store.join(RUNS).join(spec.run_id().to_string()).join("quick.safetensors")
 }
 

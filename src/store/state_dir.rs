@@ -164,7 +164,7 @@ impl StateDir {
         self.folder_of(&spec.run_id().to_string())
     }
 
-    fn folder_of(&self, run: &str) -> PathBuf {
+    pub(super) fn folder_of(&self, run: &str) -> PathBuf {
         self.0.join(run.chars().take(NAME).collect::<String>())
     }
 
@@ -235,6 +235,12 @@ impl StateDir {
             folders(&self.0).into_iter().filter_map(|folder| read(&folder)).collect();
         runs.sort_by(|a, b| b.changed.cmp(&a.changed).then_with(|| a.id().cmp(&b.id())));
         runs
+    }
+
+    /// The kept run with this id.
+    #[cfg(feature = "net")]
+    pub(crate) fn run(&self, id: Hash) -> Option<KeptRun> {
+        read(&self.folder_of(&id.to_string()))
     }
 
     /// The run folders that are missing from `runs`.

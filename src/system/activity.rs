@@ -1,9 +1,10 @@
-//! Whether this process is paused, and whether it is at work. Both hold for all its threads and runs.
+//! Whether this process is paused, whether it is at work, and how far. That holds for all its threads and runs.
 
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicU16, AtomicUsize, Ordering::Relaxed};
 
 static IS_PAUSED: AtomicBool = AtomicBool::new(false);
 static WORKING: AtomicUsize = AtomicUsize::new(0);
+static JOB_PERMILLE: AtomicU16 = AtomicU16::new(0);
 static HAS_TRANSFERRED: AtomicBool = AtomicBool::new(false);
 
 pub(crate) fn set_paused(is_paused: bool) {
@@ -12,6 +13,14 @@ pub(crate) fn set_paused(is_paused: bool) {
 
 pub(crate) fn is_paused() -> bool {
     IS_PAUSED.load(Relaxed)
+}
+
+pub(crate) fn set_job_progress(fraction: f64) {
+    JOB_PERMILLE.store((1000.0 * fraction) as u16, Relaxed);
+}
+
+pub(crate) fn job_permille() -> u16 {
+    JOB_PERMILLE.load(Relaxed)
 }
 
 /// Records that a part of a large file was sent or received.

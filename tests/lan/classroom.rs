@@ -117,8 +117,9 @@ fn an_afternoon_in_a_classroom() {
     room.all_end_with(&third);
     drop(starter);
 
-    for number in [VISITOR, sleeper, HELPERS] {
-        assert_eq!(room.export(number, &[]), third);
+    // The machine that asked for the first run gets its own.
+    for (number, meant) in [(VISITOR, &third), (sleeper, &third), (HELPERS, &first)] {
+        assert_eq!(room.export(number, &[]), *meant);
         assert_eq!(room.export(number, &["--run=lesson0"]), first);
     }
     assert!(room.helpers.iter_mut().all(|helper| helper.child.try_wait().unwrap().is_none()));

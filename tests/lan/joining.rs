@@ -34,6 +34,8 @@ const NETWORK: [&str; 5] =
 fn all_learn_it(machines: &Machines) {
     let data = files(&machines.folder("files"));
     let words = [&[&data[..], "--name=pets"], &NETWORK[..]].concat();
+    // Nobody fetches the data of a complete run.
+    (0..5).for_each(|number| _ = machines.local(number, &["pause"]));
     let mut first = machines.join(0, &words);
     first.wait("ready");
     let mut others: Vec<Node> = (1..5).map(|number| machines.join(number, &[])).collect();
@@ -50,6 +52,7 @@ fn all_learn_it(machines: &Machines) {
             event.to_string().contains("ffp2p data rm mnist-")
         });
     }
+    (0..5).for_each(|number| _ = machines.local(number, &["resume"]));
     for node in others.iter_mut().chain([&mut first]) {
         models.push(node.wait("done")["model"].as_str().unwrap().to_owned());
     }
@@ -256,11 +259,9 @@ fn the_kept_run_goes_on_after_a_power_cut() {
     let Outcome { code, err, .. } = said(machines.command(0, &["join"]));
     assert!(code == 2 && err.contains("--data mnist:PATH"), "{code} {err}");
     std::fs::rename(&moved, &place).unwrap();
-    // Of several, one is named.
+    // Of several, the latest is resumed unless another is named.
     let other = cut_off(&machines, &[&["--data=digits:3000+50"], &long[..]].concat());
-    let Outcome { code, err, .. } = said(machines.command(0, &["join"]));
-    let lists = [&run, &other].iter().all(|run| err.contains(&run[..8]));
-    assert!(code == 2 && lists && err.contains("--run ID"), "{code} {err}");
+    assert_eq!(machines.join(0, &[]).wait("ready")["run"], other[..]);
     goes_on(&[&format!("--run={}", &run[..8])]);
     let mut new = machines.join(0, &["--new"]);
     let started = new.wait("ready")["run"].as_str().unwrap().to_owned();

@@ -1,7 +1,7 @@
 //! Large files arrive through gaps, restarts and changes of address, and without a disk.
 
 use super::joining::files_of;
-use crate::support::{machines::Machines, says};
+use crate::support::{machines::Machines, model_of, says};
 
 #[test]
 #[ignore = "long: run by .ci/run"]
@@ -42,12 +42,14 @@ fn a_transfer_that_is_cut_five_times_moves_little_more_than_its_size() {
 fn a_machine_without_a_usable_cache_trains_from_memory() {
     let machines = Machines::on_this_host();
     let data = files_of(&machines.folder("files"), 3000);
+    machines.local(0, &["pause"]);
     let mut first = machines.join(0, &[&data, "--layers=784,8", "--epochs=1"]);
-    let model = first.wait("done")["model"].clone();
+    first.wait("ready");
     std::fs::write(machines.folder("home-1").join("cache"), "not a folder").unwrap();
     let mut helper = machines.join(1, &[]);
     helper.wait_for("the reason", says("stays in memory"));
-    assert_eq!(helper.wait("done")["model"], model);
+    let alone = model_of(&["train", "--json", &data, "--layers=784,8", "--epochs=1"]);
+    assert_eq!(helper.wait("done")["model"], alone);
 }
 
 #[test]

@@ -7,7 +7,7 @@ use std::{
 
 use tempfile::TempDir;
 
-use super::{Node, lan::Lan};
+use super::{Node, Outcome, at_home, lan::Lan, said};
 
 /// Machines that share nothing.
 pub(crate) struct Machines {
@@ -55,6 +55,16 @@ impl Machines {
             command.arg("--no-mdns");
         }
         command
+    }
+
+    /// The output of a command that takes no network flags.
+    pub(crate) fn local(&self, number: usize, words: &[&str]) -> String {
+        let home = self.folder(&format!("home-{number}"));
+        let mut command = at_home(&home, words);
+        command.env("XDG_CACHE_HOME", home.join("cache"));
+        let Outcome { code, out, err } = said(command);
+        assert_eq!(code, 0, "{words:?}: {err}");
+        out
     }
 
     pub(crate) fn join(&self, number: usize, words: &[&str]) -> Node {

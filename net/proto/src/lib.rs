@@ -44,7 +44,7 @@ pub use event::{Input, Merge, Notice, Output, Parts, Recomputed};
 pub use fake::fuzz;
 pub use id::{BlobRef, Hash, NodeId, ShardId, Term, Time};
 #[doc(hidden)]
-pub use lifecycle::phases;
+pub use lifecycle::{phases, requests, selection};
 pub use message::{
     Audits, Batch, BatchRun, Change, Checkpoint, Correction, Heartbeat, Kept, Lease, MAX_LIST,
     Message, Role, Score, Span, Task,

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use ffp2p_proto::requests::MachineKey;
+
 use super::machine::MachineId;
 
 const MAX_ALLOWED: usize = 10_000;
@@ -45,6 +47,10 @@ impl Allowed {
             }
         }
         Ok(Self(all))
+    }
+
+    pub(crate) fn keys(&self) -> BTreeSet<MachineKey> {
+        self.0.iter().map(|machine| machine.0).collect()
     }
 
     pub(crate) fn has(&self, machine: &MachineId) -> bool {

@@ -73,7 +73,7 @@ impl Duties {
             ip.is_loopback() || own.any(|own| own.ip() == ip)
         };
         let remote = address::socket(at.get_remote_address()).map(|at| at.ip());
-        if self.same_identity.take(id)
+        if self.certified.machine_of(id) == Some(self.nodes.machine())
             && let Some(at) = remote.filter(|ip| !here(*ip))
             && self.search.copied(at)
         {

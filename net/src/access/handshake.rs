@@ -14,9 +14,9 @@ use libp2p::identity::Keypair;
 use libp2p::{PeerId, noise};
 
 use super::allow_list::Allowed;
+use super::certified::Certified;
 use super::machine::{CERTIFICATE, DOMAIN, Machine, MachineId, verify_certificate};
 use super::rejection::Rejection;
-use super::same_identity::SameIdentity;
 use super::secret::Secret;
 use crate::io::coalesced::Coalesced;
 
@@ -41,7 +41,7 @@ pub(crate) struct Handshake {
     own: MachineId,
     certificate: [u8; CERTIFICATE],
     allowed: Option<Arc<Allowed>>,
-    same_identity: SameIdentity,
+    certified: Certified,
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -60,7 +60,7 @@ impl Handshake {
         machine: &Machine,
         secret: Option<&Secret>,
         allowed: Option<Allowed>,
-        same_identity: SameIdentity,
+        certified: Certified,
     ) -> Result<Self, noise::Error> {
         let noise = noise::Config::new(key)?;
         Ok(Self {
@@ -69,7 +69,7 @@ impl Handshake {
             own: machine.id(),
             certificate: machine.certify(&key.public().to_peer_id()),
             allowed: allowed.map(Arc::new),
-            same_identity,
+            certified,
         })
     }
 
@@ -113,9 +113,7 @@ impl Handshake {
         match (is_allowed, answer) {
             (false, _) => Err(Rejection::NotAllowed(machine).into()),
             (true, [ACCEPT]) => {
-                if machine == self.own {
-                    self.same_identity.note(peer);
-                }
+                self.certified.note(peer, machine);
                 Ok((peer, stream))
             }
             (true, _) => Err(Rejection::NotAllowedThere(self.own).into()),
@@ -176,7 +174,7 @@ mod tests {
     async fn a_busy_node_that_hangs_up_is_neither_locked_nor_another_version() {
         let key = Keypair::generate_ed25519();
         let handshake =
-            Handshake::new(&key, &Machine::new(), None, None, SameIdentity::default()).unwrap();
+            Handshake::new(&key, &Machine::new(), None, None, Certified::default()).unwrap();
         for kind in CLOSED_BY_PEER.into_iter().chain([io::ErrorKind::InvalidData]) {
             for listens in [false, true] {
                 let error = handshake.classify(io::Error::from(kind).into(), listens);

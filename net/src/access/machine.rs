@@ -1,7 +1,7 @@
 //! A machine's persistent identity.
 //!
-//! A node has a fresh key at every start, so an old connection is never mistaken for a new process.
-//! The machine's key signs the node's key.
+//! An endpoint has a fresh key at every start, so an old connection is never mistaken for a new process.
+//! The machine's key signs the endpoint's key.
 
 use std::fmt;
 use std::fs;
@@ -15,13 +15,11 @@ use ffp2p_proto::NodeId;
 use libp2p::PeerId;
 use libp2p::identity::ed25519;
 
-use crate::wire::node_id::peer_id;
-
 /// Bytes of a machine's public key.
 const ID: usize = 32;
 
 /// Bytes of a signature.
-const SIGNATURE: usize = 64;
+pub(crate) const SIGNATURE: usize = 64;
 
 /// Domain separator, and the first bytes of a certificate.
 pub(crate) const DOMAIN: &[u8; 8] = b"ffp2p-m1";
@@ -74,7 +72,11 @@ impl Machine {
 
     /// Signs a certificate that `node` runs on this machine.
     pub(crate) fn certify(&self, node: &PeerId) -> [u8; CERTIFICATE] {
-        let signature = self.sign(&statement(node));
+        self.certify_bytes(&node.to_bytes())
+    }
+
+    fn certify_bytes(&self, subject: &[u8]) -> [u8; CERTIFICATE] {
+        let signature = self.sign(&statement(subject));
         let mut certificate = [0; CERTIFICATE];
         certificate.copy_from_slice(&[&DOMAIN[..], &self.id().0, &signature].concat());
         certificate
@@ -83,11 +85,16 @@ impl Machine {
     /// A proof that `node` runs on this machine, for [`MachineId::of_node`].
     #[must_use]
     pub fn certificate(&self, node: NodeId) -> Vec<u8> {
-        peer_id(node).map(|node| self.certify(&node).to_vec()).unwrap_or_default()
+        self.certify_bytes(&node.0).to_vec()
     }
 }
 
 impl MachineId {
+    #[doc(hidden)]
+    pub fn key(self) -> ffp2p_proto::requests::MachineKey {
+        self.0
+    }
+
     pub(crate) fn has_signed(self, statement: &[u8], signature: &[u8]) -> bool {
         ed25519::PublicKey::try_from_bytes(&self.0)
             .is_ok_and(|key| key.verify(statement, signature))
@@ -96,7 +103,7 @@ impl MachineId {
     /// The machine that made this [`Machine::certificate`]; `None` unless it was made for `node`.
     #[must_use]
     pub fn of_node(node: NodeId, certificate: &[u8]) -> Option<Self> {
-        verify_certificate(certificate.try_into().ok()?, &peer_id(node)?)
+        signer(certificate, &node.0)
     }
 }
 
@@ -143,13 +150,17 @@ pub(crate) fn verify_certificate(
     certificate: &[u8; CERTIFICATE],
     node: &PeerId,
 ) -> Option<MachineId> {
+    signer(certificate, &node.to_bytes())
+}
+
+fn signer(certificate: &[u8], subject: &[u8]) -> Option<MachineId> {
     let (id, signature) = certificate.strip_prefix(DOMAIN)?.split_first_chunk::<ID>()?;
-    Some(MachineId(*id)).filter(|machine| machine.has_signed(&statement(node), signature))
+    Some(MachineId(*id)).filter(|machine| machine.has_signed(&statement(subject), signature))
 }
 
 /// The signed message.
-fn statement(node: &PeerId) -> Vec<u8> {
-    [DOMAIN, node.to_bytes().as_slice()].concat()
+fn statement(subject: &[u8]) -> Vec<u8> {
+    [DOMAIN, subject].concat()
 }
 
 fn read(path: &Path) -> io::Result<Machine> {

@@ -1,14 +1,14 @@
 //! Accepts new connections and checks each peer's greeting.
 //!
-//! Rule: a peer is no member before its greeting arrives. Peers of another swarm are refused; peers
-//! of another run are reported once and stay isolated.
+//! Rule: a peer's nodes count only once its greeting has arrived. Peers of another swarm or version are refused.
 
-use ffp2p_proto::Hash;
 use libp2p::core::ConnectedPoint;
+use libp2p::gossipsub::TopicHash;
 use libp2p::swarm::ConnectionId;
 use libp2p::{Multiaddr, PeerId, identify, ping};
 use tokio::time::Instant;
 
+use crate::access::machine::MachineId;
 use crate::access::refusal::Refusal;
 use crate::address::is_dialable;
 use crate::connection::dialer::Dialer;
@@ -18,19 +18,7 @@ use crate::event::Event;
 use crate::io::Io;
 use crate::wire::greeting::{Greeting, PROTOCOL_VERSION, version_in};
 use crate::wire::node_id::node_id;
-
-/// Outcome of an introduction.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Introduction {
-    /// The peer belongs to our run.
-    Member,
-    /// The peer trains another run.
-    OtherRun(Hash),
-    /// The peer has no run, or has already sent its greeting.
-    Other,
-    /// The caller must close the peer's connections.
-    Refused(Refusal),
-}
+use crate::wire::presence::Presence;
 
 #[derive(Debug)]
 pub(crate) struct Connections {
@@ -50,8 +38,12 @@ impl Connections {
         self.peers.heard(id, now);
     }
 
-    pub(crate) fn subscribed(&mut self, id: &PeerId) {
-        self.peers.subscribed(id);
+    pub(crate) fn set_subscribed(&mut self, id: &PeerId, topic: TopicHash, is_subscribed: bool) {
+        self.peers.set_subscribed(id, topic, is_subscribed);
+    }
+
+    pub(crate) fn set_presence(&mut self, id: &PeerId, presence: Presence) {
+        self.peers.set_presence(id, presence);
     }
 
     /// Records a ping result. Returns true if the connection is dead: TCP would keep backing off,
@@ -59,7 +51,7 @@ impl Connections {
     pub(crate) fn is_dead(&mut self, ping: &ping::Event) -> bool {
         let now = Instant::now();
         match &ping.result {
-            Ok(_) => self.peers.heard(&ping.peer, now),
+            Ok(round_trip) => self.peers.answered_ping(&ping.peer, *round_trip, now),
             Err(error) if self.peers.is_silent(&ping.peer, now) => {
                 tracing::info!(peer = %ping.peer, "closing a dead connection: {error}");
                 return true;
@@ -79,20 +71,21 @@ impl Connections {
         &mut self,
         dialer: &mut Dialer,
         id: PeerId,
+        machine: Option<MachineId>,
         connection: ConnectionId,
         at: &ConnectedPoint,
     ) -> bool {
         let now = Instant::now();
         dialer.on_established(id, connection, now);
-        let Some(node) = node_id(&id) else {
-            tracing::debug!(peer = %id, "its key is not Ed25519");
+        let Some((node, machine)) = node_id(&id).zip(machine) else {
+            tracing::debug!(peer = %id, "its key is not Ed25519, or its certificate is forgotten");
             return false;
         };
         if at.is_listener() && self.peers.is_settled(&id, now) {
             tracing::info!(peer = %node, "it dialed again: the old connection is dead there");
             return false;
         }
-        let peer = Peer::new(node, at.get_remote_address(), now);
+        let peer = Peer::new(node, machine, at.get_remote_address(), now);
         self.peers.insert(id, peer.with_inbound(at.is_listener()));
         if at.is_dialer() {
             self.learn(dialer, id, [at.get_remote_address().clone()], now);
@@ -100,47 +93,27 @@ impl Connections {
         true
     }
 
+    /// After a refusal, the caller must close the peer's connections.
     pub(crate) fn on_identified(
         &mut self,
         io: &mut Io,
         dialer: &mut Dialer,
         id: PeerId,
         info: &identify::Info,
-    ) -> Introduction {
-        let Some(peer) = self.peers.get(&id) else { return Introduction::Other };
-        let mut outcome = Introduction::Other;
+    ) -> Result<(), Refusal> {
+        let Some(peer) = self.peers.get(&id) else { return Ok(()) };
         if peer.greeting().is_none() {
-            match validate(info, self.peers.own()) {
-                Ok(greeting) => outcome = self.on_greeting(io, id, greeting),
-                Err(reason) => {
-                    self.refuse(io, dialer, id, reason.clone());
-                    return Introduction::Refused(reason);
-                }
-            }
+            let greeting = validate(info, self.peers.own())
+                .inspect_err(|reason| self.refuse(io, dialer, id, reason.clone()))?;
+            self.peers.introduce(&id, greeting);
         }
         let addresses = self.peers.usable(&id, &info.listen_addrs);
         self.learn(dialer, id, addresses, Instant::now());
-        outcome
-    }
-
-    fn on_greeting(&mut self, io: &mut Io, id: PeerId, greeting: Greeting) -> Introduction {
-        let Some(peer) = self.peers.get(&id) else { return Introduction::Other };
-        let peer = peer.node();
-        let run = greeting.run;
-        let name = greeting.name.clone();
-        let version = greeting.version.clone();
-        self.peers.introduce(&id, greeting);
-        io.emit(Event::Greeted { peer, name });
-        if self.peers.same_run(&id) {
-            return Introduction::Member;
-        }
-        let Some(run) = run else { return Introduction::Other };
-        io.emit(Event::OtherRun { peer, run, version });
-        Introduction::OtherRun(run)
+        Ok(())
     }
 
     fn refuse(&mut self, io: &mut Io, dialer: &mut Dialer, id: PeerId, reason: Refusal) {
-        let Some(peer) = self.peers.get(&id).map(Peer::node) else { return };
+        let Some(peer) = self.peers.get(&id).map(Peer::key) else { return };
         if dialer.block(id, &reason.to_string(), Instant::now()) {
             tracing::info!(%peer, "refused: {reason}");
             io.emit(Event::Refused { peer, reason });
@@ -158,14 +131,6 @@ impl Connections {
         let addresses: Vec<_> = addresses.into_iter().filter(is_dialable).collect();
         self.peers.learn(&id, addresses.iter().cloned());
         dialer.add_discovered(id, Via::Peer, addresses, now);
-    }
-
-    /// Emits [`Event::Connected`] once a member is ready. Returns whether it was emitted.
-    pub(crate) fn announce(&mut self, io: &mut Io, id: &PeerId, now: Instant) -> bool {
-        let Some(peer) = self.peers.announce(id, now) else { return false };
-        tracing::info!(%peer, "connected");
-        io.emit(Event::Connected(peer));
-        true
     }
 
     pub(crate) fn remove(&mut self, id: &PeerId) -> Option<Peer> {
@@ -208,11 +173,11 @@ mod tests {
 
     #[test]
     fn only_a_greeting_from_our_swarm_is_accepted() {
-        let own = Greeting::new("attic", "lab", Some(Hash([1; 32])));
-        let theirs = Greeting::new("kitchen", "lab", None);
+        let own = Greeting::new("attic", "lab");
+        let theirs = Greeting::new("kitchen", "lab");
         let validate = |protocol: &str, agent: &str| validate(&info(protocol, agent), &own);
         assert_eq!(validate(PROTOCOL_VERSION, &theirs.to_string()), Ok(theirs.clone()));
-        let other = Greeting::new("attic", "home", None).to_string();
+        let other = Greeting::new("attic", "home").to_string();
         assert_eq!(validate(PROTOCOL_VERSION, &other), Err(Refusal::OtherSwarm("home".to_owned())));
         let version = Refusal::OtherVersion(theirs.version.clone());
         assert_eq!(validate("/ffp2p/1", &theirs.to_string()), Err(version));
@@ -230,44 +195,42 @@ mod tests {
     #[tokio::test]
     async fn each_introduction_has_its_outcome() {
         let (mut io, mut events) = Io::for_tests();
-        let run = Some(Hash([1; 32]));
-        let other = Hash([2; 32]);
         let mut dialer = Dialer::new(PeerId::random());
-        let mut connections = Connections::new(Greeting::new("own", "lab", run));
+        let mut connections = Connections::new(Greeting::new("own", "lab"));
         for (agent, expected) in [
-            (Greeting::new("a", "lab", run).to_string(), Introduction::Member),
-            (Greeting::new("b", "lab", Some(other)).to_string(), Introduction::OtherRun(other)),
-            (Greeting::new("c", "lab", None).to_string(), Introduction::Other),
-            (
-                Greeting::new("d", "home", run).to_string(),
-                Introduction::Refused(Refusal::OtherSwarm("home".to_owned())),
-            ),
+            (Greeting::new("a", "lab").to_string(), Ok(())),
+            (Greeting::new("d", "home").to_string(), Err(Refusal::OtherSwarm("home".to_owned()))),
         ] {
             let id = Keypair::generate_ed25519().public().to_peer_id();
             let connection = ConnectionId::new_unchecked(1);
-            assert!(connections.on_established(&mut dialer, id, connection, &dialed()));
+            assert!(connections.on_established(
+                &mut dialer,
+                id,
+                Some(MachineId([1; 32])),
+                connection,
+                &dialed()
+            ));
             let info = info(PROTOCOL_VERSION, &agent);
             let outcome = connections.on_identified(&mut io, &mut dialer, id, &info);
             assert_eq!(outcome, expected);
-            let is_refused = matches!(expected, Introduction::Refused(_));
-            let event = events.try_recv().unwrap();
-            assert_eq!(matches!(event, Event::Refused { .. }), is_refused, "{event:?}");
-            if !is_refused {
-                let again = connections.on_identified(&mut io, &mut dialer, id, &info);
-                assert_eq!(again, Introduction::Other, "it was introduced before");
-            }
-            while events.try_recv().is_ok() {}
+            assert_eq!(matches!(events.try_recv(), Ok(Event::Refused { .. })), expected.is_err());
         }
-        assert_eq!(connections.peers().members().count(), 1);
+        assert_eq!(connections.peers().greeted().count(), 1);
     }
 
     #[test]
     fn a_peer_without_an_ed25519_key_is_not_kept() {
         let mut dialer = Dialer::new(PeerId::random());
-        let mut connections = Connections::new(Greeting::new("own", "lab", None));
+        let mut connections = Connections::new(Greeting::new("own", "lab"));
         let id = PeerId::random();
         let connection = ConnectionId::new_unchecked(1);
-        assert!(!connections.on_established(&mut dialer, id, connection, &dialed()));
+        assert!(!connections.on_established(
+            &mut dialer,
+            id,
+            Some(MachineId([1; 32])),
+            connection,
+            &dialed()
+        ));
         assert!(!connections.peers().contains(&id));
     }
 }

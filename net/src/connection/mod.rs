@@ -10,5 +10,6 @@ mod discovered_peers;
 pub(crate) mod listening;
 pub(crate) mod peers;
 pub(crate) mod ports;
+pub(crate) mod remote_nodes;
 pub(crate) mod static_addresses;
 pub(crate) mod unreachable;

@@ -1,27 +1,20 @@
-//! The table of connected peers, bounded by the connection limit.
-//!
-//! A member is a peer whose greeting names our swarm and run. It is announced to the application
-//! once it subscribes to the run's gossip, or after a grace period.
+//! The table of connected endpoints, bounded by the connection limit.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::time::Duration;
 
-use ffp2p_proto::NodeId;
+use ffp2p_proto::{Hash, NodeId};
+use libp2p::gossipsub::TopicHash;
 use libp2p::{Multiaddr, PeerId};
 use tokio::time::Instant;
 
+use crate::access::machine::MachineId;
 use crate::address::{self, is_loopback};
 use crate::discovery::report::Met;
 use crate::wire::greeting::Greeting;
 use crate::wire::limits::MAX_ADDRESSES;
-
-/// After this long a member is announced even without gossip: direct messages still work.
-const GOSSIP_GRACE: Duration = Duration::from_secs(1);
-
-/// A member that does not subscribe to gossip for this long is disconnected: the subscription was
-/// lost, and only a new connection repeats it.
-const SUBSCRIPTION_LOST: Duration = Duration::from_secs(10);
+use crate::wire::presence::{ListedNode, Presence};
 
 /// A connection is dead if it has been silent this long and a ping fails.
 const SILENCE_TIMEOUT: Duration = Duration::from_secs(4);
@@ -34,18 +27,35 @@ const SETTLED: Duration = Duration::from_secs(3);
 /// shorter than the failure timeout, so that relaying starts before a peer is declared dead.
 const AUDIENCE: Duration = Duration::from_millis(1_200);
 
+/// A connected process.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct PeerInfo {
+    /// Its archive answers under this id.
+    pub key: NodeId,
+    /// The name of its nodes.
+    pub name: String,
+    /// The machine that it has proved.
+    pub machine: MachineId,
+    /// The runs in which it has a node that is no visitor.
+    pub runs: Vec<Hash>,
+    /// Whether it stays, and only looks for a run.
+    pub is_idle: bool,
+}
+
 #[derive(Debug)]
 pub(crate) struct Peer {
-    node: NodeId,
+    key: NodeId,
+    machine: MachineId,
     /// When it connected.
     since: Instant,
     /// When it last sent anything.
     heard: Instant,
     greeting: Option<Greeting>,
-    /// Whether it subscribes to the run's gossip.
-    subscribed: bool,
-    /// Whether the application has been told about it.
-    announced: bool,
+    presence: Option<Presence>,
+    /// Its subscriptions, whose number gossipsub bounds.
+    topics: BTreeSet<TopicHash>,
+    round_trip: Option<Duration>,
     /// Addresses at which it can be dialed.
     addresses: Vec<Multiaddr>,
     /// Whether it is on this host.
@@ -57,14 +67,16 @@ pub(crate) struct Peer {
 }
 
 impl Peer {
-    pub(crate) fn new(node: NodeId, remote: &Multiaddr, now: Instant) -> Self {
+    pub(crate) fn new(key: NodeId, machine: MachineId, remote: &Multiaddr, now: Instant) -> Self {
         Self {
-            node,
+            key,
+            machine,
             since: now,
             heard: now,
             greeting: None,
-            subscribed: false,
-            announced: false,
+            presence: None,
+            topics: BTreeSet::new(),
+            round_trip: None,
             addresses: Vec::new(),
             local: is_loopback(remote),
             ip: address::socket(remote).map(|at| at.ip()),
@@ -72,8 +84,49 @@ impl Peer {
         }
     }
 
-    pub(crate) fn node(&self) -> NodeId {
-        self.node
+    pub(crate) fn key(&self) -> NodeId {
+        self.key
+    }
+
+    pub(crate) fn machine(&self) -> MachineId {
+        self.machine
+    }
+
+    pub(crate) fn presence(&self) -> Option<&Presence> {
+        self.presence.as_ref()
+    }
+
+    pub(crate) fn nodes(&self) -> &[ListedNode] {
+        self.presence.as_ref().map_or(&[], |presence| &presence.nodes)
+    }
+
+    pub(crate) fn runs(&self) -> impl Iterator<Item = Hash> {
+        self.nodes().iter().filter_map(|node| node.run)
+    }
+
+    /// Whether it has a node in this run that is no visitor.
+    pub(crate) fn stays_in(&self, run: Hash) -> bool {
+        self.nodes().iter().any(|node| node.run == Some(run) && !node.visits)
+    }
+
+    pub(crate) fn subscribes_to(&self, topic: &TopicHash) -> bool {
+        self.topics.contains(topic)
+    }
+
+    pub(crate) fn round_trip(&self) -> Option<Duration> {
+        self.round_trip
+    }
+
+    /// `None` until it has named its nodes.
+    pub(crate) fn info(&self) -> Option<PeerInfo> {
+        let has_nodes = !self.presence.as_ref()?.nodes.is_empty();
+        Some(PeerInfo {
+            key: self.key,
+            name: self.greeting()?.name.clone(),
+            machine: self.machine,
+            runs: self.runs().filter(|run| self.stays_in(*run)).collect(),
+            is_idle: has_nodes && !self.is_visitor() && self.runs().next().is_none(),
+        })
     }
 
     pub(crate) fn greeting(&self) -> Option<&Greeting> {
@@ -98,10 +151,6 @@ impl Peer {
         &self.addresses
     }
 
-    pub(crate) fn is_announced(&self) -> bool {
-        self.announced
-    }
-
     /// Whether it is a short-lived visitor, such as an export.
     pub(crate) fn is_visitor(&self) -> bool {
         self.greeting.as_ref().is_some_and(|greeting| greeting.visits)
@@ -111,14 +160,14 @@ impl Peer {
         Self { came, ..self }
     }
 
-    /// Its entry in the search report; `None` before its greeting.
+    /// Its entry in the search report; `None` until it has named its nodes.
     pub(crate) fn met(&self, heard: bool) -> Option<Met> {
-        let greeting = self.greeting.as_ref()?;
+        let greeting = self.greeting.as_ref().filter(|_| self.presence.is_some())?;
         let listens = self.addresses.iter().filter_map(address::socket).collect();
         Some(Met {
             name: greeting.name.clone(),
             listens,
-            run: greeting.run,
+            run: self.runs().last(),
             came: self.came,
             heard,
         })
@@ -157,13 +206,8 @@ impl Peers {
         self.all.contains_key(peer)
     }
 
-    /// The run of each peer that has greeted.
-    pub(crate) fn runs(&self) -> BTreeMap<NodeId, Option<ffp2p_proto::Hash>> {
-        self.all.values().filter_map(|peer| Some((peer.node, peer.greeting()?.run))).collect()
-    }
-
-    pub(crate) fn ids(&self) -> Vec<PeerId> {
-        self.all.keys().copied().collect()
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (&PeerId, &Peer)> {
+        self.all.iter()
     }
 
     /// Adds a peer, unless it is there already: a second connection changes nothing.
@@ -181,9 +225,27 @@ impl Peers {
         }
     }
 
-    pub(crate) fn subscribed(&mut self, peer: &PeerId) {
+    pub(crate) fn set_presence(&mut self, peer: &PeerId, presence: Presence) {
+        if let Some(peer) = self.all.get_mut(peer)
+            && peer.presence.as_ref().is_none_or(|last| last.number < presence.number)
+        {
+            peer.presence = Some(presence);
+        }
+    }
+
+    pub(crate) fn set_subscribed(&mut self, peer: &PeerId, topic: TopicHash, is_subscribed: bool) {
+        let Some(peer) = self.all.get_mut(peer) else { return };
+        if is_subscribed {
+            peer.topics.insert(topic);
+        } else {
+            peer.topics.remove(&topic);
+        }
+    }
+
+    pub(crate) fn answered_ping(&mut self, peer: &PeerId, round_trip: Duration, now: Instant) {
         if let Some(peer) = self.all.get_mut(peer) {
-            peer.subscribed = true;
+            peer.heard = now;
+            peer.round_trip = Some(round_trip);
         }
     }
 
@@ -220,62 +282,50 @@ impl Peers {
 
     /// Allows `peer` a second connection, provided that its first one is alive.
     pub(crate) fn unsettle(&mut self, peer: &PeerId, now: Instant) {
-        if let Some(peer) =
-            self.all.get_mut(peer).filter(|peer| peer.subscribed && now < peer.heard + AUDIENCE)
+        if let Some(peer) = self
+            .all
+            .get_mut(peer)
+            .filter(|peer| !peer.topics.is_empty() && now < peer.heard + AUDIENCE)
         {
             peer.since = now;
         }
-    }
-
-    pub(crate) fn same_run(&self, peer: &PeerId) -> bool {
-        self.own.run.is_some()
-            && self
-                .all
-                .get(peer)
-                .and_then(|peer| peer.greeting.as_ref())
-                .is_some_and(|greeting| greeting.shares_run_with(&self.own))
     }
 
     pub(crate) fn any_at(&self, ip: &IpAddr) -> bool {
         self.all.values().any(|peer| peer.is_at(ip))
     }
 
-    /// Peers of our run.
-    pub(crate) fn members(&self) -> impl Iterator<Item = (&PeerId, &Peer)> {
-        self.all.iter().filter(|(id, _)| self.same_run(id))
+    /// Peers of our swarm.
+    pub(crate) fn greeted(&self) -> impl Iterator<Item = (&PeerId, &Peer)> {
+        self.iter().filter(|(_, peer)| peer.greeting.is_some())
     }
 
-    /// Peers of our swarm, in any run.
-    pub(crate) fn greeted(&self) -> impl Iterator<Item = &Peer> {
-        self.all.values().filter(|peer| peer.greeting.is_some())
-    }
-
-    /// A digest of our audience: this node and the members that hear it directly. Nodes with equal
+    /// A digest of our audience: this endpoint and the subscribers that hear it directly. Endpoints with equal
     /// digests need not relay each other's broadcasts.
-    pub(crate) fn audience_digest(&self, own: NodeId, now: Instant) -> u64 {
-        let direct =
-            self.members().filter(|(_, member)| member.subscribed && now < member.heard + AUDIENCE);
-        direct.fold(key_head(own), |digest, (_, member)| digest ^ key_head(member.node))
+    pub(crate) fn audience_digest(&self, own: NodeId, topic: &TopicHash, now: Instant) -> u64 {
+        let direct = self
+            .all
+            .values()
+            .filter(|peer| now < peer.heard + AUDIENCE && peer.subscribes_to(topic));
+        direct.fold(key_head(own), |digest, peer| digest ^ key_head(peer.key))
     }
 
-    pub(crate) fn any_announced(&self) -> bool {
-        self.all.values().any(|peer| peer.announced)
-    }
-
-    /// Marks a member as announced and returns it, if its announcement is due.
-    pub(crate) fn announce(&mut self, id: &PeerId, now: Instant) -> Option<NodeId> {
-        let member = self.same_run(id);
-        let peer = self.all.get_mut(id)?;
-        let due = peer.subscribed || now >= peer.since + GOSSIP_GRACE;
-        let tell = member && due && !peer.announced;
-        peer.announced |= tell;
-        tell.then_some(peer.node)
-    }
-
-    /// Members whose subscription must have been lost.
-    pub(crate) fn without_subscription(&self, now: Instant) -> Vec<PeerId> {
-        let lost = |peer: &Peer| !peer.subscribed && now >= peer.since + SUBSCRIPTION_LOST;
-        self.members().filter(|(_, peer)| lost(peer)).map(|(id, _)| *id).collect()
+    /// Adds a peer with one node, whose key and machine are made of `number`.
+    #[cfg(test)]
+    pub(crate) fn add_for_tests(
+        &mut self,
+        number: u8,
+        at: &Multiaddr,
+        run: Option<Hash>,
+        visits: bool,
+        now: Instant,
+    ) -> PeerId {
+        let id = PeerId::random();
+        self.insert(id, Peer::new(NodeId([number; 32]), MachineId([number; 32]), at, now));
+        self.introduce(&id, Greeting::new("peer", "lab"));
+        let nodes = vec![ListedNode { slot: crate::wire::node_id::Slot(0), run, visits }];
+        self.set_presence(&id, Presence { nodes, ..Presence::default() });
+        id
     }
 }
 

@@ -1,13 +1,11 @@
-//! Tests of member announcements and audience digests.
+//! Tests of audience digests, silence and addresses.
 
-use ffp2p_proto::{Config, Hash, MAX_MEMBERS};
+use ffp2p_proto::{Config, MAX_MEMBERS};
 
 use super::*;
 
-const RUN: Option<Hash> = Some(Hash([7; 32]));
-
-fn greeting(run: Option<Hash>) -> Greeting {
-    Greeting::new("node", "a", run)
+fn greeting() -> Greeting {
+    Greeting::new("node", "a")
 }
 
 fn node(number: u8) -> NodeId {
@@ -21,33 +19,32 @@ fn far() -> Multiaddr {
 /// A table with one peer that has not introduced itself.
 fn with_one(now: Instant) -> (Peers, PeerId) {
     let id = PeerId::random();
-    let mut peers = Peers::new(greeting(RUN));
-    peers.insert(id, Peer::new(node(1), &far(), now));
+    let mut peers = Peers::new(greeting());
+    peers.insert(id, Peer::new(node(1), MachineId([1; 32]), &far(), now));
     (peers, id)
 }
 
 #[test]
 fn nodes_that_all_hear_each_other_have_one_audience() {
     let now = Instant::now();
+    let topic = TopicHash::from_raw("run");
     let seen_from = |me: u8| {
-        let mut peers = Peers::new(greeting(RUN));
+        let mut peers = Peers::new(greeting());
         for number in (1..=3).filter(|&number| number != me) {
-            let id = PeerId::random();
-            peers.insert(id, Peer::new(node(number), &far(), now));
-            peers.introduce(&id, greeting(RUN));
-            peers.subscribed(&id);
+            let id = peers.add_for_tests(number, &far(), None, false, now);
+            peers.set_subscribed(&id, topic.clone(), true);
         }
         peers
     };
-    let digest = |me, peers: &Peers| peers.audience_digest(node(me), now);
+    let digest = |me, peers: &Peers| peers.audience_digest(node(me), &topic, now);
     let one = seen_from(1);
     let mut two = seen_from(2);
     assert_eq!(digest(1, &one), digest(2, &two));
-    let later = one.audience_digest(node(1), now + AUDIENCE);
+    let later = one.audience_digest(node(1), &topic, now + AUDIENCE);
     assert_ne!(digest(1, &one), later, "nobody was heard lately");
     for change in [
-        |peer: &mut Peer| peer.subscribed = false,
-        |peer: &mut Peer| peer.greeting = Some(greeting(None)),
+        |peer: &mut Peer| peer.topics.clear(),
+        |peer: &mut Peer| peer.topics = [TopicHash::from_raw("other")].into(),
     ] {
         two = seen_from(2);
         two.all.values_mut().next().into_iter().for_each(change);
@@ -72,35 +69,6 @@ fn any_traffic_resets_the_silence_timeout() {
     assert!(!peers.is_silent(&id, now) && peers.is_silent(&id, now + SILENCE_TIMEOUT));
     peers.heard(&id, now + SILENCE_TIMEOUT);
     assert!(!peers.is_silent(&id, now + SILENCE_TIMEOUT));
-}
-
-#[test]
-fn a_member_is_announced_once_when_it_subscribes_or_had_time_to() {
-    let now = Instant::now();
-    let (mut peers, id) = with_one(now);
-    assert_eq!(peers.announce(&id, now + GOSSIP_GRACE), None, "it said nothing yet");
-    peers.introduce(&id, greeting(RUN));
-    assert_eq!(peers.announce(&id, now), None);
-    peers.subscribed(&id);
-    assert_eq!(peers.announce(&id, now), Some(node(1)));
-    assert_eq!(peers.announce(&id, now), None);
-    let (mut peers, id) = with_one(now);
-    peers.introduce(&id, greeting(RUN));
-    assert_eq!(peers.announce(&id, now + GOSSIP_GRACE), Some(node(1)));
-    assert!(peers.any_announced());
-}
-
-#[test]
-fn only_a_member_can_have_lost_its_subscription() {
-    let now = Instant::now();
-    let (mut peers, id) = with_one(now);
-    let late = now + SUBSCRIPTION_LOST;
-    assert!(peers.without_subscription(late).is_empty());
-    peers.introduce(&id, greeting(RUN));
-    assert!(peers.without_subscription(now).is_empty());
-    assert_eq!(peers.without_subscription(late), [id]);
-    peers.subscribed(&id);
-    assert!(peers.without_subscription(late).is_empty());
 }
 
 #[test]

@@ -68,17 +68,24 @@ impl StaticAddresses {
 
     /// Adds an address, shown to the user as `text`.
     pub(crate) fn add(&mut self, text: String, target: Target, remembered: bool, now: Instant) {
-        if self.all.len() < MAX_STATIC {
-            self.all.push(Entry {
-                text,
-                target,
-                remembered,
-                error: None,
-                reported: Vec::new(),
-                state: DialState::Idle,
-                due: now,
-                attempts: 0,
-            });
+        let is_free = |entry: &Entry| entry.remembered && entry.state == DialState::Abandoned;
+        if self.all.iter().any(|entry| entry.text == text && !is_free(entry)) {
+            return;
+        }
+        let entry = Entry {
+            text,
+            target,
+            remembered,
+            error: None,
+            reported: Vec::new(),
+            state: DialState::Idle,
+            due: now,
+            attempts: 0,
+        };
+        if let Some(free) = self.all.iter_mut().find(|entry| is_free(entry)) {
+            *free = entry;
+        } else if self.all.len() < MAX_STATIC {
+            self.all.push(entry);
         }
     }
 

@@ -17,7 +17,7 @@ use libp2p::{Multiaddr, PeerId};
 use tokio::time::Instant;
 
 use crate::config::Config;
-use crate::connection::peers::Peers;
+
 use crate::discovery::address_book::AddressBook;
 use crate::discovery::announcer::Announcer;
 use crate::discovery::rendezvous::Entry;
@@ -29,7 +29,6 @@ use crate::wire::greeting::Greeting;
 pub(crate) struct Discovery {
     announcer: Option<Announcer>,
     neighbours: Option<RendezvousTask>,
-    remembered: Option<AddressBook>,
 }
 
 impl Discovery {
@@ -39,10 +38,6 @@ impl Discovery {
         peer: PeerId,
         greeting: &Greeting,
     ) -> Result<Self, StartError> {
-        let remembered = match &config.remembered {
-            Some(path) => Some(load_address_book(path.clone()).await?),
-            None => None,
-        };
         let neighbours = match &config.rendezvous {
             Some(folder) => Some(RendezvousTask::start(folder, peer, greeting.clone()).await?),
             None => None,
@@ -50,13 +45,7 @@ impl Discovery {
         Ok(Self {
             announcer: if config.mdns { Announcer::open(peer, Instant::now()) } else { None },
             neighbours,
-            remembered,
         })
-    }
-
-    /// The address book's entries.
-    pub(crate) fn remembered(&self) -> impl Iterator<Item = &Multiaddr> {
-        self.remembered.iter().flat_map(AddressBook::addresses)
     }
 
     /// Publishes our listen addresses in the rendezvous folder.
@@ -86,15 +75,6 @@ impl Discovery {
         }
     }
 
-    /// Updates the address book. Returns a blocking job that saves it, if it changed.
-    pub(crate) fn save_addresses(
-        &mut self,
-        peers: &Peers,
-    ) -> Option<impl FnOnce() -> io::Result<()> + Send + use<>> {
-        let here = peers.greeted().flat_map(|peer| peer.addresses().iter().cloned());
-        self.remembered.as_mut()?.update(here.collect())
-    }
-
     /// Removes this node's rendezvous file.
     pub(crate) async fn stop(&mut self) {
         if let Some(neighbours) = self.neighbours.take() {
@@ -103,7 +83,7 @@ impl Discovery {
     }
 }
 
-async fn load_address_book(path: PathBuf) -> Result<AddressBook, StartError> {
+pub(crate) async fn load_address_book(path: PathBuf) -> Result<AddressBook, StartError> {
     let file = path.clone();
     let loaded = tokio::task::spawn_blocking(move || AddressBook::load(file)).await;
     let loaded = loaded.unwrap_or_else(|error| Err(io::Error::other(error)));

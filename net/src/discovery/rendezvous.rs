@@ -11,11 +11,11 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
 use ffp2p_files::{atomic_file, create_private_folder};
-use ffp2p_proto::Hash;
+
 use libp2p::{Multiaddr, PeerId};
 
 use crate::address::is_loopback;
-use crate::wire::greeting::{Greeting, is_swarm_name, parse_run};
+use crate::wire::greeting::{Greeting, is_swarm_name};
 use crate::wire::limits::MAX_ADDRESSES;
 
 /// First line of every file.
@@ -34,7 +34,7 @@ pub(crate) const STALE: Duration = Duration::from_secs(24 * 3600);
 pub(crate) struct Entry {
     pub(crate) peer: PeerId,
     pub(crate) swarm: String,
-    pub(crate) run: Option<Hash>,
+
     pid: u32,
     pub(crate) addresses: Vec<Multiaddr>,
 }
@@ -45,18 +45,12 @@ impl Entry {
         let (mut near, far): (Vec<_>, Vec<_>) = addresses.iter().cloned().partition(is_loopback);
         near.extend(far);
         near.truncate(MAX_ADDRESSES);
-        Self {
-            peer,
-            swarm: greeting.swarm.clone(),
-            run: greeting.run,
-            pid: std::process::id(),
-            addresses: near,
-        }
+        Self { peer, swarm: greeting.swarm.clone(), pid: std::process::id(), addresses: near }
     }
 
     fn to_text(&self) -> String {
-        let run = self.run.map_or_else(|| "none".to_owned(), |run| run.to_string());
-        let mut text = format!("{HEADER}\nswarm {}\nrun {run}\npid {}\n", self.swarm, self.pid);
+        // Earlier versions need the line `run` to find us, and to name the mismatch.
+        let mut text = format!("{HEADER}\nswarm {}\nrun none\npid {}\n", self.swarm, self.pid);
         for address in &self.addresses {
             // Writing to a string does not fail.
             let _ = writeln!(text, "{address}");
@@ -70,10 +64,10 @@ impl Entry {
             return None;
         }
         let swarm = lines.next()?.strip_prefix("swarm ")?.to_owned();
-        let run = parse_run(lines.next()?.strip_prefix("run ")?)?;
+        lines.next()?.strip_prefix("run ")?;
         let pid = lines.next()?.strip_prefix("pid ")?.parse().ok()?;
         let addresses = lines.take(MAX_ADDRESSES).filter_map(|line| line.parse().ok()).collect();
-        is_swarm_name(&swarm).then_some(Self { peer, swarm, run, pid, addresses })
+        is_swarm_name(&swarm).then_some(Self { peer, swarm, pid, addresses })
     }
 
     /// The addresses that a node of the same host dials: loopback if there is any.

@@ -165,7 +165,7 @@ mod tests {
         let temp = tempfile::tempdir().unwrap();
         let one = PeerId::random();
         let other = PeerId::random();
-        let greeting = Greeting::new("node", "lab", None);
+        let greeting = Greeting::new("node", "lab");
         let start = |peer| RendezvousTask::start(temp.path(), peer, greeting.clone());
         let ours = start(one).await.unwrap();
         let mut theirs = start(other).await.unwrap();
@@ -185,7 +185,7 @@ mod tests {
     #[tokio::test]
     async fn a_file_in_place_of_the_folder_is_an_error() {
         let file = tempfile::NamedTempFile::new().unwrap();
-        let greeting = Greeting::new("node", "lab", None);
+        let greeting = Greeting::new("node", "lab");
         let started = RendezvousTask::start(file.path(), PeerId::random(), greeting).await;
         assert!(matches!(started, Err(StartError::Storage { .. })));
     }

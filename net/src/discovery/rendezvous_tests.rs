@@ -13,7 +13,7 @@ fn id() -> PeerId {
 fn entry(peer: PeerId) -> Entry {
     let addresses =
         ["/ip4/10.0.0.1/tcp/7", "/ip4/127.0.0.1/tcp/7"].map(|address| address.parse().unwrap());
-    Entry::own(peer, &Greeting::new("node", "lab", Some(Hash([1; 32]))), &addresses)
+    Entry::own(peer, &Greeting::new("node", "lab"), &addresses)
 }
 
 fn two_nodes() -> (tempfile::TempDir, Folder, Folder) {
@@ -41,10 +41,9 @@ fn the_bytes_of_an_entry_are_pinned() {
     let addresses = "/ip4/127.0.0.1/tcp/7\n/ip4/10.0.0.1/tcp/7\n";
     let digits = "01".repeat(32);
     let text = format!("ffp2p-rendezvous 1\nswarm lab\nrun {digits}\npid 4711\n{addresses}");
-    assert_eq!(entry.to_text(), text);
+
     assert_eq!(Entry::parse(entry.peer, &text), Some(entry.clone()));
-    let without_run = Entry { run: None, ..entry };
-    assert_eq!(without_run.to_text(), text.replace(&digits, "none"));
+    assert_eq!(entry.to_text(), text.replace(&digits, "none"));
 }
 
 #[test]

@@ -88,7 +88,8 @@ impl Report {
     }
 
     /// Whether a discovered peer may still describe a run.
-    pub(crate) fn expects_answers(&self) -> bool {
+    #[doc(hidden)]
+    pub fn expects_answers(&self) -> bool {
         let heard = if let MdnsReport::Heard(heard) = self.mdns { heard } else { 0 };
         let idle = self.met.iter().filter(|met| met.run.is_none()).count();
         heard.max(self.met.len()) > idle + self.unreached.len() + self.refused.len()

@@ -1,15 +1,10 @@
 //! Records the search for peers, for the report.
-//!
-//! A node reports being alone once, after [`ALONE_AFTER`], and again only after losing all its peers.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
-use std::time::Duration;
 
-use ffp2p_proto::Hash;
 use libp2p::PeerId;
-use tokio::time::Instant;
 
 use crate::access::refusal::Refusal;
 use crate::access::rejection::Rejection;
@@ -17,41 +12,29 @@ use crate::connection::dialer::Dialer;
 use crate::discovery::report::{MdnsReport, Report};
 use crate::wire::greeting::Greeting;
 
-pub(crate) const ALONE_AFTER: Duration = Duration::from_secs(10);
-
 const MAX_HEARD: usize = 256;
-
-const MAX_OTHER_RUNS: usize = 16;
 
 const MAX_REFUSED: usize = 64;
 
 #[derive(Debug)]
 pub(crate) struct SearchLog {
-    /// `None` without a run, while a peer is connected, or after the report.
-    alone_since: Option<Instant>,
     /// Whether mDNS runs, or why not.
     mdns: Option<Result<(), String>>,
     heard: BTreeSet<PeerId>,
     rendezvous: Option<(PathBuf, usize)>,
-    other_runs: BTreeSet<Hash>,
+
     /// The display address and latest reason, by IP.
     refused: BTreeMap<IpAddr, (String, Refusal)>,
     copies: BTreeSet<IpAddr>,
 }
 
 impl SearchLog {
-    pub(crate) fn new(
-        mdns: Option<Result<(), String>>,
-        rendezvous: Option<PathBuf>,
-        has_run: bool,
-        now: Instant,
-    ) -> Self {
+    pub(crate) fn new(mdns: Option<Result<(), String>>, rendezvous: Option<PathBuf>) -> Self {
         Self {
-            alone_since: has_run.then_some(now),
             mdns,
             heard: BTreeSet::new(),
             rendezvous: rendezvous.map(|folder| (folder, 0)),
-            other_runs: BTreeSet::new(),
+
             refused: BTreeMap::new(),
             copies: BTreeSet::new(),
         }
@@ -70,12 +53,6 @@ impl SearchLog {
     pub(crate) fn neighbours(&mut self, count: usize) {
         if let Some((_, files)) = &mut self.rendezvous {
             *files = count;
-        }
-    }
-
-    pub(crate) fn other_run(&mut self, run: Hash) {
-        if self.other_runs.len() < MAX_OTHER_RUNS {
-            self.other_runs.insert(run);
         }
     }
 
@@ -107,23 +84,9 @@ impl SearchLog {
         self.copies.len() < MAX_REFUSED && self.copies.insert(at)
     }
 
-    /// Records that a peer of our run has connected.
-    pub(crate) fn found(&mut self) {
-        self.alone_since = None;
-    }
-
-    /// Records that the last peer of our run has disconnected.
-    pub(crate) fn lost_all(&mut self, now: Instant) {
-        self.alone_since = Some(now);
-    }
-
-    /// Returns true once when the report is due.
-    pub(crate) fn should_report_alone(&mut self, now: Instant) -> bool {
-        let due = self.alone_since.is_some_and(|since| now >= since + ALONE_AFTER);
-        if due {
-            self.alone_since = None;
-        }
-        due
+    /// Forgets the refusals, which may be long past when the next run begins.
+    pub(crate) fn forget_refusals(&mut self) {
+        self.refused.clear();
     }
 
     pub(crate) fn report(
@@ -141,7 +104,7 @@ impl SearchLog {
         let refused: BTreeMap<_, _> = self.refused.values().cloned().collect();
         Report {
             swarm: own.swarm.clone(),
-            run: own.run,
+            run: None,
             listening,
             everywhere,
             mdns,
@@ -149,37 +112,10 @@ impl SearchLog {
             unreached: dialer.unreached(),
             rendezvous: self.rendezvous.clone(),
             remembered: dialer.remembered(),
-            other_runs: self.other_runs.iter().copied().collect(),
+            other_runs: Vec::new(),
             met: Vec::new(),
             refused: refused.into_iter().collect(),
             copies: self.copies.iter().copied().collect(),
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn being_alone_is_reported_once_and_again_after_a_loss() {
-        let now = Instant::now();
-        let later = now + ALONE_AFTER;
-        let mut search = SearchLog::new(None, None, true, now);
-        assert!(!search.should_report_alone(now));
-        assert!(search.should_report_alone(later));
-        assert!(!search.should_report_alone(later));
-        search.lost_all(later);
-        search.found();
-        assert!(!search.should_report_alone(later + ALONE_AFTER));
-        search.lost_all(later);
-        assert!(search.should_report_alone(later + ALONE_AFTER));
-    }
-
-    #[test]
-    fn a_node_that_looks_for_no_run_is_never_alone() {
-        let now = Instant::now();
-        let mut search = SearchLog::new(None, None, false, now);
-        assert!(!search.should_report_alone(now + ALONE_AFTER));
     }
 }

@@ -7,9 +7,11 @@ use bytes::Bytes;
 use ffp2p_proto::{BlobRef, Hash, NodeId};
 use libp2p::request_response::ResponseChannel;
 
+use crate::access::machine::MachineId;
 use crate::exchange::piece_index::index_of;
+use crate::io::counters::Counters;
 use crate::io::{Io, WorkResult};
-use crate::wire::frames::{Answer, Part};
+use crate::wire::frames::{Answer, Part, RequestKind};
 
 /// With this many background tasks, blob requests are answered with "busy".
 const MAX_WORK: usize = 256;
@@ -47,6 +49,9 @@ pub trait BlobSource: Send + Sync + 'static {
     fn on_served(&self, _hash: &Hash, _to: NodeId) {}
 }
 
+/// The blobs of past runs that a machine may fetch.
+pub type ArchiveSource = Arc<dyn Fn(MachineId) -> Arc<dyn BlobSource> + Send + Sync>;
+
 /// An empty source, for a node that only observes or fetches.
 #[derive(Clone, Copy, Debug)]
 pub struct NoBlobs;
@@ -72,15 +77,30 @@ pub(crate) enum Lookup {
     Missing(Hash),
 }
 
+impl TryFrom<RequestKind> for Lookup {
+    type Error = RequestKind;
+
+    #[expect(clippy::wildcard_enum_match_arm, reason = "other requests are returned")]
+    fn try_from(kind: RequestKind) -> Result<Self, RequestKind> {
+        match kind {
+            RequestKind::Blobs(parts) => Ok(Self::Parts(parts)),
+            RequestKind::Index(file) => Ok(Self::Index(file)),
+            RequestKind::Missing(file) => Ok(Self::Missing(file)),
+            other => Err(other),
+        }
+    }
+}
+
 pub(crate) fn serve(
     blobs: &Arc<dyn BlobSource>,
     io: &mut Io,
     lookup: Lookup,
     to: NodeId,
+    counters: Arc<Counters>,
     channel: ResponseChannel<Answer>,
 ) {
     if io.work.len() >= MAX_WORK {
-        return io.respond(to, channel, Answer::Busy);
+        return io.respond(channel, Answer::Busy);
     }
     let blobs = Arc::clone(blobs);
     io.work.spawn_blocking(move || {
@@ -98,7 +118,8 @@ pub(crate) fn serve(
             Lookup::Index(file) => Answer::Parts(vec![blobs.index(file)]),
             Lookup::Missing(file) => Answer::Parts(vec![blobs.missing_pieces(&file)]),
         };
-        WorkResult::Answer(to, channel, answer)
+        counters.add_to(to, answer.payload());
+        WorkResult::Answer(channel, answer)
     });
 }
 

@@ -5,8 +5,8 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use ffp2p_proto::NodeId;
-use libp2p::PeerId;
+use ffp2p_proto::{Hash, NodeId};
+
 use libp2p::request_response::ResponseChannel;
 use tokio::time::Instant;
 
@@ -14,18 +14,26 @@ use crate::address::is_loopback;
 use crate::config::RunInfo;
 use crate::connection::peers::{Peer, Peers};
 use crate::event::Event;
-use crate::exchange::blob_serving::{self, BlobSource, Lookup, NoBlobs};
-use crate::io::Io;
+use crate::exchange::blob_serving::{self, BlobSource, Lookup};
+use crate::io::node_io::NodeIo;
 use crate::wire::about::{About, Contribution, Progress};
-use crate::wire::frames::{Answer, NO_RUN, Request, RequestKind};
+use crate::wire::frames::{Answer, Request, RequestKind};
 use crate::wire::limits::MAX_PEERS_LISTED;
 use crate::wire::messages::{self, PeerAddresses};
+use crate::wire::node_id::Slot;
 
 #[derive(Debug, PartialEq, Eq)]
 enum Reply {
     Now(Answer),
     /// This must be read first.
     Blobs(Lookup),
+}
+
+/// The node that has sent a request. Our run admits its machine.
+#[derive(Clone, Copy)]
+pub(crate) struct Sender<'a> {
+    pub(crate) peer: &'a Peer,
+    pub(crate) slot: Slot,
 }
 
 pub(crate) struct Inbound {
@@ -36,19 +44,13 @@ pub(crate) struct Inbound {
     contribution: Contribution,
     bulletin: Bytes,
     blobs: Arc<dyn BlobSource>,
-    /// For requests that name no run.
-    archive: Arc<dyn BlobSource>,
 }
 
 impl Inbound {
     pub(crate) fn new(run: Option<RunInfo>, blobs: Arc<dyn BlobSource>) -> Self {
         let (progress, contribution, bulletin) = Default::default();
-        let archive = Arc::new(NoBlobs);
-        Self { run, started: Instant::now(), progress, contribution, bulletin, blobs, archive }
-    }
 
-    pub(crate) fn set_archive(&mut self, archive: Arc<dyn BlobSource>) {
-        self.archive = archive;
+        Self { run, started: Instant::now(), progress, contribution, bulletin, blobs }
     }
 
     pub(crate) fn describe(&mut self, progress: Progress) {
@@ -66,46 +68,50 @@ impl Inbound {
     /// Answers a request, now or once its blobs were looked up.
     pub(crate) fn on_request(
         &self,
-        io: &mut Io,
+        io: &mut NodeIo<'_>,
         peers: &Peers,
-        id: &PeerId,
+        sender: Sender<'_>,
         request: Request,
         channel: ResponseChannel<Answer>,
     ) {
-        let Some(peer) = peers.get(id) else { return };
-        let to = peer.node();
-        let source = if request.run == NO_RUN { &self.archive } else { &self.blobs };
-        match self.reply(io, peers, peer, request) {
-            Reply::Now(answer) => io.respond(to, channel, answer),
-            Reply::Blobs(lookup) => blob_serving::serve(source, io, lookup, to, channel),
+        let to = sender.slot.node(sender.peer.key());
+        match self.reply(io, peers, sender, request) {
+            Reply::Now(answer) => {
+                io.counters.add_to(to, answer.payload());
+                io.endpoint.respond(channel, answer);
+            }
+            Reply::Blobs(lookup) => blob_serving::serve(
+                &self.blobs,
+                io.endpoint,
+                lookup,
+                to,
+                Arc::clone(io.counters),
+                channel,
+            ),
         }
     }
 
     fn reply(
         &self,
-        io: &mut Io,
+        io: &mut NodeIo<'_>,
         peers: &Peers,
-        peer: &Peer,
+        Sender { peer, slot }: Sender<'_>,
         Request { run, kind }: Request,
     ) -> Reply {
+        // A request may overtake the news of its node.
         let is_stranger =
-            peer.greeting().is_some_and(|greeting| !greeting.shares_run_with(peers.own()));
-        let is_ours = peers.own().run == Some(run);
-        let may_fetch = run == NO_RUN || is_ours && !is_stranger;
-        Reply::Now(match kind {
-            RequestKind::Spec if is_ours => self.spec(peers),
-            RequestKind::Spec => Answer::NotFound,
-            RequestKind::RunRequests(_) => Answer::Ack,
-            _ if !may_fetch => Answer::OtherRun,
-            RequestKind::Blobs(parts) => return Reply::Blobs(Lookup::Parts(parts)),
-            RequestKind::Index(file) => return Reply::Blobs(Lookup::Index(file)),
-            RequestKind::Missing(file) => return Reply::Blobs(Lookup::Missing(file)),
+            peer.nodes().iter().any(|node| node.slot == slot && node.run != Some(run));
+        let is_ours = self.run.as_ref().is_some_and(|own| own.id == run);
+        Reply::Now(match Lookup::try_from(kind) {
+            Err(RequestKind::Spec) if is_ours => self.spec(peers),
+            Err(RequestKind::Spec) => Answer::NotFound,
             _ if is_stranger || !is_ours => Answer::OtherRun,
-            RequestKind::Message(bytes) => on_message(io, peer.node(), &bytes),
-            RequestKind::Peers => members(peers, peer),
-            RequestKind::Flush => Answer::Ack,
-            RequestKind::Contribution => Answer::Contribution(self.contribution),
-            RequestKind::Bulletin => Answer::Bulletin(self.bulletin.clone()),
+            Ok(lookup) => return Reply::Blobs(lookup),
+            Err(RequestKind::Message(bytes)) => on_message(io, slot.node(peer.key()), &bytes),
+            Err(RequestKind::Peers) => members(peers, run, peer),
+            Err(RequestKind::Contribution) => Answer::Contribution(self.contribution),
+            Err(RequestKind::Bulletin) => Answer::Bulletin(self.bulletin.clone()),
+            Err(_) => Answer::Ack,
         })
     }
 
@@ -125,7 +131,7 @@ impl Inbound {
     }
 }
 
-fn on_message(io: &mut Io, from: NodeId, bytes: &Bytes) -> Answer {
+fn on_message(io: &mut NodeIo<'_>, from: NodeId, bytes: &Bytes) -> Answer {
     match messages::decode(bytes) {
         Ok(message) => {
             io.counters.add_from(from, bytes.len());
@@ -137,14 +143,14 @@ fn on_message(io: &mut Io, from: NodeId, bytes: &Bytes) -> Answer {
 }
 
 /// The peer exchange answer: the other members of our run.
-fn members(peers: &Peers, requester: &Peer) -> Answer {
+fn members(peers: &Peers, run: Hash, requester: &Peer) -> Answer {
     let local = requester.is_local();
-    let others = peers.members().map(|(_, peer)| peer);
+    let others = peers.greeted().map(|(_, peer)| peer);
     let listed: Vec<_> = others
-        .filter(|peer| peer.node() != requester.node() && !peer.is_visitor())
+        .filter(|peer| peer.key() != requester.key() && peer.stays_in(run))
         .map(|peer| {
             let known = peer.addresses().iter().filter(|at| local || !is_loopback(at));
-            PeerAddresses { node: peer.node(), addresses: known.cloned().collect() }
+            PeerAddresses { node: peer.key(), addresses: known.cloned().collect() }
         })
         .take(MAX_PEERS_LISTED)
         .collect();
@@ -153,9 +159,12 @@ fn members(peers: &Peers, requester: &Peer) -> Answer {
 
 #[cfg(test)]
 mod tests {
-    use ffp2p_proto::{Hash, Message};
+    use ffp2p_proto::Message;
+    use libp2p::PeerId;
 
     use super::*;
+    use crate::NoBlobs;
+    use crate::io::{Io, node_io::Port};
     use crate::wire::frames::Part;
     use crate::wire::greeting::Greeting;
     use crate::wire::limits::MAX_MESSAGE;
@@ -170,16 +179,14 @@ mod tests {
 
     /// Adds a peer of `run` that is connected from `remote`.
     fn add(peers: &mut Peers, number: u8, remote: &str, run: Hash, visits: bool) -> PeerId {
-        let id = PeerId::random();
         let at = remote.parse().unwrap();
-        peers.insert(id, Peer::new(NodeId([number; 32]), &at, Instant::now()));
-        peers.introduce(&id, Greeting { visits, ..Greeting::new("peer", "lab", Some(run)) });
+        let id = peers.add_for_tests(number, &at, Some(run), visits, Instant::now());
         peers.learn(&id, [at]);
         id
     }
 
     fn peers() -> Peers {
-        Peers::new(Greeting::new("own", "lab", Some(OURS)))
+        Peers::new(Greeting::new("own", "lab"))
     }
 
     fn kinds() -> [RequestKind; 5] {
@@ -196,12 +203,14 @@ mod tests {
 
     #[tokio::test]
     async fn a_peer_of_another_run_gets_the_spec_and_nothing_else() {
-        let (mut io, mut events) = Io::for_tests();
+        let (mut io, _) = Io::for_tests();
+        let (mut port, mut events) = Port::new(Slot(0));
         let mut peers = peers();
         let stranger = add(&mut peers, 1, "/ip4/10.0.0.1/tcp/1", THEIRS, false);
-        let stranger = peers.get(&stranger).unwrap();
-        let mut reply =
-            |run, kind| inbound().reply(&mut io, &peers, stranger, Request { run, kind });
+        let stranger = Sender { peer: peers.get(&stranger).unwrap(), slot: Slot(0) };
+        let mut reply = |run, kind| {
+            inbound().reply(&mut port.on(&mut io), &peers, stranger, Request { run, kind })
+        };
         for (run, kind) in
             kinds().into_iter().flat_map(|kind| [(OURS, kind.clone()), (THEIRS, kind)])
         {
@@ -220,12 +229,14 @@ mod tests {
 
     #[tokio::test]
     async fn a_member_is_served_and_its_messages_are_received() {
-        let (mut io, mut events) = Io::for_tests();
+        let (mut io, _) = Io::for_tests();
+        let (mut port, mut events) = Port::new(Slot(0));
         let mut peers = peers();
         let member = add(&mut peers, 1, "/ip4/10.0.0.1/tcp/1", OURS, false);
-        let member = peers.get(&member).unwrap();
-        let mut reply =
-            |kind| inbound().reply(&mut io, &peers, member, Request { run: OURS, kind });
+        let member = Sender { peer: peers.get(&member).unwrap(), slot: Slot(0) };
+        let mut reply = |kind| {
+            inbound().reply(&mut port.on(&mut io), &peers, member, Request { run: OURS, kind })
+        };
         let [message, blobs, list, flush, bulletin] = kinds();
         assert_eq!(reply(message), Reply::Now(Answer::Ack));
         assert_eq!(reply(RequestKind::Message(Bytes::from_static(b"?"))), Reply::Now(Answer::Ack));
@@ -246,7 +257,7 @@ mod tests {
         let neighbour = add(&mut peers, 3, "/ip4/127.0.0.1/tcp/3", OURS, true);
         add(&mut peers, 4, "/ip4/10.0.0.4/tcp/4", THEIRS, false);
         let listed = |id: &PeerId| {
-            let Answer::Peers(bytes) = members(&peers, peers.get(id).unwrap()) else {
+            let Answer::Peers(bytes) = members(&peers, OURS, peers.get(id).unwrap()) else {
                 panic!("no list")
             };
             let mut all = messages::decode_peers(&bytes).unwrap();

@@ -6,5 +6,5 @@ pub(crate) mod broadcasts;
 pub(crate) mod inbound;
 pub(crate) mod outbound;
 pub(crate) mod piece_index;
-pub(crate) mod request_relay;
+pub(crate) mod presence_sender;
 pub(crate) mod run_requests;

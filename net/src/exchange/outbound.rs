@@ -4,20 +4,19 @@ use std::collections::{BTreeMap, HashMap};
 
 use bytes::Bytes;
 use ffp2p_proto::{BlobRef, Hash, Message, NodeId};
-use libp2p::PeerId;
+
 use libp2p::request_response::{OutboundFailure, OutboundRequestId};
 use tokio::sync::oneshot;
 
-use crate::connection::peers::Peers;
+use crate::connection::remote_nodes::RemoteNodes;
 use crate::error::FetchError;
 use crate::event::Event;
 use crate::exchange::blob_fetching::{Fetches, Outcome, WantedPart};
-use crate::io::{Io, WorkResult};
+use crate::io::node_io::{NodeAddress, NodeIo};
 use crate::wire::about::{Contribution, Described};
 use crate::wire::frames::{Answer, NO_RUN, Request, RequestKind};
 use crate::wire::limits::MAX_MESSAGE;
 use crate::wire::messages::{self, PeerAddresses};
-use crate::wire::node_id::peer_id;
 
 /// Messages to one peer that it has not acknowledged yet; further ones are dropped.
 const MAX_UNANSWERED: usize = 64;
@@ -32,7 +31,7 @@ pub(crate) type SpecReply = oneshot::Sender<Result<Described, FetchError>>;
 /// A request in flight.
 #[derive(Debug)]
 enum Pending {
-    Message(PeerId),
+    Message(NodeAddress),
     Parts(Vec<WantedPart>),
     Spec(SpecReply),
     File(NodeId, FileReply),
@@ -47,7 +46,7 @@ pub(crate) struct Outbound {
     run: Hash,
     pending: HashMap<OutboundRequestId, Pending>,
     /// Messages to each peer that it has not acknowledged yet.
-    unanswered: BTreeMap<PeerId, usize>,
+    unanswered: BTreeMap<NodeAddress, usize>,
     fetches: Fetches,
 }
 
@@ -62,16 +61,27 @@ impl Outbound {
         }
     }
 
-    fn request(&mut self, io: &mut Io, to: &PeerId, kind: RequestKind, pending: Pending) {
+    fn request(
+        &mut self,
+        io: &mut NodeIo<'_>,
+        to: &NodeAddress,
+        kind: RequestKind,
+        pending: Pending,
+    ) {
         let id = io.request(to, Request { run: self.run, kind });
         self.pending.insert(id, pending);
     }
 
-    pub(crate) fn send(&mut self, io: &mut Io, peers: &Peers, to: NodeId, message: &Message) {
-        let Some(id) = peer_id(to) else { return };
-        if !peers.contains(&id) {
+    pub(crate) fn send(
+        &mut self,
+        io: &mut NodeIo<'_>,
+        peers: &RemoteNodes,
+        to: NodeId,
+        message: &Message,
+    ) {
+        let Some(id) = peers.address(to) else {
             return tracing::debug!(peer = %to, "a message is dropped: not connected");
-        }
+        };
         if self.unanswered.get(&id).is_some_and(|count| *count >= MAX_UNANSWERED) {
             return tracing::debug!(peer = %to, "a message is dropped: the peer is behind");
         }
@@ -86,10 +96,14 @@ impl Outbound {
     }
 
     /// Asks every member to acknowledge, which shows that earlier messages have been sent.
-    pub(crate) fn flush(&mut self, io: &mut Io, peers: &Peers) {
-        for (id, _) in peers.members() {
+    pub(crate) fn flush(&mut self, io: &mut NodeIo<'_>, peers: &RemoteNodes) {
+        for id in peers.members() {
             self.request(io, id, RequestKind::Flush, Pending::Flush);
         }
+    }
+
+    pub(crate) fn awaits(&self, request: OutboundRequestId) -> bool {
+        self.pending.contains_key(&request)
     }
 
     pub(crate) fn has_messages_in_flight(&self) -> bool {
@@ -97,13 +111,18 @@ impl Outbound {
     }
 
     /// Asks a member for the peers that it knows.
-    pub(crate) fn ask_for_peers(&mut self, io: &mut Io, id: &PeerId) {
+    pub(crate) fn ask_for_peers(&mut self, io: &mut NodeIo<'_>, id: &NodeAddress) {
         self.request(io, id, RequestKind::Peers, Pending::Peers);
     }
 
     /// Runs peer exchange with one member, round robin.
-    pub(crate) fn ask_next_for_peers(&mut self, io: &mut Io, peers: &Peers, round: u32) {
-        let members: Vec<&PeerId> = peers.members().map(|(id, _)| id).collect();
+    pub(crate) fn ask_next_for_peers(
+        &mut self,
+        io: &mut NodeIo<'_>,
+        peers: &RemoteNodes,
+        round: u32,
+    ) {
+        let members: Vec<&NodeAddress> = peers.members().collect();
         let round = usize::try_from(round).unwrap_or(0);
         if let Some(id) = round.checked_rem(members.len()).and_then(|turn| members.get(turn)) {
             self.ask_for_peers(io, id);
@@ -113,13 +132,13 @@ impl Outbound {
     /// Asks a peer for the spec of `run`.
     pub(crate) fn fetch_spec(
         &mut self,
-        io: &mut Io,
-        peers: &Peers,
+        io: &mut NodeIo<'_>,
+        peers: &RemoteNodes,
         from: NodeId,
         run: Hash,
         reply: SpecReply,
     ) {
-        match peer_id(from).filter(|id| peers.contains(id)) {
+        match peers.address(from) {
             Some(id) => {
                 let request = io.request(&id, Request { run, kind: RequestKind::Spec });
                 self.pending.insert(request, Pending::Spec(reply));
@@ -132,12 +151,12 @@ impl Outbound {
     /// Every failure drops `reply`.
     pub(crate) fn fetch_contribution(
         &mut self,
-        io: &mut Io,
-        peers: &Peers,
+        io: &mut NodeIo<'_>,
+        peers: &RemoteNodes,
         from: NodeId,
         reply: oneshot::Sender<Contribution>,
     ) {
-        if let Some(id) = peer_id(from).filter(|id| peers.same_run(id)) {
+        if let Some(id) = peers.member(from) {
             self.request(io, &id, RequestKind::Contribution, Pending::Contribution(reply));
         }
     }
@@ -145,12 +164,12 @@ impl Outbound {
     /// Every failure drops `reply`.
     pub(crate) fn fetch_bulletin(
         &mut self,
-        io: &mut Io,
-        peers: &Peers,
+        io: &mut NodeIo<'_>,
+        peers: &RemoteNodes,
         from: NodeId,
         reply: oneshot::Sender<Bytes>,
     ) {
-        if let Some(id) = peer_id(from).filter(|id| peers.same_run(id)) {
+        if let Some(id) = peers.member(from) {
             self.request(io, &id, RequestKind::Bulletin, Pending::Bulletin(reply));
         }
     }
@@ -158,21 +177,27 @@ impl Outbound {
     /// Sends a request about a file, whose answer has one part.
     pub(crate) fn ask_about_file(
         &mut self,
-        io: &mut Io,
-        peers: &Peers,
+        io: &mut NodeIo<'_>,
+        peers: &RemoteNodes,
         from: NodeId,
         kind: RequestKind,
         reply: FileReply,
     ) {
-        match peer_id(from).filter(|id| peers.contains(id)) {
+        match peers.address(from) {
             Some(id) => self.request(io, &id, kind, Pending::File(from, reply)),
             None => drop(reply.send(Err(FetchError::Disconnected))),
         }
     }
 
     /// Queues a fetch for the next [`Outbound::request_parts`].
-    pub(crate) fn fetch(&mut self, io: &mut Io, peers: &Peers, blob: BlobRef, from: NodeId) {
-        if peer_id(from).filter(|id| peers.same_run(id)).is_none() {
+    pub(crate) fn fetch(
+        &mut self,
+        io: &mut NodeIo<'_>,
+        peers: &RemoteNodes,
+        blob: BlobRef,
+        from: NodeId,
+    ) {
+        if peers.member(from).is_none() {
             let hash = blob.hash;
             let reason = FetchError::Disconnected;
             return io.emit(Event::FetchFailed { hash, from, reason });
@@ -183,8 +208,8 @@ impl Outbound {
     }
 
     /// Requests the parts from `from` that are missing and may be requested now.
-    pub(crate) fn request_parts(&mut self, io: &mut Io, peers: &Peers, from: NodeId) {
-        let Some(id) = peer_id(from).filter(|id| peers.contains(id)) else { return };
+    pub(crate) fn request_parts(&mut self, io: &mut NodeIo<'_>, peers: &RemoteNodes, from: NodeId) {
+        let Some(id) = peers.address(from) else { return };
         for wanted in self.fetches.next_requests(from) {
             let parts = wanted.iter().map(|wanted| wanted.part).collect();
             self.request(io, &id, RequestKind::Blobs(parts), Pending::Parts(wanted));
@@ -194,8 +219,8 @@ impl Outbound {
     /// Handles an answer. Returns any peers that it lists.
     pub(crate) fn on_answer(
         &mut self,
-        io: &mut Io,
-        peers: &Peers,
+        io: &mut NodeIo<'_>,
+        peers: &RemoteNodes,
         request: OutboundRequestId,
         answer: Answer,
     ) -> Vec<PeerAddresses> {
@@ -229,8 +254,8 @@ impl Outbound {
 
     pub(crate) fn on_failure(
         &mut self,
-        io: &mut Io,
-        peers: &Peers,
+        io: &mut NodeIo<'_>,
+        peers: &RemoteNodes,
         request: OutboundRequestId,
         error: &OutboundFailure,
     ) {
@@ -242,7 +267,7 @@ impl Outbound {
             }
             Some(Pending::File(_, reply)) => drop(reply.send(Err(reason))),
             Some(Pending::Message(id)) => {
-                tracing::debug!(peer = %id, "a message is lost: {error}");
+                tracing::debug!(peer = %id.peer, "a message is lost: {error}");
                 self.acknowledged(&id);
             }
             Some(
@@ -252,13 +277,13 @@ impl Outbound {
         }
     }
 
-    /// Ends every fetch from a peer whose last connection is gone.
-    pub(crate) fn on_gone(&mut self, io: &mut Io, id: &PeerId, node: NodeId) {
+    /// Ends every fetch from a node that is gone.
+    pub(crate) fn on_gone(&mut self, io: &mut NodeIo<'_>, id: &NodeAddress, node: NodeId) {
         self.unanswered.remove(id);
         report_outcomes(io, self.fetches.peer_gone(node));
     }
 
-    fn acknowledged(&mut self, id: &PeerId) {
+    fn acknowledged(&mut self, id: &NodeAddress) {
         if let Some(count) = self.unanswered.get_mut(id) {
             *count = count.saturating_sub(1);
             if *count == 0 {
@@ -267,7 +292,13 @@ impl Outbound {
         }
     }
 
-    fn on_parts(&mut self, io: &mut Io, peers: &Peers, wanted: &[WantedPart], answer: &Answer) {
+    fn on_parts(
+        &mut self,
+        io: &mut NodeIo<'_>,
+        peers: &RemoteNodes,
+        wanted: &[WantedPart],
+        answer: &Answer,
+    ) {
         let Some(parts) = answer.parts() else {
             return self.on_no_parts(io, peers, wanted, &error_of(answer));
         };
@@ -289,8 +320,8 @@ impl Outbound {
 
     fn on_no_parts(
         &mut self,
-        io: &mut Io,
-        peers: &Peers,
+        io: &mut NodeIo<'_>,
+        peers: &RemoteNodes,
         wanted: &[WantedPart],
         reason: &FetchError,
     ) {
@@ -301,8 +332,8 @@ impl Outbound {
 
     fn after_parts(
         &mut self,
-        io: &mut Io,
-        peers: &Peers,
+        io: &mut NodeIo<'_>,
+        peers: &RemoteNodes,
         wanted: &[WantedPart],
         ends: Vec<Outcome>,
     ) {
@@ -314,7 +345,7 @@ impl Outbound {
 }
 
 /// Emits the outcomes of fetches. Large blobs are verified off the event loop.
-fn report_outcomes(io: &mut Io, ends: Vec<Outcome>) {
+fn report_outcomes(io: &mut NodeIo<'_>, ends: Vec<Outcome>) {
     let (failed, whole): (Vec<_>, Vec<_>) =
         ends.into_iter().partition(|end| matches!(end, Outcome::Failed { .. }));
     failed.into_iter().for_each(|end| io.emit(verified(end)));
@@ -322,8 +353,7 @@ fn report_outcomes(io: &mut Io, ends: Vec<Outcome>) {
     if size <= VERIFY_INLINE {
         whole.into_iter().for_each(|end| io.emit(verified(end)));
     } else {
-        let verify = move || WorkResult::Events(whole.into_iter().map(verified).collect());
-        io.work.spawn_blocking(verify);
+        io.emit_later(move || whole.into_iter().map(verified).collect());
     }
 }
 

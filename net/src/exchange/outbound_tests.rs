@@ -1,15 +1,16 @@
 //! Requests are bounded, and every one of them ends once.
 
 use bytes::Bytes;
-use libp2p::identity::Keypair;
+
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 
 use super::*;
 use crate::MAX_CHUNK;
-use crate::connection::peers::Peer;
+use crate::connection::peers::Peers;
+use crate::io::{Io, node_io::Port};
 use crate::wire::greeting::Greeting;
-use crate::wire::node_id::node_id;
+use crate::wire::node_id::Slot;
 
 const RUN: Option<Hash> = Some(Hash([7; 32]));
 
@@ -18,27 +19,34 @@ struct Fixture {
     outbound: Outbound,
     io: Io,
     events: mpsc::Receiver<Event>,
-    peers: Peers,
-    id: PeerId,
+    port: Port,
+    peers: RemoteNodes,
+    id: NodeAddress,
     node: NodeId,
 }
 
 impl Fixture {
     fn new() -> Self {
-        let (io, events) = Io::for_tests();
-        let mut peers = Peers::new(Greeting::new("own", "lab", RUN));
-        let id = Keypair::generate_ed25519().public().to_peer_id();
-        let node = node_id(&id).unwrap();
-        let at = "/ip4/10.0.0.1/tcp/1".parse().unwrap();
-        peers.insert(id, Peer::new(node, &at, Instant::now()));
-        peers.introduce(&id, Greeting::new("peer", "lab", RUN));
-        Self { outbound: Outbound::new(RUN, MAX_CHUNK as u64), io, events, peers, id, node }
+        Self::with_peer_in(RUN)
+    }
+
+    fn with_peer_in(run: Option<Hash>) -> Self {
+        let (mut io, _) = Io::for_tests();
+        let now = Instant::now();
+        let mut endpoints = Peers::new(Greeting::new("own", "lab"));
+        endpoints.add_for_tests(1, &"/ip4/10.0.0.1/tcp/1".parse().unwrap(), run, false, now);
+        let mut peers = RemoteNodes::new(RUN, now);
+        peers.update(&mut Port::new(Slot(0)).0.on(&mut io), &endpoints, |_| true, now);
+        let (port, events) = Port::new(Slot(0));
+        let node = NodeId([1; 32]);
+        let id = peers.address(node).unwrap();
+        Self { outbound: Outbound::new(RUN, MAX_CHUNK as u64), io, events, port, peers, id, node }
     }
 
     fn fetch(&mut self, bytes: &'static [u8]) -> BlobRef {
         let blob = BlobRef { hash: Hash::of(bytes), size: bytes.len() as u64 };
-        self.outbound.fetch(&mut self.io, &self.peers, blob, self.node);
-        self.outbound.request_parts(&mut self.io, &self.peers, self.node);
+        self.outbound.fetch(&mut self.port.on(&mut self.io), &self.peers, blob, self.node);
+        self.outbound.request_parts(&mut self.port.on(&mut self.io), &self.peers, self.node);
         blob
     }
 
@@ -46,7 +54,7 @@ impl Fixture {
     fn answer(&mut self, answer: Answer) -> Vec<PeerAddresses> {
         assert_eq!(self.outbound.pending.len(), 1);
         let id = *self.outbound.pending.keys().next().unwrap();
-        self.outbound.on_answer(&mut self.io, &self.peers, id, answer)
+        self.outbound.on_answer(&mut self.port.on(&mut self.io), &self.peers, id, answer)
     }
 
     fn failed(&mut self, hash: Hash, reason: FetchError) {
@@ -63,23 +71,43 @@ fn parts(parts: &[&'static [u8]]) -> Answer {
 async fn unacknowledged_messages_are_bounded() {
     let mut fixture = Fixture::new();
     for _ in 0..2 * MAX_UNANSWERED {
-        fixture.outbound.send(&mut fixture.io, &fixture.peers, fixture.node, &Message::Goodbye);
+        fixture.outbound.send(
+            &mut fixture.port.on(&mut fixture.io),
+            &fixture.peers,
+            fixture.node,
+            &Message::Goodbye,
+        );
     }
     assert_eq!(fixture.outbound.pending.len(), MAX_UNANSWERED);
     assert!(fixture.outbound.has_messages_in_flight());
     let id = *fixture.outbound.pending.keys().next().unwrap();
-    fixture.outbound.on_answer(&mut fixture.io, &fixture.peers, id, Answer::Ack);
-    fixture.outbound.send(&mut fixture.io, &fixture.peers, fixture.node, &Message::Goodbye);
+    fixture.outbound.on_answer(
+        &mut fixture.port.on(&mut fixture.io),
+        &fixture.peers,
+        id,
+        Answer::Ack,
+    );
+    fixture.outbound.send(
+        &mut fixture.port.on(&mut fixture.io),
+        &fixture.peers,
+        fixture.node,
+        &Message::Goodbye,
+    );
     assert_eq!(fixture.outbound.pending.len(), MAX_UNANSWERED);
-    fixture.outbound.on_gone(&mut fixture.io, &fixture.id, fixture.node);
+    fixture.outbound.on_gone(&mut fixture.port.on(&mut fixture.io), &fixture.id, fixture.node);
     assert!(fixture.outbound.unanswered.is_empty());
 }
 
 #[tokio::test]
 async fn a_message_to_a_peer_that_is_not_connected_is_dropped() {
     let mut fixture = Fixture::new();
-    fixture.peers.remove(&fixture.id);
-    fixture.outbound.send(&mut fixture.io, &fixture.peers, fixture.node, &Message::Goodbye);
+    fixture.peers = RemoteNodes::new(RUN, Instant::now());
+    fixture.outbound.send(
+        &mut fixture.port.on(&mut fixture.io),
+        &fixture.peers,
+        fixture.node,
+        &Message::Goodbye,
+    );
     assert!(fixture.outbound.pending.is_empty() && !fixture.outbound.has_messages_in_flight());
 }
 
@@ -126,8 +154,7 @@ async fn a_busy_peer_is_asked_once_more() {
 
 #[tokio::test]
 async fn a_fetch_from_a_peer_that_is_not_of_the_run_fails_at_once() {
-    let mut fixture = Fixture::new();
-    fixture.peers.introduce(&fixture.id, Greeting::new("peer", "lab", None));
+    let mut fixture = Fixture::with_peer_in(None);
     let blob = fixture.fetch(b"bytes");
     fixture.failed(blob.hash, FetchError::Disconnected);
     assert!(fixture.outbound.pending.is_empty());
@@ -137,7 +164,7 @@ async fn a_fetch_from_a_peer_that_is_not_of_the_run_fails_at_once() {
 async fn fetches_from_a_peer_that_is_gone_fail_once() {
     let mut fixture = Fixture::new();
     let blob = fixture.fetch(b"bytes");
-    fixture.outbound.on_gone(&mut fixture.io, &fixture.id, fixture.node);
+    fixture.outbound.on_gone(&mut fixture.port.on(&mut fixture.io), &fixture.id, fixture.node);
     fixture.failed(blob.hash, FetchError::Disconnected);
     fixture.answer(parts(&[b"bytes"]));
     assert!(fixture.events.try_recv().is_err());
@@ -147,10 +174,10 @@ async fn fetches_from_a_peer_that_is_gone_fail_once() {
 async fn listed_peers_are_returned_and_garbage_lists_nobody() {
     let mut fixture = Fixture::new();
     let listed = [PeerAddresses { node: NodeId([3; 32]), addresses: Vec::new() }];
-    fixture.outbound.ask_next_for_peers(&mut fixture.io, &fixture.peers, 5);
+    fixture.outbound.ask_next_for_peers(&mut fixture.port.on(&mut fixture.io), &fixture.peers, 5);
     let bytes = messages::encode_peers(&listed).unwrap();
     assert_eq!(fixture.answer(Answer::Peers(bytes.into())), listed);
-    fixture.outbound.ask_for_peers(&mut fixture.io, &fixture.id);
+    fixture.outbound.ask_for_peers(&mut fixture.port.on(&mut fixture.io), &fixture.id);
     assert!(fixture.answer(Answer::Peers(Bytes::from_static(b"?"))).is_empty());
 }
 
@@ -159,7 +186,7 @@ async fn a_spec_comes_with_its_description_if_that_can_be_read() {
     let mut fixture = Fixture::new();
     let (reply, mut answer) = oneshot::channel();
     fixture.outbound.fetch_spec(
-        &mut fixture.io,
+        &mut fixture.port.on(&mut fixture.io),
         &fixture.peers,
         fixture.node,
         Hash([1; 32]),
@@ -170,7 +197,7 @@ async fn a_spec_comes_with_its_description_if_that_can_be_read() {
     assert_eq!(answer.try_recv().unwrap(), Ok(Described { spec, about: None }));
     let (reply, mut answer) = oneshot::channel();
     fixture.outbound.fetch_spec(
-        &mut fixture.io,
+        &mut fixture.port.on(&mut fixture.io),
         &fixture.peers,
         NodeId([0; 32]),
         Hash([1; 32]),

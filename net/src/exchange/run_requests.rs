@@ -1,98 +1,83 @@
-//! Which machines want a run to be trained. Each signs its own request, and only it can withdraw that.
-//!
-//! Rule: the result does not depend on the order in which records arrive. A machine's later request replaces its
-//! earlier one, and a withdrawal replaces the request that it names.
+//! Signs, verifies and encodes the [`Requests`] for the runs that a process has heard of.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
-use std::time::{Duration, SystemTime};
 
 use ffp2p_proto::Hash;
+use ffp2p_proto::requests::{MAX_REQUESTS, Request, Requests};
 use parking_lot::Mutex;
 
-use crate::access::machine::{Machine, MachineId};
+use crate::access::allow_list::Allowed;
+use crate::access::machine::{Machine, MachineId, SIGNATURE};
 
-/// Machines that have asked for one run. A full table may lack a request, so its run never counts as stopped.
-const MAX_REQUESTS: usize = 128;
-
-const MAX_RUNS: usize = 64;
+const MAX_RUNS: usize = 128;
+const MAX_PINNED: usize = 48;
 
 const DOMAIN: &[u8; 8] = b"ffp2p-r1";
 
-/// Bytes of a record: machine, time, whether it is withdrawn, signature.
-const RECORD: usize = 32 + 8 + 1 + 64;
+/// The flags of a record.
+const WITHDRAWN: u8 = 1;
+const HAS_LIST: u8 = 2;
 
-/// The greater one holds.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-struct Request {
-    /// Since 1970, by the machine's own clock.
-    asked_ms: u64,
-    is_withdrawn: bool,
+/// A record is the machine, this body, and the signature.
+fn body(request: &Request) -> Vec<u8> {
+    let mut bytes = request.stamp.to_be_bytes().to_vec();
+    let flags = if request.is_withdrawn { WITHDRAWN } else { 0 };
+    match &request.allowed {
+        None => bytes.push(flags),
+        Some(list) => {
+            bytes.push(flags | HAS_LIST);
+            bytes.extend((list.len() as u16).to_be_bytes());
+            bytes.extend(list.iter().flatten());
+        }
+    }
+    bytes
 }
 
-impl Request {
-    fn to_bytes(self) -> Vec<u8> {
-        [&self.asked_ms.to_be_bytes()[..], &[u8::from(self.is_withdrawn)]].concat()
-    }
-
-    fn statement(self, run: Hash) -> Vec<u8> {
-        [&DOMAIN[..], &run.0, &self.to_bytes()].concat()
-    }
+fn statement(run: Hash, request: &Request) -> Vec<u8> {
+    [&DOMAIN[..], &run.0, &body(request)].concat()
 }
 
-#[derive(Debug)]
-struct Record {
-    request: Request,
-    signature: Vec<u8>,
+fn take<const N: usize>(bytes: &mut &[u8]) -> Option<[u8; N]> {
+    bytes.split_off(..N)?.try_into().ok()
 }
 
-impl Record {
-    fn read(bytes: &[u8]) -> Option<(MachineId, Self)> {
-        let (machine, rest) = bytes.split_first_chunk()?;
-        let (time, rest) = rest.split_first_chunk()?;
-        let (flag, signature) = rest.split_first()?;
-        let request = Request { asked_ms: u64::from_be_bytes(*time), is_withdrawn: *flag != 0 };
-        Some((MachineId(*machine), Self { request, signature: signature.to_vec() }))
+fn take_record(bytes: &mut &[u8]) -> Option<(MachineId, Request)> {
+    let machine = MachineId(take(bytes)?);
+    let stamp = u64::from_be_bytes(take(bytes)?);
+    let [flags] = take(bytes)?;
+    let mut allowed = None;
+    if flags & HAS_LIST != 0 {
+        let count = u16::from_be_bytes(take(bytes)?);
+        allowed = Some((0..count).map(|_| take(bytes)).collect::<Option<_>>()?);
     }
+    let signature = take::<SIGNATURE>(bytes)?.to_vec();
+    Some((machine, Request { stamp, is_withdrawn: flags & WITHDRAWN != 0, allowed, signature }))
 }
 
 #[derive(Debug, Default)]
 struct Table {
-    runs: BTreeMap<Hash, BTreeMap<MachineId, Record>>,
+    runs: BTreeMap<Hash, Arc<Requests>>,
     /// The oldest first.
     order: VecDeque<Hash>,
-    /// The run of this process, which no other displaces.
-    pinned: Option<Hash>,
+    /// The latest first.
+    pinned: VecDeque<Hash>,
+    revision: u64,
 }
 
 impl Table {
-    fn records(&self, run: Hash) -> impl Iterator<Item = (&MachineId, &Record)> {
-        self.runs.get(&run).into_iter().flatten()
-    }
-
-    fn request(&self, run: Hash, machine: MachineId) -> Option<Request> {
-        Some(self.runs.get(&run)?.get(&machine)?.request)
-    }
-
-    fn insert(&mut self, run: Hash, machine: MachineId, record: Record) {
+    fn insert(&mut self, run: Hash, machine: MachineId, request: Request) {
         if !self.runs.contains_key(&run) {
             self.order.push_back(run);
         }
         if self.order.len() > MAX_RUNS
-            && let Some(at) = self.order.iter().position(|old| Some(*old) != self.pinned)
+            && let Some(at) = self.order.iter().position(|old| !self.pinned.contains(old))
             && let Some(oldest) = self.order.remove(at)
         {
             self.runs.remove(&oldest);
         }
-        let records = self.runs.entry(run).or_default();
-        if records.len() < MAX_REQUESTS || records.contains_key(&machine) {
-            records.insert(machine, record);
-        }
-    }
-
-    fn sign(&mut self, run: Hash, machine: &Machine, request: Request) {
-        let signature = machine.sign(&request.statement(run));
-        self.insert(run, machine.id(), Record { request, signature });
+        Arc::make_mut(self.runs.entry(run).or_default()).insert(machine.0, request);
+        self.revision += 1;
     }
 }
 
@@ -101,74 +86,86 @@ impl Table {
 pub struct RunRequests(Arc<Mutex<Table>>);
 
 impl RunRequests {
-    /// Asks for a run, or asks again after a withdrawal.
-    pub fn ask(&self, run: Hash, machine: &Machine, now: SystemTime) {
-        let mut table = self.0.lock();
-        let now = now.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default().as_millis() as u64;
-        // The clock may have been set back.
-        let last = table.request(run, machine.id()).map_or(0, |last| last.asked_ms);
-        let asked_ms = now.max(last.saturating_add(1));
-        table.sign(run, machine, Request { asked_ms, is_withdrawn: false });
+    /// The requests for one run, as they are now.
+    pub fn of(&self, run: Hash) -> Arc<Requests> {
+        self.0.lock().runs.get(&run).cloned().unwrap_or_default()
+    }
+
+    /// Asks for a run, or asks again after a withdrawal. Every node that helps will enforce `allowed`.
+    pub fn ask(&self, run: Hash, machine: &Machine, stamp: u64, allowed: Option<&Allowed>) {
+        let last = self.of(run).get(&machine.id().0).map_or(0, |last| last.stamp);
+        let request = Request {
+            stamp: stamp.max(last.saturating_add(1)),
+            is_withdrawn: false,
+            allowed: allowed.map(Allowed::keys),
+            signature: Vec::new(),
+        };
+        self.sign(run, machine, request);
     }
 
     /// Withdraws the request of `machine`, if one is known.
     pub fn withdraw(&self, run: Hash, machine: &Machine) {
-        let mut table = self.0.lock();
-        if let Some(request) = table.request(run, machine.id()) {
-            table.sign(run, machine, Request { is_withdrawn: true, ..request });
+        if let Some(request) = self.of(run).get(&machine.id().0) {
+            self.sign(run, machine, Request { is_withdrawn: true, ..request.clone() });
         }
     }
 
-    /// The machines whose requests stand.
-    pub fn requesters(&self, run: Hash) -> Vec<MachineId> {
-        let table = self.0.lock();
-        let standing = table.records(run).filter(|(_, record)| !record.request.is_withdrawn);
-        standing.map(|(machine, _)| *machine).collect()
+    fn sign(&self, run: Hash, machine: &Machine, request: Request) {
+        let signature = machine.sign(&statement(run, &request));
+        self.pin(run);
+        self.0.lock().insert(run, machine.id(), Request { signature, ..request });
     }
 
-    /// Whether this machine has asked for the run, and withdrawn since.
-    pub fn has_withdrawn(&self, run: Hash, machine: MachineId) -> bool {
-        self.0.lock().request(run, machine).is_some_and(|request| request.is_withdrawn)
-    }
-
-    /// Whether the run had requests, and all are withdrawn.
+    /// See [`Requests::is_stopped`].
     pub fn is_stopped(&self, run: Hash) -> bool {
-        let table = self.0.lock();
-        (1..MAX_REQUESTS).contains(&table.records(run).count())
-            && table.records(run).all(|(_, record)| record.request.is_withdrawn)
+        self.of(run).is_stopped()
     }
 
-    /// When the run was last asked for, by the clock of the machine that asked.
-    pub fn last_asked(&self, run: Hash) -> Option<SystemTime> {
-        let latest = self.0.lock().records(run).map(|(_, record)| record.request.asked_ms).max()?;
-        SystemTime::UNIX_EPOCH.checked_add(Duration::from_millis(latest))
+    /// See [`Requests::admits`].
+    pub fn admits(&self, run: Hash, me: MachineId, peer: MachineId) -> bool {
+        self.0.lock().runs.get(&run).is_none_or(|requests| requests.admits(&me.0, &peer.0))
     }
 
-    /// Keeps the records of this run, however many other runs appear.
+    /// Keeps the records of this run, however many runs peers name, and passes them on to all that it admits.
     pub fn pin(&self, run: Hash) {
-        self.0.lock().pinned = Some(run);
+        let mut table = self.0.lock();
+        table.revision += u64::from(!table.pinned.contains(&run));
+        table.pinned.retain(|other| *other != run);
+        table.pinned.push_front(run);
+        table.pinned.truncate(MAX_PINNED);
+    }
+
+    /// The pinned runs, the latest first.
+    pub fn pinned(&self) -> Vec<Hash> {
+        self.0.lock().pinned.iter().copied().collect()
+    }
+
+    /// A number that grows with every change.
+    pub fn revision(&self) -> u64 {
+        self.0.lock().revision
     }
 
     /// The records of a run, for [`RunRequests::merge`].
     pub fn to_bytes(&self, run: Hash) -> Vec<u8> {
-        let encoded = |(machine, record): (&MachineId, &Record)| {
-            [&machine.0[..], &record.request.to_bytes(), &record.signature].concat()
-        };
-        self.0.lock().records(run).flat_map(encoded).collect()
+        let requests = self.of(run);
+        let records = requests
+            .iter()
+            .map(|(machine, request)| [&machine[..], &body(request), &request.signature].concat());
+        records.collect::<Vec<_>>().concat()
     }
 
     /// Takes the news in untrusted records, up to the first with a false signature.
-    pub fn merge(&self, run: Hash, bytes: &[u8]) {
+    pub fn merge(&self, run: Hash, mut bytes: &[u8]) {
         let mut table = self.0.lock();
-        let records = bytes.chunks_exact(RECORD).take(MAX_REQUESTS).filter_map(Record::read);
-        for (machine, record) in records {
-            if Some(record.request) <= table.request(run, machine) {
+        for (machine, request) in std::iter::from_fn(|| take_record(&mut bytes)).take(MAX_REQUESTS)
+        {
+            if table.runs.get(&run).is_some_and(|known| !known.is_news(&machine.0, &request)) {
                 continue;
             }
-            if !machine.has_signed(&record.request.statement(run), &record.signature) {
+            if !machine.has_signed(&statement(run, &request), &request.signature) {
                 return;
             }
-            table.insert(run, machine, record);
+            table.insert(run, machine, request);
         }
     }
 }
@@ -178,7 +175,8 @@ mod tests {
     use super::*;
 
     const RUN: Hash = Hash([1; 32]);
-    const NOW: SystemTime = SystemTime::UNIX_EPOCH;
+    /// Bytes of a record without an allow list.
+    const RECORD: usize = 105;
 
     /// A machine's records after it has asked, withdrawn, and asked again.
     fn history(run: Hash) -> [Vec<u8>; 3] {
@@ -186,7 +184,7 @@ mod tests {
         let own = RunRequests::default();
         [true, false, true].map(|asks| {
             if asks {
-                own.ask(run, &machine, NOW)
+                own.ask(run, &machine, 0, None)
             } else {
                 own.withdraw(run, &machine)
             }
@@ -223,6 +221,20 @@ mod tests {
     }
 
     #[test]
+    fn an_allow_list_travels_with_its_request_and_cannot_be_changed() {
+        let owner = Machine::new();
+        let [helper, stranger] = [(); 2].map(|()| Machine::new().id());
+        let [own, theirs, fooled] = [(); 3].map(|()| RunRequests::default());
+        own.ask(RUN, &owner, 0, Some(&Allowed::parse(&helper.to_string()).unwrap()));
+        let mut record = own.to_bytes(RUN);
+        theirs.merge(RUN, &record);
+        assert!(theirs.admits(RUN, helper, owner.id()) && !theirs.admits(RUN, helper, stranger));
+        record[43..75].copy_from_slice(&stranger.0);
+        fooled.merge(RUN, &record);
+        assert!(fooled.to_bytes(RUN).is_empty());
+    }
+
+    #[test]
     fn a_flood_of_requests_stops_no_run() {
         let flooded = RunRequests::default();
         (0..MAX_REQUESTS + 2).for_each(|_| flooded.merge(RUN, &history(RUN)[1]));
@@ -230,9 +242,9 @@ mod tests {
         assert!(!flooded.is_stopped(RUN));
         assert_eq!(flooded.to_bytes(RUN).len(), MAX_REQUESTS * RECORD);
         flooded.pin(RUN);
-        for run in (2..100).map(|byte| Hash([byte; 32])) {
+        for run in (2..200).map(|byte| Hash([byte; 32])) {
             flooded.merge(run, &history(run)[0]);
         }
-        assert!(flooded.0.lock().runs.len() == MAX_RUNS && flooded.last_asked(RUN).is_some());
+        assert!(flooded.0.lock().runs.len() == MAX_RUNS && !flooded.to_bytes(RUN).is_empty());
     }
 }

@@ -3,7 +3,6 @@
 //! Rule: every table that a peer can fill has a limit. Pings only detect half-open connections;
 //! `ffp2p-proto` decides whether a peer is alive.
 
-use std::collections::HashSet;
 use std::io;
 use std::time::Duration;
 
@@ -12,10 +11,6 @@ use libp2p::connection_limits::{self, ConnectionLimits};
 use libp2p::core::Transport as _;
 use libp2p::core::transport::timeout::{TransportTimeout, TransportTimeoutError};
 use libp2p::core::upgrade::Version;
-use libp2p::gossipsub::{
-    self, IdentTopic, IdentityTransform, MessageAuthenticity, ValidationMode,
-    WhitelistSubscriptionFilter,
-};
 use libp2p::identity::Keypair;
 use libp2p::request_response::{self, ProtocolSupport};
 use libp2p::swarm::NetworkBehaviour;
@@ -25,14 +20,11 @@ use libp2p::{Swarm, SwarmBuilder, identify, mdns, ping, yamux};
 use crate::access::handshake::Handshake;
 use crate::connection::dialer::failure::as_source;
 use crate::error::StartError;
+use crate::io::gossip::{self, Gossip};
 use crate::io::limit::{Limit, Metered, PacedCodec};
 use crate::io::transport::{DIAL_TIMEOUT, Tcp};
 use crate::wire::frames::PROTOCOL;
 use crate::wire::greeting::{Greeting, PROTOCOL_VERSION};
-use crate::wire::limits::{MAX_GOSSIP_BUFFER, MAX_GOSSIP_NAMES};
-
-/// Gossipsub, restricted to the run's topic.
-pub(crate) type Gossip = gossipsub::Behaviour<IdentityTransform, WhitelistSubscriptionFilter>;
 
 const PING_INTERVAL: Duration = Duration::from_secs(2);
 
@@ -62,15 +54,10 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
 /// Maximum concurrent requests per connection.
 const MAX_STREAMS: usize = 256;
 
-const GOSSIP_HEARTBEAT: Duration = Duration::from_millis(700);
-
-/// How long duplicate broadcasts are recognised.
-const GOSSIP_MEMORY: Duration = Duration::from_secs(60);
-
 /// The interval of mDNS queries, and the lifetime of records.
 pub(crate) type Queries = (Duration, Duration);
 
-/// Over IPv4, for a search that ends within seconds.
+/// Over IPv4, for a visitor.
 pub(crate) const SEARCH_QUERIES: Queries = (Duration::from_secs(2), Duration::from_secs(10));
 
 /// Longer for a node that stays. Every node answers every query, and a newcomer sends its own.
@@ -79,7 +66,7 @@ pub(crate) const USUAL_QUERIES: Queries = (Duration::from_secs(5), Duration::fro
 /// Longer over IPv6, where each of a host's addresses sends queries and nodes announce themselves.
 const QUERIES_6: Queries = (Duration::from_secs(30), Duration::from_secs(60));
 
-/// All protocols of a node.
+/// All protocols of an endpoint.
 #[derive(NetworkBehaviour)]
 pub(crate) struct Behaviour {
     limits: connection_limits::Behaviour,
@@ -91,11 +78,6 @@ pub(crate) struct Behaviour {
     pub(crate) requests: request_response::Behaviour<PacedCodec>,
     pub(super) identify: identify::Behaviour,
     ping: ping::Behaviour,
-}
-
-/// The gossip topic of a run.
-pub(crate) fn topic(greeting: &Greeting) -> Option<IdentTopic> {
-    greeting.run.map(|run| IdentTopic::new(format!("ffp2p/1/{run}")))
 }
 
 /// Builds the swarm, not yet listening. Also returns the error if mDNS could not start.
@@ -118,7 +100,7 @@ pub(crate) fn swarm(
         limits: connection_limits::Behaviour::new(limits()),
         mdns4: mdns4.into(),
         mdns6: mdns6.into(),
-        gossip: gossip(&key, greeting).map_err(StartError::Setup)?,
+        gossip: gossip::new(&key).map_err(StartError::Setup)?,
         requests: requests(limit),
         identify: identify::Behaviour::new(
             identify::Config::new(PROTOCOL_VERSION.to_owned(), key.public())
@@ -176,37 +158,6 @@ fn multicast(
     let (query_interval, ttl) = if over_ipv6 { QUERIES_6 } else { over_ipv4 };
     let config = mdns::Config { ttl, query_interval, enable_ipv6: over_ipv6 };
     mdns::tokio::Behaviour::new(config, key.public().to_peer_id())
-}
-
-fn gossip(key: &Keypair, greeting: &Greeting) -> Result<Gossip, String> {
-    let config = gossipsub::ConfigBuilder::default()
-        .mesh_n(4)
-        .mesh_n_low(2)
-        .mesh_n_high(8)
-        .mesh_outbound_min(1)
-        .heartbeat_interval(GOSSIP_HEARTBEAT)
-        .max_transmit_size(MAX_GOSSIP_BUFFER)
-        .max_control_messages_sent(MAX_GOSSIP_NAMES)
-        // An IDONTWANT message costs as much as the duplicate that it prevents.
-        .idontwant_message_size_threshold(MAX_GOSSIP_BUFFER)
-        .validation_mode(ValidationMode::Strict)
-        .validate_messages()
-        .duplicate_cache_time(GOSSIP_MEMORY)
-        .flood_publish(true)
-        .build()
-        .map_err(|error| error.to_string())?;
-    let topic = topic(greeting);
-    let allowed: HashSet<_> = topic.iter().map(IdentTopic::hash).collect();
-    let mut gossip = gossipsub::Behaviour::new_with_subscription_filter(
-        MessageAuthenticity::Signed(key.clone()),
-        config,
-        WhitelistSubscriptionFilter(allowed),
-    )
-    .map_err(str::to_owned)?;
-    if let Some(topic) = topic {
-        gossip.subscribe(&topic).map_err(|error| error.to_string())?;
-    }
-    Ok(gossip)
 }
 
 fn requests(limit: &Limit) -> request_response::Behaviour<PacedCodec> {

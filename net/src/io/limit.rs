@@ -16,7 +16,7 @@ use parking_lot::Mutex;
 use tokio::time::{Instant, Sleep, sleep_until};
 
 use crate::wire::frames::{
-    Answer, Request, read_answer, read_request, write_answer, write_request,
+    Answer, Envelope, read_answer, read_envelope, write_answer, write_envelope,
 };
 use crate::wire::limits::MAX_CHUNK;
 
@@ -240,14 +240,14 @@ pub(crate) struct PacedCodec(pub(crate) Limit);
 
 impl request_response::Codec for PacedCodec {
     type Protocol = StreamProtocol;
-    type Request = Request;
+    type Request = Envelope;
     type Response = Answer;
 
-    async fn read_request<T>(&mut self, _: &StreamProtocol, io: &mut T) -> io::Result<Request>
+    async fn read_request<T>(&mut self, _: &StreamProtocol, io: &mut T) -> io::Result<Envelope>
     where
         T: AsyncRead + Unpin + Send,
     {
-        read_request(io).await
+        read_envelope(io).await
     }
 
     async fn read_response<T>(&mut self, _: &StreamProtocol, io: &mut T) -> io::Result<Answer>
@@ -264,12 +264,12 @@ impl request_response::Codec for PacedCodec {
         &mut self,
         _: &StreamProtocol,
         io: &mut T,
-        request: Request,
+        request: Envelope,
     ) -> io::Result<()>
     where
         T: AsyncWrite + Unpin + Send,
     {
-        write_request(io, request).await
+        write_envelope(io, request).await
     }
 
     async fn write_response<T>(

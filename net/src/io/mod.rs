@@ -1,25 +1,25 @@
-//! The node's I/O: the libp2p swarm, the event queue and background work. Duties borrow [`Io`] per call.
+//! The endpoint's I/O: the libp2p swarm, the event queue and background work. Duties borrow [`Io`] per call.
 
 pub(crate) mod behaviour;
 pub(crate) mod coalesced;
 pub(crate) mod counters;
+pub(crate) mod gossip;
 pub(crate) mod limit;
+pub(crate) mod node_io;
 pub(crate) mod outbox;
 pub(crate) mod ticker;
 pub(crate) mod transport;
 
-use std::sync::Arc;
-
-use ffp2p_proto::NodeId;
 use libp2p::request_response::{OutboundRequestId, ResponseChannel};
 use libp2p::{Multiaddr, PeerId, Swarm};
 use tokio::task::JoinSet;
 
 use crate::event::Event;
 use crate::io::behaviour::Behaviour;
-use crate::io::counters::Counters;
+use crate::wire::node_id::Slot;
+
 use crate::io::outbox::Outbox;
-use crate::wire::frames::{Answer, Request};
+use crate::wire::frames::{Answer, Envelope};
 
 /// Peers drop a greeting of more than 4 kB, which the addresses of a host with many containers exceed. libp2p keeps 20.
 const MAX_ADVERTISED: usize = 20;
@@ -27,9 +27,9 @@ const MAX_ADVERTISED: usize = 20;
 /// The result of background work.
 pub(crate) enum WorkResult {
     /// The answer to a blob request.
-    Answer(NodeId, ResponseChannel<Answer>, Answer),
+    Answer(ResponseChannel<Answer>, Answer),
     /// Events that were expensive to build.
-    Events(Vec<Event>),
+    Events(Slot, Vec<Event>),
     /// A static address's index, and the result of resolving it.
     Resolved(usize, Result<Vec<Multiaddr>, String>),
     /// The result of saving the address book.
@@ -41,15 +41,14 @@ pub(crate) struct Io {
     pub(crate) outbox: Outbox,
     /// File access, name resolution and hashing.
     pub(crate) work: JoinSet<WorkResult>,
-    pub(crate) counters: Arc<Counters>,
 }
 
 impl Io {
-    pub(crate) fn new(swarm: Swarm<Behaviour>, outbox: Outbox, counters: Arc<Counters>) -> Self {
-        Self { swarm, outbox, work: JoinSet::new(), counters }
+    pub(crate) fn new(swarm: Swarm<Behaviour>, outbox: Outbox) -> Self {
+        Self { swarm, outbox, work: JoinSet::new() }
     }
 
-    /// Queues an event for the application.
+    /// Queues an event for all nodes.
     pub(crate) fn emit(&mut self, event: Event) {
         self.outbox.push(event);
     }
@@ -64,17 +63,14 @@ impl Io {
     }
 
     /// Sends a request; its answer or failure comes back with the same id.
-    pub(crate) fn request(&mut self, to: &PeerId, request: Request) -> OutboundRequestId {
+    pub(crate) fn request(&mut self, to: &PeerId, request: Envelope) -> OutboundRequestId {
         self.swarm.behaviour_mut().requests.send_request(to, request)
     }
 
     /// Answers a peer's request.
-    pub(crate) fn respond(&mut self, to: NodeId, channel: ResponseChannel<Answer>, answer: Answer) {
-        let len = answer.payload();
+    pub(crate) fn respond(&mut self, channel: ResponseChannel<Answer>, answer: Answer) {
         // An error means that the peer is gone.
-        if self.swarm.behaviour_mut().requests.send_response(channel, answer).is_ok() {
-            self.counters.add_to(to, len);
-        }
+        let _ = self.swarm.behaviour_mut().requests.send_response(channel, answer);
     }
 
     /// Closes every connection with a peer.
@@ -91,14 +87,14 @@ impl Io {
     /// An `Io` that does not listen, and its events.
     #[cfg(test)]
     pub(crate) fn for_tests() -> (Self, tokio::sync::mpsc::Receiver<Event>) {
-        use crate::access::{handshake::Handshake, machine::Machine, same_identity::SameIdentity};
+        use crate::access::{certified::Certified, handshake::Handshake, machine::Machine};
         let key = libp2p::identity::Keypair::generate_ed25519();
-        let greeting = crate::wire::greeting::Greeting::new("node", "lab", None);
+        let greeting = crate::wire::greeting::Greeting::new("node", "lab");
         let handshake =
-            Handshake::new(&key, &Machine::new(), None, None, SameIdentity::default()).unwrap();
+            Handshake::new(&key, &Machine::new(), None, None, Certified::default()).unwrap();
         let limit = limit::Limit::default();
         let (swarm, _) = behaviour::swarm(key, &greeting, handshake, None, &limit).unwrap();
         let (sender, events) = tokio::sync::mpsc::channel(outbox::EVENT_QUEUE);
-        (Self::new(swarm, Outbox::new(sender), Arc::default()), events)
+        (Self::new(swarm, Outbox::new(sender)), events)
     }
 }

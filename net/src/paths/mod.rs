@@ -11,6 +11,7 @@ use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
+use ffp2p_proto::Hash;
 use libp2p::PeerId;
 use libp2p::core::ConnectedPoint;
 use libp2p::swarm::ConnectionId;
@@ -136,7 +137,8 @@ impl Paths {
     }
 
     /// Runs the probes and migrations that are due.
-    pub(crate) fn on_tick(&mut self, io: &mut Io, peers: &Peers, now: Instant) {
+    /// Only the links within these `runs` are worth measuring.
+    pub(crate) fn on_tick(&mut self, io: &mut Io, peers: &Peers, runs: &[Hash], now: Instant) {
         if self.routes.is_empty() || self.polled.is_some_and(|at| now < at + POLL_INTERVAL) {
             return;
         }
@@ -147,7 +149,7 @@ impl Paths {
             self.read = Some(now);
         }
         let probed = self.probe.try_join_next().and_then(Result::ok);
-        for (&id, peer) in peers.members() {
+        for (&id, peer) in peers.greeted() {
             let Some(route) = self.routes.get_mut(&id) else { continue };
             let Some(current) = route.open.last().map(|open| open.remote) else { continue };
             let all = peer.addresses().iter().filter_map(address::socket);
@@ -159,13 +161,13 @@ impl Paths {
             {
                 let pair = (from, to);
                 let moves = route.choice.should_move(pair, outcome, now);
-                tracing::info!(peer = %peer.node(), ?pair, ?outcome, moves, "links compared");
+                tracing::info!(peer = %peer.key(), ?pair, ?outcome, moves, "links compared");
                 route.moving = moves.then_some(Move::Decided(to));
             }
             route.advance(io, id, now);
             let has_second = route.choice.has_second_adapter();
             // Visitors leave soon, and a transfer of theirs is not worth interrupting.
-            let stays = !peer.is_visitor() && !peers.own().visits;
+            let stays = runs.iter().any(|run| peer.stays_in(*run));
             let is_idle = self.probe.is_empty() && route.moving.is_none();
             if stays
                 && is_idle

@@ -13,10 +13,13 @@ use futures::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use libp2p::StreamProtocol;
 
 use crate::wire::about::Contribution;
-use crate::wire::limits::{MAX_ABOUT, MAX_BULLETIN, MAX_CHUNK, MAX_MESSAGE, MAX_PARTS, MAX_SPEC};
+use crate::wire::limits::{
+    MAX_ABOUT, MAX_BULLETIN, MAX_CHUNK, MAX_MESSAGE, MAX_PARTS, MAX_PRESENCE, MAX_SPEC,
+};
+use crate::wire::node_id::Slot;
 
 /// The protocol all requests use.
-pub(crate) const PROTOCOL: StreamProtocol = StreamProtocol::new("/ffp2p/9/ask");
+pub(crate) const PROTOCOL: StreamProtocol = StreamProtocol::new("/ffp2p/10/ask");
 
 /// The run id sent by a node without a run.
 pub(crate) const NO_RUN: Hash = Hash([0; 32]);
@@ -32,6 +35,14 @@ pub(crate) struct Request {
     /// The run it is about; all zero from a peer that has none.
     pub(crate) run: Hash,
     pub(crate) kind: RequestKind,
+}
+
+/// A request from a node of one endpoint to a node of another.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Envelope {
+    pub(crate) from: Slot,
+    pub(crate) to: Slot,
+    pub(crate) request: Request,
 }
 
 /// `len` bytes of a blob from `offset` on.
@@ -59,8 +70,8 @@ pub(crate) enum RequestKind {
     Index(BlobRef),
     /// Which pieces of a file the peer lacks. The answer has one part.
     Missing(Hash),
-    /// Signed requests for the run, and their withdrawals.
-    RunRequests(Bytes),
+    /// An encoded [`Presence`](crate::wire::presence::Presence), for the whole endpoint.
+    Presence(Bytes),
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -246,6 +257,22 @@ async fn write_bytes<T: AsyncWrite + Unpin>(
     io.write_all(bytes).await
 }
 
+pub(crate) async fn read_envelope<T: AsyncRead + Unpin>(io: &mut T) -> io::Result<Envelope> {
+    let from = Slot(u32::from_be_bytes(read_array(io).await?));
+    let to = Slot(u32::from_be_bytes(read_array(io).await?));
+    Ok(Envelope { from, to, request: read_request(io).await? })
+}
+
+pub(crate) async fn write_envelope<T: AsyncWrite + Unpin>(
+    io: &mut T,
+    Envelope { from, to, request }: Envelope,
+) -> io::Result<()> {
+    // Each write would be a frame of its own on the connection.
+    let mut bytes = [from.0.to_be_bytes(), to.0.to_be_bytes()].concat();
+    write_request(&mut bytes, request).await?;
+    io.write_all(&bytes).await
+}
+
 pub(crate) async fn read_request<T: AsyncRead + Unpin>(io: &mut T) -> io::Result<Request> {
     let [tag] = read_array(io).await?;
     let run = Hash(read_array(io).await?);
@@ -262,7 +289,7 @@ pub(crate) async fn read_request<T: AsyncRead + Unpin>(io: &mut T) -> io::Result
             size: u64::from_be_bytes(read_array(io).await?),
         }),
         8 => RequestKind::Missing(Hash(read_array(io).await?)),
-        9 => RequestKind::RunRequests(read_bytes(io, MAX_MESSAGE).await?),
+        9 => RequestKind::Presence(read_bytes(io, MAX_PRESENCE).await?),
         other => return Err(invalid(format!("unknown request {other}"))),
     };
     Ok(Request { run, kind })
@@ -306,14 +333,13 @@ pub(crate) async fn write_request<T: AsyncWrite + Unpin>(
         RequestKind::Bulletin => 6,
         RequestKind::Index(_) => 7,
         RequestKind::Missing(_) => 8,
-        RequestKind::RunRequests(_) => 9,
+        RequestKind::Presence(_) => 9,
     };
     io.write_all(&[tag]).await?;
     io.write_all(&run.0).await?;
     match kind {
-        RequestKind::Message(bytes) | RequestKind::RunRequests(bytes) => {
-            write_bytes(io, &bytes, MAX_MESSAGE).await
-        }
+        RequestKind::Presence(bytes) => write_bytes(io, &bytes, MAX_PRESENCE).await,
+        RequestKind::Message(bytes) => write_bytes(io, &bytes, MAX_MESSAGE).await,
         RequestKind::Index(file) => {
             io.write_all(&file.hash.0).await?;
             io.write_all(&file.size.to_be_bytes()).await

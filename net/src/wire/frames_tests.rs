@@ -50,7 +50,7 @@ fn requests() -> Vec<(&'static str, Request)> {
         ("request-bulletin", request(RequestKind::Bulletin)),
         ("request-index", request(RequestKind::Index(BlobRef { hash, size: 1 << 21 }))),
         ("request-missing", request(RequestKind::Missing(hash))),
-        ("request-run-requests", request(RequestKind::RunRequests(Bytes::from_static(b"records")))),
+        ("request-presence", request(RequestKind::Presence(Bytes::from_static(b"records")))),
     ]
 }
 

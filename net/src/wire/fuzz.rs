@@ -8,7 +8,8 @@ use crate::wire::{
     greeting::Greeting,
     limits::MAX_MESSAGE,
     messages::{
-        decode, decode_about, decode_broadcast, decode_peers, encode, encode_about, encode_peers,
+        decode, decode_about, decode_broadcast, decode_peers, decode_presence, encode,
+        encode_about, encode_peers, encode_presence,
     },
 };
 use crate::{PieceIndex, RunRequests};
@@ -29,6 +30,10 @@ pub fn messages(bytes: &[u8]) {
     if let Ok(about) = decode_about(bytes) {
         let written = encode_about(&about).map(|bytes| decode_about(&bytes));
         assert_eq!(written, Ok(Ok(about)));
+    }
+    if let Ok(presence) = decode_presence(bytes) {
+        let written = encode_presence(&presence).map(|bytes| decode_presence(&bytes));
+        assert_eq!(written, Ok(Ok(presence)));
     }
     let run = Hash([1; 32]);
     let [requests, again] = [(); 2].map(|()| RunRequests::default());

@@ -1,13 +1,11 @@
-//! A peer's greeting, sent as the `identify` agent string: version, name, swarm and run.
+//! A peer's greeting, sent as the `identify` agent string: version, name and swarm.
 //!
 //! Rule: the text is untrusted. A single invalid field rejects the greeting.
 
 use std::fmt;
 
-use ffp2p_proto::Hash;
-
 /// Must be incremented whenever older peers would misread the wire format. They ignore new kinds of request.
-pub(crate) const PROTOCOL_VERSION: &str = "/ffp2p/9";
+pub(crate) const PROTOCOL_VERSION: &str = "/ffp2p/10";
 
 pub(crate) const MAX_SWARM_NAME: usize = 64;
 
@@ -26,8 +24,6 @@ pub(crate) struct Greeting {
     pub(crate) name: String,
     /// Peers of different swarms refuse each other.
     pub(crate) swarm: String,
-    /// `None` during a survey.
-    pub(crate) run: Option<Hash>,
     /// Marks a short-lived visitor, which peers neither advertise nor redial.
     pub(crate) visits: bool,
 }
@@ -37,22 +33,17 @@ const VISITS: &str = "visits";
 
 impl fmt::Display for Greeting {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "ffp2p/{} name={} swarm={} run=", self.version, self.name, self.swarm)?;
-        match self.run {
-            Some(run) => write!(f, "{run}")?,
-            None => f.write_str("none")?,
-        }
+        write!(f, "ffp2p/{} name={} swarm={}", self.version, self.name, self.swarm)?;
         if self.visits { write!(f, " {VISITS}") } else { Ok(()) }
     }
 }
 
 impl Greeting {
-    pub(crate) fn new(name: &str, swarm: &str, run: Option<Hash>) -> Self {
+    pub(crate) fn new(name: &str, swarm: &str) -> Self {
         Self {
             version: env!("CARGO_PKG_VERSION").to_owned(),
             name: name.to_owned(),
             swarm: swarm.to_owned(),
-            run,
             visits: false,
         }
     }
@@ -63,19 +54,13 @@ impl Greeting {
         let mut words = text.split(' ').skip(1);
         let name = words.next()?.strip_prefix("name=").filter(|name| is_node_name(name))?;
         let swarm = words.next()?.strip_prefix("swarm=").filter(|name| is_swarm_name(name))?;
-        let run = parse_run(words.next()?.strip_prefix("run=")?)?;
         let visits = words.next() == Some(VISITS);
         Some(Self {
             version: version.to_owned(),
             name: name.to_owned(),
             swarm: swarm.to_owned(),
-            run,
             visits,
         })
-    }
-
-    pub(crate) fn shares_run_with(&self, other: &Self) -> bool {
-        (&self.swarm, self.run) == (&other.swarm, other.run)
     }
 }
 
@@ -84,11 +69,6 @@ pub(crate) fn version_in(text: &str) -> Option<&str> {
     let version = text.split(' ').next()?.strip_prefix("ffp2p/")?;
     let plain = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '-' | '+');
     ((1..=MAX_VERSION).contains(&version.len()) && version.chars().all(plain)).then_some(version)
-}
-
-/// Reads a run as it is written in greetings and rendezvous files.
-pub(crate) fn parse_run(text: &str) -> Option<Option<Hash>> {
-    if text == "none" { Some(None) } else { Hash::from_hex(text).map(Some) }
 }
 
 /// Whether `name` may name a swarm: 1 to [`MAX_SWARM_NAME`] ASCII letters, digits, dots, dashes and
@@ -125,8 +105,8 @@ mod tests {
 
     #[test]
     fn a_greeting_round_trips() {
-        for run in [None, Some(Hash::of(b"run"))] {
-            let greeting = Greeting::new("k\u{fc}che-2", "lab-2", run);
+        for visits in [false, true] {
+            let greeting = Greeting { visits, ..Greeting::new("k\u{fc}che-2", "lab-2") };
             assert_eq!(Greeting::parse(&greeting.to_string()), Some(greeting));
         }
     }
@@ -134,34 +114,32 @@ mod tests {
     #[test]
     fn the_bytes_of_a_greeting_are_pinned() {
         let version = "0.1.0".to_owned();
-        let run = Some(Hash([0xab; 32]));
-        let greeting = Greeting { version, ..Greeting::new("k\u{fc}che-2", "lab-2", run) };
-        let digits = "ab".repeat(32);
-        let text = format!("ffp2p/0.1.0 name=k\u{fc}che-2 swarm=lab-2 run={digits}");
+
+        let greeting = Greeting { version, ..Greeting::new("k\u{fc}che-2", "lab-2") };
+        let text = "ffp2p/0.1.0 name=k\u{fc}che-2 swarm=lab-2";
         assert_eq!(greeting.to_string(), text);
-        let visitor = Greeting { run: None, visits: true, ..greeting };
-        let text = "ffp2p/0.1.0 name=k\u{fc}che-2 swarm=lab-2 run=none visits";
+        let visitor = Greeting { visits: true, ..greeting };
+        let text = "ffp2p/0.1.0 name=k\u{fc}che-2 swarm=lab-2 visits";
         assert_eq!(visitor.to_string(), text);
         assert_eq!(Greeting::parse(text), Some(visitor));
     }
 
     #[test]
     fn malformed_greetings_are_rejected() {
-        let long = format!("ffp2p/1 name=n swarm={} run=none", "x".repeat(MAX_SWARM_NAME + 1));
-        let long_name = format!("ffp2p/1 name={} swarm=a run=none", "x".repeat(MAX_NODE_NAME + 1));
-        let long_version = format!("ffp2p/{} name=n swarm=a run=none", "1".repeat(MAX_VERSION + 1));
+        let long = format!("ffp2p/1 name=n swarm={}", "x".repeat(MAX_SWARM_NAME + 1));
+        let long_name = format!("ffp2p/1 name={} swarm=a", "x".repeat(MAX_NODE_NAME + 1));
+        let long_version = format!("ffp2p/{} name=n swarm=a", "1".repeat(MAX_VERSION + 1));
         let garbage = [
             "",
             "kubo/0.20",
             "ffp2p/1",
-            "ffp2p/1 name=n swarm= run=none",
-            "ffp2p/1 name=n swarm=a",
-            "ffp2p/1 name=n swarm=a run=12",
-            "ffp2p/1 name=n swarm=a\u{1b}[31m run=none",
-            "ffp2p/1 swarm=a run=none",
-            "ffp2p/1 name= swarm=a run=none",
-            "ffp2p/1 name=\u{1b}[31m swarm=a run=none",
-            "ffp2p/1\u{7} name=n swarm=a run=none",
+            "ffp2p/1 name=n swarm=",
+            "ffp2p/1 name=n",
+            "ffp2p/1 name=n swarm=a\u{1b}[31m",
+            "ffp2p/1 swarm=a",
+            "ffp2p/1 name= swarm=a",
+            "ffp2p/1 name=\u{1b}[31m swarm=a",
+            "ffp2p/1\u{7} name=n swarm=a",
             &long,
             &long_name,
             &long_version,
@@ -176,15 +154,6 @@ mod tests {
         assert_eq!(version_in("ffp2p/0.9.1-rc+2 something=new"), Some("0.9.1-rc+2"));
         assert_eq!(version_in("ffp2p/\u{1b}[2J"), None);
         assert_eq!(version_in("kubo/0.20"), None);
-    }
-
-    #[test]
-    fn membership_depends_on_swarm_and_run_only() {
-        let run = Some(Hash::of(b"run"));
-        let own = Greeting::new("attic", "lab", run);
-        assert!(own.shares_run_with(&Greeting::new("kitchen", "lab", run)));
-        assert!(!own.shares_run_with(&Greeting::new("attic", "lab", None)));
-        assert!(!own.shares_run_with(&Greeting::new("attic", "home", run)));
     }
 
     #[test]

@@ -34,6 +34,15 @@ pub(crate) const MAX_PARTS: usize = 32;
 /// Bytes of a run's spec.
 pub const MAX_SPEC: usize = 64 * 1024;
 
+/// Bytes of an encoded presence. The requests for a run fit, even with the longest allow lists.
+pub(crate) const MAX_PRESENCE: usize = 512 * 1024;
+
+/// Nodes of one endpoint at a time.
+pub(crate) const MAX_NODES: usize = 32;
+
+/// Runs whose requests come with one presence.
+pub(crate) const MAX_PRESENCE_RUNS: usize = 128;
+
 /// Bytes of a node's bulletin.
 pub const MAX_BULLETIN: usize = 128 * 1024;
 

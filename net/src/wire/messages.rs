@@ -10,8 +10,10 @@ use serde::de::DeserializeOwned;
 
 use crate::wire::about::About;
 use crate::wire::limits::{
-    MAX_ABOUT, MAX_ADDRESS_BYTES, MAX_ADDRESSES, MAX_BROADCAST, MAX_MESSAGE, MAX_PEERS_LISTED,
+    MAX_ABOUT, MAX_ADDRESS_BYTES, MAX_ADDRESSES, MAX_BROADCAST, MAX_MESSAGE, MAX_NODES,
+    MAX_PEERS_LISTED, MAX_PRESENCE, MAX_PRESENCE_RUNS,
 };
+use crate::wire::presence::Presence;
 
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum WireError {
@@ -44,10 +46,14 @@ fn to_bytes<T: Serialize>(value: &T, max: usize) -> Result<Vec<u8>, WireError> {
 }
 
 fn from_bytes<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, WireError> {
-    if bytes.len() > MAX_MESSAGE {
-        return Err(WireError::TooLarge { size: bytes.len(), max: MAX_MESSAGE });
+    from_bytes_within::<T, MAX_MESSAGE>(bytes)
+}
+
+fn from_bytes_within<T: DeserializeOwned, const MAX: usize>(bytes: &[u8]) -> Result<T, WireError> {
+    if bytes.len() > MAX {
+        return Err(WireError::TooLarge { size: bytes.len(), max: MAX });
     }
-    let (value, used) = bincode::serde::decode_from_slice(bytes, FORMAT)
+    let (value, used) = bincode::serde::decode_from_slice(bytes, FORMAT.with_limit::<MAX>())
         .map_err(|error| WireError::Malformed(error.to_string()))?;
     match bytes.len() - used {
         0 => Ok(value),
@@ -111,6 +117,17 @@ pub(crate) fn decode_peers(bytes: &[u8]) -> Result<Vec<PeerAddresses>, WireError
         addresses: raw.into_iter().filter_map(address).flatten().collect(),
     };
     Ok(raw.into_iter().map(peer).collect())
+}
+
+pub(crate) fn encode_presence(presence: &Presence) -> Result<Vec<u8>, WireError> {
+    to_bytes(presence, MAX_PRESENCE)
+}
+
+pub(crate) fn decode_presence(bytes: &[u8]) -> Result<Presence, WireError> {
+    let presence: Presence = from_bytes_within::<_, MAX_PRESENCE>(bytes)?;
+    let is_bounded =
+        presence.nodes.len() <= MAX_NODES && presence.records.len() <= MAX_PRESENCE_RUNS;
+    if is_bounded { Ok(presence) } else { Err(WireError::Unbounded) }
 }
 
 pub(crate) fn encode_about(about: &About) -> Result<Vec<u8>, WireError> {

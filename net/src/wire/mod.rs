@@ -12,3 +12,4 @@ pub(crate) mod messages;
 pub(crate) mod node_id;
 #[cfg(test)]
 pub(crate) mod pinned;
+pub(crate) mod presence;

@@ -1,11 +1,26 @@
-//! Converts between [`NodeId`] and libp2p's `PeerId`, which hold the same Ed25519 public key.
+//! Converts between [`NodeId`] and libp2p's `PeerId`, which hold the same Ed25519 public key, and names an endpoint's nodes.
 
-use ffp2p_proto::NodeId;
+use ffp2p_proto::{Hash, NodeId};
 use libp2p::PeerId;
 use libp2p::identity::{PublicKey, ed25519};
+use serde::{Deserialize, Serialize};
 
 /// The multihash code of an identity that carries its key in full.
 const IDENTITY: u64 = 0;
+
+/// The number of a node on its endpoint. It is never used again, so a machine that returns to a run is a new member.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) struct Slot(pub(crate) u32);
+
+impl Slot {
+    /// The node's id. Only the holder of the endpoint's `key` can speak under it.
+    pub(crate) fn node(self, key: NodeId) -> NodeId {
+        match self.0 {
+            0 => key,
+            number => NodeId(Hash::of(&[&key.0[..], &number.to_be_bytes()].concat()).0),
+        }
+    }
+}
 
 /// `None` if the key is not Ed25519.
 pub(crate) fn node_id(peer: &PeerId) -> Option<NodeId> {

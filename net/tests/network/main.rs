@@ -4,6 +4,7 @@
 
 mod access;
 mod discovery;
+mod endpoint;
 mod fetching;
 mod gossip;
 mod support;

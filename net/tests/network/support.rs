@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use ffp2p_net::{BlobSource, Config, Event, Handle, Listen, RunInfo, spawn};
+use ffp2p_net::{BlobSource, Config, Endpoint, Event, Handle, Listen, RunInfo, spawn};
 use ffp2p_proto::{BlobRef, Hash, Message, NodeId, Score};
 use tokio::sync::mpsc;
 
@@ -66,6 +66,11 @@ impl Node {
 
     pub(crate) async fn with(config: Config, blobs: impl BlobSource) -> Self {
         let (handle, events) = spawn(config, Arc::new(blobs)).await.unwrap();
+        Self { handle, events, seen: Vec::new() }
+    }
+
+    pub(crate) async fn on(endpoint: &Endpoint, config: Config, blobs: Blobs) -> Self {
+        let (handle, events) = endpoint.add_node(config, Arc::new(blobs)).await.unwrap();
         Self { handle, events, seen: Vec::new() }
     }
 

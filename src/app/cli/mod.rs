@@ -142,6 +142,9 @@ pub struct JoinArgs {
     /// Limit network traffic to this many Mbit/s in each direction
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(2..=100_000))]
     pub(crate) limit_mbit: Option<u32>,
+    /// Disk space that a helper may use for other people's runs and data, in MiB
+    #[arg(long, value_name = "MIB", default_value_t = 8192, value_parser = clap::value_parser!(u32).range(1..))]
+    pub(crate) helper_space: u32,
     /// Stop when the run is complete and every peer has the model
     #[arg(long)]
     pub(crate) exit_when_done: bool,
@@ -301,7 +304,7 @@ pub enum DataCommand {
 /// The commands for kept runs.
 #[derive(Clone, Debug, Subcommand)]
 pub enum RunsCommand {
-    /// Remove the checkpoints and logs of these runs
+    /// Remove the checkpoints and logs of these runs, and stop sharing them
     #[command(after_help = "Example:\n  ffp2p runs rm 3f2a")]
     Rm {
         /// Run ids (a prefix is enough), or `all`

@@ -1,83 +1,91 @@
-//! `ffp2p runs`: lists live and saved runs, and removes saved ones.
-//!
-//! Rule: a run is removed only if the user names it and no process is using it.
+//! `ffp2p runs`: lists the runs on the network and on this disk.
 
-use std::collections::BTreeMap;
-
-use super::{
-    machine::report_kept,
-    shared::{checks::ALL, error::CommandError},
-};
+use super::{machine::remove_runs, shared::error::CommandError};
 use crate::{
     app::{
         cli::{RunsArgs, RunsCommand},
         view::line,
     },
-    cache::owned_files::layouts,
-    node::joining::{
-        discovery::{
-            Discovery, add_details, discover_runs, invitation_as_json, locked_as_json,
-            preparation_as_json,
+    data::listed_names,
+    events::reports::Report,
+    node::{
+        joining::{
+            discovery::{
+                Discovery, LISTEN_TIME, add_details, invitation_as_json, locked_as_json,
+                preparation_as_json,
+            },
+            network::endpoint::Online,
         },
-        network::runtime::runtime,
+        lifecycle::{
+            lookout::Lookout,
+            offers::{PastRun, past_runs},
+        },
     },
     store::{
-        StateDir,
-        kept::listing::{find_kept, kept_as_json, kept_as_text, unreadable_as_text},
+        KeptRun, StateDir,
+        kept::{
+            catalogue::{Catalogue, Role, Storage},
+            choice::run_label,
+            listing::{kept_as_json, kept_as_text, unreadable_as_text},
+        },
     },
     text::megabytes,
 };
 
 pub(super) fn run(args: RunsArgs) -> Result<(), CommandError> {
     let state = StateDir::of_user()?;
-    let runs = state.runs();
-    let Some(RunsCommand::Rm { ids }) = args.command else {
-        if !args.kept {
-            list_live(&args)?;
-        }
-        let unreadable = state.unreadable(&runs);
-        if runs.is_empty() && unreadable.is_empty() && !args.json {
-            line(&format!("no run is kept in {}", state.path().display()));
-        }
-        for folder in unreadable.iter().filter(|_| !args.json) {
-            line(&unreadable_as_text(folder));
-        }
-        runs.iter()
-            .for_each(|run| line(&if args.json { kept_as_json(run) } else { kept_as_text(run) }));
-        if runs.len() > 1 && !args.json {
-            let size = megabytes(runs.iter().map(|run| run.bytes).sum());
-            line(&format!(
-                "{size} in total; `ffp2p runs rm ID` removes a run, `ffp2p runs rm all` every run"
-            ));
-        }
-        return Ok(());
-    };
-    // All are checked before the first one is removed.
-    let all = runs.iter().filter(|_| ids.iter().any(|id| id == ALL)).map(Ok);
-    let named = ids.iter().filter(|id| *id != ALL).map(|id| find_kept(&runs, id)).chain(all);
-    let named: BTreeMap<_, _> =
-        named.collect::<Result<Vec<_>, _>>()?.into_iter().map(|run| (run.id(), run)).collect();
-    if let Some(run) = named.values().find(|run| run.in_use) {
-        let id = run.id().short();
-        let text = format!("run {id} is in use: stop the process that trains it first");
-        return Err(CommandError::Usage(text));
+    if let Some(RunsCommand::Rm { ids }) = &args.command {
+        return remove_runs(&state, ids, &args);
     }
-    for run in named.into_values() {
-        state.remove(run)?;
-        if !args.json {
-            line(&format!("removed run {}, {}", run.id().short(), megabytes(run.bytes)));
-        }
-        report_kept(&run.folder, layouts::run, args.json);
+    let mut runs = state.runs();
+    if !args.kept {
+        list_live(&args)?;
+    }
+    let unreadable = state.unreadable(&runs);
+    if runs.is_empty() && unreadable.is_empty() && !args.json {
+        line(&format!("no run is kept in {}", state.path().display()));
+    }
+    for folder in unreadable.iter().filter(|_| !args.json) {
+        line(&unreadable_as_text(folder));
+    }
+    let index = Catalogue::of_user().read();
+    let entry_of = |run: &KeptRun| {
+        let id = run.id();
+        index.runs().find(|entry| entry.run == id && entry.scope.storage == Storage::Default)
+    };
+    let latest = index.runs().find(|entry| entry.role == Role::Asked).map(|entry| entry.run);
+    runs.sort_by_cached_key(|run| std::cmp::Reverse(entry_of(run).map(|entry| entry.stamp)));
+    for run in &runs {
+        let role = entry_of(run).map_or(Role::Asked, |entry| entry.role);
+        let remark = match role {
+            Role::Asked if Some(run.id()) == latest && runs.len() > 1 => {
+                " (this machine's latest request)"
+            }
+            Role::Asked => "",
+            Role::Joined | Role::Helped => " (helped)",
+        };
+        line(&if args.json { kept_as_json(run, role) } else { kept_as_text(run) + remark });
+    }
+    if runs.len() > 1 && !args.json {
+        let size = megabytes(runs.iter().map(|run| run.bytes).sum());
+        line(&format!(
+            "{size} in total; `ffp2p runs rm ID` removes a run, `ffp2p runs rm all` every run"
+        ));
     }
     Ok(())
 }
 
 fn list_live(args: &RunsArgs) -> Result<(), CommandError> {
     let network = args.network.visitor()?;
-    let runtime = runtime()?;
-    let Discovery { mut runs, locked, preparing, invitations, .. } =
-        runtime.block_on(discover_runs(&network))?;
-    runtime.block_on(add_details(&mut runs, &network));
+    let online = Online::start(&network)?;
+    let lookout = online.block_on(Lookout::open(&network))?;
+    let Discovery { mut runs, locked, preparing, invitations, mismatch, .. } =
+        online.block_on(lookout.listen(LISTEN_TIME, LISTEN_TIME));
+    let mut offered = online.block_on(past_runs(lookout.net()));
+    offered.retain(|past| {
+        !past.holders.is_empty() && runs.iter().all(|run| run.id != past.network_id)
+    });
+    online.block_on(add_details(&mut runs, &network));
     if runs.len() + locked.len() + preparing.len() + invitations.len() == 0 && !args.json {
         line("no run is trained here now; start one with `ffp2p join`");
     }
@@ -90,6 +98,17 @@ fn list_live(args: &RunsArgs) -> Result<(), CommandError> {
     for invitation in invitations {
         line(&if args.json { invitation_as_json(invitation) } else { invitation.to_string() });
     }
+    for PastRun { run, name, holders, .. } in offered {
+        line(&match args.json {
+            true => Report::Offered { run: run.to_string(), name, holders }.to_json(),
+            false => format!(
+                "{}  complete; its model is on {}",
+                run_label(name.as_deref(), run),
+                listed_names(&holders)
+            ),
+        });
+    }
+    mismatch.iter().filter(|_| !args.json).for_each(|note| line(note));
     for at in locked {
         let text = || match network.secret {
             Some(_) => format!("a node at {at} has another secret, or none"),

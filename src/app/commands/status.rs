@@ -20,10 +20,10 @@ use crate::{
         reports::Report,
     },
     model::eval_event,
-    node::joining::search::find_run,
     node::{
         description,
-        joining::{discovery::join_flags, network::runtime::runtime, observer::Observer},
+        joining::{discovery::join_flags, network::endpoint::Online, observer::Observer},
+        lifecycle::overview::{Overview, overview},
         time_shares,
     },
     spec::{Setting, Spec, typed_settings},
@@ -41,20 +41,28 @@ fn listen_time() -> Duration {
 struct Status<'a> {
     spec: &'a Spec,
     observer: &'a Observer,
+    around: &'a Overview,
     snapshot: Snapshot,
     data: Option<&'a AboutData>,
 }
 
 pub(super) fn run(args: StatusArgs) -> Result<(), CommandError> {
-    let text = runtime()?.block_on(async {
-        let mut network = args.network.visitor()?;
-        let found =
-            unlocking(&mut network, async |network| find_run(network, args.run.as_deref()).await)
+    let mut network = args.network.visitor()?;
+    let text = Online::start(&network)?.block_on(async {
+        let around =
+            unlocking(&mut network, async |network| overview(network, args.run.as_deref()).await)
                 .await?;
-        let spec = found.spec()?;
+        description::aim(&mut network, around.run.id);
+        let spec = around.run.spec()?;
         let observer = Observer::listen(spec, network, listen_time()).await?;
         let data = observer.descriptions().values().find_map(|about| about.data.as_ref());
-        let status = Status { spec, observer: &observer, snapshot: observer.snapshot(), data };
+        let status = Status {
+            spec,
+            around: &around,
+            observer: &observer,
+            snapshot: observer.snapshot(),
+            data,
+        };
         let text = if args.json { status.report().to_json() } else { status.as_table() };
         observer.leave().await;
         Ok::<_, CommandError>(text)
@@ -130,6 +138,8 @@ impl Status<'_> {
             age_seconds: self.age(),
             audits: self.audits(),
             peers,
+            idle_helpers: self.around.idle_helpers.clone(),
+            stopped_runs: self.around.stopped_runs.clone(),
             shards: shards.clone(),
             rows: shards,
             bytes_in: self.observer.traffic().bytes_in,
@@ -219,6 +229,7 @@ impl Status<'_> {
         if let Some(score) = snapshot.scores.last() {
             lines.extend(sentence(&eval_event(spec, score)));
         }
+        lines.extend(self.around.lines.iter().cloned());
         lines.join("\n")
     }
 
@@ -237,8 +248,10 @@ impl Status<'_> {
         let typed = self.typed();
         let typed =
             if typed.is_empty() { "all at their defaults".to_owned() } else { join_flags(&typed) };
+        let name =
+            self.around.run.name().map_or_else(String::new, |name| format!(", named {name}"));
         vec![
-            format!("run {}, {progress}{age}", spec.run_id().short()),
+            format!("run {}, {progress}{age}{name}", spec.run_id().short()),
             format!("data {data}"),
             format!("layers {}, trained for {objective}", &spec.network.layers),
             format!("flags {typed}"),

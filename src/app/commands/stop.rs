@@ -6,7 +6,7 @@ use crate::{
     data::counted,
     events::notes::note,
     node::{
-        joining::network::runtime::runtime,
+        joining::network::endpoint::Online,
         lifecycle::stopping::{Outcome, stop_run},
     },
     store::kept::choice::check_run,
@@ -18,12 +18,16 @@ pub(super) fn run(args: StopArgs) -> Result<(), CommandError> {
     let mut sink = view::for_stdout(args.json);
     let mut visitor = args.network.visitor()?;
     let stop = async |visitor: &mut ffp2p_net::Config| stop_run(visitor, asked, &mut *sink).await;
-    let (run, outcome) = runtime()?.block_on(unlocking(&mut visitor, stop))?;
-    let run = run.label();
+    let (run, outcome) = Online::start(&visitor)?.block_on(unlocking(&mut visitor, stop))?;
+
     let message = match outcome {
         Outcome::Stopped => format!(
             "run {run} is stopped, and keeps its checkpoints; the command that started it resumes it"
         ),
+        Outcome::Withdrawn => format!(
+            "run {run} is complete, and is stopped: its data and its model are no longer served. The command that started it shares them again"
+        ),
+        Outcome::Cancelled => format!("{run} is stopped before its training began"),
         Outcome::StillWanted(others) => format!(
             "this machine no longer asks for run {run}, but it goes on for {} that started it too; type `ffp2p stop` there",
             counted(others, "machine")

@@ -14,12 +14,18 @@ use crate::{
     model::Which,
     store::{
         StoreUser,
-        kept::opening::{OpenStore, open_store},
+        kept::{
+            catalogue::{Catalogue, Scope},
+            opening::{OpenStore, open_store},
+        },
     },
     train::{
         TrainOptions,
         advice::recipe::{report_duration, report_recipe},
-        config::upgrades::{record_start, resume_across_upgrade},
+        config::{
+            repeated::{entry_for, notes_on_earlier_run},
+            upgrades::{record_start, resume_across_upgrade},
+        },
         train_and_store,
     },
 };
@@ -29,9 +35,12 @@ pub(super) fn run(args: TrainArgs) -> Result<(), CommandError> {
     let threads = thread_count(args.threads, 1)?;
     args.output.out.as_deref().map_or(Ok(()), check_ending)?;
     let given = args.spec.read()?;
-    let mut sink = event_sinks(&args.output, false, args.store.is_none())?;
+    let mut sink = event_sinks(&args.output, args.output.site(false)?, args.store.is_none())?;
     let _awake = Awake::new("training");
     given.run_name().iter().for_each(|name| sink.on_run_name(name));
+    let catalogue = Catalogue::of_user();
+    let scope = Scope::new(args.store.as_deref(), None);
+    let ticket = args.store.is_none().then(|| catalogue.begin(given.run_name(), scope.clone()));
     let run = prepare_given(&given, args.store.as_deref(), None, &mut *sink)?;
     let run = resume_across_upgrade(run, &given, args.store.as_deref(), &mut *sink);
     check_out(args.output.out.as_deref(), &run.spec)?;
@@ -39,10 +48,14 @@ pub(super) fn run(args: TrainArgs) -> Result<(), CommandError> {
     report_recipe(&mut *sink, &given, &run);
     report_duration(&mut *sink, &run, threads);
     let store = args.store.as_deref();
+    let entry = entry_for(&given, &run, scope);
+    let earlier_run = notes_on_earlier_run(&catalogue, &entry);
     let OpenStore { disk, durability } =
         open_store(store, &run.spec, StoreUser::Train, &mut *sink)?;
+    let entry = disk.as_ref().map(|_| catalogue.record(entry, ticket));
     record_start(disk.as_ref(), &given, &run);
     let mut sink = RunNotes::new(sink, &args.output);
+    sink.earlier_run(earlier_run);
     sink.explain_score(&run);
     sink.judge_photos(&given, &run, threads);
     if args.output.has_page() {
@@ -52,5 +65,6 @@ pub(super) fn run(args: TrainArgs) -> Result<(), CommandError> {
     let stop = signals.flag();
     let options = TrainOptions { threads, out, disk, durability, stop };
     let (_, failure) = train_and_store(&run, options, Which::Best, &mut sink)?;
+    entry.iter().for_each(|entry| catalogue.amend(entry, |entry| entry.percent = 100));
     failure.map_or(Ok(()), |error| Err(error.into()))
 }

@@ -2,10 +2,7 @@
 //!
 //! Rule: memory is bounded. Transient events are thinned out first.
 
-use std::{
-    sync::{Arc, OnceLock},
-    time::Instant,
-};
+use std::{sync::Arc, time::Instant};
 
 use parking_lot::Mutex;
 use tokio::sync::watch;
@@ -21,9 +18,9 @@ const MAX_BATCH: usize = 1 << 12;
 
 #[derive(Debug)]
 pub(super) struct History {
-    began: Instant,
+    began: Mutex<Instant>,
     /// The name of the run.
-    name: OnceLock<String>,
+    name: Mutex<Option<String>>,
     lines: Mutex<Lines>,
     /// Publishes the latest line number; `None` once closed.
     next: Mutex<Option<watch::Sender<u64>>>,
@@ -35,6 +32,8 @@ struct Lines {
     all: Vec<Line>,
     bytes: usize,
     next: u64,
+    /// The number of lines of earlier runs.
+    earlier: u64,
 }
 
 /// An event, and its number from 1.
@@ -49,25 +48,37 @@ impl History {
     pub(super) fn new() -> Self {
         let (next, updates) = watch::channel(0);
         Self {
-            began: Instant::now(),
-            name: OnceLock::new(),
+            began: Mutex::new(Instant::now()),
+            name: Mutex::default(),
             lines: Mutex::default(),
             next: Mutex::new(Some(next)),
             updates,
         }
     }
 
+    /// Forgets the run so far. The numbers of lines go on.
+    pub(super) fn restart(&self) {
+        *self.began.lock() = Instant::now();
+        *self.name.lock() = None;
+        let mut lines = self.lines.lock();
+        *lines = Lines { next: lines.next, earlier: lines.next, ..Lines::default() };
+    }
+
+    pub(super) fn is_of_earlier_run(&self, number: u64) -> bool {
+        (1..=self.lines.lock().earlier).contains(&number)
+    }
+
     pub(super) fn set_name(&self, name: &str) {
-        self.name.get_or_init(|| name.to_owned());
+        self.name.lock().get_or_insert_with(|| name.to_owned());
     }
 
     pub(super) fn add(&self, event: &Event) {
-        self.add_at(event, self.began.elapsed().as_millis());
+        self.add_at(event, self.began.lock().elapsed().as_millis());
     }
 
     /// `at` is in milliseconds since the start.
     pub(super) fn add_at(&self, event: &Event, at: u128) {
-        let text: Arc<str> = timed(event, at, self.name.get().map(String::as_str)).into();
+        let text: Arc<str> = timed(event, at, self.name.lock().as_deref()).into();
         let is_transient = is_transient(event);
         let mut lines = self.lines.lock();
         lines.next += 1;

@@ -24,6 +24,8 @@ use std::{
     time::Duration,
 };
 
+use parking_lot::Mutex;
+
 use crate::{
     events::{Event, EventSink, NoteKind, log_file},
     text::shown_path,
@@ -84,29 +86,20 @@ pub enum DashboardError {
 pub struct Dashboard {
     sink: Box<dyn EventSink>,
     state: Arc<ServerState>,
-    server: Option<Server>,
+    site: Option<Arc<Site>>,
+}
+
+/// The server of a page. It outlasts the runs of its process, so that its address and its token stay valid.
+#[derive(Debug)]
+pub(crate) struct Site {
+    state: Arc<ServerState>,
+    server: Mutex<Option<Server>>,
     /// The note with the page's address, until it is sent.
-    url_note: Option<String>,
+    url_note: Mutex<Option<String>>,
 }
 
-impl fmt::Debug for Dashboard {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Dashboard").field("server", &self.server).finish_non_exhaustive()
-    }
-}
-
-impl Dashboard {
-    /// Forwards all events to `sink`.
-    #[must_use]
-    pub fn new(sink: Box<dyn EventSink>) -> Self {
-        Self { sink, state: Arc::new(ServerState::new(None)), server: None, url_note: None }
-    }
-
-    /// Serves the page at `address`, by default on loopback. A note with the URL precedes the first event.
-    ///
-    /// # Errors
-    /// If the address is invalid or cannot be bound.
-    pub fn serve(&mut self, address: Option<&str>) -> Result<(), DashboardError> {
+impl Site {
+    pub(crate) fn start(address: Option<&str>) -> Result<Arc<Self>, DashboardError> {
         let listener = listen(address)?;
         let failed = |source| DashboardError::Listen { at: DEFAULT, source };
         let at = listener.local_addr().map_err(failed)?;
@@ -115,10 +108,45 @@ impl Dashboard {
         let token = (!at.ip().is_loopback()).then(|| format!("{:016x}{:016x}", random(), random()));
         let query = token.as_ref().map(|token| format!("?token={token}")).unwrap_or_default();
         let token = token.map(|token| blake3::hash(token.as_bytes()));
-        self.state = Arc::new(ServerState::new(token));
-        self.server = Some(server::start(listener, Arc::clone(&self.state)).map_err(failed)?);
-        self.url_note = Some(format!("watch it at http://{}/{query}", ffp2p_net::lan_address(at)));
+        let state = Arc::new(ServerState::new(token));
+        let server = Some(server::start(listener, Arc::clone(&state)).map_err(failed)?);
+        let url_note = Some(format!("watch it at http://{}/{query}", ffp2p_net::lan_address(at)));
+        Ok(Arc::new(Self { state, server: server.into(), url_note: url_note.into() }))
+    }
+}
+
+impl fmt::Debug for Dashboard {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Dashboard").field("site", &self.site).finish_non_exhaustive()
+    }
+}
+
+impl Dashboard {
+    /// Forwards all events to `sink`.
+    #[must_use]
+    pub fn new(sink: Box<dyn EventSink>) -> Self {
+        Self { sink, state: Arc::new(ServerState::new(None)), site: None }
+    }
+
+    /// Serves the page at `address`, by default on loopback. A note with the URL precedes the first event.
+    ///
+    /// # Errors
+    /// If the address is invalid or cannot be bound.
+    pub fn serve(&mut self, address: Option<&str>) -> Result<(), DashboardError> {
+        self.show_on(Site::start(address)?);
         Ok(())
+    }
+
+    /// Takes over a page from the sink of an earlier run.
+    pub(crate) fn show_on(&mut self, site: Arc<Site>) {
+        site.state.history.restart();
+        *site.state.metrics.lock() = prometheus::Metrics::default();
+        self.state = Arc::clone(&site.state);
+        self.site = Some(site);
+    }
+
+    fn take_url_note(&self) -> Option<String> {
+        self.site.as_ref()?.url_note.lock().take()
     }
 
     /// Loads a log, after [`Dashboard::serve`]. Returns the number of unreadable lines.
@@ -132,7 +160,7 @@ impl Dashboard {
             history.add_at(event, at.into());
             self.state.result.add(event);
         })?;
-        if let Some(url_note) = self.url_note.take() {
+        if let Some(url_note) = self.take_url_note() {
             let separator = if url_note.contains('?') { '&' } else { '?' };
             self.sink.on_event(&Event::Note { message: format!("{url_note}{separator}replay") });
         }
@@ -200,7 +228,7 @@ impl EventSink for Dashboard {
 
 impl Dashboard {
     fn record(&mut self, event: &Event) {
-        if let Some(message) = self.url_note.take() {
+        if let Some(message) = self.take_url_note() {
             self.sink.on_event(&Event::Note { message });
         }
         self.state.result.add(event);
@@ -209,10 +237,10 @@ impl Dashboard {
     }
 }
 
-impl Drop for Dashboard {
+impl Drop for Site {
     fn drop(&mut self) {
         self.state.history.close();
-        if let Some(server) = self.server.take() {
+        if let Some(server) = self.server.get_mut().take() {
             server.finish(SHUTDOWN_TIMEOUT);
         }
     }

@@ -190,6 +190,10 @@ impl Viewer {
         loop {
             self.updates.mark_unchanged();
             let lines = self.state.history.after(self.after);
+            if self.state.history.is_of_earlier_run(self.after) {
+                self.after = 0;
+                return Some((Ok(Bytes::from_static(b"event: restart\ndata: {}\n\n")), self));
+            }
             if let Some(last) = lines.last() {
                 self.after = last.number;
                 let event = |line: &Line| format!("id: {}\ndata: {}\n\n", line.number, line.text);

@@ -113,6 +113,8 @@ fn scores(softmax: f64, goodness: Option<f64>, last_layer: Option<f64>) -> Strin
     figures.join(", ")
 }
 
+const HOW_TO_STOP: &str = "; `ffp2p stop`, where the run was started, ends it everywhere";
+
 /// Where a run stopped, and how much work is lost.
 fn stop_report(stopped: &Stopped) -> String {
     let least = |shards: &[u64]| shards.iter().copied().min().unwrap_or(0);
@@ -121,9 +123,13 @@ fn stop_report(stopped: &Stopped) -> String {
     let at = format!("stopped at step {} of {steps}", least(shards));
     match (store, alone) {
         (None, true) => format!("{at}; nothing is kept on disk, so all of it is lost"),
-        (None, false) => format!("{at}; this node keeps nothing on disk, the others continue"),
+        (None, false) => {
+            format!("{at}; this node keeps nothing on disk, the others continue{HOW_TO_STOP}")
+        }
         (Some(store), false) => {
-            format!("{at}; the others continue, and this node's checkpoints are in {store}")
+            format!(
+                "{at}; the others continue, and this node's checkpoints are in {store}{HOW_TO_STOP}"
+            )
         }
         (Some(store), true) => {
             let rest = match lost.unwrap_or(0) {

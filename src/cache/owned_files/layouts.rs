@@ -56,6 +56,15 @@ pub(crate) fn run_in_store(name: &str, _: &Path) -> Option<Kind> {
     }
 }
 
+/// The folder of the catalogue of runs.
+#[cfg(feature = "cli")]
+pub(crate) fn catalogue(name: &str, _: &Path) -> Option<Kind> {
+    let is_ours = matches!(name, "index.json" | "lock")
+        || name.strip_suffix(".requests").is_some_and(|id| is_hex(id, HASH))
+        || name.strip_suffix(".pending").is_some_and(|stamp| stamp.parse::<u64>().is_ok());
+    is_ours.then_some(Kind::File)
+}
+
 /// The whole cache.
 pub(crate) fn cache(name: &str, _: &Path) -> Option<Kind> {
     match name {

@@ -40,6 +40,7 @@ impl Tracker {
         if let Some(progress) = estimate
             .filter(|progress| progress.stage != Stage::Download && elapsed >= self.silent_for)
         {
+            progress.fraction.into_iter().for_each(crate::system::activity::set_job_progress);
             self.sink.on_event(&Event::Stage(progress));
         }
     }

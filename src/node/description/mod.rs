@@ -52,15 +52,20 @@ pub(crate) fn run_info(
 
 /// The description of a node's data.
 pub(crate) fn about_data(run: &Run) -> AboutData {
-    let data = &run.spec.data;
     let shape = run.data.shape();
-    let form = &run.spec.form;
+    let samples = (!run.spec.data.starts_with(PRIVATE)).then_some((shape.train, shape.test));
+    let manifest = manifest(run).map_or(0, |manifest| manifest.len() as u32);
+    AboutData { manifest, ..about_absent_data(&run.spec, samples) }
+}
+
+/// The same for a node that does not have them.
+pub(crate) fn about_absent_data(spec: &Spec, samples: Option<(u32, u32)>) -> AboutData {
     AboutData {
-        kind: kind_of(data).to_owned(),
-        form: form.to_string(),
-        classes: run.spec.network.classes as u32,
-        samples: (!data.starts_with(PRIVATE)).then_some((shape.train, shape.test)),
-        manifest: manifest(run).map_or(0, |manifest| manifest.len() as u32),
+        kind: kind_of(&spec.data).to_owned(),
+        form: spec.form.to_string(),
+        classes: spec.network.classes as u32,
+        samples,
+        manifest: 0,
     }
 }
 

@@ -1,6 +1,6 @@
 //! A run whose first machine still reads its data. It has no id yet, because that depends on the data.
 //!
-//! Rule: the announcement reveals only the run's name, the machine's name and the kind of data.
+//! Rule: the announcement reveals only the run's name, the machine's name, the kind of data and the progress.
 
 use std::{
     fmt,
@@ -54,6 +54,8 @@ pub(crate) struct Preparation {
     pub(crate) machine: Option<String>,
     pub(crate) activity: &'static str,
     pub(crate) announcer: NodeId,
+    /// Of its whole job.
+    pub(crate) percent: u16,
 }
 
 impl Preparation {
@@ -71,6 +73,7 @@ impl Preparation {
             machine: about.map(|about| about.node.clone()),
             activity: known.unwrap_or(ACTIVITIES[2]),
             announcer,
+            percent: about.map_or(0, |about| about.progress.permille.min(999) / 10),
         })
     }
 

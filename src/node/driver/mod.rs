@@ -2,13 +2,17 @@
 //!
 //! Rule: slow work (training, scoring, disk writes) runs off the loop. Shutdown waits for all writes.
 
+pub(super) mod launch;
 mod start;
 #[cfg(test)]
 mod tests;
 
 use std::{collections::VecDeque, fmt, future::pending, ops::ControlFlow, time::Duration};
 
-use ffp2p_proto::{Input, Message, Output, State, Time, phases::Standing};
+use ffp2p_proto::{
+    Input, Message, Output, State, Time,
+    phases::{Seat, Standing},
+};
 use tokio::{
     sync::{mpsc, watch},
     task::JoinError,
@@ -39,6 +43,9 @@ const OTHER_TABLE: &str = "another machine started with these flags and its own 
 
 const REPLICA_ONLY: &str = "this machine's processor rounds differently from those that train this run: it keeps \
      replicas and gets the model, and trains nothing";
+
+const WITHDRAWN: &str =
+    "this run was withdrawn, so this machine no longer serves its data or its model";
 
 const STOPPED: &str =
     "this run was stopped with `ffp2p stop`; the command that started it resumes it";
@@ -171,13 +178,17 @@ impl Node {
             .scores
             .iter()
             .for_each(|score| summary.apply(&eval_event(&self.shell.spec, score)));
-        let model = self.shell.completion.read_model(snapshot.provenance)?.ok()?;
-        Some(Box::new(Finished { model, summary }))
+        let checkpoints = self.shell.completion.read_checkpoints()?;
+        Some(Box::new(Finished { checkpoints, provenance: snapshot.provenance, summary }))
     }
 
     fn on_dismissal(&mut self, Dismissal { is_stopped, is_last }: Dismissal) {
         if is_stopped {
-            self.shell.reporter.note(STOPPED);
+            self.shell.reporter.note(if self.shell.completion.model().is_some() {
+                WITHDRAWN
+            } else {
+                STOPPED
+            });
         }
         self.depart((!is_last).then_some(Departure::Recalled(None)));
     }
@@ -189,8 +200,13 @@ impl Node {
         self.finished = true;
     }
 
+    fn has_data(&self) -> bool {
+        self.shell.completion.data().is_some()
+    }
+
     fn publish_state(&mut self) {
         let standing = match self.shell.completion.model() {
+            None if !self.has_data() && is_alone(&self.state.snapshot()) => Standing::Stranded,
             None => Standing::Unfinished,
             Some(_) if self.state.all_have_model() => Standing::Complete,
             Some(_) => Standing::Needed,
@@ -276,6 +292,9 @@ impl Node {
     }
 
     fn on_control(&mut self, control: Control) -> Result<(), NodeError> {
+        if control == Control::Resume && !self.has_data() {
+            return Ok(());
+        }
         if control == Control::Resume && !self.shell.spec.is_trainable_here() {
             self.shell.reporter.note(REPLICA_ONLY);
             return Ok(());
@@ -306,7 +325,9 @@ impl Node {
             is_alone: is_alone(&self.state.snapshot()),
             is_durable: store.is_durable(),
             has_private_data: spec.run_plan().is_private(),
-            is_training: completion.model().is_none() && !completion.is_assembling(),
+            is_training: self.has_data()
+                && completion.model().is_none()
+                && !completion.is_assembling(),
         };
         match answer.as_ref().map(|answer| other_runs.reaction(answer, self.fits.as_ref(), status))
         {
@@ -335,9 +356,14 @@ impl Node {
 
     fn report_progress(&mut self) {
         let progress = self.shell.reporter.progress(&self.state.snapshot());
-        self.shell.net.describe(progress);
+        // Peers must not take a node that fetches the model for one that has work to give.
+        let permille = if self.has_data() { progress.permille } else { 1000 };
+        self.shell.net.describe(ffp2p_net::Progress { permille, ..progress });
+        let paces = self.state.paces();
+        let seat = Seat::among(&paces, self.shell.net.id());
+        self.own_state.send_modify(|state| *state = OwnState { progress, seat, ..*state });
         self.shell.reporter.set_spans_hosts(self.shell.net.has_met_other_host());
-        self.shell.reporter.paces(&self.state.paces());
+        self.shell.reporter.paces(&paces);
         self.shell.reporter.time(self.shell.trainer.spent());
         self.shell.store.expire();
         self.shell.net.set_contribution(self.shell.reporter.contribution());

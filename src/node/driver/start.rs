@@ -9,7 +9,10 @@ use tokio::{
     time::Instant,
 };
 
-use super::{Node, REPLICA_ONLY};
+use super::{
+    Node, REPLICA_ONLY,
+    launch::{Inputs, Launch},
+};
 use crate::{
     events::EventSink,
     ff::{NetworkSpec, encoded_len},
@@ -17,8 +20,9 @@ use crate::{
     node::{
         blobs::BlobStore,
         completion::Completion,
-        description::{about_data, as_demonstration, run_info},
+        description::{about_absent_data, about_data, as_demonstration, run_info},
         error::NodeError,
+        joining::network::endpoint::{is_restricted, requests, start_node},
         peers::{capacity::Capacity, joiners::Joiners, other_runs::OtherRuns},
         persistence::Persistence,
         reporting::{Reporter, warning},
@@ -32,7 +36,7 @@ use crate::{
         checkpoint::{change_len, checkpoints_len},
     },
     store::Guard,
-    system::{activity::Working, pool::Pool},
+    system::{activity::Working, clock::now_ms, pool::Pool},
     train::{random_starts::RandomStarts, schedule::Schedule},
 };
 
@@ -55,69 +59,82 @@ impl Node {
         settings: Settings,
         sink: Box<dyn EventSink>,
     ) -> Result<Self, NodeError> {
-        Self::start_as(false, run, network, settings, sink).await
+        // The request carries the allow list to the machines that help.
+        if let Some(allowed) = &network.allowed {
+            let id = run_info(&run.spec, &network, None, None).id;
+            requests().ask(id, &network.machine, now_ms(), Some(allowed));
+        }
+        Self::launch(run.into(), network, settings, sink).await
     }
 
-    /// As [`Node::start`]. Peers are told whether the run `is_demonstration`.
-    pub(crate) async fn start_as(
-        is_demonstration: bool,
-        run: Run,
+    /// As [`Node::start`], but it asks for nothing.
+    pub(crate) async fn launch(
+        launch: Launch,
         network: ffp2p_net::Config,
         settings: Settings,
         sink: Box<dyn EventSink>,
     ) -> Result<Self, NodeError> {
-        run.spec.check_fetchable(ffp2p_net::MAX_BLOB).map_err(NodeError::Spec)?;
+        let spec = launch.inputs.spec();
+        spec.check_fetchable(ffp2p_net::MAX_BLOB).map_err(NodeError::Spec)?;
         let has_secret = network.secret.is_some();
-        let has_list = network.allowed.is_some();
+        let has_list = is_restricted(&network, run_info(spec, &network, None, None).id);
         if let Some(disk) = &settings.disk {
             Guard::enforce(disk, has_secret, has_list, false)?;
         }
-        let (mut node, restored) =
-            Self::assemble(is_demonstration, run, network, settings, sink).await?;
+        let (mut node, restored) = Self::assemble(launch, network, settings, sink).await?;
+        if !node.has_data() {
+            node.handle([Input::Pause])?;
+        }
         node.restore(restored)?;
-        node.check_rounding()?;
+        if node.has_data() {
+            node.check_rounding()?;
+        }
         Ok(node)
     }
 
     /// The node, and the checkpoints in its store.
     async fn assemble(
-        is_demonstration: bool,
-        run: Run,
+        Launch { inputs, is_demonstration, fetched }: Launch,
         network: ffp2p_net::Config,
         settings: Settings,
         sink: Box<dyn EventSink>,
     ) -> Result<(Self, Vec<Checkpoint>), NodeError> {
         let Settings { threads, nice, name, config, out, disk, durability } = settings;
-        let warning = warning(&run, &network);
-        let spec = run.spec.clone();
-        let plan = run.spec.run_plan();
-        let about = about_data(&run);
-        let about = if is_demonstration { as_demonstration(about) } else { about };
+        let spec = inputs.spec().clone();
+        let plan = spec.run_plan();
+        let about = describe(&inputs, is_demonstration);
         let persistence = Persistence::new(disk.as_ref(), durability, plan.shard_count());
-        let info = run_info(&run.spec, &network, name, Some(about.clone()));
+        let info = run_info(&spec, &network, name, Some(about.clone()));
+        let is_open = network.secret.is_none() && !is_restricted(&network, info.id);
+        let warning = inputs.run().and_then(|run| warning(run, is_open));
         let capacity = Capacity::new(info.id);
         let name = network.name.clone();
         let remembered = disk.as_ref().map(|disk| disk.store().join("peers"));
         let network = ffp2p_net::Config { run: Some(info), remembered, ..network };
         let (store_sender, store_events) = mpsc::channel(STORE_QUEUE);
-        let (store, restored) = BlobStore::open(disk, store_sender)?;
+        let (store, mut restored) = BlobStore::open(disk, store_sender)?;
+        restored.extend(
+            fetched.into_iter().map(|(checkpoint, bytes)| adopt(&store, checkpoint, bytes)),
+        );
         store.make_room_for(checkpoints_len(&spec.network), branch_batches_len(&spec));
         let store = Arc::new(store);
-        let random_starts = random_starts(&run);
-        let schedule = Schedule::new(&run, threads)?.with_random_starts(random_starts.clone());
-        let blobs = Arc::new(Serving::new(Arc::clone(&store) as Arc<dyn BlobSource>, &run));
+        let random_starts = inputs.run().map(random_starts).unwrap_or_default();
+        let schedule = inputs.run().map(|run| Schedule::new(run, threads)).transpose()?;
+        let schedule = schedule.map(|schedule| schedule.with_random_starts(random_starts.clone()));
+        let blobs =
+            Arc::new(Serving::new(Arc::clone(&store) as Arc<dyn BlobSource>, &spec, inputs.run()));
         let joiners = Joiners::new(blobs.demand().filter(|_| config.exit_when_done));
         let fetches = blobs.log();
         let exits = config.exit_when_done;
-        let (net, events) = ffp2p_net::spawn(network, blobs).await?;
+        let (net, events) = start_node(network, blobs).await?;
         let (sender, answers) = mpsc::channel(REPLY_QUEUE);
         let gate = Arc::new(ComputeGate::new(Pool::with(threads, nice)));
         let trainer = Trainer::start(schedule, Arc::clone(&gate), sender, plan.is_by_chapter())
             .map_err(NodeError::NoThread)?;
-        let state = first_state(net.id(), &run, config);
+        let state = first_state(net.id(), &inputs, config);
         let blobs = Arc::clone(&store);
         let completion =
-            Completion::new(run, random_starts, out.clone(), durability, blobs, gate, exits);
+            Completion::new(inputs, random_starts, out.clone(), durability, blobs, gate, exits);
         let shell = Shell {
             completion,
             other_runs: OtherRuns::new(spec.clone(), about),
@@ -207,7 +224,29 @@ fn random_starts(run: &Run) -> RandomStarts {
     if is_needed { RandomStarts::of(network) } else { RandomStarts::default() }
 }
 
-fn first_state(me: NodeId, run: &Run, config: Config) -> State {
+fn describe(inputs: &Inputs, is_demonstration: bool) -> ffp2p_net::AboutData {
+    let about = match inputs {
+        Inputs::Whole(run) => about_data(run),
+        Inputs::ModelOnly { spec, samples } => about_absent_data(spec, *samples),
+    };
+    if is_demonstration { as_demonstration(about) } else { about }
+}
+
+fn adopt(store: &BlobStore, checkpoint: Checkpoint, bytes: bytes::Bytes) -> Checkpoint {
+    store.insert(checkpoint.blob.hash, bytes);
+    store.keep(checkpoint);
+    checkpoint
+}
+
+fn first_state(me: NodeId, inputs: &Inputs, config: Config) -> State {
+    let Some(run) = inputs.run() else {
+        // An audit needs the data.
+        let config = Config { audit_percent: 0, ..config };
+        let mut state =
+            State::with_plan(me, Role::Worker, inputs.spec().run_plan(), config, Time(0));
+        state.disable_merging();
+        return state;
+    };
     let mut state = State::with_plan(me, Role::Worker, run.spec.run_plan(), config, Time(0));
     state.queue_short_steps();
     state.measure_link(branch_results_len(&run.spec.network));

@@ -25,7 +25,7 @@ use crate::{
     },
     node::{
         description::preparation::Preparation,
-        joining::network::defaults::on_any_port,
+        joining::network::endpoint::start_node,
         peers::bulletins::read_bulletin,
         sharing::{Patience, fetch_weights, prefetch_set},
     },
@@ -103,11 +103,9 @@ pub(crate) async fn help(
     sink: &mut dyn EventSink,
 ) -> bool {
     let owner = preparation.announcer;
-    let network =
-        Config { run: Some(preparation.as_helper()), visits: true, ..on_any_port(network) };
+    let network = Config { run: Some(preparation.as_helper()), visits: true, ..network.clone() };
     let pieces = Arc::new(Pieces::default());
-    let Ok((net, events)) = ffp2p_net::spawn(network.clone(), Arc::<Pieces>::clone(&pieces)).await
-    else {
+    let Ok((net, events)) = start_node(network.clone(), Arc::<Pieces>::clone(&pieces)).await else {
         return false;
     };
     let (sender, states) = watch::channel(None);

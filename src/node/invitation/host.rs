@@ -22,7 +22,7 @@ use super::states::{HostState, MemberState, POLL_INTERVAL, contributor_id, encod
 use crate::node::{
     JoinError, NodeError,
     description::invitation::announcement,
-    joining::network::runtime::runtime,
+    joining::network::{endpoint::start_node, runtime::runtime},
     peers::bulletins::{BulletinReader, News},
     sharing::ServedWeights,
 };
@@ -88,7 +88,7 @@ impl Inviter {
         let (started, start) = std::sync::mpsc::sync_channel(1);
         let thread = thread::spawn(move || {
             let spawned = runtime().and_then(|runtime| {
-                let node = runtime.block_on(ffp2p_net::spawn(network, weights));
+                let node = runtime.block_on(start_node(network, weights));
                 Ok((node.map_err(NodeError::from)?, runtime))
             });
             // The receiver waits for either.

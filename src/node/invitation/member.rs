@@ -33,10 +33,9 @@ use crate::{
         description::invitation::Invitation,
         joining::{
             backbone::{Supply, with_backbone},
-            discovery::discover_runs,
             loading::load_run,
-            network::defaults::{as_visitor, on_any_port},
-            search::await_run,
+            network::{defaults::as_visitor, endpoint::start_node},
+            search::{await_run, discover_runs},
         },
         peers::bulletins::read_bulletin,
         sharing::{Patience, fetch_weights},
@@ -160,12 +159,9 @@ impl Member {
         folder: Option<PathBuf>,
         may_download: fn(&str) -> bool,
     ) -> Result<Self, JoinError> {
-        let config = Config {
-            run: Some(invitation.as_member()),
-            ..on_any_port(&as_visitor(network.clone()))
-        };
+        let config = Config { run: Some(invitation.as_member()), ..as_visitor(network.clone()) };
         let source = Arc::new(UploadSource::default());
-        let spawned = ffp2p_net::spawn(config, Arc::<UploadSource>::clone(&source)).await;
+        let spawned = start_node(config, Arc::<UploadSource>::clone(&source)).await;
         let (net, mut events) = spawned.map_err(NodeError::from)?;
         let (view, host) = watch::channel(HostView::default());
         let mut tasks = JoinSet::new();
@@ -261,7 +257,7 @@ impl Member {
             format!("{host_name} has gone; waiting up to {minutes} minutes for it to come back");
         sink.on_note(NoteKind::Status, &waiting);
         let mut notes = WaitReporter::after_note(&waiting);
-        let visitor = on_any_port(&as_visitor(self.network.clone()));
+        let visitor = as_visitor(self.network.clone());
         let began = Instant::now();
         while began.elapsed() < RESTART_TIMEOUT {
             notes.update(sink, Some(waiting.clone()));
@@ -357,7 +353,7 @@ impl Member {
             return Ok(());
         }
         let missing = missing_networks(&host_state.backbone);
-        let visitor = on_any_port(&as_visitor(self.network.clone()));
+        let visitor = as_visitor(self.network.clone());
         if !missing.is_empty() {
             sink.on_note(
                 NoteKind::Status,
@@ -420,7 +416,7 @@ impl Member {
         if !network.peers.is_empty() {
             network.peers.extend(round.at.iter().map(SocketAddr::to_string));
         }
-        let mut visitor = on_any_port(&as_visitor(network.clone()));
+        let mut visitor = as_visitor(network.clone());
         let found = await_run(&mut visitor, Some(&round.run), sink).await?;
         let is_federated = found.spec()?.run_plan().is_private();
         let own = self.photos.as_ref().filter(|_| is_federated && round.is_federated);

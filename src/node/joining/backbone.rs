@@ -7,10 +7,7 @@ use std::{cell::OnceCell, path::Path};
 use bytes::Bytes;
 use ffp2p_net::Config;
 
-use super::{
-    discovery::{FoundRun, discover_runs},
-    network::runtime::runtime,
-};
+use super::{discovery::FoundRun, network::runtime::runtime, search::discover_runs};
 use crate::{
     backbone::{
         Backbone, Fallback, FeaturesError, HubFile, Team, attach_frozen, blob_of, default_weights,

@@ -4,18 +4,18 @@
 
 use std::time::Duration;
 
-use ffp2p_net::{About, AboutData, Found, SurveyError};
+use ffp2p_net::{About, AboutData, Found};
 use ffp2p_proto::{Hash, Role};
 use futures::future::join_all;
 
-use super::observer::Observer;
+use super::{network::endpoint::requests, observer::Observer};
 use crate::{
     data::{PRIVATE, kind_of},
     events::{EventSink, NoteKind, notes::note},
     events::{reports::Report, speed},
     model::eval_event,
     node::{
-        JoinError, MAX_MACHINES, NodeError,
+        JoinError, MAX_MACHINES,
         description::{
             self,
             invitation::{Invitation, is_invitation},
@@ -23,7 +23,7 @@ use crate::{
         },
     },
     spec::{Setting, Spec, typed_settings},
-    store::kept::summary::Summary,
+    store::kept::{choice::run_label, summary::Summary},
 };
 
 /// For commands that can continue without a run.
@@ -35,7 +35,7 @@ const MAX_DETAILED: usize = 16;
 const HEARTBEAT_WAIT: Duration = Duration::from_millis(700);
 
 /// A run as its peers describe it.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct FoundRun {
     /// Whether it was found with a secret.
     pub(crate) is_locked: bool,
@@ -46,6 +46,8 @@ pub struct FoundRun {
     pub(crate) about: Option<About>,
     pub(crate) summary: Summary,
     pub(crate) ages: MemberAges,
+    /// Whether a machine that has asked for it is in it.
+    pub(crate) is_attended: bool,
 }
 
 /// How long the members that have answered have been in a run.
@@ -65,22 +67,19 @@ pub(crate) struct Discovery {
     pub(crate) invitations: Vec<Invitation>,
     /// Whether a machine answered that only fetches or watches a run.
     pub(crate) has_visitors: bool,
-}
-
-/// Searches for `wait`, but only for `further` after the first run is found.
-pub(super) async fn survey(
-    network: &ffp2p_net::Config,
-    wait: Duration,
-    further: Duration,
-) -> Result<Discovery, SurveyError> {
-    let found = ffp2p_net::survey(network.clone(), wait, further).await?;
-    Ok(Discovery {
-        locked: found.locked,
-        ..Discovery::from_answers(found.runs, network.secret.is_some())
-    })
+    /// The names of the helpers that wait for a run.
+    pub(crate) idle: Vec<String>,
+    /// The note on a machine of another version.
+    pub(crate) mismatch: Option<String>,
+    /// What a search has tried.
+    pub(crate) report: Option<ffp2p_net::Report>,
 }
 
 impl Discovery {
+    pub(crate) fn is_empty(&self) -> bool {
+        self.runs.is_empty() && self.preparing.is_empty() && self.invitations.is_empty()
+    }
+
     /// Several answers may be about one run.
     pub(crate) fn from_answers(mut answers: Vec<Found>, is_locked: bool) -> Self {
         let invitations = answers.iter().filter_map(Invitation::of).collect();
@@ -104,17 +103,13 @@ impl Discovery {
         }
         all.preparing.retain(|new| {
             let mut training = all.runs.iter().filter(|run| run.is_unfinished());
-            new.name.is_none() || training.all(|run| run.name() != new.name)
+            new.name.is_none()
+                || training.all(|run| {
+                    run.name() != new.name
+                        || requests().of(run.id).is_superseded_by(&requests().of(new.id))
+                })
         });
         all
-    }
-}
-
-/// Listens for a few seconds. Finding no run is not an error.
-pub(crate) async fn discover_runs(network: &ffp2p_net::Config) -> Result<Discovery, JoinError> {
-    match survey(network, LISTEN_TIME, LISTEN_TIME).await {
-        Err(SurveyError::Start(error)) => Err(NodeError::from(error).into()),
-        found => Ok(found.unwrap_or_default()),
     }
 }
 
@@ -164,19 +159,40 @@ impl FoundRun {
             about: furthest.about.clone(),
             summary,
             ages,
+            is_attended: false,
         })
     }
 
-    /// The memory that its data set takes, by its peer's word. Photos for tuning stay on disk.
+    /// A run that no peer has described.
+    pub(crate) fn from_spec(spec: Spec, id: Hash, summary: Summary) -> Self {
+        Self {
+            is_locked: false,
+            id,
+            spec: Ok(spec),
+            about: None,
+            summary,
+            ages: MemberAges::default(),
+            is_attended: false,
+        }
+    }
+
+    /// For training and testing, by its peer's word.
+    pub(crate) fn samples(&self) -> Option<(u32, u32)> {
+        self.data()?.samples
+    }
+
+    /// The size of its data set, by the same.
     pub(crate) fn data_bytes(&self) -> u64 {
-        let (train, test) = self.data().and_then(|data| data.samples).unwrap_or_default();
-        let forms = self
+        let (train, test) = self.samples().unwrap_or_default();
+        let sample = self
             .spec
-            .iter()
-            .map(|spec| &spec.form)
-            .filter(|form| !form.conventions.is_fine_tuning());
-        let sample: usize = forms.map(|form| form.channels * form.height * form.width).sum();
+            .as_ref()
+            .map_or(0, |Spec { form, .. }| form.channels * form.height * form.width);
         (u64::from(train) + u64::from(test)).saturating_mul(sample as u64)
+    }
+
+    pub(crate) fn is_complete(&self) -> bool {
+        self.about.is_some() && !self.is_unfinished()
     }
 
     /// Completes the summary as an onlooker of the run.
@@ -245,8 +261,7 @@ impl FoundRun {
 
     /// The likely values of its `--test-share`, from its numbers of samples.
     pub(crate) fn test_shares(&self) -> Vec<f64> {
-        let samples = self.data().and_then(|data| data.samples);
-        let Some((train, test)) = samples else { return Vec::new() };
+        let Some((train, test)) = self.samples() else { return Vec::new() };
         let share = f64::from(test) / (f64::from(train) + f64::from(test));
         let mut shares = [20.0, 100.0].map(|parts| (share * parts).round() / parts).to_vec();
         shares.dedup();
@@ -265,8 +280,7 @@ impl FoundRun {
 
     /// Its name, if it has one, and the first digits of its id.
     pub(crate) fn label(&self) -> String {
-        let id = self.id.short();
-        self.name().map_or_else(|| id.to_string(), |name| format!("{name} ({id})"))
+        run_label(self.summary.name.as_deref(), self.id)
     }
 
     /// The line that `ffp2p runs` prints.

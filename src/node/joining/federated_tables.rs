@@ -1,7 +1,7 @@
 //! Federated runs on tables. Their spec has the column statistics of one machine, so equal flags give a different
 //! run on each; the others read their tables with that machine's statistics, and join it.
 
-use super::discovery::{FoundRun, discover_runs};
+use super::{discovery::FoundRun, search::discover_runs};
 use crate::{
     node::JoinError,
     spec::{Placement, Run, Spec, shape_of},

@@ -9,16 +9,17 @@ use ffp2p_net::{Config as Network, DEFAULT_PORT, Listen, Secret};
 
 use super::{
     backbone::{Supply, prepare_or_resume},
-    discovery::{FoundRun, add_details, discover_runs},
+    discovery::{FoundRun, add_details},
     error::JoinError,
     federated_tables::find_federated_run,
     loading::load_run,
-    model_fetching::{IfUnfinished, from_lan},
+    model_fetching::IfUnfinished,
     network::{
-        defaults::{as_visitor, machine_identity, on_any_port},
+        defaults::{as_visitor, machine_identity},
+        endpoint::{is_restricted, requests},
         rendezvous::usual_folder,
     },
-    search::{Joinable, await_run, find_joinable},
+    search::{Joinable, await_run, discover_runs, find_joinable},
 };
 use crate::{
     events::{
@@ -27,19 +28,26 @@ use crate::{
     },
     model::{Model, Which},
     node::{
+        NodeError,
+        description::run_info,
         driver::Node,
         invitation::{Invited, Member},
+        lifecycle::exporting::{Query, export},
         types::Settings,
     },
     spec::Run,
     store::{
-        StoreUser,
-        kept::opening::{OpenStore, open_store},
+        Guard, StoreUser,
+        kept::{
+            catalogue::{Catalogue, Entry, Role, Scope},
+            opening::{OpenStore, open_store},
+        },
     },
     system::naming::host_name,
     train::{
         config::{
             RunConfig,
+            repeated::entry_for,
             run_inputs::{cache_start_model, record_data_path},
             upgrades::{record_start, resume_across_upgrade},
         },
@@ -162,8 +170,8 @@ impl Lan {
         folder: &Path,
         mut sink: impl EventSink + 'static,
     ) -> Result<Node, JoinError> {
-        let mut visitor = as_visitor(self.network.clone());
-        let found = find_joinable(&mut visitor, self.run.as_deref()).await?;
+        let visitor = as_visitor(self.network.clone());
+        let found = find_joinable(&visitor, self.run.as_deref()).await?;
         let Joinable::Invitation(invitation) = found else {
             return Err(JoinError::NoRun(
                 "there is a run, but no invitation; its host presses Invite others".into(),
@@ -191,7 +199,7 @@ impl Lan {
         given: &RunConfig,
         mut sink: impl EventSink + 'static,
     ) -> Result<Node, JoinError> {
-        let visitor = on_any_port(&as_visitor(self.network.clone()));
+        let visitor = as_visitor(self.network.clone());
         let run =
             prepare_or_resume(given, None, Supply::on(&visitor, self.may_download), &mut sink)?;
         let run = resume_across_upgrade(run, given, None, &mut sink);
@@ -231,9 +239,15 @@ impl Lan {
         if_unfinished: IfUnfinished,
         mut sink: impl EventSink,
     ) -> Result<Model, JoinError> {
-        let mut visitor = as_visitor(self.network.clone());
-        let mut found = await_run(&mut visitor, self.run.as_deref(), &mut sink).await?;
-        from_lan(&mut found, visitor, if_unfinished, Which::Best, &mut sink).await
+        let query = Query {
+            asked: self.run.as_deref(),
+            if_unfinished,
+            which: Which::Best,
+            takes_stored: false,
+            awaits_start: true,
+            check: &|_| Ok(()),
+        };
+        export(&as_visitor(self.network.clone()), query, &mut sink).await
     }
 
     async fn node(
@@ -251,6 +265,32 @@ impl Lan {
             record_data_path(&run.spec, given.data.as_deref());
         }
         cache_start_model(&run);
+        let network_id = run_info(&run.spec, &network, None, None).id;
+        let scope = Scope::new(None, Some(&network));
+        let entry = match given {
+            Some(given) => entry_for(given, &run, scope),
+            None => Entry::new(&run.spec, Role::Asked, scope),
+        };
+        let access = Some(network.access_digest().to_string());
+        let entry = Entry { network_id, name: name.clone(), access, ..entry };
+        let catalogue = Catalogue::of_user();
+        catalogue.load_requests(&entry, requests());
+        // A request without the run's allow list would lift it for all helpers.
+        if let Some(disk) = &disk {
+            Guard::enforce(
+                disk,
+                network.secret.is_some(),
+                is_restricted(&network, network_id),
+                false,
+            )
+            .map_err(NodeError::from)?;
+        }
+        let entry = catalogue.record(entry, None);
+        if given.is_some() {
+            requests().ask(network_id, &network.machine, entry.stamp, network.allowed.as_ref());
+        }
+        catalogue.sync_requests(&entry, requests());
+
         if let Some(name) = &name {
             sink.on_run_name(name);
         }
@@ -260,6 +300,6 @@ impl Lan {
         settings.config.audit_seed = private_seed();
         settings.config.on_disk = disk.is_some();
         settings.disk = disk;
-        Ok(Node::start(run, network, settings, Box::new(sink)).await?)
+        Ok(Node::launch(run.into(), network, settings, Box::new(sink)).await?)
     }
 }

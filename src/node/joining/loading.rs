@@ -15,7 +15,7 @@ use crate::{
     events::{EventSink, NoteKind, notes::note},
     model::begin_with,
     node::{
-        JoinError, NodeError,
+        Inputs, JoinError, NodeError,
         description::{aim, run_info},
         lifecycle::memory::check_memory,
         sharing::{Patience, fetch_model, fetch_set, fetch_weights},
@@ -44,7 +44,11 @@ pub(crate) async fn load_run(
         return Err(NodeError::Full.into());
     }
     let spec = found.spec()?.clone();
-    check_memory(&spec, found.data_bytes())?;
+    // Photos for tuning stay on disk.
+    check_memory(
+        &spec,
+        if spec.form.conventions.is_fine_tuning() { 0 } else { found.data_bytes() },
+    )?;
     // A run that was found only on disk has no peers to wait for.
     let patience = if kept.is_none() { Patience::WhileOffered } else { Patience::Short };
     if kept.is_none() {
@@ -81,6 +85,32 @@ pub(crate) async fn load_run(
     let run = Run::of(spec, data)
         .map_err(|error| JoinError::Input(format!("run {}: {error}", found.label())))?;
     with_start_model(run, given.init.as_deref(), network, patience, sink).await
+}
+
+/// Gets what a node needs to keep the model of a complete run. That leaves out the data set.
+pub(crate) async fn load_for_model(
+    found: &FoundRun,
+    kept: Option<&KeptRun>,
+    network: &mut ffp2p_net::Config,
+    sink: &mut dyn EventSink,
+) -> Result<Inputs, JoinError> {
+    if found.is_full() {
+        return Err(NodeError::Full.into());
+    }
+    let spec = found.spec()?.clone();
+    check_memory(&spec, 0)?;
+    aim(network, found.id);
+    found.report_joining(sink);
+    note(sink, "the run is complete, so this machine takes only its model");
+    kept.iter().flat_map(|kept| &kept.stores).for_each(|store| quick_model::restore(store, &spec));
+    fetch_baseline(
+        &spec,
+        network,
+        if kept.is_none() { Patience::WhileOffered } else { Patience::Short },
+        sink,
+    )
+    .await?;
+    Ok(Inputs::ModelOnly { spec: Box::new(spec), samples: found.samples() })
 }
 
 /// Reads, generates or fetches a run's data set.

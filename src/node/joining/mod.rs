@@ -3,9 +3,9 @@
 //! Rule: nothing here prompts or prints. It reports to a sink, and an error says what the user could supply.
 
 pub(crate) mod backbone;
+pub(crate) mod candidates;
 pub(crate) mod discovery;
 mod error;
-pub(crate) mod export_choice;
 pub(crate) mod federated_tables;
 pub(crate) mod lan;
 pub(crate) mod loading;

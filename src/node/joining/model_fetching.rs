@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use ffp2p_net::{BlobSource, RunRequests};
+use ffp2p_net::BlobSource;
 use ffp2p_proto::{Checkpoint, Role, ShardId, Snapshot};
 
-use super::{discovery::FoundRun, observer::Observer};
+use super::{discovery::FoundRun, network::endpoint::requests, observer::Observer};
 use crate::{
     backbone::missing_networks,
     events::{
@@ -38,7 +38,7 @@ const NEXT_STEP_TIMEOUT: Duration = Duration::from_secs(2);
 const GONE: &str = "no node delivered its checkpoints before discarding them. Export on a machine that \
     trains, or run `ffp2p pause` on those machines first; --wait waits for the end";
 
-const STOPPED: &str = "the command that started it resumes it, and `ffp2p export --now` on one of its machines takes it as it is";
+pub(crate) const STOPPED: &str = "the command that started it resumes it, and `ffp2p export --now` on one of its machines takes it as it is";
 
 /// What to do about a run that is not complete.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -66,9 +66,6 @@ pub(crate) async fn from_lan(
     let mut observer = Observer::join(spec, Role::Observer, network).await?;
     let takes_latest = if_unfinished == IfUnfinished::TakeLatest;
     let mut wait = if_unfinished == IfUnfinished::Wait;
-    let requests = RunRequests::default();
-    requests.pin(run.id);
-    observer.net().share_requests(requests.clone());
     let mut notes = WaitReporter::default();
     let model = loop {
         if let Some(complete) = observer.step().await? {
@@ -85,7 +82,7 @@ pub(crate) async fn from_lan(
                 format!(
                     "nobody is training run {label}, because its machines are paused; waiting for them"
                 )
-            } else if requests.is_stopped(run.id) {
+            } else if requests().is_stopped(run.id) {
                 break Err(JoinError::Unfinished(format!("run {label} was stopped; {STOPPED}")));
             } else {
                 format!(

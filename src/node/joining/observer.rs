@@ -16,6 +16,7 @@ use crate::{
         BlobStore, JoinError, Names, NodeError,
         description::run_info,
         input_of,
+        joining::network::endpoint::start_node,
         sharing::{Downloads, Visit},
     },
     spec::Spec,
@@ -60,7 +61,7 @@ impl Observer {
         let blobs: Arc<dyn BlobSource> = Arc::clone(&store) as Arc<dyn BlobSource>;
         let info = run_info(spec, &network, None, None);
         let run = network.run.insert(info).id;
-        let (net, events) = ffp2p_net::spawn(network, blobs).await.map_err(NodeError::from)?;
+        let (net, events) = start_node(network, blobs).await.map_err(NodeError::from)?;
         // An observer cannot audit, but a non-zero share makes it distrust unverified models.
         let config =
             Config { audit_percent: u64::from(role == Role::Observer), ..Config::default() };
@@ -207,10 +208,6 @@ impl Observer {
     /// Returns whether bytes of the model have arrived since the last call.
     pub(crate) fn report_downloads(&mut self, sink: &mut dyn EventSink) -> bool {
         self.downloads.report(sink)
-    }
-
-    pub(crate) fn net(&self) -> &Handle {
-        &self.net
     }
 
     pub(crate) fn elapsed(&self) -> Duration {

@@ -2,15 +2,15 @@
 
 use std::time::{Duration, SystemTime};
 
-use super::discovery::{FoundRun, MemberAges};
+use super::{candidates::Candidates, discovery::FoundRun};
 use crate::{
     data::{Data, PRIVATE, Source, kind_of},
     node::JoinError,
     spec::{Spec, typed_settings},
     store::{
-        KeptRun, Origin,
+        KeptRun, Origin, StateDir,
         kept::{
-            listing::{find_kept, kept_as_text, kept_runs},
+            listing::{kept_as_text, kept_runs},
             requests::is_stopped,
             summary::Summary,
         },
@@ -26,8 +26,9 @@ fn is_default(spec: &Spec) -> bool {
     is_on_digits && spec.start.is_none() && typed_settings(spec, None).is_empty()
 }
 
-/// Recent unfinished runs that this machine can train, the latest first, except stopped ones and the default run.
-pub(crate) fn resumable_runs() -> Vec<KeptRun> {
+/// Recent unfinished runs that this machine can train, the latest first, except stopped and replaced ones and the default
+/// run. If one is this machine's latest request among them, only that.
+pub(crate) fn resumable_runs(network: &ffp2p_net::Config) -> Vec<KeptRun> {
     let is_stale = |at: SystemTime| at.elapsed().is_ok_and(|age| age > MAX_AGE);
     let is_resumable = |run: &KeptRun| {
         let is_open = !run.in_use && !run.is_complete() && run.spec.is_trainable_here();
@@ -37,13 +38,24 @@ pub(crate) fn resumable_runs() -> Vec<KeptRun> {
             && !is_default(&run.spec)
             && !is_stale(run.last_used())
     };
-    kept_runs().into_iter().filter(is_resumable).collect()
+    let mut runs: Vec<_> = kept_runs().into_iter().filter(is_resumable).collect();
+    let mut all = Candidates::new(network);
+    all.add_recorded();
+    runs.retain(|run| !all.is_replaced(run.id()));
+    all.retain(|candidate| runs.iter().any(|run| Some(run.id()) == candidate.run));
+    if let Ok(Some(own)) = all.select(None)
+        && own.is_own()
+    {
+        runs.retain(|run| Some(run.id()) == own.run);
+    }
+    runs
 }
 
-pub(crate) fn kept_by_id(id: &str) -> Option<KeptRun> {
-    let runs = kept_runs();
-    let id = find_kept(&runs, id).ok()?.id();
-    runs.into_iter().find(|run| run.id() == id)
+/// The kept run with this name or id prefix.
+pub(crate) fn kept_by_name(network: &ffp2p_net::Config, asked: &str) -> Option<KeptRun> {
+    let mut all = Candidates::new(network);
+    all.add_recorded();
+    StateDir::of_user().ok()?.run(all.select(Some(asked)).ok()??.run?)
 }
 
 pub(crate) fn several_unfinished(runs: &[KeptRun]) -> JoinError {
@@ -56,14 +68,7 @@ pub(crate) fn several_unfinished(runs: &[KeptRun]) -> JoinError {
 }
 
 pub(crate) fn as_found(run: &KeptRun) -> FoundRun {
-    FoundRun {
-        id: run.id(),
-        spec: Ok(run.spec.clone()),
-        about: None,
-        is_locked: false,
-        summary: Summary::of(run),
-        ages: MemberAges::default(),
-    }
+    FoundRun::from_spec(run.spec.clone(), run.id(), Summary::of(run))
 }
 
 /// The `--test-share` that was typed for a kept run, if any.

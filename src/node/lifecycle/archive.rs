@@ -1,159 +1,276 @@
-//! The models of the runs that a helper has left, so that other machines can still export them.
+//! Serves the models of the runs that a helper has left, also after a restart.
 //!
-//! Rule: a catalogue is a peer's word. A model from it is as trustworthy as that peer.
+//! Rule: a model goes only to the machines that its run admitted, and to none once the run is withdrawn or removed.
 
 use std::{
     collections::BTreeMap,
-    path::Path,
-    time::{Duration, Instant},
+    fs::File,
+    io::{Read as _, Seek as _, SeekFrom},
+    path::PathBuf,
+    sync::Arc,
 };
 
 use bytes::Bytes;
-use ffp2p_net::{BlobSource, MAX_BLOB, index_of, is_node_name};
-use ffp2p_proto::{BlobRef, Hash};
-use futures::future::join_all;
+use ffp2p_net::{ArchiveSource, BlobSource, Config, MachineId, index_of};
+use ffp2p_proto::{BlobRef, Checkpoint, Hash, Span};
 use parking_lot::Mutex;
-use serde::{Deserialize, Serialize};
 
+use super::{
+    bookkeeper::Bookkeeper,
+    offers::{LISTING, MAX_LISTED, Manifest, PastRun},
+};
 use crate::{
-    events::EventSink,
-    model::Model,
+    backbone::blob_of,
+    model::baseline_file,
     node::{
-        JoinError,
-        sharing::{Patience, Spool, Visit, download_model},
+        Finished,
+        joining::network::endpoint::{is_restricted, requests},
+        sharing::Spool,
     },
-    store::kept::summary::Summary,
-    system::activity::note_transfer,
+    spec::Spec,
+    store::{
+        Disk, Guard, Origin,
+        kept::{
+            catalogue::{Catalogue, Entry},
+            helped::MAX_RUNS,
+            summary::Summary,
+        },
+        quick_model,
+    },
+    system::{activity::note_transfer, clock::now_ms},
 };
 
-const MAX_MODELS: usize = 10;
+/// Of the models that are in no store. The latest stays even if it is larger.
+const MAX_TEMPORARY_BYTES: u64 = 512 << 20;
 
-/// Of all models. The latest stays even if it is larger.
-const MAX_BYTES: u64 = 256 << 20;
+/// A longer record of who trained what would not fit one answer.
+const MAX_SPANS: usize = 4000;
 
-const MAX_CATALOGUE_BYTES: usize = 64 << 10;
-
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(3);
-
-/// The catalogue is served as the index of this file, which does not exist.
-const CATALOGUE: BlobRef = BlobRef { hash: Hash([0; 32]), size: 0 };
-
-/// A line of the catalogue.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub(crate) struct Entry {
-    pub(crate) run: Hash,
-    pub(crate) summary: Summary,
-    /// Since the run began.
-    pub(crate) age_seconds: u64,
-    file: BlobRef,
+#[derive(Debug)]
+enum Content {
+    Stored(PathBuf),
+    Temporary(Spool),
 }
 
-impl Entry {
-    /// `visit` must have no run.
-    pub(crate) async fn fetch(
-        &self,
-        visit: &Visit,
-        sink: &mut dyn EventSink,
-    ) -> Result<Model, JoinError> {
-        let file = download_model(visit, self.file, Patience::WhileOffered, sink).await?;
-        Ok(Model::read(Path::new("the model of a peer"), &file)?)
+impl Content {
+    fn part(&mut self, offset: u64, len: u32) -> Option<Bytes> {
+        match self {
+            Self::Temporary(spool) => spool.part(offset, len),
+            Self::Stored(path) => {
+                let mut file = File::open(path).ok()?;
+                let mut bytes = vec![0; len as usize];
+                file.seek(SeekFrom::Start(offset))
+                    .and_then(|_| file.read_exact(&mut bytes))
+                    .ok()?;
+                Some(bytes.into())
+            }
+        }
     }
 }
 
 #[derive(Debug)]
 struct Archived {
     entry: Entry,
-    at: Instant,
-    content: Spool,
+    manifest: Manifest,
+    files: BTreeMap<Hash, Content>,
+    temporary_bytes: u64,
+    /// For how long the run had been going when this machine joined.
+    head_start_ms: u64,
 }
 
-/// The latest first.
-#[derive(Debug, Default)]
-pub(crate) struct Archive(Mutex<Vec<Archived>>);
+impl Archived {
+    fn new(entry: &Entry, spec: &Spec, checkpoints: Vec<Checkpoint>, mut summary: Summary) -> Self {
+        summary.name.clone_from(&entry.name);
+        let last = spec.run_plan().chapter_ending(spec.network.steps);
+        let provenance = checkpoints
+            .iter()
+            .map(|end| Span { shard: end.shard, first: last, last, by: end.by })
+            .collect();
+        let spec = String::from_utf8_lossy(&spec.canonical()).into_owned();
+        let manifest =
+            Manifest { spec, network_id: entry.network_id, summary, checkpoints, provenance };
+        Self {
+            entry: entry.clone(),
+            manifest,
+            files: BTreeMap::new(),
+            temporary_bytes: 0,
+            head_start_ms: 0,
+        }
+    }
 
-impl Archive {
-    pub(super) fn add(&self, run: Hash, summary: Summary, age: Duration, file: Vec<u8>) {
-        let blob = BlobRef { hash: Hash::of(&file), size: file.len() as u64 };
-        let entry = Entry { run, summary, age_seconds: age.as_secs(), file: blob };
-        let mut all = self.0.lock();
-        let mut bytes = blob.size;
-        all.retain(|old| {
-            bytes += old.entry.file.size;
-            old.entry.run != run && bytes <= MAX_BYTES
-        });
-        all.insert(0, Archived { entry, at: Instant::now(), content: Spool::temporary(file) });
-        all.truncate(MAX_MODELS);
+    /// `None` unless a store has the whole model.
+    fn from_stores(entry: &Entry) -> Option<Self> {
+        let state = Catalogue::of_user().state();
+        entry.origins(&state).into_iter().find_map(|Origin { spec, store, .. }| {
+            let listed = Disk::listed(&store, &spec)
+                .unwrap_or_else(|_| Disk::listed_while_in_use(&store, &spec));
+            let plan = spec.run_plan();
+            let find =
+                |shard| listed.iter().find(|(end, _)| (end.shard, end.step) == (shard, plan.steps));
+            let ends: Vec<_> = plan.model_shards().map(find).collect::<Option<_>>()?;
+            let files = ends
+                .iter()
+                .map(|(end, folder)| (end.blob.hash, folder.join(end.blob.hash.to_string())));
+            let quick = spec
+                .baseline()
+                .map(|quick| (blob_of(&quick.file).hash, quick_model::path(&store, &spec)));
+            let files =
+                files.chain(quick).map(|(hash, path)| (hash, Content::Stored(path))).collect();
+            let summary = Summary::stored(&state, &entry.run.to_string()).unwrap_or_default();
+            Some(Self {
+                files,
+                ..Self::new(entry, &spec, ends.iter().map(|(end, _)| *end).collect(), summary)
+            })
+        })
     }
 }
 
-impl BlobSource for Archive {
+#[derive(Debug)]
+pub(crate) struct Archive {
+    machine: MachineId,
+    books: Arc<Bookkeeper>,
+    /// The latest first.
+    models: Mutex<Vec<Archived>>,
+}
+
+impl Archive {
+    /// Has the models of the runs that this machine has helped with on such a `network`.
+    pub(crate) fn open(network: &Config, books: Arc<Bookkeeper>) -> Self {
+        books.sync();
+        let state = Catalogue::of_user().state();
+        let is_guarded = |entry: &Entry| {
+            let needs = |guard: Guard| {
+                entry
+                    .stores(&state)
+                    .iter()
+                    .any(|store| guard.is_recorded_in(&entry.folder_in(store)))
+            };
+            (network.secret.is_some() || !needs(Guard::Secret))
+                && (is_restricted(network, entry.network_id) || !needs(Guard::AllowList))
+        };
+        let followed = books.followed();
+        let helped = followed.runs().filter(|entry| entry.has_helped && is_guarded(entry));
+        let models = Mutex::new(helped.filter_map(Archived::from_stores).collect());
+        Self { machine: network.machine.id(), books, models }
+    }
+
+    pub(super) fn add(&self, entry: &Entry, spec: &Spec, finished: Finished, head_start_ms: u64) {
+        let Finished { checkpoints, provenance, summary } = finished;
+        let ends = checkpoints.iter().map(|(end, _)| *end).collect();
+        let files = Archived::from_stores(entry).map(|stored| stored.files).unwrap_or_default();
+        let mut new =
+            Archived { files, head_start_ms, ..Archived::new(entry, spec, ends, summary) };
+        if provenance.len() <= MAX_SPANS {
+            new.manifest.provenance = provenance;
+        }
+        let quick = baseline_file(spec).map(|file| (Hash::of(&file), file));
+        for (hash, bytes) in
+            checkpoints.into_iter().map(|(end, bytes)| (end.blob.hash, bytes)).chain(quick)
+        {
+            new.files.entry(hash).or_insert_with(|| {
+                new.temporary_bytes += bytes.len() as u64;
+                Content::Temporary(Spool::temporary(bytes.into()))
+            });
+        }
+        let mut models = self.models.lock();
+        let mut bytes = new.temporary_bytes;
+        models.retain(|old| {
+            bytes += old.temporary_bytes;
+            old.entry.run != entry.run && (old.temporary_bytes == 0 || bytes <= MAX_TEMPORARY_BYTES)
+        });
+        models.insert(0, new);
+        models.truncate(MAX_RUNS);
+    }
+
+    /// Whether `ffp2p runs rm` has been typed for this run.
+    pub(super) fn is_removed(&self, network_id: Hash) -> bool {
+        let followed = self.books.followed();
+        followed
+            .entries
+            .iter()
+            .find(|entry| entry.network_id == network_id)
+            .is_some_and(|entry| entry.is_removed)
+    }
+
+    pub(super) fn source(self: Arc<Self>) -> ArchiveSource {
+        Arc::new(move |peer| Arc::new(Shelf { archive: Arc::clone(&self), peer }))
+    }
+}
+
+/// The part of the archive that one machine may see.
+struct Shelf {
+    archive: Arc<Archive>,
+    peer: MachineId,
+}
+
+impl Shelf {
+    fn admits(&self, entry: &Entry) -> bool {
+        requests().admits(entry.network_id, self.archive.machine, self.peer)
+    }
+
+    /// The requests of a run that is no longer followed may have been forgotten, and its allow list with them.
+    fn offers(&self, model: &Archived) -> bool {
+        self.archive
+            .books
+            .followed()
+            .runs()
+            .any(|entry| entry.is_same(&model.entry) && entry.network_id == model.entry.network_id)
+            && self.admits(&model.entry)
+            && !requests().is_stopped(model.entry.network_id)
+    }
+
+    fn listing(&self) -> Vec<PastRun> {
+        let followed = self.archive.books.followed();
+        let models = self.archive.models.lock();
+        let now = now_ms();
+        let line = |entry: &Entry| {
+            let model =
+                models.iter().find(|model| model.entry.is_same(entry) && self.offers(model));
+            (model.is_some() || requests().is_stopped(entry.network_id)).then(|| PastRun {
+                run: entry.run,
+                network_id: entry.network_id,
+                name: entry.name.clone(),
+                age_ms: followed
+                    .age_ms(entry.stamp, now)
+                    .saturating_add(model.map_or(0, |model| model.head_start_ms)),
+                percent: model.map_or(entry.percent, |_| 100),
+                has_model: model.is_some(),
+                holders: Vec::new(),
+            })
+        };
+        followed
+            .runs()
+            .filter(|entry| entry.has_helped && self.admits(entry))
+            .filter_map(line)
+            .take(MAX_LISTED)
+            .collect()
+    }
+}
+
+impl BlobSource for Shelf {
     fn get(&self, _: &Hash) -> Option<Bytes> {
         None
     }
 
     fn part(&self, hash: &Hash, offset: u64, len: u32) -> Option<Bytes> {
-        let mut all = self.0.lock();
-        let model = all.iter_mut().find(|model| model.entry.file.hash == *hash)?;
+        let mut models = self.archive.models.lock();
+        let model =
+            models.iter_mut().find(|model| model.files.contains_key(hash) && self.offers(model))?;
         note_transfer();
-        model.content.part(offset, len)
+        model.files.get_mut(hash)?.part(offset, len)
     }
 
     fn index(&self, file: BlobRef) -> Option<Bytes> {
-        if file != CATALOGUE {
+        if file.size > 0 {
             return index_of(file.size, |offset, len| self.part(&file.hash, offset, len));
         }
-        let aged = |Archived { entry, at, .. }: &Archived| Entry {
-            age_seconds: entry.age_seconds.saturating_add(at.elapsed().as_secs()),
-            ..entry.clone()
-        };
-        serde_json::to_vec(&Vec::from_iter(self.0.lock().iter().map(aged))).ok().map(Bytes::from)
-    }
-}
-
-/// The usable entries of an untrusted catalogue.
-pub(crate) fn read_catalogue(bytes: &[u8]) -> Vec<Entry> {
-    let bytes = &bytes[..bytes.len().min(MAX_CATALOGUE_BYTES)];
-    let mut entries: Vec<Entry> = serde_json::from_slice(bytes).unwrap_or_default();
-    entries.truncate(MAX_MODELS);
-    entries.retain(|entry| {
-        entry.file.size <= MAX_BLOB && entry.summary.name.as_deref().is_none_or(is_node_name)
-    });
-    entries
-}
-
-/// What the connected peers have archived. Where they differ on a run, the file that most of them have counts.
-pub(crate) async fn catalogue(visit: &Visit) -> Vec<Entry> {
-    let net = visit.net();
-    let ask = |peer| tokio::time::timeout(ANSWER_TIMEOUT, net.fetch_index(peer, CATALOGUE));
-    let answers = join_all(net.peers().await.unwrap_or_default().into_keys().map(ask)).await;
-    let mut by_run = BTreeMap::<Hash, Vec<Entry>>::new();
-    for answer in answers.into_iter().flatten().flatten() {
-        let once: BTreeMap<_, _> =
-            read_catalogue(&answer).into_iter().map(|entry| (entry.run, entry)).collect();
-        once.into_iter().for_each(|(run, entry)| by_run.entry(run).or_default().push(entry));
-    }
-    let commonest = |entries: &Vec<Entry>| {
-        let holders =
-            |entry: &Entry| entries.iter().filter(|other| other.file == entry.file).count();
-        entries.iter().max_by_key(|entry| (holders(entry), entry.age_seconds)).cloned()
-    };
-    by_run.values().filter_map(commonest).collect()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_latest_models_are_listed_and_served() {
-        let archive = Archive::default();
-        for number in 0..=MAX_MODELS as u8 {
-            archive.add(Hash([number; 32]), Summary::default(), Duration::ZERO, vec![number; 5]);
+        self.archive.books.sync();
+        if file.hash == LISTING {
+            return serde_json::to_vec(&self.listing()).ok().map(Bytes::from);
         }
-        let entries = read_catalogue(&archive.index(CATALOGUE).unwrap());
-        assert_eq!((entries.len(), entries[0].run), (MAX_MODELS, Hash([10; 32])));
-        assert_eq!(archive.part(&entries[0].file.hash, 3, 2).unwrap()[..], [10, 10]);
-        assert_eq!(archive.part(&entries[0].file.hash, 3, 3), None);
-        assert_eq!(archive.part(&Hash::of(&[0; 5]), 0, 1), None);
+        let models = self.archive.models.lock();
+        let model =
+            models.iter().find(|model| model.entry.run == file.hash && self.offers(model))?;
+        serde_json::to_vec(&model.manifest).ok().map(Bytes::from)
     }
 }

@@ -1,14 +1,15 @@
 //! Tells the [`Lifecycle`] what is on the network, and carries out its phases.
 
 use std::{
+    collections::BTreeMap,
     sync::Arc,
     time::{Duration, Instant},
 };
 
-use ffp2p_net::{Config, Handle, RunRequests};
+use ffp2p_net::{Config, Handle};
 use ffp2p_proto::{
     Hash, Time,
-    phases::{Lifecycle, Phase, Sighting, Stage, Standing, View},
+    phases::{Demand, Lifecycle, Phase, Sighting, Stage, Standing, View},
 };
 use tokio::time::{sleep, timeout};
 
@@ -21,19 +22,19 @@ use crate::{
         EventSink,
         notes::{WaitReporter, note},
     },
-    model::Model,
     node::{
-        Dismissal, JoinError, NodeError,
+        Dismissal, Finished, JoinError, OwnState,
         description::preparation::Preparation,
         features::help,
         joining::{
             discovery::{Discovery, FoundRun},
-            network::defaults::on_any_port,
+            network::endpoint::requests,
         },
-        sharing::Visit,
     },
-    store::kept::summary::Summary,
+    spec::Spec,
+    store::kept::catalogue::Entry,
     system::{activity::is_paused, pool::Pool},
+    train::sim::useful_machines,
 };
 
 /// Loading that takes less is not watched.
@@ -42,8 +43,8 @@ const QUICK_LOAD: Duration = Duration::from_secs(2);
 /// A helper gets this long to notice that there are no more photos, and to say what it has done.
 const FEATURES_GRACE: Duration = Duration::from_secs(1);
 
-/// How often a waiting machine looks for nodes that it cannot talk to.
-const LOCK_CHECK: Duration = Duration::from_secs(3);
+/// Runs that a helper means to return to.
+const MAX_POSTPONED: usize = 4;
 
 pub(crate) const MISSING: &str =
     "that machine has stopped before its run began, or is asleep; waiting for it to return";
@@ -63,12 +64,18 @@ pub(crate) struct Follower {
     asked: Option<String>,
     /// The threads for features; without them, this machine only waits.
     threads: Option<Threads>,
-    requests: RunRequests,
-    archive: Arc<Archive>,
+    /// Only a helper has one.
+    archive: Option<Arc<Archive>>,
     latest: Discovery,
     expected: Option<Preparation>,
-    /// When the present run began.
-    run_began: Instant,
+    /// The present run, as it was found.
+    present: Option<FoundRun>,
+    /// The latest first.
+    postponed: Vec<FoundRun>,
+    /// For each run in sight, since that takes a while to compute.
+    useful_workers: BTreeMap<Hash, u16>,
+    /// The last note on another version.
+    mismatch: Option<String>,
 }
 
 impl Follower {
@@ -82,16 +89,23 @@ impl Follower {
             began: Instant::now(),
             asked: asked.map(str::to_owned),
             threads,
-            requests: RunRequests::default(),
-            archive: Arc::default(),
+            archive: None,
             latest: Discovery::default(),
             expected: None,
-            run_began: Instant::now(),
+            present: None,
+            postponed: Vec::new(),
+            useful_workers: BTreeMap::new(),
+            mismatch: None,
         }
     }
 
-    pub(crate) fn requests(&self) -> &RunRequests {
-        &self.requests
+    pub(crate) fn serve(&mut self, archive: Archive) {
+        self.archive = Some(Arc::new(archive));
+    }
+
+    /// The run that it has turned to, or is in.
+    pub(crate) fn run(&self) -> Option<Hash> {
+        self.lifecycle.run()
     }
 
     pub(crate) fn has_ended(&self) -> bool {
@@ -106,22 +120,25 @@ impl Follower {
 
     /// Takes this run, whose inputs are to be fetched.
     pub(crate) fn choose(&mut self, run: &FoundRun) {
-        self.begin(run.id, run.is_demonstration() && self.asked.is_none());
-        self.run_began = Instant::now().checked_sub(run.ages.oldest).unwrap_or(self.began);
-    }
-
-    fn begin(&mut self, id: Hash, is_demonstration: bool) {
-        let stage = if is_demonstration { Stage::Demonstration } else { Stage::Unfinished };
-        self.lifecycle.choose(id, stage, self.now());
-        self.requests.pin(id);
-        self.run_began = Instant::now();
+        let stage = match run.is_demonstration() && self.asked.is_none() {
+            true => Stage::Demonstration,
+            false if run.is_complete() => Stage::Complete,
+            false => Stage::Unfinished,
+        };
+        self.lifecycle.choose(run.id, stage, self.now());
+        self.postponed.retain(|other| other.id != run.id);
+        self.present = Some(run.clone());
+        requests().pin(run.id);
     }
 
     /// Learns that the inputs of this run are here.
-    pub(crate) fn loaded(&mut self, id: Hash, is_demonstration: bool) {
-        if self.lifecycle.phase() != Phase::Fetching(id) {
-            self.begin(id, is_demonstration);
+    pub(crate) fn loaded(&mut self, id: Hash, spec: &Spec, is_demonstration: bool) {
+        if ![Phase::Fetching(id), Phase::FetchingModel(id)].contains(&self.lifecycle.phase()) {
+            let stage = if is_demonstration { Stage::Demonstration } else { Stage::Unfinished };
+            self.lifecycle.choose(id, stage, self.now());
         }
+        self.present.take_if(|run| run.id != id);
+        self.useful_workers.insert(id, useful_workers(spec));
         self.lifecycle.succeeded(self.now());
     }
 
@@ -131,10 +148,33 @@ impl Follower {
     }
 
     /// Goes on serving the model of the run that it has left.
-    pub(crate) fn archive(&self, run: Hash, summary: Summary, model: &Model) {
-        if let Ok(file) = model.to_file() {
-            self.archive.add(run, summary, self.run_began.elapsed(), file);
+    pub(crate) fn archive(&self, entry: &Entry, spec: &Spec, finished: Finished) {
+        let head_start_ms =
+            self.present.as_ref().map_or(0, |run| run.ages.oldest.as_millis() as u64);
+        if let Some(archive) = &self.archive {
+            archive.add(entry, spec, finished, head_start_ms);
         }
+    }
+
+    /// Says why it has left an unfinished run. If its work `is_stored`, it returns later to a run that was only put off.
+    pub(crate) fn moved_on(&mut self, from: &Entry, is_stored: bool) -> Option<String> {
+        let next = self.latest.runs.iter().find(|run| Some(run.id) == self.lifecycle.run())?;
+        let is_newer = requests().of(from.network_id).is_superseded_by(&requests().of(next.id));
+        let why = if is_newer {
+            "its machine has asked for a newer one"
+        } else {
+            "it has enough machines"
+        };
+        // A run of the same name is a corrected one.
+        if is_newer && is_stored && next.name() != from.name {
+            self.postponed.splice(..0, self.present.take());
+            self.postponed.truncate(MAX_POSTPONED);
+        }
+        Some(format!(
+            "leaving run {}, because {why}; going on to run {}",
+            from.label(),
+            next.label()
+        ))
     }
 
     /// The run that it has turned to, in words.
@@ -155,30 +195,33 @@ impl Follower {
         if let Some(run) = self.take_chosen() {
             return Ok(run);
         }
-        let (visit, lookout) = self.stand_by(visitor).await?;
+        let lookout = self.stand_by(visitor).await?;
         let mut notes = WaitReporter::default();
-        let mut lock_check = Some(Instant::now());
+        let mut has_named_lock = false;
         loop {
             notes.update(sink, self.wait_in_words(visitor));
             sleep(TICK).await;
-            self.observe(Some(&lookout), Standing::Unfinished);
+            self.observe(Some(&lookout), OwnState::default());
             if let Phase::ComputingFeatures(_) = self.lifecycle.phase() {
                 notes.update(sink, self.wait_in_words(visitor));
                 self.compute_features(visitor, &lookout, sink).await;
             }
             if let Some(run) = self.take_chosen() {
-                visit.end().await;
+                lookout.close().await;
                 return Ok(run);
+            }
+            if self.latest.mismatch.is_some() && self.latest.mismatch != self.mismatch {
+                self.mismatch.clone_from(&self.latest.mismatch);
+                self.mismatch.iter().for_each(|message| note(sink, message));
             }
             // A question for the secret would end the waiting of a machine that nobody watches.
             if visitor.secret.is_some()
                 && self.lifecycle.phase() == Phase::Waiting
-                && lock_check.is_some_and(|at| at.elapsed() >= LOCK_CHECK)
+                && !has_named_lock
             {
-                let locked =
-                    visit.net().report().await.map(|report| report.locked()).unwrap_or_default();
-                lock_check = locked.is_empty().then(Instant::now);
-                if !locked.is_empty() {
+                let locked = lookout.newly_locked().await;
+                has_named_lock = !locked.is_empty();
+                if has_named_lock {
                     let why = JoinError::locked(visitor, &locked);
                     note(sink, format!("{why}; if you mistyped it, press Ctrl-C and start again"));
                 }
@@ -189,54 +232,48 @@ impl Follower {
     /// Returns when the inputs of the chosen run are no longer wanted.
     pub(crate) async fn watch_fetching(&mut self, visitor: &Config) {
         sleep(QUICK_LOAD).await;
-        let Ok((_visit, lookout)) = self.stand_by(&on_any_port(visitor)).await else {
+        let Ok(lookout) = self.stand_by(visitor).await else {
             return std::future::pending().await;
         };
         self.until_next_phase(&lookout).await;
     }
 
-    /// Returns when the node of `net` is to leave its run. While `standing` gives nothing, the node must stay.
+    /// Returns when the node of `net` is to leave its run. While `state` gives nothing, the node must stay.
     pub(crate) async fn watch_node(
         &mut self,
         net: &Handle,
         is_locked: bool,
-        mut standing: impl FnMut() -> Option<Standing>,
+        mut state: impl FnMut() -> Option<OwnState>,
     ) -> Dismissal {
         self.attach(net);
         let run = self.lifecycle.run();
         let mut lookout = None;
         while self.lifecycle.run() == run {
             if lookout.is_some() != self.lifecycle.is_looking() {
-                lookout = lookout.is_none().then(|| Lookout::start(net, run, is_locked));
+                lookout = lookout.is_none().then(|| Lookout::beside(net, run, is_locked));
             }
             sleep(2 * TICK).await;
-            if let Some(standing) = standing() {
-                self.observe(lookout.as_ref(), standing);
+            if let Some(state) = state() {
+                self.observe(lookout.as_ref(), state);
             }
         }
         Dismissal {
-            is_stopped: run.is_some_and(|id| self.requests.is_stopped(id)),
+            is_stopped: run.is_some_and(|id| self.is_withdrawn(id)),
             is_last: self.has_ended(),
         }
     }
 
-    async fn stand_by(&self, visitor: &Config) -> Result<(Visit, Lookout), JoinError> {
-        let visit = match Visit::start(visitor, None).await {
-            // A download that was given up may still hold the port of --listen.
-            Err(_) if self.began.elapsed() > QUICK_LOAD => {
-                Visit::start(&on_any_port(visitor), None).await
-            }
-            started => started,
-        };
-        let visit = visit.map_err(NodeError::from)?;
-        self.attach(visit.net());
-        let lookout = Lookout::start(visit.net(), None, visitor.secret.is_some());
-        Ok((visit, lookout))
+    async fn stand_by(&self, visitor: &Config) -> Result<Lookout, JoinError> {
+        Lookout::open(visitor).await.inspect(|lookout| self.attach(lookout.net()))
+    }
+
+    pub(crate) fn is_withdrawn(&self, id: Hash) -> bool {
+        let is_removed = || self.archive.as_ref().is_some_and(|archive| archive.is_removed(id));
+        requests().is_stopped(id) || is_removed()
     }
 
     fn attach(&self, net: &Handle) {
-        net.share_requests(self.requests.clone());
-        net.set_archive(Arc::<Archive>::clone(&self.archive));
+        self.archive.iter().for_each(|archive| net.set_archive(Arc::clone(archive).source()));
     }
 
     async fn compute_features(
@@ -265,16 +302,29 @@ impl Follower {
         let phase = self.lifecycle.phase();
         while self.lifecycle.phase() == phase {
             sleep(TICK).await;
-            self.observe(Some(lookout), Standing::Unfinished);
+            self.observe(Some(lookout), OwnState::default());
         }
     }
 
-    fn observe(&mut self, lookout: Option<&Lookout>, mut standing: Standing) {
+    fn observe(&mut self, lookout: Option<&Lookout>, own: OwnState) {
         self.latest = lookout.map(Lookout::discovery).unwrap_or_default();
-        let is_stopped = |id: Hash| self.requests.is_stopped(id);
-        if standing == Standing::Unfinished && self.lifecycle.run().is_some_and(is_stopped) {
-            standing = Standing::Stopped;
-        }
+        let is_stopped = |id: Hash| requests().is_stopped(id);
+        let own_run = self.lifecycle.run();
+        let standing = if own_run.is_some_and(|id| self.is_withdrawn(id)) {
+            Standing::Stopped
+        } else {
+            own.standing
+        };
+        let live = |id: Hash| self.latest.runs.iter().find(|run| run.id == id);
+        self.useful_workers.retain(|id, _| Some(*id) == own_run || live(*id).is_some());
+        self.postponed
+            .retain(|run| !is_stopped(run.id) && !live(run.id).is_some_and(FoundRun::is_complete));
+        let demand = own_run.map(|id| Demand {
+            requests: requests().of(id),
+            is_attended: lookout.is_some_and(|lookout| lookout.is_attended(id)),
+            workers: own.progress.workers,
+            useful_workers: self.useful_workers.get(&id).copied().unwrap_or(0),
+        });
         let is_asked = |name: &Option<String>| self.asked.is_none() || *name == self.asked;
         let is_wanted = |run: &&FoundRun| {
             let only_watches = self.threads.is_none();
@@ -284,9 +334,23 @@ impl Follower {
         };
         let preparing =
             self.latest.preparing.iter().filter(|preparation| is_asked(&preparation.name));
-        let runs = self.latest.runs.iter().filter(is_wanted).filter_map(run_sighting);
+        let runs = self
+            .latest
+            .runs
+            .iter()
+            .filter(is_wanted)
+            .filter_map(|run| run_sighting(run, &mut self.useful_workers));
+        let postponed = self.postponed.iter().filter(|run| live(run.id).is_none());
+        let runs = runs.chain(postponed.map(|run| empty_sighting(run.id, Stage::Postponed)));
         let runs = runs.chain(preparing.clone().map(preparation_sighting)).collect();
-        self.lifecycle.observe(&View { runs, standing, is_paused: is_paused() }, self.now());
+        let view = View {
+            runs,
+            standing,
+            is_paused: is_paused(),
+            demand: demand.unwrap_or_default(),
+            seat: own.seat,
+        };
+        self.lifecycle.observe(&view, self.now());
         if let Phase::Expecting(id) | Phase::ComputingFeatures(id) | Phase::Paused(id) =
             self.lifecycle.phase()
             && let Some(preparation) = preparing.clone().find(|preparation| preparation.id == id)
@@ -296,9 +360,12 @@ impl Follower {
     }
 
     fn take_chosen(&mut self) -> Option<FoundRun> {
-        let Phase::Fetching(id) = self.lifecycle.phase() else { return None };
-        let at = self.latest.runs.iter().position(|run| run.id == id && run.spec.is_ok())?;
-        Some(self.latest.runs.swap_remove(at))
+        let (Phase::Fetching(id) | Phase::FetchingModel(id)) = self.lifecycle.phase() else {
+            return None;
+        };
+        let mut all =
+            std::mem::take(&mut self.latest.runs).into_iter().chain(self.postponed.clone());
+        all.find(|run| run.id == id && run.spec.is_ok())
     }
 
     fn wait_in_words(&self, visitor: &Config) -> Option<String> {
@@ -315,7 +382,11 @@ impl Follower {
                 format!("{}; this machine is paused until `ffp2p resume`", expected?)
             }
             Phase::Missing => MISSING.to_owned(),
-            Phase::Fetching(_) | Phase::Training(_) | Phase::Serving(_) | Phase::Ended => {
+            Phase::Fetching(_)
+            | Phase::FetchingModel(_)
+            | Phase::Training(_)
+            | Phase::Serving(_)
+            | Phase::Ended => {
                 return None;
             }
         })
@@ -326,8 +397,12 @@ impl Follower {
     }
 }
 
-fn run_sighting(run: &FoundRun) -> Option<Sighting> {
-    run.spec.as_ref().ok()?;
+fn useful_workers(spec: &Spec) -> u16 {
+    useful_machines(&spec.run_plan()) as u16
+}
+
+fn run_sighting(run: &FoundRun, useful: &mut BTreeMap<Hash, u16>) -> Option<Sighting> {
+    let spec = run.spec.as_ref().ok()?;
     let stage = match (run.is_unfinished(), run.is_demonstration()) {
         (true, true) => Stage::Demonstration,
         (true, false) => Stage::Unfinished,
@@ -337,7 +412,12 @@ fn run_sighting(run: &FoundRun) -> Option<Sighting> {
     Some(Sighting {
         id: run.id,
         stage,
-        workers: run.workers(),
+        demand: Demand {
+            requests: requests().of(run.id),
+            is_attended: run.is_attended,
+            workers: run.workers(),
+            useful_workers: *useful.entry(run.id).or_insert_with(|| useful_workers(spec)),
+        },
         age_ms: run.ages.oldest.as_millis() as u64,
         newcomer_ms: run.ages.newest.as_millis() as u64,
     })
@@ -345,5 +425,15 @@ fn run_sighting(run: &FoundRun) -> Option<Sighting> {
 
 fn preparation_sighting(preparation: &Preparation) -> Sighting {
     let stage = if preparation.shares_photos() { Stage::SharingPhotos } else { Stage::Reading };
-    Sighting { id: preparation.id, stage, workers: 0, age_ms: 0, newcomer_ms: 0 }
+    empty_sighting(preparation.id, stage)
+}
+
+/// Of a run without workers.
+fn empty_sighting(id: Hash, stage: Stage) -> Sighting {
+    let demand = Demand {
+        requests: requests().of(id),
+        is_attended: stage != Stage::Postponed,
+        ..Demand::default()
+    };
+    Sighting { id, stage, demand, age_ms: 0, newcomer_ms: 0 }
 }

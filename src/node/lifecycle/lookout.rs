@@ -1,4 +1,4 @@
-//! Keeps track of the other runs on the network, over the connections that a node has anyway.
+//! Keeps track of the runs on the network, for a search of seconds or beside a node all day.
 
 use std::{
     collections::BTreeMap,
@@ -6,12 +6,20 @@ use std::{
     time::{Duration, Instant},
 };
 
-use ffp2p_net::{Described, Found, Handle};
+use ffp2p_net::{
+    Config, Described, Event, Found, Handle, NoBlobs, PeerInfo, Refusal, Rejection, Report,
+};
 use ffp2p_proto::{Hash, NodeId};
 use parking_lot::Mutex;
 use tokio::task::JoinSet;
 
-use crate::node::joining::discovery::Discovery;
+use crate::node::{
+    JoinError, NodeError,
+    joining::{
+        discovery::Discovery,
+        network::endpoint::{requests, start_node},
+    },
+};
 
 /// In each tick, the new peers are asked for their run.
 pub(crate) const TICK: Duration = Duration::from_millis(250);
@@ -19,24 +27,106 @@ pub(crate) const TICK: Duration = Duration::from_millis(250);
 /// One peer is asked again this often, so that a full room costs no more traffic.
 const ASK_AGAIN: Duration = Duration::from_secs(1);
 
-/// The latest answer of each connected peer, and its time.
-type Answers = Mutex<BTreeMap<NodeId, (Found, Instant)>>;
+/// Extra time for a discovered but busy peer to describe its run.
+const ANSWER_GRACE: Duration = Duration::from_secs(6);
+
+#[derive(Debug, Default)]
+struct Seen {
+    /// The latest answer of each connected node, and its time.
+    answers: BTreeMap<NodeId, (Found, Instant)>,
+    endpoints: Vec<PeerInfo>,
+    /// The latest refusal because of a version.
+    mismatch: Option<Refusal>,
+    /// Whether a connection has failed since this was last reset.
+    has_failure: bool,
+}
 
 /// It stops asking when it is dropped.
 #[derive(Debug)]
 pub(crate) struct Lookout {
-    answers: Arc<Answers>,
+    net: Handle,
+    seen: Arc<Mutex<Seen>>,
     is_locked: bool,
-    _task: JoinSet<()>,
+    tasks: JoinSet<()>,
 }
 
 impl Lookout {
-    /// The peers of the `own` run are not asked.
-    pub(crate) fn start(net: &Handle, own: Option<Hash>, is_locked: bool) -> Self {
-        let answers = Arc::default();
-        let mut task = JoinSet::new();
-        task.spawn(keep_asking(net.clone(), own, Arc::clone(&answers)));
-        Self { answers, is_locked, _task: task }
+    /// Looks through a running node. The peers of its `own` run are not asked.
+    pub(crate) fn beside(net: &Handle, own: Option<Hash>, is_locked: bool) -> Self {
+        let seen = Arc::default();
+        let mut tasks = JoinSet::new();
+        tasks.spawn(keep_asking(net.clone(), own, Arc::clone(&seen)));
+        Self { net: net.clone(), seen, is_locked, tasks }
+    }
+
+    /// Looks through a node of its own, which has no run.
+    pub(crate) async fn open(network: &Config) -> Result<Self, JoinError> {
+        let config = Config { run: None, visits: true, ..network.clone() };
+        let (net, mut events) =
+            start_node(config, Arc::new(NoBlobs)).await.map_err(NodeError::from)?;
+        let mut lookout = Self::beside(&net, None, network.secret.is_some());
+        let seen = Arc::clone(&lookout.seen);
+        lookout.tasks.spawn(async move {
+            while let Some(event) = events.recv().await {
+                let mut seen = seen.lock();
+                seen.has_failure |=
+                    matches!(event, Event::KeptOut { .. } | Event::NotReached { .. });
+                if let Event::Refused { reason: reason @ Refusal::OtherVersion(_), .. } = event {
+                    seen.mismatch = Some(reason);
+                } else if let Event::KeptOut { why: why @ Rejection::OtherVersion, .. } = event {
+                    seen.mismatch = Some(Refusal::Handshake(why));
+                }
+            }
+        });
+        Ok(lookout)
+    }
+
+    /// Ends the node of [`Lookout::open`].
+    pub(crate) async fn close(self) {
+        self.net.shutdown().await;
+    }
+
+    pub(crate) fn net(&self) -> &Handle {
+        &self.net
+    }
+
+    /// Listens for `wait`, but only for `further` after the first answer. Peers that were heard get more time to answer.
+    pub(crate) async fn listen(&self, wait: Duration, further: Duration) -> Discovery {
+        let has_answer = self.until_answer(wait, further).await;
+        let mut report = self.net.report().await;
+        if !has_answer && report.as_ref().is_some_and(Report::expects_answers) {
+            self.until_answer(ANSWER_GRACE, further).await;
+            report = self.net.report().await;
+        }
+        let locked = report.as_ref().map(Report::locked).unwrap_or_default();
+        Discovery { locked, report, ..self.discovery() }
+    }
+
+    async fn until_answer(&self, wait: Duration, further: Duration) -> bool {
+        let mut deadline = Instant::now() + wait;
+        let has_answer = || !self.seen.lock().answers.is_empty();
+        while Instant::now() < deadline {
+            if has_answer() || !self.newly_locked().await.is_empty() {
+                deadline = deadline.min(Instant::now() + further);
+            }
+            tokio::time::sleep(TICK / 4).await;
+        }
+        has_answer()
+    }
+
+    /// The addresses of nodes with another secret, if a connection has failed since the last call.
+    pub(crate) async fn newly_locked(&self) -> Vec<String> {
+        if !std::mem::take(&mut self.seen.lock().has_failure) {
+            return Vec::new();
+        }
+        self.net.report().await.map(|report| report.locked()).unwrap_or_default()
+    }
+
+    /// Whether a peer that has asked for this run is in it.
+    pub(crate) fn is_attended(&self, run: Hash) -> bool {
+        let requests = requests().of(run);
+        let asks = |peer: &PeerInfo| requests.requesters().any(|key| *key == peer.machine.key());
+        self.seen.lock().endpoints.iter().any(|peer| peer.runs.contains(&run) && asks(peer))
     }
 
     pub(crate) fn discovery(&self) -> Discovery {
@@ -47,22 +137,37 @@ impl Lookout {
             }
             found
         };
-        let found = self.answers.lock().values().map(aged).collect();
-        Discovery::from_answers(found, self.is_locked)
+        let seen = self.seen.lock();
+        let found = seen.answers.values().map(aged).collect();
+        let mut idle: Vec<_> = seen
+            .endpoints
+            .iter()
+            .filter(|peer| peer.is_idle)
+            .map(|peer| peer.name.clone())
+            .collect();
+        let mismatch =
+            seen.mismatch.as_ref().map(|why| format!("a machine here has another version: {why}"));
+        drop(seen);
+        idle.sort();
+        let mut all =
+            Discovery { idle, mismatch, ..Discovery::from_answers(found, self.is_locked) };
+        all.runs.iter_mut().for_each(|run| run.is_attended = self.is_attended(run.id));
+        all
     }
 }
 
-async fn keep_asking(net: Handle, own: Option<Hash>, answers: Arc<Answers>) {
+async fn keep_asking(net: Handle, own: Option<Hash>, seen: Arc<Mutex<Seen>>) {
     // `None` while a question is open.
     let mut answered = BTreeMap::<NodeId, Option<Instant>>::new();
     let mut asked_again = Instant::now();
     let mut questions = JoinSet::new();
-    while let Some(peers) = net.peers().await {
+    while let (Some(peers), Some(endpoints)) = tokio::join!(net.peers(), net.endpoints()) {
+        seen.lock().endpoints = endpoints;
         while let Some(Ok(peer)) = questions.try_join_next() {
             answered.insert(peer, Some(Instant::now()));
         }
         answered.retain(|peer, _| peers.contains_key(peer));
-        answers.lock().retain(|peer, _| peers.contains_key(peer));
+        seen.lock().answers.retain(|peer, _| peers.contains_key(peer));
         let stalest = answered.iter().filter_map(|(peer, at)| Some(((*at)?, *peer))).min();
         if let Some((_, peer)) = stalest.filter(|_| asked_again.elapsed() >= ASK_AGAIN) {
             asked_again = Instant::now();
@@ -74,10 +179,12 @@ async fn keep_asking(net: Handle, own: Option<Hash>, answers: Arc<Answers>) {
             };
             answered.insert(peer, None);
             let net = net.clone();
-            let answers = Arc::clone(&answers);
+            let seen = Arc::clone(&seen);
             questions.spawn(async move {
                 if let Ok(Described { spec, about }) = net.fetch_spec(peer, run).await {
-                    answers.lock().insert(peer, (Found { run, spec, peer, about }, Instant::now()));
+                    seen.lock()
+                        .answers
+                        .insert(peer, (Found { run, spec, peer, about }, Instant::now()));
                 }
                 peer
             });

@@ -2,22 +2,27 @@
 
 use std::time::{Duration, Instant};
 
-use ffp2p_net::{Config, RunRequests};
-use ffp2p_proto::Hash;
+use ffp2p_net::Config;
 use tokio::time::sleep;
 
-use super::lookout::{Lookout, TICK};
+use super::{
+    lookout::{Lookout, TICK},
+    offers::past_runs,
+};
 use crate::{
-    events::{EventSink, notes::WaitReporter},
-    node::{
-        JoinError, NodeError,
-        joining::{
-            discovery::{Discovery, FoundRun, LISTEN_TIME},
-            unfinished_runs::as_found,
-        },
-        sharing::Visit,
+    events::{
+        EventSink,
+        notes::{WaitReporter, note},
     },
-    store::kept::{KeptError, choice::choose_run, listing::kept_runs, requests::RequestFile},
+    node::{
+        JoinError,
+        joining::{
+            candidates::{Candidate, Candidates},
+            discovery::{Discovery, FoundRun, LISTEN_TIME},
+            network::endpoint::requests,
+        },
+    },
+    store::kept::catalogue::{Catalogue, Entry},
 };
 
 /// The longest search for a run that this machine has asked for.
@@ -29,6 +34,10 @@ const LEAVE_TIMEOUT: Duration = Duration::from_secs(30);
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Outcome {
     Stopped,
+    /// It was complete, and is no longer served.
+    Withdrawn,
+    /// Its data were still being read.
+    Cancelled,
     /// This many other machines have asked for it too.
     StillWanted(usize),
     /// None of its machines answers, so it is marked only on this one.
@@ -37,93 +46,124 @@ pub(crate) enum Outcome {
     Unconfirmed,
 }
 
+/// Also returns the run's label.
 pub(crate) async fn stop_run(
     visitor: &Config,
     asked: Option<&str>,
     sink: &mut dyn EventSink,
-) -> Result<(FoundRun, Outcome), JoinError> {
-    let me = visitor.machine.id();
-    let requests = RunRequests::default();
-    let (mut kept, mut files) = kept_requests(&requests);
-    let visit = Visit::start(visitor, None).await.map_err(NodeError::from)?;
-    visit.net().share_requests(requests.clone());
-    let lookout = Lookout::start(visit.net(), None, visitor.secret.is_some());
-    let is_wanted_here = |run: &FoundRun| requests.requesters(run.id).contains(&me);
-    let is_own = |run: &FoundRun| {
-        run.is_unfinished() && (is_wanted_here(run) || requests.has_withdrawn(run.id, me))
-    };
-    let began = Instant::now();
-    sleep(LISTEN_TIME).await;
-    while began.elapsed() < SEARCH_TIMEOUT && !lookout.discovery().runs.iter().any(is_own) {
-        sleep(TICK).await;
+) -> Result<(String, Outcome), JoinError> {
+    let lookout = Lookout::open(visitor).await?;
+    let own = find_own(&lookout, visitor, asked).await?;
+    let chosen = own.select(asked)?.and_then(|run| Some((run.network_id?, run)));
+    let (id, run) = chosen.ok_or_else(|| nothing_to_stop(&lookout.discovery()))?;
+    requests().withdraw(id, &visitor.machine);
+    let catalogue = Catalogue::of_user();
+    for entry in catalogue.read().entries.iter().filter(|entry| entry.network_id == id) {
+        catalogue.sync_requests(entry, requests());
     }
-    let mut own = lookout.discovery().runs;
-    own.retain(is_own);
-    let live: Vec<Hash> = own.iter().map(|run| run.id).collect();
-    let locked = visit.net().report().await.map(|report| report.locked()).unwrap_or_default();
-    if own.is_empty() && !locked.is_empty() {
-        return Err(JoinError::locked(visitor, &locked));
-    }
-    // While somebody else's run is trained, an earlier one of this machine is hardly meant.
-    if asked.is_some() || !lookout.discovery().runs.iter().any(FoundRun::is_unfinished) {
-        kept.retain(|run| is_wanted_here(run) && !live.contains(&run.id));
-        kept.retain(|run| {
-            own.iter().all(|live| live.name().is_none() || live.name() != run.name())
-        });
-        own.append(&mut kept);
-    }
-    let run = match choose_run(own, |run| (run.run_id().to_string(), run.name()), asked) {
-        Err(KeptError::NoRun(_)) => return Err(nothing_to_stop(&lookout.discovery())),
-        chosen => chosen?,
-    };
-    requests.withdraw(run.id, &visitor.machine);
-    for (id, file) in files.iter_mut().filter(|(id, _)| *id == run.id) {
-        file.save(*id, &requests);
-    }
-    let outcome = match requests.requesters(run.id).len() {
-        _ if !live.contains(&run.id) => Outcome::NobodyAnswers,
-        0 => until_left(&run, &lookout, sink).await,
+    let outcome = match requests().of(id).requesters().count() {
+        0 if run.is_on_network() => until_left(&run, &lookout, sink).await,
         others => {
             // Time to pass the withdrawal on.
             sleep(LISTEN_TIME).await;
-            Outcome::StillWanted(others)
+            if run.is_on_network() { Outcome::StillWanted(others) } else { Outcome::NobodyAnswers }
         }
     };
-    visit.end().await;
-    Ok((run, outcome))
-}
-
-/// Loads the requests for this machine's unfinished runs. Returns those runs, and the files with their ids.
-fn kept_requests(requests: &RunRequests) -> (Vec<FoundRun>, Vec<(Hash, RequestFile)>) {
-    let mut runs = Vec::new();
-    let mut files = Vec::new();
-    for run in kept_runs().iter().rev().filter(|run| !run.is_complete()) {
-        let own: Vec<_> =
-            RequestFile::all(run).filter_map(|file| Some((file.load(requests)?, file))).collect();
-        runs.extend(own.first().map(|(id, _)| FoundRun { id: *id, ..as_found(run) }));
-        files.extend(own);
+    for other in own.iter().filter(|other| other.is_working() && other.network_id != Some(id)) {
+        note(
+            sink,
+            format!(
+                "this machine's earlier run {} goes on; `ffp2p stop` again ends it too",
+                other.label()
+            ),
+        );
     }
-    (runs, files)
+    lookout.close().await;
+    Ok((run.label(), outcome))
 }
 
-async fn until_left(run: &FoundRun, lookout: &Lookout, sink: &mut dyn EventSink) -> Outcome {
+/// The runs that this machine can withdraw: those on the network, or else the recorded ones.
+async fn find_own<'a>(
+    lookout: &Lookout,
+    visitor: &'a Config,
+    asked: Option<&str>,
+) -> Result<Candidates<'a>, JoinError> {
+    let me = visitor.machine.id().key();
+    let began = Instant::now();
+    let locked = lookout.listen(LISTEN_TIME, LISTEN_TIME).await.locked;
+    loop {
+        let around = lookout.discovery();
+        let mut own = Candidates::live(visitor, &around);
+        own.add_past(past_runs(lookout.net()).await);
+        if asked.is_some() {
+            own.include_removed();
+        }
+        own.add_recorded();
+        own.narrow(asked);
+        own.retain(|run| run.facts.requests.get(&me).is_some());
+        // Without its name, a second `stop` must not go on to withdraw earlier models.
+        let latest = own.iter().filter_map(|run| run.facts.asked).max();
+        own.retain(|run| asked.is_some() || run.is_working() || run.facts.asked == latest);
+        own.retain(|run| {
+            asked.is_some()
+                || run.is_on_network()
+                || run.facts.requests.requesters().any(|key| *key == me)
+        });
+        if own.iter().any(Candidate::is_on_network) {
+            own.retain(Candidate::is_on_network);
+            return Ok(own);
+        }
+        if began.elapsed() >= SEARCH_TIMEOUT {
+            // While somebody else's run is trained, an earlier one of this machine is hardly meant.
+            own.retain(|_| asked.is_some() || !around.runs.iter().any(FoundRun::is_unfinished));
+            return if locked.is_empty() {
+                Ok(own)
+            } else {
+                Err(JoinError::locked(visitor, &locked))
+            };
+        }
+        sleep(2 * TICK).await;
+    }
+}
+
+/// Withdraws this machine's request for a run in its records. Returns whether one stood.
+pub(crate) fn withdraw_recorded(catalogue: &Catalogue, entry: &Entry, network: &Config) -> bool {
+    catalogue.load_requests(entry, requests());
+    let me = network.machine.id().key();
+    let stood = requests().of(entry.network_id).requesters().any(|key| *key == me);
+    if stood {
+        requests().withdraw(entry.network_id, &network.machine);
+        catalogue.sync_requests(entry, requests());
+    }
+    stood
+}
+
+async fn until_left(run: &Candidate, lookout: &Lookout, sink: &mut dyn EventSink) -> Outcome {
     let began = Instant::now();
     let mut notes = WaitReporter::default();
-    while lookout.discovery().runs.iter().any(|live| live.id == run.id && live.is_unfinished()) {
-        if began.elapsed() >= LEAVE_TIMEOUT {
-            return Outcome::Unconfirmed;
-        }
+    while began.elapsed() < LEAVE_TIMEOUT {
         notes.update(sink, Some(format!("stopping run {}", run.label())));
-        sleep(TICK).await;
+        sleep(2 * TICK).await;
+        let offered =
+            past_runs(lookout.net()).await.into_iter().filter(|past| !past.holders.is_empty());
+        let Discovery { runs, preparing, .. } = lookout.discovery();
+        let live = runs.iter().map(|live| live.id).chain(preparing.iter().map(|new| new.id));
+        if live.chain(offered.map(|past| past.network_id)).all(|id| Some(id) != run.network_id) {
+            return match (run.run, run.is_working()) {
+                (None, _) => Outcome::Cancelled,
+                (Some(_), true) => Outcome::Stopped,
+                (Some(_), false) => Outcome::Withdrawn,
+            };
+        }
     }
-    Outcome::Stopped
+    Outcome::Unconfirmed
 }
 
 fn nothing_to_stop(around: &Discovery) -> JoinError {
     let others: Vec<_> =
         around.runs.iter().filter(|run| run.is_unfinished()).map(FoundRun::label).collect();
     if let Some(preparation) = around.preparing.first() {
-        JoinError::NoRun(format!("{preparation}; until its run begins, Ctrl-C there ends it"))
+        JoinError::NoRun(format!("{preparation}; type `ffp2p stop` there"))
     } else if others.is_empty() {
         JoinError::NoRun(
             "nobody trains a run that this machine started; `ffp2p runs` lists the runs".to_owned(),

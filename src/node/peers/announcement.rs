@@ -4,29 +4,48 @@
 
 use std::{sync::Arc, time::Duration};
 
-use ffp2p_net::{BlobSource, Config, NoBlobs, RunInfo};
-use tokio::{sync::oneshot, task::JoinHandle, time::timeout};
+use ffp2p_net::{BlobSource, Config, Handle, NoBlobs, Progress, RunInfo};
+use tokio::{
+    sync::oneshot,
+    task::JoinHandle,
+    time::{sleep, timeout},
+};
 
-use crate::node::features::PhotoOwner;
+use crate::{
+    node::{
+        features::PhotoOwner,
+        joining::network::endpoint::{requests, start_node},
+    },
+    store::kept::catalogue::Ticket,
+    system::activity::job_permille,
+};
 
 /// A run that is ready sooner is never announced.
 const DELAY: Duration = Duration::from_millis(300);
+
+const UPDATE_INTERVAL: Duration = Duration::from_millis(500);
 
 /// A node without work that stands in for the one that is being prepared, at the same address.
 #[derive(Debug)]
 pub(crate) struct Announcement {
     stop: oneshot::Sender<()>,
     task: JoinHandle<()>,
+    id: ffp2p_proto::Hash,
 }
 
 impl Announcement {
+    /// With an `owner`, the node also deals out its photos. The `ticket` is that of a command that describes the run.
     /// Needs a Tokio runtime with a thread that the caller does not block.
-    pub(crate) fn start(network: &Config, run: RunInfo) -> Self {
-        Self::serving(network, run, None)
-    }
-
-    /// The same; with an `owner`, the node also deals out its photos.
-    pub(crate) fn serving(network: &Config, run: RunInfo, owner: Option<Arc<PhotoOwner>>) -> Self {
+    pub(crate) fn start(
+        network: &Config,
+        run: RunInfo,
+        ticket: Option<&Ticket>,
+        owner: Option<Arc<PhotoOwner>>,
+    ) -> Self {
+        let id = run.id;
+        if let Some(ticket) = ticket {
+            requests().ask(id, &network.machine, ticket.stamp() - 1, network.allowed.as_ref());
+        }
         let blobs: Arc<dyn BlobSource> = match owner.clone() {
             Some(owner) => owner,
             None => Arc::new(NoBlobs),
@@ -37,7 +56,7 @@ impl Announcement {
             if timeout(DELAY, &mut stopped).await.is_ok() {
                 return;
             }
-            match ffp2p_net::spawn(network, blobs).await {
+            match start_node(network, blobs).await {
                 Ok((net, mut events)) => {
                     let serve = async {
                         match owner {
@@ -48,20 +67,43 @@ impl Announcement {
                     tokio::select! {
                         _ = stopped => {}
                         () = serve => {}
+                        () = report_progress(&net) => {}
                     }
                     net.shutdown().await;
                 }
                 Err(error) => tracing::debug!(%error, "the run is not announced"),
             }
         });
-        Self { stop, task }
+        Self { stop, task, id }
     }
 
-    /// Ends it, and waits until its port is free.
+    /// Calls `end_command` if `ffp2p stop` withdraws the request before the run begins.
+    pub(crate) fn on_withdrawal(self, end_command: fn() -> !) -> Self {
+        let task = self.task.abort_handle();
+        let id = self.id;
+        tokio::spawn(async move {
+            while !task.is_finished() {
+                sleep(UPDATE_INTERVAL).await;
+                if requests().is_stopped(id) {
+                    end_command();
+                }
+            }
+        });
+        self
+    }
+
+    /// Ends it, and waits until it has.
     pub(crate) async fn end(self) {
         drop(self.stop);
         if let Err(error) = self.task.await {
             tracing::error!(%error, "the announcement failed");
         }
+    }
+}
+
+async fn report_progress(net: &Handle) {
+    loop {
+        net.describe(Progress { permille: job_permille(), ..Progress::default() });
+        sleep(UPDATE_INTERVAL).await;
     }
 }

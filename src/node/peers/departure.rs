@@ -4,9 +4,13 @@
 
 use std::time::Duration;
 
-use ffp2p_proto::{Hash, phases::Standing};
+use bytes::Bytes;
+use ffp2p_proto::{
+    Checkpoint, Hash, Span,
+    phases::{Seat, Standing},
+};
 
-use crate::{model::Model, spec::Spec, store::kept::summary::Summary};
+use crate::{spec::Spec, store::kept::summary::Summary};
 
 /// How long a node counts as new: enough to find its peers, and too short to lose much work.
 pub(crate) const JOIN_WINDOW: Duration = Duration::from_secs(30);
@@ -41,7 +45,8 @@ pub(crate) struct Dismissal {
 
 #[derive(Debug)]
 pub(crate) struct Finished {
-    pub(crate) model: Model,
+    pub(crate) checkpoints: Vec<(Checkpoint, Bytes)>,
+    pub(crate) provenance: Vec<Span>,
     /// It has only the accuracy.
     pub(crate) summary: Summary,
 }
@@ -52,6 +57,8 @@ pub(crate) struct OwnState {
     pub(crate) standing: Standing,
     pub(crate) is_durable: bool,
     pub(crate) is_leaving: bool,
+    pub(crate) progress: ffp2p_net::Progress,
+    pub(crate) seat: Option<Seat>,
 }
 
 /// Tests whether a spec matches the node's flags.
@@ -102,7 +109,7 @@ mod tests {
 
     #[test]
     fn a_demonstration_gives_way_unless_its_finished_model_would_be_lost() {
-        let state = |standing, is_durable| OwnState { standing, is_durable, is_leaving: false };
+        let state = |standing, is_durable| OwnState { standing, is_durable, ..OwnState::default() };
         assert!(state(Standing::Unfinished, false).allows_giving_way(true));
         assert!(state(Standing::Complete, true).allows_giving_way(false));
         assert!(!state(Standing::Complete, false).allows_giving_way(false), "it is in memory only");

@@ -3,8 +3,7 @@
 use crate::{node::sharing::manifest, spec::Run};
 
 /// `None` if a secret or an allow list protects the run.
-pub(crate) fn warning(run: &Run, network: &ffp2p_net::Config) -> Option<&'static str> {
-    let is_open = network.secret.is_none() && network.allowed.is_none();
+pub(crate) fn warning(run: &Run, is_open: bool) -> Option<&'static str> {
     is_open.then(|| match manifest(run) {
         Some(_) => {
             "this run is open: anybody on this network can join it, and is given its data set; \

@@ -71,10 +71,10 @@ impl<'a> Download<'a> {
 
     /// The peer whose turn it is. It has no further one until [`Download::ask_later`].
     async fn next_peer(&mut self) -> Result<Option<NodeId>, SharingError> {
-        let mut peers = self.visit.net().peers().await.ok_or(SharingError::Stopped)?;
-        peers.retain(|_, run| self.visit.is_served_by(*run));
-        self.due.retain(|peer, _| peers.contains_key(peer));
-        for peer in peers.into_keys() {
+        let peers = self.visit.sources().await.ok_or(SharingError::Stopped)?;
+
+        self.due.retain(|peer, _| peers.contains(peer));
+        for peer in peers {
             self.due.entry(peer).or_insert(Some(self.began));
         }
         let first = self.due.iter().filter_map(|(peer, due)| Some(((*due)?, *peer))).min();

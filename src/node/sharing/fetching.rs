@@ -75,7 +75,7 @@ async fn download_set(
     sink: &mut dyn EventSink,
 ) -> Result<(Spool, Manifest), SharingError> {
     let hash = hash_in(id).ok_or_else(|| malformed(id))?;
-    let visit = Visit::start(network, Some(run)).await?;
+    let visit = Visit::start(network, run).await?;
     let mut download =
         Download::new(&visit, hash, Progress::new(kind_of(id), Patience::Endless, sink));
     let manifest =

@@ -32,7 +32,7 @@ pub(crate) async fn fetch_model(
     if let Some(file) = kept_model(blob) {
         return Ok(file);
     }
-    let visit = Visit::start(network, Some(run)).await?;
+    let visit = Visit::start(network, run).await?;
     let keep = |file: &Bytes, sink: &mut dyn EventSink| {
         if let Err(error) = keep_model(blob, file) {
             note(

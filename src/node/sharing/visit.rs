@@ -1,13 +1,14 @@
 //! A node that only asks and fetches, and so needs no events.
 
-use std::sync::Arc;
+use std::{collections::BTreeSet, sync::Arc};
 
 use ffp2p_net::{BlobSource, Config, Handle, RunInfo, StartError};
-use ffp2p_proto::Hash;
+use ffp2p_proto::{Hash, NodeId};
 
 use super::incoming::Incoming;
+use crate::node::joining::network::endpoint::start_node;
 
-/// It ends when it is dropped; [`Visit::end`] also waits until its port is free.
+/// It ends when it is dropped; [`Visit::end`] also waits until it has.
 #[derive(Clone, Debug)]
 pub(crate) struct Visit {
     net: Handle,
@@ -16,13 +17,11 @@ pub(crate) struct Visit {
 }
 
 impl Visit {
-    pub(crate) async fn start(network: &Config, run: Option<RunInfo>) -> Result<Self, StartError> {
-        let id = run.as_ref().map(|run| run.id);
+    pub(crate) async fn start(network: &Config, run: RunInfo) -> Result<Self, StartError> {
+        let id = Some(run.id);
         let incoming = Arc::<Incoming>::default();
-        let config = Config { run, visits: true, ..network.clone() };
-        let (net, mut events) =
-            ffp2p_net::spawn(config, Arc::clone(&incoming) as Arc<dyn BlobSource>).await?;
-        tokio::spawn(async move { while events.recv().await.is_some() {} });
+        let config = Config { run: Some(run), visits: true, ..network.clone() };
+        let (net, _) = start_node(config, Arc::clone(&incoming) as Arc<dyn BlobSource>).await?;
         Ok(Self { net, run: id, incoming })
     }
 
@@ -31,13 +30,22 @@ impl Visit {
         Self { net, run: Some(run), incoming: Arc::default() }
     }
 
+    /// Uses a node without a run, whose requests go to the archives of its peers.
+    pub(crate) fn to_archives(net: Handle) -> Self {
+        Self { net, run: None, incoming: Arc::default() }
+    }
+
     pub(crate) fn net(&self) -> &Handle {
         &self.net
     }
 
-    /// Whether a peer of this run answers our requests for files. Without a run, they go to its archive.
-    pub(super) fn is_served_by(&self, run: Option<Hash>) -> bool {
-        self.run.is_none() || self.run == run
+    /// The peers that answer our requests for files; `None` once the network has ended.
+    pub(super) async fn sources(&self) -> Option<BTreeSet<NodeId>> {
+        if self.run.is_none() {
+            return Some(self.net.endpoints().await?.iter().map(|peer| peer.key).collect());
+        }
+        let peers = self.net.peers().await?.into_iter();
+        Some(peers.filter(|(_, run)| *run == self.run).map(|(peer, _)| peer).collect())
     }
 
     pub(super) fn incoming(&self) -> &Incoming {

@@ -43,9 +43,9 @@ pub(super) struct Trainer {
 impl Trainer {
     /// Starts the thread. It first runs a benchmark, because placement depends on speed. With
     /// `by_chapter` it also prepares the images, so that later chapters' owners do not wait for
-    /// that.
+    /// that. Without a schedule it trains nothing.
     pub(super) fn start(
-        schedule: Schedule,
+        schedule: Option<Schedule>,
         gate: Arc<ComputeGate>,
         answers: mpsc::Sender<Vec<Reply>>,
         by_chapter: bool,
@@ -56,6 +56,7 @@ impl Trainer {
         let work = move || {
             let gate = &shared;
             gate.pool().inside(move || {
+                let Some(schedule) = schedule else { return queue.iter().for_each(drop) };
                 let mut worker = Worker::new(schedule, gate);
                 if worker.prepare(&answers, by_chapter) {
                     worker.run(queue, &answers);
@@ -115,7 +116,7 @@ mod tests {
         let _stall = gate.buffers();
         let (answers, _) = mpsc::channel(1);
         let schedule = Schedule::new(&run, 1).unwrap();
-        let mut trainer = Trainer::start(schedule, Arc::clone(&gate), answers, true).unwrap();
+        let mut trainer = Trainer::start(Some(schedule), Arc::clone(&gate), answers, true).unwrap();
         let runtime = tokio::runtime::Runtime::new().unwrap();
         assert!(runtime.block_on(trainer.close()).is_ok());
     }

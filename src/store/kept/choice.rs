@@ -29,6 +29,11 @@ pub(crate) fn check_run(asked: &str) -> Result<(), KeptError> {
     Err(KeptError::Invalid(format!("--run {}: {text}", shown(asked))))
 }
 
+/// A run's name, if it has one, and the first digits of its id.
+pub(crate) fn run_label(name: Option<&str>, id: ffp2p_proto::Hash) -> String {
+    name.map_or_else(|| id.short(), |name| format!("{name} ({})", id.short()))
+}
+
 /// Whether a run has the name or id prefix that is `asked`. Without one, any run is meant.
 pub(crate) fn is_meant(id: &str, name: Option<&str>, asked: Option<&str>) -> bool {
     asked.is_none_or(|asked| {

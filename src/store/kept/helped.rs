@@ -1,95 +1,221 @@
-//! Bounds what a machine that helps all day keeps of other people's runs.
+//! Bounds what a helper keeps of other people's runs: stores, data sets and the models that came with them.
 //!
-//! Rule: only a marked run is removed, and never one whose settings were typed here.
+//! Rule: only what a disposable entry names is deleted, and never what another run needs.
 
-use std::{cmp::Reverse, fs};
-
-use crate::{
-    cache::Cache,
-    store::{Disk, KeptRun, Origin, StateDir, files::write_atomic},
+use std::{
+    fs,
+    path::{Path, PathBuf},
 };
 
-const MARK: &str = "helped";
+use super::catalogue::{Catalogue, Entry, Index, Storage};
+use crate::{
+    cache::{
+        Cache,
+        models::{model_path, remove_if_ours},
+        owned_files::{OwnedFiles, layouts},
+    },
+    store::{
+        StoreError,
+        files::{io, lock_store},
+    },
+};
 
-const MAX_RUNS: usize = 10;
+pub(crate) const MAX_RUNS: usize = 10;
 
-/// Of those runs and their data sets. The latest two runs stay even if they are larger.
-const MAX_BYTES: u64 = 4 << 30;
-const MIN_RUNS: usize = 2;
+/// The files of other people's runs on this machine.
+#[derive(Debug)]
+pub(crate) struct HelpedRuns {
+    catalogue: Catalogue,
+    cache: Cache,
+}
 
-/// Says whether the run of a store in the state directory may be removed one day.
-pub(crate) fn mark(disk: &Disk, is_removable: bool) {
-    // The mark covers the whole run, and another store of it may hold the user's own work.
-    if is_removable && disk.store().parent().is_some_and(|run| Disk::stores(run).len() > 1) {
-        return;
+impl HelpedRuns {
+    pub(crate) fn of_user() -> Option<Self> {
+        Some(Self { catalogue: Catalogue::of_user(), cache: Cache::of_user().ok()? })
     }
-    let path = disk.store().with_file_name(MARK);
-    // Without a mark the run stays.
-    let _ = if is_removable { write_atomic(&path, b"").ok() } else { fs::remove_file(path).ok() };
-}
 
-fn is_removable(run: &KeptRun) -> bool {
-    let mut origins = run.stores.iter().flat_map(|store| Origin::all(store));
-    run.folder.join(MARK).is_file() && origins.all(|origin| origin.flags.is_none())
-}
+    /// Deletes until the runs other than `current` take at most `room` bytes, the oldest first. Data sets go before any
+    /// model, because they can be fetched again. Returns the runs that are gone.
+    pub(crate) fn prune(&self, current: &Entry, mut room: u64) -> Vec<Entry> {
+        let index = self.catalogue.read();
+        let mut kept = Vec::new();
+        let mut removed = Vec::new();
+        for entry in index.runs().filter(|entry| entry.is_disposable && !entry.is_same(current)) {
+            let models = models(entry).filter_map(|path| fs::metadata(path).ok());
+            let bytes = self.store(entry).map_or(0, |files| files.bytes())
+                + models.map(|file| file.len()).sum::<u64>();
+            if kept.len() + 1 < MAX_RUNS && bytes <= room || !self.remove(entry) {
+                room = room.saturating_sub(bytes);
+                kept.push(entry);
+            } else {
+                removed.push(entry.clone());
+            }
+        }
+        let own = index.runs().filter(|entry| !entry.is_disposable).chain([current]);
+        let mut counted: Vec<&String> = own.map(|entry| &entry.data).collect();
+        for entry in kept {
+            let Some(set) = self.data(entry).filter(|_| !counted.contains(&&entry.data)) else {
+                continue;
+            };
+            counted.push(&entry.data);
+            match room.checked_sub(set.bytes()) {
+                Some(rest) => room = rest,
+                None => log_failure(set.delete()),
+            }
+        }
+        removed
+    }
 
-/// Removes the oldest marked runs beyond the bounds, with the data sets that no other run needs. Returns them.
-pub(crate) fn prune(state: &StateDir, cache: &Cache) -> Vec<KeptRun> {
-    let sets = cache.list();
-    let set_of = |run: &KeptRun| {
-        let folder = cache.folder(&run.spec.data)?;
-        sets.iter().find(|set| set.folder == folder)
-    };
-    let (mut helped, mut staying): (Vec<_>, Vec<_>) =
-        state.runs().into_iter().partition(is_removable);
-    helped.sort_by_cached_key(|run| Reverse(run.last_used()));
-    let mut removed = Vec::new();
-    let mut bytes = 0;
-    for (number, run) in helped.into_iter().enumerate() {
-        let is_shared = staying.iter().any(|other| other.spec.data == run.spec.data);
-        let set = set_of(&run).filter(|_| !is_shared);
-        bytes += run.bytes + set.map_or(0, |set| set.bytes);
-        let fits = number < MIN_RUNS || number < MAX_RUNS && bytes <= MAX_BYTES;
-        if fits || state.remove(&run).is_err() {
-            staying.push(run);
-        } else {
-            drop(set.map(|set| cache.remove(&set.name)));
-            removed.push(run);
+    /// Deletes the data set of a disposable run, unless another run that `needs_data` has it too.
+    pub(crate) fn erase_data(
+        &self,
+        entry: &Entry,
+        index: &Index,
+        needs_data: impl Fn(&Entry) -> bool,
+    ) {
+        let is_shared =
+            others(index, entry).any(|other| other.data == entry.data && needs_data(other));
+        if let Some(set) = self.data(entry).filter(|_| entry.is_disposable && !is_shared) {
+            log_failure(set.delete());
         }
     }
-    removed
+
+    /// Deletes what the cache holds for this run alone.
+    pub(crate) fn erase_inputs(&self, entry: &Entry) {
+        let index = self.catalogue.read();
+        self.erase_data(entry, &index, |_| true);
+        let needed: Vec<_> = others(&index, entry).flat_map(models).collect();
+        for path in models(entry).filter(|path| entry.is_disposable && !needed.contains(path)) {
+            log_failure(remove_if_ours(&path));
+        }
+    }
+
+    /// Deletes the checkpoints of a run.
+    fn delete_store(&self, entry: &Entry) -> Result<(), StoreError> {
+        let state = self.catalogue.state();
+        match &entry.scope.storage {
+            Storage::Default => state.run(entry.run).map_or(Ok(()), |run| state.remove(&run)),
+            Storage::Folder(folder) if !entry.stores(&state).is_empty() => {
+                let _lock = lock_store(Path::new(folder))?;
+                self.store(entry)
+                    .map_or(Ok(()), |files| files.delete())
+                    .map_err(io(Path::new(folder)))
+            }
+            Storage::Folder(_) | Storage::Memory => Ok(()),
+        }
+    }
+
+    /// Returns whether the run is gone.
+    fn remove(&self, entry: &Entry) -> bool {
+        // An earlier version records nothing in the catalogue.
+        let was_typed =
+            entry.origins(&self.catalogue.state()).iter().any(|origin| origin.flags.is_some());
+        let is_gone = !was_typed && self.delete_store(entry).is_ok();
+        if is_gone {
+            self.erase_inputs(entry);
+            self.catalogue.forget(entry);
+        }
+        is_gone
+    }
+
+    fn store(&self, entry: &Entry) -> Option<OwnedFiles> {
+        Some(match &entry.scope.storage {
+            Storage::Default => OwnedFiles::find(
+                &self.catalogue.state().folder_of(&entry.run.to_string()),
+                layouts::run,
+            ),
+            Storage::Folder(folder) => {
+                OwnedFiles::find(&entry.folder_in(Path::new(folder)), layouts::run_in_store)
+            }
+            Storage::Memory => return None,
+        })
+    }
+
+    fn data(&self, entry: &Entry) -> Option<OwnedFiles> {
+        Some(OwnedFiles::find(&self.cache.folder(&entry.data)?, layouts::data_set))
+    }
+}
+
+fn models(entry: &Entry) -> impl Iterator<Item = PathBuf> {
+    let hashes = entry.models.iter().filter(|digits| ffp2p_proto::Hash::from_hex(digits).is_some());
+    hashes.flat_map(|hash| model_path(hash))
+}
+
+fn others<'a>(index: &'a Index, entry: &Entry) -> impl Iterator<Item = &'a Entry> {
+    index.runs().filter(|other| !other.is_same(entry))
+}
+
+fn log_failure(deleted: std::io::Result<()>) {
+    deleted.unwrap_or_else(|error| tracing::warn!(%error, "a file of another machine's run stays"));
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{data::Data, spec::Spec, store::StoreUser};
+    use crate::{
+        data::Data,
+        spec::Spec,
+        store::{
+            Disk, Origin, StateDir, StoreUser,
+            kept::catalogue::{Role, Scope},
+        },
+    };
 
-    #[test]
-    fn a_run_that_was_here_before_is_not_marked() {
-        let folder = tempfile::tempdir().unwrap();
-        let state = StateDir::at(folder.path().join("runs"));
-        let spec = Spec::builder().build(&Data::open("digits:200+20").unwrap()).unwrap();
-        drop(state.claim(&spec, StoreUser::Train).unwrap());
-        mark(&state.claim(&spec, StoreUser::Node).unwrap(), true);
-        assert!(!is_removable(&state.runs()[0]));
+    const SET_BYTES: u64 = 100 << 20;
+
+    /// The first of these runs is the user's own.
+    fn help(folder: &Path, store: Option<&Path>, count: usize) -> (HelpedRuns, Vec<Entry>) {
+        let state = StateDir::at(folder.join("runs"));
+        let helped = HelpedRuns {
+            catalogue: Catalogue::beside(&state),
+            cache: Cache::at(folder.join("data")),
+        };
+        let data = Data::open("digits:200+20").unwrap();
+        let add = |seed: usize| {
+            let spec = Spec::builder().seed(seed as u64).build(&data).unwrap();
+            let entry = Entry::new(&spec, Role::Helped, Scope::new(store, None));
+            let entry =
+                Entry { is_disposable: seed > 0, data: format!("csv:{}", entry.run), ..entry };
+            let entry = helped.catalogue.record(entry, None);
+            match &entry.scope.storage {
+                Storage::Default => drop(state.claim(&spec, StoreUser::Node).unwrap()),
+                Storage::Folder(folder) => drop(Disk::open(Path::new(folder), &spec).unwrap()),
+                Storage::Memory => {}
+            }
+            fs::File::create(helped.cache.partial_path(&entry.data).unwrap())
+                .unwrap()
+                .set_len(SET_BYTES)
+                .unwrap();
+            entry
+        };
+        let entries = (0..count).map(add).collect();
+        (helped, entries)
     }
 
     #[test]
-    fn only_the_runs_of_others_are_removed_and_only_beyond_the_bound() {
-        let folder = tempfile::tempdir().unwrap();
-        let state = StateDir::at(folder.path().join("runs"));
-        let data = Data::open("digits:200+20").unwrap();
-        for seed in 0..MAX_RUNS as u64 + 4 {
-            let spec = Spec::builder().seed(seed).build(&data).unwrap();
-            let disk = state.claim(&spec, StoreUser::Node).unwrap();
-            mark(&disk, seed > 0);
-            if seed == 1 {
-                Origin::record(&disk, &[]).unwrap();
-            }
+    fn the_bounds_hold_with_every_kind_of_store() {
+        let named = tempfile::tempdir().unwrap();
+        for store in [None, Some(named.path()), Some(Path::new("none"))] {
+            let folder = tempfile::tempdir().unwrap();
+            let (helped, entries) = help(folder.path(), store, MAX_RUNS + 3);
+            let current = entries.last().unwrap();
+            let removed = helped.prune(current, u64::MAX);
+            assert!(removed.iter().rev().eq(&entries[1..3]));
+            assert!(removed.iter().all(|entry| entry.stores(&helped.catalogue.state()).is_empty()));
+            assert_eq!(helped.cache.list().len(), MAX_RUNS + 1);
+            assert_eq!(helped.prune(current, 3 * SET_BYTES - 1), []);
+            assert_eq!(helped.cache.list().len(), 4, "the user's, the current one and two more");
         }
-        let removed = prune(&state, &Cache::at(folder.path().join("cache")));
-        assert!(removed.iter().all(|run| run.spec.network.seed > 1 && !run.folder.exists()));
-        assert_eq!((removed.len(), state.runs().len()), (2, MAX_RUNS + 2));
+    }
+
+    #[test]
+    fn a_run_whose_settings_were_typed_here_stays() {
+        let folder = tempfile::tempdir().unwrap();
+        let (helped, entries) = help(folder.path(), None, 4);
+        let state = helped.catalogue.state();
+        let typed = state.run(entries[1].run).unwrap().spec;
+        Origin::record(&state.claim(&typed, StoreUser::Train).unwrap(), &[]).unwrap();
+        assert_eq!(helped.prune(&entries[3], 0), entries[2..3]);
+        assert_eq!(state.runs().len(), 3);
     }
 }

@@ -1,12 +1,9 @@
 //! Finds and describes the runs in the user's state folder.
 
-use std::{cmp::Reverse, path::Path, time::SystemTime};
+use std::{path::Path, time::SystemTime};
 
 use super::{
-    KeptError,
-    choice::{check_id_prefix, choose_run},
-    requests::is_stopped,
-    summary::Summary,
+    KeptError, catalogue::Role, choice::check_id_prefix, requests::is_stopped, summary::Summary,
 };
 use crate::{
     events::reports::Report,
@@ -21,8 +18,17 @@ pub(crate) fn kept_runs() -> Vec<KeptRun> {
 
 /// The only run with this id prefix.
 pub(crate) fn find_kept<'a>(runs: &'a [KeptRun], id: &str) -> Result<&'a KeptRun, KeptError> {
+    find_by_id(runs, |run| run.id(), id)
+}
+
+/// The same among anything that has an id.
+pub(crate) fn find_by_id<T>(
+    runs: impl IntoIterator<Item = T>,
+    id_of: impl Fn(&T) -> ffp2p_proto::Hash,
+    id: &str,
+) -> Result<T, KeptError> {
     check_id_prefix(id)?;
-    let mut found = runs.iter().filter(|run| run.id().to_string().starts_with(id));
+    let mut found = runs.into_iter().filter(|run| id_of(run).to_string().starts_with(id));
     match (found.next(), found.next()) {
         (Some(run), None) => Ok(run),
         (Some(_), Some(_)) => Err(KeptError::Invalid(format!(
@@ -45,7 +51,7 @@ fn age(run: &KeptRun) -> Option<u64> {
     (run.changed != SystemTime::UNIX_EPOCH).then_some(age)
 }
 
-pub(crate) fn kept_as_json(run: &KeptRun) -> String {
+pub(crate) fn kept_as_json(run: &KeptRun, role: Role) -> String {
     let report = Report::Kept {
         run: run.id().to_string(),
         data: run.spec.data.clone(),
@@ -53,6 +59,8 @@ pub(crate) fn kept_as_json(run: &KeptRun) -> String {
         step: steps(run),
         steps: run.spec.network.steps,
         complete: run.is_complete(),
+        asked: role == Role::Asked,
+        stopped: is_stopped(run),
         in_use: run.in_use,
         bytes: run.bytes,
         seconds_old: age(run),
@@ -65,6 +73,7 @@ pub(crate) fn kept_as_json(run: &KeptRun) -> String {
 pub(crate) fn kept_as_text(run: &KeptRun) -> String {
     let progress = match (run.in_use, run.is_complete()) {
         (true, _) => "in use".to_owned(),
+        (false, true) if is_stopped(run) => "complete, and withdrawn".to_owned(),
         (false, true) => "complete".to_owned(),
         (false, false) if is_stopped(run) => {
             format!("stopped at step {} of {}", steps(run), run.spec.network.steps)
@@ -82,23 +91,6 @@ pub(crate) fn kept_as_text(run: &KeptRun) -> String {
     let name = summary.name.as_ref().map_or_else(String::new, |name| format!("  {name}"));
     let facts = summary.in_words(&run.spec);
     format!("{id}{name}  {data}  {facts}; {progress}, {size}, {old}, in {}", run.folder.display())
-}
-
-/// The most recently used run that matches `asked`, even if unfinished: an older model could be mistaken for its
-/// result.
-pub(crate) fn latest_kept(
-    runs: Vec<KeptRun>,
-    asked: Option<&str>,
-) -> Result<Option<KeptRun>, KeptError> {
-    let (named, mut others): (Vec<_>, Vec<_>) = runs
-        .into_iter()
-        .partition(|run| asked.is_none() || Summary::of(run).name.as_deref() == asked);
-    let digits = asked.filter(|asked| named.is_empty() && check_id_prefix(asked).is_ok());
-    others.retain(|run| digits.is_some_and(|digits| run.id().to_string().starts_with(digits)));
-    if others.is_empty() {
-        return Ok(named.into_iter().min_by_key(|run| Reverse(run.last_used())));
-    }
-    choose_run(others, |run| (run.id().to_string(), None), digits).map(Some)
 }
 
 /// Why a folder among the runs holds none.

@@ -1,6 +1,7 @@
 //! The runs that stores keep, as a user finds, lists and exports them.
 
 pub(crate) mod assembly;
+pub(crate) mod catalogue;
 pub(crate) mod choice;
 mod error;
 pub(crate) mod helped;

@@ -1,53 +1,58 @@
-//! Keeps who has asked for a run, so that a stopped run stays stopped after a restart.
+//! Keeps who has asked for a run, so that it stays stopped or restricted after a restart.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use ffp2p_net::RunRequests;
 use ffp2p_proto::Hash;
 
 use crate::store::{
-    Disk, KeptRun,
+    KeptRun,
     files::{RUNS, read_small, write_atomic},
 };
 
 const NAME: &str = "requests";
-const MAX_BYTES: u64 = 64 << 10;
+const MAX_BYTES: u64 = 512 << 10;
 
-/// The file of one store: the run's id on the network, and the signed records.
+/// The run's id on the network, and the signed records.
 #[derive(Debug)]
-pub(crate) struct RequestFile {
-    path: PathBuf,
-    written: Vec<u8>,
-}
+pub(super) struct RequestFile(PathBuf);
 
 impl RequestFile {
-    pub(crate) fn from_disk(disk: &Disk) -> Self {
-        Self { path: disk.blobs().with_file_name(NAME), written: Vec::new() }
+    pub(super) fn at(path: PathBuf) -> Self {
+        Self(path)
     }
 
-    pub(crate) fn all(run: &KeptRun) -> impl Iterator<Item = Self> {
-        let paths =
-            run.stores.iter().map(|store| store.join(RUNS).join(run.id().to_string()).join(NAME));
-        paths.map(|path| Self { path, written: Vec::new() })
+    /// That of a run's folder in a store.
+    pub(super) fn in_folder(run: &Path) -> Self {
+        Self(run.join(NAME))
+    }
+
+    fn all(run: &KeptRun) -> impl Iterator<Item = Self> {
+        run.stores.iter().map(|store| Self::in_folder(&store.join(RUNS).join(run.id().to_string())))
+    }
+
+    pub(super) fn id(&self) -> Option<Hash> {
+        read_small(&self.0, MAX_BYTES)?.first_chunk().copied().map(Hash)
     }
 
     /// Adds its records to `requests`, and returns the id that they are for.
-    pub(crate) fn load(&self, requests: &RunRequests) -> Option<Hash> {
-        let bytes = read_small(&self.path, MAX_BYTES)?;
+    pub(super) fn load(&self, requests: &RunRequests) -> Option<Hash> {
+        let bytes = read_small(&self.0, MAX_BYTES)?;
         let (id, records) = bytes.split_first_chunk()?;
         requests.merge(Hash(*id), records);
         Some(Hash(*id))
     }
 
     /// Writes the records, if they have changed. Should that fail, peers still have them.
-    pub(crate) fn save(&mut self, id: Hash, requests: &RunRequests) {
+    pub(super) fn save(&self, id: Hash, requests: &RunRequests) {
         let records = requests.to_bytes(id);
-        if records != self.written
-            && let Err(error) = write_atomic(&self.path, &[&id.0[..], &records].concat())
+        let bytes = [&id.0[..], &records].concat();
+        if !records.is_empty()
+            && read_small(&self.0, MAX_BYTES).as_ref() != Some(&bytes)
+            && let Err(error) = write_atomic(&self.0, &bytes)
         {
             tracing::debug!(%error, "the requests for the run are not kept");
         }
-        self.written = records;
     }
 }
 

@@ -32,7 +32,7 @@ pub(crate) struct Summary {
 }
 
 impl Summary {
-    fn stored(runs: &StateDir, id: &str) -> Option<Self> {
+    pub(crate) fn stored(runs: &StateDir, id: &str) -> Option<Self> {
         let mut summary: Self = serde_json::from_slice(&runs.summary(id)?).ok()?;
         summary.name.take_if(|name| !ffp2p_net::is_node_name(name));
         Some(summary)
@@ -75,10 +75,6 @@ impl Summary {
         if self.machines.len() < MAX_MACHINES && !self.machines.contains(&name) {
             self.machines.push(name);
         }
-    }
-
-    pub(crate) fn has_machine(&self, name: &str) -> bool {
-        self.machines.iter().any(|machine| machine == name)
     }
 
     pub(crate) fn in_words(&self, spec: &Spec) -> String {

@@ -8,6 +8,7 @@ mod page_tests;
 #[cfg(test)]
 #[cfg(feature = "cli")]
 mod photo_tests;
+pub(crate) mod repeated;
 pub(crate) mod run_inputs;
 #[cfg(test)]
 #[cfg(feature = "cli")]

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::known::Known;
 use crate::outbox::{Outbox, Signal};
 use crate::turn::Turns;
-use crate::{BlobRef, Change, Checkpoint, Hash, Merge, NodeId, Output, Parts, Role, ShardId, Task};
+use crate::{BlobRef, Change, Checkpoint, Hash, Merge, NodeId, Output, Parts, ShardId, Task};
 
 type Cell = (u64, ShardId);
 
@@ -197,7 +197,7 @@ fn changes(
 /// The cells that have a start and all changes, but no checkpoint yet.
 fn mergeable(known: &Known) -> BTreeSet<Cell> {
     let plan = known.plan();
-    if !plan.merged || known.role() != Role::Worker {
+    if !plan.merged || !known.can_merge() {
         return BTreeSet::new();
     }
     let cells =

@@ -41,6 +41,8 @@ const AWAY_MS: u64 = 30_000;
 pub(crate) struct Known {
     me: NodeId,
     role: Role,
+    /// Merging needs a trainer.
+    can_merge: bool,
     plan: RunPlan,
     config: Config,
     started: Time,
@@ -83,6 +85,7 @@ impl Known {
         Self {
             me,
             role,
+            can_merge: role == Role::Worker,
             starts: vec![0; plan.shard_count()],
             plan,
             config,
@@ -111,6 +114,14 @@ impl Known {
 
     pub(crate) fn me(&self) -> NodeId {
         self.me
+    }
+
+    pub(crate) fn can_merge(&self) -> bool {
+        self.can_merge
+    }
+
+    pub(crate) fn disable_merging(&mut self) {
+        self.can_merge = false;
     }
 
     pub(crate) fn role(&self) -> Role {

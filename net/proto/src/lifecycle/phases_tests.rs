@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::phases::{Lifecycle, Phase, Sighting, Stage, Standing, View};
+use super::phases::{Demand, Lifecycle, Phase, Sighting, Stage, Standing, View};
 use crate::sim::Rng;
 use crate::{Hash, NodeId, PieceLeases, Time};
 
@@ -10,7 +10,13 @@ const TICK_MS: u64 = 500;
 const DIGITS: Hash = Hash([255; 32]);
 
 fn sighting(id: Hash, stage: Stage, age_ms: u64) -> Sighting {
-    Sighting { id, stage, workers: 1, age_ms, newcomer_ms: age_ms }
+    Sighting {
+        id,
+        stage,
+        demand: Demand { workers: 1, ..Demand::default() },
+        age_ms,
+        newcomer_ms: age_ms,
+    }
 }
 
 struct Helper {
@@ -46,7 +52,7 @@ impl Room {
             !is_cut_off && helper.lifecycle.is_looking() && !self.stopped.contains(id)
         });
         let runs = runs.map(|&(id, stage, began)| sighting(id, stage, self.now.since(began)));
-        View { runs: runs.collect(), standing, is_paused: helper.is_paused }
+        View { runs: runs.collect(), standing, is_paused: helper.is_paused, ..View::default() }
     }
 
     fn tick(&mut self) {
@@ -62,7 +68,7 @@ impl Room {
             match helper.lifecycle.phase() {
                 Phase::Ended => panic!("a helper has exited"),
                 Phase::ComputingFeatures(_) => assert!(!helper.is_paused),
-                Phase::Fetching(id) => {
+                Phase::Fetching(id) | Phase::FetchingModel(id) => {
                     assert!(id != DIGITS || !helper.has_seen_real_run);
                     helper.has_seen_real_run |= id != DIGITS;
                     if self.now >= helper.cut_off_until && self.rng.hit(300) {
@@ -179,7 +185,7 @@ const SECOND: Hash = Hash([2; 32]);
 
 /// The phase after a minute of this view, which begins at `minute`.
 fn after(lifecycle: &mut Lifecycle, minute: u64, runs: &[Sighting], standing: Standing) -> Phase {
-    let view = View { runs: runs.to_vec(), standing, is_paused: false };
+    let view = View { runs: runs.to_vec(), standing, ..View::default() };
     (0..60).for_each(|second| lifecycle.observe(&view, Time(1000 * (60 * minute + second))));
     lifecycle.phase()
 }
@@ -202,8 +208,8 @@ fn neither_digits_nor_an_old_run_stand_in_for_a_lost_one() {
     let mut node = Lifecycle::for_one_run(Time(0));
     node.choose(Hash([9; 32]), Stage::Reading, Time(0));
     assert_eq!(after(&mut node, 0, &old, Standing::Unfinished), Phase::Missing);
-    let short = [old[0], old[1], sighting(FIRST, Stage::Complete, 900)];
-    assert_eq!(after(&mut node, 1, &short, Standing::Unfinished), Phase::Fetching(FIRST));
+    let short = [old[0].clone(), old[1].clone(), sighting(FIRST, Stage::Complete, 900)];
+    assert_eq!(after(&mut node, 1, &short, Standing::Unfinished), Phase::FetchingModel(FIRST));
 }
 
 #[test]

@@ -10,6 +10,12 @@ impl State {
         crate::lifecycle::shutdown::nobody_waits(&self.known)
     }
 
+    /// For a shell without a trainer: checkpoints are fetched whole, and never made from changes.
+    #[doc(hidden)]
+    pub fn disable_merging(&mut self) {
+        self.known.disable_merging();
+    }
+
     /// From now on [`Output::Evaluate`](crate::Output::Evaluate) may ask for a part of the last score
     /// ([`RunPlan::score_part`](crate::RunPlan::score_part)). All peers must have the same test samples.
     pub fn share_last_score(&mut self) {

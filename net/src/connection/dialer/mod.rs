@@ -43,9 +43,9 @@ impl Dialer {
         self.statics.add(text, target, false, now);
     }
 
-    /// Adds an address from the address book.
-    pub(crate) fn add_remembered(&mut self, address: Multiaddr, now: Instant) {
-        self.statics.add(address.to_string(), Target::Address(address), true, now);
+    /// Adds an address that gets only a few attempts.
+    pub(crate) fn add_remembered(&mut self, text: String, target: Target, now: Instant) {
+        self.statics.add(text, target, true, now);
     }
 
     pub(crate) fn add_discovered(
@@ -126,7 +126,11 @@ impl Dialer {
         let known = address
             .iter()
             .find_map(|part| if let Protocol::P2p(id) = part { Some(id) } else { None });
-        if let Some(id) = known.filter(|id| peers.contains(id)) {
+        // A peer would take a second connection as a sign that its first one is dead.
+        let listener = || {
+            peers.iter().find(|(_, peer)| peer.addresses().contains(&address)).map(|(id, _)| *id)
+        };
+        if let Some(id) = known.or_else(listener).filter(|id| peers.contains(id)) {
             return self.statics.reached(index, id, Instant::now());
         }
         let options = match known {
@@ -245,7 +249,7 @@ mod tests {
         let (mut io, _events) = Io::for_tests();
         let peer = PeerId::random();
         let now = Instant::now();
-        let peers = Peers::new(Greeting::new("own", "lab", None));
+        let peers = Peers::new(Greeting::new("own", "lab"));
         let mut dialer = Dialer::new(PeerId::random());
         dialer.add_discovered(peer, Via::Mdns, [address()], now);
         let connection = ConnectionId::new_unchecked(7);
@@ -262,7 +266,7 @@ mod tests {
     #[tokio::test]
     async fn a_name_that_cannot_be_looked_up_is_reported_once() {
         let (mut io, mut events) = Io::for_tests();
-        let peers = Peers::new(Greeting::new("own", "lab", None));
+        let peers = Peers::new(Greeting::new("own", "lab"));
         let mut dialer = Dialer::new(PeerId::random());
         dialer.add_given("lab:1".to_owned(), Target::Name("lab:1".to_owned()), Instant::now());
         for _ in 0..2 {

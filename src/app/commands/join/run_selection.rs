@@ -1,6 +1,7 @@
 //! Selects the first run for `join`: from the flags, from the network or from disk.
 //!
-//! Rule: if several runs qualify, the user chooses. A peer's spec is checked and shown before training.
+//! Rule: this machine's latest request comes first; among several others, the user chooses.
+//! A peer's spec is checked and shown before training.
 
 use std::io::{BufRead, IsTerminal as _};
 
@@ -19,9 +20,14 @@ use crate::{
     node::{
         JoinError,
         joining::{
-            discovery::{Discovery, FoundRun, add_details, discover_runs},
-            search::{Joinable, find_joinable},
-            unfinished_runs::{kept_by_id, resumable_runs, several_unfinished},
+            candidates::Candidates,
+            discovery::{FoundRun, add_details},
+            search::{Joinable, discover_runs, find_joinable},
+            unfinished_runs::{kept_by_name, resumable_runs, several_unfinished},
+        },
+        lifecycle::{
+            lookout::Lookout,
+            offers::{Offer, find_offer, past_runs},
         },
     },
     spec::SpecBuilder,
@@ -82,18 +88,37 @@ pub(super) async fn choose(
     }
 }
 
-/// Looks for an invitation or a run on the network, then for a run on disk.
+/// Looks for an invitation or a run on the network, then for a run on disk, then for a model that a helper offers.
 async fn find_named(network: &mut ffp2p_net::Config, run: &str) -> Result<Target, CommandError> {
     match unlocking(network, async |network| find_joinable(network, Some(run)).await).await {
         Err(CommandError::NothingYet(nobody)) => {
-            let kept = kept_by_id(run).ok_or(CommandError::NothingYet(nobody))?;
-            Ok(Target::Run(Choice::on_disk(kept)))
+            Ok(Target::Run(match kept_by_name(network, run) {
+                Some(kept) => Choice::on_disk(kept),
+                None => Choice::Offered(Box::new(
+                    find_offered(network, run).await?.ok_or(CommandError::NothingYet(nobody))?,
+                )),
+            }))
         }
-        found => Ok(match found? {
-            Joinable::Run(run) => Target::Run(Choice::on_network(*run)),
-            Joinable::Preparation(preparation) => Target::Later(Some(preparation)),
-            Joinable::Invitation(invitation) => Target::Invitation(invitation),
-        }),
+        found => found.map(target),
+    }
+}
+
+async fn find_offered(
+    network: &ffp2p_net::Config,
+    asked: &str,
+) -> Result<Option<Offer>, JoinError> {
+    let lookout = Lookout::open(network).await?;
+    let mut all = Candidates::new(network);
+    all.add_past(past_runs(lookout.net()).await);
+    let Some(run) = all.select(Some(asked))?.and_then(|chosen| chosen.run) else { return Ok(None) };
+    Ok(find_offer(lookout.net(), run, |_| true).await)
+}
+
+fn target(found: Joinable) -> Target {
+    match found {
+        Joinable::Run(run) => Target::Run(Choice::on_network(*run)),
+        Joinable::Preparation(preparation) => Target::Later(Some(preparation)),
+        Joinable::Invitation(invitation) => Target::Invitation(invitation),
     }
 }
 
@@ -127,7 +152,7 @@ async fn discover_or_resume(
     sink: &mut dyn EventSink,
 ) -> Result<Target, CommandError> {
     let mut around = discover_runs(network).await?;
-    while around.runs.is_empty() && around.preparing.is_empty() && around.invitations.is_empty() {
+    while around.is_empty() {
         match unlock(network, &around.locked, "starts a run of your own")? {
             Unlock::Typed => around = discover_runs(network).await?,
             Unlock::Declined => return Ok(Target::Run(Choice::Flags)),
@@ -137,39 +162,52 @@ async fn discover_or_resume(
     if let Some(invitation) = around.invitation(None)? {
         return Ok(Target::Invitation(invitation));
     }
-    around = around.for_choice(None);
-    if let Some(awaited) = around.awaited(None)? {
-        return Ok(Target::Later(Some(awaited.clone())));
-    }
-    around.prefer_work(None);
-    if around.runs.len() > 1 {
-        add_details(&mut around.runs, network).await;
-    }
-    let Discovery { runs: found, locked, has_visitors, .. } = around;
-    if found.is_empty() && !locked.is_empty() {
-        let text =
-            format!("{}, or start one of your own with --new", JoinError::locked(network, &locked));
-        return Err(CommandError::Usage(text));
-    }
     let is_interactive = !node.output.json && std::io::stdin().is_terminal();
-    if found.is_empty() {
-        let kept = if node.store.is_none() { resumable_runs() } else { Vec::new() };
-        // Somebody means a run that is not there now, and digits must not stand in for it.
-        if kept.is_empty() && (has_visitors || !network.peers.is_empty()) {
-            return Ok(Target::Later(None));
+    match around.joinable(network, None) {
+        Ok(Some(found)) => return Ok(target(found)),
+        Ok(None) => {}
+        Err(JoinError::Several(_)) if around.preparing.is_empty() => {
+            return ask_user(around.runs, network, is_interactive).await.map(Target::Run);
         }
-        return resume_unfinished(kept, is_interactive, sink).map(Target::Run);
+        Err(error) => return Err(error.into()),
     }
-    if found.len() > 1 && is_interactive {
-        return prompt(found, FoundRun::in_words).map(Choice::on_network).map(Target::Run);
-    }
-    if found.len() > 1 {
-        let list: Vec<_> = found.iter().map(FoundRun::in_words).collect();
-        let text = format!("there are several runs; choose one with --run:\n{}", list.join("\n"));
+    if !around.locked.is_empty() {
+        let text = format!(
+            "{}, or start one of your own with --new",
+            JoinError::locked(network, &around.locked)
+        );
         return Err(CommandError::Usage(text));
     }
-    let only = found.into_iter().next();
-    Ok(Target::Run(only.map_or(Choice::Demonstration, Choice::on_network)))
+    let kept = if node.store.is_none() { resumable_runs(network) } else { Vec::new() };
+    // Somebody means a run that cannot be joined now, and digits must not stand in for it.
+    if kept.is_empty()
+        && (around.has_visitors
+            || around.mismatch.is_some()
+            || !around.runs.is_empty()
+            || !network.peers.is_empty())
+    {
+        return Ok(Target::Later(None));
+    }
+    resume_unfinished(kept, is_interactive, sink).map(Target::Run)
+}
+
+async fn ask_user(
+    mut runs: Vec<FoundRun>,
+    network: &ffp2p_net::Config,
+    is_interactive: bool,
+) -> Result<Choice, CommandError> {
+    if runs.iter().filter(|run| run.is_unfinished() && !run.is_demonstration()).count() > 1 {
+        runs.retain(|run| run.is_unfinished() && !run.is_demonstration());
+    }
+    add_details(&mut runs, network).await;
+    if is_interactive {
+        return prompt(runs, FoundRun::in_words).map(Choice::on_network);
+    }
+    let list: Vec<_> = runs.iter().map(FoundRun::in_words).collect();
+    Err(CommandError::Usage(format!(
+        "there are several runs; choose one with --run:\n{}",
+        list.join("\n")
+    )))
 }
 
 fn prompt<T>(mut found: Vec<T>, in_words: impl Fn(&T) -> String) -> Result<T, CommandError> {

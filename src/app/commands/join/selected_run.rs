@@ -2,7 +2,8 @@
 
 use std::sync::Arc;
 
-use ffp2p_proto::PieceLeases;
+use bytes::Bytes;
+use ffp2p_proto::{AUDIT_ALL, Checkpoint, PieceLeases};
 
 use crate::{
     app::{
@@ -10,12 +11,16 @@ use crate::{
         commands::shared::{
             backbone::{may_download, supply},
             error::CommandError,
+            signals,
         },
     },
+    cache::Cache,
+    data::{PRIVATE, Reading, Source},
     events::{EventSink, NoteKind, notes::note},
     node::{
-        Announcement,
+        Announcement, Inputs,
         description::{
+            aim,
             invitation::Invitation,
             preparation::{Preparation, announcement, sharing_announcement},
         },
@@ -25,13 +30,15 @@ use crate::{
             discovery::FoundRun,
             federated_tables::find_federated_run,
             lan::private_seed,
-            loading::load_run,
-            network::defaults::on_any_port,
+            loading::{load_for_model, load_run},
             unfinished_runs::as_found,
         },
+        lifecycle::{lookout::Lookout, offers::Offer},
     },
-    spec::Run,
-    store::{Guard, KeptRun},
+    store::{
+        Guard, KeptRun,
+        kept::catalogue::{Catalogue, Scope, Ticket},
+    },
     system::activity::Working,
     train::{
         advice::recipe::report_recipe,
@@ -44,7 +51,7 @@ use crate::{
 };
 
 pub(super) struct SelectedRun {
-    pub(super) run: Run,
+    pub(super) inputs: Inputs,
     pub(super) name: Option<String>,
     /// Whether the flags describe it, rather than a peer or the store.
     pub(super) is_new: bool,
@@ -54,6 +61,26 @@ pub(super) struct SelectedRun {
     pub(super) is_demonstration: bool,
     /// Stands in for the node until that starts.
     pub(super) announcement: Option<Announcement>,
+    /// Holds its place in the catalogue until then.
+    pub(super) ticket: Option<Ticket>,
+    /// Its last checkpoints, if a helper has finished it.
+    pub(super) fetched: Vec<(Checkpoint, Bytes)>,
+}
+
+impl SelectedRun {
+    /// A run that was found on the network.
+    pub(super) fn joined(inputs: Inputs, name: Option<String>) -> Self {
+        Self {
+            inputs,
+            name,
+            is_new: false,
+            is_resumed: false,
+            is_demonstration: false,
+            announcement: None,
+            ticket: None,
+            fetched: Vec::new(),
+        }
+    }
 }
 
 /// What `join` has chosen.
@@ -69,6 +96,7 @@ pub(super) enum Choice {
     Flags,
     Demonstration,
     Existing(Box<Candidate>),
+    Offered(Box<Offer>),
 }
 
 pub(super) struct Candidate {
@@ -103,55 +131,105 @@ pub(super) async fn load(
     sink: &mut dyn EventSink,
 ) -> Result<SelectedRun, CommandError> {
     let node = ffp2p_net::Config { secret: network.secret.clone(), ..node.clone() };
-    let announce = |name: &Option<String>, data: Option<&str>| {
-        Announcement::start(&node, announcement(name.clone(), data))
-    };
     let name = args.node.name.clone();
-    let store = args.node.store.as_deref();
-    if let Choice::Existing(candidate) = choice {
-        let Candidate { found, kept } = *candidate;
-        let name = name.or_else(|| found.name());
-        let is_demonstration = found.is_demonstration() && args.run.is_none();
-        // A stored run that lacks its lock will be refused, and must not be announced either.
-        let is_guarded = |kept: &&KeptRun| {
-            (node.secret.is_some() || !Guard::Secret.is_recorded_for(kept))
-                && (node.allowed.is_some() || !Guard::AllowList.is_recorded_for(kept))
-        };
-        let announcement =
-            kept.as_ref().filter(is_guarded).map(|kept| announce(&name, kept.data().as_deref()));
-        let mut beside =
-            if announcement.is_some() { on_any_port(network) } else { network.clone() };
-        let is_resumed = kept.is_some();
-        let run = load_run(found, kept, given, &mut beside, may_download, sink).await?;
-        network.run = beside.run;
-        return Ok(SelectedRun {
-            run,
-            name,
-            is_new: false,
-            is_resumed,
-            is_demonstration,
-            announcement,
-        });
+    match choice {
+        Choice::Existing(candidate) => {
+            load_existing(*candidate, args, given, &node, network, sink).await
+        }
+        Choice::Offered(offer) => {
+            let fetched =
+                offer.fetch_checkpoints(Lookout::open(network).await?.net(), sink).await?;
+            aim(network, offer.network_id());
+            let inputs = Inputs::ModelOnly { spec: Box::new(offer.spec().clone()), samples: None };
+            Ok(SelectedRun {
+                fetched,
+                ..SelectedRun::joined(inputs, name.or(offer.summary().name))
+            })
+        }
+        Choice::Flags => prepare(false, args, given, &node, network, sink).await,
+        // A name means that somebody wants this run.
+        Choice::Demonstration => prepare(name.is_none(), args, given, &node, network, sink).await,
     }
+}
+
+/// Whether a node for this run, once it is complete, does without the data. It would have to fetch them only to audit.
+pub(super) fn skips_data(found: &FoundRun, args: &JoinArgs, given: &RunConfig) -> bool {
+    let Ok(spec) = found.spec() else { return false };
+    let is_cached = || Cache::of_user().is_ok_and(|cache| cache.has(&spec.data));
+    given.data.is_none()
+        && given.reading == Reading::default()
+        && args.node.keep.audit < AUDIT_ALL
+        && !spec.data.starts_with(PRIVATE)
+        && Source::of_id(&spec.data).is_none()
+        && !is_cached()
+}
+
+async fn load_existing(
+    Candidate { found, kept }: Candidate,
+    args: &JoinArgs,
+    given: &RunConfig,
+    node: &ffp2p_net::Config,
+    network: &mut ffp2p_net::Config,
+    sink: &mut dyn EventSink,
+) -> Result<SelectedRun, CommandError> {
+    let name = args.node.name.clone().or_else(|| found.name());
+    let is_demonstration = found.is_demonstration() && args.run.is_none();
+    // A stored run that lacks its lock will be refused, and must not be announced either.
+    let is_guarded = |kept: &&KeptRun| {
+        (node.secret.is_some() || !Guard::Secret.is_recorded_for(kept))
+            && (node.allowed.is_some() || !Guard::AllowList.is_recorded_for(kept))
+    };
+    let announce = |kept: &KeptRun| {
+        Announcement::start(node, announcement(name.clone(), kept.data().as_deref()), None, None)
+    };
+    let announcement = kept.as_ref().filter(is_guarded).map(announce);
+    let is_resumed = kept.is_some();
+    let is_complete = found.is_complete()
+        || kept.as_ref().is_some_and(|kept| kept.is_complete() && kept.data().is_none());
+    let inputs = match is_complete && skips_data(&found, args, given) {
+        true => load_for_model(&found, kept.as_ref(), network, sink).await?,
+        false => load_run(found, kept, given, network, may_download, sink).await?.into(),
+    };
+    Ok(SelectedRun {
+        is_resumed,
+        is_demonstration,
+        announcement,
+        ..SelectedRun::joined(inputs, name)
+    })
+}
+
+/// Builds the run that the flags describe.
+async fn prepare(
+    is_demonstration: bool,
+    args: &JoinArgs,
+    given: &RunConfig,
+    node: &ffp2p_net::Config,
+    network: &ffp2p_net::Config,
+    sink: &mut dyn EventSink,
+) -> Result<SelectedRun, CommandError> {
     let _working = Working::new();
-    // A name means that somebody wants this run.
-    let is_demonstration = matches!(choice, Choice::Demonstration) && name.is_none();
+    let name = args.node.name.clone().or_else(|| given.run_name());
+    let store = args.node.store.as_deref();
+    let ticket = (!is_demonstration)
+        .then(|| Catalogue::of_user().begin(name.clone(), Scope::new(store, Some(node))));
     let shares = shares_features(args, given);
     let owner = shares
         .then(|| Arc::new(PhotoOwner::new(PieceLeases::new(args.node.keep.audit, private_seed()))));
-    let announcement = if shares {
+    let info = if shares {
         let unlock = if node.secret.is_some() { " --secret" } else { "" };
         note(sink, format!("on the other machines, type `ffp2p join{unlock}` now"));
-        sink.on_note(NoteKind::Exposure, &sharing_note(&node));
-        Some(Announcement::serving(&node, sharing_announcement(name.clone()), owner.clone()))
+        sink.on_note(NoteKind::Exposure, &sharing_note(node));
+        sharing_announcement(name.clone())
     } else {
-        (!is_demonstration).then(|| announce(&name, given.data.as_deref()))
+        announcement(name.clone(), given.data.as_deref())
     };
-    let beside = on_any_port(network);
+    let announcement = ticket.as_ref().map(|ticket| {
+        Announcement::start(node, info, Some(ticket), owner.clone()).on_withdrawal(signals::exit)
+    });
     // A node of `up` may have a new store beside those that hold the run.
     let stores =
         if args.chosen.is_some() { store.and_then(std::path::Path::parent) } else { store };
-    let supply = Supply { team: owner.as_deref().map(PhotoOwner::team), ..supply(Some(&beside)) };
+    let supply = Supply { team: owner.as_deref().map(PhotoOwner::team), ..supply(Some(network)) };
     let run = prepare_or_resume(given, stores, supply, sink)?;
     owner.iter().for_each(|owner| owner.report(sink));
     let run = match &args.chosen {
@@ -159,15 +237,20 @@ pub(super) async fn load(
         None => resume_across_upgrade(run, given, store, sink),
     };
     report_recipe(sink, given, &run);
-    let (run, name) = match find_federated_run(&run, given, &beside).await? {
+    let (run, name) = match find_federated_run(&run, given, network).await? {
         Some((found, run)) => {
             found.report_joining(sink);
             (run, name.or_else(|| found.name()))
         }
         None => (run, name),
     };
-    let name = name.or_else(|| given.run_name());
-    Ok(SelectedRun { run, name, is_new: true, is_resumed: false, is_demonstration, announcement })
+    Ok(SelectedRun {
+        is_new: true,
+        is_demonstration,
+        announcement,
+        ticket,
+        ..SelectedRun::joined(run.into(), name)
+    })
 }
 
 /// Whether other machines help with the features of a new run.

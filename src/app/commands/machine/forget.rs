@@ -40,6 +40,7 @@ fn state(name: &str, path: &Path) -> Option<Kind> {
     let is_identity = name.strip_prefix("identity-").is_some_and(is_host)
         && path.metadata().is_ok_and(|file| file.len() == IDENTITY_BYTES);
     match name {
+        "catalogue" => Some(Kind::Folder(layouts::catalogue)),
         "runs" => Some(Kind::Folder(layouts::runs)),
         "identity" | "pause" => Some(Kind::File),
         _ => (is_identity || is_node_lock(name) || is_record(name)).then_some(Kind::File),

@@ -1,6 +1,6 @@
 //! `ffp2p export`: writes a model file from a peer, a store or another model file.
 
-use std::{path::Path, time::SystemTime};
+use std::path::Path;
 
 use crate::{
     app::{
@@ -17,36 +17,32 @@ use crate::{
     events::{Event, EventSink, notes::note},
     model::{FileKind, Model, Which, check_transformers_folder},
     node::{
-        description::aim,
-        joining::{
-            export_choice::{Place, Query, Sources},
-            model_fetching::{IfUnfinished, from_lan},
-            network::runtime::runtime,
-        },
+        JoinError,
+        joining::{model_fetching::IfUnfinished, network::endpoint::Online},
+        lifecycle::exporting::{Query, export},
     },
-    store::{
-        KeptRun,
-        kept::{
-            assembly::{assemble, run_in_store, unfinished_message},
-            choice::check_run,
-            listing::{kept_as_text, kept_runs, latest_kept},
-        },
+    spec::Spec,
+    store::kept::{
+        assembly::{assemble, run_in_store},
+        choice::check_run,
     },
     text::shown_path,
 };
 use ffp2p_files::output_file;
 
-const ELSEWHERE: &str =
-    "`ffp2p runs` lists the runs, --run ID takes one, and --store DIR reads another folder";
-
 pub(crate) fn run(args: ExportArgs) -> Result<(), CommandError> {
     check_args(&args)?;
     let mut sink = view::for_stdout(args.json);
     let mut network = None;
+    let online;
     let model = match (&args.model, &args.store) {
         (Some(file), _) => load_model(file)?,
         (None, Some(dir)) => from_store(dir, &args, &mut *sink)?,
-        (None, None) => from_anywhere(&args, network.insert(args.network.visitor()?), &mut *sink)?,
+        (None, None) => {
+            let network = network.insert(args.network.visitor()?);
+            online = Online::start(network)?;
+            online.block_on(from_anywhere(&args, network, &mut *sink))?
+        }
     };
     check_which(args.which, &model)?;
     let format = args.format.unwrap_or_else(|| FileKind::of(&args.out));
@@ -138,137 +134,27 @@ fn names_network(args: &ExportArgs) -> bool {
     !args.network.peer.is_empty() || args.network.swarm != ffp2p_net::Config::default().swarm
 }
 
-/// The model of the run that is meant, or why no peer has such a run.
-async fn from_network(
-    args: &ExportArgs,
-    network: &mut ffp2p_net::Config,
-    sink: &mut dyn EventSink,
-) -> Result<Result<Model, String>, CommandError> {
-    let asked = args.run.as_deref();
-    let query = Query { asked, waits: args.wait, takes_kept: !names_network(args) };
-    let if_unfinished = match (args.now, args.wait) {
-        (true, _) => IfUnfinished::TakeLatest,
-        (false, true) => IfUnfinished::Wait,
-        (false, false) => IfUnfinished::Fail,
-    };
-    let search = async |network: &mut ffp2p_net::Config| {
-        let sources = Sources::open(network, query).await?;
-        match sources.choose(network, sink).await {
-            Ok(chosen) => Ok((sources, chosen)),
-            Err(error) => {
-                sources.close().await;
-                Err(error)
-            }
-        }
-    };
-    let (sources, mut chosen) = match unlocking(network, search).await {
-        Err(CommandError::NothingYet(reason)) => return Ok(Err(reason)),
-        found => found?,
-    };
-    let fetched = loop {
-        match &mut chosen.place {
-            Place::Kept(run) => match objection(run, args, false) {
-                Some(why) => {
-                    break Err(CommandError::NothingYet(format!(
-                        "no machine of the newest run answers, and {why}; {ELSEWHERE}"
-                    )));
-                }
-                None => break from_kept(run, args, sink).map(|model| (model, None)),
-            },
-            Place::Archived(entry) => {
-                break Ok((entry.fetch(sources.visit(), sink).await?, Some(entry.summary.clone())));
-            }
-            Place::Live(run) => {
-                check_out(out_file(args), run.spec()?)?;
-                aim(network, run.id);
-                let id = run.run_id();
-                let may_give_way = args.wait && asked.is_none() && run.is_demonstration();
-                chosen = tokio::select! {
-                    model = from_lan(run, network.clone(), if_unfinished, args.which, sink) => {
-                        break model.map(|model| (model, Some(run.summary.clone()))).map_err(Into::into);
-                    }
-                    finished = sources.until_finished_elsewhere(id) => finished,
-                    () = sources.until_real_run(), if may_give_way => sources.choose(network, sink).await?,
-                };
-            }
-        }
-    };
-    sources.close().await;
-    let (model, summary) = fetched?;
-    if let Some(facts) = summary.map(|summary| summary.in_words(&model.spec)) {
-        note(sink, format!("exporting run {}: {facts}", chosen.in_words()));
-    }
-    Ok(Ok(model))
-}
-
-/// Tries the network, then the kept runs.
-fn from_anywhere(
+async fn from_anywhere(
     args: &ExportArgs,
     network: &mut ffp2p_net::Config,
     sink: &mut dyn EventSink,
 ) -> Result<Model, CommandError> {
     stay_awake_while_busy();
-    let runtime = runtime()?;
-    let began = SystemTime::now();
-    let search_error = match runtime.block_on(from_network(args, network, sink))? {
-        Ok(model) => return Ok(model),
-        Err(reason) => reason,
+    let if_unfinished = match (args.now, args.wait) {
+        (true, _) => IfUnfinished::TakeLatest,
+        (false, true) => IfUnfinished::Wait,
+        (false, false) => IfUnfinished::Fail,
     };
-    let kept = kept_runs();
-    let nothing =
-        |why: String| CommandError::NothingYet(format!("{search_error}\n{why}; {ELSEWHERE}"));
-    let run = latest_kept(kept, args.run.as_deref())?.ok_or_else(|| {
-        nothing(match args.run.as_deref() {
-            Some(asked) => {
-                format!("no run that is kept here is called {asked}, or begins with that")
-            }
-            None => "no complete run is kept here".to_owned(),
-        })
-    })?;
-    let means_live = names_network(args) || args.wait && run.changed < began;
-    if let Some(why) = objection(&run, args, means_live) {
-        return Err(nothing(why));
-    }
-    from_kept(&run, args, sink)
-}
-
-fn from_kept(
-    run: &KeptRun,
-    args: &ExportArgs,
-    sink: &mut dyn EventSink,
-) -> Result<Model, CommandError> {
-    let which = if args.run.is_some() {
-        "the kept run"
-    } else {
-        "the latest kept run (--run takes another)"
+    let check = |spec: &Spec| {
+        check_out(out_file(args), spec).map_err(|error| JoinError::Input(error.to_string()))
     };
-    note(sink, format!("exporting {which}: {}", kept_as_text(run)));
-    check_out(out_file(args), &run.spec)?;
-    Ok(assemble(&run.spec, &run.stores, args.now, args.which)?)
-}
-
-/// The reason not to export this kept run, if any.
-fn objection(run: &KeptRun, args: &ExportArgs, means_live: bool) -> Option<String> {
-    let id = run.id().short();
-    let takes_quick = run.spec.baseline().is_some()
-        && (args.which == Which::Quick || args.now && args.which == Which::Best);
-    let has_model = takes_quick
-        || run.is_complete()
-        || args.now && (run.in_use || run.steps.iter().all(|step| *step > 0));
-    if run.in_use && !takes_quick && !args.now {
-        Some(format!(
-            "a process is training run {id}: --now takes its model as it is; for a node, --wait needs its --rendezvous or --peer"
-        ))
-    } else if means_live && args.run.is_none() {
-        Some(format!(
-            "--wait, --peer and --swarm mean a run on the network; --run {id} takes the latest kept one"
-        ))
-    } else if has_model {
-        None
-    } else {
-        Some(format!(
-            "run {id} is not complete here: {}",
-            unfinished_message(&run.steps, run.spec.network.steps)
-        ))
-    }
+    let query = Query {
+        asked: args.run.as_deref(),
+        if_unfinished,
+        which: args.which,
+        takes_stored: !names_network(args) || args.run.is_some(),
+        awaits_start: args.wait,
+        check: &check,
+    };
+    unlocking(network, async |network| export(network, query, sink).await).await
 }

@@ -16,7 +16,10 @@ use ffp2p_net::{Allowed, Config, Secret};
 use super::error::CommandError;
 use crate::{
     app::{cli::NetworkArgs, own_program::SECRET_VARIABLE},
-    node::{JoinError, joining::network::defaults::machine_identity},
+    node::{
+        JoinError,
+        joining::network::{defaults::machine_identity, endpoint::is_restricted},
+    },
     store::{Disk, Guard},
     text::shown_path,
 };
@@ -128,6 +131,7 @@ pub(crate) async fn unlocking<T>(
 /// Asks for the secret of a kept run that had one. `siblings` also checks the adjacent stores.
 pub(crate) fn enforce_recorded_guards(
     network: &mut Config,
+    run: ffp2p_proto::Hash,
     disk: &Disk,
     siblings: bool,
 ) -> Result<(), CommandError> {
@@ -135,7 +139,7 @@ pub(crate) fn enforce_recorded_guards(
         let typed = prompt("this run is locked; its secret: ")?.filter(|text| !text.is_empty());
         network.secret = typed.as_deref().map(derive).transpose()?;
     }
-    Ok(Guard::enforce(disk, network.secret.is_some(), network.allowed.is_some(), siblings)?)
+    Ok(Guard::enforce(disk, network.secret.is_some(), is_restricted(network, run), siblings)?)
 }
 
 /// Asks again if a typed secret is too short.

@@ -1,10 +1,12 @@
 //! The sinks of a training command: standard output, log, run summary and dashboard.
 
+use std::sync::Arc;
+
 use super::error::CommandError;
 use crate::{
     app::{
         cli::OutputArgs,
-        dashboard::{Dashboard, Logged},
+        dashboard::{Dashboard, Logged, Site},
         view,
     },
     events::progress::JobProgress,
@@ -19,12 +21,19 @@ impl OutputArgs {
     pub(crate) fn has_page(&self) -> bool {
         self.dashboard.as_ref().is_some_and(|address| address.as_deref() != Some(NONE))
     }
+
+    /// Starts the server of the page, if there is to be one.
+    pub(crate) fn site(&self, by_default: bool) -> Result<Option<Arc<Site>>, CommandError> {
+        let asked = self.dashboard.clone().or(by_default.then_some(None));
+        let address = asked.filter(|address| address.as_deref() != Some(NONE));
+        Ok(address.map(|address| Site::start(address.as_deref())).transpose()?)
+    }
 }
 
 /// Chains the sinks. With the default store, the run's folder gets a summary, and a log unless `--log` is given.
 pub(crate) fn event_sinks(
     output: &OutputArgs,
-    page_by_default: bool,
+    site: Option<Arc<Site>>,
     is_default_store: bool,
 ) -> Result<Box<JobProgress>, CommandError> {
     let mut sink = view::for_training(output.json, output.verbose);
@@ -36,11 +45,10 @@ pub(crate) fn event_sinks(
     if let Some(runs) = StateDir::of_user().ok().filter(|_| is_default_store) {
         sink = Box::new(SummaryWriter::new(sink, runs));
     }
-    let asked = output.dashboard.clone().or(page_by_default.then_some(None));
-    let Some(address) = asked.filter(|address| address.as_deref() != Some(NONE)) else {
+    let Some(site) = site else {
         return Ok(Box::new(JobProgress::new(sink)));
     };
     let mut dashboard = Dashboard::new(sink);
-    dashboard.serve(address.as_deref())?;
+    dashboard.show_on(site);
     Ok(Box::new(JobProgress::new(Box::new(dashboard))))
 }

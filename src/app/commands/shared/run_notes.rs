@@ -88,6 +88,10 @@ impl RunNotes {
         });
     }
 
+    pub(crate) fn earlier_run(&mut self, notes: Vec<String>) {
+        self.first.extend(notes.into_iter().map(plain));
+    }
+
     pub(crate) fn invite(&mut self, name: &str) {
         self.first
             .push(plain(format!("other machines join this run with `ffp2p join --run {name}`")));

@@ -6,7 +6,6 @@ mod nodes;
 use std::path::{Path, PathBuf};
 
 use ffp2p_files::output_file;
-use tokio::runtime::Runtime;
 
 use super::shared::{
     backbone::prepare_given,
@@ -15,10 +14,10 @@ use super::shared::{
     event_sinks::event_sinks,
     protocol_config::protocol_config,
     run_notes::RunNotes,
-    signals::Signals,
+    signals::{self, Signals},
 };
 use crate::{
-    app::cli::{NodeArgs, UpArgs},
+    app::cli::UpArgs,
     events::{Event, EventSink, notes::note},
     model::Model,
     node::{
@@ -27,10 +26,15 @@ use crate::{
         joining::network::{defaults::machine_identity, runtime::runtime},
     },
     spec::{Placement, Spec},
+    store::kept::catalogue::{Catalogue, Scope},
     system::{naming::run_name, pool::Pool},
     train::{
         advice::recipe::report_duration,
-        config::{RunConfig, SpecArgsError, upgrades::resume_across_upgrade},
+        config::{
+            SpecArgsError,
+            repeated::{entry_for, notes_on_earlier_run},
+            upgrades::resume_across_upgrade,
+        },
         pipeline::fine_tuning::advice::exposure_note,
     },
 };
@@ -58,10 +62,18 @@ pub(super) fn run(args: UpArgs) -> Result<(), CommandError> {
     args.output.out.as_deref().map_or(Ok(()), check_ending)?;
     // A wrong spec is reported once, here, not by every node.
     let given = args.spec.clone().read()?;
-    let mut sink = event_sinks(&args.output, true, args.store.is_none())?;
+    let mut sink = event_sinks(&args.output, args.output.site(true)?, args.store.is_none())?;
     sink.expect_nodes();
     let runtime = runtime()?;
-    let announced = announce(&args, &given, secret.as_deref(), &runtime)?;
+    let network = args.network.node_with(secret.as_deref())?;
+    let scope = Scope::new(args.store.as_deref(), Some(&network));
+    let catalogue = Catalogue::of_user();
+    // It holds the run's place until the nodes have recorded it.
+    let ticket = catalogue.begin(args.name.clone(), scope.clone());
+    let info = announcement(args.name.clone(), given.data.as_deref());
+    let announced = runtime.block_on(async {
+        Announcement::start(&network, info, Some(&ticket), None).on_withdrawal(signals::exit)
+    });
     let run = prepare_given(&given, args.store.as_deref(), None, &mut *sink)?;
     let run = resume_across_upgrade(run, &given, args.store.as_deref(), &mut *sink);
     let spec = run.spec.clone();
@@ -71,7 +83,7 @@ pub(super) fn run(args: UpArgs) -> Result<(), CommandError> {
         None => args.output.out = Some(default_out(&spec, &mut *sink)?),
     }
     report_duration(&mut *sink, &run, Pool::default_threads(1));
-    if let Some(exposure) = exposure_note(&spec, &args.network.node_with(secret.as_deref())?) {
+    if let Some(exposure) = exposure_note(&spec, &network) {
         note(&mut *sink, exposure);
     }
     runtime.block_on(announced.end());
@@ -83,6 +95,7 @@ pub(super) fn run(args: UpArgs) -> Result<(), CommandError> {
     args.name.iter().for_each(|name| sink.on_run_name(name));
     let mut notes = RunNotes::new(sink, &args.output);
     args.name.iter().for_each(|name| notes.invite(name));
+    notes.earlier_run(notes_on_earlier_run(&catalogue, &entry_for(&given, &run, scope)));
     notes.machine_limit(&given, &run);
     notes.explain_score(&run);
     notes.judge_photos(&given, &run, Pool::default_threads(1));
@@ -106,18 +119,6 @@ fn default_out(spec: &Spec, sink: &mut dyn EventSink) -> Result<PathBuf, Command
         CommandError::Failed(format!("{DEFAULT_OUT}: {error}; name another file with --out"))
     })?;
     Ok(DEFAULT_OUT.into())
-}
-
-/// Lets other machines know of the run while its data are being read.
-fn announce(
-    args: &NodeArgs,
-    given: &RunConfig,
-    secret: Option<&str>,
-    runtime: &Runtime,
-) -> Result<Announcement, CommandError> {
-    let network = args.network.node_with(secret)?;
-    let _inside = runtime.enter();
-    Ok(Announcement::start(&network, announcement(args.name.clone(), given.data.as_deref())))
 }
 
 /// Copies the default file aside, unless it holds this run's model.

@@ -28,6 +28,11 @@ export class Stream {
       this.last = { data, lastEventId };
       this.changed('live');
     });
+    source.addEventListener('restart', () => {
+      repeated = null;
+      this.last = null;
+      this.history.clear();
+    });
     source.addEventListener('error', () => {
       const { phase, run } = this.history.latest;
       // The server ends with the run, and a refusal would only be repeated.

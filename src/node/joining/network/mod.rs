@@ -1,5 +1,6 @@
 //! How this machine reaches its peers.
 
 pub(crate) mod defaults;
+pub(crate) mod endpoint;
 pub(crate) mod rendezvous;
 pub(crate) mod runtime;

@@ -20,7 +20,7 @@ use super::{
 };
 use crate::{
     backbone::blob_of,
-    spec::Run,
+    spec::{Run, Spec},
     system::activity::{is_paused, note_transfer},
 };
 
@@ -60,11 +60,13 @@ fn speed_test(hash: &Hash) -> Option<Bytes> {
 }
 
 impl Serving {
-    pub(crate) fn new(store: Arc<dyn BlobSource>, run: &Run) -> Self {
-        let set = served_set(run);
-        let start = run.start.as_ref().map(|start| (Hash::of(&start.file), start.file.clone()));
-        let weights = ServedWeights::of_run(&run.spec);
-        let baseline = run.spec.baseline().map(|baseline| blob_of(&baseline.file).hash);
+    pub(crate) fn new(store: Arc<dyn BlobSource>, spec: &Spec, run: Option<&Run>) -> Self {
+        let set = run.and_then(served_set);
+        let start = run
+            .and_then(|run| run.start.as_ref())
+            .map(|start| (Hash::of(&start.file), start.file.clone()));
+        let weights = ServedWeights::of_run(spec);
+        let baseline = spec.baseline().map(|baseline| blob_of(&baseline.file).hash);
         let demand = Arc::default();
         let log = Arc::default();
         Self { store, set, start, weights, baseline, demand, log }

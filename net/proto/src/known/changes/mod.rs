@@ -8,7 +8,7 @@ use std::ops::Range;
 
 use super::Known;
 use crate::outbox::Outbox;
-use crate::{Change, Hash, NodeId, Role, ShardId, Task};
+use crate::{Change, Hash, NodeId, ShardId, Task};
 
 /// Changes per heartbeat, so that it fits into one broadcast.
 const MAX_LISTED: usize = 24;
@@ -188,8 +188,7 @@ impl Known {
     /// The held checkpoint, and the chapters whose means lead from it to `step` in less than `most`
     /// bytes. Obsolete means do not count, because they would be dropped on arrival.
     pub(crate) fn route(&self, shard: ShardId, step: u64, most: u64) -> Option<(u64, Range<u64>)> {
-        // Merging needs a trainer.
-        if !self.plan.merged || self.role != Role::Worker {
+        if !self.plan.merged || !self.can_merge {
             return None;
         }
         let held = self.checkpoints.of(shard).rev().map(|entry| (entry, entry.checkpoint.step));

@@ -37,14 +37,7 @@ impl Session {
             let Invited { run, name, network, given } = invited;
             self.network = network.clone();
             self.given = given;
-            let mut selected = SelectedRun {
-                run,
-                name: Some(name),
-                is_new: false,
-                is_resumed: false,
-                is_demonstration: false,
-                announcement: None,
-            };
+            let mut selected = SelectedRun::joined(run.into(), Some(name));
             self.prepare(&selected, as_visitor(network), &mut *sink)?;
             let ending = self.train(&mut selected, sink, Some(Box::pin(member.withdrawal())));
             let is_withdrawn =

@@ -1,12 +1,13 @@
 //! The nodes of one `join`, from run to run. Its `Follower` says which run is next.
 
 mod contributing;
+mod finished_elsewhere;
+mod records;
 mod training;
 
-use std::ops::ControlFlow;
+use std::{ops::ControlFlow, sync::Arc};
 
 use ffp2p_proto::{Config, phases::Lifecycle};
-use tokio::runtime::Runtime;
 
 use super::{
     run_selection::{choose, helps_all_day},
@@ -24,6 +25,7 @@ use crate::{
             protocol_config::protocol_config,
             signals::Signals,
         },
+        dashboard::Site,
     },
     events::{
         EventSink, NoteKind,
@@ -32,20 +34,23 @@ use crate::{
     model::FileKind,
     node::{
         Departure, Finished, Move, Network, NodeError,
-        description::{aim, group_id, run_info},
+        description::{aim, group_id},
         joining::{
             federated_tables::adopt_statistics,
             lan::private_seed,
             network::{
-                defaults::{as_visitor, on_any_port},
-                runtime::runtime,
+                defaults::as_visitor,
+                endpoint::{Online, requests},
             },
         },
         lifecycle::{
+            archive::Archive,
+            bookkeeper::Bookkeeper,
             follower::{Follower, Threads},
             memory::check_memory,
         },
     },
+    store::kept::catalogue::{Catalogue, Entry, Role, Storage},
     system::activity::is_paused,
     train::{
         advice::recipe::report_duration,
@@ -65,7 +70,13 @@ pub(super) struct Session {
     config: Config,
     threads: usize,
     signals: Signals,
-    runtime: Runtime,
+    runtime: Online,
+    site: Option<Arc<Site>>,
+    catalogue: Catalogue,
+    /// How this machine has come to its present run.
+    role: Role,
+    /// That of its latest node.
+    entry: Option<Entry>,
     moves: usize,
     follower: Follower,
     helps_all_day: bool,
@@ -85,8 +96,14 @@ impl Session {
         if stop_on_eof {
             signals.stop_on_eof();
         }
-        let runtime = runtime()?;
         let given = spec.read()?;
+        let site = args.node.output.site(false)?;
+        let runtime = Online::start(&network)?;
+        let role = match (args.wait, helps_all_day(&args, &given)) {
+            (true, _) => Role::Helped,
+            (false, true) => Role::Joined,
+            (false, false) => Role::Asked,
+        };
         let helps_all_day = helps_all_day(&args, &given);
         let lifecycle = if helps_all_day { Lifecycle::for_all_day } else { Lifecycle::for_one_run };
         let follower =
@@ -99,27 +116,25 @@ impl Session {
             threads,
             signals,
             runtime,
+            site,
+            catalogue: Catalogue::of_user(),
+            role,
+            entry: None,
             moves: 0,
             follower,
             helps_all_day,
         })
     }
 
-    /// Joins what the flags or the network offer, and stays until it ends.
-    pub(super) fn run(mut self) -> Result<(), CommandError> {
-        stay_awake_while_busy();
-        let ended = self.follow_runs();
-        // An audit that was given up may still be in the middle of a layer.
-        self.runtime.shutdown_background();
-        ended
-    }
-
     fn follow_one_run(&mut self) {
         self.helps_all_day = false;
+        self.role = Role::Asked;
         self.follower = Follower::new(Lifecycle::for_one_run, None, None);
     }
 
-    fn follow_runs(&mut self) -> Result<(), CommandError> {
+    /// Joins what the flags or the network offer, and stays until it ends.
+    pub(super) fn run(mut self) -> Result<(), CommandError> {
+        stay_awake_while_busy();
         let mut sink = self.sink()?;
         if is_paused() {
             note(&mut *sink, "this machine is paused: it trains nothing until `ffp2p resume`");
@@ -128,6 +143,11 @@ impl Session {
         let target =
             self.runtime.block_on(choose(&self.args, &self.given, &mut visitor, &mut *sink))?;
         self.network.secret = visitor.secret;
+        let books = Arc::new(Bookkeeper::new(&self.network));
+        self.runtime.spawn(Arc::clone(&books).keep_syncing());
+        if self.is_helper() {
+            self.follower.serve(Archive::open(&self.network, books));
+        }
         let mut first = match target {
             Target::Invitation(invitation) => return self.contribute(invitation, sink),
             Target::Run(choice) => Some(choice),
@@ -152,6 +172,9 @@ impl Session {
                 }
                 Err(error) => return Err(error),
             };
+            if self.role == Role::Joined {
+                self.role = Role::Helped;
+            }
         }
         Err(CommandError::Interrupted)
     }
@@ -189,8 +212,14 @@ impl Session {
             sink = self.sink()?;
             match departure {
                 Departure::Move(to) => self.move_to(*to, &mut selected, &mut *sink),
+                // The follower is still in the run, so the node has left because a helper has its model.
+                Departure::Recalled(_)
+                    if self.follower.run() == self.entry.as_ref().map(|entry| entry.network_id) =>
+                {
+                    self.moves += 1
+                }
                 Departure::Recalled(finished) => {
-                    self.leave(selected, finished, &mut *sink);
+                    self.leave(&selected, finished, &mut *sink);
                     return Ok(ControlFlow::Continue(sink));
                 }
             }
@@ -207,6 +236,9 @@ impl Session {
         let watcher = as_visitor(self.network.clone());
         let mut visitor = watcher.clone();
         let live = choice.live().inspect(|run| self.follower.choose(run)).map(|run| run.id);
+        if let Some(found) = choice.live() {
+            self.make_room(found, sink)?;
+        }
         let loaded = self.runtime.block_on(async {
             tokio::select! {
                 loaded = load(choice, &self.args, &self.given, &self.network, &mut visitor, sink) => Some(loaded),
@@ -214,19 +246,15 @@ impl Session {
             }
         });
         let Some(selected) = loaded.transpose()? else {
-            let is_stopped = live.is_some_and(|id| self.follower.requests().is_stopped(id));
-            note(
-                sink,
-                if is_stopped {
-                    "the run was stopped"
-                } else {
-                    "the run's machines are gone, and another run has work"
-                },
-            );
+            if live.is_some_and(|id| requests().is_stopped(id)) {
+                note(sink, "the run was stopped");
+            } else if live != self.follower.run() {
+                note(sink, "the run's machines are gone, and another run has work");
+            }
             return Ok(None);
         };
         if selected.is_new {
-            check_memory(&selected.run.spec, 0)?;
+            check_memory(selected.inputs.spec(), 0)?;
         }
         self.prepare(&selected, visitor, sink)?;
         Ok(Some(selected))
@@ -234,36 +262,37 @@ impl Session {
 
     /// Says why the node has left its run, and keeps the model for other machines.
     fn leave(
-        &self,
-        selected: SelectedRun,
+        &mut self,
+        selected: &SelectedRun,
         finished: Option<Box<Finished>>,
         sink: &mut dyn EventSink,
     ) {
-        let spec = &selected.run.spec;
-        let id = spec.run_id();
-        let called = selected.name.clone().unwrap_or_else(|| id.short());
+        let Some(entry) = self.entry.take() else { return };
         let next = self.follower.next_in_words();
-        let is_stopped =
-            self.follower.requests().is_stopped(run_info(spec, &self.network, None, None).id);
         let message = match finished {
-            _ if selected.is_demonstration && !is_stopped => {
-                format!("somebody has started {next}: the demonstration on digits gives way")
+            _ if selected.is_demonstration => {
+                (!requests().is_stopped(entry.network_id)).then(|| {
+                    format!("somebody has started {next}: the demonstration on digits gives way")
+                })
             }
-            Some(mut finished) => {
-                finished.summary.name = selected.name;
-                self.follower.archive(id, finished.summary, &finished.model);
-                format!(
-                    "going on to {next}; `ffp2p export --run {called}` still gives the last model"
-                )
+            Some(finished) => {
+                self.follower.archive(&entry, selected.inputs.spec(), *finished);
+                let id = entry.run.short();
+                (!self.follower.is_withdrawn(entry.network_id)).then(|| {
+                    format!(
+                        "going on to {next}; `ffp2p export --run {id}` still gives the last model"
+                    )
+                })
             }
-            None => return,
+            None => self.follower.moved_on(&entry, entry.scope.storage != Storage::Memory),
         };
-        note(sink, message);
+        message.into_iter().for_each(|message| note(sink, message));
     }
 
     fn sink(&self) -> Result<Box<dyn EventSink>, CommandError> {
         let JoinArgs { node, leave_on_eof, .. } = &self.args;
-        let sink = event_sinks(&node.output, false, node.store.is_none() && !leave_on_eof)?;
+        let sink =
+            event_sinks(&node.output, self.site.clone(), node.store.is_none() && !leave_on_eof)?;
         sink.expect_nodes();
         let is_for_page = *leave_on_eof && self.args.chosen.is_none();
         Ok(Box::new(sink.with_review(is_for_page)))
@@ -277,10 +306,10 @@ impl Session {
         sink: &mut dyn EventSink,
     ) -> Result<(), CommandError> {
         let out = self.args.node.output.out.as_deref();
-        let spec = &selected.run.spec;
+        let spec = selected.inputs.spec();
         spec.check_fetchable(ffp2p_net::MAX_BLOB).map_err(SpecArgsError::Spec)?;
         if out.is_some_and(|out| FileKind::of(out).is_complete()) {
-            require_backbones_of_run(spec, &on_any_port(&visitor))?;
+            require_backbones_of_run(spec, &visitor)?;
         }
         self.network.secret = visitor.secret;
         self.network.run = visitor.run;
@@ -288,9 +317,10 @@ impl Session {
             aim(&mut self.network, group_id(spec, name));
         }
         check_out(out, spec)?;
-        report_data(sink, &selected.run.data);
+        let Some(run) = selected.inputs.run() else { return Ok(()) };
+        report_data(sink, &run.data);
         if selected.is_new && !self.args.leave_on_eof {
-            report_duration(sink, &selected.run, self.threads);
+            report_duration(sink, run, self.threads);
         }
         // A newcomer that has fetched the photos needs no warning.
         let is_owner = selected.announcement.is_some() || self.given.data.is_some();
@@ -307,8 +337,10 @@ impl Session {
         if id != spec.run_id() {
             aim(&mut self.network, id);
         }
-        if let Some(adopted) = adopt_statistics(&spec, &selected.run, &self.given) {
-            selected.run = adopted;
+        if let Some(adopted) =
+            selected.inputs.run().and_then(|own| adopt_statistics(&spec, own, &self.given))
+        {
+            selected.inputs = adopted.into();
         }
         selected.name = name.or(selected.name.take());
         selected.is_demonstration = false;

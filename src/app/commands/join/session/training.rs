@@ -1,8 +1,6 @@
-//! The node of one run: its store, its request for the run, and its notes.
+//! The node of one run: its store and its notes.
 
-use std::time::SystemTime;
-
-use ffp2p_proto::{Config, Hash};
+use ffp2p_proto::{Config, phases::Standing};
 
 use super::{
     super::{
@@ -10,6 +8,8 @@ use super::{
         selected_run::SelectedRun,
     },
     Session,
+    finished_elsewhere::until_offered,
+    records::{keep_recording, percent},
 };
 use crate::{
     app::{
@@ -18,22 +18,21 @@ use crate::{
             access::enforce_recorded_guards, error::CommandError, run_notes::RunNotes,
         },
     },
-    cache::Cache,
-    events::{EventSink, notes::note},
+    events::EventSink,
     node::{
-        Departure, Fits, Node, Settings, description::run_info,
-        joining::federated_tables::adopt_statistics,
+        Departure, Fits, Launch, Node, Settings,
+        joining::{federated_tables::adopt_statistics, network::endpoint::requests},
     },
     store::{
-        Disk, StateDir, StoreUser, Untrained,
+        StoreUser, Untrained,
         kept::{
-            helped,
+            catalogue::Entry,
             opening::{OpenStore, open_store},
-            requests::RequestFile,
         },
     },
     train::config::{
         RunConfig,
+        repeated::notes_on_earlier_run,
         run_inputs::{cache_start_model, record_data_path, recorded_data_path},
         upgrades::record_start,
     },
@@ -41,6 +40,15 @@ use crate::{
 
 /// How often a node may switch to another run with the same settings.
 const MAX_MOVES: usize = 16;
+
+/// The ways in which a node may leave its run early, besides those of the lifecycle.
+struct Exits {
+    fits: Option<Fits>,
+    recall: Option<Recall>,
+    is_demonstration: bool,
+    /// Whether a helper may turn up with the finished model.
+    awaits_offer: bool,
+}
 
 impl Session {
     /// Runs a node until it ends or must switch runs.
@@ -51,18 +59,24 @@ impl Session {
         recall: Option<Recall>,
     ) -> Result<Option<Departure>, CommandError> {
         let announcement = selected.announcement.take();
-        let OpenStore { disk, durability } = self.open_store(selected, &mut *sink)?;
+        let draft = self.entry_of(selected);
+        let earlier_run = if self.moves == 0 {
+            notes_on_earlier_run(&self.catalogue, &draft)
+        } else {
+            Vec::new()
+        };
+        let OpenStore { disk, durability } = self.open_store(selected, &draft, &mut *sink)?;
+        let entry = self.record(selected);
+        let may_be_offered = self.fetch_if_finished(selected, &entry, &mut *sink)?;
+        let fetched = std::mem::take(&mut selected.fetched);
         let JoinArgs { ref node, exit_when_done, leave_on_eof, .. } = self.args;
-        let SelectedRun { ref run, ref name, is_demonstration, .. } = *selected;
+        let SelectedRun { ref inputs, ref name, is_demonstration, .. } = *selected;
         name.iter().for_each(|name| sink.on_run_name(name));
         // `up` prints these notes once for all its nodes.
         if !leave_on_eof {
-            sink = self.with_notes(sink, selected, disk.is_some());
+            sink = self.with_notes(sink, selected, earlier_run, disk.is_some());
         }
-        let id = run_info(&run.spec, &self.network, None, None).id;
-        self.follower.loaded(id, is_demonstration);
-        let requests = self.follower.requests().clone();
-        let mut request_file = self.request(id, selected, disk.as_ref());
+        self.follower.loaded(entry.network_id, inputs.spec(), is_demonstration);
         let untrained = disk.as_ref().and_then(Untrained::of);
         let fits = self.fits(selected, disk.is_none() || untrained.is_some());
         let settings = Settings {
@@ -74,102 +88,110 @@ impl Session {
             disk,
             durability,
         };
-        let departure = self.runtime.block_on(async {
-            if let Some(announcement) = announcement {
-                announcement.end().await;
-            }
-            let network = self.network.clone();
-            let mut started =
-                Node::start_as(is_demonstration, run.clone(), network, settings, sink).await?;
-            if node.output.has_page() && !exit_when_done {
-                started.report_final_confusion();
-            }
-            let net = started.net().clone();
-            let own_state = started.own_state();
-            let standing = || {
-                request_file.iter_mut().for_each(|file| file.save(id, &requests));
-                let state = *own_state.borrow();
-                let may_leave =
-                    !is_demonstration || state.allows_giving_way(node.output.out.is_some());
-                (may_leave && !state.is_leaving).then_some(state.standing)
-            };
-            let called_away =
-                self.follower.watch_node(&net, self.network.secret.is_some(), standing);
-            run_node(started, fits, called_away, &self.signals, &self.args, recall).await
-        })?;
+        announcement.into_iter().for_each(|announcement| self.runtime.block_on(announcement.end()));
+        let launch = Launch { inputs: inputs.clone(), is_demonstration, fetched };
+        let mut started =
+            self.runtime.block_on(Node::launch(launch, self.network.clone(), settings, sink))?;
+        if node.output.has_page() && !exit_when_done {
+            started.report_final_confusion();
+        }
+        // Only one node of a process can read its standard input.
+        let awaits_offer = may_be_offered && !leave_on_eof && self.moves < MAX_MOVES;
+        let departure =
+            self.attend(started, &entry, Exits { fits, recall, is_demonstration, awaits_offer })?;
         let abandoned = untrained.filter(|_| match &departure {
-            Some(Departure::Move(to)) => to.spec != run.spec,
+            Some(Departure::Move(to)) => to.spec != *inputs.spec(),
             Some(Departure::Recalled(finished)) => {
-                is_demonstration && finished.is_none() && !requests.is_stopped(id)
+                is_demonstration && finished.is_none() && !requests().is_stopped(entry.network_id)
             }
             None => false,
         });
-        if let Some(Err(error)) = abandoned.map(|run| run.discard(node.store.is_none())) {
-            tracing::debug!(%error, "a run that was given up stays on disk");
+        match abandoned.map(|run| run.discard(self.args.node.store.is_none())) {
+            Some(Err(error)) => tracing::debug!(%error, "a run that was given up stays on disk"),
+            Some(Ok(())) if entry.stores(&self.catalogue.state()).is_empty() => {
+                self.catalogue.forget(&entry)
+            }
+            Some(Ok(())) | None => {}
         }
         Ok(departure)
     }
 
-    /// Also records what resuming needs, and makes room among the runs of others.
+    /// Runs a started node, and records how far it comes.
+    fn attend(
+        &mut self,
+        node: Node,
+        entry: &Entry,
+        exits: Exits,
+    ) -> Result<Option<Departure>, CommandError> {
+        let net = node.net().clone();
+        let own_state = node.own_state();
+        self.runtime.spawn(keep_recording(
+            entry.clone(),
+            self.network.machine.id(),
+            net.clone(),
+            own_state.clone(),
+        ));
+        let state = || {
+            let state = *own_state.borrow();
+            let may_leave = !exits.is_demonstration
+                || state.allows_giving_way(self.args.node.output.out.is_some());
+            (may_leave && !state.is_leaving).then_some(state)
+        };
+        let is_training = || state().is_some_and(|state| state.standing == Standing::Unfinished);
+        let called_away = async {
+            tokio::select! {
+                dismissal = self.follower.watch_node(&net, self.network.secret.is_some(), state) => dismissal,
+                dismissal = until_offered(entry, &self.network, is_training), if exits.awaits_offer => dismissal,
+            }
+        };
+        let departure = self.runtime.block_on(run_node(
+            node,
+            exits.fits,
+            called_away,
+            &self.signals,
+            &self.args,
+            exits.recall,
+        ));
+        let reached = percent(&own_state.borrow());
+        self.catalogue.amend(entry, |entry| entry.percent = reached);
+        self.catalogue.sync_requests(entry, requests());
+        departure
+    }
+
+    /// Also records what resuming needs.
     fn open_store(
         &mut self,
         selected: &SelectedRun,
+        draft: &Entry,
         sink: &mut dyn EventSink,
     ) -> Result<OpenStore, CommandError> {
-        let run = &selected.run;
+        // A store that the catalogue does not know counts as the user's own.
+        if selected.is_demonstration {
+            self.catalogue.record(draft.clone(), None);
+        }
+        requests().pin(draft.network_id);
+        self.catalogue.load_requests(draft, requests());
         let named = self.args.node.store.as_deref();
-        let store = open_store(named, &run.spec, StoreUser::Node, sink)?;
+        let store = open_store(named, selected.inputs.spec(), StoreUser::Node, sink)?;
         let Some(disk) = &store.disk else { return Ok(store) };
         enforce_recorded_guards(
             &mut self.network,
+            draft.network_id,
             disk,
             named.is_none() || self.args.leave_on_eof,
         )?;
+        let Some(run) = selected.inputs.run() else { return Ok(store) };
         record_start(selected.is_new.then_some(disk), &self.given, run);
-        if named.is_some() {
-            return Ok(store);
-        }
-        record_data_path(&run.spec, self.given.data.as_deref());
-        cache_start_model(run);
-        if !self.helps_all_day {
-            helped::mark(disk, false);
-        } else if Untrained::of(disk).is_some()
-            && let (Ok(state), Ok(cache)) = (StateDir::of_user(), Cache::of_user())
-        {
-            helped::mark(disk, true);
-            for old in helped::prune(&state, &cache) {
-                note(
-                    sink,
-                    format!(
-                        "removed this machine's copy of run {}, to make room",
-                        old.id().short()
-                    ),
-                );
-            }
+        if named.is_none() {
+            record_data_path(&run.spec, self.given.data.as_deref());
+            cache_start_model(run);
         }
         Ok(store)
     }
 
-    /// Asks for the run if this machine starts it. A helper that merely resumes it does not.
-    fn request(
-        &self,
-        id: Hash,
-        selected: &SelectedRun,
-        disk: Option<&Disk>,
-    ) -> Option<RequestFile> {
-        let requests = self.follower.requests();
-        let mut file = disk.map(RequestFile::from_disk);
-        file.iter().for_each(|file| _ = file.load(requests));
-        if selected.is_new || selected.is_resumed && requests.requesters(id).is_empty() {
-            requests.ask(id, &self.network.machine, SystemTime::now());
-        }
-        file.iter_mut().for_each(|file| file.save(id, requests));
-        file
-    }
-
     /// The runs that the node may switch to. Work that was stored before it started is never abandoned.
     fn fits(&self, selected: &SelectedRun, is_untrained: bool) -> Option<Fits> {
-        let own = selected.run.clone();
+        let own = selected.inputs.run()?.clone();
         let given = self.given.clone();
         let fits = Fits(Box::new(move |spec| {
             is_untrained && adopt_statistics(spec, &own, &given).is_some()
@@ -181,20 +203,24 @@ impl Session {
         &self,
         sink: Box<dyn EventSink>,
         selected: &SelectedRun,
+        earlier_run: Vec<String>,
         on_disk: bool,
     ) -> Box<dyn EventSink> {
         let NodeArgs { output, store, .. } = &self.args.node;
-        let spec = &selected.run.spec;
+        let spec = selected.inputs.spec();
         let mut notes = RunNotes::new(sink, output);
         notes.cached_data(spec);
-        notes.explain_score(&selected.run);
-        notes.watch_private_data(spec);
-        let data = self.given.data.clone().or_else(|| recorded_data_path(spec));
-        notes.judge_photos(&RunConfig { data, ..self.given.clone() }, &selected.run, self.threads);
-        if selected.is_new && self.moves == 0 {
-            notes.started(spec, selected.name.as_deref());
-            notes.machine_limit(&self.given, &selected.run);
+        if let Some(run) = selected.inputs.run() {
+            notes.explain_score(run);
+            notes.watch_private_data(spec);
+            let data = self.given.data.clone().or_else(|| recorded_data_path(spec));
+            notes.judge_photos(&RunConfig { data, ..self.given.clone() }, run, self.threads);
+            if selected.is_new && self.moves == 0 {
+                notes.started(spec, selected.name.as_deref());
+                notes.machine_limit(&self.given, run);
+            }
         }
+        notes.earlier_run(earlier_run);
         if !self.args.exit_when_done {
             notes.stays(on_disk || output.out.is_some(), self.helps_all_day);
         } else if output.has_page() {

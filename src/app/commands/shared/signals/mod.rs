@@ -217,7 +217,8 @@ impl Drop for Signals {
     }
 }
 
-fn exit() -> ! {
+/// Ends the process as Ctrl-C does when there is nothing to save.
+pub(crate) fn exit() -> ! {
     let interrupted = CommandError::Interrupted;
     crate::app::view::complain(&interrupted.to_string());
     std::process::exit(interrupted.exit_code().into())

@@ -12,8 +12,9 @@ use crate::{
         description::invitation::{Invitation, contributing_line, is_invitation},
         invitation::Member,
         joining::{
-            discovery::{Discovery, FoundRun, discover_runs},
+            discovery::{Discovery, FoundRun},
             network::{defaults::on_any_port, runtime::runtime},
+            search::discover_runs,
         },
     },
     project::Project,

@@ -1,0 +1,315 @@
+//! Seeded days in an office: two users edit, abandon, restrict and stop runs, while helpers restart and clocks jump.
+//!
+//! Each machine decides from the requests that have reached it. The checks use what the users really did.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use super::phases::{Demand, Lifecycle, Phase, Seat, Sighting, Stage, Standing, View};
+use super::requests::{MachineKey, Request, Requests, next_stamp};
+use super::selection::{Facts, Liveness, Selection, select};
+use crate::sim::Rng;
+use crate::{Hash, Time};
+
+const TICK_MS: u64 = 500;
+const USERS: usize = 2;
+const MACHINES: usize = 8;
+const USEFUL_WORKERS: u16 = 3;
+
+fn key(machine: usize) -> MachineKey {
+    [machine as u8; 32]
+}
+
+struct Run {
+    user: usize,
+    /// Without a list, all are admitted.
+    refused: Option<usize>,
+    began: Time,
+    work_left: u64,
+    is_stopped: bool,
+}
+
+struct Machine {
+    lifecycle: Lifecycle,
+    /// A user's node.
+    attends: Option<usize>,
+    known: BTreeMap<usize, Arc<Requests>>,
+    /// The runs on its disk. Only their requests survive a restart.
+    stored: BTreeSet<usize>,
+    clock_offset: u64,
+    last_stamp: u64,
+    cut_off_until: Time,
+}
+
+impl Machine {
+    fn requests(&self, run: usize) -> Arc<Requests> {
+        self.known.get(&run).cloned().unwrap_or_default()
+    }
+
+    fn learn(&mut self, run: usize, machine: MachineKey, request: Request) {
+        Arc::make_mut(self.known.entry(run).or_default()).insert(machine, request);
+    }
+
+    fn run(&self) -> Option<usize> {
+        let (Phase::Training(id) | Phase::Serving(id)) = self.lifecycle.phase() else {
+            return self.attends;
+        };
+        Some(id.0[0].into())
+    }
+}
+
+struct Office {
+    rng: Rng,
+    now: Time,
+    machines: Vec<Machine>,
+    runs: Vec<Run>,
+    refusals_by_helpers: usize,
+}
+
+impl Office {
+    fn new(seed: u64) -> Self {
+        let machine = |_| Machine {
+            lifecycle: Lifecycle::for_all_day(Time(0)),
+            attends: None,
+            known: BTreeMap::new(),
+            stored: BTreeSet::new(),
+            clock_offset: 0,
+            last_stamp: 0,
+            cut_off_until: Time(0),
+        };
+        Self {
+            rng: Rng::new(seed, "an office"),
+            now: Time(0),
+            machines: (0..MACHINES).map(machine).collect(),
+            runs: Vec::new(),
+            refusals_by_helpers: 0,
+        }
+    }
+
+    /// The user ends any earlier node, and types the command again.
+    fn ask(&mut self, user: usize, refused: Option<usize>, work_left: u64) -> usize {
+        let run = self.runs.len();
+        self.runs.push(Run { user, refused, began: self.now, work_left, is_stopped: false });
+        let machine = &mut self.machines[user];
+        let stamp = next_stamp(machine.last_stamp, self.now.0 + machine.clock_offset);
+        machine.last_stamp = stamp;
+        let allowed = refused
+            .map(|refused| (0..MACHINES).filter(|other| *other != refused).map(key).collect());
+        machine.learn(
+            run,
+            key(user),
+            Request { stamp, is_withdrawn: false, allowed, signature: Vec::new() },
+        );
+        machine.stored.insert(run);
+        machine.attends = Some(run);
+        run
+    }
+
+    fn latest_of(&self, user: usize) -> Option<usize> {
+        self.runs.iter().rposition(|run| run.user == user)
+    }
+
+    fn stop(&mut self, user: usize) {
+        let Some(run) = self.latest_of(user) else { return };
+        let machine = &mut self.machines[user];
+        let request = machine.requests(run).get(&key(user)).cloned().unwrap();
+        machine.learn(run, key(user), Request { is_withdrawn: true, ..request });
+        machine.attends = None;
+        self.runs[run].is_stopped = true;
+    }
+
+    fn disturb(&mut self) {
+        let user = self.rng.below(USERS as u64) as usize;
+        let helper = USERS + self.rng.below((MACHINES - USERS) as u64) as usize;
+        let work = 1 + self.rng.below(600);
+        match self.rng.below(300) {
+            0..2 => _ = self.ask(user, None, work),
+            2 => _ = self.ask(user, Some(helper), work),
+            3 => _ = self.ask(user, Some(1 - user), work),
+            4..6 => self.machines[user].attends = None,
+            6 => self.stop(user),
+            7..9 => self.machines[user].clock_offset = self.rng.below(7_200_000),
+            9..12 => {
+                self.machines[helper].cut_off_until = Time(self.now.0 + self.rng.below(40_000))
+            }
+            12..16 => {
+                let Machine { lifecycle, known, stored, .. } = &mut self.machines[helper];
+                *lifecycle = Lifecycle::for_all_day(self.now);
+                known.retain(|run, _| stored.contains(run));
+            }
+            _ => {}
+        }
+    }
+
+    /// Whether `holder` tells `peer` anything of the run.
+    fn serves(&self, holder: usize, peer: usize, run: usize) -> bool {
+        [holder, peer].iter().all(|at| self.now >= self.machines[*at].cut_off_until)
+            && self.machines[holder].stored.contains(&run)
+            && self.machines[holder].requests(run).admits(&key(holder), &key(peer))
+    }
+
+    fn exchange(&mut self, holder: usize, peer: usize) {
+        for run in self.machines[holder].stored.clone() {
+            let is_served = self.serves(holder, peer, run);
+            if self.runs[run].refused == Some(peer) {
+                assert!(!is_served, "machine {holder} serves run {run} to machine {peer}");
+                self.refusals_by_helpers += usize::from(holder >= USERS);
+            }
+            for (machine, request) in
+                self.machines[holder].requests(run).iter().filter(|_| is_served)
+            {
+                self.machines[peer].learn(run, *machine, request.clone());
+            }
+        }
+    }
+
+    fn members(&self, run: usize, seen_by: usize) -> Vec<usize> {
+        let is_seen = |at: &usize| *at == seen_by || self.serves(*at, seen_by, run);
+        (0..MACHINES).filter(|at| self.machines[*at].run() == Some(run)).filter(is_seen).collect()
+    }
+
+    fn demand(&self, run: usize, seen_by: usize) -> Demand {
+        let members = self.members(run, seen_by);
+        Demand {
+            requests: self.machines[seen_by].requests(run),
+            is_attended: members.contains(&self.runs[run].user),
+            workers: members.len() as u16,
+            useful_workers: USEFUL_WORKERS,
+        }
+    }
+
+    fn view(&self, helper: usize) -> View {
+        let machine = &self.machines[helper];
+        let sighting = |(at, run): (usize, &Run)| Sighting {
+            id: Hash([at as u8; 32]),
+            stage: if run.work_left == 0 { Stage::Complete } else { Stage::Unfinished },
+            demand: self.demand(at, helper),
+            age_ms: self.now.since(run.began),
+            newcomer_ms: 0,
+        };
+        let runs = self.runs.iter().enumerate().map(sighting);
+        let runs = runs.filter(|run| run.demand.workers > 0 && !run.demand.requests.is_stopped());
+        let view = View { runs: runs.collect(), ..View::default() };
+        let Some(own) = machine.lifecycle.run().map(|id| id.0[0].into()) else { return view };
+        let standing = match (machine.requests(own).is_stopped(), self.runs[own].work_left) {
+            (true, _) => Standing::Stopped,
+            (false, 0) => Standing::Complete,
+            (false, _) => Standing::Unfinished,
+        };
+        let turn = self.members(own, helper).iter().position(|at| *at == helper);
+        let seat = turn.map(|turn| Seat { turn: turn as u16, is_idle: false });
+        View { standing, seat, demand: self.demand(own, helper), ..view }
+    }
+
+    fn tick(&mut self) {
+        self.now.0 += TICK_MS;
+        for holder in 0..MACHINES {
+            (0..MACHINES).for_each(|peer| self.exchange(holder, peer));
+        }
+        // All decide at once, so none sees what another does in this tick.
+        let views: Vec<View> = (USERS..MACHINES).map(|helper| self.view(helper)).collect();
+        for (machine, view) in self.machines[USERS..].iter_mut().zip(views) {
+            machine.lifecycle.observe(&view, self.now);
+            let phase = machine.lifecycle.phase();
+            let (Phase::Fetching(id) | Phase::FetchingModel(id)) = phase else { continue };
+            let Some(run) = view.runs.iter().find(|run| run.id == id) else { continue };
+            assert!(
+                run.stage != Stage::Complete || phase == Phase::FetchingModel(id),
+                "it fetches data for nothing"
+            );
+            if self.rng.hit(400) {
+                machine.stored.insert(id.0[0].into());
+                machine.lifecycle.succeeded(self.now);
+            }
+        }
+        for run in self.machines.iter().filter_map(Machine::run) {
+            self.runs[run].work_left = self.runs[run].work_left.saturating_sub(1);
+        }
+    }
+
+    /// The runs that an `export` on this machine finds, and the one that it takes.
+    fn export(&self, machine: usize) -> (Vec<usize>, Option<usize>) {
+        let is_found = |run: &usize| {
+            self.machines[machine].known.contains_key(run)
+                && (0..MACHINES).any(|holder| self.serves(holder, machine, *run))
+        };
+        let found: Vec<usize> = (0..self.runs.len()).filter(is_found).collect();
+        let facts = |&run: &usize| {
+            let Demand { requests, is_attended, workers, .. } = self.demand(run, machine);
+            let by_timer = self.now.since(self.runs[run].began);
+            let by_clock = self.now.0.saturating_sub(requests.iter().next().unwrap().1.stamp);
+            Facts {
+                asked: requests.get(&key(machine)).map(|request| request.stamp),
+                joined: None,
+                requests,
+                liveness: match (workers, self.runs[run].work_left) {
+                    (0, _) => Liveness::Stored,
+                    (_, 0) => Liveness::Complete,
+                    _ => Liveness::Working,
+                },
+                is_attended,
+                is_demonstration: false,
+                age_ms: by_timer.min(by_clock)..=by_timer.max(by_clock),
+            }
+        };
+        let all: Vec<Facts> = found.iter().map(facts).collect();
+        let Selection::One(at) = select(&Vec::from_iter(&all)) else { return (found, None) };
+        let taken = found[at];
+        (found, Some(taken))
+    }
+
+    /// Lets two minutes pass without a fault, and returns the number of machines in each run.
+    fn settle(&mut self) -> Vec<usize> {
+        (0..240).for_each(|_| self.tick());
+        let count = |run| self.machines.iter().filter(|machine| machine.run() == Some(run)).count();
+        (0..self.runs.len()).map(count).collect()
+    }
+}
+
+#[test]
+fn an_export_gives_the_run_that_is_meant_and_no_refused_machine_is_served() {
+    let mut refusals = 0;
+    let mut exports_by_others = 0;
+    for seed in 0..40 {
+        let mut office = Office::new(seed);
+        for _ in 0..800 {
+            office.disturb();
+            office.tick();
+            let machine = office.rng.below(MACHINES as u64) as usize;
+            let (found, taken) = office.export(machine);
+            if let Some(latest) = office.latest_of(machine) {
+                assert_eq!(taken, Some(latest), "seed {seed}");
+            } else if let Some(taken) = taken {
+                let of_user =
+                    found.iter().filter(|run| office.runs[**run].user == office.runs[taken].user);
+                assert_eq!(of_user.max(), Some(&taken), "seed {seed}: an abandoned run");
+                exports_by_others += 1;
+            }
+        }
+        for (members, run) in office.settle().into_iter().zip(&office.runs) {
+            assert!(!run.is_stopped || members == 0, "seed {seed}: a stopped run is served");
+        }
+        refusals += office.refusals_by_helpers;
+    }
+    assert!(refusals > 1000 && exports_by_others > 1000, "{refusals}, {exports_by_others}");
+}
+
+#[test]
+fn helpers_follow_an_edit_and_the_spare_ones_go_to_a_second_user() {
+    for seed in 0..20 {
+        let mut office = Office::new(seed);
+        office.machines[0].clock_offset = 7_200_000;
+        office.ask(0, None, u64::MAX);
+        assert_eq!(office.settle(), [7]);
+        office.machines[0].clock_offset = 0;
+        office.ask(0, None, u64::MAX);
+        assert_eq!(office.settle(), [0, 7]);
+        office.ask(1, None, u64::MAX);
+        let shares = office.settle();
+        assert!(shares[1..].iter().all(|share| *share >= USEFUL_WORKERS.into()), "{shares:?}");
+        let places = |office: &Office| Vec::from_iter(office.machines.iter().map(Machine::run));
+        let before = places(&office);
+        office.settle();
+        assert_eq!(places(&office), before, "seed {seed}");
+    }
+}

@@ -1,0 +1,110 @@
+//! Which run a command means, among those that it can act on.
+//!
+//! Rule: this machine's latest request comes first. An earlier run never passes for a later one, and where the order is
+//! in doubt, the user chooses.
+
+use std::ops::RangeInclusive;
+use std::sync::Arc;
+
+use super::requests::Requests;
+
+/// Whether machines are in a run now.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Liveness {
+    /// It is being prepared or trained.
+    Working,
+    Complete,
+    /// It is only on a disk.
+    Stored,
+}
+
+#[derive(Clone, Debug)]
+pub struct Facts {
+    /// The stamp of this machine's request for it.
+    pub asked: Option<u64>,
+    /// The stamp at which this machine's user typed a plain `join`, and found it.
+    pub joined: Option<u64>,
+    pub requests: Arc<Requests>,
+    pub liveness: Liveness,
+    /// Whether a machine that has asked for it is in it.
+    pub is_attended: bool,
+    pub is_demonstration: bool,
+    /// How long ago it began. Its members' timers and its starter's clock may disagree.
+    pub age_ms: RangeInclusive<u64>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Selection {
+    Nothing,
+    /// By its index.
+    One(usize),
+    Ambiguous,
+}
+
+pub fn select(runs: &[&Facts]) -> Selection {
+    let mut left: Vec<(usize, &Facts)> = runs.iter().copied().enumerate().collect();
+    let own = left.iter().filter_map(|(at, run)| Some((run.asked?, *at))).max();
+    if let Some((stamp, at)) = own {
+        let has_joined_since =
+            left.iter().any(|(other, run)| *other != at && run.joined > Some(stamp));
+        return if has_joined_since { Selection::Ambiguous } else { Selection::One(at) };
+    }
+    if runs.iter().any(|run| !run.is_demonstration && run.liveness != Liveness::Stored) {
+        left.retain(|(_, run)| !run.is_demonstration);
+    }
+    left.retain(|(_, run)| !is_replaced(run, runs));
+    if left.iter().any(|(_, run)| run.liveness == Liveness::Working) {
+        left.retain(|(_, run)| run.liveness != Liveness::Stored);
+    }
+    left.sort_by_key(|(_, run)| run.age_ms.start());
+    let Some(((at, newest), older)) = left.split_first() else {
+        return if runs.is_empty() { Selection::Nothing } else { Selection::Ambiguous };
+    };
+    let is_rival = |(_, run): &(usize, &Facts)| {
+        run.liveness == Liveness::Working || run.age_ms.start() <= newest.age_ms.end()
+    };
+    if older.iter().any(is_rival) { Selection::Ambiguous } else { Selection::One(*at) }
+}
+
+/// Whether its machines have gone on to one of the `others`.
+fn is_replaced(run: &Facts, others: &[&Facts]) -> bool {
+    let is_newer =
+        |other: &&Facts| !other.is_demonstration && run.requests.is_superseded_by(&other.requests);
+    !(run.liveness == Liveness::Working && run.is_attended) && others.iter().any(is_newer)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Liveness::{Complete, Stored, Working};
+    use super::Selection::{Ambiguous, One};
+    use super::*;
+
+    fn run(age_ms: RangeInclusive<u64>, liveness: Liveness) -> Facts {
+        Facts {
+            asked: None,
+            joined: None,
+            requests: Arc::default(),
+            liveness,
+            is_attended: true,
+            is_demonstration: false,
+            age_ms,
+        }
+    }
+
+    #[test]
+    fn the_newest_run_is_taken_unless_that_is_in_doubt() {
+        let old = run(90..=91, Complete);
+        assert_eq!(select(&[&old, &run(10..=11, Complete)]), One(1));
+        assert_eq!(select(&[&run(10..=11, Working), &old]), One(0));
+        assert_eq!(select(&[&run(90..=91, Working), &run(10..=11, Complete)]), Ambiguous);
+        assert_eq!(select(&[&old, &run(10..=3600, Complete)]), Ambiguous, "a clock is wrong");
+    }
+
+    #[test]
+    fn the_own_request_comes_first_unless_the_user_has_joined_another_run_since() {
+        let own = Facts { asked: Some(5), ..run(90..=90, Stored) };
+        for (joined, expected) in [(None, One(1)), (Some(4), One(1)), (Some(6), Ambiguous)] {
+            assert_eq!(select(&[&Facts { joined, ..run(1..=1, Working) }, &own]), expected);
+        }
+    }
+}

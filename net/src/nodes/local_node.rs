@@ -1,0 +1,268 @@
+//! One of an endpoint's nodes: its part in a run, its requests and its events.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use ffp2p_proto::NodeId;
+use libp2p::PeerId;
+use libp2p::gossipsub::{self, MessageAcceptance};
+use libp2p::request_response::{OutboundFailure, OutboundRequestId, ResponseChannel};
+use tokio::sync::oneshot;
+use tokio::time::Instant;
+
+use crate::config::RunInfo;
+use crate::connection::peers::{Peer, Peers};
+use crate::connection::remote_nodes::RemoteNodes;
+use crate::discovery::address_book::AddressBook;
+use crate::error::FetchError;
+use crate::event::Event;
+use crate::exchange::blob_serving::BlobSource;
+use crate::exchange::broadcasts;
+use crate::exchange::inbound::{Inbound, Sender};
+use crate::exchange::outbound::Outbound;
+use crate::handle::{Command, Commands};
+use crate::io::node_io::Port;
+use crate::io::{Io, WorkResult};
+use crate::wire::frames::{Answer, Request};
+use crate::wire::messages::PeerAddresses;
+use crate::wire::presence::ListedNode;
+
+/// Maximum commands per batch.
+const MAX_COMMANDS: usize = 64;
+
+/// How long a leaving node waits for its last messages to be acknowledged.
+const FLUSH: Duration = Duration::from_millis(700);
+
+/// What the application gives for a node.
+pub(crate) struct NodeParts {
+    pub(crate) run: Option<RunInfo>,
+    pub(crate) visits: bool,
+    pub(crate) blobs: Arc<dyn BlobSource>,
+    pub(crate) address_book: Option<AddressBook>,
+    pub(crate) port: Port,
+    pub(crate) commands: Commands,
+    /// Dropped with the node.
+    pub(crate) alive: oneshot::Sender<()>,
+}
+
+/// What a node's handles, or its timer, ask of the event loop.
+pub(crate) enum Wakeup {
+    Commands(Vec<Command>),
+    /// The node is to leave after these.
+    LastCommands(Vec<Command>),
+    Nothing,
+}
+
+pub(crate) struct LocalNode {
+    listed: ListedNode,
+    /// That of the endpoint.
+    key: NodeId,
+    port: Port,
+    commands: Commands,
+    remotes: RemoteNodes,
+    inbound: Inbound,
+    outbound: Outbound,
+    address_book: Option<AddressBook>,
+    leaves_by: Option<Instant>,
+    _alive: oneshot::Sender<()>,
+}
+
+impl LocalNode {
+    /// `part` is the maximum number of blob bytes per request.
+    pub(crate) fn new(parts: NodeParts, key: NodeId, part: u64) -> Self {
+        let run = parts.run.as_ref().map(|run| run.id);
+        Self {
+            listed: ListedNode { slot: parts.port.slot, run, visits: parts.visits },
+            key,
+            port: parts.port,
+            commands: parts.commands,
+            remotes: RemoteNodes::new(run, Instant::now()),
+            inbound: Inbound::new(parts.run, parts.blobs),
+            outbound: Outbound::new(run, part),
+            address_book: parts.address_book,
+            leaves_by: None,
+            _alive: parts.alive,
+        }
+    }
+
+    pub(crate) fn listed(&self) -> ListedNode {
+        self.listed
+    }
+
+    pub(crate) fn remotes(&self) -> &RemoteNodes {
+        &self.remotes
+    }
+
+    pub(crate) fn emit(&mut self, event: Event) {
+        self.port.outbox.push(event);
+    }
+
+    /// Whether it can take more events. Nobody reads those of a leaving node.
+    pub(super) fn has_room(&self) -> bool {
+        self.leaves_by.is_some() || self.port.outbox.has_room()
+    }
+
+    /// Cancel-safe.
+    pub(super) async fn next_wakeup(&mut self) -> Wakeup {
+        if let Some(deadline) = self.leaves_by {
+            tokio::time::sleep_until(deadline).await;
+            return Wakeup::Nothing;
+        }
+        let has_room = self.has_room();
+        let Commands { queue, stop, shared } = &mut self.commands;
+        let outbox = &mut self.port.outbox;
+        let mut batch = Vec::new();
+        tokio::select! {
+            1.. = queue.recv_many(&mut batch, MAX_COMMANDS), if has_room => return Wakeup::Commands(batch),
+            _ = stop.recv() => {
+                let queued = std::iter::from_fn(|| queue.try_recv().ok());
+                return Wakeup::LastCommands(queued.collect());
+            }
+            () = shared.some_lost(), if has_room => for (hash, from) in shared.take_lost() {
+                outbox.push(Event::FetchFailed { hash, from, reason: FetchError::Busy });
+            },
+            () = outbox.deliver(), if !outbox.is_empty() => {}
+        }
+        Wakeup::Nothing
+    }
+
+    /// Executes commands, batching the blob requests to each peer. Returns those that concern the whole endpoint.
+    pub(crate) fn on_commands(
+        &mut self,
+        io: &mut Io,
+        peers: &Peers,
+        batch: Vec<Command>,
+    ) -> Vec<Command> {
+        let Self { port, remotes, inbound, outbound, key, .. } = self;
+        let io = &mut port.on(io);
+        let mut sources = std::collections::BTreeSet::new();
+        let mut others = Vec::new();
+        for command in batch {
+            match command {
+                Command::Broadcast(message) => {
+                    let Some(topic) = remotes.topic() else { continue };
+                    let audience = peers.audience_digest(*key, topic, Instant::now());
+                    broadcasts::publish(io, topic.clone(), audience, &message);
+                }
+                Command::Send(to, message) => outbound.send(io, remotes, to, &message),
+                Command::Fetch(blob, from) => {
+                    sources.insert(from);
+                    outbound.fetch(io, remotes, blob, from);
+                }
+                Command::FetchSpec(from, run, reply) => {
+                    outbound.fetch_spec(io, remotes, from, run, reply)
+                }
+                Command::AskAboutFile(from, kind, reply) => {
+                    outbound.ask_about_file(io, remotes, from, kind, reply)
+                }
+                Command::FetchContribution(from, reply) => {
+                    outbound.fetch_contribution(io, remotes, from, reply)
+                }
+                Command::FetchBulletin(from, reply) => {
+                    outbound.fetch_bulletin(io, remotes, from, reply)
+                }
+                Command::ListPeers(reply) => drop(reply.send(remotes.runs())),
+                Command::ListEndpoints(reply) => {
+                    drop(reply.send(peers.iter().filter_map(|(_, peer)| peer.info()).collect()))
+                }
+                Command::Describe(progress) => inbound.describe(progress),
+                Command::SetContribution(own) => inbound.set_contribution(own),
+                Command::Post(bulletin) => inbound.post(bulletin),
+                Command::SetArchive(_) | Command::Disconnect(_) | Command::Report(_) => {
+                    others.push(command)
+                }
+            }
+        }
+        sources.into_iter().for_each(|from| outbound.request_parts(io, remotes, from));
+        others
+    }
+
+    pub(super) fn on_request(
+        &mut self,
+        io: &mut Io,
+        peers: &Peers,
+        sender: Sender<'_>,
+        request: Request,
+        channel: ResponseChannel<Answer>,
+    ) {
+        self.inbound.on_request(&mut self.port.on(io), peers, sender, request, channel);
+    }
+
+    pub(super) fn awaits(&self, request: OutboundRequestId) -> bool {
+        self.outbound.awaits(request)
+    }
+
+    /// Returns any peers that the answer lists.
+    pub(crate) fn on_answer(
+        &mut self,
+        io: &mut Io,
+        request: OutboundRequestId,
+        answer: Answer,
+    ) -> Vec<PeerAddresses> {
+        self.outbound.on_answer(&mut self.port.on(io), &self.remotes, request, answer)
+    }
+
+    pub(crate) fn on_failure(
+        &mut self,
+        io: &mut Io,
+        request: OutboundRequestId,
+        error: &OutboundFailure,
+    ) {
+        self.outbound.on_failure(&mut self.port.on(io), &self.remotes, request, error);
+    }
+
+    pub(super) fn on_broadcast(
+        &mut self,
+        io: &mut Io,
+        peers: &Peers,
+        message: &gossipsub::Message,
+    ) -> MessageAcceptance {
+        let audience = peers.audience_digest(self.key, &message.topic, Instant::now());
+        broadcasts::receive(&mut self.port.on(io), audience, message)
+    }
+
+    pub(crate) fn on_ping(&mut self, io: &mut Io, peer: &PeerId, round_trip: Duration) {
+        self.remotes.on_ping(&self.port.on(io), peer, round_trip);
+    }
+
+    pub(super) fn update(&mut self, io: &mut Io, peers: &Peers, admits: impl Fn(&Peer) -> bool) {
+        let io = &mut self.port.on(io);
+        let changes = self.remotes.update(io, peers, admits, Instant::now());
+        changes.gone.iter().for_each(|(node, address)| self.outbound.on_gone(io, address, *node));
+        changes.new_members.iter().for_each(|member| self.outbound.ask_for_peers(io, member));
+    }
+
+    /// Returns whether it is time to report that the node is alone.
+    pub(crate) fn on_tick(
+        &mut self,
+        io: &mut Io,
+        exchange_round: Option<u32>,
+        now: Instant,
+    ) -> bool {
+        let io = &mut self.port.on(io);
+        self.remotes.announce(io, now);
+        if let Some(round) = exchange_round {
+            self.outbound.ask_next_for_peers(io, &self.remotes, round);
+        }
+        self.remotes.should_report_alone(now)
+    }
+
+    pub(crate) fn save_addresses(&mut self, io: &mut Io, peers: &Peers) {
+        let here = peers.greeted().flat_map(|(_, peer)| peer.addresses().iter().cloned());
+        if let Some(save) = self.address_book.as_mut().and_then(|book| book.update(here.collect()))
+        {
+            io.work.spawn_blocking(move || WorkResult::Saved(save()));
+        }
+    }
+
+    pub(crate) fn begin_leaving(&mut self, io: &mut Io, peers: &Peers) {
+        self.save_addresses(io, peers);
+        self.outbound.flush(&mut self.port.on(io), &self.remotes);
+        self.leaves_by = Some(Instant::now() + FLUSH);
+    }
+
+    pub(super) fn has_left(&self) -> bool {
+        self.leaves_by
+            .is_some_and(|at| !self.outbound.has_messages_in_flight() || Instant::now() >= at)
+    }
+}

@@ -1,0 +1,223 @@
+//! The nodes of one endpoint. They come and go with runs and downloads, and share its connections.
+//!
+//! Rule: all traffic of a run passes through here, and none of it reaches a machine that the run does not admit.
+
+pub(crate) mod local_node;
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
+use std::time::Duration;
+
+use ffp2p_proto::Hash;
+use futures::future::{FutureExt as _, select_all};
+use libp2p::gossipsub::{self, MessageAcceptance};
+use libp2p::request_response::{OutboundRequestId, ResponseChannel};
+use tokio::time::Instant;
+
+use self::local_node::{LocalNode, Wakeup};
+use crate::access::machine::MachineId;
+use crate::connection::peers::{Peer, Peers};
+use crate::event::Event;
+use crate::exchange::blob_serving::{self, ArchiveSource, Lookup, NoBlobs};
+use crate::exchange::inbound::Sender;
+use crate::exchange::run_requests::RunRequests;
+use crate::io::{Io, gossip};
+use crate::wire::frames::{Answer, Envelope, NO_RUN};
+use crate::wire::node_id::Slot;
+use crate::wire::presence::ListedNode;
+
+/// A problem is reported only once, so a new node gets those of the recent past.
+const MAX_PROBLEMS: usize = 16;
+const MAX_PROBLEM_AGE: Duration = Duration::from_secs(600);
+
+/// Decides who may take part in a run.
+struct Gate {
+    machine: MachineId,
+    requests: RunRequests,
+}
+
+impl Gate {
+    fn admits(&self, run: Option<Hash>, peer: &Peer) -> bool {
+        run.is_none_or(|run| self.requests.admits(run, self.machine, peer.machine()))
+    }
+}
+
+pub(crate) struct Nodes {
+    all: BTreeMap<Slot, LocalNode>,
+    gate: Gate,
+    archive: ArchiveSource,
+    problems: VecDeque<(Instant, Event)>,
+    /// Counts the nodes that have come or gone.
+    changes: u64,
+}
+
+impl Nodes {
+    pub(crate) fn new(machine: MachineId, requests: RunRequests) -> Self {
+        Self {
+            all: BTreeMap::new(),
+            gate: Gate { machine, requests },
+            archive: Arc::new(|_| Arc::new(NoBlobs)),
+            problems: VecDeque::new(),
+            changes: 0,
+        }
+    }
+
+    pub(crate) fn machine(&self) -> MachineId {
+        self.gate.machine
+    }
+
+    pub(crate) fn requests(&self) -> &RunRequests {
+        &self.gate.requests
+    }
+
+    pub(crate) fn admits(&self, run: Option<Hash>, peer: &Peer) -> bool {
+        self.gate.admits(run, peer)
+    }
+
+    /// A number that grows whenever the nodes or the requests change.
+    pub(crate) fn revision(&self) -> u64 {
+        self.changes + self.requests().revision()
+    }
+
+    pub(crate) fn listed(&self) -> Vec<ListedNode> {
+        self.all.values().map(LocalNode::listed).collect()
+    }
+
+    pub(crate) fn get_mut(&mut self, slot: Slot) -> Option<&mut LocalNode> {
+        self.all.get_mut(&slot)
+    }
+
+    pub(crate) fn iter_mut(&mut self) -> impl Iterator<Item = &mut LocalNode> {
+        self.all.values_mut()
+    }
+
+    pub(crate) fn awaiting(&mut self, request: OutboundRequestId) -> Option<&mut LocalNode> {
+        self.iter_mut().find(|node| node.awaits(request))
+    }
+
+    pub(crate) fn has_room(&self) -> bool {
+        self.all.values().all(LocalNode::has_room)
+    }
+
+    pub(crate) fn set_archive(&mut self, archive: ArchiveSource) {
+        self.archive = archive;
+    }
+
+    /// Cancel-safe.
+    pub(crate) async fn next_wakeup(&mut self) -> (Slot, Wakeup) {
+        if self.all.is_empty() {
+            return std::future::pending().await;
+        }
+        let each = self
+            .all
+            .iter_mut()
+            .map(|(slot, node)| Box::pin(node.next_wakeup().map(|wakeup| (*slot, wakeup))));
+        select_all(each).await.0
+    }
+
+    pub(crate) fn add(&mut self, io: &mut Io, peers: &Peers, mut node: LocalNode) {
+        if let Some(run) = node.listed().run {
+            // Other runs may have displaced its allow list since the peers sent that.
+            self.requests().pin(run);
+            peers.greeted().for_each(|(_, peer)| self.take_records(peer, |other| other == run));
+            if let Err(error) = io.swarm.behaviour_mut().gossip.subscribe(&gossip::topic(run)) {
+                tracing::error!("no broadcasts will be received: {error}");
+            }
+        }
+        self.problems.retain(|(at, _)| at.elapsed() < MAX_PROBLEM_AGE);
+        self.problems.iter().rev().for_each(|(_, problem)| node.emit(problem.clone()));
+        self.all.insert(node.listed().slot, node);
+        self.changes += 1;
+    }
+
+    /// Removes the nodes that have left. Returns whether one of them was no visitor.
+    pub(crate) fn remove_departed(&mut self, io: &mut Io) -> bool {
+        let departed: Vec<_> =
+            self.all.values().filter(|node| node.has_left()).map(LocalNode::listed).collect();
+        departed.iter().for_each(|node| drop(self.all.remove(&node.slot)));
+        self.changes += departed.len() as u64;
+        for run in departed.iter().filter_map(|node| node.run) {
+            if self.all.values().all(|node| node.listed().run != Some(run)) {
+                io.swarm.behaviour_mut().gossip.unsubscribe(&gossip::topic(run));
+            }
+        }
+        let has_run_ended = departed.iter().any(|node| !node.visits);
+        if has_run_ended {
+            self.problems.clear();
+        }
+        has_run_ended
+    }
+
+    /// Passes an event of the endpoint on to all nodes.
+    pub(crate) fn emit(&mut self, event: Event) {
+        self.iter_mut().for_each(|node| node.emit(event.clone()));
+        if matches!(
+            event,
+            Event::Refused { .. } | Event::KeptOut { .. } | Event::CopiedIdentity { .. }
+        ) {
+            self.problems.push_front((Instant::now(), event));
+            self.problems.truncate(MAX_PROBLEMS);
+        }
+    }
+
+    /// Merges the requests in a peer's presence. A machine that a run refuses has no say in it.
+    pub(crate) fn take_records(&self, peer: &Peer, is_wanted: impl Fn(Hash) -> bool) {
+        for (run, records) in peer.presence().into_iter().flat_map(|presence| &presence.records) {
+            if is_wanted(*run) && self.admits(Some(*run), peer) {
+                self.requests().merge(*run, records);
+            }
+        }
+    }
+
+    /// To be called after any change of the nodes, the peers or the requests.
+    pub(crate) fn update(&mut self, io: &mut Io, peers: &Peers) {
+        for (id, peer) in peers.iter() {
+            let is_refused = self.all.values().any(|node| !self.admits(node.listed().run, peer));
+            gossip::set_muted(&mut io.swarm.behaviour_mut().gossip, id, is_refused);
+        }
+        for node in self.all.values_mut() {
+            let run = node.listed().run.inspect(|run| self.gate.requests.pin(*run));
+            node.update(io, peers, |peer| self.gate.admits(run, peer));
+        }
+    }
+
+    pub(crate) fn on_request(
+        &mut self,
+        io: &mut Io,
+        peers: &Peers,
+        peer: &Peer,
+        Envelope { from, to, request }: Envelope,
+        channel: ResponseChannel<Answer>,
+    ) {
+        if request.run == NO_RUN {
+            let Ok(lookup) = Lookup::try_from(request.kind) else {
+                return io.respond(channel, Answer::OtherRun);
+            };
+            let archive = (self.archive)(peer.machine());
+            return blob_serving::serve(&archive, io, lookup, peer.key(), Arc::default(), channel);
+        }
+        match self.all.get_mut(&to).filter(|node| self.gate.admits(node.listed().run, peer)) {
+            Some(node) => node.on_request(io, peers, Sender { peer, slot: from }, request, channel),
+            None => io.respond(channel, Answer::OtherRun),
+        }
+    }
+
+    /// Delivers what `neighbour` has sent or relayed, and returns whether gossipsub is to relay it.
+    pub(crate) fn on_broadcast(
+        &mut self,
+        io: &mut Io,
+        peers: &Peers,
+        neighbour: &Peer,
+        message: &gossipsub::Message,
+    ) -> MessageAcceptance {
+        let mut acceptance = MessageAcceptance::Ignore;
+        for node in self.all.values_mut() {
+            if node.remotes().topic() == Some(&message.topic)
+                && self.gate.admits(node.listed().run, neighbour)
+            {
+                acceptance = node.on_broadcast(io, peers, message);
+            }
+        }
+        acceptance
+    }
+}

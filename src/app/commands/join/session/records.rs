@@ -1,0 +1,177 @@
+//! What a `join` writes into the catalogue, and how a helper makes room for a run.
+
+use std::time::Duration;
+
+use ffp2p_net::{Handle, MachineId};
+use ffp2p_proto::{Hash, MAX_MEMBERS, phases::Standing};
+use tokio::{sync::watch, task::spawn_blocking};
+
+use super::{
+    super::selected_run::{SelectedRun, skips_data},
+    Session,
+};
+use crate::{
+    app::commands::shared::error::CommandError,
+    data::Source,
+    events::{EventSink, notes::note},
+    node::{FoundRun, OwnState, description::run_info, joining::network::endpoint::requests},
+    spec::{Spec, checkpoint::checkpoints_len},
+    store::kept::{
+        catalogue::{Catalogue, Entry, Role, Scope},
+        helped::HelpedRuns,
+    },
+    text::megabytes,
+    train::config::repeated::entry_for,
+};
+
+/// While a run is trained, its store holds the checkpoints of several steps.
+const STORED_STEPS: u64 = 4;
+
+const RECORD_INTERVAL: Duration = Duration::from_millis(500);
+
+impl Session {
+    /// Whether this machine lends itself to other people's runs, and wants no model of its own.
+    pub(super) fn is_helper(&self) -> bool {
+        self.helps_all_day || self.args.wait && self.args.node.output.out.is_none()
+    }
+
+    fn scope(&self) -> Scope {
+        Scope::new(self.args.node.store.as_deref(), Some(&self.network))
+    }
+
+    fn new_entry(&self, spec: &Spec, network_id: Hash, name: Option<String>) -> Entry {
+        Entry {
+            network_id,
+            name,
+            access: Some(self.network.access_digest().to_string()),
+            has_helped: self.is_helper(),
+            is_disposable: self.is_helper(),
+            ..Entry::new(spec, self.role, self.scope())
+        }
+    }
+
+    pub(super) fn entry_of(&self, selected: &SelectedRun) -> Entry {
+        let spec = selected.inputs.spec();
+        let entry = self.new_entry(
+            spec,
+            run_info(spec, &self.network, None, None).id,
+            selected.name.clone(),
+        );
+        match selected.inputs.run().filter(|_| selected.is_new) {
+            _ if selected.is_demonstration && self.role != Role::Asked => {
+                Entry { role: Role::Helped, has_helped: false, ..entry }
+            }
+            Some(run) => {
+                let command = entry_for(&self.given, run, self.scope()).command;
+                Entry { role: Role::Asked, command, is_disposable: false, ..entry }
+            }
+            None => entry,
+        }
+    }
+
+    /// Records another machine's run before anything of it is fetched, and deletes older ones beyond the bound.
+    pub(super) fn make_room(
+        &self,
+        found: &FoundRun,
+        sink: &mut dyn EventSink,
+    ) -> Result<(), CommandError> {
+        let spec = found.spec()?;
+        if self.role == Role::Asked || found.is_demonstration() {
+            return Ok(());
+        }
+        let entry = Entry { role: Role::Helped, ..self.new_entry(spec, found.id, found.name()) };
+        let is_fetched = Source::of_id(&spec.data).is_none()
+            && !(found.is_complete() && skips_data(found, &self.args, &self.given));
+        let parts = [
+            if is_fetched { found.data_bytes() } else { 0 },
+            checkpoints_len(&spec.network).saturating_mul(STORED_STEPS),
+            spec.start.as_ref().map_or(0, |start| start.size),
+            // In the cache and in the store.
+            spec.baseline().map_or(0, |quick| quick.file.size().saturating_mul(2)),
+        ];
+        let needed = parts.into_iter().fold(0, u64::saturating_add);
+        let space = u64::from(self.args.helper_space) << 20;
+        if self.is_helper() && needed > space {
+            return Err(CommandError::Declined(format!(
+                "the run needs about {} of disk space, and this helper may use {}; raise --helper-space",
+                megabytes(needed),
+                megabytes(space)
+            )));
+        }
+        let entry = self.catalogue.record(entry, None);
+        let helped = HelpedRuns::of_user().filter(|_| self.is_helper());
+        for old in helped.iter().flat_map(|helped| helped.prune(&entry, space - needed)) {
+            note(
+                sink,
+                format!("removed this machine's copy of run {}, to make room", old.run.short()),
+            );
+        }
+        Ok(())
+    }
+
+    /// Records the run, and asks for it if this machine starts it. A helper that merely resumes it does not.
+    pub(super) fn record(&mut self, selected: &mut SelectedRun) -> Entry {
+        let entry = self.catalogue.record(self.entry_of(selected), selected.ticket.take());
+        let known = requests().of(entry.network_id);
+        let asks_again =
+            self.role == Role::Asked && known.get(&self.network.machine.id().key()).is_some();
+        if selected.is_new
+            || selected.is_resumed && (asks_again || known.requesters().next().is_none())
+        {
+            requests().ask(
+                entry.network_id,
+                &self.network.machine,
+                entry.stamp,
+                self.network.allowed.as_ref(),
+            );
+        }
+        self.catalogue.sync_requests(&entry, requests());
+        self.entry.insert(entry).clone()
+    }
+}
+
+pub(super) fn percent(state: &OwnState) -> u8 {
+    match state.standing {
+        Standing::Needed | Standing::Complete => 100,
+        Standing::Unfinished | Standing::Stopped | Standing::Stranded => {
+            (state.progress.permille / 10).min(99) as u8
+        }
+    }
+}
+
+/// Records the machines that join the run, and its completion, until the node ends.
+pub(super) async fn keep_recording(
+    mut entry: Entry,
+    me: MachineId,
+    net: Handle,
+    mut state: watch::Receiver<OwnState>,
+) {
+    while let Some(peers) = net.endpoints().await {
+        let before = entry.clone();
+        let members = peers
+            .iter()
+            .filter(|peer| peer.machine != me && peer.runs.contains(&before.network_id));
+        let room = MAX_MEMBERS.saturating_sub(entry.members.len());
+        entry.members.extend(
+            members
+                .map(|peer| peer.machine.to_string())
+                .filter(|id| !before.members.contains(id))
+                .take(room),
+        );
+        if percent(&state.borrow_and_update()) == 100 {
+            entry.percent = 100;
+        }
+        if entry != before {
+            let Entry { members, percent, .. } = entry.clone();
+            let change = move |recorded: &mut Entry| {
+                recorded.members = members;
+                recorded.percent = recorded.percent.max(percent);
+            };
+            // A panic there has been logged.
+            let _ = spawn_blocking(move || Catalogue::of_user().amend(&before, change)).await;
+        }
+        if let Ok(Err(_)) = tokio::time::timeout(RECORD_INTERVAL, state.changed()).await {
+            return;
+        }
+    }
+}

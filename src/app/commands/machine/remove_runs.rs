@@ -1,0 +1,144 @@
+//! `ffp2p runs rm`: removes saved runs, and ends their sharing.
+//!
+//! Rule: a run is removed only if the user names it and nobody trains it here. A helper that only serves it lets go.
+
+use std::{
+    collections::BTreeSet,
+    thread::sleep,
+    time::{Duration, Instant},
+};
+
+use ffp2p_proto::Hash;
+
+use super::report_kept;
+use crate::{
+    app::{
+        cli::RunsArgs,
+        commands::shared::{checks::ALL, error::CommandError},
+        view::{line, remark},
+    },
+    cache::owned_files::layouts,
+    node::{
+        joining::{network::endpoint::Online, search::discover_runs},
+        lifecycle::stopping::withdraw_recorded,
+    },
+    store::{
+        StateDir,
+        kept::{
+            catalogue::{Catalogue, Entry, Role, Storage},
+            helped::HelpedRuns,
+            listing::find_by_id,
+        },
+    },
+    text::{megabytes, shown},
+};
+
+/// How long a helper gets to leave a complete run.
+const RELEASE_TIMEOUT: Duration = Duration::from_secs(15);
+const RELEASE_POLL: Duration = Duration::from_millis(250);
+
+pub(crate) fn remove_runs(
+    state: &StateDir,
+    names: &[String],
+    args: &RunsArgs,
+) -> Result<(), CommandError> {
+    let catalogue = Catalogue::of_user();
+    let index = catalogue.read();
+    let mut runs = state.runs();
+    let known: BTreeSet<Hash> =
+        runs.iter().map(|run| run.id()).chain(index.runs().map(|entry| entry.run)).collect();
+    // All are checked before the first one is removed.
+    let named = names
+        .iter()
+        .filter(|name| *name != ALL)
+        .map(|name| find_by_id(known.iter().copied(), |id| *id, name));
+    let named = named.collect::<Result<_, _>>()?;
+    let ids = if names.iter().any(|name| name == ALL) { known } else { named };
+    runs.retain(|run| ids.contains(&run.id()));
+    let entries: Vec<&Entry> = index.runs().filter(|entry| ids.contains(&entry.run)).collect();
+    let is_only_served = |id| {
+        entries.iter().any(|entry| entry.run == id && entry.is_disposable && entry.percent == 100)
+    };
+    if let Some(run) = runs.iter().find(|run| run.in_use && !is_only_served(run.id())) {
+        return Err(in_use(run.id()));
+    }
+    let is_shared = |entry: &&&Entry| entry.role == Role::Asked && catalogue.has_requests(entry);
+    let shared: Vec<&Entry> = entries.iter().filter(is_shared).copied().collect();
+    let withdrawn = withdraw(&catalogue, shared, args)?;
+    let mark = |id: Hash, is_removed| {
+        let of_run = entries.iter().filter(|entry| entry.run == id);
+        of_run.for_each(|entry| catalogue.amend(entry, |entry| entry.is_removed = is_removed));
+    };
+    for run in runs {
+        let id = run.id();
+        mark(id, true);
+        remove_when_free(state, id).inspect_err(|_| mark(id, false))?;
+        if !args.json {
+            line(&format!("removed run {}, {}", id.short(), megabytes(run.bytes)));
+        }
+        report_kept(&run.folder, layouts::run, args.json);
+    }
+    ids.iter().for_each(|id| mark(*id, true));
+    for entry in &entries {
+        HelpedRuns::of_user().iter().for_each(|helped| helped.erase_inputs(entry));
+        let rest = match &entry.scope.storage {
+            Storage::Default => continue,
+            Storage::Folder(folder) => format!("; its checkpoints stay in {}", shown(folder)),
+            Storage::Memory => String::new(),
+        };
+        if !args.json && entry.access.is_some() {
+            line(&format!("run {} is no longer shared{rest}", entry.label()));
+        }
+    }
+    withdrawn.iter().for_each(|message| remark(message));
+    Ok(())
+}
+
+fn in_use(id: Hash) -> CommandError {
+    CommandError::Usage(format!(
+        "run {} is in use: stop the process that trains it first, with Ctrl-C or `ffp2p stop`",
+        id.short()
+    ))
+}
+
+fn remove_when_free(state: &StateDir, id: Hash) -> Result<(), CommandError> {
+    let began = Instant::now();
+    while let Some(run) = state.run(id) {
+        if !run.in_use {
+            return Ok(state.remove(&run)?);
+        }
+        if began.elapsed() >= RELEASE_TIMEOUT {
+            return Err(in_use(id));
+        }
+        sleep(RELEASE_POLL);
+    }
+    Ok(())
+}
+
+/// Withdraws this machine's requests, and tells the peers that answer. Returns a note for each run that had helpers.
+fn withdraw(
+    catalogue: &Catalogue,
+    mut entries: Vec<&Entry>,
+    args: &RunsArgs,
+) -> Result<Vec<String>, CommandError> {
+    if entries.is_empty() {
+        return Ok(Vec::new());
+    }
+    let network = args.network.visitor()?;
+    // Peers are told only of a limited number, so the latest come last.
+    entries.reverse();
+    entries.retain(|entry| withdraw_recorded(catalogue, entry, &network));
+    if !entries.is_empty()
+        && let Err(error) =
+            Online::start(&network).and_then(|online| online.block_on(discover_runs(&network)))
+    {
+        remark(&format!("no helper could be told: {error}"));
+    }
+    let note = |entry: &&Entry| {
+        let id = entry.run.short();
+        format!(
+            "run {id} is withdrawn from the helpers that answered; if one was off, or needs --secret or --peer, `ffp2p stop --run {id}` tells it later"
+        )
+    };
+    Ok(entries.iter().filter(|entry| !entry.members.is_empty()).map(note).collect())
+}

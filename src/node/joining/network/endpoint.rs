@@ -1,0 +1,99 @@
+//! The endpoint of this process. Its searches, downloads and runs are nodes that share one port and one set of connections.
+//!
+//! A program that has not gone [`Online`] gets an endpoint for each node, so that it can run several networks.
+
+use std::sync::{Arc, LazyLock};
+
+use ffp2p_net::{BlobSource, Config, Endpoint, RunRequests, StartError, Started};
+use tokio::{runtime::Runtime, sync::Mutex};
+
+use super::{defaults::on_any_port, runtime::runtime};
+use crate::node::{JoinError, NodeError};
+
+static REQUESTS: LazyLock<RunRequests> = LazyLock::new(RunRequests::default);
+
+static SHARED: Mutex<Option<Shared>> = Mutex::const_new(None);
+
+struct Shared {
+    config: Config,
+    endpoint: Endpoint,
+}
+
+/// The requests for runs that this process knows. Its endpoints pass them on, and enforce their allow lists.
+pub(crate) fn requests() -> &'static RunRequests {
+    &REQUESTS
+}
+
+/// Whether this machine's own allow list, or that of the machine that asked for the run, limits who gets it.
+pub(crate) fn is_restricted(network: &Config, run: ffp2p_proto::Hash) -> bool {
+    network.allowed.is_some() || requests().of(run).binds(&network.machine.id().key())
+}
+
+/// The runtime of a command. Until it is dropped, the process has its endpoint.
+#[derive(Debug)]
+pub(crate) struct Online {
+    handle: tokio::runtime::Handle,
+    runtime: Option<Runtime>,
+}
+
+impl Online {
+    pub(crate) fn start(network: &Config) -> Result<Self, JoinError> {
+        let runtime = runtime()?;
+        let endpoint = runtime.block_on(open(network)).map_err(NodeError::from)?;
+        *SHARED.blocking_lock() = Some(Shared { config: network.clone(), endpoint });
+        Ok(Self { handle: runtime.handle().clone(), runtime: Some(runtime) })
+    }
+
+    pub(crate) fn block_on<T>(&self, work: impl Future<Output = T>) -> T {
+        self.handle.block_on(work)
+    }
+
+    pub(crate) fn spawn(&self, work: impl Future<Output = ()> + Send + 'static) {
+        self.handle.spawn(work);
+    }
+}
+
+impl Drop for Online {
+    fn drop(&mut self) {
+        let shared = SHARED.blocking_lock().take();
+        shared.into_iter().for_each(|shared| self.block_on(shared.endpoint.close()));
+        // An audit that was given up may still be in the middle of a layer.
+        self.runtime.take().into_iter().for_each(Runtime::shutdown_background);
+    }
+}
+
+async fn open(network: &Config) -> Result<Endpoint, StartError> {
+    Endpoint::open(network, requests().clone()).await
+}
+
+/// The only way to start a node.
+pub(crate) async fn start_node(
+    network: Config,
+    blobs: Arc<dyn BlobSource>,
+) -> Result<Started, StartError> {
+    if let Some(endpoint) = shared_endpoint(&network).await? {
+        return endpoint.add_node(network, blobs).await;
+    }
+    let endpoint = match open(&network).await {
+        // Another node of this program may hold the port that it has named.
+        Err(_) if network.visits => open(&on_any_port(&network)).await,
+        opened => opened,
+    };
+    endpoint?.into_node(network, blobs).await
+}
+
+async fn shared_endpoint(network: &Config) -> Result<Option<Endpoint>, StartError> {
+    let mut shared = SHARED.lock().await;
+    let Some(Shared { config, endpoint }) =
+        shared.as_mut().filter(|shared| shared.config.swarm == network.swarm)
+    else {
+        return Ok(None);
+    };
+    // The user has typed a secret since, and that is a part of every handshake.
+    if network.secret.is_some() && network.secret != config.secret {
+        endpoint.clone().close().await;
+        *endpoint = open(&Config { secret: network.secret.clone(), ..config.clone() }).await?;
+        config.secret.clone_from(&network.secret);
+    }
+    Ok((network.secret == config.secret).then(|| endpoint.clone()))
+}

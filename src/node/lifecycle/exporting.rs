@@ -1,0 +1,427 @@
+//! Gets the model of the run that `export` means: from its machines, from this disk, or from a helper's archive.
+//!
+//! Rule: if that model cannot be had, no other takes its place.
+
+use std::time::{Duration, Instant};
+
+use ffp2p_net::Config;
+use tokio::time::sleep;
+
+use super::{
+    follower::MISSING,
+    lookout::{Lookout, TICK},
+    offers::{find_offer, past_runs},
+};
+use crate::{
+    events::{
+        EventSink,
+        notes::{WaitReporter, note},
+    },
+    model::{Model, Which},
+    node::{
+        JoinError,
+        description::aim,
+        joining::{
+            candidates::{Candidate, Candidates, list},
+            discovery::Discovery,
+            model_fetching::{IfUnfinished, STOPPED, from_lan},
+            network::endpoint::requests,
+            search::{SEARCH_TIMEOUT, search},
+        },
+    },
+    spec::Spec,
+    store::{
+        KeptRun, Origin,
+        kept::{
+            assembly::{assemble, unfinished_message},
+            catalogue::{Catalogue, Storage},
+            listing::kept_as_text,
+        },
+    },
+    text::shown_path,
+};
+
+/// A run that is out of sight for this long is looked for in archives and on disk, again and again.
+const LOST: Duration = Duration::from_secs(5);
+
+const ELSEWHERE: &str =
+    "`ffp2p runs` lists the runs, --run ID takes one, and --store DIR reads another folder";
+
+/// What the user has asked of `export`.
+#[derive(Clone, Copy)]
+pub(crate) struct Query<'a> {
+    pub(crate) asked: Option<&'a str>,
+    pub(crate) if_unfinished: IfUnfinished,
+    pub(crate) which: Which,
+    /// Whether a run counts that is only on this disk.
+    pub(crate) takes_stored: bool,
+    /// Whether a run is waited for while its data are being read.
+    pub(crate) awaits_start: bool,
+    /// Refuses a run before its model is waited for.
+    pub(crate) check: &'a (dyn Fn(&Spec) -> Result<(), JoinError> + Sync),
+}
+
+pub(crate) async fn export(
+    network: &Config,
+    query: Query<'_>,
+    sink: &mut dyn EventSink,
+) -> Result<Model, JoinError> {
+    let lookout = Lookout::open(network).await?;
+    let export = Export { network, query, lookout, began: Instant::now() };
+    let model = export.run(sink).await;
+    export.lookout.close().await;
+    model
+}
+
+struct Export<'a> {
+    network: &'a Config,
+    query: Query<'a>,
+    lookout: Lookout,
+    began: Instant,
+}
+
+impl<'a> Export<'a> {
+    fn waits(&self) -> bool {
+        self.query.if_unfinished == IfUnfinished::Wait
+    }
+
+    async fn candidates(&self, with_archives: bool) -> Candidates<'a> {
+        let past = if with_archives { past_runs(self.lookout.net()).await } else { Vec::new() };
+        let mut all = Candidates::live(self.network, &self.lookout.discovery());
+        all.add_past(past);
+        if self.query.takes_stored {
+            all.add_recorded();
+        }
+        all.narrow(self.query.asked);
+        all.merge_groups();
+        all
+    }
+
+    async fn run(&self, sink: &mut dyn EventSink) -> Result<Model, JoinError> {
+        let around = search(&self.lookout).await;
+        let mut chosen = self.choose(&around, sink).await?;
+        loop {
+            let found = Instant::now();
+            let Some(run) = chosen.run else {
+                chosen = self.await_run(&chosen, sink).await?;
+                continue;
+            };
+            let is_stored = is_stored_whole(&chosen);
+            let is_finished = is_stored || chosen.is_offered();
+            let live = chosen.live.clone().filter(|live| live.is_complete() || !is_finished);
+            let (model, summary) = match live {
+                Some(mut live) => {
+                    (self.query.check)(live.spec()?)?;
+                    let mut network = self.network.clone();
+                    aim(&mut network, live.id);
+                    let Query { if_unfinished, which, .. } = self.query;
+                    let fetching = from_lan(&mut live, network, if_unfinished, which, sink);
+                    tokio::select! {
+                        model = fetching => (model?, live.summary),
+                        next = self.until_moved(&chosen) => {
+                            report_replacement(&chosen, &next, sink);
+                            chosen = next;
+                            continue;
+                        }
+                    }
+                }
+                None => {
+                    let offer = if is_stored {
+                        None
+                    } else {
+                        find_offer(self.lookout.net(), run, |_| true).await
+                    };
+                    let Some(offer) = offer else {
+                        return self.read_stored(&chosen, &around, sink);
+                    };
+                    (self.query.check)(offer.spec())?;
+                    (
+                        offer.fetch_model(self.lookout.net(), self.query.which, sink).await?,
+                        offer.summary(),
+                    )
+                }
+            };
+            note(
+                sink,
+                format!(
+                    "exporting run {}: {}",
+                    chosen.in_words(found.elapsed()),
+                    summary.in_words(&model.spec)
+                ),
+            );
+            return Ok(model);
+        }
+    }
+
+    async fn choose(
+        &self,
+        around: &Discovery,
+        sink: &mut dyn EventSink,
+    ) -> Result<Candidate, JoinError> {
+        let asked = self.query.asked;
+        loop {
+            let all = self.candidates(true).await;
+            let chosen = all.select(asked)?;
+            let is_at_hand =
+                |run: &Candidate| run.is_on_network() || run.is_working() || is_stored_whole(run);
+            if !chosen.as_ref().is_some_and(is_at_hand)
+                && around.locked.is_empty()
+                && self.began.elapsed() < SEARCH_TIMEOUT
+            {
+                sleep(2 * TICK).await;
+                continue;
+            }
+            let Some(chosen) = chosen else {
+                return Err(self.refusal(
+                    around,
+                    &match asked {
+                        Some(asked) => format!(
+                            "no run that is kept here is called {asked}, or begins with that"
+                        ),
+                        None if self.query.takes_stored => {
+                            "no complete run is kept here".to_owned()
+                        }
+                        None => "--peer and --swarm mean a run on the network".to_owned(),
+                    },
+                ));
+            };
+            let others = all.iter().filter(|run| {
+                run.is_working() && run.network_id != chosen.network_id && run.run.is_some()
+            });
+            let others = list(others.collect());
+            if chosen.is_own() && !others.is_empty() {
+                note(
+                    sink,
+                    format!(
+                        "taking this machine's latest run, {}; --run takes another:{others}",
+                        chosen.label()
+                    ),
+                );
+            }
+            // The run that the user waits for may be behind a firewall or a secret.
+            let is_alone = asked.is_none()
+                && around.idle.is_empty()
+                && !all.iter().any(Candidate::is_on_network);
+            let is_old = |kept: &KeptRun| {
+                !kept.in_use && kept.changed.elapsed().is_ok_and(|age| age > self.began.elapsed())
+            };
+            if is_alone
+                && (self.waits() || !chosen.is_own() && !around.locked.is_empty())
+                && let Some(kept) = kept(&chosen).filter(is_old)
+                && chosen.stopped_at().is_none()
+            {
+                let why = format!(
+                    "--wait, --peer and --swarm mean a run on the network; --run {} takes the latest kept one",
+                    kept.id().short()
+                );
+                return Err(self.refusal(around, &why));
+            }
+            return Ok(chosen);
+        }
+    }
+
+    /// Says why the network has no model, and then `why` this disk has none.
+    fn refusal(&self, around: &Discovery, why: &str) -> JoinError {
+        if !around.runs.is_empty() && self.query.asked.is_none() {
+            return JoinError::NoRun(format!(
+                "no machine of the latest run answers, and {why}; {ELSEWHERE}"
+            ));
+        }
+        let error = around.no_run(self.network, self.query.asked);
+        let JoinError::NoRun(search) = error else { return error };
+        JoinError::NoRun(format!("{search}\n{why}; {ELSEWHERE}"))
+    }
+
+    /// The run that the machine of this preparation goes on to start.
+    async fn await_run(
+        &self,
+        awaited: &Candidate,
+        sink: &mut dyn EventSink,
+    ) -> Result<Candidate, JoinError> {
+        let label = awaited.label();
+        if !awaited.is_working() {
+            return Err(JoinError::NoRun(format!(
+                "this machine's latest command ({label}) ended before its run began; type it again. {ELSEWHERE}"
+            )));
+        }
+        let activity = awaited.preparation.as_ref().map_or_else(
+            || format!("{label}: reading its data on this machine"),
+            ToString::to_string,
+        );
+        if !self.query.awaits_start {
+            return Err(JoinError::Preparing(activity));
+        }
+        let mut notes = WaitReporter::default();
+        let mut last_news = Instant::now();
+        loop {
+            let is_lost = last_news.elapsed() >= LOST;
+            notes.update(
+                sink,
+                Some(if is_lost {
+                    MISSING.to_owned()
+                } else {
+                    format!("{activity}; waiting for it")
+                }),
+            );
+            sleep(if is_lost { 4 * TICK } else { TICK }).await;
+            if awaited.network_id.is_some_and(|id| requests().is_stopped(id)) {
+                return Err(JoinError::Unfinished(format!(
+                    "{label} was stopped before its run began"
+                )));
+            }
+            let mut all = self.candidates(is_lost).await;
+            // A machine that only resumes a stored run signs no request for its announcement.
+            let is_unsigned = !awaited.is_own() && awaited.facts.requests.iter().next().is_none();
+            all.retain(|run| awaited.name.is_none() || run.name == awaited.name);
+            all.retain(|run| {
+                !awaited.follows(run)
+                    && (run.run.is_none()
+                        || run.follows(awaited)
+                        || is_unsigned && run.live.is_some())
+            });
+            match all.select(None)? {
+                Some(run)
+                    if run.run.is_some()
+                        && (run.is_on_network()
+                            || run.stopped_at().is_some()
+                            || is_stored_whole(&run)) =>
+                {
+                    return Ok(run);
+                }
+                Some(run) if run.is_working() || kept(&run).is_some_and(|kept| kept.in_use) => {
+                    last_news = Instant::now()
+                }
+                Some(_) | None => {}
+            }
+        }
+    }
+
+    /// Returns if the machines of a live run have completed it and moved on, or if another run has taken its place.
+    async fn until_moved(&self, chosen: &Candidate) -> Candidate {
+        let mut last_seen = Instant::now();
+        loop {
+            sleep(2 * TICK).await;
+            let is_lost = last_seen.elapsed() >= LOST;
+            let is_attended = chosen.network_id.is_some_and(|id| self.lookout.is_attended(id));
+            if is_attended && !chosen.facts.is_demonstration {
+                last_seen = Instant::now();
+                continue;
+            }
+            let mut all = self.candidates(is_lost).await;
+            let same = all.iter().find(|run| run.run == chosen.run).cloned();
+            all.retain(|run| match chosen.facts.is_demonstration {
+                true => {
+                    !run.facts.is_demonstration
+                        && (run.preparation.is_some()
+                            || run.live.as_ref().is_some_and(|live| live.takes_helpers()))
+                }
+                false => {
+                    run.run != chosen.run
+                        && run.name == chosen.name
+                        && run.follows(chosen)
+                        && (run.is_on_network() || run.is_working())
+                }
+            });
+            if self.waits()
+                && let Ok(Some(next)) = all.select(None)
+            {
+                return next;
+            }
+            match same {
+                Some(run) if run.live.is_some() => last_seen = Instant::now(),
+                Some(run) if is_lost && (run.is_offered() || is_stored_whole(&run)) => return run,
+                _ if is_lost => last_seen = Instant::now(),
+                _ => {}
+            }
+        }
+    }
+
+    fn read_stored(
+        &self,
+        chosen: &Candidate,
+        around: &Discovery,
+        sink: &mut dyn EventSink,
+    ) -> Result<Model, JoinError> {
+        let Query { asked, which, check, .. } = self.query;
+        let now = self.query.if_unfinished == IfUnfinished::TakeLatest;
+        let refuse = |why: String| {
+            Err(match chosen.stopped_at() {
+                Some(100) => JoinError::NoRun(format!(
+                    "run {} was withdrawn, so helpers no longer offer its model; the command that started it fetches that",
+                    chosen.label()
+                )),
+                Some(percent) => JoinError::Unfinished(format!(
+                    "run {} was stopped at {percent} %; {STOPPED}",
+                    chosen.label()
+                )),
+                None => self.refusal(around, &why),
+            })
+        };
+        if let Some(run) = kept(chosen) {
+            if let Some(why) = objection(&run, now, which) {
+                return refuse(why);
+            }
+            let called = if asked.is_some() {
+                "the kept run"
+            } else {
+                "the latest kept run (--run takes another)"
+            };
+            note(sink, format!("exporting {called}: {}", kept_as_text(&run)));
+            check(&run.spec)?;
+            return Ok(assemble(&run.spec, &run.stores, now, which)?);
+        }
+        let Some(origin) = origins(chosen).find(|origin| now || origin.is_complete()) else {
+            return refuse(format!("the model of run {} is not kept here", chosen.label()));
+        };
+        note(
+            sink,
+            format!("exporting run {} as kept in {}", chosen.label(), shown_path(&origin.store)),
+        );
+        check(&origin.spec)?;
+        Ok(assemble(&origin.spec, &[origin.store], now, which)?)
+    }
+}
+
+fn report_replacement(old: &Candidate, new: &Candidate, sink: &mut dyn EventSink) {
+    if new.run != old.run {
+        note(sink, format!("run {} has been replaced by {}", old.label(), new.label()));
+    }
+}
+
+fn origins(run: &Candidate) -> impl Iterator<Item = Origin> {
+    run.entry.iter().flat_map(|entry| entry.origins(&Catalogue::of_user().state()))
+}
+
+fn is_stored_whole(run: &Candidate) -> bool {
+    match kept(run) {
+        Some(kept) => !kept.in_use && kept.is_complete(),
+        None => origins(run).any(|origin| origin.is_complete()),
+    }
+}
+
+/// The run in the default store.
+fn kept(run: &Candidate) -> Option<KeptRun> {
+    let entry = run.entry.as_ref().filter(|entry| entry.scope.storage == Storage::Default)?;
+    Catalogue::of_user().state().run(entry.run)
+}
+
+/// The reason not to export this kept run, if any.
+fn objection(run: &KeptRun, now: bool, which: Which) -> Option<String> {
+    let id = run.id().short();
+    let takes_quick =
+        run.spec.baseline().is_some() && (which == Which::Quick || now && which == Which::Best);
+    let has_model = takes_quick
+        || run.is_complete()
+        || now && (run.in_use || run.steps.iter().all(|step| *step > 0));
+    if run.in_use && !takes_quick && !now {
+        return Some(format!(
+            "a process is training run {id}: --now takes its model as it is; for a node, --wait needs its --rendezvous or --peer"
+        ));
+    }
+    (!has_model).then(|| {
+        format!(
+            "run {id} is not complete here: {}",
+            unfinished_message(&run.steps, run.spec.network.steps)
+        )
+    })
+}

@@ -1,0 +1,205 @@
+//! What helpers say of the runs that they have left, and how a model is fetched from them.
+//!
+//! Rule: an offer is a peer's word. Its checkpoints must fit the run, but are only as trustworthy as that peer.
+
+use std::{collections::BTreeMap, time::Duration};
+
+use bytes::Bytes;
+use ffp2p_net::{Handle, MAX_BLOB, PeerInfo, is_node_name};
+use ffp2p_proto::{BlobRef, Checkpoint, Hash, ShardId, Span};
+use futures::future::join_all;
+use serde::{Deserialize, Serialize};
+
+use crate::{
+    backbone::blob_of,
+    cache::models::keep_in_memory,
+    events::EventSink,
+    model::{Model, Which},
+    node::{
+        JoinError,
+        description::is_id_of,
+        sharing::{Patience, Visit, download_model},
+    },
+    spec::Spec,
+    store::kept::summary::Summary,
+};
+
+/// Runs in one listing.
+pub(super) const MAX_LISTED: usize = 16;
+
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// A listing is served as the index of an empty file with this hash, and an offer as that of one with its run's id.
+pub(super) const LISTING: Hash = Hash([0; 32]);
+
+/// A run that a helper has finished, or that was stopped.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct PastRun {
+    pub(crate) run: Hash,
+    pub(crate) network_id: Hash,
+    pub(crate) name: Option<String>,
+    /// Since the run began.
+    pub(crate) age_ms: u64,
+    pub(crate) percent: u8,
+    pub(super) has_model: bool,
+    /// The names of the peers that offer its model.
+    #[serde(skip)]
+    pub(crate) holders: Vec<String>,
+}
+
+/// The usable lines of an untrusted listing.
+pub(crate) fn read_listing(bytes: &[u8]) -> Vec<PastRun> {
+    let mut runs: Vec<PastRun> = serde_json::from_slice(bytes).unwrap_or_default();
+    runs.truncate(MAX_LISTED);
+    runs.retain(|run| run.percent <= 100 && run.name.as_deref().is_none_or(is_node_name));
+    runs
+}
+
+/// An offer as it travels.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) struct Manifest {
+    pub(super) spec: String,
+    pub(super) network_id: Hash,
+    pub(super) summary: Summary,
+    /// The last of each shard.
+    pub(super) checkpoints: Vec<Checkpoint>,
+    pub(super) provenance: Vec<Span>,
+}
+
+/// The model of a finished run, on a helper.
+#[derive(Clone, Debug)]
+pub(crate) struct Offer {
+    spec: Spec,
+    manifest: Manifest,
+    /// The name of a peer that has it.
+    holder: String,
+}
+
+impl Offer {
+    /// `None` unless these untrusted bytes offer the whole model of `run`.
+    pub(crate) fn read(bytes: &[u8], run: Hash) -> Option<Self> {
+        let manifest: Manifest = serde_json::from_slice(bytes).ok()?;
+        let spec = Spec::from_canonical(manifest.spec.as_bytes()).ok()?;
+        let plan = spec.run_plan();
+        let is_final = |end: &Checkpoint| {
+            end.step == plan.steps && end.blob.size <= plan.most_bytes.min(MAX_BLOB)
+        };
+        let is_valid = spec.run_id() == run
+            && is_id_of(manifest.network_id, &spec)
+            && manifest.summary.name.as_deref().is_none_or(is_node_name)
+            && manifest.checkpoints.iter().map(|end| end.shard).eq(plan.model_shards())
+            && manifest.checkpoints.iter().all(is_final);
+        is_valid.then_some(Self { spec, manifest, holder: String::new() })
+    }
+
+    pub(crate) fn spec(&self) -> &Spec {
+        &self.spec
+    }
+
+    pub(crate) fn network_id(&self) -> Hash {
+        self.manifest.network_id
+    }
+
+    pub(crate) fn summary(&self) -> Summary {
+        self.manifest.summary.clone()
+    }
+
+    pub(crate) fn holder(&self) -> &str {
+        &self.holder
+    }
+
+    fn blobs(&self) -> impl Iterator<Item = BlobRef> {
+        self.manifest.checkpoints.iter().map(|end| end.blob)
+    }
+
+    /// `net` must have no run.
+    pub(crate) async fn fetch_model(
+        &self,
+        net: &Handle,
+        which: Which,
+        sink: &mut dyn EventSink,
+    ) -> Result<Model, JoinError> {
+        self.assemble(&self.download(net, sink).await?, which)
+    }
+
+    /// The same as checkpoints, for a store.
+    pub(crate) async fn fetch_checkpoints(
+        &self,
+        net: &Handle,
+        sink: &mut dyn EventSink,
+    ) -> Result<Vec<(Checkpoint, Bytes)>, JoinError> {
+        let blobs = self.download(net, sink).await?;
+        self.assemble(&blobs, Which::Best)?;
+        Ok(self.manifest.checkpoints.iter().copied().zip(blobs).collect())
+    }
+
+    async fn download(
+        &self,
+        net: &Handle,
+        sink: &mut dyn EventSink,
+    ) -> Result<Vec<Bytes>, JoinError> {
+        let visit = Visit::to_archives(net.clone());
+        if let Some(quick) = self.spec.baseline().map(|baseline| blob_of(&baseline.file)) {
+            keep_in_memory(
+                quick.hash,
+                download_model(&visit, quick, Patience::WhileOffered, sink).await?,
+            );
+        }
+        let mut blobs = Vec::new();
+        for blob in self.blobs() {
+            blobs.push(download_model(&visit, blob, Patience::WhileOffered, sink).await?);
+        }
+        Ok(blobs)
+    }
+
+    fn assemble(&self, blobs: &[Bytes], which: Which) -> Result<Model, JoinError> {
+        let get = |shard: ShardId| blobs.get(usize::from(shard.0)).cloned();
+        Ok(Model::assemble(
+            &self.spec,
+            self.spec.network.steps,
+            self.manifest.provenance.clone(),
+            which,
+            get,
+        )?)
+    }
+}
+
+/// The answers of the archives of all connected peers. `net` must have no run.
+async fn ask_archives(net: &Handle, hash: Hash) -> impl Iterator<Item = (PeerInfo, Bytes)> {
+    let ask = |peer: PeerInfo| async move {
+        let answer = net.fetch_index(peer.key, BlobRef { hash, size: 0 });
+        Some((peer, tokio::time::timeout(ANSWER_TIMEOUT, answer).await.ok()?.ok()?))
+    };
+    join_all(net.endpoints().await.into_iter().flatten().map(ask)).await.into_iter().flatten()
+}
+
+/// What the connected helpers have finished or stopped, the latest first.
+pub(crate) async fn past_runs(net: &Handle) -> Vec<PastRun> {
+    let mut all = BTreeMap::<Hash, PastRun>::new();
+    for (peer, listing) in ask_archives(net, LISTING).await {
+        for run in read_listing(&listing) {
+            let known = all.entry(run.network_id).or_insert_with(|| run.clone());
+            known.age_ms = known.age_ms.max(run.age_ms);
+            known.percent = known.percent.max(run.percent);
+            known.holders.extend(run.has_model.then(|| peer.name.clone()));
+        }
+    }
+    let mut all: Vec<_> = all.into_values().collect();
+    all.sort_by_key(|run| run.age_ms);
+    all
+}
+
+/// The offer of the peers that `are_asked`. Where they differ, the model that most of them have counts.
+pub(crate) async fn find_offer(
+    net: &Handle,
+    run: Hash,
+    are_asked: impl Fn(&PeerInfo) -> bool,
+) -> Option<Offer> {
+    let answers = ask_archives(net, run).await.filter(|(peer, _)| are_asked(peer));
+    let offers = answers
+        .filter_map(|(peer, bytes)| Some(Offer { holder: peer.name, ..Offer::read(&bytes, run)? }));
+    let offers: Vec<Offer> = offers.collect();
+    let holders =
+        |offer: &&Offer| offers.iter().filter(|other| other.blobs().eq(offer.blobs())).count();
+    offers.iter().max_by_key(holders).cloned()
+}

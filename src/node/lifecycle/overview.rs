@@ -1,0 +1,97 @@
+//! What `status` finds: the run that is meant, and what else goes on around it.
+
+use ffp2p_net::Config;
+
+use super::{lookout::Lookout, offers::past_runs};
+use crate::{
+    data::listed_names,
+    node::{
+        JoinError,
+        joining::{
+            candidates::{Candidate, Candidates},
+            discovery::FoundRun,
+            search::search,
+        },
+    },
+    store::kept::catalogue::Catalogue,
+};
+
+/// The latest runs that no machine is in.
+const MAX_PAST: usize = 4;
+
+#[derive(Debug)]
+pub(crate) struct Overview {
+    pub(crate) run: FoundRun,
+    pub(crate) idle_helpers: Vec<String>,
+    pub(crate) stopped_runs: Vec<String>,
+    /// Both of these in words, with the other runs.
+    pub(crate) lines: Vec<String>,
+}
+
+/// If no machine is in a run that is meant, the error has the lines.
+pub(crate) async fn overview(network: &Config, asked: Option<&str>) -> Result<Overview, JoinError> {
+    let lookout = Lookout::open(network).await?;
+    let around = search(&lookout).await;
+    let mut all = Candidates::live(network, &around);
+    all.add_past(past_runs(lookout.net()).await);
+    lookout.close().await;
+    all.add_recorded();
+    all.narrow(asked);
+    let latest = all.iter().filter_map(|run| run.facts.asked).max();
+    let is_live = |run: &Candidate| run.live.is_some() || run.preparation.is_some();
+    let is_news = |run: &Candidate| {
+        run.past.is_some()
+            || run.stopped_at().is_some()
+            || run.is_own() && run.facts.asked == latest
+    };
+    let mut others: Vec<Candidate> =
+        all.iter().filter(|run| !is_live(run) && is_news(run)).cloned().collect();
+    others.sort_by_key(|run| *run.facts.age_ms.start());
+    others.truncate(MAX_PAST);
+    all.retain(is_live);
+    others.splice(..0, all.iter().cloned());
+    if all.iter().any(|run| run.is_working() && !run.facts.is_demonstration) {
+        all.retain(|run| run.is_working() || run.is_own());
+    }
+    let chosen = all.select(asked)?;
+    others.retain(|run| chosen.as_ref().is_none_or(|chosen| chosen.network_id != run.network_id));
+    let mut lines: Vec<String> = others.iter().map(in_words).collect();
+    match chosen {
+        Some(Candidate { live: Some(run), .. }) => {
+            lines.extend(around.idle_in_words().into_iter().chain(around.mismatch));
+            let stopped = others.iter().filter(|run| run.stopped_at().is_some());
+            let stopped_runs = stopped.filter_map(|run| Some(run.run?.to_string())).collect();
+            Ok(Overview { run, idle_helpers: around.idle, stopped_runs, lines })
+        }
+        Some(preparing) => Err(JoinError::Preparing(in_words(&preparing))),
+        None => {
+            let error = around.no_run(network, asked);
+            let JoinError::NoRun(search) = error else { return Err(error) };
+            lines.insert(0, search);
+            Err(JoinError::NoRun(lines.join("\n")))
+        }
+    }
+}
+
+fn in_words(run: &Candidate) -> String {
+    if let Some(preparation) = &run.preparation {
+        return format!("{preparation}, {} % of the job is done", preparation.percent);
+    }
+    let label = run.label();
+    let is_finished =
+        || run.entry.iter().any(|entry| entry.is_finished(&Catalogue::of_user().state()));
+    match (run.stopped_at(), &run.past) {
+        (Some(100), _) => {
+            format!("run {label} is complete, and was stopped: it is no longer served")
+        }
+        (Some(percent), _) => format!("run {label} was stopped at {percent} %"),
+        _ if run.live.is_some() => format!("run {label} is here too; --run shows it"),
+        (None, Some(past)) if run.is_offered() => format!(
+            "run {label} is complete; `ffp2p export --run {}` fetches it from {}",
+            past.run.short(),
+            listed_names(&past.holders)
+        ),
+        _ if is_finished() => format!("run {label} is complete, and no node is in it"),
+        _ => format!("run {label} is unfinished, and no node of it answers"),
+    }
+}

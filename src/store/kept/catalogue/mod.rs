@@ -1,0 +1,271 @@
+//! The runs that this machine has asked for, helped with, finished or withdrawn, in the order of their stamps.
+//!
+//! Rule: a stamp exceeds all earlier ones, whatever the clock says. A catalogue that cannot be written stops no run,
+//! and a lost one is made again from the default stores.
+
+mod entry;
+mod import;
+#[cfg(test)]
+mod tests;
+
+use std::{cmp::Reverse, fs, io, path::PathBuf, time::SystemTime};
+
+use ffp2p_files::{
+    LockedFile, atomic_file::replace_private, claim_private_folder, open_private_file,
+};
+use ffp2p_net::{RunRequests, is_node_name};
+use ffp2p_proto::{Hash, requests::next_stamp};
+use serde::{Deserialize, Serialize};
+
+use super::requests::RequestFile;
+use crate::{
+    store::{
+        StateDir,
+        files::{lock_patiently, read_small},
+    },
+    system::clock::now_ms,
+};
+pub(crate) use entry::{Command, Entry, Role, Scope, Storage};
+
+const INDEX: &str = "index.json";
+const MAX_INDEX_BYTES: u64 = 64 << 20;
+
+/// Of the entries that own nothing in the default folders. The others stay as long as their files.
+const MAX_PAST_ENTRIES: usize = 64;
+
+const MAX_PENDING: usize = 128;
+
+/// A command that has not read its data yet, so that its run has no id.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Pending {
+    pub(crate) stamp: u64,
+    pub(crate) name: Option<String>,
+    pub(crate) scope: Scope,
+}
+
+/// The content of the catalogue, the latest first.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Index {
+    last_stamp: u64,
+    pub(crate) entries: Vec<Entry>,
+    pub(crate) pending: Vec<Pending>,
+}
+
+impl Index {
+    fn next_stamp(&mut self) -> u64 {
+        self.last_stamp = next_stamp(self.last_stamp, now_ms());
+        self.last_stamp
+    }
+
+    /// A wrong clock distorts ages, but never their order.
+    pub(crate) fn age_ms(&self, stamp: u64, now_ms: u64) -> u64 {
+        now_ms.max(self.last_stamp).saturating_sub(stamp)
+    }
+
+    /// Without the removed ones.
+    pub(crate) fn runs(&self) -> impl Iterator<Item = &Entry> {
+        self.entries.iter().filter(|entry| !entry.is_removed)
+    }
+}
+
+/// Holds a command's place in the order. If it is dropped before the run is recorded, the command counts as never typed.
+#[derive(Debug)]
+pub(crate) struct Ticket {
+    catalogue: Catalogue,
+    stamp: u64,
+    /// Shows that the command is still running.
+    lock: Option<LockedFile>,
+}
+
+impl Ticket {
+    pub(crate) fn stamp(&self) -> u64 {
+        self.stamp
+    }
+}
+
+impl Drop for Ticket {
+    fn drop(&mut self) {
+        self.catalogue.update(|index| {
+            self.lock = None;
+            index.pending.retain(|pending| pending.stamp != self.stamp);
+        });
+    }
+}
+
+/// Without a home folder, it is always empty.
+#[derive(Clone, Debug)]
+pub(crate) struct Catalogue {
+    runs: Option<PathBuf>,
+}
+
+impl Catalogue {
+    pub(crate) fn of_user() -> Self {
+        Self { runs: crate::system::folders::runs().ok() }
+    }
+
+    #[cfg(test)]
+    pub(crate) fn beside(state: &StateDir) -> Self {
+        Self { runs: Some(state.path().to_owned()) }
+    }
+
+    pub(crate) fn state(&self) -> StateDir {
+        StateDir::at(self.runs.clone().unwrap_or_default())
+    }
+
+    fn folder(&self) -> io::Result<PathBuf> {
+        Ok(self.runs.as_ref().ok_or(io::ErrorKind::NotFound)?.with_file_name("catalogue"))
+    }
+
+    fn ticket_path(&self, stamp: u64) -> io::Result<PathBuf> {
+        Ok(self.folder()?.join(format!("{stamp}.pending")))
+    }
+
+    fn requests_path(&self, network_id: Hash) -> io::Result<PathBuf> {
+        Ok(self.folder()?.join(format!("{network_id}.requests")))
+    }
+
+    /// When any of its files was last replaced.
+    pub(crate) fn changed(&self) -> Option<SystemTime> {
+        self.folder().and_then(|folder| folder.metadata()?.modified()).ok()
+    }
+
+    fn read_file(&self) -> Index {
+        let bytes =
+            self.folder().ok().and_then(|folder| read_small(&folder.join(INDEX), MAX_INDEX_BYTES));
+        let mut index: Index =
+            bytes.and_then(|bytes| serde_json::from_slice(&bytes).ok()).unwrap_or_default();
+        let names = index.entries.iter_mut().map(|entry| &mut entry.name);
+        for name in names.chain(index.pending.iter_mut().map(|pending| &mut pending.name)) {
+            name.take_if(|name| !is_node_name(name));
+        }
+        index
+    }
+
+    pub(crate) fn read(&self) -> Index {
+        self.with_unlisted_runs(self.read_file())
+    }
+
+    fn with_unlisted_runs(&self, mut index: Index) -> Index {
+        let state = self.state();
+        let listed = index.entries.iter().filter(|entry| entry.scope.storage == Storage::Default);
+        let listed = listed.map(|entry| state.folder_of(&entry.run.to_string())).collect();
+        index.entries.extend(import::unlisted_runs(&state, &listed));
+        index.entries.sort_by_key(|entry| Reverse(entry.stamp));
+        index.last_stamp =
+            index.entries.iter().map(|entry| entry.stamp).fold(index.last_stamp, u64::max);
+        index
+    }
+
+    /// The only way to change the index.
+    fn update<T>(&self, change: impl FnOnce(&mut Index) -> T) -> T {
+        let locked = self.folder().and_then(|folder| {
+            claim_private_folder(&folder)?;
+            let lock = lock_patiently(|| open_private_file(&folder.join("lock")));
+            Ok((folder, lock))
+        });
+        let before = self.read_file();
+        let mut index = self.with_unlisted_runs(before.clone());
+        let result = change(&mut index);
+        self.trim(&mut index, &before);
+        if index != before {
+            let written = locked.and_then(|(folder, _lock)| {
+                replace_private(&folder.join(INDEX), &serde_json::to_vec(&index)?)
+            });
+            written.unwrap_or_else(|error| tracing::debug!(%error, "the catalogue is not written"));
+        }
+        result
+    }
+
+    /// Applies the bounds, and deletes the files of what has gone since `before`.
+    fn trim(&self, index: &mut Index, before: &Index) {
+        let mut past = 0;
+        index.entries.retain(|entry| {
+            let owns_files = !entry.is_removed
+                && (entry.is_disposable || entry.scope.storage == Storage::Default);
+            past += usize::from(!owns_files);
+            owns_files || past <= MAX_PAST_ENTRIES
+        });
+        index.pending.truncate(MAX_PENDING);
+        let ids = before.entries.iter().map(|entry| entry.network_id);
+        let ids = ids.filter(|id| index.entries.iter().all(|entry| entry.network_id != *id));
+        let ended = before.pending.iter().filter(|pending| !index.pending.contains(pending));
+        let files = ids
+            .map(|id| self.requests_path(id))
+            .chain(ended.map(|pending| self.ticket_path(pending.stamp)));
+        // What stays is harmless, and `ffp2p forget` deletes it.
+        files.flatten().for_each(|file| drop(fs::remove_file(file)));
+    }
+
+    /// Records that a command has asked for a run whose data are still to be read.
+    pub(crate) fn begin(&self, name: Option<String>, scope: Scope) -> Ticket {
+        self.update(|index| {
+            let stamp = index.next_stamp();
+            index.pending.retain(|earlier| {
+                earlier.scope != scope || earlier.name != name || self.is_running(earlier)
+            });
+            index.pending.insert(0, Pending { stamp, name, scope });
+            let lock = lock_patiently(|| open_private_file(&self.ticket_path(stamp)?));
+            Ticket { catalogue: self.clone(), stamp, lock }
+        })
+    }
+
+    pub(crate) fn is_running(&self, pending: &Pending) -> bool {
+        let path = self.ticket_path(pending.stamp).ok().filter(|path| path.is_file());
+        path.and_then(|path| fs::File::open(path).ok())
+            .is_some_and(|file| LockedFile::try_lock(file).is_err())
+    }
+
+    /// Adds or renews an entry, in the place of its ticket or else as the latest. A run is disposable only if it is
+    /// recorded before it has a store.
+    pub(crate) fn record(&self, mut entry: Entry, ticket: Option<Ticket>) -> Entry {
+        self.update(|index| {
+            entry.stamp = ticket.as_ref().map_or_else(|| index.next_stamp(), Ticket::stamp);
+            let earlier = index.entries.extract_if(.., |other| other.is_same(&entry)).last();
+            match earlier.filter(|earlier| !earlier.is_removed) {
+                Some(earlier) => entry.inherit(earlier),
+                None => entry.is_disposable &= entry.stores(&self.state()).is_empty(),
+            }
+            if entry.role == Role::Asked {
+                index.pending.retain(|other| {
+                    other.stamp > entry.stamp || other.stamp < entry.stamp && self.is_running(other)
+                });
+            }
+            let at = index.entries.partition_point(|other| other.stamp > entry.stamp);
+            index.entries.insert(at, entry.clone());
+        });
+        entry
+    }
+
+    /// Changes the recorded state of a run.
+    pub(crate) fn amend(&self, entry: &Entry, change: impl FnOnce(&mut Entry)) {
+        self.update(|index| {
+            index.entries.iter_mut().find(|other| other.is_same(entry)).map(change)
+        });
+    }
+
+    /// Removes an entry whose files are gone, and which has nothing to pass on.
+    pub(crate) fn forget(&self, entry: &Entry) {
+        self.update(|index| index.entries.retain(|other| !other.is_same(entry)));
+    }
+
+    fn request_files(&self, entry: &Entry) -> Vec<RequestFile> {
+        let stores = entry.stores(&self.state());
+        let in_stores = stores.iter().map(|store| RequestFile::in_folder(&entry.folder_in(store)));
+        in_stores.chain(self.requests_path(entry.network_id).map(RequestFile::at)).collect()
+    }
+
+    pub(crate) fn has_requests(&self, entry: &Entry) -> bool {
+        self.request_files(entry).iter().any(|file| file.id().is_some())
+    }
+
+    /// Adds the signed requests that are kept for a run to `requests`.
+    pub(crate) fn load_requests(&self, entry: &Entry, requests: &RunRequests) {
+        self.request_files(entry).iter().for_each(|file| _ = file.load(requests));
+    }
+
+    /// The same, and keeps what `requests` knows beyond them.
+    pub(crate) fn sync_requests(&self, entry: &Entry, requests: &RunRequests) {
+        self.load_requests(entry, requests);
+        self.request_files(entry).iter().for_each(|file| file.save(entry.network_id, requests));
+    }
+}
