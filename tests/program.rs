@@ -14,6 +14,7 @@ mod commands {
     mod data_sets;
     mod divergence;
     pub(crate) mod features;
+    mod growing_data;
     mod kernels;
     mod machine;
     mod models;

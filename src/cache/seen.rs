@@ -1,4 +1,4 @@
-//! This machine's record of the samples that models were trained on, so that `eval` can leave them out.
+//! This machine's record of the samples that models were trained on, for models whose spec does not list them all.
 //!
 //! A record is named after a data set, and holds the fingerprints of its training samples.
 

@@ -153,7 +153,8 @@ impl Completion {
 
     /// Asks for the confusion matrix of the final model. Not with private data, where each node has its own test set.
     pub(super) fn want_confusion(&mut self) {
-        self.lacks_confusion = !self.inputs.spec().data.starts_with(PRIVATE);
+        self.lacks_confusion = !self.inputs.spec().data.starts_with(PRIVATE)
+            && self.data().is_some_and(|data| data.shape().test > 0);
     }
 
     /// A task that computes that matrix, if it is wanted: peers share only the accuracy.

@@ -3,10 +3,18 @@
 //! Rule: a spec without such records keeps its bytes and its meaning.
 
 use super::{canonical::Spec, choices::Placement, settings::builder::SpecBuilder};
-use crate::data::{BackboneId, Background, Baseline, Conventions, Data, Hints, kind_of};
+use crate::data::{
+    BackboneId, Background, Baseline, Conventions, Data, Hints, Source, SplitPlan, SplitRecord,
+    kind_of,
+};
 
 /// Training images of MNIST and of its replacements, which are all on black.
 const MNIST_IMAGES: u64 = 60_000;
+
+/// Whether the set with this id is one of image files or table rows, which have fingerprints.
+pub(crate) fn has_listed_samples(data_id: &str) -> bool {
+    ["folder", "csv"].contains(&kind_of(data_id))
+}
 
 impl Spec {
     /// The same spec with the conventions of its data.
@@ -17,7 +25,31 @@ impl Spec {
         let backbone = data.backbone().cloned();
         self.form.conventions = Conventions { backbone, ..data.conventions().clone() };
         self.form.conventions.record_samples(data.sample_kind(), background);
+        if self.placement == Placement::Federated {
+            let is_split_here = has_listed_samples(data.id());
+            self.form.conventions.edit(|details| {
+                let record = details.split.take().filter(|_| is_split_here);
+                details.split = record.map(|record| record.shared_part().into());
+            });
+        }
         self
+    }
+
+    pub(crate) fn split_record(&self) -> Option<&SplitRecord> {
+        self.form.conventions.details().split.as_deref()
+    }
+
+    /// The plan that splits its files again.
+    pub(crate) fn split_plan(&self) -> SplitPlan {
+        self.split_record().map_or(SplitPlan::LEGACY, SplitRecord::plan)
+    }
+
+    /// Its `--test-share`, if that is recorded and not the default.
+    pub(crate) fn test_share(&self) -> Option<f64> {
+        match Source::of_id(&self.data) {
+            Some(Source::Digits { test: 0, .. }) => Some(0.0),
+            _ => self.split_record()?.share(),
+        }
     }
 
     /// The weights beside its adapters, if it has any.
@@ -70,7 +102,8 @@ impl Spec {
     pub(crate) fn hints(&self) -> Hints {
         let label = self.form.conventions.label.clone();
         let classes = self.form.names(self.network.classes);
-        Hints { label, classes, tones: Some(self.form.conventions.tones()), ..Hints::default() }
+        let tones = Some(self.form.conventions.tones());
+        Hints { label, classes, tones, split: self.split_plan(), ..Hints::default() }
             .with_details(self.form.conventions.details())
     }
 }

@@ -261,6 +261,9 @@ impl Training<'_> {
 
     fn score(&mut self, epoch: u64) {
         let Run { spec, data, .. } = self.run;
+        if data.shape().test == 0 {
+            return;
+        }
         let Ok((score, counts)) =
             score(&mut self.sequential.network(), spec, data, epoch, &self.pool);
         if data.check().is_ok() {

@@ -176,7 +176,8 @@ fn a_model_is_verified_with_the_share_that_was_held_out() {
     assert_eq!(run(&train).code, 0);
     let Outcome { code, out, err } = run(&["verify", &path("m"), &data, share]);
     assert!(code == 0 && out.contains("byte by byte"), "{out}{err}");
-    let Outcome { code, err, .. } = run(&["verify", &path("m"), &data]);
+    assert_eq!(run(&["verify", &path("m"), &data]).code, 0, "the model records its share");
+    let Outcome { code, err, .. } = run(&["verify", &path("m"), &data, "--test-share=0.1"]);
     assert!(code == 2 && err.contains("another data set"), "{err}");
 }
 

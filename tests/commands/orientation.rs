@@ -52,6 +52,8 @@ fn turned_photos_get_the_features_of_upright_ones_whatever_is_cached() {
             "--features=net.safetensors",
             "--layers=512,256",
             "--epochs=1",
+            // Otherwise the run id also depends on the bytes of the files.
+            "--split=ranked",
             "--store=none",
         ];
         let mut train = ffp2p(&[&["train", "--json"], &flags[..]].concat());

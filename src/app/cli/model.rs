@@ -152,7 +152,7 @@ pub struct VerifyArgs {
     /// The training's --init model, unless it is stored on this machine
     #[arg(long, value_name = "MODEL")]
     pub(crate) init: Option<PathBuf>,
-    /// The training's --test-share, if it had one
+    /// The training's --test-share, if the model does not record it
     #[arg(long, value_name = "P", requires = "data")]
     pub(crate) test_share: Option<f64>,
     /// Print one JSON object per line

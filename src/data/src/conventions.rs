@@ -7,7 +7,7 @@ use crate::{
     picture::tones::{Tones, Window},
     set::sample_kind::SampleKind,
     source::choices::{GroupBy, LabelSource},
-    split::baseline::Baseline,
+    split::{baseline::Baseline, division::record::SplitRecord},
 };
 
 /// The background of a set's images.
@@ -107,6 +107,9 @@ pub struct Details {
     /// Chapters by which adaptive negatives lag, besides one for each layer.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub extra_lag: Option<u16>,
+    /// How the samples were split, and which ones the model has seen. Versions up to 0.5.0 did not record it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub split: Option<Box<SplitRecord>>,
 }
 
 static NO_DETAILS: Details = Details {
@@ -126,6 +129,7 @@ static NO_DETAILS: Details = Details {
     baseline: None,
     first_chapter_steps: None,
     extra_lag: None,
+    split: None,
 };
 
 /// The values of the key `background`, which also says that a run is fine-tuning.

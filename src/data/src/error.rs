@@ -170,9 +170,7 @@ pub enum DataError {
         most: usize,
     },
     /// A share that cannot be held out.
-    #[error(
-        "--test-share {share}: choose a part of the images above 0 and up to {most}, as in 0.1"
-    )]
+    #[error("--test-share {share}: choose a share of the samples from 0 to {most}, as in 0.1")]
     Share {
         /// The share asked for.
         share: f64,

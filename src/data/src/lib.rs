@@ -45,7 +45,7 @@ pub use set::{
 pub use shape::Shape;
 pub use source::{
     MOST_DIGITS, Source,
-    choices::{DateOrder, GroupBy, LabelSource},
+    choices::{DateOrder, GroupBy, LabelSource, SplitRule},
     reading::{Reading, Watch},
 };
 
@@ -76,10 +76,15 @@ pub use crate::{
     source::remark::Remark,
     source::{
         PRIVATE, UNKNOWN,
-        hints::{Fingerprint, Hints, Rules},
+        hints::{Hints, Rules},
         kind_of,
     },
+    split::division::{
+        record::{Overlap, SplitPlan, SplitRecord},
+        seen::SeenSamples,
+    },
     split::folds::{Fold, folds},
+    split::order::Fingerprint,
     summary::{counted, listed_names},
 };
 #[doc(hidden)]

@@ -25,6 +25,7 @@ pub(crate) fn describe(
     };
     let samples = match (shape.train, shape.test) {
         (0, test) => format!("{} to test on, none to train on", counted(test as usize, noun)),
+        (train, 0) => format!("{} to train on, none to test on", counted(train as usize, noun)),
         (train, test) => format!(
             "{} to train on and {} to test on",
             counted(train as usize, noun),

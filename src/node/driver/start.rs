@@ -253,5 +253,8 @@ fn first_state(me: NodeId, inputs: &Inputs, config: Config) -> State {
     if shares_last_score(&run.spec, run.data.shape().test) {
         state.share_last_score();
     }
+    if run.data.shape().test == 0 {
+        state.skip_scores();
+    }
     state
 }

@@ -137,6 +137,7 @@ macro_rules! builder {
                     ignore: None,
                     group_by: None,
                     labels: None,
+                    split: None,
                     date_order: None,
                     balance: spec.form.conventions.details().balanced.then_some(true),
                     adjust_logits: network.adjusts_logits().then_some(true),
@@ -197,6 +198,15 @@ impl SpecBuilder {
     /// and federated machines must choose alike.
     pub(crate) fn may_adapt(&self) -> bool {
         self.layers.is_none() && !self.is_federated()
+    }
+
+    /// Whether they may spell out a run of an earlier version, which must keep its id. Every run has these settings,
+    /// and only a full list names them all.
+    pub(crate) fn are_all_given(&self) -> bool {
+        const OF_EVERY_RUN: &str = "layers objective optimizer epochs batch-size seed lr head-lr weight-decay \
+                                    head-weight-decay placement chapter-steps branches delta wire";
+        let given = self.by_flag();
+        OF_EVERY_RUN.split(' ').all(|flag| given.contains_key(flag))
     }
 
     /// The given settings as flags for another process, in alphabetical order.

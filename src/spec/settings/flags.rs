@@ -56,7 +56,11 @@ pub(crate) fn typed_settings(spec: &Spec, data_classes: Option<usize>) -> Vec<Se
 
 /// `--data` for a generated data set; `None` for files.
 pub(crate) fn data_setting(id: &str) -> Option<Setting> {
-    let source = Source::of_id(id)?;
+    let mut source = Source::of_id(id)?;
+    if let Source::Digits { test, .. } = &mut source {
+        // Only `--test-share 0` gives none.
+        *test = (*test).max(1);
+    }
     let text = source.to_string();
     let value = text.strip_suffix(":0").unwrap_or(&text).to_owned();
     Some(Setting { flag: "data".to_owned(), value, is_default: source == Source::DIGITS })

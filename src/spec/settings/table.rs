@@ -42,6 +42,10 @@ macro_rules! settings_table {
                 /// of the file names; or `none`.
                 group_by(SOURCE): spec::GroupBy, rule: "what is named like `patient_7`";
 
+                /// How the test samples are chosen.
+                /// With `stable`, a sample keeps its side when others change. `ranked` is the split of versions up to 0.5.0.
+                split(NAME): spec::SplitRule, rule: "stable; ranked if all other settings are given";
+
                 /// How to read dates such as `03/04/2024`, where no cell of their column decides.
                 date_order(NAME): spec::DateOrder, rule: "the month first with slashes, else the day";
 

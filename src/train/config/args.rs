@@ -76,7 +76,7 @@ macro_rules! args {
             pub image_size: Option<usize>,
             /// Share of each class held out for testing [default: 0.1]
             ///
-            /// For folders and tables without a test split.
+            /// For folders and tables without a test split. With 0, any data set is trained on in full, and there is no score.
             #[arg(long, value_name = "P", allow_negative_numbers = true, help_heading = DATA)]
             pub test_share: Option<f64>,
             $($(

@@ -182,6 +182,8 @@ fn by_typed_settings(
     let is_candidate = |run: &Origin| {
         run.version.as_deref() != Some(env!("CARGO_PKG_VERSION"))
             && !typed.is_empty()
+            && config.settings.split.is_none_or(|rule| rule == run.spec.split_plan().rule)
+            && run.spec.test_share().is_none_or(|share| Some(share) == config.reading.test_share)
             && (config.settings.recipe.is_none() || kind(&run.spec) == kind(&fresh.spec))
             && (!run.spec.data.starts_with(PRIVATE) || run.spec.form.table == fresh.spec.form.table)
     };
@@ -213,7 +215,10 @@ pub(crate) fn on_given_data(
     config: &RunConfig,
     sink: &mut dyn EventSink,
 ) -> Option<Run> {
-    let run = Run::of(spec.clone(), fresh.data.clone()).ok().or_else(|| {
+    // Any split of private files fits their run, but only one has test samples that it was not trained on.
+    let may_fit = !spec.data.starts_with(PRIVATE) || spec.split_plan() == fresh.spec.split_plan();
+    let as_read = Run::of(spec.clone(), fresh.data.clone()).ok().filter(|_| may_fit);
+    let run = as_read.or_else(|| {
         let source = config.data.as_ref()?.parse().ok()?;
         let data = pipeline::read_for(spec, &source, config.reading.clone(), sink);
         Run::of(spec.clone(), data.ok()?).ok()

@@ -2,10 +2,9 @@
 
 use std::path::Path;
 
-use super::{preparation::Pipeline, request::DataRequest};
+use super::preparation::Pipeline;
 use crate::{
     backbone::{self, Fallback, FeaturesError},
-    cache::seen,
     data::{BackboneId, Data, Remark, SampleKind, listed_names},
     events::Stage,
     model::{Model, ModelError, begin_with},
@@ -23,10 +22,7 @@ impl Pipeline<'_> {
         self.warn_of_feature_only_photos(model.spec.form.backbone());
         self.check_inherited(&model.spec)?;
         model.spec.pretrained_weights().into_iter().for_each(|weights| self.reader.fetch(weights));
-        let data = self
-            .reader
-            .read_for(&model.spec, &DataRequest::from_flags(self.config, Some(&model.spec))?)?;
-        let data = with_remarks_on_start(data, &model.spec);
+        let data = with_lost_classes(self.read_to_continue(&model.spec)?, &model.spec);
         let mut inherited = shape_of(&model.spec);
         let layers = &model.spec.network.layers;
         if layers.is_convolutional()
@@ -76,15 +72,13 @@ impl Pipeline<'_> {
     }
 }
 
-/// Says which classes of the initial model are lost, and how many test photos it has seen.
-fn with_remarks_on_start(data: Data, start: &Spec) -> Data {
+/// Says which classes of the initial model are lost.
+fn with_lost_classes(data: Data, start: &Spec) -> Data {
     let mut lost = start.form.names(start.network.classes);
     lost.retain(|name| position(data.names(), name).is_none());
     let lost = (!lost.is_empty()).then(|| {
         let names = listed_names(&lost);
         format!("the new model no longer knows {names} (to keep the classes of --init, give their samples too)")
     });
-    let seen = data.test_photos_among(&seen::recorded(&start.data));
-    let seen = (seen > 0).then_some(Remark::SeenByInitialModel(seen));
-    data.with_remark(lost.map(Remark::Other)).with_remark(seen)
+    data.with_remark(lost.map(Remark::Other))
 }

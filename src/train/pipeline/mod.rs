@@ -14,13 +14,11 @@ mod run_files;
 mod samples;
 pub(crate) mod selection;
 mod trial;
+mod unseen;
 
 pub(crate) use self::{
-    forecast::USUAL_FEATURES,
-    preparation::Pipeline,
-    reader::Reader,
-    request::DataRequest,
-    run_files::{read_for, record_seen},
+    forecast::USUAL_FEATURES, preparation::Pipeline, reader::Reader, request::DataRequest,
+    run_files::read_for, unseen::record_seen,
 };
 use crate::{backbone::Team, events::Stage, spec::Run, train::config::SpecArgsError};
 

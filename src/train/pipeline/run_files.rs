@@ -2,19 +2,12 @@
 //!
 //! Rule: the run's own files get their original split, also if an earlier version read them in another way.
 
-use std::{collections::BTreeSet, path::Path};
-
 use super::{forecast::Job, reader::Reader, request::DataRequest};
 use crate::{
     backbone::{FeaturesError, pooled::Pooled},
-    cache::seen,
-    data::{
-        BackboneId, Data, Fingerprint, Hints, PRIVATE, Reading, Remark, Rules, Source, Turn,
-        kind_of,
-    },
+    data::{BackboneId, Data, Hints, PRIVATE, Reading, Rules, Source, SplitRule, Turn, kind_of},
     events::EventSink,
-    model::Model,
-    spec::{Run, Spec},
+    spec::Spec,
 };
 
 /// Reads files with the options of the run `spec`.
@@ -41,12 +34,13 @@ impl<'a> Reader<'a> {
         request: &DataRequest,
     ) -> Result<Data, FeaturesError> {
         let source = &request.source;
+        let is_stable = request.hints.split.rule == SplitRule::Stable;
         if let Some(pooled) =
             Pooled::find(source).filter(|pooled| spec.form.backbone() == Some(pooled.backbone()))
         {
             let by = |rules| self.read_pooled(&pooled, &request.with_rules(rules));
             let found = by(Rules::Current);
-            if found.as_ref().is_ok_and(|data| data.has_id(&spec.data)) {
+            if is_stable || found.as_ref().is_ok_and(|data| data.has_id(&spec.data)) {
                 return found;
             }
             return by(Rules::V03).ok().filter(|data| data.has_id(&spec.data)).map_or(found, Ok);
@@ -60,7 +54,8 @@ impl<'a> Reader<'a> {
             without_recorded_choices(spec, &request.hints)
                 .map_or(Err(error), |hints| read(&request.with_hints(hints)))
         });
-        let earlier = earlier_rules(spec, source, found.as_ref().ok());
+        let earlier =
+            if is_stable { Vec::new() } else { earlier_rules(spec, source, found.as_ref().ok()) };
         // Features and photos take long, so they are first made only of sets that have the run's classes.
         let is_plain = !spec.form.conventions.is_fine_tuning() && spec.form.backbone().is_none();
         let may_be_own =
@@ -82,38 +77,6 @@ impl<'a> Reader<'a> {
             }
         }
         if waiting { self.as_samples(spec, found?, source) } else { found }
-    }
-
-    /// Reads files to test a model on: their own test split, or else all samples that the model has not seen.
-    pub(crate) fn read_unseen(
-        &self,
-        spec: &Spec,
-        request: &DataRequest,
-    ) -> Result<Data, FeaturesError> {
-        let held_out = self.read_for(spec, request);
-        let seen = seen::recorded(&spec.data);
-        // Without a record, the files of a federated run look like any others.
-        let may_be_own = |data: &Data| {
-            data.has_id(&spec.data) || seen.is_empty() && spec.data.starts_with(PRIVATE)
-        };
-        if held_out.as_ref().is_ok_and(|data| !data.is_held_out() || may_be_own(data)) {
-            return held_out;
-        }
-        let warning = seen.is_empty().then_some(
-        "this machine has no record of the training, so if the model has seen any of these, the accuracy is too high",
-    );
-        let all = Reading { test_share: Some(1.0), ..Reading::TO_TEST };
-        let hints = Hints { seen: seen.into(), ..request.hints.clone() };
-        match (self.read_for(spec, &request.with_reading(all).with_hints(hints)), held_out) {
-            (Ok(data), _) => {
-                Ok(data.with_remark(warning.map(|text| Remark::Other(text.to_owned()))))
-            }
-            (Err(_), Ok(data)) => Ok(data.with_remark(Some(Remark::Other(
-                "the model has seen all of them or related ones, so the accuracy is too high"
-                    .to_owned(),
-            )))),
-            (Err(_), Err(error)) => Err(error),
-        }
     }
 
     /// What the run takes as samples: the set as it was read, its features, or its photos.
@@ -147,20 +110,6 @@ impl<'a> Reader<'a> {
         }
         let earlier = self.features(source, photos, backbone, Turn::Last)?;
         Ok(if earlier.has_id(&spec.data) { earlier } else { data })
-    }
-}
-
-/// Records the training samples of a run, and those of the model that it starts from.
-pub(crate) fn record_seen(run: &Run) {
-    let mut samples: BTreeSet<Fingerprint> = run.data.fingerprints().into_iter().collect();
-    if samples.is_empty() {
-        return;
-    }
-    let start = run.start.as_ref().and_then(|start| Model::read(Path::new(""), &start.file).ok());
-    samples.extend(start.iter().flat_map(|model| seen::recorded(&model.spec.data)));
-    samples.extend(seen::recorded(&run.spec.data));
-    if let Err(error) = seen::write(&run.spec.data, &samples) {
-        tracing::debug!(%error, "the training samples are not recorded");
     }
 }
 

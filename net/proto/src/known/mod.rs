@@ -57,6 +57,7 @@ pub(crate) struct Known {
     scores: BTreeMap<u64, Score>,
     /// The parts of the last score; `None` if the shell scores whole epochs only.
     score_parts: Option<BTreeMap<u64, Score>>,
+    has_test_samples: bool,
     /// Steps done of each shard, as its owner last said.
     progress: BTreeMap<ShardId, u64>,
     /// Counts changes of `progress` that can move a window.
@@ -99,6 +100,7 @@ impl Known {
             corrections: Corrections::default(),
             scores: BTreeMap::new(),
             score_parts: None,
+            has_test_samples: true,
             progress: BTreeMap::new(),
             progress_updates: 0,
             trust: Trust::default(),

@@ -260,6 +260,14 @@ impl Known {
         self.score_parts.get_or_insert_default();
     }
 
+    pub(crate) fn skip_scores(&mut self) {
+        self.has_test_samples = false;
+    }
+
+    pub(crate) fn awaits_score(&self, epoch: u64) -> bool {
+        self.has_test_samples && !self.scores.contains_key(&epoch)
+    }
+
     pub(crate) fn score_parts(&self) -> Option<&BTreeMap<u64, Score>> {
         self.score_parts.as_ref()
     }

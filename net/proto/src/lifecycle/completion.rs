@@ -30,7 +30,7 @@ impl Completion {
             out.signal(Signal::Complete);
             out.heartbeat(Vec::new());
         }
-        let is_scored = known.scores().contains_key(&plan.epochs());
+        let is_scored = !known.awaits_score(plan.epochs());
         // A paused peer scores nothing, and the others may have left.
         let is_left = known.own().paused && known.workers().next().is_none();
         let is_over = (is_scored || is_left) && !known.own().audits.is_open;

@@ -100,8 +100,7 @@ fn stale_checkpoints(known: &Known, floor: &[u64]) -> Vec<(ShardId, u64)> {
         let mut shards = plan.model_shards();
         shards.all(|shard| known.checkpoints().at(shard, *step).is_some() || comes(shard, *step))
     };
-    let is_unscored =
-        |step: &u64| plan.epochs_ending(*step).any(|epoch| !known.scores().contains_key(&epoch));
+    let is_unscored = |step: &u64| plan.epochs_ending(*step).any(|epoch| known.awaits_score(epoch));
     let pinned = LazyCell::new(|| {
         let steps: BTreeSet<u64> = known.checkpoints().held_by(me).map(|held| held.step).collect();
         let unscored = steps.into_iter().filter(is_unscored).filter(can_be_scored);

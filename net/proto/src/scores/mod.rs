@@ -113,7 +113,6 @@ impl Scorer {
     /// Finds the epochs without a score whose checkpoints all exist.
     fn note_scorable(&mut self, known: &Known) {
         let plan = known.plan();
-        let scores = known.scores();
         let exist = |epoch: u64| {
             let end = plan.epoch_end(epoch);
             plan.model_shards().all(|shard| known.checkpoints().at(shard, end).is_some())
@@ -123,7 +122,7 @@ impl Scorer {
             |shard| known.checkpoints().latest(shard).map_or(0, |entry| entry.checkpoint.step);
         let furthest = plan.model_shards().map(latest).min().unwrap_or(0);
         let ended = (1..=plan.epochs()).take_while(|epoch| plan.epoch_end(*epoch) <= furthest);
-        let scorable = ended.filter(|epoch| !scores.contains_key(epoch) && exist(*epoch));
+        let scorable = ended.filter(|epoch| known.awaits_score(*epoch) && exist(*epoch));
         self.scorable.track(scorable, known.now());
     }
 

@@ -22,6 +22,12 @@ impl State {
         self.known.share_last_score();
     }
 
+    /// For a peer without test samples: it scores no epoch, and waits for no score.
+    #[doc(hidden)]
+    pub fn skip_scores(&mut self) {
+        self.known.skip_scores();
+    }
+
     /// Hands more than [`MAX_TRAIN_IN_FLIGHT`](crate::MAX_TRAIN_IN_FLIGHT) steps of a branch to the trainer if they
     /// are short, so that it can answer several at once.
     pub fn queue_short_steps(&mut self) {

@@ -15,7 +15,7 @@ use crate::{
         },
         view::{self, line},
     },
-    data::{Data, Reading, Source, counted, listed_names},
+    data::{Data, Reading, Remark, Source, counted, listed_names},
     events::{
         Event, Stage,
         progress::{JobProgress, Progress},
@@ -36,7 +36,14 @@ use crate::{
     train::pipeline::{DataRequest, Reader},
 };
 
+const ALL_SEEN: &str = "the model was trained on all of these samples or on related ones, so any accuracy would be \
+     too high; name new samples with --data, or train from scratch with a --test-share above 0";
+
 pub(crate) fn run(args: EvalArgs) -> Result<(), CommandError> {
+    if args.test_share == Some(0.0) {
+        let text = "--test-share 0 leaves nothing to evaluate; leave it out, and name samples that the model has not seen";
+        return Err(CommandError::Usage(text.to_owned()));
+    }
     let pool = Pool::new(thread_count(args.threads, 1)?);
     let kinds = "a .csv file, or an .svg picture";
     check_output("--confusion", args.confusion.as_deref(), &["csv", "svg"], kinds)?;
@@ -47,11 +54,13 @@ pub(crate) fn run(args: EvalArgs) -> Result<(), CommandError> {
     require_backbone(&model.spec, None)?;
     let mut sink = JobProgress::new(view::for_training(args.json, false)).after_a_second();
     let request = request(&args, &model.spec, source);
-    let read = if args.test_share.is_none() { Reader::read_unseen } else { Reader::read_for };
     let data = {
         let reader = Reader::for_spec(&model.spec, &mut sink);
-        reader.following_changes(&request.source, || read(&reader, &model.spec, &request))?
+        let read = || reader.read_unseen(&model.spec, &request, args.test_share);
+        reader.following_changes(&request.source, read)?
     };
+    let data =
+        data.ok_or_else(|| CommandError::Usage(format!("--data {}: {ALL_SEEN}", args.data)))?;
     let mismatch = |error| CommandError::Usage(format!("--data {}: {error}", args.data));
     let labels = known_labels_in(&model.spec, &data).map_err(mismatch)?;
     let judged = model
@@ -69,6 +78,9 @@ pub(crate) fn run(args: EvalArgs) -> Result<(), CommandError> {
         data.found().filter(|_| data.id() != model.spec.data && !data.remarks().is_empty())
     {
         view::remark(&found);
+    } else {
+        let warnings = data.remarks().iter().filter_map(Remark::warning_about_split);
+        warnings.for_each(|warning| view::remark(&warning));
     }
     let mut unknown = BTreeMap::new();
     for (own, _) in data.test_labels().iter().zip(&labels).filter(|(_, label)| label.is_none()) {

@@ -12,7 +12,7 @@ use crate::{
     data::{BackboneId, Column, kind_of, listed_names},
     events::{report_parts::Trainer, reports::Report},
     model::{Model, ModelError, Trainers, trainers},
-    spec::{Setting, typed_settings},
+    spec::{Setting, has_listed_samples, name_of, typed_settings},
     text::{megabytes, shown, thousands},
 };
 
@@ -107,6 +107,13 @@ fn describe(model: &Model) {
         ));
     }
     line(&format!("data      {}", kind_of(&spec.data)));
+    if spec.test_share() == Some(0.0) {
+        line("split     none: it was trained on all samples (--test-share 0), and has no score");
+    } else if has_listed_samples(&spec.data) {
+        let share =
+            spec.test_share().map(|share| format!(" --test-share {share}")).unwrap_or_default();
+        line(&format!("split     --split {}{share}", name_of(&spec.split_plan().rule)));
+    }
     line(&format!(
         "layers    {}: {} numbers, {}",
         spec.network.layers,

@@ -7,6 +7,7 @@ use std::thread::{self, JoinHandle};
 use crate::{
     app::{cli::OutputArgs, view},
     cache::Cache,
+    data::{Remark, SplitRecord},
     events::{Event, EventSink, NoteKind, notes::forward},
     model::report::classes::class_report,
     spec::{Run, Spec},
@@ -24,6 +25,9 @@ const STAYS: &str =
 
 const UNUSED: &str = "this machine has trained nothing: unless it took part earlier, the model has not learnt from its data. \
      To include them, start the run again on all machines, with another --seed";
+
+const NO_SCORE: &str =
+    "this run has no test samples, and so no score; `ffp2p eval` scores its model on new samples";
 
 /// A sink that forwards all events and inserts the notes.
 pub(crate) struct RunNotes {
@@ -114,6 +118,11 @@ impl RunNotes {
     /// Says at the end what the accuracy hides.
     pub(crate) fn explain_score(&mut self, run: &Run) {
         self.unexplained = (!run.data.is_drawn()).then(|| run.spec.clone());
+        if run.data.shape().test == 0 {
+            self.last.push(plain(NO_SCORE.to_owned()));
+        } else if run.spec.split_record().is_some_and(SplitRecord::may_leak) {
+            self.last.push(plain(Remark::PossiblySeen.to_string()));
+        }
     }
 
     /// Says at the end if a federated run was complete without this machine's data.

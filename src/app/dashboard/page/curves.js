@@ -78,7 +78,7 @@ export function curves(state, { theme, isPlain }) {
   const other = drawn.state !== state || drawn.theme !== theme;
   if (state.evals.length > 0 && (other || drawn.evals !== now.evals)) accuracy(state, theme, isPlain);
   if (state.done > 0 && (other || drawn.done !== now.done)) loss(state, theme, isPlain);
-  if (state.evals.length === 0) clear('accuracy', state.run ? 'No test yet: one follows each epoch.' : '');
+  if (state.evals.length === 0) clear('accuracy', state.phase === 'done' ? 'This run has no score.' : state.run ? 'No test yet: one follows each epoch, if the run has test samples.' : '');
   if (state.done === 0) clear('loss', state.run ? 'No chapter is done yet.' : '');
   drawn = now;
 }

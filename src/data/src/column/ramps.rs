@@ -106,13 +106,19 @@ impl Column {
 
     /// The range of a column's training values, in words, if `number` is far outside it.
     pub(crate) fn exceeded_range(column: &[Self], number: f64) -> Option<String> {
-        let (first, last) =
-            column.first().zip(column.last()).filter(|_| Self::are_ramps(column))?;
         let (low, high) = Self::training_range(column).into_inner();
         let margin = MARGIN * (high - low);
         let is_outside = number < low - margin || number > high + margin;
-        is_outside
-            .then(|| format!("{} to {}", first.number_in_words(low), last.number_in_words(high)))
+        (is_outside && Self::are_ramps(column)).then(|| Self::range_in_words(column))?
+    }
+
+    pub(crate) fn range_in_words(column: &[Self]) -> Option<String> {
+        let (low, high) = Self::training_range(column).into_inner();
+        Some(format!(
+            "{} to {}",
+            column.first()?.number_in_words(low),
+            column.last()?.number_in_words(high)
+        ))
     }
 }
 

@@ -12,7 +12,7 @@ pub(crate) mod png_writer;
 pub(crate) mod zip_archive;
 
 use crate::{
-    error::DataError,
+    error::{DataError, unreadable},
     picture::decoded::DecodedPhotos,
     set::Data,
     source::{
@@ -79,12 +79,13 @@ impl Source {
         if reading.image_size.is_some() && !matches!(self, Self::Folder { .. }) {
             return Err(DataError::Resized);
         }
-        match self {
+        let trains_on_all = reading.share() == 0.0;
+        let data = match self {
             Self::Digits { train, test, seed } => {
-                if ![train, test].iter().all(|size| (1..=MOST_DIGITS).contains(*size)) {
+                if !(1..=MOST_DIGITS).contains(train) || *test > MOST_DIGITS {
                     return Err(DataError::Sizes { given: self.to_string() });
                 }
-                Ok(Data::generated(*train, *test, *seed))
+                Ok(Data::generated(*train, if trains_on_all { 0 } else { *test }, *seed))
             }
             Self::Mnist { dir } => mnist::open(dir),
             Self::Cifar10 { dir } => cifar10::open(dir),
@@ -94,7 +95,11 @@ impl Source {
             Self::Npz { file } => npz::open(file, reading),
             Self::Csv { path, label } => csv::open(path, label.as_deref(), reading, hints, watch),
         }
-        .map_err(DataError::or_pointer)
+        .map_err(DataError::or_pointer)?;
+        if trains_on_all && data.shape().test > 0 {
+            return data.without_test_split().map_err(unreadable(self.to_string().as_ref()));
+        }
+        Ok(data)
     }
 }
 

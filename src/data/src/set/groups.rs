@@ -1,14 +1,15 @@
 //! The groups of a set's samples, and its folds.
 
-use std::{collections::BTreeSet, path::Path};
+use std::{io, path::Path};
 
 use super::{Data, Split, TestRows, manifest::Manifest, pieces, sample_kind::SampleKind};
 use crate::{
     images::Images,
-    source::{hints::Fingerprint, remark::Remark},
+    limits::{check_split, memory},
+    source::{kind_of, remark::Remark},
     split::{
         folds::{Fold, folds},
-        order::{Sample, fingerprint},
+        order::{Fingerprint, Sample, fingerprint},
     },
 };
 
@@ -55,13 +56,6 @@ impl Data {
         files.chain(self.row_fingerprints.iter().copied()).collect()
     }
 
-    /// The number of test photos that are among these.
-    #[doc(hidden)]
-    pub fn test_photos_among(&self, seen: &BTreeSet<Fingerprint>) -> usize {
-        let tested = self.files.iter().skip(self.train_labels().len());
-        tested.filter(|file| seen.contains(&fingerprint(*file))).count()
-    }
-
     pub(crate) fn with_test_rows(self, rows: TestRows) -> Self {
         Self { test_rows: Some(rows.into()), ..self }
     }
@@ -73,8 +67,8 @@ impl Data {
         Some((&rows.file, *rows.lines.get(sample)?))
     }
 
-    pub(crate) fn with_row_fingerprints(self, train: &[Sample<'_>]) -> Self {
-        Self { row_fingerprints: train.iter().map(|row| fingerprint(row.key)).collect(), ..self }
+    pub(crate) fn with_row_fingerprints(self, train: Vec<Fingerprint>) -> Self {
+        Self { row_fingerprints: train.into(), ..self }
     }
 
     /// The same set with its test samples among the training samples too, after them.
@@ -87,17 +81,40 @@ impl Data {
             [self.train_labels(), test_labels].concat(),
         );
         let splits = [all, split(test.pixels.clone(), test_labels.to_vec())];
-        Self { content: self.with_splits(splits).content, ..self.clone() }
+        Self { content: self.with_splits("part", splits).content, ..self.clone() }
+    }
+
+    /// The same set with its test samples moved to the end of the training samples.
+    pub(crate) fn without_test_split(mut self) -> io::Result<Self> {
+        let (test, test_labels) = self.test(1);
+        let width = test.width;
+        let labels = [self.train_labels(), test_labels].concat();
+        let count = labels.len();
+        check_split(count, width, "samples", "leave --test-share 0 out")?;
+        let mut pixels = memory::reserved(count * width)?;
+        pixels.extend_from_slice(&self.train(1).pixels);
+        pixels.extend_from_slice(&test.pixels);
+        let splits = [(pixels, labels), Default::default()]
+            .map(|(pixels, labels)| Split::new(Images { width, pixels }, labels));
+        self.content = self.with_splits(kind_of(self.id()), splits).content;
+        // The rows of a test table have no groups yet.
+        let unused = self.groups.iter().max().map_or(0, |last| last + 1);
+        self.groups = self.groups.iter().copied().chain(unused..).take(count).collect();
+        self.test_rows = None;
+        self.conventions.edit(|details| {
+            details.split = Some(details.split.take().unwrap_or_default().with_share(0.0).into());
+        });
+        Ok(self)
     }
 
     /// A set of the same form with other samples.
-    pub(super) fn with_splits(&self, splits: [Split; 2]) -> Self {
+    pub(super) fn with_splits(&self, kind: &str, splits: [Split; 2]) -> Self {
         let shape = self.shape();
         let manifest = Manifest::of(shape.dims(), self.names(), shape.classes, &pieces(&splits))
             .with_table(self.table().to_vec())
             .with_backbone(self.backbone().cloned())
             .with_photos(self.sample_kind() == SampleKind::Photos);
-        Self::of_manifest("part", manifest, splits).with_conventions(self.conventions.clone())
+        Self::of_manifest(kind, manifest, splits).with_conventions(self.conventions.clone())
     }
 }
 

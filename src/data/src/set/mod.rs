@@ -27,7 +27,8 @@ use crate::{
     images::Images,
     probes::{Cues, examples},
     shape::{Dims, Shape},
-    source::{PRIVATE, hints::Fingerprint, remark::Remark},
+    source::{PRIVATE, remark::Remark},
+    split::order::Fingerprint,
     summary,
 };
 use features::FileHash;
@@ -277,7 +278,7 @@ impl Data {
         let train = Split::new(of(images, samples), labels);
         let all: Vec<u32> = (0..self.shape().test).collect();
         let test = Split::new(of(test.images(threads), &all), test.labels().to_vec());
-        self.with_splits([train, test])
+        self.with_splits("part", [train, test])
     }
 
     /// The labels to learn from, one for each sample.

@@ -4,11 +4,12 @@
 use super::{Data, Split, features::FileHash, groups, manifest::Manifest, pieces};
 use crate::{
     backbone_id::BackboneId,
+    conventions::Conventions,
     images::Images,
     shape::Dims,
     source::{hints::Hints, kind_of, reading::Reading, remark::Remark},
     split::{
-        self,
+        division::Splitter,
         order::{Sample, interleave},
         photos::{MAX_PAIRS, Photos},
         thumbnail::Thumbnail,
@@ -33,7 +34,7 @@ pub struct FeatureRow {
 
 impl Data {
     /// A set of features. Unless some rows are for testing, a share of each class is held out. The order of `rows` has
-    /// no effect. `None` if a split would be empty.
+    /// no effect. `None` if they are too few.
     #[doc(hidden)]
     pub fn from_features(
         backbone: &BackboneId,
@@ -46,7 +47,7 @@ impl Data {
         let samples = rows.iter().enumerate();
         let samples =
             samples.map(|(row, photo)| Sample { label: photo.label, key: &photo.file, row });
-        let mut samples: Vec<_> = samples.collect();
+        let samples: Vec<_> = samples.collect();
         let means: Vec<i64> = (0..width)
             .map(|at| {
                 rows.iter().map(|row| i64::from(row.features[at])).sum::<i64>() / rows.len() as i64
@@ -63,28 +64,25 @@ impl Data {
             max_pairs: MAX_PAIRS / 10,
         };
         let found = photos.groups(hints).ok()?;
-        let mut remarks = found.remarks;
-        let splits = if rows.iter().any(|row| row.is_test) {
-            remarks.clear();
-            samples.into_iter().partition(|sample| !rows[sample.row].is_test).into()
-        } else {
-            remarks.extend(split::leave_out_seen(
-                &mut samples,
-                &found.for_folds,
-                &hints.seen,
-                "image",
-            ));
-            remarks.push(Remark::HeldOutImages);
-            split::hold_out(
-                samples,
-                hints.is_current().then_some(&found.for_split[..]),
-                reading.share(),
-            )
+        let has_test_split = rows.iter().any(|row| row.is_test);
+        let is_test = |row: usize| rows[row].is_test;
+        let splitter = Splitter {
+            ranked_groups: hints.is_current().then_some(&found.for_split[..]),
+            is_test: (has_test_split && reading.share() > 0.0).then_some(&is_test),
+            ..found.splitter(reading, hints)
         };
-        if splits[1].is_empty() || splits[0].is_empty() && !reading.test_only {
+        let division = splitter.divide(samples);
+        if division.is_too_small || division.splits[0].is_empty() && !reading.test_only {
             return None;
         }
-        let splits = splits.map(interleave);
+        let mut conventions = Conventions::default();
+        conventions
+            .edit(|details| details.split = division.record(&found.identities, found.capacity));
+        let mut remarks = division.remarks;
+        if !has_test_split && !division.splits[1].is_empty() {
+            remarks = [found.remarks, remarks, vec![Remark::HeldOutImages]].concat();
+        }
+        let splits = division.splits.map(interleave);
         let groups = groups::of_samples(&splits, &found.for_folds);
         let files = splits.iter().flatten().map(|sample| rows[sample.row].file).collect();
         let splits = splits.map(|samples| {
@@ -99,7 +97,7 @@ impl Data {
         let manifest = Manifest::of(dims, names, names.len(), &pieces(&splits));
         let manifest = manifest.with_backbone(Some(backbone.clone()));
         let data = Self::of_manifest("folder", manifest, splits).with_files(files, backbone.side());
-        Some(data.with_groups(groups).with_remarks(remarks))
+        Some(data.with_groups(groups).with_remarks(remarks).with_conventions(conventions))
     }
 
     /// The same images with their labels in the order of `names`, which may have further classes. `None` if one of
@@ -151,7 +149,7 @@ mod tests {
         };
         let data = set((0..40).map(row).collect()).unwrap();
         assert_eq!(data.id(), set((0..40).rev().map(row).collect()).unwrap().id());
-        assert_eq!((data.shape().train, data.shape().test), (36, 4));
+        assert_eq!((data.shape().train, data.shape().test), (34, 6));
         assert_eq!(data.train(1).row(5), [data.files()[5][0]; 3]);
         assert!(set((0..4).map(row).collect()).is_none());
     }

@@ -15,6 +15,18 @@ pub enum DateOrder {
     MonthFirst,
 }
 
+/// How the test samples of a set without a split of its own are chosen.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+#[non_exhaustive]
+pub enum SplitRule {
+    /// By the hash of each sample or group, so that it keeps its side when others change.
+    #[default]
+    Stable,
+    /// By the rank of that hash in its class, as in versions up to 0.5.0.
+    Ranked,
+}
+
 /// What gives the images of a folder their labels.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]

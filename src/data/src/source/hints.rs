@@ -2,11 +2,12 @@
 
 use std::{collections::BTreeSet, sync::Arc};
 
-use super::choices::{DateOrder, GroupBy, LabelSource};
-use crate::{conventions::Details, picture::tones::Tones};
-
-/// The start of the hash of a sample's file, or of its row's cells.
-pub type Fingerprint = [u8; 8];
+use super::choices::{DateOrder, GroupBy, LabelSource, SplitRule};
+use crate::{
+    conventions::Details,
+    picture::tones::Tones,
+    split::{division::record::SplitPlan, order::Fingerprint},
+};
 
 /// Resolves ambiguities in files as an earlier training did. Empty for a new run.
 #[derive(Clone, Debug, Default)]
@@ -30,7 +31,7 @@ pub struct Hints {
     pub labels: Option<LabelSource>,
     /// What names the groups of samples, if the user has named it.
     pub group_by: Option<GroupBy>,
-    /// The samples that a model was trained on. They and their groups are left out.
+    /// The samples that a model was trained on, according to this machine's cache.
     pub seen: Arc<BTreeSet<Fingerprint>>,
     /// The order of day and month that the user has named.
     pub date_order: Option<DateOrder>,
@@ -38,6 +39,10 @@ pub struct Hints {
     pub unordered_dates: Vec<String>,
     /// The columns whose training cells had a percent sign.
     pub percentages: Vec<String>,
+    /// How the set is split.
+    pub split: SplitPlan,
+    /// Whether a table's inputs are those of an initial model, so that a remark names what they leave out.
+    pub has_inherited_inputs: bool,
 }
 
 /// How files become samples. Runs of earlier versions need their own rules to find their sets again.
@@ -73,6 +78,35 @@ impl Hints {
             percentages: details.percentages.clone(),
             ..self
         }
+    }
+
+    /// Their part of the key of a cached set of images. With the ranked rule, it is that of version 0.5.0.
+    /// The rest of the split is in the stamp, so that each continued run replaces the set of the one before.
+    pub fn cache_key(&self) -> String {
+        let Self {
+            label,
+            classes,
+            tones,
+            rules,
+            ignored,
+            is_detailed,
+            are_classes,
+            labels,
+            group_by,
+            seen,
+            date_order,
+            unordered_dates,
+            percentages,
+            split,
+            has_inherited_inputs: _,
+        } = self;
+        let rule = if split.rule == SplitRule::Stable { " stable" } else { "" };
+        format!(
+            "Hints {{ label: {label:?}, classes: {classes:?}, tones: {tones:?}, rules: {rules:?}, \
+             ignored: {ignored:?}, is_detailed: {is_detailed}, are_classes: {are_classes}, labels: {labels:?}, \
+             group_by: {group_by:?}, seen: {seen:?}, date_order: {date_order:?}, \
+             unordered_dates: {unordered_dates:?}, percentages: {percentages:?} }}{rule}"
+        )
     }
 
     pub(crate) fn is_legacy(&self) -> bool {

@@ -25,7 +25,7 @@ pub enum Source {
     Digits {
         /// Training samples, 1 to [`MOST_DIGITS`].
         train: u32,
-        /// Test samples, 1 to [`MOST_DIGITS`].
+        /// Test samples, up to [`MOST_DIGITS`].
         test: u32,
         /// The random seed.
         seed: u64,

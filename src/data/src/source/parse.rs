@@ -12,7 +12,7 @@ impl Source {
     /// The generated set with this id; `None` for sets of files and for other generator versions.
     #[doc(hidden)]
     pub fn of_id(id: &str) -> Option<Self> {
-        parse_digits(id.strip_prefix("digits:")?.strip_prefix(VERSION)?.strip_prefix(':')?)
+        parse_digits(id.strip_prefix("digits:")?.strip_prefix(VERSION)?.strip_prefix(':')?, 0)
     }
 }
 
@@ -25,7 +25,7 @@ impl FromStr for Source {
         match (kind, rest) {
             ("digits", None) => Ok(Self::DIGITS),
             ("digits", Some(sizes)) => {
-                parse_digits(sizes).ok_or_else(|| DataError::Sizes { given: given.to_owned() })
+                parse_digits(sizes, 1).ok_or_else(|| DataError::Sizes { given: given.to_owned() })
             }
             _ => {
                 let Some(format) = FORMATS.iter().find(|format| format.kind() == kind) else {
@@ -94,11 +94,16 @@ fn bare(given: &str) -> Result<Source, DataError> {
 }
 
 /// `TRAIN+TEST` or `TRAIN+TEST:SEED`; `None` if a number is malformed or a size out of bounds.
-fn parse_digits(text: &str) -> Option<Source> {
+fn parse_digits(text: &str, min_test: u32) -> Option<Source> {
     let (sizes, seed) = text.split_once(':').unwrap_or((text, "0"));
     let (train, test) = sizes.split_once('+')?;
-    let size = |text: &str| text.parse().ok().filter(|size| (1..=MOST_DIGITS).contains(size));
-    Some(Source::Digits { train: size(train)?, test: size(test)?, seed: seed.parse().ok()? })
+    let size =
+        |text: &str, least| text.parse().ok().filter(|size| (least..=MOST_DIGITS).contains(size));
+    Some(Source::Digits {
+        train: size(train, 1)?,
+        test: size(test, min_test)?,
+        seed: seed.parse().ok()?,
+    })
 }
 
 #[cfg(test)]

@@ -13,7 +13,7 @@ const SHARE: f64 = 0.1;
 pub struct Reading {
     /// Crop images to their central square, and resize them to this many pixels a side.
     pub image_size: Option<usize>,
-    /// The share of each class to hold out if there is no test split.
+    /// The share of each class to hold out if there is no test split. With 0, all samples are trained on.
     pub test_share: Option<f64>,
     /// Convert images to RGB even if all are grey.
     pub colour: bool,
@@ -66,7 +66,7 @@ impl Reading {
             return Err(DataError::Side { side, most });
         }
         let most = if self.test_only { 1.0 } else { 0.9 };
-        match self.test_share.filter(|share| !(*share > 0.0 && *share <= most)) {
+        match self.test_share.filter(|share| !(0.0..=most).contains(share)) {
             Some(share) => Err(DataError::Share { share, most }),
             None => Ok(()),
         }

@@ -32,8 +32,12 @@ pub enum Remark {
     OneSeries(String),
     /// These classes have too few series for a test split, but enough for a cross-validation.
     FewSeries(String),
-    /// The initial model was trained on so many test images.
-    SeenByInitialModel(usize),
+    /// The model was already trained on so many test samples.
+    Seen(usize),
+    /// It may have been.
+    PossiblySeen,
+    /// Only so many test samples remain without those that the initial model has seen.
+    FewUnseen(usize),
     /// Another reason why any score on the set may be too high.
     Leak {
         /// With advice for the command line.
@@ -79,13 +83,20 @@ impl fmt::Display for Remark {
             Self::FewSeries(classes) => {
                 write!(f, "there are too few series to hold one out of {classes}, {MORE_SERIES}")
             }
-            Self::SeenByInitialModel(count) => {
-                let images = counted(*count, "test image");
-                write!(
-                    f,
-                    "the initial model was trained on {images}, so the accuracy may be too high"
-                )
+            Self::Seen(count) => {
+                let samples = counted(*count, "test sample");
+                write!(f, "the model has seen {samples} in an earlier training, so the accuracy is too high")
             }
+            Self::PossiblySeen => f.write_str(
+                "there is no full record of the samples that the model has seen in earlier training, so the \
+                 accuracy may be too high",
+            ),
+            Self::FewUnseen(count) => write!(
+                f,
+                "the initial model leaves only {} to test on, so the accuracy may be too high or too low by chance \
+                 (train from scratch for a full test split)",
+                counted(*count, "unseen sample")
+            ),
             Self::Leak { text, .. } | Self::NewerLayout(text) | Self::Other(text) => {
                 f.write_str(text)
             }
@@ -104,7 +115,8 @@ impl Remark {
 
     /// Why the score on the test split may be too high, although a cross-validation is sound.
     pub fn warning_about_split(&self) -> Option<String> {
-        matches!(self, Self::FewSeries(_) | Self::SeenByInitialModel(_)).then(|| self.to_string())
+        matches!(self, Self::FewSeries(_) | Self::Seen(_) | Self::PossiblySeen | Self::FewUnseen(_))
+            .then(|| self.to_string())
     }
 
     /// Parses a remark that a version up to 0.4.0 has cached. These are its words, and they must not follow today's.

@@ -4,6 +4,7 @@
 
 pub(crate) mod baseline;
 mod copies;
+pub(crate) mod division;
 pub(crate) mod folds;
 mod leaks;
 pub(crate) mod order;
@@ -12,15 +13,10 @@ pub(crate) mod subjects;
 pub(crate) mod thumbnail;
 mod union_find;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 pub(crate) use leaks::{image_leak_warning, row_leak_warning};
-use order::{Sample, fingerprint, hold_out_evenly};
-
-use crate::{
-    source::{hints::Fingerprint, remark::Remark},
-    summary::counted,
-};
+use order::{Sample, hold_out_evenly};
 
 pub(crate) const TOO_FEW_GROUPS: &str = "too few groups to hold one out; add samples of other groups, choose \
      another --group-by, or give --group-by none if the accuracy may be too high";
@@ -30,26 +26,9 @@ pub(crate) const TRAIN_NAMES: [&str; 3] = ["train", "training", "trainset"];
 pub(crate) const TEST_NAMES: [&str; 8] =
     ["test", "testing", "testset", "val", "valid", "validation", "eval", "dev"];
 
-/// Leaves out the groups of the samples that a model has `seen`, and says so. Keys are hashes.
-pub(crate) fn leave_out_seen(
-    samples: &mut Vec<Sample<'_>>,
-    groups: &[usize],
-    seen: &BTreeSet<Fingerprint>,
-    noun: &str,
-) -> Option<Remark> {
-    let known = samples.iter().filter(|sample| seen.contains(&fingerprint(sample.key)));
-    let known: BTreeSet<usize> = known.map(|sample| groups[sample.row]).collect();
-    let before = samples.len();
-    samples.retain(|sample| !known.contains(&groups[sample.row]));
-    let left_out = counted(before - samples.len(), noun);
-    (!known.is_empty()).then(|| {
-        Remark::Other(format!("{left_out} left out: the model has seen them, or related ones"))
-    })
-}
-
 /// Splits into training and test samples: a `share` of each class, in whole groups. `groups` has an id for each row;
 /// without it, only equal keys are related. A class that is a single group stays in the training split.
-pub(crate) fn hold_out<'a>(
+fn hold_out_by_rank<'a>(
     mut samples: Vec<Sample<'a>>,
     groups: Option<&[usize]>,
     share: f64,

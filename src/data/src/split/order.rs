@@ -2,7 +2,8 @@
 //!
 //! Rule: classes alternate, so that every prefix of a split is balanced. The order of files has no effect.
 
-use crate::source::hints::Fingerprint;
+/// The start of the hash of a sample's file, or of its row's cells.
+pub type Fingerprint = [u8; 8];
 
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Sample<'a> {

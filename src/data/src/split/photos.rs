@@ -1,17 +1,22 @@
 //! The groups of a set of photos: their copies, series and subjects.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::{
     copies::{Class, Needs},
-    order::Sample,
+    division::{
+        Splitter,
+        identity::{Identities, Identity, Scheme},
+        seen::Capacity,
+    },
+    order::{Sample, fingerprint},
     subjects::{self, ListColumn},
     thumbnail::Thumbnail,
     union_find::UnionFind,
 };
 use crate::{
     set::features::FileHash,
-    source::{choices::GroupBy, hints::Hints, remark::Remark},
+    source::{choices::GroupBy, hints::Hints, reading::Reading, remark::Remark},
     summary::{counted, listed_names},
 };
 
@@ -40,6 +45,24 @@ pub(crate) struct Groups {
     /// What a held-out test split keeps together, and what it cannot.
     pub(crate) remarks: Vec<Remark>,
     pub(crate) subjects: Option<subjects::Subjects>,
+    pub(crate) identities: Identities,
+    pub(crate) capacity: Capacity,
+}
+
+impl Groups {
+    /// For photos without a split of their own.
+    pub(crate) fn splitter<'a>(&'a self, reading: &'a Reading, hints: &'a Hints) -> Splitter<'a> {
+        Splitter {
+            identities: &self.identities,
+            ranked_groups: Some(&self.for_split),
+            related: &self.for_folds,
+            is_test: None,
+            capacity: self.capacity,
+            noun: "image",
+            reading,
+            hints,
+        }
+    }
 }
 
 impl Photos<'_> {
@@ -61,12 +84,38 @@ impl Photos<'_> {
             for_folds.join_equal(subjects.keys.iter().map(Option::as_ref));
         }
         remarks.extend(found.as_ref().map(subjects::Subjects::remark));
+        let for_split = for_split.roots();
         Ok(Groups {
-            for_split: for_split.roots(),
+            identities: self.identities(&for_split, found.as_ref().filter(|found| found.are_used)),
+            capacity: Capacity::beside(self.classes, Capacity::PHOTO_BYTES),
+            for_split,
             for_folds: for_folds.roots(),
             remarks,
             subjects: found,
         })
+    }
+
+    /// A group has the position of its subject, or else of the photo with the first of its shortest names. That is
+    /// usually the original or the first frame, so further copies and frames do not move it.
+    fn identities(&self, groups: &[usize], subjects: Option<&subjects::Subjects>) -> Identities {
+        let subject = |row: usize| subjects?.keys[row].as_deref();
+        let by_row =
+            self.files.iter().enumerate().map(|(row, file)| {
+                Identity::new(fingerprint(&file.unwrap_or_default()), subject(row))
+            });
+        let mut by_row: Vec<_> = by_row.collect();
+        let mut rows: Vec<usize> = self.samples.iter().map(|sample| sample.row).collect();
+        rows.sort_by_key(|&row| {
+            let name = self.names[row];
+            (subject(row).is_none(), subject(row), name.len(), name, by_row[row].position)
+        });
+        let mut positions = BTreeMap::new();
+        for row in rows {
+            by_row[row].group = *positions.entry(groups[row]).or_insert(by_row[row].position);
+        }
+        let source = subjects.map(|subjects| subjects.source.to_string());
+        let positions = Scheme::digest(source.as_deref());
+        Identities { by_row, scheme: Scheme { fingerprints: Scheme::FILES, positions } }
     }
 
     fn join_copies(&self, for_split: &mut UnionFind, for_folds: &mut UnionFind) -> Vec<Remark> {

@@ -35,7 +35,7 @@ pub(crate) struct ListColumn {
 }
 
 pub(crate) struct Subjects {
-    source: GroupBy,
+    pub(super) source: GroupBy,
     /// For each row.
     pub(super) keys: Vec<Option<String>>,
     /// Whether the files call them subjects.

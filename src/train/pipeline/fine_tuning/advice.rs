@@ -40,8 +40,10 @@ pub(crate) fn baseline_note(Run { spec, data, .. }: &Run) -> Option<String> {
     let correct =
         answers.iter().zip(data.test_labels()).filter(|(answer, label)| answer == label).count();
     let percent = 100.0 * correct as f64 / answers.len().max(1) as f64;
+    let score = (!answers.is_empty()).then(|| format!(", with {percent:.1} % on the test photos"));
+    let score = score.unwrap_or_default();
     Some(format!(
-        "the quick model is ready, with {percent:.1} % on the test photos; `ffp2p export --now` gives it while the tuning lasts"
+        "the quick model is ready{score}; `ffp2p export --now` gives it while the tuning lasts"
     ))
 }
 

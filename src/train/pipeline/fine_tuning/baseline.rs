@@ -18,8 +18,8 @@ use crate::{
         config::SpecArgsError,
         pipeline::{
             preparation::Pipeline,
-            run_files::record_seen,
             trial::{TrainingFold, fit_network},
+            unseen::record_seen,
         },
     },
 };

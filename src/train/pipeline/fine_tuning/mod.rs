@@ -186,6 +186,7 @@ impl Pipeline<'_> {
         // The same hints as before find the same entry in the cache.
         let request =
             DataRequest::from_flags(self.config, self.config.init.as_ref().map(|_| tuned))?;
+        let request = request.with_split(tuned.split_plan());
         self.quick_run(self.reader.features_beside(
             tuned,
             &request,

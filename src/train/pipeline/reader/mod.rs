@@ -218,7 +218,7 @@ fn read_with(
     let Some((cache, stamp)) = cache.zip(stamp) else {
         return source.read_keeping(reading, hints, decoded, watch);
     };
-    let key = format!("{:?} {reading:?} {hints:?}", source.clone().anywhere());
+    let key = format!("{:?} {reading:?} {}", source.clone().anywhere(), hints.cache_key());
     let cached = DecodedSet::new(cache, &key, stamp.clone());
     if let Some(data) = cached.load() {
         return Ok(data);

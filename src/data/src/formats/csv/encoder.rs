@@ -1,6 +1,6 @@
 //! Encodes rows as network inputs. An unreadable cell counts as missing, and is reported.
 
-use std::collections::HashMap;
+use std::{cmp::Reverse, collections::HashMap};
 
 use super::{
     inputs::spelling::{Scale, date_order},
@@ -10,11 +10,15 @@ use crate::{
     column::{Column, dates::DatePart},
     error::DataError,
     source::hints::Hints,
+    summary::{counted, listed_names},
     text::{folded, shown},
 };
 
 /// Characters of a cell that a message quotes.
 const MAX_QUOTED: usize = 40;
+
+/// A number is lost if it lies beyond the range of its inputs by this share of that range.
+const CLIPPED: f64 = 0.05;
 
 /// A sheet, and the columns that the inputs come from.
 pub(super) struct Encoder<'a> {
@@ -160,6 +164,33 @@ impl<'a> Encoder<'a> {
         })
     }
 
+    /// Describes the values in these rows that the inputs cannot tell apart, those of the most rows first.
+    pub(super) fn lost_values(&self, rows: &[usize]) -> impl Iterator<Item = String> {
+        let sheet = self.sheet;
+        let mut lost = Vec::new();
+        for &EncodedColumn { column, inputs, ref kind } in &self.columns {
+            let rows = rows.iter().copied();
+            lost.push(match kind {
+                Kind::Numbers(scale) => clipped(
+                    inputs,
+                    rows.filter_map(|row| Some(scale.apply(sheet.number(row, column)?))),
+                ),
+                Kind::Date(part) => {
+                    clipped(inputs, rows.filter_map(|row| part.read(sheet.cell(row, column))?))
+                }
+                Kind::Categories(known) => {
+                    let rows =
+                        rows.filter(|row| self.category(*row, column, inputs, known).is_none());
+                    unknown_categories(inputs, rows.map(|row| sheet.text(row, column)))
+                }
+            });
+        }
+        lost.retain(|values| values.rows > 0);
+        lost.sort_by_key(|values| Reverse(values.rows));
+        lost.into_iter()
+            .map(|LostValues { rows, text }| format!("{text} in {}", counted(rows, "row")))
+    }
+
     /// The category of a cell. Without an exact match, case is ignored and 2.0 equals 2.
     fn category(
         &self,
@@ -177,6 +208,32 @@ impl<'a> Encoder<'a> {
             })
         })
     }
+}
+
+struct LostValues {
+    rows: usize,
+    text: String,
+}
+
+fn clipped(inputs: &[Column], numbers: impl Iterator<Item = f64>) -> LostValues {
+    let (low, high) = Column::training_range(inputs).into_inner();
+    let margin = CLIPPED * (high - low);
+    let rows = numbers.filter(|number| !(low - margin..=high + margin).contains(number)).count();
+    let name = shown(inputs[0].name.trim_end());
+    let range = Column::range_in_words(inputs).unwrap_or_default();
+    LostValues { rows, text: format!("new values of `{name}` (clipped to the range {range})") }
+}
+
+fn unknown_categories<'a>(inputs: &[Column], cells: impl Iterator<Item = &'a str>) -> LostValues {
+    let mut counts = HashMap::<&str, usize>::new();
+    cells.filter(|cell| !cell.is_empty()).for_each(|cell| *counts.entry(cell).or_default() += 1);
+    let mut texts: Vec<&str> = counts.keys().copied().collect();
+    texts.sort_by_cached_key(|text| (Reverse(counts[text]), *text));
+    let texts: Vec<String> =
+        texts.iter().map(|text| text.chars().take(MAX_QUOTED).collect()).collect();
+    let text =
+        format!("unknown categories of `{}` ({})", shown(&inputs[0].name), listed_names(&texts));
+    LostValues { rows: counts.values().sum(), text }
 }
 
 impl Categories {

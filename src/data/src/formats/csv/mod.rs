@@ -5,6 +5,7 @@
 
 mod classes;
 mod dialect;
+mod division;
 mod encoder;
 mod files;
 mod identifiers;
@@ -13,6 +14,7 @@ mod label_column;
 mod number;
 mod prediction;
 mod readers;
+mod row_identity;
 mod rows;
 mod sheet;
 mod spreadsheet;
@@ -32,15 +34,13 @@ use crate::{
         reading::{Reading, Watch},
         remark::{Remark, others},
     },
-    split::{
-        self,
-        order::{Sample, interleave},
-    },
+    split::{self, order::Sample},
     summary::counted,
     text::thousands,
 };
 use classes::Classes;
 use dialect::parsed::{FITTED, NUMBERS_READ, REPORTED_ROWS, WHOLE};
+use division::DividedRows;
 use encoder::{BadCell, Encoder};
 use files::{Tables, tables};
 use identifiers::Grouping;
@@ -58,31 +58,24 @@ pub(crate) fn open(
     hints: &Hints,
     watch: &mut Watch<'_>,
 ) -> Result<Data, DataError> {
-    let Tables { first, test, is_test, mut remarks } = tables(path, label, reading, hints, watch)?;
-    let LabelledRows { sheet, column, rows, .. } = &first;
+    let tables = tables(path, label, reading, hints, watch)?;
+    let Tables { first, test, .. } = &tables;
+    let LabelledRows { sheet, column, rows, .. } = first;
+    let mut remarks = tables.remarks.clone();
     let classes = Classes::of(sheet, *column, rows, if reading.test_only { 1 } else { 2 }, hints)?;
     remarks.extend(twin_remark(&classes.names));
-    remarks.extend([&first].into_iter().chain(&test).flat_map(|table| table.remarks.clone()));
+    remarks.extend([first].into_iter().chain(test).flat_map(|table| table.remarks.clone()));
     let mut remarks: Vec<Remark> = others(remarks).collect();
     let grouping = Grouping::of(sheet, *column, hints)?;
-    let groups = first.groups(grouping.column.filter(|_| grouping.is_used));
-    let mut samples = first.samples(&classes)?;
+    let subject = grouping.column.filter(|_| grouping.is_used);
+    let samples = first.samples(&classes)?;
     if hints.refuses_quantities() {
         classes.check_not_quantity(sheet, *column, &samples)?;
         remarks.extend(others(quantity_remark(&classes.names)));
     }
-    let splits = match &test {
-        Some(test) => [samples, test.samples(&classes)?],
-        None if is_test => [Vec::new(), samples],
-        None => {
-            remarks.extend(split::leave_out_seen(&mut samples, &groups, &hints.seen, "row"));
-            split::hold_out(samples, grouping.is_used.then_some(&groups[..]), reading.share())
-        }
-    };
-    let [train, tested] = splits.map(interleave);
-    if tested.is_empty() {
-        return Err(too_few_rows(&first, &classes, grouping.column.filter(|_| grouping.is_used)));
-    }
+    let mut divided =
+        DividedRows::of(&tables, samples, &classes, subject, reading, hints, &mut remarks)?;
+    let DividedRows { train, test: tested, .. } = &divided;
     let mut details = Details::default();
     details.percentages.clone_from(&hints.percentages);
     details.unordered_dates.clone_from(&hints.unordered_dates);
@@ -90,29 +83,31 @@ pub(crate) fn open(
     let mut inputs = reading.table.clone();
     if inputs.is_empty() {
         // Without training rows, the test rows give the scale.
-        let fitted_on = if train.is_empty() { &tested } else { &train };
-        inputs = fit_inputs(&first, grouping.column, fitted_on, hints, &mut remarks, watch)?;
-        remarks.extend(inputs::target_leakage::remark(sheet, &inputs, &train));
+        let fitted_on = if train.is_empty() { tested } else { train };
+        inputs = fit_inputs(first, grouping.column, fitted_on, hints, &mut remarks, watch)?;
+        remarks.extend(inputs::target_leakage::remark(sheet, &inputs, train));
         remarks.extend(others(inputs::spelling::record(sheet, &inputs, hints, &mut details)));
+    } else if hints.has_inherited_inputs {
+        remarks.extend(inputs::ignored::remark(first, grouping.column, train, &inputs, hints)?);
     }
     let hints = &hints.clone().with_details(&details);
     inputs::check_size(sheet, inputs.len(), train.len().max(tested.len()))?;
-    let test_sheet = &test.as_ref().unwrap_or(&first).sheet;
+    let test_sheet = &test.as_ref().unwrap_or(first).sheet;
     let parts = [(sheet, &train[..]), (test_sheet, &tested[..])];
     let splits = encode(parts, &inputs, hints, &mut remarks, watch)?;
-    if test.is_none() && !train.is_empty() {
+    if test.is_none() && !train.is_empty() && !tested.is_empty() {
         remarks.extend(grouping.remark);
         remarks.push(Remark::HeldOutRows);
     }
-    remarks.extend(split::row_leak_warning(&splits, &inputs));
+    remarks.extend(split::row_leak_warning(&splits, &inputs).filter(|_| reading.share() > 0.0));
+    let lines = tested.iter().map(|sample| test_sheet.line(sample.row)).collect();
+    let (record, fingerprints) = divided.records(&classes, &inputs, reading, hints);
+    details.split = record;
     let data = Data::of_table("csv", inputs, classes.manifest_names(), classes.names.len(), splits)
         .with_remarks(remarks)
-        .with_groups(train.iter().map(|sample| groups[sample.row] as u32).collect())
-        .with_row_fingerprints(&train)
-        .with_test_rows(TestRows {
-            file: test_sheet.file().to_owned(),
-            lines: tested.iter().map(|sample| test_sheet.line(sample.row)).collect(),
-        });
+        .with_groups(divided.groups)
+        .with_row_fingerprints(fingerprints)
+        .with_test_rows(TestRows { file: test_sheet.file().to_owned(), lines });
     let label = Some(sheet.names()[*column].clone());
     let mut conventions = Conventions { label, ..Conventions::default() };
     conventions.edit(|own| *own = details);

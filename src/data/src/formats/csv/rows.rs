@@ -13,7 +13,7 @@ use crate::{
 const LONG_ROWS: usize = 10;
 
 /// Rows that a thread hashes at a time.
-const BATCH: usize = 1 << 14;
+pub(super) const BATCH: usize = 1 << 14;
 
 type Hash = [u8; blake3::OUT_LEN];
 

@@ -31,6 +31,7 @@ use crate::{
         reading::Reading,
         remark::Remark,
     },
+    split::division::record::SplitPlan,
 };
 use archive::Archive;
 pub(super) use decode::Pass;
@@ -204,6 +205,9 @@ pub(super) fn stamp(path: &Path, reading: &Reading, hints: &Hints) -> Option<Str
     if hints.group_by == Some(GroupBy::None) {
         // Version 0.4.0 has cached groups of equally named photos.
         all.update(b"by content");
+    }
+    if hints.split != SplitPlan::LEGACY {
+        all.update(format!("{:?}", hints.split).as_bytes());
     }
     let mut add = |path: &Path| {
         let file = path.metadata().ok()?;

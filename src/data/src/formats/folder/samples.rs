@@ -28,6 +28,7 @@ use crate::{
     },
     split::{
         self,
+        division::{Splitter, record::SplitRecord},
         order::{Sample, interleave, permute_rows},
         photos::{MAX_PAIRS, Photos, in_two_classes},
         thumbnail::Thumbnail,
@@ -69,7 +70,7 @@ pub(super) fn load<T: FileTree>(
     let samples: Vec<_> = (0..images.len()).filter_map(place).collect();
     let labels: BTreeSet<usize> = samples.iter().map(|image| image.label.into()).collect();
     let lacks_class = images.iter().any(|image| !labels.contains(&image.class));
-    let (splits, groups) = match buffer.dims {
+    let Divided { splits, groups, record, is_usable } = match buffer.dims {
         Some(dims) => {
             let photos = Photos {
                 samples: &samples,
@@ -85,24 +86,29 @@ pub(super) fn load<T: FileTree>(
             divide(samples.clone(), &photos, own_split, reading, hints, &mut remarks)
                 .map_err(|reason| tree.choice_error(reason))?
         }
-        None => Default::default(),
+        None => Divided::default(),
     };
     let path = |row: usize| path_of(&set, usize::from(row >= train_count), &images[row]);
     remarks.extend(others(in_two_classes(&hashes, |row| images[row].class, path)));
-    remarks.extend(others(unusable(tree, &mut buffer, path, lacks_class || splits[1].is_empty())?));
+    remarks.extend(others(unusable(tree, &mut buffer, path, lacks_class || !is_usable)?));
+    let dims = buffer.dims.filter(|_| is_usable);
+    let dims = dims.ok_or_else(|| tree.layout_error(TOO_FEW.to_owned()))?;
     remarks.extend(others(twin_remark(classes)));
     remarks.extend(others(quantity_remark(classes).filter(|_| hints.refuses_quantities())));
     remarks.extend(buffer.remarks(path));
-    if !has_test_split && !splits[0].is_empty() {
+    if !has_test_split && !splits.iter().any(Vec::is_empty) {
         remarks.push(Remark::HeldOutImages);
     }
     let splits = splits.map(interleave);
     let files = splits.iter().flatten().filter_map(|sample| hashes[sample.row]).collect();
     let groups = groups::of_samples(&splits, &groups);
-    let (dims, splits) = into_splits(tree, buffer, splits)?;
-    remarks.extend(split::image_leak_warning(&splits, dims));
+    let splits = into_splits(tree, buffer.pixels, dims, splits)?;
+    remarks.extend(split::image_leak_warning(&splits, dims).filter(|_| reading.share() > 0.0));
     let mut conventions = Conventions::of_tones(tones);
-    conventions.edit(|details| details.record_choices(hints));
+    conventions.edit(|details| {
+        details.record_choices(hints);
+        details.split = record;
+    });
     let data = Data::of_images("folder", dims, classes, classes.len(), splits);
     let data = data.with_remarks(remarks).with_files(files, side).with_groups(groups);
     Ok(data.with_conventions(conventions))
@@ -125,36 +131,50 @@ fn unusable(
     Ok(Some(format!("{count} left out: {name} {flaw}{}", also_unusable(more))))
 }
 
-/// Both splits, and a group for each row. With a split of the set's own, the test rows begin at `first_test`.
+#[derive(Default)]
+struct Divided<'a> {
+    splits: [Vec<Sample<'a>>; 2],
+    /// For each row.
+    groups: Vec<usize>,
+    record: Option<Box<SplitRecord>>,
+    /// Whether there were enough images.
+    is_usable: bool,
+}
+
+/// With a split of the set's own, the test rows begin at `first_test`.
 fn divide<'a>(
-    mut samples: Vec<Sample<'a>>,
+    samples: Vec<Sample<'a>>,
     photos: &Photos<'_>,
     first_test: Option<usize>,
     reading: &Reading,
     hints: &Hints,
     remarks: &mut Vec<Remark>,
-) -> Result<([Vec<Sample<'a>>; 2], Vec<usize>), String> {
+) -> Result<Divided<'a>, String> {
     let groups = photos.groups(hints)?;
-    if let Some(first_test) = first_test {
-        let splits = samples.into_iter().partition(|image| image.row < first_test).into();
-        remarks.extend(groups.subjects.and_then(|subjects| subjects.overlap_warning(&splits)));
-        return Ok((splits, groups.for_folds));
-    }
     let are_used = !hints.is_legacy() && reading.share() < 1.0;
-    if are_used {
-        remarks.extend(groups.remarks);
-    }
-    remarks.extend(split::leave_out_seen(&mut samples, &groups.for_folds, &hints.seen, "image"));
-    let splits =
-        split::hold_out(samples, are_used.then_some(&groups.for_split[..]), reading.share());
-    let [train, test] = &splits;
-    if test.is_empty()
-        && train.len() > photos.classes.len()
+    let is_test = |row| Some(row) >= first_test;
+    let splitter = Splitter {
+        ranked_groups: are_used.then_some(&groups.for_split[..]),
+        is_test: first_test.is_some().then_some(&is_test),
+        ..groups.splitter(reading, hints)
+    };
+    let division = splitter.divide(samples);
+    let record = division.record(&groups.identities, groups.capacity);
+    let splits = division.splits;
+    let is_tested = reading.share() > 0.0;
+    if first_test.is_some() {
+        let subjects = groups.subjects.filter(|_| is_tested);
+        remarks.extend(subjects.and_then(|subjects| subjects.overlap_warning(&splits)));
+    } else if division.is_too_small
+        && splits[0].len() > photos.classes.len()
         && groups.subjects.is_some_and(|subjects| subjects.are_used)
     {
         return Err(split::TOO_FEW_GROUPS.to_owned());
+    } else if are_used && is_tested {
+        remarks.extend(groups.remarks);
     }
-    Ok((splits, groups.for_folds))
+    remarks.extend(division.remarks);
+    Ok(Divided { splits, groups: groups.for_folds, record, is_usable: !division.is_too_small })
 }
 
 /// An image's path in the set, for a message.
@@ -218,12 +238,10 @@ fn decode_uniform<T: FileTree>(
 /// Sorts the pixels into sample order, in place, and divides them.
 fn into_splits(
     tree: &impl FileTree,
-    buffer: PixelBuffer,
+    mut pixels: Vec<u8>,
+    dims: Dims,
     [train, test]: [Vec<Sample<'_>>; 2],
-) -> Result<(Dims, [Split; 2]), DataError> {
-    let PixelBuffer { dims, mut pixels, .. } = buffer;
-    let dims =
-        dims.filter(|_| !test.is_empty()).ok_or_else(|| tree.layout_error(TOO_FEW.to_owned()))?;
+) -> Result<[Split; 2], DataError> {
     let width = dims.values();
     check_split(train.len().max(test.len()), dims).map_err(unreadable(tree.path()))?;
     let mut test_pixels = memory::reserved(test.len() * width).map_err(unreadable(tree.path()))?;
@@ -234,5 +252,5 @@ fn into_splits(
     let splits = [(train, pixels), (test, test_pixels)].map(|(samples, pixels)| {
         Split::new(Images { width, pixels }, samples.iter().map(|sample| sample.label).collect())
     });
-    Ok((dims, splits))
+    Ok(splits)
 }

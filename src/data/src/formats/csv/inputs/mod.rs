@@ -1,5 +1,6 @@
 //! Classifies columns as numbers, dates, categories or unusable, and fits their inputs.
 
+pub(super) mod ignored;
 mod profile;
 pub(super) mod spelling;
 pub(super) mod target_leakage;

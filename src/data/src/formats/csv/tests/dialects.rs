@@ -112,10 +112,9 @@ fn flaws_cost_a_cell_or_a_row_and_are_named() {
                 .find(|(row, _)| *row == i)
                 .map_or("ok", |(_, note)| note)
         };
-        says(
-            &table("x,note,kind", |i| format!("{i}.5,{},{}", note(i), kind(i))),
-            "40 rows to train on and 20",
-        );
+        let text = table("x,note,kind", |i| format!("{i}.5,{},{}", note(i), kind(i)));
+        let shape = open(&text, None).unwrap().shape();
+        assert_eq!(shape.train + shape.test, 60, "{first} {second}");
     }
 }
 
@@ -159,7 +158,7 @@ fn the_rows_of_a_patient_stay_together_or_are_noticed() {
     assert!(
         patients(data.test(1).0).iter().all(|patient| !patients(data.train(1)).contains(patient))
     );
-    assert_eq!((data.table().len(), data.shape().test), (3, 18));
+    assert_eq!((data.table().len(), data.shape().test), (3, 21));
     says(&table("d,a,b,c,kind", row), "near copies in the training split");
 }
 

@@ -61,9 +61,7 @@ fn a_table_is_the_same_set_however_it_is_written() {
 fn decimal_commas_stand_between_semicolons() {
     let comma = open(&PLANTS.replace(',', ";").replace('.', ","), None).unwrap();
     let plain = open(PLANTS, None).unwrap();
-    assert_eq!(inputs(&comma).len(), inputs(&plain).len());
-    // The rows hash differently, so others are held out.
-    assert!((1.5..6.5).contains(&comma.table()[0].mean), "{:?}", comma.table());
+    assert_eq!(comma.table(), plain.table());
     let latin = open_bytes(b"a;kind\n1;\xfcber\n2;unter\n3;\xfcber\n4;unter\n", None).unwrap();
     assert_eq!(latin.names(), ["unter", "\u{fc}ber"]);
 }

@@ -334,8 +334,14 @@ fn folders_that_name_classes_stay_the_classes() {
     ];
     for (images, lists) in cases {
         let dir = folder(&files(images, lists));
-        let [old, new] = [Rules::V02, Rules::Current]
-            .map(|rules| read(dir.path(), false, &Hints { rules, ..Hints::default() }).unwrap());
+        let [old, new] = [Rules::V02, Rules::Current].map(|rules| {
+            read(
+                dir.path(),
+                false,
+                &Hints { rules, split: crate::SplitPlan::LEGACY, ..Hints::default() },
+            )
+            .unwrap()
+        });
         assert!(old.id() == new.id() && !new.has_newer_layout(), "{images} {lists:?}");
     }
 }

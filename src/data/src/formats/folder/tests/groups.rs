@@ -3,7 +3,10 @@
 use std::collections::BTreeSet;
 
 use super::put;
-use crate::{Data, GroupBy, Hints, Reading, Rules, Source, digits::random::Stream, png_file};
+use crate::{
+    Data, GroupBy, Hints, Overlap, Reading, Rules, Source, SplitPlan, digits::random::Stream,
+    png_file,
+};
 
 /// Five unlike photos of each of `subjects`, whose number is their first pixel. In `pattern`, `@` is the class, `#` the
 /// subject, `&` a word for it, and `~` a number for the photo.
@@ -68,7 +71,8 @@ fn named_subjects_are_kept_together() {
         assert!(data.found().unwrap().contains("form 20 groups"), "{:?}", data.found());
         let earlier = read(&dir, 0.3, &Hints { rules: Rules::V03, ..Hints::default() });
         assert!(data.has_newer_layout() && !splits_are_apart(&earlier), "{pattern}");
-        assert_eq!(read(&dir, 0.3, &grouped_by("none")).id(), earlier.id());
+        let ungrouped = Hints { split: SplitPlan::LEGACY, ..grouped_by("none") };
+        assert_eq!(read(&dir, 0.3, &ungrouped).id(), earlier.id());
     }
 }
 
@@ -107,7 +111,8 @@ fn what_a_model_has_seen_is_left_out_with_its_group() {
     let one_of_each: std::collections::BTreeMap<_, _> =
         one_of_each.map(|(name, group)| (group, name)).collect();
     let seen = one_of_each.into_values().collect::<BTreeSet<_>>().into();
-    let unseen = read(&dir, 1.0, &Hints { seen, ..Hints::default() });
+    let split = SplitPlan { overlap: Overlap::LeaveOut, ..SplitPlan::default() };
+    let unseen = read(&dir, 1.0, &Hints { seen, split, ..Hints::default() });
     let tested = &trained.files()[trained.train_labels().len()..];
     assert_eq!(unseen.files(), tested);
 }

@@ -70,12 +70,14 @@ fn the_frames_of_a_burst_stay_on_one_side() {
             );
         }
     }
-    for (rules, is_legacy) in [(Rules::Current, false), (Rules::V01, true)] {
+    for (rules, count, is_legacy) in
+        [(Rules::Current, 15, false), (Rules::V03, 10, false), (Rules::V01, 10, true)]
+    {
         let data = read(dir.path(), false, &Hints { rules, ..Hints::default() });
         let train = data.train(1);
         let (test, _) = data.test(1);
         let is_shared = |at| (0..train.count()).any(|other| train.row(other)[0] == test.row(at)[0]);
-        assert_eq!((test.count(), (0..10).any(is_shared)), (10, is_legacy));
+        assert_eq!((test.count(), (0..count).any(is_shared)), (count, is_legacy));
         assert_eq!(data.found().unwrap().contains("accuracy may be too high"), is_legacy);
     }
 }

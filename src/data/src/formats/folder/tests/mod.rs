@@ -254,7 +254,7 @@ fn without_a_test_split_a_share_of_each_class_is_held_out() {
     assert_eq!(open(&packed).unwrap().id(), data.id());
     let split = Reading { test_share: Some(0.5), ..Reading::default() };
     let data = super::open(dir.path(), &split, &Hints::default(), &mut |_, _| {}).unwrap();
-    assert_eq!((data.shape().train, data.shape().test), (20, 20));
+    assert_eq!((data.shape().train, data.shape().test), (21, 19));
     let all = Reading { test_share: Some(1.0), ..Reading::TO_TEST };
     let data = super::open(dir.path(), &all, &Hints::default(), &mut |_, _| {}).unwrap();
     assert_eq!((data.shape().train, data.shape().test), (0, 40));

@@ -1,0 +1,44 @@
+//! Names what a table has, but the inputs of an initial model cannot express.
+
+use std::collections::BTreeSet;
+
+use crate::{
+    column::Column,
+    error::DataError,
+    formats::csv::{encoder::Encoder, rows::LabelledRows},
+    source::{hints::Hints, remark::Remark},
+    split::order::Sample,
+    summary::{listed, listed_names},
+};
+
+/// A remark on the categories, ranges and columns of the training rows that `inputs` lack.
+pub(in crate::formats::csv) fn remark(
+    LabelledRows { sheet, column: label, .. }: &LabelledRows,
+    group: Option<usize>,
+    train: &[Sample<'_>],
+    inputs: &[Column],
+    hints: &Hints,
+) -> Result<Option<Remark>, DataError> {
+    let mut rows: Vec<usize> = train.iter().map(|sample| sample.row).collect();
+    rows.sort_unstable();
+    let position = |inputs| sheet.find(Column::source(inputs));
+    let used: BTreeSet<usize> = Column::by_source(inputs).filter_map(position).collect();
+    let sample = super::Sample::of(&rows);
+    let is_new = |column: &usize| {
+        !used.contains(column)
+            && ![Some(*label), group].contains(&Some(*column))
+            && hints.ignored.iter().all(|name| sheet.find(name) != Some(*column))
+            && super::profiles(sheet, *column, &sample, hints).is_ok()
+    };
+    let names = sheet.names();
+    let new: Vec<String> = (0..names.len()).filter(is_new).map(|at| names[at].clone()).collect();
+    let mut all =
+        Vec::from_iter((!new.is_empty()).then(|| format!("new columns ({})", listed_names(&new))));
+    all.extend(Encoder::new(sheet, inputs, hints)?.lost_values(&rows));
+    Ok((!all.is_empty()).then(|| {
+        Remark::Other(format!(
+            "--init keeps the model's inputs, so it ignores {}: to learn these, train without --init",
+            listed(all.into_iter())
+        ))
+    }))
+}

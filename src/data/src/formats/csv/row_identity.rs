@@ -1,0 +1,150 @@
+//! What a row is known by when its table is edited, sorted or saved in another format.
+//!
+//! Rule: neither the label nor the order of the columns counts, and a number counts by its value.
+
+use super::{
+    rows::{BATCH, LabelledRows},
+    sheet::Sheet,
+    vocabulary::{is_id, loose_name},
+};
+use crate::{
+    column::Column,
+    limits::threads,
+    source::hints::Hints,
+    split::{
+        division::identity::{Identities, Identity, Scheme},
+        order::{Fingerprint, fingerprint},
+    },
+};
+
+/// Ids are renumbered when rows are deleted. They count only if a smaller share of the rows differs without them.
+const DISTINCT_WITHOUT_IDS: f64 = 0.5;
+
+/// A model knows its rows by its inputs alone, if this share of them differs there. Other columns may then change.
+const DISTINCT_INPUTS: f64 = 0.98;
+
+/// The low bits of a number, which programs round in their own ways.
+const IGNORED_BITS: u32 = 16;
+
+/// The rows of a set. Those of its test table, if any, are numbered after the others.
+pub(super) struct RowIdentities<'a> {
+    tables: Vec<&'a LabelledRows>,
+    /// All but the label, sorted by name.
+    columns: Vec<usize>,
+    without_ids: Vec<usize>,
+    pub(super) identities: Identities,
+}
+
+impl<'a> RowIdentities<'a> {
+    /// `subject` is the column of `first` that names groups.
+    pub(super) fn of(
+        first: &'a LabelledRows,
+        test: Option<&'a LabelledRows>,
+        subject: Option<usize>,
+    ) -> Self {
+        let sheet = &first.sheet;
+        let mut columns: Vec<usize> = (0..sheet.names().len()).collect();
+        columns.retain(|at| *at != first.column && !sheet.cells(*at).all(str::is_empty));
+        columns.sort_by_cached_key(|at| loose_name(&sheet.names()[*at]));
+        let mut without_ids = columns.clone();
+        without_ids.retain(|at| sheet.header().is_none_or(|header| !is_id(&header[*at])));
+        let tables = [first].into_iter().chain(test).collect();
+        let rows = Self { tables, columns, without_ids, identities: Identities::default() };
+        let mut used = &rows.without_ids;
+        let mut fingerprints = rows.fingerprints(used);
+        if *used != rows.columns && distinct_share(&fingerprints) < DISTINCT_WITHOUT_IDS {
+            used = &rows.columns;
+            fingerprints = rows.fingerprints(used);
+        }
+        let by_row = fingerprints.into_iter().enumerate().map(|(row, fingerprint)| {
+            let name = subject.filter(|_| row < sheet.rows()).map(|column| sheet.text(row, column));
+            Identity::new(fingerprint, name.filter(|name| !name.is_empty()))
+        });
+        let positions = rows.digest(if subject.is_some() { subject.as_slice() } else { used });
+        let scheme = Scheme { fingerprints: rows.digest(used), positions };
+        Self { identities: Identities { by_row: by_row.collect(), scheme }, ..rows }
+    }
+
+    /// Takes the fingerprints from the same columns as the model in `hints`, or else from `inputs`. Positions stay.
+    pub(super) fn adapt_to(&mut self, inputs: &[Column], hints: &Hints) {
+        let sheet = &self.tables[0].sheet;
+        let sources = Column::by_source(inputs).filter_map(|own| sheet.find(Column::source(own)));
+        let mut of_inputs: Vec<usize> = sources.collect();
+        of_inputs.sort_by_cached_key(|at| loose_name(&sheet.names()[*at]));
+        let wanted = hints.split.seen.as_ref().map(|seen| seen.scheme().fingerprints);
+        let candidates = [&of_inputs, &self.without_ids, &self.columns];
+        let recorded = candidates.into_iter().find(|columns| Some(self.digest(columns)) == wanted);
+        let columns = recorded.unwrap_or(&of_inputs);
+        let digest = self.digest(columns);
+        if columns.is_empty() || digest == self.identities.scheme.fingerprints {
+            return;
+        }
+        let fingerprints = self.fingerprints(columns);
+        if recorded.is_some() || distinct_share(&fingerprints) >= DISTINCT_INPUTS {
+            self.identities.scheme.fingerprints = digest;
+            let rows = self.identities.by_row.iter_mut().zip(fingerprints);
+            rows.for_each(|(identity, fingerprint)| identity.fingerprint = fingerprint);
+        }
+    }
+
+    fn digest(&self, columns: &[usize]) -> u32 {
+        let names = self.tables[0].sheet.names();
+        let names: Vec<String> = columns.iter().map(|at| loose_name(&names[*at])).collect();
+        Scheme::digest(names.iter().map(String::as_str))
+    }
+
+    fn fingerprints(&self, columns: &[usize]) -> Vec<Fingerprint> {
+        let names = self.tables[0].sheet.names();
+        let of_table = |table: &&LabelledRows| {
+            let own = columns.iter().filter_map(|at| table.sheet.find(&names[*at]));
+            fingerprints(&table.sheet, &own.collect::<Vec<_>>())
+        };
+        self.tables.iter().flat_map(of_table).collect()
+    }
+}
+
+fn fingerprints(sheet: &Sheet, columns: &[usize]) -> Vec<Fingerprint> {
+    let of_batch = |batch: usize| -> Vec<Fingerprint> {
+        let mut bytes = Vec::new();
+        let of_row = |row| {
+            bytes.clear();
+            for &column in columns {
+                match sheet.number(row, column) {
+                    Some(number) => bytes.extend(rounded(number).to_le_bytes()),
+                    None => push_text(sheet.text(row, column), &mut bytes),
+                }
+                bytes.push(b'\n');
+            }
+            fingerprint(blake3::hash(&bytes).as_bytes())
+        };
+        (batch * BATCH..sheet.rows()).take(BATCH).map(of_row).collect()
+    };
+    let cells = sheet.rows() * columns.len();
+    threads::map(sheet.rows().div_ceil(BATCH), cells, of_batch, &mut |_| {}).concat()
+}
+
+/// Spreadsheets change the case of `true`, and the order of a date's parts, so neither counts.
+fn push_text(text: &str, bytes: &mut Vec<u8>) {
+    let parts = text.split(['-', '/', '.', ':', ' ', 'T']).map(|part| part.parse().ok());
+    let Some(mut parts) = parts.collect::<Option<Vec<u16>>>() else {
+        return bytes.extend(text.bytes().map(|byte| byte.to_ascii_lowercase()));
+    };
+    parts.sort_unstable();
+    bytes.extend(parts.into_iter().filter(|part| *part > 0).flat_map(u16::to_le_bytes));
+}
+
+fn rounded(number: f64) -> u64 {
+    // Adding 0 turns -0 into 0. Long whole numbers are ids, whose last digits matter.
+    let bits = (number + 0.0).to_bits();
+    if number.fract() == 0.0 {
+        return bits;
+    }
+    bits.wrapping_add(1 << (IGNORED_BITS - 1)) >> IGNORED_BITS << IGNORED_BITS
+}
+
+fn distinct_share(fingerprints: &[Fingerprint]) -> f64 {
+    let mut distinct: Vec<u64> = fingerprints.iter().copied().map(u64::from_le_bytes).collect();
+    distinct.sort_unstable();
+    distinct.dedup();
+    distinct.len() as f64 / fingerprints.len().max(1) as f64
+}

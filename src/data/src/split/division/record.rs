@@ -1,0 +1,103 @@
+//! How a set is to be split, and what a spec records of that.
+
+use serde::{Deserialize, Serialize};
+
+use super::seen::SeenSamples;
+use crate::source::{choices::SplitRule, reading::Reading};
+
+/// What becomes of would-be test samples that a model has seen.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Overlap {
+    /// They are trained on, or dropped from a test split of the set's own.
+    #[default]
+    Avoid,
+    /// They stay, with a warning.
+    Report,
+    /// They and their groups are left out of the set.
+    LeaveOut,
+    /// So are the samples that it may have seen, unless no others remain.
+    LeaveOutDoubtful,
+}
+
+/// How a set is to be split.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct SplitPlan {
+    /// How the test samples are chosen.
+    pub rule: SplitRule,
+    /// Whether the set gets no [`SplitRecord`], so that its runs have the ids of version 0.5.0.
+    pub is_unrecorded: bool,
+    /// The samples of the model that is continued or evaluated.
+    pub seen: Option<SeenSamples>,
+    /// What becomes of them.
+    pub overlap: Overlap,
+}
+
+impl SplitPlan {
+    /// That of versions up to 0.5.0.
+    pub const LEGACY: Self =
+        Self { rule: SplitRule::Ranked, is_unrecorded: true, seen: None, overlap: Overlap::Report };
+
+    /// For a run that starts from a model with these samples, if any.
+    pub fn new(rule: SplitRule, seen: Option<SeenSamples>) -> Self {
+        let overlap = if rule == SplitRule::Stable { Overlap::Avoid } else { Overlap::Report };
+        Self { rule, is_unrecorded: false, seen, overlap }
+    }
+}
+
+/// What makes a run's split again from its files, and what its model has seen.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct SplitRecord {
+    pub(super) rule: SplitRule,
+    /// Unless it is the default. A text survives JSON exactly.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) share: Option<String>,
+    /// The samples of the models that the run continues.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) inherited: Option<SeenSamples>,
+    /// Its further training samples; unknown for arrays and private data.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) trained: Option<SeenSamples>,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(super) may_leak: bool,
+}
+
+impl SplitRecord {
+    pub(crate) fn with_share(self, share: f64) -> Self {
+        Self { share: (share != Reading::default().share()).then(|| share.to_string()), ..self }
+    }
+
+    /// Sets [`SplitRecord::may_leak`].
+    #[must_use]
+    pub fn with_leak(self, may_leak: bool) -> Self {
+        Self { may_leak, ..self }
+    }
+
+    /// The part on which the machines of a federated run agree. It says nothing about their samples.
+    #[must_use]
+    pub fn shared_part(self) -> Self {
+        let may_leak = self.inherited.as_ref().is_some_and(|seen| !seen.is_complete());
+        Self { share: None, trained: None, may_leak, ..self }
+    }
+
+    /// The plan that gives the same split of the same files.
+    pub fn plan(&self) -> SplitPlan {
+        SplitPlan::new(self.rule, self.inherited.clone())
+    }
+
+    /// The run's `--test-share`, unless that is the default.
+    pub fn share(&self) -> Option<f64> {
+        self.share.as_ref()?.parse().ok()
+    }
+
+    /// Whether the initial model may have been trained on some of the test samples.
+    pub fn may_leak(&self) -> bool {
+        self.may_leak
+    }
+
+    /// The samples of the run and of all that it continues.
+    pub fn seen(&self) -> SeenSamples {
+        let own = self.trained.clone().unwrap_or_else(SeenSamples::unknown);
+        self.inherited.iter().fold(own, SeenSamples::after)
+    }
+}
