@@ -27,6 +27,9 @@ const MAX_PHOTOS: usize = 3000;
 /// One photo in this many shapes no centre, and shows how far new photos lie.
 const HELD_OUT: usize = 3;
 
+/// With fewer photos, even all their distances are too few for the percentile below.
+const FEW_PHOTOS: usize = 50;
+
 /// The limit is this many times the distance that so many percent of those photos stay within.
 const MARGIN: f32 = 1.1;
 const PERCENTILE: usize = 98;
@@ -113,24 +116,43 @@ impl OodDetector {
 
     /// `None` if there are too few photos, or these are not the features of all stages.
     pub(crate) fn of(backbone: &BackboneId, features: &Images) -> Option<Self> {
+        Self::with_folds(backbone, features, 1)
+    }
+
+    /// The same, but a small set holds out all its photos in turn. A limit from a dozen of them depends on chance.
+    pub(crate) fn cross_validated(backbone: &BackboneId, features: &Images) -> Option<Self> {
+        let folds = if features.count() < FEW_PHOTOS { HELD_OUT } else { 1 };
+        Self::with_folds(backbone, features, folds)
+    }
+
+    fn with_folds(backbone: &BackboneId, features: &Images, folds: usize) -> Option<Self> {
         if features.count() < MIN_PHOTOS || features.width() != feature_count(backbone) {
             return None;
         }
         let count = features.count().min(MAX_PHOTOS);
         // Classes alternate, so consecutive photos would tie the choice to the number of classes.
         let order = crate::ff::epoch_order(0, 0, count as u32);
-        let (held_out, learnt) = order.split_at(count / HELD_OUT);
+        let fold_size = count / HELD_OUT;
         let groups = groups_of(backbone)?;
         let width = groups.last()?.in_centres.end;
         let mut limits = Vec::new();
         let mut rows = vec![0; CENTRES * width];
         for group in &groups {
             let part = |photo: &u32| &features.row(*photo as usize)[group.features.clone()];
-            let centres = k_means(&learnt.iter().map(part).collect::<Vec<_>>(), group.zero_point);
-            let mut distances: Vec<f32> = held_out
-                .iter()
-                .map(|photo| nearest(&centres, part(photo), group.zero_point).distance)
-                .collect();
+            let mut centres = Vec::new();
+            let mut distances = Vec::new();
+            // The centres of the first fold are kept.
+            for fold in (0..folds).rev() {
+                let mut photos: Vec<_> = order.iter().map(part).collect();
+                photos.rotate_left(fold * fold_size);
+                let (held_out, learnt) = photos.split_at(fold_size);
+                centres = k_means(learnt, group.zero_point);
+                distances.extend(
+                    held_out
+                        .iter()
+                        .map(|photo| nearest(&centres, photo, group.zero_point).distance),
+                );
+            }
             distances.sort_by(f32::total_cmp);
             let limit = MARGIN * distances[distances.len() * PERCENTILE / 100];
             limits.push((limit.max(MIN_LIMIT) * LIMIT_STEPS).ceil() as u8);
@@ -219,6 +241,17 @@ mod tests {
         let value =
             |(at, noise): (usize, u32)| (noise % 40) as u8 + if at % period == 0 { 150 } else { 0 };
         noise.into_iter().enumerate().map(value).collect()
+    }
+
+    #[test]
+    fn the_limit_of_a_small_set_allows_for_its_odd_photo_wherever_that_is() {
+        let backbone = BackboneId::torchvision().with_stages(96);
+        for odd in 0..12 {
+            let photos = (0..12).flat_map(|seed| photo(if seed == odd { 3 } else { 2 }, seed));
+            let photos = Images::new(WIDTH, photos.collect());
+            let detector = OodDetector::cross_validated(&backbone, &photos).unwrap();
+            assert!(detector.accepts(&photo(3, 99)) && detector.accepts(&photo(4, 99)), "{odd}");
+        }
     }
 
     #[test]

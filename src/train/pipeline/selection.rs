@@ -115,8 +115,13 @@ impl Pipeline<'_> {
             run.spec.form.conventions.edit(|details| details.temperature = Some(fit.hundredths));
         }
         if let Some(backbone) = run.spec.form.backbone() {
-            let ood_detector =
-                OodDetector::of(backbone, run.data.train(1)).map(|detector| detector.to_text());
+            // A run without a record has to keep the id that earlier versions gave it.
+            let fit = if run.spec.split_record().is_some() {
+                OodDetector::cross_validated
+            } else {
+                OodDetector::of
+            };
+            let ood_detector = fit(backbone, run.data.train(1)).map(|detector| detector.to_text());
             run.spec.form.conventions.edit(|details| details.ood_detector = ood_detector);
         }
         if run.spec.canonical().len() > MAX_SPEC_BYTES {
