@@ -25,7 +25,6 @@ use crate::discovery::multicast::with_echo;
 use crate::discovery::rendezvous::Entry;
 use crate::discovery::report::Report;
 use crate::discovery::search_log::SearchLog;
-
 use crate::event::Event;
 use crate::exchange::presence_sender::PresenceSender;
 use crate::handle::Command;
@@ -149,6 +148,7 @@ impl Duties {
             }
             SwarmEvent::ConnectionClosed { peer_id, connection_id, num_established, .. } => {
                 self.paths.closed(connection_id);
+                self.presence.start_over(&peer_id);
                 if num_established == 0 {
                     self.on_gone(&peer_id);
                 }
@@ -277,6 +277,7 @@ impl Duties {
         if self.paths.opened(id, connection, at) {
             self.connections.may_move(&id);
         }
+        self.presence.start_over(&id);
         self.settled = None;
         let machine = self.certified.machine_of(&id);
         if !self.connections.on_established(&mut self.dialer, id, machine, connection, at) {
@@ -308,7 +309,7 @@ impl Duties {
 
         // A visitor that falls silent has not left: its machine may be asleep.
         self.dialer.gone(id, peer.is_visitor() && !was_silent, now);
-        self.presence.on_gone(id);
+        self.presence.start_over(id);
         self.refused.remove(id);
         self.settled = None;
     }

@@ -111,7 +111,8 @@ impl PresenceSender {
         self.told.values().any(|told| told.unanswered.is_some() && !told.has_failed)
     }
 
-    pub(crate) fn on_gone(&mut self, peer: &PeerId) {
+    /// For every change of its connections. They may have overlapped here and not there, and then it has forgotten us.
+    pub(crate) fn start_over(&mut self, peer: &PeerId) {
         self.told.remove(peer);
     }
 
