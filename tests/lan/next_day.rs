@@ -108,6 +108,14 @@ fn an_export_gives_the_corrected_model_and_the_helper_follows() {
 }
 
 #[test]
+fn a_late_helper_waits_for_no_score_of_a_run_without_test_samples() {
+    let machines = Machines::on_this_host();
+    let mut owner = machines.join(OWNER, &[&table(&machines, "cells", 100), "--test-share=0"]);
+    let model = owner.wait("done")["model"].clone();
+    assert_eq!(machines.join(HELPER, &[]).wait("done")["model"], model);
+}
+
+#[test]
 fn a_colleagues_newer_model_does_not_pass_for_ones_own() {
     let machines = Machines::on_this_host();
     let data = table(&machines, "cells", 100);

@@ -245,6 +245,7 @@ fn first_state(me: NodeId, inputs: &Inputs, config: Config) -> State {
         let mut state =
             State::with_plan(me, Role::Worker, inputs.spec().run_plan(), config, Time(0));
         state.disable_merging();
+        state.skip_scores();
         return state;
     };
     let mut state = State::with_plan(me, Role::Worker, run.spec.run_plan(), config, Time(0));

@@ -101,7 +101,10 @@ pub(crate) async fn load_for_model(
     check_memory(&spec, 0)?;
     aim(network, found.id);
     found.report_joining(sink);
-    note(sink, "the run is complete, so this machine takes only its model");
+    note(
+        sink,
+        "the run is complete, so this machine takes only its model, and pauses until the next run",
+    );
     kept.iter().flat_map(|kept| &kept.stores).for_each(|store| quick_model::restore(store, &spec));
     fetch_baseline(
         &spec,

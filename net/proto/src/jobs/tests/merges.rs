@@ -5,7 +5,7 @@ use crate::testing::{
     A, B, ME, Scene, all_changes, blob, branch_lease, by_chapter, chain, change, checkpoint,
     heartbeat, merged, other_checkpoint, private,
 };
-use crate::{Config, RunPlan};
+use crate::{Config, Role, RunPlan};
 
 #[path = "means.rs"]
 mod means;
