@@ -150,8 +150,18 @@ impl Model {
         Hash(*self.network.model_hash().as_bytes())
     }
 
+    /// Its training set, if `data` was opened from the same files but has another test split. That happens with
+    /// continued models, and with those of versions up to 0.5.0. The files are read again.
+    #[must_use]
+    pub fn original_split(&self, data: &Data) -> Option<Data> {
+        if data.has_id(&self.spec.data) {
+            return None;
+        }
+        data.split_by(self.spec.split_plan()).filter(|own| own.has_id(&self.spec.data))
+    }
+
     /// Scores the classifiers on the test samples of `data`, whose labels stand for the classes of
-    /// the same names.
+    /// the same names. If there is an [original split](Model::original_split), it takes that one.
     ///
     /// # Errors
     /// If its images are not like those that the model was trained on, or a class is unknown to it.
@@ -164,7 +174,7 @@ impl Model {
     }
 
     /// As [`Model::evaluate`], with the confusion matrix. `progress` receives the samples done and
-    /// their total.
+    /// their total. To get the mistakes of an original split, pass that as `data`.
     ///
     /// # Errors
     /// As [`Model::evaluate`].
@@ -174,6 +184,13 @@ impl Model {
         workers: &dyn Workers,
         progress: &mut dyn FnMut(usize, usize),
     ) -> Result<Judgement, MismatchError> {
+        if let Some(original) = self.original_split(data) {
+            // Their indices would name other samples in `data`.
+            return Ok(Judgement {
+                mistakes: Vec::new(),
+                ..self.judge(&original, workers, progress)?
+            });
+        }
         let labels = Vec::from_iter(labels_in(&self.spec, data)?.into_iter().map(Some));
         let mut found = self.judge_with_all_mistakes(data, &labels, workers, progress)?;
         found.mistakes.truncate(MAX_MISTAKES);

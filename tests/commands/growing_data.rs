@@ -2,6 +2,7 @@
 
 use std::{fs, ops::Range};
 
+use ffp2p::{data::Data, ff::Inline, model::Model};
 use tempfile::TempDir;
 
 use crate::support::{Outcome, events, ffp2p, said};
@@ -124,4 +125,19 @@ fn without_a_test_share_everything_is_trained_on_and_nothing_is_scored() {
     let [alone, shared] =
         ["all", "shared"].map(|name| fs::read(files.0.path().join(name)).unwrap());
     assert!(alone == shared);
+}
+
+#[test]
+fn a_program_scores_an_old_model_on_the_split_that_it_was_trained_with() {
+    let files = Files::new();
+    files.table("t.csv", 0..300);
+    files.train(
+        "one",
+        "--data t.csv --recipe none --layers 1,8 --objective softmax --split ranked --out old",
+    );
+    let model = Model::load(&files.0.path().join("old")).unwrap();
+    let data = Data::open(files.0.path().join("t.csv").to_str().unwrap()).unwrap();
+    assert_ne!(data.shape().test, 30);
+    assert_eq!(model.original_split(&data).unwrap().id(), model.spec.data);
+    assert_eq!(model.evaluate(&data, &Inline).unwrap().samples, 30);
 }

@@ -52,7 +52,7 @@ impl Source {
     /// # Errors
     /// As [`Source::open`], and if `reading` is out of bounds.
     pub fn read(&self, reading: &Reading, watch: &mut Watch<'_>) -> Result<Data, DataError> {
-        self.read_with(reading, &Hints::default(), watch)
+        Ok(self.read_with(reading, &Hints::default(), watch)?.opened_from(self, reading))
     }
 
     /// As [`Source::read`], for a model or a run that exists.

@@ -27,8 +27,8 @@ use crate::{
     images::Images,
     probes::{Cues, examples},
     shape::{Dims, Shape},
-    source::{PRIVATE, remark::Remark},
-    split::order::Fingerprint,
+    source::{PRIVATE, Source, hints::Hints, reading::Reading, remark::Remark},
+    split::{division::record::SplitPlan, order::Fingerprint},
     summary,
 };
 use features::FileHash;
@@ -51,6 +51,8 @@ pub struct Data {
     file_side: Option<usize>,
     /// The small images behind a set of features, if those were computed here.
     previews: Option<Arc<Self>>,
+    /// How a program has opened it.
+    origin: Option<Arc<(Source, Reading)>>,
 }
 
 /// Where the test samples of a table stand.
@@ -88,6 +90,7 @@ impl Data {
             test_rows: None,
             file_side: None,
             previews: None,
+            origin: None,
         }
     }
 
@@ -213,6 +216,18 @@ impl Data {
     pub fn with_remark(self, remark: Option<Remark>) -> Self {
         let remarks = self.remarks.iter().cloned().chain(remark).collect();
         Self { remarks, ..self }
+    }
+
+    pub(crate) fn opened_from(self, source: &Source, reading: &Reading) -> Self {
+        Self { origin: Some(Arc::new((source.clone(), reading.clone()))), ..self }
+    }
+
+    /// Reads the files of [`Source::read`] again, if that may give another split.
+    #[doc(hidden)]
+    pub fn split_by(&self, split: SplitPlan) -> Option<Self> {
+        let may_differ = self.is_held_out() && split != SplitPlan::default();
+        let (source, reading) = self.origin.as_deref().filter(|_| may_differ)?;
+        source.read_with(reading, &Hints { split, ..Hints::default() }, &mut |_, _| {}).ok()
     }
 
     /// How its files were understood; unknown for a set that was fetched.
