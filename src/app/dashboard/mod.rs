@@ -115,6 +115,13 @@ impl Site {
     }
 }
 
+impl Drop for Dashboard {
+    /// A page of its own closes before its sink does.
+    fn drop(&mut self) {
+        self.site = None;
+    }
+}
+
 impl fmt::Debug for Dashboard {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Dashboard").field("site", &self.site).finish_non_exhaustive()

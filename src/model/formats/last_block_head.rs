@@ -3,7 +3,6 @@
 use ndarray::Array2;
 
 use crate::{
-    cache::Cache,
     data::{Data, counted},
     ff::{DistillationSet, Network, NetworkSpec, Tensor, augment, epoch_order},
     spec::Spec,
@@ -30,8 +29,7 @@ impl LastBlockHead {
     /// It is fitted to the model's answers if the cache has the run's photos. Otherwise it is the last layer's own head.
     pub(super) fn of(spec: &Spec, network: &Network) -> Option<Self> {
         let own = network.last_layer_classifier()?;
-        let photos = Cache::of_user().ok().and_then(|cache| cache.open(&spec.data));
-        let photos = photos.filter(|photos| {
+        let photos = cached_photos(spec).filter(|photos| {
             photos.shape().train > 0
                 && photos.shape().values() == spec.network.layers.map(0).values()
         });
@@ -77,6 +75,17 @@ impl LastBlockHead {
     pub(super) fn caveat(&self) -> String {
         format!("{DIFFERENCE}; {}; {EXACT_WAY}", self.finding)
     }
+}
+
+#[cfg(feature = "net")]
+fn cached_photos(spec: &Spec) -> Option<Data> {
+    crate::cache::Cache::of_user().ok()?.open(&spec.data)
+}
+
+/// Such a build caches no data sets.
+#[cfg(not(feature = "net"))]
+fn cached_photos(_: &Spec) -> Option<Data> {
+    None
 }
 
 fn drawn(count: u32, most: usize) -> Vec<u32> {
