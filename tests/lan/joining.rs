@@ -48,11 +48,14 @@ fn all_learn_it(machines: &Machines) {
             event["event"] == "fetching" && event["bytes"] == event["of"]
         });
         assert_eq!(fetched["of"], 3200 * 785);
+        node.wait("ready");
+    }
+    (0..5).for_each(|number| _ = machines.local(number, &["resume"]));
+    for node in &mut others {
         node.wait_for("note on the cache", |event| {
             event.to_string().contains("ffp2p data rm mnist-")
         });
     }
-    (0..5).for_each(|number| _ = machines.local(number, &["resume"]));
     for node in others.iter_mut().chain([&mut first]) {
         models.push(node.wait("done")["model"].as_str().unwrap().to_owned());
     }
