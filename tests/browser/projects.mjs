@@ -171,7 +171,7 @@ async function sharing(page) {
   };
   await share();
   const line = async () => (await page.locator('#join').textContent()).split(' ').slice(1);
-  const copy = ffp2p([...await line(), ...network, '--node-name=attic', '--store=none', '--exit-when-done'], { HOME: join(home, 'other') });
+  const copy = ffp2p([...await line(), ...network, '--node-name=attic', '--store=none', '--audit=all', '--exit-when-done'], { HOME: join(home, 'other') });
   check(copy.status === 0, `the line fetches the run ${copy.stderr}`);
   await shows(page, 'fetched', 'fetched the data', 'the page shows who fetched it');
   await page.locator('#lock').click();
