@@ -98,6 +98,19 @@ fn data_depends_on_no_package_outside_its_folder() {
 }
 
 #[test]
+fn one_file_knows_where_later_settings_are_stored() {
+    for path in LAYERS.iter().flat_map(|layer| files(&format!("src/{layer}"), ".rs")) {
+        let code = code(&path).replace(".conventions()", "");
+        let reaches_in = code.contains(".conventions") || code.contains(".layers.set_");
+        assert!(
+            !reaches_in || path.ends_with("spec/extensions.rs"),
+            "{}: use Spec::extensions or Spec::edit",
+            path.display()
+        );
+    }
+}
+
+#[test]
 fn bincode_is_in_two_files() {
     let users: Vec<_> =
         sources().into_iter().filter(|path| code(path).contains("bincode::")).collect();

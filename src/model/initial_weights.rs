@@ -27,8 +27,7 @@ pub(crate) fn begin_with(mut run: Run, name: &Path, file: Bytes) -> Result<Run, 
     let spec = &run.spec;
     let start = StartName::of(&file);
     let wrong = |reason: String| ModelError::File { path: name.display().to_string(), reason };
-    let pretrained =
-        spec.network.layers.pretrained().filter(|_| spec.form.conventions.is_fine_tuning());
+    let pretrained = spec.network.layers.pretrained().filter(|_| spec.form.is_fine_tuning());
     let network = match pretrained.filter(|pretrained| {
         !pretrained.tuning.freezes_weights && has_weights_for(pretrained, &file)
     }) {

@@ -36,7 +36,7 @@ pub struct Mistake {
 
 /// The probabilities for one classifier's scores, calibrated if the spec has a temperature.
 pub(super) fn probabilities(spec: &Spec, scores: &Array2<f32>) -> Array2<f32> {
-    let temperature = spec.form.conventions.divisor().unwrap_or(1.0);
+    let temperature = spec.form.divisor().unwrap_or(1.0);
     Answers::probabilities(&spec.network, &(scores / temperature))
 }
 

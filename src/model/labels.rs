@@ -48,7 +48,7 @@ fn class_labels(spec: &Spec, data: &Data) -> Result<Vec<Option<u8>>, MismatchErr
         return Err(MismatchError::Sample { found: found.to_string(), wanted: wanted.to_string() });
     }
     // A project may have renamed the classes of a model since it was trained on this set.
-    let by_rank = (wanted.conventions.nameless || data.id() == spec.data)
+    let by_rank = (wanted.is_nameless() || data.id() == spec.data)
         && data.names().len() == spec.network.classes;
     let names = if by_rank { data.names().to_vec() } else { wanted.names(spec.network.classes) };
     // The folders of a project escape what a file name cannot have.

@@ -347,7 +347,7 @@ impl Model {
                 Column::fields(&form.table).map(|(input, _)| trimmed(input)).collect();
             entries.push(("ffp2p.table", json!(fields).to_string()));
         }
-        if let Some(label) = form.conventions.label() {
+        if let Some(label) = form.label_column() {
             entries.push(("ffp2p.label", label.to_owned()));
         }
         if let Some(backbone) = self.spec.pretrained_weights() {

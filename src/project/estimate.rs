@@ -40,7 +40,7 @@ impl Project {
         self.settings()?;
         let threads = Pool::default_threads(1);
         let start = self.given(false).init.and_then(|_| self.model().ok());
-        if let Some(tuned) = start.filter(|model| model.spec.form.conventions.is_fine_tuning()) {
+        if let Some(tuned) = start.filter(|model| model.spec.form.is_fine_tuning()) {
             let photos = self.photo_count();
             let weights = tuned
                 .spec

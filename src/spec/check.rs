@@ -57,10 +57,9 @@ impl SpecBuilder {
     /// Checks that the data were read as the settings ask.
     fn check_reading(&self, Spec { form, .. }: &Spec) -> Result<(), SpecError> {
         let is_squeezed = form.frame().is_some_and(|frame| frame.is_squeezed());
-        let fits =
-            form.conventions.is_fine_tuning() || self.crop.is_none_or(|crops| crops != is_squeezed);
+        let fits = form.is_fine_tuning() || self.crop.is_none_or(|crops| crops != is_squeezed);
         require(fits, "crop", is_squeezed, Problem::Crop)?;
-        if let Some(side) = self.resolution.filter(|_| !form.conventions.is_fine_tuning()) {
+        if let Some(side) = self.resolution.filter(|_| !form.is_fine_tuning()) {
             require(
                 form.backbone().and_then(resolution_of) == Some(side),
                 "resolution",
@@ -78,7 +77,7 @@ impl SpecBuilder {
     fn check_features(&self, spec: &Spec) -> Result<(), SpecError> {
         let network = &spec.network;
         let has_features = spec.form.backbone().is_some();
-        let are_photos = spec.form.conventions.is_fine_tuning();
+        let are_photos = spec.form.is_fine_tuning();
         require(self.tune.is_none_or(|tunes| tunes == are_photos), "tune", "", Problem::Tune)?;
         require(self.compare.is_none() || are_photos, "compare", "", Problem::NeedsTune)?;
         require(
@@ -162,7 +161,7 @@ impl Spec {
 
     /// Checks that a short first chapter is short, and has a step for each branch.
     pub(super) fn check_first_chapter(&self) -> Result<(), SpecError> {
-        let Some(steps) = self.form.conventions.details().first_chapter_steps else {
+        let Some(steps) = self.extensions().first_chapter_steps else {
             return Ok(());
         };
         let least = u64::from(self.network.branches);
@@ -176,7 +175,7 @@ impl Spec {
     }
 
     pub(super) fn check_lag(&self) -> Result<(), SpecError> {
-        let Some(lag) = self.form.conventions.details().extra_lag else { return Ok(()) };
+        let Some(lag) = self.extensions().extra_lag else { return Ok(()) };
         require(
             self.network.negatives == Negatives::Adaptive,
             "extra_lag",

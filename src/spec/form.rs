@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::settings::backbones::{feature_count, is_usable, pretrained_of};
 use crate::{
-    data::{BackboneId, Column, Conventions, Data, Details, Frame, Reading, Source},
+    data::{BackboneId, Column, Conventions, Data, Frame, Reading, Source},
     ff::{Map, NetworkSpec},
 };
 
@@ -34,15 +34,6 @@ pub struct SampleForm {
 }
 
 impl SampleForm {
-    /// Copies the settings that travel in the form although they say nothing about a sample.
-    pub(crate) fn copy_training_settings(&mut self, from: &Details) {
-        self.conventions.edit(|details| {
-            details.balanced = from.balanced;
-            details.first_chapter_steps = from.first_chapter_steps;
-            details.extra_lag = from.extra_lag;
-        });
-    }
-
     pub(crate) fn of(data: &Data) -> Self {
         let shape = data.shape();
         let is_numbered = data.names().iter().enumerate().all(|(i, name)| *name == i.to_string());
@@ -56,18 +47,10 @@ impl SampleForm {
         Self { channels, height, width, classes, table: data.table().to_vec(), conventions }
     }
 
-    /// The backbone whose outputs the samples are, if they are features of photos.
-    #[must_use]
-    pub fn backbone(&self) -> Option<&BackboneId> {
-        self.conventions.backbone.as_ref()
-    }
-
     /// The square of a photo that the backbone or a tuned network sees.
     pub(crate) fn frame(&self) -> Option<Frame> {
-        let tuned = self
-            .conventions
-            .is_fine_tuning()
-            .then(|| Frame::whole(self.height).squeezed(self.conventions.details().squeezed));
+        let tuned =
+            self.is_fine_tuning().then(|| Frame::whole(self.height).squeezed(self.is_squeezed()));
         tuned.or(self.backbone().map(BackboneId::frame))
     }
 
@@ -83,7 +66,7 @@ impl SampleForm {
     /// Reading options that bring samples as close to this form as possible.
     pub(crate) fn reading(&self, source: &Source) -> Reading {
         let &Self { channels, height, width, .. } = self;
-        if self.conventions.is_fine_tuning() {
+        if self.is_fine_tuning() {
             return Reading::default();
         }
         Reading { table: self.table.clone(), ..source.fitting(channels, height, width) }
@@ -120,7 +103,7 @@ impl SampleForm {
                     && !is_table
                     && self.measures() == [1, 1, feature_count(backbone)]
             })
-            && (!self.conventions.is_fine_tuning() || self.are_photos_for(network))
+            && (!self.is_fine_tuning() || self.are_photos_for(network))
             && self.names_what_adapters_need(network)
             && names.len() == self.classes.len()
             && names.len() <= network.classes
@@ -130,17 +113,18 @@ impl SampleForm {
         &self,
         NetworkSpec { layers, batch_size, classes, .. }: &NetworkSpec,
     ) -> bool {
-        let Details { frozen, baseline, .. } = self.conventions.details();
-        let held_out = baseline.as_ref().map_or(0, |baseline| baseline.held_out.len());
+        let frozen = self.frozen_weights();
+        let baseline = self.baseline();
+        let held_out = baseline.map_or(0, |baseline| baseline.held_out.len());
         let are_its_weights = |id: &BackboneId| {
             is_usable(id)
                 && id.networks().count() == 1
                 && layers.pretrained() == Some(pretrained_of(id))
                 && layers.is_whole_pretrained()
-                && self.conventions.is_fine_tuning()
+                && self.is_fine_tuning()
         };
         frozen.is_some() == layers.tuning().freezes_weights
-            && frozen.iter().all(are_its_weights)
+            && frozen.is_none_or(are_its_weights)
             && baseline
                 .iter()
                 .all(|baseline| baseline.is_sound(*classes) && is_usable(&baseline.backbone))

@@ -46,12 +46,14 @@ impl SpecBuilder {
     pub(super) fn build_valid(&self, data: &Data) -> Result<Spec, SpecError> {
         let settings = self.clone().or(self.chosen(data));
         let mut spec = settings.build_without_recipe(data)?.with_conventions(data);
-        spec.form.conventions.edit(|details| {
-            details.balanced = self.balance == Some(true);
-            details.squeezed = self.crop == Some(false) && data.sample_kind() == SampleKind::Photos;
-            details.first_chapter_steps =
-                settings.first_chapter_steps.filter(|steps| *steps != spec.chapter_steps);
-            details.extra_lag = settings.extra_lag.filter(|lag| *lag > 0);
+        let chapter_steps = spec.chapter_steps;
+        spec.edit(|extensions| {
+            extensions.balanced = self.balance == Some(true);
+            extensions.squeezed =
+                self.crop == Some(false) && data.sample_kind() == SampleKind::Photos;
+            extensions.first_chapter_steps =
+                settings.first_chapter_steps.filter(|steps| *steps != chapter_steps);
+            extensions.extra_lag = settings.extra_lag.filter(|lag| *lag > 0);
         });
         let may_adjust = spec.network.objective == Objective::Softmax
             && !settings.is_federated()
@@ -105,11 +107,7 @@ fn rebuild(original: &Spec, changed: SpecBuilder, data: &Data) -> Result<Spec, S
     // A recipe among the changes must not choose the products anew.
     let kept = SpecBuilder::of(original).products(original.network.layers.products());
     let mut spec = changed.or(kept).build_valid(data)?;
-    let chosen = spec.form.conventions.details().clone();
-    spec.form.conventions = original.form.conventions.clone();
-    spec.form.conventions.edit(|details| details.squeezed = chosen.squeezed);
-    spec.form.copy_training_settings(&chosen);
-    spec.network.layers.set_validation_steps(original.network.layers.validation_steps());
+    spec.copy_findings(original);
     spec.rounding = original.rounding;
     spec.start = original.start.clone();
     Ok(spec.named_as(original, data))

@@ -147,7 +147,7 @@ fn first_chapter_and_lag_are_in_a_spec_only_if_they_change_the_run() {
     assert_eq!(Spec::from_canonical(&uneven.canonical()).unwrap(), uneven);
     assert_eq!(spec(&SpecBuilder::of(&uneven)), uneven);
     assert_eq!((uneven.run_plan().extra_chapters(), uneven.run_plan().extra_lag), (2, 2));
-    uneven.form.conventions.edit(|details| details.extra_lag = Some(u16::MAX));
+    uneven.edit(|extensions| extensions.extra_lag = Some(u16::MAX));
     assert!(Spec::from_canonical(&uneven.canonical()).is_err());
 }
 

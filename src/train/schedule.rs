@@ -46,7 +46,7 @@ impl Schedule {
     pub fn new(run: &Run, threads: usize) -> Result<Self, crate::data::BatchSizeError> {
         let seed = run.spec.network.seed;
         let n = run.data.shape().train;
-        let balanced_set = run.spec.form.conventions.details().balanced.then(|| run.data.clone());
+        let balanced_set = run.spec.extensions().balanced.then(|| run.data.clone());
         let held_out =
             run.spec.baseline().map(|baseline| baseline.held_out.clone()).unwrap_or_default();
         let learnt = n - held_out.iter().filter(|sample| **sample < n).count() as u32;

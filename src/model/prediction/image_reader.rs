@@ -34,7 +34,7 @@ impl ImageReader {
         let detector = OodDetector::in_spec(spec);
         Ok(Self {
             measures: spec.form.measures(),
-            tones: spec.form.conventions.tones(),
+            tones: spec.form.tones(),
             background: spec.background(),
             frame: spec.form.frame(),
             backbone: spec.form.backbone().map(load).transpose()?,

@@ -165,7 +165,7 @@ impl OodDetector {
 
     /// The summary that a spec records, if it is well formed.
     pub(crate) fn in_spec(spec: &Spec) -> Option<Self> {
-        let bytes = STANDARD.decode(spec.form.conventions.details().ood_detector.as_ref()?).ok()?;
+        let bytes = STANDARD.decode(spec.extensions().ood_detector.as_ref()?).ok()?;
         let backbone = spec.pretrained_weights()?;
         let groups = groups_of(backbone)?;
         let (limits, centres) = bytes.split_at_checked(groups.len())?;

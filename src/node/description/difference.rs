@@ -5,7 +5,7 @@
 use ffp2p_net::AboutData;
 
 use crate::{
-    data::{Details, PRIVATE, UNKNOWN, kind_of, listed_names},
+    data::{PRIVATE, UNKNOWN, kind_of, listed_names},
     node::description::{in_words, noun},
     spec::{SampleForm, Setting, Spec, data_setting, settings},
     text::thousands,
@@ -44,7 +44,7 @@ impl Side<'_> {
     /// The form without the settings that travel in it.
     fn form(&self) -> SampleForm {
         let mut form = self.spec.form.clone();
-        form.copy_training_settings(&Details::default());
+        form.clear_training_settings();
         form
     }
 }
@@ -149,7 +149,7 @@ fn data_difference(theirs: Side<'_>, ours: Side<'_>) -> String {
         _ if theirs.spec.form.table != ours.spec.form.table => {
             "the columns, or their means and categories, differ".to_owned()
         }
-        _ if theirs.spec.form.conventions != ours.spec.form.conventions => {
+        _ if !theirs.spec.form.has_conventions_of(&ours.spec.form) => {
             "another label column or bit depth there".to_owned()
         }
         _ => "classes of other names there".to_owned(),

@@ -18,7 +18,8 @@ pub(crate) fn adopt_statistics(spec: &Spec, own: &Run, given: &RunConfig) -> Opt
     let ours = &own.spec.form;
     let is_alike = has_private_tables(spec)
         && has_private_tables(&own.spec)
-        && (&theirs.classes, &theirs.conventions) == (&ours.classes, &ours.conventions);
+        && theirs.classes == ours.classes
+        && theirs.has_conventions_of(ours);
     let run = is_alike.then(|| on_given_data(spec, own, given, &mut |_: &_| ()))??;
     let shape = given.init.as_ref().map(|_| shape_of(&own.spec)).unwrap_or_default();
     let typed = given.settings.clone().or(shape).build(&run.data).ok()?;

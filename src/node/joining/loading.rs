@@ -45,10 +45,7 @@ pub(crate) async fn load_run(
     }
     let spec = found.spec()?.clone();
     // Photos for tuning stay on disk.
-    check_memory(
-        &spec,
-        if spec.form.conventions.is_fine_tuning() { 0 } else { found.data_bytes() },
-    )?;
+    check_memory(&spec, if spec.form.is_fine_tuning() { 0 } else { found.data_bytes() })?;
     // A run that was found only on disk has no peers to wait for.
     let patience = if kept.is_none() { Patience::WhileOffered } else { Patience::Short };
     if kept.is_none() {

@@ -105,7 +105,7 @@ fn report_crop(sink: &mut dyn EventSink, spec: &Spec, data: &Data) {
 
 /// Nothing is said of a resumed or fine-tuned run, which inherits its settings.
 fn report_choices(sink: &mut dyn EventSink, config: &RunConfig, spec: &Spec, data: &Data) {
-    let tuned = spec.network.layers.pretrained().filter(|_| spec.form.conventions.is_fine_tuning());
+    let tuned = spec.network.layers.pretrained().filter(|_| spec.form.is_fine_tuning());
     let mut chosen = tuned
         .map_or_else(|| config.settings.clone(), |network| config.settings.for_network(network))
         .chosen(data);
@@ -119,8 +119,7 @@ fn report_choices(sink: &mut dyn EventSink, config: &RunConfig, spec: &Spec, dat
     chosen.epochs = longest.map(|_| spec.epochs).or(chosen.epochs);
     let Ok(mut built) = config.settings.clone().or(chosen.clone()).build(data) else { return };
     built.start = spec.start.clone().filter(|_| config.init.is_none());
-    built.network.layers.set_validation_steps(spec.network.layers.validation_steps());
-    built.form.conventions = spec.form.conventions.clone();
+    built.copy_findings(spec);
     if chosen == SpecBuilder::default() || built != *spec {
         return;
     }

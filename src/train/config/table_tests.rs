@@ -140,7 +140,7 @@ fn commands_and_programs_for_one_input_a_number_still_work() {
         Table::new("x,z,label", 200, |draw| format!("{},{},{}", draw(50), draw(50), draw(2)));
     for flag in [("layers", "2,8"), ("recipe", "none"), ("placement", "federated")] {
         let spec = table.run(&[flag, ("objective", "softmax")]).unwrap().spec;
-        assert_eq!((spec.form.table.len(), spec.form.conventions.details().temperature), (2, None));
+        assert_eq!((spec.form.table.len(), spec.extensions().temperature), (2, None));
     }
     let (model, _) = table.trained(&[("epochs", "2")]);
     let layers = model.spec.network.layers.to_string();

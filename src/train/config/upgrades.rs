@@ -203,8 +203,8 @@ fn is_related(old: &Spec, new: &Spec) -> bool {
     kind_of(&old.data) == kind_of(&new.data)
         // The default network of a tuning has changed.
         && (old.start == new.start || initial_weights(old).is_some() && new.start.is_none() && new.frozen_weights().is_some())
-        && old.form.conventions.details().group_by == new.form.conventions.details().group_by
-        && old.form.conventions.details().labels == new.form.conventions.details().labels
+        && old.hints().group_by == new.hints().group_by
+        && old.hints().labels == new.hints().labels
         && (old.form.classes.is_empty() || old.form.classes == new.form.classes)
 }
 
@@ -235,7 +235,7 @@ fn legacy_run(
 ) -> Option<Run> {
     let old = &spec.form;
     let new = &fresh.spec.form;
-    let is_related = old.conventions.may_be_legacy() && is_related(&spec, &fresh.spec);
+    let is_related = old.may_be_legacy() && is_related(&spec, &fresh.spec);
     let shape = config.init.as_ref().map(|_| shape_of(&spec)).unwrap_or_default();
     let settings = is_related.then(|| config.settings.clone().or(shape))?;
     let build = |data| {

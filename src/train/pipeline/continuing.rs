@@ -43,8 +43,7 @@ impl Pipeline<'_> {
     }
 
     fn check_inherited(&self, spec @ Spec { form, .. }: &Spec) -> Result<(), FeaturesError> {
-        if self.config.settings.tune.is_some_and(|tunes| tunes != form.conventions.is_fine_tuning())
-        {
+        if self.config.settings.tune.is_some_and(|tunes| tunes != form.is_fine_tuning()) {
             return Err(FeaturesError::TuningInherited);
         }
         if form

@@ -60,7 +60,7 @@ impl<'a> Pipeline<'a> {
             let share = |step: u64| step as f64 / run.spec.network.steps as f64;
             progress.with_sink(|sink| sink.on_backward_steps(share(steps.start)..share(steps.end)));
         }
-        if run.spec.form.conventions.is_fine_tuning() {
+        if run.spec.form.is_fine_tuning() {
             progress.begin(Stage::FineTune);
         } else if progress.has_begun() {
             progress.forecast(Stage::FineTune, 0.0);

@@ -46,7 +46,7 @@ impl<'a> Reader<'a> {
             return by(Rules::V03).ok().filter(|data| data.has_id(&spec.data)).map_or(found, Ok);
         }
         let request = request.with_reading(request.reading.clone().or(spec.form.reading(source)));
-        let read = |request: &DataRequest| match spec.form.conventions.is_fine_tuning() {
+        let read = |request: &DataRequest| match spec.form.is_fine_tuning() {
             true => Ok(in_classes_of(spec, self.read_previews(request)?)),
             false => Ok(self.read(request)?),
         };
@@ -57,7 +57,7 @@ impl<'a> Reader<'a> {
         let earlier =
             if is_stable { Vec::new() } else { earlier_rules(spec, source, found.as_ref().ok()) };
         // Features and photos take long, so they are first made only of sets that have the run's classes.
-        let is_plain = !spec.form.conventions.is_fine_tuning() && spec.form.backbone().is_none();
+        let is_plain = !spec.form.is_fine_tuning() && spec.form.backbone().is_none();
         let may_be_own =
             |data: &Data| is_plain || data.names() == spec.form.names(spec.network.classes);
         let (found, waiting) = match found {
@@ -115,7 +115,7 @@ impl<'a> Reader<'a> {
 
 /// Other files than the training's may lack its list or its column of groups. `None` if that changes nothing.
 pub(super) fn without_recorded_choices(spec: &Spec, hints: &Hints) -> Option<Hints> {
-    let recorded = spec.form.conventions.details();
+    let recorded = spec.hints();
     let labels = hints.labels.filter(|_| hints.labels != recorded.labels);
     let group_by = hints.group_by.clone().filter(|_| hints.group_by != recorded.group_by);
     (labels != hints.labels || group_by != hints.group_by).then(|| Hints {
@@ -145,7 +145,7 @@ fn earlier_rules(spec: &Spec, source: &Source, found: Option<&Data>) -> Vec<Rule
     let may_be_split = found.is_none_or(|data| data.shape().train > 0);
     let has_changed =
         if is_table { may_be_split } else { found.is_none_or(Data::has_newer_layout) };
-    let may_be_legacy = may_be_split && spec.form.conventions.may_be_legacy();
+    let may_be_legacy = may_be_split && spec.form.may_be_legacy();
     let rules = [(Rules::V03, has_changed), (Rules::V02, has_changed), (Rules::V01, may_be_legacy)];
     rules.into_iter().filter_map(|(rules, may_differ)| may_differ.then_some(rules)).collect()
 }

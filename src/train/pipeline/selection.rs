@@ -112,7 +112,7 @@ impl Pipeline<'_> {
                     self.forecast_trials(&run, training);
                 }
             }
-            run.spec.form.conventions.edit(|details| details.temperature = Some(fit.hundredths));
+            run.spec.edit(|extensions| extensions.temperature = Some(fit.hundredths));
         }
         if let Some(backbone) = run.spec.form.backbone() {
             // A run without a record has to keep the id that earlier versions gave it.
@@ -122,13 +122,13 @@ impl Pipeline<'_> {
                 OodDetector::of
             };
             let ood_detector = fit(backbone, run.data.train(1)).map(|detector| detector.to_text());
-            run.spec.form.conventions.edit(|details| details.ood_detector = ood_detector);
+            run.spec.edit(|extensions| extensions.ood_detector = ood_detector);
         }
         if run.spec.canonical().len() > MAX_SPEC_BYTES {
             // The names of the classes have taken the room.
-            run.spec.form.conventions.edit(|details| {
-                details.ood_detector = None;
-                details.temperature = None;
+            run.spec.edit(|extensions| {
+                extensions.ood_detector = None;
+                extensions.temperature = None;
             });
         }
         run

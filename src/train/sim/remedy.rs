@@ -26,14 +26,14 @@ impl Change {
         Self::SmallerDeltas,
     ];
 
-    fn settings(self, Spec { network, form, chapter_steps, .. }: &Spec) -> SpecBuilder {
+    fn settings(self, spec @ Spec { network, chapter_steps, .. }: &Spec) -> SpecBuilder {
         let plain = Spec::builder();
         match self {
             Self::LongerChapters => plain.chapter_steps(network.steps_per_epoch),
             Self::MoreBranches => plain.branches(network.branches.saturating_mul(2).max(BRANCHES)),
             Self::MoreShards => plain.shards(2 * network.shards_per_layer),
             Self::MoreLag => {
-                let lag = form.conventions.details().extra_lag.unwrap_or(0);
+                let lag = spec.extensions().extra_lag.unwrap_or(0);
                 plain.extra_lag(lag + network.depth() as u16)
             }
             Self::ShortFirstChapter => {

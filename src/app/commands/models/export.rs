@@ -83,7 +83,7 @@ fn check_which(which: Which, model: &Model) -> Result<(), CommandError> {
         Which::Quick if form.backbone().is_none() => {
             "--which quick: no quick model of this run is here; leave --which out, or export on a machine that took part"
         }
-        Which::Tuned if !form.conventions.is_fine_tuning() => {
+        Which::Tuned if !form.is_fine_tuning() => {
             "--which tuned: no tuned model of this run is here; train with --tune --compare false, or export on a machine that took part"
         }
         Which::Best | Which::Quick | Which::Tuned => return Ok(()),

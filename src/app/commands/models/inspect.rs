@@ -57,7 +57,7 @@ fn report(model: &Model, trained: Option<&[Trainers]>) -> Report {
             .into_iter()
             .map(|setting| (setting.flag, setting.value))
             .collect(),
-        label: (!form.table.is_empty()).then(|| form.conventions.label().map(str::to_owned)),
+        label: (!form.table.is_empty()).then(|| form.label_column().map(str::to_owned)),
         inputs: Column::by_source(&form.table)
             .map(|inputs| Column::source(inputs).to_owned())
             .collect(),
@@ -97,7 +97,7 @@ fn describe(model: &Model) {
     if let Some([learnt, opposite]) = spec.background().in_words() {
         line(&format!("drawn     {learnt}; images that are {opposite} are inverted"));
     }
-    if let Some(label) = spec.form.conventions.label() {
+    if let Some(label) = spec.form.label_column() {
         line(&format!("label     {}", shown(label)));
     }
     if !spec.form.table.is_empty() {

@@ -40,7 +40,7 @@ pub(crate) fn run(args: VerifyArgs) -> Result<(), CommandError> {
     let data = data_of(&model.spec, &args, &mut sink)?;
     report_data(&mut sink, &data);
     let mut spec = model.spec.clone();
-    if data.id() == spec.data && !spec.form.conventions.nameless {
+    if data.id() == spec.data && !spec.form.is_nameless() {
         // A project gives the classes of its model other names than their folders have. No tensor depends on them.
         spec.form.classes = SampleForm::of(&data).classes;
     }

@@ -158,7 +158,7 @@ impl RunNotes {
     pub(crate) fn cached_data(&mut self, spec: &Spec) {
         let sets = Cache::of_user().map(|cache| cache.list()).unwrap_or_default();
         let id = spec.data.replacen(':', "-", 1);
-        let kind = if spec.form.conventions.is_fine_tuning() { "downscaled" } else { "fetched" };
+        let kind = if spec.form.is_fine_tuning() { "downscaled" } else { "fetched" };
         for set in sets.iter().filter(|set| id.starts_with(&set.name)) {
             let size = megabytes(set.bytes);
             let folder = shown_path(&set.folder);

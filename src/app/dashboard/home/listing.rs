@@ -108,7 +108,7 @@ fn model(project: &Project, trained: &Trained) -> Value {
     json!({
         "hash": trained.model().hash().to_string(), "inputs": Column::by_source(&form.table).map(column).collect::<Vec<_>>(),
         "classes": trained.names(), "ids": trained.class_ids(), "changed": trained.is_changed(),
-        "features": form.backbone().is_some(), "tuned": form.conventions.is_fine_tuning(),
+        "features": form.backbone().is_some(), "tuned": form.is_fine_tuning(),
         "warning": project.review_warning(trained.model()), "room": project.room_of(trained.model()),
     })
 }

@@ -42,7 +42,7 @@ pub(crate) fn to_onnx(
     } else {
         by_layers(&mut graph, spec, &network.tensors(), &bytes)
     };
-    let divisor = spec.form.conventions.divisor();
+    let divisor = spec.form.divisor();
     let scores =
         divisor.map(|divisor| graph.scalar_op("Mul", &scores, 1.0 / divisor)).unwrap_or(scores);
     let axis = || ("axis", Attribute::Int(1));

@@ -49,8 +49,7 @@ pub(crate) fn baseline_note(Run { spec, data, .. }: &Run) -> Option<String> {
 
 /// Says who can get the photos; `None` unless a node serves any.
 pub(crate) fn exposure_note(spec: &Spec, network: &ffp2p_net::Config) -> Option<String> {
-    let is_served =
-        spec.form.conventions.is_fine_tuning() && spec.placement != Placement::Federated;
+    let is_served = spec.form.is_fine_tuning() && spec.placement != Placement::Federated;
     is_served.then(|| {
         format!(
             "the photos leave this machine, downscaled to {0} x {0}: {1}",
@@ -125,7 +124,7 @@ impl Verdict {
             })));
         }
         // A federated model has learnt from other photos too, so it has no quick counterpart here.
-        let is_comparable = spec.form.conventions.is_fine_tuning()
+        let is_comparable = spec.form.is_fine_tuning()
             && spec.baseline().is_none()
             && config.settings.compare != Some(false)
             && spec.placement != Placement::Federated;

@@ -10,9 +10,8 @@ use crate::{
     cache::models::keep_model,
     data::{BackboneId, Baseline, Data, Fold, folds},
     events::{Stage, notes::note},
-    ff::NetworkSpec,
     model::{Fit, HeldOut, Model, can_be_beaten},
-    spec::Run,
+    spec::{Run, Spec},
     system::pool::Pool,
     train::{
         config::SpecArgsError,
@@ -91,7 +90,7 @@ impl Pipeline<'_> {
     fn validate_quick_model(&self, tuning: &Run, quick: &Run) -> Outcome {
         let Some(fold) = held_out_fold(&quick.data) else { return Outcome::NotComparable };
         let photos = fold.held_out.len();
-        let network = with_validation(&tuning.spec.network, photos);
+        let network = with_validation(tuning.spec.clone(), photos).network;
         if fold.learnt.len() < network.batch_size || network.check().is_err() {
             return Outcome::NotComparable;
         }
@@ -167,16 +166,16 @@ impl Pipeline<'_> {
             margin: margin(held_out.len(), trial.correct())
                 .filter(|_| self.config.settings.may_adapt() && !quick.spec.is_balanced()),
         };
-        run.spec.network = with_validation(&run.spec.network, held_out.len());
-        run.spec.form.conventions.edit(|details| details.baseline = Some(Box::new(baseline)));
+        run.spec = with_validation(run.spec, held_out.len());
+        run.spec.edit(|extensions| extensions.baseline = Some(Box::new(baseline)));
         Ok(Some(run))
     }
 }
 
-fn with_validation(network: &NetworkSpec, photos: usize) -> NetworkSpec {
-    let mut network = network.clone();
-    network.layers.set_validation_steps(photos.div_ceil(network.batch_size) as u16);
-    network
+fn with_validation(mut spec: Spec, photos: usize) -> Spec {
+    let steps = photos.div_ceil(spec.network.batch_size) as u16;
+    spec.edit(|extensions| extensions.validation_steps = steps);
+    spec
 }
 
 /// A standard error of the difference in right answers. Held-out photos often have near copies among the others, which

@@ -81,7 +81,7 @@ impl Reader<'_> {
             without_recorded_choices(tuned, &request.hints)
                 .map_or(Err(error), |hints| self.read_previews(&request.with_hints(hints)))
         })?;
-        let mut settings = Spec::builder().crop(!tuned.form.conventions.details().squeezed);
+        let mut settings = Spec::builder().crop(!tuned.form.is_squeezed());
         settings.features = asked.cloned();
         settings.resolution = tuned.quick_backbone().and_then(resolution_of);
         let weights = backbone::backbone_for(asked, &settings, &images, Fallback::Allowed)?

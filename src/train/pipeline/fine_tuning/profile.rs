@@ -57,13 +57,13 @@ impl Pipeline<'_> {
     ) -> Result<Run, SpecArgsError> {
         let id = profiled_by(weights);
         let detector = self.profile(&run, &id, shared)?;
-        run.spec.form.conventions.edit(|details| {
-            details.frozen = Some(id);
-            details.ood_detector = detector.map(|detector| detector.to_text());
+        run.spec.edit(|extensions| {
+            extensions.frozen = Some(id);
+            extensions.ood_detector = detector.map(|detector| detector.to_text());
         });
         // The names of the classes may have taken the room.
         if run.spec.canonical().len() > MAX_SPEC_BYTES {
-            run.spec.form.conventions.edit(|details| details.ood_detector = None);
+            run.spec.edit(|extensions| extensions.ood_detector = None);
         }
         if run.spec.canonical().len() > MAX_SPEC_BYTES {
             return Err(SpecArgsError::Spec(SpecError {

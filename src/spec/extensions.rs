@@ -1,0 +1,255 @@
+//! What a spec has gained since its fields were released: later settings, the findings of trials, and how its files were read.
+//!
+//! Rule: only this file knows where in a spec they are stored. A spec without them keeps its bytes and its meaning.
+
+use super::{
+    canonical::Spec, choices::Placement, form::SampleForm, settings::builder::SpecBuilder,
+};
+use crate::data::{
+    BackboneId, Background, Baseline, Conventions, Data, Hints, Source, SplitPlan, SplitRecord,
+    Tones, kind_of,
+};
+
+/// Training images of MNIST and of its replacements, which are all on black.
+const MNIST_IMAGES: u64 = 60_000;
+
+/// Whether the set with this id is one of image files or table rows, which have fingerprints.
+pub(crate) fn has_listed_samples(data_id: &str) -> bool {
+    ["folder", "csv"].contains(&kind_of(data_id))
+}
+
+/// The settings and findings for which [`Spec`] has no field.
+#[derive(Debug)]
+pub(crate) struct Extensions {
+    /// The steps of the first chapter, if it is shorter than the others.
+    pub(crate) first_chapter_steps: Option<u64>,
+    /// Chapters by which adaptive negatives lag, besides one for each layer.
+    pub(crate) extra_lag: Option<u16>,
+    /// Whether training draws all classes equally often.
+    pub(crate) balanced: bool,
+    /// Whether the photos of a tuning are squeezed into their square.
+    pub(crate) squeezed: bool,
+    /// The weights beside the adapters.
+    pub(crate) frozen: Option<BackboneId>,
+    pub(crate) baseline: Option<Box<Baseline>>,
+    /// The last steps, which answer the photos that `baseline` holds out.
+    pub(crate) validation_steps: u16,
+    /// In hundredths.
+    pub(crate) temperature: Option<u16>,
+    pub(crate) ood_detector: Option<String>,
+}
+
+impl SampleForm {
+    /// The backbone whose outputs the samples are, if they are features of photos.
+    #[must_use]
+    pub fn backbone(&self) -> Option<&BackboneId> {
+        self.conventions.backbone.as_ref()
+    }
+
+    /// Whether the samples are photos, on which a pretrained network is trained further.
+    pub(crate) fn is_fine_tuning(&self) -> bool {
+        self.conventions.is_fine_tuning()
+    }
+
+    /// Whether such photos are squeezed into their square.
+    pub(crate) fn is_squeezed(&self) -> bool {
+        self.conventions.details().squeezed
+    }
+
+    pub(super) fn frozen_weights(&self) -> Option<&BackboneId> {
+        self.conventions.details().frozen.as_ref()
+    }
+
+    pub(super) fn baseline(&self) -> Option<&Baseline> {
+        self.conventions.details().baseline.as_deref()
+    }
+
+    pub(crate) fn label_column(&self) -> Option<&str> {
+        self.conventions.label()
+    }
+
+    pub(crate) fn tones(&self) -> Tones {
+        self.conventions.tones()
+    }
+
+    /// The divisor of the scores, if the model is calibrated.
+    pub(crate) fn divisor(&self) -> Option<f32> {
+        self.conventions.divisor()
+    }
+
+    /// Whether the names of the class folders were not recorded, as in format 2.
+    pub(crate) fn is_nameless(&self) -> bool {
+        self.conventions.nameless
+    }
+
+    /// Whether a version before 0.2.0 may have written it.
+    pub(crate) fn may_be_legacy(&self) -> bool {
+        self.conventions.may_be_legacy()
+    }
+
+    pub(crate) fn has_conventions_of(&self, other: &Self) -> bool {
+        self.conventions == other.conventions
+    }
+
+    /// Clears the settings that travel in the form although they say nothing about a sample.
+    pub(crate) fn clear_training_settings(&mut self) {
+        self.copy_training_settings(&Self::default());
+    }
+
+    fn copy_training_settings(&mut self, from: &Self) {
+        let from = from.conventions.details();
+        self.conventions.edit(|details| {
+            details.balanced = from.balanced;
+            details.first_chapter_steps = from.first_chapter_steps;
+            details.extra_lag = from.extra_lag;
+        });
+    }
+}
+
+impl Spec {
+    pub(crate) fn extensions(&self) -> Extensions {
+        let details = self.form.conventions.details();
+        Extensions {
+            first_chapter_steps: details.first_chapter_steps,
+            extra_lag: details.extra_lag,
+            balanced: details.balanced,
+            squeezed: details.squeezed,
+            frozen: details.frozen.clone(),
+            baseline: details.baseline.clone(),
+            validation_steps: self.network.layers.validation_steps(),
+            temperature: details.temperature,
+            ood_detector: details.ood_detector.clone(),
+        }
+    }
+
+    pub(crate) fn edit(&mut self, change: impl FnOnce(&mut Extensions)) {
+        let mut new = self.extensions();
+        change(&mut new);
+        self.network.layers.set_validation_steps(new.validation_steps);
+        self.form.conventions.edit(|details| {
+            details.first_chapter_steps = new.first_chapter_steps;
+            details.extra_lag = new.extra_lag;
+            details.balanced = new.balanced;
+            details.squeezed = new.squeezed;
+            details.frozen = new.frozen;
+            details.baseline = new.baseline;
+            details.temperature = new.temperature;
+            details.ood_detector = new.ood_detector;
+        });
+    }
+
+    /// Takes from `original` all that follows neither from settings nor from samples.
+    pub(crate) fn copy_findings(&mut self, original: &Self) {
+        let chosen = self.form.clone();
+        self.form.conventions = original.form.conventions.clone();
+        self.form.copy_training_settings(&chosen);
+        let found = original.extensions();
+        self.edit(|extensions| {
+            extensions.squeezed = chosen.is_squeezed();
+            extensions.validation_steps = found.validation_steps;
+        });
+    }
+
+    /// The same spec with the conventions of its data.
+    pub(super) fn with_conventions(mut self, data: &Data) -> Self {
+        // Machines with private images have to agree on a spec without comparing them.
+        let measured = (self.placement != Placement::Federated).then(|| data.background());
+        let background = measured.filter(|background| *background != self.implied_background());
+        let backbone = data.backbone().cloned();
+        self.form.conventions = Conventions { backbone, ..data.conventions().clone() };
+        self.form.conventions.record_samples(data.sample_kind(), background);
+        if self.placement == Placement::Federated {
+            let is_split_here = has_listed_samples(data.id());
+            self.form.conventions.edit(|details| {
+                let record = details.split.take().filter(|_| is_split_here);
+                details.split = record.map(|record| record.shared_part().into());
+            });
+        }
+        self
+    }
+
+    pub(crate) fn split_record(&self) -> Option<&SplitRecord> {
+        self.form.conventions.details().split.as_deref()
+    }
+
+    /// The plan that splits its files again.
+    pub(crate) fn split_plan(&self) -> SplitPlan {
+        self.split_record().map_or(SplitPlan::LEGACY, SplitRecord::plan)
+    }
+
+    /// Its `--test-share`, if that is recorded and not the default.
+    pub(crate) fn test_share(&self) -> Option<f64> {
+        match Source::of_id(&self.data) {
+            Some(Source::Digits { test: 0, .. }) => Some(0.0),
+            _ => self.split_record()?.share(),
+        }
+    }
+
+    /// The weights beside its adapters, if it has any.
+    pub(crate) fn frozen_weights(&self) -> Option<&BackboneId> {
+        self.form.frozen_weights()
+    }
+
+    /// Those, or else its backbone: the files that its model needs.
+    pub(crate) fn pretrained_weights(&self) -> Option<&BackboneId> {
+        self.frozen_weights().or(self.form.backbone())
+    }
+
+    /// The pretrained networks that its result may need, which is its own model or its quick one. Some may come twice.
+    pub(crate) fn networks_of_result(&self) -> impl Iterator<Item = BackboneId> {
+        let of_quick = self.baseline().map(|baseline| &baseline.backbone);
+        self.pretrained_weights().into_iter().chain(of_quick).flat_map(BackboneId::networks)
+    }
+
+    /// The quick model that it has to beat.
+    pub(crate) fn baseline(&self) -> Option<&Baseline> {
+        self.form.baseline()
+    }
+
+    /// Its own backbone, or that of the quick model that it has to beat.
+    pub(crate) fn quick_backbone(&self) -> Option<&BackboneId> {
+        self.form.backbone().or(self.baseline().map(|baseline| &baseline.backbone))
+    }
+
+    /// Whether all classes count the same, however many samples they have.
+    pub(crate) fn is_balanced(&self) -> bool {
+        self.form.conventions.details().balanced || self.network.adjusts_logits()
+    }
+
+    /// The background of the training images.
+    pub(crate) fn background(&self) -> Background {
+        let recorded = self.form.conventions.recorded_background();
+        recorded.unwrap_or_else(|| self.implied_background())
+    }
+
+    fn implied_background(&self) -> Background {
+        let steps = MNIST_IMAGES.checked_div(self.network.batch_size as u64);
+        match kind_of(&self.data) {
+            "digits" => Background::Dark(0),
+            "mnist" if steps == Some(self.network.steps_per_epoch) => Background::Dark(0),
+            _ => Background::Varied,
+        }
+    }
+
+    /// Hints for reading ambiguous files as the training did.
+    pub(crate) fn hints(&self) -> Hints {
+        let label = self.form.conventions.label.clone();
+        let classes = self.form.names(self.network.classes);
+        let tones = Some(self.form.conventions.tones());
+        Hints { label, classes, tones, split: self.split_plan(), ..Hints::default() }
+            .with_details(self.form.conventions.details())
+    }
+}
+
+impl SpecBuilder {
+    /// `hints`, with what these settings say about reading files.
+    pub(crate) fn over_hints(&self, hints: Hints) -> Hints {
+        Hints {
+            are_classes: self.classes.is_some(),
+            labels: self.labels.or(hints.labels),
+            group_by: self.group_by.clone().or(hints.group_by),
+            date_order: self.date_order,
+            ..hints
+        }
+    }
+}
