@@ -46,6 +46,7 @@ mod library {
 mod nodes {
     mod access;
     mod adapters;
+    mod encoders;
     mod kills;
     mod pausing;
     mod peers;

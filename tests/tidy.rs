@@ -37,7 +37,10 @@ const PACKAGES: &[&str] = &[
 
 /// The pure packages, and their allowed dependencies, none of which uses the operating system.
 const PURE: [(&str, &[&str]); 2] = [
-    ("src/ff", &["blake3", "ffp2p-kernels", "libm", "ndarray", "pulp", "serde", "thiserror"]),
+    (
+        "src/ff",
+        &["blake3", "ffp2p-kernels", "half", "libm", "ndarray", "pulp", "serde", "thiserror"],
+    ),
     ("net/proto", &["blake3", "fdeflate", "serde"]),
 ];
 

@@ -4,17 +4,13 @@
 
 use bytes::Bytes;
 use ffp2p_proto::Hash;
-use safetensors::{Dtype, tensor::TensorView};
 
 use super::{
+    encoders::tensor_writer::TensorWriter,
     hub_file::compact_blob,
     weights::{cached_file, cached_network, tensors_in},
 };
-use crate::{
-    cache::models::kept_model,
-    data::BackboneId,
-    ff::{FrozenNetwork, Tensor},
-};
+use crate::{cache::models::kept_model, data::BackboneId, ff::FrozenNetwork};
 
 /// From the cache, or else made from the published file.
 pub(crate) fn compact_file(id: &BackboneId) -> Option<Bytes> {
@@ -34,20 +30,9 @@ fn from_network(
         true => tensors_in(network.pretrained(), &published_file()?).ok()?,
         false => Vec::new(),
     };
-    let tensors = network.compact(&published);
-    let encoded: Vec<(Dtype, Vec<u8>)> = tensors.iter().map(encode).collect();
-    let views = tensors.iter().zip(&encoded).map(|(tensor, (dtype, bytes))| {
-        Some((&tensor.name, TensorView::new(*dtype, tensor.shape.clone(), bytes).ok()?))
-    });
-    safetensors::serialize(views.collect::<Option<Vec<_>>>()?, None).ok()
-}
-
-fn encode(tensor: &Tensor) -> (Dtype, Vec<u8>) {
-    let values = tensor.data.iter();
-    match tensor.holds_bytes() {
-        true => (Dtype::I8, values.map(|value| (*value as i8).cast_unsigned()).collect()),
-        false => (Dtype::F32, values.flat_map(|value| value.to_le_bytes()).collect()),
-    }
+    let mut writer = TensorWriter::default();
+    network.compact(&published).into_iter().for_each(|tensor| writer.push(tensor));
+    writer.finish(None)
 }
 
 #[cfg(test)]
@@ -70,7 +55,9 @@ mod tests {
             let published = std::fs::read(Path::new(&folder).join(file)).unwrap();
             let network = parse(pretrained, &published).unwrap();
             let compact = from_network(&network, || Some(published.clone().into())).unwrap();
-            if let Some(groups) = network.for_lora() {
+            if let Some(groups) =
+                pretrained.for_tuning().and_then(|groups| network.for_lora(groups))
+            {
                 let parsed = parse(groups.pretrained(), &published).unwrap();
                 assert!(groups.compact(&[]) == parsed.compact(&[]), "regrouping changes no weight");
             }

@@ -7,11 +7,11 @@ use super::{
     names::{Fallback, default_weights, resolve},
 };
 use crate::{
-    data::{BackboneId, Data, PHOTO_SIDE, Reading, kind_of},
+    data::{BackboneId, Data, PHOTO_SIDE, Reading, Source, kind_of},
     ff::{Map, Pretrained},
     spec::{
-        Features, Preset, SpecBuilder, default_feature_count, nearest_side, pretrained_of,
-        resolution_of, second_side,
+        Features, Preset, SpecBuilder, default_feature_count, native_side, nearest_side,
+        pretrained_of, resolution_of, second_side, siglip,
     },
 };
 
@@ -92,6 +92,31 @@ pub(crate) fn pixel_causes(
     causes_in_settings(settings, reading).into_iter().chain(in_images).collect()
 }
 
+/// SigLIP takes a fifth of a second for a photo on one core, so a laptop finishes these in a few minutes.
+const MAX_SIGLIP_PHOTOS: u32 = 2000;
+/// On smaller pictures it is no better than the usual pair.
+pub(crate) const MIN_SIGLIP_SIDE: usize = 96;
+
+/// The file beside the photos of a project.
+pub(crate) const PROJECT_SETTINGS: &str = "settings.json";
+
+/// The network that the quick model of these photos gets instead of the usual pair, if it can be had.
+pub(crate) fn stronger_default(
+    settings: &SpecBuilder,
+    source: &Source,
+    images: &Data,
+) -> Option<BackboneId> {
+    let Source::Folder { path } = source else { return None };
+    // The model of a project has to keep up with a camera.
+    let is_project = path.with_file_name(PROJECT_SETTINGS).is_file() && path.ends_with("photos");
+    // A typed resolution was meant for the patches of DINOv2.
+    let is_open =
+        settings.features.is_none() && settings.resolution.is_none() && settings.may_adapt();
+    let photos = images.shape().train.saturating_add(images.shape().test);
+    let suits = photos <= MAX_SIGLIP_PHOTOS && images.usual_side() >= MIN_SIGLIP_SIDE;
+    (is_open && !is_project && suits).then(siglip)
+}
+
 /// DINOv2 does better on ten patches a side than on fewer, even if the photos have to be enlarged.
 pub(crate) const UPSCALED_RESOLUTION: usize = 140;
 /// Up to this many photos are enlarged without a trial, which would cost much of what it could save.
@@ -105,16 +130,25 @@ pub(crate) fn least_resolution(photos: u32) -> Option<usize> {
 /// The features of these weights for so many photos, whose files usually have this shorter side.
 pub(crate) fn sized(weights: &BackboneId, of_files: usize, photos: u32) -> BackboneId {
     let usual = resolution_of(&with_sides(weights, of_files, None));
-    with_sides(weights, of_files, usual.max(least_resolution(photos)))
+    with_sides(
+        weights,
+        of_files,
+        usual.max(least_resolution(photos)).filter(|_| weights.networks().count() > 1),
+    )
 }
 
+/// `resolution` is that of a second network, or of a transformer that is alone.
 fn with_sides(weights: &BackboneId, of_files: usize, resolution: Option<usize>) -> BackboneId {
-    let side = nearest_side(pretrained_of(weights), of_files.max(ENLARGED_SIDE));
-    let beside = |first: BackboneId, second: BackboneId| {
-        let usual = second_side(pretrained_of(&second), side);
-        first.beside(second.with_stages(resolution.unwrap_or(usual)))
+    let weights = weights.weights();
+    let first = pretrained_of(&weights);
+    let side = native_side(first)
+        .unwrap_or(nearest_side(first, of_files.clamp(ENLARGED_SIDE, PHOTO_SIDE)));
+    let Some(second) = weights.networks().nth(1) else {
+        return weights.with_side(first.encoder().and(resolution).unwrap_or(side));
     };
-    weights.weights().networks().reduce(beside).expect("an id has a network").with_stages(side)
+    let pretrained = pretrained_of(&second);
+    let usual = native_side(pretrained).unwrap_or(second_side(pretrained, side));
+    weights.beside(second.with_side(resolution.unwrap_or(usual))).with_side(side)
 }
 
 /// The backbone that `--features`, or its absence, means for these images.

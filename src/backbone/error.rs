@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use crate::{
-    data::{BackboneId, DataError, PHOTO_SIDE},
+    data::{BackboneId, DataError, MAX_PHOTO_SIDE, PHOTO_SIDE},
     text::shown_path,
 };
 
@@ -61,7 +61,7 @@ pub enum FeaturesError {
     NotTunable,
     /// Tuning was asked for at an impossible size.
     #[error(
-        "--image-size {side}: with --tune, choose {} to {PHOTO_SIDE}; DINOv2 needs at least 42",
+        "--image-size {side}: with --tune, choose {} to {PHOTO_SIDE} for ResNet-18, or up to {MAX_PHOTO_SIDE} for a transformer; DINOv2 needs at least 42",
         BackboneId::MIN_SIDE
     )]
     TuningSide {

@@ -29,12 +29,16 @@ pub(crate) fn attach_frozen(spec: &Spec) -> Result<(), FeaturesError> {
 /// These weights as `pretrained` groups them.
 fn frozen_network(
     id: &BackboneId,
-    pretrained: &'static Pretrained,
+    pretrained: Pretrained,
 ) -> Result<Arc<FrozenNetwork>, FeaturesError> {
     let weights = id.weights();
     let mut latest = LATEST.lock();
-    let remembered = latest.take_if(|(loaded, _)| *loaded == weights).map(|(_, network)| network);
-    let regrouped = || loaded_networks::find(id)?.for_lora().map(Arc::new);
+    let remembered = latest
+        .take_if(|(loaded, network)| {
+            *loaded == weights && network.pretrained().tuning == pretrained.tuning
+        })
+        .map(|(_, network)| network);
+    let regrouped = || loaded_networks::find(id)?.for_lora(pretrained).map(Arc::new);
     let network = match remembered.or_else(regrouped) {
         Some(network) => network,
         None => parse_cached(pretrained, id)?.into(),

@@ -46,9 +46,12 @@ impl HubFile {
 
     /// Its address on the hub or on a mirror.
     pub(super) fn address(&self, endpoint: &str, revision: &str) -> String {
-        let Self { repository, name, .. } = self;
-        format!("{}/{repository}/resolve/{revision}/{name}", endpoint.trim_end_matches('/'))
+        address(endpoint, self.repository, revision, self.name)
     }
+}
+
+pub(super) fn address(endpoint: &str, repository: &str, revision: &str, name: &str) -> String {
+    format!("{}/{repository}/resolve/{revision}/{name}", endpoint.trim_end_matches('/'))
 }
 
 pub(crate) fn blob_of(id: &BackboneId) -> BlobRef {

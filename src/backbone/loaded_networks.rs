@@ -4,7 +4,6 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 
-use super::error::FeaturesError;
 use crate::{data::BackboneId, ff::FrozenNetwork};
 
 /// A backbone has two networks at most.
@@ -18,10 +17,10 @@ pub(super) fn find(id: &BackboneId) -> Option<Arc<FrozenNetwork>> {
     LOADED.lock().iter().find(|(id, _)| *id == weights).map(|(_, network)| Arc::clone(network))
 }
 
-pub(super) fn find_or_load(
+pub(super) fn find_or_load<E>(
     id: &BackboneId,
-    load: impl FnOnce() -> Result<FrozenNetwork, FeaturesError>,
-) -> Result<Arc<FrozenNetwork>, FeaturesError> {
+    load: impl FnOnce() -> Result<FrozenNetwork, E>,
+) -> Result<Arc<FrozenNetwork>, E> {
     let weights = id.weights();
     let mut loaded = LOADED.lock();
     let network = match loaded.iter().position(|(id, _)| *id == weights) {

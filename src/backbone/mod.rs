@@ -20,6 +20,7 @@ mod compact_file;
 mod default_choice;
 #[cfg(feature = "net")]
 pub(crate) mod download;
+mod encoders;
 mod error;
 mod extraction;
 #[cfg(feature = "net")]
@@ -36,8 +37,9 @@ mod weights;
 #[cfg(feature = "net")]
 pub(crate) use compact_file::compact_file;
 pub(crate) use default_choice::{
-    MIN_PHOTO_SIDE, PixelCause, UPSCALED_RESOLUTION, backbone_for, causes_in_settings, framed,
-    least_resolution, pixel_causes, sized, squeezes,
+    MIN_PHOTO_SIDE, MIN_SIGLIP_SIDE, PROJECT_SETTINGS, PixelCause, UPSCALED_RESOLUTION,
+    backbone_for, causes_in_settings, framed, least_resolution, pixel_causes, sized, squeezes,
+    stronger_default,
 };
 pub use error::FeaturesError;
 pub use extraction::extract;
@@ -51,7 +53,7 @@ pub(crate) use extraction::{
 };
 pub(crate) use frozen_weights::attach_frozen;
 pub(crate) use hub_file::{HubFile, blob_of, compact_blob, initial_weights};
-pub(crate) use names::{Fallback, default_weights, resnet_weights, resolve};
+pub(crate) use names::{Fallback, default_weights, resnet_weights, resolve, unpinned_names};
 pub(crate) use reduction::reduce;
 pub use weights::Backbone;
 pub(crate) use weights::{

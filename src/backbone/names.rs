@@ -5,14 +5,15 @@ use std::path::Path;
 use ffp2p_proto::Hash;
 
 use super::{
+    encoders::pins::pinned,
     error::FeaturesError,
     hub_file::weights_with_hash,
-    weights::{Backbone, cached_file, missing_networks},
+    weights::{cached_file, import, missing_networks},
 };
 use crate::{
     cache::models,
     data::BackboneId,
-    spec::{Features, named_weights},
+    spec::{Features, HubName, named_weights},
 };
 
 /// Whether the default of an earlier version may stand in for today's, if only that one is in the cache.
@@ -27,30 +28,56 @@ pub(crate) fn resolve(
     features: &Features,
     fallback: Fallback,
 ) -> Result<Option<BackboneId>, FeaturesError> {
+    if *features == Features::Resnet18 {
+        return Ok(Some(resnet_weights(fallback)));
+    }
+    let networks: Result<Vec<_>, _> = parts(features).into_iter().map(resolve_one).collect();
+    Ok(networks?.into_iter().reduce(BackboneId::beside))
+}
+
+/// What stands on each side of a `+`.
+fn parts(features: &Features) -> Vec<&Path> {
     let path = match features {
-        Features::None => return Ok(None),
-        Features::Resnet18 => return Ok(Some(resnet_weights(fallback))),
+        Features::None | Features::Resnet18 => return Vec::new(),
         Features::File(path) => path,
         Features::Named(name) => Path::new(name),
     };
-    let pair = path.to_str().and_then(|text| text.split_once('+')).filter(|_| !path.is_file());
-    Ok(Some(match pair {
-        Some((first, second)) => {
-            resolve_one(Path::new(first))?.beside(resolve_one(Path::new(second))?)
-        }
-        None => resolve_one(path)?,
-    }))
+    let pair = path.to_str().and_then(|text| text.split_once('+')).filter(|_| !path.exists());
+    pair.map_or(vec![path], |(first, second)| vec![Path::new(first), Path::new(second)])
 }
 
-/// The name of a network, the hash of a published or cached file, or a path.
+/// A local path wins over a repository of the same name, as in `transformers`.
+fn hub_name(part: &Path) -> Option<HubName> {
+    HubName::parse(part.to_str()?).filter(|_| !part.exists())
+}
+
+fn weights_of(name: &HubName) -> Option<BackboneId> {
+    let name = name.to_string();
+    named_weights(&name).or_else(|| pinned(&name))
+}
+
+/// The repositories that must be downloaded before these features can be resolved.
+pub(crate) fn unpinned_names(features: &Features) -> Vec<HubName> {
+    parts(features)
+        .into_iter()
+        .filter_map(hub_name)
+        .filter(|name| weights_of(name).is_none())
+        .collect()
+}
+
+/// The name of a network or of a repository, the hash of a published or cached file, or a path.
 fn resolve_one(path: &Path) -> Result<BackboneId, FeaturesError> {
-    let name = path.to_str().filter(|name| !name.contains('+'));
+    if let Some(name) = hub_name(path) {
+        let reason = "it is no folder, and has not been downloaded; name a folder, or let `ffp2p train` download it once".to_owned();
+        return weights_of(&name).ok_or(FeaturesError::File { path: path.to_owned(), reason });
+    }
+    let name = path.to_str().filter(|name| !name.contains(['+', '/']));
     let hash = name.filter(|name| Hash::from_hex(name).is_some());
     if let Some(id) = name.and_then(named_weights).or_else(|| weights_with_hash(hash?)) {
         return Ok(id);
     }
     let cached = hash.and_then(|hash| models::model_path(hash).ok()).filter(|path| path.exists());
-    Ok(Backbone::import(cached.as_deref().unwrap_or(path))?.id().clone())
+    import(cached.as_deref().unwrap_or(path))
 }
 
 /// The weights that `--features resnet18` means.

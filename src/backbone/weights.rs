@@ -4,9 +4,16 @@ use std::{fmt::Display, fs::File, io::Read as _, path::Path, sync::Arc};
 
 use bytes::Bytes;
 use parking_lot::Mutex;
-use safetensors::{Dtype, SafeTensors};
+use safetensors::{Dtype, SafeTensors, tensor::TensorView};
 
 use super::{
+    encoders::{
+        config::CONFIG,
+        error::{ImportError, excerpt},
+        folder::ModelFolder,
+        quantized_file::{description_in, id_of},
+        tensor_index::WEIGHTS,
+    },
     error::FeaturesError,
     hub_file::{HUB, HubFile, blob_of, compact_blob, weights_with_hash},
     loaded_networks,
@@ -14,14 +21,14 @@ use super::{
 use crate::{
     cache::models,
     data::{BackboneId, PHOTO_SIDE, rescaled},
-    ff::{Fidelity, FrozenNetwork, Pretrained, ResNet, Tensor, Workers as _},
-    spec::{is_usable, pretrained_of, weights_for},
+    ff::{Fidelity, FrozenNetwork, NumberFormat, Pretrained, ResNet, Tensor, Workers as _},
+    spec::{is_usable, origin_of, pretrained_of, weights_for},
     system::pool::Pool,
-    text::{megabytes, shown, shown_path},
+    text::{megabytes, shown_path},
 };
 
-/// Characters shown of a tensor's name.
-const MAX_SHOWN: usize = 100;
+const NAME_ITS_FOLDER: &str =
+    "for another transformer, name its repository, or its folder with config.json";
 
 /// A pretrained network that turns photos into features, or two side by side.
 #[derive(Debug)]
@@ -36,35 +43,13 @@ pub struct Backbone {
 static LATEST: Mutex<Option<Arc<Backbone>>> = Mutex::new(None);
 
 impl Backbone {
-    /// Reads a ResNet-18 in timm's layout or a DINOv2 in that of `transformers`, and caches the file for models that need it.
+    /// Reads a folder of `transformers` with a DINOv2, ViT or SigLIP, or the file of a ResNet-18 or of the small DINOv2.
+    /// It caches the weights for models that need them.
     ///
     /// # Errors
-    /// If it is not such a safetensors file, or cannot be cached.
+    /// If it is no such network, or cannot be cached.
     pub fn import(path: impl AsRef<Path>) -> Result<Arc<Self>, FeaturesError> {
-        let path = path.as_ref();
-        let wrong = |reason: String| FeaturesError::File { path: path.to_owned(), reason };
-        let mut bytes = Vec::new();
-        File::open(path)
-            .and_then(|file| file.take(BackboneId::MAX_BYTES).read_to_end(&mut bytes))
-            .map_err(|error| {
-                let names: Vec<&str> =
-                    Pretrained::ALL.iter().map(|pretrained| pretrained.name).collect();
-                wrong(format!(
-                    "{error}; write {}, none, or the path of a safetensors file",
-                    names.join(", ")
-                ))
-            })?;
-        let pretrained = recognize(&bytes).map_err(wrong)?;
-        let id = weights_for(pretrained, BackboneId::of(&bytes));
-        let network =
-            loaded_networks::find_or_load(&id, || parse(pretrained, &bytes).map_err(wrong))?;
-        let backbone = Self::remembered(id, vec![network]);
-        models::keep_model(blob_of(&backbone.id), &bytes).map_err(|error| {
-            wrong(format!(
-                "it cannot be cached ({error}); name a writable folder in XDG_CACHE_HOME"
-            ))
-        })?;
-        Ok(backbone)
+        Self::cached(&import(path.as_ref())?)
     }
 
     /// The backbone with this id, from the user's cache. Unused tensors are ignored, so that its models keep their answers.
@@ -138,7 +123,7 @@ impl Backbone {
     ) -> Vec<u8> {
         let mut rows = vec![Vec::new(); photos.len()];
         for (at, (network, frozen)) in id.networks().zip(&self.networks).enumerate() {
-            let features = if at == 0 {
+            let features = if at == 0 && network.frame() == id.frame() {
                 features_of(frozen, &network, photos, fidelity)
             } else {
                 let resized: Vec<_> = photos
@@ -158,13 +143,49 @@ impl Backbone {
     }
 }
 
+pub(super) fn import(path: &Path) -> Result<BackboneId, FeaturesError> {
+    let of_folder = |folder: &Path| {
+        ModelFolder::open(folder).and_then(ModelFolder::import).map_err(|error| error.to_string())
+    };
+    let own_folder =
+        path.parent().filter(|folder| path.ends_with(WEIGHTS) && folder.join(CONFIG).is_file());
+    let imported = match path.is_dir() {
+        true => of_folder(path),
+        false => import_file(path).or_else(|reason| own_folder.map_or(Err(reason), of_folder)),
+    };
+    imported.map_err(|reason| FeaturesError::File { path: path.to_owned(), reason })
+}
+
+fn import_file(path: &Path) -> Result<BackboneId, String> {
+    let too_large =
+        || format!("it is larger than ResNet-18 and the small DINOv2; {NAME_ITS_FOLDER}");
+    // A pipe has no length.
+    let length = path.metadata().map_or(0, |file| file.len());
+    if length > BackboneId::MAX_ENCODER_BYTES {
+        return Err(too_large());
+    }
+    let mut bytes = Vec::new();
+    File::open(path).and_then(|file| file.take(length.max(BackboneId::MAX_BYTES)).read_to_end(&mut bytes)).map_err(|error| {
+let names: Vec<&str> = Pretrained::ALL.iter().map(|pretrained| pretrained.name).collect();
+format!("{error}; write {}, none, a repository such as facebook/dinov2-base, or the path of a folder or a safetensors file", names.join(", ")) })?;
+    let id = match description_in(&bytes) {
+        Some(encoder) => id_of(&bytes, encoder, None),
+        None if length > BackboneId::MAX_BYTES => return Err(too_large()),
+        None => weights_for(recognize(&bytes)?, BackboneId::of(&bytes)),
+    };
+    loaded_networks::find_or_load(&id, || parse(pretrained_of(&id), &bytes))?;
+    models::keep_model(blob_of(&id), &bytes)
+        .map_err(|error| ImportError::Cache(error).to_string())?;
+    Ok(id)
+}
+
 /// One network, from memory or else from the user's cache.
 pub(super) fn cached_network(id: &BackboneId) -> Result<Arc<FrozenNetwork>, FeaturesError> {
     loaded_networks::find_or_load(id, || parse_cached(pretrained_of(id), id))
 }
 
 pub(super) fn parse_cached(
-    pretrained: &'static Pretrained,
+    pretrained: Pretrained,
     id: &BackboneId,
 ) -> Result<FrozenNetwork, FeaturesError> {
     parse(pretrained, &weights_file(id)?)
@@ -186,35 +207,40 @@ fn features_of(
     together.flat_map(|photos| frozen.features_with(photos, side, fidelity)).collect()
 }
 
-pub(super) fn parse(
-    pretrained: &'static Pretrained,
-    bytes: &[u8],
-) -> Result<FrozenNetwork, String> {
-    let tensors = tensors_in(pretrained, bytes)?;
-    FrozenNetwork::new(pretrained, pretrained.channels, &tensors)
+pub(super) fn parse(pretrained: Pretrained, bytes: &[u8]) -> Result<FrozenNetwork, String> {
+    // A peer may pair the hash of one network with the description of another.
+    if description_in(bytes) != pretrained.described() {
+        return Err(
+            "the file is not the network that the run describes; start the run again".to_owned()
+        );
+    }
+    let file =
+        SafeTensors::deserialize(bytes).map_err(|error| not_weights_for(pretrained, &error))?;
+    let mut source = |name: &str| decode(name, &file.tensor(name).ok()?);
+    FrozenNetwork::from_source(pretrained, &pretrained.channels(), &mut source)
         .map_err(|error| not_weights_for(pretrained, &error))
 }
 
 /// The floats and the signed bytes of a file. Batch normalisation also stores a long integer, which nothing needs.
-pub(crate) fn tensors_in(pretrained: &Pretrained, bytes: &[u8]) -> Result<Vec<Tensor>, String> {
+pub(crate) fn tensors_in(pretrained: Pretrained, bytes: &[u8]) -> Result<Vec<Tensor>, String> {
     let file =
         SafeTensors::deserialize(bytes).map_err(|error| not_weights_for(pretrained, &error))?;
-    let tensors = file.iter().filter_map(|(name, view)| {
-        let mut tensor =
-            Tensor { name: name.to_owned(), shape: view.shape().to_vec(), data: Vec::new() };
-        tensor.data = if view.dtype() == Dtype::I8 && tensor.holds_bytes() {
-            view.data().iter().map(|byte| byte.cast_signed().into()).collect()
-        } else {
-            (view.dtype() == Dtype::F32).then(|| crate::ff::floats_from_bytes(view.data()))?
-        };
-        Some(tensor)
-    });
-    Ok(tensors.collect())
+    Ok(file.iter().filter_map(|(name, view)| decode(name, &view)).collect())
+}
+
+fn decode(name: &str, view: &TensorView<'_>) -> Option<Tensor> {
+    let empty = Tensor { name: name.to_owned(), shape: view.shape().to_vec(), data: Vec::new() };
+    let format = if view.dtype() == Dtype::I8 && empty.holds_bytes() {
+        NumberFormat::I8
+    } else {
+        (view.dtype() == Dtype::F32).then_some(NumberFormat::F32)?
+    };
+    Some(Tensor { data: format.decode(view.data()), ..empty })
 }
 
 /// The network whose weights a file holds. The file must have no others: a deeper or richer variant has every tensor
 /// of the network, and would silently give wrong features.
-fn recognize(bytes: &[u8]) -> Result<&'static Pretrained, String> {
+fn recognize(bytes: &[u8]) -> Result<Pretrained, String> {
     let file = SafeTensors::deserialize(bytes)
         .map_err(|error| not_weights_for(Pretrained::DEFAULT, &error))?;
     let pretrained = Pretrained::recognize(|name| file.tensor(name).is_ok());
@@ -232,17 +258,19 @@ fn recognize(bytes: &[u8]) -> Result<&'static Pretrained, String> {
     };
     let unused: Vec<_> = names.filter(|name| !is_expected(name)).collect();
     let Some(first) = unused.iter().min() else { return Ok(pretrained) };
-    let first: String = shown(first).chars().take(MAX_SHOWN).collect();
+    let first = excerpt(first);
     let more =
         if unused.len() > 1 { format!(" and {} more", unused.len() - 1) } else { String::new() };
     let reason = format!("a {} has no use for its tensor {first}{more}", pretrained.title);
     Err(not_weights_for(pretrained, &reason))
 }
 
-fn not_weights_for(pretrained: &Pretrained, error: &dyn Display) -> String {
+fn not_weights_for(pretrained: Pretrained, error: &dyn Display) -> String {
     let title = pretrained.title;
     let example = pretrained.weights.first().map_or(pretrained.name, |file| file.repository);
-    format!("not a {title} as safetensors with 32-bit floats ({error}); name one like {example}")
+    format!(
+        "not a {title} as safetensors with 32-bit floats ({error}); name one like {example}; {NAME_ITS_FOLDER}"
+    )
 }
 
 /// The name under which users copy published weights into the cache by hand.
@@ -302,6 +330,18 @@ pub(crate) fn manual_downloads(id: &BackboneId) -> Vec<(String, String)> {
 
 fn missing(id: &BackboneId) -> FeaturesError {
     let copy = |id: &BackboneId| {
+        if id.encoder().is_some() {
+            let name = origin_of(id).map_or_else(
+                || pretrained_of(id).title.to_owned(),
+                |origin| origin.repository().to_owned(),
+            );
+            return format!(
+                "{} ({name}, {}) from a machine that has it",
+                shown_place(id.hash().to_owned()),
+                megabytes(id.size())
+            );
+        }
+
         let (what, place) = manual_downloads(id).pop().unwrap_or_else(|| {
             (
                 "the file that --features named for the training".to_owned(),

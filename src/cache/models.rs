@@ -50,7 +50,17 @@ pub(crate) fn keep_model(blob: BlobRef, file: &[u8]) -> io::Result<()> {
     if kept_model(blob).is_some() {
         return Ok(());
     }
-    let path = model_path(&blob.hash.to_string())?;
+    write_file(&blob.hash.to_string(), file)
+}
+
+/// A small file that [`write_file`] has put beside the models.
+pub(crate) fn read_record(name: &str) -> Option<Vec<u8>> {
+    const MAX_BYTES: u64 = 4096;
+    read_at_most(&model_path(name).ok()?, MAX_BYTES)
+}
+
+pub(crate) fn write_file(name: &str, file: &[u8]) -> io::Result<()> {
+    let path = model_path(name)?;
     path.parent().map_or(Ok(()), create_private_folder)?;
     replace_private(&path, file)?;
     receipts::write(&path)

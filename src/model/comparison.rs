@@ -21,8 +21,8 @@ use crate::{
 /// The entry in the metadata of a baseline's file that has its answer for each test photo, in Base64.
 pub(super) const TEST_ANSWERS: &str = "ffp2p.test_answers";
 
-/// Tuning usually wins on a set that has this many held-out photos, and often loses on a smaller one
-/// (docs/reference/RESULTS.md, "Tuning"). The other model has to lead by a standard error: a smaller lead is mostly chance.
+/// With this many held-out photos the quick model has to lead by a standard error, because a smaller lead is mostly chance.
+/// With fewer, the tuned one has to, unless the baseline grants it a margin.
 const MANY_HELD_OUT: usize = 60;
 
 /// One of the two models of a tuning.
@@ -84,9 +84,9 @@ impl Comparison {
     }
 }
 
-/// Whether any tuning could win against a quick model with so many right answers.
-pub(crate) fn can_be_beaten(correct: usize, photos: usize) -> bool {
-    photos >= MANY_HELD_OUT || correct < photos
+/// Whether so many validation photos are too few to tell which model is better.
+pub(crate) fn leaves_choice_open(photos: usize) -> bool {
+    photos < MANY_HELD_OUT
 }
 
 /// `gains` has, for each photo, how much smaller the tuned model's error is.
@@ -102,6 +102,7 @@ impl fmt::Display for Comparison {
         let Self { quick_correct, tuned_correct, .. } = self;
         let result = match self.tuned_wins {
             true => "the result is the tuned model",
+            false if leaves_choice_open(self.photos) => "the result is the quick model",
             false => "the result is the quick model, because tuning was not clearly better",
         };
         let photos = counted(self.photos, "validation photo");
@@ -109,6 +110,9 @@ impl fmt::Display for Comparison {
             f,
             "{result}: of {photos}, tuned got {tuned_correct} right and quick {quick_correct}"
         )?;
+        if leaves_choice_open(self.photos) {
+            return f.write_str(". So few cannot decide, and the choice is open: write both with `ffp2p export --which tuned --out FILE` and `--which quick`, and compare them with `ffp2p eval FILE --data MORE_PHOTOS`");
+        }
         let is_behind = self.tuned_wins && tuned_correct < quick_correct;
         f.write_str(if is_behind { ", which is within chance" } else { "" })
     }

@@ -29,7 +29,7 @@ pub(crate) fn begin_with(mut run: Run, name: &Path, file: Bytes) -> Result<Run, 
     let wrong = |reason: String| ModelError::File { path: name.display().to_string(), reason };
     let pretrained = spec.network.layers.pretrained().filter(|_| spec.form.is_fine_tuning());
     let network = match pretrained.filter(|pretrained| {
-        !pretrained.tuning.freezes_weights && has_weights_for(pretrained, &file)
+        !pretrained.tuning.freezes_weights && has_weights_for(*pretrained, &file)
     }) {
         Some(pretrained) => {
             let tensors = tensors_in(pretrained, &file).map_err(wrong)?;
@@ -46,7 +46,7 @@ pub(crate) fn begin_with(mut run: Run, name: &Path, file: Bytes) -> Result<Run, 
 }
 
 /// Judged by the first tensor alone, so that an error can name another that is missing.
-fn has_weights_for(pretrained: &Pretrained, file: &[u8]) -> bool {
+fn has_weights_for(pretrained: Pretrained, file: &[u8]) -> bool {
     let Ok(file) = SafeTensors::deserialize(file) else { return false };
     pretrained.tensor_names().first().is_some_and(|name| file.tensor(name).is_ok())
 }

@@ -15,7 +15,9 @@ mod scoring;
 mod trained_network;
 
 pub(crate) use crate::ff::{Fit, HeldOut};
-pub(crate) use comparison::{Comparison, Which, baseline_answers, baseline_file, can_be_beaten};
+pub(crate) use comparison::{
+    Comparison, Which, baseline_answers, baseline_file, leaves_choice_open,
+};
 pub use error::ModelError;
 pub(crate) use export_hint::{how_to_export, quoted};
 pub use formats::Format;

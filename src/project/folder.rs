@@ -25,7 +25,7 @@ use crate::{
 };
 
 const MAX_PROJECTS: usize = 1000;
-const SETTINGS: &str = "settings.json";
+const SETTINGS: &str = crate::backbone::PROJECT_SETTINGS;
 const CONTRIBUTORS: &str = "contributors";
 const WAITING: &str = ".waiting";
 /// Marks a project that was made for another machine's invitation.

@@ -185,6 +185,20 @@ impl Spec {
         require((1..=MAX_EXTRA_LAG).contains(&lag), "extra_lag", lag, Problem::ExtraLag)
     }
 
+    pub(super) fn check_probe(&self) -> Result<(), SpecError> {
+        let fits =
+            self.form.backbone().is_some_and(|backbone| {
+                backbone.networks().all(|network| network.side().is_some())
+            }) && self.placement != Placement::Federated
+                && self.network.can_hold_probe();
+        require(
+            fits || !self.extensions().settings.probe_init,
+            "probe_init",
+            "",
+            Problem::ProbeInit,
+        )
+    }
+
     /// Checks that a federated run sends nothing about single samples (the paper, 4.3).
     pub(super) fn check_privacy(&self) -> Result<(), SpecError> {
         let sends_labels = self.network.negatives == Negatives::Adaptive;

@@ -6,6 +6,7 @@ pub use ffp2p_proto::Placement;
 use serde::{Deserialize, Serialize};
 
 use super::settings::backbones::{feature_count, named_weights, pretrained_of};
+use super::settings::encoders::{SIGLIP, origin_of, siglip};
 use crate::{data::BackboneId, ff::Objective};
 
 /// The activations that a layer outputs for the next one.
@@ -84,7 +85,7 @@ pub enum Features {
     None,
     /// ResNet-18, trained on ImageNet.
     Resnet18,
-    /// Other weights for a known network: a safetensors file, or its hash once it is cached.
+    /// A safetensors file or a folder of `transformers`, its hash once it is cached, or a repository on the Hugging Face hub.
     File(PathBuf),
     /// Another published network, such as `dinov2`, or two side by side, such as `resnet18-i8+dinov2`.
     Named(String),
@@ -99,6 +100,13 @@ impl Features {
     /// The setting that names this backbone.
     pub(crate) fn of(backbone: &BackboneId) -> Self {
         let name = |network: BackboneId| {
+            if let Some(origin) = origin_of(&network) {
+                return if network.weights() == siglip() {
+                    SIGLIP.to_owned()
+                } else {
+                    origin.to_string()
+                };
+            }
             let name = pretrained_of(&network).name;
             let is_default =
                 !network.is_last_stage_only() && named_weights(name) == Some(network.weights());

@@ -70,6 +70,7 @@ impl Spec {
             && (1..=network.steps_per_epoch).contains(&spec.chapter_steps)
             && spec.check_first_chapter().is_ok()
             && spec.check_lag().is_ok()
+            && spec.check_probe().is_ok()
             && network.steps == spec.epochs.saturating_mul(network.steps_per_epoch)
             && spec.shard_count() <= MAX_SHARDS
             && weights(network) <= MAX_WEIGHTS
@@ -79,7 +80,11 @@ impl Spec {
             return Err(ForeignSpecError::Range);
         }
         // Ignoring an unknown setting would train the wrong network.
-        if spec.canonical() == bytes { Ok(spec) } else { Err(ForeignSpecError::Unknown) }
+        if spec.canonical() == bytes && spec.knows_all_settings() {
+            Ok(spec)
+        } else {
+            Err(ForeignSpecError::Unknown)
+        }
     }
 
     /// Takes the data id and form of `original`, if that is a format 2 run on the same data.

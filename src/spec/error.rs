@@ -146,7 +146,7 @@ pub enum Problem {
     NeedsTune,
     /// Other layers than those of the pretrained network.
     #[error(
-        "--tune trains a whole pretrained network; leave it out, or write 3x{side}x{side},64r,128r,256r,512r for ResNet-18, or five times 384d for DINOv2"
+        "--tune trains a whole pretrained network; leave it out, or write 3x{side}x{side},64r,128r,256r,512r for ResNet-18, or a transformer's width three times as in 384g or five times as in 384d"
     )]
     TunedLayers {
         /// The side of the photos.
@@ -235,9 +235,14 @@ pub enum Problem {
     AdjustLogits,
     /// A resolution that no network of the run has.
     #[error(
-        "it needs photos with two pretrained networks, as by default; choose a multiple of 14 from 42 to 224, or leave it out"
+        "it needs photos and a transformer; choose a multiple of its patch size (14 for DINOv2, usually 16 for others) from 32 to 448, or leave it out"
     )]
     Resolution,
+    /// The network cannot start from a linear probe.
+    #[error(
+        "it needs one unsharded layer on features, with three units a class and at most 4096, --norm batch and a linear head, and cannot be federated; leave it out"
+    )]
+    ProbeInit,
 }
 
 /// Why bytes are not a spec that this program can run.

@@ -2,6 +2,11 @@
 //!
 //! Rule: only this file knows where in a spec they are stored. A spec without them keeps its bytes and its meaning.
 
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
 use super::{
     canonical::Spec, choices::Placement, form::SampleForm, settings::builder::SpecBuilder,
 };
@@ -37,6 +42,25 @@ pub(crate) struct Extensions {
     /// In hundredths.
     pub(crate) temperature: Option<u16>,
     pub(crate) ood_detector: Option<String>,
+    pub(crate) settings: NamedSettings,
+}
+
+/// A new setting is a field here. It is stored under its name, unless it has its default.
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct NamedSettings {
+    /// Whether the layer starts from a linear probe.
+    pub(crate) probe_init: bool,
+}
+
+impl NamedSettings {
+    fn stored(&self) -> BTreeMap<String, Value> {
+        let defaults = json!(Self::default());
+        let mut all: BTreeMap<String, Value> =
+            serde_json::from_value(json!(self)).unwrap_or_default();
+        all.retain(|name, value| *value != defaults[name]);
+        all
+    }
 }
 
 impl SampleForm {
@@ -102,6 +126,7 @@ impl SampleForm {
             details.balanced = from.balanced;
             details.first_chapter_steps = from.first_chapter_steps;
             details.extra_lag = from.extra_lag;
+            details.settings.clone_from(&from.settings);
         });
     }
 }
@@ -119,6 +144,7 @@ impl Spec {
             validation_steps: self.network.layers.validation_steps(),
             temperature: details.temperature,
             ood_detector: details.ood_detector.clone(),
+            settings: serde_json::from_value(json!(details.settings)).unwrap_or_default(),
         }
     }
 
@@ -135,7 +161,13 @@ impl Spec {
             details.baseline = new.baseline;
             details.temperature = new.temperature;
             details.ood_detector = new.ood_detector;
+            details.settings = new.settings.stored();
         });
+    }
+
+    /// False if a later version, or a forger, has stored a setting that this one cannot read.
+    pub(super) fn knows_all_settings(&self) -> bool {
+        self.extensions().settings.stored() == self.form.conventions.details().settings
     }
 
     /// Takes from `original` all that follows neither from settings nor from samples.

@@ -100,6 +100,9 @@ impl SampleForm {
             && self.table.iter().all(Column::is_sound)
             && self.backbone().is_none_or(|backbone| {
                 is_usable(backbone)
+                    && backbone
+                        .networks()
+                        .all(|network| network.encoder().is_none() || network.side().is_some())
                     && !is_table
                     && self.measures() == [1, 1, feature_count(backbone)]
             })
@@ -134,7 +137,7 @@ impl SampleForm {
     fn are_photos_for(&self, network: &NetworkSpec) -> bool {
         let pretrained = network.layers.pretrained();
         self.height == self.width
-            && pretrained.is_some_and(|pretrained| pretrained.sides.contains(&self.height))
+            && pretrained.is_some_and(|pretrained| pretrained.sides().contains(&self.height))
     }
 }
 

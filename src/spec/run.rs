@@ -54,6 +54,9 @@ impl SpecBuilder {
             extensions.first_chapter_steps =
                 settings.first_chapter_steps.filter(|steps| *steps != chapter_steps);
             extensions.extra_lag = settings.extra_lag.filter(|lag| *lag > 0);
+            // In a tuning, it concerns only the quick model.
+            extensions.settings.probe_init =
+                settings.probe_init == Some(true) && data.sample_kind() != SampleKind::Photos;
         });
         let may_adjust = spec.network.objective == Objective::Softmax
             && !settings.is_federated()
@@ -63,6 +66,7 @@ impl SpecBuilder {
         }
         spec.check_first_chapter()?;
         spec.check_lag()?;
+        spec.check_probe()?;
         require(spec.canonical().len() <= MAX_SPEC_BYTES, "data", data.id(), Problem::ClassNames)?;
         Ok(spec)
     }

@@ -197,3 +197,20 @@ fn branches_need_a_placement_by_chapter_and_enough_steps() {
     assert!(Spec::from_canonical(&Spec { activations, ..rounded }.canonical()).is_err());
     assert!(Spec::from_canonical(&Spec { placement, ..one }.canonical()).is_err());
 }
+
+#[test]
+fn a_named_setting_must_be_known_and_fit() {
+    let data = Data::open("digits:200+10").unwrap();
+    assert_eq!(Spec::builder().probe_init(true).build(&data).unwrap_err().setting, "probe_init");
+    let mut spec = Spec::builder().build(&data).unwrap();
+    spec.edit(|extensions| extensions.settings.probe_init = true);
+    let text = String::from_utf8(spec.canonical()).unwrap();
+    assert!(matches!(Spec::from_canonical(text.as_bytes()), Err(ForeignSpecError::Range)));
+    for other in [r#""of_tomorrow":true"#, r#""probe_init":7"#, r#""probe_init":false"#] {
+        let changed = text.replace(r#""probe_init":true"#, other);
+        assert!(
+            matches!(Spec::from_canonical(changed.as_bytes()), Err(ForeignSpecError::Unknown)),
+            "{other}"
+        );
+    }
+}

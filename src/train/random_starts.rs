@@ -6,7 +6,9 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use parking_lot::Mutex;
 
-use crate::ff::{NetworkSpec, Shard, ShardState};
+#[cfg(feature = "net")]
+use crate::ff::NetworkSpec;
+use crate::ff::{Shard, ShardState};
 
 /// The weights that are kept at most: 64 MiB. Further shards are drawn each time.
 #[cfg(feature = "net")]
@@ -17,9 +19,8 @@ const MAX_WEIGHTS: usize = 16 << 20;
 pub(crate) struct RandomStarts(Arc<Mutex<BTreeMap<Shard, Option<ShardState>>>>);
 
 impl RandomStarts {
-    /// The same as [`ShardState::init`].
-    pub(crate) fn state(&self, network: &NetworkSpec, shard: Shard) -> ShardState {
-        let draw = || ShardState::init(network, shard);
+    /// The kept state, or else the result of `draw`.
+    pub(crate) fn state(&self, shard: Shard, draw: impl Fn() -> ShardState + Copy) -> ShardState {
         let kept = self.0.lock().get_mut(&shard).map(|kept| kept.get_or_insert_with(draw).clone());
         kept.unwrap_or_else(draw)
     }
@@ -64,13 +65,16 @@ mod tests {
         for shard in network.shards() {
             assert_eq!(starts.missing(), Some(shard));
             let drawn = ShardState::init(&network, shard);
-            assert_eq!(starts.clone().state(&network, shard), drawn);
-            assert_eq!(starts.state(&network, shard), drawn);
+            assert_eq!(starts.clone().state(shard, || ShardState::init(&network, shard)), drawn);
+            assert_eq!(starts.state(shard, || ShardState::init(&network, shard)), drawn);
         }
         assert_eq!(starts.missing(), None);
         starts.release();
         let shard = network.top_shard();
-        assert_eq!(starts.state(&network, shard), ShardState::init(&network, shard));
+        assert_eq!(
+            starts.state(shard, || ShardState::init(&network, shard)),
+            ShardState::init(&network, shard)
+        );
         assert!(starts.0.lock().is_empty());
     }
 

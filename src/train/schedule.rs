@@ -13,10 +13,10 @@ use crate::{
     backbone::attach_frozen,
     data::{Batches, Data},
     ff::{
-        Fault, FeedbackTable, FirstInput, Map, Network, NetworkSpec, Shard, ShardState, augment,
-        epoch_order, negative_labels,
+        Fault, FeedbackTable, FirstInput, LinearProbe, Map, Network, NetworkSpec, Shard,
+        ShardState, augment, epoch_order, negative_labels,
     },
-    spec::{Run, Spec, Start},
+    spec::{Run, Spec, Start, pretrained_of},
 };
 
 /// The order of an epoch's samples.
@@ -79,7 +79,31 @@ impl Schedule {
     /// A shard before the first step.
     pub fn first_state(&self, shard: Shard) -> ShardState {
         let given = self.start.as_ref().and_then(|start| start.state(shard));
-        given.unwrap_or_else(|| self.random_starts.state(&self.spec.network, shard))
+        let draw = || self.probe_state().unwrap_or_else(|| ShardState::init(self.network(), shard));
+        given.unwrap_or_else(|| self.random_starts.state(shard, draw))
+    }
+
+    /// The only shard of a run with `--probe-init`.
+    fn probe_state(&self) -> Option<ShardState> {
+        let backbone =
+            self.spec.form.backbone().filter(|_| self.spec.extensions().settings.probe_init)?;
+        let network = Some(self.network()).filter(|network| network.can_hold_probe())?;
+        let blocks =
+            Vec::from_iter(backbone.networks().flat_map(|id| pretrained_of(&id).feature_blocks()));
+        let mut samples = epoch_order(network.seed, 0, self.data.shape().train);
+        samples.truncate(LinearProbe::MAX_SAMPLES);
+        let labels =
+            samples.iter().map(|sample| self.data.train_labels()[*sample as usize]).collect();
+        let input = FirstInput::new(
+            network,
+            crate::data::gather(self.data.train(1), &samples),
+            labels,
+            Vec::new(),
+        );
+        Some(
+            LinearProbe::fit(input, network.classes, &blocks, self.spec.is_balanced())
+                .first_state(network),
+        )
     }
 
     /// The same as a checkpoint.
@@ -91,7 +115,9 @@ impl Schedule {
     /// The network before the first step.
     pub fn first_network(&self) -> Network {
         let given = self.start.as_ref().map(|start| Network::clone(&start.network));
-        given.unwrap_or_else(|| Network::init(self.spec.network.clone()))
+        let from_probe =
+            || Network::from_shards(self.network().clone(), vec![self.probe_state()?]).ok();
+        given.or_else(from_probe).unwrap_or_else(|| Network::init(self.spec.network.clone()))
     }
 
     /// The network's settings.

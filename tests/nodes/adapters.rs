@@ -48,7 +48,7 @@ fn run(folder: &Path, machine: &str, line: &str) -> Outcome {
     said(on(folder, machine, &Vec::from_iter(line.split(' '))))
 }
 
-fn last(outcome: &Outcome, name: &str) -> Value {
+pub(super) fn last(outcome: &Outcome, name: &str) -> Value {
     assert_eq!(outcome.code, 0, "{}", outcome.err);
     events(&outcome.out).into_iter().rfind(|event| event["event"] == name).unwrap()
 }
@@ -93,9 +93,12 @@ fn groups_give_the_same_bytes_in_each_placement_and_after_a_kill() {
 fn a_tuning_that_does_not_win_ends_with_the_quick_model_everywhere() {
     let folder = weights_and_photos();
     let folder = folder.path();
-    let hopeless = run(folder, "first", &format!("train {SMALL}"));
+    let larger = folder.join("larger");
+    write_many_photos(&larger, 90);
+    let hopeless =
+        run(folder, "first", &format!("train {}", SMALL.replace(":pets", ":larger/pets")));
     assert!(hopeless.out.contains("--compare false tunes anyway"), "{}", hopeless.out);
-    assert!(!last(&hopeless, "ready")["layers"].to_string().contains('d'));
+    assert!(!last(&hopeless, "ready")["layers"].to_string().contains('g'));
     // Half of the dogs become a class that no model can tell from the others.
     fs::create_dir(folder.join("pets/wolf")).unwrap();
     for name in (1..40).step_by(4).map(|number| format!("{number}.png")) {
@@ -120,6 +123,7 @@ fn a_tuning_that_does_not_win_ends_with_the_quick_model_everywhere() {
         run(folder, "second", "join --json --no-mdns --run=pets --exit-when-done --store=none");
     assert_eq!(last(&second, "done")["model"], *model);
     assert!(second.out.contains("the result is the quick model"), "{}", second.out);
+    assert!(second.out.contains("the choice is open"), "{}", second.out);
     last(&run(folder, "third", "export --json --no-mdns --out=fetched.safetensors"), "saved");
     let tuned = last(
         &run(folder, "third", "export --json --no-mdns --which=tuned --out=tuned"),

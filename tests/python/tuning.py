@@ -35,7 +35,6 @@ def make_files(folder):
         tones = random.integers(0, [255, 255 - 90 * (number % 2), 255], (12, 16, 3), np.uint8)
         Image.fromarray(tones).resize((128, 100)).save(path)
     # No model can tell these from the pale ones, so the quick model leaves room for a tuning.
-    # With some seeds, it guesses all three validation photos by chance.
     random = np.random.default_rng(2)
     (folder / "cells/wan").mkdir()
     for number in range(10):

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use super::Progress;
+use super::failure::Progress;
 use crate::{
     events::{EventSink, NoteKind, notes::note},
     text::{duration, megabytes},

@@ -81,6 +81,11 @@ impl PartialFile {
         Ok(bytes)
     }
 
+    pub(super) fn rewound(&mut self) -> io::Result<&File> {
+        self.file.rewind()?;
+        Ok(&self.file)
+    }
+
     pub(super) fn clear(&mut self) -> io::Result<()> {
         self.len = 0;
         self.file.set_len(0)

@@ -1,9 +1,10 @@
-//! One request for the rest of a file, through its redirects.
+//! One request for a part of a file, through its redirects.
 //!
 //! Rule: the token goes only to the endpoint's own scheme, host and port.
 
 use std::{
     io::Read,
+    ops::Range,
     sync::Arc,
     time::{Duration, SystemTime},
 };
@@ -23,28 +24,45 @@ use super::{
 
 const MAX_REDIRECTS: usize = 10;
 
+pub(super) enum Part {
+    /// Only what the server knows about the file.
+    Head,
+    From(u64),
+    Range(Range<u64>),
+}
+
 /// The bytes of a file from `start` on.
 pub(super) struct Answer {
     pub(super) start: u64,
     /// The length of the whole file, if the server states it.
     pub(super) size: Option<u64>,
+    /// Likewise, the commit that has the file, and its SHA-256 hash.
+    pub(super) commit: Option<String>,
+    pub(super) sha256: Option<String>,
     pub(super) body: Box<dyn Read>,
 }
 
-/// Asks for the bytes from `offset` on. The server may send earlier ones, too.
+/// The server may send more than the part, on either side.
 pub(super) fn get(
     environment: &Environment,
     address: &Url,
     token: Option<&str>,
-    offset: u64,
+    part: &Part,
 ) -> Result<Answer, DownloadError> {
     let mut url = address.clone();
+    let mut commit = None;
+    let mut sha256 = None;
     // Each hop has its own proxy and its own right to the token, so redirects are followed here.
     for _ in 0..=MAX_REDIRECTS {
         let token = token.filter(|_| url.origin() == address.origin());
-        let response = send(environment, &url, token, offset)?;
+        let response = send(environment, &url, token, part)?;
+        // The tags of the hub's storage servers are other hashes.
+        if url.origin() == address.origin() {
+            commit = commit.or(header(&response, "x-repo-commit").map(str::to_owned));
+            sha256 = sha256.or(stated_hash(&response));
+        }
         match response.status().as_u16() {
-            200 | 206 => return answer(response),
+            200 | 206 => return Ok(Answer { commit, sha256, ..answer(response)? }),
             301..=303 | 307 | 308 => {
                 let next =
                     header(&response, "location").and_then(|location| url.join(location).ok());
@@ -64,7 +82,7 @@ fn send(
     environment: &Environment,
     url: &Url,
     token: Option<&str>,
-    offset: u64,
+    part: &Part,
 ) -> Result<Response<Body>, DownloadError> {
     let proxy = proxy::for_url(environment, url)?;
     let timeout = Some(environment.timeout());
@@ -85,13 +103,18 @@ fn send(
         .timeout_per_read(timeout)
         .timeout_per_write(timeout)
         .user_agent(concat!("ffp2p/", env!("CARGO_PKG_VERSION")));
-    let mut request =
-        config.build().new_agent().get(url.as_str()).header("accept-encoding", "identity");
+    let agent = config.build().new_agent();
+    let request = match part {
+        Part::Head => agent.head(url.as_str()),
+        Part::From(0) => agent.get(url.as_str()),
+        Part::From(start) => agent.get(url.as_str()).header("range", format!("bytes={start}-")),
+        Part::Range(Range { start, end }) => {
+            agent.get(url.as_str()).header("range", format!("bytes={start}-{}", end - 1))
+        }
+    };
+    let mut request = request.header("accept-encoding", "identity");
     if let Some(token) = token {
         request = request.header("authorization", format!("Bearer {token}"));
-    }
-    if offset > 0 {
-        request = request.header("range", format!("bytes={offset}-"));
     }
     let host = host_of(url) + &through.unwrap_or_default();
     request.call().map_err(|error| DownloadError::of_request(&error, host))
@@ -99,6 +122,15 @@ fn send(
 
 fn header<'a, B>(response: &'a Response<B>, name: &str) -> Option<&'a str> {
     Some(response.headers().get(name)?.to_str().ok()?.trim())
+}
+
+fn stated_hash<B>(response: &Response<B>) -> Option<String> {
+    let tag = header(response, "x-linked-etag")
+        .or(header(response, "etag"))?
+        .trim_start_matches("W/")
+        .trim_matches('"');
+    (tag.len() == 64 && tag.bytes().all(|digit| digit.is_ascii_hexdigit()))
+        .then(|| tag.to_lowercase())
 }
 
 fn answer(response: Response<Body>) -> Result<Answer, DownloadError> {
@@ -113,7 +145,13 @@ fn answer(response: Response<Body>) -> Result<Answer, DownloadError> {
         206 => header(&response, "content-range").and_then(range).unwrap_or((u64::MAX, None)),
         _ => (0, response.body().content_length()),
     };
-    Ok(Answer { start, size, body: Box::new(response.into_body().into_reader()) })
+    Ok(Answer {
+        start,
+        size,
+        commit: None,
+        sha256: None,
+        body: Box::new(response.into_body().into_reader()),
+    })
 }
 
 /// The first byte and the whole length in `bytes 5-9/10`.

@@ -11,10 +11,13 @@ use std::{
 use ffp2p_proto::{BlobRef, Hash};
 
 use super::{
-    partial_file::path_for,
+    environment::Environment,
+    failure::Progress,
+    partial_file::{PartialFile, path_for},
     transfer::{MAX_REQUESTS, MAX_RETRIES},
     *,
 };
+use crate::backbone::HubFile;
 
 const SIZE: usize = 1000;
 

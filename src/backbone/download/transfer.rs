@@ -2,19 +2,19 @@
 
 use std::{
     io::{self, Read as _},
+    ops::Range,
     time::Duration,
 };
 
-use ffp2p_proto::Hash;
 use url::Url;
 
 use super::{
     environment::Environment,
     failure::{DownloadError, Progress},
     partial_file::PartialFile,
-    request::{self, Answer},
+    request::{self, Answer, Part},
 };
-use crate::backbone::hub_file::HubFile;
+use crate::backbone::hub_file::address;
 
 /// Retries in a row that may bring no new byte. The pauses before them double, from a second.
 pub(super) const MAX_RETRIES: u32 = 5;
@@ -23,19 +23,28 @@ pub(super) const MAX_RETRIES: u32 = 5;
 pub(super) const MAX_REQUESTS: u32 = 200;
 
 /// The longest pause that a server may ask for. The hub counts requests over five minutes.
-const MAX_WAIT: Duration = Duration::from_secs(310);
+pub(super) const MAX_WAIT: Duration = Duration::from_secs(310);
 
 /// A mirror may know only this branch. The hash still decides whether its file is right.
-const FALLBACK_REVISION: &str = "main";
+pub(super) const FALLBACK_REVISION: &str = "main";
 
 const BUFFER_BYTES: usize = 64 << 10;
 
+/// A range of a file on the hub.
+pub(super) struct Wanted<'a> {
+    pub(super) repository: &'a str,
+    pub(super) revision: &'a str,
+    pub(super) name: &'a str,
+    pub(super) size: u64,
+    pub(super) range: Range<u64>,
+}
+
 pub(super) struct Transfer<'a> {
     environment: &'a Environment,
-    file: &'a HubFile,
+    file: &'a Wanted<'a>,
     partial: &'a mut PartialFile,
     watch: &'a mut dyn FnMut(Progress),
-    revision: &'static str,
+    revision: &'a str,
     token: Option<String>,
     /// Whether a server has sent bytes of the file, or asked for patience.
     has_answered: bool,
@@ -49,7 +58,7 @@ pub(super) struct Transfer<'a> {
 impl<'a> Transfer<'a> {
     pub(super) fn new(
         environment: &'a Environment,
-        file: &'a HubFile,
+        file: &'a Wanted<'a>,
         partial: &'a mut PartialFile,
         watch: &'a mut dyn FnMut(Progress),
     ) -> Self {
@@ -67,16 +76,19 @@ impl<'a> Transfer<'a> {
         }
     }
 
-    /// The verified file.
-    pub(super) fn run(mut self, sleep: fn(Duration)) -> Result<Vec<u8>, DownloadError> {
+    /// `verify` makes the result of the complete bytes, unless they are the wrong ones.
+    pub(super) fn run<T>(
+        mut self,
+        sleep: fn(Duration),
+        verify: impl Fn(&mut PartialFile) -> io::Result<Option<T>>,
+    ) -> Result<T, DownloadError> {
         let mut requests = 0;
         let mut retries = 0;
         loop {
             let before = self.partial.len();
             let Err(error) = self.complete() else {
-                let bytes = self.partial.read(self.file.blob.size)?;
-                if Hash::of(&bytes) == self.file.blob.hash {
-                    return Ok(bytes);
+                if let Some(result) = verify(self.partial)? {
+                    return Ok(result);
                 }
                 // Bytes from before a power cut, or from another server, may be the wrong ones.
                 if !self.restart()? {
@@ -109,7 +121,7 @@ impl<'a> Transfer<'a> {
         let DownloadError::Status { code, .. } = *error else { return Ok(false) };
         Ok(match code {
             416 => self.restart()?,
-            // The file is public, so an expired token must not stand in the way.
+            // The file may be public, so an expired token must not stand in the way.
             401 | 403 if self.token.is_some() => self.token.take().is_some(),
             400 | 404 | 410 | 422 => {
                 std::mem::replace(&mut self.revision, FALLBACK_REVISION) != FALLBACK_REVISION
@@ -141,19 +153,22 @@ impl<'a> Transfer<'a> {
     /// Makes one request for the missing bytes, if any are missing.
     fn complete(&mut self) -> Result<(), DownloadError> {
         let kept = self.partial.len();
-        let wanted = self.file.blob.size;
+        let Wanted { repository, name, range, .. } = self.file;
+        let wanted = range.end - range.start;
         self.is_resumed = kept > 0;
         if kept >= wanted {
             return Ok(());
         }
-        let address = self.file.address(self.environment.endpoint()?.as_str(), self.revision);
+        let address =
+            address(self.environment.endpoint()?.as_str(), repository, self.revision, name);
+        let next = range.start + kept;
         let address = Url::parse(&address).map_err(|_| DownloadError::Redirects)?;
-        let Answer { start, size, mut body } =
-            request::get(self.environment, &address, self.token.as_deref(), kept)?;
-        if size.is_some_and(|size| size != wanted) {
+        let Answer { start, size, mut body, .. } =
+            request::get(self.environment, &address, self.token.as_deref(), &Part::From(next))?;
+        if size.is_some_and(|size| size != self.file.size) {
             return Err(DownloadError::OtherFile);
         }
-        let Some(known) = kept.checked_sub(start) else {
+        let Some(known) = next.checked_sub(start) else {
             self.restart()?;
             return Err(DownloadError::Broken("it sent another part of the file".to_owned()));
         };

@@ -1,8 +1,9 @@
 //! The name of the pretrained network whose outputs are the samples of a set.
 
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
 
-use crate::frame::{Frame, PHOTO_SIDE};
+use crate::frame::{Frame, MAX_PHOTO_SIDE, PHOTO_SIDE};
 
 /// The file of a pretrained backbone, by its content, and the way in which it turns a photo into features.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -16,15 +17,21 @@ pub struct BackboneId {
     squeezed: bool,
     /// Left out for the default network, so that its ids stay as they were released.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    architecture: Option<String>,
+    architecture: Option<Box<str>>,
     /// A second network, whose features follow. It sees the first one's square, resized to its own side.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     beside: Option<Box<Self>>,
+    /// The description and the origin of a network that has no name. This package does not read them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    encoder: Option<Box<Value>>,
 }
 
 impl BackboneId {
-    /// The largest file, in bytes: about three times that of DINOv2.
+    /// The largest file of a network that has a name, in bytes.
     pub const MAX_BYTES: u64 = 256 << 20;
+    /// The same for the quantized file of any other.
+    #[doc(hidden)]
+    pub const MAX_ENCODER_BYTES: u64 = 1 << 30;
     /// The smallest side, which the last stage sees as one position.
     pub const MIN_SIDE: usize = 32;
     /// The hashes of `model.safetensors` in `timm/resnet18.a1_in1k` and `timm/resnet18.tv_in1k` on the Hugging Face
@@ -61,19 +68,31 @@ impl BackboneId {
             squeezed: false,
             architecture: None,
             beside: None,
+            encoder: None,
         }
     }
 
     #[doc(hidden)]
     #[must_use]
     pub fn with_architecture(self, name: Option<&str>) -> Self {
-        Self { architecture: name.map(str::to_owned), ..self }
+        Self { architecture: name.map(Box::from), ..self }
     }
 
     /// The name of the network that the weights are for, unless it is the default one.
     #[doc(hidden)]
     pub fn architecture(&self) -> Option<&str> {
         self.architecture.as_deref()
+    }
+
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_encoder(self, encoder: Value) -> Self {
+        Self { encoder: Some(Box::new(encoder)), ..self }
+    }
+
+    #[doc(hidden)]
+    pub fn encoder(&self) -> Option<&Value> {
+        self.encoder.as_deref()
     }
 
     /// This network with a second one beside it.
@@ -100,7 +119,14 @@ impl BackboneId {
     /// is limited to 32 to 224.
     #[must_use]
     pub fn with_stages(self, side: usize) -> Self {
-        Self { side: Some(side.clamp(Self::MIN_SIDE, PHOTO_SIDE)), ..self }
+        self.with_side(side.min(PHOTO_SIDE))
+    }
+
+    /// The same, up to the largest side of any network.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_side(self, side: usize) -> Self {
+        Self { side: Some(side.clamp(Self::MIN_SIDE, MAX_PHOTO_SIDE)), ..self }
     }
 
     /// The same features of all stages, for photos that are squeezed into their square rather than cropped.
@@ -122,9 +148,14 @@ impl BackboneId {
         Self { side: None, squeezed: false, beside, ..self.clone() }
     }
 
+    /// The square to which photos are decoded: the first network's, unless the second one sees far more detail.
     #[doc(hidden)]
     pub fn frame(&self) -> Frame {
-        self.side.map_or(Frame::TIMM, |side| Frame::whole(side).squeezed(self.squeezed))
+        let of_second =
+            self.beside.as_ref().and_then(|second| second.side).filter(|side| *side > PHOTO_SIDE);
+        self.side
+            .max(of_second)
+            .map_or(Frame::TIMM, |side| Frame::whole(side).squeezed(self.squeezed))
     }
 
     /// BLAKE3 of the file, in hexadecimal digits. Of two networks side by side, this is the first one's.
@@ -148,9 +179,11 @@ impl BackboneId {
     /// Whether an untrusted id is well formed. Its hash becomes a file name.
     #[doc(hidden)]
     pub fn is_sound(&self) -> bool {
+        let max_bytes =
+            if self.encoder.is_some() { Self::MAX_ENCODER_BYTES } else { Self::MAX_BYTES };
         blake3::Hash::from_hex(&self.file).is_ok_and(|hash| hash.to_hex().as_str() == self.file)
-            && (1..=Self::MAX_BYTES).contains(&self.size)
-            && self.side.is_none_or(|side| (Self::MIN_SIDE..=PHOTO_SIDE).contains(&side))
+            && (1..=max_bytes).contains(&self.size)
+            && self.side.is_none_or(|side| (Self::MIN_SIDE..=MAX_PHOTO_SIDE).contains(&side))
             && self.beside.iter().all(|second| second.beside.is_none() && second.is_sound())
     }
 }

@@ -1,5 +1,7 @@
 //! Facts about the training files that a model needs in order to read new files the same way.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 
 use crate::{
@@ -110,6 +112,9 @@ pub struct Details {
     /// How the samples were split, and which ones the model has seen. Versions up to 0.5.0 did not record it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub split: Option<Box<SplitRecord>>,
+    /// Settings that this package does not read, by name.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub settings: BTreeMap<String, serde_json::Value>,
 }
 
 static NO_DETAILS: Details = Details {
@@ -130,6 +135,7 @@ static NO_DETAILS: Details = Details {
     first_chapter_steps: None,
     extra_lag: None,
     split: None,
+    settings: BTreeMap::new(),
 };
 
 /// The values of the key `background`, which also says that a run is fine-tuning.

@@ -1,7 +1,10 @@
 //! The square of a photo that a pretrained network sees.
 
-/// The side of the square of [`Frame::TIMM`], and the largest of any frame.
+/// The side of the square of [`Frame::TIMM`], and the largest that a ResNet reads.
 pub const PHOTO_SIDE: usize = 224;
+
+/// The largest side of any frame.
+pub const MAX_PHOTO_SIDE: usize = 448;
 
 /// When a photo gets its Exif orientation. The crop is not symmetric, so the order matters.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -64,7 +64,7 @@ pub use crate::{
         folder::{FoundImage, count_images, image_paths, images_below, is_container, visit_images},
         png_writer::png_file,
     },
-    frame::{Frame, PHOTO_SIDE, Turn},
+    frame::{Frame, MAX_PHOTO_SIDE, PHOTO_SIDE, Turn},
     limits::{MAX_FILE, memory},
     picture::{
         decoded::DecodedPhotos,

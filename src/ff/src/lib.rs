@@ -11,7 +11,7 @@
 //! - `samples` orders and augments images, and draws wrong labels.
 //! - `ops` lists a layer's operations, which use the products and poolings of `layer`. `onnx` exports them.
 //! - Operations and an `optimizer` make up a `shard`, and shards a `network`.
-//! - `backbone` describes the pretrained networks, and turns photos into features with them.
+//! - `backbone` describes the pretrained networks, and turns photos into features with them. `probe` starts a layer on those.
 //! - `change` merges the branches of a chapter.
 //! - `encoding` converts activations to bytes and back.
 //! - `numerics` has sums, memory and threads; `machine` measures a processor.
@@ -58,6 +58,7 @@ mod numerics;
 mod onnx;
 mod ops;
 mod optimizer;
+mod probe;
 mod rng;
 mod samples;
 mod shard;
@@ -66,7 +67,9 @@ mod spec;
 mod tests;
 
 #[doc(hidden)]
-pub use backbone::{CompactWeights, Fidelity, FrozenNetwork, Pretrained, PublishedWeights, Tuning};
+pub use backbone::{
+    CompactWeights, Encoder, Family, Fidelity, FrozenNetwork, Pretrained, PublishedWeights, Tuning,
+};
 pub use backbone::{FoldedConvolution, ResNet, ResidualBlock};
 pub use change::{Change, Mean, RowKind};
 #[expect(deprecated, reason = "the old names stay public")]
@@ -86,13 +89,15 @@ pub use network::{
 #[doc(hidden)]
 pub use network::{Fit, HeldOut};
 #[doc(hidden)]
-pub use numerics::bytes::{byte_dot, floats_from_bytes};
+pub use numerics::bytes::{NumberFormat, byte_dot, floats_from_bytes, signed_bytes};
 #[doc(hidden)]
 pub use numerics::ridge::probe_score;
 pub use numerics::{Buffers, Inline, Mark, Phase, Task, Workers};
 #[doc(hidden)]
 pub use onnx::{Attribute, OnnxGraph, OnnxValue};
 pub use optimizer::{Group, Optimizer, Parameter, ParameterSpec};
+#[doc(hidden)]
+pub use probe::{FeatureBlock, LinearProbe};
 pub use rng::{Key, Purpose, Stream};
 pub use samples::{FeedbackTable, augment, epoch_order, negative_labels, whitening_filters};
 pub use shard::{Activations, Fault, FirstInput, ShardState, StepReport, concat};

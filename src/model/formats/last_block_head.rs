@@ -1,4 +1,4 @@
-//! The head for `AutoModelForImageClassification`, which reads only the last block, where the model's reads five.
+//! The head for `AutoModelForImageClassification`, which reads only the last block, where the model's reads several.
 
 use ndarray::Array2;
 
@@ -20,44 +20,49 @@ const DIFFERENCE: &str = "`pipeline()` and `AutoModelForImageClassification` rea
 const EXACT_WAY: &str = "for the same answers, load classifier.safetensors as examples/load_in_transformers.py does, or export an .onnx file";
 
 pub(super) struct LastBlockHead {
-    pub(super) tensors: [Tensor; 2],
+    pub(super) tensors: Option<[Tensor; 2]>,
     /// What is known of its agreement with the model.
     finding: String,
 }
 
 impl LastBlockHead {
-    /// It is fitted to the model's answers if the cache has the run's photos. Otherwise it is the last layer's own head.
-    pub(super) fn of(spec: &Spec, network: &Network) -> Option<Self> {
+    /// It is fitted to the model's answers if the cache has the run's photos. Otherwise it is the last layer's own head,
+    /// if that has the `width` that `transformers` expects.
+    pub(super) fn of(spec: &Spec, network: &Network, width: usize) -> Option<Self> {
         let own = network.last_layer_classifier()?;
         let photos = cached_photos(spec).filter(|photos| {
             photos.shape().train > 0
                 && photos.shape().values() == spec.network.layers.map(0).values()
         });
-        let fitted = photos.and_then(|photos| Self::fitted(network, &own, &photos));
+        let fitted = photos.and_then(|photos| Self::fitted(network, &own, &photos, width));
         Some(fitted.unwrap_or_else(|| Self {
-            tensors: own,
+            tensors: Some(own).filter(|own| has_width(own, width)),
             finding: "their head was not fitted to the model, which needs a machine that has the run's photos in its cache".to_owned(),
         }))
     }
 
     /// `None` if the photos cannot be read.
-    fn fitted(network: &Network, own: &[Tensor; 2], photos: &Data) -> Option<Self> {
+    fn fitted(network: &Network, own: &[Tensor; 2], photos: &Data, width: usize) -> Option<Self> {
         let _working = Working::new();
         let pool = Pool::new(Pool::default_threads(1));
         let shape = photos.shape();
         let learnt = drawn(shape.train, MAX_FITTED);
         let training = DistillationSet::new(
             network,
+            width,
             &mut training_batches(network.spec(), photos, &learnt),
             &pool,
         );
         let tested = drawn(shape.test, MAX_TESTED);
         let mut test_batches = tested.chunks(BATCH).map(|samples| photos.test_batch(samples, 1));
-        let test = DistillationSet::new(network, &mut test_batches, &pool);
+        let test = DistillationSet::new(network, width, &mut test_batches, &pool);
         photos.check().ok()?;
         let mut tensors = training.refit(own.clone());
         // The layer's own head has then learnt from more photos.
-        if shape.train as usize > MAX_FITTED && test.agreements(own) > test.agreements(&tensors) {
+        if shape.train as usize > MAX_FITTED
+            && has_width(own, width)
+            && test.agreements(own) > test.agreements(&tensors)
+        {
             tensors.clone_from(own);
         }
         let finding = match tested.len() {
@@ -68,12 +73,17 @@ impl LastBlockHead {
                 counted(tested, "test photo")
             ),
         };
-        Some(Self { tensors, finding })
+        Some(Self { tensors: Some(tensors), finding })
     }
 
     /// Where the export differs from `predict`.
     pub(super) fn caveat(&self) -> String {
-        format!("{DIFFERENCE}; {}; {EXACT_WAY}", self.finding)
+        let difference = if self.tensors.is_some() {
+            DIFFERENCE
+        } else {
+            "`pipeline()` and `AutoModelForImageClassification` would answer at random"
+        };
+        format!("{difference}; {}; {EXACT_WAY}", self.finding)
     }
 }
 
@@ -86,6 +96,10 @@ fn cached_photos(spec: &Spec) -> Option<Data> {
 #[cfg(not(feature = "net"))]
 fn cached_photos(_: &Spec) -> Option<Data> {
     None
+}
+
+fn has_width([weight, _]: &[Tensor; 2], width: usize) -> bool {
+    weight.shape[1] == width
 }
 
 fn drawn(count: u32, most: usize) -> Vec<u32> {

@@ -19,7 +19,10 @@ pub(super) use self::{
     transformers::write_transformers,
     web_page::write_web_page,
 };
-use crate::spec::{Spec, weights};
+use crate::{
+    data::BackboneId,
+    spec::{Spec, weights},
+};
 
 /// Bytes of weights in an ONNX file: protocol buffers end at 2 GiB, and the rest of the file needs some room.
 const MAX_ONNX: usize = (1 << 31) - (64 << 20);
@@ -55,7 +58,7 @@ pub(crate) enum FileKind {
     Html,
     /// The weights of a tuned ResNet-18 as safetensors, for timm and torchvision.
     Timm,
-    /// A tuned DINOv2 as a folder, for Hugging Face's transformers.
+    /// A tuned transformer as a folder, for Hugging Face's transformers.
     Transformers,
 }
 
@@ -100,7 +103,7 @@ impl FileKind {
         let layers = &spec.network.layers;
         if self == Self::Transformers && !layers.tuning().has_tokens {
             return Err(std::io::Error::other(
-                "this format needs a fine-tuned DINOv2; export one with --which tuned, or leave --format out",
+                "this format needs a fine-tuned transformer; export one with --which tuned, or leave --format out",
             ));
         }
         if self == Self::Timm && (layers.tuning().has_tokens || !layers.is_whole_pretrained()) {
@@ -108,7 +111,19 @@ impl FileKind {
                 "only a model of --tune --features resnet18 is an ordinary ResNet-18; leave --format out",
             ));
         }
-        let bytes = weights(&spec.network).saturating_mul(size_of::<f32>());
+        let networks = spec.pretrained_weights().into_iter().flat_map(BackboneId::networks);
+        let of_encoders: u64 = networks
+            .filter(|network| network.encoder().is_some())
+            .map(|network| network.size())
+            .sum();
+        let bytes = weights(&spec.network)
+            .saturating_mul(size_of::<f32>())
+            .saturating_add(of_encoders as usize);
+        let advice = if of_encoders > 0 {
+            "name an .onnx or .safetensors file, or choose smaller --features"
+        } else {
+            "name a .safetensors file, or choose smaller --layers"
+        };
         let limit = match self {
             Self::Onnx if bytes > MAX_ONNX => "an ONNX file holds at most 2 GiB",
             Self::Html if bytes > web_page::MAX_BYTES => "a web page holds at most 256 MiB",
@@ -119,9 +134,7 @@ impl FileKind {
             | Self::Timm
             | Self::Transformers => return Ok(()),
         };
-        Err(std::io::Error::other(format!(
-            "{limit}; name a .safetensors file, or choose smaller --layers"
-        )))
+        Err(std::io::Error::other(format!("{limit}; {advice}")))
     }
 }
 

@@ -1,4 +1,4 @@
-//! A tuned DINOv2 as a folder that `transformers` loads. Its classifier reads several blocks, and has a file of its own.
+//! A tuned transformer as a folder that `transformers` loads. Its classifier reads several blocks, and has a file of its own.
 
 use std::{
     collections::BTreeMap,
@@ -13,14 +13,12 @@ use serde_json::{Value, json};
 use super::{last_block_head::LastBlockHead, published::write_published};
 use crate::{
     data::Frame,
-    ff::{Network, Tensor},
+    ff::{Encoder, Family, Network},
     spec::Spec,
 };
 
 /// Pillow's number for bicubic resizing.
 const BICUBIC: u8 = 3;
-
-const CHANNELS: usize = 384;
 
 const WEIGHTS: &str = "model.safetensors";
 const CLASSIFIER: &str = "classifier.safetensors";
@@ -75,22 +73,25 @@ pub(crate) fn write_transformers(
     network: &Network,
     metadata: &BTreeMap<String, String>,
 ) -> io::Result<Option<String>> {
-    let constant = |name: &str, shape: &[usize], value| Tensor {
-        name: name.to_owned(),
-        shape: shape.to_vec(),
-        data: vec![value; CHANNELS],
-    };
+    let encoder = spec.network.layers.pretrained().and_then(|pretrained| pretrained.encoder());
+    let encoder =
+        encoder.ok_or_else(|| io::Error::other("it is no transformer; leave --format out"))?;
     let mut tensors = network.to_published().unwrap_or_default();
     let classifier = tensors.split_off(tensors.len().saturating_sub(2));
-    tensors.extend([
-        constant("layernorm.weight", &[CHANNELS], 1.0),
-        constant("layernorm.bias", &[CHANNELS], 0.0),
-        constant("embeddings.mask_token", &[1, CHANNELS], 0.0),
-    ]);
+    let mut tensors = encoder.complete_file(tensors);
+    // Only DINOv2 resizes its position embeddings by itself.
+    let encoder = if encoder.family == Family::Dinov2 {
+        encoder
+    } else {
+        encoder.resize_positions(&mut tensors, spec.form.height)
+    };
+    if encoder.family == Family::Siglip {
+        tensors.iter_mut().for_each(|tensor| tensor.name.insert_str(0, encoder.family.prefix()));
+    }
     // `AutoModelForImageClassification` can read only the last block, and would make up a head that it does not find.
-    let head = LastBlockHead::of(spec, network);
+    let head = LastBlockHead::of(spec, network, encoder.classifier_inputs());
     let caveat = head.as_ref().map(LastBlockHead::caveat);
-    tensors.extend(head.into_iter().flat_map(|head| head.tensors));
+    tensors.extend(head.and_then(|head| head.tensors).into_iter().flatten());
     // A command checks this early too, but may have waited for hours since.
     check_transformers_folder(folder)?;
     fs::create_dir_all(folder)?;
@@ -100,42 +101,72 @@ pub(crate) fn write_transformers(
         })?;
     }
     let frame = spec.form.frame().unwrap_or(Frame::TIMM);
-    for (name, content) in [(CONFIG, config(spec)), (PREPROCESSOR, preprocessor(frame))] {
+    for (name, content) in
+        [(CONFIG, config(spec, &encoder)), (PREPROCESSOR, preprocessor(frame, &encoder))]
+    {
         output_file::replace(&folder.join(name), format!("{content:#}\n").as_bytes())?;
     }
     Ok(caveat)
 }
 
-fn config(spec: &Spec) -> Value {
+fn config(spec: &Spec, encoder: &Encoder) -> Value {
+    let mut config = json!({
+        "hidden_size": encoder.width,
+        "num_hidden_layers": encoder.depth,
+        "num_attention_heads": encoder.heads,
+        "intermediate_size": encoder.mlp_width,
+        "hidden_act": "gelu",
+        "layer_norm_eps": short(encoder.epsilon),
+        "image_size": if encoder.family == Family::Dinov2 { encoder.grid * encoder.patch } else { encoder.side },
+        "patch_size": encoder.patch,
+    });
+    let architecture = match encoder.family {
+        Family::Dinov2 => {
+            config["mlp_ratio"] = match encoder.mlp_width.is_multiple_of(encoder.width) {
+                true => json!(encoder.mlp_width / encoder.width),
+                false => json!(f64::from(encoder.mlp_width) / f64::from(encoder.width)),
+            };
+            "Dinov2Model"
+        }
+        Family::Vit => "ViTForImageClassification",
+        Family::Siglip => {
+            config["vision_use_head"] = json!(encoder.has_pooling_head);
+            config = json!({ "vision_config": config });
+            "SiglipForImageClassification"
+        }
+    };
     let names = spec.form.names(spec.network.classes);
-    json!({
-        "architectures": ["Dinov2Model"],
-        "model_type": "dinov2",
-        "hidden_size": CHANNELS,
-        "num_hidden_layers": 12,
-        "num_attention_heads": 6,
-        "image_size": 518,
-        "patch_size": 14,
-        "id2label": (0..).zip(&names).collect::<BTreeMap<usize, _>>(),
-        "label2id": names.iter().zip(0..).collect::<BTreeMap<_, usize>>(),
-    })
+    let groups = (0..spec.network.depth())
+        .map(|group| encoder.blocks_of(group, spec.network.layers.tuning()).end);
+    config["architectures"] = json!([architecture]);
+    config["model_type"] = json!(encoder.family);
+    config["classifier_depths"] = groups.collect();
+    config["id2label"] = json!((0..).zip(&names).collect::<BTreeMap<usize, _>>());
+    config["label2id"] = json!(names.iter().zip(0..).collect::<BTreeMap<_, usize>>());
+    config
 }
 
-fn preprocessor(frame: Frame) -> Value {
+/// The same number with the same digits.
+fn short(number: f32) -> f64 {
+    number.to_string().parse().unwrap_or(number.into())
+}
+
+fn preprocessor(frame: Frame, encoder: &Encoder) -> Value {
     let square = json!({ "height": frame.side(), "width": frame.side() });
     json!({
         "image_processor_type": "BitImageProcessor",
         "size": if frame.is_squeezed() { square.clone() } else { json!({ "shortest_edge": frame.resized() }) },
         "crop_size": square,
         "resample": BICUBIC,
-        "image_mean": [0.485, 0.456, 0.406],
-        "image_std": [0.229, 0.224, 0.225],
+        "image_mean": encoder.means.map(short),
+        "image_std": encoder.deviations.map(short),
     })
 }
 
 #[cfg(test)]
 mod tests {
     use super::{super::write_safetensors, *};
+    use crate::ff::Tensor;
 
     fn weights(tensor: &str, keys: &[&str]) -> Vec<u8> {
         let tensor = Tensor { name: tensor.to_owned(), shape: vec![1], data: vec![0.0] };

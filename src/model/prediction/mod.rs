@@ -37,7 +37,7 @@ pub struct Prediction {
     pub class: String,
     /// The probabilities of all classes, by label.
     pub probabilities: Vec<f32>,
-    /// Whether it is a photo unlike all those of the training. Only quick models and a tuned DINOv2 can tell.
+    /// Whether it is a photo unlike all those of the training. Only quick models and a tuned transformer can tell.
     pub is_out_of_distribution: bool,
 }
 

@@ -1,6 +1,6 @@
 //! Gets a backbone that the cache lacks: from a peer, or else from the Hugging Face hub.
 //!
-//! Rule: the user is told what is downloaded, and may refuse.
+//! Rule: the user is told what is downloaded, and may refuse. The hub is never asked for a name that a peer supplied.
 
 use std::{cell::OnceCell, path::Path};
 
@@ -11,8 +11,8 @@ use super::{discovery::FoundRun, network::runtime::runtime, search::discover_run
 use crate::{
     backbone::{
         Backbone, Fallback, FeaturesError, HubFile, Team, attach_frozen, blob_of, default_weights,
-        download::{DownloadError, Hub, notes::download_notes},
-        initial_weights, manual_downloads, missing_networks, resnet_weights,
+        download::{DownloadError, EncoderDownload, Hub, HubError, notes::download_notes},
+        initial_weights, manual_downloads, missing_networks, resnet_weights, unpinned_names,
     },
     cache::models::keep_model,
     data::BackboneId,
@@ -22,7 +22,7 @@ use crate::{
         description::{aim, run_info},
         sharing::{Patience, fetch_network},
     },
-    spec::{Run, Spec},
+    spec::{Features, HubName, Run, SIGLIP, Spec, origin_of, siglip},
     text::megabytes,
     train::{
         config::{
@@ -47,11 +47,19 @@ pub(crate) struct Supply<'a> {
     pub(crate) may_download: fn(&str) -> bool,
     /// The machines that help with the features of a new run.
     pub(crate) team: Option<&'a Team>,
+    /// Whether the user named the network or its model file, so that its origin on the hub may be asked.
+    pub(crate) is_users_choice: bool,
 }
 
 impl<'a> Supply<'a> {
     pub(crate) fn on(network: &'a Config, may_download: fn(&str) -> bool) -> Self {
-        Self { network: Some(network), usual_network: || None, may_download, team: None }
+        Self {
+            network: Some(network),
+            usual_network: || None,
+            may_download,
+            team: None,
+            is_users_choice: false,
+        }
     }
 }
 
@@ -92,9 +100,18 @@ pub(crate) fn prepare_with_best_weights(
     supply: Supply<'_>,
     sink: &mut dyn EventSink,
 ) -> Result<Run, JoinError> {
+    let supply = Supply { is_users_choice: true, ..supply };
+    for name in given.settings.features.iter().flat_map(unpinned_names) {
+        get_named(&name, supply, sink).map_err(|reason| {
+            SpecArgsError::Features(FeaturesError::File { path: name.to_string().into(), reason })
+        })?;
+    }
     let failure = OnceCell::new();
+    let tried_stronger = OnceCell::new();
     let fetch = |id: &BackboneId, sink: &mut dyn EventSink| {
-        if failure.get().is_none()
+        if given.settings.features.is_none() && given.init.is_none() && *id == siglip() {
+            tried_stronger.get_or_init(|| get_if_possible(id, supply, sink));
+        } else if failure.get().is_none()
             && let Err(why) = get(id, supply, sink)
         {
             failure.get_or_init(|| why);
@@ -128,6 +145,24 @@ pub(crate) fn prepare_with_best_weights(
     Ok(prepare(Fallback::Allowed, sink)?)
 }
 
+/// For the stronger default, without which the run takes the usual pair.
+fn get_if_possible(id: &BackboneId, mut supply: Supply<'_>, sink: &mut dyn EventSink) {
+    if Hub::of_user().forbidden_by().is_some() {
+        // A machine that is offline on purpose would search for peers before every run.
+        supply.network = None;
+        supply.usual_network = || None;
+    }
+    if let Err(why) = get(id, supply, sink) {
+        let pair = Features::for_photos();
+        note(
+            sink,
+            format!(
+                "the more accurate {SIGLIP} is not on this machine, and {why}; --features {pair} skips it"
+            ),
+        );
+    }
+}
+
 /// Runs `work`; if it lacks a backbone, gets that and runs it again.
 pub(crate) fn with_backbone<T, E: Into<JoinError>>(
     supply: Supply<'_>,
@@ -157,6 +192,12 @@ fn get(id: &BackboneId, supply: Supply<'_>, sink: &mut dyn EventSink) -> Result<
                 .map_err(|error| format!("it cannot be cached ({error})"))?;
             continue;
         }
+        let origin = origin_of(&network).filter(|_| supply.is_users_choice || network == siglip());
+        if origin.iter().any(|origin| {
+            EncoderDownload::import_from_client(&hub, origin, Some(&network)).is_some()
+        }) {
+            continue;
+        }
         // The caller may be inside a runtime already.
         let fetched = std::thread::scope(|scope| {
             scope.spawn(|| from_peers(&network, supply, &mut runs, sink)).join().ok()?
@@ -165,10 +206,56 @@ fn get(id: &BackboneId, supply: Supply<'_>, sink: &mut dyn EventSink) -> Result<
             Some(size) => {
                 note(sink, format!("fetched the pretrained network ({size}) from a peer"))
             }
-            None => downloads.push(on_hub.ok_or("no peer has it")?),
+            None => match origin {
+                Some(origin) => download_encoder(&hub, &origin, Some(&network), supply, sink)?,
+                None => downloads.push(on_hub.ok_or("no peer has it")?),
+            },
         }
     }
     if downloads.is_empty() { Ok(()) } else { from_hub(&hub, &downloads, supply, sink) }
+}
+
+/// Puts a repository into the cache for the first time. No peer can help, because its hash is not known yet.
+fn get_named(name: &HubName, supply: Supply<'_>, sink: &mut dyn EventSink) -> Result<(), String> {
+    let hub = Hub::of_user();
+    Progress::new(sink).begin(Stage::Download);
+    match EncoderDownload::import_from_client(&hub, name, None) {
+        Some(()) => Ok(()),
+        None => download_encoder(&hub, name, None, supply, sink),
+    }
+}
+
+fn download_encoder(
+    hub: &Hub,
+    name: &HubName,
+    expected: Option<&BackboneId>,
+    supply: Supply<'_>,
+    sink: &mut dyn EventSink,
+) -> Result<(), String> {
+    let advice = if expected.is_some() { "" } else { "; name a folder with its files instead" };
+    let host = allowed_host(hub).map_err(|why| why + advice)?;
+    let download =
+        EncoderDownload::prepare(hub, name, expected).map_err(|error| error.to_string())?;
+    let what = format!("{} from {host}", download.describe());
+    ask(supply, &what).map_err(|why| why + advice)?;
+    download
+        .run(hub, &mut download_notes(sink, &what, download.size()))
+        .map_err(|error| error.to_string())
+}
+
+fn failed(error: DownloadError) -> String {
+    HubError::Download(error).to_string()
+}
+
+fn allowed_host(hub: &Hub) -> Result<String, String> {
+    match hub.forbidden_by() {
+        Some(variable) => Err(format!("{variable} forbids downloading it")),
+        None => hub.host().map_err(failed),
+    }
+}
+
+fn ask(supply: Supply<'_>, what: &str) -> Result<(), String> {
+    if (supply.may_download)(what) { Ok(()) } else { Err("its download was declined".to_owned()) }
 }
 
 fn from_peers(
@@ -204,15 +291,9 @@ fn from_hub(
     supply: Supply<'_>,
     sink: &mut dyn EventSink,
 ) -> Result<(), String> {
-    if let Some(variable) = hub.forbidden_by() {
-        return Err(format!("{variable} forbids downloading it"));
-    }
-    let failed = |error: DownloadError| format!("it cannot be downloaded ({error})");
-    let host = hub.host().map_err(failed)?;
+    let host = allowed_host(hub)?;
     let describe = |files: &[HubFile]| format!("{} from {host}", HubFile::describe(files));
-    if !(supply.may_download)(&describe(files)) {
-        return Err("its download was declined".to_owned());
-    }
+    ask(supply, &describe(files))?;
     files.iter().try_for_each(|file| {
         hub.download(file, &mut download_notes(sink, &describe(&[*file]), file.blob.size))
             .map_err(failed)

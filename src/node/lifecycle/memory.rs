@@ -16,8 +16,8 @@ const CHECKPOINT_COPIES: u64 = 8;
 /// A step holds its activations as floats, before pooling, and with their gradients.
 const ACTIVATION_COPIES: u64 = 64;
 
-/// Those between a transformer's blocks are floats already, and are not pooled.
-const TOKEN_COPIES: u64 = 6;
+/// Those between a transformer's groups are floats already. A group holds this many for each of its blocks.
+const TOKEN_COPIES: u64 = 15;
 
 /// A file of frozen weights, and the forms in which they are multiplied.
 const FROZEN_COPIES: u64 = 3;
@@ -29,10 +29,15 @@ fn needed(spec: &Spec) -> u64 {
         network.shards().into_iter().map(|shard| encoded_len(network, shard) as u64).sum();
     let frozen = spec.frozen_weights().map_or(0, |weights| weights.size());
     let holds_floats = network.encoding == Encoding::F32;
-    let activation_copies = match (network.layers.tuning().has_tokens, holds_floats) {
-        (true, _) => TOKEN_COPIES,
-        (false, true) => ACTIVATION_COPIES / 4,
-        (false, false) => ACTIVATION_COPIES,
+    let encoder = network.layers.pretrained().and_then(|pretrained| pretrained.encoder());
+    let activation_copies = match (encoder, holds_floats) {
+        // One group trains at a time.
+        (Some(encoder), _) => {
+            TOKEN_COPIES * encoder.blocks_of(1, network.layers.tuning()).len() as u64
+                / network.depth() as u64
+        }
+        (None, true) => ACTIVATION_COPIES / 4,
+        (None, false) => ACTIVATION_COPIES,
     };
     let parts = [
         (checkpoints_len(network), CHECKPOINT_COPIES),

@@ -135,19 +135,19 @@ impl<'a> Worker<'a> {
 
     /// Waits for a command. Meanwhile it draws the initial weights, so that the first chapter need not wait for them.
     fn receive(&mut self, queue: &Receiver<Command>) -> Result<Command, RecvTimeoutError> {
-        let starts = self.schedule.random_starts();
         loop {
             if let Ok(command) = queue.try_recv() {
                 return Ok(command);
             }
-            let Some(shard) = starts.missing() else { break };
-            drop(self.gate.train(|| starts.state(self.schedule.network(), shard)));
+            let Some(shard) = self.schedule.random_starts().missing() else { break };
+            let schedule = &mut self.schedule;
+            drop(self.gate.train(move || schedule.first_state(shard)));
         }
         let timeout = self.speed.until_benchmark(Instant::now());
         let received = self.gate.idle(|| queue.recv_timeout(timeout));
         // A node without work may never load the checkpoint that releases them.
         if received.is_err() && self.created.elapsed() >= FIRST_TASK_WAIT {
-            starts.release();
+            self.schedule.random_starts().release();
         }
         received
     }

@@ -1,35 +1,49 @@
 //! From the id of a backbone to the description of its network.
 
-use crate::{data::BackboneId, ff::Pretrained};
+use super::encoders::{SIGLIP, described_network, siglip};
+use crate::{
+    data::{BackboneId, PHOTO_SIDE},
+    ff::Pretrained,
+};
 
 /// The network of this name, unless it is the default one, which ids and file names never spell out.
-pub(crate) fn further_network(name: &str) -> Option<&'static Pretrained> {
+pub(crate) fn further_network(name: &str) -> Option<Pretrained> {
     Pretrained::named(name).filter(|pretrained| *pretrained != Pretrained::DEFAULT)
 }
 
 /// The network that a backbone's weights are for; of two, the first. An untrusted id must pass [`is_usable`] first.
-pub(crate) fn pretrained_of(backbone: &BackboneId) -> &'static Pretrained {
-    backbone.architecture().and_then(further_network).unwrap_or(Pretrained::DEFAULT)
+pub(crate) fn pretrained_of(backbone: &BackboneId) -> Pretrained {
+    known_network(backbone).unwrap_or(Pretrained::DEFAULT)
+}
+
+fn known_network(backbone: &BackboneId) -> Option<Pretrained> {
+    match backbone.architecture() {
+        Some(Pretrained::DESCRIBED) => described_network(backbone),
+        _ if backbone.encoder().is_some() => None,
+        Some(name) => further_network(name),
+        None => Some(Pretrained::DEFAULT),
+    }
 }
 
 /// Whether an untrusted id is well formed, and names a known network at a side that it can read.
 pub(crate) fn is_usable(backbone: &BackboneId) -> bool {
     let is_known = |network: BackboneId| {
-        network.architecture().is_none_or(|name| further_network(name).is_some())
-            && pretrained_of(&network).sides.contains(&network.frame().side())
+        known_network(&network).is_some_and(|pretrained| {
+            network.side().is_none_or(|side| pretrained.sides().contains(&side))
+        })
     };
     backbone.is_sound() && backbone.networks().all(is_known)
 }
 
 /// The id of a file, as weights for this network.
-pub(crate) fn weights_for(pretrained: &Pretrained, file: BackboneId) -> BackboneId {
+pub(crate) fn weights_for(pretrained: Pretrained, file: BackboneId) -> BackboneId {
     file.with_architecture((pretrained != Pretrained::DEFAULT).then_some(pretrained.name))
 }
 
 /// The ids of a network's published weights, the default ones first.
-pub(crate) fn published_weights(pretrained: &Pretrained) -> impl Iterator<Item = BackboneId> {
+pub(crate) fn published_weights(pretrained: Pretrained) -> impl Iterator<Item = BackboneId> {
     let files = pretrained.weights.iter();
-    files.map(|file| weights_for(pretrained, BackboneId::of_hash(file.hash, file.size)))
+    files.map(move |file| weights_for(pretrained, BackboneId::of_hash(file.hash, file.size)))
 }
 
 /// In a quick model, a second network sees this much of the first one's side. With more, it would take much longer.
@@ -38,26 +52,39 @@ const SECOND_SIDE_PERCENT: usize = 70;
 const MIN_SECOND_SIDE: usize = 84;
 
 /// The side nearest to `wanted` that a network can read.
-pub(crate) fn nearest_side(pretrained: &Pretrained, wanted: usize) -> usize {
+pub(crate) fn nearest_side(pretrained: Pretrained, wanted: usize) -> usize {
     let step = pretrained.side_step;
     pretrained.limit_side(wanted.saturating_add(step / 2) / step * step)
 }
 
 /// The side of a second network, unless `--resolution` says otherwise.
-pub(crate) fn second_side(pretrained: &Pretrained, first_side: usize) -> usize {
+pub(crate) fn second_side(pretrained: Pretrained, first_side: usize) -> usize {
     nearest_side(pretrained, (first_side * SECOND_SIDE_PERCENT / 100).max(MIN_SECOND_SIDE))
 }
 
-/// The side of its second network.
+/// The side of its second network, or of a transformer that is alone.
 pub(crate) fn resolution_of(backbone: &BackboneId) -> Option<usize> {
-    backbone.networks().nth(1)?.side()
+    backbone.networks().nth(1).map_or_else(
+        || pretrained_of(backbone).encoder().and(backbone.side()),
+        |second| second.side(),
+    )
 }
 
 /// The same, if it takes `--resolution` to get it.
 pub(super) fn unusual_resolution(backbone: &BackboneId) -> Option<usize> {
-    let second = backbone.networks().nth(1)?;
-    let usual = second_side(pretrained_of(&second), backbone.side()?);
-    second.side().filter(|side| *side != usual)
+    let side = resolution_of(backbone)?;
+    let last = pretrained_of(&backbone.networks().last()?);
+    let usual = match native_side(last) {
+        Some(native) => native,
+        None if backbone.networks().count() == 1 => side.min(PHOTO_SIDE),
+        None => second_side(last, backbone.side()?),
+    };
+    (side != usual).then_some(side)
+}
+
+/// The resolution for which a described network was trained. It gets that for photos of any size.
+pub(crate) fn native_side(pretrained: Pretrained) -> Option<usize> {
+    pretrained.described().map(|encoder| nearest_side(pretrained, encoder.side.into()))
 }
 
 /// The number of features that a backbone gives for a photo.
@@ -71,7 +98,10 @@ pub(crate) fn feature_count(backbone: &BackboneId) -> usize {
 
 /// The default weights of the network that `text` names, or of two with a `+` between them.
 pub(crate) fn named_weights(text: &str) -> Option<BackboneId> {
-    let named = |name| published_weights(Pretrained::named(name)?).next();
+    let named = |name| match name {
+        SIGLIP => Some(siglip()),
+        _ => published_weights(Pretrained::named(name)?).next(),
+    };
     match text.split_once('+') {
         Some((first, second)) => Some(named(first)?.beside(named(second)?)),
         None => named(text),

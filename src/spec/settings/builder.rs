@@ -56,6 +56,8 @@ macro_rules! builder {
         #[derive(Clone, Debug, Default, PartialEq)]
         pub struct SpecBuilder {
             $($(pub(crate) $name: Option<$type>,)*)*
+            /// The network that is tuned, once `--features` has been resolved.
+            pub(in crate::spec) tuned: Option<ff::Pretrained>,
         }
 
         /// The defaults that are constants.
@@ -80,17 +82,17 @@ macro_rules! builder {
             /// These settings, with the missing ones taken from `other`.
             #[must_use]
             pub fn or(self, other: Self) -> Self {
-                Self { $($($name: self.$name.or(other.$name),)*)* }
+                Self { $($($name: self.$name.or(other.$name),)*)* tuned: self.tuned.or(other.tuned) }
             }
 
             /// These settings, without those that `other` has.
             pub(super) fn except(self, other: &Self) -> Self {
-                Self { $($($name: self.$name.filter(|_| other.$name.is_none()),)*)* }
+                Self { $($($name: self.$name.filter(|_| other.$name.is_none()),)*)* ..self }
             }
 
             /// For each setting, the value that `fill` gives it when it alone is left out.
             pub(super) fn each_left_out(&self, fill: impl Fn(Self) -> Self) -> Self {
-                Self { $($($name: fill(Self { $name: None, ..self.clone() }).$name,)*)* }
+                Self { $($($name: fill(Self { $name: None, ..self.clone() }).$name,)*)* tuned: self.tuned }
             }
 
             /// The given settings as texts, by flag.
@@ -134,6 +136,7 @@ macro_rules! builder {
                 let all = Self {
                     $($($($name: Some(*$spec_field),)? $($name: Some($network_field),)?)*)*
                     recipe: None,
+                    tuned: network.layers.pretrained().filter(|pretrained| pretrained.described().is_some()),
                     ignore: None,
                     group_by: None,
                     labels: None,
@@ -144,10 +147,13 @@ macro_rules! builder {
                     resolution: spec.quick_backbone().and_then(unusual_resolution),
                     first_chapter_steps: spec.extensions().first_chapter_steps,
                     extra_lag: spec.extensions().extra_lag,
+                    probe_init: spec.extensions().settings.probe_init.then_some(true),
                     crop: spec.form.frame().is_some_and(|frame| frame.is_squeezed()).then_some(false),
                     tune: spec.form.is_fine_tuning().then_some(true),
                     compare: (spec.frozen_weights().is_some() && spec.baseline().is_none()).then_some(false),
-                    features: spec.form.backbone().map(spec::Features::of),
+                    features: spec.form.backbone()
+                        .or(spec.frozen_weights().filter(|id| id.encoder().is_some()))
+                        .map(spec::Features::of),
                     products: (network.layers.is_convolutional() || products == ff::Precision::I8).then_some(products),
                 };
                 Self { layers: all.layers.map(|layers| layers.bare()), ..all }
@@ -157,7 +163,7 @@ macro_rules! builder {
         /// The settings that a run inherits when it starts from the model of `spec`.
         pub(crate) fn shape_of(spec: &Spec) -> SpecBuilder {
             let all = SpecBuilder::of(spec);
-            SpecBuilder { $($($($name: all.$name.filter(|_| $inherited),)?)*)* ..Spec::builder() }
+            SpecBuilder { $($($($name: all.$name.filter(|_| $inherited),)?)*)* tuned: all.tuned, ..Spec::builder() }
         }
     };
 }
@@ -216,14 +222,14 @@ impl SpecBuilder {
     }
 
     /// The same settings for the recipe of this network, whichever file has its weights.
-    pub(crate) fn for_network(&self, pretrained: &ff::Pretrained) -> Self {
-        self.clone().features(pretrained.name.to_owned().into())
+    pub(crate) fn for_network(&self, pretrained: ff::Pretrained) -> Self {
+        Self { tuned: Some(pretrained), ..self.clone() }
     }
 
     /// The network that `--layers` or `--features` names.
-    pub(crate) fn pretrained(&self) -> &'static ff::Pretrained {
+    pub(crate) fn pretrained(&self) -> ff::Pretrained {
         let of_layers = self.layers.as_ref().and_then(|layers| layers.pretrained());
         let of_features = || further_network(&self.features.as_ref()?.to_string());
-        of_layers.or_else(of_features).unwrap_or(ff::Pretrained::DEFAULT)
+        self.tuned.or(of_layers).or_else(of_features).unwrap_or(ff::Pretrained::DEFAULT)
     }
 }

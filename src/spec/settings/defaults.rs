@@ -37,6 +37,9 @@ impl SpecBuilder {
         let layers = self.layers.clone().unwrap_or_else(|| layers(input));
         let mut network = NetworkSpec::default_for(objective, optimizer, layers, classes);
         self.write_to(&mut network);
+        if let Some(tuned) = self.tuned {
+            network.layers = network.layers.with_pretrained(tuned);
+        }
         // Commands of earlier versions that spell out every setting must still name the same run.
         let is_plain = self.recipe == Some(crate::spec::Preset::Digits) && self.tune != Some(true);
         let is_dense = !network.layers.is_convolutional();

@@ -3,8 +3,11 @@
 use super::builder::{DEFAULT, SpecBuilder};
 use crate::{
     data::{BackboneId, Shape},
-    ff::{Head, LabelEmbedding, LrSchedule, Negatives, Norm, Objective, Optimizer, Precision},
-    spec::Classifier,
+    ff::{
+        Head, LabelEmbedding, LinearProbe, LrSchedule, Negatives, Norm, Objective, Optimizer,
+        Precision,
+    },
+    spec::{Classifier, canonical::MAX_CLASSES},
 };
 
 const ADAM_RATE: f32 = 0.002;
@@ -31,6 +34,11 @@ const MANY_CLASSES: usize = 32;
 /// Adam moves every weight alike, so a layer with this many inputs needs a lower rate.
 const MANY_FEATURES: usize = 3000;
 const MANY_FEATURES_RATE: f32 = 0.0005;
+
+/// The target number of steps, and the rates, after a start from a linear probe.
+const PROBE_STEPS: u64 = 200;
+const PROBE_RATE: f32 = 0.00005;
+const PROBE_HEAD_RATE: f32 = 0.0005;
 
 /// A weaker label drowns among the normalised features.
 const FEATURE_LABEL_STRENGTH: f32 = 5.0;
@@ -152,7 +160,37 @@ pub(super) fn for_features(
     let usual = SpecBuilder { lr, dropout: Some(0.5), label_smoothing: Some(0.1), norm, ..common };
     let are_many = has_stages && shape.train >= MANY_PHOTOS && !given.is_federated();
     let own = are_many.then(|| for_many_photos(given, shape));
-    own.unwrap_or_default().or(usual).or(tables(given, shape))
+    let from_random = own.unwrap_or_default().or(usual).or(tables(given, shape));
+    let has_usual_layer = has_stages
+        && is_adam
+        && given.may_adapt()
+        && given.shards.is_none_or(|shards| shards == 1)
+        && given.norm != Some(Norm::Rms)
+        && given.head.is_none_or(|head| head == Head::Linear);
+    match given
+        .probe_init
+        .unwrap_or(has_usual_layer && shape.train as usize <= LinearProbe::MAX_SAMPLES)
+    {
+        true => from_probe(given, shape, from_random),
+        false => from_random,
+    }
+}
+
+/// A layer that starts near its goal needs few and small steps.
+fn from_probe(given: &SpecBuilder, shape: &Shape, usual: SpecBuilder) -> SpecBuilder {
+    let classes = given.classes.unwrap_or(shape.classes).min(MAX_CLASSES);
+    let usual_units = usual.layers.as_ref().map_or(FEATURE_UNITS, |layers| layers.map(1).channels);
+    let units =
+        LinearProbe::min_units(classes).next_multiple_of(FEATURE_UNITS / 2).max(usual_units);
+    let batch_size = usual.batch_size.unwrap_or(FEATURE_BATCH);
+    SpecBuilder {
+        probe_init: Some(true),
+        layers: Some([shape.values(), units].into()),
+        epochs: Some(epochs(PROBE_STEPS, given, shape.train, batch_size).clamp(20, 40)),
+        lr: Some(PROBE_RATE),
+        head_lr: Some(PROBE_HEAD_RATE),
+        ..usual
+    }
 }
 
 fn for_many_photos(given: &SpecBuilder, shape: &Shape) -> SpecBuilder {

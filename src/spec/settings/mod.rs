@@ -4,6 +4,7 @@ pub(super) mod backbones;
 pub(super) mod builder;
 pub(super) mod defaults;
 mod dense_recipes;
+pub(super) mod encoders;
 pub(super) mod fine_tuning;
 pub(super) mod flags;
 mod recipe;

@@ -53,9 +53,13 @@ macro_rules! settings_table {
                 /// `false` needs features or `--tune`.
                 crop(BOOL): bool, rule: "true, unless many photos are oblong", inherited: true;
 
-                /// Resolution in pixels at which DINOv2 sees photos beside ResNet-18.
-                /// A multiple of 14, from 42 to 224. `--tune` uses at least this resolution, unless `--image-size` is given.
-                resolution(N): usize, rule: "by the photos, or by a trial";
+                /// Resolution in pixels at which the transformer sees photos.
+                /// A multiple of its patch size, up to 448. `--tune` uses at least this resolution, unless `--image-size` is given.
+                resolution(N): usize, rule: "that of a network from the hub; otherwise by the photos, or by a trial";
+
+                /// Start the layer on features from a linear probe, whose blocks are weighed by cross-validation.
+                /// With `false` it starts from random weights. The weights of `--init` take precedence.
+                probe_init(BOOL): bool, rule: "true for up to 3,000 training photos, unless the layer or its optimiser is given";
             }
             "Fine-tuning" {
                 /// Fine-tune a pretrained network on the photos, with LoRA.
@@ -94,10 +98,12 @@ macro_rules! first_settings {
                     pixels: |preset| matches!(preset, spec::Preset::Images | spec::Preset::Paper);
 
                 /// Train on the outputs of a pretrained network, not on pixels.
-                /// `resnet18`, `resnet18-i8`, `dinov2`, a safetensors file with other weights for one, two of these
+                /// A DINOv2, ViT or SigLIP on the Hugging Face hub, such as `facebook/dinov2-base`, or its folder. Also
+                /// `resnet18`, `resnet18-i8`, `dinov2`, a safetensors file with other weights for one, any two
                 /// with a `+` between them, or `none`. Other machines receive only the features.
                 /// With `--tune` it names the initial weights.
-                features(NETWORK): spec::Features, rule: "resnet18-i8+dinov2 for photos, dinov2 with --tune", inherited: true;
+                features(NETWORK): spec::Features,
+                    rule: "google/siglip-base-patch16-224 for up to 2,000 photos of 96 pixels or more, else resnet18-i8+dinov2; --tune tunes dinov2", inherited: true;
                 /// Number of classes, if the data have no samples of the last ones.
                 /// At most 256.
                 classes(N): usize => network.classes, rule: "as in the data";
@@ -122,6 +128,7 @@ macro_rules! first_settings {
                 /// `3x32x32,64c3p2,500`: `64c3` is 64 filters of 3 x 3, and `p2` adds 2 x 2 pooling. They need
                 /// the softmax objective. `64c3p2+64c3` is a pair of convolutions that share one head.
                 /// `64r` is a stage of a ResNet-18, and `64r/4` one that learns at a quarter of the rate.
+                /// `384d` is one of five groups of a transformer's blocks, and `384g` one of three.
                 layers(LIST): ff::Architecture => network.layers,
                     rule: "the input, then 500,500,500,500", inherited: true,
                     pixels: |layers| layers.is_convolutional();

@@ -106,9 +106,9 @@ fn report_crop(sink: &mut dyn EventSink, spec: &Spec, data: &Data) {
 /// Nothing is said of a resumed or fine-tuned run, which inherits its settings.
 fn report_choices(sink: &mut dyn EventSink, config: &RunConfig, spec: &Spec, data: &Data) {
     let tuned = spec.network.layers.pretrained().filter(|_| spec.form.is_fine_tuning());
-    let mut chosen = tuned
-        .map_or_else(|| config.settings.clone(), |network| config.settings.for_network(network))
-        .chosen(data);
+    let given = tuned
+        .map_or_else(|| config.settings.clone(), |network| config.settings.for_network(network));
+    let mut chosen = given.chosen(data);
     let longest =
         chosen.epochs.filter(|epochs| *epochs > spec.epochs && selection::chooses_epochs(spec));
     if tuned.is_some() {
@@ -117,7 +117,7 @@ fn report_choices(sink: &mut dyn EventSink, config: &RunConfig, spec: &Spec, dat
         chosen.resolution = all.resolution.filter(|_| config.settings.resolution.is_none());
     }
     chosen.epochs = longest.map(|_| spec.epochs).or(chosen.epochs);
-    let Ok(mut built) = config.settings.clone().or(chosen.clone()).build(data) else { return };
+    let Ok(mut built) = given.or(chosen.clone()).build(data) else { return };
     built.start = spec.start.clone().filter(|_| config.init.is_none());
     built.copy_findings(spec);
     if chosen == SpecBuilder::default() || built != *spec {

@@ -71,7 +71,7 @@ macro_rules! args {
             pub init: Option<PathBuf>,
             /// Crop and resize images to N x N pixels [default: their size; 64 if large or mixed]
             ///
-            /// For `folder:` data. At most 147, and it means training on pixels; with `--tune`, 32 to 224.
+            /// For `folder:` data. At most 147, and it means training on pixels; with `--tune`, 32 to 448 (224 for ResNet-18).
             #[arg(long, value_name = "N", help_heading = DATA)]
             pub image_size: Option<usize>,
             /// Share of each class held out for testing [default: 0.1]

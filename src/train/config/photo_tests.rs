@@ -5,7 +5,7 @@ use std::{fs, path::Path};
 use super::{tests::parse, *};
 use crate::ff::{Key, Pretrained, Purpose};
 use crate::{
-    backbone::{PixelCause, pixel_causes},
+    backbone::{PROJECT_SETTINGS, PixelCause, pixel_causes, stronger_default},
     data::{BackboneId, Data, Source},
     spec::Problem,
 };
@@ -138,4 +138,23 @@ fn a_resolution_is_among_the_settings_only_if_it_is_unusual() {
             Problem::Resolution
         );
     }
+}
+
+#[test]
+fn the_stronger_default_follows_from_the_photos_and_the_flags() {
+    let project = tempfile::tempdir().unwrap();
+    let path = project.path().join("photos");
+    let source = Source::Folder { path: path.clone() };
+    let is_chosen = |flags: &str, images: &Data| {
+        stronger_default(&given(flags).settings, &source, images).is_some()
+    };
+    assert!(!is_chosen("", &pictures(&path, 64, |_, _, tone| tone)));
+    let photos = pictures(&path, 96, |_, _, tone| tone);
+    assert!(is_chosen("", &photos) && is_chosen("epochs=3 crop=false", &photos));
+    assert!(!is_chosen("", &photos.part(&[0; 2001], 1)));
+    for flag in ["features=dinov2", "resolution=140", "layers=4032,256", "placement=federated"] {
+        assert!(!is_chosen(flag, &photos), "{flag}");
+    }
+    fs::write(project.path().join(PROJECT_SETTINGS), "{}").unwrap();
+    assert!(!is_chosen("", &photos));
 }

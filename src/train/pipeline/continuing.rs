@@ -8,7 +8,7 @@ use crate::{
     data::{BackboneId, Data, Remark, SampleKind, listed_names},
     events::Stage,
     model::{Model, ModelError, begin_with},
-    spec::{Features, Preset, Run, Spec, shape_of},
+    spec::{Features, Preset, Run, Spec, shape_of, siglip},
     text::position,
     train::config::SpecArgsError,
 };
@@ -62,9 +62,11 @@ impl Pipeline<'_> {
                     BackboneId::resnet18(),
                     BackboneId::torchvision(),
                     backbone::default_weights(Fallback::Refused),
+                    siglip(),
                 ]
                 .contains(&weights)
             }),
+            Some(asked) if *asked == Features::for_photos() && own == Some(siglip()) => true,
             Some(asked) => backbone::resolve(asked, Fallback::Allowed)? == own,
         };
         if is_same { Ok(()) } else { Err(FeaturesError::Inherited) }

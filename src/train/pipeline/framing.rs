@@ -11,7 +11,7 @@ use crate::{
     data::{BackboneId, Data, Source},
     events::Stage,
     ff::{epoch_order, probe_score},
-    spec::{SpecBuilder, resolution_of},
+    spec::{Features, SpecBuilder, resolution_of},
 };
 
 /// Many photos are enlarged only if that raises the probe's score by this share, because it doubles their time.
@@ -84,7 +84,10 @@ impl Reader<'_> {
         let (Source::Folder { path }, Some(usual)) = (source, resolution_of(&id(given))) else {
             return Ok(best);
         };
-        if !given.may_adapt() || given.features.is_some() || images.files().is_empty() {
+        let is_default_pair =
+            given.features.as_ref().is_none_or(|features| *features == Features::for_photos());
+        let is_described = weights.networks().any(|network| network.encoder().is_some());
+        if !given.may_adapt() || !(is_default_pair || is_described) || images.files().is_empty() {
             return Ok(best);
         }
         let photos = images.shape().train;
@@ -93,7 +96,7 @@ impl Reader<'_> {
             best.crop = Some(false);
             trials.extend((photos >= MIN_PROBED).then_some(Trial::Crop));
         }
-        if given.resolution.is_none() && usual < UPSCALED_RESOLUTION {
+        if given.resolution.is_none() && !is_described && usual < UPSCALED_RESOLUTION {
             best.resolution = least_resolution(photos);
             trials.extend(best.resolution.is_none().then_some(Trial::Enlarge));
         }

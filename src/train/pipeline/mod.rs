@@ -61,14 +61,16 @@ impl Pipeline<'_> {
         self.warn_of_feature_only_photos(None);
         self.reader.offer_weights(&network.networks);
         let images = self.reader.read_previews(&self.request)?;
+        let network = self.with_stronger_quick_model(network, &images)?;
         let settings = self.frame_for_tuning(&network, &images)?;
         let of_quick_model = self.load_for_tuning(&network, &images, &settings)?;
         let run = self.resize(&network, &images, &settings)?;
         let Some(backbone) = of_quick_model else { return self.start_from(network, run) };
         self.reader.team.iter().for_each(|team| team.offer_photos(&run.data));
         let quick = self.quick_model(&images, &backbone, &run)?;
-        let profiling =
-            quick.is_beatable().then(|| self.share_profile(&run, &network.weights)).flatten();
+        // Helpers have loaded only the quick model's networks.
+        let may_share = quick.is_beatable() && network.is_in_quick_model();
+        let profiling = may_share.then(|| self.share_profile(&run, &network.weights)).flatten();
         match self.with_baseline(run, &quick)? {
             Some(run) => self.with_profile(run, &network.weights, profiling),
             None => Ok(quick.into_run()),

@@ -24,8 +24,19 @@ const MAX_FORECAST_PHOTOS: f64 = 20_000.0;
 impl Pipeline<'_> {
     pub(super) fn check_resolution(&self) -> Result<(), SpecArgsError> {
         let Some(side) = self.config.settings.resolution else { return Ok(()) };
-        let second = backbone::default_weights(Fallback::Refused).networks().nth(1);
-        if second.is_some_and(|network| nearest_side(pretrained_of(&network), side) == side) {
+        if self.config.init.is_some() {
+            return Ok(());
+        }
+        let asked = self.config.settings.features.clone().unwrap_or_else(Features::for_photos);
+        let last =
+            backbone::resolve(&asked, self.fallback)?.and_then(|weights| weights.networks().last());
+        // A ResNet has no patches.
+        if last.map(|network| pretrained_of(&network)).is_some_and(|pretrained| {
+            match pretrained.encoder() {
+                Some(_) => nearest_side(pretrained, side) == side,
+                None => pretrained.sides().contains(&side),
+            }
+        }) {
             return Ok(());
         }
         Err(SpecArgsError::Spec(SpecError {
@@ -152,7 +163,15 @@ impl Pipeline<'_> {
         {
             return Ok(None);
         }
-        match backbone::backbone_for(asked, &self.config.settings, data, self.fallback)? {
+        let stronger = self
+            .stronger_default(data)
+            .map(|weights| backbone::framed(&weights, &self.config.settings, data));
+        match stronger.or(backbone::backbone_for(
+            asked,
+            &self.config.settings,
+            data,
+            self.fallback,
+        )?) {
             Some(_) if !data.are_images() => Err(FeaturesError::NotImages),
             Some(id) if resolution_of(&id).is_some() => {
                 let settings =
@@ -161,6 +180,14 @@ impl Pipeline<'_> {
             }
             found => Ok(found),
         }
+    }
+
+    /// `None` also if its weights cannot be had.
+    pub(super) fn stronger_default(&self, images: &Data) -> Option<BackboneId> {
+        let weights =
+            backbone::stronger_default(&self.config.settings, &self.request.source, images)?;
+        self.reader.fetch_only(&weights);
+        backbone::require_files(&weights).ok().map(|()| weights)
     }
 
     /// Also forecasts the features, and the stage `training` that learns from them.

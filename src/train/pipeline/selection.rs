@@ -124,12 +124,12 @@ impl Pipeline<'_> {
             let ood_detector = fit(backbone, run.data.train(1)).map(|detector| detector.to_text());
             run.spec.edit(|extensions| extensions.ood_detector = ood_detector);
         }
+        // The names of the classes, or a very wide network, may have taken the room.
         if run.spec.canonical().len() > MAX_SPEC_BYTES {
-            // The names of the classes have taken the room.
-            run.spec.edit(|extensions| {
-                extensions.ood_detector = None;
-                extensions.temperature = None;
-            });
+            run.spec.edit(|extensions| extensions.ood_detector = None);
+        }
+        if run.spec.canonical().len() > MAX_SPEC_BYTES {
+            run.spec.edit(|extensions| extensions.temperature = None);
         }
         run
     }

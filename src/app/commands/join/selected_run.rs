@@ -218,7 +218,7 @@ async fn prepare(
     let info = if shares {
         let unlock = if node.secret.is_some() { " --secret" } else { "" };
         note(sink, format!("on the other machines, type `ffp2p join{unlock}` now"));
-        sink.on_note(NoteKind::Exposure, &sharing_note(node));
+        sink.on_note(NoteKind::Exposure, &sharing_note(given, node));
         sharing_announcement(name.clone())
     } else {
         announcement(name.clone(), given.data.as_deref())

@@ -9,7 +9,7 @@ use crate::{
     app::{
         cli::EvalArgs,
         commands::shared::{
-            backbone::require_backbone,
+            backbone::require_backbone_of_file,
             checks::{check_writable, load_model, thread_count},
             error::CommandError,
         },
@@ -51,7 +51,7 @@ pub(crate) fn run(args: EvalArgs) -> Result<(), CommandError> {
     check_output("--worst", args.worst.as_deref(), &["csv", "json", "svg"], kinds)?;
     let source: Source = args.data.parse()?;
     let model = load_model(&args.model)?;
-    require_backbone(&model.spec, None)?;
+    require_backbone_of_file(&model.spec)?;
     let mut sink = JobProgress::new(view::for_training(args.json, false)).after_a_second();
     let request = request(&args, &model.spec, source);
     let data = {

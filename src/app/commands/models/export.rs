@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use crate::app::commands::shared::backbone::require_backbone_of_file;
 use crate::{
     app::{
         awake::stay_awake_while_busy,
@@ -52,7 +53,10 @@ pub(crate) fn run(args: ExportArgs) -> Result<(), CommandError> {
         format.check(&model.spec).map_err(unfit)?;
     }
     if format.is_complete() {
-        require_backbone(&model.spec, network.as_ref())?;
+        match args.model {
+            Some(_) => require_backbone_of_file(&model.spec)?,
+            None => require_backbone(&model.spec, network.as_ref())?,
+        }
     }
     if format == FileKind::Transformers && !args.json {
         note(&mut *sink, "preparing a head for transformers, which can take minutes");

@@ -82,7 +82,7 @@ fn describe(model: &Model) {
     line(&format!("tells     {} classes apart: {listed}{rest}", names.len()));
     line(&format!("sees      {}", spec.form));
     for backbone in spec.form.backbone().into_iter().flat_map(BackboneId::networks) {
-        let name = HubFile::of(&backbone).map_or(backbone.hash(), |file| file.repository);
+        let name = source_of(&backbone);
         let side = backbone.frame().side();
         let title = crate::spec::pretrained_of(&backbone).title;
         line(&format!(
@@ -90,7 +90,7 @@ fn describe(model: &Model) {
         ));
     }
     if let Some(frozen) = spec.frozen_weights() {
-        let name = HubFile::of(frozen).map_or(frozen.hash(), |file| file.repository);
+        let name = source_of(frozen);
         let title = crate::spec::pretrained_of(frozen).title;
         line(&format!("backbone  {title} ({name}), for which this file has the adapters"));
     }
@@ -162,4 +162,11 @@ fn trainers_as_text(layer: &Trainers) -> String {
         more => format!(" and {more} more"),
     };
     format!("trained by {}{rest} (chapters on record: {})", listed.join(", "), thousands(all))
+}
+
+fn source_of(network: &BackboneId) -> String {
+    match crate::spec::origin_of(network) {
+        Some(origin) => origin.to_string(),
+        None => HubFile::of(network).map_or(network.hash(), |file| file.repository).to_owned(),
+    }
 }

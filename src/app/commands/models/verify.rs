@@ -4,7 +4,7 @@ use crate::{
     app::{
         cli::VerifyArgs,
         commands::shared::{
-            backbone::{require_backbone, require_initial_weights},
+            backbone::{require_backbone_of_file, require_initial_weights},
             checks::{load_model, thread_count},
             error::CommandError,
             signals::Signals,
@@ -47,7 +47,7 @@ pub(crate) fn run(args: VerifyArgs) -> Result<(), CommandError> {
     let run = Run::of(spec, data)
         .map_err(|error| CommandError::Usage(format!("{}: {error}", shown_path(&args.model))))?;
     if model.spec.frozen_weights().is_some() {
-        require_backbone(&model.spec, None)?;
+        require_backbone_of_file(&model.spec)?;
     } else if args.init.is_none() {
         require_initial_weights(&model.spec)?;
     }
@@ -85,7 +85,7 @@ fn data_of(spec: &Spec, args: &VerifyArgs, sink: &mut dyn EventSink) -> Result<D
     if let Some(named) = &args.data {
         let source: Source = named.parse()?;
         let reading = Reading { test_share: args.test_share, ..Reading::default() };
-        require_backbone(spec, None)?;
+        require_backbone_of_file(spec)?;
         return Ok(pipeline::read_for(spec, &source, reading, sink)?);
     }
     local_data(&spec.data)?.ok_or_else(|| {

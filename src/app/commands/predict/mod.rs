@@ -9,7 +9,7 @@ mod why;
 use std::path::{Path, PathBuf};
 
 use super::shared::{
-    backbone::require_backbone,
+    backbone::require_backbone_of_file,
     checks::{load_model, thread_count},
     error::CommandError,
 };
@@ -33,7 +33,7 @@ pub(super) fn run(args: PredictArgs) -> Result<(), CommandError> {
             CommandError::Usage(format!("--out {}: {reason}", shown_path(out)))
         })?;
     }
-    require_backbone(&model.spec, None)?;
+    require_backbone_of_file(&model.spec)?;
     let reader = ImageReader::new(&model.spec)?;
     let mut answers = Answers::new(&model, &args);
     if let Some(picture) = &args.why {

@@ -26,7 +26,7 @@ use crate::{
 pub(crate) fn supply(network: Option<&Config>) -> Supply<'_> {
     let usual_network =
         || NetworkArgs { swarm: Config::default().swarm, ..NetworkArgs::default() }.visitor().ok();
-    Supply { network, usual_network, may_download, team: None }
+    Supply { network, usual_network, may_download, team: None, is_users_choice: false }
 }
 
 /// The run that the flags describe, unless they began another one that `store` holds.
@@ -50,6 +50,11 @@ pub(crate) fn prepare_to_measure(args: SpecFlags) -> Result<Run, CommandError> {
 /// Makes sure that the backbone of a model is here, if it has one. Notes go to standard error.
 pub(crate) fn require_backbone(spec: &Spec, network: Option<&Config>) -> Result<(), CommandError> {
     Ok(load_backbone(spec, supply(network), &mut to_stderr)?)
+}
+
+/// The same for a model file that the user has named.
+pub(crate) fn require_backbone_of_file(spec: &Spec) -> Result<(), CommandError> {
+    Ok(load_backbone(spec, Supply { is_users_choice: true, ..supply(None) }, &mut to_stderr)?)
 }
 
 /// The same for whichever model a run ends with: its own, or its quick one.

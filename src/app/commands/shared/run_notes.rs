@@ -136,7 +136,7 @@ impl RunNotes {
             return;
         };
         match verdict {
-            Verdict::Offer(offer) => self.last.extend(offer(accuracy).map(plain)),
+            Verdict::Offer(offer) => self.last.extend(offer(accuracy).into_iter().map(plain)),
             Verdict::Comparison(compare) => {
                 self.last.push(plain(
                     "the tuned model is complete; comparing it with the quick one".to_owned(),

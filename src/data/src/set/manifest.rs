@@ -8,7 +8,7 @@ use super::sample_kind::SampleKind;
 use crate::{
     backbone_id::BackboneId,
     column::Column,
-    frame::PHOTO_SIDE,
+    frame::MAX_PHOTO_SIDE,
     limits::{MAX_BYTES, MAX_CLASSES, MAX_SAMPLES},
     shape::{Dims, Shape},
 };
@@ -122,7 +122,7 @@ impl Manifest {
         }
         let is_photo = channels == 3
             && height == columns
-            && (BackboneId::MIN_SIDE..=PHOTO_SIDE).contains(&height)
+            && (BackboneId::MIN_SIDE..=MAX_PHOTO_SIDE).contains(&height)
             && self.table.is_empty()
             && self.backbone.is_none();
         is_photo.then_some(Dims { height, columns, channels })

@@ -6,7 +6,7 @@ use ndarray::Array2;
 
 use super::convolution::FoldedConvolution;
 use super::fidelity::Fidelity;
-use super::frozen::compact::CompactModule;
+use super::frozen::compact::{self, CompactModule};
 use super::tokens::FrozenTokenOp;
 use crate::layer::pooling::pool_overlapping;
 use crate::network::{NetworkError, Tensor};
@@ -14,6 +14,9 @@ use crate::numerics::matrix::{flat, flat_mut};
 use crate::numerics::reductions::relu;
 use crate::numerics::{Buffers, Inline};
 use crate::ops::{ConvNormAct, Op};
+
+/// Gives the tensor with a name.
+pub(super) type TensorSource<'a> = dyn FnMut(&str) -> Option<Tensor> + 'a;
 
 /// The weights of an [`Op`] of the same kind.
 #[derive(Debug, Clone)]
@@ -24,6 +27,22 @@ pub(crate) enum FrozenOp {
 }
 
 impl FrozenOp {
+    /// As [`FrozenOp::load`], and asks only for its own tensors, in either form.
+    pub(super) fn read(
+        op: &Op,
+        stage: usize,
+        source: &mut TensorSource<'_>,
+        quantizes: bool,
+    ) -> Result<Self, NetworkError> {
+        let mut tensors = Vec::new();
+        for (_, name) in op.published_names(stage) {
+            let compact = name.strip_suffix(".weight").into_iter().flat_map(compact::names);
+            tensors.extend(compact.filter_map(|name| source(&name)));
+            tensors.extend(source(&name));
+        }
+        Self::load(op, stage, &tensors, quantizes)
+    }
+
     /// With `quantizes`, a convolution multiplies 8-bit integers; its inputs must not be negative.
     pub(super) fn load(
         op: &Op,

@@ -1,20 +1,24 @@
 //! How the output of a stage becomes features: it is pooled over the photo, and each value is stored as a byte.
 
-use super::tokens::pooling;
 use crate::map::Map;
 use crate::onnx::{OnnxGraph, OnnxValue};
+use crate::ops::Pooling;
 
 /// The largest root of the test pattern in a lower stage, and in the last one. Those of the last stage vary far more
 /// between photos, and would drown the others. Their sizes differ between weights, so no fixed scale would do.
 const LOWER_PEAK: f32 = 190.0;
 const LAST_PEAK: f32 = 48.0;
 
+/// Standardised tokens have the same size in every network. Those of lower blocks differ less between photos.
+const LOWER_SCALE: f32 = 24.0;
+const LAST_SCALE: f32 = 16.0;
+
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Readout {
     /// The square root of each channel's mean. Most means are small, and the root gives them finer steps.
     RootsOfMeans,
-    /// The class token and the mean of the patches, after each token is standardised. They are stored as their
-    /// difference from those of the test pattern, with these scales for each stage.
+    /// Pooled tokens. They are stored as their difference from those of the test pattern, with these scales for each
+    /// stage, or else with scales that the pattern calibrates.
     Tokens(&'static [TokenScales]),
 }
 
@@ -25,13 +29,6 @@ pub(crate) struct TokenScales {
 }
 
 impl Readout {
-    pub(super) fn features(self, channels: usize) -> usize {
-        match self {
-            Self::RootsOfMeans => channels,
-            Self::Tokens(_) => 2 * channels,
-        }
-    }
-
     /// The byte that stands for zero.
     pub(super) fn zero_point(self) -> u8 {
         match self {
@@ -41,12 +38,12 @@ impl Readout {
     }
 
     /// The features of one photo's map, as floats.
-    pub(super) fn pool(self, map: Map, values: &[f32]) -> Vec<f32> {
+    pub(super) fn pool(self, pooling: Pooling, map: Map, values: &[f32]) -> Vec<f32> {
         match self {
             Self::RootsOfMeans => means(values, map.channels).map(f32::sqrt).collect(),
             Self::Tokens(_) => {
-                let mut pooled = vec![0.0; self.features(map.channels)];
-                pooling::run(map, values, &mut pooled);
+                let mut pooled = vec![0.0; pooling.vectors() * map.channels];
+                pooling.run(map, values, &mut pooled);
                 pooled
             }
         }
@@ -56,6 +53,7 @@ impl Readout {
     pub(super) fn write_onnx(
         self,
         graph: &mut impl OnnxGraph,
+        pooling: Pooling,
         map: Map,
         values: &OnnxValue,
     ) -> OnnxValue {
@@ -64,7 +62,7 @@ impl Readout {
                 let means = graph.op("GlobalAveragePool", &[values]);
                 graph.op("Sqrt", &[&means])
             }
-            Self::Tokens(_) => pooling::write_onnx(graph, map, values),
+            Self::Tokens(_) => pooling.write_onnx(graph, map, values),
         }
     }
 
@@ -77,9 +75,14 @@ impl Readout {
                 Quantizer::Scale(peak / features.iter().copied().fold(f32::EPSILON, f32::max))
             }
             Self::Tokens(scales) => {
-                let TokenScales { class_token, patches } = scales[stage];
-                let scales =
-                    [class_token, patches].map(|scale| vec![scale; features.len() / 2]).concat();
+                let usual = if stage + 1 < of_pattern.len() { LOWER_SCALE } else { LAST_SCALE };
+                let scales = match scales.get(stage) {
+                    Some(&TokenScales { class_token, patches }) => {
+                        [class_token, patches].map(|scale| vec![scale; features.len() / 2]).concat()
+                    }
+                    // A few channels are far larger than the rest, and would saturate.
+                    None => features.iter().map(|x| usual / x.abs().max(1.0)).collect(),
+                };
                 let zero = f32::from(self.zero_point());
                 let offsets =
                     features.iter().zip(&scales).map(|(x, scale)| zero - scale * x).collect();

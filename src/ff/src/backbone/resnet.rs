@@ -31,7 +31,7 @@ pub struct ResNet {
 
 impl ResNet {
     /// The shape of a photo.
-    pub const INPUT: Map = Map::photo(*RESNET18.sides.end());
+    pub const INPUT: Map = Map::photo(RESNET18.max_side);
     /// The features of a photo.
     pub const FEATURES: usize = CHANNELS[3];
     /// The channels of the four stages, which have two blocks each.
@@ -59,7 +59,7 @@ impl ResNet {
     /// # Errors
     /// As [`ResNet::from_tensors`], or if there is no stage.
     pub fn with_stages(tensors: &[Tensor], stages: &[usize]) -> Result<Self, NetworkError> {
-        let frozen = FrozenNetwork::new(&RESNET18, stages, tensors)?;
+        let frozen = FrozenNetwork::new(RESNET18, stages, tensors)?;
         Ok(Self::of(&frozen).ok_or(SpecError::Layers(1))?)
     }
 
@@ -67,7 +67,7 @@ impl ResNet {
     #[doc(hidden)]
     #[must_use]
     pub fn of(frozen: &FrozenNetwork) -> Option<Self> {
-        if ![RESNET18, RESNET18_I8].contains(frozen.pretrained()) {
+        if ![RESNET18, RESNET18_I8].contains(&frozen.pretrained()) {
             return None;
         }
         let find = |stage, names| frozen.convolution(stage, names).cloned();
@@ -137,7 +137,7 @@ impl Network {
     /// The last head becomes `fc`.
     #[must_use]
     pub fn to_resnet(&self) -> Option<Vec<Tensor>> {
-        self.to_published().filter(|_| self.spec().layers.pretrained() == Some(&RESNET18))
+        self.to_published().filter(|_| self.spec().layers.pretrained() == Some(RESNET18))
     }
 }
 

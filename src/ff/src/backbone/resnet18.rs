@@ -1,6 +1,8 @@
 //! ResNet-18 (He et al. 2016), with the tensor names of torchvision and timm.
 
-use super::description::{CompactWeights, Pretrained, PublishedWeights};
+use super::description::{
+    CompactWeights, ConvolutionalStages, Pretrained, PublishedWeights, Stages,
+};
 use super::readout::Readout;
 use super::tuning::Tuning;
 use crate::layer::Window;
@@ -31,18 +33,22 @@ pub(super) const RESNET18: Pretrained = Pretrained {
         },
     ],
     compact: None,
-    sides: 32..=224,
+    min_side: 32,
+    max_side: 224,
     side_step: 32,
     scaling: PixelScaling::IMAGENET,
     is_quantized: false,
-    channels: &CHANNELS,
+
     readout: Readout::RootsOfMeans,
-    slowdowns: &[27, 9, 3, 1],
-    // Texture and content are judged apart, because a plain wall is near the average photo in content.
-    detector_stages: &[0..2, 2..3, 3..4],
+    stages: Stages::Convolutional(&ConvolutionalStages {
+        channels: &CHANNELS,
+        slowdowns: &[27, 9, 3, 1],
+        // Texture and content are judged apart, because a plain wall is near the average photo in content.
+        detector_stages: &[0..2, 2..3, 3..4],
+        stage,
+    }),
     classifier: "fc",
     unused: &[],
-    stage,
 };
 
 /// The same weights with integer products. It has its own name, because its features are other bytes.

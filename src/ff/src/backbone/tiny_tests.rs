@@ -2,7 +2,7 @@
 
 use ndarray::Array2;
 
-use super::description::Pretrained;
+use super::description::{ConvolutionalStages, Pretrained, Stages};
 use super::frozen::FrozenNetwork;
 use super::readout::Readout;
 use super::tuning::Tuning;
@@ -21,17 +21,21 @@ pub(super) const TINY: Pretrained = Pretrained {
     tuning: Tuning::FULL,
     weights: &[],
     compact: None,
-    sides: 8..=64,
+    min_side: 8,
+    max_side: 64,
     side_step: 4,
     scaling: PixelScaling { means: [0.5; 3], deviations: [0.25; 3] },
     is_quantized: false,
-    channels: &[4, 8],
+
     readout: Readout::RootsOfMeans,
-    slowdowns: &[2, 1],
-    detector_stages: &[0..1, 1..2],
+    stages: Stages::Convolutional(&ConvolutionalStages {
+        channels: &[4, 8],
+        slowdowns: &[2, 1],
+        detector_stages: &[0..1, 1..2],
+        stage,
+    }),
     classifier: "classifier",
     unused: &[],
-    stage,
 };
 
 /// Halves the map without a ReLU, so that the second convolution reads signed values.
@@ -83,12 +87,12 @@ fn tuned(precision: Precision) -> Network {
 }
 
 fn frozen(network: &Network) -> FrozenNetwork {
-    FrozenNetwork::new(&TINY, TINY.channels, &network.to_published().unwrap()).unwrap()
+    FrozenNetwork::new(TINY, &TINY.channels(), &network.to_published().unwrap()).unwrap()
 }
 
 #[test]
 fn its_name_notation_and_cost_follow() {
-    assert_eq!(Pretrained::named("tiny"), Some(&TINY));
+    assert_eq!(Pretrained::named("tiny"), Some(TINY));
     let spec = spec(Precision::F32);
     assert_eq!(spec.check(), Ok(()));
     assert_eq!(spec.layers.to_string(), LAYERS);
@@ -109,7 +113,7 @@ fn its_tensors_have_their_published_names() {
         assert!(has_tensor(name), "{name}");
     }
     assert_eq!(published.len(), TINY.tensor_names().len() + 2);
-    assert_eq!(Pretrained::recognize(has_tensor), Some(&TINY));
+    assert_eq!(Pretrained::recognize(has_tensor), Some(TINY));
     let restarted = Network::from_published(network.spec().clone(), &published).unwrap();
     for (old, new) in network.tensors().into_iter().zip(restarted.tensors()) {
         assert_eq!(old == new, !old.name.contains("head"), "{}", old.name);
@@ -210,7 +214,8 @@ fn its_onnx_graph_follows() {
 fn its_features_in_integers_are_near_those_in_floats() {
     const QUANTIZED: Pretrained = Pretrained { is_quantized: true, ..TINY };
     let network = tuned(Precision::F32);
-    let quantized = FrozenNetwork::new(&QUANTIZED, TINY.channels, &network.to_published().unwrap());
+    let quantized =
+        FrozenNetwork::new(QUANTIZED, &TINY.channels(), &network.to_published().unwrap());
     let photos = photos();
     let photos: Vec<&[u8]> = photos.as_slice().unwrap().chunks(photos.ncols()).collect();
     let [floats, integers] = [frozen(&network), quantized.unwrap()]

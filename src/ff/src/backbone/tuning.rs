@@ -1,4 +1,4 @@
-//! The two ways to fine-tune a pretrained network. Other code asks for the one property that concerns it.
+//! The ways to fine-tune a pretrained network. Other code asks for the one property that concerns it.
 
 /// What a way of fine-tuning implies.
 #[doc(hidden)]
@@ -11,13 +11,19 @@ pub struct Tuning {
     pub has_tokens: bool,
     /// The answer comes from a head over the pooled outputs of all layers. It alone learns in the last steps.
     pub has_joint_head: bool,
+    /// The groups into which the blocks with adapters are divided. No gradient passes between them.
+    pub(crate) tuned_groups: usize,
 }
 
 impl Tuning {
     /// All weights learn, as they do in a network that is not pretrained.
     pub const FULL: Self =
-        Self { freezes_weights: false, has_tokens: false, has_joint_head: false };
+        Self { freezes_weights: false, has_tokens: false, has_joint_head: false, tuned_groups: 0 };
 
     /// Low-rank adapters learn beside the frozen weights of a transformer (Hu et al. 2021).
-    pub const LORA: Self = Self { freezes_weights: true, has_tokens: true, has_joint_head: true };
+    pub const LORA: Self =
+        Self { freezes_weights: true, has_tokens: true, has_joint_head: true, tuned_groups: 4 };
+
+    /// Groups of twice the size learn better, but keep only half as many machines busy.
+    pub const LORA_LARGE_GROUPS: Self = Self { tuned_groups: 2, ..Self::LORA };
 }

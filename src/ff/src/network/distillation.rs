@@ -4,7 +4,7 @@ use ndarray::{Array2, Axis};
 
 use super::answers::{Answers, pooled_outputs};
 use super::{Network, Tensor};
-use crate::numerics::matrix::flat;
+use crate::numerics::matrix::{columns, flat};
 use crate::numerics::reductions::{argmax, dot};
 use crate::numerics::ridge::{LinearFit, fit};
 use crate::numerics::workers::Workers;
@@ -21,20 +21,21 @@ pub struct DistillationSet {
 }
 
 impl DistillationSet {
-    /// Runs batches of photos through a network with adapters.
+    /// Runs batches of photos through a network with adapters, and keeps the first `width` of those outputs.
     #[must_use]
     pub fn new(
         mut network: &Network,
+        width: usize,
         batches: &mut dyn Iterator<Item = Array2<f32>>,
         workers: &dyn Workers,
     ) -> Self {
         let spec = network.spec();
         let first = spec.pooled_features(spec.depth() - 1);
-        let mut features = Array2::zeros((0, spec.output_logits() - first));
+        let mut features = Array2::zeros((0, width));
         let mut logits = Array2::zeros((0, spec.classes));
         for pixels in batches {
             let Ok(()) = pooled_outputs(&mut network, &pixels, workers, |pooled, scores| {
-                let (_, last) = pooled.split_at(Axis(1), first);
+                let last = columns(&pooled, first..first + width);
                 features.append(Axis(0), last).expect("both are as wide");
                 logits.append(Axis(0), scores.view()).expect("both are as wide");
             });
@@ -46,7 +47,10 @@ impl DistillationSet {
     #[must_use]
     pub fn refit(&self, [weight, bias]: [Tensor; 2]) -> [Tensor; 2] {
         let LinearFit { weights, bias: shifts } = fit(&self.features, &self.logits, PENALTY);
-        [Tensor { data: flat(&weights).to_vec(), ..weight }, Tensor { data: shifts, ..bias }]
+        [
+            Tensor { shape: weights.shape().to_vec(), data: flat(&weights).to_vec(), ..weight },
+            Tensor { data: shifts, ..bias },
+        ]
     }
 
     /// The number of photos for which this head names the same class as the network.

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use super::named_tensor::{Tensor, find_tensor};
 use super::{Network, NetworkError};
 use crate::backbone::FrozenNetwork;
-use crate::backbone::tokens::{Adapter, pooling};
+use crate::backbone::tokens::Adapter;
 use crate::numerics::matrix::flat;
 use crate::onnx::{Attribute, OnnxGraph, OnnxValue};
 use crate::ops::Op;
@@ -46,6 +46,7 @@ impl Network {
                     let Op::Tokens(op) = op else { return None };
                     tensors.extend(frozen.token_op(layer, at)?.published(op, adapter));
                 }
+                tensors.extend(frozen.published_head(layer, self.spec().layers.map(1)));
             }
         } else {
             let mut names = published_names(self.spec());
@@ -67,10 +68,12 @@ impl Network {
         let layers = &self.spec().layers;
         let pretrained = layers.pretrained()?;
         let pooled = if pretrained.tuning.has_joint_head {
-            let maps = layers.frozen()?.write_onnx(graph, layers.map(0), &self.adapters(), pixels);
+            let frozen = layers.frozen()?;
+            let maps = frozen.write_onnx(graph, layers.map(0), &self.adapters(), pixels);
             let each: Vec<_> = maps
                 .iter()
-                .map(|tokens| pooling::write_onnx(graph, layers.map(1), tokens))
+                .enumerate()
+                .map(|(group, tokens)| frozen.write_pooled(graph, group, layers.map(1), tokens))
                 .collect();
             graph.op_with("Concat", &each.iter().collect::<Vec<_>>(), [("axis", Attribute::Int(1))])
         } else {

@@ -10,7 +10,8 @@ mod tokens;
 
 pub(crate) use self::conv_norm_act::{ConvNormAct, Indices, Modules, Names, pretrained_names};
 pub(crate) use self::tokens::{
-    AdapterNames, Embedding, NormLinearAct, TokenKind, TokenOp, adapter_names, weight_and_bias,
+    AdapterNames, Embedding, NormLinearAct, Pooling, TokenKind, TokenOp, adapter_names,
+    weight_and_bias,
 };
 use crate::layer::averages::Averages;
 use crate::layer::{Layer, ProductSpec, Sign, Window};
@@ -93,7 +94,7 @@ impl Op {
             Self::ConvNormAct(op) => op.published_names(stage),
             Self::AveragePool { .. } => Vec::new(),
             Self::Tokens(op) => {
-                op.tensor_names().into_iter().map(|name| (name.clone(), name)).collect()
+                op.tensor_shapes().into_iter().map(|(name, _)| (name.clone(), name)).collect()
             }
         }
     }

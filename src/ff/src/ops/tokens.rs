@@ -1,4 +1,4 @@
-//! The operations of a vision transformer. Its values are maps of one column: the class token, then the patches.
+//! The operations of a vision transformer. Its values are maps of one column: any class token, then the patches.
 
 use crate::map::{Layout, Map};
 use crate::optimizer::{Group, ParameterSpec};
@@ -24,11 +24,27 @@ pub(crate) enum TokenKind {
     Attention {
         heads: usize,
     },
-    /// The class token beside the mean of the patches.
-    Pooling,
+    Pooling(Pooling),
+    FirstToken,
 }
 
-/// Projects each patch of a photo, puts the class token in front, and adds the position embeddings.
+/// What stands for all tokens of a photo.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Pooling {
+    ClassTokenAndMean,
+    Mean,
+}
+
+impl Pooling {
+    pub(crate) fn vectors(self) -> usize {
+        match self {
+            Self::ClassTokenAndMean => 2,
+            Self::Mean => 1,
+        }
+    }
+}
+
+/// Projects each patch of a photo, puts any class token in front, and adds the position embeddings.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Embedding {
     /// The side of a patch, in pixels.
@@ -37,17 +53,34 @@ pub(crate) struct Embedding {
     pub(crate) grid: usize,
     /// The published names of a module and two tensors.
     pub(crate) projection: &'static str,
-    pub(crate) class_token: &'static str,
+    pub(crate) class_token: Option<&'static str>,
     pub(crate) positions: &'static str,
+}
+
+impl Embedding {
+    pub(crate) fn class_tokens(&self) -> usize {
+        self.class_token.iter().len()
+    }
+
+    /// Networks without a class token publish a plain table.
+    pub(crate) fn positions_shape(&self, channels: usize) -> Vec<usize> {
+        let patches = self.grid * self.grid;
+        if self.class_token.is_some() {
+            vec![1, 1 + patches, channels]
+        } else {
+            vec![patches, channels]
+        }
+    }
 }
 
 /// LayerNorm, product, LayerScale, GELU and shortcut, in this order. All but the product are optional.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct NormLinearAct {
-    /// The published name of the list of blocks, and the index in it. The other names are within that block.
+    /// The published name of the list of blocks, and the index in it. The other names are within that block, if there is one.
     pub(crate) blocks: &'static str,
-    pub(crate) block: usize,
+    pub(crate) block: Option<usize>,
     pub(crate) norm: Option<&'static str>,
+    pub(crate) epsilon: f32,
     /// Linear modules whose outputs stand side by side.
     pub(crate) modules: &'static [&'static str],
     pub(crate) layer_scale: Option<&'static str>,
@@ -66,11 +99,11 @@ pub(crate) struct AdapterNames {
 }
 
 macro_rules! adapter_names {
-    ($name:literal) => {
+    ($block:literal, $name:literal) => {
         $crate::ops::AdapterNames {
-            down: concat!($name, ".down"),
-            up: concat!($name, ".up"),
-            bias: concat!($name, ".bias"),
+            down: concat!($block, ".", $name, ".down"),
+            up: concat!($block, ".", $name, ".up"),
+            bias: concat!($block, ".", $name, ".bias"),
         }
     };
 }
@@ -79,7 +112,8 @@ pub(crate) use adapter_names;
 impl NormLinearAct {
     /// The whole published name of a part of its block.
     pub(crate) fn name(&self, part: &str) -> String {
-        format!("{}.{}.{part}", self.blocks, self.block)
+        self.block
+            .map_or_else(|| part.to_owned(), |block| format!("{}.{block}.{part}", self.blocks))
     }
 }
 
@@ -91,10 +125,10 @@ pub(crate) fn weight_and_bias(module: &str) -> [String; 2] {
 impl TokenOp {
     pub(crate) fn output(&self) -> Map {
         let tokens = match self.kind {
-            TokenKind::Embedding(embedding) => {
-                (self.input_map.height / embedding.patch).saturating_pow(2).saturating_add(1)
-            }
-            TokenKind::Pooling => 1,
+            TokenKind::Embedding(embedding) => (self.input_map.height / embedding.patch)
+                .saturating_pow(2)
+                .saturating_add(embedding.class_tokens()),
+            TokenKind::Pooling(_) | TokenKind::FirstToken => 1,
             TokenKind::Linear(_) | TokenKind::Attention { .. } => self.input_map.height,
         };
         Map { channels: self.channels, height: tokens, width: 1 }
@@ -125,23 +159,40 @@ impl TokenOp {
                 self.input_map.values() * self.channels
             }
             TokenKind::Attention { .. } => 2 * self.input_map.height * self.output().values(),
-            TokenKind::Pooling => 0,
+            TokenKind::Pooling(_) | TokenKind::FirstToken => 0,
         };
         macs as u64
     }
 
-    /// The tensors that it reads from the published file.
-    pub(super) fn tensor_names(&self) -> Vec<String> {
+    /// The name and shape of each tensor that it reads from the published file.
+    pub(crate) fn tensor_shapes(&self) -> Vec<(String, Vec<usize>)> {
+        let channels = self.channels;
+        let inputs = self.input_map.channels;
+        let mut shapes = Vec::new();
+        let mut add_module = |name: &str, weight_shape: &[usize]| {
+            let [weight, bias] = weight_and_bias(name);
+            shapes.extend([(weight, weight_shape.to_vec()), (bias, vec![weight_shape[0]])]);
+        };
         match self.kind {
-            TokenKind::Embedding(Embedding { projection, class_token, positions, .. }) => {
-                [weight_and_bias(projection), [class_token, positions].map(str::to_owned)].concat()
+            TokenKind::Embedding(embedding) => {
+                add_module(
+                    embedding.projection,
+                    &[channels, inputs, embedding.patch, embedding.patch],
+                );
+                shapes.extend(
+                    embedding.class_token.map(|name| (name.to_owned(), vec![1, 1, channels])),
+                );
+                shapes.push((embedding.positions.to_owned(), embedding.positions_shape(channels)));
             }
             TokenKind::Linear(linear) => {
-                let modules = linear.norm.iter().chain(linear.modules);
-                let of_modules = modules.flat_map(|module| weight_and_bias(&linear.name(module)));
-                of_modules.chain(linear.layer_scale.map(|name| linear.name(name))).collect()
+                linear.norm.iter().for_each(|norm| add_module(&linear.name(norm), &[inputs]));
+                for module in linear.modules {
+                    add_module(&linear.name(module), &[channels / linear.modules.len(), inputs]);
+                }
+                shapes.extend(linear.layer_scale.map(|name| (linear.name(name), vec![channels])));
             }
-            TokenKind::Attention { .. } | TokenKind::Pooling => Vec::new(),
+            TokenKind::Attention { .. } | TokenKind::Pooling(_) | TokenKind::FirstToken => {}
         }
+        shapes
     }
 }

@@ -1,6 +1,6 @@
 //! The operations of each kind of layer.
 
-use crate::backbone::Pretrained;
+use crate::backbone::{Encoder, Pretrained};
 use crate::layer::{Layer, ProductSpec};
 use crate::map::{Layout, Map};
 use crate::ops::{ConvNormAct, INPUT, Names, Op, OpList};
@@ -17,11 +17,23 @@ pub(super) enum Body {
     /// A stage of a pretrained network. Its learning rate is divided by `slowdown`.
     Stage {
         pretrained: &'static Pretrained,
+        /// The transformer that takes the place of the listed one, which the notation names.
+        encoder: Option<Encoder>,
         slowdown: u16,
     },
 }
 
 impl Body {
+    pub(super) fn pretrained(&self) -> Option<Pretrained> {
+        let Self::Stage { pretrained, encoder, .. } = self else { return None };
+        let Pretrained { letter, tuning, .. } = **pretrained;
+        Some(encoder.map_or(**pretrained, |encoder| Pretrained {
+            letter,
+            tuning,
+            ..Pretrained::from_checked_encoder(encoder)
+        }))
+    }
+
     /// The output of the whole layer number `at`, which ends with `last`.
     pub(super) fn output(self, last: Layer, input: Map, at: usize) -> Map {
         match self {
@@ -46,7 +58,10 @@ impl Body {
                 let lower = ops.push(ConvNormAct::new(FIRST_OF_PAIR, INPUT, product(first, input)));
                 ops.push(ConvNormAct::new(LAST, lower, product(last, Layout::of(ops.map(lower)))));
             }
-            Self::Stage { pretrained, .. } => (pretrained.stage)(&mut ops, at, last.channels()),
+            Self::Stage { .. } => self
+                .pretrained()
+                .iter()
+                .for_each(|pretrained| pretrained.list_stage(&mut ops, at, last.channels())),
         }
         ops.finish()
     }

@@ -75,8 +75,8 @@ impl NetworkSpec {
 
     /// Stages read a photo as their pretrained network does, and must remain one.
     fn check_stages(&self) -> Result<(), SpecError> {
-        let pretrained = self.layers.pretrained();
-        let is_mixed = (0..self.depth()).any(|at| self.layers.pretrained_at(at) != pretrained);
+        let letter = |at| self.layers.pretrained_at(at).map(|pretrained| pretrained.letter);
+        let is_mixed = (0..self.depth()).any(|at| letter(at) != letter(0));
         let fixed = "a pretrained network has its own way of scaling photos; leave it out";
         let wrong = [
             ("layers", "stages of a pretrained network do not mix with other layers", is_mixed),

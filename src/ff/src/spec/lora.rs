@@ -3,6 +3,7 @@
 use std::ops::Range;
 
 use super::{Encoding, NetworkSpec, Precision};
+use crate::backbone::Fidelity;
 use crate::limits::SpecError;
 use crate::map::Map;
 use crate::ops::Op;
@@ -44,19 +45,31 @@ impl NetworkSpec {
         end - steps..end
     }
 
+    pub(crate) fn fidelity(&self) -> Fidelity {
+        if self.layers.products() == Precision::I8 { Fidelity::Fast } else { Fidelity::Precise }
+    }
+
     pub(super) fn check_adapters(&self) -> Result<(), SpecError> {
         let Some(pretrained) = self.layers.pretrained().filter(|_| self.layers.has_adapters())
         else {
             return Ok(());
         };
         let Map { height, width, .. } = self.layers.map(0);
-        let is_readable = height == width && pretrained.sides.contains(&height);
+        let is_readable = height == width && pretrained.sides().contains(&height);
         let wrong = [
-            ("layers", "DINOv2 reads squares of 42 to 224 pixels a side", !is_readable),
-            ("wire", "DINOv2's outputs are signed; choose f32", self.encoding != Encoding::F32),
+            (
+                "layers",
+                "a transformer reads squares of whole patches, 32 to 448 pixels a side",
+                !is_readable,
+            ),
+            (
+                "wire",
+                "a transformer's outputs are signed; choose f32",
+                self.encoding != Encoding::F32,
+            ),
             (
                 "products",
-                "DINOv2's weights are rounded; choose i8",
+                "a transformer's weights are rounded; choose i8",
                 self.layers.products() != Precision::I8,
             ),
             (
@@ -64,8 +77,8 @@ impl NetworkSpec {
                 "adapters learn with adam; leave it out",
                 self.optimizer != Optimizer::Adam,
             ),
-            ("head", "DINOv2 has linear heads; leave it out", !self.head.is_linear()),
-            ("dropout", "DINOv2 has none; leave it out", self.dropout != 0.0),
+            ("head", "a transformer has linear heads; leave it out", !self.head.is_linear()),
+            ("dropout", "a transformer has none; leave it out", self.dropout != 0.0),
         ];
         match wrong.into_iter().find(|(.., is_wrong)| *is_wrong) {
             Some((name, reason, _)) => Err(SpecError::Alone(name, reason)),

@@ -112,7 +112,9 @@ impl NetworkSpec {
 
     /// The number of pooled outputs of the first groups with adapters.
     pub(crate) fn pooled_features(&self, groups: usize) -> usize {
-        self.layers.layers()[..groups].iter().map(|group| 2 * group.channels()).sum()
+        let Some(pretrained) = self.layers.pretrained() else { return 0 };
+        let groups = self.layers.layers()[..groups].iter().enumerate();
+        groups.map(|(at, group)| pretrained.vectors(at) * group.channels()).sum()
     }
 
     /// Whether a layer contributes to predictions. With goodness, the first layer does so only if

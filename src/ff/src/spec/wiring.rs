@@ -170,8 +170,12 @@ impl NetworkSpec {
                 || has_stages && shard.layer + 1 == self.depth() =>
             {
                 let names = Names { bias: Some("head.bias"), ..HEAD_NAMES[0] };
-                let means = if self.layers.tuning().has_tokens {
-                    ops.tokens(INPUT, 2 * map.channels, TokenKind::Pooling)
+                let transformer =
+                    self.layers.pretrained().filter(|pretrained| pretrained.tuning.has_tokens);
+                let means = if let Some(pooling) =
+                    transformer.map(|pretrained| pretrained.pooling())
+                {
+                    ops.tokens(INPUT, pooling.vectors() * map.channels, TokenKind::Pooling(pooling))
                 } else {
                     ops.average(INPUT, map.within(1))
                 };

@@ -24,9 +24,14 @@ pub(super) fn features(
     frozen: &[Arc<FrozenNetwork>],
     pixels: &OnnxValue,
 ) -> OnnxValue {
+    let frame = id.frame();
     let mut each = Vec::new();
     for (at, (id, network)) in id.networks().zip(frozen).enumerate() {
-        let own = if at == 0 { pixels.clone() } else { square(graph, pixels, id.frame()) };
+        let own = if at == 0 && id.frame() == frame {
+            pixels.clone()
+        } else {
+            square(graph, pixels, id.frame())
+        };
         each.extend(network.write_features(
             graph,
             id.frame().side(),

@@ -7,6 +7,7 @@ use crate::{
 };
 
 pub(super) const FULL: Method = Method {
+    groups: |pretrained| pretrained,
     side,
     epochs,
     batch_size: |photos| if photos < MANY_PHOTOS { 16 } else { 32 },
@@ -27,7 +28,7 @@ const MAX_EPOCHS: u64 = 12;
 /// Fewer photos cannot teach the lower stages much, so those change slowly.
 pub(crate) const MANY_PHOTOS: u32 = 500;
 
-fn side(pretrained: &Pretrained, of_files: usize, photos: u32) -> usize {
+fn side(pretrained: Pretrained, of_files: usize, photos: u32) -> usize {
     let wanted = match (photos, of_files) {
         (..MANY_PHOTOS, _) => of_files.max(MIN_SIDE),
         (_, CAMERA_SIDE..) => CAMERA_SIDE,

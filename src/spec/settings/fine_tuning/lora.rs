@@ -2,11 +2,13 @@
 
 use super::method::{Length, Method};
 use crate::{
+    data::PHOTO_SIDE,
     ff::{Encoding, Head, Optimizer, Precision, Pretrained},
     spec::{BRANCHES, SpecBuilder, second_side},
 };
 
 pub(super) const LORA: Method = Method {
+    groups: |pretrained| pretrained,
     side,
     epochs,
     batch_size: |_| ADAPTER_BATCH_SIZE,
@@ -33,15 +35,16 @@ const RESNET_RATE: f32 = 0.01;
 
 pub(crate) const ADAPTER_BATCH_SIZE: usize = 16;
 
-fn side(pretrained: &Pretrained, of_files: usize, photos: u32) -> usize {
+fn side(pretrained: Pretrained, of_files: usize, photos: u32) -> usize {
     let affordable = (PIXELS / WANTED_EPOCHS / u64::from(photos.max(1))).isqrt() as usize;
     side_within(pretrained, of_files, affordable.min(MAX_SIDE))
 }
 
 /// The side of the files up to `most`, but not below that at which the quick model shows them to this network.
-pub(super) fn side_within(pretrained: &Pretrained, of_files: usize, most: usize) -> usize {
+pub(super) fn side_within(pretrained: Pretrained, of_files: usize, most: usize) -> usize {
     let step = pretrained.side_step;
-    (of_files.min(most) / step * step).max(second_side(pretrained, pretrained.limit_side(of_files)))
+    (of_files.min(most) / step * step)
+        .max(second_side(pretrained, pretrained.limit_side(of_files.min(PHOTO_SIDE))))
 }
 
 fn epochs(photos: u64, side: usize) -> u64 {
@@ -105,7 +108,8 @@ mod tests {
 
     #[test]
     fn many_photos_get_smaller_but_not_below_the_side_of_the_quick_model() {
-        let network = Pretrained::named("dinov2").and_then(Pretrained::for_tuning).unwrap();
+        let network =
+            Pretrained::named("dinov2").as_ref().and_then(Pretrained::for_tuning).unwrap();
         let efforts = [(32, 1), (3000, 244), (3000, 1000), (3000, 50_000), (160, 2000)];
         let efforts = efforts.map(|(side, photos)| {
             tuning_effort(

@@ -11,7 +11,9 @@ pub(super) struct Length {
 }
 
 pub(super) struct Method {
-    pub(super) side: fn(&Pretrained, of_files: usize, photos: u32) -> usize,
+    /// The network as it is cut into layers.
+    pub(super) groups: fn(Pretrained) -> Pretrained,
+    pub(super) side: fn(Pretrained, of_files: usize, photos: u32) -> usize,
     pub(super) epochs: fn(photos: u64, side: usize) -> u64,
     pub(super) batch_size: fn(photos: u32) -> usize,
     /// How many times more slowly the lower layers may learn.

@@ -12,7 +12,7 @@ use self::{
     method::{Length, Method},
     short_lora::SHORT_LORA,
 };
-use super::builder::SpecBuilder;
+use super::{backbones::native_side, builder::SpecBuilder};
 use crate::{
     data::{Cues, Data},
     ff::{Architecture, LrSchedule, Objective, Pretrained},
@@ -26,16 +26,18 @@ const FEDERATED_PHOTOS: u32 = 1024;
 pub(crate) fn tuning_side(given: &SpecBuilder, images: &Data) -> usize {
     let pretrained = tuned_network(given);
     let Method { side, .. } = method(pretrained, given);
+    let typed_or_native = native_side(pretrained).map(|native| given.resolution.unwrap_or(native));
     let side = match given.layers.as_ref().filter(|layers| layers.has_stages()) {
         Some(layers) => layers.map(0).height,
-        None if given.is_federated() => side(pretrained, CAMERA_SIDE, FEDERATED_PHOTOS),
-        None => side(pretrained, images.usual_side(), images.shape().train)
-            .max(given.resolution.unwrap_or(0)),
+        None if given.is_federated() => {
+            typed_or_native.unwrap_or(side(pretrained, CAMERA_SIDE, FEDERATED_PHOTOS))
+        }
+        None => tuning_effort(given, pretrained, images.usual_side(), images.shape().train).0,
     };
     pretrained.limit_side(side)
 }
 
-fn method(pretrained: &Pretrained, given: &SpecBuilder) -> Method {
+fn method(pretrained: Pretrained, given: &SpecBuilder) -> Method {
     match pretrained.uses_lora() {
         true if given.may_adapt() => SHORT_LORA,
         true => LORA,
@@ -43,19 +45,22 @@ fn method(pretrained: &Pretrained, given: &SpecBuilder) -> Method {
     }
 }
 
-fn tuned_network(given: &SpecBuilder) -> &'static Pretrained {
+fn tuned_network(given: &SpecBuilder) -> Pretrained {
     given.pretrained().for_tuning().unwrap_or(Pretrained::DEFAULT)
 }
 
 /// The side and the epochs that the recipe chooses for these photos.
 pub(crate) fn tuning_effort(
     given: &SpecBuilder,
-    pretrained: &Pretrained,
+    pretrained: Pretrained,
     side_of_files: usize,
     photos: u32,
 ) -> (usize, u64) {
     let Method { side, epochs, .. } = method(pretrained, given);
-    let side = side(pretrained, side_of_files, photos).max(given.resolution.unwrap_or(0));
+    let side = match native_side(pretrained) {
+        Some(native) => given.resolution.unwrap_or(native),
+        None => side(pretrained, side_of_files, photos).max(given.resolution.unwrap_or(0)),
+    };
     (side, epochs(u64::from(photos), side))
 }
 
@@ -82,7 +87,7 @@ pub(super) fn tuning(given: &SpecBuilder, data: &Data) -> SpecBuilder {
         (method.settings)(given, Length { photos, side, steps_per_epoch: steps, epochs }, sharing);
     SpecBuilder {
         tune: Some(true),
-        layers: layers(pretrained, side, (method.max_slowdown)(photos, side)),
+        layers: layers((method.groups)(pretrained), side, (method.max_slowdown)(photos, side)),
         adjust_logits: given.suits_adjustment(data).filter(|_| pretrained.uses_lora()),
         objective: Some(Objective::Softmax),
         epochs: Some(epochs),
@@ -100,10 +105,10 @@ pub(super) fn tuning(given: &SpecBuilder, data: &Data) -> SpecBuilder {
 }
 
 /// All stages of a pretrained network.
-fn layers(pretrained: &Pretrained, side: usize, max_slowdown: u16) -> Option<Architecture> {
+fn layers(pretrained: Pretrained, side: usize, max_slowdown: u16) -> Option<Architecture> {
     let mut notation = format!("3x{side}x{side}");
-    for (channels, slowdown) in pretrained.channels.iter().zip(pretrained.slowdowns) {
-        let slowdown = max_slowdown.min(*slowdown);
+    for (stage, channels) in pretrained.channels().into_iter().enumerate() {
+        let slowdown = max_slowdown.min(pretrained.slowdown(stage));
         notation += &format!(",{channels}{}/{slowdown}", pretrained.letter);
     }
     notation.parse().ok()

@@ -7,6 +7,7 @@ use super::{
 use crate::{ff::Pretrained, spec::SpecBuilder};
 
 pub(super) const SHORT_LORA: Method = Method {
+    groups: Pretrained::with_large_groups,
     side,
     epochs,
     batch_size: |_| 8,
@@ -30,7 +31,7 @@ fn learns_fast(photos: u32, side: usize) -> bool {
     photos > 1200 && side < 140
 }
 
-fn side(pretrained: &Pretrained, of_files: usize, photos: u32) -> usize {
+fn side(pretrained: Pretrained, of_files: usize, photos: u32) -> usize {
     let affordable = (PIXELS / WANTED_EPOCHS / u64::from(photos.max(1))).isqrt() as usize;
     lora::side_within(pretrained, of_files, affordable.min(MAX_SIDE))
 }
@@ -58,7 +59,8 @@ mod tests {
 
     #[test]
     fn more_photos_get_fewer_epochs() {
-        let network = Pretrained::named("dinov2").and_then(Pretrained::for_tuning).unwrap();
+        let network =
+            Pretrained::named("dinov2").as_ref().and_then(Pretrained::for_tuning).unwrap();
         let sets = [(3000, 244), (100, 1500), (160, 2000), (64, 3000)];
         let efforts = sets
             .map(|(side, photos)| tuning_effort(&SpecBuilder::default(), network, side, photos));

@@ -1,15 +1,20 @@
 //! What the user is told about `--tune`: its time, where the photos go, and how it compares with the quick model.
 
-use super::cost::tuning_seconds;
+use super::cost::{feature_seconds, tuning_seconds};
 use crate::{
-    backbone::{Fallback, default_weights},
-    data::PHOTO_SIDE,
+    backbone::{Fallback, MIN_SIGLIP_SIDE, default_weights},
+    data::{BackboneId, MAX_PHOTO_SIDE, PHOTO_SIDE},
     events::Event,
+    ff::{Encoder, Family, Pretrained},
     model::baseline_answers,
-    spec::{MANY_PHOTOS, Placement, Run, Spec},
+    spec::{Features, MANY_PHOTOS, Placement, Run, SIGLIP, Spec},
     text::duration,
     train::{
-        TrainOptions, config::RunConfig, pipeline::preparation::Pipeline, sim::ceiling, train,
+        TrainOptions,
+        config::RunConfig,
+        pipeline::{forecast::sample_count, preparation::Pipeline},
+        sim::ceiling,
+        train,
     },
 };
 
@@ -18,6 +23,9 @@ const EFFICIENCY: f64 = 0.75;
 
 /// A quick model with this accuracy leaves no room.
 pub(crate) const GOOD_ENOUGH: f64 = 0.98;
+
+/// Below this accuracy, a stronger network is worth its time.
+const WEAK: f64 = 0.9;
 
 /// The time of a tuned run that takes `seconds` on this machine.
 pub(crate) fn duration_note(spec: &Spec, seconds: f64) -> String {
@@ -60,9 +68,12 @@ pub(crate) fn exposure_note(spec: &Spec, network: &ffp2p_net::Config) -> Option<
 }
 
 /// The same before other machines help with the features, whose resolution is known only after the reading.
-pub(crate) fn sharing_note(network: &ffp2p_net::Config) -> String {
+pub(crate) fn sharing_note(config: &RunConfig, network: &ffp2p_net::Config) -> String {
+    let may_be_large = matches!(config.settings.features, Some(Features::File(_)));
+    let usual = if may_be_large { MAX_PHOTO_SIDE } else { PHOTO_SIDE };
+    let side = usual.max(config.settings.resolution.max(config.reading.image_size).unwrap_or(0));
     format!(
-        "the photos leave this machine, downscaled to at most {PHOTO_SIDE} x {PHOTO_SIDE}: {}",
+        "the photos leave this machine, downscaled to at most {side} x {side}: {}",
         who_gets_photos(network)
     )
 }
@@ -96,10 +107,29 @@ pub(crate) fn offer(
     ))
 }
 
+/// The flags for the next step after a quick model on this backbone, and its seconds on one thread.
+fn stronger_run(
+    backbone: &BackboneId,
+    training_photos: u32,
+    all_photos: f64,
+    side_of_files: usize,
+) -> Option<(String, f64)> {
+    if backbone.networks().any(|network| network.encoder().is_some()) {
+        let flags = format!("--tune --features {}", Features::of(backbone));
+        return Some((flags, tuning_seconds(backbone, training_photos, side_of_files)?));
+    }
+    let (name, family) = match side_of_files >= MIN_SIGLIP_SIDE {
+        true => (SIGLIP, Family::Siglip),
+        false => ("facebook/dinov2-base", Family::Dinov2),
+    };
+    let base_size = Pretrained::from_encoder(Encoder::new(family)).ok()?;
+    Some((format!("--features {name}"), all_photos * feature_seconds(base_size, backbone)?))
+}
+
 /// The last words about a run of photos, given its accuracy.
 pub(crate) enum Verdict {
     /// Takes a moment.
-    Offer(Box<dyn FnOnce(f64) -> Option<String> + Send>),
+    Offer(Box<dyn FnOnce(f64) -> Vec<String> + Send>),
     /// For a tuning without a baseline. Takes as long as the quick model does.
     Comparison(Box<dyn FnOnce(f64) -> String + Send>),
 }
@@ -115,12 +145,26 @@ impl Verdict {
         if could_not_win || data.files().is_empty() && config.data.is_none() {
             return None;
         }
-        if spec.form.backbone().is_some() {
+        if let Some(backbone) = spec.form.backbone().cloned() {
+            let all_photos = sample_count(data);
             let photos = data.shape().train;
             let side = data.usual_side();
-            let flags = if config.init.is_some() { "--tune without --init" } else { "--tune" };
+            let afresh = if config.init.is_some() { " without --init" } else { "" };
             return Some(Self::Offer(Box::new(move |accuracy| {
-                Some(format!("{flags} {}", offer(accuracy, photos, side, threads)?))
+                let stronger = (accuracy < WEAK)
+                    .then(|| stronger_run(&backbone, photos, all_photos, side))
+                    .flatten();
+                let stronger = stronger.map(|(flags, seconds)| format!("for a stronger model, try {flags}{afresh}; that takes about {} on this machine alone", duration(seconds / threads as f64)));
+                let tuning = backbone
+                    .encoder()
+                    .is_none()
+                    .then(|| offer(accuracy, photos, side, threads))
+                    .flatten();
+                tuning
+                    .map(|offer| format!("--tune{afresh} {offer}"))
+                    .into_iter()
+                    .chain(stronger)
+                    .collect()
             })));
         }
         // A federated model has learnt from other photos too, so it has no quick counterpart here.

@@ -8,14 +8,16 @@ use std::{
 use crate::{
     backbone::{FeaturesError, blob_of},
     cache::models::keep_model,
-    data::{BackboneId, Baseline, Data, Fold, folds},
+    data::{BackboneId, Baseline, Data, Fold, counted, folds},
     events::{Stage, notes::note},
-    model::{Fit, HeldOut, Model, can_be_beaten},
+    ff::Inline,
+    model::{Fit, HeldOut, Model, leaves_choice_open},
     spec::{Run, Spec},
     system::pool::Pool,
     train::{
         config::SpecArgsError,
         pipeline::{
+            cross_validation,
             preparation::Pipeline,
             trial::{TrainingFold, fit_network},
             unseen::record_seen,
@@ -36,7 +38,7 @@ pub(in crate::train::pipeline) struct QuickModel {
 enum Outcome {
     /// The tuning is too small to hold photos out.
     NotComparable,
-    /// It gets all validation photos right.
+    /// It gets all training photos right in cross-validation.
     Unbeatable {
         photos: usize,
     },
@@ -99,7 +101,10 @@ impl Pipeline<'_> {
         let training = TrainingFold::new(&quick.data, &fold);
         let trial = pool.inside(|| training.run(quick, quick.spec.epochs, &pool, &after_epoch));
         let Some(trial) = trial else { return Outcome::Failed };
-        if !can_be_beaten(trial.correct(), photos) {
+        if leaves_choice_open(photos)
+            && trial.correct() == photos
+            && let Some(photos) = flawless_photos(quick, &pool)
+        {
             return Outcome::Unbeatable { photos };
         }
         Outcome::Beatable { held_out: fold.held_out, trial }
@@ -144,7 +149,7 @@ impl Pipeline<'_> {
             Outcome::Failed => return failed(run),
             Outcome::Unbeatable { photos } => {
                 let message = format!(
-                    "the result is the quick model: it gets all {photos} validation photos right, so tuning cannot beat it; --compare false tunes anyway"
+                    "the result is the quick model: it gets all {photos} training photos right in cross-validation, so tuning cannot beat it; --compare false tunes anyway"
                 );
                 progress.with_sink(|sink| note(sink, message));
                 self.forecast_trials(quick, Stage::Train);
@@ -154,6 +159,13 @@ impl Pipeline<'_> {
         };
         let Some(model) = self.train_quick_model(quick) else { return failed(run) };
         record_seen(quick);
+        if leaves_choice_open(held_out.len()) {
+            let message = format!(
+                "{} cannot tell whether tuning helps; both models are kept, so that you can compare them on more photos",
+                counted(held_out.len(), "validation photo")
+            );
+            progress.with_sink(|sink| note(sink, message));
+        }
         let fit = Fit::of(std::slice::from_ref(trial), quick.spec.is_balanced());
         let baseline = Baseline {
             file: keep(&model, &quick.data)
@@ -163,7 +175,7 @@ impl Pipeline<'_> {
             held_out: held_out.clone(),
             errors: trial.errors(fit),
             correct: trial.correct(),
-            margin: margin(held_out.len(), trial.correct())
+            margin: margin(held_out.len(), trial.correct(), run.spec.epochs)
                 .filter(|_| self.config.settings.may_adapt() && !quick.spec.is_balanced()),
         };
         run.spec = with_validation(run.spec, held_out.len());
@@ -172,17 +184,36 @@ impl Pipeline<'_> {
     }
 }
 
+/// The number of training photos, if they are enough to judge by, and cross-validation gets them all right.
+fn flawless_photos(quick: &Run, pool: &Pool) -> Option<usize> {
+    let photos =
+        Some(quick.data.train_labels().len()).filter(|photos| !leaves_choice_open(*photos))?;
+    let correct = pool.map(&quick.data.folds(cross_validation::FOLDS), |fold| {
+        TrainingFold::new(&quick.data, fold)
+            .run(quick, quick.spec.epochs, &Inline, &|| ())
+            .map_or(0, |trial| trial.correct())
+    });
+    (correct.iter().sum::<usize>() == photos).then_some(photos)
+}
+
 fn with_validation(mut spec: Spec, photos: usize) -> Spec {
     let steps = photos.div_ceil(spec.network.batch_size) as u16;
     spec.edit(|extensions| extensions.validation_steps = steps);
     spec
 }
 
-/// A standard error of the difference in right answers. Held-out photos often have near copies among the others, which
-/// the quick model has learnt by heart and a short tuning has not. On many photos, that alone would decide.
-fn margin(photos: usize, correct: usize) -> Option<usize> {
+/// The right answers by which the tuned model may trail, and still be the result.
+fn margin(photos: usize, correct: usize, epochs: u64) -> Option<usize> {
     const MANY_PHOTOS: usize = 200;
-    (photos >= MANY_PHOTOS).then(|| (2 * (photos - correct)).isqrt() + 1)
+    const USUAL_MIN_EPOCHS: u64 = 3;
+    let mistakes = photos - correct;
+    if leaves_choice_open(photos) {
+        // These show only a large difference. Short of that, a tuning of the usual length is the better guess.
+        return (mistakes > 0 && epochs >= USUAL_MIN_EPOCHS).then(|| mistakes.isqrt());
+    }
+    // A standard error. Held-out photos often have near copies among the others, which the quick model has learnt by
+    // heart and a short tuning has not. On many photos, that alone would decide.
+    (photos >= MANY_PHOTOS).then(|| (2 * mistakes).isqrt() + 1)
 }
 
 /// Photos that belong together stay on one side, unless such groups are too large or too few for that.
@@ -211,6 +242,12 @@ fn keep(model: &Model, data: &Data) -> std::io::Result<BackboneId> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_tie_on_few_photos_goes_to_a_whole_tuning_unless_the_quick_model_is_flawless() {
+        assert_eq!([margin(8, 6, 6), margin(8, 8, 6), margin(8, 6, 1)], [Some(1), None, None]);
+    }
+
     use crate::spec::Spec;
 
     #[test]

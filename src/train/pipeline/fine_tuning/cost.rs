@@ -8,7 +8,7 @@ use crate::{
     events::Stage,
     ff::{Kernel, Pretrained},
     model::OodDetector,
-    spec::{Run, Spec, tuning_effort},
+    spec::{Run, Spec, native_side, pretrained_of, tuning_effort},
     system::pool::Pool,
     train::pipeline::{
         forecast::{seconds_per_photo, seconds_per_photo_on},
@@ -17,7 +17,7 @@ use crate::{
 };
 
 /// Tuning and scoring, in frozen forward passes per photo and epoch. Those of a ResNet use floats.
-fn passes(pretrained: &Pretrained) -> f64 {
+fn passes(pretrained: Pretrained) -> f64 {
     match Kernel::chosen() {
         _ if pretrained.uses_lora() => 2.4,
         Kernel::Avx512Vnni | Kernel::AvxVnni | Kernel::NeonDot => 1.4,
@@ -39,7 +39,8 @@ pub(crate) fn tuning_seconds(
     let network = backbone.frozen().last()?;
     let pretrained = network.pretrained().for_tuning()?;
     let mut given = Spec::builder();
-    given.resolution = least_resolution(photos).filter(|_| pretrained.uses_lora());
+    given.resolution = least_resolution(photos)
+        .filter(|_| pretrained.uses_lora() && pretrained.described().is_none());
     let (side, epochs) = tuning_effort(&given, pretrained, side_of_files, photos);
     let blank = vec![0; Frame::whole(side).values()];
     let timed = |_| {
@@ -50,6 +51,16 @@ pub(crate) fn tuning_seconds(
     let forward = (0..ROUNDS).map(timed).fold(f64::INFINITY, f64::min);
     Some(passes(pretrained) * forward * f64::from(photos) * epochs as f64)
 }
+
+/// Seconds on one thread for a photo's features of `other`, from the speed of a backbone that is here.
+pub(super) fn feature_seconds(other: Pretrained, at_hand: &BackboneId) -> Option<f64> {
+    let macs: u64 = at_hand.networks().map(|id| pretrained_of(&id).macs(id.frame().side())).sum();
+    let seconds = seconds_per_photo_on(&Pool::new(1), &*Backbone::cached(at_hand).ok()?, at_hand);
+    Some(WIDE_LAYER_COST * seconds * other.macs(native_side(other)?) as f64 / macs as f64)
+}
+
+/// Wide layers spend less of their time outside the integer products.
+const WIDE_LAYER_COST: f64 = 0.7;
 
 /// The last score uses floats.
 const SCORING_PASSES: f64 = 1.6;
@@ -64,7 +75,7 @@ pub(crate) fn lora_seconds(Run { spec, data, .. }: &Run, pool: &Pool) -> Option<
     let weights = spec.frozen_weights()?;
     let pretrained = spec.network.layers.pretrained()?;
     let network = Backbone::cached(weights).ok()?;
-    let id = weights.clone().with_stages(spec.form.height);
+    let id = weights.clone().with_side(spec.form.height);
     let scoring = SCORING_PASSES * f64::from(data.shape().test);
     let forward = seconds_per_photo_on(pool, &network, &id);
     Some(forward * (passes(pretrained) * photos_seen(spec) + scoring))
@@ -82,7 +93,7 @@ pub(super) fn forecast(
         return;
     };
     let side = spec.form.height;
-    let timed = seconds_per_photo(&network, &weights.clone().with_stages(side));
+    let timed = seconds_per_photo(&network, &weights.clone().with_side(side));
     // By now this machine may be sending the weights to its helpers, which inflates that time severalfold.
     let forward = shared_stages.max_forward_seconds(side).map_or(timed, |most| timed.min(most));
     let profiled = OodDetector::MAX_COMPUTED_PHOTOS.min(data.shape().train as usize);

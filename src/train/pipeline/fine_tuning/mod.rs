@@ -26,10 +26,16 @@ use crate::{
 
 /// The network that is tuned.
 pub(super) struct Tuned {
-    pretrained: &'static Pretrained,
+    pretrained: Pretrained,
     pub(super) weights: BackboneId,
-    /// Those of the quick model, of which it is the last.
+    /// Those of the quick model. It is the last of them, unless the quick model has the stronger default.
     pub(super) networks: BackboneId,
+}
+
+impl Tuned {
+    pub(super) fn is_in_quick_model(&self) -> bool {
+        self.networks.networks().any(|network| network == self.weights)
+    }
 }
 
 impl RunConfig {
@@ -48,8 +54,9 @@ impl RunConfig {
     /// The flag because of which the default network is not tuned.
     fn rules_out_lora(&self) -> Option<&'static str> {
         let default = backbone::default_weights(Fallback::Refused);
-        let cannot_read =
-            |side| default.networks().any(|network| !pretrained_of(&network).sides.contains(&side));
+        let cannot_read = |side| {
+            default.networks().any(|network| !pretrained_of(&network).sides().contains(&side))
+        };
         self.settings.rules_out_adapters().or(self
             .reading
             .image_size
@@ -64,6 +71,7 @@ impl RunConfig {
         plain.adjust_logits =
             self.settings.adjust_logits.or((!self.settings.may_adapt()).then_some(false));
         plain.crop = self.settings.crop;
+        plain.probe_init = self.settings.probe_init;
         plain.classes = self.settings.classes;
         plain
     }
@@ -109,11 +117,27 @@ impl Pipeline<'_> {
             .filter_map(|weights| Some((pretrained_of(&weights).for_tuning()?, weights)));
         let (pretrained, weights) = tunable.last().ok_or(FeaturesError::NotTunable)?;
         if let Some(side) =
-            self.config.reading.image_size.filter(|side| !pretrained.sides.contains(side))
+            self.config.reading.image_size.filter(|side| !pretrained.sides().contains(side))
         {
             return Err(FeaturesError::TuningSide { side });
         }
         Ok(Tuned { pretrained, weights, networks })
+    }
+
+    /// The small network is still the one that is tuned: the stronger one would take five times as long.
+    pub(super) fn with_stronger_quick_model(
+        &self,
+        network: Tuned,
+        images: &Data,
+    ) -> Result<Tuned, FeaturesError> {
+        let has_quick_model = network.pretrained.uses_lora() && self.config.may_compare();
+        let Some(networks) = has_quick_model.then(|| self.stronger_default(images)).flatten()
+        else {
+            return Ok(network);
+        };
+        self.reader.fetch_only(&network.weights);
+        backbone::require_files(&network.weights)?;
+        Ok(Tuned { networks, ..network })
     }
 
     /// The settings with the resolution and the crop of the quick model, which the tuning shares.
@@ -150,7 +174,10 @@ impl Pipeline<'_> {
         images: &Data,
         settings: &SpecBuilder,
     ) -> Result<Run, SpecArgsError> {
-        let settings = settings.for_network(network.pretrained);
+        let mut settings = settings.for_network(network.pretrained);
+        if !network.is_in_quick_model() {
+            settings.resolution = backbone::least_resolution(images.shape().train);
+        }
         let side = self.config.reading.image_size.unwrap_or_else(|| tuning_side(&settings, images));
         let is_squeezed = backbone::squeezes(&settings, images);
         let data = self.reader.resize(

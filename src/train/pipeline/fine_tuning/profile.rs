@@ -5,12 +5,12 @@ use crate::{
     data::{BackboneId, Images},
     events::Stage,
     model::OodDetector,
-    spec::{MAX_SPEC_BYTES, Problem, Run, SpecError, feature_count},
+    spec::{MAX_SPEC_BYTES, Problem, Run, SpecError, feature_count, nearest_side, pretrained_of},
     train::{config::SpecArgsError, pipeline::preparation::Pipeline},
 };
 
 fn profiled_by(weights: &BackboneId) -> BackboneId {
-    weights.weights().with_stages(OodDetector::SIDE)
+    weights.weights().with_side(nearest_side(pretrained_of(weights), OodDetector::SIDE))
 }
 
 impl Pipeline<'_> {

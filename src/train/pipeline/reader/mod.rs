@@ -110,10 +110,15 @@ impl<'a> Reader<'a> {
 
     /// If that fails, the stage that needs the network says so.
     pub(super) fn fetch(&self, id: &BackboneId) {
+        self.fetch_only(id);
+        self.offer_weights(id);
+    }
+
+    /// The same without telling helpers.
+    pub(super) fn fetch_only(&self, id: &BackboneId) {
         if let Some(fetch) = self.fetch {
             self.progress.with_sink(|sink| fetch(&id.weights(), sink));
         }
-        self.offer_weights(id);
     }
 
     /// Helpers then fetch these networks while this machine reads on.

@@ -16,7 +16,7 @@ import { element, say } from './parts.js';
 export function drawInputs(project, layers) {
   const { table, classes, model } = project.shown;
   // Convolutions begin with the shape of a picture. So do the stages of a pretrained network, which have a letter of their own.
-  const usesPixels = project.isTraining ? layers.includes('x') && !/\d[rd]\b/.test(layers) : !model?.features && !model?.tuned;
+  const usesPixels = project.isTraining ? layers.includes('x') && !/\d[rdg]\b/.test(layers) : !model?.features && !model?.tuned;
   const hasRemotePhotos = classes.some((it) => it.photos.some((photo) => photo.endsWith('.features')));
   element('inputs').hidden = Boolean(table) || hasRemotePhotos || (project.isTraining ? !usesPixels : !model);
   say('inputs-words', usesPixels ? 'Learns from the pixels, which suits drawings.' : 'Uses a pretrained network.');

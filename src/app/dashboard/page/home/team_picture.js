@@ -104,7 +104,7 @@ const gainInWords = (gain) => (gain?.saved ? `${gain.speedup.toFixed(1)} times a
  * @param {{ isRunning: boolean, isShared: boolean }} run
  */
 export function drawTeam(state, teamwork, { isRunning, isShared }) {
-  const isTuned = /\d[rd]\b/.test(state.layers);
+  const isTuned = /\d[rdg]\b/.test(state.layers);
   const all = teamwork.machines(state);
   const members = all.filter((it) => it.share > 0 || (isRunning && it.presence !== 'earlier')).slice(0, MAX_MACHINES);
   const isTeam = members.length > 1;

@@ -49,7 +49,7 @@ impl<'a> CompactModule<'a> {
     }
 }
 
-fn names(module: &str) -> [String; 3] {
+pub(in crate::backbone) fn names(module: &str) -> [String; 3] {
     [INTEGERS, ".scales", ".folded_bias"].map(|suffix| format!("{module}{suffix}"))
 }
 

@@ -9,29 +9,32 @@ use ndarray::Array2;
 use super::convolution::FoldedConvolution;
 use super::description::Pretrained;
 use super::fidelity::Fidelity;
-use super::frozen_op::{FrozenOp, run_stage};
+use super::frozen_op::{FrozenOp, TensorSource, run_stage};
 use super::readout::Quantizer;
 use super::tokens::{Adapter, FrozenTokenOp};
 use crate::layer::Sign;
 use crate::map::Map;
 use crate::network::{NetworkError, Tensor};
 use crate::numerics::Buffers;
-use crate::numerics::matrix::{flat, flat_mut};
+use crate::numerics::matrix::{flat, flat_mut, matrix};
 use crate::onnx::nodes::{Weights, write_ops};
-use crate::onnx::{OnnxGraph, OnnxValue};
+use crate::onnx::{Attribute, OnnxGraph, OnnxValue};
 use crate::ops::{Names, Op};
 
 /// The side of the test pattern that calibrates the features.
 const PATTERN_SIDE: usize = 96;
+/// A described network sees it at its own resolution, up to this one: with fewer patches, its features would lie far from those of photos.
+const MAX_PATTERN_SIDE: usize = 224;
 
 /// A pretrained network without its classifier.
 #[doc(hidden)]
 #[derive(Debug, Clone)]
 pub struct FrozenNetwork {
-    pretrained: &'static Pretrained,
+    pretrained: Pretrained,
     channels: Vec<usize>,
     /// By stage and operation.
     weights: Vec<Vec<FrozenOp>>,
+    pooling_head: Vec<FrozenOp>,
     /// By stage.
     quantizers: Vec<Quantizer>,
 }
@@ -45,11 +48,25 @@ impl FrozenNetwork {
     /// # Errors
     /// If a tensor is missing, has the wrong shape or is not finite.
     pub fn new(
-        pretrained: &'static Pretrained,
+        pretrained: Pretrained,
         channels: &[usize],
         tensors: &[Tensor],
     ) -> Result<Self, NetworkError> {
+        let mut source = |name: &str| tensors.iter().find(|tensor| tensor.name == name).cloned();
+        Self::from_source(pretrained, channels, &mut source)
+    }
+
+    /// As [`FrozenNetwork::new`], but it holds the tensors of only one operation at a time.
+    ///
+    /// # Errors
+    /// As [`FrozenNetwork::new`].
+    pub fn from_source(
+        pretrained: Pretrained,
+        channels: &[usize],
+        source: &mut TensorSource<'_>,
+    ) -> Result<Self, NetworkError> {
         let mut weights = Vec::new();
+        let mut pooling_head = Vec::new();
         let mut signs = vec![Sign::Signed];
         for (stage, ops) in
             pretrained.stages(channels, pretrained.smallest_photo()).iter().enumerate()
@@ -59,15 +76,20 @@ impl FrozenNetwork {
                 let sign = signs[op.input()];
                 // Signed inputs, such as the photo, would keep only six bits.
                 let quantizes = pretrained.is_quantized && sign == Sign::Unsigned;
-                loaded.push(FrozenOp::load(op, stage, tensors, quantizes)?);
+                loaded.push(FrozenOp::read(op, stage, source, quantizes)?);
                 signs.push(op.output_sign(sign));
             }
             // The last value is the input of the next stage.
             signs.drain(..ops.len());
             weights.push(loaded);
+            for op in
+                ops.last().iter().flat_map(|last| pretrained.pooling_head(stage, last.output()))
+            {
+                pooling_head.push(FrozenOp::read(&op, stage, source, true)?);
+            }
         }
         let channels = channels.to_vec();
-        let network = Self { pretrained, channels, weights, quantizers: Vec::new() };
+        let network = Self { pretrained, channels, weights, pooling_head, quantizers: Vec::new() };
         if pretrained.tuning.freezes_weights {
             // Its groups are tuned, and give no features.
             return Ok(network);
@@ -89,15 +111,22 @@ impl FrozenNetwork {
         tensors
     }
 
-    /// The same weights in the groups that are tuned with LoRA. `None` if it is not tuned in that way.
+    /// The same weights in these groups. `None` unless they are its own, tuned with LoRA.
     #[must_use]
-    pub fn for_lora(&self) -> Option<Self> {
-        let pretrained = self.pretrained.for_tuning().filter(|groups| groups.uses_lora())?;
-        let channels = pretrained.channels.to_vec();
+    pub fn for_lora(&self, groups: Pretrained) -> Option<Self> {
+        let pretrained =
+            Some(groups).filter(|groups| groups.uses_lora() && *groups == self.pretrained)?;
+        let channels = pretrained.channels();
         let mut all = self.weights.iter().flatten().cloned();
         let groups = pretrained.stages(&channels, pretrained.smallest_photo());
         let weights = groups.iter().map(|ops| all.by_ref().take(ops.len()).collect()).collect();
-        Some(Self { pretrained, channels, weights, quantizers: Vec::new() })
+        Some(Self {
+            pretrained,
+            channels,
+            weights,
+            pooling_head: self.pooling_head.clone(),
+            quantizers: Vec::new(),
+        })
     }
 
     /// Whether any of its operations is a convolution.
@@ -108,7 +137,7 @@ impl FrozenNetwork {
 
     /// Its description.
     #[must_use]
-    pub fn pretrained(&self) -> &'static Pretrained {
+    pub fn pretrained(&self) -> Pretrained {
         self.pretrained
     }
 
@@ -193,14 +222,65 @@ impl FrozenNetwork {
         let quantizers = if is_last_stage_only { &fixed[..] } else { &self.quantizers };
         let stages = self.stages(input).into_iter().zip(&outputs);
         let mut features = Vec::new();
-        for ((ops, output), quantizer) in
-            stages.skip(outputs.len() - quantizers.len()).zip(quantizers)
+        for ((stage, (ops, output)), quantizer) in
+            stages.enumerate().skip(outputs.len() - quantizers.len()).zip(quantizers)
         {
             let map = ops.last().map_or(input, Op::output);
-            let pooled = self.pretrained.readout.write_onnx(graph, map, output);
+            let pooled = self.write_pooled(graph, stage, map, output);
             features.push(quantizer.write_onnx(graph, &pooled));
         }
         features
+    }
+
+    /// The features of one photo, as floats, given the output of a stage.
+    pub(crate) fn pool(
+        &self,
+        stage: usize,
+        map: Map,
+        values: &[f32],
+        fidelity: Fidelity,
+    ) -> Vec<f32> {
+        let mut pooled = self.pretrained.readout.pool(self.pretrained.pooling(), map, values);
+        let head = self.pretrained.pooling_head(stage, map);
+        if !head.is_empty() {
+            let tokens = matrix(values, values.len()).to_owned();
+            pooled.extend(run_stage(
+                &head,
+                &self.pooling_head,
+                tokens,
+                fidelity,
+                &mut Buffers::default(),
+            ));
+        }
+        pooled
+    }
+
+    /// [`FrozenNetwork::pool`] as nodes. The result has the shape samples x features x 1 x 1.
+    pub(crate) fn write_pooled(
+        &self,
+        graph: &mut impl OnnxGraph,
+        stage: usize,
+        map: Map,
+        values: &OnnxValue,
+    ) -> OnnxValue {
+        let pooled =
+            self.pretrained.readout.write_onnx(graph, self.pretrained.pooling(), map, values);
+        let head = self.pretrained.pooling_head(stage, map);
+        if head.is_empty() {
+            return pooled;
+        }
+        let weights = Weights::Frozen { frozen: &self.pooling_head, adapters: &[] };
+        let of_head = write_ops(graph, &head, weights, values.clone());
+        graph.op_with("Concat", &[&pooled, &of_head], [("axis", Attribute::Int(1))])
+    }
+
+    /// The tensors of the pooling head that follows this stage, as floats.
+    pub(crate) fn published_head(&self, stage: usize, map: Map) -> Vec<Tensor> {
+        let ops = self.pretrained.pooling_head(stage, map).into_iter().zip(&self.pooling_head);
+        ops.flat_map(|(op, weights)| {
+            if let Op::Tokens(op) = op { weights.tokens().published(&op, None) } else { Vec::new() }
+        })
+        .collect()
     }
 
     /// The convolution with these names, if the stage has it.
@@ -217,15 +297,18 @@ impl FrozenNetwork {
     }
 
     fn calibrate(&self) -> Vec<Quantizer> {
+        let own_side =
+            self.pretrained.described().map(|encoder| MAX_PATTERN_SIDE.min(encoder.side.into()));
+        let side = own_side.map_or(PATTERN_SIDE, |side| self.pretrained.limit_side(side));
         let pixel = |at: usize| {
-            let plane = at / (PATTERN_SIDE * PATTERN_SIDE);
-            let y = at / PATTERN_SIDE % PATTERN_SIDE;
-            let x = at % PATTERN_SIDE;
+            let plane = at / (side * side);
+            let y = at / side % side;
+            let x = at % side;
             let patch = x / (5 + 2 * plane) * 37 + y / (7 - plane) * 91 + x / 16 * (y / 12) * 53;
             (64 + patch % 128) as u8
         };
-        let pattern: Vec<u8> = (0..3 * PATTERN_SIDE * PATTERN_SIDE).map(pixel).collect();
-        let stages = self.pooled(&[&pattern], PATTERN_SIDE, Fidelity::Fast).concat();
+        let pattern: Vec<u8> = (0..3 * side * side).map(pixel).collect();
+        let stages = self.pooled(&[&pattern], side, Fidelity::Fast).concat();
         (0..stages.len()).map(|stage| self.pretrained.readout.calibrate(stage, &stages)).collect()
     }
 
@@ -241,11 +324,11 @@ impl FrozenNetwork {
         }
         let buffers = &mut Buffers::default();
         let mut pooled = vec![Vec::new(); photos.len()];
-        for (ops, weights) in self.stages(input).iter().zip(&self.weights) {
+        for (stage, (ops, weights)) in self.stages(input).iter().zip(&self.weights).enumerate() {
             below = run_stage(ops, weights, below, fidelity, buffers);
             let map = ops.last().map_or(input, Op::output);
             for (pooled, values) in pooled.iter_mut().zip(flat(&below).chunks(map.values())) {
-                pooled.push(self.pretrained.readout.pool(map, values));
+                pooled.push(self.pool(stage, map, values, fidelity));
             }
         }
         pooled

@@ -114,7 +114,7 @@ impl<'a> AdaptedLinear<'a> {
                 vectorized!(for token in to.chunks_exact_mut(channels) {
                     token.iter_mut().zip(gain).for_each(|(gradient, gain)| *gradient *= gain);
                 });
-                unstandardize(inputs, channels, to);
+                unstandardize(inputs, channels, self.frozen.epsilon, to);
             }
         }
         vec![of_down, of_up, of_bias]

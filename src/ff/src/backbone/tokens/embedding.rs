@@ -15,7 +15,7 @@ pub(crate) struct FrozenEmbedding {
     /// (Row, column, colour) x channels.
     projection: Array2<f32>,
     bias: Vec<f32>,
-    /// With its position embedding.
+    /// With its position embedding; empty if there is none.
     class_token: Vec<f32>,
     /// Those of the patches, on the published grid.
     positions: Vec<f32>,
@@ -30,30 +30,27 @@ impl FrozenEmbedding {
         let [weight, bias] = weight_and_bias(op.projection);
         let filters = find_tensor(tensors, &weight, &[channels, 3, op.patch, op.patch])?;
         let bias = find_tensor(tensors, &bias, &[channels])?.to_vec();
-        let class_token = find_tensor(tensors, op.class_token, &[1, 1, channels])?;
-        let positions = find_tensor(tensors, op.positions, &[1, 1 + op.grid * op.grid, channels])?;
+        let class_token = op
+            .class_token
+            .map(|name| find_tensor(tensors, name, &[1, 1, channels]))
+            .transpose()?
+            .unwrap_or_default();
+        let positions = find_tensor(tensors, op.positions, &op.positions_shape(channels))?;
+        let (of_class_token, of_patches) = positions.split_at(class_token.len());
         let patch = Layout::of(Map::photo(op.patch));
         let mut projection = Array2::zeros((patch.map.values(), channels));
         for (at, weights) in matrix(filters, patch.map.values()).columns().into_iter().enumerate() {
             projection.row_mut(patch.offset(at)).assign(&weights);
         }
         let class_token =
-            class_token.iter().zip(positions).map(|(x, position)| x + position).collect();
-        Ok(Self { op, projection, bias, class_token, positions: positions[channels..].to_vec() })
+            class_token.iter().zip(of_class_token).map(|(x, position)| x + position).collect();
+        Ok(Self { op, projection, bias, class_token, positions: of_patches.to_vec() })
     }
 
     /// What does not depend on the photo: the class token, and the bias and position of `grid` x `grid` patches.
     fn offsets(&self, grid: usize) -> Vec<f32> {
-        let channels = self.bias.len();
         let mut offsets = [self.class_token.clone(), self.bias.repeat(grid * grid)].concat();
-        for (at, token) in offsets.chunks_exact_mut(channels).skip(1).enumerate() {
-            for (row, down) in bicubic_taps(at / grid, self.op.grid, grid) {
-                for (column, across) in bicubic_taps(at % grid, self.op.grid, grid) {
-                    let position = &self.positions[(row * self.op.grid + column) * channels..];
-                    token.iter_mut().zip(position).for_each(|(sum, x)| *sum += down * across * x);
-                }
-            }
-        }
+        add_positions(&self.positions, self.op.grid, grid, &mut offsets[self.class_token.len()..]);
         offsets
     }
 
@@ -75,7 +72,7 @@ impl FrozenEmbedding {
                 }
             }
             tokens.copy_from_slice(&offsets);
-            let of_patches = matrix_mut(&mut tokens[channels..], channels);
+            let of_patches = matrix_mut(&mut tokens[self.class_token.len()..], channels);
             multiply_add(matrix(&patches, patch_values), self.projection.view(), of_patches);
         }
     }
@@ -92,16 +89,19 @@ impl FrozenEmbedding {
 
     /// The tensors of an ordinary embedding that computes the same.
     pub(super) fn published(&self) -> Vec<Tensor> {
-        let Embedding { patch, grid, projection, class_token, positions } = self.op;
+        let Embedding { patch, projection, class_token, positions, .. } = self.op;
         let channels = self.bias.len();
         let [weight, bias] = weight_and_bias(projection);
-        let all_positions = [vec![0.0; channels], self.positions.clone()].concat();
-        vec![
+        let all_positions = [vec![0.0; self.class_token.len()], self.positions.clone()].concat();
+        let mut tensors = vec![
             Tensor::new(&weight, &[channels, 3, patch, patch], &self.filters()),
             Tensor::new(&bias, &[channels], &self.bias),
-            Tensor::new(class_token, &[1, 1, channels], &self.class_token),
-            Tensor::new(positions, &[1, 1 + grid * grid, channels], &all_positions),
-        ]
+        ];
+        tensors.extend(
+            class_token.map(|name| Tensor::new(name, &[1, 1, channels], &self.class_token)),
+        );
+        tensors.push(Tensor::new(positions, &self.op.positions_shape(channels), &all_positions));
+        tensors
     }
 
     pub(super) fn write_onnx(
@@ -113,20 +113,35 @@ impl FrozenEmbedding {
         let channels = self.bias.len();
         let side = self.op.patch;
         let grid = photo.height / side;
-        let tokens = 1 + grid * grid;
+        let tokens = self.op.class_tokens() + grid * grid;
         let filters = graph.floats(&[channels, 3, side, side], &self.filters());
         let window =
             ["kernel_shape", "strides"].map(|name| (name, Attribute::Ints(vec![side as i64; 2])));
         let projected = graph.op_with("Conv", &[pixels, &filters], window);
-        let planes = graph.reshape_samples(&projected, &[grid * grid]);
-        // A column of zeros makes room for the class token.
-        let pads = graph.ints(&[0, 1, 0, 0]);
-        let padded = graph.op("Pad", &[&planes, &pads]);
-        let by_channel = graph.reshape_samples(&padded, &[channels, tokens]);
+        let mut planes = graph.reshape_samples(&projected, &[grid * grid]);
+        if self.op.class_token.is_some() {
+            // A column of zeros makes room for the class token.
+            let pads = graph.ints(&[0, 1, 0, 0]);
+            planes = graph.op("Pad", &[&planes, &pads]);
+        }
+        let by_channel = graph.reshape_samples(&planes, &[channels, tokens]);
         let by_token = graph.transpose(&by_channel, &[0, 2, 1]);
         let offsets = graph.floats(&[1, tokens, channels], &self.offsets(grid));
         let embedded = graph.op("Add", &[&by_token, &offsets]);
         graph.reshape_samples(&embedded, &[channels])
+    }
+}
+
+/// Resizes the position embeddings of a grid of side `from` to one of side `to`, and adds them to its patches.
+pub(crate) fn add_positions(positions: &[f32], from: usize, to: usize, patches: &mut [f32]) {
+    let channels = positions.len() / (from * from);
+    for (at, token) in patches.chunks_exact_mut(channels).enumerate() {
+        for (row, down) in bicubic_taps(at / to, from, to) {
+            for (column, across) in bicubic_taps(at % to, from, to) {
+                let position = &positions[(row * from + column) * channels..];
+                token.iter_mut().zip(position).for_each(|(sum, x)| *sum += down * across * x);
+            }
+        }
     }
 }
 

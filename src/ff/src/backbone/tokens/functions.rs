@@ -8,26 +8,24 @@ use crate::numerics::reductions::{byte, dot, extremes, nearest, relu, sum};
 use crate::numerics::simd::vectorized;
 use crate::onnx::{Attribute, OnnxGraph, OnnxValue};
 
-const NORM_EPSILON: f32 = 1e-6;
-
 /// LayerNorm without gain and bias. Returns one over the standard deviation.
 #[inline(always)]
-pub(super) fn standardize(token: &mut [f32]) -> f32 {
+pub(super) fn standardize(token: &mut [f32], epsilon: f32) -> f32 {
     let count = token.len() as f32;
     let mean = sum(token) / count;
     token.iter_mut().for_each(|x| *x -= mean);
-    let inverse = 1.0 / (dot(token, token) / count + NORM_EPSILON).sqrt();
+    let inverse = 1.0 / (dot(token, token) / count + epsilon).sqrt();
     token.iter_mut().for_each(|x| *x *= inverse);
     inverse
 }
 
 /// Takes `gradients` back through the [`standardize`] of each token of `inputs`.
-pub(super) fn unstandardize(inputs: &[f32], channels: usize, gradients: &mut [f32]) {
+pub(super) fn unstandardize(inputs: &[f32], channels: usize, epsilon: f32, gradients: &mut [f32]) {
     let mut token = vec![0.0; channels];
     let tokens = inputs.chunks_exact(channels).zip(gradients.chunks_exact_mut(channels));
     vectorized!(for (input, gradients) in tokens {
         token.copy_from_slice(input);
-        let inverse = standardize(&mut token);
+        let inverse = standardize(&mut token, epsilon);
         let mean = sum(gradients) / channels as f32;
         let along = dot(gradients, &token) / channels as f32;
         for (gradient, x) in gradients.iter_mut().zip(&token) {
@@ -41,13 +39,10 @@ pub(super) fn write_layer_norm(
     graph: &mut impl OnnxGraph,
     tokens: &OnnxValue,
     gain: &[f32],
+    epsilon: f32,
 ) -> OnnxValue {
     let gain = graph.floats(&[gain.len()], gain);
-    graph.op_with(
-        "LayerNormalization",
-        &[tokens, &gain],
-        [("epsilon", Attribute::Float(NORM_EPSILON))],
-    )
+    graph.op_with("LayerNormalization", &[tokens, &gain], [("epsilon", Attribute::Float(epsilon))])
 }
 
 /// Horner's rule; the highest coefficient comes first.

@@ -21,6 +21,7 @@ use crate::ops::{NormLinearAct, TokenOp, weight_and_bias};
 pub(crate) struct FrozenLinear {
     /// It is not folded, because it shrinks the largest channels before they are rounded.
     pub(super) norm_gain: Option<Vec<f32>>,
+    pub(super) epsilon: f32,
     /// With the LayerScale.
     pub(super) weights: PackedWeights,
     /// Without it. They are made for the first backward pass.
@@ -66,6 +67,7 @@ impl FrozenLinear {
         };
         Ok(Self {
             norm_gain: norm_gain.map(<[f32]>::to_vec),
+            epsilon: linear.epsilon,
             weights,
             transposed: OnceLock::new(),
             bias,
@@ -125,7 +127,7 @@ impl FrozenLinear {
         let Some(gain) = &self.norm_gain else { return inputs.into() };
         let mut tokens = inputs.to_vec();
         vectorized!(for token in tokens.chunks_exact_mut(gain.len()) {
-            standardize(token);
+            standardize(token, self.epsilon);
             token.iter_mut().zip(gain).for_each(|(x, gain)| *x *= gain);
         });
         tokens.into()
@@ -148,7 +150,8 @@ impl FrozenLinear {
         adapter: Option<Adapter<'_>>,
         input: &OnnxValue,
     ) -> OnnxValue {
-        let normalized = self.norm_gain.as_ref().map(|gain| write_layer_norm(graph, input, gain));
+        let normalized =
+            self.norm_gain.as_ref().map(|gain| write_layer_norm(graph, input, gain, self.epsilon));
         let input = normalized.as_ref().unwrap_or(input);
         let bias = self.scaled(&self.bias_with(adapter));
         let mut output = self.weights.write_onnx(graph, input, &bias);

@@ -7,29 +7,36 @@ pub(crate) mod attention;
 mod embedding;
 mod functions;
 mod linear;
-pub(crate) mod pooling;
+mod pooling;
 mod quantized;
 #[cfg(test)]
 mod tests;
 #[cfg(test)]
 mod tuning_tests;
 
+use std::sync::Arc;
+
 pub(crate) use self::adapted::{AdaptedLinear, AdapterTape};
 use self::embedding::FrozenEmbedding;
+pub(super) use self::embedding::add_positions;
 pub(crate) use self::linear::Adapter;
 use self::linear::FrozenLinear;
 use super::fidelity::Fidelity;
 use crate::network::{NetworkError, Tensor};
 use crate::onnx::{OnnxGraph, OnnxValue};
-use crate::ops::{TokenKind, TokenOp};
+use crate::ops::{Pooling, TokenKind, TokenOp};
 
 /// An operation with its weights, for photos of any side.
 #[derive(Debug, Clone)]
 pub(crate) enum FrozenTokenOp {
     Embedding(FrozenEmbedding),
-    Linear(Box<FrozenLinear>),
-    Attention { heads: usize },
-    Pooling,
+    /// The network of the features and that of a tuning share it.
+    Linear(Arc<FrozenLinear>),
+    Attention {
+        heads: usize,
+    },
+    Pooling(Pooling),
+    FirstToken,
 }
 
 impl FrozenTokenOp {
@@ -39,10 +46,11 @@ impl FrozenTokenOp {
                 Self::Embedding(FrozenEmbedding::load(embedding, op.channels, tensors)?)
             }
             TokenKind::Linear(linear) => {
-                Self::Linear(Box::new(FrozenLinear::load(op, linear, tensors)?))
+                Self::Linear(Arc::new(FrozenLinear::load(op, linear, tensors)?))
             }
             TokenKind::Attention { heads } => Self::Attention { heads },
-            TokenKind::Pooling => Self::Pooling,
+            TokenKind::Pooling(pooling) => Self::Pooling(pooling),
+            TokenKind::FirstToken => Self::FirstToken,
         })
     }
 
@@ -52,7 +60,8 @@ impl FrozenTokenOp {
             Self::Embedding(embedding) => embedding.run(op.input_map, inputs, to),
             Self::Linear(linear) => linear.run(fidelity.period(op), inputs, to),
             Self::Attention { heads } => attention::run(op.output(), *heads, inputs, to),
-            Self::Pooling => pooling::run(op.input_map, inputs, to),
+            Self::FirstToken => pooling::first_token(op.input_map, inputs, to),
+            Self::Pooling(pooling) => pooling.run(op.input_map, inputs, to),
         }
     }
 
@@ -84,7 +93,8 @@ impl FrozenTokenOp {
         match self {
             Self::Embedding(embedding) => embedding.write_onnx(graph, op.input_map, input),
             Self::Linear(linear) => linear.write_onnx(graph, adapter, input),
-            Self::Pooling => pooling::write_onnx(graph, op.input_map, input),
+            Self::FirstToken => pooling::write_first_token(graph, op.input_map, input),
+            Self::Pooling(pooling) => pooling.write_onnx(graph, op.input_map, input),
             Self::Attention { heads } => attention::write_onnx(graph, op.output(), *heads, input),
         }
     }

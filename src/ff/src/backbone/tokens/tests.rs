@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use ndarray::Array2;
 use serde::Deserialize;
 
-use crate::backbone::dinov2::DINOV2;
+use crate::backbone::encoder::dinov2::DINOV2;
 use crate::backbone::frozen_op::{FrozenOp, run_stage};
 use crate::{Buffers, Fidelity, FrozenNetwork, Map, Pretrained, Rounding, Tensor};
 
@@ -70,7 +70,7 @@ fn each_operation_gives_the_values_of_pytorch() {
 
 #[test]
 fn features_are_pinned_and_do_not_depend_on_other_photos() {
-    let network = FrozenNetwork::new(&DINOV2, CHANNELS, &tensors()).unwrap();
+    let network = FrozenNetwork::new(DINOV2, CHANNELS, &tensors()).unwrap();
     let mut all = Vec::new();
     // The second side is no multiple of the patch.
     for side in [SIDE, 75] {
@@ -89,22 +89,22 @@ fn extreme_weights_give_features_and_a_missing_tensor_is_named() {
     for extreme in [0.0, f32::MAX] {
         let mut tensors = tensors();
         tensors.iter_mut().for_each(|tensor| tensor.data.fill(extreme));
-        let network = FrozenNetwork::new(&DINOV2, CHANNELS, &tensors).unwrap();
+        let network = FrozenNetwork::new(DINOV2, CHANNELS, &tensors).unwrap();
         assert_eq!(network.features(&[&photo("a", SIDE)], SIDE).concat().len(), 2 * CHANNELS[0]);
     }
     let mut tensors = tensors();
     tensors.retain(|tensor| tensor.name != "encoder.layer.1.mlp.fc2.bias");
     let has_tensor = |name: &str| tensors.iter().any(|tensor| tensor.name == name);
-    assert_eq!(Pretrained::recognize(has_tensor), Some(&DINOV2));
-    let error = FrozenNetwork::new(&DINOV2, CHANNELS, &tensors).unwrap_err().to_string();
+    assert_eq!(Pretrained::recognize(has_tensor), Some(DINOV2));
+    let error = FrozenNetwork::new(DINOV2, CHANNELS, &tensors).unwrap_err().to_string();
     assert!(error.contains("encoder.layer.1.mlp.fc2.bias"), "{error}");
 }
 
 #[test]
 fn the_compact_form_gives_the_same_features_and_exports() {
-    let original = FrozenNetwork::new(&DINOV2, CHANNELS, &tensors()).unwrap();
+    let original = FrozenNetwork::new(DINOV2, CHANNELS, &tensors()).unwrap();
     let compact = original.compact(&tensors());
-    let loaded = FrozenNetwork::new(&DINOV2, CHANNELS, &compact).unwrap();
+    let loaded = FrozenNetwork::new(DINOV2, CHANNELS, &compact).unwrap();
     let photo = photo("photo", SIDE);
     for fidelity in [Fidelity::Fast, Fidelity::Precise] {
         let features = |network: &FrozenNetwork| network.features_with(&[&photo], SIDE, fidelity);

@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 
 use ndarray::Array2;
 
-use super::pooling;
 use super::tests::{made_up, tensors};
-use crate::backbone::dinov2::{DINOV2, DINOV2_GROUPS};
+use crate::backbone::encoder::dinov2::{DINOV2, DINOV2_GROUPS};
 use crate::backbone::frozen_op::{FrozenOp, run_stage};
 use crate::numerics::matrix::{flat, flat_mut, matrix};
 use crate::numerics::reductions::dot;
+use crate::ops::Pooling;
 use crate::tests::Scoped;
 use crate::{
     Activations, Answers, Architecture, Buffers, Change, Encoding, Fidelity, FirstInput,
@@ -23,7 +23,7 @@ const TUNED: Shard = Shard { layer: 1, index: 0 };
 fn spec() -> NetworkSpec {
     let layers = "3x42x42,128d,128d".parse::<Architecture>().unwrap().with_products(Precision::I8);
     layers
-        .attach(FrozenNetwork::new(&DINOV2_GROUPS, &layers.channels(), &tensors()).unwrap().into());
+        .attach(FrozenNetwork::new(DINOV2_GROUPS, &layers.channels(), &tensors()).unwrap().into());
     let usual = NetworkSpec::default_for(Objective::Softmax, Optimizer::Adam, layers, 3);
     let spec = NetworkSpec {
         encoding: Encoding::F32,
@@ -150,7 +150,7 @@ fn the_published_tensors_give_the_same_answers_without_adapters() {
             ops.iter().map(|op| FrozenOp::load(op, 0, &tensors, true).unwrap()).collect();
         below = run_stage(&ops, &weights, below, Fidelity::Precise, &mut Buffers::default());
         let mut pooled = Array2::zeros((PHOTOS, 256));
-        pooling::run(spec.output(TUNED), flat(&below), flat_mut(&mut pooled));
+        Pooling::ClassTokenAndMean.run(spec.output(TUNED), flat(&below), flat_mut(&mut pooled));
         features.append(ndarray::Axis(1), pooled.view()).unwrap();
     }
     let [.., weight, bias] = &tensors[..] else { panic!("no classifier") };
@@ -160,7 +160,7 @@ fn the_published_tensors_give_the_same_answers_without_adapters() {
         flat(&network.answer(&photos(), false, &Inline).softmax),
     );
     assert!(error < 0.02, "{error}");
-    assert!(FrozenNetwork::new(&DINOV2, &[128; 2], &tensors).is_ok());
+    assert!(FrozenNetwork::new(DINOV2, &[128; 2], &tensors).is_ok());
 }
 
 #[test]

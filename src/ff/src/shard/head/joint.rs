@@ -9,13 +9,14 @@ use std::ops::Range;
 
 use ndarray::{Array2, ArrayView2};
 
-use crate::backbone::tokens::pooling;
+use crate::backbone::Tuning;
 use crate::numerics::Inline;
 use crate::numerics::kernel::ranges;
-use crate::numerics::matrix::{flat, flat_mut, rows};
+use crate::numerics::matrix::{columns_mut, flat, flat_mut, rows};
 use crate::numerics::multiply::multiply_add;
 use crate::numerics::product::times;
 use crate::numerics::ridge::solve;
+use crate::numerics::workers::each;
 use crate::shard::batch_norm::scale;
 use crate::shard::state::ShardState;
 use crate::shard::{Activations, Context};
@@ -29,6 +30,9 @@ const BLOCK: usize = 16;
 
 /// The ridge of such a fit, for each feature.
 const RIDGE: f32 = 0.125;
+
+/// With large groups, the last one counts this many times as much as each other.
+const LAST_GROUP_WEIGHT: f32 = 4.0;
 
 /// The share of a step in the running means.
 const AVERAGING: f32 = 0.05;
@@ -44,9 +48,17 @@ pub(in crate::shard) fn passed_up(
         let map = cx.spec.output(cx.shard);
         let first = cx.spec.pooled_features(cx.shard.layer);
         let all = flat_mut(&mut logits).chunks_exact_mut(below.ncols());
-        for (tokens, all) in flat(&states).chunks_exact(map.values()).zip(all) {
-            pooling::run(map, tokens, &mut all[first..]);
-        }
+        let spec = cx.spec;
+        let layer = cx.shard.layer;
+        each(cx.workers, flat(&states).chunks_exact(map.values()).zip(all), |(tokens, all)| {
+            let own = &mut all[first..spec.pooled_features(layer + 1)];
+            match spec.layers.frozen() {
+                Some(frozen) => {
+                    own.copy_from_slice(&frozen.pool(layer, map, tokens, spec.fidelity()))
+                }
+                None => own.fill(f32::NAN),
+            }
+        });
     }
     Activations { states, logits }
 }
@@ -90,13 +102,19 @@ impl ShardState {
         self.update_means(place, features, &targets);
         let standardized = self.standardized(place, features);
         let rate = rate(spec.last_fit(), self.step);
+        let weighed = weighed(spec, standardized.clone());
         for block in ranges(0..labels.len(), BLOCK) {
             let samples = rows(&standardized, block.clone());
+            let directions = rows(&weighed, block.clone());
             let mut errors = (&rows(&targets, block) - &self.joint_scores(place, samples)) * rate;
-            let mut gram = times(samples, samples.t(), &Inline);
+            let mut gram = times(samples, directions.t(), &Inline);
             gram.diag_mut().mapv_inplace(|square| square + RIDGE * features.ncols() as f32);
             solve(gram, &mut errors);
-            multiply_add(errors.t(), samples, self.parameter_mut(place.weights).value.view_mut());
+            multiply_add(
+                errors.t(),
+                directions,
+                self.parameter_mut(place.weights).value.view_mut(),
+            );
         }
     }
 
@@ -112,6 +130,14 @@ impl ShardState {
         blend(variances, &Array2::from_shape_fn(features.dim(), square), share);
         blend(flat_mut(&mut self.parameter_mut(place.bias).value), targets, share);
     }
+}
+
+fn weighed(spec: &NetworkSpec, mut features: Array2<f32>) -> Array2<f32> {
+    if spec.layers.tuning() == Tuning::LORA_LARGE_GROUPS {
+        let last = spec.pooled_features(spec.depth() - 1)..features.ncols();
+        columns_mut(&mut features, last).mapv_inplace(|x| LAST_GROUP_WEIGHT * x);
+    }
+    features
 }
 
 /// The share of its errors that a step corrects. It falls during the last fit, so that the noise of single steps fades.

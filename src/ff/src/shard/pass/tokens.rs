@@ -6,15 +6,15 @@ use ndarray::Array2;
 
 use super::{GradientSums, Mode, Pass, Record};
 use crate::backbone::Fidelity;
-use crate::backbone::tokens::{AdaptedLinear, AdapterTape, FrozenTokenOp, attention, pooling};
+use crate::backbone::tokens::{AdaptedLinear, AdapterTape, FrozenTokenOp, attention};
 use crate::numerics::matrix::{flat, flat_mut};
 use crate::numerics::reductions::add;
 use crate::numerics::workers::{Phase, each};
-use crate::ops::{TokenKind, TokenOp};
+use crate::ops::{Pooling, TokenKind, TokenOp};
 use crate::optimizer::Rule;
 use crate::shard::Context;
 use crate::shard::state::ShardState;
-use crate::spec::{NetworkSpec, Precision, WiredOp};
+use crate::spec::{NetworkSpec, WiredOp};
 
 /// A part has whole photos, and about this many tokens, so that it stays in the processor's cache.
 const PART_TOKENS: usize = 100;
@@ -41,13 +41,18 @@ impl<'a> Step<'a> {
         at: usize,
     ) -> Self {
         let frozen = match op.kind {
-            TokenKind::Pooling => Some(&FrozenTokenOp::Pooling),
-            TokenKind::Embedding(_) | TokenKind::Linear(_) | TokenKind::Attention { .. } => {
+            TokenKind::Pooling(Pooling::Mean) => Some(&FrozenTokenOp::Pooling(Pooling::Mean)),
+            TokenKind::Pooling(Pooling::ClassTokenAndMean) => {
+                Some(&FrozenTokenOp::Pooling(Pooling::ClassTokenAndMean))
+            }
+            TokenKind::FirstToken
+            | TokenKind::Embedding(_)
+            | TokenKind::Linear(_)
+            | TokenKind::Attention { .. } => {
                 spec.layers.frozen().and_then(|frozen| frozen.token_op(layer, at))
             }
         };
-        let is_fast = spec.layers.products() == Precision::I8;
-        let fidelity = if is_fast { Fidelity::Fast } else { Fidelity::Precise };
+        let fidelity = spec.fidelity();
         let photos = (PART_TOKENS / op.input_map.height).max(1);
         Self { pass, op, wired: &pass.ops[at], frozen, fidelity, photos }
     }
@@ -134,10 +139,13 @@ impl<'a> Step<'a> {
                     (TokenKind::Attention { heads }, None) => {
                         attention::backward(op.output(), heads, inputs, above, below)
                     }
-                    (TokenKind::Pooling, None) => {
-                        pooling::backward(op.input_map, inputs, above, below)
+                    (TokenKind::Pooling(pooling), None) => {
+                        pooling.backward(op.input_map, inputs, above, below)
                     }
-                    (TokenKind::Embedding(_) | TokenKind::Linear(_), None) => below.fill(f32::NAN),
+                    (
+                        TokenKind::Embedding(_) | TokenKind::Linear(_) | TokenKind::FirstToken,
+                        None,
+                    ) => below.fill(f32::NAN),
                 }
             },
         );

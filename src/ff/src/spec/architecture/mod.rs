@@ -3,12 +3,15 @@
 //! Rule: equal networks have one notation, such as `784,500,500`, `3x32x32,64c3p2+64c3,500` or
 //! `3x96x96,64r/2,128r`, because it is hashed into the run id. The input keeps its shape only if there is a convolution.
 
+mod spec_fields;
+
 use std::fmt;
 use std::str::FromStr;
 use std::sync::{Arc, OnceLock};
 
-use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use serde::{Deserialize, Serialize};
 
+pub(super) use self::spec_fields::SpecFields;
 use super::body::Body;
 use super::choices::Precision;
 use crate::backbone::{FrozenNetwork, Pretrained, Tuning};
@@ -60,46 +63,6 @@ impl fmt::Debug for FrozenSlot {
     }
 }
 
-/// An architecture as fields of a spec. Scripts read the list of layers, which therefore holds nothing else.
-#[derive(Serialize, Deserialize)]
-pub(super) struct SpecFields {
-    layers: Architecture,
-    #[serde(default, skip_serializing_if = "is_f32")]
-    products: Precision,
-    #[serde(default, skip_serializing_if = "is_zero")]
-    validation_steps: u16,
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    class_sizes: Vec<u32>,
-}
-
-fn is_zero(steps: &u16) -> bool {
-    *steps == 0
-}
-
-fn is_f32(products: &Precision) -> bool {
-    *products == Precision::F32
-}
-
-impl SpecFields {
-    pub(super) fn serialize<S: Serializer>(
-        layers: &Architecture,
-        to: S,
-    ) -> Result<S::Ok, S::Error> {
-        let Architecture { products, validation_steps, .. } = *layers;
-        let class_sizes = layers.class_sizes.clone();
-        Serialize::serialize(
-            &Self { layers: layers.clone(), products, validation_steps, class_sizes },
-            to,
-        )
-    }
-
-    pub(super) fn deserialize<'a, D: Deserializer<'a>>(from: D) -> Result<Architecture, D::Error> {
-        let Self { layers, products, validation_steps, class_sizes } =
-            Deserialize::deserialize(from)?;
-        Ok(Architecture { validation_steps, class_sizes, ..layers.with_products(products) })
-    }
-}
-
 /// A layer's last product, after the rest of it.
 type Entry = (Body, Layer);
 
@@ -137,7 +100,7 @@ impl Architecture {
     /// The pretrained network whose stages it has.
     #[doc(hidden)]
     #[must_use]
-    pub fn pretrained(&self) -> Option<&'static Pretrained> {
+    pub fn pretrained(&self) -> Option<Pretrained> {
         (0..self.layers.len()).find_map(|at| self.pretrained_at(at))
     }
 
@@ -145,13 +108,26 @@ impl Architecture {
     #[doc(hidden)]
     #[must_use]
     pub fn is_whole_pretrained(&self) -> bool {
-        self.pretrained().is_some_and(|pretrained| self.channels() == pretrained.channels)
+        self.pretrained().is_some_and(|pretrained| self.channels() == pretrained.channels())
     }
 
     /// The pretrained network of which layer `at` is a stage.
-    pub(super) fn pretrained_at(&self, at: usize) -> Option<&'static Pretrained> {
-        let Body::Stage { pretrained, .. } = self.bodies.get(at)? else { return None };
-        Some(pretrained)
+    pub(super) fn pretrained_at(&self, at: usize) -> Option<Pretrained> {
+        self.bodies.get(at)?.pretrained()
+    }
+
+    /// The same layers, in which groups such as `768d` are those of this transformer.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_pretrained(mut self, network: Pretrained) -> Self {
+        for body in &mut self.bodies {
+            if let Body::Stage { pretrained, encoder, .. } = body
+                && pretrained.uses_lora()
+            {
+                *encoder = network.described();
+            }
+        }
+        self
     }
 
     /// What the learning rate of layer `at` is divided by: the 4 of `64r/4`.
@@ -224,7 +200,7 @@ impl Architecture {
     /// Whether its layers are groups of frozen blocks with adapters, such as `384d`.
     #[must_use]
     pub fn has_adapters(&self) -> bool {
-        self.tuning() == Tuning::LORA
+        self.tuning().freezes_weights
     }
 
     /// What follows from the way in which its layers learn.
@@ -306,7 +282,7 @@ impl<const N: usize> From<[usize; N]> for Architecture {
 #[error(
     "{0:?} is neither a width (500), nor filters (64c3, or 64c3p2 to pool 2x2 positions), nor two sets of \
      filters with one head (64c3p2+64c3), nor a stage of a ResNet (64r, or 64r/4 to learn at a quarter of \
-     the rate), nor a group of DINOv2's blocks (384d), nor, at the start, an image's planes x height x width (3x32x32)"
+     the rate), nor a group of a transformer's blocks (384d or 384g), nor, at the start, an image's planes x height x width (3x32x32)"
 )]
 pub struct ArchitectureError(String);
 
@@ -363,7 +339,10 @@ fn stage(text: &str) -> Option<Entry> {
         .find(|pretrained| stage.ends_with(pretrained.letter))?;
     let channels = stage.strip_suffix(pretrained.letter)?.parse().ok()?;
     let slowdown = slowdown.parse().ok().filter(|slowdown| *slowdown > 0)?;
-    Some((Body::Stage { pretrained, slowdown }, Layer::Convolution { channels, pools: false }))
+    Some((
+        Body::Stage { pretrained, encoder: None, slowdown },
+        Layer::Convolution { channels, pools: false },
+    ))
 }
 
 impl fmt::Display for Word {
@@ -402,7 +381,7 @@ impl From<Architecture> for Vec<Word> {
         let layer = |(body, last): Entry| match body {
             Body::Single => Word::of(&last.notation()),
             Body::Pair(first) => Word::Text(format!("{}+{}", first.notation(), last.notation())),
-            Body::Stage { pretrained, slowdown } => {
+            Body::Stage { pretrained, slowdown, .. } => {
                 let stage = format!("{}{}", last.channels(), pretrained.letter);
                 Word::Text(if slowdown == 1 { stage } else { format!("{stage}/{slowdown}") })
             }

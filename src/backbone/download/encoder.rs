@@ -1,0 +1,222 @@
+//! Downloads an encoder from the hub, and keeps only its quantized file.
+//!
+//! Rule: all that can be checked without the weights is checked before the user is asked.
+
+use std::{
+    fs::{self, File},
+    io::{self, Read as _},
+    ops::Range,
+};
+
+use sha2::{Digest as _, Sha256};
+
+use super::{
+    failure::{DownloadError, Progress},
+    hub::Hub,
+    partial_file::PartialFile,
+    repository::Repository,
+    request::Part,
+    transfer::{Transfer, Wanted},
+};
+use crate::{
+    backbone::{
+        encoders::{
+            config::{CONFIG, Config},
+            error::ImportError,
+            folder::ModelFolder,
+            pins::{pin, pinned},
+            quantized_file::QuantizedFile,
+            tensor_index::{TensorIndex, WEIGHTS},
+        },
+        weights::missing_networks,
+    },
+    cache::models::model_path,
+    data::BackboneId,
+    spec::HubName,
+    text::megabytes,
+};
+
+/// The largest encoder in floats, with a text encoder of its size.
+const MAX_DOWNLOAD_BYTES: u64 = 8 << 30;
+
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum HubError {
+    #[error(
+        "there is no such folder, and {0} has no such repository or revision with a config.json; check the name"
+    )]
+    NotFound(String),
+    #[error(
+        "{0} denies access, so the repository is gated, private or missing; check the name, or accept its terms there and set HF_TOKEN"
+    )]
+    Denied(String),
+    #[error("it cannot be downloaded ({0})")]
+    Download(DownloadError),
+    #[error(transparent)]
+    Import(#[from] ImportError),
+}
+
+impl From<DownloadError> for HubError {
+    fn from(error: DownloadError) -> Self {
+        if let DownloadError::Status { code: 401 | 403, host, .. } = error {
+            Self::Denied(host)
+        } else {
+            Self::Download(error)
+        }
+    }
+}
+
+/// A supported network whose weights are still on the hub.
+pub(crate) struct EncoderDownload<'a> {
+    name: &'a HubName,
+    /// The weights that it must give, if a run or an earlier download has fixed them.
+    expected: Option<&'a BackboneId>,
+    origin: HubName,
+    config: Config,
+    index: TensorIndex,
+    sha256: Option<String>,
+    licence: Option<String>,
+}
+
+impl<'a> EncoderDownload<'a> {
+    /// Takes the network from the cache of the hub's own clients. `None` unless that has all its files.
+    pub(crate) fn import_from_client(
+        hub: &Hub,
+        name: &HubName,
+        expected: Option<&BackboneId>,
+    ) -> Option<()> {
+        let folder = hub.client_folder(name.repository())?;
+        let commit = fs::read_to_string(folder.join("refs").join(name.revision()));
+        let origin = name.at(commit.as_deref().map_or(name.revision(), str::trim))?;
+        let file = ModelFolder::open(&folder.join("snapshots").join(origin.revision()))
+            .ok()?
+            .quantize()
+            .ok()?;
+        is_expected(&file, expected).then(|| keep(&file, name, &origin).ok())?
+    }
+
+    /// Reads the configuration and the header of the weights.
+    pub(crate) fn prepare(
+        hub: &Hub,
+        name: &'a HubName,
+        expected: Option<&'a BackboneId>,
+    ) -> Result<Self, HubError> {
+        let mut repository = Repository::new(hub, name);
+        if expected.is_some() && repository.read(CONFIG, &Part::From(0))?.is_none() {
+            repository.fall_back_to_main();
+        }
+        let config = Config::read(|file| match repository.read(file, &Part::From(0))? {
+            None if file == CONFIG => Err(HubError::NotFound(hub.host()?)),
+            reply => Ok(reply.map(|reply| reply.bytes)),
+        })?;
+        let mut size = None;
+        let mut sha256 = None;
+        let index = TensorIndex::read::<HubError>(&config, |range| {
+            let reply = repository.read(WEIGHTS, &Part::Range(range))?;
+            let reply =
+                reply.ok_or_else(|| ImportError::without_weights(|file| repository.has(file)))?;
+            size = reply.size;
+            sha256 = reply.sha256;
+            Ok(reply.bytes)
+        })?;
+        index.check_len(size.unwrap_or(index.file_len()))?;
+        if index.file_len() > MAX_DOWNLOAD_BYTES {
+            return Err(ImportError::Unsupported(format!(
+                "its file has {}",
+                megabytes(index.file_len())
+            ))
+            .into());
+        }
+        // Some mirrors state no hash beside a part of a file.
+        let sha256 = sha256.or_else(|| repository.read(WEIGHTS, &Part::Head).ok()??.sha256);
+        let licence = repository.licence();
+        Ok(Self {
+            name,
+            expected,
+            origin: repository.origin().clone(),
+            config,
+            index,
+            sha256,
+            licence,
+        })
+    }
+
+    /// A known hash of the result proves the tensors alone. The hub's hash proves only the whole file.
+    fn range(&self) -> Range<u64> {
+        if self.expected.is_some() { self.index.span() } else { 0..self.index.file_len() }
+    }
+
+    pub(crate) fn size(&self) -> u64 {
+        self.range().end - self.range().start
+    }
+
+    /// What the user is told before the download.
+    pub(crate) fn describe(&self) -> String {
+        let licence = self.licence.as_deref().unwrap_or("no stated");
+        format!(
+            "{} ({}, {}, {licence} licence)",
+            self.config.encoder.family.title(),
+            self.name.repository(),
+            megabytes(self.size())
+        )
+    }
+
+    pub(crate) fn run(&self, hub: &Hub, watch: &mut dyn FnMut(Progress)) -> Result<(), HubError> {
+        let range = self.range();
+        let key = blake3::hash(format!("{} {:?} {range:?}", self.origin, self.sha256).as_bytes());
+        let partial = model_path(&key.to_hex()).and_then(|target| {
+            PartialFile::claim(&target, hub.sleep, || watch(Progress::OtherProcess))
+        });
+        let mut partial = partial.map_err(ImportError::Cache)?;
+        // Another process may have finished meanwhile, or the commit has been asked for under another name.
+        if let Some(id) = self.expected.cloned().or_else(|| pinned(&self.origin.to_string()))
+            && missing_networks(&id).is_empty()
+        {
+            return Ok(pin(&self.name.to_string(), &id)?);
+        }
+        let wanted = Wanted {
+            repository: self.origin.repository(),
+            revision: self.origin.revision(),
+            name: WEIGHTS,
+            size: self.index.file_len(),
+            range,
+        };
+        let file = Transfer::new(&hub.environment, &wanted, &mut partial, watch)
+            .run(hub.sleep, |partial| self.verify(partial.rewound()?))?;
+        if let Ok(file) = &file {
+            keep(file, self.name, &self.origin)?;
+        }
+        partial.clear().map_err(ImportError::Cache)?;
+        Ok(file.map(drop)?)
+    }
+
+    /// `None` if these are the wrong bytes. The right ones may still be unusable.
+    fn verify(&self, download: &File) -> io::Result<Option<Result<QuantizedFile, ImportError>>> {
+        let convert =
+            || QuantizedFile::convert(&self.config, &self.index, download, self.range().start);
+        Ok(match (self.expected, &self.sha256) {
+            (Some(_), _) => convert().ok().filter(|file| is_expected(file, self.expected)).map(Ok),
+            (None, Some(stated)) => (sha256_of(download)? == *stated).then(convert),
+            (None, None) => Some(convert()),
+        })
+    }
+}
+
+fn is_expected(file: &QuantizedFile, expected: Option<&BackboneId>) -> bool {
+    expected.is_none_or(|id| id.hash() == file.id(None).hash())
+}
+
+fn keep(file: &QuantizedFile, name: &HubName, origin: &HubName) -> Result<(), ImportError> {
+    let id = file.keep(Some(origin))?;
+    [origin, name].iter().try_for_each(|name| pin(&name.to_string(), &id))
+}
+
+fn sha256_of(mut file: &File) -> io::Result<String> {
+    let mut hasher = Sha256::new();
+    let mut buffer = vec![0; 1 << 20];
+    loop {
+        match file.read(&mut buffer)? {
+            0 => return Ok(hasher.finalize().iter().map(|byte| format!("{byte:02x}")).collect()),
+            count => hasher.update(&buffer[..count]),
+        }
+    }
+}

@@ -1,0 +1,145 @@
+//! Reads the small files of a repository on the hub, all at the commit of the first.
+
+use std::{
+    io::{self, Read as _},
+    time::Duration,
+};
+
+use url::Url;
+
+use super::{
+    failure::DownloadError,
+    hub::Hub,
+    request::{self, Part},
+    transfer::{FALLBACK_REVISION, MAX_WAIT},
+};
+use crate::{
+    backbone::{
+        encoders::{config::MAX_JSON_BYTES, error::excerpt},
+        hub_file::address,
+    },
+    spec::HubName,
+};
+
+const MAX_RETRIES: u32 = 2;
+
+pub(super) struct Reply {
+    pub(super) bytes: Vec<u8>,
+    /// Of the whole file, if the server states them.
+    pub(super) size: Option<u64>,
+    pub(super) sha256: Option<String>,
+}
+
+pub(super) struct Repository<'a> {
+    hub: &'a Hub,
+    name: HubName,
+    /// A branch or a commit. A mirror may know only the branch.
+    asked_revision: String,
+    /// The first commit that the server has named.
+    commit: Option<HubName>,
+    token: Option<String>,
+}
+
+impl<'a> Repository<'a> {
+    pub(super) fn new(hub: &'a Hub, name: &HubName) -> Self {
+        Self {
+            hub,
+            name: name.clone(),
+            asked_revision: name.revision().to_owned(),
+            commit: None,
+            token: hub.environment.token(),
+        }
+    }
+
+    /// For a mirror that lacks the commit of weights whose hash is known.
+    pub(super) fn fall_back_to_main(&mut self) {
+        FALLBACK_REVISION.clone_into(&mut self.asked_revision);
+    }
+
+    /// Its name, with the commit if that is known.
+    pub(super) fn origin(&self) -> &HubName {
+        self.commit.as_ref().unwrap_or(&self.name)
+    }
+
+    /// `None` if there is no such file.
+    pub(super) fn read(&mut self, file: &str, part: &Part) -> Result<Option<Reply>, DownloadError> {
+        let mut retries = 0;
+        loop {
+            let wait =
+                match self.request(file, part) {
+                    Err(DownloadError::Status { code: 404, .. }) => return Ok(None),
+                    // An expired token must not stand in the way of a public file.
+                    Err(DownloadError::Status { code: 401 | 403, .. })
+                        if self.token.take().is_some() =>
+                    {
+                        continue;
+                    }
+                    Err(DownloadError::Status {
+                        code: 408 | 429 | 500 | 502..=599, wait, ..
+                    }) if retries < MAX_RETRIES && wait <= Some(MAX_WAIT) => wait,
+                    Err(DownloadError::Broken(_)) if retries < MAX_RETRIES => None,
+                    result => return result.map(Some),
+                };
+            (self.hub.sleep)(wait.unwrap_or(Duration::from_secs(1 << retries)));
+            retries += 1;
+        }
+    }
+
+    fn request(&mut self, file: &str, part: &Part) -> Result<Reply, DownloadError> {
+        let environment = &self.hub.environment;
+        let address = address(
+            environment.endpoint()?.as_str(),
+            self.name.repository(),
+            &self.asked_revision,
+            file,
+        );
+        let address = Url::parse(&address).map_err(|_| DownloadError::Redirects)?;
+        let mut answer = request::get(environment, &address, self.token.as_deref(), part)?;
+        if let Some(commit) = answer.commit.and_then(|commit| self.name.at(&commit))
+            && *self.commit.get_or_insert_with(|| commit.clone()) != commit
+        {
+            return Err(DownloadError::Broken(
+                "the repository has just changed; try again".to_owned(),
+            ));
+        }
+        let range = match part {
+            Part::Head => 0..0,
+            Part::From(start) => *start..start + MAX_JSON_BYTES,
+            Part::Range(range) => range.clone(),
+        };
+        let surplus = range.start.checked_sub(answer.start).ok_or(DownloadError::OtherFile)?;
+        let mut bytes = Vec::new();
+        io::copy(&mut answer.body.by_ref().take(surplus), &mut io::sink())
+            .and_then(|_| answer.body.take(range.end - range.start).read_to_end(&mut bytes))
+            .map_err(|error| DownloadError::of_body(&error))?;
+        Ok(Reply { bytes, size: answer.size, sha256: answer.sha256 })
+    }
+
+    pub(super) fn has(&mut self, file: &str) -> bool {
+        self.read(file, &Part::Range(0..1)).is_ok_and(|reply| reply.is_some())
+    }
+
+    /// The licence that its model card states.
+    pub(super) fn licence(&mut self) -> Option<String> {
+        licence_in(&String::from_utf8_lossy(&self.read("README.md", &Part::From(0)).ok()??.bytes))
+    }
+}
+
+fn licence_in(card: &str) -> Option<String> {
+    let (front_matter, _) = card.trim_start().strip_prefix("---")?.split_once("\n---")?;
+    let value = |key| front_matter.lines().find_map(|line| line.strip_prefix(key));
+    let licence = value("license_name:").or(value("license:"))?.trim().trim_matches(['"', '\'']);
+    (!licence.is_empty()).then(|| excerpt(licence))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_licence_comes_from_the_front_matter() {
+        assert_eq!(licence_in("---\r\ntags: []\r\nlicense: 'mit'\r\n---\r\n").unwrap(), "mit");
+        assert_eq!(licence_in("---\nlicense: other\nlicense_name: own\n---\n").unwrap(), "own");
+        assert_eq!(licence_in("---\ntags: []\n---\nlicense: mit"), None);
+    }
+}

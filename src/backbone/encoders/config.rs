@@ -1,0 +1,196 @@
+//! Reads the description of an encoder from `config.json` and from its image processor's settings.
+
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
+
+use super::error::{ImportError, excerpt};
+use crate::ff::{Encoder, Family, Pretrained};
+
+pub(crate) const CONFIG: &str = "config.json";
+const PREPROCESSOR: &str = "preprocessor_config.json";
+/// Where a processor of images and text has the same settings.
+const PROCESSOR: &str = "processor_config.json";
+
+/// A configuration may list the names of 22,000 classes.
+pub(crate) const MAX_JSON_BYTES: u64 = 8 << 20;
+
+/// The approximations by tanh are within 0.0005 of GELU, far below the error of quantization.
+const GELUS: [&str; 5] = ["gelu", "gelu_python", "gelu_pytorch_tanh", "gelu_new", "gelu_fast"];
+
+/// A description within the bounds.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Config {
+    pub(crate) encoder: Encoder,
+    pub(super) has_qkv_bias: bool,
+}
+
+impl Config {
+    /// `read` gives the file with a name, if there is one.
+    pub(crate) fn read<E: From<ImportError>>(
+        mut read: impl FnMut(&'static str) -> Result<Option<Vec<u8>>, E>,
+    ) -> Result<Self, E> {
+        let mut json = |name| Ok::<_, E>(read(name)?.map(|bytes| parse(name, &bytes)).transpose()?);
+        let mut config = Self::from_json(&json(CONFIG)?.ok_or(ImportError::NoFile(CONFIG))?)?;
+        let preprocessor = match json(PREPROCESSOR)? {
+            None => {
+                json(PROCESSOR)?.and_then(|processor| processor.get("image_processor").cloned())
+            }
+            found => found,
+        };
+        config.apply_preprocessor(&preprocessor.ok_or(ImportError::NoFile(PREPROCESSOR))?)?;
+        Pretrained::from_encoder(config.encoder).map_err(ImportError::Unsupported)?;
+        Ok(config)
+    }
+
+    fn from_json(file: &Value) -> Result<Self, ImportError> {
+        let (family, config) = match file["model_type"].as_str() {
+            Some("dinov2") => (Family::Dinov2, file),
+            Some("vit") => (Family::Vit, file),
+            Some("siglip") => (Family::Siglip, &file["vision_config"]),
+            Some("siglip_vision_model") => (Family::Siglip, file),
+            Some(_) => return Err(unsupported(file, "model_type")),
+            None => {
+                return Err(ImportError::Unsupported(format!(
+                    "its {CONFIG} has no model_type of transformers"
+                )));
+            }
+        };
+        check_options(file)?;
+        check_options(config)?;
+        let mut encoder = Encoder::new(family);
+        encoder.width = field(config, "hidden_size", encoder.width)?;
+        encoder.depth = field(config, "num_hidden_layers", encoder.depth)?;
+        encoder.heads = field(config, "num_attention_heads", encoder.heads)?;
+        encoder.epsilon = field(config, "layer_norm_eps", encoder.epsilon)?;
+        encoder.mlp_width = match family {
+            Family::Dinov2 => (field(config, "mlp_ratio", 4.0)? * f64::from(encoder.width)) as u16,
+            Family::Vit | Family::Siglip => field(config, "intermediate_size", encoder.mlp_width)?,
+        };
+        encoder.patch = side(config, "patch_size", encoder.patch)?;
+        encoder.side = side(config, "image_size", encoder.side)?;
+        encoder.grid = encoder.side / encoder.patch.max(1);
+        encoder.has_pooling_head &= field(config, "vision_use_head", true)?;
+        Ok(Self { encoder, has_qkv_bias: field(config, "qkv_bias", true)? })
+    }
+
+    fn apply_preprocessor(&mut self, settings: &Value) -> Result<(), ImportError> {
+        let encoder = &mut self.encoder;
+        let crops = field(settings, "do_center_crop", !settings["crop_size"].is_null())?;
+        encoder.side = side(settings, if crops { "crop_size" } else { "size" }, encoder.side)?;
+        let rescale_factor = match field(settings, "do_rescale", true)? {
+            true => field(settings, "rescale_factor", 1.0 / 255.0)?,
+            false => 1.0,
+        };
+        let normalizes = field(settings, "do_normalize", true)?;
+        let by_colour = |name: &str, without: f64| {
+            let values: [f64; 3] = match settings[name].as_f64() {
+                _ if !normalizes => [without; 3],
+                Some(for_all) => [for_all; 3],
+                // Its processor is shared with other models, and has their default.
+                None if encoder.family == Family::Dinov2 && settings[name].is_null() => {
+                    return Err(unsupported(settings, name));
+                }
+                None => field(settings, name, [0.5; 3])?,
+            };
+            Ok(values.map(|value| (value / (255.0 * rescale_factor)) as f32))
+        };
+        encoder.means = by_colour("image_mean", 0.0)?;
+        encoder.deviations = by_colour("image_std", 1.0)?;
+        Ok(())
+    }
+}
+
+fn parse(file: &'static str, bytes: &[u8]) -> Result<Value, ImportError> {
+    let text = bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(bytes);
+    serde_json::from_slice(text)
+        .map(Value::Object)
+        .map_err(|error| ImportError::damaged(file, error))
+}
+
+/// Refuses the options that change the mathematics.
+fn check_options(config: &Value) -> Result<(), ImportError> {
+    if !config["auto_map"].is_null() {
+        return Err(ImportError::Unsupported(
+            "its auto_map asks for remote code, which ffp2p never runs".to_owned(),
+        ));
+    }
+    if !GELUS.contains(&field(config, "hidden_act", GELUS[0].to_owned())?.as_str()) {
+        return Err(unsupported(config, "hidden_act"));
+    }
+    let required = [
+        ("num_channels", json!(3)),
+        ("use_swiglu_ffn", json!(false)),
+        ("num_register_tokens", json!(0)),
+        ("quantization_config", Value::Null),
+    ];
+    let wrong =
+        required.iter().find(|(name, value)| !config[name].is_null() && config[name] != *value);
+    wrong.map_or(Ok(()), |(name, _)| Err(unsupported(config, name)))
+}
+
+fn unsupported(config: &Value, name: &str) -> ImportError {
+    ImportError::Unsupported(format!("its {name} is {}", excerpt(&config[name])))
+}
+
+fn field<T: DeserializeOwned>(config: &Value, name: &str, default: T) -> Result<T, ImportError> {
+    if config[name].is_null() {
+        return Ok(default);
+    }
+    T::deserialize(&config[name]).map_err(|_| unsupported(config, name))
+}
+
+/// The side of a square, in any of the forms that `transformers` writes.
+fn side(config: &Value, name: &str, default: u16) -> Result<u16, ImportError> {
+    let value = &config[name];
+    if value.is_null() {
+        return Ok(default);
+    }
+    let forms = [value, &value["shortest_edge"], &value["height"], &value[0]];
+    let is_square = value["height"] == value["width"] && value[0] == value[1];
+    let side = forms.into_iter().find_map(Value::as_u64).filter(|_| is_square);
+    side.and_then(|side| side.try_into().ok()).ok_or_else(|| unsupported(config, name))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn read(config: &Value, preprocessor: &Value) -> Result<Encoder, ImportError> {
+        let file = |name| {
+            Ok(Some(if name == CONFIG { config } else { preprocessor }.to_string().into_bytes()))
+        };
+        Config::read(file).map(|config| config.encoder)
+    }
+
+    #[test]
+    fn a_silent_configuration_means_the_base_size() {
+        let config = json!({"model_type": "siglip", "vision_config": {"patch_size": 16}});
+        assert_eq!(
+            read(&config, &json!({"size": {"height": 224, "width": 224}})).unwrap(),
+            Encoder::new(Family::Siglip)
+        );
+    }
+
+    #[test]
+    fn the_preprocessor_gives_the_resolution_and_the_scaling() {
+        let config = json!({"model_type": "dinov2", "image_size": 518, "mlp_ratio": 2});
+        let preprocessor = json!({"size": {"shortest_edge": 256}, "crop_size": 224, "do_rescale": false, "image_mean": 51, "image_std": [255, 51, 102]});
+        let encoder = read(&config, &preprocessor).unwrap();
+        assert_eq!([encoder.side, encoder.grid, encoder.mlp_width], [224, 37, 1536]);
+        assert_eq!([encoder.means, encoder.deviations], [[0.2; 3], [1.0, 0.2, 0.4]]);
+    }
+
+    #[test]
+    fn a_refusal_names_the_option() {
+        let wrong = json!({
+            "model_type": "clip", "hidden_act": "quick_gelu", "use_swiglu_ffn": true, "num_channels": 1, "auto_map": {},
+            "hidden_size": 1e12, "num_attention_heads": 7, "num_hidden_layers": -1, "patch_size": 0, "image_size": [224, 112],
+            "intermediate_size": 37, "layer_norm_eps": 0, "image_std": 0, "size": "large",
+        });
+        for (name, value) in wrong.as_object().unwrap() {
+            let mut both = json!({"model_type": "vit"});
+            both[name] = value.clone();
+            assert!(read(&both, &both).unwrap_err().to_string().contains(name), "{name}");
+        }
+    }
+}

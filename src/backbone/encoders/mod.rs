@@ -1,0 +1,14 @@
+//! Imports a vision transformer from the files of `transformers`.
+//!
+//! Rule: only JSON and safetensors are read, so nothing in a repository runs. What is cached, hashed and sent to peers is
+//! one file, with the description and the int8 weights.
+
+pub(super) mod config;
+pub(super) mod error;
+pub(super) mod folder;
+pub(super) mod pins;
+pub(super) mod quantized_file;
+pub(super) mod tensor_index;
+pub(super) mod tensor_writer;
+#[cfg(test)]
+mod tests;

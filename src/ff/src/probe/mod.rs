@@ -1,0 +1,197 @@
+//! Starts a layer on features from a linear probe: a ridge classifier in which cross-validation has weighed each block.
+//!
+//! From random weights and few photos, gradient descent stays one to four points behind that classifier.
+//!
+//! Rule: the start follows from the spec and the training samples alone, so every machine computes the same one.
+
+mod block_weights;
+mod cholesky;
+#[cfg(test)]
+mod tests;
+
+use ndarray::Array2;
+
+pub use self::block_weights::FeatureBlock;
+use self::block_weights::{regularized, weigh};
+use self::cholesky::Cholesky;
+use crate::numerics::Inline;
+use crate::numerics::matrix::{flat, flat_mut};
+use crate::numerics::product::{times, times_transposed};
+use crate::numerics::reductions::{add, dot};
+use crate::rng::{Key, Purpose};
+use crate::shard::batch_norm::scale;
+use crate::shard::{FirstInput, ShardState};
+use crate::spec::{NetworkSpec, Norm, Objective};
+
+/// Batch normalisation ignores the length of a unit's weights, but Adam turns long ones slowly. So the probe's units
+/// stay near it, while the others learn what it misses.
+const PROBE_LENGTH: f32 = 10.0;
+const RANDOM_LENGTH: f32 = 0.1;
+
+/// The outputs of all samples are in memory at once.
+const MAX_UNITS: usize = 4096;
+
+/// The logit that the probe's score of 1 becomes.
+const LOGIT: f32 = 6.0;
+
+/// In deviations. Only a probe that explains next to nothing would need more.
+const MAX_BIAS: f32 = 10.0;
+
+/// A feature's deviation counts as at least a step of its byte, which is about this much of a normalised input.
+const ROUNDING_VARIANCE: f32 = 0.001;
+
+/// A ridge classifier, with the samples that it was fitted to.
+#[doc(hidden)]
+#[derive(Debug)]
+pub struct LinearProbe {
+    /// Features x classes, for centred inputs.
+    weights: Array2<f32>,
+    /// What each class adds to its score for being common.
+    offsets: Vec<f32>,
+    inputs: Array2<f32>,
+}
+
+impl NetworkSpec {
+    /// Three quarters of the units carry the probe. They come in opposite pairs, whose difference undoes the ReLU.
+    fn probe_pairs(&self) -> usize {
+        3 * self.layers.map(1).channels / 8
+    }
+
+    /// Whether its layer can start from a [`LinearProbe`].
+    #[doc(hidden)]
+    #[must_use]
+    pub fn can_hold_probe(&self) -> bool {
+        self.shards().len() == 1
+            && !self.layers.is_convolutional()
+            && self.objective == Objective::Softmax
+            && self.norm == Norm::Batch
+            && self.head.is_linear()
+            && (LinearProbe::min_units(self.classes)..=MAX_UNITS)
+                .contains(&self.layers.map(1).channels)
+    }
+}
+
+impl LinearProbe {
+    /// Its time grows with the cube of the samples.
+    pub const MAX_SAMPLES: usize = 3000;
+
+    /// The fewest units that can hold a probe for so many classes.
+    #[must_use]
+    pub fn min_units(classes: usize) -> usize {
+        classes.saturating_mul(8).div_ceil(3)
+    }
+
+    /// `blocks` cover all features. With `is_balanced`, rare classes count as much as common ones.
+    #[must_use]
+    pub fn fit(
+        samples: FirstInput,
+        classes: usize,
+        blocks: &[FeatureBlock],
+        is_balanced: bool,
+    ) -> Self {
+        let FirstInput { pixels: inputs, labels, .. } = samples;
+        let mut scaled = inputs.clone();
+        let [_, variances] = centre(&mut scaled);
+        let inverse_deviations: Vec<f32> =
+            variances.iter().map(|variance| 1.0 / (variance + ROUNDING_VARIANCE).sqrt()).collect();
+        scale_columns(&mut scaled, &inverse_deviations);
+        let gains = weigh(&scaled, &labels, classes, blocks);
+        scale_columns(&mut scaled, &gains);
+
+        let mut targets = Array2::from_shape_fn((labels.len(), classes), |(sample, class)| {
+            f32::from(usize::from(labels[sample]) == class)
+        });
+        let [shares, _] = centre(&mut targets);
+        let even_share = 1.0 / classes as f32;
+        let mut offsets: Vec<f32> = shares.iter().map(|share| share - even_share).collect();
+        if is_balanced {
+            // The fit is nearly exact, so weights on its samples would change nothing.
+            let gain = |share: &f32| if *share > 0.0 { (even_share / share).sqrt() } else { 0.0 };
+            scale_columns(&mut targets, &Vec::from_iter(shares.iter().map(gain)));
+            offsets.fill(0.0);
+        }
+        let solution =
+            Cholesky::of(regularized(times_transposed(scaled.view(), &Inline))).solve(&targets);
+        scale_columns(&mut scaled, &gains);
+        scale_columns(&mut scaled, &inverse_deviations);
+        Self { weights: times(scaled.t(), solution.view(), &Inline), offsets, inputs }
+    }
+
+    /// A layer and a head that answer as the probe does. [`NetworkSpec::can_hold_probe`] must hold.
+    #[must_use]
+    pub fn first_state(&self, spec: &NetworkSpec) -> ShardState {
+        // A unit for a single class would be normalised by batches that lack that class, so each mixes all classes.
+        let mixtures = orthonormal_rows(spec.seed, spec.classes, spec.probe_pairs());
+        let directions = times(mixtures.t(), self.weights.t(), &Inline);
+        let lengths: Vec<f32> = flat(&directions)
+            .chunks_exact(directions.ncols())
+            .map(|row| dot(row, row).sqrt())
+            .collect();
+        // Samples that are all alike give no direction.
+        let pairs = (0..lengths.len()).filter(|pair| lengths[*pair].is_normal());
+        let units: Vec<_> =
+            pairs.flat_map(|pair| [(pair, 2 * pair, 1.0), (pair, 2 * pair + 1, -1.0)]).collect();
+
+        let mut state = ShardState::init(spec, spec.top_shard());
+        state.weights.value *= RANDOM_LENGTH;
+        for &(pair, unit, sign) in &units {
+            state
+                .weights
+                .value
+                .column_mut(unit)
+                .assign(&(&directions.row(pair) * (sign * PROBE_LENGTH / lengths[pair])));
+        }
+        let [means, variances] =
+            centre(&mut times(self.inputs.view(), state.weights.value.view(), &Inline));
+        for &(pair, unit, sign) in &units {
+            let mixture = mixtures.column(pair);
+            let deviation = lengths[pair] / PROBE_LENGTH / scale(variances[unit]);
+            state.bias.value[[0, unit]] = (sign * dot(&mixture.to_vec(), &self.offsets)
+                / deviation)
+                .clamp(-MAX_BIAS, MAX_BIAS);
+            state.head.value.row_mut(unit).assign(&(&mixture * (sign * LOGIT * deviation)));
+        }
+        state.statistics = [means, variances].concat();
+        state
+    }
+}
+
+/// Subtracts each column's mean. Returns the means and the variances.
+fn centre(rows: &mut Array2<f32>) -> [Vec<f32>; 2] {
+    let (count, width) = rows.dim();
+    let mut means = vec![0.0; width];
+    flat(rows).chunks_exact(width).for_each(|row| add(&mut means, row));
+    means.iter_mut().for_each(|sum| *sum /= count as f32);
+    let mut variances = vec![0.0; width];
+    for row in flat_mut(rows).chunks_exact_mut(width) {
+        for ((x, mean), variance) in row.iter_mut().zip(&means).zip(&mut variances) {
+            *x -= mean;
+            *variance += *x * *x / count as f32;
+        }
+    }
+    [means, variances]
+}
+
+fn scale_columns(rows: &mut Array2<f32>, factors: &[f32]) {
+    for row in flat_mut(rows).chunks_exact_mut(factors.len()) {
+        row.iter_mut().zip(factors).for_each(|(x, factor)| *x *= factor);
+    }
+}
+
+/// Random rows after Gram-Schmidt. There are at least as many columns.
+fn orthonormal_rows(seed: u64, rows: usize, columns: usize) -> Array2<f32> {
+    // The network has no second layer, so this stream is free.
+    let mut stream = Key { layer: 1, ..Key::new(seed, Purpose::Weights) }.stream();
+    let mut all = Array2::from_shape_simple_fn((rows, columns), || stream.normal());
+    for at in 0..rows {
+        let (done, rest) = flat_mut(&mut all).split_at_mut(at * columns);
+        let row = &mut rest[..columns];
+        for earlier in done.chunks_exact(columns) {
+            let along = dot(row, earlier);
+            row.iter_mut().zip(earlier).for_each(|(x, other)| *x -= along * other);
+        }
+        let length = dot(row, row).sqrt();
+        row.iter_mut().for_each(|x| *x /= length);
+    }
+    all
+}

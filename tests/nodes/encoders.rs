@@ -1,0 +1,187 @@
+//! Networks from a hub on this machine, which serves the tiny ones of `tests/encoders`.
+
+use std::{
+    fs,
+    io::{BufRead as _, BufReader, Write as _},
+    net::TcpListener,
+    path::Path,
+    process::Command,
+    sync::Arc,
+};
+
+use parking_lot::Mutex;
+use sha2::{Digest as _, Sha256};
+
+use super::adapters::last;
+use crate::{
+    commands::features::{on, write_many_photos},
+    support::{Node, Outcome, said},
+};
+
+const TRAIN: &str = "train --json --data=folder:pets --store=none";
+
+#[derive(Default)]
+struct HubState {
+    /// The first line of each request, and whether it asked for all of a file.
+    requests: Vec<(String, bool)>,
+    /// Whether the weights have been replaced by others.
+    has_changed: bool,
+}
+
+/// Machines with the same photos and the same hub. The owner in a repository's name says what is wrong with it.
+struct Room {
+    folder: tempfile::TempDir,
+    endpoint: String,
+    hub: Arc<Mutex<HubState>>,
+}
+
+fn response(request: &str, has_changed: bool) -> Vec<u8> {
+    let path = request.split(' ').nth(1).unwrap();
+    let ["", owner, name, "resolve", _, file] = path.split('/').collect::<Vec<_>>()[..] else {
+        panic!("{path}")
+    };
+    let read = |name: &str| {
+        fs::read(Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/encoders").join(name).join(file))
+            .map_err(|_| 404)
+    };
+    let found = match (owner, file) {
+        ("gated", _) => Err(401),
+        (_, "README.md") | ("pickled", "pytorch_model.bin") => {
+            Ok(b"---\nlicense: mit\n---\n".to_vec())
+        }
+        ("pickled", "model.safetensors") => Err(404),
+        ("mixed", "model.safetensors") => read("tiny-dinov2"),
+        _ => read(name),
+    };
+    let mut body = match found {
+        Ok(body) => body,
+        Err(code) => {
+            return format!("HTTP/1.1 {code} No\r\ncontent-length: 0\r\n\r\n").into_bytes();
+        }
+    };
+    let tag: String = Sha256::digest(&body).iter().map(|byte| format!("{byte:02x}")).collect();
+    if file == "model.safetensors" && (has_changed || owner == "damaged") {
+        let middle = body.len() / 2;
+        body[middle..].fill(0);
+    }
+    // Like a plain file server, it ignores ranges.
+    let head = format!(
+        "HTTP/1.1 200 OK\r\ncontent-length: {}\r\netag: \"{tag}\"\r\nx-repo-commit: c0ffee\r\n\r\n",
+        body.len()
+    );
+    [head.into_bytes(), body].concat()
+}
+
+impl Room {
+    fn new() -> Self {
+        let folder = tempfile::tempdir().unwrap();
+        write_many_photos(folder.path(), 40);
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let endpoint = format!("http://{}", listener.local_addr().unwrap());
+        let hub = Arc::new(Mutex::new(HubState::default()));
+        let state = Arc::clone(&hub);
+        std::thread::spawn(move || {
+            for mut stream in listener.incoming().flatten() {
+                let lines: Vec<String> = BufReader::new(&stream)
+                    .lines()
+                    .map_while(Result::ok)
+                    .take_while(|line| !line.is_empty())
+                    .collect();
+                let mut state = state.lock();
+                state
+                    .requests
+                    .push((lines[0].clone(), !lines.iter().any(|line| line.starts_with("range"))));
+                let _ = stream.write_all(&response(&lines[0], state.has_changed));
+            }
+        });
+        Self { folder, endpoint, hub }
+    }
+
+    fn command(&self, machine: &str, line: &str) -> Command {
+        let mut command = on(self.folder.path(), machine, &Vec::from_iter(line.split(' ')));
+        command.env("HF_ENDPOINT", &self.endpoint).env("HF_HUB_OFFLINE", "0").env("NO_PROXY", "*");
+        command
+    }
+
+    fn run(&self, machine: &str, line: &str) -> Outcome {
+        said(self.command(machine, line))
+    }
+
+    fn take_requests(&self) -> Vec<(String, bool)> {
+        std::mem::take(&mut self.hub.lock().requests)
+    }
+}
+
+#[test]
+fn a_wrong_repository_is_refused_before_its_download() {
+    let room = Room::new();
+    for (name, words) in [
+        ("gated/tiny-vit", "HF_TOKEN"),
+        ("a/missing", "no such repository"),
+        ("pickled/tiny-vit", "pickle files"),
+        ("mixed/tiny-vit", "contradicts"),
+    ] {
+        let Outcome { code, err, .. } = room.run("first", &format!("{TRAIN} --features={name}"));
+        assert!(code == 2 && err.contains(name) && err.contains(words), "{code} {err}");
+    }
+    assert!(
+        !room.take_requests().iter().any(|(line, is_whole)| *is_whole && line.contains("model."))
+    );
+    let Outcome { err, .. } = room.run("first", &format!("{TRAIN} --features=damaged/tiny-vit"));
+    assert!(err.contains("another file"), "{err}");
+}
+
+#[test]
+fn a_changed_repository_changes_no_run_and_no_answer() {
+    let room = Room::new();
+    let train = format!("{TRAIN} --features=a/tiny-vit --out=m.safetensors");
+    let first = room.run("first", &train);
+    assert!(first.out.contains("MB, mit licence"), "{}", first.out);
+    let predict = |machine| room.run(machine, "predict m.safetensors pets/cat/0.png");
+    let elsewhere = predict("second");
+    assert_eq!((elsewhere.code, elsewhere.out), (0, predict("first").out));
+    last(&room.run("second", "verify --json m.safetensors --data=folder:pets"), "done");
+
+    room.take_requests();
+    room.hub.lock().has_changed = true;
+    assert_eq!(last(&room.run("first", &train), "done")["model"], last(&first, "done")["model"]);
+    assert_eq!(room.take_requests(), []);
+    let Outcome { code, err, .. } = predict("third");
+    assert!(code == 1 && err.contains("another file"), "{err}");
+}
+
+#[test]
+fn typed_groups_are_those_of_the_named_network_and_can_be_continued() {
+    let room = Room::new();
+    let tune = format!("{TRAIN} --compare=false --epochs=2");
+    for layers in ["3x48x48,16d,16d,16d,16d,16d", "3x64x64,16g,16g,16g"] {
+        let first = format!("{tune} --tune --features=a/tiny-dinov2 --layers={layers} --out=m");
+        last(&room.run("first", &first), "done");
+        last(&room.run("first", "verify --json m --data=folder:pets"), "done");
+        last(&room.run("first", &format!("{tune} --init=m")), "done");
+    }
+}
+
+#[test]
+#[ignore = "long: run by .ci/run"]
+fn helpers_tune_with_weights_from_peers_and_survive_a_kill() {
+    let room = Room::new();
+    let flags = "--features=a/tiny-siglip --tune --compare=false --resolution=96 --epochs=80";
+    let alone = last(&room.run("first", &format!("{TRAIN} {flags}")), "done");
+    room.take_requests();
+    let join =
+        |machine, flags: &str| {
+            Node::start(room.command(
+                machine,
+                &format!("join --json --no-mdns --threads=1 --store=none {flags}"),
+            ))
+        };
+    let [mut survivor, mut doomed] = ["second", "third"].map(|machine| join(machine, "--wait"));
+    let mut first = join("first", &format!("--data=folder:pets {flags}"));
+    doomed.wait("chapter");
+    doomed.signal("-KILL");
+    assert_eq!(first.wait("done")["model"], alone["model"]);
+    assert_eq!(survivor.wait("done")["model"], alone["model"]);
+    last(&room.run("fourth", "export --json --no-mdns --out=m.onnx"), "saved");
+    assert_eq!(room.take_requests(), []);
+}
