@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """A step of `--tune` against PyTorch's for the same groups, adapters and batch: one thread, in turns.
 
-    python tests/lab/adapter_step.py target/release/ffp2p folder:PHOTOS [SIDE]
+    python tests/lab/adapter_step.py target/release/ffp2p folder:PHOTOS [SIDE] [base]
 
 Needs torch. PyTorch is spared the joint head and the preparation of the photos.
 """
@@ -15,7 +15,7 @@ import torch
 from torch import nn
 from torch.nn import functional
 
-CHANNELS = 384
+NETWORK, CHANNELS = ("facebook/dinov2-base", 768) if sys.argv[4:] == ["base"] else ("dinov2", 384)
 RANK = 8
 BATCH = 16
 CLASSES = 10
@@ -44,7 +44,7 @@ class Block(nn.Module):
         self.layer_scale = torch.rand(CHANNELS)
 
     def forward(self, tokens):
-        qkv = self.qkv(self.norm(tokens)).view(BATCH, -1, 3, 6, 64).permute(2, 0, 3, 1, 4)
+        qkv = self.qkv(self.norm(tokens)).view(BATCH, -1, 3, CHANNELS // 64, 64).permute(2, 0, 3, 1, 4)
         attended = functional.scaled_dot_product_attention(*qkv).transpose(1, 2).flatten(2)
         tokens = tokens + self.layer_scale * self.projection(attended)
         return tokens + self.layer_scale * self.second(functional.gelu(self.first(self.norm(tokens))))
@@ -54,7 +54,7 @@ def torch_stepper(side):
     """A function that trains one step and returns its seconds."""
     embedding = nn.Conv2d(3, CHANNELS, 14, 14).requires_grad_(False)
     groups = nn.ModuleList([nn.Sequential(*(Block(False) for _ in range(4)))])
-    groups.extend(nn.Sequential(Block(True), Block(True)) for _ in range(4))
+    groups.extend(nn.Sequential(*(Block(True) for _ in range(4))) for _ in range(2))
     heads = nn.ModuleList(nn.Sequential(nn.BatchNorm1d(2 * CHANNELS), nn.Linear(2 * CHANNELS, CLASSES)) for _ in groups)
     optimizer = torch.optim.AdamW([*groups.parameters(), *heads.parameters()], 1e-5, fused=True)
     photos = torch.randn(BATCH, 3, side, side)
@@ -80,7 +80,7 @@ def main(program, photos, side="112"):
     step = torch_stepper(int(side))
     step()
     bench = [program, "bench", "step", "--json", "--threads=1", "--rounds=3", f"--data={photos}", "--tune"]
-    bench += ["--features=dinov2", "--compare=false", f"--image-size={side}", f"--batch-size={BATCH}"]
+    bench += [f"--features={NETWORK}", "--compare=false", f"--image-size={side}", f"--batch-size={BATCH}"]
     for _ in range(TURNS):
         ours = json.loads(subprocess.check_output(bench).splitlines()[-1])["step_seconds"]
         theirs = statistics.median(step() for _ in range(3))
@@ -88,4 +88,4 @@ def main(program, photos, side="112"):
 
 
 if __name__ == "__main__":
-    sys.exit(main(*sys.argv[1:]) if len(sys.argv) in (3, 4) else __doc__)
+    sys.exit(main(*sys.argv[1:4]) if len(sys.argv) in (3, 4, 5) else __doc__)

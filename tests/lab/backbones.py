@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
-"""Milliseconds a photo for the features of DINOv2 on one thread: ffp2p, PyTorch and onnxruntime, in turns.
+"""Milliseconds a photo for the features of a DINOv2 on one thread: ffp2p, PyTorch and onnxruntime, in turns.
 
-    python tests/lab/backbones.py target/release/ffp2p [SIDE]
+    python tests/lab/backbones.py target/release/ffp2p [SIDE] [REPOSITORY]
 
 ffp2p is timed as a whole command, with an empty cache of features less with a full one, so its time includes decoding.
 Needs torch, transformers, onnx, onnxruntime and pillow.
@@ -23,6 +23,7 @@ from onnxruntime.quantization import quantize_dynamic
 from PIL import Image
 from transformers import Dinov2Model
 
+REPOSITORY = sys.argv[3] if sys.argv[3:] else None
 PHOTOS = 96
 BATCH = 8
 TURNS = 3
@@ -31,16 +32,16 @@ TURNS = 3
 class Tokens(torch.nn.Module):
     def __init__(self):
         super().__init__()
-        self.network = Dinov2Model.from_pretrained("facebook/dinov2-small")
+        self.network = Dinov2Model.from_pretrained(REPOSITORY or "facebook/dinov2-small")
 
     def forward(self, photos):
         return self.network(photos).last_hidden_state
 
 
-def by_ffp2p(program, folder):
+def by_ffp2p(program, side, folder):
     def seconds():
-        command = [program, "train", f"--data=folder:{folder / 'photos'}", "--features=dinov2", "--epochs=1",
-                   "--threads=1", "--store=none"]
+        command = [program, "train", f"--data=folder:{folder / 'photos'}", f"--features={REPOSITORY or 'dinov2'}",
+                   f"--resolution={side}", "--epochs=1", "--threads=1", "--store=none"]
         before = sum(resource.getrusage(resource.RUSAGE_CHILDREN)[:2])
         subprocess.run(command, env=os.environ | {"XDG_CACHE_HOME": str(folder)}, check=True,
                        stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL)
@@ -75,7 +76,7 @@ def compare(program, side, folder):
     torch.onnx.export(network, (batch,), folder / "floats.onnx", input_names=["photos"], dynamo=False)
     quantize_dynamic(folder / "floats.onnx", folder / "bytes.onnx", op_types_to_quantize=["MatMul"])
     systems = {
-        "ffp2p": lambda: by_ffp2p(program, folder),
+        "ffp2p": lambda: by_ffp2p(program, side, folder),
         "PyTorch": lambda: timed(lambda: network(batch)),
         "onnxruntime": by_onnxruntime(folder / "floats.onnx", batch),
         "onnxruntime, 8 bits": by_onnxruntime(folder / "bytes.onnx", batch),
@@ -89,7 +90,7 @@ def compare(program, side, folder):
 
 
 def main():
-    if len(sys.argv) not in (2, 3):
+    if len(sys.argv) not in (2, 3, 4):
         sys.exit(__doc__)
     torch.set_num_threads(1)
     torch.set_grad_enabled(False)

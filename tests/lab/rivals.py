@@ -1,6 +1,6 @@
 """What a user would write instead of ffp2p: a linear probe on DINOv2, and LoRA with backpropagation in PyTorch.
 
-    python tests/lab/rivals.py DIR [SIDE] [EPOCHS]
+    python tests/lab/rivals.py DIR [SIDE] [EPOCHS] [NETWORK]
 
 DIR has train/CLASS and test/CLASS. Both weigh the classes equally, and use one thread.
 Needs torch, transformers, peft, scikit-learn and pillow.
@@ -21,7 +21,6 @@ from sklearn.preprocessing import StandardScaler
 from torch.nn import functional
 from transformers import AutoModel
 
-NETWORK = "facebook/dinov2-small"
 BATCH = 16
 
 
@@ -38,8 +37,8 @@ def pooled(tokens):
 
 
 @torch.inference_mode()
-def probe(photos, labels, test, _epochs):
-    network = AutoModel.from_pretrained(NETWORK)
+def probe(photos, labels, test, _epochs, name):
+    network = AutoModel.from_pretrained(name)
 
     def features(some):
         states = (network(batch, output_hidden_states=True).hidden_states[3::3] for batch in some.split(BATCH))
@@ -49,8 +48,8 @@ def probe(photos, labels, test, _epochs):
     return ridge.fit(features(photos), labels.numpy()).predict(features(test))
 
 
-def lora(photos, labels, test, epochs):
-    network = get_peft_model(AutoModel.from_pretrained(NETWORK), LoraConfig(r=8, target_modules="all-linear"))
+def lora(photos, labels, test, epochs, name):
+    network = get_peft_model(AutoModel.from_pretrained(name), LoraConfig(r=8, target_modules="all-linear"))
     weights = 1 / labels.bincount()
     head = torch.nn.Linear(2 * network.config.hidden_size, len(weights))
     optimizer = torch.optim.AdamW([*network.parameters(), *head.parameters()])
@@ -70,16 +69,16 @@ def lora(photos, labels, test, epochs):
         return torch.cat([scores(batch).argmax(1) for batch in test.split(BATCH)]).numpy()
 
 
-def main(folder, side="140", epochs="3"):
+def main(folder, side="140", epochs="3", network="facebook/dinov2-small"):
     torch.set_num_threads(1)
     torch.manual_seed(1)
     photos, labels = read(pathlib.Path(folder, "train"), int(side))
     test, truth = read(pathlib.Path(folder, "test"), int(side))
     for method in probe, lora:
         began = time.process_time()
-        recall = balanced_accuracy_score(truth, method(photos, labels, test, int(epochs)))
+        recall = balanced_accuracy_score(truth, method(photos, labels, test, int(epochs), network))
         print(f"{method.__name__}: mean recall {100 * recall:.1f} %, {time.process_time() - began:.0f} s", flush=True)
 
 
 if __name__ == "__main__":
-    sys.exit(main(*sys.argv[1:]) if 2 <= len(sys.argv) <= 4 else __doc__)
+    sys.exit(main(*sys.argv[1:]) if 2 <= len(sys.argv) <= 5 else __doc__)
