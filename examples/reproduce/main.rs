@@ -108,7 +108,9 @@ fn work(args: &Args) -> Result<(), Box<dyn Error>> {
             train_seeds(args, run, &mut results)?;
         }
     }
-    std::fs::write(&args.page, table::page(&runs.run, &results))?;
+    let earlier =
+        if args.page.exists() { std::fs::read_to_string(&args.page)? } else { String::new() };
+    std::fs::write(&args.page, table::page(&earlier, &runs.run, &results))?;
     Ok(())
 }
 

@@ -8,12 +8,12 @@ use super::{
     results::{Line, Results},
 };
 
-/// The text above the tables.
-const INTRODUCTION: &str = include_str!("introduction.txt");
+/// The text before this line is written by hand.
+const MARKER: &str = "<!-- examples/reproduce writes the rest of this page. -->\n";
 
-/// The whole page.
-pub(crate) fn page(runs: &[Experiment], results: &Results) -> String {
-    let mut page = INTRODUCTION.to_owned();
+/// The `earlier` page with new tables.
+pub(crate) fn page(earlier: &str, runs: &[Experiment], results: &Results) -> String {
+    let mut page = earlier.split(MARKER).next().unwrap_or_default().to_owned() + MARKER;
     let groups: BTreeSet<&str> = runs.iter().map(|run| run.group.as_str()).collect();
     for group in groups.into_iter().rev() {
         let head = "| run | softmax | other classifier | the paper | best published |";
