@@ -206,6 +206,7 @@ fn a_model_of_a_locked_run_is_not_offered_without_the_secret() {
     let open = waiting_helper(&machines, HELPER, &[]);
     assert!(!refused_export(&machines, OTHER, &[]).contains("patients"));
     drop(open);
+    let _without_the_secret = waiting_helper(&machines, OWNER, &[]);
     let _locked = waiting_helper(&machines, HELPER, &[&secret]);
     assert_eq!(machines.join(OTHER, &[&secret, "--run=patients"]).wait("done")["model"], model);
 }

@@ -90,7 +90,16 @@ pub(super) async fn choose(
 
 /// Looks for an invitation or a run on the network, then for a run on disk, then for a model that a helper offers.
 async fn find_named(network: &mut ffp2p_net::Config, run: &str) -> Result<Target, CommandError> {
-    match unlocking(network, async |network| find_joinable(network, Some(run)).await).await {
+    let find = async |network: &mut ffp2p_net::Config| match find_joinable(network, Some(run)).await
+    {
+        // The locked machine may have nothing to do with this run.
+        Err(locked @ JoinError::Locked { .. }) => {
+            let offer = find_offered(network, run).await?.ok_or(locked)?;
+            Ok(Target::Run(Choice::Offered(Box::new(offer))))
+        }
+        found => found.map(target),
+    };
+    match unlocking(network, find).await {
         Err(CommandError::NothingYet(nobody)) => {
             Ok(Target::Run(match kept_by_name(network, run) {
                 Some(kept) => Choice::on_disk(kept),
@@ -99,7 +108,7 @@ async fn find_named(network: &mut ffp2p_net::Config, run: &str) -> Result<Target
                 )),
             }))
         }
-        found => found.map(target),
+        found => found,
     }
 }
 
