@@ -165,9 +165,14 @@ fn import_file(path: &Path) -> Result<BackboneId, String> {
         return Err(too_large());
     }
     let mut bytes = Vec::new();
-    File::open(path).and_then(|file| file.take(length.max(BackboneId::MAX_BYTES)).read_to_end(&mut bytes)).map_err(|error| {
-let names: Vec<&str> = Pretrained::ALL.iter().map(|pretrained| pretrained.name).collect();
-format!("{error}; write {}, none, a repository such as facebook/dinov2-base, or the path of a folder or a safetensors file", names.join(", ")) })?;
+    let unreadable = |error| {
+        let names =
+            Vec::from_iter(Pretrained::ALL.iter().map(|pretrained| pretrained.name)).join(", ");
+        let others = "none, a repository such as facebook/dinov2-base";
+        format!("{error}; write {names}, {others}, or the path of a folder or a safetensors file")
+    };
+    let file = File::open(path).map_err(unreadable)?;
+    file.take(length.max(BackboneId::MAX_BYTES)).read_to_end(&mut bytes).map_err(unreadable)?;
     let id = match description_in(&bytes) {
         Some(encoder) => id_of(&bytes, encoder, None),
         None if length > BackboneId::MAX_BYTES => return Err(too_large()),

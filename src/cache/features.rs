@@ -24,13 +24,13 @@ const HASH: usize = size_of::<FileHash>();
 /// A larger file starts again empty.
 const MAX_RECORDS: u64 = 2_000_000;
 
-/// The name of such a folder goes on with its number of features, which no list of networks could tell.
-const OF_ENCODERS: &str = "features-encoder-";
+/// The number of features follows it, because an imported encoder's cannot be looked up by name.
+const ENCODER_PREFIX: &str = "features-encoder-";
 
 /// How the name of a backbone's folder begins.
 fn folder_prefix(backbone: &BackboneId) -> String {
     if backbone.networks().any(|network| network.encoder().is_some()) {
-        return format!("{OF_ENCODERS}{}-", feature_count(backbone));
+        return format!("{ENCODER_PREFIX}{}-", feature_count(backbone));
     }
     let names: Vec<&str> =
         backbone.networks().map(|network| pretrained_of(&network).name).collect();
@@ -43,7 +43,7 @@ fn folder_prefix(backbone: &BackboneId) -> String {
 /// The features in each record of the folder with this name.
 #[cfg(feature = "net")]
 fn features_in(folder: &str) -> Option<usize> {
-    if let Some(rest) = folder.strip_prefix(OF_ENCODERS) {
+    if let Some(rest) = folder.strip_prefix(ENCODER_PREFIX) {
         return rest.split_once('-')?.0.parse::<u16>().ok().map(usize::from);
     }
     let weights = || {

@@ -56,7 +56,7 @@ pub(super) fn get(
     for _ in 0..=MAX_REDIRECTS {
         let token = token.filter(|_| url.origin() == address.origin());
         let response = send(environment, &url, token, part)?;
-        // The tags of the hub's storage servers are other hashes.
+        // An ETag from the hub's storage servers is not the file's SHA-256.
         if url.origin() == address.origin() {
             commit = commit.or(header(&response, "x-repo-commit").map(str::to_owned));
             sha256 = sha256.or(stated_hash(&response));

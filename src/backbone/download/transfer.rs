@@ -76,7 +76,7 @@ impl<'a> Transfer<'a> {
         }
     }
 
-    /// `verify` makes the result of the complete bytes, unless they are the wrong ones.
+    /// `verify` turns the finished download into the result, or returns `None` if its bytes are wrong.
     pub(super) fn run<T>(
         mut self,
         sleep: fn(Duration),

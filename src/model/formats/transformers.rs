@@ -116,7 +116,7 @@ fn config(spec: &Spec, encoder: &Encoder) -> Value {
         "num_attention_heads": encoder.heads,
         "intermediate_size": encoder.mlp_width,
         "hidden_act": "gelu",
-        "layer_norm_eps": short(encoder.epsilon),
+        "layer_norm_eps": decimal_f64(encoder.epsilon),
         "image_size": if encoder.family == Family::Dinov2 { encoder.grid * encoder.patch } else { encoder.side },
         "patch_size": encoder.patch,
     });
@@ -146,8 +146,8 @@ fn config(spec: &Spec, encoder: &Encoder) -> Value {
     config
 }
 
-/// The same number with the same digits.
-fn short(number: f32) -> f64 {
+/// Converts through text, so that 0.485 is not written as 0.48500001.
+fn decimal_f64(number: f32) -> f64 {
     number.to_string().parse().unwrap_or(number.into())
 }
 
@@ -158,8 +158,8 @@ fn preprocessor(frame: Frame, encoder: &Encoder) -> Value {
         "size": if frame.is_squeezed() { square.clone() } else { json!({ "shortest_edge": frame.resized() }) },
         "crop_size": square,
         "resample": BICUBIC,
-        "image_mean": encoder.means.map(short),
-        "image_std": encoder.deviations.map(short),
+        "image_mean": encoder.means.map(decimal_f64),
+        "image_std": encoder.deviations.map(decimal_f64),
     })
 }
 

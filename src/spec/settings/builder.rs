@@ -133,6 +133,7 @@ macro_rules! builder {
                 } = spec;
                 let NetworkSpec { $($($($network_field,)?)*)* steps: _ } = network.clone();
                 let products = network.layers.products();
+                let extensions = spec.extensions();
                 let all = Self {
                     $($($($name: Some(*$spec_field),)? $($name: Some($network_field),)?)*)*
                     recipe: None,
@@ -142,12 +143,12 @@ macro_rules! builder {
                     labels: None,
                     split: None,
                     date_order: None,
-                    balance: spec.extensions().balanced.then_some(true),
+                    balance: extensions.balanced.then_some(true),
                     adjust_logits: network.adjusts_logits().then_some(true),
                     resolution: spec.quick_backbone().and_then(unusual_resolution),
-                    first_chapter_steps: spec.extensions().first_chapter_steps,
-                    extra_lag: spec.extensions().extra_lag,
-                    probe_init: spec.extensions().settings.probe_init.then_some(true),
+                    first_chapter_steps: extensions.first_chapter_steps,
+                    extra_lag: extensions.extra_lag,
+                    probe_init: extensions.settings.probe_init.then_some(true),
                     crop: spec.form.frame().is_some_and(|frame| frame.is_squeezed()).then_some(false),
                     tune: spec.form.is_fine_tuning().then_some(true),
                     compare: (spec.frozen_weights().is_some() && spec.baseline().is_none()).then_some(false),

@@ -116,7 +116,7 @@ fn command(launch: &Launch<'_>, number: usize) -> Result<Command, CommandError> 
     let mut command = own_program::command(&["join"]).map_err(cannot_start)?;
     command.args(["--new", "--json", "--exit-when-done", "--leave-on-eof"]);
     command.env(HAS_SIBLINGS, "1");
-    // What this process has not downloaded, the user has declined.
+    // Nodes cannot prompt, and must not download what the user has declined.
     command.env("HF_HUB_OFFLINE", "1");
     command.args(args.name.iter().flat_map(|name| ["--name", name]));
     command.args(spec);
