@@ -46,6 +46,7 @@
 //! ```
 
 mod backbone;
+mod byte_labels;
 mod change;
 mod deprecated;
 mod encoding;
@@ -71,6 +72,7 @@ pub use backbone::{
     CompactWeights, Encoder, Family, Fidelity, FrozenNetwork, Pretrained, PublishedWeights, Tuning,
 };
 pub use backbone::{FoldedConvolution, ResNet, ResidualBlock};
+pub use byte_labels::{Below, FirstInput};
 pub use change::{Change, Mean, RowKind};
 #[expect(deprecated, reason = "the old names stay public")]
 pub use deprecated::{Frame, Products};
@@ -83,8 +85,8 @@ pub use map::Map;
 #[doc(hidden)]
 pub use network::DistillationSet;
 pub use network::{
-    Answers, Below, Evaluation, Layers, Network, NetworkError, Tensor, TensorView, answer,
-    evaluate, hash_layers, model_hash,
+    Answers, Evaluation, Layers, Network, NetworkError, Tensor, TensorView, answer, evaluate,
+    hash_layers, model_hash,
 };
 #[doc(hidden)]
 pub use network::{Fit, HeldOut};
@@ -99,8 +101,11 @@ pub use optimizer::{Group, Optimizer, Parameter, ParameterSpec};
 #[doc(hidden)]
 pub use probe::{FeatureBlock, LinearProbe};
 pub use rng::{Key, Purpose, Stream};
-pub use samples::{FeedbackTable, augment, epoch_order, negative_labels, whitening_filters};
-pub use shard::{Activations, Fault, FirstInput, ShardState, StepReport, concat};
+pub use samples::{
+    Batch, FeedbackTable, Label, LayerInput, augment, epoch_order, negative_labels,
+    whitening_filters,
+};
+pub use shard::{Activations, Fault, ShardState, StepReport, concat};
 pub use spec::{
     Architecture, ArchitectureError, Delta, Encoding, Head, LabelEmbedding, LrSchedule, Negatives,
     NetworkSpec, Norm, Objective, Precision, Shard,

@@ -10,8 +10,9 @@ pub(crate) const MAX_LAYERS: usize = 256;
 pub(crate) const MAX_BATCH: usize = 1 << 16;
 /// Samples whose answers a checkpoint holds.
 pub(crate) const MAX_VALIDATED: usize = 1 << 12;
-/// Labels are one byte.
-pub(crate) const MAX_CLASSES: usize = 256;
+/// What a label can tell apart, and a byte. Goodness needs a pass for each class, and keeps its labels in bytes.
+pub(crate) const LABEL_CLASSES: usize = 1 << u16::BITS;
+pub(crate) const BYTE_CLASSES: usize = 1 << u8::BITS;
 pub(crate) const MAX_DROPOUT: f32 = 0.9;
 /// Its square must be finite.
 pub(crate) const MAX_LABEL_STRENGTH: f32 = 1e6;
@@ -59,7 +60,9 @@ pub enum SpecError {
     #[error("{0}")]
     Norm(&'static str),
     /// Too few or too many classes.
-    #[error("there are 2 to {MAX_CLASSES} classes, not {0}")]
+    #[error(
+        "there are at least 2 classes, and with goodness at most {BYTE_CLASSES}, not {0}; the objective softmax takes more"
+    )]
     Classes(usize),
     /// No room for the label.
     #[error("an input of {input} values has no room for {classes} label slots")]

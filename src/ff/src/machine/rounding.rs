@@ -7,11 +7,11 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
+use crate::byte_labels::FirstInput;
 use crate::network::Network;
 use crate::numerics::workers::Inline;
 use crate::rng::{Key, Purpose};
 use crate::samples::negative_labels;
-use crate::shard::first_layer::FirstInput;
 use crate::spec::{Encoding, NetworkSpec};
 
 /// The hash with fused multiply-add. Update it if the mathematics of a step changes.

@@ -6,9 +6,11 @@
 use ndarray::{Array2, ArrayView2, Axis};
 
 use super::layers::Layers;
+use crate::limits::BYTE_CLASSES;
 use crate::numerics::Buffers;
 use crate::numerics::matrix::{argmax_rows, flat, flat_mut, rows};
 use crate::numerics::workers::Workers;
+use crate::samples::Label;
 use crate::samples::augment::view_of;
 use crate::shard::activations::{Activations, concat_in};
 use crate::shard::first_layer::{Labels, Scales, prepare};
@@ -55,8 +57,49 @@ impl Answers {
 
     /// The class with the highest score for each image; ties go to the first.
     #[must_use]
-    pub fn labels(scores: &Array2<f32>) -> Vec<u8> {
+    pub fn classes(scores: &Array2<f32>) -> Vec<Label> {
         if scores.is_empty() { Vec::new() } else { argmax_rows(scores) }
+    }
+
+    /// As [`Answers::classes`], as bytes. It is empty with more than 256 classes.
+    #[must_use]
+    pub fn labels(scores: &Array2<f32>) -> Vec<u8> {
+        if scores.ncols() > BYTE_CLASSES {
+            return Vec::new();
+        }
+        Self::classes(scores).into_iter().map(|class| class as u8).collect()
+    }
+}
+
+impl NetworkSpec {
+    fn largest_map(&self) -> usize {
+        (0..self.depth())
+            .flat_map(|layer| self.ops(layer))
+            .map(|op| op.largest_map().values())
+            .max()
+            .unwrap_or(1)
+    }
+
+    /// About how many floats are in memory while so many samples are answered.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn inference_values(&self, samples: usize) -> usize {
+        let largest = self.largest_map();
+        let hypotheses = if self.objective == Objective::Goodness { self.classes } else { 0 };
+        let rows = samples.min((GROUP_VALUES / largest).clamp(1, GROUP))
+            * (1 + hypotheses)
+            * usize::from(self.views);
+        let passed_on = self
+            .shards()
+            .into_iter()
+            .map(|shard| self.output(shard).values() * self.shards_per_layer)
+            .max()
+            .unwrap_or(0);
+        let scratch = 4 * BLOCK_VALUES.min(BLOCK * largest).max(largest);
+        rows.saturating_mul(
+            passed_on.max(self.layers.map(0).values()) + self.classes * self.depth(),
+        )
+        .saturating_add(scratch)
     }
 }
 
@@ -135,8 +178,7 @@ fn forward<L: Layers>(
     if !layers.is_estimate() {
         spec.layers = spec.layers.without_products();
     }
-    let ops = (0..spec.depth()).flat_map(|layer| spec.ops(layer));
-    let largest = ops.map(|op| op.largest_map().values()).max().unwrap_or(1);
+    let largest = spec.largest_map();
     let images =
         (BLOCK.min(BLOCK_VALUES / largest) / (1 + hypotheses) / usize::from(spec.views)).max(1);
     let group = (GROUP_VALUES / largest).clamp(1, GROUP);
@@ -264,7 +306,7 @@ impl Block {
         let weights = &state.weights.value;
         let mut shared = Array2::zeros((pixels.nrows(), weights.ncols()));
         state.product(cx, pixels, &mut shared);
-        let label = |pass: usize, _: usize| pass.checked_sub(1).map(|label| label as u8);
+        let label = |pass: usize, _: usize| pass.checked_sub(1).map(|label| label as Label);
         let labels = Labels::new(cx.spec, weights);
         cx.buffers.fit(self.goodness.len(), weights.ncols());
         labels.spread(flat(&shared), scales, flat_mut(&mut cx.buffers.h), &label, cx.workers);

@@ -4,6 +4,7 @@
 use ndarray::Array2;
 
 use super::answers::Answers;
+use crate::samples::Label;
 
 /// The temperatures that are tried, in hundredths, and the step between them in percent.
 const COLDEST: u16 = 25;
@@ -14,12 +15,12 @@ const STEP: u16 = 6;
 #[derive(Debug)]
 pub struct HeldOut {
     logits: Array2<f64>,
-    labels: Vec<u8>,
+    labels: Vec<Label>,
 }
 
 impl HeldOut {
     /// A row of probabilities for each label.
-    pub fn new(probabilities: &Array2<f32>, labels: Vec<u8>) -> Self {
+    pub fn new(probabilities: &Array2<f32>, labels: Vec<Label>) -> Self {
         let logits = probabilities
             .mapv(|probability| libm::log(f64::from(probability.max(f32::MIN_POSITIVE))));
         Self { logits, labels }
@@ -27,7 +28,7 @@ impl HeldOut {
 
     /// The number of right answers.
     pub fn correct(&self) -> usize {
-        let answers = Answers::labels(&self.logits.mapv(|logit| logit as f32));
+        let answers = Answers::classes(&self.logits.mapv(|logit| logit as f32));
         answers.iter().zip(&self.labels).filter(|(answer, label)| answer == label).count()
     }
 
@@ -61,7 +62,7 @@ impl Fit {
     pub fn of(folds: &[HeldOut], is_balanced: bool) -> Self {
         let samples =
             || folds.iter().flat_map(|fold| fold.logits.rows().into_iter().zip(&fold.labels));
-        let mut counts = [0.0; 1 << u8::BITS];
+        let mut counts = vec![0.0; folds.first().map_or(0, |fold| fold.logits.ncols())];
         samples().for_each(|(_, label)| counts[usize::from(*label)] += 1.0);
         // As in Platt 1999: a few samples without a mistake do not justify certainty.
         let doubt = 1.0 / (counts.iter().sum::<f64>() + 2.0);
@@ -94,7 +95,7 @@ mod tests {
     /// The confidence after calibration, where a model says `said` and is right in `right` of `count` samples.
     fn calibrated(said: f32, right: usize, count: usize) -> f64 {
         let probabilities = Array2::from_shape_fn((count, 2), |(_, at)| [said, 1.0 - said][at]);
-        let labels = (0..count).map(|at| u8::from(at >= right)).collect();
+        let labels = (0..count).map(|at| Label::from(at >= right)).collect();
         let fit = Fit::of(&[HeldOut::new(&probabilities, labels)], false);
         let odds = libm::pow(f64::from(said / (1.0 - said)), 100.0 / f64::from(fit.hundredths));
         odds / (1.0 + odds)

@@ -63,7 +63,7 @@ impl DistillationSet {
         };
         let answers = flat(&self.features).chunks_exact(width).map(answer);
         answers
-            .zip(Answers::labels(&self.logits))
+            .zip(Answers::classes(&self.logits))
             .filter(|(own, wanted)| *own == usize::from(*wanted))
             .count()
     }

@@ -6,6 +6,7 @@ use super::Network;
 use super::answers::{Answers, answer};
 use super::layers::Layers;
 use crate::numerics::workers::Workers;
+use crate::samples::{Label, widened};
 
 /// The number of correctly classified images, per classifier.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -33,9 +34,15 @@ impl Evaluation {
         self
     }
 
-    /// Counts the correct answers.
+    /// As [`Evaluation::from_answers`], for labels of one byte.
     #[must_use]
     pub fn of(answers: &Answers, labels: &[u8]) -> Self {
+        Self::from_answers(answers, &widened(labels))
+    }
+
+    /// Counts the correct answers.
+    #[must_use]
+    pub fn from_answers(answers: &Answers, labels: &[Label]) -> Self {
         Self {
             samples: labels.len() as u32,
             softmax_correct: correct(&answers.softmax, labels),
@@ -94,8 +101,8 @@ impl Network {
 }
 
 /// Counts the rows whose highest score is the label's. Rows that are not finite count as wrong.
-fn correct(scores: &Array2<f32>, labels: &[u8]) -> u32 {
-    let predicted = Answers::labels(scores);
+fn correct(scores: &Array2<f32>, labels: &[Label]) -> u32 {
+    let predicted = Answers::classes(scores);
     let finite = scores.outer_iter().map(|scores| scores.iter().all(|x| x.is_finite()));
     let cases = predicted.iter().zip(labels).zip(finite);
     cases.filter(|((predicted, label), is_finite)| predicted == label && *is_finite).count() as u32

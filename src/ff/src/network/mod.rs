@@ -30,8 +30,8 @@ use ndarray::Array2;
 use crate::encoding::round;
 use crate::numerics::Buffers;
 use crate::numerics::workers::{Mark, Phase, Workers};
+use crate::samples::LayerInput;
 use crate::shard::activations::{Activations, concat_in};
-use crate::shard::first_layer::FirstInput;
 use crate::shard::{ShardState, StepReport};
 use crate::spec::{NetworkSpec, Shard};
 
@@ -97,17 +97,17 @@ impl Network {
     ///
     /// # Panics
     /// If the input does not have the spec's shapes, or a label is not below `classes`.
-    pub fn train_step(
+    pub fn learn(
         &mut self,
-        input: &FirstInput,
+        input: &LayerInput<'_>,
         workers: &dyn Workers,
     ) -> (Vec<StepReport>, Array2<f32>) {
-        let (mut shards, mut reports) = self.train_layer(0, &Below::Images(input), workers);
+        let (mut shards, mut reports) = self.learn_layer(0, input, workers);
         for layer in 1..self.spec.depth() {
             let shards_below = self.rounded(shards, workers);
             let below = concat_in(shards_below, &mut self.buffers);
-            let read = Below::Layer(&below, &input.labels);
-            let (above, more) = self.train_layer(layer, &read, workers);
+            let read = LayerInput::from_outputs(&below, &input.labels);
+            let (above, more) = self.learn_layer(layer, &read, workers);
             self.buffers.give(below.states);
             shards = above;
             reports.extend(more);
@@ -117,7 +117,7 @@ impl Network {
         (reports, logits)
     }
 
-    /// Recycles the outputs of [`Network::train_layer`] or [`Network::forward`].
+    /// Recycles the outputs of [`Network::learn_layer`] or [`Network::layer_outputs`].
     pub fn give(&mut self, shards: Vec<Activations>) {
         shards.into_iter().for_each(|shard| self.buffers.give(shard.states));
     }
@@ -131,23 +131,18 @@ impl Network {
     /// One step of the shards of one layer: the outputs of each, not rounded, and its report.
     ///
     /// # Panics
-    /// As [`Network::train_step`].
-    pub fn train_layer(
+    /// As [`Network::learn`].
+    pub fn learn_layer(
         &mut self,
         layer: usize,
-        below: &Below<'_>,
+        input: &LayerInput<'_>,
         workers: &dyn Workers,
     ) -> (Vec<Activations>, Vec<StepReport>) {
         workers.mark(Mark::Layer(layer));
         let Self { spec, shards, buffers } = self;
         let train = |(index, state): (usize, &mut ShardState)| {
             let shard = Shard { layer, index };
-            match below {
-                Below::Images(input) => state.train_first(spec, shard, input, buffers, workers),
-                Below::Layer(below, labels) => {
-                    state.train(spec, shard, below, labels, buffers, workers)
-                }
-            }
+            state.learn(spec, shard, input, buffers, workers)
         };
         let shards =
             shards.iter_mut().skip(layer * spec.shards_per_layer).take(spec.shards_per_layer);
@@ -157,35 +152,21 @@ impl Network {
     /// The unrounded outputs of one layer's shards for a step, without training.
     ///
     /// # Panics
-    /// As [`Network::train_step`].
-    pub fn forward(
+    /// As [`Network::learn`].
+    pub fn layer_outputs(
         &mut self,
         layer: usize,
         step: u64,
-        below: &Below<'_>,
+        input: &LayerInput<'_>,
         workers: &dyn Workers,
     ) -> Vec<Activations> {
         let Self { spec, shards, buffers } = self;
         let forward = |(index, state): (usize, &mut ShardState)| {
             let shard = Shard { layer, index };
-            match below {
-                Below::Images(input) => {
-                    state.forward_first(spec, shard, step, input, buffers, workers)
-                }
-                Below::Layer(below, _) => state.forward(spec, shard, step, below, buffers, workers),
-            }
+            state.outputs(spec, shard, step, input, buffers, workers)
         };
         let shards =
             shards.iter_mut().skip(layer * spec.shards_per_layer).take(spec.shards_per_layer);
         shards.enumerate().map(forward).collect()
     }
-}
-
-/// The input of a layer in one step.
-#[derive(Debug)]
-pub enum Below<'a> {
-    /// The first layer reads images.
-    Images(&'a FirstInput),
-    /// An upper layer reads the outputs of the layer below, and the right labels.
-    Layer(&'a Activations, &'a [u8]),
 }

@@ -47,6 +47,6 @@ pub(crate) fn columns_mut(
 }
 
 /// The index of each row's maximum; ties go to the first.
-pub(crate) fn argmax_rows(matrix: &Array2<f32>) -> Vec<u8> {
-    flat(matrix).chunks_exact(matrix.ncols()).map(|row| reductions::argmax(row) as u8).collect()
+pub(crate) fn argmax_rows(matrix: &Array2<f32>) -> Vec<u16> {
+    flat(matrix).chunks_exact(matrix.ncols()).map(|row| reductions::argmax(row) as u16).collect()
 }

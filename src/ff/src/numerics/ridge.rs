@@ -17,7 +17,7 @@ const MIN_VARIANCE: f32 = 1e-5;
 /// The share of the labels' variance that a ridge classifier explains on held-out samples (R squared). `features` has
 /// a row of bytes for each label, and `folds` the samples that are held out in turn.
 #[must_use]
-pub fn probe_score(features: &[u8], labels: &[u8], folds: &[Vec<usize>]) -> f32 {
+pub fn probe_score(features: &[u8], labels: &[u16], folds: &[Vec<usize>]) -> f32 {
     let count = labels.len();
     let width = features.len() / count;
     let mut by_feature = centred(Array2::from_shape_fn((width, count), |(at, sample)| {
@@ -128,7 +128,7 @@ mod tests {
 
     #[test]
     fn the_score_grows_with_the_signal_and_noise_earns_none() {
-        let labels: Vec<u8> = (0..60).map(|sample| sample % 3).collect();
+        let labels: Vec<u16> = (0..60).map(|sample| sample % 3).collect();
         let folds = [0, 15, 30, 45].map(|first| Vec::from_iter(first..first + 15));
         let [none, weak, strong] = [0, 15, 120].map(|signal| {
             let mut noise = Key::new(1, Purpose::Data).stream();

@@ -8,6 +8,7 @@ use crate::numerics::Inline;
 use crate::numerics::matrix::{columns, flat};
 use crate::numerics::product::{times, times_transposed};
 use crate::numerics::reductions::dot;
+use crate::samples::Label;
 
 /// The ridge penalty, where a sample's features have length 1.
 const PENALTY: f32 = 0.1;
@@ -56,7 +57,7 @@ pub(super) fn regularized(mut gram: Array2<f32>) -> Array2<f32> {
 /// The factor for each standardised feature, after which a sample has a length of about 1.
 pub(super) fn weigh(
     features: &Array2<f32>,
-    labels: &[u8],
+    labels: &[Label],
     classes: usize,
     blocks: &[FeatureBlock],
 ) -> Vec<f32> {
@@ -102,7 +103,12 @@ struct CrossValidation {
 }
 
 impl CrossValidation {
-    fn new(features: &Array2<f32>, labels: &[u8], classes: usize, blocks: &[FeatureBlock]) -> Self {
+    fn new(
+        features: &Array2<f32>,
+        labels: &[Label],
+        classes: usize,
+        blocks: &[FeatureBlock],
+    ) -> Self {
         let quota = (MAX_SAMPLES / classes).max(MIN_PER_CLASS);
         let of_class = |class| {
             (0..labels.len())

@@ -19,8 +19,9 @@ use crate::numerics::matrix::{flat, flat_mut};
 use crate::numerics::product::{times, times_transposed};
 use crate::numerics::reductions::{add, dot};
 use crate::rng::{Key, Purpose};
+use crate::samples::Batch;
+use crate::shard::ShardState;
 use crate::shard::batch_norm::scale;
-use crate::shard::{FirstInput, ShardState};
 use crate::spec::{NetworkSpec, Norm, Objective};
 
 /// Batch normalisation ignores the length of a unit's weights, but Adam turns long ones slowly. So the probe's units
@@ -75,6 +76,9 @@ impl LinearProbe {
     /// Its time grows with the cube of the samples.
     pub const MAX_SAMPLES: usize = 3000;
 
+    /// The classes that the widest layer can hold a probe for.
+    pub const MAX_CLASSES: usize = 3 * MAX_UNITS / 8;
+
     /// The fewest units that can hold a probe for so many classes.
     #[must_use]
     pub fn min_units(classes: usize) -> usize {
@@ -83,13 +87,8 @@ impl LinearProbe {
 
     /// `blocks` cover all features. With `is_balanced`, rare classes count as much as common ones.
     #[must_use]
-    pub fn fit(
-        samples: FirstInput,
-        classes: usize,
-        blocks: &[FeatureBlock],
-        is_balanced: bool,
-    ) -> Self {
-        let FirstInput { pixels: inputs, labels, .. } = samples;
+    pub fn fit(samples: Batch, classes: usize, blocks: &[FeatureBlock], is_balanced: bool) -> Self {
+        let Batch { pixels: inputs, labels, .. } = samples;
         let mut scaled = inputs.clone();
         let [_, variances] = centre(&mut scaled);
         let inverse_deviations: Vec<f32> =

@@ -14,7 +14,7 @@ fn spec() -> NetworkSpec {
     }
 }
 
-fn samples(seed: u64, count: usize, telling_block: usize) -> (Array2<f32>, Vec<u8>) {
+fn samples(seed: u64, count: usize, telling_block: usize) -> (Array2<f32>, Vec<u16>) {
     let centres = orthonormal_rows(0, CLASSES, 100);
     let mut noise = Key::new(seed, Purpose::Data).stream();
     let features = Array2::from_shape_fn((count, 300), |(sample, at)| {
@@ -25,11 +25,11 @@ fn samples(seed: u64, count: usize, telling_block: usize) -> (Array2<f32>, Vec<u
         };
         1.0 + signal + noise.normal()
     });
-    (features, (0..count).map(|sample| (sample % CLASSES) as u8).collect())
+    (features, (0..count).map(|sample| (sample % CLASSES) as u16).collect())
 }
 
-fn start(features: Array2<f32>, labels: Vec<u8>, is_balanced: bool) -> ShardState {
-    let input = FirstInput::new(&spec(), features, labels, Vec::new());
+fn start(features: Array2<f32>, labels: Vec<u16>, is_balanced: bool) -> ShardState {
+    let input = Batch::new(&spec(), features, labels, Vec::new());
     LinearProbe::fit(input, CLASSES, &BLOCKS, is_balanced).first_state(&spec())
 }
 
@@ -52,7 +52,11 @@ fn the_layer_answers_before_its_first_step() {
     let (features, labels) = samples(1, 3 * CLASSES, 1);
     let network = Network::from_shards(spec(), vec![start(features, labels, false)]).unwrap();
     let (features, labels) = samples(2, 200, 1);
-    assert!(network.evaluate(&features, &labels, &Inline).softmax_correct > 190);
+    assert!(
+        crate::Evaluation::from_answers(&network.answer(&features, true, &Inline), &labels)
+            .softmax_correct
+            > 190
+    );
 }
 
 #[test]

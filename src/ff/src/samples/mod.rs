@@ -4,12 +4,15 @@
 //! peer that trains it.
 
 pub(crate) mod augment;
+mod batch;
 mod feedback;
 mod negatives;
 pub(crate) mod photo;
 pub(crate) mod whitening;
 
 pub use augment::augment;
+pub(crate) use batch::widened;
+pub use batch::{Batch, Label, LayerInput};
 pub use feedback::FeedbackTable;
 pub use negatives::{epoch_order, negative_labels};
 pub use whitening::whitening_filters;

@@ -11,30 +11,20 @@ use crate::numerics::matrix::{columns_mut, flat, flat_mut};
 use crate::numerics::reductions::{inverse_rms, sum, sum_squares};
 use crate::numerics::workers::{Workers, each, share};
 use crate::samples::whitening::whiten;
+use crate::samples::{Batch, Label, LayerInput, widened};
 use crate::spec::{LabelEmbedding, NetworkSpec};
 
 /// Standardised bytes: the value of the mean, and the steps per standard deviation.
 const MEAN: f32 = 128.0;
 const STEPS: f32 = 32.0;
 
-/// The input of the first layer in one step, B samples of D pixels.
-#[derive(Debug, Clone, PartialEq)]
-pub struct FirstInput {
-    /// B x D preprocessed pixels, row-major.
-    pub pixels: Array2<f32>,
-    /// B right labels.
-    pub labels: Vec<u8>,
-    /// B wrong labels; empty without a negative pass.
-    pub negatives: Vec<u8>,
-}
-
-impl FirstInput {
-    /// Preprocesses raw images (B x D, about 0 to 1).
+impl Batch {
+    /// Preprocesses raw samples (B x D, about 0 to 1).
     #[must_use]
     pub fn new(
         spec: &NetworkSpec,
         pixels: Array2<f32>,
-        labels: Vec<u8>,
+        labels: Vec<Label>,
         negatives: Vec<u8>,
     ) -> Self {
         Self { pixels: prepare(spec, pixels), labels, negatives }
@@ -111,7 +101,7 @@ impl<'a> Labels<'a> {
     }
 
     /// The row, its factor and the image's scale for a label, or for the neutral one.
-    fn row(&self, label: Option<u8>, scales: &Scales, image: usize) -> (&[f32], f32, f32) {
+    fn row(&self, label: Option<Label>, scales: &Scales, image: usize) -> (&[f32], f32, f32) {
         match label {
             None => (&self.total, self.neutral, scales.neutral[image]),
             Some(label) => {
@@ -129,7 +119,7 @@ impl<'a> Labels<'a> {
         product: &[f32],
         scales: &Scales,
         z: &mut [f32],
-        label: &(impl Fn(usize, usize) -> Option<u8> + Sync),
+        label: &(impl Fn(usize, usize) -> Option<Label> + Sync),
         workers: &dyn Workers,
     ) {
         let width = self.total.len();
@@ -168,7 +158,7 @@ impl Scales {
     pub(crate) fn gather(
         &self,
         gradients: &[f32],
-        input: &FirstInput,
+        input: &LayerInput<'_>,
         strength: f32,
         shared: &mut Array2<f32>,
         slots: &mut Array2<f32>,
@@ -183,7 +173,8 @@ impl Scales {
             }
         }
         slots.fill(0.0);
-        for (gradients, labels) in [(positive, &input.labels), (negative, &input.negatives)] {
+        let wrong = widened(input.negatives);
+        for (gradients, labels) in [(positive, &input.labels[..]), (negative, &wrong)] {
             let rows = gradients.chunks_exact(width).zip(labels).zip(&self.labelled);
             for ((row, &label), scale) in rows {
                 let slot = usize::from(label) * width;

@@ -16,7 +16,7 @@ mod step;
 
 pub use activations::{Activations, concat};
 pub use fault::Fault;
-pub use first_layer::FirstInput;
+
 pub use objectives::StepReport;
 pub use state::ShardState;
 

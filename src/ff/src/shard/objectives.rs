@@ -15,6 +15,7 @@ use crate::numerics::matrix::{flat, flat_mut, rows};
 use crate::numerics::product::product;
 use crate::numerics::workers::Phase;
 use crate::optimizer::{Group, Rule};
+use crate::samples::Label;
 use crate::spec::Objective;
 
 /// The measurements of one step of a shard.
@@ -52,7 +53,7 @@ impl ShardState {
         cx: &mut Context<'_>,
         rule: &Rule,
         below: &Array2<f32>,
-        labels: &[u8],
+        labels: &[Label],
     ) -> (Activations, StepReport) {
         let outputs = self.activate(cx, &Dropout::new(cx.spec, cx.shard, self.step));
         let (logits, report) = match cx.spec.objective {
@@ -70,7 +71,7 @@ impl ShardState {
         rule: &Rule,
         inputs: &Array2<f32>,
         below: &Array2<f32>,
-        labels: &[u8],
+        labels: &[Label],
     ) -> (Activations, StepReport) {
         let wiring = cx.spec.wiring(cx.shard);
         let dropout = Dropout::new(cx.spec, cx.shard, self.step);
@@ -101,7 +102,7 @@ impl ShardState {
         cx: &mut Context<'_>,
         inputs: &Array2<f32>,
         below: &Array2<f32>,
-        labels: &[u8],
+        labels: &[Label],
     ) -> (Activations, StepReport) {
         let (outputs, mut logits) = self.infer_ops(cx, inputs, below);
         cx.spec.record_validation(cx.shard, self.step, &logits, &mut self.statistics);
@@ -154,7 +155,7 @@ impl ShardState {
         rule: &Rule,
         outputs: &Outputs,
         below: &Array2<f32>,
-        labels: &[u8],
+        labels: &[Label],
     ) -> (Array2<f32>, StepReport) {
         let batch = labels.len();
         let width = self.statistics.len();
@@ -188,7 +189,7 @@ impl ShardState {
         cx: &mut Context<'_>,
         rule: &Rule,
         outputs: &Outputs,
-        labels: &[u8],
+        labels: &[Label],
     ) -> StepReport {
         let Outputs { states, slope } = outputs;
         let mut errors = self.logits(cx, states.view(), &cx.spec.prior_logits(labels.len()));

@@ -9,7 +9,7 @@ use ndarray::Array2;
 use super::Context;
 use super::activations::Activations;
 use super::dropout::Dropout;
-use super::first_layer::{FirstInput, Labels, Scales};
+use super::first_layer::{Labels, Scales};
 use super::goodness::hard_samples::HardSamples;
 use super::goodness::sample_weights;
 use super::head::joint::passed_up;
@@ -21,26 +21,27 @@ use crate::numerics::Buffers;
 use crate::numerics::matrix::{flat, flat_mut, rows};
 use crate::numerics::workers::{Phase, Workers};
 use crate::optimizer::Rule;
+use crate::samples::{Label, LayerInput};
 use crate::spec::{NetworkSpec, Objective, Precision, Shard};
 
 impl ShardState {
-    /// Trains a shard of the first layer for one step. The outputs are not rounded.
+    /// Trains the shard for one step. The outputs are not rounded.
     ///
     /// # Panics
     /// If the input does not have the spec's shapes, or a label is not below `classes`.
-    pub fn train_first(
+    pub fn learn(
         &mut self,
         spec: &NetworkSpec,
         shard: Shard,
-        input: &FirstInput,
+        input: &LayerInput<'_>,
         buffers: &mut Buffers,
         workers: &dyn Workers,
     ) -> (Activations, StepReport) {
         let cx = &mut Context { spec, shard, buffers, workers };
         let batch = input.labels.len();
-        let below = Array2::zeros((batch, spec.output_logits()));
-        if spec.objective == Objective::Softmax {
-            return self.train_on(cx, &input.pixels, &below, &input.labels);
+        let below = input.lower_logits(spec);
+        if spec.objective == Objective::Softmax || input.logits.is_some() {
+            return self.train_on(cx, input.values, &below, &input.labels);
         }
         let scales = self.multiply_labelled(cx, input);
         let rule = spec.rule(shard.layer, self.step, batch);
@@ -50,29 +51,12 @@ impl ShardState {
         let mut slots = take(&mut cx.buffers.slots);
         let gradients = &flat(&cx.buffers.h)[..2 * batch * shared.ncols()];
         scales.gather(gradients, input, spec.label_strength, &mut shared, &mut slots);
-        let backward = Backward::new(input.pixels.view(), shared.view());
+        let backward = Backward::new(input.values.view(), shared.view());
         self.update_weights(cx, backward, flat(&slots), &rule);
         cx.buffers.shared = shared;
         cx.buffers.slots = slots;
         self.step += 1;
         result
-    }
-
-    /// As [`ShardState::train_first`], for an upper layer. `input` is the output of the layer below.
-    ///
-    /// # Panics
-    /// If the input does not have the spec's shapes, or a label is not below `classes`.
-    pub fn train(
-        &mut self,
-        spec: &NetworkSpec,
-        shard: Shard,
-        input: &Activations,
-        labels: &[u8],
-        buffers: &mut Buffers,
-        workers: &dyn Workers,
-    ) -> (Activations, StepReport) {
-        let cx = &mut Context { spec, shard, buffers, workers };
-        self.train_on(cx, &input.states, &input.logits, labels)
     }
 
     /// A step on inputs without label slots. `below` are the logits of the lower layers.
@@ -81,7 +65,7 @@ impl ShardState {
         cx: &mut Context<'_>,
         inputs: &Array2<f32>,
         below: &Array2<f32>,
-        labels: &[u8],
+        labels: &[Label],
     ) -> (Activations, StepReport) {
         let rule = cx.spec.rule(cx.shard.layer, self.step, labels.len());
         let result = if cx.spec.norm.is_rms() {
@@ -98,29 +82,29 @@ impl ShardState {
         result
     }
 
-    /// The outputs of a first-layer shard for a step, without training. They are not rounded.
+    /// The outputs of the shard for a step, without training. They are not rounded.
     ///
     /// # Panics
     /// If the input does not have the spec's shapes, or a label is not below `classes`.
-    pub fn forward_first(
+    pub fn outputs(
         &mut self,
         spec: &NetworkSpec,
         shard: Shard,
         step: u64,
-        input: &FirstInput,
+        input: &LayerInput<'_>,
         buffers: &mut Buffers,
         workers: &dyn Workers,
     ) -> Activations {
         let cx = &mut Context { spec, shard, buffers, workers };
-        let below = Array2::zeros((input.labels.len(), spec.output_logits()));
-        if spec.objective == Objective::Softmax {
-            return self.forward_on(cx, step, &input.pixels, &below);
+        let below = input.lower_logits(spec);
+        if spec.objective == Objective::Softmax || input.logits.is_some() {
+            return self.forward_on(cx, step, input.values, &below);
         }
         self.multiply_labelled(cx, input);
         self.finish_forward(cx, step, &below)
     }
 
-    /// As [`ShardState::forward_first`], for an upper layer.
+    /// As [`ShardState::outputs`], for an upper layer.
     ///
     /// # Panics
     /// If the input does not have the spec's shapes.
@@ -225,18 +209,18 @@ impl ShardState {
     }
 
     /// As [`ShardState::multiply`], for the three passes over images with label slots.
-    fn multiply_labelled(&self, cx: &mut Context<'_>, input: &FirstInput) -> Scales {
+    fn multiply_labelled(&self, cx: &mut Context<'_>, input: &LayerInput<'_>) -> Scales {
         cx.mark(Phase::Forward);
         let batch = input.labels.len();
         let weights = &self.weights.value;
         cx.buffers.fit(cx.spec.objective.passes() * batch, weights.ncols());
         cx.buffers.fit_first(batch, weights.ncols(), cx.spec.classes);
         let mut shared = take(&mut cx.buffers.shared);
-        self.product(cx, &input.pixels, &mut shared);
-        let scales = Scales::new(cx.spec, &input.pixels);
+        self.product(cx, input.values, &mut shared);
+        let scales = Scales::new(cx.spec, input.values);
         let label = |pass: usize, image: usize| match pass {
             0 => Some(input.labels[image]),
-            1 => Some(input.negatives[image]),
+            1 => Some(input.negatives[image].into()),
             _ => None,
         };
         let labels = Labels::new(cx.spec, weights);

@@ -5,6 +5,7 @@
 use ndarray::Array2;
 
 use super::NetworkSpec;
+use crate::samples::Label;
 
 /// Label smoothing shrinks the logits, so the whole prior would overshoot.
 const STRENGTH: f32 = 0.7;
@@ -12,10 +13,14 @@ const STRENGTH: f32 = 0.7;
 impl NetworkSpec {
     /// Turns logit adjustment on, for a training set with these labels.
     #[doc(hidden)]
-    pub fn adjust_logits_for(&mut self, labels: &[u8]) {
-        let size =
-            |class| labels.iter().filter(|label| usize::from(**label) == class).count() as u32;
-        self.layers.class_sizes = (0..self.classes).map(size).collect();
+    pub fn adjust_logits_for(&mut self, labels: &[Label]) {
+        let mut sizes = vec![0; self.classes];
+        for label in labels {
+            if let Some(size) = sizes.get_mut(usize::from(*label)) {
+                *size += 1;
+            }
+        }
+        self.layers.class_sizes = sizes;
     }
 
     #[doc(hidden)]

@@ -10,8 +10,8 @@ use super::choices::{
     Delta, Encoding, Head, LabelEmbedding, LrSchedule, Negatives, Norm, Objective,
 };
 use crate::limits::{
-    MAX_BATCH, MAX_BRANCHES, MAX_CLASSES, MAX_CUTOUT, MAX_DROPOUT, MAX_LABEL_STRENGTH, MAX_SHIFT,
-    MAX_VIEWS, MIN_TEMPERATURE, SpecError,
+    BYTE_CLASSES, LABEL_CLASSES, MAX_BATCH, MAX_BRANCHES, MAX_CUTOUT, MAX_DROPOUT,
+    MAX_LABEL_STRENGTH, MAX_SHIFT, MAX_VIEWS, MIN_TEMPERATURE, SpecError,
 };
 use crate::optimizer::Optimizer;
 
@@ -202,7 +202,8 @@ impl NetworkSpec {
     /// The first invalid setting.
     pub fn check(&self) -> Result<(), SpecError> {
         self.check_layers()?;
-        if !(2..=MAX_CLASSES).contains(&self.classes) {
+        let most = if self.objective == Objective::Goodness { BYTE_CLASSES } else { LABEL_CLASSES };
+        if !(2..=most).contains(&self.classes) {
             return Err(SpecError::Classes(self.classes));
         }
         let input = self.layers.map(0).values();

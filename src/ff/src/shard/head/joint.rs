@@ -17,6 +17,7 @@ use crate::numerics::multiply::multiply_add;
 use crate::numerics::product::times;
 use crate::numerics::ridge::solve;
 use crate::numerics::workers::each;
+use crate::samples::Label;
 use crate::shard::batch_norm::scale;
 use crate::shard::state::ShardState;
 use crate::shard::{Activations, Context};
@@ -92,7 +93,7 @@ impl ShardState {
         spec: &NetworkSpec,
         place: &JointPlace,
         features: &Array2<f32>,
-        labels: &[u8],
+        labels: &[Label],
     ) {
         let offsets = spec.target_offsets();
         let target = |(row, class): (usize, usize)| {

@@ -15,6 +15,7 @@ use crate::numerics::product::{product, times};
 use crate::numerics::reductions::argmax;
 use crate::numerics::workers::Phase;
 use crate::optimizer::{Group, Rule};
+use crate::samples::Label;
 use crate::spec::{Precision, Wiring};
 
 pub(crate) struct Outcome {
@@ -26,7 +27,7 @@ pub(crate) struct Outcome {
 
 /// Turns logits (B x classes) into gradients of the log-likelihood: smoothed one-hot label
 /// minus softmax. The reported loss uses the unsmoothed label.
-pub(crate) fn gradients(logits: &mut Array2<f32>, labels: &[u8], smoothing: f32) -> Outcome {
+pub(crate) fn gradients(logits: &mut Array2<f32>, labels: &[Label], smoothing: f32) -> Outcome {
     let classes = logits.ncols();
     let share = smoothing / classes as f32;
     let mut loss = 0.0f64;

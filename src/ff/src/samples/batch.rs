@@ -1,0 +1,62 @@
+//! What a layer reads in one step.
+
+use std::borrow::Cow;
+
+use ndarray::Array2;
+
+use crate::shard::Activations;
+
+use crate::spec::NetworkSpec;
+
+/// The number of a class, from 0.
+pub type Label = u16;
+
+pub(crate) fn widened(labels: &[u8]) -> Vec<Label> {
+    labels.iter().copied().map(Label::from).collect()
+}
+
+/// B samples of D values for the first layer. Unlike [`FirstInput`](crate::FirstInput), it suits any number of classes.
+#[derive(Debug, Clone, PartialEq)]
+#[non_exhaustive]
+pub struct Batch {
+    /// B x D preprocessed values, row-major.
+    pub pixels: Array2<f32>,
+    /// B right labels.
+    pub labels: Vec<Label>,
+    /// B wrong labels; empty without a negative pass. Only goodness has one, and its labels fit a byte.
+    pub negatives: Vec<u8>,
+}
+
+/// The input of any layer in one step.
+#[derive(Debug)]
+pub struct LayerInput<'a> {
+    pub(crate) values: &'a Array2<f32>,
+    /// The logits of the lower layers; `None` for the first.
+    pub(crate) logits: Option<&'a Array2<f32>>,
+    pub(crate) labels: Cow<'a, [Label]>,
+    pub(crate) negatives: &'a [u8],
+}
+
+impl<'a> LayerInput<'a> {
+    /// For the first layer.
+    #[must_use]
+    pub fn from_batch(Batch { pixels, labels, negatives }: &'a Batch) -> Self {
+        Self { values: pixels, logits: None, labels: labels.into(), negatives }
+    }
+
+    /// For an upper layer: the outputs of the one below, and the right labels.
+    #[must_use]
+    pub fn from_outputs(below: &'a Activations, labels: &'a [Label]) -> Self {
+        Self {
+            values: &below.states,
+            logits: Some(&below.logits),
+            labels: labels.into(),
+            negatives: &[],
+        }
+    }
+
+    pub(crate) fn lower_logits(&self, spec: &NetworkSpec) -> Cow<'a, Array2<f32>> {
+        let zeros = || Cow::Owned(Array2::zeros((self.labels.len(), spec.output_logits())));
+        self.logits.map_or_else(zeros, Cow::Borrowed)
+    }
+}
