@@ -19,6 +19,7 @@ mod commands {
     mod machine;
     mod models;
     mod orientation;
+    mod real_sizes;
     mod stores;
     mod terminal;
     mod tuning;

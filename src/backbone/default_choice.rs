@@ -7,7 +7,7 @@ use super::{
     names::{Fallback, default_weights, resolve},
 };
 use crate::{
-    data::{BackboneId, Data, PHOTO_SIDE, Reading, Source, kind_of},
+    data::{BackboneId, Data, Frame, Outlook, PHOTO_SIDE, Reading, Source},
     ff::{Map, Pretrained},
     spec::{
         Features, Preset, SpecBuilder, default_feature_count, native_side, nearest_side,
@@ -74,7 +74,7 @@ pub(crate) fn pixel_causes(
     let shape = images.shape();
     let side = shape.height.min(shape.columns());
     let gains = side >= if shape.channels == 3 { SMALL_SIDE } else { SMALL_GREY_SIDE };
-    let in_images = if kind_of(images.id()) != "folder" {
+    let in_images = if images.kind() != "folder" {
         Some(PixelCause::NoFolder)
     } else if reading.image_size.is_some() {
         // Resized pictures say little about their files.
@@ -181,6 +181,28 @@ pub(crate) fn framed(weights: &BackboneId, settings: &SpecBuilder, images: &Data
     // Federated machines must choose alike without comparing their images.
     let of_files = if settings.is_federated() { PHOTO_SIDE } else { images.usual_side() };
     with_sides(weights, of_files, settings.resolution).squeezed(squeezes(settings, images))
+}
+
+/// The frames in which these weights, or the stronger default, may see such photos.
+pub(crate) fn likely_frames(
+    weights: &BackboneId,
+    settings: &SpecBuilder,
+    photos: &Outlook,
+) -> Vec<Frame> {
+    if settings
+        .layers
+        .as_ref()
+        .is_some_and(|layers| layers.map(0).values() == Pretrained::DEFAULT.last_stage_features())
+    {
+        return vec![Frame::TIMM];
+    }
+    let of_files = if settings.is_federated() { PHOTO_SIDE } else { photos.usual_side };
+    let stronger = (settings.features.is_none() && photos.photos <= MAX_SIGLIP_PHOTOS).then(siglip);
+    [weights]
+        .into_iter()
+        .chain(&stronger)
+        .map(|weights| with_sides(weights, of_files, settings.resolution).frame())
+        .collect()
 }
 
 /// Whether whole photos are squeezed into their square, rather than cropped to it.

@@ -3,8 +3,8 @@
 use std::path::PathBuf;
 
 use crate::{
-    data::{BackboneId, DataError, MAX_PHOTO_SIDE, PHOTO_SIDE},
-    text::shown_path,
+    data::{BackboneId, DataError, MAX_PHOTO_SIDE, PHOTO_SIDE, Source},
+    text::{megabytes, shown_path},
 };
 
 /// Why there are no features.
@@ -68,8 +68,8 @@ pub enum FeaturesError {
         /// The size that was given.
         side: usize,
     },
-    /// The reduced photos cannot be written.
-    #[error("the downscaled photos cannot be kept: {0}")]
+    /// The reduced photos or their features cannot be written.
+    #[error("the samples cannot be kept: {0}")]
     Disk(String),
     /// The quick model of a tuning cannot be written.
     #[error(
@@ -82,4 +82,27 @@ pub enum FeaturesError {
     /// A photo disappeared or changed between listing and reading.
     #[error("{}: photos changed while they were read; run the command again when nothing edits them, or use a copy", shown_path(.0))]
     Changed(PathBuf),
+    /// The pretrained network does not fit this machine.
+    #[error("the pretrained network needs about {} of memory, and this machine has {} for it; close other programs, or choose smaller --features", megabytes(*needed), megabytes(*room))]
+    #[non_exhaustive]
+    NoMemory {
+        /// An estimate, in bytes.
+        needed: u64,
+        /// The bytes that are left.
+        room: u64,
+    },
+}
+
+impl FeaturesError {
+    pub(super) fn disk(error: std::io::Error) -> Self {
+        Self::Disk(error.to_string())
+    }
+
+    /// For a photo that was not found again.
+    pub(super) fn changed(source: Option<&Source>) -> Self {
+        match source {
+            Some(Source::Folder { path }) => Self::Changed(path.clone()),
+            _ => Self::Disk("their file has changed; run the command again".to_owned()),
+        }
+    }
 }

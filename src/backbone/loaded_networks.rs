@@ -4,13 +4,38 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 
-use crate::{data::BackboneId, ff::FrozenNetwork};
+use super::error::FeaturesError;
+use crate::{
+    data::{BackboneId, memory::room},
+    ff::FrozenNetwork,
+    system::pool::Pool,
+};
 
 /// A backbone has two networks at most.
 const MAX_NETWORKS: usize = 2;
 
+/// The threads that compute features.
+pub(super) const MAX_THREADS: usize = 8;
+
 /// The latest first. Locked during a load, so that two threads do not both do it.
 static LOADED: Mutex<Vec<(BackboneId, Arc<FrozenNetwork>)>> = Mutex::new(Vec::new());
+
+/// The activations of a thread that computes features.
+const THREAD_BYTES: u64 = 24 << 20;
+
+/// Fails unless there is memory for the networks that are not loaded yet.
+pub(crate) fn check_memory(id: &BackboneId) -> Result<(), FeaturesError> {
+    let sizes = Vec::from_iter(
+        id.networks().filter(|network| find(network).is_none()).map(|network| network.size()),
+    );
+    let Some(largest) = sizes.iter().max() else { return Ok(()) };
+    let threads = Pool::default_threads(1).min(MAX_THREADS) as u64;
+    // A file stays in memory until its network is complete.
+    let needed = sizes.iter().sum::<u64>() * 5 / 4 + largest + (threads + 1) * THREAD_BYTES;
+    room()
+        .filter(|room| *room < needed)
+        .map_or(Ok(()), |room| Err(FeaturesError::NoMemory { needed, room }))
+}
 
 pub(super) fn find(id: &BackboneId) -> Option<Arc<FrozenNetwork>> {
     let weights = id.weights();

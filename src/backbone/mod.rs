@@ -34,6 +34,7 @@ pub(crate) mod pooled;
 mod reduction;
 mod weights;
 
+pub(crate) use self::{default_choice::likely_frames, loaded_networks::check_memory};
 #[cfg(feature = "net")]
 pub(crate) use compact_file::compact_file;
 pub(crate) use default_choice::{

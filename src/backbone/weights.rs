@@ -20,7 +20,7 @@ use super::{
 };
 use crate::{
     cache::models,
-    data::{BackboneId, PHOTO_SIDE, rescaled},
+    data::{BackboneId, PHOTO_SIDE, memory, rescaled},
     ff::{Fidelity, FrozenNetwork, NumberFormat, Pretrained, ResNet, Tensor, Workers as _},
     spec::{is_usable, origin_of, pretrained_of, weights_for},
     system::pool::Pool,
@@ -67,6 +67,7 @@ impl Backbone {
                 "this version does not know its network; install a newer one".into(),
             ));
         }
+        loaded_networks::check_memory(&weights)?;
         let mut networks = Vec::new();
         for network in weights.networks() {
             // The advice has to name every file that is missing.
@@ -164,6 +165,7 @@ fn import_file(path: &Path) -> Result<BackboneId, String> {
     if length > BackboneId::MAX_ENCODER_BYTES {
         return Err(too_large());
     }
+    memory::require(3 * length).map_err(|error| error.to_string())?;
     let mut bytes = Vec::new();
     let unreadable = |error| {
         let names =

@@ -5,13 +5,17 @@
 //! Rule: each record has a checksum. A damaged record, like any other cache error, only costs time.
 
 use std::{
+    fs::{File, TryLockError},
     io::{self, BufReader, Read as _, Seek as _, SeekFrom, Write as _},
-    path::Path,
+    path::{Path, PathBuf},
 };
 
 use ffp2p_files::{LockedFile, claim_private_folder, open_private_file};
 
-use super::files::{CONTENT, SHORT_HASH, data_folder};
+use super::{
+    files::{CONTENT, JOB, SHORT_HASH, data_folder},
+    owned_files::{OwnedFiles, layouts},
+};
 use crate::{
     data::{BackboneId, FileHash},
     ff::{Pretrained, Rounding},
@@ -22,7 +26,7 @@ use crate::{
 const VERSION: u32 = 1;
 const HASH: usize = size_of::<FileHash>();
 /// A larger file starts again empty.
-const MAX_RECORDS: u64 = 2_000_000;
+const MAX_RECORDS: u64 = 8_000_000;
 
 /// The number of features follows it, because an imported encoder's cannot be looked up by name.
 const ENCODER_PREFIX: &str = "features-encoder-";
@@ -64,10 +68,23 @@ fn record_len(features: usize) -> usize {
     HASH + features + HASH
 }
 
-/// The open cache of one backbone. Other processes wait for it, and then find the features there.
+/// The open cache of one backbone. It is locked only while a record is written.
 pub(crate) struct PhotoCache {
-    file: LockedFile,
+    file: File,
+    path: PathBuf,
     record_len: usize,
+}
+
+/// The right to compute the features of some photos. Another command with the same ones waits, and finds them cached.
+pub(crate) struct Job {
+    path: PathBuf,
+    _lock: Option<LockedFile>,
+}
+
+impl Drop for Job {
+    fn drop(&mut self) {
+        drop(OwnedFiles::at(&self.path, layouts::data_set).delete());
+    }
 }
 
 impl PhotoCache {
@@ -97,16 +114,34 @@ impl PhotoCache {
     }
 
     fn open(path: &Path, features: usize) -> io::Result<Self> {
-        let file = LockedFile::lock(open_private_file(path)?)?;
-        let record_len = record_len(features);
-        let records = file.metadata()?.len() / record_len as u64;
-        file.set_len(if records > MAX_RECORDS { 0 } else { records * record_len as u64 })?;
-        Ok(Self { file, record_len })
+        let mut cache = Self {
+            file: open_private_file(path)?,
+            path: path.to_owned(),
+            record_len: record_len(features),
+        };
+        if cache.records() > MAX_RECORDS {
+            cache.clear()?;
+        }
+        Ok(cache)
+    }
+
+    /// The number of whole records.
+    pub(crate) fn records(&self) -> u64 {
+        self.file.metadata().map_or(0, |file| file.len() / self.record_len as u64)
+    }
+
+    /// `None` while another process has the job with these keys.
+    pub(crate) fn claim(&self, keys: &blake3::Hash) -> Option<Job> {
+        let path = self.path.with_file_name(format!("{JOB}{keys}"));
+        match open_private_file(&path).map_err(TryLockError::Error).and_then(LockedFile::try_lock) {
+            Err(TryLockError::WouldBlock) => None,
+            lock => Some(Job { path, _lock: lock.ok() }),
+        }
     }
 
     /// Visits the intact records.
     pub(crate) fn read(&self, mut each: impl FnMut(&FileHash, &[u8])) {
-        let mut file = BufReader::new(&*self.file);
+        let mut file = BufReader::with_capacity(1 << 18, &self.file);
         let mut record = vec![0; self.record_len];
         if file.rewind().is_err() {
             return;
@@ -128,8 +163,10 @@ impl PhotoCache {
     pub(crate) fn add(&mut self, photo: &FileHash, features: &[u8]) -> io::Result<()> {
         let mut record = [photo, features].concat();
         record.extend(*blake3::hash(&record).as_bytes());
-        self.file.seek(SeekFrom::End(0))?;
-        self.file.write_all(&record)
+        let mut file = LockedFile::lock(self.file.try_clone()?)?;
+        // This overwrites a record that a kill has cut short.
+        file.seek(SeekFrom::Start(self.records() * self.record_len as u64))?;
+        file.write_all(&record)
     }
 }
 
@@ -140,8 +177,8 @@ pub(crate) const KEY_START: usize = 16;
 #[cfg(feature = "net")]
 pub(crate) fn erase(keys: &std::collections::BTreeSet<[u8; KEY_START]>) {
     let erase = |path: &Path, len: usize| -> io::Result<()> {
-        let mut file = std::fs::File::options().write(true).open(path)?;
-        let mut records = BufReader::new(std::fs::File::open(path)?);
+        let mut file = File::options().write(true).open(path)?;
+        let mut records = BufReader::new(File::open(path)?);
         let mut record = vec![0; len];
         for at in (0..MAX_RECORDS).map(|record| record * len as u64) {
             records.read_exact(&mut record)?;

@@ -3,7 +3,8 @@
 //! ```text
 //! models/HASH           with HASH.receipt if ffp2p wrote it
 //! data/KIND-DIGITS/     a set: manifest.json, content or content.part, files-STAMP
-//! data/features-DIGITS/ the features of photos: content
+//! data/features-DIGITS/ the features of photos: content, and job-HASH while they are computed
+//! data/previews-DIGITS/ the small images of a folder: content and index; during a job, photos and photos.index
 //! data/model-DIGITS/    a model file that is being fetched: content.part
 //! data/read/HASH        an entry of the index of decoded sets
 //! data/seen/HASH        the samples that models of one set have seen
@@ -17,9 +18,9 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use ffp2p_files::host::lockable;
+use ffp2p_files::{claim_private_folder, host::lockable};
 
-use crate::system::folders::home_cache;
+use crate::{data::SampleStore, system::folders::home_cache};
 
 pub(super) const MODELS: &str = "models";
 pub(super) const DATA: &str = "data";
@@ -34,6 +35,12 @@ pub(crate) const PARTIAL: &str = "content.part";
 /// How the name of the list of a set's image files begins.
 pub(super) const FILE_LIST: &str = "files-";
 
+/// How the name of a lock begins that commands with the same photos share.
+pub(super) const JOB: &str = "job-";
+/// The index and the records of each journal of a folder of images.
+pub(super) const PREVIEW_JOURNAL: [&str; 2] = ["index", CONTENT];
+pub(super) const PHOTO_JOURNAL: [&str; 2] = ["photos.index", "photos"];
+
 /// Digits of a hash that name a folder.
 pub(crate) const SHORT_HASH: usize = 16;
 
@@ -45,6 +52,18 @@ pub(super) fn models_folder() -> io::Result<PathBuf> {
 /// This host's folder for data sets and features.
 pub(super) fn data_folder() -> io::Result<PathBuf> {
     Ok(lockable(home_cache()?, "cache").join(DATA))
+}
+
+/// Where samples lie that end with the process. The system's folder comes second, because it may be in memory.
+pub(crate) fn scratch_folder() -> PathBuf {
+    data_folder()
+        .ok()
+        .filter(|folder| claim_private_folder(folder).is_ok())
+        .unwrap_or_else(std::env::temp_dir)
+}
+
+pub(crate) fn scratch_store() -> SampleStore {
+    SampleStore::temporary(&scratch_folder())
 }
 
 /// The start of a file, up to `limit` bytes.

@@ -11,6 +11,8 @@ pub(crate) mod files;
 pub(crate) mod models;
 pub(crate) mod owned_files;
 #[cfg(feature = "net")]
+pub(crate) mod previews;
+#[cfg(feature = "net")]
 pub(crate) mod seen;
 #[cfg(feature = "net")]
 pub(crate) mod sets;

@@ -16,7 +16,7 @@ use crate::data::Fingerprint;
 const MAX_RECORDS: usize = 200;
 
 /// Holds a few sets of the largest size.
-const MAX_BYTES: u64 = 32 << 20;
+const MAX_BYTES: u64 = 512 << 20;
 
 fn path_of(data_id: &str) -> io::Result<PathBuf> {
     Ok(data_folder()?.join(SEEN).join(blake3::hash(data_id.as_bytes()).to_hex().as_str()))

@@ -18,13 +18,14 @@ use ffp2p_proto::Hash;
 
 use super::{
     error::SharingError,
-    files::{CONTENT, MANIFEST, PARTIAL, SHORT_HASH, data_folder, read_at_most},
+    files::{
+        CONTENT, MANIFEST, PARTIAL, PHOTO_JOURNAL, PREVIEW_JOURNAL, SHORT_HASH, data_folder,
+        read_at_most,
+    },
     owned_files::{OwnedFiles, layouts},
 };
 use crate::data::{
-    Data, SampleKind,
-    assembly::Assembly,
-    kind_of,
+    Data, SampleStore, kind_of,
     manifest::{MAX_MANIFEST, Manifest, PIECE},
 };
 
@@ -96,8 +97,8 @@ impl Cache {
     pub fn open(&self, id: &str) -> Option<Data> {
         let folder = self.folder(id)?;
         let manifest = read_manifest(&folder, id)?;
-        let read = File::open(folder.join(CONTENT)).and_then(|file| assemble(id, &manifest, file));
-        read.ok().flatten().filter(|data| data.id() == id)
+        let content = SampleStore::from_file(File::open(folder.join(CONTENT)).ok()?, &folder);
+        verified(id, manifest, content).ok()?
     }
 
     /// Makes the folder of a set, and returns the path of its unfinished content.
@@ -114,8 +115,8 @@ impl Cache {
         let path = self.partial_path(id)?;
         let folder = atomic_file::folder_of(&path).to_owned();
         let file = open_private_file(&path).and_then(LockedFile::lock).map_err(failed(&path))?;
-        if self.open(id).is_some() {
-            return Ok(Opened::Complete);
+        if let Some(data) = self.open(id) {
+            return Ok(Opened::Complete(data.into()));
         }
         let at = folder.join(MANIFEST);
         replace_private(&at, &manifest.to_bytes()).map_err(failed(&at))?;
@@ -131,7 +132,11 @@ impl Cache {
             let name = entry.file_name().into_string().ok()?;
             let len = |file: &str| fs::metadata(folder.join(file)).map_or(0, |meta| meta.len());
             let is_complete = folder.join(CONTENT).is_file();
-            let bytes = len(MANIFEST) + len(CONTENT) + len(PARTIAL);
+            let bytes = [[MANIFEST, PARTIAL], PREVIEW_JOURNAL, PHOTO_JOURNAL]
+                .concat()
+                .into_iter()
+                .map(len)
+                .sum();
             (bytes > 0 && layouts::is_data_set(&name)).then_some(CachedSet {
                 name,
                 folder,
@@ -168,37 +173,18 @@ fn read_manifest(folder: &Path, id: &str) -> Option<Manifest> {
     (hash_in(id) == Some(Hash::of(&bytes))).then(|| Manifest::read(&bytes))?
 }
 
-/// Reads a set piece by piece; `None` or another id if a piece does not match the manifest.
-fn assemble(id: &str, manifest: &Manifest, file: File) -> io::Result<Option<Data>> {
-    if manifest.sample_kind() == SampleKind::Photos {
-        return match Data::of_file(kind_of(id), manifest.clone(), file) {
-            Err(error) if error.kind() == io::ErrorKind::InvalidData => Ok(None),
-            opened => opened.map(Some),
-        };
-    }
-    assemble_in_memory(id, manifest, file)
-}
-
-pub(crate) fn assemble_in_memory(
+/// `None` if a piece does not match the manifest, or that does not match the id.
+pub(crate) fn verified(
     id: &str,
-    manifest: &Manifest,
-    mut content: impl io::Read,
+    manifest: Manifest,
+    content: SampleStore,
 ) -> io::Result<Option<Data>> {
-    let mut assembly = Assembly::reserved(manifest)?;
-    let mut piece = Vec::with_capacity(PIECE);
-    for number in 0..manifest.hashes().count() {
-        piece.resize(manifest.piece_len(number), 0);
-        content.read_exact(&mut piece)?;
-        if !assembly.push(&piece) {
-            return Ok(None);
-        }
-    }
-    Ok(assembly.finish(kind_of(id)))
+    Ok(Data::from_content(kind_of(id), manifest, content)?.filter(|data| data.id() == id))
 }
 
 #[derive(Debug)]
 pub(crate) enum Opened {
-    Complete,
+    Complete(Box<Data>),
     Partial(Box<Partial>),
 }
 
@@ -236,14 +222,14 @@ impl Partial {
         manifest: Manifest,
     ) -> Result<Self, SharingError> {
         let path = folder.join(PARTIAL);
-        let len = manifest.content_len() as u64;
+        let len = manifest.content_len();
         let had = file.metadata().map_err(failed(&path))?.len().min(len);
         file.set_len(len).map_err(failed(&path))?;
         let mut missing = Vec::new();
         let mut piece = Vec::with_capacity(PIECE);
         for (number, hash) in manifest.hashes().enumerate() {
             piece.resize(manifest.piece_len(number), 0);
-            let is_there = ((number * PIECE) as u64) < had;
+            let is_there = number as u64 * (PIECE as u64) < had;
             if is_there {
                 file.read_exact(&mut piece).map_err(failed(&path))?;
             }
@@ -259,27 +245,24 @@ impl Partial {
         self.missing.clone()
     }
 
-    pub(crate) fn piece_len(&self, number: usize) -> usize {
-        self.manifest.piece_len(number)
-    }
-
     /// Writes a verified piece.
     pub(crate) fn put(&mut self, number: usize, bytes: &[u8]) -> Result<(), SharingError> {
         let written = self
             .file
-            .seek(SeekFrom::Start((number * PIECE) as u64))
+            .seek(SeekFrom::Start(number as u64 * PIECE as u64))
             .and_then(|_| self.file.write_all(bytes));
         written.map_err(failed(&self.folder.join(PARTIAL)))
     }
 
     /// Verifies the complete set and commits it to the cache.
-    pub(crate) fn finish(mut self) -> Result<Data, SharingError> {
+    pub(crate) fn finish(self) -> Result<Data, SharingError> {
         let from = self.folder.join(PARTIAL);
         let to = self.folder.join(CONTENT);
-        self.file.rewind().map_err(failed(&from))?;
+
         let file = self.file.try_clone().map_err(failed(&from))?;
-        let data = assemble(&self.id, &self.manifest, file).map_err(failed(&from))?;
-        let data = data.filter(|data| data.id() == self.id);
+        let data = verified(&self.id, self.manifest, SampleStore::from_file(file, &self.folder))
+            .map_err(failed(&from))?;
+
         if data.is_none() {
             // The set is malformed at its source, so there is nothing to resume.
             fs::remove_file(&from).map_err(failed(&from))?;
@@ -299,22 +282,25 @@ mod tests {
         let all: Vec<u32> = (0..3000).collect();
         let drawn = Data::open("digits:3000+40").unwrap().part(&all, 1);
         let manifest = drawn.manifest().unwrap();
-        let mut assembly = Assembly::new(manifest);
-        for number in 0..3 {
-            assert!(assembly.push(&drawn.piece(number, 0, manifest.piece_len(number)).unwrap()));
-        }
-        (assembly.finish("npz").unwrap(), Cache::at(folder.join("cache")))
+        let pieces = (0..manifest.hashes().count())
+            .flat_map(|number| drawn.piece(number, 0, manifest.piece_len(number)).unwrap());
+        (
+            Data::from_content("npz", manifest.clone(), SampleStore::from_bytes(pieces.collect()))
+                .unwrap()
+                .unwrap(),
+            Cache::at(folder.join("cache")),
+        )
     }
 
     fn begin(cache: &Cache, data: &Data) -> Partial {
         match cache.begin(data.id(), data.manifest().unwrap().clone()).unwrap() {
             Opened::Partial(partial) => *partial,
-            Opened::Complete => panic!("it is whole"),
+            Opened::Complete(_) => panic!("it is whole"),
         }
     }
 
     fn put(partial: &mut Partial, data: &Data, number: usize) {
-        let bytes = data.piece(number, 0, partial.piece_len(number)).unwrap();
+        let bytes = data.piece(number, 0, partial.manifest.piece_len(number)).unwrap();
         partial.put(number, &bytes).unwrap();
     }
 
@@ -336,7 +322,7 @@ mod tests {
         assert_eq!((read.id(), read.shape()), (data.id(), data.shape()));
         assert_eq!(read.train(1).row(2999), data.train(1).row(2999));
         let again = cache.begin(data.id(), data.manifest().unwrap().clone()).unwrap();
-        assert!(matches!(again, Opened::Complete));
+        assert!(matches!(again, Opened::Complete(_)));
         let name = &cache.list()[0].name;
         assert!(matches!(cache.remove("no"), Err(SharingError::Unknown(_))));
         assert!(cache.remove(&name[..9]).unwrap().is_complete && cache.list().is_empty());

@@ -20,7 +20,9 @@ use serde::{Deserialize, Serialize};
 #[doc(hidden)]
 pub use note_kind::NoteKind;
 use parts::is_false;
-pub use parts::{Former, LinkTraffic, MachinePace, StageProgress, Stopped};
+pub use parts::{
+    ClassSummary, ConfusedPair, Former, LinkTraffic, MachinePace, StageProgress, Stopped,
+};
 pub(crate) use rate::{PROGRESS, StepRate, speed};
 pub use stage::Stage;
 
@@ -248,7 +250,7 @@ pub enum Event {
         /// Chapters whose first layer was trained again to verify a new peer.
         probed: u64,
     },
-    /// The confusion matrix of an epoch. The scoring node reports it before its `eval`. If nodes shared
+    /// The confusion matrix of an epoch, with up to 256 classes. The scoring node reports it before its `eval`. If nodes shared
     /// the last score, one of them reports it later, and a `join` that stays does so after `done`.
     Confusion {
         /// The epoch, from 1.
@@ -256,6 +258,8 @@ pub enum Event {
         /// Test samples by true class (row) and predicted class (column).
         counts: Vec<Vec<u32>>,
     },
+    /// What stands in for a large confusion matrix. It comes with more than 20 classes, when `confusion` would.
+    Classes(ClassSummary),
     /// The accuracy at the end of an epoch, on the test set.
     Eval {
         /// The epoch, from 1.

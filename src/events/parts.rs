@@ -101,3 +101,35 @@ pub struct Former {
 pub(super) fn is_false(value: &bool) -> bool {
     !*value
 }
+
+/// How a model does on many classes.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct ClassSummary {
+    /// The epoch, from 1.
+    pub epoch: u64,
+    /// Number of test samples.
+    pub samples: u32,
+    /// The share that the run's classifier got right.
+    pub accuracy: f64,
+    /// The share whose class is among the five likeliest; null if a tuning ends with its quick model.
+    pub top5_accuracy: Option<f64>,
+    /// The ten most frequent mistakes.
+    pub most_confused: Vec<ConfusedPair>,
+    /// Test samples by label; empty before the last epoch.
+    pub tested: Vec<u32>,
+    /// Right answers by label, likewise.
+    pub correct: Vec<u32>,
+}
+
+/// A class that is mistaken for another.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct ConfusedPair {
+    /// The true class.
+    pub label: u16,
+    /// The predicted class.
+    pub taken_for: u16,
+    /// Number of samples.
+    pub count: u32,
+}

@@ -5,9 +5,12 @@ use std::collections::BTreeMap;
 use ffp2p_proto::Audits;
 use serde::Serialize;
 
-use super::report_parts::{
-    BatchCost, CachedData, DataStatus, Finding, Interface, Met, Multicast, NewcomerSpeed,
-    PeerStatus, PhaseCost, Remedy, RunFacts, ShardStatus, Stall, Trainer, Tried,
+use super::{
+    parts::ConfusedPair,
+    report_parts::{
+        BatchCost, CachedData, DataStatus, Finding, Interface, Met, Multicast, NewcomerSpeed,
+        PeerStatus, PhaseCost, Remedy, RunFacts, ShardStatus, Stall, Trainer, Tried,
+    },
 };
 use crate::ff::{Architecture, Objective, Precision};
 
@@ -165,8 +168,12 @@ pub(crate) enum Report {
         last_layer_accuracy: Option<f64>,
         /// Their names, by label.
         classes: Vec<String>,
-        /// Samples by true class (row) and predicted class (column).
+        /// Samples by true class (row) and predicted class (column); empty with more than 256 classes.
         confusion: Vec<Vec<u32>>,
+        /// The share of samples whose class is among the five likeliest.
+        top5_accuracy: f64,
+        /// The ten most frequent mistakes.
+        most_confused: Vec<ConfusedPair>,
         /// By label; null for a class that is never the answer.
         precision: Vec<Option<f64>>,
         /// By label; null for a class without samples.

@@ -9,12 +9,11 @@ use bytes::Bytes;
 use ndarray::{Axis, Slice};
 use safetensors::SafeTensors;
 
-use crate::ff::{Fit, HeldOut};
 use crate::{
     backbone::blob_of,
     cache::models::kept_model,
-    data::counted,
-    ff::{Answers, ShardState},
+    data::{Label, counted, label},
+    ff::{Answers, Fit, HeldOut, ShardState},
     spec::Spec,
 };
 
@@ -58,8 +57,9 @@ impl Comparison {
             HeldOut::new(&Answers::probabilities(&spec.network, &logits), baseline.labels.clone());
         let is_balanced = spec.is_balanced();
         let fit = Fit::of(std::slice::from_ref(&tuned), is_balanced);
-        let weight = |label: &u8| match is_balanced {
-            true => 1.0 / baseline.labels.iter().filter(|other| *other == label).count() as f64,
+        let sizes = label::class_sizes(baseline.labels.iter().copied());
+        let weight = |label: &Label| match is_balanced {
+            true => 1.0 / sizes[usize::from(*label)] as f64,
             false => 1.0,
         };
         let pairs = baseline.errors.iter().zip(tuned.errors(fit)).zip(&baseline.labels);
@@ -124,9 +124,10 @@ pub(crate) fn baseline_file(spec: &Spec) -> Option<Bytes> {
 }
 
 /// That model's answers for the run's test photos. Peers could not compute them, because they lack the features.
-pub(crate) fn baseline_answers(spec: &Spec) -> Option<Vec<u8>> {
+pub(crate) fn baseline_answers(spec: &Spec) -> Option<Vec<Label>> {
     let (_, header) = SafeTensors::read_metadata(&baseline_file(spec)?).ok()?;
-    STANDARD.decode(header.metadata().as_ref()?.get(TEST_ANSWERS)?).ok()
+    let bytes = STANDARD.decode(header.metadata().as_ref()?.get(TEST_ANSWERS)?).ok()?;
+    Some(label::from_bytes(&bytes, spec.network.classes))
 }
 
 #[cfg(test)]

@@ -4,7 +4,7 @@ use ndarray::Array2;
 
 use crate::{
     ff::{Answers, Evaluation},
-    spec::{Classifier, Spec},
+    spec::Spec,
 };
 
 /// Mistakes that [`Model::judge`](super::Model::judge) lists, at most.
@@ -17,7 +17,7 @@ pub struct Judgement {
     pub evaluation: Evaluation,
     /// Counts by true class (rows) and predicted class (columns).
     pub confusion: Vec<Vec<u32>>,
-    /// The most confident mistakes, the worst first.
+    /// The most confident mistakes, the worst first. It lacks those that involve a label above 255.
     pub mistakes: Vec<Mistake>,
 }
 
@@ -41,49 +41,6 @@ pub(super) fn probabilities(spec: &Spec, scores: &Array2<f32>) -> Array2<f32> {
 }
 
 impl Judgement {
-    pub(super) fn new(spec: &Spec) -> Self {
-        let classes = spec.network.classes;
-        Self { confusion: vec![vec![0; classes]; classes], ..Self::default() }
-    }
-
-    /// Adds the answers for `samples`, which index into `labels`.
-    pub(super) fn add(&mut self, spec: &Spec, samples: &[u32], labels: &[u8], answers: &Answers) {
-        let labels: Vec<u8> = samples.iter().map(|&sample| labels[sample as usize]).collect();
-        self.evaluation =
-            std::mem::take(&mut self.evaluation).and(&Evaluation::of(answers, &labels));
-        let scores = match spec.classifier {
-            Classifier::Softmax => &answers.softmax,
-            Classifier::Goodness => &answers.goodness,
-        };
-        let probabilities = probabilities(spec, scores);
-        let predicted = Answers::labels(scores);
-        for (((&sample, &label), &taken_for), row) in
-            samples.iter().zip(&labels).zip(&predicted).zip(probabilities.rows())
-        {
-            self.confusion[usize::from(label)][usize::from(taken_for)] += 1;
-            let probability = row[usize::from(taken_for)];
-            if label != taken_for {
-                self.mistakes.push(Mistake { sample, label, taken_for, probability });
-            }
-        }
-    }
-
-    /// The precision of a class; `None` if it is never the answer.
-    pub(crate) fn precision(&self, class: usize) -> Option<f64> {
-        let answers = self.answers(class);
-        (answers > 0).then(|| f64::from(self.confusion[class][class]) / f64::from(answers))
-    }
-
-    /// The F1 score of a class; `None` if it has neither samples nor answers.
-    pub(crate) fn f1(&self, class: usize) -> Option<f64> {
-        let both = self.answers(class) + self.confusion[class].iter().sum::<u32>();
-        (both > 0).then(|| 2.0 * f64::from(self.confusion[class][class]) / f64::from(both))
-    }
-
-    fn answers(&self, class: usize) -> u32 {
-        self.confusion.iter().map(|row| row[class]).sum()
-    }
-
     /// The recall of a class; `None` if it has no samples.
     #[must_use]
     pub fn recognised(&self, class: usize) -> Option<f64> {

@@ -3,9 +3,9 @@
 //! Rule: classes match by name. A class that the model lacks is never passed over in silence.
 
 use crate::{
-    data::{Data, listed_names},
+    data::{Data, Label, listed_names},
     spec::{SampleForm, Spec},
-    text::{percent_decoded, position},
+    text::{NameIndex, percent_decoded},
 };
 
 /// The reason why a model cannot be scored on a data set.
@@ -41,7 +41,7 @@ pub enum MismatchError {
 }
 
 /// The label that the model of `spec` has for each class of `data`, if it has one.
-fn class_labels(spec: &Spec, data: &Data) -> Result<Vec<Option<u8>>, MismatchError> {
+fn class_labels(spec: &Spec, data: &Data) -> Result<Vec<Option<Label>>, MismatchError> {
     let found = SampleForm::of(data);
     let wanted = &spec.form;
     if !found.has_samples_of(wanted) {
@@ -51,17 +51,19 @@ fn class_labels(spec: &Spec, data: &Data) -> Result<Vec<Option<u8>>, MismatchErr
     let by_rank = (wanted.is_nameless() || data.id() == spec.data)
         && data.names().len() == spec.network.classes;
     let names = if by_rank { data.names().to_vec() } else { wanted.names(spec.network.classes) };
+    let names = NameIndex::new(&names);
     // The folders of a project escape what a file name cannot have.
     let label = |name: &String| {
-        position(&names, name)
-            .or_else(|| position(&names, &percent_decoded(name)))
-            .map(|at| at as u8)
+        names
+            .position(name)
+            .or_else(|| names.position(&percent_decoded(name)))
+            .map(|at| at as Label)
     };
     Ok(data.names().iter().map(label).collect())
 }
 
 /// The labels of the test samples of `data`, as the model of `spec` numbers their classes.
-pub(super) fn labels_in(spec: &Spec, data: &Data) -> Result<Vec<u8>, MismatchError> {
+pub(super) fn labels_in(spec: &Spec, data: &Data) -> Result<Vec<Label>, MismatchError> {
     let map = class_labels(spec, data)?;
     let unknown = data.names().iter().zip(&map).filter(|(_, label)| label.is_none());
     let missing: Vec<String> = unknown.map(|(name, _)| name.clone()).collect();
@@ -73,16 +75,19 @@ pub(super) fn labels_in(spec: &Spec, data: &Data) -> Result<Vec<u8>, MismatchErr
             wanted,
         });
     }
-    let labels: Option<Vec<u8>> =
-        data.test_labels().iter().map(|&label| *map.get(usize::from(label))?).collect();
+    let labels: Option<Vec<Label>> =
+        data.test_split().labels().iter().map(|&label| *map.get(usize::from(label))?).collect();
     labels.filter(|labels| !labels.is_empty()).ok_or(MismatchError::Empty)
 }
 
 /// As [`labels_in`], with `None` for the samples of unknown classes, unless all are.
-pub(crate) fn known_labels_in(spec: &Spec, data: &Data) -> Result<Vec<Option<u8>>, MismatchError> {
+pub(crate) fn known_labels_in(
+    spec: &Spec,
+    data: &Data,
+) -> Result<Vec<Option<Label>>, MismatchError> {
     let map = class_labels(spec, data)?;
     let labels: Vec<_> =
-        data.test_labels().iter().map(|&label| *map.get(usize::from(label))?).collect();
+        data.test_split().labels().iter().map(|&label| *map.get(usize::from(label))?).collect();
     if labels.iter().all(Option::is_none) {
         labels_in(spec, data)?;
     }
@@ -152,6 +157,6 @@ mod tests {
         let data = Data::open("digits:200+20").unwrap();
         let spec = Spec::builder().build(&data).unwrap();
         assert!(spec.form.classes.is_empty());
-        assert_eq!(labels_in(&spec, &data).unwrap(), data.test_labels());
+        assert_eq!(labels_in(&spec, &data).unwrap(), data.test_split().labels());
     }
 }

@@ -11,6 +11,7 @@ mod labels;
 mod prediction;
 mod provenance;
 pub(crate) mod report;
+mod results;
 mod scoring;
 mod trained_network;
 
@@ -31,6 +32,7 @@ pub(crate) use labels::known_labels_in;
 pub use prediction::{Explanation, PredictError, Prediction, Sorter};
 pub(crate) use prediction::{ImageReader, OodDetector, UNLIKE};
 pub(crate) use provenance::{Trainers, trainers};
+pub(crate) use results::{LISTED_PAIRS, Results, WrongAnswer};
 pub use scoring::other_correct;
 pub(crate) use scoring::{eval_event, score, scored_samples, shares_last_score};
 pub use trained_network::Model;

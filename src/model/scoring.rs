@@ -12,10 +12,10 @@ use ndarray::Array2;
 
 use super::{
     comparison::{Comparison, baseline_answers},
-    judgement::Judgement,
+    results::Results,
 };
 use crate::{
-    data::Data,
+    data::{Data, Label},
     events::Event,
     ff::{self, Answers, Evaluation, Layers, NetworkSpec, Objective, ShardState, Workers},
     spec::{Spec, weights},
@@ -35,7 +35,7 @@ const BLOCK_VALUES: usize = 1 << 21;
 /// Networks up to this size stay decoded while they are scored: a tuned one does.
 const KEPT_WEIGHTS: usize = 12 << 20;
 
-/// Returns the score and confusion matrix after `epoch`, which may stand for a part of the last score.
+/// Returns the score and the events by class after `epoch`, which may stand for a part of the last score.
 ///
 /// # Errors
 /// If a layer cannot be loaded.
@@ -45,9 +45,9 @@ pub(crate) fn score<L: Layers>(
     data: &Data,
     epoch: u64,
     workers: &dyn Workers,
-) -> Result<(Score, Vec<Vec<u32>>), L::Error> {
-    let labels = data.test_labels();
-    let mut judged = Judgement::new(spec);
+) -> Result<(Score, Vec<Event>), L::Error> {
+    let labels = data.test_split().labels();
+    let mut judged = Results::new(spec.network.classes);
     let part = spec.run_plan().score_part(epoch);
     let edge = |part: u64| (part * labels.len() as u64 / SCORE_PARTS) as usize;
     let samples = match part {
@@ -60,47 +60,51 @@ pub(crate) fn score<L: Layers>(
     let mut layers =
         Scored { layers, spec: NetworkSpec { views, ..spec.network.clone() }, is_last, kept };
     let pixels = |samples: &[u32]| data.test_batch(samples, workers.count());
-    let quick = if is_last { answers_of_quick_result(&mut layers, spec, &samples)? } else { None };
+    let quick = if is_last { answers_of_quick_result(&mut layers, spec)? } else { None };
+    let are_ranked = quick.is_none();
     match quick {
-        Some(answers) => judged.add(spec, &samples, labels, &answers),
+        Some(all) => {
+            for samples in samples.chunks(block_size(&spec.network)) {
+                judged.add(spec, samples, labels, &one_hot(spec, &all, samples));
+            }
+        }
         None => each_block(&mut layers, pixels, &samples, workers, |samples, answers| {
             judged.add(spec, &samples, labels, answers);
         })?,
     }
-    let found = judged.evaluation;
+    let found = judged.evaluation();
     let score = Score {
         epoch,
         samples: found.samples,
         softmax_correct: found.softmax_correct,
-        other_correct: other_correct(spec, &found),
+        other_correct: other_correct(spec, found),
     };
-    Ok((score, judged.confusion))
+    Ok((score, judged.events(epoch, is_last, are_ranked)))
 }
 
-/// The last score is that of the run's result. If that is its quick model, these are the answers for `samples`.
+/// The last score is that of the run's result. If that is its quick model, these are its answers.
 fn answers_of_quick_result<L: Layers>(
     layers: &mut L,
     spec: &Spec,
-    samples: &[u32],
-) -> Result<Option<Answers>, L::Error> {
+) -> Result<Option<Vec<Label>>, L::Error> {
     let Some(all) = baseline_answers(spec) else { return Ok(None) };
     let comparison = Comparison::of(spec, &layers.layer(spec.network.depth() - 1)?[0]);
     if comparison.is_some_and(|comparison| comparison.tuned_wins) {
         return Ok(None);
     }
+    Ok(Some(all))
+}
+
+fn one_hot(spec: &Spec, all: &[Label], samples: &[u32]) -> Answers {
     let is_answer =
-        |(row, class): (usize, usize)| all.get(samples[row] as usize) == Some(&(class as u8));
+        |(row, class): (usize, usize)| all.get(samples[row] as usize) == Some(&(class as Label));
     let softmax =
         Array2::from_shape_fn((samples.len(), spec.network.classes), |at| is_answer(at).into());
-    Ok(Some(Answers {
-        layers: vec![softmax.clone()],
-        softmax,
-        goodness: Array2::zeros((samples.len(), 0)),
-    }))
+    Answers { layers: vec![softmax.clone()], softmax, goodness: Array2::zeros((samples.len(), 0)) }
 }
 
 /// Up to `count` samples, among which each class has the share that it has of all.
-fn in_proportion(labels: &[u8], count: usize) -> Vec<u32> {
+fn in_proportion(labels: &[Label], count: usize) -> Vec<u32> {
     let mut by_class: Vec<u32> = (0..labels.len() as u32).collect();
     by_class.sort_by_key(|sample| labels[*sample as usize]);
     let count = count.min(labels.len());
@@ -189,9 +193,13 @@ pub fn other_correct(spec: &Spec, found: &Evaluation) -> u32 {
     }
 }
 
+fn block_size(spec: &NetworkSpec) -> usize {
+    (BLOCK_VALUES / spec.layers.map(0).values().max(spec.classes * spec.depth())).clamp(1, BLOCK)
+}
+
 /// The indices of `count` samples of a network, in blocks.
 pub(super) fn blocks(spec: &NetworkSpec, count: usize) -> impl Iterator<Item = Vec<u32>> + use<> {
-    let size = (BLOCK_VALUES / spec.layers.map(0).values().max(1)).clamp(1, BLOCK);
+    let size = block_size(spec);
     let block = move |start: usize| (start as u32..(start + size).min(count) as u32).collect();
     (0..count).step_by(size).map(block)
 }
@@ -235,7 +243,8 @@ mod tests {
     #[test]
     fn a_part_of_the_test_set_has_the_proportions_of_the_whole() {
         // As in a set of files, the classes alternate until the small one runs out.
-        let labels: Vec<u8> = (0..5000).map(|at| u8::from(at < 2000 && at % 2 == 1)).collect();
+        let labels: Vec<Label> =
+            (0..5000).map(|at| Label::from(at < 2000 && at % 2 == 1)).collect();
         let chosen = in_proportion(&labels, 1200);
         assert_eq!(chosen.iter().filter(|sample| labels[**sample as usize] == 1).count(), 240);
         assert!(chosen.len() == 1200 && chosen.is_sorted_by(|a, b| a < b));

@@ -25,27 +25,31 @@ use super::{
         write_safetensors, write_transformers, write_web_page,
     },
     from_checkpoints::Stored,
-    judgement::{Judgement, MAX_MISTAKES, probabilities},
+    judgement::{Judgement, probabilities},
     labels::{MismatchError, labels_in},
     provenance,
+    results::Results,
     scoring::{blocks, each_block},
 };
 use crate::{
     backbone::{Backbone, attach_frozen},
-    data::{Background, Column, Data, Frame, Images, gather, lfs_pointer},
+    data::{Background, Column, Data, Frame, Images, Label, gather, label, lfs_pointer},
     ff::{Answers, Evaluation, Inline, Layers as _, Network, Workers, model_hash},
-    spec::{Classifier, MAX_SPEC_BYTES, Spec, checkpoint::encoded_len},
+    spec::{Classifier, Spec, checkpoint::encoded_len},
 };
 
 /// Length of a model file that is read, at most, bytes.
 const MAX_MODEL_BYTES: u64 = 8 << 30;
+
+/// The least that is reserved for the metadata, which have the spec and the names of the classes.
+const HEADER_BYTES: u64 = 64 << 10;
 
 /// Length of the file of a run's model, bytes; it may be a little shorter.
 pub(crate) fn model_size(spec: &Spec) -> u64 {
     let network = &spec.network;
     let shards = network.shards();
     let tensors = shards.iter().map(|shard| encoded_len(network, *shard, network.steps) as u64);
-    tensors.sum::<u64>() + MAX_SPEC_BYTES as u64
+    tensors.sum::<u64>() + HEADER_BYTES.max(3 * spec.canonical().len() as u64)
 }
 
 /// A trained network with its spec.
@@ -135,8 +139,14 @@ impl Model {
 
     /// Its file, with its answers for the test samples of its data.
     pub(crate) fn to_baseline_file(&self, data: &Data) -> std::io::Result<Vec<u8>> {
-        let (samples, _) = data.test(1);
-        let answers = Answers::labels(&self.probabilities(samples, &Inline));
+        let test = data.test_split();
+        let of_block = |block: Vec<u32>| {
+            Answers::classes(
+                &self.probabilities(&test.read(block.iter().map(|at| *at as usize)), &Inline),
+            )
+        };
+        let answers = Vec::from_iter(blocks(&self.spec.network, test.count()).flat_map(of_block));
+        let answers = label::to_bytes(&answers, self.spec.network.classes);
         let mut metadata = self.metadata(&self.hash().to_string());
         metadata.insert(TEST_ANSWERS.to_owned(), STANDARD.encode(answers));
         let mut file = Vec::new();
@@ -170,7 +180,10 @@ impl Model {
         data: &Data,
         workers: &dyn Workers,
     ) -> Result<Evaluation, MismatchError> {
-        self.judge(data, workers, &mut |_, _| ()).map(|found| found.evaluation)
+        let original = self.original_split(data);
+        let data = original.as_ref().unwrap_or(data);
+        let labels = Vec::from_iter(labels_in(&self.spec, data)?.into_iter().map(Some));
+        Ok(self.results(data, &labels, workers, &mut |_, _| ())?.evaluation().clone())
     }
 
     /// As [`Model::evaluate`], with the confusion matrix. `progress` receives the samples done and
@@ -192,49 +205,45 @@ impl Model {
             });
         }
         let labels = Vec::from_iter(labels_in(&self.spec, data)?.into_iter().map(Some));
-        let mut found = self.judge_with_all_mistakes(data, &labels, workers, progress)?;
-        found.mistakes.truncate(MAX_MISTAKES);
-        Ok(found)
+        Ok(self.results(data, &labels, workers, progress)?.into_judgement())
     }
 
     /// Leaves out the test samples without a label.
-    pub(crate) fn judge_with_all_mistakes(
+    pub(crate) fn results(
         &self,
         data: &Data,
-        labels: &[Option<u8>],
+        labels: &[Option<Label>],
         workers: &dyn Workers,
         progress: &mut dyn FnMut(usize, usize),
-    ) -> Result<Judgement, MismatchError> {
+    ) -> Result<Results, MismatchError> {
         attach_frozen(&self.spec).map_err(|error| MismatchError::Weights(error.to_string()))?;
-        let mut found = Judgement::new(&self.spec);
+        let mut found = Results::new(self.spec.network.classes);
         let threads = workers.count();
-        let adapted = (data.id() != self.spec.data).then(|| self.adapted(data, threads)).flatten();
-        let pixels = |samples: &[u32]| match &adapted {
-            Some(images) => gather(images, samples),
+        let background = Some(self.spec.background())
+            .filter(|background| *background != Background::Varied && data.id() != self.spec.data);
+        let pixels = |samples: &[u32]| match background {
+            Some(background) => self.adapted(data, samples, background),
             None => data.test_batch(samples, threads),
         };
         let all: Vec<u32> =
             (0..labels.len() as u32).filter(|at| labels[*at as usize].is_some()).collect();
-        let labels: Vec<u8> = labels.iter().map(|label| label.unwrap_or(0)).collect();
+        let labels: Vec<Label> = labels.iter().map(|label| label.unwrap_or(0)).collect();
         let Ok(()) = each_block(&mut &self.network, pixels, &all, workers, |samples, answers| {
             found.add(&self.spec, &samples, &labels, answers);
-            progress(found.evaluation.samples as usize, all.len());
+            progress(found.evaluation().samples as usize, all.len());
         });
-        found.mistakes.sort_by(|a, b| b.probability.total_cmp(&a.probability));
+
         Ok(found)
     }
 
-    /// The test images on the background of the training images, if those agree on one.
-    fn adapted(&self, data: &Data, threads: usize) -> Option<Images> {
-        let background =
-            Some(self.spec.background()).filter(|background| *background != Background::Varied)?;
-        let (images, _) = data.test(threads);
-        let mut pixels: Vec<u8> =
-            (0..images.count()).flat_map(|at| images.row(at)).copied().collect();
+    /// Test images on the background of the training images.
+    fn adapted(&self, data: &Data, samples: &[u32], background: Background) -> Array2<f32> {
+        let images = data.test_split().read(samples.iter().map(|sample| *sample as usize));
+        let mut pixels: Vec<u8> = images.rows().flatten().copied().collect();
         for image in pixels.chunks_exact_mut(images.width()) {
             background.adapt(image, self.spec.form.measures());
         }
-        Some(Images::new(images.width(), pixels))
+        gather(&Images::new(images.width(), pixels), &Vec::from_iter(0..samples.len() as u32))
     }
 
     /// The probability of each class for images that are like those of the training: N x classes, by the

@@ -24,6 +24,7 @@ use super::{
 };
 use crate::{
     data::{Data, PRIVATE},
+    events::Event,
     model::{Comparison, Model, ModelError, Stored, Which, score},
     store::Durability,
     train::{random_starts::RandomStarts, sequential::made},
@@ -34,10 +35,10 @@ pub(super) const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
 
 #[derive(Debug)]
 pub(super) enum TaskResult {
-    /// An epoch's score and confusion matrix.
-    Score(Score, Vec<Vec<u32>>),
-    /// The confusion matrix of the last epoch, for display only.
-    Confusion(u64, Vec<Vec<u32>>),
+    /// An epoch's score, and the events that show it by class.
+    Score(Score, Vec<Event>),
+    /// Those of the last epoch, for display only.
+    Confusion(Vec<Event>),
     /// A stored blob has become unreadable.
     Lost(Hash),
     /// A recomputed chapter; `None` if that failed.
@@ -168,7 +169,7 @@ impl Completion {
             let epoch = spec.run_plan().epochs();
             let score = || score(&mut Stored::new(&spec, get), &spec, &data, epoch, &scorer);
             let scored = gate.pool().aside(score);
-            scored.into_iter().map(|(_, counts)| TaskResult::Confusion(epoch, counts)).collect()
+            scored.into_iter().map(|(_, events)| TaskResult::Confusion(events)).collect()
         })
     }
 

@@ -235,13 +235,11 @@ impl Shell {
     fn on_task_result(&mut self, result: TaskResult) -> Result<Option<Input>, NodeError> {
         Ok(match result {
             TaskResult::Score(score, confusion) => {
-                if !confusion.is_empty() {
-                    self.reporter.confusion(score.epoch, confusion);
-                }
+                self.reporter.confusion(&confusion);
                 Some(Input::Evaluated(score))
             }
-            TaskResult::Confusion(epoch, counts) => {
-                self.reporter.confusion(epoch, counts);
+            TaskResult::Confusion(events) => {
+                self.reporter.confusion(&events);
                 None
             }
             TaskResult::Lost(hash) => self.on_lost(hash),

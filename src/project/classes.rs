@@ -15,8 +15,8 @@ use super::{
 use crate::text::{folded, position};
 
 pub(super) const SPLITS: [&str; 2] = ["train", "test"];
-/// A label is one byte.
-pub(super) const MAX_CLASSES: usize = 256;
+/// Contributors send their labels as bytes.
+pub(super) const MAX_CLASSES: usize = crate::data::BYTE_CLASSES;
 /// The hidden file.
 pub(super) const MARK: &str = ".class.json";
 

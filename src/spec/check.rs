@@ -4,11 +4,11 @@ use ffp2p_proto::MAX_SHARDS;
 
 use super::{
     ActivationKind, Features, Placement, Preset, Problem, SampleForm, Spec, SpecBuilder, SpecError,
-    canonical::{MAX_CLASSES, MAX_EPOCH_STEPS, MAX_EPOCHS, MAX_EXTRA_LAG, MAX_WEIGHTS, weights},
+    canonical::{MAX_EPOCH_STEPS, MAX_EPOCHS, MAX_EXTRA_LAG, MAX_WEIGHTS, weights},
     name_of, resolution_of,
 };
 use crate::{
-    data::{Column, Data, Shape},
+    data::{Column, Data, MAX_CLASSES, Shape},
     ff::{self, Negatives},
 };
 

@@ -10,7 +10,7 @@ use super::{
     canonical::{MAX_EPOCHS, MAX_SPEC_BYTES, MAX_WEIGHTS, SPEC_FORMAT, weights},
 };
 use crate::{
-    data::{Conventions, Data, PRIVATE, kind_of},
+    data::{Conventions, Data, MAX_CLASSES, PRIVATE, kind_of},
     ff::{NetworkSpec, Rounding},
     text::shown,
 };
@@ -72,6 +72,7 @@ impl Spec {
             && spec.check_lag().is_ok()
             && spec.check_probe().is_ok()
             && network.steps == spec.epochs.saturating_mul(network.steps_per_epoch)
+            && network.classes <= MAX_CLASSES
             && spec.shard_count() <= MAX_SHARDS
             && weights(network) <= MAX_WEIGHTS
             && spec.start.as_ref().is_none_or(|start| start.blob().is_some())

@@ -2,11 +2,11 @@
 
 use ffp2p_proto::MAX_SHARDS;
 
-use super::canonical::{
-    MAX_CLASSES, MAX_EPOCH_STEPS, MAX_EPOCHS, MAX_EXTRA_LAG, MAX_WEIGHTS, SPEC_FORMAT,
+use super::{
+    canonical::{MAX_EPOCH_STEPS, MAX_EPOCHS, MAX_EXTRA_LAG, MAX_WEIGHTS, SPEC_FORMAT},
+    choices::default_feature_count,
 };
-use super::choices::default_feature_count;
-use crate::{ff, text::megabytes};
+use crate::{data::MAX_CLASSES, ff, text::megabytes};
 
 /// An invalid setting.
 #[derive(Clone, Debug, PartialEq, thiserror::Error)]

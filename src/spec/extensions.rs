@@ -204,6 +204,10 @@ impl Spec {
         self.form.conventions.details().split.as_deref()
     }
 
+    pub(crate) fn decodes_fast(&self) -> bool {
+        self.form.conventions.details().fast_decode
+    }
+
     /// The plan that splits its files again.
     pub(crate) fn split_plan(&self) -> SplitPlan {
         self.split_record().map_or(SplitPlan::LEGACY, SplitRecord::plan)

@@ -1,8 +1,6 @@
 //! A run: a spec with the data set that it was checked against.
 
-use super::{
-    MAX_SPEC_BYTES, Problem, Spec, SpecBuilder, SpecError, Start, UnfitError, check::require,
-};
+use super::{Problem, Spec, SpecBuilder, SpecError, Start, UnfitError, check::require};
 use crate::{
     data::{Data, SampleKind},
     ff::Objective,
@@ -62,12 +60,12 @@ impl SpecBuilder {
             && !settings.is_federated()
             && !spec.is_balanced();
         if may_adjust && settings.adjust_logits == Some(true) {
-            spec.network.adjust_logits_for(data.train_labels());
+            spec.network.adjust_logits_for(data.train_split().labels());
         }
         spec.check_first_chapter()?;
         spec.check_lag()?;
         spec.check_probe()?;
-        require(spec.canonical().len() <= MAX_SPEC_BYTES, "data", data.id(), Problem::ClassNames)?;
+        require(!spec.is_too_long(), "data", data.id(), Problem::ClassNames)?;
         Ok(spec)
     }
 

@@ -264,10 +264,10 @@ impl Training<'_> {
         if data.shape().test == 0 {
             return;
         }
-        let Ok((score, counts)) =
+        let Ok((score, by_class)) =
             score(&mut self.sequential.network(), spec, data, epoch, &self.pool);
         if data.check().is_ok() {
-            self.sink.on_event(&Event::Confusion { epoch, counts });
+            by_class.iter().for_each(|event| self.sink.on_event(event));
             self.sink.on_event(&eval_event(spec, &score));
         }
     }

@@ -11,10 +11,10 @@ use ndarray::Array2;
 use super::random_starts::RandomStarts;
 use crate::{
     backbone::attach_frozen,
-    data::{Batches, Data},
+    data::{Batches, Data, label::narrowed},
     ff::{
-        Fault, FeedbackTable, FirstInput, LinearProbe, Map, Network, NetworkSpec, Shard,
-        ShardState, augment, epoch_order, negative_labels,
+        Batch, Fault, FeedbackTable, FirstInput, Label, LinearProbe, Map, Network, NetworkSpec,
+        Shard, ShardState, augment, epoch_order, negative_labels,
     },
     spec::{Run, Spec, Start, pretrained_of},
 };
@@ -53,7 +53,10 @@ impl Schedule {
         let order: Order = Box::new(move |epoch| {
             let mut order = epoch_order(seed, epoch, n);
             order.retain(|sample| held_out.binary_search(sample).is_err());
-            balanced_set.as_ref().map(|data| balanced(&order, data.train_labels())).unwrap_or(order)
+            balanced_set
+                .as_ref()
+                .map(|data| balanced(&order, data.train_split().labels()))
+                .unwrap_or(order)
         });
         // Without them, the first step reports a fault.
         drop(attach_frozen(&run.spec));
@@ -92,11 +95,13 @@ impl Schedule {
             Vec::from_iter(backbone.networks().flat_map(|id| pretrained_of(&id).feature_blocks()));
         let mut samples = epoch_order(network.seed, 0, self.data.shape().train);
         samples.truncate(LinearProbe::MAX_SAMPLES);
-        let labels =
-            samples.iter().map(|sample| self.data.train_labels()[*sample as usize]).collect();
-        let input = FirstInput::new(
+        let labels = samples
+            .iter()
+            .map(|sample| self.data.train_split().labels()[*sample as usize])
+            .collect();
+        let input = Batch::new(
             network,
-            crate::data::gather(self.data.train(1), &samples),
+            self.data.train_batch(&samples, 1, Array2::default((0, 0))),
             labels,
             Vec::new(),
         );
@@ -168,8 +173,13 @@ impl Schedule {
         )
     }
 
-    /// The right labels of a step.
+    /// As [`Schedule::classes`], as bytes. It is empty with more than 256 classes.
     pub fn labels(&mut self, step: u64) -> Vec<u8> {
+        narrowed(&self.classes(step), self.spec.network.classes)
+    }
+
+    /// The right labels of a step.
+    pub fn classes(&mut self, step: u64) -> Vec<Label> {
         let samples = self.samples_of(step);
         labels_of(&self.data, &samples)
     }
@@ -185,7 +195,12 @@ impl Schedule {
     ) -> Result<(), Fault> {
         let samples = self.batches.samples(table.step());
         let labels = labels_of(&self.data, &samples);
-        table.learn(&self.spec.network, &samples, &labels, logits)
+        table.learn(
+            &self.spec.network,
+            &samples,
+            &narrowed(&labels, self.spec.network.classes),
+            logits,
+        )
     }
 
     /// The feedback shard's table before its first step.
@@ -198,32 +213,39 @@ impl Schedule {
         self.data.shape().train as usize
     }
 
-    /// The first layer's input at a step. `table` supplies adaptive negatives. The memory of `old`
-    /// is reused if its shape matches. Afterwards, [`Data::check`] tells whether all samples could be read.
+    /// As [`Schedule::batch`], for up to 256 classes.
     pub fn first_input(
         &mut self,
         step: u64,
         table: Option<&FeedbackTable>,
         old: Array2<f32>,
     ) -> FirstInput {
+        let Batch { pixels, labels, negatives, .. } = self.batch(step, table, old);
+        FirstInput { pixels, labels: narrowed(&labels, self.spec.network.classes), negatives }
+    }
+
+    /// The first layer's input at a step. `table` supplies adaptive negatives. The memory of `old`
+    /// is reused if its shape matches. Afterwards, [`Data::check`] tells whether all samples could be read.
+    pub fn batch(&mut self, step: u64, table: Option<&FeedbackTable>, old: Array2<f32>) -> Batch {
         let samples = self.samples_of(step);
         let network = &self.spec.network;
         let labels = labels_of(&self.data, &samples);
         let epoch = self.batches.epoch(step);
-        let negatives = negative_labels(network, epoch, &samples, &labels, table);
+        let negatives =
+            negative_labels(network, epoch, &samples, &narrowed(&labels, network.classes), table);
         let mut pixels = self.data.train_batch(&samples, self.threads, old);
         let shape = self.data.shape();
         let image = Map { channels: shape.channels, height: shape.height, width: shape.columns() };
         if !(network.last_fit().start..network.steps).contains(&step) {
             augment(network, epoch, &samples, image, &mut pixels);
         }
-        FirstInput::new(network, pixels, labels, negatives)
+        Batch::new(network, pixels, labels, negatives)
     }
 }
 
 /// As many samples, with the classes in turn. A small class starts again when its samples run out.
-fn balanced(order: &[u32], labels: &[u8]) -> Vec<u32> {
-    let mut classes = BTreeMap::<u8, Vec<u32>>::new();
+fn balanced(order: &[u32], labels: &[Label]) -> Vec<u32> {
+    let mut classes = BTreeMap::<Label, Vec<u32>>::new();
     order
         .iter()
         .for_each(|&sample| classes.entry(labels[sample as usize]).or_default().push(sample));
@@ -231,7 +253,7 @@ fn balanced(order: &[u32], labels: &[u8]) -> Vec<u32> {
     (0..order.len()).flat_map(round).take(order.len()).collect()
 }
 
-fn labels_of(data: &Data, samples: &[u32]) -> Vec<u8> {
-    let labels = data.train_labels();
+fn labels_of(data: &Data, samples: &[u32]) -> Vec<Label> {
+    let labels = data.train_split().labels();
     samples.iter().map(|&sample| labels[sample as usize]).collect()
 }

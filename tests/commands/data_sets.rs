@@ -243,18 +243,19 @@ fn input_past_a_limit_is_refused_by_the_name_of_the_limit() {
     }
     sparse(&path("large.csv"), b"x,label\n", (1 << 30) + 1);
     sparse(&path("large.tar.gz"), b"\x1f\x8b", (2 << 30) + 1);
-    fs::write(path("long.csv"), format!("x,label\n{}", "1,a\n2,b\n".repeat(600_000))).unwrap();
-    fs::write(path("longer.csv"), "1,a\n2,b\n".repeat(1_000_001)).unwrap();
-    let wide = format!("{}1\n", "1,".repeat(999)).repeat(1001);
-    fs::write(path("cells.csv"), wide + &"1\n".repeat(270_000)).unwrap();
+    fs::write(path("long.csv"), "1,a\n2,b\n".repeat(10_000_001)).unwrap();
+    fs::write(path("long.jsonl"), "{\"x\":1,\"label\":2}\n".repeat(2_000_001)).unwrap();
+    let wide = String::from_iter((0..1000).map(|key| format!("\"x{key}\":1,")));
+    fs::write(path("cells.jsonl"), format!("{{{wide}\"y\":1}}\n") + &"{\"y\":1}\n".repeat(270_000))
+        .unwrap();
     fs::write(path("wide.csv"), format!("{}1\n", "1,".repeat(65_536)).repeat(2)).unwrap();
     for (kind, name, says) in [
         ("mnist", "", "1,100,000 samples in a split, where the limit is 1,000,000"),
         ("csv", "large.csv", "more than 1 GiB of text"),
         ("folder", "large.tar.gz", "the limit of a tar archive is 2 GiB; unpack it"),
-        ("csv", "long.csv", "1,080,000 rows in a split, where the limit is 1,000,000"),
-        ("csv", "longer.csv", "more than 2,000,000 rows"),
-        ("csv", "cells.csv", "more than 268,435,456 cells"),
+        ("csv", "long.csv", "20,000,000"),
+        ("csv", "long.jsonl", "more than 2,000,000 rows"),
+        ("csv", "cells.jsonl", "more than 268,435,456 cells"),
         ("csv", "wide.csv", "more than 65,536 columns"),
     ] {
         let Outcome { code, err, .. } =

@@ -9,5 +9,6 @@ pub mod sync;
 
 pub use locked_file::LockedFile;
 pub use private_folder::{
-    check_own_folder, claim_private_folder, create_private_folder, open_private_file,
+    append_to_private_file, check_own_folder, claim_private_folder, create_private_folder,
+    open_private_file,
 };

@@ -63,8 +63,19 @@ pub fn check_own_folder(folder: &Path) -> Result<()> {
 /// # Errors
 /// The system's, also where a link is in its place.
 pub fn open_private_file(path: &Path) -> Result<File> {
-    let mut options = OpenOptions::new();
-    options.read(true).write(true).create(true).truncate(false);
+    open_private(path, OpenOptions::new().write(true))
+}
+
+/// As [`open_private_file`], in append mode, so that processes can write to it at the same time.
+///
+/// # Errors
+/// If it cannot be opened.
+pub fn append_to_private_file(path: &Path) -> Result<File> {
+    open_private(path, OpenOptions::new().append(true))
+}
+
+fn open_private(path: &Path, options: &mut OpenOptions) -> Result<File> {
+    options.read(true).create(true).truncate(false);
     #[cfg(unix)]
     {
         use std::os::unix::fs::OpenOptionsExt as _;

@@ -161,6 +161,7 @@ pub(super) fn is_transient(event: &Event) -> bool {
             | Event::Waiting { .. }
             | Event::Taken { .. }
             | Event::Confusion { .. }
+            | Event::Classes(_)
     )
 }
 

@@ -1,24 +1,27 @@
 //! Computes the features of a set of images, on all cores.
 //!
-//! Labels, splits and order come from the set as it was read. Its files are then read again, at the backbone's size.
+//! Labels, splits and order come from the set as it was read.
 
 pub(super) mod pending_features;
 mod shared;
 pub(super) mod team;
 pub(super) mod with_help;
 
-use std::{collections::BTreeMap, mem, path::Path, rc::Rc};
+use std::{collections::BTreeMap, mem, rc::Rc};
 
 use self::{
     shared::{SharedWork, keyed_rows},
     with_help::Help,
 };
-use super::{error::FeaturesError, weights::Backbone};
+use super::{error::FeaturesError, loaded_networks::MAX_THREADS, weights::Backbone};
 use crate::{
-    cache::features::{KEY_START, PhotoCache},
+    cache::{
+        features::{Job, KEY_START, PhotoCache},
+        files::{scratch_folder, scratch_store},
+    },
     data::{
-        BackboneId, Data, DecodedPhotos, FileHash, Source, Tones, Turn, Watch, images_below,
-        is_turned, photo,
+        BackboneId, Data, FileHash, Source, StoredRows, Tones, Turn, Watch, cache_size, disk_room,
+        memory, photo,
     },
     ff::Workers as _,
     spec::feature_count,
@@ -28,8 +31,8 @@ use crate::{
     },
 };
 
-/// Each thread may hold a photo of 64 megapixels.
-pub(super) const MAX_THREADS: usize = 8;
+/// The memory that keeping track of a photo takes.
+const PHOTO_BYTES: u64 = 250;
 /// Files in memory at a time, per thread.
 pub(super) const BATCH: usize = 4;
 
@@ -44,7 +47,7 @@ pub fn extract(
     backbone: &BackboneId,
     watch: &mut Watch<'_>,
 ) -> Result<Data, FeaturesError> {
-    extract_with(images, source, backbone, Turn::First, None, &DecodedPhotos::default(), watch)
+    extract_with(images, source, backbone, Turn::First, None, watch)
 }
 
 /// As [`extract`], with a choice of when photos get their Exif orientation, and of a team that helps.
@@ -54,7 +57,7 @@ pub(crate) fn extract_with(
     backbone: &BackboneId,
     turn: Turn,
     help: Option<Help<'_>>,
-    decoded: &DecodedPhotos,
+
     watch: &mut Watch<'_>,
 ) -> Result<Data, FeaturesError> {
     if !images.are_images() {
@@ -63,13 +66,20 @@ pub(crate) fn extract_with(
     let id = backbone;
     let network = Backbone::cached(id)?;
     let backbone = Loaded { id, network: &network, help };
-    let features = match source {
-        Some(Source::Folder { path }) if !images.files().is_empty() => {
-            of_files(&images, images.files(), path, backbone, turn, decoded, watch)?
-        }
-        _ => of_pixels(&images, backbone, watch),
+    let images = if matches!(source, Some(Source::Folder { .. })) {
+        images
+    } else {
+        images.without_originals()
     };
-    Ok(images.with_features(id.clone(), feature_count(id), features))
+    let features = of_samples(
+        &images,
+        &Vec::from_iter(0..images.sample_count()),
+        source,
+        backbone,
+        turn,
+        watch,
+    )?;
+    Ok(images.with_features(id.clone(), &features))
 }
 
 /// Passes image files to its argument.
@@ -89,15 +99,15 @@ pub(super) fn of_image_files(
     let backbone = Loaded { id, network: &network, help: None };
     let key = |file: &FileHash| file_key(file, Tones::default(), Turn::First);
     let prepare = |file: &[u8]| photo(file, Tones::default(), id.frame()).ok();
-    let mut work = Extraction::new(files.iter().map(key), backbone, &prepare, watch);
+    let mut work =
+        Extraction::new(&Vec::from_iter(files.iter().map(key)), backbone, &prepare, watch)?;
     if !work.missing.is_empty() {
         visit(&mut |file| work.offer(key(blake3::hash(file).as_bytes()), file));
         work.flush();
     }
-    let rows = files.iter().zip(work.features.chunks_exact(feature_count(id)));
-    Ok(rows
-        .map(|(file, row)| (!work.missing.contains_key(&key(file))).then(|| row.to_vec()))
-        .collect())
+    work.check()?;
+    let row = |(at, file)| (!work.missing.contains_key(&key(file))).then(|| work.row(at));
+    Ok(files.iter().enumerate().map(row).collect())
 }
 
 /// The cache key of a file's features. Those of [`Turn::Last`] are the keys of version 0.2.0.
@@ -126,26 +136,25 @@ pub(crate) fn forget_photos(files: &std::collections::BTreeSet<FileHash>) {
 pub(crate) fn extract_some(
     images: &Data,
     samples: &[usize],
-    path: &Path,
+    source: &Source,
     id: &BackboneId,
     help: Option<Help<'_>>,
-    decoded: &DecodedPhotos,
+
     watch: &mut Watch<'_>,
 ) -> Result<Vec<u8>, FeaturesError> {
-    let files: Vec<FileHash> = samples.iter().map(|sample| images.files()[*sample]).collect();
     let backbone = Loaded { id, network: &*Backbone::cached(id)?, help };
-    of_files(images, &files, path, backbone, Turn::First, decoded, watch)
+    let features = of_samples(images, samples, Some(source), backbone, Turn::First, watch)?;
+    Ok(features.read(0..samples.len()).rows().flatten().copied().collect())
 }
 
-fn of_files(
+fn of_samples(
     images: &Data,
-    files: &[FileHash],
-    path: &Path,
+    samples: &[usize],
+    source: Option<&Source>,
     backbone: Loaded<'_>,
     turn: Turn,
-    decoded: &DecodedPhotos,
     watch: &mut Watch<'_>,
-) -> Result<Vec<u8>, FeaturesError> {
+) -> Result<StoredRows, FeaturesError> {
     let tones = images.conventions().tones();
     // Without turned files both orders give the same features, and older caches serve as they are.
     let [own, other] =
@@ -153,38 +162,39 @@ fn of_files(
             true => [Turn::First, Turn::Last],
             false => [Turn::Last, Turn::First],
         };
-    let key = |file: &FileHash| file_key(file, tones, own);
-    let prepare = |file: &[u8]| decoded.photo(file, tones, backbone.id.frame().turned(own)).ok();
-    let mut work = Extraction::new(files.iter().map(key), backbone, &prepare, watch);
-    if !work.missing.is_empty() {
-        work.find_twins(files.iter().map(|file| [key(file), file_key(file, tones, other)]));
-    }
-    let offer_all = |work: &mut Extraction<'_, '_>| {
-        // An unreadable file matters only if it is a sample, which the count reveals.
-        let _ = images_below(path, &mut |_, file| {
-            file.into_iter().for_each(|file| work.offer(key(blake3::hash(file).as_bytes()), file));
-        });
-    };
-    work.complete(offer_all).ok_or_else(|| FeaturesError::Changed(path.to_owned()))
-}
-
-fn of_pixels(images: &Data, backbone: Loaded<'_>, watch: &mut Watch<'_>) -> Vec<u8> {
-    let threads = Pool::default_threads(1);
-    let (test, _) = images.test(threads);
-    let splits = [images.train(threads), test];
-    let rows = || splits.into_iter().flat_map(|split| (0..split.count()).map(|at| split.row(at)));
+    let frame =
+        backbone.id.frame().turned(if images.has_turned_files() { own } else { Turn::First });
     let shape = images.shape();
     let salt = blake3::hash(format!("{} {}", shape.channels, shape.height).as_bytes());
-    let key = |row: &[u8]| *blake3::keyed_hash(salt.as_bytes(), row).as_bytes();
-    let prepare = |row: &[u8]| Some(images.as_photo(row, backbone.id.frame()));
-    let work = Extraction::new(rows().map(key), backbone, &prepare, watch);
-    work.complete(|work| rows().for_each(|row| work.offer(key(row), row))).unwrap_or_default()
-}
-
-fn fill_rows(features: &mut [u8], samples: &[usize], row: &[u8]) {
-    for sample in samples {
-        features[sample * row.len()..][..row.len()].copy_from_slice(row);
+    let key = |sample: usize, turn| match images.has_originals() {
+        true => file_key(&images.files()[sample], tones, turn),
+        false => blake3::keyed_hash(salt.as_bytes(), &images.sample(sample)).into(),
+    };
+    let keys = Vec::from_iter(samples.iter().map(|sample| key(*sample, own)));
+    let mut work = Extraction::new(&keys, backbone, &|photo| Some(photo.to_vec()), watch)?;
+    if images.has_originals() && backbone.id.side().is_none() && !work.missing.is_empty() {
+        let upright = samples.iter().filter(|sample| !images.is_turned(**sample));
+        work.adopt_twins(upright.map(|sample| (key(*sample, other), key(*sample, own))).collect());
     }
+    let offer_all = |work: &mut Extraction<'_, '_>| {
+        if work.failure.is_some() {
+            return;
+        }
+        let wanted = Vec::from_iter(work.missing.values().map(|copies| samples[copies[0]]));
+        let mut offered = 0;
+        let read =
+            images.each_photo(&wanted, frame, Pool::default_threads(1), &mut |sample, photo| {
+                work.offer(key(sample, own), &photo);
+                offered += 1;
+                work.failure.is_none()
+            });
+        if offered < wanted.len() {
+            work.failure.get_or_insert(
+                read.map_or_else(FeaturesError::from, |()| FeaturesError::changed(source)),
+            );
+        }
+    };
+    work.complete(offer_all)
 }
 
 /// How often a paused extraction looks whether it may go on.
@@ -213,31 +223,31 @@ struct Extraction<'a, 'w> {
     missing: BTreeMap<FileHash, Vec<usize>>,
     /// The number of images that the cache lacked.
     total: usize,
-    /// Cached features of missing images, which are right if the image has no Exif orientation.
-    twins: BTreeMap<FileHash, Vec<u8>>,
     batch: BTreeMap<FileHash, Vec<u8>>,
     /// Reduced photos that helpers get later, by the number of overlapped steps that can do without them.
     deferred: BTreeMap<usize, BTreeMap<FileHash, Vec<u8>>>,
-    features: Vec<u8>,
+    features: StoredRows,
+    /// The first error, which ends the work.
+    failure: Option<FeaturesError>,
+    job: Option<Job>,
 }
 
 impl<'a, 'w> Extraction<'a, 'w> {
     /// Starts with the features that the cache has for the samples' `keys`.
     fn new(
-        keys: impl Iterator<Item = FileHash>,
+        keys: &[FileHash],
         backbone: Loaded<'a>,
         prepare: &'a Prepare<'a>,
         watch: &'a mut Watch<'w>,
-    ) -> Self {
+    ) -> Result<Self, FeaturesError> {
+        let width = feature_count(backbone.id);
+        let room = memory::require(keys.len() as u64 * PHOTO_BYTES);
+        let features = room
+            .and_then(|()| StoredRows::new(scratch_store(), keys.len(), width))
+            .map_err(FeaturesError::disk)?;
         let mut missing = BTreeMap::<_, Vec<_>>::new();
-        let mut count = 0;
-        for key in keys {
-            missing.entry(key).or_default().push(count);
-            count += 1;
-        }
+        keys.iter().zip(0..).for_each(|(key, at)| missing.entry(*key).or_default().push(at));
         let pool = Rc::new(Pool::new(Pool::default_threads(1).min(MAX_THREADS)));
-        let batch = BTreeMap::new();
-        let features = vec![0; count * feature_count(backbone.id)];
         let mut work = Self {
             backbone,
             prepare,
@@ -247,30 +257,70 @@ impl<'a, 'w> Extraction<'a, 'w> {
             shared: None,
             missing,
             total: 0,
-            twins: BTreeMap::new(),
-            batch,
+            batch: BTreeMap::new(),
             deferred: BTreeMap::new(),
             features,
+            failure: None,
+            job: None,
         };
-        let cache = PhotoCache::of_user(backbone.id);
-        let cache =
-            cache.inspect_err(|error| tracing::debug!(%error, "features are not cached")).ok();
-        cache.iter().for_each(|cache| cache.read(|key, features| work.put(key, features)));
-        Self { cache, total: work.missing.len(), ..work }
+        match PhotoCache::of_user(backbone.id) {
+            Ok(cache) => {
+                work.take_cached(&cache, &blake3::hash(keys.as_flattened()));
+                // The set itself comes first.
+                work.cache = (2 * work.missing.len() as u64 * width as u64
+                    <= disk_room(&scratch_folder()).max(cache_size()))
+                .then_some(cache);
+            }
+            Err(error) => tracing::debug!(%error, "features are not cached"),
+        }
+        Ok(Self { total: work.missing.len(), ..work })
+    }
+
+    /// If another command is at work on the same photos, this one shows that progress until it has ended.
+    fn take_cached(&mut self, cache: &PhotoCache, job: &blake3::Hash) {
+        let before = cache.records();
+        cache.read(|key, features| self.put(key, features));
+        let wanted = self.missing.len();
+        if wanted == 0 {
+            return;
+        }
+        loop {
+            self.job = cache.claim(job);
+            if self.job.is_some() {
+                break;
+            }
+            (self.watch)((cache.records().saturating_sub(before) as usize).min(wanted - 1), wanted);
+            std::thread::sleep(PAUSE_POLL);
+        }
+        if cache.records() != before {
+            cache.read(|key, features| self.put(key, features));
+        }
     }
 
     fn put(&mut self, key: &FileHash, features: &[u8]) {
-        fill_rows(&mut self.features, &self.missing.remove(key).unwrap_or_default(), features);
+        if let Some(samples) = self.missing.remove(key)
+            && let Err(error) = self.features.put(&samples, features)
+        {
+            self.failure.get_or_insert(FeaturesError::disk(error));
+        }
     }
 
-    /// Looks up the missing images by their other keys: `keys` has pairs of an image's own and its other one.
-    fn find_twins(&mut self, keys: impl Iterator<Item = [FileHash; 2]>) {
-        let wanted = keys.filter(|[own, _]| self.missing.contains_key(own));
-        let wanted: BTreeMap<_, _> = wanted.map(|[own, other]| (other, own)).collect();
-        let Some(cache) = &self.cache else { return };
+    fn check(&mut self) -> Result<(), FeaturesError> {
+        self.failure.take().map_or(Ok(()), Err)
+    }
+
+    fn row(&self, sample: usize) -> Vec<u8> {
+        self.features.read(sample..sample + 1).row(0).to_vec()
+    }
+
+    /// Takes the features that are cached under other keys. `twins` gives the own key for each.
+    fn adopt_twins(&mut self, twins: BTreeMap<FileHash, FileHash>) {
+        let Some(cache) = self.cache.take() else { return };
         cache.read(|key, features| {
-            self.twins.extend(wanted.get(key).map(|own| (*own, features.to_vec())));
+            twins.get(key).into_iter().for_each(|own| self.put(own, features))
         });
+        self.cache = Some(cache);
+        self.total = self.missing.len();
     }
 
     fn put_and_cache(&mut self, key: &FileHash, features: &[u8]) {
@@ -279,9 +329,6 @@ impl<'a, 'w> Extraction<'a, 'w> {
     }
 
     fn offer(&mut self, key: FileHash, image: &[u8]) {
-        if let Some(features) = self.twins.remove(&key).filter(|_| !is_turned(image)) {
-            self.put_and_cache(&key, &features);
-        }
         if self.missing.contains_key(&key) {
             self.batch.insert(key, image.to_vec());
         }
@@ -336,8 +383,8 @@ impl<'a, 'w> Extraction<'a, 'w> {
         self.report();
     }
 
-    /// Computes the missing features of the images that `offer_all` offers; `None` if one is never offered.
-    fn complete(mut self, offer_all: impl Fn(&mut Self)) -> Option<Vec<u8>> {
+    /// Computes the missing features of the images that `offer_all` offers.
+    fn complete(mut self, offer_all: impl Fn(&mut Self)) -> Result<StoredRows, FeaturesError> {
         if let Some(help) = self.backbone.help {
             self.share(help, &offer_all);
         }
@@ -346,6 +393,6 @@ impl<'a, 'w> Extraction<'a, 'w> {
             offer_all(&mut self);
         }
         self.flush();
-        self.missing.is_empty().then_some(self.features)
+        self.check().map(|()| self.features)
     }
 }

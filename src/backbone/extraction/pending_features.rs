@@ -40,7 +40,8 @@ impl<'a> PendingFeatures<'a> {
     /// The features of each photo in turn. This machine computes what helpers have not delivered, or got wrong.
     pub(crate) fn finish(self) -> Vec<u8> {
         let Self { mut work, photos } = self;
-        let mut rows: BTreeMap<_, _> = work.finish().into_iter().chain(work.take_own()).collect();
+        let mut rows: BTreeMap<_, _> = work.finish().collect();
+        rows.extend(work.take_own());
         let keys: Vec<FileHash> = photos.iter().map(|photo| key_of(photo)).collect();
         let all = keys.iter().copied().zip(photos.iter().map(Vec::as_slice));
         let (voided_keys, voided): (Vec<_>, Vec<_>) =

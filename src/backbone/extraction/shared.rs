@@ -12,8 +12,8 @@ use ffp2p_proto::{Hash, NodeId, PieceLeases};
 
 use super::team::{Delivery, MAX_PIECE_BYTES, Piece, Tally, Team};
 use crate::{
-    cache::features::PhotoCache,
-    data::{BackboneId, FileHash},
+    cache::{features::PhotoCache, files::scratch_store},
+    data::{BackboneId, FileHash, Place, SampleStore},
     spec::feature_count,
 };
 
@@ -46,7 +46,9 @@ pub(super) struct SharedWork<'a> {
     keys: Vec<FileHash>,
     pixels: Vec<u8>,
     own: Rows,
-    by_helper: BTreeMap<NodeId, Rows>,
+    /// A row that the store loses is computed again.
+    by_helper: BTreeMap<NodeId, Vec<(FileHash, Place)>>,
+    store: SampleStore,
     tally: Tally,
 }
 
@@ -74,6 +76,7 @@ impl<'a> SharedWork<'a> {
             pixels: Vec::new(),
             own: Rows::new(),
             by_helper: BTreeMap::new(),
+            store: scratch_store(),
             tally: Tally::default(),
         }
     }
@@ -149,16 +152,20 @@ impl<'a> SharedWork<'a> {
     }
 
     /// The helpers' features so far. A later audit may void them.
-    pub(super) fn provisional(&self) -> impl Iterator<Item = &(FileHash, Vec<u8>)> {
-        self.by_helper.values().flatten()
+    pub(super) fn provisional(&self) -> impl Fn(&FileHash) -> Option<Vec<u8>> {
+        let places: BTreeMap<_, _> = self.by_helper.values().flatten().copied().collect();
+        move |key| self.store.read(*places.get(key)?).ok()
     }
 
     /// Computes what is still open, and returns the helpers' features. Those of an expelled helper are left out.
-    pub(super) fn finish(&mut self) -> Rows {
+    pub(super) fn finish(&mut self) -> impl Iterator<Item = (FileHash, Vec<u8>)> {
         while self.drain_piece() {}
         let helpers = self.by_helper.iter().map(|(helper, rows)| (*helper, rows.len())).collect();
         self.team.end_round(Tally { helpers, ..self.tally.clone() });
-        mem::take(&mut self.by_helper).into_values().flatten().collect()
+        mem::take(&mut self.by_helper)
+            .into_values()
+            .flatten()
+            .filter_map(|(key, place)| Some((key, self.store.read(place).ok()?)))
     }
 
     fn take_photos(&mut self, count: usize) -> Piece {
@@ -190,7 +197,9 @@ impl<'a> SharedWork<'a> {
                 let rows = keyed_rows(&delivery.piece.keys, &delivery.features);
                 self.cache
                     .take_if(|cache| rows.iter().any(|(key, row)| cache.add(key, row).is_err()));
-                self.by_helper.entry(helper).or_default().extend(rows);
+                let places =
+                    rows.iter().filter_map(|(key, row)| Some((*key, self.store.append(row).ok()?)));
+                self.by_helper.entry(helper).or_default().extend(places);
             } else {
                 self.team.expel(helper);
                 self.tally.expelled.push(helper);
@@ -253,7 +262,7 @@ mod tests {
                 team.deliver(helper, &backbone, piece.hash, features.into());
             }
         }
-        let rows = [work.finish(), work.take_own()].concat();
+        let rows = [work.finish().collect::<Rows>(), work.take_own()].concat();
         assert!(rows.iter().all(|(key, row)| *row == [key[0]; 960]));
         let mut all: Vec<u8> = rows.iter().map(|(key, _)| key[0]).collect();
         all.append(&mut voided);
@@ -298,7 +307,7 @@ mod tests {
             }
             ones(photos)
         });
-        let by_helper = work.finish();
+        let by_helper = work.finish().collect::<Rows>();
         assert_eq!((computed.get(), by_helper.len(), work.take_own().len()), (2, PHOTOS, 0));
     }
 
@@ -309,7 +318,7 @@ mod tests {
         let accepted = |backbone, claimed, value| {
             let (mut work, piece) = round(&team, backbone);
             team.deliver(HELPER, claimed, piece, vec![value; 960 * PHOTOS].into());
-            (work.finish().len(), team.is_tainted())
+            (work.finish().collect::<Rows>().len(), team.is_tainted())
         };
         assert_eq!(accepted(&first, &first, 1), (PHOTOS, false));
         assert_eq!(accepted(&second, &first, 2), (0, false));

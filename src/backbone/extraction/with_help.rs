@@ -2,9 +2,11 @@
 
 use std::{collections::BTreeMap, mem, rc::Rc};
 
-use super::{BATCH, Extraction, Loaded, fill_rows, shared::SharedWork, team::Team};
+use super::{BATCH, Extraction, Loaded, shared::SharedWork, team::Team};
 use crate::{
-    cache::features::PhotoCache, data::FileHash, ff::Workers as _, spec::feature_count,
+    cache::features::PhotoCache,
+    data::{FileHash, StoredRows},
+    ff::Workers as _,
     system::activity::Working,
 };
 
@@ -20,7 +22,7 @@ pub(crate) struct Help<'a> {
 pub(crate) struct OverlappedStep<'a> {
     pub(crate) needs: &'a dyn Fn(usize) -> bool,
     /// Skipped if no helper is busy. Only the rows that it needs are filled, and an audit may yet change them.
-    pub(crate) work: &'a dyn Fn(Vec<u8>),
+    pub(crate) work: &'a dyn Fn(&StoredRows),
 }
 
 impl OverlappedStep<'_> {
@@ -39,7 +41,7 @@ impl<'a> Extraction<'a, '_> {
     ) -> bool {
         let mut claimed = BTreeMap::new();
         cache.read(|key, features| {
-            claimed.extend(self.missing.contains_key(key).then(|| (*key, features.to_vec())))
+            claimed.extend(self.missing.contains_key(key).then(|| (*key, blake3::hash(features))))
         });
         let keys: Vec<&FileHash> = claimed.keys().collect();
         let audited: BTreeMap<_, _> = team
@@ -54,15 +56,21 @@ impl<'a> Extraction<'a, '_> {
             self.flush();
             self.missing.extend(rest);
         }
-        let width = feature_count(self.backbone.id);
+        if self.failure.is_some() {
+            return true;
+        }
         let is_sound = audited
             .iter()
-            .all(|(key, samples)| self.features[samples[0] * width..][..width] == claimed[key]);
+            .all(|(key, samples)| blake3::hash(&self.row(samples[0])) == claimed[key]);
         if !claimed.is_empty() {
             team.on_cache_audited(is_sound);
         }
         if is_sound {
-            claimed.iter().for_each(|(key, features)| self.put(key, features));
+            cache.read(|key, features| {
+                if claimed.get(key) == Some(&blake3::hash(features)) {
+                    self.put(key, features);
+                }
+            });
         }
         is_sound
     }
@@ -88,13 +96,12 @@ impl<'a> Extraction<'a, '_> {
             if team.is_busy()
                 && let Some(features) = self.provisional_features(step)
             {
-                (step.work)(features);
+                (step.work)(&features);
             }
         }
         self.drain();
         let Some(mut shared) = self.shared.take() else { return };
-        let by_helpers = shared.finish();
-        by_helpers.iter().for_each(|(key, features)| self.put(key, features));
+        shared.finish().for_each(|(key, features)| self.put(&key, &features));
     }
 
     /// Completes the photos that have been handed out.
@@ -135,12 +142,11 @@ impl<'a> Extraction<'a, '_> {
     }
 
     /// `None` if a sample that the step needs has none.
-    fn provisional_features(&self, step: &OverlappedStep<'_>) -> Option<Vec<u8>> {
-        let rows = self.shared.as_ref()?.provisional();
-        let rows: BTreeMap<_, _> = rows.map(|(key, row)| (key, row)).collect();
+    fn provisional_features(&self, step: &OverlappedStep<'_>) -> Option<StoredRows> {
+        let row_of = self.shared.as_ref()?.provisional();
         let mut features = self.features.clone();
         for (key, samples) in self.missing.iter().filter(|(_, samples)| step.needs_any(samples)) {
-            fill_rows(&mut features, samples, rows.get(key)?);
+            features.put(samples, &row_of(key)?).ok()?;
         }
         Some(features)
     }

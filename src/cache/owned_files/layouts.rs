@@ -8,7 +8,8 @@ use ffp2p_files::host::is_record;
 
 use super::{Kind, receipts};
 use crate::cache::files::{
-    CONTENT, DATA, FILE_LIST, INDEX, MANIFEST, MODELS, PARTIAL, SEEN, SHORT_HASH,
+    CONTENT, DATA, FILE_LIST, INDEX, JOB, MANIFEST, MODELS, PARTIAL, PHOTO_JOURNAL,
+    PREVIEW_JOURNAL, SEEN, SHORT_HASH,
 };
 
 /// Digits of a hash.
@@ -100,6 +101,10 @@ pub(crate) fn is_data_set(name: &str) -> bool {
 /// The folder of one data set.
 pub(crate) fn data_set(name: &str, _: &Path) -> Option<Kind> {
     let is_ours = matches!(name, MANIFEST | CONTENT | PARTIAL)
-        || name.strip_prefix(FILE_LIST).is_some_and(|stamp| is_hex(stamp, HASH));
+        || [PREVIEW_JOURNAL, PHOTO_JOURNAL].as_flattened().contains(&name)
+        || name
+            .strip_prefix(FILE_LIST)
+            .or(name.strip_prefix(JOB))
+            .is_some_and(|stamp| is_hex(stamp, HASH));
     is_ours.then_some(Kind::File)
 }

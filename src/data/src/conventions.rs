@@ -85,6 +85,9 @@ pub struct Details {
     /// The grey behind transparent pixels, if it is not white.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ground: Option<u8>,
+    /// Whether JPEG files of a middling size are decoded at an eighth of it.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub fast_decode: bool,
     /// What gave the images their labels, if the user named it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub labels: Option<LabelSource>,
@@ -119,6 +122,7 @@ pub struct Details {
 
 static NO_DETAILS: Details = Details {
     background: None,
+    fast_decode: false,
     is_fine_tuning: false,
     squeezed: false,
     balanced: false,
@@ -220,14 +224,16 @@ impl Conventions {
     /// How image files become bytes.
     #[doc(hidden)]
     pub fn tones(&self) -> Tones {
-        Tones { bits: self.bits, window: self.details().window, ground: self.details().ground }
+        let Details { window, ground, fast_decode, .. } = *self.details();
+        Tones { bits: self.bits, window, ground, fast_decode }
     }
 
-    pub(crate) fn of_tones(Tones { bits, window, ground }: Tones) -> Self {
+    pub(crate) fn of_tones(Tones { bits, window, ground, fast_decode }: Tones) -> Self {
         let mut conventions = Self { bits, ..Self::default() };
         conventions.edit(|details| {
             details.window = window;
             details.ground = ground;
+            details.fast_decode = fast_decode;
         });
         conventions
     }

@@ -29,6 +29,11 @@ impl Images {
         self.width
     }
 
+    #[doc(hidden)]
+    pub fn rows(&self) -> impl ExactSizeIterator<Item = &[u8]> {
+        self.pixels.chunks_exact(self.width)
+    }
+
     /// The pixels of image `i`: its planes one after the other, each row by row from the top left.
     ///
     /// # Panics

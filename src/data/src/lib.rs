@@ -5,7 +5,6 @@
 //! Rule: every length or count from a file or a peer is checked against a limit before memory is allocated.
 
 mod backbone_id;
-mod class_names;
 mod column;
 mod contents;
 mod conventions;
@@ -17,6 +16,8 @@ mod fixtures;
 mod formats;
 mod frame;
 mod images;
+#[doc(hidden)]
+pub mod label;
 mod limits;
 mod picture;
 mod probes;
@@ -24,6 +25,7 @@ mod set;
 mod shape;
 mod source;
 mod split;
+mod store;
 mod summary;
 #[doc(hidden)]
 pub mod text;
@@ -34,12 +36,12 @@ pub use conventions::Conventions;
 pub use error::DataError;
 pub use file_type::Form;
 pub use images::{Images, gather, gather_in};
+pub use label::{Label, MAX_CLASSES};
 pub use picture::ImageFlaw;
 pub use set::{
-    Data,
+    Data, Split,
     arrays::ArrayError,
     batches::{BatchSizeError, Batches},
-    photos::LostSampleError,
     sample_kind::SampleKind,
 };
 pub use shape::Shape;
@@ -48,6 +50,7 @@ pub use source::{
     choices::{DateOrder, GroupBy, LabelSource, SplitRule},
     reading::{Reading, Watch},
 };
+pub use store::rows::LostSampleError;
 
 // Hidden items serve the `ffp2p` package and may change in any version.
 #[doc(hidden)]
@@ -60,19 +63,22 @@ pub use crate::{
     conventions::{Background, Details},
     file_type::lfs_pointer,
     formats::{
-        csv::{PredictionInput, Spreadsheet, column_names, first_rows},
-        folder::{FoundImage, count_images, image_paths, images_below, is_container, visit_images},
+        csv::{PredictionBlock, PredictionInput, Spreadsheet, column_names, first_rows},
+        folder::{
+            FoundImage, count_images, holds_any_file, image_paths, images_below, is_container,
+            visit_images,
+        },
         png_writer::png_file,
     },
     frame::{Frame, MAX_PHOTO_SIDE, PHOTO_SIDE, Turn},
+    label::BYTE_CLASSES,
     limits::{MAX_FILE, memory},
     picture::{
-        decoded::DecodedPhotos,
-        is_turned, photo, picture, preview, reframed, rescaled, shorter_side,
+        photo, picture, preview, reframed, rescaled, shorter_side,
         tones::{Tones, Window},
     },
     probes::Cues,
-    set::{assembly, features::FileHash, manifest, photos::PhotoWriter, pooled::FeatureRow},
+    set::{features::FileHash, manifest, pooled::FeatureRow},
     source::remark::Remark,
     source::{
         PRIVATE, UNKNOWN,
@@ -83,8 +89,14 @@ pub use crate::{
         record::{Overlap, SplitPlan, SplitRecord},
         seen::SeenSamples,
     },
-    split::folds::{Fold, folds},
+    split::folds::{Fold, Folds, folds},
     split::order::Fingerprint,
+    store::{
+        journal::Journal,
+        records::{Place, SampleStore, cache_size, disk_room},
+        rows::StoredRows,
+        workspace::{FrameForecast, Outlook, Workspace},
+    },
     summary::{counted, listed_names},
 };
 #[doc(hidden)]

@@ -52,7 +52,7 @@ pub(crate) fn spans(side: usize, count: usize) -> impl Iterator<Item = Range<usi
 }
 
 /// The dimensions of an image that is stored plane by plane, each row by row.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub(crate) struct Dims {
     pub(crate) height: usize,
     pub(crate) columns: usize,

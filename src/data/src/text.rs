@@ -2,7 +2,7 @@
 //!
 //! Rule: untrusted text passes through [`shown`], which escapes everything that could control a terminal.
 
-use std::{borrow::Cow, path::Path};
+use std::{borrow::Cow, collections::HashMap, path::Path};
 
 use unicode_normalization::UnicodeNormalization as _;
 
@@ -39,6 +39,28 @@ pub(crate) fn has_word(list: &str, word: &str) -> bool {
 pub fn position(names: &[String], name: &str) -> Option<usize> {
     let exact = names.iter().position(|known| known == name);
     exact.or_else(|| names.iter().position(|known| folded(known) == folded(name)))
+}
+
+/// [`position`] for many look-ups.
+#[derive(Debug)]
+pub struct NameIndex {
+    exact: HashMap<String, usize>,
+    folded: HashMap<String, usize>,
+}
+
+impl NameIndex {
+    /// Of equal names, the first counts.
+    pub fn new(names: &[String]) -> Self {
+        let by = |key: fn(&str) -> String| {
+            names.iter().enumerate().rev().map(|(at, name)| (key(name), at)).collect()
+        };
+        Self { exact: by(str::to_owned), folded: by(folded) }
+    }
+
+    /// As [`position`].
+    pub fn position(&self, name: &str) -> Option<usize> {
+        self.exact.get(name).or_else(|| self.folded.get(&folded(name))).copied()
+    }
 }
 
 /// A text with each `%2F` and the like replaced by what it stands for.

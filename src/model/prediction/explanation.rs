@@ -183,20 +183,22 @@ impl Explanation {
         if data.backbone().is_none() || data.shape().values() != self.sample.len() {
             return Vec::new();
         }
-        let images = data.train(1);
-        let rows: Vec<&[u8]> = (0..images.count()).map(|at| images.row(at)).collect();
-        let mut nearest = by_similarity(&self.sample, &rows);
+        let rows = (0..data.train_split().count()).map(|at| data.sample(at));
+        let mut nearest = by_similarity(&self.sample, rows);
         nearest.truncate(count);
         nearest
     }
 }
 
 /// The indices of `rows` by their cosine with `sample`, after each feature is standardised over the rows.
-fn by_similarity(sample: &[u8], rows: &[&[u8]]) -> Vec<usize> {
+fn by_similarity(
+    sample: &[u8],
+    rows: impl ExactSizeIterator<Item = Vec<u8>> + Clone,
+) -> Vec<usize> {
     let mut means = vec![0.0; sample.len()];
     let mut squares = vec![0.0; sample.len()];
-    for row in rows {
-        for ((mean, square), value) in means.iter_mut().zip(&mut squares).zip(*row) {
+    for row in rows.clone() {
+        for ((mean, square), value) in means.iter_mut().zip(&mut squares).zip(&row) {
             *mean += f64::from(*value) / rows.len() as f64;
             *square += f64::from(*value).powi(2) / rows.len() as f64;
         }
@@ -210,11 +212,11 @@ fn by_similarity(sample: &[u8], rows: &[&[u8]]) -> Vec<usize> {
     };
     let dot = |one: &[f64], other: &[f64]| one.iter().zip(other).map(|(a, b)| a * b).sum::<f64>();
     let own = standardized(sample);
-    let similarity = |row: &&[u8]| {
-        let other = standardized(row);
+    let similarity = |row: Vec<u8>| {
+        let other = standardized(&row);
         dot(&own, &other) / dot(&other, &other).sqrt().max(f64::MIN_POSITIVE)
     };
-    let similarities: Vec<f64> = rows.iter().map(similarity).collect();
+    let similarities: Vec<f64> = rows.clone().map(similarity).collect();
     let mut order: Vec<usize> = (0..rows.len()).collect();
     order.sort_by(|one, other| similarities[*other].total_cmp(&similarities[*one]));
     order
@@ -241,7 +243,7 @@ mod tests {
     #[test]
     fn a_feature_that_all_photos_share_does_not_make_them_similar() {
         let rows: [&[u8]; 3] = [&[250, 0, 20], &[250, 20, 0], &[250, 12, 10]];
-        assert_eq!(by_similarity(&[0, 19, 1], &rows), [1, 2, 0]);
+        assert_eq!(by_similarity(&[0, 19, 1], rows.iter().map(|row| row.to_vec())), [1, 2, 0]);
     }
 
     #[test]

@@ -20,9 +20,8 @@ use crate::{
 const CENTRES: usize = 6;
 const ROUNDS: usize = 8;
 
-/// Training photos that are used: at least, and at most.
+/// Training photos that are used, at least.
 const MIN_PHOTOS: usize = 2 * CENTRES;
-const MAX_PHOTOS: usize = 3000;
 
 /// One photo in this many shapes no centre, and shows how far new photos lie.
 const HELD_OUT: usize = 3;
@@ -84,6 +83,9 @@ impl OodDetector {
     /// The side at which the frozen network looks at a tuned model's photos. Tuned features show little but the class.
     pub(crate) const SIDE: usize = 84;
 
+    /// The training photos that are used, at most.
+    pub(crate) const MAX_PHOTOS: usize = 3000;
+
     /// The most photos whose features are computed only for this.
     pub(crate) const MAX_COMPUTED_PHOTOS: usize = 300;
 
@@ -129,7 +131,7 @@ impl OodDetector {
         if features.count() < MIN_PHOTOS || features.width() != feature_count(backbone) {
             return None;
         }
-        let count = features.count().min(MAX_PHOTOS);
+        let count = features.count().min(Self::MAX_PHOTOS);
         // Classes alternate, so consecutive photos would tie the choice to the number of classes.
         let order = crate::ff::epoch_order(0, 0, count as u32);
         let fold_size = count / HELD_OUT;

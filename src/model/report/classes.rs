@@ -2,6 +2,7 @@
 
 use crate::{
     data::listed_names,
+    events::Event,
     text::{shown, thousands},
 };
 
@@ -37,21 +38,53 @@ impl ClassResult<'_> {
     }
 }
 
-/// Sentences about a confusion matrix, whose rows are the true classes. `remedy` is the flag that would favour rare ones.
+/// Test samples and right answers, by label.
+pub(crate) struct ClassCounts {
+    tested: Vec<u32>,
+    correct: Vec<u32>,
+}
+
+impl ClassCounts {
+    fn of_matrix(confusion: &[Vec<u32>]) -> Self {
+        Self {
+            tested: confusion
+                .iter()
+                .map(|row| row.iter().copied().fold(0, u32::saturating_add))
+                .collect(),
+            correct: confusion
+                .iter()
+                .enumerate()
+                .map(|(label, row)| row.get(label).copied().unwrap_or(0))
+                .collect(),
+        }
+    }
+
+    /// With the event's epoch.
+    pub(crate) fn of_event(event: &Event) -> Option<(u64, Self)> {
+        if let Event::Confusion { epoch, counts } = event {
+            return Some((*epoch, Self::of_matrix(counts)));
+        }
+        let Event::Classes(summary) = event else { return None };
+        Some((
+            summary.epoch,
+            Self { tested: summary.tested.clone(), correct: summary.correct.clone() },
+        ))
+    }
+}
+
+/// Sentences about the classes. `remedy` is the flag that would favour rare ones.
 pub(crate) fn class_report(
     names: &[String],
-    confusion: &[Vec<u32>],
+    counts: &ClassCounts,
     remedy: Option<&str>,
 ) -> Vec<String> {
     let mut classes = Vec::new();
     let mut untested = Vec::new();
-    for (label, (name, row)) in names.iter().zip(confusion).enumerate() {
-        let found = u64::from(row.get(label).copied().unwrap_or(0));
-        let size: u64 = row.iter().copied().map(u64::from).sum();
+    for (name, (&found, &size)) in names.iter().zip(counts.correct.iter().zip(&counts.tested)) {
         if size == 0 {
             untested.push(name.clone());
         } else {
-            classes.push(ClassResult { name, found, size });
+            classes.push(ClassResult { name, found: found.into(), size: size.into() });
         }
     }
     // Reversed, so that the first of equal classes is the largest.
@@ -98,6 +131,10 @@ pub(crate) fn class_report(
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    fn class_report(names: &[String], confusion: &[Vec<u32>], remedy: Option<&str>) -> Vec<String> {
+        super::class_report(names, &ClassCounts::of_matrix(confusion), remedy)
+    }
 
     fn report(confusion: &[&[u32]], is_balanced: bool) -> Vec<String> {
         let confusion: Vec<_> = confusion.iter().map(|row| row.to_vec()).collect();

@@ -4,11 +4,11 @@ use std::fmt::Write as _;
 
 use super::confusion::escaped;
 use crate::{
-    data::{Column, Data, Images},
+    data::{Column, Data, Images, Label},
     ff::{Answers, epoch_order},
-    model::{Mistake, Model},
+    model::{Model, WrongAnswer},
     system::pool::Pool,
-    text::{position, shown},
+    text::{NameIndex, shown},
 };
 
 /// Each column costs a pass over the rows, so both are limited.
@@ -24,13 +24,15 @@ const LETTER: usize = 8;
 /// The accuracy that is lost when each column is shuffled; `None` for images and very wide tables.
 pub(crate) fn importance(model: &Model, data: &Data, pool: &Pool) -> Option<String> {
     let inputs = data.table();
-    let (rows, labels) = data.test(1);
+
     let columns: Vec<&str> = Column::by_source(inputs).map(Column::source).collect();
     if !(2..=MAX_COLUMNS).contains(&columns.len()) {
         return None;
     }
-    let count = rows.count().min(MAX_ROWS);
-    let names = model.spec.form.names(model.spec.network.classes);
+    let rows = data.test_split().first(MAX_ROWS);
+    let labels = data.test_split().labels();
+    let count = rows.count();
+    let names = NameIndex::new(&model.spec.form.names(model.spec.network.classes));
     // The column that each input comes from.
     let sources: Vec<&str> = Column::by_source(inputs)
         .flat_map(|column| vec![Column::source(column); column.len()])
@@ -44,10 +46,10 @@ pub(crate) fn importance(model: &Model, data: &Data, pool: &Pool) -> Option<Stri
             rows.row(row)[input]
         });
         let samples = Images::new(inputs.len(), bytes.collect());
-        let predicted = Answers::labels(&model.probabilities(&samples, pool));
-        let is_right = |&(&predicted, &label): &(&u8, &u8)| {
+        let predicted = Answers::classes(&model.probabilities(&samples, pool));
+        let is_right = |&(&predicted, &label): &(&Label, &Label)| {
             let class = &data.names()[usize::from(label)];
-            position(&names, class) == Some(usize::from(predicted))
+            names.position(class) == Some(usize::from(predicted))
         };
         let correct = predicted.iter().zip(labels).filter(is_right).count();
         100.0 * correct as f64 / count as f64
@@ -65,10 +67,10 @@ pub(crate) fn importance(model: &Model, data: &Data, pool: &Pool) -> Option<Stri
 }
 
 /// One line for each mistake, with the quantised values that the model saw.
-pub(crate) fn svg(data: &Data, mistakes: &[Mistake], names: &[String]) -> String {
-    let line = |mistake: &Mistake| {
-        let (rows, _) = data.test(1);
-        let mut bytes = rows.row(mistake.sample as usize);
+pub(crate) fn svg(data: &Data, mistakes: &[WrongAnswer], names: &[String]) -> String {
+    let line = |mistake: &WrongAnswer| {
+        let sample = data.test_split().read([mistake.sample as usize]);
+        let mut bytes = sample.row(0);
         let values = Column::grouped(data.table()).filter_map(|column| {
             let cell = Column::in_words(column, bytes.split_off(..column.len())?)?;
             Some(format!("{} {}", escaped(&column[0].name), escaped(&cell)))

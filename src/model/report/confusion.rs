@@ -1,8 +1,13 @@
 //! The confusion matrix as text, CSV and SVG. Rows are true classes, columns are predictions.
 
-use std::fmt::Write as _;
+use std::{cmp::Reverse, collections::BTreeSet, fmt::Write as _};
 
-use crate::{data::Spreadsheet, model::Judgement, text::shown};
+use crate::{
+    data::{BYTE_CLASSES, Spreadsheet, counted},
+    events::ConfusedPair,
+    model::{LISTED_PAIRS, Results},
+    text::shown,
+};
 
 const MAX_LINES: usize = 20;
 
@@ -16,26 +21,25 @@ const LETTER: usize = 8;
 const MAX_LETTERS: usize = 18;
 
 /// Recall, precision, F1 and the commonest confusion of each class, the worst class first.
-pub(crate) fn lines(judgement: &Judgement, names: &[String]) -> Vec<String> {
-    let known = (0..names.len()).filter_map(|class| Some((class, judgement.recognised(class)?)));
+pub(crate) fn lines(results: &Results, names: &[String]) -> Vec<String> {
+    let names = Vec::from_iter(names.iter().map(|name| shown(name)));
+    let known = (0..names.len()).filter_map(|class| Some((class, results.recall(class)?)));
     let mut known: Vec<(usize, f64)> = known.collect();
     known.sort_by(|(_, a), (_, b)| a.total_cmp(b));
     let left = known.len().saturating_sub(MAX_LINES);
     let shown = known.iter().take(MAX_LINES);
     let width = shown.clone().map(|(class, _)| names[*class].chars().count()).max().unwrap_or(0);
     let line = |&(class, share): &(usize, f64)| {
-        let row = &judgement.confusion[class];
-        let others = row.iter().enumerate().filter(|(other, count)| *other != class && **count > 0);
-        let all: u32 = row.iter().sum();
-        let taken = others.max_by_key(|(other, count)| (**count, usize::MAX - other));
-        let taken = taken.map_or_else(String::new, |(other, &count)| {
-            let share = 100.0 * f64::from(count) / f64::from(all);
-            format!(", {share:.1} % taken for {}", names[other])
-        });
+        let others = results.pairs(class).filter(|pair| pair.taken_for != pair.label);
+        let taken =
+            others.min_by_key(|pair| Reverse(pair.count)).map_or_else(String::new, |pair| {
+                let share = 100.0 * f64::from(pair.count) / f64::from(results.tested(class));
+                format!(", {share:.1} % taken for {}", names[usize::from(pair.taken_for)])
+            });
         let percent = |share: Option<f64>| {
             share.map_or("    - ".to_owned(), |share| format!("{:5.1} ", 100.0 * share))
         };
-        let [precision, f1] = [judgement.precision(class), judgement.f1(class)].map(percent);
+        let [precision, f1] = [results.precision(class), results.f1(class)].map(percent);
         format!(
             "{:width$}  {:5.1} % recall, {precision}% precision, {f1}% F1{taken}",
             names[class],
@@ -43,23 +47,54 @@ pub(crate) fn lines(judgement: &Judgement, names: &[String]) -> Vec<String> {
         )
     };
     let rest = (left > 0).then(|| format!("and {left} classes that are recognised better"));
-    shown.map(line).chain(rest).collect()
+    let mut all: Vec<String> = shown.map(line).chain(rest).collect();
+    let pairs = results.most_confused(LISTED_PAIRS);
+    if results.has_many_classes() && !pairs.is_empty() {
+        all.push("most confused:".to_owned());
+        all.extend(pairs.iter().map(|pair| {
+            let [class, answer] =
+                [pair.label, pair.taken_for].map(|label| &names[usize::from(label)]);
+            format!("  {class} taken for {answer}, {}", counted(pair.count as usize, "time"))
+        }));
+    }
+    all
 }
 
-/// The counts, with the classes' names in the first row and column.
-pub(crate) fn csv(judgement: &Judgement, names: &[String]) -> Vec<u8> {
+/// The counts, with the classes' names in the first row and column. Very many classes get a row for each pair that occurs.
+pub(crate) fn csv(results: &Results, names: &[String]) -> Vec<u8> {
     let mut table = Spreadsheet::new(b',');
+    let Some(matrix) = results.matrix() else {
+        table.row(["class", "answer", "count"]);
+        for ConfusedPair { label, taken_for, count } in
+            (0..names.len()).flat_map(|class| results.pairs(class))
+        {
+            let [class, answer] =
+                [label, taken_for].map(|label| Spreadsheet::text(&names[usize::from(label)]));
+            table.row([class, answer, count.to_string().into()]);
+        }
+        return table.finish();
+    };
     let names = names.iter().map(|name| Spreadsheet::text(name));
     table.row(["class".into()].into_iter().chain(names.clone()));
-    for (name, row) in names.zip(&judgement.confusion) {
+    for (name, row) in names.zip(matrix) {
         table.row([name.into_owned()].into_iter().chain(row.iter().map(u32::to_string)));
     }
     table.finish()
 }
 
-/// The counts as a picture: the darker a cell, the greater its share of the row.
-pub(crate) fn svg(judgement: &Judgement, names: &[String]) -> String {
-    let names: Vec<String> = names.iter().map(|name| escaped(name)).collect();
+/// The counts as a picture: the darker a cell, the greater its share of the row. Of very many classes, it has the most confused.
+pub(crate) fn svg(results: &Results, names: &[String]) -> String {
+    let classes: BTreeSet<usize> = if names.len() <= BYTE_CLASSES {
+        (0..names.len()).collect()
+    } else {
+        results
+            .most_confused(MAX_LINES)
+            .iter()
+            .flat_map(|pair| [pair.label, pair.taken_for])
+            .map(usize::from)
+            .collect()
+    };
+    let names: Vec<String> = classes.iter().map(|class| escaped(&names[*class])).collect();
     let longest = names.iter().map(|name| name.chars().count()).max().unwrap_or(0);
     let left = LETTER * longest.min(MAX_LETTERS) + 24;
     let cells = CELL * names.len();
@@ -82,9 +117,10 @@ pub(crate) fn svg(judgement: &Judgement, names: &[String]) -> String {
             left - 8
         );
     }
-    for (row, counts) in judgement.confusion.iter().enumerate() {
-        let all: u32 = counts.iter().sum();
-        for (column, &count) in counts.iter().enumerate() {
+    for (row, &class) in classes.iter().enumerate() {
+        let all = results.tested(class);
+        for (column, &answer) in classes.iter().enumerate() {
+            let count = results.cell(class, answer);
             let share = f64::from(count) / f64::from(all.max(1));
             let colour = if row == column { "#1a7f5a" } else { "#c4442b" };
             let x = left + CELL * column;
@@ -123,10 +159,10 @@ pub(crate) fn escaped(name: &str) -> String {
 mod tests {
     use super::*;
 
-    fn found() -> (Judgement, Vec<String>) {
-        let confusion = vec![vec![3, 1, 0], vec![0, 4, 0], vec![0, 0, 0]];
-        let names = ["cat", "<dog>", "owl"].map(str::to_owned).into();
-        (Judgement { confusion, ..Judgement::default() }, names)
+    fn found() -> (Results, Vec<String>) {
+        let mut results = Results::new(3);
+        (0..8).for_each(|at| results.count(at / 4, (at >= 3).into()));
+        (results, ["cat", "<dog>", "owl"].map(String::from).into())
     }
 
     #[test]

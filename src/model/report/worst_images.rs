@@ -6,8 +6,8 @@ use base64::{Engine as _, engine::general_purpose::STANDARD};
 
 use super::confusion::escaped;
 use crate::{
-    data::{Data, png_file},
-    model::Mistake,
+    data::{Data, Label, png_file},
+    model::WrongAnswer,
 };
 
 const COLUMNS: usize = 6;
@@ -25,12 +25,12 @@ const MAX_LETTERS: usize = 20;
 /// If an image cannot be encoded.
 pub(crate) fn svg(
     data: &Data,
-    threads: usize,
-    mistakes: &[Mistake],
+
+    mistakes: &[WrongAnswer],
     files: &[String],
     names: &[String],
 ) -> Result<String, png::EncodingError> {
-    let (images, _) = data.test(threads);
+    let images = data.test_split().read(mistakes.iter().map(|mistake| mistake.sample as usize));
     let shape = data.shape();
     let measures = [shape.channels, shape.height, shape.columns()];
     let rows = mistakes.len().div_ceil(COLUMNS).max(1);
@@ -47,8 +47,8 @@ pub(crate) fn svg(
     for (at, mistake) in mistakes.iter().enumerate() {
         let x = at % COLUMNS * TILE;
         let y = at / COLUMNS * (TILE + 32) + 8;
-        let image = STANDARD.encode(png_file(measures, images.row(mistake.sample as usize))?);
-        let name = |label: u8| escaped(names.get(usize::from(label)).map_or("", String::as_str));
+        let image = STANDARD.encode(png_file(measures, images.row(at))?);
+        let name = |label: Label| escaped(names.get(usize::from(label)).map_or("", String::as_str));
         let _ = write!(
             text,
             "<image x='{}' y='{y}' width='{IMAGE}' height='{IMAGE}' style='image-rendering:pixelated' \

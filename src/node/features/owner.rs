@@ -82,7 +82,7 @@ impl BlobSource for PhotoOwner {
 
     fn index(&self, file: BlobRef) -> Option<Bytes> {
         match self.served_photos(&file.hash) {
-            Some(set) => Some(set.manifest()),
+            Some(set) => Some(set.manifest_page(file)),
             None => index_of(file.size, |offset, len| self.part(&file.hash, offset, len)),
         }
     }

@@ -13,7 +13,8 @@ use crate::{backbone::feature_upload::MAX_UPLOAD_BYTES, data::BackboneId, projec
 
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(600);
 pub(crate) const MAX_ADDRESSES: usize = 4;
-const MAX_CLASSES: usize = 256;
+/// Contributors send their labels as bytes.
+const MAX_CLASSES: usize = crate::data::BYTE_CLASSES;
 const MAX_TEXT: usize = 1024;
 
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]

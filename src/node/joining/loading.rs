@@ -11,7 +11,7 @@ use super::{
 use crate::{
     backbone::missing_networks,
     cache::SharingError,
-    data::{Data, PRIVATE, Reading, Source},
+    data::{Data, PRIVATE, Reading, Source, cache_size},
     events::{EventSink, NoteKind, notes::note},
     model::begin_with,
     node::{
@@ -44,8 +44,16 @@ pub(crate) async fn load_run(
         return Err(NodeError::Full.into());
     }
     let spec = found.spec()?.clone();
-    // Photos for tuning stay on disk.
-    check_memory(&spec, if spec.form.is_fine_tuning() { 0 } else { found.data_bytes() })?;
+    // Generated digits are in memory. Other sets stay on disk, unless they fit the cache.
+    let is_generated = Source::of_id(&spec.data).is_some();
+    let cached = if is_generated {
+        u64::MAX
+    } else if spec.form.is_fine_tuning() {
+        0
+    } else {
+        cache_size()
+    };
+    check_memory(&spec, found.data_bytes().min(cached))?;
     // A run that was found only on disk has no peers to wait for.
     let patience = if kept.is_none() { Patience::WhileOffered } else { Patience::Short };
     if kept.is_none() {

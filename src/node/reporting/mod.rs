@@ -163,8 +163,8 @@ impl Reporter {
         }
     }
 
-    pub(super) fn confusion(&mut self, epoch: u64, counts: Vec<Vec<u32>>) {
-        self.sink.on_event(&Event::Confusion { epoch, counts });
+    pub(super) fn confusion(&mut self, events: &[Event]) {
+        events.iter().for_each(|event| self.sink.on_event(event));
     }
 
     pub(super) fn traffic(&mut self, traffic: Traffic, links: Vec<(NodeId, Link)>) {

@@ -19,6 +19,7 @@ use tokio::{
 
 use super::{
     incoming::{Unfinished, Verifier},
+    manifest_pages,
     progress::Progress,
     spool::Spool,
     visit::Visit,
@@ -87,7 +88,7 @@ impl<'a> Download<'a> {
         self.due.entry(peer).and_modify(|due| _ = due.get_or_insert(later));
     }
 
-    /// The first index that `parse` accepts. `size` is that of the file, or 0 if only the index tells.
+    /// The first index that `parse` accepts. `size` is that of the file, or 0 for a set, whose manifest tells.
     pub(super) async fn index<T>(
         &mut self,
         size: u64,
@@ -100,7 +101,11 @@ impl<'a> Download<'a> {
             tokio::select! {
                 _ = self.ticks.tick() => if let Some(peer) = self.next_peer().await? {
                     let net = self.visit.net().clone();
-                    answers.spawn(async move { (peer, net.fetch_index(peer, file).await) });
+                    answers.spawn(async move {
+                        let ask = |file| net.fetch_index(peer, file);
+                        let answer = if size == 0 { manifest_pages::fetch(file.hash, ask).await } else { ask(file).await };
+                        (peer, answer)
+                    });
                 },
                 Some(Ok((peer, answer))) = answers.join_next() => {
                     if let Ok(bytes) = answer && let Some(index) = parse(&bytes) {
@@ -129,8 +134,14 @@ impl<'a> Download<'a> {
     ) -> Result<Spool, SharingError> {
         let is_resumed = spool.resize(len, self.progress.sink()).map_err(SharingError::NoRoom)?;
         let schedule = Schedule::new(len, self.visit.net().id());
-        let mut file =
-            Unfinished { file: self.file, index: self.index.clone(), image_width, spool, schedule };
+        let mut file = Unfinished {
+            file: self.file,
+            index: self.index.clone(),
+            is_set: Hash::of(&self.index) == self.file,
+            image_width,
+            spool,
+            schedule,
+        };
         if is_resumed {
             file.resume(len, verifies).map_err(SharingError::NoRoom)?;
         }

@@ -14,10 +14,10 @@ use super::{
 use crate::{
     cache::{
         SharingError,
-        sets::{Cache, Partial, assemble_in_memory, hash_in},
+        sets::{Cache, Partial, hash_in, verified},
     },
     data::{
-        Data, kind_of,
+        Data, SampleStore, kind_of,
         manifest::{Manifest, PIECE},
     },
     events::{Event, EventSink},
@@ -41,9 +41,9 @@ pub(crate) async fn fetch_set(
     match spool {
         Spool::Disk { file, path } => Partial::from_download(id, &path, file, manifest).finish(),
         Spool::Memory(content) => {
-            let data =
-                assemble_in_memory(id, &manifest, &content[..]).map_err(SharingError::NoRoom)?;
-            data.filter(|data| data.id() == id).ok_or_else(|| malformed(id))
+            let data = verified(id, manifest, SampleStore::from_bytes(content))
+                .map_err(SharingError::NoRoom)?;
+            data.ok_or_else(|| malformed(id))
         }
     }
 }
@@ -83,7 +83,7 @@ async fn download_set(
     let manifest = manifest.await?.ok_or_else(|| malformed(id))?;
     let hashes: Vec<Hash> = manifest.hashes().map(Hash).collect();
     let verifies = |number: usize, piece: &[u8]| hashes.get(number) == Some(&Hash::of(piece));
-    let len = manifest.content_len() as u64;
+    let len = manifest.content_len();
     let spool = download.pieces(spool, len, manifest.image_width(), &verifies).await;
     visit.end().await;
     Ok((spool?, manifest))

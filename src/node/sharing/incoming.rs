@@ -10,7 +10,7 @@ use ffp2p_proto::{
 };
 use parking_lot::Mutex;
 
-use super::spool::Spool;
+use super::{manifest_pages::page, spool::Spool};
 
 /// Tells whether these are the bytes of the piece with this number.
 pub(super) type Verifier<'a> = &'a (dyn Fn(usize, &[u8]) -> bool + Sync);
@@ -19,6 +19,8 @@ pub(super) type Verifier<'a> = &'a (dyn Fn(usize, &[u8]) -> bool + Sync);
 pub(super) struct Unfinished {
     pub(super) file: Hash,
     pub(super) index: Bytes,
+    /// Whether the index is a manifest.
+    pub(super) is_set: bool,
     pub(super) image_width: Option<usize>,
     pub(super) spool: Spool,
     pub(super) schedule: Schedule,
@@ -64,7 +66,10 @@ impl BlobSource for Incoming {
     }
 
     fn index(&self, file: BlobRef) -> Option<Bytes> {
-        self.with(&file.hash, |file| file.index.clone())
+        self.with(
+            &file.hash,
+            |own| if own.is_set { page(&own.index, file) } else { own.index.clone() },
+        )
     }
 
     fn image_width(&self, hash: &Hash) -> Option<usize> {

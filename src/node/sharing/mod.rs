@@ -9,6 +9,7 @@ mod download;
 mod fetch_log;
 mod fetching;
 mod incoming;
+mod manifest_pages;
 mod model_file;
 mod progress;
 mod queue;

@@ -13,12 +13,15 @@ use ffp2p_files::{LockedFile, open_private_file};
 
 use crate::{
     cache::{Cache, files::PARTIAL},
-    data::memory::zeroed,
+    data::{
+        disk_room,
+        memory::{require, zeroed},
+    },
     events::{
         EventSink,
         notes::{WaitReporter, note},
     },
-    text::shown_path,
+    text::{megabytes, shown_path},
 };
 
 const LOCK_POLL: Duration = Duration::from_millis(200);
@@ -81,8 +84,16 @@ impl Spool {
 
     /// Sets its length. Returns whether it has bytes of an earlier download.
     pub(super) fn resize(&mut self, len: u64, sink: &mut dyn EventSink) -> io::Result<bool> {
-        if let Self::Disk { file, .. } = self {
+        if let Self::Disk { file, path } = self {
             let is_resumed = file.metadata()?.len() > 0;
+            if !is_resumed && len > disk_room(path) && require(len).is_err() {
+                let text = format!(
+                    "it takes {}, which {} does not have; free some space, or name another disk in XDG_CACHE_HOME",
+                    megabytes(len),
+                    shown_path(path)
+                );
+                return Err(io::Error::new(io::ErrorKind::StorageFull, text));
+            }
             match file.set_len(len) {
                 Ok(()) => return Ok(is_resumed),
                 Err(error) => self.leave_disk(&error, sink),

@@ -3,9 +3,7 @@
 use bytes::Bytes;
 
 use crate::{
-    ff::{
-        Activations, DecodeError, FeedbackTable, FirstInput, NetworkSpec, Shard, decode, decode_all,
-    },
+    ff::{Activations, Batch, DecodeError, FeedbackTable, NetworkSpec, Shard, decode, decode_all},
     spec::checkpoint::{self, CheckpointError},
     train::schedule::Schedule,
 };
@@ -44,7 +42,7 @@ struct CachedImages {
     step: u64,
     /// The feedback table that it was made with.
     table_bytes: Option<Bytes>,
-    input: FirstInput,
+    input: Batch,
 }
 
 /// The batches of the layer below, and their concatenated activations.
@@ -67,7 +65,7 @@ impl InputCache {
         schedule: &mut Schedule,
         step: u64,
         reads: StepInputs<'_>,
-    ) -> Result<&FirstInput, UnreadableError> {
+    ) -> Result<&Batch, UnreadableError> {
         let table_bytes = reads.feedback.map(|(bytes, _)| bytes);
         let is_current = |cached: &CachedImages| {
             cached.step == step
@@ -81,7 +79,7 @@ impl InputCache {
                     Some((bytes, table_step)) => Some(self.table(schedule, bytes, table_step)?),
                     None => None,
                 };
-                let input = schedule.first_input(step, table, buffer);
+                let input = schedule.batch(step, table, buffer);
                 CachedImages { step, table_bytes: table_bytes.cloned(), input }
             }
         };

@@ -24,7 +24,7 @@ use super::{
     speed::Speed,
 };
 use crate::{
-    ff::{Activations, Fault, Shard, ShardState, StepReport, encode},
+    ff::{Activations, Fault, LayerInput, Shard, ShardState, StepReport, encode},
     spec::checkpoint,
     train::schedule::Schedule,
 };
@@ -339,14 +339,26 @@ impl<'a> Worker<'a> {
         if shard.layer == 0 {
             let input = self.cache.images(&mut self.schedule, step, reads)?;
             let spec = self.schedule.network();
-            return Ok(state.train_first(spec, shard, input, buffers, self.gate.pool()));
+            return Ok(state.learn(
+                spec,
+                shard,
+                &LayerInput::from_batch(input),
+                buffers,
+                self.gate.pool(),
+            ));
         }
-        let labels = self.schedule.labels(step);
+        let labels = self.schedule.classes(step);
         let spec = self.schedule.network();
         self.gate.set_activity(Activity::Encoding);
         let input = self.cache.batches(spec, shard, reads)?;
         self.gate.set_activity(Activity::Training);
-        Ok(state.train(spec, shard, input, &labels, buffers, self.gate.pool()))
+        Ok(state.learn(
+            spec,
+            shard,
+            &LayerInput::from_outputs(input, &labels),
+            buffers,
+            self.gate.pool(),
+        ))
     }
 
     /// Makes the checkpoint of a chapter's end.
@@ -417,7 +429,14 @@ impl<'a> Worker<'a> {
         let outputs = if shard.layer == 0 {
             let input = self.cache.images(&mut self.schedule, step, reads)?;
             let spec = self.schedule.network();
-            state.forward_first(spec, shard, step, input, buffers, self.gate.pool())
+            state.outputs(
+                spec,
+                shard,
+                step,
+                &LayerInput::from_batch(input),
+                buffers,
+                self.gate.pool(),
+            )
         } else {
             let spec = self.schedule.network();
             let input = self.cache.batches(spec, shard, reads)?;

@@ -47,7 +47,7 @@ pub(super) fn cross_validate(
     sink: &mut dyn EventSink,
 ) -> Result<Judged, ProjectError> {
     let pool = Pool::new(Pool::default_threads(1));
-    let (_, test_files) = data.files().split_at(data.train_labels().len());
+    let (_, test_files) = data.files().split_at(data.train_split().count());
     if !SampleForm::of(data).has_samples_of(&model.spec.form) {
         return refused("the photos have another size than the model's; train again");
     }
@@ -87,9 +87,11 @@ pub(super) fn leave_contributors_out(
     let groups: Vec<u32> =
         data.files().iter().map(|file| owner_of.get(file).copied().unwrap_or(0)).collect();
     let mut is_right = BTreeMap::new();
-    for fold in
-        judge_folds::<ProjectError>(&data, &folds(data.train_labels(), &groups, MAX_FOLDS), sink)
-    {
+    for fold in judge_folds::<ProjectError>(
+        &data,
+        &Vec::from_iter(folds(data.train_split().labels(), &groups, MAX_FOLDS)),
+        sink,
+    ) {
         // The others may have too few photos to learn from; this contributor then gets no figure.
         for judged in fold.unwrap_or_default() {
             is_right.insert(judged.file, judged.prediction.label == judged.label);

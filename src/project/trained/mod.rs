@@ -24,7 +24,7 @@ use super::{
     error::{ProjectError, failed, refused},
     folder::Project,
 };
-use crate::{data::Reading, model::Model, spec::MAX_SPEC_BYTES, train::pipeline};
+use crate::{data::Reading, model::Model, train::pipeline};
 
 const FILE: &str = "trained.json";
 
@@ -158,7 +158,7 @@ impl Project {
                 drop(self.write_record(&record));
                 record
             });
-        if record.relabel(&mut model, &marks) && model.spec.canonical().len() <= MAX_SPEC_BYTES {
+        if record.relabel(&mut model, &marks) && !model.spec.is_too_long() {
             drop(model.save(&self.model_path()));
         }
         Ok(Trained { model, record, project: self.clone() })

@@ -12,6 +12,7 @@ use crate::{
     cache::{
         decoded::forget_sets,
         models::{model_path, remove_if_ours},
+        previews::PreviewCache,
         seen,
     },
     data::FileHash,
@@ -69,6 +70,7 @@ pub(in crate::project) fn forget_files(photos: &BTreeSet<FileHash>) {
     if !photos.is_empty() {
         backbone::forget_photos(photos);
         forget_sets(photos, &[]);
+        PreviewCache::forget(photos);
     }
 }
 

@@ -142,6 +142,7 @@ macro_rules! builder {
                     group_by: None,
                     labels: None,
                     split: None,
+                    fast_decode: spec.decodes_fast().then_some(true),
                     date_order: None,
                     balance: extensions.balanced.then_some(true),
                     adjust_logits: network.adjusts_logits().then_some(true),

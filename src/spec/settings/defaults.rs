@@ -4,6 +4,7 @@
 
 use super::builder::{DEFAULT, SpecBuilder};
 use crate::{
+    data::BYTE_CLASSES,
     ff::{Architecture, Delta, NetworkSpec, Objective, Precision, Rounding},
     spec::{ActivationKind, SampleForm, Spec, canonical::SPEC_FORMAT},
 };
@@ -32,11 +33,17 @@ impl SpecBuilder {
         classes: usize,
         samples: u32,
     ) -> Spec {
-        let objective = self.objective.unwrap_or(DEFAULT.objective);
+        let has_byte_labels = self.classes.unwrap_or(classes) <= BYTE_CLASSES;
+        let objective = self.objective.unwrap_or(if has_byte_labels {
+            DEFAULT.objective
+        } else {
+            Objective::Softmax
+        });
         let optimizer = self.optimizer.unwrap_or(DEFAULT.optimizer);
         let layers = self.layers.clone().unwrap_or_else(|| layers(input));
         let mut network = NetworkSpec::default_for(objective, optimizer, layers, classes);
         self.write_to(&mut network);
+        network.objective = objective;
         if let Some(tuned) = self.tuned {
             network.layers = network.layers.with_pretrained(tuned);
         }

@@ -2,12 +2,12 @@
 
 use super::builder::{DEFAULT, SpecBuilder};
 use crate::{
-    data::{BackboneId, Shape},
+    data::{BackboneId, MAX_CLASSES, Shape},
     ff::{
         Head, LabelEmbedding, LinearProbe, LrSchedule, Negatives, Norm, Objective, Optimizer,
         Precision,
     },
-    spec::{Classifier, canonical::MAX_CLASSES},
+    spec::Classifier,
 };
 
 const ADAM_RATE: f32 = 0.002;
@@ -164,6 +164,7 @@ pub(super) fn for_features(
     let has_usual_layer = has_stages
         && is_adam
         && given.may_adapt()
+        && given.classes.unwrap_or(shape.classes) <= LinearProbe::MAX_CLASSES
         && given.shards.is_none_or(|shards| shards == 1)
         && given.norm != Some(Norm::Rms)
         && given.head.is_none_or(|head| head == Head::Linear);

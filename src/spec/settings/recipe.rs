@@ -10,7 +10,7 @@ use super::{
     fine_tuning::tuning,
 };
 use crate::{
-    data::{Background, Cues, Data, SampleKind, Shape, kind_of},
+    data::{BYTE_CLASSES, Background, Cues, Data, Label, SampleKind, Shape, label::class_sizes},
     ff::{Architecture, Head, LrSchedule, Map, Norm, Objective, Optimizer, Precision},
     spec::{Features, Preset, Spec, SpecError},
 };
@@ -89,9 +89,8 @@ fn convolutions(shape: &Shape, filters: usize, pairs: bool) -> Architecture {
 }
 
 /// Whether a quarter of the classes have at most a third of the largest one's samples.
-fn has_rare_classes(labels: &[u8]) -> bool {
-    let mut sizes = vec![0_usize; 1 << u8::BITS];
-    labels.iter().for_each(|label| sizes[usize::from(*label)] += 1);
+fn has_rare_classes(labels: &[Label]) -> bool {
+    let mut sizes = class_sizes(labels.iter().copied());
     sizes.retain(|size| *size > 0);
     let largest = sizes.iter().copied().max().unwrap_or(0);
     4 * sizes.iter().filter(|size| 3 * **size <= largest).count() >= sizes.len()
@@ -209,8 +208,10 @@ impl SpecBuilder {
 
     /// `Some(true)` if these photos get logit adjustment by default.
     pub(super) fn suits_adjustment(&self, data: &Data) -> Option<bool> {
-        (self.may_adapt() && self.balance.is_none() && has_rare_classes(data.train_labels()))
-            .then_some(true)
+        (self.may_adapt()
+            && self.balance.is_none()
+            && has_rare_classes(data.train_split().labels()))
+        .then_some(true)
     }
 
     /// The spec that version 0.1.0 built from these settings.
@@ -234,10 +235,11 @@ impl SpecBuilder {
         let shape = data.shape();
         let height = shape.height;
         let columns = shape.columns();
-        if ["digits", "mnist"].contains(&kind_of(data.id())) || height.min(columns) < LEAST_SIDE {
+        if ["digits", "mnist"].contains(&data.kind()) || height.min(columns) < LEAST_SIDE {
             return false;
         }
         let are_drawings = shape.channels == 1
+            && shape.classes <= BYTE_CLASSES
             && height.max(columns) <= DRAWING_SIDE
             && (self.is_federated()
                 || shape.train >= MANY_DRAWINGS && data.background() != Background::Varied);

@@ -53,6 +53,10 @@ macro_rules! settings_table {
                 /// `false` needs features or `--tune`.
                 crop(BOOL): bool, rule: "true, unless many photos are oblong", inherited: true;
 
+                /// Decode JPEG photos of about 4 to 12 megapixels at an eighth of their size, as larger ones always are.
+                /// It concerns features and `--tune`, and the model keeps it.
+                fast_decode(BOOL): bool, rule: "true, unless the network, its layers or a size is given";
+
                 /// Resolution in pixels at which the transformer sees photos.
                 /// A multiple of its patch size, up to 448. `--tune` uses at least this resolution, unless `--image-size` is given.
                 resolution(N): usize, rule: "that of a network from the hub; otherwise by the photos, or by a trial";
@@ -105,7 +109,7 @@ macro_rules! first_settings {
                 features(NETWORK): spec::Features,
                     rule: "google/siglip-base-patch16-224 for up to 2,000 photos of 96 pixels or more, else resnet18-i8+dinov2; --tune tunes dinov2", inherited: true;
                 /// Number of classes, if the data have no samples of the last ones.
-                /// At most 256.
+                /// At most 10,000.
                 classes(N): usize => network.classes, rule: "as in the data";
 
                 /// Passes over the training set.
@@ -134,7 +138,7 @@ macro_rules! first_settings {
                     pixels: |layers| layers.is_convolutional();
 
                 /// Loss of each layer.
-                /// `goodness` is Forward-Forward, and `softmax` a local cross-entropy.
+                /// `goodness` is Forward-Forward, and `softmax` a local cross-entropy. More than 256 classes need `softmax`, and get it.
                 objective(NAME): ff::Objective = ff::Objective::Goodness => network.objective,
                     inherited: true;
 

@@ -2,14 +2,14 @@
 
 use crate::{
     backbone::{PixelCause, pixel_causes},
-    data::{Data, SampleKind, kind_of},
+    data::{Data, SampleKind},
     spec::{Features, default_feature_count},
     train::config::RunConfig,
 };
 
 /// `None` unless the samples are pixels that might be photos.
 pub(crate) fn pixel_note(config: &RunConfig, data: &Data) -> Option<String> {
-    let are_digits = ["digits", "mnist"].contains(&kind_of(data.id()));
+    let are_digits = ["digits", "mnist"].contains(&data.kind());
     if !data.are_images()
         || data.sample_kind() == SampleKind::Photos
         || data.shape().height == 1

@@ -11,8 +11,8 @@ use ndarray::Array2;
 use crate::{
     data::BatchSizeError,
     ff::{
-        Activations, FirstInput, Network, NetworkSpec, Phase, Precision, ProductBaseline, Shard,
-        Workers, decode, encode,
+        Activations, Batch, LayerInput, Network, NetworkSpec, Phase, Precision, ProductBaseline,
+        Shard, Workers, decode, encode,
     },
     model::scored_samples,
     spec::Run,
@@ -193,16 +193,16 @@ impl Bench {
         Ok(Self { network, schedule, at: 0, pixels: Array2::default((0, 0)) })
     }
 
-    fn input(&mut self) -> FirstInput {
+    fn input(&mut self) -> Batch {
         let step = self.at % self.schedule.network().steps;
         self.at += 1;
-        self.schedule.first_input(step, None, std::mem::take(&mut self.pixels))
+        self.schedule.batch(step, None, std::mem::take(&mut self.pixels))
     }
 
     fn steps(&mut self, count: u32, workers: &dyn Workers) {
         for _ in 0..count {
             let input = self.input();
-            self.network.train_step(&input, workers);
+            self.network.learn(&LayerInput::from_batch(&input), workers);
             self.pixels = input.pixels;
         }
     }

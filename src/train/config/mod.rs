@@ -25,7 +25,7 @@ use crate::{
     data::{DataError, Reading, Source},
     model::ModelError,
     spec::{SpecBuilder, SpecError},
-    text::shown_path,
+    text::{megabytes, shown_path},
 };
 #[cfg(feature = "cli")]
 pub(crate) use args::choice;
@@ -48,6 +48,15 @@ pub enum SpecArgsError {
     /// A setting is wrong.
     #[error("--{}{}{}: {}", .0.setting.replace('_', "-"), if .0.value.is_empty() { "" } else { " " }, .0.value, .0.problem)]
     Spec(SpecError),
+    /// The run does not fit this machine.
+    #[error("the run needs about {} of memory, and this machine has {} for it; close other programs, or use smaller --layers or a smaller --batch-size", megabytes(*needed), megabytes(*room))]
+    #[non_exhaustive]
+    NoMemory {
+        /// An estimate, in bytes.
+        needed: u64,
+        /// The bytes that are left.
+        room: u64,
+    },
     /// The spec file cannot be used.
     #[error("{}: {reason}", shown_path(path))]
     File {

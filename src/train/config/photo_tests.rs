@@ -3,10 +3,10 @@
 use std::{fs, path::Path};
 
 use super::{tests::parse, *};
-use crate::ff::{Key, Pretrained, Purpose};
 use crate::{
     backbone::{PROJECT_SETTINGS, PixelCause, pixel_causes, stronger_default},
     data::{BackboneId, Data, Source},
+    ff::{Key, Pretrained, Purpose},
     spec::Problem,
 };
 
@@ -45,7 +45,9 @@ fn harmless_settings_keep_features_and_build() {
     let photos = pictures(folder.path(), 64, |_, _, tone| tone);
     let backbone = BackboneId::torchvision().with_stages(96);
     let width = Pretrained::DEFAULT.features();
-    let features = photos.clone().with_features(backbone, width, vec![0; 40 * width]);
+    let features = photos
+        .clone()
+        .with_features(backbone, &crate::data::StoredRows::from_bytes(vec![0; 40 * width], width));
     let harmless = "optimizer=adam optimizer=sgd objective=softmax objective=goodness shards=2 shards=5 \
                     activations=refreshed layers=960,64,64 recipe=tables norm=batch norm=rms head=mlp head=conv \
                     classifier=goodness negatives=adaptive label-embedding=overlay label-strength=3 \
@@ -94,8 +96,7 @@ fn rare_classes_get_logit_adjustment_unless_the_network_is_spelled_out() {
         let count = (photos.shape().train + photos.shape().test) as usize;
         photos.with_features(
             BackboneId::torchvision().with_stages(96),
-            width,
-            vec![1; count * width],
+            &crate::data::StoredRows::from_bytes(vec![1; count * width], width),
         )
     };
     let even = features(pictures(folder.path(), 64, |_, _, tone| tone));
@@ -130,7 +131,9 @@ fn a_resolution_is_among_the_settings_only_if_it_is_unusual() {
     for (flags, recorded) in [("", None), ("resolution=84", None), ("resolution=140", Some(140))] {
         let id = crate::backbone::framed(&weights, &given(flags).settings, &photos);
         let width = crate::spec::feature_count(&id);
-        let data = photos.clone().with_features(id, width, vec![1; 40 * width]);
+        let data = photos
+            .clone()
+            .with_features(id, &crate::data::StoredRows::from_bytes(vec![1; 40 * width], width));
         let spec = given(flags).settings.build(&data).unwrap();
         assert_eq!(SpecBuilder::of(&spec).resolution, recorded);
         assert_eq!(

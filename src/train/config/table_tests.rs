@@ -45,10 +45,13 @@ impl Table {
         (model, judged)
     }
 
-    fn ask(&self, model: &Model, rows: &str) -> PredictionInput {
+    fn ask(&self, model: &Model, rows: &str) -> (crate::data::Images, Vec<Option<String>>) {
         let file = self.0.path().join("new.csv");
         fs::write(&file, rows).unwrap();
-        PredictionInput::read(&file, &model.spec.form.table, &model.spec.hints()).unwrap()
+        PredictionInput::open(&file, &model.spec.form.table, &model.spec.hints())
+            .unwrap()
+            .samples_and_notes()
+            .unwrap()
     }
 }
 
@@ -77,11 +80,11 @@ fn magnitudes_dates_and_many_categories_are_learnt() {
 
     let rows =
         "town,sold,bytes\nTown 1,01/09/2024,500\nTown 1,09/01/2024,500\nmars,soon,9000000000\n";
-    let asked = table.ask(&model, rows);
-    let answers = model.probabilities(asked.samples(), &Inline);
+    let (samples, notes) = table.ask(&model, rows);
+    let answers = model.probabilities(&samples, &Inline);
     assert!(answers[[0, 0]] > 0.5 && answers[[1, 1]] > 0.5, "{answers}");
-    assert_eq!(asked.note(0), None);
-    let note = asked.note(2).unwrap();
+    assert_eq!(notes[0], None);
+    let note = notes[2].as_ref().unwrap();
     assert!(
         ["is not a date", "`mars`", "unlike the training rows"]
             .iter()
@@ -145,7 +148,7 @@ fn commands_and_programs_for_one_input_a_number_still_work() {
     let (model, _) = table.trained(&[("epochs", "2")]);
     let layers = model.spec.network.layers.to_string();
     assert_eq!(table.run(&[("epochs", "2"), ("layers", &layers)]).unwrap().spec, model.spec);
-    let by_file = model.probabilities(table.ask(&model, "x,z\n7,\n").samples(), &Inline);
+    let by_file = model.probabilities(&table.ask(&model, "x,z\n7,\n").0, &Inline);
     assert_eq!(model.predict_row(&[7.0, f64::NAN]).unwrap().probabilities, by_file.row(0).to_vec());
     assert!(model.predict_row(&[7.0]).unwrap_err().to_string().ends_with("give 2"));
 }

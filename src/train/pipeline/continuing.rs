@@ -5,23 +5,32 @@ use std::path::Path;
 use super::preparation::Pipeline;
 use crate::{
     backbone::{self, Fallback, FeaturesError},
-    data::{BackboneId, Data, Remark, SampleKind, listed_names},
+    data::{BackboneId, Data, Remark, SampleKind, listed_names, memory},
     events::Stage,
     model::{Model, ModelError, begin_with},
     spec::{Features, Preset, Run, Spec, shape_of, siglip},
-    text::position,
+    text::NameIndex,
     train::config::SpecArgsError,
 };
+
+/// A model's tensors, and the network with its optimiser state.
+const MODEL_COPIES: u64 = 4;
 
 impl Pipeline<'_> {
     /// A run that starts from the model in a file.
     pub(super) fn continuing(&self, path: &Path) -> Result<Run, SpecArgsError> {
         let unreadable = |source| ModelError::Io { path: path.display().to_string(), source };
         let file = std::fs::read(path).map_err(unreadable)?;
+        memory::require(MODEL_COPIES * file.len() as u64).map_err(unreadable)?;
         let model = Model::read(path, &file)?;
         self.warn_of_feature_only_photos(model.spec.form.backbone());
         self.check_inherited(&model.spec)?;
-        model.spec.pretrained_weights().into_iter().for_each(|weights| self.reader.fetch(weights));
+        model
+            .spec
+            .pretrained_weights()
+            .into_iter()
+            .try_for_each(|weights| self.reader.fetch(weights))?;
+        self.reader.expect_frame_of(&model.spec);
         let data = with_lost_classes(self.read_to_continue(&model.spec)?, &model.spec);
         let mut inherited = shape_of(&model.spec);
         let layers = &model.spec.network.layers;
@@ -34,7 +43,7 @@ impl Pipeline<'_> {
         let settings = self.config.settings.clone().or(inherited.clone());
         let spec =
             self.config.settings.build_over(inherited, &data).map_err(SpecArgsError::Spec)?;
-        let run = self.select(Run { spec, data, start: None }, &settings, Stage::Train);
+        let run = self.select(Run { spec, data, start: None }, &settings, Stage::Train)?;
         let run = begin_with(run, path, file.into())?;
         match model.spec.frozen_weights() {
             Some(weights) => self.with_profile(run, weights, None),
@@ -76,7 +85,8 @@ impl Pipeline<'_> {
 /// Says which classes of the initial model are lost.
 fn with_lost_classes(data: Data, start: &Spec) -> Data {
     let mut lost = start.form.names(start.network.classes);
-    lost.retain(|name| position(data.names(), name).is_none());
+    let kept = NameIndex::new(data.names());
+    lost.retain(|name| kept.position(name).is_none());
     let lost = (!lost.is_empty()).then(|| {
         let names = listed_names(&lost);
         format!("the new model no longer knows {names} (to keep the classes of --init, give their samples too)")

@@ -8,7 +8,7 @@ use std::{
 };
 
 use crate::{
-    data::{Data, FileHash, Fold, folds, listed_names},
+    data::{Data, FileHash, Fold, Label, folds, listed_names},
     events::{Event, EventSink, Stage, progress::Progress},
     ff::Inline,
     model::Prediction,
@@ -26,8 +26,8 @@ pub(crate) struct JudgedPhoto {
     pub(crate) prediction: Prediction,
 }
 
-fn classes_among(data: &Data, samples: &[u32]) -> BTreeSet<u8> {
-    samples.iter().map(|sample| data.train_labels()[*sample as usize]).collect()
+fn classes_among(data: &Data, samples: &[u32]) -> BTreeSet<Label> {
+    samples.iter().map(|sample| data.train_split().labels()[*sample as usize]).collect()
 }
 
 /// Trains on one side of a fold, and answers the other as far as it has learnt its classes.
@@ -39,7 +39,7 @@ fn judge_fold<E: From<SpecArgsError> + From<TrainError>>(
 ) -> Result<Vec<JudgedPhoto>, E> {
     let known = classes_among(data, learnt);
     let mut held_out = held_out.clone();
-    held_out.retain(|sample| known.contains(&data.train_labels()[*sample as usize]));
+    held_out.retain(|sample| known.contains(&data.train_split().labels()[*sample as usize]));
     if held_out.is_empty() {
         return Ok(Vec::new());
     }
@@ -54,7 +54,7 @@ fn judge_fold<E: From<SpecArgsError> + From<TrainError>>(
     let samples = held_out.iter().map(|sample| *sample as usize).zip(answers.rows());
     let judged = samples.map(|(sample, row)| JudgedPhoto {
         file: data.files()[sample],
-        label: data.train_labels()[sample].into(),
+        label: data.train_split().labels()[sample].into(),
         prediction: model.prediction(row.to_vec()),
     });
     Ok(judged.collect())
@@ -87,18 +87,18 @@ impl CrossValidation {
     pub(crate) fn new(data: &Data) -> Option<Self> {
         if data.backbone().is_none()
             || data.files().is_empty()
-            || data.train_labels().len() < 2 * FOLDS
+            || data.train_split().count() < 2 * FOLDS
         {
             return None;
         }
         // The model may have met a held-out photo's series, or the photo itself in an earlier training.
         let data = if data.is_held_out() { data.with_all_for_training() } else { data.clone() };
-        let grouped = data.folds(FOLDS);
+        let grouped: Vec<_> = data.folds(FOLDS).collect();
         let unlearnt = |fold: &Fold| {
             &classes_among(&data, &fold.held_out) - &classes_among(&data, &fold.learnt)
         };
-        let lonely: BTreeSet<u8> = grouped.iter().flat_map(unlearnt).collect();
-        let labels = data.train_labels();
+        let lonely: BTreeSet<Label> = grouped.iter().flat_map(unlearnt).collect();
+        let labels = data.train_split().labels();
         if lonely.is_empty() || data.groups().len() < labels.len() {
             return Some(Self { data, folds: grouped, warning: None });
         }
@@ -106,7 +106,7 @@ impl CrossValidation {
         let group = |at: usize| {
             if lonely.contains(&labels[at]) { u32::MAX - at as u32 } else { data.groups()[at] }
         };
-        let folds = folds(labels, &Vec::from_iter((0..labels.len()).map(group)), FOLDS);
+        let folds = folds(labels, &Vec::from_iter((0..labels.len()).map(group)), FOLDS).collect();
         let names: Vec<String> =
             lonely.iter().map(|label| data.names()[usize::from(*label)].clone()).collect();
         let warning = format!(
@@ -145,7 +145,7 @@ mod tests {
         let data = Data::from_features(&id, &names, &rows, &Reading::default(), &Hints::default())
             .unwrap();
         let groups = (1..)
-            .zip(data.train_labels())
+            .zip(data.train_split().labels())
             .map(|(at, label)| if *label == 2 { 0 } else { at })
             .collect();
         let found = CrossValidation::new(&data.with_groups(groups)).unwrap();

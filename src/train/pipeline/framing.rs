@@ -2,16 +2,19 @@
 //!
 //! Rule: the choice follows from the photos alone, so every machine makes the same.
 
+use std::sync::{Arc, OnceLock};
+
 use super::{
     forecast::{sample_count, seconds_per_photo},
     reader::Reader,
 };
 use crate::{
-    backbone::{self, FeaturesError, UPSCALED_RESOLUTION, least_resolution},
-    data::{BackboneId, Data, Source},
+    backbone::{self, Fallback, FeaturesError, UPSCALED_RESOLUTION, least_resolution},
+    data::{BackboneId, Data, Frame, FrameForecast, Outlook, Source},
     events::Stage,
     ff::{epoch_order, probe_score},
-    spec::{Features, SpecBuilder, resolution_of},
+    spec::{Features, SpecBuilder, pretrained_of, resolution_of, tuning_side},
+    train::config::RunConfig,
 };
 
 /// Many photos are enlarged only if that raises the probe's score by this share, because it doubles their time.
@@ -81,7 +84,7 @@ impl Reader<'_> {
     ) -> Result<SpecBuilder, FeaturesError> {
         let mut best = given.clone();
         let id = |settings: &SpecBuilder| backbone::framed(weights, settings, images);
-        let (Source::Folder { path }, Some(usual)) = (source, resolution_of(&id(given))) else {
+        let (Source::Folder { .. }, Some(usual)) = (source, resolution_of(&id(given))) else {
             return Ok(best);
         };
         let is_default_pair =
@@ -109,17 +112,16 @@ impl Reader<'_> {
         let all = count * (1 + trials.len());
         self.progress.forecast(Stage::Probe, each * all as f64);
         self.progress.forecast(Stage::Features, each * (sample_count(images) - count as f64));
-        let labels: Vec<u8> =
-            sample.photos.iter().map(|photo| images.train_labels()[*photo]).collect();
+        let labels: Vec<_> =
+            sample.photos.iter().map(|photo| images.train_split().labels()[*photo]).collect();
         let score = |round: usize, settings: &SpecBuilder| {
             let mut watch = |done, _| self.progress.report(Stage::Probe, round * count + done, all);
             let features = backbone::extract_some(
                 images,
                 &sample.photos,
-                path,
+                source,
                 &id(settings),
                 self.help(&[]),
-                &self.decoded,
                 &mut watch,
             );
             features.map(|features| probe_score(&features, &labels, &sample.folds))
@@ -135,5 +137,57 @@ impl Reader<'_> {
             }
         }
         Ok(best)
+    }
+}
+
+impl RunConfig {
+    /// The frames that may be chosen, so that the only decoding of a photo serves them all. A miss only costs time.
+    pub(super) fn frame_forecast(&self, fallback: Fallback) -> Arc<FrameForecast> {
+        let config = self.clone();
+        let networks = OnceLock::new();
+        Arc::new(move |photos| {
+            let networks = networks.get_or_init(|| config.networks(fallback).ok().flatten());
+            networks
+                .as_ref()
+                .map_or_else(Vec::new, |networks| config.likely_frames(networks, photos))
+        })
+    }
+
+    fn likely_frames(&self, networks: &BackboneId, photos: &Outlook) -> Vec<Frame> {
+        let settings = &self.settings;
+        let tunes = settings.tune == Some(true);
+        let mut squares = Vec::new();
+        if !tunes || self.makes_quick_model_first() {
+            squares = backbone::likely_frames(networks, settings, photos);
+        }
+        let tuned =
+            networks.networks().filter_map(|network| pretrained_of(&network).for_tuning()).last();
+        if let Some(pretrained) = tuned.filter(|_| tunes) {
+            let usual = settings.for_network(pretrained);
+            let enlarged = (pretrained.uses_lora() && usual.resolution.is_none())
+                .then(|| Trial::Enlarge.apply(usual.clone()));
+            let side = |settings| {
+                self.reading.image_size.unwrap_or_else(|| {
+                    tuning_side(&settings, photos.usual_side, photos.training_photos)
+                })
+            };
+            squares.extend([usual].into_iter().chain(enlarged).map(side).map(Frame::whole));
+        }
+        let squeezes: &[bool] = match settings.crop {
+            Some(crops) => &[!crops],
+            None if settings.is_federated() || !photos.are_oblong => &[false],
+            None if photos.are_narrow => &[true],
+            None => &[false, true],
+        };
+        let mut frames = Vec::new();
+        for frame in squares
+            .iter()
+            .flat_map(|square| squeezes.iter().map(|is_squeezed| square.squeezed(*is_squeezed)))
+        {
+            if !frames.contains(&frame) {
+                frames.push(frame);
+            }
+        }
+        frames
     }
 }

@@ -32,6 +32,9 @@ impl Pipeline<'_> {
             // Nobody helps this time, and the cache has what this machine computed itself.
             run = stages()?;
         }
+        self.check_memory(&run)?;
+        self.reader.keep_for_run(&self.request, &run.data);
+        run.data = run.data.without_originals();
         self.begin_run(&run);
         Ok(run)
     }
@@ -53,7 +56,7 @@ impl Pipeline<'_> {
             self.load(&backbone, &data, settings, Stage::Train)?;
             data = self.features(&data, &backbone, settings, None)?;
         }
-        Ok(self.select(self.config.build_run(data)?, settings, Stage::Train))
+        self.select(self.config.build_run(data)?, settings, Stage::Train)
     }
 
     fn fine_tuning(&self) -> Result<Run, SpecArgsError> {

@@ -10,10 +10,14 @@ use super::{
 };
 use crate::{
     backbone::{Fallback, Team, causes_in_settings},
-    data::{DataError, Source, Watch},
+    data::{DataError, Source, Watch, memory::room},
     events::{Event, EventSink, Stage},
     spec::Run,
-    train::config::{RunConfig, SpecArgsError},
+    system::pool::Pool,
+    train::{
+        config::{RunConfig, SpecArgsError},
+        memory::needed_alone,
+    },
 };
 
 pub(crate) struct Pipeline<'a> {
@@ -38,18 +42,35 @@ impl<'a> Pipeline<'a> {
             has_network: tunes || may_be_photos,
             run: Some(if tunes { Stage::FineTune } else { Stage::Train }),
         };
-        Ok(Self {
-            config,
-            request,
-            fallback,
-            reader: Reader::new(job, sink),
-            early_trial: Cell::default(),
-        })
+        let reader = Reader::new(job, sink);
+        if job.has_network || config.settings.features.is_some() {
+            reader.expect_frames(config.frame_forecast(fallback));
+        }
+        Ok(Self { config, request, fallback, reader, early_trial: Cell::default() })
     }
 
     /// Without this, a missing network is an error, and this machine computes all features.
     pub(crate) fn with_help(self, fetch: &'a Fetch<'a>, team: Option<&'a Team>) -> Self {
         Self { reader: self.reader.with_help(fetch, team), ..self }
+    }
+
+    /// Comes before anything trains or times the run, because a failed allocation would abort the process.
+    pub(super) fn check_memory(&self, run: &Run) -> Result<(), SpecArgsError> {
+        self.check_memory_for(run, 1, 0)
+    }
+
+    /// The same for several trainings at a time, and further bytes.
+    pub(super) fn check_memory_for(
+        &self,
+        run: &Run,
+        trainings: usize,
+        more: u64,
+    ) -> Result<(), SpecArgsError> {
+        let needed =
+            needed_alone(run, Pool::default_threads(1), trainings as u64).saturating_add(more);
+        room()
+            .filter(|room| *room < needed)
+            .map_or(Ok(()), |room| Err(SpecArgsError::NoMemory { needed, room }))
     }
 
     /// Generated digits and arrays have no stages before their run, and need none for it.

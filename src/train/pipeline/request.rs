@@ -1,6 +1,7 @@
 //! The one value that says which files are read, and how.
 
 use crate::{
+    backbone::causes_in_settings,
     data::{DataError, Hints, Reading, Rules, Source, SplitPlan, SplitRule},
     spec::{Preset, Spec},
     train::config::RunConfig,
@@ -32,6 +33,18 @@ fn split_plan(RunConfig { settings, reading, .. }: &RunConfig) -> SplitPlan {
     }
 }
 
+/// Typed settings keep their pixels. Federated machines have to agree without comparing their files.
+fn decodes_fast(RunConfig { settings, reading, .. }: &RunConfig) -> bool {
+    let has_network =
+        settings.tune == Some(true) || causes_in_settings(settings, reading).is_empty();
+    let is_default = settings.may_adapt()
+        && settings.features.is_none()
+        && settings.resolution.is_none()
+        && reading.image_size.is_none()
+        && settings.split != Some(SplitRule::Ranked);
+    !settings.is_federated() && settings.fast_decode.unwrap_or(has_network && is_default)
+}
+
 impl DataRequest {
     /// As the flags say, and otherwise as the initial model's files were read.
     pub(crate) fn from_flags(
@@ -39,7 +52,7 @@ impl DataRequest {
         initial: Option<&Spec>,
     ) -> Result<Self, DataError> {
         let hints = config.settings.over_hints(initial.map(Spec::hints).unwrap_or_default());
-        let hints = Hints { split: split_plan(config), ..hints };
+        let hints = Hints { split: split_plan(config), fast_decode: decodes_fast(config), ..hints };
         Ok(Self { source: config.source()?, reading: config.reading.clone(), hints })
     }
 

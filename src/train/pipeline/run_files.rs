@@ -17,14 +17,29 @@ pub(crate) fn read_for(
     reading: Reading,
     sink: &mut dyn EventSink,
 ) -> Result<Data, FeaturesError> {
-    let reader = Reader::for_spec(spec, sink);
-    let request = DataRequest::from_spec(spec, source.clone(), reading);
-    reader.surviving_changes(source, || reader.read_for(spec, &request))
+    Reader::for_spec(spec, sink).read_files_of(spec, source, reading)
 }
 
 impl<'a> Reader<'a> {
     pub(crate) fn for_spec(spec: &Spec, sink: &'a mut dyn EventSink) -> Self {
-        Self::new(Job { has_network: spec.form.frame().is_some(), run: None }, sink)
+        let reader = Self::new(Job { has_network: spec.form.frame().is_some(), run: None }, sink);
+        reader.expect_frame_of(spec);
+        reader
+    }
+
+    pub(super) fn expect_frame_of(&self, spec: &Spec) {
+        let frame = spec.form.frame();
+        self.expect_frames(std::sync::Arc::new(move |_| frame.into_iter().collect()));
+    }
+
+    pub(crate) fn read_files_of(
+        &self,
+        spec: &Spec,
+        source: &Source,
+        reading: Reading,
+    ) -> Result<Data, FeaturesError> {
+        let request = DataRequest::from_spec(spec, source.clone(), reading);
+        self.surviving_changes(source, || self.read_for(spec, &request))
     }
 
     /// The samples that the run `spec` makes of these files.
@@ -98,7 +113,7 @@ impl<'a> Reader<'a> {
     ) -> Result<Data, FeaturesError> {
         let data = self.features(source, photos.clone(), backbone, Turn::First)?;
         let steps = u64::from(data.shape().train).checked_div(spec.network.batch_size as u64);
-        let may_be_own = kind_of(data.id()) == kind_of(&spec.data)
+        let may_be_own = data.kind() == kind_of(&spec.data)
             && steps == Some(spec.network.steps_per_epoch)
             && data.names() == spec.form.names(spec.network.classes);
         if data.has_id(&spec.data)
@@ -137,7 +152,7 @@ fn in_classes_of(spec: &Spec, images: Data) -> Data {
 fn earlier_rules(spec: &Spec, source: &Source, found: Option<&Data>) -> Vec<Rules> {
     let is_table = matches!(source, Source::Csv { .. });
     if !is_table && !matches!(source, Source::Folder { .. })
-        || found.is_some_and(|data| kind_of(data.id()) != kind_of(&spec.data))
+        || found.is_some_and(|data| data.kind() != kind_of(&spec.data))
     {
         return Vec::new();
     }

@@ -8,7 +8,7 @@ use crate::{
         self, Fallback, FeaturesError, OverlappedStep, PixelCause, causes_in_settings,
         pixel_causes, pooled::Pooled,
     },
-    data::{BackboneId, Data, Hints, Source, Turn, counted},
+    data::{BackboneId, Data, Hints, Source, StoredRows, Turn, counted},
     events::{Stage, notes::note},
     ff::Objective,
     spec::{
@@ -164,7 +164,7 @@ impl Pipeline<'_> {
             return Ok(None);
         }
         let stronger = self
-            .stronger_default(data)
+            .stronger_default(data)?
             .map(|weights| backbone::framed(&weights, &self.config.settings, data));
         match stronger.or(backbone::backbone_for(
             asked,
@@ -183,11 +183,14 @@ impl Pipeline<'_> {
     }
 
     /// `None` also if its weights cannot be had.
-    pub(super) fn stronger_default(&self, images: &Data) -> Option<BackboneId> {
+    pub(super) fn stronger_default(
+        &self,
+        images: &Data,
+    ) -> Result<Option<BackboneId>, FeaturesError> {
         let weights =
-            backbone::stronger_default(&self.config.settings, &self.request.source, images)?;
-        self.reader.fetch_only(&weights);
-        backbone::require_files(&weights).ok().map(|()| weights)
+            backbone::stronger_default(&self.config.settings, &self.request.source, images);
+        weights.iter().try_for_each(|weights| self.reader.fetch_only(weights))?;
+        Ok(weights.filter(|weights| backbone::require_files(weights).is_ok()))
     }
 
     /// Also forecasts the features, and the stage `training` that learns from them.
@@ -197,21 +200,18 @@ impl Pipeline<'_> {
         images: &Data,
         settings: &SpecBuilder,
         training: Stage,
-    ) -> Result<(), FeaturesError> {
+    ) -> Result<(), SpecArgsError> {
         let network = self.reader.load(id)?;
         let photos = forecast::sample_count(images);
         let each = forecast::seconds_per_photo(&network, id);
         self.reader.progress.forecast(Stage::Features, photos * each);
         self.reader.shared_stages.set_seconds_per_photo(id, each);
-        let width = feature_count(id);
-        if photos <= MAX_FORECAST_PHOTOS
-            && let Ok(blank) = settings.check(images.clone().with_features(
-                id.clone(),
-                width,
-                vec![1; photos as usize * width],
-            ))
-        {
-            self.forecast_trials(&blank, training);
+        let blank = StoredRows::repeated(vec![1; feature_count(id)], images.sample_count());
+        if let Ok(blank) = settings.check(images.clone().with_features(id.clone(), &blank)) {
+            self.check_memory(&blank)?;
+            if photos <= MAX_FORECAST_PHOTOS {
+                self.forecast_trials(&blank, training);
+            }
         }
         Ok(())
     }
@@ -225,16 +225,15 @@ impl Pipeline<'_> {
         settings: &SpecBuilder,
         fit: Option<&dyn Fn(Data)>,
     ) -> Result<Data, FeaturesError> {
-        let as_set =
-            |features| images.clone().with_features(id.clone(), feature_count(id), features);
+        let as_set = |features: &StoredRows| images.clone().with_features(id.clone(), features);
         let fold = self.reader.team.and_then(|_| selection::first_fold(images));
         let learnt: BTreeSet<u32> = fold.into_iter().flat_map(|fold| fold.learnt).collect();
         let trial = OverlappedStep {
             needs: &|sample| learnt.contains(&(sample as u32)),
             work: &|features| self.early_trial.set(self.first_trial(as_set(features), settings)),
         };
-        let is_for_training = |sample| sample < images.train_labels().len();
-        let fit = fit.map(|fit| |features| fit(as_set(features)));
+        let is_for_training = |sample| sample < images.train_split().count();
+        let fit = fit.map(|fit| |features: &StoredRows| fit(as_set(features)));
         let mut steps = vec![trial];
         steps.extend(fit.as_ref().map(|work| OverlappedStep { needs: &is_for_training, work }));
         self.reader.overlapped_features(

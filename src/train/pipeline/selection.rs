@@ -12,11 +12,12 @@ use super::{
 };
 use crate::{
     data::{Column, Data, Fold},
-    events::{Stage, progress::Progress},
-    ff::{Inline, Objective, Pretrained, Workers},
+    events::{Stage, notes::note, progress::Progress},
+    ff::{Inline, Objective, Pretrained, Workers, epoch_order},
     model::{Fit, HeldOut, OodDetector},
-    spec::{MAX_SPEC_BYTES, Placement, Run, Spec, SpecBuilder},
+    spec::{Placement, Run, Spec, SpecBuilder},
     system::pool::Pool,
+    train::config::SpecArgsError,
 };
 
 /// Each trial holds out one of this many folds.
@@ -32,6 +33,15 @@ const MIN_SAMPLES: u32 = 20;
 
 /// A run of more multiply-accumulates gets no trials: they would be noticed, and it has few epochs to overfit in.
 const MAX_MACS: u64 = 200_000_000_000;
+
+const UNCALIBRATED: &str = "the probabilities are not calibrated, because a trial would nearly double the time of so long a run";
+
+/// Training on a photo's features takes less than computing them, up to this many multiply-accumulates.
+const PHOTO_MACS: u64 = 1_000_000_000;
+
+/// The scores of a fold that a temperature is fitted to, and the memory of each.
+const MAX_SCORES: usize = 10_000_000;
+const SCORE_BYTES: usize = 20;
 
 /// The shortest trial.
 const MIN_STEPS: u64 = 40;
@@ -54,7 +64,7 @@ fn applies(spec: &Spec) -> bool {
 }
 
 pub(super) fn first_fold(data: &Data) -> Option<Fold> {
-    data.folds(FOLDS).into_iter().next()
+    data.folds(FOLDS).next()
 }
 
 impl Pipeline<'_> {
@@ -94,10 +104,33 @@ impl Pipeline<'_> {
     }
 
     /// The run with what its trials found. `settings` are those that built it, and `training` is its stage.
-    pub(super) fn select(&self, mut run: Run, settings: &SpecBuilder, training: Stage) -> Run {
+    pub(super) fn select(
+        &self,
+        mut run: Run,
+        settings: &SpecBuilder,
+        training: Stage,
+    ) -> Result<Run, SpecArgsError> {
+        self.check_memory(&run)?;
         if !applies(&run.spec) {
-            return run;
+            return Ok(run);
         }
+        match folds_used(&run) {
+            0 if run.data.shape().train >= MIN_SAMPLES => {
+                self.reader.progress.with_sink(|sink| note(sink, UNCALIBRATED))
+            }
+            folds => {
+                let scores = (run.data.train_split().count() / FOLDS)
+                    .saturating_mul(run.spec.network.classes)
+                    .min(MAX_SCORES);
+                let fold_bytes = run.data.loaded_bytes() + (scores * SCORE_BYTES) as u64;
+                self.check_memory_for(
+                    &run,
+                    folds.min(Pool::default_threads(1)),
+                    folds as u64 * fold_bytes,
+                )?;
+            }
+        }
+
         self.forecast_trials(&run, training);
         if let Some((epochs, fit)) = best_trial(
             &run,
@@ -121,17 +154,19 @@ impl Pipeline<'_> {
             } else {
                 OodDetector::of
             };
-            let ood_detector = fit(backbone, run.data.train(1)).map(|detector| detector.to_text());
+            let ood_detector =
+                fit(backbone, &run.data.train_split().first(OodDetector::MAX_PHOTOS))
+                    .map(|detector| detector.to_text());
             run.spec.edit(|extensions| extensions.ood_detector = ood_detector);
         }
         // The names of the classes, or a very wide network, may have taken the room.
-        if run.spec.canonical().len() > MAX_SPEC_BYTES {
+        if run.spec.is_too_long() {
             run.spec.edit(|extensions| extensions.ood_detector = None);
         }
-        if run.spec.canonical().len() > MAX_SPEC_BYTES {
+        if run.spec.is_too_long() {
             run.spec.edit(|extensions| extensions.temperature = None);
         }
-        run
+        Ok(run)
     }
 }
 
@@ -144,11 +179,25 @@ fn folds_used(Run { spec, data, .. }: &Run) -> usize {
         .form
         .backbone()
         .map_or(1, |_| spec.form.width.div_ceil(Pretrained::DEFAULT.features()));
-    if macs > MAX_MACS * allowance as u64 || data.shape().train < MIN_SAMPLES {
+    // A run without a record has to keep the id that earlier versions gave it.
+    let is_brief = spec.form.backbone().is_some()
+        && spec.split_record().is_some()
+        && macs <= PHOTO_MACS * u64::from(data.shape().train);
+    if macs > MAX_MACS * allowance as u64 && !is_brief || data.shape().train < MIN_SAMPLES {
         return 0;
     }
     let used = ENOUGH_SAMPLES.div_ceil(data.shape().train as usize / FOLDS);
     used.min(ENOUGH_MACS.div_ceil(macs.max(1)).min(FOLDS as u64) as usize)
+}
+
+/// The same fold, with no more held-out samples than [`MAX_SCORES`] allows.
+fn thinned(mut fold: Fold, classes: usize) -> Fold {
+    let most = MAX_SCORES / classes;
+    if fold.held_out.len() > most {
+        let drawn = epoch_order(0, 0, fold.held_out.len() as u32).into_iter().take(most);
+        fold.held_out = drawn.map(|at| fold.held_out[at as usize]).collect();
+    }
+    fold
 }
 
 fn best_trial(
@@ -165,8 +214,9 @@ fn best_trial(
     let lengths = std::iter::successors(Some(spec.epochs), shorter);
     let count = if may_shorten && chooses_epochs(spec) { usize::MAX } else { 1 };
     let lengths: Vec<u64> = lengths.take(count).collect();
-    let folds = data.folds(FOLDS).into_iter().take(used);
-    let folds: Vec<TrainingFold> = folds.map(|fold| TrainingFold::new(data, &fold)).collect();
+    let folds = data.folds(FOLDS).take(used);
+    let folds: Vec<TrainingFold> =
+        folds.map(|fold| TrainingFold::new(data, &thinned(fold, spec.network.classes))).collect();
     let pool = Pool::new(Pool::default_threads(1));
     // Folds run side by side. A single one splits its steps instead.
     let workers: &dyn Workers = if used == 1 { &pool } else { &Inline };

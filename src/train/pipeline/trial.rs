@@ -1,5 +1,7 @@
 //! One trial: it trains on one side of a fold, and answers the other.
 
+use ndarray::{Array2, Axis};
+
 use crate::{
     data::{Data, Fold, gather},
     ff::{Answers, Network, Workers},
@@ -7,6 +9,9 @@ use crate::{
     spec::{Run, Spec, SpecBuilder},
     train::{schedule::Schedule, sequential::Sequential},
 };
+
+/// Samples that are answered at a time.
+const BLOCK: usize = 512;
 
 /// Trains a run without scoring or storing it. `None` if it diverges.
 pub(super) fn fit_network(
@@ -71,8 +76,7 @@ impl TrainingFold {
         // The id also covers the test samples.
         spec.data.clone_from(&early.run.spec.data);
         let is_same = spec.run_id() == early.run.spec.run_id()
-            && data.train(1) == early.run.data.train(1)
-            && data.train_labels() == early.run.data.train_labels();
+            && data.train_split() == early.run.data.train_split();
         is_same.then(|| self.answer(&spec, &early.network, &whole.data, workers))
     }
 
@@ -91,9 +95,17 @@ impl TrainingFold {
         whole: &Data,
         workers: &dyn Workers,
     ) -> HeldOut {
-        let samples = gather(whole.train(1), &self.held_out);
-        let scores = network.answer(&samples, false, workers).softmax;
-        let labels = self.held_out.iter().map(|at| whole.train_labels()[*at as usize]);
+        let samples = Vec::from_iter(self.held_out.iter().map(|at| *at as usize));
+        let mut scores = Array2::zeros((0, spec.network.classes));
+        for block in samples.chunks(BLOCK) {
+            let inputs = gather(
+                &whole.train_split().read(block.iter().copied()),
+                &Vec::from_iter(0..block.len() as u32),
+            );
+            let more = network.answer(&inputs, false, workers).softmax;
+            scores.append(Axis(0), more.view()).expect("both have a column for each class");
+        }
+        let labels = samples.iter().map(|at| whole.train_split().labels()[*at]);
         HeldOut::new(&Answers::probabilities(&spec.network, &scores), labels.collect())
     }
 }
@@ -112,7 +124,9 @@ mod tests {
                 (0..filled * WIDTH).map(|at| (at * at / 97) as u8).collect();
             features.resize(70 * WIDTH, 0);
             let backbone = BackboneId::torchvision().with_stages(96);
-            let data = Data::open("digits:60+10").unwrap().with_features(backbone, WIDTH, features);
+            let data = Data::open("digits:60+10")
+                .unwrap()
+                .with_features(backbone, &crate::data::StoredRows::from_bytes(features, WIDTH));
             (TrainingFold::new(&data, &fold), Spec::builder().epochs(2).check(data).unwrap())
         };
         let loss = |answers: HeldOut| Fit::of(&[answers], false).loss;

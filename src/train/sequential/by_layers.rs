@@ -10,7 +10,9 @@ use bytes::Bytes;
 use ffp2p_proto::{Checkpoint, Hash};
 
 use crate::{
-    ff::{Buffers, Change, NetworkSpec, Shard, ShardState, Workers, decode_all, encode},
+    ff::{
+        Buffers, Change, LayerInput, NetworkSpec, Shard, ShardState, Workers, decode_all, encode,
+    },
     spec::checkpoint::{self, Cell, encode_change},
     train::schedule::Schedule,
 };
@@ -141,12 +143,18 @@ impl ByLayers<'_> {
             (self.proceed)().then_some(())?;
             let buffers = &mut (self.buffers)();
             let (outputs, report) = if shard.layer == 0 {
-                let input = self.schedule.first_input(step, None, Default::default());
-                state.train_first(spec, shard, &input, buffers, self.workers)
+                let input = self.schedule.batch(step, None, Default::default());
+                state.learn(spec, shard, &LayerInput::from_batch(&input), buffers, self.workers)
             } else {
                 let lower = Shard { layer: shard.layer - 1, index: 0 };
                 let input = decode_all(below.get(at)?, spec, lower, None).ok()?;
-                state.train(spec, shard, &input, &self.schedule.labels(step), buffers, self.workers)
+                state.learn(
+                    spec,
+                    shard,
+                    &LayerInput::from_outputs(&input, &self.schedule.classes(step)),
+                    buffers,
+                    self.workers,
+                )
             };
             report.fault.or(self.schedule.fault()).is_none().then_some(())?;
             if let Some(made) = made.get_mut(at) {

@@ -18,7 +18,7 @@ use ndarray::Array2;
 
 use crate::{
     ff::{
-        Activations, Below, Change, Fault, FeedbackTable, FirstInput, Mean, Network, Shard,
+        Activations, Batch, Change, Fault, FeedbackTable, LayerInput, Mean, Network, Shard,
         ShardState, StepReport, Workers, concat, decode, encode,
     },
     spec::{ActivationKind, Spec, checkpoint::encode_change},
@@ -268,10 +268,10 @@ impl Sequential {
     }
 
     /// The first layer's input.
-    fn images(&mut self, step: u64) -> FirstInput {
+    fn images(&mut self, step: u64) -> Batch {
         let is_old = self.tables.len() == self.lag();
         let table = self.tables.front().filter(|_| is_old);
-        self.schedule.first_input(step, table, std::mem::take(&mut self.pixels))
+        self.schedule.batch(step, table, std::mem::take(&mut self.pixels))
     }
 
     fn update_table(&mut self, logits: &Array2<f32>, step: u64) -> Result<(), Diverged> {
@@ -289,7 +289,7 @@ impl Sequential {
     ) -> Result<bool, Diverged> {
         for step in steps.clone() {
             let input = self.images(step);
-            let (reports, logits) = self.network.train_step(&input, workers);
+            let (reports, logits) = self.network.learn(&LayerInput::from_batch(&input), workers);
             self.check(0, reports.iter().map(|report| report.fault), step + 1)?;
             self.update_table(&logits, step)?;
             self.pixels = input.pixels;
@@ -319,8 +319,8 @@ impl Sequential {
             let is_read = layer + 1 < self.spec.network.depth() || self.table.is_some();
             let mut outputs = Vec::new();
             for (at, step) in steps.clone().enumerate().filter(|_| is_read) {
-                let forward = |network: &mut Network, below: &Below<'_>| {
-                    network.forward(layer, step, below, workers)
+                let forward = |network: &mut Network, below: &LayerInput<'_>| {
+                    network.layer_outputs(layer, step, below, workers)
                 };
                 let shards = self.on_input(layer, step, below.get(at), forward)?;
                 self.check(layer, shards.iter().map(Activations::fault), step + 1)?;
@@ -346,7 +346,7 @@ impl Sequential {
         workers: &dyn Workers,
     ) -> Result<Vec<StepReport>, Diverged> {
         let (outputs, reports) = self.on_input(layer, step, below, |network, below| {
-            network.train_layer(layer, below, workers)
+            network.learn_layer(layer, below, workers)
         })?;
         self.network.give(outputs);
         self.check(layer, reports.iter().map(|report| report.fault), step + 1)?;
@@ -359,17 +359,17 @@ impl Sequential {
         layer: usize,
         step: u64,
         below: Option<&Vec<Vec<u8>>>,
-        work: impl Fn(&mut Network, &Below<'_>) -> T,
+        work: impl Fn(&mut Network, &LayerInput<'_>) -> T,
     ) -> Result<T, Diverged> {
         if layer == 0 {
             let input = self.images(step);
-            let done = work(&mut self.network, &Below::Images(&input));
+            let done = work(&mut self.network, &LayerInput::from_batch(&input));
             self.pixels = input.pixels;
             return Ok(done);
         }
         let read = self.decoded(layer, step, below)?;
-        let labels = self.schedule.labels(step);
-        Ok(work(&mut self.network, &Below::Layer(&read, &labels)))
+        let labels = self.schedule.classes(step);
+        Ok(work(&mut self.network, &LayerInput::from_outputs(&read, &labels)))
     }
 
     fn encoded(&self, layer: usize, shards: &[Activations]) -> Vec<Vec<u8>> {

@@ -21,9 +21,9 @@ use crate::{
         progress::{JobProgress, Progress},
         reports::Report,
     },
-    ff::{Objective, Workers as _},
+    ff::Objective,
     model::{
-        Judgement, MAX_MISTAKES, Model, known_labels_in, other_correct,
+        LISTED_PAIRS, MAX_MISTAKES, Model, Results, known_labels_in, other_correct,
         report::{
             columns, confusion,
             mistakes::{self, PhotoPaths},
@@ -64,12 +64,7 @@ pub(crate) fn run(args: EvalArgs) -> Result<(), CommandError> {
     let mismatch = |error| CommandError::Usage(format!("--data {}: {error}", args.data));
     let labels = known_labels_in(&model.spec, &data).map_err(mismatch)?;
     let judged = model
-        .judge_with_all_mistakes(
-            &data,
-            &labels,
-            &pool,
-            &mut Progress::new(&mut sink).watch(Stage::Evaluate),
-        )
+        .results(&data, &labels, &pool, &mut Progress::new(&mut sink).watch(Stage::Evaluate))
         .map_err(mismatch)?;
     data.check().map_err(|error| CommandError::Failed(error.to_string()))?;
     // Flushes the progress notes before the result.
@@ -82,8 +77,11 @@ pub(crate) fn run(args: EvalArgs) -> Result<(), CommandError> {
         let warnings = data.remarks().iter().filter_map(Remark::warning_about_split);
         warnings.for_each(|warning| view::remark(&warning));
     }
+    data.check().map_err(|error| CommandError::Failed(error.to_string()))?;
     let mut unknown = BTreeMap::new();
-    for (own, _) in data.test_labels().iter().zip(&labels).filter(|(_, label)| label.is_none()) {
+    for (own, _) in
+        data.test_split().labels().iter().zip(&labels).filter(|(_, label)| label.is_none())
+    {
         *unknown.entry(data.names()[usize::from(*own)].clone()).or_default() += 1;
     }
     report(&model, &data, &judged, unknown, args.json);
@@ -99,7 +97,7 @@ pub(crate) fn run(args: EvalArgs) -> Result<(), CommandError> {
         save(path, &bytes)?;
     }
     args.worst.as_deref().map_or(Ok(()), |path| {
-        save(path, &worst_file(&request, args.json, path, &model, &data, &judged, &pool)?)
+        save(path, &worst_file(&request, args.json, path, &model, &data, &judged)?)
     })
 }
 
@@ -117,12 +115,12 @@ fn request(args: &EvalArgs, spec: &Spec, source: Source) -> DataRequest {
 fn report(
     model: &Model,
     data: &Data,
-    judged: &Judgement,
+    judged: &Results,
     unknown_classes: BTreeMap<String, usize>,
     is_json: bool,
 ) {
     let network = &model.spec.network;
-    let found = &judged.evaluation;
+    let found = judged.evaluation();
     let names = model.spec.form.names(network.classes);
     let fraction = |correct: u32| f64::from(correct) / f64::from(found.samples.max(1));
     let softmax = fraction(found.softmax_correct);
@@ -131,7 +129,7 @@ fn report(
     let name = if by_goodness { "goodness" } else { "last layer" };
     let hash = model.hash().to_string();
     if is_json {
-        let by_class = |figure: fn(&Judgement, usize) -> Option<f64>| {
+        let by_class = |figure: fn(&Results, usize) -> Option<f64>| {
             (0..names.len()).map(|class| figure(judged, class)).collect()
         };
         let report = Report::Eval {
@@ -141,10 +139,12 @@ fn report(
             goodness_accuracy: by_goodness.then_some(other),
             last_layer_accuracy: (!by_goodness).then_some(other),
             classes: names.clone(),
-            confusion: judged.confusion.clone(),
-            precision: by_class(Judgement::precision),
-            recall: by_class(Judgement::recognised),
-            f1: by_class(Judgement::f1),
+            confusion: judged.matrix().unwrap_or_default(),
+            top5_accuracy: judged.top5_accuracy(),
+            most_confused: judged.most_confused(LISTED_PAIRS),
+            precision: by_class(Results::precision),
+            recall: by_class(Results::recall),
+            f1: by_class(Results::f1),
             unknown_classes,
         };
         line(&report.to_json());
@@ -154,6 +154,9 @@ fn report(
         line(&format!("model {hash}"));
         line(&format!("{:10} {:.2} %{}", "softmax", softmax * 100.0, lead(by_softmax)));
         line(&format!("{name:10} {:.2} %{}", other * 100.0, lead(!by_softmax)));
+        if judged.has_many_classes() {
+            line(&format!("{:10} {:.2} %", "top 5", judged.top5_accuracy() * 100.0));
+        }
         line(&format!("on {} test samples of {}", found.samples, data.id()));
         if !unknown_classes.is_empty() {
             let count: usize = unknown_classes.values().sum();
@@ -201,19 +204,19 @@ fn worst_file(
     path: &Path,
     model: &Model,
     data: &Data,
-    judged: &Judgement,
-    pool: &Pool,
+    judged: &Results,
 ) -> Result<Vec<u8>, CommandError> {
     let names = model.spec.form.names(model.spec.network.classes);
     let paths = PhotoPaths::of(&request.source);
-    let mut all = worst::on_test_samples(&judged.mistakes, data, &names, &paths);
+    let wrong = judged.mistakes();
+    let mut all = worst::on_test_samples(&wrong, data, &names, &paths);
     if has_extension(path, "svg") {
-        let surest = &judged.mistakes[..judged.mistakes.len().min(MAX_MISTAKES)];
+        let surest = &wrong[..wrong.len().min(MAX_MISTAKES)];
         if !data.table().is_empty() {
             return Ok(columns::svg(data, surest, &names).into_bytes());
         }
         let files: Vec<String> = all.into_iter().map(|mistake| mistake.path).collect();
-        let sheet = worst_images::svg(data.previews(), pool.count(), surest, &files, &names);
+        let sheet = worst_images::svg(data.previews(), surest, &files, &names);
         return Ok(sheet.map_err(|error| CommandError::Failed(error.to_string()))?.into_bytes());
     }
     // The report stays the last line of JSON.

@@ -23,7 +23,8 @@ use crate::{
     train::{
         TrainOptions,
         config::run_inputs::{local_data, with_local_start_model},
-        pipeline, train_and_store,
+        pipeline::Reader,
+        train_and_store,
     },
 };
 
@@ -86,7 +87,9 @@ fn data_of(spec: &Spec, args: &VerifyArgs, sink: &mut dyn EventSink) -> Result<D
         let source: Source = named.parse()?;
         let reading = Reading { test_share: args.test_share, ..Reading::default() };
         require_backbone_of_file(spec)?;
-        return Ok(pipeline::read_for(spec, &source, reading, sink)?);
+        return Ok(Reader::for_spec(spec, sink)
+            .without_index()
+            .read_files_of(spec, &source, reading)?);
     }
     local_data(&spec.data)?.ok_or_else(|| {
         let model = shown_path(&args.model);

@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 
 use crate::{
     app::{commands::shared::error::CommandError, view},
-    data::{Data, Reading, counted},
+    data::{Data, Reading, counted, memory},
     events::EventSink,
     model::{
-        Mistake, Model,
+        Model, WrongAnswer,
         report::mistakes::{NamedMistake, PhotoPaths},
     },
     text::shown_path,
@@ -19,14 +19,14 @@ use crate::{
 
 /// The mistakes on the test samples of `data`, in their order.
 pub(super) fn on_test_samples(
-    mistakes: &[Mistake],
+    mistakes: &[WrongAnswer],
     data: &Data,
     names: &[String],
     paths: &PhotoPaths,
 ) -> Vec<NamedMistake> {
-    let named = |mistake: &Mistake| {
+    let named = |mistake: &WrongAnswer| {
         let label = names[usize::from(mistake.label)].clone();
-        let file = data.files().get(data.train_labels().len() + mistake.sample as usize);
+        let file = data.files().get(data.train_split().count() + mistake.sample as usize);
         let path = file.and_then(|file| paths.find(file, &["test", &label]));
         let (table, line) = data.test_row(mistake.sample as usize).unzip();
         NamedMistake {
@@ -51,7 +51,7 @@ pub(super) fn on_training_photos(
     paths: &PhotoPaths,
     mut sink: impl EventSink,
 ) -> Result<Vec<NamedMistake>, CommandError> {
-    let tested: BTreeSet<_> = tested.files().iter().skip(tested.train_labels().len()).collect();
+    let tested: BTreeSet<_> = tested.files().iter().skip(tested.train_split().count()).collect();
     if paths.are_all_among(&tested) {
         return Ok(Vec::new());
     }
@@ -73,6 +73,10 @@ pub(super) fn on_training_photos(
     let Some(CrossValidation { data, folds, warning }) = CrossValidation::new(&data) else {
         return Ok(Vec::new());
     };
+    // The answers of all photos are held, each with its features and a probability for every class.
+    let photo_bytes = data.shape().values() + 2 * size_of::<f32>() * data.shape().classes;
+    memory::require(data.sample_count() as u64 * photo_bytes as u64)
+        .map_err(|error| CommandError::Failed(error.to_string()))?;
     let mut judged = Vec::new();
     for fold in judge_folds::<CommandError>(&data, &folds, &mut sink) {
         judged.extend(fold?);

@@ -46,11 +46,15 @@ impl Answers {
 
     /// The likeliest classes, at least one.
     pub(super) fn ranked(&self, row: ArrayView1<'_, f32>) -> Vec<(&str, f32)> {
-        let mut classes: Vec<_> =
-            self.names.iter().map(String::as_str).zip(row.iter().copied()).collect();
-        classes.sort_by(|(_, one), (_, other)| other.total_cmp(one));
-        classes.truncate(self.top);
-        classes
+        let mut classes = Vec::from_iter(0..row.len());
+        let by_rank =
+            |one: &usize, other: &usize| row[*other].total_cmp(&row[*one]).then(one.cmp(other));
+        if self.top < classes.len() {
+            classes.select_nth_unstable_by(self.top, by_rank);
+            classes.truncate(self.top);
+        }
+        classes.sort_by(by_rank);
+        classes.into_iter().map(|class| (self.names[class].as_str(), row[class])).collect()
     }
 
     pub(super) fn print_photo(&mut self, name: &str, prediction: &Prediction) {

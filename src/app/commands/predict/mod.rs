@@ -3,6 +3,7 @@
 mod answers;
 mod images;
 mod photo_table;
+mod rows;
 mod sorting;
 mod why;
 
@@ -15,8 +16,7 @@ use super::shared::{
 };
 use crate::{
     app::{cli::PredictArgs, view},
-    data::{Hints, PredictionInput},
-    model::{ImageReader, Model},
+    model::ImageReader,
     system::pool::Pool,
     text::{shown_path, thousands},
 };
@@ -44,8 +44,7 @@ pub(super) fn run(args: PredictArgs) -> Result<(), CommandError> {
     let out = args.out.as_deref();
     let mut has_sorted = false;
     let written = if is_table {
-        let table = rows(&model, &args, &pool, &mut answers);
-        table.zip(out).map(|(table, out)| output_file::replace(out, &table))
+        rows::answer(&model, &args, &pool, &mut answers)
     } else {
         let table = images::answer(&model, &reader, &args, &pool, &mut answers, sorting.as_mut());
         has_sorted = sorting.map_or(Ok(false), Sorting::finish)?;
@@ -75,28 +74,4 @@ fn check_out(out: &Path, files: &[PathBuf], is_table: bool) -> Result<(), String
         return output_file::check(out, 0).map_err(|error| format!("{error}; name another file"));
     };
     Err(reason.to_owned())
-}
-
-/// Classifies the rows of each table, and returns the CSV for `--out`.
-fn rows(model: &Model, args: &PredictArgs, pool: &Pool, answers: &mut Answers) -> Option<Vec<u8>> {
-    let hints = Hints { date_order: args.date_order, ..model.spec.hints() };
-    let mut table = None;
-    for file in &args.files {
-        let name = shown_path(file);
-        let read = PredictionInput::read(file, &model.spec.form.table, &hints);
-        let Ok(questions) = read.inspect_err(|error| answers.fail(&name, &error.to_string()))
-        else {
-            continue;
-        };
-        questions.remarks().iter().for_each(|remark| view::remark(&format!("{name}: {remark}")));
-        let found = model.probabilities(questions.samples(), pool);
-        for (row, probabilities) in found.rows().into_iter().enumerate() {
-            let sample = format!("{name} row {}", row + 1);
-            let line = questions.line(row);
-            answers.print(&sample, probabilities, Some(line), questions.note(row));
-        }
-        let best = found.rows().into_iter().map(|row| answers.ranked(row));
-        table = args.out.is_some().then(|| questions.answered(answers.top(), best));
-    }
-    table
 }

@@ -68,7 +68,7 @@ fn name_nearest(
     let data = pipeline::read_for(&model.spec, source, Reading::default(), &mut |_: &_| ())?;
     let paths = PhotoPaths::of(source);
     for sample in explanation.nearest(&data, Explanation::NEAREST) {
-        let class = &data.names()[usize::from(data.train_labels()[sample])];
+        let class = &data.names()[usize::from(data.train_split().labels()[sample])];
         if let Some(path) = data.files().get(sample).and_then(|file| paths.find(file, &[class])) {
             view::remark(&format!("it resembles {path} ({class})"));
         }

@@ -9,7 +9,7 @@ use crate::{
     cache::Cache,
     data::{Remark, SplitRecord},
     events::{Event, EventSink, NoteKind, notes::forward},
-    model::report::classes::class_report,
+    model::report::classes::{ClassCounts, class_report},
     spec::{Run, Spec},
     text::{megabytes, shown_path},
     train::{
@@ -208,8 +208,8 @@ impl EventSink for RunNotes {
             self.last.extend(self.has_unused_data.then(|| plain(UNUSED.to_owned())));
         }
         self.has_unused_data &= !matches!(event, Event::Training { .. });
-        if let Event::Confusion { epoch, counts } = event
-            && let Some(spec) = self.unexplained.take_if(|spec| spec.epochs == *epoch)
+        if let Some((epoch, counts)) = ClassCounts::of_event(event)
+            && let Some(spec) = self.unexplained.take_if(|spec| spec.epochs == epoch)
         {
             let remedy = if spec.form.frame().is_some() && !spec.run_plan().is_private() {
                 "--adjust-logits"
@@ -218,7 +218,7 @@ impl EventSink for RunNotes {
             };
             let report = class_report(
                 &spec.form.names(spec.network.classes),
-                counts,
+                &counts,
                 (!spec.is_balanced()).then_some(remedy),
             );
             self.last.splice(..0, report.into_iter().map(plain));

@@ -149,6 +149,7 @@ impl EventMerger {
             Event::Restored { .. } | Event::Stage(_) => return,
             Event::Chapter { shard, chapter, .. } => Some(format!("chapter {shard} {chapter}")),
             Event::Eval { epoch, .. } => Some(format!("eval {epoch}")),
+            Event::Classes(summary) => Some(format!("classes {}", summary.epoch)),
             Event::Confusion { epoch, .. } => Some(format!("confusion {epoch}")),
             Event::Saved { file, .. } => {
                 self.is_saved |= *file == self.out;

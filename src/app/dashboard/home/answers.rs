@@ -58,10 +58,12 @@ pub(super) fn for_row(session: &Session, model: &Model, table: &[u8]) -> Result<
     let folder = tempfile::tempdir_in(session.scratch()).map_err(failed)?;
     let file = folder.path().join("row.csv");
     fs::write(&file, table).map_err(failed)?;
-    let questions = PredictionInput::read(&file, &model.spec.form.table, &model.spec.hints())?;
-    let answers = model.probabilities(questions.samples(), &Inline);
+    let (samples, notes) =
+        PredictionInput::open(&file, &model.spec.form.table, &model.spec.hints())?
+            .samples_and_notes()?;
+    let answers = model.probabilities(&samples, &Inline);
     let Some(first) = answers.rows().into_iter().next() else { return refused("fill in a field") };
-    Ok(in_json(model, &model.prediction(first.to_vec()), questions.note(0)))
+    Ok(in_json(model, &model.prediction(first.to_vec()), notes[0].as_deref()))
 }
 
 /// The picture of the parts that counted, as an address, and the project's most similar photos.

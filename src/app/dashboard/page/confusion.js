@@ -13,13 +13,17 @@ const HEADING_ROOM = 30;
 
 let drawn = {};
 
+function described({ truth, taken, times }, name) {
+  return { truth, taken, text: `${name(truth)} mistaken for ${name(taken)} (${count(times, 'time')})` };
+}
+
 function confusions(rows, name) {
   const all = rows.flatMap((row, truth) => row.map((times, taken) => ({ truth, taken, times })));
   return all
     .filter(({ truth, taken, times }) => truth !== taken && times > 0)
     .sort((one, other) => other.times - one.times)
     .slice(0, MAX_LISTED)
-    .map(({ truth, taken, times }) => ({ truth, taken, text: `${name(truth)} mistaken for ${name(taken)} (${count(times, 'time')})` }));
+    .map((pair) => described(pair, name));
 }
 
 function heading(text, scope) {
@@ -62,9 +66,12 @@ function table(rows, name, choose) {
 
 /** The matrix, or with many classes a list of the worst cells. `choose`, if given, receives the row and column of a click. */
 export function matrix(rows, name, choose) {
-  if (rows.length <= MAX_CLASSES) return table(rows, name, choose);
+  return rows.length <= MAX_CLASSES ? table(rows, name, choose) : list(confusions(rows, name), choose);
+}
+
+function list(pairs, choose) {
   const items = document.createElement('ol');
-  for (const { truth, taken, text } of confusions(rows, name)) {
+  for (const { truth, taken, text } of pairs) {
     items.appendChild(document.createElement('li')).append(content(text, null, choose?.bind(null, truth, taken)));
   }
   return items;
@@ -72,20 +79,23 @@ export function matrix(rows, name, choose) {
 
 /** Draws the matrix of the latest test that has one. */
 export function confusion(state, { theme }) {
-  const from = state.confusion;
+  const from = state.classSummary ?? state.confusion;
   const isOlder = from?.epoch < state.evals.at(-1)?.epoch;
   if (drawn.from === from && drawn.theme === theme && drawn.isOlder === isOlder) return;
   drawn = { from, theme, isOlder };
   document.getElementById('confusion').hidden = !from;
   if (!from) return;
   const rows = from.counts;
-  const samples = rows.flat().reduce((sum, times) => sum + times, 0);
+  const samples = from.samples ?? rows.flat().reduce((sum, times) => sum + times, 0);
   const name = (at) => state.classes[at] ?? String(at);
-  const worst = confusions(rows, name);
+  const worst = rows ? confusions(rows, name) : from.most_confused.map((it) => described({ truth: it.label, taken: it.taken_for, times: it.count }, name));
   const most = worst.length > 0 ? `Most often ${worst[0].text}.` : 'No mistakes.';
   // Machines take turns at scoring and share only the accuracy, so the matrix states its own.
-  const right = percent(rows.reduce((sum, row, at) => sum + row[at], 0) / (samples || 1), 1);
+  const right = percent(from.accuracy ?? rows.reduce((sum, row, at) => sum + row[at], 0) / (samples || 1), 1);
+  const top = Number.isFinite(from.top5_accuracy) ? `, and ${percent(from.top5_accuracy, 1)} among the five likeliest classes` : '';
   const epoch = `Epoch ${from.epoch}${isOlder ? ', the latest scored on this machine' : ''}`;
-  setText(document.getElementById('confusion-words'), `${epoch}: ${right} of ${count(samples, 'test sample')} right. ${most}`);
-  document.getElementById('confusion-table').replaceChildren(matrix(rows, name));
+  setText(document.getElementById('confusion-words'), `${epoch}: ${right} of ${count(samples, 'test sample')} right${top}. ${most}`);
+  document.getElementById('confusion-table').replaceChildren(rows ? matrix(rows, name) : list(worst));
+  const title = document.getElementById('confusion-title');
+  if (title) setText(title, rows?.length <= MAX_CLASSES ? 'Confusion matrix' : 'Most confused classes');
 }

@@ -29,7 +29,7 @@ export function fresh() {
     losses: new Float32Array(0), // by shard and chapter
     front: [], // the first chapter of each shard that is not done
     done: 0,
-    evals: [], confusion: null,
+    evals: [], confusion: null, classSummary: null,
     audits: new Map(), // by node: its latest counts
     timeline: emptyTimeline(), speedup: null,
     story: [], told: 0,
@@ -239,6 +239,9 @@ const HANDLERS = {
     const later = state.evals.findLastIndex((other) => other.epoch <= event.epoch);
     const twice = state.evals[later]?.epoch === event.epoch;
     state.evals.splice(twice ? later : later + 1, twice ? 1 : 0, event);
+  },
+  classes(state, event) {
+    if (!(state.classSummary?.epoch > event.epoch)) state.classSummary = event;
   },
   confusion(state, event) {
     if (event.counts?.length && !(state.confusion?.epoch > event.epoch)) state.confusion = event;

@@ -45,7 +45,15 @@ type OnMember<'a> = dyn FnMut(Member) -> ControlFlow<()> + 'a;
 impl Member {
     /// Appends up to `count` of its bytes.
     pub(crate) fn read(&self, container: &Path, count: u64, bytes: &mut Vec<u8>) -> io::Result<()> {
-        let mut read = |input: &mut dyn Read| input.take(count).read_to_end(bytes).map(drop);
+        self.open(container, |input| input.take(count).read_to_end(bytes).map(drop))
+    }
+
+    /// What `read` makes of its content.
+    pub(crate) fn open<T>(
+        &self,
+        container: &Path,
+        mut read: impl FnMut(&mut dyn Read) -> io::Result<T>,
+    ) -> io::Result<T> {
         match self.index {
             None => read(&mut File::open(container.join(&self.name))?),
             Some(index) if is_tar(container) => {

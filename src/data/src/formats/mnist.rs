@@ -17,7 +17,7 @@ use crate::{
     },
     error::DataError,
     images::Images,
-    limits::MAX_CLASSES,
+    label::MAX_CLASSES,
     set::{Data, Split, class_count},
     shape::Dims,
     source::remark::others,

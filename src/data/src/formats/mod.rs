@@ -13,13 +13,13 @@ pub(crate) mod zip_archive;
 
 use crate::{
     error::{DataError, unreadable},
-    picture::decoded::DecodedPhotos,
     set::Data,
     source::{
         MOST_DIGITS, Source,
         hints::Hints,
         reading::{Reading, Watch},
     },
+    store::workspace::Workspace,
 };
 
 impl Source {
@@ -31,7 +31,7 @@ impl Source {
         Reading { image_size, colour: channels == 3, ..Reading::default() }
     }
 
-    /// A cache key for a set of image files, computed without decoding them. `None` for other sets and on
+    /// A hash that changes with a set of image files, computed without decoding them. `None` for other sets and on
     /// errors.
     #[doc(hidden)]
     pub fn stamp(&self, reading: &Reading, hints: &Hints) -> Option<String> {
@@ -63,16 +63,17 @@ impl Source {
         hints: &Hints,
         watch: &mut Watch<'_>,
     ) -> Result<Data, DataError> {
-        self.read_keeping(reading, hints, &DecodedPhotos::default(), watch)
+        self.read_in(&Workspace::default(), reading, hints, watch)
     }
 
-    /// As [`Source::read_with`], for a caller that needs the photos again at another size.
+    /// As [`Source::read_with`], in a workspace of the caller.
     #[doc(hidden)]
-    pub fn read_keeping(
+    pub fn read_in(
         &self,
+        workspace: &Workspace,
         reading: &Reading,
         hints: &Hints,
-        kept: &DecodedPhotos,
+
         watch: &mut Watch<'_>,
     ) -> Result<Data, DataError> {
         reading.check()?;
@@ -89,11 +90,11 @@ impl Source {
             }
             Self::Mnist { dir } => mnist::open(dir),
             Self::Cifar10 { dir } => cifar10::open(dir),
-            Self::Folder { path } => {
-                folder::read(path, reading, hints, &mut folder::Pass { kept, watch })
-            }
+            Self::Folder { path } => folder::read(path, reading, hints, workspace, watch),
             Self::Npz { file } => npz::open(file, reading),
-            Self::Csv { path, label } => csv::open(path, label.as_deref(), reading, hints, watch),
+            Self::Csv { path, label } => {
+                csv::open(path, label.as_deref(), reading, hints, workspace, watch)
+            }
         }
         .map_err(DataError::or_pointer)?;
         if trains_on_all && data.shape().test > 0 {

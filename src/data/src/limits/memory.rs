@@ -1,11 +1,16 @@
-//! Allocates the large buffers of a set, with an error instead of an abort if this machine cannot hold them.
+//! The free memory, so that a job that is too large gets an error. A failed allocation would abort the process.
 
-use std::{fs, io, path::Path};
+use std::io;
+#[cfg(any(test, target_os = "linux"))]
+use std::path::Path;
 
 use super::in_units;
 
 /// Below this many bytes, the machine's memory is not looked up.
-const SMALL: u64 = 64 << 20;
+const SMALL: u64 = 4 << 20;
+
+/// Stays free for stacks and for small allocations, which nothing checks.
+const SLACK: u64 = 24 << 20;
 
 /// An empty vector with room for `count` items.
 pub(crate) fn reserved<T>(count: usize) -> io::Result<Vec<T>> {
@@ -23,23 +28,39 @@ pub fn zeroed(count: usize) -> io::Result<Vec<u8>> {
 fn allocated<T>(bytes: usize, allocate: impl FnOnce() -> Option<T>) -> io::Result<T> {
     let bytes = bytes as u64;
     // Linux grants more than it has, and kills the process that uses it.
-    let may_fit = bytes < SMALL || room().is_none_or(|most| bytes <= most);
-    may_fit.then(allocate).flatten().ok_or_else(|| {
-        let text = format!(
-            "there is not enough memory for {} of data; use a part of the set, or a machine with \
-             more memory",
-            in_units(bytes)
-        );
-        io::Error::new(io::ErrorKind::OutOfMemory, text)
-    })
+    require(bytes)?;
+    allocate().ok_or_else(|| shortage(bytes))
 }
 
-/// The further bytes that Linux lets this process use: by the machine's memory and swap, its control group and its
-/// resource limits. `None` on other systems.
+/// Fails unless so many further bytes are free.
+pub fn require(bytes: u64) -> io::Result<()> {
+    let fits = bytes < SMALL || room().is_none_or(|room| bytes.saturating_add(SLACK) <= room);
+    if fits { Ok(()) } else { Err(shortage(bytes)) }
+}
+
+fn shortage(bytes: u64) -> io::Error {
+    let advice = "close other programs, or use a part of the set or a machine with more memory";
+    let text = format!("there is not enough memory for {} of data; {advice}", in_units(bytes));
+    io::Error::new(io::ErrorKind::OutOfMemory, text)
+}
+
+/// The further bytes that this process can use: by the free memory and swap, its control group and its resource limits.
+#[cfg(target_os = "linux")]
 pub fn room() -> Option<u64> {
-    room_by(&|path| fs::read_to_string(path).ok())
+    room_by(&|path| std::fs::read_to_string(path).ok())
 }
 
+/// The further bytes that this process can use.
+#[cfg(not(target_os = "linux"))]
+pub fn room() -> Option<u64> {
+    let mut system = sysinfo::System::new();
+    system.refresh_memory();
+    let free = system.available_memory().saturating_add(system.free_swap());
+    // These systems enlarge their swap when it is needed.
+    Some(free.max(system.total_memory() / 4)).filter(|room| *room > 0)
+}
+
+#[cfg(any(test, target_os = "linux"))]
 fn room_by(read: &dyn Fn(&Path) -> Option<String>) -> Option<u64> {
     let files = ["/proc/meminfo", "/proc/self/status", "/proc/self/limits"];
     let info: String = files.into_iter().filter_map(|file| read(file.as_ref())).collect();
@@ -69,7 +90,9 @@ fn room_by(read: &dyn Fn(&Path) -> Option<String>) -> Option<u64> {
     ];
     let left =
         |(limit, used): (Option<u64>, &str)| Some(limit?.saturating_sub(bytes(used).unwrap_or(0)));
-    limits.into_iter().filter_map(left).min()
+    let free =
+        bytes("MemAvailable:").map(|free| free.saturating_add(bytes("SwapFree:").unwrap_or(0)));
+    limits.into_iter().filter_map(left).chain(free).min()
 }
 
 #[cfg(test)]
@@ -88,10 +111,11 @@ mod tests {
             (("/proc/self/limits", "Max data size 10240 unlimited bytes\n"), 8),
             (("/proc/self/limits", "Max address space 10240 10240 bytes\n"), 7),
             (("/sys/fs/cgroup/memory/a/memory.limit_in_bytes", "10240\n"), 9),
+            (("/proc/meminfo", "MemTotal: 1000 kB\nMemAvailable: 30 kB\nSwapTotal: 0 kB\n"), 30),
             (("/sys/fs/cgroup/c/memory.max", "20480\n"), 19),
         ] {
             let read = |path: &Path| {
-                let mut files = machine.iter().chain([&limit]);
+                let mut files = [&limit].into_iter().chain(&machine);
                 files.find(|(name, _)| Path::new(name) == path).map(|(_, text)| (*text).to_owned())
             };
             assert_eq!(room_by(&read), Some(left * 1024), "{limit:?}");

@@ -1,4 +1,4 @@
-//! The limits that bound the memory of a data set.
+//! The limits of a data set.
 
 pub mod memory;
 pub(crate) mod threads;
@@ -7,13 +7,22 @@ use std::io;
 
 use crate::text::thousands;
 
-/// Samples of a split.
+/// Samples of a set, and so rows of a table.
+pub(crate) const MAX_SET_SAMPLES: usize = 20_000_000;
+
+/// Bytes of a set's samples. The hashes of their pieces fit a manifest.
+pub(crate) const MAX_SET_BYTES: u64 = 200 << 30;
+
+/// Image files of a split.
+pub(crate) const MAX_IMAGES: usize = 2_000_000;
+
+/// Samples of a split of arrays, which is read into memory.
 pub(crate) const MAX_SAMPLES: usize = 1_000_000;
 
 /// Values of a sample, over all channels: the widest input of a network.
 pub(crate) const MAX_PIXELS: usize = 1 << 16;
 
-/// Bytes of a split. Two fit a machine with 16 GB.
+/// Bytes of such a split. Two fit a machine with 16 GB.
 pub(crate) const MAX_BYTES: usize = 6 << 30;
 
 /// Pixels of an image before resizing: enough for 64 megapixels.
@@ -27,9 +36,6 @@ pub const MAX_FILE: u64 = 64 << 20;
 
 /// Folders of a set of images.
 pub(crate) const MAX_FOLDERS: usize = 100_000;
-
-/// A label is one byte.
-pub(crate) const MAX_CLASSES: usize = 256;
 
 /// Bytes that any file may unpack to.
 const BASE_ALLOWANCE: u64 = 64 << 20;
@@ -69,12 +75,7 @@ pub(crate) fn is_exceeded(error: &io::Error) -> bool {
     error.get_ref().is_some() && matches!(error.kind(), FileTooLarge | OutOfMemory)
 }
 
-/// The size of the larger split if a `share` of `count` samples is held out.
-pub(crate) fn larger_split(count: usize, share: f64) -> usize {
-    (count as f64 * share.max(1.0 - share)) as usize
-}
-
-/// Checks a split of `count` samples of `width` bytes. `noun` names samples, and `way` is advice.
+/// Checks a split of arrays with `count` samples of `width` bytes. `noun` names samples, and `way` is advice.
 pub(crate) fn check_split(count: usize, width: usize, noun: &str, way: &str) -> io::Result<()> {
     let samples = thousands(count as u64);
     let bytes = (count as u64).saturating_mul(width as u64);
@@ -88,6 +89,24 @@ pub(crate) fn check_split(count: usize, width: usize, noun: &str, way: &str) -> 
         return Ok(());
     };
     Err(exceeded(format!("{reason}; {way}")))
+}
+
+/// The bytes of a set of `count` samples, unless that exceeds a limit.
+pub(crate) fn set_bytes(count: usize, width: usize) -> io::Result<u64> {
+    let samples = thousands(count as u64);
+    let bytes = (count as u64).saturating_mul(width as u64);
+    let reason = if count > MAX_SET_SAMPLES {
+        format!("{samples} samples, where the limit is {}", thousands(MAX_SET_SAMPLES as u64))
+    } else if bytes > MAX_SET_BYTES {
+        format!(
+            "{samples} samples take {}, where the limit is {} GiB",
+            in_units(bytes),
+            MAX_SET_BYTES >> 30
+        )
+    } else {
+        return Ok(bytes);
+    };
+    Err(exceeded(format!("{reason}; use fewer or smaller ones")))
 }
 
 /// Rounded up, so that a size above a limit never reads as the limit.

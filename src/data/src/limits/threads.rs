@@ -22,6 +22,21 @@ pub(crate) fn map<T: Send + Sync>(
     work: impl Fn(usize) -> T + Sync,
     watch: &mut dyn FnMut(usize),
 ) -> Vec<T> {
+    let threads = if cells < FEW_CELLS { 1 } else { cores().min(MAX_THREADS) };
+    map_on(threads, count, work, watch)
+}
+
+pub(crate) fn cores() -> usize {
+    thread::available_parallelism().map_or(1, usize::from)
+}
+
+/// As [`map`], on so many threads.
+pub(crate) fn map_on<T: Send + Sync>(
+    threads: usize,
+    count: usize,
+    work: impl Fn(usize) -> T + Sync,
+    watch: &mut dyn FnMut(usize),
+) -> Vec<T> {
     let results: Vec<OnceLock<T>> = (0..count).map(|_| OnceLock::new()).collect();
     let next = AtomicUsize::new(0);
     let step = || {
@@ -29,12 +44,8 @@ pub(crate) fn map<T: Send + Sync>(
         results.get(piece)?.get_or_init(|| work(piece));
         Some(piece)
     };
-    let threads = match cells {
-        ..FEW_CELLS => 1,
-        _ => thread::available_parallelism().map_or(1, usize::from).min(MAX_THREADS),
-    };
     thread::scope(|scope| {
-        for _ in 1..threads {
+        for _ in 1..threads.min(count) {
             // If no thread can be started, this one does all.
             drop(thread::Builder::new().spawn_scoped(scope, || while step().is_some() {}));
         }

@@ -40,18 +40,23 @@ pub enum ImageFlaw {
     Damaged(String),
 }
 
+const TOO_LARGE_HERE: &str =
+    "too large for the free memory; close other programs, or scale it down";
 const GONE: &str = "no longer there";
 
 impl ImageFlaw {
     /// The file was deleted after it had been listed. The released enum cannot get a variant for that.
     pub(crate) const VANISHED: Self = Self::Format(GONE);
+
+    /// This ends a reading, because a set must not depend on the machine.
+    pub(crate) const NO_MEMORY: Self = Self::Format(TOO_LARGE_HERE);
 }
 
 /// The rest of the sentence about a file of this kind.
 fn advice_for(kind: &str) -> String {
     match [HEIC, LFS].iter().find(|form| form.is == kind) {
         Some(form) => format!("; {}", form.way),
-        None if kind == GONE => String::new(),
+        None if [GONE, TOO_LARGE_HERE].contains(&kind) => String::new(),
         None => ", no PNG, JPEG, WebP, GIF or BMP; convert it to one of these".to_owned(),
     }
 }

@@ -5,9 +5,9 @@
 
 mod bicubic;
 mod container;
-pub(crate) mod decoded;
 mod exif;
 mod flaw;
+pub(crate) mod kept;
 mod model_input;
 mod other_formats;
 mod raster;
@@ -15,9 +15,10 @@ mod resize;
 mod tiff_page;
 pub(crate) mod tones;
 
-use std::io::Cursor;
+use std::{io::Cursor, ops::Range};
 
 use ffp2p_jpeg_dc::{BLOCK_SIDE, BlockMeans};
+use image::metadata::Orientation;
 use zune_core::{colorspace::ColorSpace, options::DecoderOptions};
 use zune_jpeg::JpegDecoder;
 
@@ -32,7 +33,8 @@ use tones::{Converter, Seen, Tones};
 pub use flaw::ImageFlaw;
 pub(crate) use model_input::enlarged;
 pub use model_input::{photo, picture, preview, reframed, rescaled, shorter_side};
-use raster::{Raster, Target, damaged};
+pub(crate) use raster::Target;
+use raster::{Raster, damaged};
 
 /// Memory that the PNG decoder may allocate besides the pixels, bytes.
 const PNG_MEMORY: usize = 4 << 20;
@@ -41,18 +43,45 @@ const PNG_MEMORY: usize = 4 << 20;
 const MIN_REDUCTION: usize = 20;
 /// The bicubic filter needs only 1.5 blocks to a pixel, which photos of 12 megapixels have.
 const MIN_PHOTO_REDUCTION: usize = 12;
+/// Fast decoding makes do with about one, for these shorter sides. They include photos in 16:9, and of 8 megapixels.
+const MIN_FAST_REDUCTION: usize = 7;
+const FAST_SIDES: Range<usize> = 1280..2688;
 
 #[derive(Debug)]
 pub(crate) struct Picture {
     pub(crate) dims: Dims,
     /// The pixels, plane by plane.
     pub(crate) pixels: Vec<u8>,
-    /// Those of the file, before any resizing.
-    pub(crate) shorter_side: usize,
-    pub(crate) longer_side: usize,
-    /// Whether an Exif orientation was applied.
-    pub(crate) rotated: bool,
+    pub(crate) original: Original,
+}
+
+/// What a file is like, before any resizing.
+#[derive(Clone, Copy, Debug, serde::Serialize, serde::Deserialize)]
+pub(crate) struct Original {
+    pub(crate) dims: Dims,
+    /// Its Exif orientation, unless it is upright.
+    pub(crate) orientation: Option<u8>,
     pub(crate) seen: Seen,
+    is_jpeg: bool,
+}
+
+impl Original {
+    pub(crate) fn shorter_side(&self) -> usize {
+        self.dims.height.min(self.dims.columns)
+    }
+
+    pub(crate) fn longer_side(&self) -> usize {
+        self.dims.height.max(self.dims.columns)
+    }
+
+    /// Whether fast decoding can change its pixels.
+    pub(crate) fn suits_fast_decode(&self) -> bool {
+        self.is_jpeg && FAST_SIDES.contains(&self.shorter_side())
+    }
+
+    fn takes_block_means(&self, target: Target, tones: Tones) -> bool {
+        self.is_jpeg && takes_block_means(self.shorter_side(), target, tones)
+    }
 }
 
 /// Decodes an image, as a square of `side` pixels if given.
@@ -72,9 +101,7 @@ fn decode_for(bytes: &[u8], target: Target, tones: Tones) -> Result<Picture, Ima
 #[derive(Debug)]
 struct Decoded {
     image: Raster,
-    orientation: Option<image::metadata::Orientation>,
-    seen: Seen,
-    is_jpeg: bool,
+    original: Original,
 }
 
 impl Decoded {
@@ -85,7 +112,7 @@ impl Decoded {
             (decode_png(&image, target, &mut converter)?, exif)
         } else if bytes.starts_with(JPEG) {
             let Stripped { image, exif } = container::jpeg(bytes)?;
-            (decode_jpeg(&image, target)?, exif)
+            (decode_jpeg(&image, target, tones)?, exif)
         } else if tiff_page::is_tiff(bytes) {
             // An Exif block has the form of a TIFF file.
             (tiff_page::decode(bytes, target, &mut converter)?, bytes.to_vec())
@@ -96,16 +123,19 @@ impl Decoded {
                 file_type::of(bytes).map_or("of another kind", |form| form.is),
             ));
         };
-        let orientation = exif::orientation(container::exif(&exif));
-        Ok(Self { image, orientation, seen: converter.seen, is_jpeg: bytes.starts_with(JPEG) })
+        let orientation = exif::orientation(container::exif(&exif)).map(Orientation::to_exif);
+        let original = Original {
+            dims: image.dims,
+            orientation,
+            seen: converter.seen,
+            is_jpeg: bytes.starts_with(JPEG),
+        };
+        Ok(Self { image, original })
     }
 
     fn to_picture(&self, target: Target) -> Result<Picture, ImageFlaw> {
         let image = &self.image;
-        let mut orientation = self.orientation;
-        let rotated = orientation.is_some();
-        let shorter_side = image.dims.height.min(image.dims.columns);
-        let longer_side = image.dims.height.max(image.dims.columns);
+        let mut orientation = self.original.orientation.and_then(Orientation::from_exif);
         let turns_first = matches!(target, Target::Photo(frame) if frame.turns_first());
         let upright = orientation
             .take_if(|_| turns_first)
@@ -122,21 +152,8 @@ impl Decoded {
         dims.planes(&interleaved, &mut pixels);
         let dims =
             orientation.map_or(dims, |orientation| exif::apply(orientation, dims, &mut pixels));
-        Ok(Picture { dims, pixels, shorter_side, longer_side, rotated, seen: self.seen })
+        Ok(Picture { dims, pixels, original: self.original })
     }
-}
-
-/// Whether a file asks to be rotated or mirrored. No pixel is decoded.
-pub fn is_turned(bytes: &[u8]) -> bool {
-    let exif = if bytes.starts_with(PNG) {
-        container::png(bytes).map(|stripped| stripped.exif).ok()
-    } else if bytes.starts_with(JPEG) {
-        container::jpeg(bytes).map(|stripped| stripped.exif).ok()
-    } else {
-        other_formats::format(bytes).and_then(|format| other_formats::exif(bytes, format))
-    };
-    // A TIFF file is its own Exif block.
-    exif::orientation(container::exif(exif.as_deref().unwrap_or(bytes))).is_some()
 }
 
 fn decode_png(
@@ -177,15 +194,17 @@ fn decode_png(
     Ok(Raster { dims, scale: 1, pixels })
 }
 
-fn min_side_for_block_means(target: Target) -> usize {
+fn takes_block_means(shorter_side: usize, target: Target, tones: Tones) -> bool {
+    let is_fast = tones.fast_decode && FAST_SIDES.contains(&shorter_side);
     match target {
-        Target::AsIs => usize::MAX,
-        Target::Resized(side) => side * MIN_REDUCTION,
-        Target::Photo(frame) => frame.resized() * MIN_PHOTO_REDUCTION,
+        Target::AsIs => false,
+        Target::Resized(side) => shorter_side >= side * MIN_REDUCTION,
+        Target::Photo(frame) if is_fast => shorter_side >= frame.resized() * MIN_FAST_REDUCTION,
+        Target::Photo(frame) => shorter_side >= frame.resized() * MIN_PHOTO_REDUCTION,
     }
 }
 
-fn decode_jpeg(bytes: &[u8], target: Target) -> Result<Raster, ImageFlaw> {
+fn decode_jpeg(bytes: &[u8], target: Target, tones: Tones) -> Result<Raster, ImageFlaw> {
     let options = DecoderOptions::new_safe()
         .set_strict_mode(true)
         .set_max_width(MAX_PIXELS)
@@ -202,18 +221,17 @@ fn decode_jpeg(bytes: &[u8], target: Target) -> Result<Raster, ImageFlaw> {
         }
         _ => return Err(ImageFlaw::Colours("in an unknown colour space")),
     };
-    let dims = target.check(height, columns, channels);
-    let enough = min_side_for_block_means(target);
+    let dims = target.check_size(height, columns, channels);
     // Only its block means keep a larger photo within the bound on memory.
     let is_too_large = dims.is_err() && target != Target::AsIs && height * columns > 0;
-    if (height.min(columns) >= enough || is_too_large)
+    if (takes_block_means(height.min(columns), target, tones) || is_too_large)
         && matches!(stored, Some(ColorSpace::Luma | ColorSpace::YCbCr))
         && let Some(BlockMeans { shape, pixels }) = ffp2p_jpeg_dc::decode(bytes, MAX_JPEG_AREA)
     {
         let [channels, height, columns] = shape;
         return Ok(Raster { dims: Dims { height, columns, channels }, scale: BLOCK_SIDE, pixels });
     }
-    let dims = dims?;
+    let dims = target.check(height, columns, channels)?;
     decoder.set_options(options.jpeg_set_out_colorspace(space));
     let mut pixels = vec![0; dims.values()];
     decoder.decode_into(&mut pixels).map_err(damaged)?;

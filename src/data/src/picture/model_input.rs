@@ -38,7 +38,7 @@ pub fn picture(
 pub fn preview(bytes: &[u8], side: usize) -> Result<Vec<u8>, ImageFlaw> {
     check_length(bytes)?;
     let mut found = decode(bytes, Some(side), Tones::default())?;
-    let tones = found.seen.tones();
+    let tones = found.original.seen.tones();
     if tones != Tones::default() {
         found = decode(bytes, Some(side), tones)?;
     }
@@ -57,7 +57,7 @@ pub fn photo(bytes: &[u8], tones: Tones, frame: Frame) -> Result<Vec<u8>, ImageF
 
 /// The shorter side of an image file, in pixels.
 pub fn shorter_side(bytes: &[u8]) -> Option<usize> {
-    decode(bytes, Some(1), Tones::default()).ok().map(|found| found.shorter_side)
+    decode(bytes, Some(1), Tones::default()).ok().map(|found| found.original.shorter_side())
 }
 
 /// Three planes of [`Frame::TIMM`] in another frame.

@@ -9,7 +9,6 @@ use super::{
     raster::{Raster, Target, damaged},
     tones::Converter,
 };
-use crate::frame::Frame;
 
 /// Bytes that a decoder may allocate for a pixel of the largest image.
 const PER_PIXEL: u64 = 16;
@@ -34,10 +33,6 @@ fn decoder(
     limits.max_alloc = Some(target.most() as u64 * PER_PIXEL + (1 << 20));
     reader.limits(limits);
     reader.into_decoder().map_err(damaged)
-}
-
-pub(super) fn exif(bytes: &[u8], format: ImageFormat) -> Option<Vec<u8>> {
-    decoder(bytes, format, Target::Photo(Frame::TIMM)).ok()?.exif_metadata().ok()?
 }
 
 /// The opaque image, and its Exif block.

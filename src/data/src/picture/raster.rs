@@ -3,9 +3,12 @@
 use super::flaw::ImageFlaw;
 use crate::{
     frame::Frame,
-    limits::{MAX_AREA, MAX_PIXELS},
+    limits::{MAX_AREA, MAX_PIXELS, memory},
     shape::Dims,
 };
+
+/// For the pixels, and for a copy or the coefficients of a progressive JPEG.
+const BYTES_PER_PIXEL: u64 = 12;
 
 #[derive(Clone, Debug)]
 pub(super) struct Raster {
@@ -18,7 +21,7 @@ pub(super) struct Raster {
 
 /// The use of an image, which determines its size limit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Target {
+pub(crate) enum Target {
     AsIs,
     /// A square of this side.
     Resized(usize),
@@ -35,7 +38,20 @@ impl Target {
         }
     }
 
+    /// As [`Target::check_size`], and that there is memory to decode it.
     pub(super) fn check(
+        self,
+        height: usize,
+        columns: usize,
+        channels: usize,
+    ) -> Result<Dims, ImageFlaw> {
+        let dims = self.check_size(height, columns, channels)?;
+        memory::require((height * columns) as u64 * BYTES_PER_PIXEL)
+            .map_err(|_| ImageFlaw::NO_MEMORY)?;
+        Ok(dims)
+    }
+
+    pub(super) fn check_size(
         self,
         height: usize,
         columns: usize,

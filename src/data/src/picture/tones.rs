@@ -44,6 +44,8 @@ pub struct Tones {
     pub(crate) window: Option<Window>,
     /// The grey behind transparent pixels, if it is not white.
     pub(crate) ground: Option<u8>,
+    /// Whether JPEG files of a middling size are decoded from their block means too.
+    pub(crate) fast_decode: bool,
 }
 
 impl Tones {
@@ -59,8 +61,9 @@ impl Tones {
 
     /// Names all but the bits; `None` if that is as usual.
     pub fn unusual(self) -> Option<String> {
-        (self.window.is_some() || self.ground.is_some())
-            .then(|| serde_json::json!([self.window, self.ground]).to_string())
+        let speed = if self.fast_decode { " fast" } else { "" };
+        (Self { bits: None, ..self } != Self::default())
+            .then(|| format!("{}{speed}", serde_json::json!([self.window, self.ground])))
     }
 
     pub(crate) fn remarks(self) -> impl Iterator<Item = String> {
@@ -77,7 +80,7 @@ impl Tones {
 }
 
 /// The smallest and the largest sample, without outliers.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 struct Span {
     low: f64,
     high: f64,
@@ -90,7 +93,7 @@ impl Span {
 }
 
 /// What the decoder has noticed of one image, or of all in a set.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Seen {
     /// The largest deep sample, in 16 bits.
     peak: Option<u16>,
@@ -129,7 +132,12 @@ impl Seen {
         let are_all_light = (self.transparent - self.light) * FEW < self.transparent;
         let ground =
             (self.light * FEW > self.transparent).then_some(if are_all_light { 0 } else { 128 });
-        Tones { bits: Some(bits).filter(|bits| *bits < 16 && window.is_none()), window, ground }
+        Tones {
+            bits: Some(bits).filter(|bits| *bits < 16 && window.is_none()),
+            window,
+            ground,
+            fast_decode: false,
+        }
     }
 }
 

@@ -11,11 +11,14 @@ pub(crate) mod shading;
 #[cfg(test)]
 mod tests;
 
-use crate::{images::Images, shape::Dims};
+use crate::{
+    label::{BYTE_CLASSES, Label, class_sizes},
+    shape::Dims,
+};
 
 /// Images that are examined: of a class, and in all.
 const MAX_OF_CLASS: usize = 100;
-const MAX_IMAGES: usize = 4000;
+pub(crate) const MAX_EXAMPLES: usize = 4000;
 
 /// The properties in which classes differ.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -38,16 +41,23 @@ impl Cues {
     }
 }
 
-/// Images of each class that has any, spread over the class.
-pub(crate) fn examples<'a>(images: &'a Images, labels: &[u8]) -> Vec<Vec<&'a [u8]>> {
-    let mut classes = vec![Vec::new(); 256];
-    for (row, label) in labels.iter().enumerate() {
-        classes[usize::from(*label)].push(images.row(row));
+/// Samples of each class that has any, spread over the class. Of very many classes, some stand for all.
+pub(crate) fn examples(labels: &[Label]) -> Vec<Vec<usize>> {
+    let sizes = class_sizes(labels.iter().copied());
+    let present = Vec::from_iter((0..sizes.len()).filter(|class| sizes[*class] > 0));
+    let chosen = present.iter().step_by(present.len().div_ceil(BYTE_CLASSES).max(1));
+    let most = MAX_OF_CLASS.min(MAX_EXAMPLES / chosen.len().max(1));
+    let mut wanted = vec![0; sizes.len()];
+    chosen.for_each(|class| wanted[*class] = most.min(sizes[*class]));
+    let mut classes = vec![Vec::new(); sizes.len()];
+    let mut passed = vec![0; sizes.len()];
+    for (sample, class) in labels.iter().copied().map(usize::from).enumerate() {
+        let taken = classes[class].len();
+        if taken < wanted[class] && passed[class] == taken * sizes[class] / wanted[class] {
+            classes[class].push(sample);
+        }
+        passed[class] += 1;
     }
     classes.retain(|class| !class.is_empty());
-    let most = MAX_OF_CLASS.min(MAX_IMAGES / classes.len().max(1));
-    for class in classes.iter_mut().filter(|class| class.len() > most) {
-        *class = (0..most).map(|at| class[at * class.len() / most]).collect();
-    }
     classes
 }

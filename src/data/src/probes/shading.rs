@@ -70,7 +70,7 @@ fn shaded_cells(grey: &[i32], columns: usize) -> usize {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{Data, digits::random::Stream, probes::examples};
+    use crate::{Data, digits::random::Stream};
 
     /// Whether 64 x 64 images are shaded. `draw` gets a pixel's place from the centre, and the tone of a photo there.
     fn is_photo(draw: impl Fn(i32, i32, u8) -> u8) -> bool {
@@ -111,7 +111,6 @@ mod tests {
         }));
         assert!(!is_photo(|x, y, tone| if (x - y).abs() < 3 { tone / 4 } else { (200 + x) as u8 }));
         let digits = Data::open("digits:200+10").unwrap();
-        let classes = examples(digits.train(1), digits.train_labels());
-        assert!(!is_shaded(digits.shape().dims(), &classes));
+        assert!(!digits.examine(is_shaded));
     }
 }

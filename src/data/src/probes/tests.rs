@@ -19,8 +19,11 @@ fn probe(jitter: usize, draw: impl Fn(i32, i32, i32) -> u8) -> (Cues, Background
             pixels.push(level + random.below(20) as u8);
         }
     }
-    let images = Images::new(SIDE * SIDE, pixels);
-    let classes = examples(&images, &labels);
+    let images = crate::Images::new(SIDE * SIDE, pixels);
+    let classes = examples(&crate::label::widened(&labels));
+    let classes = Vec::from_iter(
+        classes.iter().map(|class| class.iter().map(|at| images.row(*at)).collect()),
+    );
     (Cues::of(DIMS, &classes), Background::of_set(DIMS, &classes))
 }
 

@@ -4,17 +4,14 @@
 
 use std::sync::Arc;
 
-use super::{Data, Split, manifest::Manifest, pieces};
-use crate::probes::background::have_ink_on_paper;
+use super::{Data, manifest::Manifest};
 use crate::{
     backbone_id::BackboneId,
     conventions::Background,
-    frame::Frame,
-    images::Images,
-    picture::enlarged,
-    probes::{examples, shading::is_shaded},
+    probes::{background::have_ink_on_paper, shading::is_shaded},
     shape::Dims,
-    source::{kind_of, remark::Remark},
+    source::remark::Remark,
+    store::rows::StoredRows,
 };
 
 /// BLAKE3 of an image file.
@@ -23,7 +20,7 @@ pub type FileHash = [u8; 32];
 impl Data {
     /// The backbone that computed the samples, if they are features of photos.
     pub fn backbone(&self) -> Option<&BackboneId> {
-        self.manifest()?.backbone()
+        self.outline()?.backbone()
     }
 
     /// The file of each training sample, then of each test sample. Empty unless image files were read here.
@@ -84,35 +81,20 @@ impl Data {
     /// Whether the images are colourless drawings on a plain background, rather than photos.
     #[doc(hidden)]
     pub fn are_drawings(&self) -> bool {
-        let dims = self.shape().dims();
-        let classes = examples(self.train(1), self.train_labels());
         self.background() != Background::Varied
-            && have_ink_on_paper(dims, &classes)
-            && !is_shaded(dims, &classes)
+            && self.examine(|dims, classes| {
+                have_ink_on_paper(dims, classes) && !is_shaded(dims, classes)
+            })
     }
 
-    /// One of this set's images as the input of a backbone.
+    /// The same labels and splits with the features of each training image, then of each test image.
     #[doc(hidden)]
-    pub fn as_photo(&self, image: &[u8], frame: Frame) -> Vec<u8> {
-        enlarged(self.shape().dims(), image, frame)
-    }
-
-    /// The same labels and splits with `width` features for each training image, then for each test image.
-    #[doc(hidden)]
-    pub fn with_features(self, backbone: BackboneId, width: usize, mut features: Vec<u8>) -> Self {
-        let test = features.split_off(self.train_labels().len() * width);
-        let splits = [(features, self.train_labels()), (test, self.test_labels())]
-            .map(|(pixels, labels)| Split::new(Images { width, pixels }, labels.to_vec()));
-        let dims = Dims { height: 1, columns: width, channels: 1 };
-        let manifest = Manifest::of(dims, self.names(), self.shape().classes, &pieces(&splits));
-        let manifest = manifest.with_backbone(Some(backbone));
-        let features = Self::of_manifest(self.derived_kind(), manifest, splits).with_origin(&self);
-        Self { previews: Some(Arc::new(self)), ..features }
-    }
-
-    /// The kind of a set that is made from this one. Generated digits then count as plain arrays.
-    pub(super) fn derived_kind(&self) -> &str {
-        if self.is_drawn() { "npz" } else { kind_of(self.id()) }
+    pub fn with_features(self, backbone: BackboneId, features: &StoredRows) -> Self {
+        let dims = Dims { height: 1, columns: features.width(), channels: 1 };
+        let outline =
+            Manifest::of(dims, self.names(), self.shape().classes).with_backbone(Some(backbone));
+        let features = self.with_rows(outline, features);
+        Self { previews: Some(Arc::new(self.without_originals())), ..features }
     }
 
     /// The same set, with what is known about the files of `images`, from which it was made.

@@ -2,13 +2,12 @@
 
 use std::{io, path::Path};
 
-use super::{Data, Split, TestRows, manifest::Manifest, pieces, sample_kind::SampleKind};
+use super::{Data, Split, TestRows, manifest::Manifest, sample_kind::SampleKind};
 use crate::{
-    images::Images,
-    limits::{check_split, memory},
-    source::{kind_of, remark::Remark},
+    limits::memory,
+    source::remark::Remark,
     split::{
-        folds::{Fold, folds},
+        folds::{Folds, folds},
         order::{Fingerprint, Sample, fingerprint},
     },
 };
@@ -27,8 +26,8 @@ impl Data {
 
     /// The folds of a cross-validation on the training split.
     #[doc(hidden)]
-    pub fn folds(&self, count: usize) -> Vec<Fold> {
-        let labels = self.train_labels();
+    pub fn folds(&self, count: usize) -> Folds {
+        let labels = self.train_split().labels();
         match self.groups.get(..labels.len()) {
             Some(groups) => folds(labels, groups, count),
             None => folds(labels, &Vec::from_iter(0..labels.len() as u32), count),
@@ -52,7 +51,8 @@ impl Data {
     /// Those of the training samples. Empty unless image files or a table were read here.
     #[doc(hidden)]
     pub fn fingerprints(&self) -> Vec<Fingerprint> {
-        let files = self.files.iter().take(self.train_labels().len()).map(|file| fingerprint(file));
+        let files =
+            self.files.iter().take(self.train_split().labels().len()).map(|file| fingerprint(file));
         files.chain(self.row_fingerprints.iter().copied()).collect()
     }
 
@@ -74,29 +74,17 @@ impl Data {
     /// The same set with its test samples among the training samples too, after them.
     #[doc(hidden)]
     pub fn with_all_for_training(&self) -> Self {
-        let (test, test_labels) = self.test(1);
-        let split = |pixels, labels| Split::new(Images { width: test.width, pixels }, labels);
-        let all = split(
-            [&self.train(1).pixels[..], &test.pixels].concat(),
-            [self.train_labels(), test_labels].concat(),
-        );
-        let splits = [all, split(test.pixels.clone(), test_labels.to_vec())];
+        let splits = [self.train_split().followed_by(self.test_split()), self.test_split().clone()];
         Self { content: self.with_splits("part", splits).content, ..self.clone() }
     }
 
     /// The same set with its test samples moved to the end of the training samples.
     pub(crate) fn without_test_split(mut self) -> io::Result<Self> {
-        let (test, test_labels) = self.test(1);
-        let width = test.width;
-        let labels = [self.train_labels(), test_labels].concat();
-        let count = labels.len();
-        check_split(count, width, "samples", "leave --test-share 0 out")?;
-        let mut pixels = memory::reserved(count * width)?;
-        pixels.extend_from_slice(&self.train(1).pixels);
-        pixels.extend_from_slice(&test.pixels);
-        let splits = [(pixels, labels), Default::default()]
-            .map(|(pixels, labels)| Split::new(Images { width, pixels }, labels));
-        self.content = self.with_splits(kind_of(self.id()), splits).content;
+        let count = self.sample_count();
+        memory::require(self.loaded_bytes())?;
+        let splits =
+            [self.train_split().followed_by(self.test_split()), self.test_split().select(0..0)];
+        self.content = self.with_splits(self.kind(), splits).content;
         // The rows of a test table have no groups yet.
         let unused = self.groups.iter().max().map_or(0, |last| last + 1);
         self.groups = self.groups.iter().copied().chain(unused..).take(count).collect();
@@ -110,7 +98,7 @@ impl Data {
     /// A set of the same form with other samples.
     pub(super) fn with_splits(&self, kind: &str, splits: [Split; 2]) -> Self {
         let shape = self.shape();
-        let manifest = Manifest::of(shape.dims(), self.names(), shape.classes, &pieces(&splits))
+        let manifest = Manifest::of(shape.dims(), self.names(), shape.classes)
             .with_table(self.table().to_vec())
             .with_backbone(self.backbone().cloned())
             .with_photos(self.sample_kind() == SampleKind::Photos);

@@ -1,7 +1,10 @@
 //! The ids that sets of files had in format 2, by which its models and stores still name them.
 
-use super::{Data, sample_kind::SampleKind};
-use crate::source::kind_of;
+use super::{Data, Split, sample_kind::SampleKind};
+use crate::{label::BYTE_CLASSES, limits::MAX_SAMPLES, source::kind_of};
+
+/// Samples that are hashed at a time.
+const BATCH: usize = 64;
 
 impl Data {
     /// Whether this is the set's id, now or in format 2.
@@ -9,6 +12,8 @@ impl Data {
     pub fn has_id(&self, id: &str) -> bool {
         let may_be_legacy =
             self.manifest().is_some_and(|manifest| manifest.sample_kind() != SampleKind::Photos)
+                && self.train_split().count() <= MAX_SAMPLES
+                && self.shape().classes <= BYTE_CLASSES
                 && kind_of(id) == kind_of(self.id());
         self.id() == id || may_be_legacy && self.legacy_id() == id
     }
@@ -17,15 +22,20 @@ impl Data {
         let kind = kind_of(self.id());
         let shape = self.shape();
         let mut hasher = blake3::Hasher::new();
-        let splits = [(self.train(1), self.train_labels()), self.test(1)];
+        let splits =
+            [(self.train_split(), self.train_labels()), (self.test_split(), self.test_labels())];
+        let add_pixels = |hasher: &mut blake3::Hasher, images: &Split| {
+            for first in (0..images.count()).step_by(BATCH) {
+                hasher.update(&images.read(first..images.count().min(first + BATCH)).pixels);
+            }
+        };
         if kind == "mnist" {
             // The four IDX files, with their headers.
             for (images, labels) in splits {
                 let [count, side] =
                     [labels.len(), shape.height].map(|number| (number as u32).to_be_bytes());
-                hasher
-                    .update([[0, 0, 8, 3], count, side, side].as_flattened())
-                    .update(&images.pixels);
+                hasher.update([[0, 0, 8, 3], count, side, side].as_flattened());
+                add_pixels(&mut hasher, images);
                 hasher.update([[0, 0, 8, 1], count].as_flattened()).update(labels);
             }
         } else {
@@ -33,7 +43,8 @@ impl Data {
             hasher.update(measures.map(|number| (number as u64).to_le_bytes()).as_flattened());
             for (images, labels) in splits {
                 hasher.update(&(labels.len() as u64).to_le_bytes());
-                hasher.update(labels).update(&images.pixels);
+                hasher.update(labels);
+                add_pixels(&mut hasher, images);
             }
         }
         format!("{kind}:{}", hasher.finalize().to_hex())
@@ -53,7 +64,8 @@ mod tests {
         let others = [measures, b"\x01\0\0\0\0\0\0\0\x01abcd".repeat(2)].concat();
         for (kind, hashed) in [("mnist", idx), ("npz", others)] {
             let data = |pixels: &[u8]| {
-                let splits = [(); 2].map(|()| Split::new(Images::new(4, pixels.to_vec()), vec![1]));
+                let splits =
+                    [(); 2].map(|()| Split::new(Images::new(4, pixels.to_vec()), vec![1_u8]));
                 let dims = Dims { height: 2, columns: 2, channels: 1 };
                 Data::of_images(kind, dims, &[], 2, splits)
             };

@@ -2,6 +2,8 @@
 //!
 //! The set's id is the manifest's hash, so every piece from a peer can be verified on arrival.
 
+use std::ops::Range;
+
 use serde::{Deserialize, Serialize};
 
 use super::sample_kind::SampleKind;
@@ -9,7 +11,8 @@ use crate::{
     backbone_id::BackboneId,
     column::Column,
     frame::MAX_PHOTO_SIDE,
-    limits::{MAX_BYTES, MAX_CLASSES, MAX_SAMPLES},
+    label::{self, MAX_CLASSES},
+    limits::set_bytes,
     shape::{Dims, Shape},
 };
 
@@ -17,7 +20,7 @@ use crate::{
 pub const PIECE: usize = 1 << 20;
 
 /// Bytes of a manifest, at most.
-pub const MAX_MANIFEST: usize = 1 << 20;
+pub const MAX_MANIFEST: usize = 16 << 20;
 
 const FORMAT: u32 = 1;
 
@@ -25,8 +28,6 @@ const FORMAT: u32 = 1;
 pub type PieceHash = [u8; 32];
 
 /// The dimensions and pieces of a set. Its canonical bytes are its JSON, in this field order.
-///
-/// The content is the training labels, the test labels, the training pixels and the test pixels.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Manifest {
@@ -53,16 +54,8 @@ pub struct Manifest {
 }
 
 impl Manifest {
-    pub(crate) fn of(dims: Dims, names: &[String], classes: usize, content: &Content<'_>) -> Self {
-        let mut pieces = Vec::new();
-        for number in 0..content.len().div_ceil(PIECE) {
-            let mut hasher = blake3::Hasher::new();
-            for part in content.piece(number) {
-                hasher.update(part);
-            }
-            pieces.push(hasher.finalize().to_hex().to_string());
-        }
-        let Content([train_labels, test_labels, ..]) = content;
+    /// Still without its samples.
+    pub(crate) fn of(dims: Dims, names: &[String], classes: usize) -> Self {
         Self {
             format: FORMAT,
             channels: dims.channels,
@@ -70,13 +63,17 @@ impl Manifest {
             columns: dims.columns,
             classes,
             names: names.to_vec(),
-            train: train_labels.len() as u32,
-            test: test_labels.len() as u32,
+            train: 0,
+            test: 0,
             table: Vec::new(),
             backbone: None,
             photos: false,
-            pieces,
+            pieces: Vec::new(),
         }
+    }
+
+    pub(crate) fn with_counts(self, [train, test]: [u32; 2]) -> Self {
+        Self { train, test, ..self }
     }
 
     pub(crate) fn with_table(self, table: Vec<Column>) -> Self {
@@ -139,10 +136,6 @@ impl Manifest {
         }
         let read: Self = serde_json::from_slice(bytes).ok()?;
         let dims = read.dims()?;
-        let split = |samples: u32| {
-            let samples = samples as usize;
-            samples <= MAX_SAMPLES && samples * dims.values() <= MAX_BYTES
-        };
         let sound = read.format == FORMAT
             && [1, 3].contains(&read.channels)
             && (1..=MAX_CLASSES).contains(&read.classes)
@@ -151,8 +144,8 @@ impl Manifest {
             && (read.table.is_empty() || read.table.len() == dims.values())
             && read.table.iter().all(Column::is_sound)
             && read.backbone.iter().all(BackboneId::is_sound)
-            && [read.train, read.test].into_iter().all(split)
-            && read.pieces.len() == read.content_len().div_ceil(PIECE)
+            && set_bytes(read.train.saturating_add(read.test) as usize, dims.values()).is_ok()
+            && read.pieces.len() == read.piece_count()
             && read.hashes().count() == read.pieces.len();
         sound.then_some(read)
     }
@@ -176,9 +169,18 @@ impl Manifest {
     }
 
     /// Bytes of the content.
-    pub fn content_len(&self) -> usize {
-        (self.train as usize + self.test as usize)
-            * (1 + self.channels * self.height * self.columns)
+    pub fn content_len(&self) -> u64 {
+        (u64::from(self.train) + u64::from(self.test))
+            * (label::width(self.classes) + self.shape().values()) as u64
+    }
+
+    pub(crate) fn piece_count(&self) -> usize {
+        self.content_len().div_ceil(PIECE as u64) as usize
+    }
+
+    pub(crate) fn piece_range(&self, number: usize) -> Range<u64> {
+        let start = (number as u64).saturating_mul(PIECE as u64).min(self.content_len());
+        start..self.content_len().min(start + PIECE as u64)
     }
 
     /// The hash of each piece, in order.
@@ -189,32 +191,8 @@ impl Manifest {
 
     /// Bytes of piece `number`.
     pub fn piece_len(&self, number: usize) -> usize {
-        self.content_len().saturating_sub(number * PIECE).min(PIECE)
-    }
-}
-
-/// The content of a set, in the order of its pieces.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Content<'a>(pub(crate) [&'a [u8]; 4]);
-
-impl<'a> Content<'a> {
-    fn len(&self) -> usize {
-        self.0.iter().map(|part| part.len()).sum()
-    }
-
-    /// The parts that piece `number` is made of.
-    pub(crate) fn piece(&self, number: usize) -> Vec<&'a [u8]> {
-        let from = number * PIECE;
-        let until = (number + 1) * PIECE;
-        let mut begin = 0;
-        let parts = self.0.iter().map(|part| {
-            let start = begin;
-            let end = begin + part.len();
-            begin = end;
-            let cut = |at: usize| at.clamp(start, end) - start;
-            &part[cut(from)..cut(until)]
-        });
-        parts.filter(|part| !part.is_empty()).collect()
+        let Range { start, end } = self.piece_range(number);
+        (end - start) as usize
     }
 }
 
@@ -222,34 +200,11 @@ impl<'a> Content<'a> {
 mod tests {
     use super::*;
 
-    fn manifest(train: usize, test: usize) -> (Manifest, Vec<u8>) {
-        let part = |bytes: usize, seed: usize| -> Vec<u8> {
-            (0..bytes).map(|n| ((n * 7 + seed) % 251) as u8).collect()
-        };
-        let parts = [part(train, 1), part(test, 2), part(train * 6, 3), part(test * 6, 4)];
-        let content = Content(parts.each_ref().map(Vec::as_slice));
-        let names = ["cat".to_owned(), "dog".to_owned()];
-        (Manifest::of(Dims::new(2, 1, 3).unwrap(), &names, 2, &content), parts.concat())
-    }
-
-    #[test]
-    fn pieces_cover_the_content_once_and_in_order() {
-        for (train, test) in [(1, 0), (10, 3), (200_000, 0), (160_000, 150_000)] {
-            let (manifest, all) = manifest(train, test);
-            assert_eq!(manifest.content_len(), all.len());
-            let hashes: Vec<_> = manifest.hashes().collect();
-            let expected: Vec<_> =
-                all.chunks(PIECE).map(|piece| PieceHash::from(blake3::hash(piece))).collect();
-            assert_eq!(hashes, expected);
-            let lengths: Vec<_> = (0..hashes.len()).map(|n| manifest.piece_len(n)).collect();
-            assert_eq!(lengths, all.chunks(PIECE).map(<[u8]>::len).collect::<Vec<_>>());
-            assert_eq!(Manifest::read(&manifest.to_bytes()), Some(manifest));
-        }
-    }
-
     #[test]
     fn a_manifest_out_of_bounds_is_refused() {
-        let (good, _) = manifest(300_000, 10);
+        let good = Manifest::of(Dims::new(2, 1, 3).unwrap(), &["cat".into(), "dog".into()], 2)
+            .with_counts([300_000, 10])
+            .with_pieces(vec!["0".repeat(64); 3]);
         let changed = |change: fn(&mut Manifest)| {
             let mut bad = good.clone();
             change(&mut bad);
@@ -266,14 +221,17 @@ mod tests {
         assert_eq!(changed(|manifest| manifest.height = 0), None);
         assert_eq!(changed(|manifest| manifest.photos = true), None);
         assert_eq!(changed(|manifest| manifest.classes = 0), None);
-        assert_eq!(changed(|manifest| manifest.classes = 257), None);
+        assert_eq!(
+            changed(|manifest| (manifest.classes, manifest.names) = (10_001, Vec::new())),
+            None
+        );
         assert_eq!(changed(|manifest| manifest.names.truncate(1)), None);
         assert_eq!(changed(|manifest| manifest.train = 0), None);
         assert_eq!(changed(|manifest| manifest.test = u32::MAX), None);
         assert_eq!(changed(|manifest| manifest.pieces.truncate(1)), None);
         assert_eq!(changed(|manifest| manifest.pieces.truncate(0)), None);
         assert_eq!(changed(|manifest| manifest.pieces[0] = "x".repeat(64)), None);
-        for bytes in [&b""[..], b"{}", b"null", &[b' '; MAX_MANIFEST + 1]] {
+        for bytes in [&b""[..], b"{}", b"null", &vec![b' '; MAX_MANIFEST + 1]] {
             assert_eq!(Manifest::read(bytes), None);
         }
     }

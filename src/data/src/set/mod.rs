@@ -1,39 +1,46 @@
 //! An open data set.
-//!
-//! Generated images are drawn on first use, so a peer without the input layer never pays for them.
 
 pub(crate) mod arrays;
-pub mod assembly;
 pub(crate) mod batches;
-mod content_file;
 pub(crate) mod features;
 pub(crate) mod groups;
 mod legacy_id;
 pub mod manifest;
 pub(crate) mod photos;
+mod pieces;
 pub(crate) mod pooled;
 pub(crate) mod sample_kind;
+mod samples;
 
 use std::{
-    fmt,
+    fmt, io,
     path::PathBuf,
     sync::{Arc, OnceLock},
 };
+
+use ndarray::Array2;
 
 use crate::{
     column::Column,
     conventions::{Background, Conventions},
     digits::{CLASSES, Digits, VERSION, pen::SIDE},
     images::Images,
+    label::Label,
     probes::{Cues, examples},
     shape::{Dims, Shape},
-    source::{PRIVATE, Source, hints::Hints, reading::Reading, remark::Remark},
+    source::{PRIVATE, Source, hints::Hints, kind_of, reading::Reading, remark::Remark},
     split::{division::record::SplitPlan, order::Fingerprint},
+    store::{
+        records::{SampleStore, cache_size},
+        rows::LostSampleError,
+    },
     summary,
 };
 use features::FileHash;
-use manifest::{Content as Pieces, Manifest, PIECE};
+use manifest::Manifest;
+use photos::Originals;
 use sample_kind::SampleKind;
+pub use samples::Split;
 
 /// An open data set; clones share its content.
 #[derive(Clone)]
@@ -43,6 +50,7 @@ pub struct Data {
     remarks: Arc<[Remark]>,
     /// The file of each sample, if they were read from image files here.
     files: Arc<[FileHash]>,
+    originals: Option<Arc<dyn Originals>>,
     groups: Arc<[u32]>,
     /// Those of the training rows of a table that was read here.
     row_fingerprints: Arc<[Fingerprint]>,
@@ -62,29 +70,44 @@ pub(crate) struct TestRows {
 }
 
 struct Content {
-    id: String,
+    kind: String,
+    /// Computed on first use, because that reads all samples.
+    id: OnceLock<String>,
+    manifest: OnceLock<Manifest>,
     /// The classes' names, by label.
     names: Vec<String>,
     shape: Shape,
     /// Training, then test.
     splits: [Split; 2],
-    /// The manifest of a set of files.
-    manifest: Option<Manifest>,
+    /// The manifest of a set of files, without the hashes.
+    outline: Option<Manifest>,
     cues: OnceLock<Cues>,
+    background: OnceLock<Background>,
 }
 
 impl Data {
-    fn new(id: String, shape: Shape, manifest: Option<Manifest>, splits: [Split; 2]) -> Self {
-        let names = match manifest.as_ref().map(Manifest::names) {
+    fn new(kind: &str, shape: Shape, outline: Option<Manifest>, splits: [Split; 2]) -> Self {
+        let names = match outline.as_ref().map(Manifest::names) {
             None | Some([]) => (0..shape.classes).map(|class| class.to_string()).collect(),
             Some(names) => names.to_vec(),
         };
-        let content = Content { id, names, shape, splits, manifest, cues: OnceLock::new() };
+        let content = Content {
+            kind: kind.to_owned(),
+            id: OnceLock::new(),
+            manifest: OnceLock::new(),
+            names,
+            shape,
+            splits,
+            outline,
+            background: OnceLock::new(),
+            cues: OnceLock::new(),
+        };
         Self {
             content: Arc::new(content),
             conventions: Conventions::default(),
             remarks: Arc::default(),
             files: Arc::default(),
+            originals: None,
             groups: Arc::default(),
             row_fingerprints: Arc::default(),
             test_rows: None,
@@ -97,8 +120,9 @@ impl Data {
     pub(crate) fn generated(train: u32, test: u32, seed: u64) -> Self {
         let shape = Shape::new([1, SIDE, SIDE], CLASSES, train, test);
         let split = |is_test, count| Split::generated(Digits { seed, is_test }, count);
-        let id = format!("digits:{VERSION}:{train}+{test}:{seed}");
-        Self::new(id, shape, None, [split(false, train), split(true, test)])
+        let data = Self::new("digits", shape, None, [split(false, train), split(true, test)]);
+        data.content.id.get_or_init(|| format!("digits:{VERSION}:{train}+{test}:{seed}"));
+        data
     }
 
     /// A set of images. Without `names`, the classes are numbered.
@@ -109,7 +133,7 @@ impl Data {
         classes: usize,
         splits: [Split; 2],
     ) -> Self {
-        Self::of_manifest(kind, Manifest::of(dims, names, classes, &pieces(&splits)), splits)
+        Self::of_manifest(kind, Manifest::of(dims, names, classes), splits)
     }
 
     /// As [`Data::of_images`], for the rows of a table with these inputs.
@@ -121,52 +145,64 @@ impl Data {
         splits: [Split; 2],
     ) -> Self {
         let dims = Dims { height: 1, columns: table.len(), channels: 1 };
-        Self::of_manifest(
-            kind,
-            Manifest::of(dims, names, classes, &pieces(&splits)).with_table(table),
-            splits,
-        )
+        Self::of_manifest(kind, Manifest::of(dims, names, classes).with_table(table), splits)
     }
 
-    /// The id hashes the manifest, so it does not depend on paths, file names or compression.
-    fn of_manifest(kind: &str, manifest: Manifest, splits: [Split; 2]) -> Self {
-        let id = format!("{kind}:{}", blake3::hash(&manifest.to_bytes()).to_hex());
-        Self::new(id, manifest.shape(), Some(manifest), splits)
+    fn of_manifest(kind: &str, outline: Manifest, splits: [Split; 2]) -> Self {
+        let outline = outline.with_counts(splits.each_ref().map(|split| split.count() as u32));
+        Self::new(kind, outline.shape(), Some(outline), splits)
+    }
+
+    /// The set whose content is in `store`; `None` if that does not match the manifest.
+    #[doc(hidden)]
+    pub fn from_content(
+        kind: &str,
+        manifest: Manifest,
+        store: SampleStore,
+    ) -> io::Result<Option<Self>> {
+        Ok(pieces::verified(&manifest, store)?.map(|splits| {
+            let data = Self::of_manifest(kind, manifest.clone().with_pieces(Vec::new()), splits);
+            data.content.manifest.get_or_init(|| manifest);
+            data
+        }))
+    }
+
+    fn outline(&self) -> Option<&Manifest> {
+        self.content.outline.as_ref()
+    }
+
+    /// The kind that its id begins with.
+    #[doc(hidden)]
+    pub fn kind(&self) -> &'static str {
+        kind_of(&self.content.kind)
     }
 
     /// The manifest of a set of files; `None` for one that is generated.
     #[doc(hidden)]
     pub fn manifest(&self) -> Option<&Manifest> {
-        self.content.manifest.as_ref()
+        let outline = self.outline()?;
+        Some(self.content.manifest.get_or_init(|| pieces::hashed(outline, &self.content.splits)))
     }
 
     /// `len` bytes of piece `number` of the content, from `offset` on; `None` where there are fewer.
     #[doc(hidden)]
     pub fn piece(&self, number: usize, offset: usize, len: usize) -> Option<Vec<u8>> {
-        if let Pixels::Stored(stored) = &self.content.splits[0].pixels {
-            let most = self.manifest()?.piece_len(number);
-            offset.checked_add(len).filter(|end| *end <= most)?;
-            let mut bytes = vec![0; len];
-            return stored.file.read(number * PIECE + offset, &mut bytes).ok().map(|()| bytes);
-        }
-        let mut bytes = Vec::new();
-        let mut to_skip = offset;
-        for part in pieces(&self.content.splits).piece(number) {
-            let rest = part.get(to_skip..).unwrap_or_default();
-            to_skip = to_skip.saturating_sub(part.len());
-            bytes.extend_from_slice(&rest[..rest.len().min(len - bytes.len())]);
-        }
-        (to_skip == 0 && bytes.len() == len).then_some(bytes)
+        let outline = self.outline()?;
+        offset.checked_add(len).filter(|end| *end <= outline.piece_len(number))?;
+        let start = outline.piece_range(number).start + offset as u64;
+        let bytes =
+            pieces::read(&self.content.splits, self.shape().classes, start..start + len as u64);
+        self.check().is_ok().then_some(bytes)
     }
 
     /// The inputs of a table, each a byte of a sample; empty for images.
     pub fn table(&self) -> &[Column] {
-        self.manifest().map_or(&[], Manifest::table)
+        self.outline().map_or(&[], Manifest::table)
     }
 
     /// What the samples are.
     pub fn sample_kind(&self) -> SampleKind {
-        self.manifest().map_or(SampleKind::Pixels, Manifest::sample_kind)
+        self.outline().map_or(SampleKind::Pixels, Manifest::sample_kind)
     }
 
     /// Whether the samples can be shown as images, unlike rows of a table and features.
@@ -182,7 +218,11 @@ impl Data {
 
     /// Names the content: equal ids on two machines mean equal bytes.
     pub fn id(&self) -> &str {
-        &self.content.id
+        // It hashes the manifest, so it does not depend on paths, file names or compression.
+        self.content.id.get_or_init(|| {
+            let manifest = self.manifest().map(Manifest::to_bytes).unwrap_or_default();
+            format!("{}:{}", self.content.kind, blake3::hash(&manifest).to_hex())
+        })
     }
 
     /// The names of the classes, by label: those of the folders, or the labels' numbers.
@@ -247,7 +287,7 @@ impl Data {
         let has_none = self.is_drawn() || self.sample_kind() != SampleKind::Pixels;
         *self.content.cues.get_or_init(|| match has_none {
             true => Cues::default(),
-            false => Cues::of(self.shape().dims(), &examples(self.train(1), self.train_labels())),
+            false => self.examine(Cues::of),
         })
     }
 
@@ -257,11 +297,19 @@ impl Data {
         match self.is_drawn() {
             true => Background::Dark(0),
             false if self.sample_kind() == SampleKind::Photos => Background::Varied,
-            false => Background::of_set(
-                self.shape().dims(),
-                &examples(self.train(1), self.train_labels()),
-            ),
+            false => *self.content.background.get_or_init(|| self.examine(Background::of_set)),
         }
+    }
+
+    /// What `probe` finds in some training images of each class.
+    pub(crate) fn examine<T>(&self, probe: impl FnOnce(Dims, &[Vec<&[u8]>]) -> T) -> T {
+        let train = self.train_split();
+        let classes =
+            Vec::from_iter(examples(train.labels()).into_iter().map(|class| train.read(class)));
+        probe(
+            self.shape().dims(),
+            &Vec::from_iter(classes.iter().map(|class| class.rows().collect())),
+        )
     }
 
     /// An id of the image dimensions, the class count and the class names. Sets with the same form can train
@@ -282,99 +330,105 @@ impl Data {
     /// # Panics
     /// If there is no such sample.
     pub fn part(&self, samples: &[u32], threads: usize) -> Self {
-        let Content { splits: [_, test], .. } = &*self.content;
-        let images = self.train(threads);
-        let of = |images: &Images, samples: &[u32]| {
-            let rows = samples.iter().flat_map(|&sample| images.row(sample as usize));
-            Images { width: images.width, pixels: rows.copied().collect() }
-        };
-        let labels = self.train_labels();
-        let labels = samples.iter().map(|&sample| labels[sample as usize]).collect();
-        let train = Split::new(of(images, samples), labels);
-        let all: Vec<u32> = (0..self.shape().test).collect();
-        let test = Split::new(of(test.images(threads), &all), test.labels().to_vec());
-        self.with_splits("part", [train, test])
+        if self.is_drawn() {
+            self.train(threads);
+            self.test(threads);
+        }
+        let train = self.train_split().select(samples.iter().map(|sample| *sample as usize));
+        self.with_splits("part", [train, self.test_split().clone()])
     }
 
-    /// The labels to learn from, one for each sample.
+    /// The samples to learn from.
+    pub fn train_split(&self) -> &Split {
+        &self.content.splits[0]
+    }
+
+    /// The samples to be scored on.
+    pub fn test_split(&self) -> &Split {
+        &self.content.splits[1]
+    }
+
+    /// The labels of [`Data::train_split`] as bytes. It is empty with more than 256 classes.
     pub fn train_labels(&self) -> &[u8] {
-        self.content.splits[0].labels()
+        self.train_split().byte_labels(self.shape().classes)
     }
 
-    /// The images to learn from; the first call draws generated ones on `threads` threads.
+    /// The same for [`Data::test_split`].
+    pub fn test_labels(&self) -> &[u8] {
+        self.test_split().byte_labels(self.shape().classes)
+    }
+
+    /// All images to learn from, in memory; the first call draws generated ones on `threads` threads.
     pub fn train(&self, threads: usize) -> &Images {
-        self.content.splits[0].images(threads)
+        self.train_split().images(threads)
+    }
+
+    /// The same for the images to be scored on, with [`Data::test_labels`].
+    pub fn test(&self, threads: usize) -> (&Images, &[u8]) {
+        (self.test_split().images(threads), self.test_labels())
     }
 
     /// Whether the images are generated, which takes a node some time when it begins.
     pub fn is_drawn(&self) -> bool {
-        matches!(self.content.splits[0].pixels, Pixels::Generated { .. })
+        self.train_split().is_generated()
     }
 
-    /// The labels to be scored on, one for each sample.
-    pub fn test_labels(&self) -> &[u8] {
-        self.content.splits[1].labels()
+    /// As [`crate::gather_in`] on the training samples, through the cache.
+    #[doc(hidden)]
+    pub fn train_batch(&self, samples: &[u32], threads: usize, old: Array2<f32>) -> Array2<f32> {
+        self.train_split().batch(samples, threads, self.is_worth_caching(), old)
     }
 
-    /// The images and labels to be scored on; the first call draws generated images on `threads`
-    /// threads.
-    pub fn test(&self, threads: usize) -> (&Images, &[u8]) {
-        (self.content.splits[1].images(threads), self.content.splits[1].labels())
+    /// The same for the test samples.
+    #[doc(hidden)]
+    pub fn test_batch(&self, samples: &[u32], threads: usize) -> Array2<f32> {
+        self.test_split().batch(samples, threads, self.is_worth_caching(), Array2::default((0, 0)))
+    }
+
+    /// Tuning on a photo takes a thousand times as long as reading it.
+    fn is_worth_caching(&self) -> bool {
+        self.sample_kind() != SampleKind::Photos
+    }
+
+    /// The memory that its samples take outside the cache.
+    #[doc(hidden)]
+    pub fn loaded_bytes(&self) -> u64 {
+        self.content.splits.iter().map(Split::loaded_bytes).sum()
+    }
+
+    /// The memory that its samples will still take when they are trained on.
+    #[doc(hidden)]
+    pub fn unloaded_bytes(&self) -> u64 {
+        let shape = self.shape();
+        let all = (u64::from(shape.train) + u64::from(shape.test)) * shape.values() as u64;
+
+        let loaded = self.loaded_bytes();
+        if self.is_drawn() {
+            all - loaded
+        } else if self.is_worth_caching() {
+            (all - loaded).min(cache_size())
+        } else {
+            0
+        }
+    }
+
+    /// Checks that every sample so far could be read.
+    ///
+    /// # Errors
+    /// If the set is on disk, and that has failed.
+    pub fn check(&self) -> Result<(), LostSampleError> {
+        self.content.splits.iter().try_for_each(Split::check)
     }
 }
 
 /// One more than the largest label.
-pub(crate) fn class_count(labels: &[u8]) -> usize {
-    labels.iter().max().map_or(0, |label| usize::from(*label) + 1)
-}
-
-fn pieces<'a>([train, test]: &'a [Split; 2]) -> Pieces<'a> {
-    // Only sets of files have pieces, so nothing is drawn here.
-    let pixels = |split: &'a Split| split.images(1).pixels.as_slice();
-    Pieces([train.labels(), test.labels(), pixels(train), pixels(test)])
+pub(crate) fn class_count(labels: &[impl Into<Label> + Copy]) -> usize {
+    labels.iter().map(|label| usize::from((*label).into()) + 1).max().unwrap_or(0)
 }
 
 impl fmt::Debug for Data {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Data").field("id", &self.content.id).finish_non_exhaustive()
-    }
-}
-
-/// The training or the test samples of a set.
-pub(crate) struct Split {
-    labels: Vec<u8>,
-    pixels: Pixels,
-}
-
-enum Pixels {
-    Loaded(Images),
-    Stored(photos::Stored),
-    Generated { digits: Digits, images: OnceLock<Images> },
-}
-
-impl Split {
-    pub(crate) fn new(images: Images, labels: Vec<u8>) -> Self {
-        Self { labels, pixels: Pixels::Loaded(images) }
-    }
-
-    /// The first `count` generated digits, whose images are drawn when they are asked for.
-    pub(crate) fn generated(digits: Digits, count: u32) -> Self {
-        let pixels = Pixels::Generated { digits, images: OnceLock::new() };
-        Self { labels: digits.labels(count), pixels }
-    }
-
-    pub(crate) fn labels(&self) -> &[u8] {
-        &self.labels
-    }
-
-    pub(crate) fn images(&self, threads: usize) -> &Images {
-        match &self.pixels {
-            Pixels::Loaded(images) => images,
-            Pixels::Stored(stored) => stored.all.get_or_init(|| stored.read(0..self.labels.len())),
-            Pixels::Generated { digits, images } => {
-                images.get_or_init(|| digits.images(self.labels.len() as u32, threads))
-            }
-        }
+        f.debug_struct("Data").field("id", &self.id()).finish_non_exhaustive()
     }
 }
 
@@ -386,10 +440,7 @@ mod tests {
     #[test]
     fn images_are_drawn_when_asked_for_and_shared_by_clones() {
         let data = Source::Digits { train: 30, test: 20, seed: 3 }.open().unwrap();
-        let undrawn = |split: &Split| match &split.pixels {
-            Pixels::Generated { images, .. } => images.get().is_none(),
-            Pixels::Loaded(_) | Pixels::Stored(_) => false,
-        };
+        let undrawn = |split: &Split| split.loaded_bytes() == 0;
         assert_eq!((data.train_labels().len(), data.test_labels().len()), (30, 20));
         assert!(undrawn(&data.content.splits[0]) && undrawn(&data.content.splits[1]));
         let clone = data.clone();

@@ -1,20 +1,21 @@
 //! Sets that are put together from several sources: features of photos that were computed elsewhere, and a machine's
 //! own images under the classes of a federated run.
 
-use super::{Data, Split, features::FileHash, groups, manifest::Manifest, pieces};
+use super::{Data, Split, features::FileHash, groups, manifest::Manifest};
 use crate::{
     backbone_id::BackboneId,
     conventions::Conventions,
     images::Images,
+    label::Label,
     shape::Dims,
-    source::{hints::Hints, kind_of, reading::Reading, remark::Remark},
+    source::{hints::Hints, reading::Reading, remark::Remark},
     split::{
         division::Splitter,
         order::{Sample, interleave},
         photos::{MAX_PAIRS, Photos},
         thumbnail::Thumbnail,
     },
-    text::position,
+    text::NameIndex,
 };
 
 /// The features of one photo.
@@ -46,7 +47,7 @@ impl Data {
         let width = rows.first()?.features.len();
         let samples = rows.iter().enumerate();
         let samples =
-            samples.map(|(row, photo)| Sample { label: photo.label, key: &photo.file, row });
+            samples.map(|(row, photo)| Sample { label: photo.label.into(), key: &photo.file, row });
         let samples: Vec<_> = samples.collect();
         let means: Vec<i64> = (0..width)
             .map(|at| {
@@ -94,7 +95,7 @@ impl Data {
             )
         });
         let dims = Dims { height: 1, columns: width, channels: 1 };
-        let manifest = Manifest::of(dims, names, names.len(), &pieces(&splits));
+        let manifest = Manifest::of(dims, names, names.len());
         let manifest = manifest.with_backbone(Some(backbone.clone()));
         let data = Self::of_manifest("folder", manifest, splits).with_files(files, backbone.side());
         Some(data.with_groups(groups).with_remarks(remarks).with_conventions(conventions))
@@ -104,18 +105,17 @@ impl Data {
     /// the images is in a class that `names` lacks.
     #[doc(hidden)]
     pub fn with_classes(&self, names: &[String]) -> Option<Self> {
-        let labels: Vec<_> = self.names().iter().map(|name| position(names, name)).collect();
-        let relabelled = |images: &Images, own: &[u8]| {
-            let own =
-                own.iter().map(|label| u8::try_from((*labels.get(usize::from(*label))?)?).ok());
-            let images = Images { width: images.width, pixels: images.pixels.clone() };
-            Some(Split::new(images, own.collect::<Option<_>>()?))
+        let index = NameIndex::new(names);
+        let labels: Vec<_> = self.names().iter().map(|name| index.position(name)).collect();
+        let relabelled = |split: &Split| {
+            let own = split
+                .labels()
+                .iter()
+                .map(|label| Label::try_from((*labels.get(usize::from(*label))?)?).ok());
+            Some(split.with_labels(own.collect::<Option<_>>()?))
         };
-        let (test, test_labels) = self.test(1);
-        let splits =
-            [relabelled(self.train(1), self.train_labels())?, relabelled(test, test_labels)?];
-        let data =
-            Self::of_images(kind_of(self.id()), self.shape().dims(), names, names.len(), splits);
+        let splits = [relabelled(self.train_split())?, relabelled(self.test_split())?];
+        let data = Self::of_images(self.kind(), self.shape().dims(), names, names.len(), splits);
         Some(Self { content: data.content, ..self.clone() })
     }
 }

@@ -18,6 +18,8 @@ pub struct Hints {
     pub classes: Vec<String>,
     /// How image files become bytes.
     pub tones: Option<Tones>,
+    /// Whether new tones may decode JPEG files faster, and to slightly other pixels.
+    pub fast_decode: bool,
     /// The version whose choice of samples to follow.
     pub rules: Rules,
     /// The columns of a table that are no inputs.
@@ -99,6 +101,7 @@ impl Hints {
             percentages,
             split,
             has_inherited_inputs: _,
+            fast_decode: _,
         } = self;
         let rule = if split.rule == SplitRule::Stable { " stable" } else { "" };
         format!(

@@ -118,69 +118,9 @@ impl Remark {
         matches!(self, Self::FewSeries(_) | Self::Seen(_) | Self::PossiblySeen | Self::FewUnseen(_))
             .then(|| self.to_string())
     }
-
-    /// Parses a remark that a version up to 0.4.0 has cached. These are its words, and they must not follow today's.
-    pub fn from_stored(text: String) -> Self {
-        const NEWER_LAYOUT: [&str; 5] = [
-            "the labels are taken from",
-            "in the zip,",
-            "the classes are the folders within the outer ones",
-            "masks or variants of the photos",
-            "are held out together (--group-by)",
-        ];
-        let classes_after = |start: &str| {
-            let (classes, _) = text.strip_prefix(start)?.rsplit_once(", so the accuracy")?;
-            Some(classes.to_owned())
-        };
-        if let Some(count) = text.strip_suffix("turned upright as the Exif orientation says") {
-            let digits: String = count.chars().filter(char::is_ascii_digit).collect();
-            Self::Turned(digits.parse().unwrap_or(1))
-        } else if let Some(classes) = classes_after("nearly all frames are of one series in ") {
-            Self::OneSeries(classes)
-        } else if let Some(classes) = classes_after("there are too few series to hold one out of ")
-        {
-            Self::FewSeries(classes)
-        } else if text.starts_with("images of several sizes, or large ones") {
-            Self::Resized
-        } else if text.starts_with("most images are at least 1.4 times as long") {
-            Self::Oblong
-        } else if text.starts_with("most images are at least twice as long") {
-            Self::Narrow
-        } else if text.ends_with("are held out of each class (--test-share)") {
-            Self::HeldOutImages
-        } else if NEWER_LAYOUT.iter().any(|sign| text.contains(sign)) {
-            Self::NewerLayout(text)
-        } else if text.contains("accuracy may be too high") || text.contains("accuracy is too high")
-        {
-            Self::Leak { plain: text.clone(), text }
-        } else {
-            Self::Other(text)
-        }
-    }
 }
 
 /// Texts as remarks on which nothing depends.
 pub(crate) fn others(texts: impl IntoIterator<Item = String>) -> impl Iterator<Item = Remark> {
     texts.into_iter().map(Remark::Other)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_words_of_a_release_keep_their_meaning() {
-        let series = "nearly all frames are of one series in a, b, so the accuracy may be too high (take four series or more of each class)";
-        let zip = "in the zip, links to its own files are followed";
-        for (stored, meaning) in [
-            ("1,200 images turned upright as the Exif orientation says", Remark::Turned(1200)),
-            ("the test images are held out of each class (--test-share)", Remark::HeldOutImages),
-            ("most images are at least twice as long as they are wide", Remark::Narrow),
-            (series, Remark::OneSeries("a, b".to_owned())),
-            (zip, Remark::NewerLayout(zip.to_owned())),
-            ("2 files left out", Remark::Other("2 files left out".to_owned())),
-        ] {
-            assert_eq!(Remark::from_stored(stored.to_owned()), meaning);
-        }
-    }
 }

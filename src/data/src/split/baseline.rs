@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::backbone_id::BackboneId;
+use crate::{backbone_id::BackboneId, label::Label};
 
 /// A quick model, as the spec of a tuning records it.
 #[doc(hidden)]
@@ -15,7 +15,7 @@ pub struct Baseline {
     pub backbone: BackboneId,
     /// The numbers of the held-out photos, in ascending order, and their labels.
     pub held_out: Vec<u32>,
-    pub labels: Vec<u8>,
+    pub labels: Vec<Label>,
     /// For each, the error of a quick model that was trained without them, from 0 to 255.
     pub errors: Vec<u8>,
     /// How many of them that model got right.

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::{order::Sample, thumbnail::Thumbnail, union_find::UnionFind};
+use super::{neighbours::join_near, order::Sample, thumbnail::Thumbnail, union_find::UnionFind};
 use crate::text::{has_word, words};
 
 /// Near copies are this many times nearer to each other than the images of their class usually are.
@@ -14,6 +14,9 @@ const SERIES_REACH: usize = 4;
 
 /// The same factor for features, which keep a view's likeness when the camera moves.
 const NEARER_IN_FEATURES: u64 = 4;
+
+/// In a large class, chains of similar images may connect nearly all. Then only nearer ones are copies.
+const STRICTNESS: [u64; 3] = [1, 4, 16];
 
 /// Words that programs add to the name of a copy or a frame.
 const MARKERS: &str = "rf aug augmented augment flip flipped hflip vflip mirror mirrored rot rotate rotated \
@@ -39,8 +42,15 @@ pub(super) struct Class<'a> {
     pub(super) images: &'a [Sample<'a>],
     pub(super) names: Vec<&'a [u8]>,
     pub(super) thumbnails: Vec<Thumbnail>,
-    /// The later images that each is compared with.
-    pub(super) reach: usize,
+    pub(super) search: Search,
+}
+
+/// How near copies are found.
+#[derive(Clone, Copy)]
+pub(super) enum Search {
+    /// Each image is compared with so many later ones.
+    Following(usize),
+    Index,
 }
 
 pub(super) struct Copies {
@@ -54,7 +64,7 @@ pub(super) struct Copies {
 
 impl Class<'_> {
     pub(super) fn copies(&self, needs: Needs) -> Copies {
-        let Self { images, names, thumbnails, reach } = self;
+        let Self { images, names, thumbnails, search } = self;
         let mut sets = UnionFind::new(images.len());
         sets.join_equal(images.iter().map(|image| Some(image.key)));
         let by_name = try_join(&mut sets, needs, |sets| {
@@ -63,14 +73,19 @@ impl Class<'_> {
         let median = median_distance(images, thumbnails);
         let are_features = thumbnails.first().is_some_and(Thumbnail::is_of_features);
         let near = median / if are_features { NEARER_IN_FEATURES } else { NEARER };
-        let by_content = try_join(&mut sets, needs, |sets| {
-            for (at, one) in thumbnails.iter().enumerate() {
-                let others = (at + 1..images.len()).take(*reach);
-                others
-                    .filter(|other| one.distance(&thumbnails[*other]) < near)
-                    .for_each(|other| sets.join(at, other));
-            }
-        });
+        let by_content = match *search {
+            Search::Index => STRICTNESS.iter().any(|factor| {
+                try_join(&mut sets, needs, |sets| join_near(thumbnails, near / factor, sets))
+            }),
+            Search::Following(reach) => try_join(&mut sets, needs, |sets| {
+                for (at, one) in thumbnails.iter().enumerate() {
+                    let others = (at + 1..images.len()).take(reach);
+                    others
+                        .filter(|other| one.distance(&thumbnails[*other]) < near)
+                        .for_each(|other| sets.join(at, other));
+                }
+            }),
+        };
         // A handheld camera moves, but most frames still resemble the previous one.
         let resembles = |(at, back): &(usize, usize)| {
             thumbnails[*at].distance(&thumbnails[at - back]) < median / NEARER_IN_SERIES

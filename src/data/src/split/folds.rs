@@ -1,6 +1,8 @@
 //! The folds of a cross-validation.
 
-use std::collections::BTreeMap;
+use std::cmp::Reverse;
+
+use crate::label::{Label, class_sizes};
 
 /// The samples that a model learns from, and those that it is then judged on, both in ascending order.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -11,39 +13,72 @@ pub struct Fold {
     pub held_out: Vec<u32>,
 }
 
-/// Deals whole groups to `count` folds, so that each class is spread evenly. `groups` has an id for each label.
-/// With no more groups than folds, each has a fold of its own. Empty folds are left out.
-pub fn folds(labels: &[u8], groups: &[u32], count: usize) -> Vec<Fold> {
-    let mut members = BTreeMap::<u32, Vec<usize>>::new();
-    let mut class_sizes = [0_usize; 256];
-    for (sample, (label, group)) in labels.iter().zip(groups).enumerate() {
-        members.entry(*group).or_default().push(sample);
-        class_sizes[usize::from(*label)] += 1;
+/// Folds, each of which is listed only when it is asked for.
+#[derive(Debug)]
+pub struct Folds {
+    fold_of: Vec<u32>,
+    numbers: std::vec::IntoIter<u32>,
+}
+
+impl Iterator for Folds {
+    type Item = Fold;
+
+    fn next(&mut self) -> Option<Fold> {
+        let number = self.numbers.next()?;
+        let (held_out, learnt) = (0..self.fold_of.len() as u32)
+            .partition(|sample| self.fold_of[*sample as usize] == number);
+        Some(Fold { learnt, held_out })
     }
-    let mut members: Vec<Vec<usize>> = members.into_values().collect();
-    // Large groups go first, so that the small ones can fill the gaps.
-    members.sort_by_key(|group| (std::cmp::Reverse(group.len()), group[0]));
-    let mut fold_of = vec![0; labels.len()];
-    let mut dealt = vec![[0_usize; 256]; count];
-    for (number, group) in members.iter().enumerate() {
-        // A group with several labels counts for its rarest class.
-        let classes = group.iter().map(|sample| usize::from(labels[*sample]));
-        let class = classes.min_by_key(|class| (class_sizes[*class], *class)).unwrap_or(0);
-        // Each class begins at another fold, so that small classes do not all miss the same ones.
-        let in_turn = (1..=count).map(|turn| (class + turn) % count);
-        let emptiest = in_turn.min_by_key(|fold| dealt[*fold][class]).unwrap_or(0);
-        let fold = if members.len() <= count { number } else { emptiest };
-        for &sample in group {
-            fold_of[sample] = fold;
-            dealt[fold][usize::from(labels[sample])] += 1;
+}
+
+/// The samples of one class in each fold.
+#[derive(Clone)]
+struct Dealt {
+    counts: Vec<u32>,
+    /// No fold has fewer, and those before `turn` have more.
+    least: u32,
+    turn: usize,
+}
+
+impl Dealt {
+    /// Each class begins at another fold, so that small classes do not all miss the same ones.
+    fn emptiest(&mut self, class: usize) -> usize {
+        loop {
+            let fold = (class + 1 + self.turn) % self.counts.len();
+            if self.counts[fold] == self.least {
+                return fold;
+            }
+            self.turn = (self.turn + 1) % self.counts.len();
+            self.least += u32::from(self.turn == 0);
         }
     }
-    let fold = |number: usize| {
-        let samples = 0..labels.len() as u32;
-        let (held_out, learnt) = samples.partition(|sample| fold_of[*sample as usize] == number);
-        Fold { learnt, held_out }
-    };
-    (0..count).map(fold).filter(|fold| !fold.held_out.is_empty()).collect()
+}
+
+/// Deals whole groups to `count` folds, so that each class is spread evenly. `groups` has an id for each label.
+/// With no more groups than folds, each has a fold of its own. Empty folds are left out.
+pub fn folds(labels: &[Label], groups: &[u32], count: usize) -> Folds {
+    let sizes = class_sizes(labels.iter().copied());
+    let class_of = |sample: u32| usize::from(labels[sample as usize]);
+    let mut by_group: Vec<(u32, u32)> =
+        groups.iter().copied().zip(0..labels.len() as u32).collect();
+    by_group.sort_unstable();
+    let mut members: Vec<_> = by_group.chunk_by(|(one, _), (other, _)| one == other).collect();
+    // Large groups go first, so that the small ones can fill the gaps.
+    members.sort_unstable_by_key(|group| (Reverse(group.len()), group[0].1));
+    let mut fold_of = vec![0; labels.len()];
+    let mut dealt = vec![Dealt { counts: vec![0; count], least: 0, turn: 0 }; sizes.len()];
+    for (number, group) in members.iter().enumerate() {
+        // A group with several labels counts for its rarest class.
+        let classes = group.iter().map(|(_, sample)| class_of(*sample));
+        let class = classes.min_by_key(|class| (sizes[*class], *class)).unwrap_or(0);
+        let fold = if members.len() <= count { number } else { dealt[class].emptiest(class) };
+        for &(_, sample) in *group {
+            fold_of[sample as usize] = fold as u32;
+            dealt[class_of(sample)].counts[fold] += 1;
+        }
+    }
+    let is_used = |fold: &u32| dealt.iter().any(|class| class.counts[*fold as usize] > 0);
+    Folds { fold_of, numbers: Vec::from_iter((0..count as u32).filter(is_used)).into_iter() }
 }
 
 #[cfg(test)]
@@ -57,9 +92,9 @@ mod tests {
             let mut random = Stream::new(seed, 0, 0);
             let samples = 1 + random.below(200);
             let group_count = 1 + random.below(60);
-            let labels: Vec<u8> = (0..samples).map(|_| random.below(4) as u8).collect();
+            let labels: Vec<Label> = (0..samples).map(|_| random.below(4) as Label).collect();
             let groups: Vec<u32> = (0..samples).map(|_| random.below(group_count) as u32).collect();
-            let folds = folds(&labels, &groups, 5);
+            let folds = Vec::from_iter(folds(&labels, &groups, 5));
             let mut held_out: Vec<u32> =
                 folds.iter().flat_map(|fold| fold.held_out.clone()).collect();
             held_out.sort_unstable();
@@ -78,8 +113,8 @@ mod tests {
 
     #[test]
     fn single_samples_are_dealt_in_turn() {
-        let labels: Vec<u8> = (0..30).map(|at| at % 2).collect();
-        let folds = folds(&labels, &Vec::from_iter(0..30), 5);
+        let labels: Vec<Label> = (0..30).map(|at| at % 2).collect();
+        let folds = Vec::from_iter(folds(&labels, &Vec::from_iter(0..30), 5));
         assert_eq!(folds[1].held_out, [0, 9, 10, 19, 20, 29]);
     }
 }

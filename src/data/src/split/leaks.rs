@@ -2,18 +2,27 @@
 //!
 //! A sample has near copies if a few of its class are much nearer to it than all the others.
 
-use std::{collections::BTreeSet, ops::Range};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    ops::Range,
+};
 
-use super::thumbnail::{Thumbnail, UNRELATED};
-use crate::{column::Column, set::Split, shape::Dims, source::remark::Remark};
+use super::{
+    order::Sample,
+    thumbnail::{Thumbnail, UNRELATED},
+};
+use crate::{column::Column, label::Label, set::Split, source::remark::Remark};
 
 /// Test samples that are examined: at most, and at least.
 const MAX_EXAMINED: usize = 100;
 const MIN_EXAMINED: usize = 5;
 
-/// Bytes of the training split that they are compared with, and rows of a table.
+/// The training rows of a table that they are compared with, and their bytes.
 const MAX_COMPARED: usize = 64 << 20;
 const MAX_ROWS: usize = 40_000;
+
+/// Distances of one image that are held at a time.
+const MAX_DISTANCES: usize = 2048;
 
 /// Near copies of one sample, at most.
 const MAX_COPIES: usize = 50;
@@ -26,7 +35,7 @@ const NEAR: Range<usize> = 0..3;
 const FAR: Range<usize> = 25..45;
 
 pub(crate) fn row_leak_warning(splits: &[Split; 2], inputs: &[Column]) -> Option<Remark> {
-    let train = splits[0].images(1);
+    let train = &splits[0];
     let ends = Column::grouped(inputs).scan(0, |end, column| {
         *end += column.len();
         Some((*end - column.len()..*end, column[0].text.is_none()))
@@ -38,8 +47,9 @@ pub(crate) fn row_leak_warning(splits: &[Split; 2], inputs: &[Column]) -> Option
     };
     let is_measured = |(column, is_numeric): &(Range<usize>, bool)| {
         let mut values = BTreeSet::new();
-        let is_varied =
-            |row| values.insert(level(train.row(row), column)) && values.len() >= MIN_VALUES;
+        let is_varied = |row| {
+            values.insert(level(train.read([row]).row(0), column)) && values.len() >= MIN_VALUES
+        };
         *is_numeric && (0..train.count().min(MAX_ROWS)).any(is_varied)
     };
     let measured: Vec<Range<usize>> = ends.filter(is_measured).map(|(column, _)| column).collect();
@@ -54,7 +64,7 @@ pub(crate) fn row_leak_warning(splits: &[Split; 2], inputs: &[Column]) -> Option
     };
     // With few inputs, wide gaps come by chance.
     let factor = 3 + 16 / measured.len() as u64;
-    let examined = Examined::of(splits, MAX_ROWS, features)?;
+    let examined = Examined::of(splits, features)?;
     let copied = Some(examined.percent(distance, |sorted| has_gap(sorted, factor)))
         .filter(|percent| *percent >= 40);
     let advice = "name related rows in a column `group`, or give train.csv and test.csv";
@@ -63,12 +73,32 @@ pub(crate) fn row_leak_warning(splits: &[Split; 2], inputs: &[Column]) -> Option
         .map(|percent| warning(percent, "rows", advice, "Name related rows in a column `group`"))
 }
 
-pub(crate) fn image_leak_warning(splits: &[Split; 2], dims: Dims) -> Option<Remark> {
+/// Compares some test images with all training images of their classes. `thumbnail` gives that of a row.
+pub(crate) fn image_leak_warning(
+    [train, test]: &[Vec<Sample<'_>>; 2],
+    thumbnail: &dyn Fn(usize) -> Thumbnail,
+) -> Option<Remark> {
     let is_copied = |sorted: &[u64]| {
         sorted.first().is_some_and(|nearest| *nearest < UNRELATED / 50) || has_gap(sorted, 2)
     };
-    let examined = Examined::of(splits, usize::MAX, |pixels| Thumbnail::of(dims, pixels))?;
-    let percent = examined.percent(Thumbnail::distance, is_copied);
+    let test =
+        Some(&test[..test.len().min(MAX_EXAMINED)]).filter(|test| test.len() >= MIN_EXAMINED)?;
+    let mut examined = BTreeMap::<Label, Vec<(Thumbnail, Vec<u64>)>>::new();
+    for sample in test {
+        examined.entry(sample.label).or_default().push((thumbnail(sample.row), Vec::new()));
+    }
+    for sample in train {
+        let Some(class) = examined.get_mut(&sample.label) else { continue };
+        let trained = thumbnail(sample.row);
+        for (tested, distances) in class {
+            distances.push(tested.distance(&trained));
+            if distances.len() == MAX_DISTANCES {
+                *distances = smallest(std::mem::take(distances));
+            }
+        }
+    }
+    let nearest = examined.into_values().flatten().map(|(_, distances)| smallest(distances));
+    let percent = 100 * nearest.filter(|sorted| is_copied(sorted)).count() / test.len();
     (percent >= 30).then(|| {
         warning(
             percent,
@@ -95,17 +125,17 @@ fn has_gap(sorted: &[u64], factor: u64) -> bool {
 
 /// The labels and features of the first samples of both splits.
 struct Examined<T> {
-    train: Vec<(u8, T)>,
-    test: Vec<(u8, T)>,
+    train: Vec<(Label, T)>,
+    test: Vec<(Label, T)>,
 }
 
 impl<T> Examined<T> {
-    fn of([train, test]: &[Split; 2], most: usize, features: impl Fn(&[u8]) -> T) -> Option<Self> {
-        let first = |split: &Split, count: usize| -> Vec<(u8, T)> {
+    fn of([train, test]: &[Split; 2], features: impl Fn(&[u8]) -> T) -> Option<Self> {
+        let first = |split: &Split, count: usize| -> Vec<(Label, T)> {
             let labels = split.labels().iter().take(count).enumerate();
-            labels.map(|(row, label)| (*label, features(split.images(1).row(row)))).collect()
+            labels.map(|(row, label)| (*label, features(split.read([row]).row(0)))).collect()
         };
-        let most = most.min(MAX_COMPARED / train.images(1).width().max(256));
+        let most = MAX_ROWS.min(MAX_COMPARED / train.width().max(256));
         Some(Self { train: first(train, most), test: first(test, MAX_EXAMINED) })
             .filter(|examined| examined.test.len() >= MIN_EXAMINED)
     }

@@ -7,6 +7,7 @@ mod copies;
 pub(crate) mod division;
 pub(crate) mod folds;
 mod leaks;
+mod neighbours;
 pub(crate) mod order;
 pub(crate) mod photos;
 pub(crate) mod subjects;
@@ -15,6 +16,7 @@ mod union_find;
 
 use std::collections::BTreeMap;
 
+use crate::label::{Label, class_sizes};
 pub(crate) use leaks::{image_leak_warning, row_leak_warning};
 use order::{Sample, hold_out_evenly};
 
@@ -36,13 +38,12 @@ fn hold_out_by_rank<'a>(
     let Some(groups) = groups else { return hold_out_evenly(samples, share) };
     samples.sort_unstable_by_key(|sample| (sample.key, sample.label));
     let mut members = BTreeMap::<usize, Vec<Sample<'_>>>::new();
-    let mut sizes = [0_usize; 256];
+    let sizes = class_sizes(samples.iter().map(|sample| sample.label));
     for sample in samples {
-        sizes[usize::from(sample.label)] += 1;
         members.entry(groups[sample.row]).or_default().push(sample);
     }
     // A group with several labels counts for its rarest class.
-    let mut classes = BTreeMap::<Option<u8>, Vec<Vec<Sample<'_>>>>::new();
+    let mut classes = BTreeMap::<Option<Label>, Vec<Vec<Sample<'_>>>>::new();
     for group in members.into_values() {
         let rarest = group
             .iter()

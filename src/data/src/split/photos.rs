@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{
-    copies::{Class, Needs},
+    copies::{Class, Needs, Search},
     division::{
         Splitter,
         identity::{Identities, Identity, Scheme},
@@ -16,12 +16,20 @@ use super::{
 };
 use crate::{
     set::features::FileHash,
-    source::{choices::GroupBy, hints::Hints, reading::Reading, remark::Remark},
+    source::{
+        choices::{GroupBy, SplitRule},
+        hints::Hints,
+        reading::Reading,
+        remark::Remark,
+    },
     summary::{counted, listed_names},
 };
 
-/// Pairs of images that are compared, at most. In larger sets only neighbours by name are.
+/// Pairs of images that are compared, at most. Larger sets need an index, which the ranked split does not use.
 pub(crate) const MAX_PAIRS: usize = 30_000_000;
+
+/// Up to this size of a class, comparing all pairs is as fast as an index.
+const SMALL_CLASS: usize = 600;
 
 const RELATED: &str = "are near copies or frames of a series, and are held out only as groups";
 
@@ -76,7 +84,7 @@ impl Photos<'_> {
             for_split.join_equal(self.files.iter().map(Option::as_ref));
             for_folds.join_equal(self.files.iter().map(Option::as_ref));
         } else {
-            remarks = self.join_copies(&mut for_split, &mut for_folds);
+            remarks = self.join_copies(hints, &mut for_split, &mut for_folds);
         }
         let found = subjects::find(self.samples, self.names, self.columns, hints)?;
         if let Some(subjects) = found.as_ref().filter(|subjects| subjects.are_used) {
@@ -118,7 +126,23 @@ impl Photos<'_> {
         Identities { by_row, scheme: Scheme { fingerprints: Scheme::FILES, positions } }
     }
 
-    fn join_copies(&self, for_split: &mut UnionFind, for_folds: &mut UnionFind) -> Vec<Remark> {
+    fn search(&self, class_size: usize, hints: &Hints) -> Search {
+        let reach = 2 * self.max_pairs / self.samples.len();
+        if hints.split.rule == SplitRule::Ranked || !hints.is_current() {
+            Search::Following(reach)
+        } else if class_size <= reach.max(SMALL_CLASS) {
+            Search::Following(class_size)
+        } else {
+            Search::Index
+        }
+    }
+
+    fn join_copies(
+        &self,
+        hints: &Hints,
+        for_split: &mut UnionFind,
+        for_folds: &mut UnionFind,
+    ) -> Vec<Remark> {
         let mut images = self.samples.to_vec();
         images.sort_unstable_by_key(|image| {
             let name = self.names[image.row];
@@ -132,7 +156,7 @@ impl Photos<'_> {
                 images,
                 names: images.iter().map(|image| self.names[image.row]).collect(),
                 thumbnails: images.iter().map(|image| (self.thumbnail)(image.row)).collect(),
-                reach: 2 * self.max_pairs / self.samples.len(),
+                search: self.search(images.len(), hints),
             };
             let small = class.copies(Needs::SPLIT);
             let large = small.is_incomplete.then(|| class.copies(Needs::FOLDS));

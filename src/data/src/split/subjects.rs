@@ -103,25 +103,18 @@ fn candidates(samples: &[Sample<'_>], names: &[&[u8]], columns: &[ListColumn]) -
     all.sort_by_cached_key(Subjects::count);
     let paths: Vec<String> =
         names.iter().map(|name| String::from_utf8_lossy(name).to_lowercase()).collect();
-    let keys = |key: &dyn Fn(&str) -> Option<String>| paths.iter().map(|path| key(path)).collect();
+    let mut add = |source, are_named, key: &dyn Fn(&str) -> Option<String>| {
+        let keys: Vec<_> = paths.iter().map(|path| key(path)).collect();
+        if keys.iter().flatten().count() * 2 > samples.len() {
+            all.push(new(source, keys, are_named));
+        }
+    };
     for level in 0..MAX_LEVELS {
-        all.push(new(
-            GroupBy::Folder,
-            keys(&|path| subject_of_folder(folder_at(path, level)?)),
-            true,
-        ));
-        all.push(new(
-            GroupBy::Folder,
-            keys(&|path| folder_at(path, level).map(str::to_owned)),
-            false,
-        ));
+        add(GroupBy::Folder, true, &|path| subject_of_folder(folder_at(path, level)?));
+        add(GroupBy::Folder, false, &|path| folder_at(path, level).map(str::to_owned));
     }
-    all.push(new(GroupBy::Name, keys(&|path| subject_in(stem(path))), true));
-    all.push(new(GroupBy::Name, keys(&|path| start_of_name(stem(path))), false));
-    all.retain(|subjects| {
-        matches!(subjects.source, GroupBy::Column(_))
-            || subjects.keys.iter().flatten().count() * 2 > samples.len()
-    });
+    add(GroupBy::Name, true, &|path| subject_in(stem(path)));
+    add(GroupBy::Name, false, &|path| start_of_name(stem(path)));
     all
 }
 
@@ -140,7 +133,7 @@ impl Subjects {
 
     /// Whether the average class has this many subjects, and they have several photos in it.
     fn divide(&self, samples: &[Sample<'_>], per_class: usize) -> bool {
-        let classes: BTreeSet<u8> = samples.iter().map(|sample| sample.label).collect();
+        let classes: BTreeSet<_> = samples.iter().map(|sample| sample.label).collect();
         let photos = samples.iter().filter(|sample| self.keys[sample.row].is_some()).count();
         let pairs = self.pairs(samples);
         let repeat = if self.are_named { pairs * 10 <= photos * 9 } else { pairs * 2 <= photos };

@@ -109,7 +109,7 @@ impl BlobSource for Serving {
 
     fn index(&self, file: BlobRef) -> Option<Bytes> {
         match self.set(&file.hash) {
-            Some(set) => Some(set.manifest()),
+            Some(set) => Some(set.manifest_page(file)),
             None => index_of(file.size, |offset, len| self.part(&file.hash, offset, len)),
         }
     }

@@ -1,11 +1,14 @@
 //! A data set as a file, whose name is the hash of its manifest.
 
 use bytes::Bytes;
-use ffp2p_proto::Hash;
+use ffp2p_proto::{BlobRef, Hash};
 
-use crate::data::{
-    Data,
-    manifest::{MAX_MANIFEST, PIECE},
+use crate::{
+    data::{
+        Data,
+        manifest::{MAX_MANIFEST, PIECE},
+    },
+    node::sharing::manifest_pages::page,
 };
 
 #[derive(Debug)]
@@ -34,13 +37,17 @@ impl ServedSet {
         self.manifest.clone()
     }
 
+    pub(crate) fn manifest_page(&self, asked: BlobRef) -> Bytes {
+        page(&self.manifest, asked)
+    }
+
     pub(crate) fn image_width(&self) -> Option<usize> {
         self.data.manifest()?.image_width()
     }
 
     pub(crate) fn part(&self, offset: u64, len: u32) -> Option<Bytes> {
-        let content_len = self.data.manifest()?.content_len();
-        let offset = usize::try_from(offset).ok().filter(|offset| *offset < content_len)?;
-        self.data.piece(offset / PIECE, offset % PIECE, len as usize).map(Bytes::from)
+        let number = usize::try_from(offset / PIECE as u64).ok()?;
+        (offset < self.data.manifest()?.content_len()).then_some(())?;
+        self.data.piece(number, (offset % PIECE as u64) as usize, len as usize).map(Bytes::from)
     }
 }

@@ -22,8 +22,8 @@ use crate::{
 /// Federated machines must agree without comparing their photos. Each is taken to have this many.
 const FEDERATED_PHOTOS: u32 = 1024;
 
-/// The side at which these images are tuned.
-pub(crate) fn tuning_side(given: &SpecBuilder, images: &Data) -> usize {
+/// The side at which so many photos are tuned.
+pub(crate) fn tuning_side(given: &SpecBuilder, side_of_files: usize, photos: u32) -> usize {
     let pretrained = tuned_network(given);
     let Method { side, .. } = method(pretrained, given);
     let typed_or_native = native_side(pretrained).map(|native| given.resolution.unwrap_or(native));
@@ -32,7 +32,7 @@ pub(crate) fn tuning_side(given: &SpecBuilder, images: &Data) -> usize {
         None if given.is_federated() => {
             typed_or_native.unwrap_or(side(pretrained, CAMERA_SIDE, FEDERATED_PHOTOS))
         }
-        None => tuning_effort(given, pretrained, images.usual_side(), images.shape().train).0,
+        None => tuning_effort(given, pretrained, side_of_files, photos).0,
     };
     pretrained.limit_side(side)
 }

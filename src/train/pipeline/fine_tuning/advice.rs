@@ -45,8 +45,11 @@ fn times(seconds: f64, speedup: f64) -> String {
 /// Says how good the quick model of a tuning is.
 pub(crate) fn baseline_note(Run { spec, data, .. }: &Run) -> Option<String> {
     let answers = baseline_answers(spec)?;
-    let correct =
-        answers.iter().zip(data.test_labels()).filter(|(answer, label)| answer == label).count();
+    let correct = answers
+        .iter()
+        .zip(data.test_split().labels())
+        .filter(|(answer, label)| answer == label)
+        .count();
     let percent = 100.0 * correct as f64 / answers.len().max(1) as f64;
     let score = (!answers.is_empty()).then(|| format!(", with {percent:.1} % on the test photos"));
     let score = score.unwrap_or_default();

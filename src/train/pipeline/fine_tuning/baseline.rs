@@ -8,7 +8,7 @@ use std::{
 use crate::{
     backbone::{FeaturesError, blob_of},
     cache::models::keep_model,
-    data::{BackboneId, Baseline, Data, Fold, counted, folds},
+    data::{BYTE_CLASSES, BackboneId, Baseline, Data, Fold, counted, folds, label::class_sizes},
     events::{Stage, notes::note},
     ff::Inline,
     model::{Fit, HeldOut, Model, leaves_choice_open},
@@ -28,6 +28,12 @@ use crate::{
 /// One photo in this many is held out, until there are enough.
 const FOLDS: usize = 8;
 const ENOUGH_PHOTOS: usize = 300;
+
+/// More than 256 classes get more in proportion, up to this many: a checkpoint holds their scores for every class.
+const MAX_PHOTOS: usize = 2000;
+
+/// The folds that are tried.
+const MAX_CANDIDATES: usize = 320;
 
 /// The quick run, and what came of its trial. Only the id of its data depends on the test photos.
 pub(in crate::train::pipeline) struct QuickModel {
@@ -52,7 +58,7 @@ enum Outcome {
 impl QuickModel {
     /// The same for these features; `None` if their training split differs.
     fn for_features(mut self, features: &Data) -> Option<Self> {
-        if self.run.data.train(1) != features.train(1) {
+        if self.run.data.train_split() != features.train_split() {
             return None;
         }
         self.run.data = features.clone();
@@ -171,7 +177,10 @@ impl Pipeline<'_> {
             file: keep(&model, &quick.data)
                 .map_err(|error| FeaturesError::QuickModel(error.to_string()))?,
             backbone,
-            labels: held_out.iter().map(|at| quick.data.train_labels()[*at as usize]).collect(),
+            labels: held_out
+                .iter()
+                .map(|at| quick.data.train_split().labels()[*at as usize])
+                .collect(),
             held_out: held_out.clone(),
             errors: trial.errors(fit),
             correct: trial.correct(),
@@ -187,8 +196,8 @@ impl Pipeline<'_> {
 /// The number of training photos, if they are enough to judge by, and cross-validation gets them all right.
 fn flawless_photos(quick: &Run, pool: &Pool) -> Option<usize> {
     let photos =
-        Some(quick.data.train_labels().len()).filter(|photos| !leaves_choice_open(*photos))?;
-    let correct = pool.map(&quick.data.folds(cross_validation::FOLDS), |fold| {
+        Some(quick.data.train_split().count()).filter(|photos| !leaves_choice_open(*photos))?;
+    let correct = pool.map(&Vec::from_iter(quick.data.folds(cross_validation::FOLDS)), |fold| {
         TrainingFold::new(&quick.data, fold)
             .run(quick, quick.spec.epochs, &Inline, &|| ())
             .map_or(0, |trial| trial.correct())
@@ -218,18 +227,25 @@ fn margin(photos: usize, correct: usize, epochs: u64) -> Option<usize> {
 
 /// Photos that belong together stay on one side, unless such groups are too large or too few for that.
 fn held_out_fold(data: &Data) -> Option<Fold> {
-    let labels = data.train_labels();
-    let count = FOLDS.max(labels.len() / ENOUGH_PHOTOS);
+    let labels = data.train_split().labels();
+    let enough =
+        (ENOUGH_PHOTOS * data.shape().classes / BYTE_CLASSES).clamp(ENOUGH_PHOTOS, MAX_PHOTOS);
+    let count = FOLDS.max(labels.len() / enough);
     let wanted = labels.len().div_ceil(count);
-    let classes = |samples: &[u32]| {
-        samples.iter().map(|at| labels[*at as usize]).collect::<std::collections::BTreeSet<u8>>()
+    let sizes = class_sizes(labels.iter().copied());
+    let leaves_all_classes = |held_out: &[u32]| {
+        let taken = class_sizes(held_out.iter().map(|at| labels[*at as usize]));
+        taken.iter().zip(&sizes).all(|(taken, size)| *taken == 0 || taken < size)
     };
     let suits = |fold: &Fold| {
         (wanted / 2..=2 * wanted).contains(&fold.held_out.len())
-            && classes(&fold.held_out).is_subset(&classes(&fold.learnt))
+            && leaves_all_classes(&fold.held_out)
     };
     let ungrouped = || folds(labels, &Vec::from_iter(0..labels.len() as u32), count);
-    data.folds(count).into_iter().find(suits).or_else(|| ungrouped().into_iter().find(suits))
+    data.folds(count)
+        .take(MAX_CANDIDATES)
+        .find(suits)
+        .or_else(|| ungrouped().take(MAX_CANDIDATES).find(suits))
 }
 
 fn keep(model: &Model, data: &Data) -> std::io::Result<BackboneId> {
@@ -255,7 +271,9 @@ mod tests {
         let features = |train: u8, test: u8| {
             let values = [vec![train; 40 * 960], vec![test; 10 * 960]].concat();
             let backbone = BackboneId::torchvision().with_stages(96);
-            Data::open("digits:40+10").unwrap().with_features(backbone, 960, values)
+            Data::open("digits:40+10")
+                .unwrap()
+                .with_features(backbone, &crate::data::StoredRows::from_bytes(values, 960))
         };
         let run = |features| Spec::builder().check(features).unwrap();
         let early = || QuickModel { run: run(features(1, 0)), outcome: Outcome::NotComparable };

@@ -39,6 +39,17 @@ impl Tuned {
 }
 
 impl RunConfig {
+    /// The pretrained networks that the flags mean before any photo is seen.
+    pub(super) fn networks(&self, fallback: Fallback) -> Result<Option<BackboneId>, FeaturesError> {
+        match &self.settings.features {
+            Some(asked) => backbone::resolve(asked, fallback),
+            None if self.settings.tune == Some(true) && self.rules_out_lora().is_some() => {
+                Ok(Some(backbone::resnet_weights(fallback)))
+            }
+            None => Ok(Some(backbone::default_weights(fallback))),
+        }
+    }
+
     fn may_compare(&self) -> bool {
         self.settings.compare != Some(false) && !self.settings.is_federated()
     }
@@ -105,13 +116,7 @@ impl Reader<'_> {
 
 impl Pipeline<'_> {
     pub(super) fn network_to_tune(&self) -> Result<Tuned, FeaturesError> {
-        let networks = match (&self.config.settings.features, self.config.rules_out_lora()) {
-            (Some(asked), _) => {
-                backbone::resolve(asked, self.fallback)?.ok_or(FeaturesError::NothingToTune)?
-            }
-            (None, None) => backbone::default_weights(self.fallback),
-            (None, Some(_)) => backbone::resnet_weights(self.fallback),
-        };
+        let networks = self.config.networks(self.fallback)?.ok_or(FeaturesError::NothingToTune)?;
         let tunable = networks
             .networks()
             .filter_map(|weights| Some((pretrained_of(&weights).for_tuning()?, weights)));
@@ -131,11 +136,12 @@ impl Pipeline<'_> {
         images: &Data,
     ) -> Result<Tuned, FeaturesError> {
         let has_quick_model = network.pretrained.uses_lora() && self.config.may_compare();
-        let Some(networks) = has_quick_model.then(|| self.stronger_default(images)).flatten()
+        let Some(networks) =
+            has_quick_model.then(|| self.stronger_default(images)).transpose()?.flatten()
         else {
             return Ok(network);
         };
-        self.reader.fetch_only(&network.weights);
+        self.reader.fetch_only(&network.weights)?;
         backbone::require_files(&network.weights)?;
         Ok(Tuned { networks, ..network })
     }
@@ -146,7 +152,7 @@ impl Pipeline<'_> {
         network: &Tuned,
         images: &Data,
     ) -> Result<SpecBuilder, FeaturesError> {
-        self.reader.fetch(&network.networks);
+        self.reader.fetch(&network.networks)?;
         backbone::require_files(&network.networks)?;
         self.reader.frame(&self.request.source, images, &network.networks, &self.config.settings)
     }
@@ -157,10 +163,11 @@ impl Pipeline<'_> {
         network: &Tuned,
         images: &Data,
         settings: &SpecBuilder,
-    ) -> Result<Option<BackboneId>, FeaturesError> {
+    ) -> Result<Option<BackboneId>, SpecArgsError> {
         if !network.pretrained.uses_lora() || !self.config.may_compare() {
             self.reader.progress.forecast(Stage::Features, 0.0);
-            return self.reader.load(&network.weights).map(|_| None);
+            self.reader.load(&network.weights)?;
+            return Ok(None);
         }
         let id = backbone::framed(&network.networks, settings, images);
         self.load(&id, images, &self.config.quick_settings(), Stage::QuickModel)?;
@@ -178,7 +185,10 @@ impl Pipeline<'_> {
         if !network.is_in_quick_model() {
             settings.resolution = backbone::least_resolution(images.shape().train);
         }
-        let side = self.config.reading.image_size.unwrap_or_else(|| tuning_side(&settings, images));
+        let side =
+            self.config.reading.image_size.unwrap_or_else(|| {
+                tuning_side(&settings, images.usual_side(), images.shape().train)
+            });
         let is_squeezed = backbone::squeezes(&settings, images);
         let data = self.reader.resize(
             &self.request.source,
@@ -195,17 +205,18 @@ impl Pipeline<'_> {
             }));
         }
         let run = Run { spec, data, start: None };
+        self.check_memory(&run)?;
         cost::forecast(&self.reader, &run, &network.weights);
         Ok(run)
     }
 
     pub(super) fn quick_run(&self, features: Data) -> Result<Run, SpecArgsError> {
         let settings = self.config.quick_settings();
-        Ok(self.select(
+        self.select(
             settings.check(features).map_err(SpecArgsError::Spec)?,
             &settings,
             Stage::QuickModel,
-        ))
+        )
     }
 
     /// The run that a tuned model's photos give without `--tune`.

@@ -5,7 +5,7 @@ use crate::{
     data::{BackboneId, Images},
     events::Stage,
     model::OodDetector,
-    spec::{MAX_SPEC_BYTES, Problem, Run, SpecError, feature_count, nearest_side, pretrained_of},
+    spec::{Problem, Run, SpecError, feature_count, nearest_side, pretrained_of},
     train::{config::SpecArgsError, pipeline::preparation::Pipeline},
 };
 
@@ -62,10 +62,10 @@ impl Pipeline<'_> {
             extensions.ood_detector = detector.map(|detector| detector.to_text());
         });
         // The names of the classes may have taken the room.
-        if run.spec.canonical().len() > MAX_SPEC_BYTES {
+        if run.spec.is_too_long() {
             run.spec.edit(|extensions| extensions.ood_detector = None);
         }
-        if run.spec.canonical().len() > MAX_SPEC_BYTES {
+        if run.spec.is_too_long() {
             return Err(SpecArgsError::Spec(SpecError {
                 setting: "data",
                 value: run.spec.data,

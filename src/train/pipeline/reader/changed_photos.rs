@@ -4,6 +4,7 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
+    ffi::OsString,
     path::{Path, PathBuf},
     time::SystemTime,
 };
@@ -13,11 +14,16 @@ use crate::{
     backbone::FeaturesError,
     data::{Source, counted, image_paths, listed_names},
     events::notes::note,
+    system::pool::Pool,
     train::config::SpecArgsError,
 };
 
 /// The readings of one job, if each loses a photo that it needs.
 const MAX_READINGS: usize = 8;
+
+/// The files that a thread looks up at a time. The threads mostly wait for the disk.
+const BATCH: usize = 4096;
+const MAX_THREADS: usize = 4;
 
 /// An error that may mean that a photo was not found again.
 pub(crate) trait ReadError {
@@ -42,8 +48,8 @@ struct FileState {
     modified: Option<SystemTime>,
 }
 
-/// The photos of a folder at one moment. It is empty for an archive.
-struct Listing(BTreeMap<PathBuf, FileState>);
+/// The photos of a folder at one moment. It is empty for an archive. Paths compare faster as strings.
+struct Listing(BTreeMap<OsString, FileState>);
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Change {
@@ -54,23 +60,33 @@ enum Change {
 
 impl Listing {
     fn of(folder: &Path) -> Self {
-        let with_state = |path: PathBuf| {
-            let file = folder.join(&path).metadata().ok()?;
-            Some((path, FileState { len: file.len(), modified: file.modified().ok() }))
+        let with_state = |path: &PathBuf| {
+            let file = folder.join(path).metadata().ok()?;
+            Some((
+                path.as_os_str().to_owned(),
+                FileState { len: file.len(), modified: file.modified().ok() },
+            ))
         };
-        Self(image_paths(folder).into_iter().flatten().filter_map(with_state).collect())
+        let paths = image_paths(folder).unwrap_or_default();
+        let batches = Vec::from_iter(paths.chunks(BATCH));
+        let pool = Pool::new(batches.len().clamp(1, MAX_THREADS));
+        let states =
+            pool.map(&batches, |batch| Vec::from_iter(batch.iter().filter_map(with_state)));
+        drop(paths);
+        Self(states.into_iter().flatten().collect())
     }
 
     /// New photos are no change: they wait for the next job.
     fn changes(&self, later: &Self) -> BTreeMap<Change, Vec<String>> {
         let arrived = later.0.iter().filter(|(path, _)| !self.0.contains_key(*path));
-        let arrived: BTreeSet<_> = arrived.map(|(path, state)| (path.file_name(), state)).collect();
+        let arrived: BTreeSet<_> =
+            arrived.map(|(path, state)| (Path::new(path).file_name(), state)).collect();
         let mut changes = BTreeMap::<_, Vec<_>>::new();
         for (path, state) in &self.0 {
             let change = match later.0.get(path) {
                 Some(now) if now == state => continue,
                 Some(_) => Change::Edited,
-                None if arrived.contains(&(path.file_name(), state)) => Change::Moved,
+                None if arrived.contains(&(Path::new(path).file_name(), state)) => Change::Moved,
                 None => Change::Vanished,
             };
             changes.entry(change).or_default().push(path.display().to_string());

@@ -1,15 +1,15 @@
-//! The stages that read files. What is slow to decode is cached, and any cache error falls back to reading the files.
+//! The stages that read files. What they decode is cached, and any cache error falls back to reading the files.
 
 mod changed_photos;
+mod journals;
 
 use std::{
-    cell::Cell,
+    cell::{Cell, RefCell},
     sync::Arc,
     time::{Duration, Instant},
 };
 
-use ffp2p_files::create_private_folder;
-
+use self::journals::Journals;
 use super::{
     forecast::{self, Job, SharedStages},
     request::DataRequest,
@@ -17,13 +17,18 @@ use super::{
 use crate::{
     backbone::{self, Backbone, FeaturesError, Help, OverlappedStep, Team, pooled::Pooled},
     cache::{Cache, decoded::DecodedSet},
-    data::{BackboneId, Data, DataError, DecodedPhotos, Frame, Reading, Source, Turn, Watch},
+    data::{
+        BackboneId, Data, DataError, Frame, FrameForecast, Reading, Source, Turn, label,
+        memory::room,
+    },
     events::{EventSink, Stage, progress::Progress},
     store::kept::listing::kept_runs,
 };
 
-/// Reads that take at least this long are cached.
+/// A run on pixels gets a copy of its set if the reading took this long, up to this size.
 const SLOW_READ: Duration = Duration::from_secs(3);
+const MAX_COPIED_BYTES: u64 = 6 << 30;
+
 const PREVIEW_SIDE: usize = 64;
 
 /// Tries to put a backbone into the cache.
@@ -33,7 +38,8 @@ pub(crate) type Fetch<'a> = dyn Fn(&BackboneId, &mut dyn EventSink) + 'a;
 pub(crate) struct Reader<'a> {
     pub(super) progress: Progress<'a>,
     pub(super) job: Job,
-    pub(super) decoded: DecodedPhotos,
+    journals: RefCell<Journals>,
+    was_slow: Cell<bool>,
     is_loaded: Cell<bool>,
     pub(super) team: Option<&'a Team>,
     pub(super) shared_stages: SharedStages,
@@ -42,17 +48,26 @@ pub(crate) struct Reader<'a> {
 
 impl<'a> Reader<'a> {
     pub(super) fn new(job: Job, sink: &'a mut dyn EventSink) -> Self {
-        let decoded =
-            if job.has_network { DecodedPhotos::with_room() } else { DecodedPhotos::default() };
         Self {
             progress: Progress::new(sink),
             job,
-            decoded,
+            journals: RefCell::default(),
+            was_slow: Cell::new(false),
             is_loaded: Cell::new(false),
             team: None,
             shared_stages: SharedStages::default(),
             fetch: None,
         }
+    }
+
+    /// It then reads every file, whatever its size and time say.
+    pub(crate) fn without_index(mut self) -> Self {
+        self.journals.get_mut().ignore_index();
+        self
+    }
+
+    pub(super) fn expect_frames(&self, frames: Arc<FrameForecast>) {
+        self.journals.borrow_mut().expect_frames(frames);
     }
 
     pub(super) fn with_help(self, fetch: &'a Fetch<'a>, team: Option<&'a Team>) -> Self {
@@ -63,13 +78,14 @@ impl<'a> Reader<'a> {
         self.team.filter(|team| !team.is_tainted()).map(|team| Help { team, steps })
     }
 
-    /// Scans, decodes and splits a set, unless the cache has it.
+    /// Scans, decodes and splits a set. Unchanged image files are skipped.
     pub(crate) fn read(&self, request: &DataRequest) -> Result<Data, DataError> {
         if matches!(request.source, Source::Folder { .. } | Source::Csv { .. }) {
             self.progress.begin(Stage::Scan);
         }
         let began = Instant::now();
         let mut watch = |done: usize, of: usize| {
+            self.journals.borrow_mut().note_files(of);
             if done.is_power_of_two() || done + 1 == of {
                 forecast::while_decoding(
                     &self.progress,
@@ -84,7 +100,31 @@ impl<'a> Reader<'a> {
                 self.progress.begin(Stage::Split)
             }
         };
-        read_with(Cache::of_user().ok().as_ref(), SLOW_READ, request, &self.decoded, &mut watch)
+        let DataRequest { source, reading, hints } = request;
+        let workspace = self.journals.borrow_mut().workspace(source);
+        let data = source.read_in(&workspace, reading, hints, &mut watch);
+        self.was_slow.set(self.was_slow.get() || began.elapsed() >= SLOW_READ);
+        data
+    }
+
+    /// With a copy in the cache, a run on the pixels of image files goes on after those have changed.
+    pub(super) fn keep_for_run(
+        &self,
+        DataRequest { source, reading, hints }: &DataRequest,
+        data: &Data,
+    ) {
+        // Copying a set that is larger than the memory would take a disk access for every sample.
+        let most = MAX_COPIED_BYTES.min(room().unwrap_or(u64::MAX));
+        let is_wanted = data.has_originals()
+            && self.was_slow.get()
+            && data.manifest().is_some_and(|manifest| manifest.content_len() <= most);
+        if is_wanted
+            && let Ok(cache) = Cache::of_user()
+            && !cache.has(data.id())
+        {
+            let key = format!("{:?} {reading:?} {}", source.clone().anywhere(), hints.cache_key());
+            DecodedSet::new(&cache, &key, stamp_of(data)).save(data, has_unfinished_run);
+        }
     }
 
     /// Reads images at a small size, which gives labels and splits for photos of any size.
@@ -103,22 +143,23 @@ impl<'a> Reader<'a> {
         pooled: &Pooled,
         request: &DataRequest,
     ) -> Result<Data, FeaturesError> {
-        self.fetch(pooled.backbone());
+        self.fetch(pooled.backbone())?;
         forecast::while_decoding(&self.progress, self.job, 0, 0.0);
         pooled.read(&request.reading, &request.hints, &mut self.progress.watch(Stage::Features))
     }
 
-    /// If that fails, the stage that needs the network says so.
-    pub(super) fn fetch(&self, id: &BackboneId) {
-        self.fetch_only(id);
-        self.offer_weights(id);
+    /// If the network cannot be had, the stage that needs it says so.
+    pub(super) fn fetch(&self, id: &BackboneId) -> Result<(), FeaturesError> {
+        self.fetch_only(id).map(|()| self.offer_weights(id))
     }
 
     /// The same without telling helpers.
-    pub(super) fn fetch_only(&self, id: &BackboneId) {
+    pub(super) fn fetch_only(&self, id: &BackboneId) -> Result<(), FeaturesError> {
+        backbone::check_memory(id)?;
         if let Some(fetch) = self.fetch {
             self.progress.with_sink(|sink| fetch(&id.weights(), sink));
         }
+        Ok(())
     }
 
     /// Helpers then fetch these networks while this machine reads on.
@@ -127,7 +168,7 @@ impl<'a> Reader<'a> {
     }
 
     pub(super) fn load(&self, id: &BackboneId) -> Result<Arc<Backbone>, FeaturesError> {
-        self.fetch(id);
+        self.fetch(id)?;
         if !self.is_loaded.replace(true) {
             self.progress.begin(Stage::Load);
         }
@@ -142,26 +183,16 @@ impl<'a> Reader<'a> {
         frame: Frame,
     ) -> Result<Data, FeaturesError> {
         let mut watch = self.progress.watch(Stage::Resize);
-        let state = [images.id().as_bytes(), images.files().as_flattened()].concat();
-        let stamp = blake3::hash(&state).to_hex().to_string();
         let key = format!("{:?} photos {frame:?}", source.clone().anywhere());
-        let cache =
-            Cache::of_user().ok().filter(|cache| create_private_folder(cache.path()).is_ok());
-        let cached = cache.as_ref().map(|cache| DecodedSet::new(cache, &key, stamp));
+        let cache = Cache::of_user().ok();
+        let cached = cache.as_ref().map(|cache| DecodedSet::new(cache, &key, stamp_of(images)));
         let photos = match cached.as_ref().and_then(DecodedSet::samples) {
             Some(photos) => photos,
             None => {
-                let beside =
-                    cache.as_ref().and_then(|cache| tempfile::tempfile_in(cache.path()).ok());
-                let file = beside.map_or_else(tempfile::tempfile, Ok);
-                let file = file.map_err(|error| FeaturesError::Disk(error.to_string()))?;
-                let reduced =
-                    backbone::reduce(images, source, frame, file, &self.decoded, &mut watch)?
-                        .with_origin(images);
-                if let Some(cached) = &cached {
-                    cached.save(&reduced, has_unfinished_run);
-                }
-                cached.as_ref().and_then(DecodedSet::samples).unwrap_or(reduced)
+                let reduced = backbone::reduce(images, source, frame, &mut watch)?;
+                cached
+                    .and_then(|cached| cached.save(&reduced, has_unfinished_run))
+                    .unwrap_or(reduced)
             }
         };
         Ok(photos.with_origin(images).with_cues_of(images))
@@ -197,48 +228,22 @@ impl<'a> Reader<'a> {
                 revise(done, of);
             }
         };
-        let features = backbone::extract_with(
-            images,
-            Some(source),
-            id,
-            turn,
-            self.help(steps),
-            &self.decoded,
-            &mut watch,
-        );
-        self.decoded.clear();
-        features
+        backbone::extract_with(images, Some(source), id, turn, self.help(steps), &mut watch)
     }
 }
 
-fn read_with(
-    cache: Option<&Cache>,
-    threshold: Duration,
-    DataRequest { source, reading, hints }: &DataRequest,
-    decoded: &DecodedPhotos,
-    watch: &mut Watch<'_>,
-) -> Result<Data, DataError> {
-    // What is left after a model's own samples serves only once.
-    let stamp = hints.seen.is_empty().then(|| source.stamp(reading, hints)).flatten();
-    let Some((cache, stamp)) = cache.zip(stamp) else {
-        return source.read_keeping(reading, hints, decoded, watch);
-    };
-    let key = format!("{:?} {reading:?} {}", source.clone().anywhere(), hints.cache_key());
-    let cached = DecodedSet::new(cache, &key, stamp.clone());
-    if let Some(data) = cached.load() {
-        return Ok(data);
+/// A hash of all that the samples of these images follow from. For files, it takes no pass over the pixels.
+fn stamp_of(images: &Data) -> String {
+    let mut hasher = blake3::Hasher::new();
+    let pixels = images.files().is_empty().then(|| images.id());
+    hasher.update(
+        format!("{:?}", (pixels, images.shape(), images.names(), images.conventions().tones()))
+            .as_bytes(),
+    );
+    for split in [images.train_split(), images.test_split()] {
+        hasher.update(&label::to_bytes(split.labels(), images.shape().classes));
     }
-    let began = Instant::now();
-    let data = source.read_keeping(reading, hints, decoded, watch)?;
-    // A photo that was missing meanwhile may come back, and with it the stamp.
-    let is_unchanged = || source.stamp(reading, hints) == Some(stamp);
-    if began.elapsed() >= threshold
-        && is_unchanged()
-        && cached.save(&data, has_unfinished_run).is_none()
-    {
-        tracing::debug!(id = data.id(), "a set that took long to read could not be kept");
-    }
-    Ok(data)
+    hasher.update(images.files().as_flattened()).finalize().to_hex().to_string()
 }
 
 /// Such a run needs its set, even after the files have changed.
@@ -248,7 +253,7 @@ fn has_unfinished_run(data_id: &str) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use std::fs::{self, File};
+    use std::fs;
 
     use super::*;
     use crate::{
@@ -259,56 +264,25 @@ mod tests {
     };
 
     #[test]
-    fn files_are_read_once_as_long_as_they_are_the_same() {
+    fn a_new_set_of_the_same_files_replaces_the_old_one_unless_that_is_needed() {
         let temp = tempfile::tempdir().unwrap();
-        let image = |name: &str, grey: u8| {
-            let path = temp.path().join("set").join(name);
-            fs::create_dir_all(path.parent().unwrap()).unwrap();
-            let mut encoder = png::Encoder::new(File::create(path).unwrap(), 2, 1);
-            encoder.set_color(png::ColorType::Grayscale);
-            encoder.write_header().unwrap().write_image_data(&[grey; 2]).unwrap();
-        };
-        for i in 0..20 {
-            image(&format!("{}/{i}.png", ["cat", "dog"][i % 2]), i as u8);
-        }
-        let source = Source::Folder { path: temp.path().join("set") };
         let cache = Cache::at(temp.path().join("cache"));
-        let read = |threshold, reading: &Reading| {
-            let mut files = 0;
-            let request = DataRequest {
-                source: source.clone(),
-                reading: reading.clone(),
-                hints: Hints::default(),
-            };
-            let data = read_with(
-                Some(&cache),
-                threshold,
-                &request,
-                &DecodedPhotos::default(),
-                &mut |_, _| files += 1,
-            )
-            .unwrap();
-            (data.id().to_owned(), data.found(), files)
+        let save = |key, grey: u8, is_needed| {
+            let data = Data::from_images([1, 1, 1], (&[0, grey], &[0, 1]), (&[0], &[0])).unwrap();
+            let cached = DecodedSet::new(&cache, key, stamp_of(&data));
+            assert!(cached.samples().is_none() && cached.save(&data, |_| is_needed).is_some());
+            assert_eq!(cached.samples().unwrap().id(), data.id());
+            (fs::read_dir(cache.path().join(INDEX)).unwrap().count(), cache.list().len())
         };
-        let plain = Reading::default();
-        let (id, found, files) = read(Duration::MAX, &plain);
-        assert_eq!(files, 20);
         assert_eq!(
-            read(Duration::ZERO, &plain),
-            (id.clone(), found.clone(), 20),
-            "it took no time"
+            [
+                save("one", 1, false),
+                save("one", 2, false),
+                save("one", 3, true),
+                save("other", 4, false)
+            ],
+            [(1, 1), (1, 1), (1, 2), (2, 3)]
         );
-        assert_eq!(read(Duration::ZERO, &plain), (id.clone(), found, 0));
-        let half = Reading { test_share: Some(0.5), ..plain.clone() };
-        assert_eq!(read(Duration::MAX, &half).2, 20);
-        image("cat/new.png", 99);
-        let (other, _, files) = read(Duration::MAX, &plain);
-        assert!(other != id && files == 21);
-        let entries = || fs::read_dir(cache.path().join(INDEX)).unwrap().count();
-        assert_eq!((read(Duration::ZERO, &plain).2, entries()), (21, 1), "the old one is replaced");
-        assert_eq!(cache.list().len(), 1, "and its set is removed");
-        assert_eq!((read(Duration::ZERO, &plain).2, entries()), (0, 1));
-        assert_eq!((read(Duration::ZERO, &half).2, entries()), (21, 2), "another way to read them");
     }
 
     #[test]

@@ -155,6 +155,7 @@ export function drawRun(project) {
   $('ask-help').hidden = !project.isTraining || !tunes || sharing.shared;
   // The review takes the place of this matrix for photos.
   confusion(table && !running ? state : fresh(), options);
+  $('confusion-words').hidden = !state.classSummary;
   if (table && model && !$('confusion-table').querySelector('.tag')) tagHeadings($('confusion-table'), labelColours(project.shown));
 }
 

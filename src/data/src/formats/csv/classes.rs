@@ -7,21 +7,36 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::{number::Numeral, sheet::Sheet, vocabulary::is_missing};
 use crate::{
-    class_names::{MANY_LABELS, quantity_refusal},
     error::DataError,
-    limits::MAX_CLASSES,
+    label::names::{MANY_LABELS, quantity_refusal},
+    label::{Label, MAX_CLASSES},
     source::hints::{Hints, Rules},
     split::order::Sample,
     text::{composed, shown, thousands},
 };
 
+/// More labels that hardly repeat are names or ids of rows.
+const MANY_NAMES: usize = 256;
+
+/// The classes that are whole numbers, by their values; `None` where several have one.
+type ByValue = BTreeMap<i128, Option<String>>;
+
+fn by_value(classes: &[String]) -> ByValue {
+    let mut all = ByValue::new();
+    for (value, class) in classes.iter().filter_map(|class| Some((class.parse().ok()?, class))) {
+        all.entry(value).and_modify(|only| *only = None).or_insert_with(|| Some(class.clone()));
+    }
+    all
+}
+
 #[derive(Debug)]
 pub(super) struct Classes {
     pub(super) names: Vec<String>,
+    by_value: ByValue,
     naming: Naming,
-    labels: BTreeMap<String, u8>,
+    labels: BTreeMap<String, Label>,
     /// The label of each text in the table that the classes come from.
-    of_texts: BTreeMap<String, u8>,
+    of_texts: BTreeMap<String, Label>,
 }
 
 /// How cells become the names of classes.
@@ -30,15 +45,17 @@ struct Naming {
     are_numbers: bool,
     keeps_zeros: bool,
     /// The classes of a model, if the table is read for one.
-    known: Vec<String>,
+    known: ByValue,
 }
 
 impl Classes {
-    /// Fails if the column has fewer than `least` classes, too many, or a continuous quantity.
+    /// Fails if the column has fewer than `least` classes, too many, or a continuous quantity. `rows` have all labels of
+    /// so many `samples`.
     pub(super) fn of(
         sheet: &Sheet,
         column: usize,
         rows: &[usize],
+        samples: usize,
         least: usize,
         hints: &Hints,
     ) -> Result<Self, DataError> {
@@ -52,7 +69,7 @@ impl Classes {
         let quantity = "a quantity cannot be learnt (regression), only classes: names or whole \
                         numbers; choose another label column (csv:FILE:COLUMN)";
         // A few sizes such as `0.5 l` are names; hundreds of prices are not.
-        let is_varied = texts.len() > MANY_LABELS && texts.len() * 2 > rows.len();
+        let is_varied = texts.len() > MANY_LABELS && texts.len() * 2 > samples;
         let has_fraction =
             |row: &&usize| sheet.number(**row, column).is_some_and(|number| number.fract() != 0.0);
         if let Some(&row) = rows.iter().find(has_fraction).filter(|_| are_numbers || is_varied) {
@@ -60,16 +77,31 @@ impl Classes {
             return error_at(Some(row), format!("{text} is a fraction; {quantity}"));
         }
         let keeps_zeros = hints.rules >= Rules::V03;
-        let naming = Naming { are_numbers, keeps_zeros, known: hints.classes.clone() };
+        let naming = Naming { are_numbers, keeps_zeros, known: by_value(&hints.classes) };
         let names = naming.sorted(&texts);
         let count = names.len();
         if count > MAX_CLASSES {
-            let found =
-                format!("{} different labels, at most {MAX_CLASSES}", thousands(count as u64));
-            return error_at(None, format!("{found}; {quantity}"));
+            let [found, most] = [count, MAX_CLASSES].map(|count| thousands(count as u64));
+            let advice = if are_numbers {
+                quantity
+            } else {
+                "merge rare classes, or choose another label column (csv:FILE:COLUMN)"
+            };
+            return error_at(None, format!("{found} different labels, at most {most}; {advice}"));
         }
         if is_varied && are_numbers && least > 1 {
             return error_at(None, format!("most of its numbers are different; {quantity}"));
+        }
+        if is_varied && count > MANY_NAMES && least > 1 && hints.refuses_quantities() {
+            let advice =
+                format!("choose another label column (csv:FILE:COLUMN), or give --classes {count}");
+            return error_at(
+                None,
+                format!(
+                    "{} different labels, most of them in a single row; {advice}",
+                    thousands(count as u64)
+                ),
+            );
         }
         if count < least {
             let found = names.first().map_or("nothing".to_owned(), |name| shown(name).into_owned());
@@ -79,12 +111,12 @@ impl Classes {
             );
         }
         let labels: BTreeMap<_, _> =
-            names.iter().map(|name| composed(name)).zip(0..=u8::MAX).collect();
+            names.iter().map(|name| composed(name)).zip(0..=Label::MAX).collect();
         let label = |(text, number): (&&str, &Option<f64>)| {
             Some(((*text).to_owned(), *labels.get(&composed(&naming.name(text, *number)))?))
         };
         let of_texts = texts.iter().filter_map(label).collect();
-        Ok(Self { names, naming, labels, of_texts })
+        Ok(Self { by_value: by_value(&names), names, naming, labels, of_texts })
     }
 
     /// Fails if the labels of these samples look like a quantity.
@@ -111,7 +143,12 @@ impl Classes {
         if is_numbered { &[] } else { &self.names }
     }
 
-    pub(super) fn label(&self, sheet: &Sheet, row: usize, column: usize) -> Result<u8, DataError> {
+    pub(super) fn label(
+        &self,
+        sheet: &Sheet,
+        row: usize,
+        column: usize,
+    ) -> Result<Label, DataError> {
         let text = sheet.cell(row, column);
         // Another table may have another decimal mark.
         let is_certain = !self.naming.are_numbers || !text.contains(['.', ',']);
@@ -119,7 +156,7 @@ impl Classes {
             return Ok(*label);
         }
         let name = self.naming.name(text, plain_number(sheet, row, column));
-        let name = self.naming.among(&self.names, name);
+        let name = self.naming.among(&self.by_value, name);
         let unknown = || {
             let reason = format!("the class `{}` is not in train.csv", shown(text));
             sheet.error_at(Some(row), Some(column), reason)
@@ -158,13 +195,9 @@ impl Naming {
 
     /// The name itself, or else the only one of `classes` that has its value. Spreadsheets drop leading zeros,
     /// and so did the models up to version 0.2.0.
-    fn among(&self, classes: &[String], name: String) -> String {
-        let value = |class: &str| class.parse::<i128>().ok();
-        let Some(own) = value(&name).filter(|_| self.are_numbers && self.keeps_zeros) else {
-            return name;
-        };
-        let mut equal = classes.iter().filter(|class| value(class) == Some(own));
-        equal.next().filter(|_| equal.next().is_none()).cloned().unwrap_or(name)
+    fn among(&self, classes: &ByValue, name: String) -> String {
+        let value = name.parse().ok().filter(|_| self.are_numbers && self.keeps_zeros);
+        value.and_then(|value| classes.get(&value)?.clone()).unwrap_or(name)
     }
 }
 

@@ -23,7 +23,7 @@ pub(super) struct DividedRows<'a> {
     division: Division<'a>,
 }
 
-fn capacity(classes: &Classes, inputs: &[Column]) -> Capacity {
+pub(super) fn capacity(classes: &Classes, inputs: &[Column]) -> Capacity {
     Capacity::beside(&classes.names, serde_json::to_vec(inputs).map_or(0, |json| json.len()))
 }
 

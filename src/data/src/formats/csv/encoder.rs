@@ -26,6 +26,7 @@ pub(super) struct Encoder<'a> {
     columns: Vec<EncodedColumn<'a>>,
 }
 
+#[derive(Clone)]
 struct EncodedColumn<'a> {
     /// Its position in the sheet.
     column: usize,
@@ -33,6 +34,7 @@ struct EncodedColumn<'a> {
     kind: Kind,
 }
 
+#[derive(Clone)]
 enum Kind {
     Numbers(Scale),
     Date(DatePart),
@@ -40,6 +42,7 @@ enum Kind {
 }
 
 /// The positions of a column's categories, as they are spelt and without case.
+#[derive(Clone)]
 struct Categories {
     exact: HashMap<String, usize>,
     folded: HashMap<String, usize>,
@@ -102,6 +105,15 @@ impl<'a> Encoder<'a> {
             }
         }
         Ok(Self { sheet, columns })
+    }
+
+    /// The same for other rows of the file.
+    pub(super) fn for_block(&self, sheet: &'a Sheet) -> Self {
+        Self { sheet, columns: self.columns.clone() }
+    }
+
+    pub(super) fn sheet(&self) -> &Sheet {
+        self.sheet
     }
 
     /// Remarks on columns that are spelt in another way than in training.

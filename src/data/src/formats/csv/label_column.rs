@@ -1,17 +1,21 @@
 //! Chooses the label column.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::{
     sheet::Sheet,
-    vocabulary::{label_rank, loose_name, most_frequent},
+    vocabulary::{is_missing, label_rank, loose_name, most_frequent},
 };
 use crate::{
-    column::Column, error::DataError, limits::MAX_CLASSES, source::hints::Hints, text::shown,
+    column::Column, error::DataError, label::names::quantity_refusal, source::hints::Hints,
+    text::shown,
 };
 
 /// A wider table may hold images.
 const MIN_PIXELS: usize = 64;
+
+/// Fewer different numbers in a column without a name may well be codes.
+const MANY_NUMBERS: usize = 256;
 
 /// A column, and why it is the label.
 type Choice = (usize, &'static str);
@@ -55,9 +59,9 @@ pub(super) fn choose(
 
 /// The column with the name of a model's label, or with its classes.
 fn of_model(sheet: &Sheet, free: &[usize], hints: &Hints) -> Option<Choice> {
+    let classes: BTreeSet<&str> = hints.classes.iter().map(String::as_str).collect();
     let has_classes = |column: &usize| {
-        let known =
-            sheet.cells(*column).filter(|cell| hints.classes.iter().any(|class| class == cell));
+        let known = sheet.cells(*column).filter(|cell| classes.contains(cell));
         !hints.classes.is_empty() && known.count() * 2 > sheet.rows()
     };
     let named = hints.label.as_deref().and_then(|name| sheet.find(name));
@@ -92,12 +96,14 @@ fn by_position(sheet: &Sheet, free: &[usize]) -> Option<Choice> {
             && most_frequent(sheet.cells(column))
                 .is_some_and(|(_, count)| count * 10 > sheet.rows() * 9)
     };
-    let may_be_label = |column| holds_classes(sheet, column) && !is_corner(column);
+    let may_be_label = |column| {
+        holds_classes(sheet, column) && !is_corner(column) && !is_measurement(sheet, column)
+    };
     let is_first = sheet.header().is_none() && !may_be_label(last) && may_be_label(first);
     Some(if is_first { (first, "the first column") } else { (last, "the last column") })
 }
 
-/// Whether a column has a few texts or whole numbers that repeat.
+/// Whether a column has texts or whole numbers that repeat.
 fn holds_classes(sheet: &Sheet, column: usize) -> bool {
     let texts: BTreeSet<&str> = sheet.cells(column).filter(|cell| !cell.is_empty()).collect();
     // Asking for a number parses the whole table, which may yet be refused for its size.
@@ -105,6 +111,21 @@ fn holds_classes(sheet: &Sheet, column: usize) -> bool {
         text.bytes().all(|byte| byte.is_ascii_digit()) || !text.contains(char::is_numeric)
     };
     let is_whole = |row| sheet.number(row, column).is_none_or(|number| number.fract() == 0.0);
-    (2..=MAX_CLASSES.min(sheet.rows() / 2)).contains(&texts.len())
+    (2..=sheet.rows() / 2).contains(&texts.len())
         && (texts.iter().all(is_plain) || (0..sheet.rows()).all(is_whole))
+}
+
+/// Whether a column has hundreds of different numbers that do not just number classes.
+fn is_measurement(sheet: &Sheet, column: usize) -> bool {
+    let mut counts = BTreeMap::<&str, usize>::new();
+    sheet
+        .cells(column)
+        .filter(|cell| !is_missing(cell))
+        .for_each(|cell| *counts.entry(cell).or_default() += 1);
+    counts.len() > MANY_NUMBERS
+        && quantity_refusal(
+            "",
+            &counts.into_iter().map(|(cell, count)| (cell.to_owned(), count)).collect(),
+        )
+        .is_some()
 }

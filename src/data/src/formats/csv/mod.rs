@@ -11,6 +11,7 @@ mod files;
 mod identifiers;
 mod inputs;
 mod label_column;
+mod long;
 mod number;
 mod prediction;
 mod readers;
@@ -23,32 +24,42 @@ mod vocabulary;
 use std::path::Path;
 
 use crate::{
-    class_names::{quantity_remark, twin_remark},
     column::Column,
     conventions::{Conventions, Details},
-    error::DataError,
+    error::{DataError, unreadable},
     images::Images,
+    label::names::{quantity_remark, twin_remark},
+    limits::memory,
     set::{Data, Split, TestRows},
     source::{
         hints::Hints,
         reading::{Reading, Watch},
         remark::{Remark, others},
     },
-    split::{self, order::Sample},
+    split::{
+        self,
+        order::{Fingerprint, Sample},
+    },
+    store::workspace::Workspace,
     summary::counted,
     text::thousands,
 };
 use classes::Classes;
-use dialect::parsed::{FITTED, NUMBERS_READ, REPORTED_ROWS, WHOLE};
+use dialect::parsed::{FITTED, NUMBERS_READ, WHOLE};
 use division::DividedRows;
-use encoder::{BadCell, Encoder};
+use encoder::Encoder;
 use files::{Tables, tables};
 use identifiers::Grouping;
-pub use prediction::PredictionInput;
+use inputs::flaws::Flaws;
+pub use prediction::{PredictionBlock, PredictionInput};
+use readers::long_file::Threshold;
 use rows::LabelledRows;
 pub(crate) use sheet::Sheet;
 pub use spreadsheet::Spreadsheet;
 pub(crate) use vocabulary::{is_id, is_missing, is_spreadsheet_error, is_subject};
+
+/// The memory that recording the split takes for a row.
+const RECORD_BYTES: u64 = 48;
 
 /// Opens a file, or a folder or an archive with `train.csv` and optionally `test.csv`.
 pub(crate) fn open(
@@ -56,62 +67,167 @@ pub(crate) fn open(
     label: Option<&str>,
     reading: &Reading,
     hints: &Hints,
+    workspace: &Workspace,
     watch: &mut Watch<'_>,
 ) -> Result<Data, DataError> {
-    let tables = tables(path, label, reading, hints, watch)?;
-    let Tables { first, test, .. } = &tables;
-    let LabelledRows { sheet, column, rows, .. } = first;
-    let mut remarks = tables.remarks.clone();
-    let classes = Classes::of(sheet, *column, rows, if reading.test_only { 1 } else { 2 }, hints)?;
-    remarks.extend(twin_remark(&classes.names));
-    remarks.extend([first].into_iter().chain(test).flat_map(|table| table.remarks.clone()));
-    let mut remarks: Vec<Remark> = others(remarks).collect();
-    let grouping = Grouping::of(sheet, *column, hints)?;
-    let subject = grouping.column.filter(|_| grouping.is_used);
-    let samples = first.samples(&classes)?;
-    if hints.refuses_quantities() {
-        classes.check_not_quantity(sheet, *column, &samples)?;
-        remarks.extend(others(quantity_remark(&classes.names)));
-    }
-    let mut divided =
-        DividedRows::of(&tables, samples, &classes, subject, reading, hints, &mut remarks)?;
-    let DividedRows { train, test: tested, .. } = &divided;
-    let mut details = Details::default();
-    details.percentages.clone_from(&hints.percentages);
-    details.unordered_dates.clone_from(&hints.unordered_dates);
-    details.record_choices(hints);
-    let mut inputs = reading.table.clone();
-    if inputs.is_empty() {
-        // Without training rows, the test rows give the scale.
-        let fitted_on = if train.is_empty() { tested } else { train };
-        inputs = fit_inputs(first, grouping.column, fitted_on, hints, &mut remarks, watch)?;
-        remarks.extend(inputs::target_leakage::remark(sheet, &inputs, train));
-        remarks.extend(others(inputs::spelling::record(sheet, &inputs, hints, &mut details)));
-    } else if hints.has_inherited_inputs {
-        remarks.extend(inputs::ignored::remark(first, grouping.column, train, &inputs, hints)?);
-    }
-    let hints = &hints.clone().with_details(&details);
-    inputs::check_size(sheet, inputs.len(), train.len().max(tested.len()))?;
-    let test_sheet = &test.as_ref().unwrap_or(first).sheet;
-    let parts = [(sheet, &train[..]), (test_sheet, &tested[..])];
-    let splits = encode(parts, &inputs, hints, &mut remarks, watch)?;
-    if test.is_none() && !train.is_empty() && !tested.is_empty() {
+    into_set(
+        &tables(path, label, reading, hints, Threshold::TRAINING, watch)?,
+        reading,
+        hints,
+        workspace,
+        watch,
+    )
+}
+
+/// What the rows of a set are read with.
+#[derive(Clone, Copy)]
+struct Job<'a> {
+    tables: &'a Tables,
+    grouping: &'a Grouping,
+    reading: &'a Reading,
+    hints: &'a Hints,
+}
+
+/// The encoded rows of a set.
+struct Encoded {
+    classes: Classes,
+    inputs: Vec<Column>,
+    details: Details,
+    splits: [Split; 2],
+    /// Both are of the training rows.
+    groups: Vec<u32>,
+    fingerprints: Vec<Fingerprint>,
+    test_lines: Vec<usize>,
+}
+
+fn into_set(
+    tables: &Tables,
+    reading: &Reading,
+    hints: &Hints,
+    workspace: &Workspace,
+    watch: &mut Watch<'_>,
+) -> Result<Data, DataError> {
+    let Tables { first, test, .. } = tables;
+    let mut remarks: Vec<Remark> = others(tables.remarks.clone()).collect();
+    let grouping = Grouping::of(&first.sheet, first.column, hints)?;
+    let job = Job { tables, grouping: &grouping, reading, hints };
+    let is_long = tables.all().any(|table| table.sheet.is_sample());
+    let Encoded { classes, inputs, details, splits, groups, fingerprints, test_lines } = if is_long
+    {
+        long::encode(job, workspace, &mut remarks, watch)?
+    } else {
+        encode_in_memory(job, &mut remarks, watch)?
+    };
+    if test.is_none() && splits.iter().all(|split| split.count() > 0) {
         remarks.extend(grouping.remark);
         remarks.push(Remark::HeldOutRows);
     }
     remarks.extend(split::row_leak_warning(&splits, &inputs).filter(|_| reading.share() > 0.0));
-    let lines = tested.iter().map(|sample| test_sheet.line(sample.row)).collect();
-    let (record, fingerprints) = divided.records(&classes, &inputs, reading, hints);
-    details.split = record;
+    let file = test.as_ref().unwrap_or(first).sheet.file().to_owned();
     let data = Data::of_table("csv", inputs, classes.manifest_names(), classes.names.len(), splits)
         .with_remarks(remarks)
-        .with_groups(divided.groups)
+        .with_groups(groups)
         .with_row_fingerprints(fingerprints)
-        .with_test_rows(TestRows { file: test_sheet.file().to_owned(), lines });
-    let label = Some(sheet.names()[*column].clone());
+        .with_test_rows(TestRows { file, lines: test_lines });
+    let label = Some(first.sheet.names()[first.column].clone());
     let mut conventions = Conventions { label, ..Conventions::default() };
     conventions.edit(|own| *own = details);
     Ok(data.with_conventions(conventions))
+}
+
+fn encode_in_memory(
+    job: Job<'_>,
+    remarks: &mut Vec<Remark>,
+    watch: &mut Watch<'_>,
+) -> Result<Encoded, DataError> {
+    let Job { tables, reading, hints, .. } = job;
+    let first @ LabelledRows { sheet, column, rows, .. } = &tables.first;
+    let classes = Classes::of(sheet, *column, rows, rows.len(), job.least_classes(), hints)?;
+    remarks.extend(others(twin_remark(&classes.names)));
+    remarks.extend(others(tables.all().flat_map(|table| table.remarks.clone())));
+    let samples = first.samples(&classes)?;
+    job.check_not_quantity(&classes, &samples, remarks)?;
+    let mut divided =
+        DividedRows::of(tables, samples, &classes, job.subject(), reading, hints, remarks)?;
+    let DividedRows { train, test, .. } = &divided;
+    let (inputs, mut details) = job.inputs(train, test, remarks, watch)?;
+    let hints = &hints.clone().with_details(&details);
+    let test_sheet = &tables.test.as_ref().unwrap_or(first).sheet;
+    let splits = encode([(sheet, train), (test_sheet, test)], &inputs, hints, remarks, watch)?;
+    let test_lines = test.iter().map(|sample| test_sheet.line(sample.row)).collect();
+    memory::require(sheet.rows() as u64 * RECORD_BYTES).map_err(unreadable(sheet.file()))?;
+    let (record, fingerprints) = divided.records(&classes, &inputs, reading, hints);
+    details.split = record;
+    Ok(Encoded {
+        classes,
+        inputs,
+        details,
+        splits,
+        groups: divided.groups,
+        fingerprints,
+        test_lines,
+    })
+}
+
+impl Job<'_> {
+    fn least_classes(self) -> usize {
+        if self.reading.test_only { 1 } else { 2 }
+    }
+
+    /// The column whose groups are held out whole.
+    fn subject(self) -> Option<usize> {
+        self.grouping.column.filter(|_| self.grouping.is_used)
+    }
+
+    fn check_not_quantity(
+        self,
+        classes: &Classes,
+        samples: &[Sample<'_>],
+        remarks: &mut Vec<Remark>,
+    ) -> Result<(), DataError> {
+        if self.hints.refuses_quantities() {
+            classes.check_not_quantity(
+                &self.tables.first.sheet,
+                self.tables.first.column,
+                samples,
+            )?;
+            remarks.extend(others(quantity_remark(&classes.names)));
+        }
+        Ok(())
+    }
+
+    /// Those of a model, or else new ones, and how the table spells them.
+    fn inputs(
+        self,
+        train: &[Sample<'_>],
+        test: &[Sample<'_>],
+        remarks: &mut Vec<Remark>,
+        watch: &mut Watch<'_>,
+    ) -> Result<(Vec<Column>, Details), DataError> {
+        let Self { tables, grouping, reading, hints } = self;
+        let first @ LabelledRows { sheet, .. } = &tables.first;
+        let mut details = Details::default();
+        details.percentages.clone_from(&hints.percentages);
+        details.unordered_dates.clone_from(&hints.unordered_dates);
+        details.record_choices(hints);
+        let mut inputs = reading.table.clone();
+        if inputs.is_empty() {
+            // Without training rows, the test rows give the scale.
+            let fitted_on = if train.is_empty() { test } else { train };
+            inputs = fit_inputs(first, grouping.column, fitted_on, hints, remarks, watch)?;
+            remarks.extend(inputs::target_leakage::remark(sheet, &inputs, train));
+            remarks.extend(others(inputs::spelling::record(sheet, &inputs, hints, &mut details)));
+        } else if hints.has_inherited_inputs {
+            remarks.extend(inputs::ignored::remark(first, grouping.column, train, &inputs, hints)?);
+        }
+
+        inputs::check_size(
+            sheet,
+            inputs.len(),
+            tables.all().map(|table| table.sheet.all_rows()).sum(),
+        )?;
+        Ok((inputs, details))
+    }
 }
 
 fn fit_inputs(
@@ -173,9 +289,8 @@ fn encode(
     remarks: &mut Vec<Remark>,
     watch: &mut Watch<'_>,
 ) -> Result<[Split; 2], DataError> {
-    let mut count = 0;
-    let mut first = None::<(BadCell, &Sheet)>;
-    let mut short = Vec::new();
+    let mut flaws = Flaws::default();
+    let width = inputs.len();
     let mut done = 0;
     let all: usize = splits.iter().map(|(_, rows)| rows.len()).sum();
     let [train, test] = splits.map(|(sheet, rows)| {
@@ -183,45 +298,25 @@ fn encode(
         let new: Vec<_> =
             others(encoder.remarks()).filter(|remark| !remarks.contains(remark)).collect();
         remarks.extend(new);
-        let mut pixels = sheet.reserved(rows.len() * inputs.len())?;
-        pixels.resize(rows.len() * inputs.len(), 0);
         // Reading the rows in the order of the file is many times faster.
         let mut places: Vec<(usize, usize)> =
             rows.iter().map(|sample| sample.row).zip(0..).collect();
         places.sort_unstable();
-        let mut bytes = Vec::new();
-        for (row, at) in places {
-            bytes.clear();
-            short.extend(encoder.is_short(row).then(|| sheet.line(row)));
-            encoder.encode(row, &mut bytes, |odd| {
-                count += usize::from(odd.is_numeric);
-                if odd.is_numeric && first.is_none_or(|(first, _)| odd.row < first.row) {
-                    first = Some((odd, sheet));
-                }
-            });
-            pixels[at * bytes.len()..][..bytes.len()].copy_from_slice(&bytes);
-            done += 1;
-            if done % REPORTED_ROWS == 0 {
-                watch(FITTED + (WHOLE - FITTED) * done / all, WHOLE);
+        let mut pixels = sheet.reserved(rows.len() * width)?;
+        pixels.resize(rows.len() * width, 0);
+        for places in places.chunks(Flaws::rows_at_a_time(width)) {
+            let bytes =
+                flaws.encode(&encoder, &Vec::from_iter(places.iter().map(|(row, _)| *row)), width);
+            for ((_, at), bytes) in places.iter().zip(bytes.chunks_exact(width)) {
+                pixels[at * width..][..width].copy_from_slice(bytes);
             }
+            done += places.len();
+            watch(FITTED + (WHOLE - FITTED) * (done - 1) / all, WHOLE);
         }
         let labels = rows.iter().map(|row| row.label).collect();
-        Ok::<_, DataError>(Split::new(Images { width: inputs.len(), pixels }, labels))
+        Ok::<_, DataError>(Split::new(Images { width, pixels }, labels))
     });
-    remarks.extend(first.map(|(odd, sheet)| {
-        let cells = counted(count, "odd cell");
-        let line = sheet.line(odd.row);
-        Remark::Other(format!(
-            "{cells} treated as missing, the first in line {line}: {}",
-            odd.in_words(sheet)
-        ))
-    }));
-    remarks.extend(short.iter().min().map(|line| {
-        Remark::Other(format!(
-            "{} filled with missing values, the first in line {line}",
-            counted(short.len(), "short row")
-        ))
-    }));
+    remarks.extend(flaws.remarks());
     Ok([train?, test?])
 }
 

@@ -32,6 +32,9 @@ pub(super) struct RowIdentities<'a> {
     /// All but the label, sorted by name.
     columns: Vec<usize>,
     without_ids: Vec<usize>,
+    /// The columns that positions and fingerprints come from.
+    of_positions: Vec<usize>,
+    of_fingerprints: Vec<usize>,
     pub(super) identities: Identities,
 }
 
@@ -49,20 +52,29 @@ impl<'a> RowIdentities<'a> {
         let mut without_ids = columns.clone();
         without_ids.retain(|at| sheet.header().is_none_or(|header| !is_id(&header[*at])));
         let tables = [first].into_iter().chain(test).collect();
-        let rows = Self { tables, columns, without_ids, identities: Identities::default() };
+        let rows = Self {
+            tables,
+            columns,
+            without_ids,
+            of_positions: Vec::new(),
+            of_fingerprints: Vec::new(),
+            identities: Identities::default(),
+        };
         let mut used = &rows.without_ids;
         let mut fingerprints = rows.fingerprints(used);
         if *used != rows.columns && distinct_share(&fingerprints) < DISTINCT_WITHOUT_IDS {
             used = &rows.columns;
             fingerprints = rows.fingerprints(used);
         }
-        let by_row = fingerprints.into_iter().enumerate().map(|(row, fingerprint)| {
-            let name = subject.filter(|_| row < sheet.rows()).map(|column| sheet.text(row, column));
-            Identity::new(fingerprint, name.filter(|name| !name.is_empty()))
-        });
+        let by_row = identities(sheet, fingerprints, subject);
         let positions = rows.digest(if subject.is_some() { subject.as_slice() } else { used });
         let scheme = Scheme { fingerprints: rows.digest(used), positions };
-        Self { identities: Identities { by_row: by_row.collect(), scheme }, ..rows }
+        Self {
+            identities: Identities { by_row, scheme },
+            of_positions: used.clone(),
+            of_fingerprints: used.clone(),
+            ..rows
+        }
     }
 
     /// Takes the fingerprints from the same columns as the model in `hints`, or else from `inputs`. Positions stay.
@@ -82,6 +94,7 @@ impl<'a> RowIdentities<'a> {
         let fingerprints = self.fingerprints(columns);
         if recorded.is_some() || distinct_share(&fingerprints) >= DISTINCT_INPUTS {
             self.identities.scheme.fingerprints = digest;
+            self.of_fingerprints = columns.clone();
             let rows = self.identities.by_row.iter_mut().zip(fingerprints);
             rows.for_each(|(identity, fingerprint)| identity.fingerprint = fingerprint);
         }
@@ -93,14 +106,39 @@ impl<'a> RowIdentities<'a> {
         Scheme::digest(names.iter().map(String::as_str))
     }
 
-    fn fingerprints(&self, columns: &[usize]) -> Vec<Fingerprint> {
-        let names = self.tables[0].sheet.names();
-        let of_table = |table: &&LabelledRows| {
-            let own = columns.iter().filter_map(|at| table.sheet.find(&names[*at]));
-            fingerprints(&table.sheet, &own.collect::<Vec<_>>())
-        };
-        self.tables.iter().flat_map(of_table).collect()
+    /// The identities of other rows of these tables.
+    pub(super) fn of_block(&self, block: &Sheet, subject: Option<usize>) -> Vec<Identity> {
+        let mut all = identities(block, self.fingerprints_in(block, &self.of_positions), subject);
+        if self.of_fingerprints != self.of_positions {
+            let rows = all.iter_mut().zip(self.fingerprints_in(block, &self.of_fingerprints));
+            rows.for_each(|(identity, fingerprint)| identity.fingerprint = fingerprint);
+        }
+        all
     }
+
+    fn fingerprints(&self, columns: &[usize]) -> Vec<Fingerprint> {
+        self.tables.iter().flat_map(|table| self.fingerprints_in(&table.sheet, columns)).collect()
+    }
+
+    fn fingerprints_in(&self, sheet: &Sheet, columns: &[usize]) -> Vec<Fingerprint> {
+        let names = self.tables[0].sheet.names();
+        fingerprints(
+            sheet,
+            &Vec::from_iter(columns.iter().filter_map(|at| sheet.find(&names[*at]))),
+        )
+    }
+}
+
+fn identities(
+    sheet: &Sheet,
+    fingerprints: Vec<Fingerprint>,
+    subject: Option<usize>,
+) -> Vec<Identity> {
+    let identity = |(row, fingerprint)| {
+        let name = subject.filter(|_| row < sheet.rows()).map(|column| sheet.text(row, column));
+        Identity::new(fingerprint, name.filter(|name| !name.is_empty()))
+    };
+    fingerprints.into_iter().enumerate().map(identity).collect()
 }
 
 fn fingerprints(sheet: &Sheet, columns: &[usize]) -> Vec<Fingerprint> {

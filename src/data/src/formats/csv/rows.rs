@@ -4,7 +4,9 @@
 
 use std::collections::BTreeMap;
 
-use super::{classes::Classes, sheet::Sheet, vocabulary::is_spreadsheet_error};
+use super::{
+    classes::Classes, dialect::tally::Tally, sheet::Sheet, vocabulary::is_spreadsheet_error,
+};
 use crate::{
     error::DataError, limits::threads, source::hints::Hints, split::order::Sample, summary::counted,
 };
@@ -13,7 +15,7 @@ use crate::{
 const LONG_ROWS: usize = 10;
 
 /// Rows that a thread hashes at a time.
-pub(super) const BATCH: usize = 1 << 14;
+pub(super) const BATCH: usize = 1 << 11;
 
 type Hash = [u8; blake3::OUT_LEN];
 
@@ -27,9 +29,21 @@ pub(super) struct LabelledRows {
     pub(super) remarks: Vec<String>,
 }
 
-impl LabelledRows {
-    /// Leaves out rows without a label and rows with too many cells.
-    pub(super) fn of(sheet: Sheet, column: usize, hints: &Hints) -> Result<Self, DataError> {
+/// The rows without a label, and those with too many cells.
+#[derive(Default)]
+pub(super) struct LeftOut {
+    long: Tally,
+    bare: Tally,
+}
+
+impl LeftOut {
+    /// Counts those of a sheet, and returns the others.
+    pub(super) fn usable_rows(
+        &mut self,
+        sheet: &Sheet,
+        column: usize,
+        hints: &Hints,
+    ) -> Result<Vec<usize>, DataError> {
         let label =
             |row| if hints.is_legacy() { sheet.text(row, column) } else { sheet.cell(row, column) };
         let (long, rows): (Vec<usize>, Vec<usize>) =
@@ -47,14 +61,25 @@ impl LabelledRows {
             |label: &str| label.is_empty() || hints.is_current() && is_spreadsheet_error(label);
         let (bare, rows): (Vec<_>, Vec<_>) =
             rows.into_iter().partition(|row| is_missing(label(*row)));
-        let mut remarks = sheet.remarks();
-        for (rows, reason) in [(long, "with too many cells"), (bare, "without a label")] {
-            remarks.extend(rows.first().map(|first| {
-                let rows = counted(rows.len(), "row");
-                let line = sheet.line(*first);
-                format!("{rows} {reason} left out, the first in line {line}")
-            }));
-        }
+
+        self.long.add(Tally::of(long.iter().map(|row| sheet.line(*row))));
+        self.bare.add(Tally::of(bare.iter().map(|row| sheet.line(*row))));
+        Ok(rows)
+    }
+
+    /// With those of the sheet.
+    pub(super) fn remarks(&self, sheet: &Sheet) -> Vec<String> {
+        let long = self.long.in_words("row", "with too many cells left out");
+        let bare = self.bare.in_words("row", "without a label left out");
+        sheet.remarks().into_iter().chain(long).chain(bare).collect()
+    }
+}
+
+impl LabelledRows {
+    pub(super) fn of(sheet: Sheet, column: usize, hints: &Hints) -> Result<Self, DataError> {
+        let mut left_out = LeftOut::default();
+        let rows = left_out.usable_rows(&sheet, column, hints)?;
+        let remarks = left_out.remarks(&sheet);
         let hashes = hashes(&sheet, &rows);
         Ok(Self { sheet, column, rows, hashes, remarks })
     }

@@ -7,11 +7,15 @@ use std::{
 };
 
 use super::{
-    dialect::parsed::{Expected, Parsed},
+    dialect::{
+        Records,
+        parsed::{Expected, Parsed},
+    },
     files::choice::choose,
     number::columns::Numbers,
     readers::{
         self,
+        long_file::{LongFile, Threshold},
         table_file::{Content, TableFile},
     },
     vocabulary::{is_missing, loose_name},
@@ -38,6 +42,8 @@ pub(crate) struct Sheet {
     sizes: Vec<(usize, f64)>,
     /// Read on first use, so that a table past a limit is refused before its cells are parsed.
     numbers: OnceLock<Vec<Numbers>>,
+    /// If set, the rows here are only a sample of this file.
+    long: Option<LongFile>,
 }
 
 impl Sheet {
@@ -53,7 +59,13 @@ impl Sheet {
         let is_question = !inputs.is_empty();
         let test = choice.tests.first().filter(|_| is_question);
         let expected = Expected { is_question, ..expected(label, inputs, classes) };
-        let mut sheet = Self::of(test.unwrap_or(&choice.first), &expected, inputs, &mut |_, _| {})?;
+        let mut sheet = Self::of(
+            test.unwrap_or(&choice.first),
+            &expected,
+            inputs,
+            if is_question { Threshold::PREDICTION } else { Threshold::TRAINING },
+            &mut |_, _| {},
+        )?;
         sheet.parsed.remarks.extend(test.map(|table| format!("read {}", shown_path(table.path()))));
         Ok(sheet)
     }
@@ -64,6 +76,7 @@ impl Sheet {
         label: Option<&str>,
         inputs: &[Column],
         hints: &Hints,
+        threshold: Threshold,
         watch: &mut Watch<'_>,
     ) -> Result<Self, DataError> {
         let expected = Expected {
@@ -72,7 +85,7 @@ impl Sheet {
             ignored: &hints.ignored,
             ..expected(label, inputs, &hints.classes)
         };
-        Self::of(table, &expected, inputs, watch)
+        Self::of(table, &expected, inputs, threshold, watch)
     }
 
     /// Reads a list of labels.
@@ -86,16 +99,19 @@ impl Sheet {
         table: &TableFile,
         expected: &Expected<'_>,
         inputs: &[Column],
+        threshold: Threshold,
         watch: &mut Watch<'_>,
     ) -> Result<Self, DataError> {
-        let parsed = readers::parse(table.path(), table.content()?, expected, watch)?;
+        let (long, sample) = LongFile::survey(table, expected, threshold, watch)?.unzip();
+        let parsed = sample
+            .map_or_else(|| readers::parse(table.path(), table.content()?, expected, watch), Ok)?;
         let sheet = Self::named(table.path(), parsed);
         let size = |input: &Column| {
             Some((sheet.find(input.name.trim_end())?, input.mean.abs().max(input.deviation)))
         };
         let fields = Column::fields(inputs).map(|(input, _)| input);
         let sizes = fields.filter(|input| input.text.is_none()).filter_map(size).collect();
-        Ok(Self { sizes, ..sheet })
+        Ok(Self { sizes, long, ..sheet })
     }
 
     /// Gives each column a name of its own.
@@ -125,7 +141,48 @@ impl Sheet {
             by_loose_name,
             sizes: Vec::new(),
             numbers: OnceLock::new(),
+            long: None,
         }
+    }
+
+    pub(super) fn is_sample(&self) -> bool {
+        self.long.is_some()
+    }
+
+    /// The rows of the file, of which [`Sheet::rows`] may be a sample.
+    pub(super) fn all_rows(&self) -> usize {
+        self.long.as_ref().map_or(self.rows(), LongFile::rows)
+    }
+
+    /// Passes on all rows of the file, in sheets with the columns and notations of this one.
+    pub(super) fn each_block<E: From<DataError>>(
+        &self,
+        mut each: impl FnMut(&Self) -> Result<(), E>,
+    ) -> Result<(), E> {
+        let Some(long) = &self.long else { return each(self) };
+        long.each_block(|block| each(&self.with_rows(block, 0..self.names.len())))
+    }
+
+    /// A sheet of one of its columns, with these lines and cells.
+    pub(super) fn with_cells(&self, column: usize, cells: &[(usize, String)]) -> Self {
+        let mut records = Records::default();
+        cells.iter().for_each(|(line, cell)| records.push_row(*line, [cell.as_str()].into_iter()));
+        self.with_rows(Parsed::of_rows(Vec::new(), records, b','), column..column + 1)
+    }
+
+    fn with_rows(&self, rows: Parsed, columns: std::ops::Range<usize>) -> Self {
+        let numbers =
+            Numbers::like(&self.read_numbers(&mut |_, _| {})[columns.clone()], &rows).into();
+        Self {
+            numbers,
+            ..Self::named(&self.file, Parsed { header: self.names[columns].to_vec(), ..rows })
+        }
+    }
+
+    /// Checks that there is memory for its numbers, and so many bytes for each row.
+    pub(super) fn require_memory(&self, row_bytes: usize) -> Result<(), DataError> {
+        let bytes = Numbers::bytes(self.rows() * self.names.len()) + self.rows() * row_bytes;
+        memory::require(bytes as u64).map_err(unreadable(&self.file))
     }
 
     /// Parses the numbers of all columns, unless that has been done.

@@ -11,11 +11,15 @@ use super::file_tree::{Entry, FileTree, Kind, OnFile};
 use crate::{
     error::{DataError, unreadable},
     formats::input::read_file,
-    limits::{MAX_FILE, MAX_SAMPLES},
+    limits::{MAX_FILE, MAX_IMAGES, memory},
     picture::ImageFlaw,
     source::remark::Remark,
     text::shown_path,
 };
+
+/// The memory that finding the layout takes for a file, and the files between two checks of that.
+const ENTRY_BYTES: u64 = 500;
+const CHECKED_ENTRIES: usize = 4096;
 
 #[derive(Debug)]
 pub(super) struct Directory<'a> {
@@ -28,7 +32,7 @@ pub(super) struct Directory<'a> {
 #[derive(Debug, Default)]
 struct ListingCache {
     folders: BTreeMap<PathBuf, Vec<Entry<PathBuf>>>,
-    /// Folders and their entries; none is added beyond [`MAX_SAMPLES`].
+    /// Folders and their entries; none is added beyond [`MAX_IMAGES`].
     count: usize,
 }
 
@@ -61,14 +65,19 @@ impl FileTree for Directory<'_> {
             let name = found.file_name().as_encoded_bytes().to_vec();
             let (location, kind) = kind(&found).map_err(unreadable(&found.path()))?;
             entries.push(Entry { name, location, kind });
-            if entries.len() > MAX_SAMPLES {
+            let count = listed.count + entries.len();
+            if count.is_multiple_of(CHECKED_ENTRIES) {
+                memory::require(count.min(MAX_IMAGES) as u64 * ENTRY_BYTES)
+                    .map_err(unreadable(self.path))?;
+            }
+            if entries.len() > MAX_IMAGES {
                 let folder = shown_path(folder);
-                return Err(self.layout_error(format!("more than {MAX_SAMPLES} files in {folder}")));
+                return Err(self.layout_error(format!("more than {MAX_IMAGES} files in {folder}")));
             }
         }
         entries.sort_unstable_by(|a, b| a.name.cmp(&b.name));
-        listed.count += 1 + entries.len();
-        if listed.count <= MAX_SAMPLES {
+        listed.count += entries.len().max(1);
+        if listed.count <= MAX_IMAGES {
             listed.folders.insert(folder.clone(), entries.clone());
         }
         Ok(entries)
@@ -80,15 +89,7 @@ impl FileTree for Directory<'_> {
 
     fn read(&self, files: &[&PathBuf], each: &mut OnFile<'_>) -> Result<(), DataError> {
         for (i, file) in files.iter().enumerate() {
-            let bytes = match read_file(file, MAX_FILE) {
-                // If the whole folder has gone, what was read so far is not the set.
-                Err(DataError::Unreadable { source, .. })
-                    if source.kind() == io::ErrorKind::NotFound && self.root.is_dir() =>
-                {
-                    Err(ImageFlaw::VANISHED)
-                }
-                read => read?.ok_or(ImageFlaw::Heavy),
-            };
+            let bytes = read_image(file, &self.root)?;
             if !each(i, bytes.as_deref().map_err(Clone::clone)) {
                 return Ok(());
             }
@@ -103,6 +104,22 @@ impl FileTree for Directory<'_> {
     fn remark(&self) -> Option<Remark> {
         None
     }
+}
+
+/// The bytes of an image in the folder `root`.
+pub(super) fn read_image(
+    file: &Path,
+    root: &Path,
+) -> Result<Result<Vec<u8>, ImageFlaw>, DataError> {
+    Ok(match read_file(file, MAX_FILE) {
+        // If the whole folder has gone, what was read so far is not the set.
+        Err(DataError::Unreadable { source, .. })
+            if source.kind() == io::ErrorKind::NotFound && root.is_dir() =>
+        {
+            Err(ImageFlaw::VANISHED)
+        }
+        read => read?.ok_or(ImageFlaw::Heavy),
+    })
 }
 
 /// The location and kind of an entry, after following links.

@@ -1,6 +1,6 @@
 //! The interface shared by folders and archives, so that both give the same set.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use crate::{error::DataError, picture::ImageFlaw, source::remark::Remark};
 
@@ -23,12 +23,31 @@ pub(super) struct Entry<S> {
     pub(super) kind: Kind,
 }
 
+/// Where a file can be read without its tree.
+pub(super) enum Address {
+    Path(PathBuf),
+    /// Its position among the entries of an archive.
+    Entry(usize),
+}
+
+impl From<PathBuf> for Address {
+    fn from(path: PathBuf) -> Self {
+        Self::Path(path)
+    }
+}
+
+impl From<usize> for Address {
+    fn from(position: usize) -> Self {
+        Self::Entry(position)
+    }
+}
+
 /// Receives a file's index and its bytes, unless it is too large. Returns whether to continue.
 pub(super) type OnFile<'a> = dyn FnMut(usize, Result<&[u8], ImageFlaw>) -> bool + 'a;
 
 pub(super) trait FileTree {
     /// Identifies a file or a folder, after following links.
-    type Location: Clone + Ord;
+    type Location: Clone + Ord + Into<Address>;
 
     /// The folder or the archive, as it was named.
     fn path(&self) -> &Path;

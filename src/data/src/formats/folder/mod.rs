@@ -9,7 +9,6 @@ mod file_names;
 mod file_tree;
 mod labels;
 mod layout;
-mod pixel_buffer;
 mod samples;
 mod tar_file;
 mod walk;
@@ -26,15 +25,14 @@ use crate::{
     picture::ImageFlaw,
     set::Data,
     source::{
-        choices::GroupBy,
         hints::{Hints, Rules},
-        reading::Reading,
+        reading::{Reading, Watch},
         remark::Remark,
     },
-    split::division::record::SplitPlan,
+    store::workspace::Workspace,
 };
 use archive::Archive;
-pub(super) use decode::Pass;
+pub use decode::holds_any_file;
 use directory::Directory;
 use file_tree::FileTree;
 use labels::inventory;
@@ -62,9 +60,12 @@ pub(super) fn read(
     path: &Path,
     reading: &Reading,
     hints: &Hints,
-    pass: &mut Pass<'_, '_>,
+    workspace: &Workspace,
+    watch: &mut Watch<'_>,
 ) -> Result<Data, DataError> {
-    with_tree!(path, hints, |tree| samples::load(&tree, reading, hints, pass))
+    let listed =
+        with_tree!(path, hints, |tree| samples::list(tree, reading, hints, workspace.threads))?;
+    samples::load(listed, reading, hints, workspace, watch)
 }
 
 /// Whether the path is a folder or an archive.
@@ -195,20 +196,9 @@ fn path_from_bytes(name: &[u8]) -> PathBuf {
     String::from_utf8_lossy(name).into_owned().into()
 }
 
-/// Raise this when decoding changes, to invalidate cached sets.
-const PIXEL_VERSION: u32 = 4;
-
-/// A cache key from the paths, sizes and modification times of the files, and from their labels.
+/// A hash of the paths, sizes and modification times of the files, and of their labels.
 pub(super) fn stamp(path: &Path, reading: &Reading, hints: &Hints) -> Option<String> {
     let mut all = blake3::Hasher::new();
-    all.update(format!("{PIXEL_VERSION} {reading:?}").as_bytes());
-    if hints.group_by == Some(GroupBy::None) {
-        // Version 0.4.0 has cached groups of equally named photos.
-        all.update(b"by content");
-    }
-    if hints.split != SplitPlan::LEGACY {
-        all.update(format!("{:?}", hints.split).as_bytes());
-    }
     let mut add = |path: &Path| {
         let file = path.metadata().ok()?;
         let changed = file.modified().ok()?.duration_since(UNIX_EPOCH).ok()?.as_nanos();
@@ -241,9 +231,9 @@ fn open(
     path: &Path,
     reading: &Reading,
     hints: &Hints,
-    watch: &mut crate::Watch<'_>,
+    watch: &mut Watch<'_>,
 ) -> Result<Data, DataError> {
-    read(path, reading, hints, &mut Pass { kept: &Default::default(), watch })
+    read(path, reading, hints, &Workspace::default(), watch)
 }
 
 #[cfg(test)]

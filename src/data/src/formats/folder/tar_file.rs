@@ -75,7 +75,7 @@ pub(super) fn open(path: &Path) -> Result<Archive<'_>, DataError> {
     Ok(Archive {
         path,
         index,
-        unpack: Box::new(move |files, each| read(path, length, files, each)),
+        unpack: Box::new(move |files, each| read(path, files, each)),
         max_bytes: limits::max_unpacked(length).min(MAX_UNPACKED),
         remark: has_trailing_bytes.then(|| Remark::Other(TRAILING_BYTES.to_owned())),
     })
@@ -156,12 +156,8 @@ fn refuse<T>(reason: impl Into<String>) -> io::Result<T> {
     Err(io::Error::other(reason.into()))
 }
 
-fn read(
-    path: &Path,
-    length: u64,
-    files: &[&usize],
-    each: &mut OnFile<'_>,
-) -> Result<(), DataError> {
+pub(super) fn read(path: &Path, files: &[&usize], each: &mut OnFile<'_>) -> Result<(), DataError> {
+    let length = path.metadata().map_err(unreadable(path))?.len();
     // Through links, one entry can be several images.
     let mut pending: Vec<(usize, usize)> =
         files.iter().map(|position| **position).zip(0..).collect();

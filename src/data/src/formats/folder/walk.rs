@@ -13,14 +13,15 @@ use crate::{
         names::UNSURE_FOLDER,
     },
     error::DataError,
-    limits::{MAX_CLASSES, MAX_FOLDERS, MAX_SAMPLES},
+    label::MAX_CLASSES,
+    limits::{MAX_FOLDERS, MAX_IMAGES},
     source::{
         hints::{Hints, Rules},
         remark::Remark,
     },
     split::subjects::ListColumn,
     summary::{counted, listed},
-    text::{position, shown, shown_bytes},
+    text::{NameIndex, shown, shown_bytes},
 };
 
 /// Nesting of folders below a class.
@@ -160,7 +161,8 @@ fn inventory<T: FileTree>(
     let mut classes = splits[first].classes.clone();
     if test_only {
         // An evaluation names the classes that its model lacks.
-        let new = splits[1].classes.iter().filter(|name| position(&classes, name).is_none());
+        let known = NameIndex::new(&classes);
+        let new = splits[1].classes.iter().filter(|name| known.position(name).is_none());
         classes.extend(new.cloned().collect::<Vec<_>>());
     }
     // One class is enough to evaluate on, but not to train on.
@@ -218,7 +220,8 @@ fn label<T: FileTree>(
     SplitFiles { classes: names, images }: SplitFiles<T::Location>,
     test: &str,
 ) -> Result<Vec<Image<T::Location>>, DataError> {
-    let ranks: Vec<_> = names.iter().map(|name| position(classes, name)).collect();
+    let known = NameIndex::new(classes);
+    let ranks: Vec<_> = names.iter().map(|name| known.position(name)).collect();
     images
         .into_iter()
         .map(|Image { class, name, location }| match ranks[class] {
@@ -369,8 +372,8 @@ impl<'a, T: FileTree> Walk<'a, T> {
                 Kind::Folder if is_variant => drop(self.variant_folders.insert(name)),
                 Kind::File if is_variant => self.left.count(VARIANTS),
                 Kind::File if is_read(&name) => {
-                    if images.len() == MAX_SAMPLES {
-                        let reason = format!("more than {MAX_SAMPLES} images in a split");
+                    if images.len() == MAX_IMAGES {
+                        let reason = format!("more than {MAX_IMAGES} images in a split");
                         return Err(self.tree.layout_error(reason));
                     }
                     images.push(Image { class, name: [prefix, &name].concat(), location });

@@ -161,6 +161,18 @@ fn index(
     Ok((index, links))
 }
 
+/// As [`read`], for an archive that is not open.
+pub(super) fn read_entries(
+    path: &Path,
+    rules: Rules,
+    files: &[&usize],
+    each: &mut OnFile<'_>,
+) -> Result<(), DataError> {
+    let (file, _) = open_file(path)?;
+    let archive = zip_archive::open(file).map_err(|error| damaged(path, error))?;
+    read(path, &archive.into(), rules >= Rules::V03, files, each)
+}
+
 /// Without `skips_damaged`, one damaged file fails the whole archive, as up to version 0.2.0.
 fn read(
     path: &Path,

@@ -15,6 +15,7 @@ use crate::{
     error::{DataError, expect_type, unreadable},
     file_type,
     images::Images,
+    label::{Label, MAX_CLASSES},
     limits::{self, MAX_PIXELS, memory},
     set::{Data, Split, class_count},
     shape::Dims,
@@ -113,7 +114,7 @@ fn labels_for(
     [x, y]: [&'static str; 2],
     count: usize,
     noun: &str,
-) -> Result<Vec<u8>, ArrayMismatch> {
+) -> Result<Vec<Label>, ArrayMismatch> {
     let labels = array(archive, y).and_then(labels).map_err(|mismatch| (y, mismatch))?;
     if labels.len() == count {
         return Ok(labels);
@@ -174,7 +175,7 @@ fn label_advice(descr: &str) -> &'static str {
     }
 }
 
-fn labels(array: Array<impl Read>) -> Result<Vec<u8>, Mismatch> {
+fn labels(array: Array<impl Read>) -> Result<Vec<Label>, Mismatch> {
     if !matches!(array.shape[1..], [] | [1]) {
         let found = format!("the shape {:?}", array.shape);
         let expected = "one label a sample: (n) or (n, 1); y.argmax(1) makes them of one-hot rows";
@@ -185,8 +186,16 @@ fn labels(array: Array<impl Read>) -> Result<Vec<u8>, Mismatch> {
         return Err(Mismatch::new(expected, format!("'{}'", shown(&array.descr))));
     }
     let label = |(i, number)| {
-        let outside = |_| Mismatch::new("labels from 0 to 255", format!("another at index {i}"));
-        u8::try_from(number as i64).map_err(outside)
+        let outside = || {
+            Mismatch::new(
+                format!("labels from 0 to {}", MAX_CLASSES - 1),
+                format!("another at index {i}"),
+            )
+        };
+        Label::try_from(number as i64)
+            .ok()
+            .filter(|label| usize::from(*label) < MAX_CLASSES)
+            .ok_or_else(outside)
     };
     array.numbers()?.into_iter().enumerate().map(label).collect()
 }

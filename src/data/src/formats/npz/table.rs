@@ -7,6 +7,7 @@ use crate::{
     column::Column,
     formats::input::Mismatch,
     images::Images,
+    label::Label,
     limits::{self, MAX_PIXELS, memory},
     set::{Data, Split},
     source::{reading::Reading, remark::others},
@@ -55,7 +56,7 @@ pub(super) fn set(archive: &mut Archive, reading: &Reading) -> Result<Data, Arra
         };
         (x_train, Mismatch::new(expected, counted(width, "column")))
     })?;
-    let split = |numbers: &[f64], labels: Vec<u8>| {
+    let split = |numbers: &[f64], labels: Vec<Label>| {
         let mut pixels = memory::reserved(numbers.len() / width * positions.len())
             .map_err(|error| (x_train, Mismatch::beyond(error)))?;
         for row in numbers.chunks_exact(width) {

@@ -112,7 +112,7 @@ fn an_array_that_does_not_fit_is_named() {
     refused("x_train", fortran(array("|u1", "(3, 1, 2)", &[0; 6])), "numpy.ascontiguousarray");
     refused("y_train", array("|u1", "(3,)", &[0; 3]), "2 classes or more");
     refused("y_train", array("|i1", "(3,)", &[0, 255, 1]), "another at index 1");
-    refused("y_train", array("<i2", "(3,)", &[0, 0, 1, 0, 0, 1]), "another at index 2");
+    refused("y_train", array("<i2", "(3,)", &[0, 0, 1, 0, 0x10, 0x27]), "another at index 2");
     refused("y_test", array("|u1", "(2,)", &[1, 3]), "labels from 0 to 2 like y_train, found 3");
 }
 

@@ -153,13 +153,18 @@ fn a_damaged_png_is_refused() {
 #[test]
 fn images_are_turned_as_their_exif_block_says() {
     use crate::picture::exif::tests::{block, oriented};
-    let Picture { dims, pixels, rotated, .. } = decode(&png(2, &[])).unwrap();
+    let Picture { dims, pixels, original } = decode(&png(2, &[])).unwrap();
+    let rotated = original.orientation.is_some();
     assert!(!rotated);
     for orientation in 2..=8 {
         let exif = block(orientation % 2 == 0, orientation);
         let expected = oriented(orientation, dims, &pixels).1;
         let found = decode(&png(2, &[chunk(b"eXIf", &exif)])).unwrap();
-        assert_eq!((found.pixels, found.rotated), (expected, true), "{orientation}");
+        assert_eq!(
+            (found.pixels, found.original.orientation.is_some()),
+            (expected, true),
+            "{orientation}"
+        );
         let swapped = (found.dims.height, found.dims.columns) == (3, 2);
         assert_eq!(swapped, orientation > 4);
         let segment = [&b"Exif\0\0"[..], &exif].concat();

@@ -1,8 +1,10 @@
 //! A photo gives the same input to a backbone, whatever its stored orientation.
 
 use super::*;
-use crate::frame::{Frame, PHOTO_SIDE, Turn};
-use crate::picture::exif::tests::{block, oriented};
+use crate::{
+    frame::{Frame, PHOTO_SIDE, Turn},
+    picture::exif::tests::{block, oriented},
+};
 
 /// The orientation that undoes each of 2 to 8.
 const INVERSES: [(u16, u16); 7] = [(2, 2), (3, 3), (4, 4), (5, 5), (6, 8), (7, 7), (8, 6)];
@@ -15,6 +17,10 @@ fn grey_png(dims: Dims, pixels: &[u8], orientation: u16) -> Vec<u8> {
     writer.write_image_data(pixels).unwrap();
     writer.finish().unwrap();
     bytes
+}
+
+fn is_turned(file: &[u8]) -> bool {
+    crate::picture::decode(file, Some(1), Tones::default()).unwrap().original.orientation.is_some()
 }
 
 #[test]

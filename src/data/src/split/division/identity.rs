@@ -10,7 +10,7 @@ pub(crate) fn position_of(bytes: &[u8]) -> Position {
 }
 
 /// The position below which this share of all lies.
-pub(super) fn threshold(share: f64) -> Position {
+pub(crate) fn threshold(share: f64) -> Position {
     (share * u64::MAX as f64) as u64
 }
 

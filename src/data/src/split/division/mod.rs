@@ -84,10 +84,13 @@ impl Splitter<'_> {
         Division { splits, remarks, is_too_small, record, held_out_share }
     }
 
-    fn split<'s>(&self, samples: Vec<Sample<'s>>) -> [Vec<Sample<'s>>; 2] {
+    fn split<'s>(&self, mut samples: Vec<Sample<'s>>) -> [Vec<Sample<'s>>; 2] {
         let share = self.reading.share();
         match self.is_test {
-            Some(is_test) => samples.into_iter().partition(|sample| !is_test(sample.row)).into(),
+            Some(is_test) => {
+                let test = samples.extract_if(.., |sample| is_test(sample.row)).collect();
+                [samples, test]
+            }
             None if share == 0.0 => [samples, Vec::new()],
             None if self.hints.split.rule == SplitRule::Stable && self.hints.is_current() => {
                 match stable::hold_out(samples, &self.identities.by_row, share, &|_| true) {

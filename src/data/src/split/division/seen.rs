@@ -10,6 +10,7 @@ use base64::{Engine as _, engine::general_purpose::STANDARD};
 use serde::{Deserialize, Serialize};
 
 use super::identity::{Identity, Position, Scheme};
+use crate::label::BYTE_CLASSES;
 
 /// The start of a fingerprint. A full list mistakes one new sample in a million for a seen one.
 type Entry = [u8; 4];
@@ -87,6 +88,8 @@ impl Capacity {
     /// In a spec with these class names, and this many bytes of other content.
     pub(crate) fn beside(classes: &[String], bytes: usize) -> Self {
         let names = serde_json::to_vec(classes).map_or(0, |json| json.len());
+        // With more classes, the names have room of their own.
+        let names = if classes.len() <= BYTE_CLASSES { names } else { 0 };
         let free = Self::SPEC_BYTES.saturating_sub(names + bytes);
         Self((free * 3 / 4 / size_of::<Entry>()).min(Self::MAX))
     }

@@ -3,7 +3,7 @@
 //! Rule: other samples matter only where chance gives a class far too few test samples, or far too many.
 
 use super::identity::{Identity, Position, threshold};
-use crate::{limits::MAX_CLASSES, split::order::Sample};
+use crate::{label::Label, split::order::Sample};
 
 /// A class gets at least one in this many of the test groups that it can expect.
 const MAX_SHORTFALL: f64 = 3.0;
@@ -11,18 +11,19 @@ const MAX_SHORTFALL: f64 = 3.0;
 /// And at most this many times the test samples that it can expect, and one more group.
 const MAX_EXCESS: f64 = 2.0;
 
-struct Group<'s, 'a> {
-    /// Sorted by label.
-    members: &'s [Sample<'a>],
+/// Half the size of a sample, which counts with millions.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Member {
     position: Position,
-    is_eligible: bool,
-    is_held_out: bool,
+    label: Label,
+    sample: u32,
 }
 
-impl<'a> Group<'_, 'a> {
-    fn by_class(&self) -> impl Iterator<Item = (usize, &[Sample<'a>])> {
-        self.members.chunk_by(|a, b| a.label == b.label).map(|part| (part[0].label.into(), part))
-    }
+/// Sorted by label.
+type Group = [Member];
+
+fn by_class(group: &Group) -> impl Iterator<Item = (usize, &[Member])> {
+    group.chunk_by(|a, b| a.label == b.label).map(|part| (part[0].label.into(), part))
 }
 
 #[derive(Clone, Copy, Default)]
@@ -61,67 +62,76 @@ pub(super) fn hold_out<'a>(
     share: f64,
     is_eligible: &dyn Fn(&Sample<'_>) -> bool,
 ) -> [Vec<Sample<'a>>; 2] {
-    let position = |sample: &Sample<'_>| identities[sample.row].group;
-    let in_order = samples.clone();
-    samples.sort_by_cached_key(|sample| (position(sample), sample.label));
-    let groups = samples.chunk_by(|a, b| position(a) == position(b)).map(|members| Group {
-        members,
-        position: position(&members[0]),
-        is_eligible: members.iter().all(is_eligible),
-        is_held_out: share >= 1.0,
-    });
-    let mut groups: Vec<_> = groups.collect();
-    let classes = count_classes(&groups);
-    groups.retain(|group| group.is_eligible);
-    choose(&mut groups, classes, share);
-    let mut is_held_out = vec![false; identities.len()];
-    for group in groups {
-        group.members.iter().for_each(|sample| is_held_out[sample.row] = group.is_held_out);
-    }
-    in_order.into_iter().partition(|sample| !is_held_out[sample.row]).into()
+    let member = |(sample, at): (&Sample<'_>, u32)| Member {
+        position: identities[sample.row].group,
+        label: sample.label,
+        sample: at,
+    };
+    let mut members: Vec<_> = samples.iter().zip(0..).map(member).collect();
+    members.sort_unstable();
+    let eligible: Vec<bool> = samples.iter().map(is_eligible).collect();
+    let is_eligible = |group: &Group| group.iter().all(|member| eligible[member.sample as usize]);
+    let mut groups: Vec<&Group> = members.chunk_by(|a, b| a.position == b.position).collect();
+    let classes = count_classes(&groups, &samples, is_eligible);
+    groups.retain(|group| is_eligible(group));
+    let chosen = if share >= 1.0 { groups } else { choose(groups, classes, share) };
+    let mut is_held_out = vec![false; samples.len()];
+    chosen.into_iter().flatten().for_each(|member| is_held_out[member.sample as usize] = true);
+    let mut sides = is_held_out.into_iter();
+    let test = samples.extract_if(.., |_| sides.next() == Some(true)).collect();
+    [samples, test]
 }
 
-fn count_classes(groups: &[Group<'_, '_>]) -> Vec<Class> {
-    let mut classes = vec![Class::default(); MAX_CLASSES];
+fn count_classes(
+    groups: &[&Group],
+    samples: &[Sample<'_>],
+    is_eligible: impl Fn(&Group) -> bool,
+) -> Vec<Class> {
+    let last = samples.iter().map(|sample| sample.label).max().unwrap_or(0);
+    let mut classes = vec![Class::default(); usize::from(last) + 1];
+    let key = |member: &Member| samples[member.sample as usize].key;
     for group in groups {
-        for (label, part) in group.by_class() {
+        let is_eligible = is_eligible(group);
+        for (label, part) in by_class(group) {
             let class = &mut classes[label];
             class.samples += part.len();
             class.groups += 1;
-            class.eligible_groups += usize::from(group.is_eligible);
-            class.has_related |= part[1..].iter().any(|sample| sample.key != part[0].key);
+            class.eligible_groups += usize::from(is_eligible);
+            class.has_related |= part[1..].iter().any(|member| key(member) != key(&part[0]));
         }
     }
     classes
 }
 
-/// `groups` are sorted by position.
-fn choose(groups: &mut [Group<'_, '_>], mut classes: Vec<Class>, share: f64) {
-    type Rule<'r> = dyn Fn(&Group<'_, '_>, &[Class]) -> bool + 'r;
-    let mut take = |groups: &mut [Group<'_, '_>], is_wanted: &Rule<'_>| {
-        for group in groups {
-            if !group.is_held_out && is_wanted(group, &classes) {
-                group.is_held_out = true;
-                for (label, part) in group.by_class() {
-                    classes[label].test_samples += part.len();
-                    classes[label].test_groups += 1;
-                }
+/// The groups to hold out. `groups` are sorted by position.
+fn choose<'g>(mut groups: Vec<&'g Group>, mut classes: Vec<Class>, share: f64) -> Vec<&'g Group> {
+    type Rule<'r> = dyn Fn(&Group, &[Class]) -> bool + 'r;
+    let mut chosen = Vec::new();
+    let mut take = |groups: &mut Vec<&'g Group>, is_wanted: &Rule<'_>| {
+        chosen.extend(groups.extract_if(.., |group| {
+            let is_taken = is_wanted(group, &classes);
+            for (label, part) in by_class(group).filter(|_| is_taken) {
+                classes[label].test_samples += part.len();
+                classes[label].test_groups += 1;
             }
-        }
+            is_taken
+        }));
     };
     let fits: &Rule<'_> = &|group, classes| {
-        group.by_class().all(|(label, part)| classes[label].has_room(part.len(), share))
+        by_class(group).all(|(label, part)| classes[label].has_room(part.len(), share))
     };
-    take(groups, &|group, classes| group.position < threshold(share) && fits(group, classes));
-    take(groups, &|group, classes| {
-        group.by_class().any(|(label, _)| classes[label].lacks_groups(share))
-            && fits(group, classes)
+    take(&mut groups, &|group, classes| {
+        group[0].position < threshold(share) && fits(group, classes)
+    });
+    take(&mut groups, &|group, classes| {
+        by_class(group).any(|(label, _)| classes[label].lacks_groups(share)) && fits(group, classes)
     });
     // A class whose groups are all too large gets its smallest.
-    groups.sort_by_key(|group| group.members.len());
-    take(groups, &|group, classes| {
-        let own = || group.by_class().map(|(label, _)| &classes[label]);
+    groups.sort_unstable_by_key(|group| (group.len(), group[0].position));
+    take(&mut groups, &|group, classes| {
+        let own = || by_class(group).map(|(label, _)| &classes[label]);
         own().any(|class| class.test_groups == 0 && class.is_divisible(share))
             && own().all(|class| class.test_groups + 1 < class.groups)
     });
+    chosen
 }

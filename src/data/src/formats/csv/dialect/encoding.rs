@@ -6,8 +6,8 @@ use std::{borrow::Cow, collections::BTreeSet};
 
 use chardetng::{EncodingDetector, Iso2022JpDetection, Utf8Detection};
 use encoding_rs::{
-    BIG5, EUC_JP, EUC_KR, Encoding, GBK, IBM866, ISO_8859_5, MACINTOSH, SHIFT_JIS, UTF_16BE,
-    UTF_16LE, WINDOWS_1250, WINDOWS_1251, WINDOWS_1252, WINDOWS_1253, WINDOWS_1254,
+    BIG5, Decoder, EUC_JP, EUC_KR, Encoding, GBK, IBM866, ISO_8859_5, MACINTOSH, SHIFT_JIS,
+    UTF_16BE, UTF_16LE, WINDOWS_1250, WINDOWS_1251, WINDOWS_1252, WINDOWS_1253, WINDOWS_1254,
 };
 
 /// Non-ASCII words that a guess is based on.
@@ -34,15 +34,81 @@ static USUAL: [&Encoding; 11] = [
     EUC_KR,
 ];
 
+#[derive(Clone, Copy)]
+enum Charset<'a> {
+    Utf8(&'a str),
+    Certain(&'static Encoding),
+    Guessed(&'static Encoding),
+    Mixed,
+}
+
 /// The text of a file, and the name of its encoding if that was guessed. `known` words decide a guess.
 pub(super) fn decode<'a>(bytes: &'a [u8], known: &[&str]) -> (Cow<'a, str>, Option<&'static str>) {
+    let charset = detect(bytes, known);
+    let text = match charset {
+        Charset::Utf8(text) => text.into(),
+        Charset::Certain(encoding) | Charset::Guessed(encoding) => {
+            let (text, ..) = encoding.decode(bytes);
+            text
+        }
+        Charset::Mixed => mixed(bytes).into(),
+    };
+    (text, charset.guess())
+}
+
+impl Charset<'_> {
+    fn guess(self) -> Option<&'static str> {
+        match self {
+            Self::Utf8(_) | Self::Certain(_) => None,
+            Self::Guessed(encoding) => Some(encoding.name()),
+            Self::Mixed => Some("UTF-8 mixed with windows-1252"),
+        }
+    }
+}
+
+/// Decodes a file in parts of whole lines. The first part that is not UTF-8 decides for the rest.
+#[derive(Default)]
+pub(super) struct PartDecoder {
+    decoder: Option<Decoder>,
+    guess: Option<&'static str>,
+}
+
+impl PartDecoder {
+    pub(super) fn append(&mut self, bytes: &[u8], known: &[&str], text: &mut String) {
+        if self.decoder.is_none() {
+            let charset = detect(bytes, known);
+            self.guess = self.guess.or(charset.guess());
+            match charset {
+                Charset::Utf8(part) => text.push_str(part),
+                Charset::Mixed => text.push_str(&mixed(bytes)),
+                Charset::Certain(encoding) | Charset::Guessed(encoding) => {
+                    self.decoder = Some(encoding.new_decoder())
+                }
+            }
+        }
+        if let Some(decoder) = &mut self.decoder {
+            text.reserve(decoder.max_utf8_buffer_length(bytes.len()).unwrap_or(0));
+            // With that much room, it takes all bytes.
+            let _ = decoder.decode_to_string(bytes, text, false);
+        }
+    }
+
+    pub(super) fn guess(&self) -> Option<&'static str> {
+        self.guess
+    }
+}
+
+pub(super) fn guess_remark(name: &str) -> String {
+    format!("read as {name} (if names look wrong, save the table as UTF-8)")
+}
+
+fn detect<'a>(bytes: &'a [u8], known: &[&str]) -> Charset<'a> {
     let marked = Encoding::for_bom(bytes).map(|(encoding, _)| encoding);
     if let Some(encoding) = marked.or_else(|| utf16(bytes)) {
-        let (text, ..) = encoding.decode(bytes);
-        return (text, None);
+        return Charset::Certain(encoding);
     }
     if let Ok(text) = std::str::from_utf8(bytes) {
-        return (Cow::Borrowed(text), None);
+        return Charset::Utf8(text);
     }
     let is_break = |byte: &u8| b",;\t\r\n\"".contains(byte);
     let words = bytes.split(is_break).filter(|word| !word.is_ascii()).take(MAX_WORDS);
@@ -50,11 +116,9 @@ pub(super) fn decode<'a>(bytes: &'a [u8], known: &[&str]) -> (Cow<'a, str>, Opti
         words.partition(|word| std::str::from_utf8(word).is_ok());
     let is_mixed = !valid.is_empty() && valid.iter().all(|word| is_mostly_ascii(word));
     if is_mixed || valid.len() > 4 * invalid.len() {
-        return (Cow::Owned(mixed(bytes)), Some("UTF-8 mixed with windows-1252"));
+        return Charset::Mixed;
     }
-    let encoding = guess(&valid.into_iter().chain(invalid).collect::<Vec<_>>(), known);
-    let (text, ..) = encoding.decode(bytes);
-    (text, Some(encoding.name()))
+    Charset::Guessed(guess(&valid.into_iter().chain(invalid).collect::<Vec<_>>(), known))
 }
 
 /// UTF-16 without a mark: every second byte of digits and separators is zero.

@@ -29,6 +29,15 @@ pub(super) struct Layout {
     pub(super) width: usize,
 }
 
+/// Consecutive rows of a table.
+pub(super) struct Part<'a> {
+    pub(super) records: &'a Records,
+    /// The table's first rows, which show its header and its columns.
+    pub(super) start: &'a Records,
+    pub(super) is_first: bool,
+    pub(super) is_last: bool,
+}
+
 /// The type of most cells of a column.
 enum Kind<'a> {
     /// Numbers; the other cells are counted.
@@ -67,8 +76,22 @@ struct Table<'a> {
 impl Layout {
     /// `names` are columns that the table should have, and `texts` are cells.
     pub(super) fn of(records: &Records, width: usize, names: &[&str], texts: &[&str]) -> Self {
-        let table = Table::of(records, width, texts);
-        let first_rows = 0..records.count().min(MAX_PREAMBLE);
+        Self::of_part(
+            Part { records, start: records, is_first: true, is_last: true },
+            width,
+            names,
+            texts,
+        )
+    }
+
+    pub(super) fn of_part(
+        Part { records, start, is_first, is_last }: Part<'_>,
+        width: usize,
+        names: &[&str],
+        texts: &[&str],
+    ) -> Self {
+        let table = Table::of(start, width, texts);
+        let first_rows = 0..start.count().min(MAX_PREAMBLE);
         let first_sample = first_rows.clone().find(|row| table.is_sample(*row));
         let preamble = 0..first_sample.unwrap_or(first_rows.end.min(1));
         let up_to_sample = 0..first_sample.map_or(first_rows.end, |row| row + 1);
@@ -76,21 +99,24 @@ impl Layout {
             let candidates = preamble.clone().filter(|row| table.may_be_header(*row));
             candidates.max_by_key(|row| table.header_score(*row))
         });
+        let table = Table { records, ..table };
+        let preamble = if is_first { preamble } else { 0..0 };
         let last_rows = records.count().saturating_sub(MAX_FOOTER).max(preamble.end + 1);
-        let footer = (last_rows..records.count()).rev().take_while(|row| table.is_footer(*row));
+        let footer =
+            (last_rows..records.count()).rev().take_while(|row| is_last && table.is_footer(*row));
         let end = footer.last().unwrap_or(records.count());
         let is_skipped = |row: usize| {
             let is_above = match header {
                 Some(header) => {
-                    row < header
-                        || records.cells(row).eq(records.cells(header)) && !table.is_numbered(row)
+                    is_first && row < header
+                        || records.cells(row).eq(start.cells(header)) && !table.is_numbered(row)
                         || row < preamble.end && table.has_units(row)
                 }
                 None => row < preamble.end && table.is_sparse(row),
             };
             is_above || row >= end || table.is_comment(row)
         };
-        let rows = (0..records.count()).filter(|row| Some(*row) != header);
+        let rows = (0..records.count()).filter(|row| !is_first || Some(*row) != header);
         let (skipped, samples) = rows.partition(|row| is_skipped(*row));
         Self { header, samples, skipped, width }
     }

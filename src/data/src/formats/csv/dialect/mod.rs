@@ -1,26 +1,33 @@
 //! The dialect of a CSV file: encoding, separator, quotes and header, each detected once for the whole file.
 
+pub(super) mod blocks;
 mod encoding;
 mod header;
 pub(super) mod parsed;
 mod records;
 mod separator;
+pub(super) mod tally;
 
 use std::{borrow::Cow, collections::BTreeSet, path::Path};
 
 use crate::{
     error::{DataError, unreadable},
     file_type::{self, Form},
+    limits::memory,
     source::reading::Watch,
-    summary::counted,
 };
 use header::Layout;
 use parsed::{
     Expected, MAX_ROWS, Parsed, REPORTED_ROWS, SPLIT, WHOLE, check_counts, too_many_columns,
 };
+pub(super) use records::MAX_CELLS;
 pub(super) use records::Records;
 use records::Syntax;
-use records::{MAX_CELLS, NO_SEPARATOR, least_rows};
+use records::{NO_SEPARATOR, least_rows};
+use tally::Tally;
+
+/// The memory of a row without its cells.
+const RECORD_BYTES: usize = 64;
 
 const SAVE_AS_CSV: &str = "save the table as CSV (UTF-8) and write csv:FILE";
 
@@ -33,10 +40,12 @@ pub(super) fn decode<'a>(
     if let Some(form) = file_type::binary_table(bytes) {
         return Err(DataError::Form { path: file.to_owned(), form });
     }
+    if std::str::from_utf8(bytes).is_err() {
+        memory::require(3 * bytes.len() as u64).map_err(unreadable(file))?;
+    }
     let (text, guessed) = encoding::decode(bytes, &[&expected.names[..], &expected.texts].concat());
     check_text(file, bytes, &text)?;
-    let remark = |name| format!("read as {name} (if names look wrong, save the table as UTF-8)");
-    Ok((text, guessed.map(remark)))
+    Ok((text, guessed.map(encoding::guess_remark)))
 }
 
 /// The rows and cells of a text, and how they are written.
@@ -50,6 +59,11 @@ pub(super) fn split(
     let (syntax, text) = separator::detect(text.trim_end_matches('\u{1a}'), &expected.names);
     let rows = least_rows(text, syntax, MAX_ROWS);
     check_counts(file, rows, rows * syntax.width)?;
+    let lines = memchr::memchr_iter(b'\n', text.as_bytes()).count().clamp(rows, MAX_ROWS);
+    // Vectors double while they grow.
+    let cells = (2 * lines - rows).saturating_mul(syntax.width).min(2 * text.len());
+    memory::require((text.len() + size_of::<u32>() * cells + RECORD_BYTES * lines) as u64)
+        .map_err(unreadable(file))?;
     let records = Records::reserved(text.len(), rows * syntax.width).map_err(unreadable(file))?;
     let records = records.split(text, syntax, MAX_ROWS, |line, left| {
         if line.is_multiple_of(REPORTED_ROWS) {
@@ -71,13 +85,10 @@ pub(super) fn arrange(
     expected: &Expected<'_>,
 ) -> Parsed {
     let layout = Layout::of(&records, width, &expected.names, &expected.texts);
-    let quote =
-        records.stray_quote().map(|line| format!("ignored an unclosed quote in line {line}"));
-    let skipped = layout.skipped.first().map(|first| {
-        let rows = counted(layout.skipped.len(), "row");
-        let line = records.line(*first);
-        format!("skipped {rows} of titles, units, comments or totals, the first in line {line}")
-    });
+    let remarks = layout_remarks(
+        records.stray_quote(),
+        Tally::of(layout.skipped.iter().map(|row| records.line(*row))),
+    );
     Parsed {
         header: header(&records, &layout),
         records,
@@ -85,8 +96,14 @@ pub(super) fn arrange(
         separator: Some(separator).filter(|separator| *separator != NO_SEPARATOR),
         label: None,
         numeric: BTreeSet::new(),
-        remarks: [quote, skipped].into_iter().flatten().collect(),
+        remarks,
     }
+}
+
+fn layout_remarks(stray_quote: Option<usize>, skipped: Tally) -> Vec<String> {
+    let quote = stray_quote.map(|line| format!("ignored an unclosed quote in line {line}"));
+    let skipped = skipped.in_words("row", "of titles, units, comments or totals");
+    quote.into_iter().chain(skipped.map(|rows| format!("skipped {rows}"))).collect()
 }
 
 /// Refuses binary files, web pages and placeholders.

@@ -6,14 +6,14 @@ use super::records::{MAX_CELLS, Records};
 use crate::{
     error::DataError,
     formats::csv::vocabulary::loose_name,
-    limits::{MAX_PIXELS, MAX_SAMPLES},
+    limits::{MAX_PIXELS, MAX_SET_SAMPLES},
     source::hints::Rules,
     text::thousands,
 };
 
+/// The limits of a table in memory. A longer CSV file is read in blocks.
 pub(crate) const MAX_TEXT: u64 = 1 << 30;
-
-pub(crate) const MAX_ROWS: usize = 2 * MAX_SAMPLES;
+pub(crate) const MAX_ROWS: usize = 2_000_000;
 
 /// Progress is told in hundredths: these are done when the text is split, the numbers are read, and the inputs are
 /// fitted.
@@ -86,18 +86,27 @@ impl Parsed {
 pub(crate) fn check_counts(file: &Path, rows: usize, cells: usize) -> Result<(), DataError> {
     for (count, most, noun) in [(rows, MAX_ROWS, "rows"), (cells, MAX_CELLS, "cells")] {
         if count > most {
-            return Err(too_large(file, &format!("{} {noun}", thousands(most as u64))));
+            return Err(too_large_for_format(file, &format!("{} {noun}", thousands(most as u64))));
         }
     }
     Ok(())
 }
 
 pub(crate) fn too_much_text(file: &Path) -> DataError {
-    too_large(file, &format!("{} GiB of text", MAX_TEXT >> 30))
+    too_large_for_format(file, &format!("{} GiB of text", MAX_TEXT >> 30))
 }
 
 pub(crate) fn too_many_columns(file: &Path) -> DataError {
     too_large(file, &format!("{} columns", thousands(MAX_PIXELS as u64)))
+}
+
+pub(crate) fn too_many_rows(file: &Path) -> DataError {
+    too_large(file, &format!("{} rows", thousands(MAX_SET_SAMPLES as u64)))
+}
+
+fn too_large_for_format(file: &Path, most: &str) -> DataError {
+    let advice = "save it as plain CSV, or use a part of it";
+    refused(file, format!("it has more than {most}, the limit of a table in this form; {advice}"))
 }
 
 fn too_large(file: &Path, most: &str) -> DataError {

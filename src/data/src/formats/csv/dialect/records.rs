@@ -10,7 +10,7 @@ use memchr::{memchr, memchr_iter, memchr2_iter, memchr3};
 use crate::limits::{MAX_PIXELS, memory};
 
 /// The offsets of this many cells take 1 GiB.
-pub(super) const MAX_CELLS: usize = 1 << 28;
+pub(crate) const MAX_CELLS: usize = 1 << 28;
 
 /// The separator of a table with one column.
 pub(super) const NO_SEPARATOR: u8 = b'\n';
@@ -79,22 +79,42 @@ impl Records {
         let mut cursor = Cursor { rest: text, syntax, line: 1, stray_quote: None };
         while !cursor.rest.is_empty() && !all.is_truncated {
             let line = cursor.line;
-            let first = all.ends.len();
-            let length = all.text.len();
-            loop {
-                cursor.cell(&mut all.text, all.ends.len() - first);
-                all.ends.push(u32::try_from(all.text.len()).unwrap_or(u32::MAX));
-                all.is_truncated =
-                    all.ends.len() - first > MAX_PIXELS || all.ends.len() > MAX_CELLS;
-                if !cursor.has_next_cell() || all.is_truncated {
-                    break;
-                }
-            }
-            all.end_row(line, first, length);
+            all.read_row(&mut cursor);
             watch(line, cursor.rest.len());
             all.is_truncated |= all.rows.len() > most;
         }
         Self { stray_quote: cursor.stray_quote, ..all }
+    }
+
+    /// The rows that begin in the first `length` bytes of `text`, and the bytes that they take. `line` moves on.
+    pub(super) fn of_start(
+        text: &str,
+        length: usize,
+        syntax: Syntax,
+        line: &mut usize,
+    ) -> (Self, usize) {
+        let mut all = Self::default();
+        let mut cursor = Cursor { rest: text, syntax, line: *line, stray_quote: None };
+        while text.len() - cursor.rest.len() < length.min(text.len()) && !all.is_truncated {
+            all.read_row(&mut cursor);
+        }
+        *line = cursor.line;
+        (Self { stray_quote: cursor.stray_quote, ..all }, text.len() - cursor.rest.len())
+    }
+
+    fn read_row(&mut self, cursor: &mut Cursor<'_>) {
+        let line = cursor.line;
+        let first = self.ends.len();
+        let length = self.text.len();
+        loop {
+            cursor.cell(&mut self.text, self.ends.len() - first);
+            self.ends.push(u32::try_from(self.text.len()).unwrap_or(u32::MAX));
+            self.is_truncated = self.ends.len() - first > MAX_PIXELS || self.ends.len() > MAX_CELLS;
+            if !cursor.has_next_cell() || self.is_truncated {
+                break;
+            }
+        }
+        self.end_row(line, first, length);
     }
 
     /// Appends a row of another format. The caller bounds the text and the cells.

@@ -5,17 +5,22 @@ pub(super) mod choice;
 use std::path::Path;
 
 use super::{
-    inputs, label_column, readers::table_file::TableFile, rows::LabelledRows, sheet::Sheet,
+    label_column,
+    readers::{long_file::Threshold, table_file::TableFile},
+    rows::LabelledRows,
+    sheet::Sheet,
 };
 use crate::{
     error::DataError,
-    limits::larger_split,
     source::{
         hints::{Hints, Rules},
         reading::{Reading, Watch},
     },
     text::shown_path,
 };
+
+/// The memory that hashing and splitting take for a row.
+const ROW_BYTES: usize = 280;
 
 /// The table to learn from, and the one to test on if there is one.
 pub(super) struct Tables {
@@ -26,16 +31,24 @@ pub(super) struct Tables {
     pub(super) remarks: Vec<String>,
 }
 
+impl Tables {
+    pub(super) fn all(&self) -> impl Iterator<Item = &LabelledRows> {
+        [&self.first].into_iter().chain(&self.test)
+    }
+}
+
 /// `watch` hears of the first table, up to `NUMBERS_READ` hundredths.
 pub(super) fn tables(
     path: &Path,
     named: Option<&str>,
     reading: &Reading,
     hints: &Hints,
+    threshold: Threshold,
     watch: &mut Watch<'_>,
 ) -> Result<Tables, DataError> {
     let open = |file: &TableFile, watch: &mut Watch<'_>| {
-        Sheet::read(file, named, &reading.table, hints, watch)
+        let sheet = Sheet::read(file, named, &reading.table, hints, threshold, watch)?;
+        sheet.require_memory(ROW_BYTES).map(|()| sheet)
     };
     let choice = choice::choose(path, reading.test_only)?;
     let sheet = open(&choice.first, watch)?;
@@ -65,14 +78,12 @@ pub(super) fn tables(
         let has_labels =
             |column: &usize| other.cells(*column).any(|cell| !["", "?"].contains(&cell));
         if let Some(column) = other.find(&sheet.names()[column]).filter(has_labels) {
-            check_rows(&other, column, 1.0)?;
             test = Some((other, column));
             break;
         }
         remarks.push(format!("{} has no labels (`ffp2p predict` answers it)", shown_path(file)));
     }
     if test.is_none() || !reading.test_only {
-        check_rows(&sheet, column, if is_test || test.is_some() { 1.0 } else { reading.share() })?;
         sheet.read_numbers(watch);
     }
     let test = test.map(|(other, column)| LabelledRows::of(other, column, hints)).transpose()?;
@@ -80,10 +91,4 @@ pub(super) fn tables(
         Some(first) if reading.test_only => Tables { first, test: None, is_test: true, remarks },
         _ => Tables { first: LabelledRows::of(sheet, column, hints)?, test, is_test, remarks },
     })
-}
-
-/// Checks the number of labelled rows, of which a `share` is held out, before any cell is parsed.
-fn check_rows(sheet: &Sheet, label: usize, share: f64) -> Result<(), DataError> {
-    let rows = sheet.cells(label).filter(|cell| !cell.is_empty()).count();
-    inputs::check_size(sheet, 1, larger_split(rows, share))
 }

@@ -1,5 +1,6 @@
 //! Classifies columns as numbers, dates, categories or unusable, and fits their inputs.
 
+pub(super) mod flaws;
 pub(super) mod ignored;
 mod profile;
 pub(super) mod spelling;
@@ -25,6 +26,9 @@ const MAX_CATEGORIES: usize = 256;
 /// Detail is given up until the inputs fit a spec, and all rows take no more memory than this.
 const MAX_JSON_BYTES: usize = 48 << 10;
 const MAX_ENCODED_BYTES: usize = 256 << 20;
+
+/// So many inputs are always allowed. Their rows lie on disk, if they are that many.
+const MIN_INPUTS: usize = 80;
 
 /// Rows that quantiles come from, and cells that show whether a column holds dates.
 const MAX_SAMPLED: usize = 100_000;
@@ -77,12 +81,13 @@ pub(super) fn fit(
         |column| profiles(sheet, column, &sample, hints),
         watch,
     )?;
-    let ramps = (rows.len().isqrt() / 4).clamp(2, MAX_RAMPS);
+    let count = if sheet.is_sample() { sheet.all_rows() } else { rows.len() };
+    let ramps = (count.isqrt() / 4).clamp(2, MAX_RAMPS);
     let mut detail = Detail { ramps, categories: MAX_CATEGORIES };
     loop {
         let inputs: Vec<Column> =
             profiles.iter().flat_map(|profile| profile.inputs(detail)).collect();
-        let fits = inputs.len() * rows.len() <= MAX_ENCODED_BYTES
+        let fits = inputs.len() <= MIN_INPUTS.max(MAX_ENCODED_BYTES / count.max(1))
             && serde_json::to_vec(&inputs).is_ok_and(|json| json.len() <= MAX_JSON_BYTES);
         if fits || detail.ramps < 2 && detail.categories <= FEW_TEXTS / 4 {
             return Ok((inputs, remark));
@@ -233,7 +238,7 @@ fn holds_numbers(sheet: &Sheet, column: usize) -> bool {
     numbers > FEW_NUMBERS.min(sheet.rows() / 2) && numbers > 3 * odd
 }
 
-/// Checks that a split with this many rows and inputs is within the limits.
+/// Checks that a set with this many rows and inputs is within the limits.
 pub(super) fn check_size(sheet: &Sheet, inputs: usize, rows: usize) -> Result<(), DataError> {
     let refused = |reason| sheet.error_at(None, None, reason);
     if inputs > MAX_PIXELS {
@@ -241,6 +246,5 @@ pub(super) fn check_size(sheet: &Sheet, inputs: usize, rows: usize) -> Result<()
         let most = thousands(MAX_PIXELS as u64);
         return Err(refused(format!("{inputs}, where the limit is {most}; use fewer columns")));
     }
-    limits::check_split(rows, inputs, "rows", "use a part of the table")
-        .map_err(|limit| refused(limit.to_string()))
+    limits::set_bytes(rows, inputs).map(drop).map_err(|limit| refused(limit.to_string()))
 }

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use crate::{
-    column::Column, formats::csv::sheet::Sheet, source::remark::Remark, split::order::Sample,
-    text::shown,
+    column::Column, formats::csv::sheet::Sheet, label::Label, source::remark::Remark,
+    split::order::Sample, text::shown,
 };
 
 /// Rows that are examined: at least, and at most.
@@ -62,12 +62,12 @@ enum Cell<'a> {
 
 struct Labelled<'a> {
     cell: Cell<'a>,
-    label: u8,
+    label: Label,
 }
 
 /// The most frequent label of some rows.
 struct Majority {
-    label: u8,
+    label: Label,
     rows: usize,
     /// The number of different labels.
     classes: usize,
@@ -75,7 +75,7 @@ struct Majority {
 
 impl Majority {
     fn of(rows: &[Labelled<'_>]) -> Self {
-        let mut counts = BTreeMap::<u8, usize>::new();
+        let mut counts = BTreeMap::<Label, usize>::new();
         for row in rows {
             *counts.entry(row.label).or_default() += 1;
         }

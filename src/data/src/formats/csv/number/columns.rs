@@ -45,6 +45,28 @@ impl Numbers {
         notations.into_iter().zip(values).enumerate().map(settle).collect()
     }
 
+    /// The numbers of other rows of the same file.
+    pub(crate) fn like(columns: &[Self], block: &Parsed) -> Vec<Self> {
+        // Rows may be far shorter than the header.
+        let kept = if block.samples.len() * columns.len() <= 2 * block.records.cell_count() {
+            &block.samples[..]
+        } else {
+            &[]
+        };
+        let of_column = |column: usize| {
+            let notation = columns[column].notation.clone();
+            let value =
+                |row: &usize| notation.read(block.records.cell(*row, column)).unwrap_or(f64::NAN);
+            Self { values: kept.iter().map(value).collect(), notation }
+        };
+        threads::map(columns.len(), block.records.cell_count(), of_column, &mut |_| {})
+    }
+
+    /// The memory that reading so many takes.
+    pub(crate) fn bytes(cells: usize) -> usize {
+        size_of::<f64>() * cells.min(MAX_KEPT)
+    }
+
     /// The number in a row, whose text `cell` gives.
     #[inline]
     pub(crate) fn at<'a>(&self, row: usize, cell: impl FnOnce() -> &'a str) -> Option<f64> {

@@ -5,6 +5,7 @@
 mod arff;
 mod grid;
 mod json;
+pub(super) mod long_file;
 mod named_lines;
 mod orange;
 pub(super) mod table_file;
@@ -18,10 +19,15 @@ use super::dialect::{
 };
 use crate::{
     contents::names::is_arff,
-    error::DataError,
+    error::{DataError, unreadable},
+    limits::memory,
     source::{hints::Rules, reading::Watch},
 };
 use table_file::Content;
+
+/// How many times its size a file takes in memory while it is parsed.
+const WORKBOOK_GROWTH: u64 = 16;
+const TEXT_GROWTH: u64 = 3;
 
 pub(super) fn parse(
     file: &Path,
@@ -29,16 +35,24 @@ pub(super) fn parse(
     expected: &Expected<'_>,
     watch: &mut Watch<'_>,
 ) -> Result<Parsed, DataError> {
+    let require = |bytes: usize, factor: u64| {
+        memory::require(bytes as u64 * factor).map_err(unreadable(file))
+    };
     let bytes = match content {
-        Content::Workbook(bytes) => return workbook::parse(file, &bytes, expected, watch),
+        Content::Workbook(bytes) => {
+            require(bytes.len(), WORKBOOK_GROWTH)?;
+            return workbook::parse(file, &bytes, expected, watch);
+        }
         Content::Other(bytes) => bytes,
     };
     let (text, remark) = dialect::decode(file, &bytes, expected)?;
     // Up to version 0.2.0, every text was CSV.
     let is_only_csv = expected.rules < Rules::V03;
     let mut parsed = if !is_only_csv && json::is_json(&text) {
+        require(text.len(), TEXT_GROWTH)?;
         json::parse(file, &text, expected, watch)?
     } else if !is_only_csv && is_arff(&text) {
+        require(text.len(), 2 * TEXT_GROWTH)?;
         arff::parse(file, &text, expected, watch)?
     } else {
         let (records, syntax) = dialect::split(file, &text, expected, watch)?;

@@ -3,7 +3,7 @@
 //! Rule: however often it is packed, it unpacks to no more than the outermost file allows.
 
 use std::{
-    io::{self, Cursor, Read},
+    io::{self, BufRead, BufReader, Cursor, Read},
     ops::ControlFlow,
     path::{Path, PathBuf},
 };
@@ -86,6 +86,29 @@ impl TableFile {
     pub(in crate::formats::csv) fn content(&self) -> Result<Content, DataError> {
         let (bytes, length) = self.stored()?;
         Content::unpacked(&self.path, bytes, length)
+    }
+
+    /// The bytes that it may unpack to; `None` for a pipe, which can be read only once.
+    pub(super) fn max_unpacked(&self) -> Option<u64> {
+        let stored = self.member.as_ref().map_or(&self.path, |(archive, _)| archive);
+        stored
+            .metadata()
+            .ok()
+            .filter(|file| file.is_file())
+            .map(|file| limits::max_unpacked(file.len()))
+    }
+
+    /// What `read` makes of its content, up to one byte more than [`TableFile::max_unpacked`].
+    pub(super) fn stream<T>(&self, mut read: impl FnMut(&mut dyn BufRead) -> T) -> io::Result<T> {
+        let most = self.max_unpacked().unwrap_or(0).saturating_add(1);
+        let mut unpacked = |input: &mut dyn Read| {
+            let content = MaybeGzip::new(BufReader::new(input))?.take(most);
+            Ok(read(&mut BufReader::with_capacity(1 << 16, content)))
+        };
+        match &self.member {
+            Some((archive, member)) => member.open(archive, unpacked),
+            None => unpacked(&mut std::fs::File::open(&self.path)?),
+        }
     }
 
     /// Its bytes, and the length of the file on the disk.

@@ -169,13 +169,13 @@ fn every_row_is_answered_and_comes_back() {
     let file = tempfile::NamedTempFile::new().unwrap();
     let ask = |text: &str, inputs: &[Column]| {
         std::fs::write(file.path(), text).unwrap();
-        PredictionInput::read(file.path(), inputs, &Hints::default()).unwrap()
+        super::Asked::read(file.path(), inputs, &Hints::default()).unwrap()
     };
     let asked =
         ask("Price;age\n1,234;old\n2,468;2,5\n", &[column("age", 2.5), column("price", 1234.0)]);
-    assert_eq!([asked.samples().row(0), asked.samples().row(1)], [[128, 128], [128, 160]]);
+    assert_eq!([asked.samples.row(0), asked.samples.row(1)], [[128, 128], [128, 160]]);
     assert_eq!(
-        (asked.note(0), asked.note(1)),
+        (asked.notes[0].as_deref(), asked.notes[1].as_deref()),
         (Some("`old` in `age` is not a number and was ignored"), None)
     );
     let back =
@@ -186,7 +186,7 @@ fn every_row_is_answered_and_comes_back() {
         "\u{feff}Price;age;prediction;confidence\n1,234;old;'=1+1;0,5000\n2,468;2,5;-1;1,0000\n"
     );
     // Unnamed columns are numbered, and the numbers may also be values.
-    assert_eq!(ask("2,1\n1,2\n", &[column("1", 1.5), column("2", 1.5)]).samples().count(), 2);
+    assert_eq!(ask("2,1\n1,2\n", &[column("1", 1.5), column("2", 1.5)]).samples.count(), 2);
 }
 
 #[test]

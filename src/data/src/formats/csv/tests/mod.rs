@@ -23,12 +23,57 @@ pub(super) fn open_bytes(bytes: &[u8], label: Option<&str>) -> Result<Data, Data
         label,
         &Reading { test_share: Some(0.34), ..Reading::default() },
         &Hints::default(),
+        &Workspace::default(),
         &mut |_, _| {},
     )
 }
 
 pub(super) fn inputs(data: &Data) -> Vec<(&str, Option<&str>)> {
     data.table().iter().map(|column| (column.name.as_str(), column.text.as_deref())).collect()
+}
+
+/// A short table that is read for a prediction.
+#[derive(Debug)]
+pub(super) struct Asked {
+    pub(super) samples: Images,
+    pub(super) notes: Vec<Option<String>>,
+    pub(super) remarks: Vec<String>,
+    text: Vec<u8>,
+    inputs: Vec<Column>,
+    hints: Hints,
+}
+
+impl Asked {
+    pub(super) fn read(file: &Path, inputs: &[Column], hints: &Hints) -> Result<Self, DataError> {
+        let table = PredictionInput::open(file, inputs, hints)?;
+        let (samples, notes) = table.samples_and_notes()?;
+        Ok(Self {
+            samples,
+            notes,
+            remarks: table.remarks().to_vec(),
+            text: fs::read(file).unwrap(),
+            inputs: inputs.to_vec(),
+            hints: hints.clone(),
+        })
+    }
+
+    pub(super) fn answered<'a>(
+        &self,
+        top: usize,
+        mut answers: impl Iterator<Item = Vec<(&'a str, f32)>>,
+    ) -> Vec<u8> {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        fs::write(&file, &self.text).unwrap();
+        let table = PredictionInput::open(file.path(), &self.inputs, &self.hints).unwrap();
+        let mut text = table.answered_header(top);
+        table
+            .each_block(|block| {
+                text.extend(block.answered(&mut answers));
+                Ok::<_, DataError>(())
+            })
+            .unwrap();
+        text
+    }
 }
 
 #[test]
@@ -101,8 +146,16 @@ fn test_csv_is_scaled_like_train_csv() {
     let write = |name: &str, text: &str| fs::write(temp.path().join(name), text).unwrap();
     write("train.csv", "x,kind\n1,a\n3,b\n1,a\n3,b\n");
     write("test.csv", "kind,x\nb,2\n");
-    let open =
-        || super::open(temp.path(), None, &Reading::default(), &Hints::default(), &mut |_, _| {});
+    let open = || {
+        super::open(
+            temp.path(),
+            None,
+            &Reading::default(),
+            &Hints::default(),
+            &Workspace::default(),
+            &mut |_, _| {},
+        )
+    };
     let data = open().unwrap();
     assert_eq!((data.shape().train, data.test(1).0.row(0)), (4, &[128][..]));
     write("test.csv", "kind,x\nc,2\n");
@@ -132,11 +185,18 @@ fn the_flag_names_the_groups_of_rows() {
     let read = |group_by: Option<&str>| {
         let hints =
             Hints { group_by: group_by.map(|column| column.to_owned().into()), ..Hints::default() };
-        super::open(file.path(), None, &Reading::default(), &hints, &mut |_, _| {})
+        super::open(
+            file.path(),
+            None,
+            &Reading::default(),
+            &hints,
+            &Workspace::default(),
+            &mut |_, _| {},
+        )
     };
     assert!(read(None).unwrap().found().unwrap().contains("(--group-by patient keeps"));
     let grouped = read(Some("patient")).unwrap();
     assert_eq!((inputs(&grouped), grouped.shape().test), (vec![("x", None)], 20));
-    assert!(grouped.folds(4).iter().all(|fold| fold.held_out.len() == 10));
+    assert!(grouped.folds(4).all(|fold| fold.held_out.len() == 10));
     assert!(read(Some("ward")).unwrap_err().to_string().contains("there is no column `ward`"));
 }

@@ -9,10 +9,10 @@ use crate::{
         file_tree::FileTree,
         walk::{Image, Inventory, Survey},
     },
-    limits::MAX_CLASSES,
+    label::MAX_CLASSES,
     source::remark::{Remark, others},
     summary::{counted, listed},
-    text::{composed, position, shown, shown_bytes},
+    text::{NameIndex, composed, shown, shown_bytes},
 };
 
 /// The label of an image.
@@ -53,12 +53,14 @@ pub(super) fn assemble<T: FileTree>(
     if test_only && test.is_some() {
         // An evaluation names the classes that its model lacks.
         let mut new = classes(tree, &labels, test, test_only)?;
-        new.retain(|name| position(&names, name).is_none());
+        let known = NameIndex::new(&names);
+        new.retain(|name| known.position(name).is_none());
         new.truncate(MAX_CLASSES - names.len());
         names.extend(new);
         names.sort();
     }
     let classes = names;
+    let by_name = NameIndex::new(&Vec::from_iter(classes.iter().map(|name| composed(name))));
     let mut splits = [Vec::new(), Vec::new()];
     let mut unlabelled = BTreeSet::new();
     for ((image, label), path) in images.into_iter().zip(&labels.of_images).zip(paths) {
@@ -73,9 +75,7 @@ pub(super) fn assemble<T: FileTree>(
             }
             Some(Label { class: label, split }) => {
                 let class = classes.binary_search(label).ok();
-                let class = class
-                    .or_else(|| classes.iter().position(|name| composed(name) == composed(label)));
-                let class = class.or_else(|| position(&classes, label));
+                let class = class.or_else(|| by_name.position(&composed(label)));
                 let class = class.ok_or_else(|| {
                     let reason =
                         format!("the class {} is only among the test images", shown(label));

@@ -4,9 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::{split_column::bit, table::Table};
 use crate::{
-    class_names::quantity_refusal,
     formats::csv::is_spreadsheet_error,
-    limits::MAX_CLASSES,
+    label::names::quantity_refusal,
     summary::listed,
     text::{has_word, shown, words},
 };
@@ -151,8 +150,7 @@ impl Rows<'_> {
     fn could_be_classes(&self, column: usize, is_alone: bool) -> bool {
         let values = self.values(column);
         let repeats = values.len() * 2 <= self.rows.len();
-        let fits = (2..=MAX_CLASSES).contains(&values.len())
-            && !values.iter().any(|value| is_quantity(value));
+        let fits = values.len() >= 2 && !values.iter().any(|value| is_quantity(value));
         (repeats && (fits || is_alone) || is_alone && self.rows.len() < FEW_ROWS)
             && !words(&self.header[column]).iter().any(|word| has_word(OTHERS, word))
     }

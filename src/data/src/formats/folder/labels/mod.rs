@@ -22,7 +22,8 @@ use super::{
     walk::{self, Inventory, Seen},
 };
 use crate::{
-    error::DataError,
+    error::{DataError, unreadable},
+    limits::memory,
     source::{
         choices::LabelSource,
         hints::{Hints, Rules},
@@ -36,6 +37,9 @@ use lists::{Lists, NoLabels};
 use words::{Path, Split, is_container};
 
 const ADVICE: &str = "add a labels.csv with the columns file and label, or sort the images";
+
+/// The memory that finding its label in a list takes for an image.
+const LABELLED_BYTES: u64 = 800;
 
 /// What the folders that would be the classes are worth as such.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -83,6 +87,8 @@ pub(super) fn inventory<T: FileTree>(
         Err(error) if folders == Folders::Splits => return Err(error),
         Err(_) => return by_folders,
     };
+    memory::require(survey.images.len() as u64 * LABELLED_BYTES)
+        .map_err(unreadable(tree.path()))?;
     let (paths, list_paths) = Path::below_common(&survey.images, &survey.lists);
     let lists = match Lists::read(tree, &survey.lists, &list_paths, &paths, hints) {
         Err(_) if are_classes && by_folders.is_ok() => return by_folders,

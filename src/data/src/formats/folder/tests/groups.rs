@@ -52,7 +52,7 @@ fn splits_are_apart(data: &Data) -> bool {
 
 fn folds_are_apart(data: &Data) -> bool {
     let of = |samples: &[u32]| subjects(data.train(1), samples.iter().copied());
-    data.folds(4).iter().all(|fold| of(&fold.learnt).is_disjoint(&of(&fold.held_out)))
+    data.folds(4).all(|fold| of(&fold.learnt).is_disjoint(&of(&fold.held_out)))
 }
 
 #[test]

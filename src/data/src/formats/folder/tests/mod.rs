@@ -2,8 +2,8 @@
 
 mod groups;
 mod layouts;
-mod limits;
 mod oddities;
+mod resuming;
 mod tones;
 mod zips;
 
@@ -272,13 +272,13 @@ fn an_invalid_layout_is_refused() {
     );
     let dir = small();
     fs::remove_dir_all(dir.path().join("train/dog")).unwrap();
-    assert!(message(dir.path()).contains("1 class in train/, where 2 to 256 are needed"));
+    assert!(message(dir.path()).contains("1 class in train/, where 2 to 10000 are needed"));
     assert!(message(&dir.path().join("train/cat")).contains("no folder train/"));
     assert!(message(&dir.path().join("nothing")).contains("nothing: there is no such file"));
-    for class in 0..300 {
+    for class in 0..10_000 {
         put(dir.path(), &format!("train/{class}/1.png"), &png(3, 2, &[7]));
     }
-    assert!(message(dir.path()).contains("301 classes"));
+    assert!(message(dir.path()).contains("10,001 classes"));
 }
 
 #[test]

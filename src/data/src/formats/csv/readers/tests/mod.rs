@@ -5,8 +5,9 @@ mod spellings;
 use std::fs;
 
 use crate::{
-    Data, DataError, Hints, PredictionInput, Reading, Rules, Source,
+    Data, DataError, Hints, Reading, Rules, Source,
     fixtures::{corrupted, gzip, zip},
+    formats::csv::tests::Asked,
 };
 
 /// A header, and a line for each of 60 plants: length, colour and kind. The first has no colour.
@@ -132,8 +133,8 @@ fn written_back(bytes: impl AsRef<[u8]>) -> String {
     let file = tempfile::NamedTempFile::new().unwrap();
     fs::write(file.path(), bytes).unwrap();
     let inputs = open(csv()).unwrap().table().to_vec();
-    let asked = PredictionInput::read(file.path(), &inputs, &Hints::default()).unwrap();
-    let answers = (0..asked.samples().count()).map(|_| ("a", 1.0));
+    let asked = Asked::read(file.path(), &inputs, &Hints::default()).unwrap();
+    let answers = (0..asked.samples.count()).map(|_| ("a", 1.0));
     String::from_utf8(asked.answered(1, answers.map(|best| vec![best])))
         .unwrap()
         .replace(",a,1.0000", "")

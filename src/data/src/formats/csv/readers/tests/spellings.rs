@@ -3,26 +3,22 @@
 use std::fs;
 
 use super::{csv, open, parts, read, says, sheet, table, workbook, zip_of};
-use crate::{Column, Data, DateOrder, Hints, PredictionInput, Rules, SplitPlan};
+use crate::{Column, Data, DateOrder, Hints, Rules, SplitPlan, formats::csv::tests::Asked};
 
 fn detailed(bytes: impl AsRef<[u8]>) -> Data {
     read(bytes, &Hints { is_detailed: true, ..Hints::default() }).unwrap()
 }
 
-fn ask(
-    trained: &Data,
-    bytes: impl AsRef<[u8]>,
-    order: Option<DateOrder>,
-) -> Result<PredictionInput, String> {
+fn ask(trained: &Data, bytes: impl AsRef<[u8]>, order: Option<DateOrder>) -> Result<Asked, String> {
     let file = tempfile::NamedTempFile::new().unwrap();
     fs::write(file.path(), bytes).unwrap();
     let hints = Hints { date_order: order, ..Hints::default() };
     let hints = hints.with_details(trained.conventions().details());
-    PredictionInput::read(file.path(), trained.table(), &hints).map_err(|error| error.to_string())
+    Asked::read(file.path(), trained.table(), &hints).map_err(|error| error.to_string())
 }
 
 fn first_row(trained: &Data, text: &str) -> Vec<u8> {
-    ask(trained, text, None).unwrap().samples().row(0).to_vec()
+    ask(trained, text, None).unwrap().samples.row(0).to_vec()
 }
 
 /// Sixty rows of two classes, with these cells before the label.
@@ -42,7 +38,7 @@ fn after_iso_dates_each_file_decides_whether_the_day_comes_first() {
     let ambiguous = "sold\n02/11/2024\n";
     assert!(ask(&trained, ambiguous, None).unwrap_err().contains("--date-order"));
     let named = ask(&trained, ambiguous, Some(DateOrder::DayFirst)).unwrap();
-    assert_eq!(named.samples().row(0), november);
+    assert_eq!(named.samples.row(0), november);
 }
 
 #[test]
@@ -70,12 +66,12 @@ fn percentages_are_the_same_in_a_workbook_and_in_its_csv() {
     let book = workbook(&[("a", &sheet(&fractions).replace("<c><v>", "<c s=\"3\"><v>"))]);
     let trained = detailed(&book);
     assert_eq!(trained.id(), detailed(&percent).id());
-    assert!(ask(&trained, &fractions, None).unwrap().remarks()[0].contains("had percentages"));
+    assert!(ask(&trained, &fractions, None).unwrap().remarks[0].contains("had percentages"));
     let earlier = read(&book, &Hints { rules: Rules::V03, is_detailed: true, ..Hints::default() });
     let earlier = earlier.unwrap();
     let ranked = Hints { split: SplitPlan::LEGACY, is_detailed: true, ..Hints::default() };
     assert_eq!(earlier.id(), read(&fractions, &ranked).unwrap().id());
-    let answered = |bytes: &[u8]| ask(&earlier, bytes, None).unwrap().samples().row(2).to_vec();
+    let answered = |bytes: &[u8]| ask(&earlier, bytes, None).unwrap().samples.row(2).to_vec();
     assert_eq!(answered(&book), answered(fractions.as_bytes()), "a stored model keeps its answers");
 }
 

@@ -1,0 +1,146 @@
+//! A set of tables that are too long for memory.
+//!
+//! The inputs are fitted on a sample of the training rows. One pass then encodes all rows into the sample store, and
+//! keeps only what the split needs of each.
+
+mod scan;
+#[cfg(test)]
+mod tests;
+
+use std::mem::take;
+
+use super::{
+    Encoded, Job, classes::Classes, division::capacity, row_identity::RowIdentities,
+    rows::LabelledRows,
+};
+use crate::{
+    column::Column,
+    conventions::Details,
+    error::{DataError, unreadable},
+    label::names::twin_remark,
+    limits::memory,
+    set::Split,
+    source::{
+        reading::Watch,
+        remark::{Remark, others},
+    },
+    split::{
+        division::{Splitter, identity::threshold},
+        order::{Sample, fingerprint, interleave},
+    },
+    store::{records::SampleStore, rows::StoredRows, workspace::Workspace},
+    text::thousands,
+};
+use scan::{Scan, Scanned};
+
+/// The memory of a row while the set is split, and with the samples of an earlier model.
+const ROW_BYTES: u64 = 135;
+const COMPARED_ROW_BYTES: u64 = 240;
+
+pub(super) fn encode(
+    job: Job<'_>,
+    workspace: &Workspace,
+    remarks: &mut Vec<Remark>,
+    watch: &mut Watch<'_>,
+) -> Result<Encoded, DataError> {
+    let Job { tables, reading, hints, .. } = job;
+    let file = tables.first.sheet.file();
+    let count: usize = tables.all().map(|table| table.sheet.all_rows()).sum();
+    let row_bytes = if hints.has_inherited_inputs { COMPARED_ROW_BYTES } else { ROW_BYTES };
+    memory::require(count as u64 * row_bytes).map_err(unreadable(file))?;
+    let mut of_sample = RowIdentities::of(&tables.first, tables.test.as_ref(), job.subject());
+    let (inputs, mut details) = fit(job, &of_sample, remarks)?;
+    of_sample.adapt_to(&inputs, hints);
+    let hints = &hints.clone().with_details(&details);
+
+    let rows = StoredRows::new(SampleStore::temporary(&workspace.folder), count, inputs.len())
+        .map_err(unreadable(file))?;
+    let mut scan = Scan::new(rows, count, &of_sample, &inputs, hints);
+    let label_cells = scan.add(&tables.first, job.subject(), remarks, watch)?;
+    let first_count = scan.count();
+    let classes = Classes::of(
+        &label_cells,
+        0,
+        &Vec::from_iter(0..label_cells.rows()),
+        first_count,
+        job.least_classes(),
+        hints,
+    )?;
+    scan.label(&label_cells, &classes)?;
+    if let Some(test) = &tables.test {
+        let label_cells = scan.add(test, None, remarks, watch)?;
+        scan.label(&label_cells, &classes)?;
+    }
+    let Scanned { rows, identities, labels, lines } = scan.finish(remarks);
+    remarks.extend(others(twin_remark(&classes.names)));
+
+    let by_row = &identities.by_row;
+    let samples = labels.into_iter().enumerate().map(|(row, label)| Sample {
+        label,
+        key: &by_row[row].fingerprint,
+        row,
+    });
+    let samples = Vec::from_iter(samples);
+    job.check_not_quantity(&classes, &samples[..first_count], remarks)?;
+    let groups = Vec::from_iter(by_row.iter().map(|identity| identity.group as usize));
+    let is_test = |row| tables.is_test || row >= first_count;
+    let capacity = capacity(&classes, &inputs);
+    let splitter = Splitter {
+        identities: &identities,
+        ranked_groups: job.subject().map(|_| &groups[..]),
+        related: &groups,
+        is_test: (tables.test.is_some() || tables.is_test).then_some(&is_test),
+        capacity,
+        noun: "row",
+        reading,
+        hints,
+    };
+    let mut division = splitter.divide(samples);
+    drop(groups);
+    if division.is_too_small {
+        return Err(super::too_few_rows(&tables.first, &classes, job.subject()));
+    }
+    remarks.extend(take(&mut division.remarks));
+    details.split = division.record(&identities, capacity);
+
+    let splits @ [train, test] = &division.splits.map(in_training_order);
+    let trained = splits.iter().take(if reading.share() == 0.0 { 2 } else { 1 }).flatten();
+    Ok(Encoded {
+        classes,
+        inputs,
+        details,
+        splits: splits.each_ref().map(|samples| Split::from_samples(&rows, samples)),
+        groups: train.iter().map(|sample| by_row[sample.row].group as u32).collect(),
+        fingerprints: trained.map(|sample| by_row[sample.row].fingerprint).collect(),
+        test_lines: test.iter().map(|sample| lines[sample.row] as usize).collect(),
+    })
+}
+
+fn in_training_order(mut samples: Vec<Sample<'_>>) -> Vec<Sample<'_>> {
+    // Comparing the scattered keys themselves would take several times as long.
+    samples
+        .sort_by_cached_key(|sample| (sample.label, u64::from_be_bytes(fingerprint(sample.key))));
+    interleave(samples)
+}
+
+/// Fits the inputs on the sampled rows whose positions are those of training rows.
+fn fit(
+    job: Job<'_>,
+    of_sample: &RowIdentities<'_>,
+    remarks: &mut Vec<Remark>,
+) -> Result<(Vec<Column>, Details), DataError> {
+    let first @ LabelledRows { sheet, column, rows, .. } = &job.tables.first;
+    let classes = Classes::of(sheet, *column, rows, sheet.all_rows(), 1, job.hints)?;
+    let held_out = if job.tables.test.is_some() { 0 } else { threshold(job.reading.share()) };
+    let is_trained =
+        |sample: &Sample<'_>| of_sample.identities.by_row[sample.row].group >= held_out;
+    let (train, test): (Vec<_>, Vec<_>) =
+        interleave(first.samples(&classes)?).into_iter().partition(is_trained);
+    if job.reading.table.is_empty() && sheet.is_sample() {
+        let count = thousands(train.len() as u64);
+        remarks.push(Remark::Other(format!(
+            "the ranges and the most frequent categories come from {count} of the rows"
+        )));
+    }
+    job.inputs(&train, &test, remarks, &mut |_, _| {})
+}

@@ -1,0 +1,214 @@
+//! Works through image files on all cores. A file is read only if nothing that was kept of it will do.
+
+use std::{
+    fs::Metadata,
+    mem::take,
+    path::{Path, PathBuf},
+    thread,
+    time::{Duration, UNIX_EPOCH},
+};
+
+use crate::{
+    error::DataError,
+    file_type,
+    formats::folder::{
+        directory::read_image,
+        file_tree::{Address, OnFile},
+        tar_file, zip_file,
+    },
+    limits::{memory, threads::map_on},
+    picture::ImageFlaw,
+    source::hints::Rules,
+    store::journal::{Key, key_of},
+};
+
+/// The files and the bytes of an archive that a thread gets at a time.
+const BATCH: usize = 32;
+const BATCH_BYTES: usize = 8 << 20;
+
+/// A thread may hold a large photo.
+const THREAD_BYTES: u64 = 300 << 20;
+
+/// FAT stores times in steps of two seconds.
+const COARSE_TIME: Duration = Duration::from_secs(2);
+
+pub(super) type FileBytes = Result<Vec<u8>, ImageFlaw>;
+
+/// What is made of each file, by its row.
+pub(super) trait Work: Sync {
+    type Output: Send + Sync;
+
+    fn without_file(&self, row: usize) -> Option<Self::Output>;
+
+    fn with_file(&self, row: usize, bytes: &FileBytes) -> Self::Output;
+}
+
+/// The image files of a folder or an archive, by row.
+pub(in crate::formats::folder) struct Files {
+    root: PathBuf,
+    addresses: Vec<Address>,
+    /// Each changes with its file. They are taken before any file is read.
+    states: Vec<Key>,
+    rules: Rules,
+    threads: usize,
+}
+
+/// The size and the times of a file.
+fn state_of(file: &Metadata) -> Option<Vec<u8>> {
+    let modified = file.modified().ok()?;
+    let time = modified.duration_since(UNIX_EPOCH).unwrap_or_else(|before| before.duration());
+    // It may yet change again without getting another time.
+    let is_unsettled =
+        time.subsec_nanos() == 0 && modified.elapsed().is_ok_and(|age| age <= COARSE_TIME);
+    let numbers = [file.len().into(), time.as_nanos(), change_time(file)];
+    (!is_unsettled).then(|| numbers.map(u128::to_le_bytes).concat())
+}
+
+/// Programs can restore a file's time of modification, but not this one.
+#[cfg(unix)]
+fn change_time(file: &Metadata) -> u128 {
+    use std::os::unix::fs::MetadataExt as _;
+    (file.ctime() as u128) << u64::BITS | file.ctime_nsec() as u128
+}
+
+#[cfg(not(unix))]
+fn change_time(_: &Metadata) -> u128 {
+    0
+}
+
+impl Files {
+    pub(in crate::formats::folder) fn new(
+        root: &Path,
+        addresses: Vec<Address>,
+        rules: Rules,
+        threads: usize,
+    ) -> Self {
+        let threads = memory::room()
+            .map_or(threads, |room| threads.min((room / THREAD_BYTES) as usize))
+            .max(1);
+        let unique = UNIX_EPOCH.elapsed().unwrap_or_default().as_nanos().to_le_bytes();
+        let state = |path: &Path| {
+            path.metadata().ok().as_ref().and_then(state_of).unwrap_or_else(|| unique.to_vec())
+        };
+        let of_archive = state(root);
+        let key = |row: usize| match &addresses[row] {
+            Address::Path(path) => key_of(&[path.as_os_str().as_encoded_bytes(), &state(path)]),
+            Address::Entry(position) => key_of(&[&position.to_le_bytes(), &of_archive]),
+        };
+        let states = map_on(threads, addresses.len(), key, &mut |_| {});
+        Self { root: root.to_owned(), addresses, states, rules, threads }
+    }
+
+    pub(in crate::formats::folder) fn root(&self) -> &Path {
+        &self.root
+    }
+
+    pub(super) fn count(&self) -> usize {
+        self.addresses.len()
+    }
+
+    pub(super) fn state(&self, row: usize) -> [u8; size_of::<Key>()] {
+        self.states[row].to_le_bytes()
+    }
+
+    /// The error for a file that cannot be decoded in the free memory.
+    pub(super) fn no_memory(&self) -> DataError {
+        DataError::Image {
+            set: self.root.clone(),
+            name: "an image".to_owned(),
+            flaw: ImageFlaw::NO_MEMORY,
+            more: 0,
+        }
+    }
+
+    /// Passes each result to `each`, with its position in `rows`, as long as that returns true.
+    pub(super) fn visit<W: Work>(
+        &self,
+        rows: &[usize],
+        work: &W,
+        each: &mut dyn FnMut(usize, W::Output) -> bool,
+    ) -> Result<(), DataError> {
+        let mut packed = Vec::new();
+        let size = BATCH * self.threads;
+        for (number, batch) in rows.chunks(size).enumerate() {
+            let result =
+                |at: usize| match (work.without_file(batch[at]), &self.addresses[batch[at]]) {
+                    (None, Address::Path(path)) => {
+                        Ok(Some(work.with_file(batch[at], &read_image(path, &self.root)?)))
+                    }
+                    (kept, _) => Ok(kept),
+                };
+            for (at, result) in
+                (number * size..).zip(map_on(self.threads, batch.len(), result, &mut |_| {}))
+            {
+                let Some(output) = result? else {
+                    packed.push(at);
+                    continue;
+                };
+                if !each(at, output) {
+                    return Ok(());
+                }
+            }
+        }
+        let packed_rows = Vec::from_iter(packed.iter().map(|at| rows[*at]));
+        self.visit_packed(&packed_rows, work, &mut |at, output| each(packed[at], output))
+    }
+
+    /// This thread unpacks a batch while the others work on the one before.
+    fn visit_packed<W: Work>(
+        &self,
+        rows: &[usize],
+        work: &W,
+        each: &mut dyn FnMut(usize, W::Output) -> bool,
+    ) -> Result<(), DataError> {
+        let results = |batch: Vec<(usize, FileBytes)>| {
+            let result = |number: usize| {
+                let (at, bytes) = &batch[number];
+                (*at, work.with_file(rows[*at], bytes))
+            };
+            map_on(self.threads, batch.len(), result, &mut |_| {})
+        };
+        thread::scope(|scope| {
+            let mut running = None::<thread::ScopedJoinHandle<'_, Vec<_>>>;
+            let mut submit = |batch: Vec<_>| {
+                let done = running.take().map(|thread| {
+                    thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+                });
+                running = (!batch.is_empty()).then(|| scope.spawn(|| results(batch)));
+                done.into_iter().flatten().all(|(at, output)| each(at, output))
+            };
+            let mut batch = Vec::new();
+            let mut batch_bytes = 0;
+            let mut goes_on = true;
+            self.unpack(rows, &mut |at, bytes| {
+                batch_bytes += bytes.as_ref().map_or(0, |bytes| bytes.len());
+                batch.push((at, bytes.map(<[u8]>::to_vec)));
+                if batch.len() >= BATCH * self.threads || batch_bytes >= BATCH_BYTES * self.threads
+                {
+                    batch_bytes = 0;
+                    goes_on = submit(take(&mut batch));
+                }
+                goes_on
+            })?;
+            if goes_on && submit(batch) {
+                submit(Vec::new());
+            }
+            Ok(())
+        })
+    }
+
+    fn unpack(&self, rows: &[usize], each: &mut OnFile<'_>) -> Result<(), DataError> {
+        let position = |row: &usize| match &self.addresses[*row] {
+            Address::Entry(position) => Some(position),
+            Address::Path(_) => None,
+        };
+        let positions = Vec::from_iter(rows.iter().filter_map(position));
+        if positions.is_empty() {
+            Ok(())
+        } else if file_type::of_file(&self.root).is == file_type::ZIP {
+            zip_file::read_entries(&self.root, self.rules, &positions, each)
+        } else {
+            tar_file::read(&self.root, &positions, each)
+        }
+    }
+}

@@ -1,0 +1,220 @@
+//! The small image of one file: from the journal, or else from the file's only decoding.
+
+use std::{
+    collections::BTreeSet,
+    io,
+    sync::atomic::{AtomicBool, AtomicU64, Ordering},
+};
+
+use serde::{Deserialize, Serialize};
+
+use super::files::{FileBytes, Files, Work};
+use crate::{
+    frame::Frame,
+    picture::{
+        ImageFlaw, Original, Picture, Target,
+        kept::{OpenImage, key},
+        tones::Tones,
+    },
+    set::features::FileHash,
+    shape::Dims,
+    source::reading::SIDE,
+    split::thumbnail::GreyGrid,
+    store::{
+        journal::{Entry, Journal},
+        records::Place,
+        workspace::Workspace,
+    },
+};
+
+/// Images with fewer pixels may well have one colour.
+const MIN_BLANK_AREA: usize = 64;
+
+/// The shades of a blank image differ by no more.
+const BLANK_SHADES: u8 = 2;
+
+fn is_blank(dims: Dims, planes: &[u8]) -> bool {
+    let area = dims.height * dims.columns;
+    let is_even = |plane: &[u8]| plane.iter().all(|shade| shade.abs_diff(plane[0]) <= BLANK_SHADES);
+    area >= MIN_BLANK_AREA && planes.chunks_exact(area).all(is_even)
+}
+
+/// A file's entry in the journal.
+#[derive(Serialize, Deserialize)]
+struct Description {
+    hash: String,
+    dims: Dims,
+    original: Original,
+}
+
+impl Description {
+    fn hash(&self) -> Option<FileHash> {
+        blake3::Hash::from_hex(&self.hash).ok().map(FileHash::from)
+    }
+}
+
+/// Whether a journal of small images has one of these files.
+pub fn holds_any_file(previews: &Journal, files: &BTreeSet<FileHash>) -> bool {
+    previews.any(|entry: Description| entry.hash().is_some_and(|hash| files.contains(&hash)))
+}
+
+/// A small image in the journal.
+pub(super) struct Stored {
+    pub(super) hash: FileHash,
+    pub(super) picture: Picture,
+    place: Place,
+}
+
+impl Stored {
+    pub(super) fn find(
+        previews: &Journal,
+        state: &[u8],
+        target: Target,
+        tones: Tones,
+    ) -> Option<Self> {
+        let Entry { description, place, bytes } =
+            previews.get::<Description>(key(state, target, tones))?;
+        let picture =
+            Picture { dims: description.dims, pixels: bytes, original: description.original };
+        picture.is_sound().then_some(Self { hash: description.hash()?, picture, place })
+    }
+}
+
+/// What a set needs to know of a usable file.
+pub(super) struct Preview {
+    pub(super) hash: FileHash,
+    pub(super) place: Place,
+    pub(super) grid: GreyGrid,
+    pub(super) dims: Dims,
+    pub(super) original: Original,
+    pub(super) is_resized: bool,
+    pub(super) is_blank: bool,
+}
+
+impl Preview {
+    fn new(
+        Stored { hash, picture: Picture { dims, pixels, original }, place }: Stored,
+        target: Target,
+    ) -> Self {
+        Self {
+            hash,
+            place,
+            grid: GreyGrid::of(dims, &pixels),
+            dims,
+            original,
+            is_resized: target != Target::AsIs,
+            is_blank: is_blank(dims, &pixels),
+        }
+    }
+}
+
+/// What is prepared for later stages.
+pub(super) struct Keeping<'a> {
+    pub(super) frames: &'a (dyn Fn(&Original) -> Vec<Frame> + Sync),
+    /// As in [`OpenImage::keep`].
+    pub(super) allowance: usize,
+    /// The bytes that the disk can still spare. Later photos have to be read again.
+    pub(super) room: &'a AtomicU64,
+}
+
+pub(super) struct Previewer<'a> {
+    pub(super) files: &'a Files,
+    pub(super) workspace: &'a Workspace,
+    pub(super) tones: Tones,
+    pub(super) side: Option<usize>,
+    /// Without a side, images stay as they are until this is set.
+    pub(super) resizes: &'a AtomicBool,
+    pub(super) keeping: Keeping<'a>,
+}
+
+impl Previewer<'_> {
+    fn target(&self) -> Target {
+        self.side
+            .or(self.resizes.load(Ordering::Relaxed).then_some(SIDE))
+            .map_or(Target::AsIs, Target::Resized)
+    }
+
+    fn store(
+        &self,
+        row: usize,
+        hash: FileHash,
+        picture: Picture,
+        target: Target,
+    ) -> io::Result<Preview> {
+        let description = Description {
+            hash: blake3::Hash::from(hash).to_hex().to_string(),
+            dims: picture.dims,
+            original: picture.original,
+        };
+        let place = self.workspace.previews.put(
+            key(&self.files.state(row), target, self.tones),
+            &description,
+            &picture.pixels,
+        )?;
+        Ok(Preview::new(Stored { hash, picture, place }, target))
+    }
+
+    fn decode(&self, image: &mut OpenImage<'_>) -> Result<(Picture, Target), ImageFlaw> {
+        let target = self.target();
+        match image.picture(target) {
+            Err(ImageFlaw::Large { .. }) if target == Target::AsIs => {
+                self.resizes.store(true, Ordering::Relaxed);
+                self.decode(image)
+            }
+            picture => Ok((picture?, target)),
+        }
+    }
+
+    fn keep(&self, image: &mut OpenImage<'_>, hash: &FileHash, original: &Original) {
+        let Keeping { frames, allowance, room } = &self.keeping;
+        if room.load(Ordering::Relaxed) > 0 {
+            let written = image.keep(hash, &frames(original), *allowance, &self.workspace.photos);
+            let written = written.map_or(u64::MAX, |bytes| bytes as u64);
+            let _ = room.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |room| {
+                Some(room.saturating_sub(written))
+            });
+        }
+    }
+}
+
+impl Work for Previewer<'_> {
+    type Output = io::Result<Result<Preview, ImageFlaw>>;
+
+    fn without_file(&self, row: usize) -> Option<Self::Output> {
+        let find = |target| {
+            Stored::find(&self.workspace.previews, &self.files.state(row), target, self.tones)
+        };
+        let target = self.target();
+        if let Some(stored) = find(target) {
+            return Some(Ok(Ok(Preview::new(stored, target))));
+        }
+        if target != Target::AsIs {
+            let Stored { hash, picture, .. } = find(Target::AsIs)?;
+            return Some(self.store(row, hash, picture.resized(target)?, target).map(Ok));
+        }
+        let Dims { height, columns, channels } = find(Target::Resized(SIDE))?.picture.original.dims;
+        if Dims::new(height, columns, channels).is_some() {
+            return None;
+        }
+        self.resizes.store(true, Ordering::Relaxed);
+        self.without_file(row)
+    }
+
+    fn with_file(&self, row: usize, bytes: &FileBytes) -> Self::Output {
+        let bytes = match bytes {
+            Ok(bytes) => bytes,
+            Err(flaw) => return Ok(Err(flaw.clone())),
+        };
+        let mut image = OpenImage::new(bytes, self.tones);
+        let (picture, target) = match self.decode(&mut image) {
+            Ok(decoded) => decoded,
+            Err(flaw) => return Ok(Err(flaw)),
+        };
+        let hash = blake3::hash(bytes).into();
+        // An unchanged image serves every frame.
+        if target != Target::AsIs {
+            self.keep(&mut image, &hash, &picture.original);
+        }
+        self.store(row, hash, picture, target).map(Ok)
+    }
+}

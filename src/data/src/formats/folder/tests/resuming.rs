@@ -1,0 +1,70 @@
+//! Readings that share a workspace.
+
+use std::{fs, sync::Arc};
+
+use crate::{Data, Frame, Hints, Reading, Source, Tones, Workspace, photo, png_file};
+
+fn file(number: usize, side: usize) -> Vec<u8> {
+    let pixels =
+        Vec::from_iter((0..3 * side * (side + 9)).map(|at| (at * (number + 3) % 251) as u8));
+    png_file([3, side, side + 9], &pixels).unwrap()
+}
+
+fn photos(data: &Data, frame: Frame) -> Vec<Vec<u8>> {
+    let mut all = Vec::new();
+    let mut add = |_, photo| {
+        all.push(photo);
+        true
+    };
+    data.each_photo(&Vec::from_iter(0..data.sample_count()), frame, 2, &mut add).unwrap();
+    all.sort();
+    all
+}
+
+#[test]
+fn a_file_is_read_once_unless_it_changes() {
+    // All small, one of another size that the pilot misses, and one that is large.
+    for odd_side in [20, 21, 160] {
+        let folder = tempfile::tempdir().unwrap();
+        let path = |number: usize| {
+            folder.path().join(format!("{}/{number:02}.png", ["cat", "dog"][number / 40]))
+        };
+        let mut files = Vec::from_iter(
+            (0..80).map(|number| file(number, if number == 51 { odd_side } else { 20 })),
+        );
+        for (number, file) in files.iter().enumerate() {
+            fs::create_dir_all(path(number).parent().unwrap()).unwrap();
+            fs::write(path(number), file).unwrap();
+        }
+        let source = Source::Folder { path: folder.path().into() };
+        let frame = Frame::whole(40);
+        let workspace = Workspace::temporary(&std::env::temp_dir(), 1)
+            .with_frames(Some(Arc::new(move |_: &_| vec![frame])));
+        let read = || {
+            source
+                .read_in(&workspace, &Reading::default(), &Hints::default(), &mut |_, _| {})
+                .unwrap()
+        };
+        let first = read();
+        let stored = workspace.preview_count();
+        assert_eq!((read().id(), workspace.preview_count()), (first.id(), stored));
+        if odd_side != 20 {
+            let resized = source
+                .read(&Reading { image_size: Some(64), ..Reading::default() }, &mut |_, _| {})
+                .unwrap();
+            assert_eq!(resized.id(), first.id());
+        }
+
+        files[79] = [file(99, 20), vec![0]].concat();
+        fs::write(path(79), &files[79]).unwrap();
+        let changed = read();
+        assert!(changed.id() != first.id() && changed.id() == source.open().unwrap().id());
+        assert!(workspace.preview_count() <= stored + 2);
+
+        (0..80).for_each(|number| fs::remove_file(path(number)).unwrap());
+        let mut expected =
+            Vec::from_iter(files.iter().map(|file| photo(file, Tones::default(), frame).unwrap()));
+        expected.sort();
+        assert!(photos(&changed, frame) == expected);
+    }
+}

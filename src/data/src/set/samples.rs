@@ -1,0 +1,192 @@
+//! The training or the test samples of a set, wherever they lie.
+//!
+//! Generated images are drawn on first use, so a peer without the input layer never pays for them.
+
+use std::{
+    fmt,
+    sync::{Arc, OnceLock},
+};
+
+use ndarray::Array2;
+
+use crate::{
+    digits::Digits,
+    images::{Images, gather_in},
+    label::{self, Label},
+    split::order::Sample,
+    store::rows::{LostSampleError, StoredRows},
+};
+
+/// The training or the test samples of a set. They need not fit in memory.
+#[derive(Clone)]
+pub struct Split {
+    labels: Vec<Label>,
+    byte_labels: OnceLock<Vec<u8>>,
+    rows: Arc<Rows>,
+}
+
+enum Rows {
+    Loaded(Images),
+    Stored(StoredRows),
+    Generated { digits: Digits, images: OnceLock<Images> },
+}
+
+impl Split {
+    fn of(rows: Rows, labels: Vec<Label>) -> Self {
+        Self { labels, byte_labels: OnceLock::new(), rows: rows.into() }
+    }
+
+    pub(crate) fn new(images: Images, labels: Vec<impl Into<Label>>) -> Self {
+        Self::of(Rows::Loaded(images), labels.into_iter().map(Into::into).collect())
+    }
+
+    pub(crate) fn stored(rows: StoredRows, labels: Vec<Label>) -> Self {
+        Self::of(Rows::Stored(rows), labels)
+    }
+
+    pub(crate) fn from_samples(rows: &StoredRows, samples: &[Sample<'_>]) -> Self {
+        Self::stored(
+            rows.select(samples.iter().map(|sample| sample.row)),
+            samples.iter().map(|sample| sample.label).collect(),
+        )
+    }
+
+    pub(crate) fn generated(digits: Digits, count: u32) -> Self {
+        Self::of(
+            Rows::Generated { digits, images: OnceLock::new() },
+            label::widened(&digits.labels(count)),
+        )
+    }
+
+    /// The number of samples.
+    pub fn count(&self) -> usize {
+        self.labels.len()
+    }
+
+    /// The class of each sample.
+    pub fn labels(&self) -> &[Label] {
+        &self.labels
+    }
+
+    pub(super) fn byte_labels(&self, classes: usize) -> &[u8] {
+        self.byte_labels.get_or_init(|| label::narrowed(&self.labels, classes))
+    }
+
+    /// The samples with these numbers. Afterwards, [`Data::check`](crate::Data::check) tells whether all could be read.
+    ///
+    /// # Panics
+    /// If there is no such sample.
+    pub fn read(
+        &self,
+        samples: impl IntoIterator<Item = usize, IntoIter: ExactSizeIterator>,
+    ) -> Images {
+        if let Some(rows) = self.on_disk().filter(|rows| !rows.is_cached()) {
+            return rows.read(samples.into_iter());
+        }
+        let all = self.images(1);
+        let samples = samples.into_iter();
+        let mut pixels = Vec::with_capacity(samples.len() * all.width);
+        samples.for_each(|sample| pixels.extend_from_slice(all.row(sample)));
+        Images { width: all.width, pixels }
+    }
+
+    /// The first samples, up to `most`.
+    #[doc(hidden)]
+    pub fn first(&self, most: usize) -> Images {
+        self.read(0..self.count().min(most))
+    }
+
+    fn on_disk(&self) -> Option<&StoredRows> {
+        if let Rows::Stored(rows) = &*self.rows { Some(rows) } else { None }
+    }
+
+    /// Fills the cache before a pass over short samples, for which a read of their own costs more than their bytes.
+    pub(super) fn prefetch(&self) {
+        const SHORT: usize = 512;
+        self.on_disk().filter(|rows| rows.width() < SHORT).and_then(StoredRows::cached);
+    }
+
+    pub(super) fn is_generated(&self) -> bool {
+        matches!(*self.rows, Rows::Generated { .. })
+    }
+
+    pub(crate) fn width(&self) -> usize {
+        self.on_disk().map_or_else(|| self.images(1).width, StoredRows::width)
+    }
+
+    /// All samples in memory.
+    pub(super) fn images(&self, threads: usize) -> &Images {
+        match &*self.rows {
+            Rows::Loaded(images) => images,
+            Rows::Stored(rows) => rows.all(),
+            Rows::Generated { digits, images } => {
+                images.get_or_init(|| digits.images(self.count() as u32, threads))
+            }
+        }
+    }
+
+    pub(super) fn batch(
+        &self,
+        samples: &[u32],
+        threads: usize,
+        may_cache: bool,
+        old: Array2<f32>,
+    ) -> Array2<f32> {
+        match self.on_disk().filter(|rows| !may_cache || rows.cached().is_none()) {
+            Some(rows) => {
+                let read = rows.read(samples.iter().map(|sample| *sample as usize));
+                gather_in(old, &read, &Vec::from_iter(0..samples.len() as u32))
+            }
+            None => gather_in(old, self.images(threads), samples),
+        }
+    }
+
+    pub(super) fn select(&self, samples: impl ExactSizeIterator<Item = usize> + Clone) -> Self {
+        let labels = samples.clone().map(|sample| self.labels[sample]).collect();
+        match self.on_disk() {
+            Some(rows) => Self::stored(rows.select(samples), labels),
+            None => Self::new(self.read(samples), labels),
+        }
+    }
+
+    /// `other` is of the same set.
+    pub(super) fn followed_by(&self, other: &Self) -> Self {
+        let labels = [self.labels(), other.labels()].concat();
+        if let Some((own, others)) = self.on_disk().zip(other.on_disk()) {
+            return Self::stored(own.followed_by(others), labels);
+        }
+        let pixels = [&self.images(1).pixels[..], &other.images(1).pixels].concat();
+        Self::new(Images { width: self.width(), pixels }, labels)
+    }
+
+    pub(super) fn with_labels(&self, labels: Vec<Label>) -> Self {
+        Self { labels, byte_labels: OnceLock::new(), rows: Arc::clone(&self.rows) }
+    }
+
+    /// The memory that its samples take outside the cache.
+    pub(super) fn loaded_bytes(&self) -> u64 {
+        let loaded = match &*self.rows {
+            Rows::Loaded(images) => Some(images),
+            Rows::Generated { images, .. } => images.get(),
+            Rows::Stored(_) => None,
+        };
+        loaded.map_or(0, |images| images.pixels.len() as u64)
+    }
+
+    pub(super) fn check(&self) -> Result<(), LostSampleError> {
+        self.on_disk().map_or(Ok(()), StoredRows::check)
+    }
+}
+
+impl PartialEq for Split {
+    fn eq(&self, other: &Self) -> bool {
+        self.labels == other.labels
+            && (0..self.count()).all(|sample| self.read([sample]) == other.read([sample]))
+    }
+}
+
+impl fmt::Debug for Split {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "Split({} samples)", self.count())
+    }
+}
