@@ -11,7 +11,6 @@ import argparse
 import contextlib
 import json
 import os
-import resource
 import struct
 import subprocess
 import tempfile
@@ -59,13 +58,13 @@ def make_rows(file, count):
 
 @contextlib.contextmanager
 def control_group(megabytes):
-    """A function that enters a group whose cap also covers the system's cache of files."""
+    """The start of a command that runs in a group whose cap also covers the system's cache of files."""
     is_v1 = Path("/sys/fs/cgroup/memory").is_dir()
     group = Path("/sys/fs/cgroup", "memory" if is_v1 else "", f"sizes-{os.getpid()}")
     group.mkdir()
     try:
         (group / ("memory.limit_in_bytes" if is_v1 else "memory.max")).write_text(str(megabytes * 10**6))
-        yield lambda: (group / "cgroup.procs").write_text(str(os.getpid()))
+        yield ["sh", "-c", 'echo $$ > "$0" && exec "$@"', group / "cgroup.procs"]
     finally:
         group.rmdir()
 
@@ -74,7 +73,7 @@ def measure(command, cache, enter, is_end):
     """The seconds until the event for which `is_end` holds."""
     began = time.monotonic()
     environment = os.environ | {"XDG_CACHE_HOME": cache}
-    job = subprocess.Popen([*command, "--store=none", "--json"], stdout=subprocess.PIPE, env=environment, preexec_fn=enter)
+    job = subprocess.Popen([*enter, *command, "--store=none", "--json"], stdout=subprocess.PIPE, env=environment)
     stages = {}
     for event in map(json.loads, job.stdout):
         stages.setdefault(event.get("stage", event["event"]), round(time.monotonic() - began, 1))
@@ -118,12 +117,11 @@ def caps(args, flags):
     """Raises the cap until the training succeeds. Below that, it has to refuse."""
     megabytes = 70
     while megabytes < args.cap:
-        limit = (megabytes * 10**6,) * 2
         job = subprocess.run(
-            [args.program, "train", "--store=none", *flags],
+            ["prlimit", f"--data={megabytes * 10**6}", args.program, "train", "--store=none", *flags],
             capture_output=True,
             text=True,
-            preexec_fn=lambda limit=limit: resource.setrlimit(resource.RLIMIT_DATA, limit),
+            check=False,
         )
         if job.returncode == 0:
             return print(f"it trains with {megabytes} MB, and refuses less")
