@@ -65,7 +65,8 @@ fn a_wrong_setting_is_named() {
         (small().shift(usize::MAX), "shift"),
         (small().dropout(0.95), "dropout"),
         (small().classes(9), "classes"),
-        (small().classes(257), "classes"),
+        (small().objective(Objective::Goodness).classes(257), "classes"),
+        (small().classes(10_001), "classes"),
     ] {
         assert_eq!(wrong(&settings).0, setting, "{settings:?}");
     }
