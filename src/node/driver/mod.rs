@@ -239,6 +239,9 @@ impl Node {
         mut controls: mpsc::Receiver<Control>,
         recalled: impl Future<Output = Dismissal>,
     ) -> Result<(), NodeError> {
+        // The network's first event has the addresses for `ready`, which no other report may overtake.
+        let listening = self.events.recv().await;
+        self.on_network(listening)?;
         let mut recalled = std::pin::pin!(recalled);
         let mut progress = ticks();
         let mut stop_requests = 0;
@@ -265,13 +268,7 @@ impl Node {
                         self.handle(inputs)?;
                     }
                 }
-                event = self.events.recv() => {
-                    let event = event.ok_or(NodeError::Stopped("network"))?;
-                    self.capacity.on_network(&event);
-                    self.joiners.on_network(&event);
-                    let input = self.shell.on_network(event);
-                    self.handle(input)?;
-                }
+                event = self.events.recv() => self.on_network(event)?,
                 Some(event) = self.store_events.recv() => {
                     let input = self.shell.on_store_event(event);
                     self.handle(input)?;
@@ -289,6 +286,14 @@ impl Node {
             self.shell.trainer.set_audit_yields(self.state.audit_yields_to_training());
         }
         Ok(())
+    }
+
+    fn on_network(&mut self, event: Option<ffp2p_net::Event>) -> Result<(), NodeError> {
+        let event = event.ok_or(NodeError::Stopped("network"))?;
+        self.capacity.on_network(&event);
+        self.joiners.on_network(&event);
+        let input = self.shell.on_network(event);
+        self.handle(input)
     }
 
     fn on_control(&mut self, control: Control) -> Result<(), NodeError> {

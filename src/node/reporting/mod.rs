@@ -240,7 +240,7 @@ impl Reporter {
         let id = |owner: Option<NodeId>| owner.map_or_else(String::new, |id| id.to_string());
         let name = |owner: Option<NodeId>| owner.map_or_else(String::new, |id| self.names.of(id));
         let names = owners().map(name).collect();
-        let event = Event::Progress {
+        self.sink.on_event(&Event::Progress {
             steps_per_second,
             shards,
             peer: self.me.to_string(),
@@ -248,11 +248,7 @@ impl Reporter {
             names,
             peers,
             own_steps: self.own_steps.clone(),
-        };
-        // The network may report later than this, and readers expect `ready` first.
-        if self.is_ready {
-            self.sink.on_event(&event);
-        }
+        });
         let millisteps = (steps_per_second * 1e3) as u64;
         ffp2p_net::Progress { permille, workers, millisteps }
     }
