@@ -10,8 +10,9 @@ pub(crate) const MAX_LAYERS: usize = 256;
 pub(crate) const MAX_BATCH: usize = 1 << 16;
 /// Samples whose answers a checkpoint holds.
 pub(crate) const MAX_VALIDATED: usize = 1 << 12;
-/// What a label can tell apart, and a byte. Goodness needs a pass for each class, and keeps its labels in bytes.
+/// The classes that a label can name.
 pub(crate) const LABEL_CLASSES: usize = 1 << u16::BITS;
+/// The limit for goodness, which needs a pass for each class and stores its labels as bytes.
 pub(crate) const BYTE_CLASSES: usize = 1 << u8::BITS;
 pub(crate) const MAX_DROPOUT: f32 = 0.9;
 /// Its square must be finite.

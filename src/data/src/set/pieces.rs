@@ -59,7 +59,7 @@ pub(super) fn read(splits: &[Split; 2], classes: usize, mut range: Range<u64>) -
 
 /// `manifest`, with the hashes of these samples.
 pub(super) fn hashed(manifest: &Manifest, splits: &[Split; 2]) -> Manifest {
-    splits.iter().for_each(Split::prefetch);
+    let splits = &splits.each_ref().map(Split::for_pass);
     let count = manifest.piece_count();
     let hash = |number| {
         blake3::hash(&read(splits, manifest.shape().classes, manifest.piece_range(number)))

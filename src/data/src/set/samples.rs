@@ -13,8 +13,12 @@ use crate::{
     digits::Digits,
     images::{Images, gather_in},
     label::{self, Label},
+    limits::memory,
     split::order::Sample,
-    store::rows::{LostSampleError, StoredRows},
+    store::{
+        records::cache_size,
+        rows::{LostSampleError, StoredRows},
+    },
 };
 
 /// The training or the test samples of a set. They need not fit in memory.
@@ -100,10 +104,18 @@ impl Split {
         if let Rows::Stored(rows) = &*self.rows { Some(rows) } else { None }
     }
 
-    /// Fills the cache before a pass over short samples, for which a read of their own costs more than their bytes.
-    pub(super) fn prefetch(&self) {
+    /// The same samples, ready for one pass in their order.
+    pub(super) fn for_pass(&self) -> Self {
+        // For shorter samples, a read of their own costs more than their bytes.
         const SHORT: usize = 512;
-        self.on_disk().filter(|rows| rows.width() < SHORT).and_then(StoredRows::cached);
+        let uncached =
+            self.on_disk().filter(|rows| rows.width() >= SHORT || rows.cached().is_none());
+        let beyond_memory =
+            uncached.filter(|rows| memory::room().is_some_and(|room| rows.bytes() > room));
+        match beyond_memory.and_then(|rows| rows.in_sorted_runs(cache_size() as usize)) {
+            Some(rows) => Self::stored(rows, self.labels.clone()),
+            None => self.clone(),
+        }
     }
 
     pub(super) fn is_generated(&self) -> bool {

@@ -101,6 +101,11 @@ impl SampleStore {
         }
     }
 
+    /// An empty temporary store on the same disk.
+    pub(super) fn beside(&self) -> Self {
+        Self::temporary(&self.folder)
+    }
+
     /// The records of a file in `folder`. If processes share it, it must be in append mode.
     pub fn from_file(file: File, folder: &Path) -> Self {
         Self {

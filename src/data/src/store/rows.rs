@@ -107,13 +107,34 @@ impl StoredRows {
 
     /// Stores the consecutive samples from `first` on.
     pub(crate) fn put_many(&mut self, first: usize, rows: &[u8]) -> io::Result<()> {
+        self.put_each(first..self.places.len(), rows)
+    }
+
+    fn put_each(&mut self, samples: impl Iterator<Item = usize>, rows: &[u8]) -> io::Result<()> {
         let offsets = (self.store.write(rows)?..).step_by(self.width);
-        for (place, (row, offset)) in
-            self.places[first..].iter_mut().zip(rows.chunks_exact(self.width).zip(offsets))
-        {
-            *place = Place::of(offset, row);
+        for (sample, (row, offset)) in samples.zip(rows.chunks_exact(self.width).zip(offsets)) {
+            self.places[sample] = Place::of(offset, row);
         }
         Ok(())
+    }
+
+    /// A temporary copy in sorted runs, as an external merge sort makes them. A pass over it reads each run from front
+    /// to back, so the system can read ahead. `None` if the samples are in order already, or the disk is too full.
+    pub(crate) fn in_sorted_runs(&self, run_bytes: usize) -> Option<Self> {
+        if self.places.is_sorted_by_key(|place| place.offset()) {
+            return None;
+        }
+        let mut copy = Self::new(self.store.beside(), self.places.len(), self.width).ok()?;
+        copy.failure = Arc::clone(&self.failure);
+        let mut order = memory::reserved(self.places.len()).ok()?;
+        order.extend(0..self.places.len());
+        order.sort_unstable_by_key(|sample| self.places[*sample].offset());
+        for run in order.chunks_mut((run_bytes / (self.width + 2 * size_of::<Place>())).max(1)) {
+            run.sort_unstable();
+            let rows = self.select(run.iter().copied()).read_in_bulk();
+            copy.put_each(run.iter().copied(), &rows.pixels).ok()?;
+        }
+        Some(copy)
     }
 
     pub(crate) fn width(&self) -> usize {
@@ -176,7 +197,7 @@ impl StoredRows {
         Images { width: self.width, pixels }
     }
 
-    fn bytes(&self) -> u64 {
+    pub(crate) fn bytes(&self) -> u64 {
         self.places.len() as u64 * self.width as u64
     }
 

@@ -64,3 +64,13 @@ fn too_many_samples_are_refused_before_any_is_written() {
     assert!(refusal(2_000_000, 150_528).contains("the limit is 200 GiB"));
     assert!(store().make_room(1 << 60).unwrap_err().to_string().contains("not enough disk space"));
 }
+
+#[test]
+fn sorted_runs_have_the_same_samples() {
+    let rows = super::rows::StoredRows::from_bytes(Vec::from_iter(0..=254), 5);
+    assert!(rows.in_sorted_runs(100).is_none());
+    let shuffled = rows.select((0..70).map(|at| at * 13 % 51));
+    for run_bytes in [0, 300, 1 << 20] {
+        assert_eq!(shuffled.in_sorted_runs(run_bytes).unwrap().read(0..70), shuffled.read(0..70));
+    }
+}

@@ -16,7 +16,10 @@ use crate::{
         file_tree::{Address, OnFile},
         tar_file, zip_file,
     },
-    limits::{memory, threads::map_on},
+    limits::{
+        memory,
+        threads::{cores, map_on},
+    },
     picture::ImageFlaw,
     source::hints::Rules,
     store::journal::{Key, key_of},
@@ -28,6 +31,10 @@ const BATCH_BYTES: usize = 8 << 20;
 
 /// A thread may hold a large photo.
 const THREAD_BYTES: u64 = 300 << 20;
+
+/// So many files are seldom in the system's cache. Further threads keep the cores busy while some wait for the disk.
+const MANY_FILES: usize = 20_000;
+const THREADS_PER_CORE: usize = 3;
 
 /// FAT stores times in steps of two seconds.
 const COARSE_TIME: Duration = Duration::from_secs(2);
@@ -83,6 +90,9 @@ impl Files {
         rules: Rules,
         threads: usize,
     ) -> Self {
+        let may_oversubscribe =
+            addresses.len() >= MANY_FILES && root.is_dir() && threads >= cores();
+        let threads = if may_oversubscribe { THREADS_PER_CORE * threads } else { threads };
         let threads = memory::room()
             .map_or(threads, |room| threads.min((room / THREAD_BYTES) as usize))
             .max(1);
