@@ -14,14 +14,17 @@ use crate::{
 /// A backbone has two networks at most.
 const MAX_NETWORKS: usize = 2;
 
-/// The threads that compute features.
-pub(super) const MAX_THREADS: usize = 8;
-
 /// The latest first. Locked during a load, so that two threads do not both do it.
 static LOADED: Mutex<Vec<(BackboneId, Arc<FrozenNetwork>)>> = Mutex::new(Vec::new());
 
 /// The activations of a thread that computes features.
 const THREAD_BYTES: u64 = 24 << 20;
+
+/// All cores, as far as a quarter of the free memory allows.
+pub(super) fn feature_threads() -> usize {
+    let most = room().map_or(usize::MAX, |room| (room / 4 / THREAD_BYTES) as usize);
+    Pool::default_threads(1).min(most).max(1)
+}
 
 /// Fails unless there is memory for the networks that are not loaded yet.
 pub(crate) fn check_memory(id: &BackboneId) -> Result<(), FeaturesError> {
@@ -29,7 +32,7 @@ pub(crate) fn check_memory(id: &BackboneId) -> Result<(), FeaturesError> {
         id.networks().filter(|network| find(network).is_none()).map(|network| network.size()),
     );
     let Some(largest) = sizes.iter().max() else { return Ok(()) };
-    let threads = Pool::default_threads(1).min(MAX_THREADS) as u64;
+    let threads = feature_threads() as u64;
     // A file stays in memory until its network is complete.
     let needed = sizes.iter().sum::<u64>() * 5 / 4 + largest + (threads + 1) * THREAD_BYTES;
     room()

@@ -271,6 +271,9 @@ pub(crate) enum Report {
         handing_on: Vec<BatchCost>,
         /// Null where the system does not say.
         peak_memory_bytes: Option<u64>,
+        /// With `--critical-path`, the predicted speed-up over one thread.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        critical_path_speedup: Option<f64>,
     },
     /// Of `sim`: the forecast for one number of machines.
     Sim {

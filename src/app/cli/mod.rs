@@ -340,6 +340,9 @@ pub struct BenchStepArgs {
     /// Report the median of N rounds of about a second each
     #[arg(long, value_name = "N", default_value_t = 9, value_parser = clap::value_parser!(u16).range(1..))]
     pub(crate) rounds: u16,
+    /// Also predict the speed-up on N threads, from the times of the step's parts
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=1024))]
+    pub(crate) critical_path: Option<u16>,
     /// Print one JSON object
     #[arg(long)]
     pub(crate) json: bool,

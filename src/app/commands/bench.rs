@@ -15,7 +15,7 @@ use crate::{
     system::pool::Pool,
     train::{
         TrainError,
-        bench::{StepCost, peak_memory, step},
+        bench::{StepCost, critical_path, peak_memory, step},
     },
 };
 
@@ -37,15 +37,30 @@ pub(super) fn run(args: BenchArgs) -> Result<(), CommandError> {
     let pool = Pool::new(threads);
     let rounds = usize::from(args.rounds);
     let cost = pool.inside(|| step(&run, threads, rounds, &pool)).map_err(TrainError::from)?;
+    let speedup = args
+        .critical_path
+        .map(|threads| critical_path(&run, threads.into(), rounds))
+        .transpose()
+        .map_err(TrainError::from)?;
     if args.json {
-        line(&report(&run.spec, threads, &cost).to_json());
+        line(&report(&run.spec, threads, &cost, speedup).to_json());
     } else {
         table(&run.spec, threads, &cost);
+        if let Some((threads, speedup)) = args.critical_path.zip(speedup) {
+            line(&format!(
+                "by its critical path, the step is at most {speedup:.1} times as fast on {threads} threads as on one"
+            ));
+        }
     }
     Ok(())
 }
 
-fn report(spec: &Spec, threads: usize, cost: &StepCost) -> Report {
+fn report(
+    spec: &Spec,
+    threads: usize,
+    cost: &StepCost,
+    critical_path_speedup: Option<f64>,
+) -> Report {
     let layers = 0..spec.network.depth();
     let cells = layers.flat_map(|layer| PHASES.map(|(phase, name)| (layer, phase, name)));
     let phases = cells.map(|(layer, phase, name)| {
@@ -74,6 +89,7 @@ fn report(spec: &Spec, threads: usize, cost: &StepCost) -> Report {
         activation_batches: batches.clone(),
         handing_on: batches,
         peak_memory_bytes: peak_memory(),
+        critical_path_speedup,
     }
 }
 

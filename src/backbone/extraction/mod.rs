@@ -13,7 +13,7 @@ use self::{
     shared::{SharedWork, keyed_rows},
     with_help::Help,
 };
-use super::{error::FeaturesError, loaded_networks::MAX_THREADS, weights::Backbone};
+use super::{error::FeaturesError, loaded_networks::feature_threads, weights::Backbone};
 use crate::{
     cache::{
         features::{Job, KEY_START, PhotoCache},
@@ -247,7 +247,7 @@ impl<'a, 'w> Extraction<'a, 'w> {
             .map_err(FeaturesError::disk)?;
         let mut missing = BTreeMap::<_, Vec<_>>::new();
         keys.iter().zip(0..).for_each(|(key, at)| missing.entry(*key).or_default().push(at));
-        let pool = Rc::new(Pool::new(Pool::default_threads(1).min(MAX_THREADS)));
+        let pool = Rc::new(Pool::new(feature_threads()));
         let mut work = Self {
             backbone,
             prepare,

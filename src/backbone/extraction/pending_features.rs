@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use super::{BATCH, MAX_THREADS, shared::SharedWork, team::Team};
+use super::{BATCH, feature_threads, shared::SharedWork, team::Team};
 use crate::{
     backbone::Backbone,
     data::{BackboneId, FileHash},
@@ -27,7 +27,7 @@ impl<'a> PendingFeatures<'a> {
         network: Arc<Backbone>,
         photos: Vec<Vec<u8>>,
     ) -> Self {
-        let pool = Pool::new(Pool::default_threads(1).min(MAX_THREADS));
+        let pool = Pool::new(feature_threads());
         let own_photos = BATCH * pool.count();
         let backbone = id.clone();
         let compute = Box::new(move |photos: &[&[u8]]| network.features_on(&pool, &id, photos));

@@ -73,7 +73,7 @@ pub use backbone::{
 };
 pub use backbone::{FoldedConvolution, ResNet, ResidualBlock};
 pub use byte_labels::{Below, FirstInput};
-pub use change::{Change, Mean, RowKind};
+pub use change::{Change, Mean, RowFormat, RowKind};
 #[expect(deprecated, reason = "the old names stay public")]
 pub use deprecated::{Frame, Products};
 pub use encoding::{DecodeError, decode, decode_all, encode, encoded_len, round};

@@ -5,78 +5,64 @@
 use ndarray::Array2;
 
 use super::error::CheckpointError;
-use crate::ff::{Delta, NetworkSpec, Parameter, ParameterSpec, RowKind, Shard};
+use crate::ff::{Delta, NetworkSpec, Parameter, ParameterSpec, RowFormat, RowKind, Shard};
 
 /// The format of a body.
 pub(super) struct Body<'a> {
     spec: &'a NetworkSpec,
     shard: Shard,
-    /// The encoding of values. Moments use the spec's, and statistics are exact.
+    /// The encoding of values. Statistics are exact.
     values: Delta,
     has_moments: bool,
-}
-
-/// The format of some rows of a body.
-#[cfg(feature = "net")]
-#[derive(Clone, Copy)]
-pub(super) struct Matrix {
-    pub(super) rows: usize,
-    pub(super) columns: usize,
-    pub(super) encoding: Delta,
-    pub(super) kind: RowKind,
-}
-
-#[cfg(feature = "net")]
-impl Matrix {
-    /// The length in bytes.
-    pub(super) fn len(&self) -> usize {
-        self.rows * self.encoding.row_len(self.columns)
-    }
+    moments: fn(&NetworkSpec, &ParameterSpec) -> Vec<RowFormat>,
 }
 
 impl<'a> Body<'a> {
     /// A checkpoint after `step` steps. The last one needs no moments.
     pub(super) fn of_checkpoint(spec: &'a NetworkSpec, shard: Shard, step: u64) -> Self {
-        Self { spec, shard, values: Delta::F32, has_moments: step < spec.steps }
+        Self {
+            spec,
+            shard,
+            values: Delta::F32,
+            has_moments: step < spec.steps,
+            moments: NetworkSpec::checkpoint_moments,
+        }
     }
 
     /// A change in the chapter that ends after `end` steps.
     pub(super) fn of_change(spec: &'a NetworkSpec, shard: Shard, end: u64) -> Self {
-        let has_moments = end < spec.steps && spec.sends_moments();
-        Self { spec, shard, values: spec.delta, has_moments }
+        Self {
+            spec,
+            shard,
+            values: spec.delta,
+            has_moments: end < spec.steps,
+            moments: NetworkSpec::change_moments,
+        }
     }
 
-    fn moments(&self, parameter: &ParameterSpec) -> &'static [RowKind] {
-        let has_second = self.spec.optimizer.for_group(parameter.group).second_len(1) > 0;
-        match (self.has_moments, has_second) {
-            (false, _) => &[],
-            (true, false) => &[RowKind::Signed],
-            (true, true) => &[RowKind::Signed, RowKind::Squares],
-        }
+    fn moments(&self, parameter: &ParameterSpec) -> Vec<RowFormat> {
+        if self.has_moments { (self.moments)(self.spec, parameter) } else { Vec::new() }
     }
 
     /// The values and the moments of each parameter.
     #[cfg(feature = "net")]
-    pub(super) fn parameters(&self) -> impl Iterator<Item = (Matrix, Vec<Matrix>)> {
-        self.spec.parameters(self.shard).map(|parameter| {
-            let (rows, columns) = parameter.shape();
-            let moment =
-                |kind: &RowKind| Matrix { rows, columns, encoding: self.spec.delta, kind: *kind };
-            let values = Matrix { rows, columns, encoding: self.values, kind: RowKind::Signed };
-            (values, self.moments(&parameter).iter().map(moment).collect())
-        })
+    pub(super) fn parameters(&self) -> impl Iterator<Item = (RowFormat, Vec<RowFormat>)> {
+        self.spec
+            .parameters(self.shard)
+            .map(|parameter| (self.values(&parameter), self.moments(&parameter)))
     }
 
-    #[cfg(feature = "net")]
-    pub(super) fn statistics(&self) -> Matrix {
-        let columns = self.spec.statistics(self.shard);
-        Matrix { rows: 1, columns, encoding: Delta::F32, kind: RowKind::Signed }
+    fn values(&self, parameter: &ParameterSpec) -> RowFormat {
+        RowFormat::signed(parameter.shape(), self.values)
+    }
+
+    pub(super) fn statistics(&self) -> RowFormat {
+        RowFormat::signed((1, self.spec.statistics(self.shard)), Delta::F32)
     }
 
     fn parameter_len(&self, parameter: &ParameterSpec) -> usize {
-        let (rows, columns) = parameter.shape();
-        let moments = self.moments(parameter).len() * self.spec.delta.row_len(columns);
-        rows * (self.values.row_len(columns) + moments)
+        self.values(parameter).bytes()
+            + self.moments(parameter).iter().map(RowFormat::bytes).sum::<usize>()
     }
 
     /// The length in bytes.
@@ -95,9 +81,8 @@ impl<'a> Body<'a> {
     ) {
         bytes.reserve_exact(self.len());
         for (parameter, declared) in parameters.zip(self.spec.parameters(self.shard)) {
-            let (rows, columns) = declared.shape();
-            let zeros = vec![0.0; columns];
-            let mut put = |numbers: &[f32], encoding: Delta, kind| {
+            let mut put = |numbers: &[f32], RowFormat { rows, columns, encoding, kind, .. }| {
+                let zeros = vec![0.0; columns];
                 for row in 0..rows {
                     let row = numbers.get(row * columns..(row + 1) * columns).unwrap_or(&zeros);
                     encoding.put_row(row, kind, bytes);
@@ -105,9 +90,9 @@ impl<'a> Body<'a> {
             };
             let Parameter { value, first, second } = parameter;
             let value = value.as_standard_layout();
-            put(value.as_slice().unwrap_or_default(), self.values, RowKind::Signed);
-            for (kind, moments) in self.moments(&declared).iter().zip([first, second]) {
-                put(moments, self.spec.delta, *kind);
+            put(value.as_slice().unwrap_or_default(), self.values(&declared));
+            for (format, moments) in self.moments(&declared).into_iter().zip([first, second]) {
+                put(moments, format);
             }
         }
         Delta::F32.put_row(statistics, RowKind::Signed, bytes);
@@ -150,13 +135,12 @@ impl Reader<'_> {
         for declared in spec.parameters(shard) {
             let mut parameter = Parameter::new(self.value(&declared)?);
             let moments = [&mut parameter.first, &mut parameter.second];
-            for (kind, moments) in self.body.moments(&declared).iter().zip(moments) {
-                *moments = self.rows(declared.shape(), spec.delta, *kind, keep_moments)?;
+            for (format, moments) in self.body.moments(&declared).into_iter().zip(moments) {
+                *moments = self.rows(format, keep_moments)?;
             }
             parameters.push(parameter);
         }
-        let statistics =
-            self.rows((1, spec.statistics(shard)), Delta::F32, RowKind::Signed, true)?;
+        let statistics = self.rows(self.body.statistics(), true)?;
         if spec.variances(shard).any(|at| statistics[at] < 0.0) {
             return Err(CheckpointError::Number);
         }
@@ -172,16 +156,14 @@ impl Reader<'_> {
     }
 
     fn value(&mut self, parameter: &ParameterSpec) -> Result<Array2<f32>, CheckpointError> {
-        let numbers = self.rows(parameter.shape(), self.body.values, RowKind::Signed, true)?;
+        let numbers = self.rows(self.body.values(parameter), true)?;
         Array2::from_shape_vec(parameter.shape(), numbers).map_err(|_| CheckpointError::Other)
     }
 
     /// Decodes and checks a matrix. The result is empty unless `keep` is set.
     fn rows(
         &mut self,
-        (rows, columns): (usize, usize),
-        encoding: Delta,
-        kind: RowKind,
+        RowFormat { rows, columns, encoding, kind, .. }: RowFormat,
         keep: bool,
     ) -> Result<Vec<f32>, CheckpointError> {
         let mut numbers = Vec::with_capacity(if keep { rows * columns } else { columns });

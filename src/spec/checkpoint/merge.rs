@@ -6,11 +6,11 @@ use std::ops::Range;
 
 use super::{
     CheckpointError,
-    body::{Body, Matrix},
+    body::Body,
     change::{change_body, change_head},
-    check_header, encode_header, header,
+    check_header, decode, decode_change, encode, encode_header, header,
 };
-use crate::ff::{Delta, Fault, NetworkSpec, RowKind, Shard};
+use crate::ff::{Delta, Fault, NetworkSpec, RowFormat, RowKind, Shard};
 
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum MergeError {
@@ -33,7 +33,7 @@ pub(crate) struct Cell<'a> {
 /// Decodes the next row of `matrix` into `row`, and returns its bytes.
 fn next_row<'a>(
     body: &mut &'a [u8],
-    matrix: &Matrix,
+    matrix: &RowFormat,
     row: &mut Vec<f32>,
 ) -> Result<&'a [u8], CheckpointError> {
     let bytes = body.split_off(..matrix.encoding.row_len(matrix.columns)).unwrap_or_default();
@@ -94,6 +94,16 @@ impl Cell<'_> {
     ) -> Result<Vec<u8>, MergeError> {
         let Self { spec, shard, .. } = self.clone();
         let Range { start: first, end } = self.steps.clone();
+        // Estimating moments needs whole parameters.
+        if spec.layers.has_factored_moments() {
+            let start = decode(start, spec, shard, first).map_err(MergeError::Start)?;
+            let mean = decode_change(mean, spec, shard, end, end).map_err(bad_mean)?;
+            let state = mean.applied(spec, &start, first..end, branches);
+            return state.fault().map_or_else(
+                || Ok(encode(&state, spec, shard)),
+                |fault| Err(MergeError::Fault(fault)),
+            );
+        }
         let before = Body::of_checkpoint(spec, shard, first);
         let after = Body::of_checkpoint(spec, shard, end);
         let read = check_header(start, &header(spec, shard, first));
@@ -114,7 +124,7 @@ impl Cell<'_> {
                 let fault = if at < in_layer { Fault::Weights } else { Fault::Head };
                 return Err(MergeError::Fault(fault));
             }
-            applying.start = &applying.start[old.iter().map(Matrix::len).sum()..];
+            applying.start = &applying.start[old.iter().map(RowFormat::bytes).sum()..];
         }
         applying.moments(&[layout.statistics()])?;
         if spec.variances(shard).any(|at| applying.row[at] < 0.0) {
@@ -140,11 +150,11 @@ struct Applying<'a> {
 impl Applying<'_> {
     /// Writes a parameter's values, and with a `share` the first moments that follow from their change. Returns
     /// whether all are in range.
-    fn values(&mut self, changes: &Matrix, share: Option<f32>) -> Result<bool, MergeError> {
+    fn values(&mut self, changes: &RowFormat, share: Option<f32>) -> Result<bool, MergeError> {
         let Self { start, change, to, row, old } = self;
-        let exact = Matrix { encoding: Delta::F32, ..*changes };
+        let exact = RowFormat::signed((changes.rows, changes.columns), Delta::F32);
         let mut fits = true;
-        let mut moments = Vec::with_capacity(share.map_or(0, |_| changes.len()));
+        let mut moments = Vec::with_capacity(share.map_or(0, |_| changes.bytes()));
         for _ in 0..changes.rows {
             next_row(change, changes, row).map_err(bad_mean)?;
             next_row(start, &exact, old).map_err(MergeError::Start)?;
@@ -166,7 +176,7 @@ impl Applying<'_> {
     }
 
     /// Copies matrices from the change. Returns whether all are in range.
-    fn moments(&mut self, matrices: &[Matrix]) -> Result<bool, MergeError> {
+    fn moments(&mut self, matrices: &[RowFormat]) -> Result<bool, MergeError> {
         let mut fits = true;
         for matrix in matrices.iter().flat_map(|matrix| std::iter::repeat_n(matrix, matrix.rows)) {
             self.to.extend(next_row(&mut self.change, matrix, &mut self.row).map_err(bad_mean)?);

@@ -79,6 +79,10 @@ macro_rules! settings_table {
                 /// `i8` is faster than `f32` for convolutions and wide dense layers. The model has floats either way.
                 products(NAME): ff::Precision, rule: "i8 for convolutions and `--recipe paper`; f32 for other dense networks, and with `--recipe none`";
 
+                /// Send a summary of Adam's moments with each change, which cuts the traffic by more than half.
+                /// Needs `--optimizer adam`, and `--delta u8` or `u4`.
+                factored_moments(BOOL): bool, rule: "true for LoRA with several branches, unless the layers or `--delta` are given";
+
                 /// Begin with a chapter of N steps, so that machines check each other sooner.
                 /// Further short chapters end after 2N steps, 4N, and so on. At least the branches, and at most half a chapter.
                 first_chapter_steps(N): u64, rule: "as the other chapters";

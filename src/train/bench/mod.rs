@@ -3,6 +3,7 @@
 //! The two are timed alternately and the median counts, so a busy machine slows both alike.
 
 mod clock;
+mod critical_path;
 
 use std::time::{Duration, Instant};
 
@@ -11,14 +12,15 @@ use ndarray::Array2;
 use crate::{
     data::BatchSizeError,
     ff::{
-        Activations, Batch, LayerInput, Network, NetworkSpec, Phase, Precision, ProductBaseline,
-        Shard, Workers, decode, encode,
+        Activations, Batch, Inline, LayerInput, Network, NetworkSpec, Phase, Precision,
+        ProductBaseline, Shard, Workers, decode, encode,
     },
     model::scored_samples,
     spec::Run,
     train::schedule::Schedule,
 };
 use clock::Clocked;
+use critical_path::CriticalPath;
 
 /// The minimum duration of one measurement.
 const TURN: Duration = Duration::from_millis(250);
@@ -142,6 +144,24 @@ pub fn step(
             .collect(),
         activation_batches: activation_batches(&spec),
     })
+}
+
+/// The speed-up of a step over one thread that its critical path allows on so many.
+pub(crate) fn critical_path(
+    run: &Run,
+    threads: usize,
+    rounds: usize,
+) -> Result<f64, BatchSizeError> {
+    const STEPS: u32 = 3;
+    let mut bench = Bench::new(run, 1)?;
+    bench.steps(1, &CriticalPath::new(threads));
+    let round = |_| {
+        let alone = timed(1, || bench.steps(STEPS, &Inline));
+        let path = CriticalPath::new(threads);
+        bench.steps(STEPS, &path);
+        alone / path.elapsed().as_secs_f64()
+    };
+    Ok(median((0..rounds).map(round).collect()))
 }
 
 /// Seconds that a run takes here, scoring included, by the median of a few of its steps.

@@ -124,7 +124,7 @@ pub(super) fn run_stage(
             Op::Tokens(op) => {
                 let inputs = &values[op.input];
                 let mut outputs = buffers.take((inputs.nrows(), op.output().values()));
-                weights.tokens().run(op, fidelity, flat(inputs), flat_mut(&mut outputs));
+                weights.tokens().run(op, fidelity, flat(inputs), flat_mut(&mut outputs), &Inline);
                 op.shortcut().into_iter().for_each(|shortcut| outputs += &values[shortcut]);
                 outputs
             }

@@ -4,11 +4,13 @@
 //! quantised before any use, so sender and receiver have the same values.
 
 mod grid;
+mod moments;
 
 use std::ops::Range;
 
 use self::grid::Grid;
 pub use self::grid::RowKind;
+pub use self::moments::RowFormat;
 use crate::numerics::matrix::{flat, flat_mut};
 use crate::optimizer::{Optimizer, Parameter};
 use crate::shard::ShardState;
@@ -40,6 +42,9 @@ impl Change {
                 let values = flat_mut(&mut parameter.value).iter_mut();
                 values.zip(flat(&start.value)).for_each(|(x, start)| *x -= start);
             }
+            if spec.layers.has_factored_moments() {
+                moments::summarize(parameter);
+            }
         }
         Self { parameters, statistics }.rounded(spec)
     }
@@ -56,6 +61,8 @@ impl Change {
         let step = steps.end;
         if !spec.sends_moments() {
             self.derive_moments(spec, start, steps, branches);
+        } else if spec.layers.has_factored_moments() {
+            self.parameters.iter_mut().for_each(moments::estimate);
         }
         let Self { mut parameters, statistics } = self;
         if spec.delta != Delta::F32 {
@@ -84,13 +91,11 @@ impl Change {
     }
 
     fn rounded(mut self, spec: &NetworkSpec) -> Self {
-        let Some(grid) = Grid::of(spec.delta) else { return self };
         for Parameter { value, first, second } in &mut self.parameters {
-            let columns = value.ncols().max(1);
-            let signed = flat_mut(value).chunks_mut(columns).chain(first.chunks_mut(columns));
-            signed.for_each(|row| grid.round(row, RowKind::Signed));
-            let squares = second.chunks_mut(columns);
-            squares.for_each(|row| grid.round(row, RowKind::Squares));
+            RowFormat::signed(value.dim(), spec.delta).round(flat_mut(value));
+            for (format, moments) in spec.sent_moments(value.dim()).iter().zip([first, second]) {
+                format.round(moments);
+            }
         }
         self
     }

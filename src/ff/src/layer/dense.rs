@@ -101,7 +101,7 @@ pub(crate) fn update(
     let (rows, columns) = weights.value.dim();
     let is_int8 = precision == Precision::I8 && backward.inputs.nrows() <= MAX_TERMS;
     workers.mark(Mark::Phase(Phase::Gradient));
-    let factors = is_int8.then(|| GradientFactors::new(backward, buffers));
+    let factors = is_int8.then(|| GradientFactors::new(backward, buffers, workers));
     let block_rows = if is_int8 { INT8_BLOCK } else { BLOCK };
     let parts = rule.parts(weights, share(rows, EDGE, workers));
     let blocks = buffers.blocks.reserve(parts.len(), block_rows.min(rows) * columns);

@@ -274,7 +274,7 @@ impl Block {
             let logits = state.logits(cx, rows(&states, 0..self.images), below);
             shards.push(Activations { states, logits });
         }
-        let layer = concat_in(shards, buffers);
+        let layer = concat_in(shards, buffers, workers);
         self.layers.push(layer.logits.clone());
         if let Input::Layer(old) = std::mem::replace(&mut self.below, Input::Layer(layer)) {
             buffers.give(old.states);

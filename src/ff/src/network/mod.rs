@@ -105,14 +105,14 @@ impl Network {
         let (mut shards, mut reports) = self.learn_layer(0, input, workers);
         for layer in 1..self.spec.depth() {
             let shards_below = self.rounded(shards, workers);
-            let below = concat_in(shards_below, &mut self.buffers);
+            let below = concat_in(shards_below, &mut self.buffers, workers);
             let read = LayerInput::from_outputs(&below, &input.labels);
             let (above, more) = self.learn_layer(layer, &read, workers);
             self.buffers.give(below.states);
             shards = above;
             reports.extend(more);
         }
-        let Activations { states, logits } = concat_in(shards, &mut self.buffers);
+        let Activations { states, logits } = concat_in(shards, &mut self.buffers, workers);
         self.buffers.give(states);
         (reports, logits)
     }

@@ -76,6 +76,53 @@ pub(crate) fn share(total: usize, unit: usize, workers: &dyn Workers) -> usize {
     share.next_multiple_of(unit).max(1)
 }
 
+/// The columns of one part, for light work on each row of a matrix. Narrower parts would not fill the vector loops.
+pub(crate) fn column_share(columns: usize, workers: &dyn Workers) -> usize {
+    const UNIT: usize = 128;
+    share(columns, UNIT, workers)
+}
+
+/// The workers inside one of several parts that run at once. Their count is the number of slices that each part needs
+/// to give all threads equal work.
+pub(crate) struct Nested<'a> {
+    all: &'a dyn Workers,
+    slices: usize,
+}
+
+/// Thinner slices would spend their time on reading the weights.
+const MAX_SLICES: usize = 8;
+
+impl<'a> Nested<'a> {
+    pub(crate) fn new(all: &'a dyn Workers, parts: usize) -> Self {
+        let threads = all.count().max(1);
+        let is_even =
+            |slices: &usize| 7 * (parts * slices).next_multiple_of(threads) <= 8 * parts * slices;
+        Self { all, slices: (1..MAX_SLICES).find(is_even).unwrap_or(MAX_SLICES) }
+    }
+}
+
+impl Workers for Nested<'_> {
+    fn count(&self) -> usize {
+        self.slices
+    }
+
+    fn run<'a>(&self, tasks: Vec<Task<'a>>) {
+        self.all.run(tasks);
+    }
+}
+
+/// As [`each`], with the results in the order of the parts.
+pub(crate) fn map<T: Send, U: Send>(
+    workers: &dyn Workers,
+    parts: impl Iterator<Item = T>,
+    work: impl Fn(T) -> U + Sync,
+) -> Vec<U> {
+    let parts: Vec<T> = parts.collect();
+    let mut results: Vec<Option<U>> = parts.iter().map(|_| None).collect();
+    each(workers, parts.into_iter().zip(&mut results), |(part, result)| *result = Some(work(part)));
+    results.into_iter().flatten().collect()
+}
+
 /// Runs `work` on every part. A single worker needs no allocation.
 pub(crate) fn each<T: Send>(
     workers: &dyn Workers,

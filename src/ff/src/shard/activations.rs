@@ -3,10 +3,11 @@
 //! Rule: rows come in the order positive, negative, neutral pass, each in batch order; the softmax
 //! objective has the neutral pass alone.
 
-use ndarray::Array2;
+use ndarray::{Array2, Axis};
 
 use crate::numerics::Buffers;
-use crate::numerics::matrix::columns_mut;
+use crate::numerics::matrix::{self, columns_mut};
+use crate::numerics::workers::{Inline, Workers, each, share};
 
 /// The outputs of a shard, or of a whole layer, that the next layer reads in one step of B samples.
 #[derive(Debug, Clone, PartialEq)]
@@ -25,31 +26,43 @@ pub struct Activations {
 /// If there is no shard, or the shards differ in rows or classes.
 #[must_use]
 pub fn concat(shards: &[Activations]) -> Activations {
-    side_by_side(shards, &mut Buffers::default())
+    side_by_side(shards, &mut Buffers::default(), &Inline)
 }
 
 /// As [`concat()`], but reuses memory and does not copy a single shard.
-pub(crate) fn concat_in(mut shards: Vec<Activations>, buffers: &mut Buffers) -> Activations {
+pub(crate) fn concat_in(
+    mut shards: Vec<Activations>,
+    buffers: &mut Buffers,
+    workers: &dyn Workers,
+) -> Activations {
     if shards.len() == 1 {
         return shards.swap_remove(0);
     }
-    let all = side_by_side(&shards, buffers);
+    let all = side_by_side(&shards, buffers, workers);
     shards.into_iter().for_each(|shard| buffers.give(shard.states));
     all
 }
 
-fn side_by_side(shards: &[Activations], buffers: &mut Buffers) -> Activations {
+fn side_by_side(
+    shards: &[Activations],
+    buffers: &mut Buffers,
+    workers: &dyn Workers,
+) -> Activations {
     let rows = shards[0].states.nrows();
     let width = shards.iter().map(|shard| shard.states.ncols()).sum();
     let mut states = buffers.take((rows, width));
     let mut logits = Array2::zeros(shards[0].logits.dim());
-    let mut start = 0;
-    for shard in shards {
-        let end = start + shard.states.ncols();
-        columns_mut(&mut states, start..end).assign(&shard.states);
-        logits += &shard.logits;
-        start = end;
-    }
+    let part = share(rows, 1, workers);
+    each(workers, states.axis_chunks_iter_mut(Axis(0), part).enumerate(), |(at, mut states)| {
+        let own = at * part..at * part + states.nrows();
+        let mut start = 0;
+        for shard in shards {
+            let end = start + shard.states.ncols();
+            columns_mut(&mut states, start..end).assign(&matrix::rows(&shard.states, own.clone()));
+            start = end;
+        }
+    });
+    shards.iter().for_each(|shard| logits += &shard.logits);
     logits *= 1.0 / shards.len() as f32;
     Activations { states, logits }
 }
@@ -74,7 +87,7 @@ mod tests {
         assert_eq!(concat(std::slice::from_ref(&a)), a);
         let mut buffers = Buffers::default();
         buffers.give(Array2::from_elem(both.states.dim(), 9.0));
-        assert_eq!(concat_in(vec![a.clone()], &mut buffers), a);
-        assert_eq!(concat_in(vec![a, b], &mut buffers), both);
+        assert_eq!(concat_in(vec![a.clone()], &mut buffers, &Inline), a);
+        assert_eq!(concat_in(vec![a, b], &mut buffers, &Inline), both);
     }
 }

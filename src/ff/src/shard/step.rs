@@ -186,7 +186,7 @@ impl ShardState {
         {
             cx.mark(Phase::Gradient);
             let weights = sample_weights(&cx.buffers.goodness[..count], gradients.ncols());
-            let hard = HardSamples::select(&weights, inputs, &gradients, cx.buffers);
+            let hard = HardSamples::select(&weights, inputs, &gradients, cx.buffers, cx.workers);
             self.update_weights(cx, hard.backward(), &[], rule);
             hard.recycle(cx.buffers);
         } else {

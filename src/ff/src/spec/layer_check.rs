@@ -4,6 +4,7 @@ use super::{NetworkSpec, Norm, Objective};
 use crate::limits::{MAX_BATCH_MAP, MAX_LAYERS, MAX_MAP, MAX_VALIDATED, MAX_WIDTH, SpecError};
 use crate::map::{Layout, Map};
 use crate::ops::Op;
+use crate::optimizer::Optimizer;
 
 impl NetworkSpec {
     /// Units or channels of the layers.
@@ -36,6 +37,14 @@ impl NetworkSpec {
             return Err(SpecError::Alone(
                 "compare",
                 "this run cannot hold photos out; choose false",
+            ));
+        }
+        if self.layers.has_factored_moments()
+            && (self.optimizer != Optimizer::Adam || self.delta.is_exact())
+        {
+            return Err(SpecError::Alone(
+                "factored_moments",
+                "it needs --optimizer adam, and --delta u8 or u4; leave it out",
             ));
         }
         if !self.layers.is_convolutional() {

@@ -1,11 +1,14 @@
 //! Self-attention. It stays in floats: it is a small part of the work, and its softmax amplifies errors.
 
+use ndarray::Axis;
+
 use super::functions::softmax;
 use crate::map::Map;
-use crate::numerics::matrix::{columns, columns_mut, matrix, matrix_mut};
+use crate::numerics::matrix::{columns, matrix, matrix_mut};
 use crate::numerics::multiply::multiply;
 use crate::numerics::reductions::dot;
 use crate::numerics::simd::{preload, vectorized};
+use crate::numerics::workers::{Workers, each};
 use crate::onnx::{Attribute, OnnxGraph, OnnxValue};
 
 fn score_factor(head_channels: usize) -> f32 {
@@ -13,34 +16,51 @@ fn score_factor(head_channels: usize) -> f32 {
 }
 
 /// `map` is the shape of one photo's output.
-pub(super) fn run(map: Map, heads: usize, inputs: &[f32], outputs: &mut [f32]) {
+pub(super) fn run(
+    map: Map,
+    heads: usize,
+    inputs: &[f32],
+    outputs: &mut [f32],
+    workers: &dyn Workers,
+) {
     let Map { channels, height: tokens, .. } = map;
     let head_channels = channels / heads;
-    let mut scores = vec![0.0; tokens * tokens];
+
     let photos = inputs.chunks_exact(3 * map.values()).zip(outputs.chunks_exact_mut(map.values()));
     for (input, output) in photos {
         preload(input);
         let input = matrix(input, 3 * channels);
         let mut output = matrix_mut(output, channels);
-        for first in (0..channels).step_by(head_channels) {
-            let starts = [first, channels + first, 2 * channels + first];
-            let [queries, keys, values] =
-                starts.map(|start| columns(&input, start..start + head_channels));
-            multiply(queries, keys.t(), matrix_mut(&mut scores, tokens));
-            vectorized!(softmax(&mut scores, tokens, score_factor(head_channels)));
-            let of_head = columns_mut(&mut output, first..first + head_channels);
-            multiply(matrix(&scores, tokens), values, of_head);
-        }
+        each(
+            workers,
+            output.axis_chunks_iter_mut(Axis(1), head_channels).enumerate(),
+            |(head, of_head)| {
+                let mut scores = vec![0.0; tokens * tokens];
+                let first = head * head_channels;
+                let starts = [first, channels + first, 2 * channels + first];
+                let [queries, keys, values] =
+                    starts.map(|start| columns(&input, start..start + head_channels));
+                multiply(queries, keys.t(), matrix_mut(&mut scores, tokens));
+                vectorized!(softmax(&mut scores, tokens, score_factor(head_channels)));
+                multiply(matrix(&scores, tokens), values, of_head);
+            },
+        );
     }
 }
 
 /// Writes the gradients of the inputs, given those of the outputs. The weights are computed again, to save memory.
-pub(crate) fn backward(map: Map, heads: usize, inputs: &[f32], gradients: &[f32], to: &mut [f32]) {
+pub(crate) fn backward(
+    map: Map,
+    heads: usize,
+    inputs: &[f32],
+    gradients: &[f32],
+    to: &mut [f32],
+    workers: &dyn Workers,
+) {
     let Map { channels, height: tokens, .. } = map;
     let head_channels = channels / heads;
     let factor = score_factor(head_channels);
-    let mut weights = vec![0.0; tokens * tokens];
-    let mut of_scores = vec![0.0; tokens * tokens];
+
     let photos = inputs.chunks_exact(3 * map.values()).zip(gradients.chunks_exact(map.values()));
     for ((input, gradients), to) in photos.zip(to.chunks_exact_mut(3 * map.values())) {
         preload(input);
@@ -48,24 +68,33 @@ pub(crate) fn backward(map: Map, heads: usize, inputs: &[f32], gradients: &[f32]
         preload(gradients);
         let gradients = matrix(gradients, channels);
         let mut to = matrix_mut(to, 3 * channels);
-        for first in (0..channels).step_by(head_channels) {
-            let part = |at: usize| at * channels + first..at * channels + first + head_channels;
-            let [queries, keys, values] = [0, 1, 2].map(|at| columns(&input, part(at)));
-            let of_outputs = columns(&gradients, part(0));
-            multiply(queries, keys.t(), matrix_mut(&mut weights, tokens));
-            vectorized!(softmax(&mut weights, tokens, factor));
-            multiply(of_outputs, values.t(), matrix_mut(&mut of_scores, tokens));
-            let rows = of_scores.chunks_exact_mut(tokens).zip(weights.chunks_exact(tokens));
-            vectorized!(for (row, weights) in rows {
-                let mean = dot(row, weights);
-                row.iter_mut()
-                    .zip(weights)
-                    .for_each(|(x, weight)| *x = factor * weight * (*x - mean));
-            });
-            multiply(matrix(&of_scores, tokens), keys, columns_mut(&mut to, part(0)));
-            multiply(matrix(&of_scores, tokens).t(), queries, columns_mut(&mut to, part(1)));
-            multiply(matrix(&weights, tokens).t(), of_outputs, columns_mut(&mut to, part(2)));
-        }
+        let (of_queries, rest) = to.axis_chunks_iter_mut(Axis(1), head_channels).split_at(heads);
+        let (of_keys, of_values) = rest.split_at(heads);
+        each(
+            workers,
+            of_queries.zip(of_keys).zip(of_values).enumerate(),
+            |(head, ((of_queries, of_keys), of_values))| {
+                let mut weights = vec![0.0; tokens * tokens];
+                let mut of_scores = vec![0.0; tokens * tokens];
+                let first = head * head_channels;
+                let part = |at: usize| at * channels + first..at * channels + first + head_channels;
+                let [queries, keys, values] = [0, 1, 2].map(|at| columns(&input, part(at)));
+                let of_outputs = columns(&gradients, part(0));
+                multiply(queries, keys.t(), matrix_mut(&mut weights, tokens));
+                vectorized!(softmax(&mut weights, tokens, factor));
+                multiply(of_outputs, values.t(), matrix_mut(&mut of_scores, tokens));
+                let rows = of_scores.chunks_exact_mut(tokens).zip(weights.chunks_exact(tokens));
+                vectorized!(for (row, weights) in rows {
+                    let mean = dot(row, weights);
+                    row.iter_mut()
+                        .zip(weights)
+                        .for_each(|(x, weight)| *x = factor * weight * (*x - mean));
+                });
+                multiply(matrix(&of_scores, tokens), keys, of_queries);
+                multiply(matrix(&of_scores, tokens).t(), queries, of_keys);
+                multiply(matrix(&weights, tokens).t(), of_outputs, of_values);
+            },
+        );
     }
 }
 

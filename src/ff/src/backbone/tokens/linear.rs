@@ -6,13 +6,14 @@ use std::sync::OnceLock;
 use ndarray::Array2;
 
 use super::functions::{gelu, standardize, write_gelu, write_layer_norm};
-use super::quantized::{Base, PackedWeights};
+use super::quantized::{Base, PackedWeights, SecondRows};
 use crate::backbone::frozen::compact::CompactModule;
 use crate::network::{NetworkError, Tensor, find_tensor};
 use crate::numerics::matrix::{flat, rows};
 use crate::numerics::multiply::multiply_add;
 use crate::numerics::reductions::{add, dot};
 use crate::numerics::simd::vectorized;
+use crate::numerics::workers::{Workers, each};
 use crate::onnx::{OnnxGraph, OnnxValue};
 use crate::ops::{NormLinearAct, TokenOp, weight_and_bias};
 
@@ -133,15 +134,52 @@ impl FrozenLinear {
         tokens.into()
     }
 
-    /// Without the shortcut. `period` is that of [`PackedWeights::add_product`].
-    pub(super) fn run(&self, period: usize, inputs: &[f32], outputs: &mut [f32]) {
+    /// The tokens in one slice for each worker. No token's result depends on the others.
+    pub(super) fn slices<'a>(
+        &self,
+        period: usize,
+        inputs: &'a [f32],
+        outputs: &'a mut [f32],
+        workers: &dyn Workers,
+    ) -> Vec<Slice<'a>> {
+        let tokens = (outputs.len() / self.bias.len()).div_ceil(workers.count()).max(1);
+        let both = inputs
+            .chunks(tokens * self.weights.inputs())
+            .zip(outputs.chunks_mut(tokens * self.bias.len()));
+        let slice = |(at, (inputs, outputs))| Slice {
+            second_rows: SecondRows::every(period).after(at * tokens),
+            inputs,
+            outputs,
+        };
+        both.enumerate().map(slice).collect()
+    }
+
+    /// Without the shortcut. The first of every `period` tokens gets a second row.
+    pub(super) fn run(
+        &self,
+        period: usize,
+        inputs: &[f32],
+        outputs: &mut [f32],
+        workers: &dyn Workers,
+    ) {
         let bias = self.scaled(&self.bias);
-        self.weights.add_product(period, &self.normalized(inputs), Base::Bias(&bias), outputs);
-        if self.has_gelu {
-            vectorized!(for x in outputs.iter_mut() {
-                *x = gelu(*x);
-            });
-        }
+        each(
+            workers,
+            self.slices(period, inputs, outputs, workers).into_iter(),
+            |Slice { second_rows, inputs, outputs }| {
+                self.weights.add_product(
+                    second_rows,
+                    &self.normalized(inputs),
+                    Base::Bias(&bias),
+                    outputs,
+                );
+                if self.has_gelu {
+                    vectorized!(for x in outputs.iter_mut() {
+                        *x = gelu(*x);
+                    });
+                }
+            },
+        );
     }
 
     pub(super) fn write_onnx(
@@ -198,6 +236,14 @@ impl FrozenLinear {
         tensors.extend(op.layer_scale.map(|name| tensor(name, &[outputs], &self.layer_scale)));
         tensors
     }
+}
+
+/// Consecutive tokens of a module.
+pub(super) struct Slice<'a> {
+    pub(super) second_rows: SecondRows,
+    pub(super) inputs: &'a [f32],
+    /// In a backward pass, their gradients.
+    pub(super) outputs: &'a mut [f32],
 }
 
 /// What tuning adds to a frozen module: a product of low rank (LoRA; Hu et al. 2021), and a bias.

@@ -23,6 +23,7 @@ pub(crate) use self::linear::Adapter;
 use self::linear::FrozenLinear;
 use super::fidelity::Fidelity;
 use crate::network::{NetworkError, Tensor};
+use crate::numerics::workers::Workers;
 use crate::onnx::{OnnxGraph, OnnxValue};
 use crate::ops::{Pooling, TokenKind, TokenOp};
 
@@ -55,11 +56,18 @@ impl FrozenTokenOp {
     }
 
     /// Its outputs for whole photos, without the shortcut.
-    pub(crate) fn run(&self, op: &TokenOp, fidelity: Fidelity, inputs: &[f32], to: &mut [f32]) {
+    pub(crate) fn run(
+        &self,
+        op: &TokenOp,
+        fidelity: Fidelity,
+        inputs: &[f32],
+        to: &mut [f32],
+        workers: &dyn Workers,
+    ) {
         match self {
             Self::Embedding(embedding) => embedding.run(op.input_map, inputs, to),
-            Self::Linear(linear) => linear.run(fidelity.period(op), inputs, to),
-            Self::Attention { heads } => attention::run(op.output(), *heads, inputs, to),
+            Self::Linear(linear) => linear.run(fidelity.period(op), inputs, to, workers),
+            Self::Attention { heads } => attention::run(op.output(), *heads, inputs, to, workers),
             Self::FirstToken => pooling::first_token(op.input_map, inputs, to),
             Self::Pooling(pooling) => pooling.run(op.input_map, inputs, to),
         }

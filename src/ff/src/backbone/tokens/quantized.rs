@@ -83,6 +83,33 @@ fn two_rounds<const N: usize>(part: &mut [f32]) {
     }
 }
 
+/// The tokens of a product that get a second row: the first of every `period`.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct SecondRows {
+    period: usize,
+    /// The tokens before the product's first.
+    skipped: usize,
+}
+
+impl SecondRows {
+    pub(crate) fn every(period: usize) -> Self {
+        Self { period, skipped: 0 }
+    }
+
+    /// The same for a product that begins so many tokens later.
+    pub(super) fn after(self, tokens: usize) -> Self {
+        Self { skipped: self.skipped + tokens, ..self }
+    }
+
+    fn before(self, token: usize) -> usize {
+        (self.skipped + token).div_ceil(self.period) - self.skipped.div_ceil(self.period)
+    }
+
+    fn has(self, token: usize) -> bool {
+        (self.skipped + token).is_multiple_of(self.period)
+    }
+}
+
 /// The left factor: a row for each token, and then the second rows.
 struct QuantizedTokens {
     bytes: Vec<u8>,
@@ -91,9 +118,9 @@ struct QuantizedTokens {
 
 impl QuantizedTokens {
     #[inline(always)]
-    fn new(inputs: &[f32], channels: usize, period: usize) -> Self {
+    fn new(inputs: &[f32], channels: usize, second_rows: SecondRows) -> Self {
         let tokens = inputs.len() / channels;
-        let mut scales = vec![RowScale::default(); tokens + tokens / period];
+        let mut scales = vec![RowScale::default(); tokens + second_rows.before(tokens)];
         let mut bytes = vec![0; scales.len() * channels];
         let mut memory = vec![0.0; channels + PADDING];
         let start = aligned_start(&memory, channels);
@@ -102,9 +129,9 @@ impl QuantizedTokens {
             row.copy_from_slice(input);
             rotate(row);
             scales[token] = RowScale::quantize(row, &mut bytes[token * channels..]);
-            if token.is_multiple_of(period) {
+            if second_rows.has(token) {
                 scales[token].subtract(&bytes[token * channels..], row);
-                let second = tokens + token / period;
+                let second = tokens + second_rows.before(token);
                 scales[second] = RowScale::quantize(row, &mut bytes[second * channels..]);
             }
         }
@@ -170,21 +197,25 @@ impl PackedWeights {
         Self { inputs, factor, scales, sums }
     }
 
+    pub(super) fn inputs(&self) -> usize {
+        self.inputs
+    }
+
     /// One for each output.
     pub(super) fn scales(&self) -> &[f32] {
         &self.scales
     }
 
-    /// Adds the product of tokens with these weights to `base`. The first of every `period` tokens gets a second row.
+    /// Adds the product of tokens with these weights to `base`.
     pub(super) fn add_product(
         &self,
-        period: usize,
+        second_rows: SecondRows,
         inputs: &[f32],
         base: Base<'_>,
         outputs: &mut [f32],
     ) {
         let QuantizedTokens { bytes, scales } =
-            vectorized!(QuantizedTokens::new(inputs, self.inputs, period));
+            vectorized!(QuantizedTokens::new(inputs, self.inputs, second_rows));
         let tokens = inputs.len() / self.inputs;
         let channels = self.scales.len();
         let starts: Vec<usize> = (0..bytes.len()).step_by(self.inputs).collect();
@@ -197,8 +228,8 @@ impl PackedWeights {
             vectorized!(for token in 0..tokens {
                 let to = &mut outputs[token * channels..][columns.clone()];
                 self.add_row(&sums[token * width..], scales[token], columns.start, base, to);
-                if token.is_multiple_of(period) {
-                    let second = tokens + token / period;
+                if second_rows.has(token) {
+                    let second = tokens + second_rows.before(token);
                     self.add_row(
                         &sums[second * width..],
                         scales[second],

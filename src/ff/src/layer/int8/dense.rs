@@ -19,10 +19,10 @@ use crate::layer::quantized::rounding::{
 };
 use crate::numerics::Buffers;
 use crate::numerics::kernel::ranges;
-use crate::numerics::matrix::flat;
+use crate::numerics::matrix::{flat, matrix};
 use crate::numerics::reductions::{add, byte};
 use crate::numerics::simd::vectorized;
-use crate::numerics::workers::{Workers, each, share};
+use crate::numerics::workers::{Workers, column_share, each, map, share};
 
 /// The longest sum that cannot overflow.
 pub(in crate::layer) const MAX_TERMS: usize = MAX_STEPS * TERMS;
@@ -33,19 +33,27 @@ fn row_major(matrix: ArrayView2<'_, f32>) -> &[f32] {
     matrix.to_slice().expect("matrices here are row-major")
 }
 
+/// The rows of some columns of a matrix.
+fn rows_of(matrix: ArrayView2<'_, f32>) -> impl Iterator<Item = &[f32]> {
+    (0..matrix.nrows()).map(move |row| {
+        matrix.index_axis_move(Axis(0), row).to_slice().expect("matrices here are row-major")
+    })
+}
+
 /// Turns each row into bytes by `round`. For every [`TERMS`] rows, `emit` gets a word for each column.
 /// Missing rows and the rest of the last block are zeros.
 fn interleave(
-    rows: &[f32],
-    columns: usize,
+    matrix: ArrayView2<'_, f32>,
     mut round: impl FnMut(&[f32], &mut [u8]),
     mut emit: impl FnMut(usize, &[u32]),
 ) {
+    let columns = matrix.ncols();
+    let mut rows = rows_of(matrix);
     let mut words = vec![0; columns.next_multiple_of(COLUMNS)];
     let mut bytes = [(); TERMS].map(|()| vec![0; columns]);
-    for (line, rows) in rows.chunks(TERMS * columns).enumerate() {
-        for (term, to) in bytes.iter_mut().enumerate() {
-            match rows.chunks_exact(columns).nth(term) {
+    for line in 0..matrix.nrows().div_ceil(TERMS) {
+        for to in &mut bytes {
+            match rows.next() {
                 Some(row) => round(row, to),
                 None => to.fill(0),
             }
@@ -100,7 +108,7 @@ fn round_weights(
                 to.iter_mut().zip(row).for_each(|(to, weight)| *to = byte(weight * inverse));
             });
         };
-        interleave(rows, columns, round, |line, words| {
+        interleave(matrix(rows, columns), round, |line, words| {
             for (block, words) in blocks.iter_mut().zip(words.as_chunks::<COLUMNS>().0) {
                 *block[line].words() = *words;
             }
@@ -122,7 +130,7 @@ pub(in crate::layer) fn forward(
     let stride = right.lines * TERMS;
     // A row of ones follows the samples. Its product is the sum of each column.
     let mut left = buffers.bytes.take((samples + 1) * stride);
-    left.fill(1);
+    left[samples * stride..].fill(1);
     let mut sample_scales = vec![RowScale::default(); samples];
     let part = share(samples, 1, workers);
     let parts = row_major(inputs).chunks(part * terms).zip(left.chunks_mut(part * stride));
@@ -133,6 +141,7 @@ pub(in crate::layer) fn forward(
             let all = scaled.iter_mut().zip(row).zip(&row_scales);
             all.for_each(|((to, input), scale)| *to = input * scale);
             *found = RowScale::quantize(&scaled, bytes);
+            bytes[terms..].fill(1);
         });
     });
 
@@ -169,11 +178,18 @@ pub(in crate::layer) struct GradientFactors {
     left: Vec<u8>,
     right: RightFactor,
     steps: Steps,
-    inputs: InputRanges,
-    /// For each unit: the scale of its bytes, the sum of its rounded gradients, and what rounding took from that sum.
-    unit_scales: Vec<f32>,
-    rounded_sums: Vec<f32>,
-    lost_sums: Vec<f32>,
+    /// Each has so many inputs.
+    inputs: Vec<InputRanges>,
+    part: usize,
+    units: UnitSums,
+}
+
+/// For each unit: the scale of its bytes, the sum of its rounded gradients, and what rounding took from that sum.
+#[derive(Default)]
+struct UnitSums {
+    scales: Vec<f32>,
+    rounded: Vec<f32>,
+    lost: Vec<f32>,
 }
 
 /// For each input, over the samples: its value is `lowest` plus `step` times its byte.
@@ -185,18 +201,18 @@ struct InputRanges {
 }
 
 impl InputRanges {
-    fn of(samples: &[f32], inputs: usize) -> Self {
-        let mut lowest = samples[..inputs].to_vec();
+    fn of(samples: ArrayView2<'_, f32>) -> Self {
+        let mut lowest = samples.row(0).to_vec();
         let mut highest = lowest.clone();
-        let mut means = vec![0.0; inputs];
-        vectorized!(for row in samples.chunks_exact(inputs) {
+        let mut means = vec![0.0; samples.ncols()];
+        vectorized!(for row in rows_of(samples) {
             for ((lowest, highest), x) in lowest.iter_mut().zip(&mut highest).zip(row) {
                 *lowest = if *x < *lowest { *x } else { *lowest };
                 *highest = if *x > *highest { *x } else { *highest };
             }
             add(&mut means, row);
         });
-        means.iter_mut().for_each(|sum| *sum /= (samples.len() / inputs) as f32);
+        means.iter_mut().for_each(|sum| *sum /= samples.nrows() as f32);
         let scale = |(highest, lowest): (&f32, &f32)| scales(magnitude(highest - lowest), TOP);
         let (steps, inverses) = highest.iter().zip(&lowest).map(scale).unzip();
         Self { lowest, steps, inverses, means }
@@ -211,50 +227,79 @@ impl InputRanges {
     }
 }
 
+/// Writes some inputs into their blocks of the left factor.
+fn round_inputs(samples: ArrayView2<'_, f32>, left: &mut [u8], lines: usize) -> InputRanges {
+    let inputs = InputRanges::of(samples);
+    let emit = |line: usize, words: &[u32]| {
+        let blocks = left.as_chunks_mut::<TERMS>().0.chunks_exact_mut(lines * COLUMNS);
+        for (block, words) in blocks.zip(words.as_chunks::<COLUMNS>().0) {
+            block[line * COLUMNS..][..COLUMNS].copy_from_slice(&words.map(u32::to_le_bytes));
+        }
+    };
+    interleave(samples, |row, to| inputs.round(row, to), emit);
+    inputs
+}
+
+/// Writes the gradients of some units into their blocks of the right factor.
+fn round_gradients(gradients: ArrayView2<'_, f32>, blocks: &mut [Line], lines: usize) -> UnitSums {
+    let units = gradients.ncols();
+    let mut largest = vec![0; units];
+    vectorized!(for row in rows_of(gradients) {
+        update_maxima(&mut largest, row, 1.0);
+    });
+    let (unit_scales, inverses): (Vec<f32>, Vec<f32>) =
+        largest.into_iter().map(|largest| scales(largest, TOP)).unzip();
+    let mut rounded_sums = vec![0.0; units];
+    let mut lost_sums = vec![0.0; units];
+    let round = |row: &[f32], to: &mut [u8]| {
+        vectorized!({
+            let all = to.iter_mut().zip(row).zip(&inverses);
+            all.for_each(|((to, gradient), inverse)| *to = byte(gradient * inverse));
+            let all = rounded_sums.iter_mut().zip(&*to);
+            all.for_each(|(sum, byte)| *sum += f32::from(byte.cast_signed()));
+            add(&mut lost_sums, row);
+        });
+    };
+    interleave(gradients, round, |line, words| put(words, line, blocks, lines));
+    for ((rounded, lost), scale) in rounded_sums.iter_mut().zip(&mut lost_sums).zip(&unit_scales) {
+        *rounded *= scale;
+        *lost -= *rounded;
+    }
+    UnitSums { scales: unit_scales, rounded: rounded_sums, lost: lost_sums }
+}
+
 impl GradientFactors {
-    pub(in crate::layer) fn new(backward: Backward<'_>, buffers: &mut Buffers) -> Self {
+    pub(in crate::layer) fn new(
+        backward: Backward<'_>,
+        buffers: &mut Buffers,
+        workers: &dyn Workers,
+    ) -> Self {
         let mut right = RightFactor::with_room(backward.gradients.dim(), buffers);
         let lines = right.lines;
-        let samples = row_major(backward.inputs);
-        let count = backward.inputs.ncols();
-        let inputs = InputRanges::of(samples, count);
-        let mut left = buffers.bytes.take(count.div_ceil(COLUMNS) * lines * size_of::<Line>());
-        let emit = |line: usize, words: &[u32]| {
-            let blocks = left.as_chunks_mut::<TERMS>().0.chunks_exact_mut(lines * COLUMNS);
-            for (block, words) in blocks.zip(words.as_chunks::<COLUMNS>().0) {
-                block[line * COLUMNS..][..COLUMNS].copy_from_slice(&words.map(u32::to_le_bytes));
-            }
-        };
-        interleave(samples, count, |row, to| inputs.round(row, to), emit);
-
-        let gradients = row_major(backward.gradients);
-        let units = backward.gradients.ncols();
-        let mut largest = vec![0; units];
-        vectorized!(update_maxima(&mut largest, gradients, 1.0));
-        let (unit_scales, inverses): (Vec<f32>, Vec<f32>) =
-            largest.into_iter().map(|largest| scales(largest, TOP)).unzip();
-        let mut rounded_sums = vec![0.0; units];
-        let mut lost_sums = vec![0.0; units];
-        let round = |row: &[f32], to: &mut [u8]| {
-            vectorized!({
-                let all = to.iter_mut().zip(row).zip(&inverses);
-                all.for_each(|((to, gradient), inverse)| *to = byte(gradient * inverse));
-                let all = rounded_sums.iter_mut().zip(&*to);
-                all.for_each(|(sum, byte)| *sum += f32::from(byte.cast_signed()));
-                add(&mut lost_sums, row);
-            });
-        };
-        interleave(gradients, units, round, |line, words| {
-            put(words, line, &mut right.blocks, lines)
-        });
-        for ((rounded, lost), scale) in
-            rounded_sums.iter_mut().zip(&mut lost_sums).zip(&unit_scales)
+        let part = column_share(backward.gradients.ncols(), workers);
+        let parts = backward
+            .gradients
+            .axis_chunks_iter(Axis(1), part)
+            .zip(right.blocks.chunks_mut(part / COLUMNS * lines));
+        let mut units = UnitSums::default();
+        for more in
+            map(workers, parts, |(gradients, blocks)| round_gradients(gradients, blocks, lines))
         {
-            *rounded *= scale;
-            *lost -= *rounded;
+            units.scales.extend(more.scales);
+            units.rounded.extend(more.rounded);
+            units.lost.extend(more.lost);
         }
+
+        let block = lines * size_of::<Line>();
+        let mut left = buffers.bytes.take(backward.inputs.ncols().div_ceil(COLUMNS) * block);
+        let part = column_share(backward.inputs.ncols(), workers);
+        let parts = backward
+            .inputs
+            .axis_chunks_iter(Axis(1), part)
+            .zip(left.chunks_mut(part / COLUMNS * block));
+        let inputs = map(workers, parts, |(samples, left)| round_inputs(samples, left, lines));
         let steps = (0..lines).map(|line| (line * size_of::<Line>(), line)).collect();
-        Self { left, right, steps, inputs, unit_scales, rounded_sums, lost_sums }
+        Self { left, right, steps, inputs, part, units }
     }
 
     /// Overwrites `to` with the rows of the gradient from `first` on.
@@ -262,7 +307,7 @@ impl GradientFactors {
     /// What rounding took from a unit's gradients is put back with the mean input. Otherwise a small term that all
     /// samples share, as that of peer normalisation, would be rounded away.
     pub(in crate::layer) fn rows(&self, first: usize, to: &mut [f32]) {
-        let units = self.unit_scales.len();
+        let units = self.units.scales.len();
         let block = self.right.lines * size_of::<Line>();
         let start = |input: usize| input / COLUMNS * block + input % COLUMNS * TERMS;
         let starts: Vec<usize> = (first..first + to.len() / units).map(start).collect();
@@ -273,10 +318,11 @@ impl GradientFactors {
             .multiply(&Product::new((&self.left, &starts), &self.steps, right), &mut sums);
         let rows = to.chunks_exact_mut(units).zip(sums.chunks_exact(padded));
         vectorized!(for (input, (to, sums)) in (first..).zip(rows) {
-            let step = self.inputs.steps[input];
-            let lowest = self.inputs.lowest[input];
-            let mean = self.inputs.means[input];
-            let of_units = self.unit_scales.iter().zip(&self.rounded_sums).zip(&self.lost_sums);
+            let ranges = &self.inputs[input / self.part];
+            let step = ranges.steps[input % self.part];
+            let lowest = ranges.lowest[input % self.part];
+            let mean = ranges.means[input % self.part];
+            let of_units = self.units.scales.iter().zip(&self.units.rounded).zip(&self.units.lost);
             for ((to, sum), ((scale, rounded), lost)) in to.iter_mut().zip(sums).zip(of_units) {
                 *to = *sum as f32 * scale * step + rounded * lowest + lost * mean;
             }
@@ -301,7 +347,8 @@ mod tests {
 
     fn gradient(inputs: &Array2<f32>, gradients: &Array2<f32>) -> Array2<f32> {
         let backward = Backward::new(inputs.view(), gradients.view());
-        let factors = GradientFactors::new(backward, &mut Buffers::default());
+        let factors =
+            GradientFactors::new(backward, &mut Buffers::default(), &crate::numerics::Inline);
         let mut found = Array2::from_elem((inputs.ncols(), gradients.ncols()), f32::NAN);
         let parts = found.as_slice_mut().unwrap().chunks_mut(7 * gradients.ncols());
         parts.enumerate().for_each(|(at, to)| factors.rows(7 * at, to));

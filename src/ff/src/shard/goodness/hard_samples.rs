@@ -4,13 +4,14 @@
 //! samples are left out of the product. Easy positives still carry the term of peer normalisation, which is the same
 //! for all. One row therefore stands for them: their mean input, with the sum of their gradients.
 
-use ndarray::Array2;
+use ndarray::{Array2, Axis};
 
 use crate::layer::Backward;
 use crate::numerics::Buffers;
-use crate::numerics::matrix::{flat, flat_mut, rows};
+use crate::numerics::matrix::{flat, rows};
 use crate::numerics::reductions::{add, max};
 use crate::numerics::simd::vectorized;
+use crate::numerics::workers::{Workers, column_share, each};
 
 /// A sample is easy below this share of the step's largest weight: half of what a byte still rounds up.
 const EASY_SHARE: f32 = 1.0 / 512.0;
@@ -29,6 +30,7 @@ impl HardSamples {
         inputs: &Array2<f32>,
         gradients: &Array2<f32>,
         buffers: &mut Buffers,
+        workers: &dyn Workers,
     ) -> Self {
         let limit = EASY_SHARE * max(weights);
         let (mut easy, hard): (Vec<usize>, Vec<usize>) =
@@ -36,18 +38,25 @@ impl HardSamples {
         easy.retain(|sample| *sample < weights.len() / 2);
         let mut gather = |from: &Array2<f32>, easy_scale: f32| {
             let width = from.ncols();
-            let row = |sample: &usize| &flat(from)[sample * width..][..width];
             // Always the same size, so that the memory is reused.
             let mut gathered = buffers.take((1 + weights.len(), width));
-            let (sum, rest) = flat_mut(&mut gathered).split_at_mut(width);
-            sum.fill(0.0);
-            vectorized!(for sample in &easy {
-                add(sum, row(sample));
-            });
-            sum.iter_mut().for_each(|x| *x *= easy_scale);
-            for (to, sample) in rest.chunks_exact_mut(width).zip(&hard) {
-                to.copy_from_slice(row(sample));
-            }
+            let part = column_share(width, workers);
+            each(
+                workers,
+                gathered.axis_chunks_iter_mut(Axis(1), part).enumerate(),
+                |(at, mut columns)| {
+                    let count = columns.ncols();
+                    let row = |sample: &usize| &flat(from)[sample * width + at * part..][..count];
+                    let mut rest = columns.outer_iter_mut().filter_map(|row| row.into_slice());
+                    let sum = rest.next().unwrap_or_default();
+                    sum.fill(0.0);
+                    vectorized!(for sample in &easy {
+                        add(sum, row(sample));
+                    });
+                    sum.iter_mut().for_each(|x| *x *= easy_scale);
+                    rest.zip(&hard).for_each(|(to, sample)| to.copy_from_slice(row(sample)));
+                },
+            );
             gathered
         };
         Self {
@@ -71,6 +80,7 @@ impl HardSamples {
 mod tests {
     use super::*;
     use crate::Inline;
+    use crate::numerics::matrix::flat_mut;
     use crate::rng::{Key, Purpose};
     use crate::shard::goodness;
 
@@ -91,7 +101,13 @@ mod tests {
             goodness::gradients(flat_mut(&mut gradients), &scores, 1.0, &peer_term, &Inline);
 
             let weights = goodness::sample_weights(&scores, 7);
-            let hard = HardSamples::select(&weights, &inputs, &gradients, buffers);
+            let hard = HardSamples::select(
+                &weights,
+                &inputs,
+                &gradients,
+                buffers,
+                &crate::numerics::Inline,
+            );
             let found = hard.backward().inputs.t().dot(&hard.backward().gradients);
             let exact = inputs.t().dot(&gradients);
             let error = ((found - &exact).pow2().sum() / exact.pow2().sum()).sqrt();

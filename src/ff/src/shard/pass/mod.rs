@@ -12,8 +12,9 @@ use super::dropout::Dropout;
 use super::state::ShardState;
 use crate::backbone::tokens::AdapterTape;
 use crate::numerics::matrix::{flat, flat_mut};
+use crate::numerics::reductions::add;
 use crate::numerics::simd::vectorized;
-use crate::numerics::workers::Phase;
+use crate::numerics::workers::{Phase, each, share};
 use crate::ops::{INPUT, Op};
 use crate::optimizer::{ParameterSpec, Rule};
 use crate::spec::{WiredOp, Wiring};
@@ -176,18 +177,31 @@ struct GradientSums {
 impl GradientSums {
     fn add_copy(&mut self, cx: &mut Context<'_>, number: usize, more: &Array2<f32>) {
         let mut copy = cx.buffers.take(more.dim());
-        flat_mut(&mut copy).copy_from_slice(flat(more));
+        combine(cx, &mut copy, more, <[f32]>::copy_from_slice);
         self.add(cx, number, copy);
     }
 
     fn add(&mut self, cx: &mut Context<'_>, number: usize, more: Array2<f32>) {
         match &mut self.by_value[number] {
             Some(sums) => {
-                let all = flat_mut(sums).iter_mut().zip(flat(&more));
-                vectorized!(all.for_each(|(sum, x)| *sum += x));
+                combine(cx, sums, &more, |sums, more| vectorized!(add(sums, more)));
                 cx.buffers.give(more);
             }
             none => *none = Some(more),
         }
     }
+}
+
+/// Applies `work` to matching parts of two matrices, on all threads.
+fn combine(
+    cx: &Context<'_>,
+    to: &mut Array2<f32>,
+    from: &Array2<f32>,
+    work: fn(&mut [f32], &[f32]),
+) {
+    const MIN_PART: usize = 8192;
+    let part = share(from.len(), MIN_PART, cx.workers);
+    each(cx.workers, flat_mut(to).chunks_mut(part).zip(flat(from).chunks(part)), |(to, from)| {
+        work(to, from)
+    });
 }

@@ -1,15 +1,17 @@
 //! The forward and backward pass of a [`TokenOp`]. Matrices have a row per photo.
 //!
 //! Rule: a mini-batch is cut into parts by its shape alone, and their gradients are added in order. So threads change no sum.
+//! If there are more threads than parts, each part is sliced by tokens or by attention heads.
 
 use ndarray::Array2;
 
 use super::{GradientSums, Mode, Pass, Record};
 use crate::backbone::Fidelity;
 use crate::backbone::tokens::{AdaptedLinear, AdapterTape, FrozenTokenOp, attention};
+use crate::numerics::Inline;
 use crate::numerics::matrix::{flat, flat_mut};
 use crate::numerics::reductions::add;
-use crate::numerics::workers::{Phase, each};
+use crate::numerics::workers::{Nested, Phase, each};
 use crate::ops::{Pooling, TokenKind, TokenOp};
 use crate::optimizer::Rule;
 use crate::shard::Context;
@@ -81,14 +83,16 @@ impl<'a> Step<'a> {
         let is_learning = !matches!(mode, Mode::Inference);
         let mut tapes = Vec::new();
         tapes.resize_with(count.div_ceil(self.photos), AdapterTape::default);
+        let nested = &Nested::new(cx.workers, tapes.len());
         let parts = flat_mut(&mut outputs).chunks_mut(self.photos * op.output().values());
         each(cx.workers, parts.zip(&mut tapes).enumerate(), |(at, (to, tape))| {
             let inputs = self.part(op.input, at);
             match (&adapted, self.frozen) {
                 (Some(adapted), _) => {
-                    *tape = adapted.forward(self.fidelity.period(op), is_learning, inputs, to)
+                    *tape =
+                        adapted.forward(self.fidelity.period(op), is_learning, inputs, to, nested)
                 }
-                (None, Some(frozen)) => frozen.run(op, self.fidelity, inputs, to),
+                (None, Some(frozen)) => frozen.run(op, self.fidelity, inputs, to, nested),
                 (None, None) => to.fill(f32::NAN),
             }
             op.shortcut().into_iter().for_each(|shortcut| add(to, self.part(shortcut, at)));
@@ -117,6 +121,7 @@ impl<'a> Step<'a> {
         let passes_on = pass.needs_gradients(op.input);
         let mut input_gradients = cx.buffers.take(pass.value(op.input).dim());
         let mut by_part = vec![Vec::new(); record.tapes.len()];
+        let nested = &Nested::new(cx.workers, by_part.len());
         let adapted = self.adapted(state);
         let above = flat_mut(&mut gradients).chunks_mut(self.photos * op.output().values());
         let below = flat_mut(&mut input_gradients).chunks_mut(self.photos * op.input_map.values());
@@ -134,10 +139,11 @@ impl<'a> Step<'a> {
                             &record.tapes[at],
                             above,
                             passes_on.then_some(below),
+                            nested,
                         );
                     }
                     (TokenKind::Attention { heads }, None) => {
-                        attention::backward(op.output(), heads, inputs, above, below)
+                        attention::backward(op.output(), heads, inputs, above, below, nested)
                     }
                     (TokenKind::Pooling(pooling), None) => {
                         pooling.backward(op.input_map, inputs, above, below)
@@ -158,11 +164,15 @@ impl<'a> Step<'a> {
 
         pass.mark(cx, Phase::Optimizer);
         let Some((totals, others)) = by_part.split_first_mut() else { return };
-        for (at, total) in totals.iter_mut().enumerate() {
-            others.iter().for_each(|part| *total += &part[at]);
-            let index = self.wired.first_parameter + at;
-            let rule = rule.for_group(pass.parameters[index].group);
-            rule.update(state.parameter_mut(index), flat(total), cx.workers);
-        }
+        let first = self.wired.first_parameter;
+        let parameters = state.iter_mut().zip(pass.parameters).skip(first);
+        each(
+            cx.workers,
+            parameters.zip(totals).enumerate(),
+            |(at, ((parameter, declared), total))| {
+                others.iter().for_each(|part| *total += &part[at]);
+                rule.for_group(declared.group).update(parameter, flat(total), &Inline);
+            },
+        );
     }
 }

@@ -40,6 +40,7 @@ pub struct Architecture {
     bodies: Vec<Body>,
     products: Precision,
     validation_steps: u16,
+    factored_moments: bool,
     pub(super) class_sizes: Vec<u32>,
     frozen: FrozenSlot,
 }
@@ -75,6 +76,7 @@ impl Architecture {
             bodies,
             products: Precision::F32,
             validation_steps: 0,
+            factored_moments: false,
             class_sizes: Vec::new(),
             frozen: FrozenSlot::default(),
         };
@@ -184,6 +186,7 @@ impl Architecture {
         let frozen = self.frozen.clone();
         Self {
             validation_steps: self.validation_steps,
+            factored_moments: self.factored_moments,
             class_sizes: self.class_sizes.clone(),
             frozen,
             ..other.with_products(self.products)
@@ -233,6 +236,18 @@ impl Architecture {
     #[doc(hidden)]
     pub fn set_validation_steps(&mut self, steps: u16) {
         self.validation_steps = steps;
+    }
+
+    /// Whether changes carry only a summary of Adam's moments.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn has_factored_moments(&self) -> bool {
+        self.factored_moments
+    }
+
+    #[doc(hidden)]
+    pub fn set_factored_moments(&mut self, are_factored: bool) {
+        self.factored_moments = are_factored;
     }
 
     /// The numbers that its layers multiply in training.

@@ -17,6 +17,8 @@ pub(in crate::spec) struct SpecFields {
     class_sizes: Vec<u32>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     encoder: Option<Encoder>,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    factored_moments: bool,
 }
 
 fn is_zero(steps: &u16) -> bool {
@@ -36,6 +38,7 @@ impl SpecFields {
             layers: layers.clone(),
             products: layers.products,
             validation_steps: layers.validation_steps,
+            factored_moments: layers.factored_moments,
             class_sizes: layers.class_sizes.clone(),
             encoder: layers.pretrained().and_then(|pretrained| pretrained.described()),
         };
@@ -45,12 +48,17 @@ impl SpecFields {
     pub(in crate::spec) fn deserialize<'a, D: Deserializer<'a>>(
         from: D,
     ) -> Result<Architecture, D::Error> {
-        let Self { mut layers, products, validation_steps, class_sizes, encoder } =
+        let Self { mut layers, products, validation_steps, factored_moments, class_sizes, encoder } =
             Deserialize::deserialize(from)?;
         if let Some(encoder) = encoder {
             layers = layers
                 .with_pretrained(Pretrained::from_encoder(encoder).map_err(D::Error::custom)?);
         }
-        Ok(Architecture { validation_steps, class_sizes, ..layers.with_products(products) })
+        Ok(Architecture {
+            validation_steps,
+            factored_moments,
+            class_sizes,
+            ..layers.with_products(products)
+        })
     }
 }
