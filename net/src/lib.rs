@@ -58,7 +58,7 @@ pub use exchange::blob_serving::{BlobSource, NoBlobs, cut};
 #[doc(hidden)]
 pub use exchange::{
     blob_serving::ArchiveSource,
-    piece_index::{PieceIndex, index_of},
+    piece_index::{PieceIndex, block_index_of, index_of},
     run_requests::RunRequests,
 };
 pub use ffp2p_files::{

@@ -55,7 +55,7 @@ pub(crate) use extraction::{
 pub(crate) use frozen_weights::attach_frozen;
 pub(crate) use hub_file::{HubFile, blob_of, compact_blob, initial_weights};
 pub(crate) use names::{Fallback, default_weights, resnet_weights, resolve, unpinned_names};
-pub(crate) use reduction::reduce;
+pub(crate) use reduction::{compact, reduce};
 pub use weights::Backbone;
 pub(crate) use weights::{
     cached_file, manual_downloads, missing_networks, require_files, tensors_in, weights_file,

@@ -3,7 +3,7 @@
 use super::error::FeaturesError;
 use crate::{
     cache::files::scratch_store,
-    data::{Data, Frame, Source, StoredRows, Watch},
+    data::{Data, Frame, Source, StoredRows, Watch, rescaled},
     system::pool::Pool,
 };
 
@@ -35,4 +35,25 @@ pub(crate) fn reduce(
         return Err(FeaturesError::changed(Some(source)));
     }
     Ok(images.with_photos(frame, &photos))
+}
+
+/// The same set, with its photos stored at the size of their files. `None` unless enlarging those gives every pixel back.
+pub(crate) fn compact(images: &Data, photos: &Data, frame: Frame) -> Option<Data> {
+    let small = Frame::whole(images.usual_side());
+    if small.side() >= frame.side() || images.has_oblong_files() {
+        return None;
+    }
+    let count = images.sample_count();
+    let mut rows = StoredRows::new(scratch_store(), count, small.values()).ok()?;
+    let mut done = 0;
+    let mut keep = |sample, photo: Vec<u8>| {
+        let is_kept = rescaled(&photo, small, frame) == photos.sample(sample)
+            && rows.put(&[sample], &photo).is_ok();
+        done += usize::from(is_kept);
+        is_kept
+    };
+    images
+        .each_photo(&Vec::from_iter(0..count), small, Pool::default_threads(1), &mut keep)
+        .ok()?;
+    (done == count).then(|| images.with_photos(frame, &rows))
 }

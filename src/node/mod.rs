@@ -36,4 +36,5 @@ pub(crate) use peers::{
     departure::{Departure, Dismissal, Finished, Fits, Move, OwnState},
 };
 pub(crate) use reporting::{Names, time_shares};
+pub(crate) use sharing::Arrival;
 pub use types::{Control, Ending, Settings};

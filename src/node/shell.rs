@@ -1,6 +1,9 @@
 //! Routes state machine outputs to the node's components, and their events back as inputs.
 
-use std::{path::PathBuf, sync::Arc};
+use std::{
+    path::PathBuf,
+    sync::{Arc, Weak},
+};
 
 use bytes::Bytes;
 use ffp2p_net::Handle;
@@ -20,7 +23,12 @@ use super::{
     trainer::{BranchEnd, Command, Merged, Reply, Trainer},
     types::Ending,
 };
-use crate::{model::how_to_export, node::sharing::FetchLog, spec::Spec, train::diverged::Diverged};
+use crate::{
+    model::how_to_export,
+    node::sharing::{Arrival, FetchLog},
+    spec::Spec,
+    train::diverged::Diverged,
+};
 
 /// All components of a node except the state machine.
 pub(super) struct Shell {
@@ -35,6 +43,7 @@ pub(super) struct Shell {
     pub(super) other_runs: OtherRuns,
     pub(super) reporter: Reporter,
     pub(super) fetches: Arc<FetchLog>,
+    pub(super) arrival: Weak<Arrival>,
     /// The latest divergence.
     pub(super) diverged: Option<Diverged>,
     /// The fallback file in the current folder, if the model could be stored nowhere else.
@@ -53,6 +62,10 @@ impl Shell {
     }
 
     pub(super) fn report_fetches(&mut self) {
+        if let Some(arrival) = self.arrival.upgrade().filter(|_| self.completion.model().is_none())
+        {
+            arrival.take_notes().into_iter().for_each(|message| self.reporter.note(message));
+        }
         if !self.completion.is_about_to_end() {
             for (peer, what) in self.fetches.take_new() {
                 self.reporter.fetched(peer, what);

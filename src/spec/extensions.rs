@@ -51,6 +51,8 @@ pub(crate) struct Extensions {
 pub(crate) struct NamedSettings {
     /// Whether the layer starts from a linear probe.
     pub(crate) probe_init: bool,
+    /// Whether small photos are stored at their own size.
+    pub(crate) compact_photos: bool,
 }
 
 impl NamedSettings {

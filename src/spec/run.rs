@@ -52,6 +52,8 @@ impl SpecBuilder {
             extensions.first_chapter_steps =
                 settings.first_chapter_steps.filter(|steps| *steps != chapter_steps);
             extensions.extra_lag = settings.extra_lag.filter(|lag| *lag > 0);
+            extensions.settings.compact_photos =
+                data.has_compact_photos() && !settings.is_federated();
             // In a tuning, it concerns only the quick model.
             extensions.settings.probe_init =
                 settings.probe_init == Some(true) && data.sample_kind() != SampleKind::Photos;

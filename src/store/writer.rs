@@ -8,6 +8,7 @@ use std::{
     panic::{AssertUnwindSafe, catch_unwind},
     sync::Arc,
     thread::JoinHandle,
+    time::{Duration, Instant},
 };
 
 use bytes::Bytes;
@@ -15,6 +16,10 @@ use ffp2p_proto::{Checkpoint, Hash, ShardId};
 use parking_lot::{Condvar, Mutex};
 
 use super::{disk::Disk, error::StoreError};
+
+/// A node rests this many times as long as it has written. With very short chapters, most checkpoints are obsolete by then.
+const REST_FACTOR: u32 = 30;
+const MAX_REST: Duration = Duration::from_secs(1);
 
 enum Task {
     Keep(Checkpoint, Bytes),
@@ -38,6 +43,9 @@ struct Backlog {
     kept: BTreeSet<Hash>,
     /// Whether a task is running.
     busy: bool,
+    /// The callers that wait for the queue to drain.
+    flushing: usize,
+    may_rest: bool,
     closed: bool,
 }
 
@@ -75,10 +83,20 @@ impl Backlog {
 struct Queue {
     backlog: Mutex<Backlog>,
     wakeup: Condvar,
+    hurry: Condvar,
     idle: Condvar,
 }
 
 impl Queue {
+    /// Waits, unless somebody needs the queue drained. Returns the number of tasks then.
+    fn rest(&self, time: Duration) -> usize {
+        let mut backlog = self.backlog.lock();
+        let rests =
+            |backlog: &mut Backlog| backlog.may_rest && backlog.flushing == 0 && !backlog.closed;
+        self.hurry.wait_while_for(&mut backlog, rests, time);
+        backlog.tasks.len()
+    }
+
     /// The next task; `None` when the queue is closed and empty.
     fn next(&self) -> Option<Task> {
         let waits = |backlog: &mut Backlog| backlog.tasks.is_empty() && !backlog.closed;
@@ -141,6 +159,13 @@ impl Writer {
         Self { queue, thread: Mutex::new(Some(thread)) }
     }
 
+    /// From now on it writes in bursts, with rests in between.
+    #[cfg(feature = "net")]
+    pub(crate) fn with_rests(self) -> Self {
+        self.queue.backlog.lock().may_rest = true;
+        self
+    }
+
     /// Queues a write.
     pub(crate) fn keep(&self, checkpoint: Checkpoint, bytes: Bytes) {
         if self.queue.backlog.lock().keep(checkpoint, bytes) {
@@ -163,7 +188,11 @@ impl Writer {
     /// Waits until the queue has drained.
     pub(crate) fn flush(&self) {
         let works = |backlog: &mut Backlog| backlog.busy || !backlog.tasks.is_empty();
-        self.queue.idle.wait_while(&mut self.queue.backlog.lock(), works);
+        let mut backlog = self.queue.backlog.lock();
+        backlog.flushing += 1;
+        self.queue.hurry.notify_one();
+        self.queue.idle.wait_while(&mut backlog, works);
+        backlog.flushing -= 1;
     }
 
     pub(crate) fn is_busy(&self) -> bool {
@@ -179,6 +208,7 @@ impl Writer {
     pub(crate) fn close(&self) -> Result<(), StoreError> {
         self.queue.backlog.lock().closed = true;
         self.queue.wakeup.notify_one();
+        self.queue.hurry.notify_one();
         let thread = self.thread.lock().take();
         thread.map_or(Ok(()), JoinHandle::join).map_err(|_| PANICKED)
     }
@@ -193,10 +223,18 @@ impl Drop for Writer {
 }
 
 fn write(disk: &Disk, queue: &Queue) -> Result<(), StoreError> {
+    let mut burst = 0_usize;
+    let mut worked = Duration::ZERO;
     while let Some(task) = queue.next() {
+        let began = Instant::now();
         match task {
             Task::Keep(checkpoint, bytes) => disk.keep(&checkpoint, &bytes)?,
             Task::Forget(hash) => disk.forget(hash)?,
+        }
+        worked += began.elapsed();
+        burst = burst.saturating_sub(1);
+        if burst == 0 {
+            burst = queue.rest((REST_FACTOR * std::mem::take(&mut worked)).min(MAX_REST));
         }
     }
     Ok(())

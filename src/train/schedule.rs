@@ -147,6 +147,19 @@ impl Schedule {
         }
     }
 
+    /// If the photos are still being downloaded, those of these steps come first.
+    #[cfg(feature = "net")]
+    pub(crate) fn prioritize(&mut self, steps: std::ops::Range<u64>) {
+        if !self.spec.form.is_fine_tuning() {
+            return;
+        }
+        for step in steps.start..steps.end.min(self.spec.network.steps) {
+            let samples =
+                Vec::from_iter(self.samples_of(step).into_iter().map(|sample| sample as usize));
+            self.data.train_split().prioritize(&samples);
+        }
+    }
+
     /// A sample that could not be read spoils the first layer. [`Data::check`] then gives the cause.
     pub(crate) fn fault(&self) -> Option<Fault> {
         self.data.check().err().map(|_| Fault::Weights)

@@ -8,6 +8,7 @@ use ffp2p_proto::{BlobRef, Hash, NodeId};
 use libp2p::request_response::ResponseChannel;
 
 use crate::access::machine::MachineId;
+use crate::exchange::compressed_blocks::compressed;
 use crate::exchange::piece_index::index_of;
 use crate::io::counters::Counters;
 use crate::io::{Io, WorkResult};
@@ -113,7 +114,11 @@ pub(crate) fn serve(
             Lookup::Parts(parts) => {
                 let width = parts.first().and_then(|part| blobs.image_width(&part.hash));
                 let image_width = width.and_then(|width| NonZeroU16::new(width.try_into().ok()?));
-                Answer::from_parts(parts.iter().map(give).collect(), image_width)
+                Answer::from_parts(
+                    parts.iter().map(give).collect(),
+                    image_width,
+                    |at, pixels, width| compressed(&parts[at], pixels, width),
+                )
             }
             Lookup::Index(file) => Answer::Parts(vec![blobs.index(file)]),
             Lookup::Missing(file) => Answer::Parts(vec![blobs.missing_pieces(&file)]),

@@ -5,12 +5,19 @@ use libp2p::gossipsub::{self, MessageAcceptance, PublishError, TopicHash};
 
 use crate::event::Event;
 use crate::io::node_io::NodeIo;
+use crate::wire::heartbeats::Heartbeats;
 use crate::wire::messages;
 use crate::wire::node_id::{Slot, node_id};
 
 /// Sends a message to every peer of the run. `audience` is the digest of those that hear us directly.
-pub(crate) fn publish(io: &mut NodeIo<'_>, topic: TopicHash, audience: u64, message: &Message) {
-    let bytes = match messages::encode_broadcast(audience, message) {
+pub(crate) fn publish(
+    io: &mut NodeIo<'_>,
+    heartbeats: &mut Heartbeats,
+    topic: TopicHash,
+    audience: u64,
+    message: Message,
+) {
+    let bytes = match messages::encode_broadcast(audience, &heartbeats.pack(message, audience)) {
         Ok(bytes) => [&io.slot.0.to_be_bytes()[..], &bytes].concat(),
         Err(error) => return tracing::error!("a broadcast is dropped: {error}"),
     };
@@ -25,6 +32,7 @@ pub(crate) fn publish(io: &mut NodeIo<'_>, topic: TopicHash, audience: u64, mess
 /// Delivers a broadcast, and returns whether gossipsub is to relay it.
 pub(crate) fn receive(
     io: &mut NodeIo<'_>,
+    heartbeats: &mut Heartbeats,
     own_audience: u64,
     message: &gossipsub::Message,
 ) -> MessageAcceptance {
@@ -32,7 +40,7 @@ pub(crate) fn receive(
     match messages::decode_broadcast(bytes) {
         Ok((audience, decoded)) => {
             io.counters.add_gossip_in(message.data.len());
-            io.emit(Event::Received { from, message: decoded });
+            io.emit(Event::Received { from, message: heartbeats.unpack(from, decoded) });
             if audience == own_audience {
                 return MessageAcceptance::Ignore;
             }

@@ -7,7 +7,10 @@ use blake3::hazmat::{
     ChainingValue, HasherExt as _, Mode, merge_subtrees_non_root, merge_subtrees_root,
 };
 use bytes::Bytes;
-use ffp2p_proto::{BlobRef, Hash, transfer::PIECE};
+use ffp2p_proto::{
+    BlobRef, Hash,
+    transfer::{BLOCK, PIECE},
+};
 
 use crate::exchange::blob_fetching::MAX_BLOB;
 
@@ -16,13 +19,25 @@ use crate::exchange::blob_fetching::MAX_BLOB;
 pub struct PieceIndex {
     file: BlobRef,
     values: Vec<ChainingValue>,
+    /// The bytes that a value covers.
+    unit: u64,
 }
 
 impl PieceIndex {
     /// `None` unless `bytes` are the index of `file`.
     pub fn from_bytes(file: BlobRef, bytes: &[u8]) -> Option<Self> {
+        Self::with_unit(file, bytes, PIECE)
+    }
+
+    /// The same for the [blocks of one piece](block_index_of).
+    #[doc(hidden)]
+    pub fn from_block_index(piece: BlobRef, bytes: &[u8]) -> Option<Self> {
+        Self::with_unit(piece, bytes, BLOCK)
+    }
+
+    fn with_unit(file: BlobRef, bytes: &[u8], unit: u64) -> Option<Self> {
         let (values, []) = bytes.as_chunks() else { return None };
-        if file.size > MAX_BLOB || values.len() as u64 != file.size.div_ceil(PIECE) {
+        if file.size > MAX_BLOB || values.len() as u64 != file.size.div_ceil(unit) {
             return None;
         }
         let is_right = match values {
@@ -34,14 +49,17 @@ impl PieceIndex {
                 merge_subtrees_root(&left, &right, Mode::Hash) == file.hash.0
             }
         };
-        is_right.then(|| Self { file, values: values.to_vec() })
+        is_right.then(|| Self { file, values: values.to_vec(), unit })
     }
 
     /// Whether these are the bytes of piece `number`.
     pub fn verifies(&self, number: usize, piece: &[u8]) -> bool {
         match self.values.get(number) {
             Some(_) if self.values.len() == 1 => Hash::of(piece) == self.file.hash,
-            Some(value) => chaining_value(number as u64 * PIECE, piece) == Some(*value),
+            Some(value) => {
+                piece.len() as u64 <= self.unit
+                    && chaining_value(number as u64 * self.unit, piece) == Some(*value)
+            }
             None => false,
         }
     }
@@ -55,6 +73,13 @@ pub fn index_of(size: u64, read: impl Fn(u64, u32) -> Option<Bytes>) -> Option<B
         index.extend(chaining_value(offset, &piece)?);
     }
     Some(index.into())
+}
+
+/// The index of a piece that has a hash of its own. It verifies each block.
+#[doc(hidden)]
+pub fn block_index_of(piece: &[u8]) -> Bytes {
+    let blocks = (0..).step_by(BLOCK as usize).zip(piece.chunks(BLOCK as usize));
+    blocks.filter_map(|(offset, block)| chaining_value(offset, block)).flatten().collect()
 }
 
 fn chaining_value(offset: u64, piece: &[u8]) -> Option<ChainingValue> {

@@ -24,6 +24,7 @@ use crate::handle::{Command, Commands};
 use crate::io::node_io::Port;
 use crate::io::{Io, WorkResult};
 use crate::wire::frames::{Answer, Request};
+use crate::wire::heartbeats::Heartbeats;
 use crate::wire::messages::PeerAddresses;
 use crate::wire::presence::ListedNode;
 
@@ -62,6 +63,7 @@ pub(crate) struct LocalNode {
     remotes: RemoteNodes,
     inbound: Inbound,
     outbound: Outbound,
+    heartbeats: Heartbeats,
     address_book: Option<AddressBook>,
     leaves_by: Option<Instant>,
     _alive: oneshot::Sender<()>,
@@ -80,6 +82,7 @@ impl LocalNode {
             inbound: Inbound::new(parts.run, parts.blobs),
             outbound: Outbound::new(run, part),
             address_book: parts.address_book,
+            heartbeats: Heartbeats::default(),
             leaves_by: None,
             _alive: parts.alive,
         }
@@ -142,9 +145,15 @@ impl LocalNode {
                 Command::Broadcast(message) => {
                     let Some(topic) = remotes.topic() else { continue };
                     let audience = peers.audience_digest(*key, topic, Instant::now());
-                    broadcasts::publish(io, topic.clone(), audience, &message);
+                    broadcasts::publish(io, &mut self.heartbeats, topic.clone(), audience, message);
                 }
-                Command::Send(to, message) => outbound.send(io, remotes, to, &message),
+                Command::Send(to, message) => {
+                    // A newcomer gets such a greeting, and lacks our last full heartbeat.
+                    if matches!(message, ffp2p_proto::Message::Heartbeat(_)) {
+                        self.heartbeats.start_over();
+                    }
+                    outbound.send(io, remotes, to, &message)
+                }
                 Command::Fetch(blob, from) => {
                     sources.insert(from);
                     outbound.fetch(io, remotes, blob, from);
@@ -218,7 +227,7 @@ impl LocalNode {
         message: &gossipsub::Message,
     ) -> MessageAcceptance {
         let audience = peers.audience_digest(self.key, &message.topic, Instant::now());
-        broadcasts::receive(&mut self.port.on(io), audience, message)
+        broadcasts::receive(&mut self.port.on(io), &mut self.heartbeats, audience, message)
     }
 
     pub(crate) fn on_ping(&mut self, io: &mut Io, peer: &PeerId, round_trip: Duration) {

@@ -7,7 +7,7 @@ use std::io;
 use std::num::NonZeroU16;
 
 use bytes::Bytes;
-use ffp2p_proto::transfer::pixel_compression::{compress, decompress};
+use ffp2p_proto::transfer::pixel_compression::decompress_blocks;
 use ffp2p_proto::{BlobRef, Hash};
 use futures::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use libp2p::StreamProtocol;
@@ -105,10 +105,17 @@ pub(crate) enum Answer {
 }
 
 impl Answer {
-    /// Compresses parts of images, unless that saves nothing.
-    pub(crate) fn from_parts(parts: Vec<Option<Bytes>>, image_width: Option<NonZeroU16>) -> Self {
+    /// Compresses parts of images, unless that saves nothing. `compress` gets the number of each.
+    pub(crate) fn from_parts(
+        parts: Vec<Option<Bytes>>,
+        image_width: Option<NonZeroU16>,
+        compress: impl Fn(usize, &[u8], NonZeroU16) -> Bytes,
+    ) -> Self {
         let compressed = image_width.map(|image_width| {
-            let parts = parts.iter().map(|part| Some(compress(part.as_ref()?, image_width).into()));
+            let parts = parts
+                .iter()
+                .enumerate()
+                .map(|(at, part)| Some(compress(at, part.as_ref()?, image_width)));
             Self::CompressedParts { image_width, parts: parts.collect() }
         });
         let plain = Self::Parts(parts);
@@ -124,7 +131,7 @@ impl Answer {
         let mut parts = parts.clone();
         let mut room = MAX_CHUNK;
         for part in parts.iter_mut().flatten() {
-            *part = decompress(part, *image_width, room)?.into();
+            *part = decompress_blocks(part, *image_width, room)?.into();
             room -= part.len();
         }
         Some(parts)

@@ -117,11 +117,17 @@ fn parts_are_compressed_only_if_they_shrink_and_never_grow_beyond_a_chunk() {
     let image_width = NonZeroU16::new(140);
     let part = |len| Some(Bytes::from(vec![5; len]));
     let full = vec![part(MAX_CHUNK - 7), None, part(7), part(0)];
-    let answer = Answer::from_parts(full.clone(), image_width);
+    let answer = Answer::from_parts(full.clone(), image_width, compressed);
     assert!(answer.payload() < MAX_CHUNK / 10);
     assert_eq!(answer.parts(), Some(full));
-    assert_eq!(Answer::from_parts(vec![part(MAX_CHUNK), part(1)], image_width).parts(), None);
-    assert_eq!(Answer::from_parts(vec![part(3)], image_width), Answer::Parts(vec![part(3)]));
+    assert_eq!(
+        Answer::from_parts(vec![part(MAX_CHUNK), part(1)], image_width, compressed).parts(),
+        None
+    );
+    assert_eq!(
+        Answer::from_parts(vec![part(3)], image_width, compressed),
+        Answer::Parts(vec![part(3)])
+    );
 }
 
 #[tokio::test]
@@ -181,4 +187,9 @@ async fn oversize_frames_are_not_written() {
     assert!(answer_bytes(Answer::Parts(vec![Some(large.clone())])).await.is_err());
     let request = Request { run: Hash([0; 32]), kind: RequestKind::Message(large) };
     assert!(request_bytes(request).await.is_err());
+}
+
+fn compressed(_: usize, pixels: &[u8], width: NonZeroU16) -> Bytes {
+    use ffp2p_proto::transfer::pixel_compression::{compress, compress_blocks};
+    compress_blocks(pixels, |_, block| compress(block, width)).into()
 }

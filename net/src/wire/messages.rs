@@ -9,6 +9,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::wire::about::About;
+use crate::wire::heartbeats::Broadcast;
 use crate::wire::limits::{
     MAX_ABOUT, MAX_ADDRESS_BYTES, MAX_ADDRESSES, MAX_BROADCAST, MAX_MESSAGE, MAX_NODES,
     MAX_PEERS_LISTED, MAX_PRESENCE, MAX_PRESENCE_RUNS,
@@ -77,13 +78,13 @@ fn bounded(message: Message) -> Result<Message, WireError> {
 /// the message.
 ///
 /// [`Peers::audience_digest`]: crate::connection::peers::Peers::audience_digest
-pub(crate) fn encode_broadcast(audience: u64, message: &Message) -> Result<Vec<u8>, WireError> {
+pub(crate) fn encode_broadcast(audience: u64, message: &Broadcast) -> Result<Vec<u8>, WireError> {
     to_bytes(&(audience, message), MAX_BROADCAST)
 }
 
-pub(crate) fn decode_broadcast(bytes: &[u8]) -> Result<(u64, Message), WireError> {
-    let (audience, message) = from_bytes(bytes)?;
-    Ok((audience, bounded(message)?))
+pub(crate) fn decode_broadcast(bytes: &[u8]) -> Result<(u64, Broadcast), WireError> {
+    let (audience, message): (u64, Broadcast) = from_bytes(bytes)?;
+    if message.is_bounded() { Ok((audience, message)) } else { Err(WireError::Unbounded) }
 }
 
 /// A peer and the addresses at which it can be dialed.

@@ -141,7 +141,10 @@ fn every_message_round_trips() {
 fn the_bytes_of_every_message_are_pinned() {
     let bytes = |message: &Message| (kind(message), encode(message, MAX_MESSAGE).unwrap());
     let mut all: Vec<_> = every_kind().iter().map(bytes).collect();
-    all.push(("broadcast", encode_broadcast(0x0102_0304_0506_0708, &Message::Goodbye).unwrap()));
+    all.push((
+        "broadcast",
+        encode_broadcast(0x0102_0304_0506_0708, &Broadcast::Full(Message::Goodbye)).unwrap(),
+    ));
     pinned::check("messages.txt", &all);
 }
 
@@ -193,18 +196,18 @@ fn a_list_beyond_its_bound_is_refused() {
 
 #[test]
 fn a_broadcast_is_read_within_the_same_bounds() {
-    let bytes = encode_broadcast(u64::MAX, &heartbeat()).unwrap();
-    assert_eq!(decode_broadcast(&bytes), Ok((u64::MAX, heartbeat())));
+    let bytes = encode_broadcast(u64::MAX, &Broadcast::Full(heartbeat())).unwrap();
+    assert_eq!(decode_broadcast(&bytes), Ok((u64::MAX, Broadcast::Full(heartbeat()))));
     for len in 0..bytes.len() {
         assert!(decode_broadcast(&bytes[..len]).is_err(), "{len} of {} were read", bytes.len());
     }
     let longer = [&bytes[..], &[0]].concat();
     assert_eq!(decode_broadcast(&longer), Err(WireError::Trailing(1)));
     let long = Message::Announce(vec![batch(0); MAX_LIST + 1]);
-    let bytes = to_bytes(&(0u64, &long), MAX_MESSAGE).unwrap();
+    let bytes = to_bytes(&(0u64, Broadcast::Full(long)), MAX_MESSAGE).unwrap();
     assert_eq!(decode_broadcast(&bytes), Err(WireError::Unbounded));
     let large = Message::Announce(vec![batch(0); 2 * MAX_LIST]);
-    let result = encode_broadcast(0, &large);
+    let result = encode_broadcast(0, &Broadcast::Full(large));
     assert!(matches!(result, Err(WireError::TooLarge { max: MAX_BROADCAST, .. })));
 }
 

@@ -7,6 +7,7 @@ pub(crate) mod frames;
 #[cfg(any(test, fuzzing))]
 pub mod fuzz;
 pub(crate) mod greeting;
+pub(crate) mod heartbeats;
 pub(crate) mod limits;
 pub(crate) mod messages;
 pub(crate) mod node_id;

@@ -101,3 +101,5 @@ pub use crate::{
 };
 #[doc(hidden)]
 pub use split::baseline::Baseline;
+#[doc(hidden)]
+pub use store::arriving::ArrivingContent;

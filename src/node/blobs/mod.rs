@@ -99,7 +99,7 @@ impl BlobStore {
             self.insert(checkpoint.blob.hash, bytes);
         }
         self.folder = Some(disk.blobs().to_owned());
-        self.disk = Some(Writer::start(disk, on_disk, failed));
+        self.disk = Some(Writer::start(disk, on_disk, failed).with_rests());
         self
     }
 
@@ -263,8 +263,6 @@ impl BlobSource for BlobStore {
 
     fn part(&self, hash: &Hash, offset: u64, len: u32) -> Option<Bytes> {
         let blobs = self.shared.blobs.lock();
-        // Under the lock, so that the blob cannot expire before its last part is read.
-        self.retention.lock().sent_part(*hash, len, Instant::now());
         let read = match &blobs.all.get(hash).filter(|blob| blob.is_public)?.location {
             Location::Memory(_, bytes) => return cut(bytes, offset, len),
             Location::File(extent) => {

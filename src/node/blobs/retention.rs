@@ -1,8 +1,6 @@
-//! Keeps checkpoints while peers fetch them, which on a slow link outlasts many chapters.
+//! Keeps the checkpoints of a step while an observer fetches them, which on a slow link outlasts many chapters.
 //!
-//! An observer needs all checkpoints of a step. A worker needs the rest of the one that it has begun.
-//!
-//! Rule: peers can hold back [`MAX_STEPS`] steps and [`MAX_PARTLY_SENT`] single checkpoints, and no more.
+//! Rule: observers can hold back [`MAX_STEPS`] steps, and no more.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -12,17 +10,9 @@ use std::{
 use ffp2p_proto::{Checkpoint, Hash, NodeId};
 
 const MAX_STEPS: usize = 2;
-const MAX_PARTLY_SENT: usize = 8;
 
 /// A fetch that asks for nothing for this long has ended.
 const QUIET: Duration = Duration::from_secs(60);
-
-#[derive(Debug)]
-struct PartlySent {
-    /// The bytes sent to all peers, modulo the checkpoint's size.
-    bytes: u64,
-    last: Instant,
-}
 
 #[derive(Debug, Default)]
 pub(super) struct Retention {
@@ -31,7 +21,7 @@ pub(super) struct Retention {
     checkpoints: BTreeMap<Hash, Checkpoint>,
     /// When an observer was last sent a part of each step.
     fetched: BTreeMap<u64, Instant>,
-    partly_sent: BTreeMap<Hash, PartlySent>,
+
     /// Checkpoints that only peers still need.
     retained: BTreeSet<Hash>,
 }
@@ -55,16 +45,6 @@ impl Retention {
         self.checkpoints.insert(checkpoint.blob.hash, checkpoint);
     }
 
-    /// Counts bytes, because parts are served in any order.
-    pub(super) fn sent_part(&mut self, hash: Hash, len: u32, now: Instant) {
-        let Some(checkpoint) = self.checkpoints.get(&hash) else { return };
-        let before = self.partly_sent.remove(&hash).map_or(0, |sent| sent.bytes);
-        let bytes = (before + u64::from(len)) % checkpoint.blob.size.max(1);
-        if bytes > 0 && self.partly_sent.len() < MAX_PARTLY_SENT {
-            self.partly_sent.insert(hash, PartlySent { bytes, last: now });
-        }
-    }
-
     pub(super) fn served(&mut self, hash: &Hash, to: NodeId, now: Instant) {
         let has_room = |step| self.fetched.len() < MAX_STEPS || self.fetched.contains_key(step);
         if let Some(Checkpoint { step, .. }) = self.checkpoints.get(hash)
@@ -78,8 +58,7 @@ impl Retention {
     /// The node no longer needs this blob. Returns whether it has to stay.
     pub(super) fn retains(&mut self, hash: Hash) -> bool {
         let is_observed = |checkpoint: &Checkpoint| self.fetched.contains_key(&checkpoint.step);
-        let stays = self.partly_sent.contains_key(&hash)
-            || self.checkpoints.get(&hash).is_some_and(is_observed);
+        let stays = self.checkpoints.get(&hash).is_some_and(is_observed);
         if stays {
             self.retained.insert(hash);
         } else {
@@ -91,7 +70,7 @@ impl Retention {
     /// The retained checkpoints whose fetch has ended.
     pub(super) fn expired(&mut self, now: Instant) -> Vec<Hash> {
         self.fetched.retain(|_, last| !self.observers.is_empty() && now - *last < QUIET);
-        self.partly_sent.retain(|_, sent| now - sent.last < QUIET);
+
         let retained = std::mem::take(&mut self.retained);
         retained.into_iter().filter(|hash| !self.retains(*hash)).collect()
     }
@@ -114,24 +93,6 @@ mod tests {
             basis: 0,
             from: 0,
         }
-    }
-
-    #[test]
-    fn a_few_checkpoints_stay_until_their_last_part_is_sent() {
-        let mut retention = Retention::default();
-        let now = Instant::now();
-        for number in 0..=MAX_PARTLY_SENT {
-            let hash = Hash([number as u8; 32]);
-            retention.add(checkpoint(hash, 1));
-            retention.sent_part(hash, 10, now);
-            assert_eq!(retention.retains(hash), number < MAX_PARTLY_SENT);
-        }
-        let first = Hash([0; 32]);
-        retention.sent_part(first, 5, now);
-        assert_eq!(retention.expired(now), []);
-        retention.sent_part(first, 10, now);
-        assert_eq!(retention.expired(now), [first]);
-        assert_eq!(retention.expired(now + QUIET).len(), MAX_PARTLY_SENT - 1);
     }
 
     #[test]

@@ -1,9 +1,14 @@
 //! What a node starts with.
 
+use std::sync::Weak;
+
 use bytes::Bytes;
 use ffp2p_proto::Checkpoint;
 
-use crate::spec::{Run, Spec};
+use crate::{
+    node::sharing::Arrival,
+    spec::{Run, Spec},
+};
 
 #[derive(Clone, Debug)]
 pub(crate) enum Inputs {
@@ -41,10 +46,17 @@ pub(crate) struct Launch {
     pub(crate) is_demonstration: bool,
     /// Checkpoints that were fetched from an archive.
     pub(crate) fetched: Vec<(Checkpoint, Bytes)>,
+    /// The download of its photos, if that may still be going on.
+    pub(crate) arrival: Weak<Arrival>,
 }
 
 impl From<Run> for Launch {
     fn from(run: Run) -> Self {
-        Self { inputs: run.into(), is_demonstration: false, fetched: Vec::new() }
+        Self {
+            inputs: run.into(),
+            is_demonstration: false,
+            fetched: Vec::new(),
+            arrival: Weak::new(),
+        }
     }
 }

@@ -94,7 +94,7 @@ impl Node {
 
     /// The node, and the checkpoints in its store.
     async fn assemble(
-        Launch { inputs, is_demonstration, fetched }: Launch,
+        Launch { inputs, is_demonstration, fetched, arrival }: Launch,
         network: ffp2p_net::Config,
         settings: Settings,
         sink: Box<dyn EventSink>,
@@ -121,8 +121,8 @@ impl Node {
         let random_starts = inputs.run().map(random_starts).unwrap_or_default();
         let schedule = inputs.run().map(|run| Schedule::new(run, threads)).transpose()?;
         let schedule = schedule.map(|schedule| schedule.with_random_starts(random_starts.clone()));
-        let blobs =
-            Arc::new(Serving::new(Arc::clone(&store) as Arc<dyn BlobSource>, &spec, inputs.run()));
+        let blobs = Serving::new(Arc::clone(&store) as Arc<dyn BlobSource>, &spec, inputs.run());
+        let blobs = Arc::new(blobs.with_arrival(arrival.clone()));
         let joiners = Joiners::new(blobs.demand().filter(|_| config.exit_when_done));
         let fetches = blobs.log();
         let exits = config.exit_when_done;
@@ -146,6 +146,7 @@ impl Node {
             store,
             persistence,
             fetches,
+            arrival,
             diverged: None,
             rescued: None,
         };

@@ -424,7 +424,8 @@ impl Member {
             data: own.map(|photos| photos.source().to_string()),
             ..RunConfig::default()
         };
-        let run = load_run(found, None, &given, &mut visitor, self.may_download, sink).await?;
+        let run =
+            load_run(found, None, &given, &mut visitor, self.may_download, None, sink).await?;
         let name = self.invitation.name.clone();
         let network = Config { run: visitor.run, ..network };
         Ok(Invited { run, name, network, given })

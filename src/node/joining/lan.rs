@@ -155,7 +155,8 @@ impl Lan {
         let found = await_run(&mut visitor, self.run.as_deref(), &mut sink).await?;
         let name = found.name();
         let given = RunConfig::default();
-        let run = load_run(found, None, &given, &mut visitor, self.may_download, &mut sink).await?;
+        let run =
+            load_run(found, None, &given, &mut visitor, self.may_download, None, &mut sink).await?;
         let network = Network { run: visitor.run, ..self.network.clone() };
         self.node(run, name, None, network, sink).await
     }

@@ -1,6 +1,6 @@
 //! Gets the inputs of an existing run from the user's files, the cache or its peers.
 
-use std::path::Path;
+use std::{path::Path, sync::Arc};
 
 use super::{
     backbone::{Supply, load_backbone, with_backbone},
@@ -18,7 +18,7 @@ use crate::{
         Inputs, JoinError, NodeError,
         description::{aim, run_info},
         lifecycle::memory::check_memory,
-        sharing::{Patience, fetch_model, fetch_set, fetch_weights},
+        sharing::{Arrival, Patience, fetch_model, fetch_set, fetch_weights},
     },
     spec::{Run, StartName},
     store::{KeptRun, quick_model},
@@ -31,13 +31,15 @@ use crate::{
     },
 };
 
-/// Loads or fetches the data set and the starting model of an existing run.
+/// Loads or fetches the data set and the starting model of an existing run. With a place for their `arrival`, the photos
+/// of a tuning may still be on their way afterwards.
 pub(crate) async fn load_run(
     found: FoundRun,
     kept: Option<KeptRun>,
     given: &RunConfig,
     network: &mut ffp2p_net::Config,
     may_download: fn(&str) -> bool,
+    arrival: Option<&mut Option<Arc<Arrival>>>,
     sink: &mut dyn EventSink,
 ) -> Result<Run, JoinError> {
     if found.is_full() {
@@ -86,7 +88,17 @@ pub(crate) async fn load_run(
         }
         load_backbone(&spec, Supply::on(network, may_download), sink)?;
     }
-    let data = load_data(&found, given, kept, network, may_download, sink).await?;
+    let info = run_info(&spec, network, None, None);
+    let data = match (own_data(&found, given, kept, network, may_download, sink)?, arrival) {
+        (Some(data), _) => data,
+        (None, Some(place)) if spec.form.is_fine_tuning() && spec.placement.is_by_chapter() => {
+            let mut arrival = Arrival::start(&spec.data, info, network);
+            let data = arrival.data(&spec.data, sink).await?;
+            *place = Some(Arc::new(arrival));
+            data
+        }
+        (None, _) => fetch_set(&spec.data, info, network, sink).await?,
+    };
     let run = Run::of(spec, data)
         .map_err(|error| JoinError::Input(format!("run {}: {error}", found.label())))?;
     with_start_model(run, given.init.as_deref(), network, patience, sink).await
@@ -121,15 +133,15 @@ pub(crate) async fn load_for_model(
     Ok(Inputs::ModelOnly { spec: Box::new(spec), samples: found.samples() })
 }
 
-/// Reads, generates or fetches a run's data set.
-async fn load_data(
+/// Reads or generates a run's data set; `None` if it has to come from peers.
+fn own_data(
     found: &FoundRun,
     given: &RunConfig,
     kept: Option<KeptRun>,
     network: &ffp2p_net::Config,
     may_download: fn(&str) -> bool,
     sink: &mut dyn EventSink,
-) -> Result<Data, JoinError> {
+) -> Result<Option<Data>, JoinError> {
     let spec = found.spec()?;
     let shares = kept.as_ref().map_or_else(|| found.test_shares(), kept_test_shares);
     let mut read = |own: &str| {
@@ -152,10 +164,10 @@ async fn load_data(
         shares.iter().find_map(|share| with(Some(*share)).ok().filter(matches)).map_or(first, Ok)
     };
     if let Some(own) = &given.data {
-        return read(own);
+        return read(own).map(Some);
     }
     if let Some(kept) = kept {
-        return local_data(&spec.data)?.map_or_else(|| kept_data(&kept, read), Ok);
+        return local_data(&spec.data)?.map_or_else(|| kept_data(&kept, read), Ok).map(Some);
     }
     if spec.data.starts_with(PRIVATE) {
         let text = "in this run each machine trains on data of its own, which stay there; name yours \
@@ -166,10 +178,7 @@ async fn load_data(
         let text = "--image-size and --test-share are for the files of --data; leave them out to get the run's own";
         return Err(JoinError::Input(text.to_owned()));
     }
-    if let Some(source) = Source::of_id(&spec.data) {
-        return Ok(source.open()?);
-    }
-    Ok(fetch_set(&spec.data, run_info(spec, network, None, None), network, sink).await?)
+    Ok(Source::of_id(&spec.data).map(|source| source.open()).transpose()?)
 }
 
 /// Takes the starting model from the named file, the cache or a peer.

@@ -18,13 +18,13 @@ use tokio::{
 };
 
 use super::{
-    incoming::{Unfinished, Verifier},
+    incoming::{BlockIndexes, Unfinished, Verifier},
     manifest_pages,
     progress::Progress,
     spool::Spool,
     visit::Visit,
 };
-use crate::{cache::SharingError, system::activity::note_transfer};
+use crate::{cache::SharingError, data::manifest::Manifest, system::activity::note_transfer};
 
 /// In each tick, one peer is asked what it has.
 const TICK: Duration = Duration::from_millis(200);
@@ -37,11 +37,16 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
 
 type Answer = Result<Bytes, FetchError>;
 
+async fn in_time(answer: impl Future<Output = Answer>) -> Option<Bytes> {
+    timeout(REQUEST_TIMEOUT, answer).await.ok()?.ok()
+}
+
 /// What happened while the pieces are fetched.
 enum Step {
     Tick,
     Holdings(NodeId, Option<Bytes>),
     Blocks(Request, Option<Bytes>),
+    BlockIndex(usize, Option<Bytes>),
 }
 
 pub(super) struct Download<'a> {
@@ -129,16 +134,20 @@ impl<'a> Download<'a> {
         mut self,
         mut spool: Spool,
         len: u64,
-        image_width: Option<usize>,
+        manifest: Option<&Manifest>,
         verifies: Verifier<'_>,
     ) -> Result<Spool, SharingError> {
         let is_resumed = spool.resize(len, self.progress.sink()).map_err(SharingError::NoRoom)?;
         let schedule = Schedule::new(len, self.visit.net().id());
+        let hashes = manifest.into_iter().flat_map(Manifest::hashes).enumerate();
+        let pieces = hashes
+            .map(|(number, hash)| BlobRef { hash: Hash(hash), size: schedule.piece_len(number) });
         let mut file = Unfinished {
             file: self.file,
             index: self.index.clone(),
-            is_set: Hash::of(&self.index) == self.file,
-            image_width,
+            is_set: manifest.is_some(),
+            image_width: manifest.and_then(Manifest::image_width),
+            blocks: BlockIndexes::new(pieces.collect()),
             spool,
             schedule,
         };
@@ -181,15 +190,20 @@ impl<'a> Download<'a> {
                 return Ok(());
             }
             self.progress.check(false)?;
+            while let Some(holder) = schedule.whole_holder()
+                && let Some((number, piece)) = file.blocks.next_request()
+            {
+                let net = self.visit.net().clone();
+                tasks.spawn(async move {
+                    Step::BlockIndex(number, in_time(net.fetch_index(holder, piece)).await)
+                });
+            }
             while let Some(request) = schedule.next_request(self.now()) {
                 let net = self.visit.net().clone();
                 tasks.spawn(async move {
                     let answer =
                         net.fetch_part(request.from, hash, request.offset, request.len as u32);
-                    Step::Blocks(
-                        request,
-                        timeout(REQUEST_TIMEOUT, answer).await.ok().and_then(Result::ok),
-                    )
+                    Step::Blocks(request, in_time(answer).await)
                 });
             }
         }
@@ -222,6 +236,7 @@ impl<'a> Download<'a> {
                     file.schedule.verdict(number, is_right);
                 }
             }
+            Step::BlockIndex(number, answer) => file.blocks.on_answer(number, answer.as_deref()),
             Step::Blocks(request, None) => {
                 file.schedule.failed(request, self.now());
                 self.ask_later(request.from);

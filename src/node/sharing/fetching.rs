@@ -1,12 +1,13 @@
 //! Fetches a data set from the peers of its run. Its manifest is the index of its pieces.
 
-use std::ops::ControlFlow;
+use std::{ops::ControlFlow, sync::Arc};
 
 use ffp2p_net::{Config, RunInfo};
 use ffp2p_proto::{Hash, transfer};
 
 use super::{
     download::Download,
+    incoming::Incoming,
     progress::{Patience, Progress},
     spool::Spool,
     visit::Visit,
@@ -32,14 +33,31 @@ pub(crate) async fn fetch_set(
     network: &Config,
     sink: &mut dyn EventSink,
 ) -> Result<Data, SharingError> {
+    fetch_set_into(Arc::default(), id, run, network, sink).await
+}
+
+/// The same, with the unfinished file in `incoming`.
+pub(super) async fn fetch_set_into(
+    incoming: Arc<Incoming>,
+    id: &str,
+    run: RunInfo,
+    network: &Config,
+    sink: &mut dyn EventSink,
+) -> Result<Data, SharingError> {
     hash_in(id).ok_or_else(|| malformed(id))?;
     let spool = match open_spool(id, sink).await {
         ControlFlow::Break(data) => return Ok(data),
         ControlFlow::Continue(spool) => spool,
     };
-    let (spool, manifest) = download_set(id, spool, run, network, sink).await?;
+    let (spool, manifest) = download_set(incoming, id, spool, run, network, sink).await?;
     match spool {
-        Spool::Disk { file, path } => Partial::from_download(id, &path, file, manifest).finish(),
+        Spool::Disk { file, path } => {
+            // Verifying a large set takes long, and a node may be running already.
+            let partial = Partial::from_download(id, &path, file, manifest);
+            tokio::task::spawn_blocking(|| partial.finish())
+                .await
+                .map_err(|_| SharingError::Stopped)?
+        }
         Spool::Memory(content) => {
             let data = verified(id, manifest, SampleStore::from_bytes(content))
                 .map_err(SharingError::NoRoom)?;
@@ -53,7 +71,7 @@ pub(crate) async fn fetch_set(
 pub(crate) async fn prefetch_set(id: &str, run: RunInfo, network: &Config) {
     let sink = &mut |_: &Event| ();
     if let ControlFlow::Continue(spool @ Spool::Disk { .. }) = open_spool(id, sink).await
-        && let Err(error) = download_set(id, spool, run, network, sink).await
+        && let Err(error) = download_set(Arc::default(), id, spool, run, network, sink).await
     {
         tracing::debug!(%error, "a set is not fetched in advance");
     }
@@ -68,6 +86,7 @@ async fn open_spool(id: &str, sink: &mut dyn EventSink) -> ControlFlow<Data, Spo
 }
 
 async fn download_set(
+    incoming: Arc<Incoming>,
     id: &str,
     spool: Spool,
     run: RunInfo,
@@ -75,7 +94,7 @@ async fn download_set(
     sink: &mut dyn EventSink,
 ) -> Result<(Spool, Manifest), SharingError> {
     let hash = hash_in(id).ok_or_else(|| malformed(id))?;
-    let visit = Visit::start(network, run).await?;
+    let visit = Visit::start_with(network, run, incoming).await?;
     let mut download =
         Download::new(&visit, hash, Progress::new(kind_of(id), Patience::Endless, sink));
     let manifest =
@@ -84,7 +103,7 @@ async fn download_set(
     let hashes: Vec<Hash> = manifest.hashes().map(Hash).collect();
     let verifies = |number: usize, piece: &[u8]| hashes.get(number) == Some(&Hash::of(piece));
     let len = manifest.content_len();
-    let spool = download.pieces(spool, len, manifest.image_width(), &verifies).await;
+    let spool = download.pieces(spool, len, Some(&manifest), &verifies).await;
     visit.end().await;
     Ok((spool?, manifest))
 }

@@ -3,8 +3,9 @@
 //! `download` serves data sets, pretrained networks and models alike. They differ only in the index that verifies their
 //! pieces: a set's manifest, or BLAKE3's own tree.
 //!
-//! Rule: private data is never served. A fetched file is used only when it is complete and verified.
+//! Rule: private data is never served. No fetched byte is used before it is verified.
 
+mod arrival;
 mod download;
 mod fetch_log;
 mod fetching;
@@ -18,6 +19,7 @@ mod spool;
 mod visit;
 mod weights;
 
+pub(crate) use arrival::Arrival;
 pub(crate) use fetch_log::{FetchLog, Fetched};
 pub(crate) use fetching::{fetch_set, prefetch_set};
 pub(crate) use model_file::{download_model, fetch_model};

@@ -18,8 +18,16 @@ pub(crate) struct Visit {
 
 impl Visit {
     pub(crate) async fn start(network: &Config, run: RunInfo) -> Result<Self, StartError> {
+        Self::start_with(network, run, Arc::default()).await
+    }
+
+    /// Its download can be read from `incoming` meanwhile.
+    pub(super) async fn start_with(
+        network: &Config,
+        run: RunInfo,
+        incoming: Arc<Incoming>,
+    ) -> Result<Self, StartError> {
         let id = Some(run.id);
-        let incoming = Arc::<Incoming>::default();
         let config = Config { run: Some(run), visits: true, ..network.clone() };
         let (net, _) = start_node(config, Arc::clone(&incoming) as Arc<dyn BlobSource>).await?;
         Ok(Self { net, run: id, incoming })

@@ -206,10 +206,13 @@ impl<'a> Worker<'a> {
     fn load(&mut self, at: Step, begin: u64, bytes: Option<Bytes>) -> Reply {
         let Step { shard: id, load, step } = at;
         let shard = self.by_id[usize::from(id.0)];
-        let spec = self.schedule.network();
         if shard.layer == 0 {
             self.schedule.draw(self.pool_threads());
+            self.schedule.prioritize(
+                begin..begin + self.plan.chapter_steps.div_ceil(self.plan.branches.into()),
+            );
         }
+        let spec = self.schedule.network();
         // By then the short chapters are over, too, and usually their checks.
         if step >= self.plan.chapter_steps && shard == spec.top_shard() {
             self.schedule.random_starts().release();

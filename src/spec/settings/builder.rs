@@ -149,6 +149,7 @@ macro_rules! builder {
                     resolution: spec.quick_backbone().and_then(unusual_resolution),
                     first_chapter_steps: extensions.first_chapter_steps,
                     extra_lag: extensions.extra_lag,
+                    compact_photos: extensions.settings.compact_photos.then_some(true),
                     factored_moments: network.layers.has_factored_moments().then_some(true),
                     probe_init: extensions.settings.probe_init.then_some(true),
                     crop: spec.form.frame().is_some_and(|frame| frame.is_squeezed()).then_some(false),

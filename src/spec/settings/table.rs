@@ -73,6 +73,10 @@ macro_rules! settings_table {
                 /// Compare the tuned model with the quick one.
                 /// With `false`, there is no validation set, and the result is always the tuned model.
                 compare(BOOL): bool, rule: "true";
+
+                /// Store and send small square photos at their own size, and enlarge them in each step.
+                /// The weights come out the same, but the data set has another id.
+                compact_photos(BOOL): bool, rule: "true, unless the layers are given";
             }
             "Speed" {
                 /// Precision of the layers' matrix products in training; `i8` is int8 quantization.

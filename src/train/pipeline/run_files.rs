@@ -98,7 +98,9 @@ impl<'a> Reader<'a> {
     fn as_samples(&self, spec: &Spec, data: Data, source: &Source) -> Result<Data, FeaturesError> {
         match (spec.form.backbone(), spec.form.frame()) {
             (Some(backbone), _) => self.features_for(spec, data, source, backbone),
-            (None, Some(frame)) => self.resize(source, &data, frame),
+            (None, Some(frame)) => {
+                self.resize(source, &data, frame, spec.extensions().settings.compact_photos)
+            }
             (None, None) => Ok(data),
         }
     }

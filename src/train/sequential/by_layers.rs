@@ -108,6 +108,7 @@ impl ByLayers<'_> {
         layers: usize,
         steps: Range<u64>,
     ) -> Option<Vec<Bytes>> {
+        self.schedule.prioritize(steps.clone());
         let mut results = Vec::new();
         let mut flow = Flow::default();
         for layer in 0..layers {

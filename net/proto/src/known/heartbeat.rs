@@ -3,7 +3,7 @@
 //! Rule: a heartbeat is self-contained, so that the next one makes up for any lost message.
 
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::Known;
 use crate::outbox::Outbox;
@@ -26,6 +26,7 @@ const MAX_RUNS: usize = 3;
 enum Priority {
     NewestOfShard,
     Table,
+    ForCopier,
     Older,
 }
 
@@ -131,13 +132,15 @@ impl Known {
         }
     }
 
-    /// The checkpoints for a heartbeat: each shard's newest, then tables, then the rest.
+    /// The checkpoints for a heartbeat: each shard's newest, then tables, then whole steps that are being copied, then the rest.
     fn listed_checkpoints(&self) -> Vec<Checkpoint> {
         let mut newest = BTreeMap::new();
         for Checkpoint { shard, step, .. } in self.checkpoints.held_by(self.me) {
             let known = newest.entry(shard).or_insert(step);
             *known = step.max(*known);
         }
+        let is_crowded = self.checkpoints.held_by(self.me).count() > MAX_HELD;
+        let copied = if is_crowded { self.steps_for_copiers() } else { BTreeSet::new() };
         let priority = |checkpoint: &Checkpoint| {
             let is_table = self.plan.feedback_shard() == Some(checkpoint.shard);
             let is_newest = newest.get(&checkpoint.shard) == Some(&checkpoint.step);
@@ -145,6 +148,8 @@ impl Known {
                 Priority::Table
             } else if is_newest {
                 Priority::NewestOfShard
+            } else if copied.contains(&checkpoint.step) {
+                Priority::ForCopier
             } else {
                 Priority::Older
             }

@@ -22,7 +22,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::known::trust::corrections::Corrections;
 use crate::outbox::Outbox;
 use crate::recent::Backoff;
-use crate::{Config, Hash, Lease, NodeId, Notice, Role, RunPlan, Score, ShardId, Task, Time};
+use crate::{Config, Lease, NodeId, Notice, Role, RunPlan, Score, ShardId, Task, Time};
 use changes::Changes;
 use checkpoints::Checkpoints;
 use connectivity::Connectivity;
@@ -334,10 +334,6 @@ impl Known {
 
     pub(crate) fn publish_routes(&mut self, routes: BTreeSet<(ShardId, u64)>) {
         self.own.routes = routes;
-    }
-
-    pub(crate) fn publish_in_flight(&mut self, hashes: BTreeSet<Hash>) {
-        self.checkpoints.set_in_flight(hashes);
     }
 
     pub(crate) fn publish_audits(&mut self, audits: AuditsView) {

@@ -6,7 +6,7 @@ use std::cmp::Reverse;
 
 use super::assignment::time;
 use super::branch_pace;
-use super::candidates::Candidate;
+use super::candidates::{Candidate, Candidates};
 use super::finish_time::{Times, branch_work, chapter_times, chapter_work, percent};
 use crate::NodeId;
 use crate::known::Known;
@@ -101,6 +101,11 @@ fn best_alone(known: &Known, candidates: &[Candidate], has_team: bool) -> Option
         (time_alone(known, candidate), !is_training(known, candidate.id), candidate.id)
     })
     .copied()
+}
+
+/// Whether this peer should take branches.
+pub(crate) fn is_in_team(known: &Known) -> bool {
+    Team::new(known, &Candidates::of(known).list).has(known.me())
 }
 
 /// The candidates, and those of them that should take branches.

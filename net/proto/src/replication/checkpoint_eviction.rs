@@ -80,7 +80,7 @@ fn floors(known: &Known, needed: &[u64], copies: usize) -> Vec<u64> {
 }
 
 /// Whether a checkpoint is long over and has never got its replicas. They would take a newer one.
-fn is_backlog(known: &Known, shard: ShardId, step: u64) -> bool {
+pub(super) fn is_backlog(known: &Known, shard: ShardId, step: u64) -> bool {
     let is_over = |step: u64| step.saturating_add(known.history_steps()) < known.start(ShardId(0));
     let held = known.checkpoints().of(shard).filter(|entry| entry.holders.contains(&known.me()));
     let newer = held.filter(|entry| entry.checkpoint.step > step && is_over(entry.checkpoint.step));
@@ -111,10 +111,21 @@ fn stale_checkpoints(known: &Known, floor: &[u64]) -> Vec<(ShardId, u64)> {
     let newest = |shard| makes.then(|| known.checkpoints().newest_step(shard, me));
     let held = known.checkpoints().held_by(me).map(|held| (held.shard, held.step));
     let history = known.history_steps();
+    let copied = LazyCell::new(|| known.steps_for_copiers());
+    let read_tables = LazyCell::new(|| {
+        let lowest = known.checkpoints().held_by(me).filter(|held| held.shard == ShardId(0));
+        BTreeSet::from_iter(
+            lowest.flat_map(|held| known.whole_step(held.step)).map(|(_, step)| step),
+        )
+    });
     let is_stale = |(shard, step): &(ShardId, u64)| {
         let is_table = plan.feedback_shard() == Some(*shard);
+        let is_left_over = || match is_table {
+            true => is_backlog(known, ShardId(0), *step) && !read_tables.contains(step),
+            false => is_backlog(known, *shard, *step) && !copied.contains(step),
+        };
         (step.saturating_add(history) < floor[shard.index()]
-            || !is_table && *step > floor[shard.index()] && is_backlog(known, *shard, *step))
+            || *step > floor[shard.index()] && is_left_over())
             && newest(*shard) != Some(*step)
             && (is_table || !pinned.contains(step))
     };

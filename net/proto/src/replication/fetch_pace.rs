@@ -61,6 +61,10 @@ impl Pacing {
         self.most = if count == 0 { 0 } else { self.most.max(count as u64) };
     }
 
+    pub(crate) fn chapter_ms(&self) -> u64 {
+        self.chapter_ms
+    }
+
     /// The time for requesting the whole backlog.
     fn pace_ms(&self) -> u64 {
         (self.chapter_ms / 4 * 3).saturating_sub(ROOM_MS).min(MAX_PACE_MS)

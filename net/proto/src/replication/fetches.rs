@@ -8,6 +8,7 @@ use super::fetch_pace::Pacing;
 use super::link_meter::{LinkMeter, MIN_BYTES};
 use super::replicas::{Shortages, bridges, copy_duties, rescues};
 use super::speed_tests::{SpeedTests, speed_test_len};
+use super::step_copies::StepCopies;
 use crate::known::Known;
 use crate::known::own::Phase;
 use crate::outbox::{Outbox, Signal};
@@ -20,9 +21,6 @@ type Cell = (ShardId, u64);
 type Source = (BlobRef, NodeId);
 
 const CONGESTED_MS: u64 = 100;
-
-/// No table is replicated beyond this many fetches in flight, which leaves room for urgent blobs.
-const MAX_FETCHES_FOR_TABLES: usize = MAX_FETCHES / 2;
 
 /// A request for a blob.
 #[derive(Debug)]
@@ -42,6 +40,7 @@ pub(crate) struct Fetcher {
     meter: Option<LinkMeter>,
     speed_tests: SpeedTests,
     shortages: Shortages,
+    step_copies: StepCopies,
     routes: BTreeSet<Cell>,
 }
 
@@ -53,6 +52,7 @@ impl Fetcher {
             meter: None,
             speed_tests: SpeedTests::default(),
             shortages: Shortages::default(),
+            step_copies: StepCopies::default(),
             routes: BTreeSet::new(),
         }
     }
@@ -84,11 +84,11 @@ impl Fetcher {
             for source in sources_of(known, rebuilt).into_iter().chain(whole) {
                 self.ask(source, Some(MAX_FETCH_BYTES), known.now(), out);
             }
-            let (tables, mut copies): (Vec<Cell>, Vec<Cell>) = copy_duties(known, &self.shortages)
-                .into_iter()
-                .partition(|(shard, _)| known.plan().feedback_shard() == Some(*shard));
-            let are_tables_requested = self.ask_for_tables(known, tables, out);
-            copies.retain(|cell| are_tables_requested && !self.is_fetching_older(known, *cell));
+            let mut copies = copy_duties(known, &self.shortages);
+            if !copies.is_empty() {
+                copies = self.step_copies.due(known, self.pacing.chapter_ms()).unwrap_or(copies);
+            }
+            copies.retain(|cell| !self.is_fetching_older(known, *cell));
             let cells: Vec<Cell> = to_score(known).chain(copies).collect();
             self.routes.append(&mut routes(known, cells.iter()));
             let mut due = sources_of(known, cells);
@@ -102,17 +102,6 @@ impl Fetcher {
                 self.pacing.asked(blob.hash, known.now());
             }
         }
-    }
-
-    /// Tables are small, and a gap in them makes the other replicas useless. Returns whether all are requested.
-    fn ask_for_tables(&mut self, known: &Known, tables: Vec<Cell>, out: &mut Outbox) -> bool {
-        for source in sources_of(known, tables) {
-            if self.in_flight.len() >= MAX_FETCHES_FOR_TABLES {
-                return false;
-            }
-            self.ask(source, None, known.now(), out);
-        }
-        true
     }
 
     /// Whether background fetches from `source` would only queue up before urgent ones.
@@ -131,10 +120,6 @@ impl Fetcher {
         let older = known.checkpoints().of(shard).filter(|entry| entry.checkpoint.step < step);
         let mut senders = older.filter_map(|entry| self.sender_of(entry.checkpoint.blob.hash));
         senders.any(|sender| wanted.holders.contains(&sender))
-    }
-
-    pub(crate) fn in_flight(&self) -> BTreeSet<Hash> {
-        self.in_flight.keys().copied().collect()
     }
 
     /// The checkpoints to rebuild from local means.

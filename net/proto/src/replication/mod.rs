@@ -6,3 +6,4 @@ pub(crate) mod fetches;
 mod link_meter;
 pub(crate) mod replicas;
 pub(crate) mod speed_tests;
+mod step_copies;

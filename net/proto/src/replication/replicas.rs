@@ -5,6 +5,7 @@
 
 use std::collections::BTreeSet;
 
+use super::checkpoint_eviction::is_backlog;
 use crate::known::Known;
 use crate::known::checkpoints::Entry;
 use crate::scores::order::scorer_at;
@@ -113,7 +114,9 @@ pub(crate) fn bridges(known: &Known, shortages: &Shortages) -> Vec<(ShardId, u64
 /// The latest checkpoint of each shard, and the tables that could be needed.
 pub(crate) fn worth_copies(known: &Known) -> impl Iterator<Item = &Entry> {
     let latest = known.plan().model_shards().filter_map(|shard| known.checkpoints().latest(shard));
-    latest.chain(known.tables_at_least(known.first_table()))
+    let tables = known.tables_at_least(known.first_table());
+    // A table of the backlog would be dropped on arrival, and fetched again.
+    latest.chain(tables.filter(|table| !is_backlog(known, ShardId(0), table.checkpoint.step)))
 }
 
 /// Whether bridges may be needed. Owners of shards are sidelined instead.

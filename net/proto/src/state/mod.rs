@@ -170,7 +170,6 @@ impl State {
         self.absorb();
         self.fetcher.settle(&self.known, &mut self.out);
         self.known.publish_routes(self.fetcher.routes());
-        self.known.publish_in_flight(self.fetcher.in_flight());
         self.absorb();
         self.jobs.follow_means(&self.known, &mut self.out);
         self.absorb();

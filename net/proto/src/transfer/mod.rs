@@ -25,6 +25,12 @@ pub const BLOCK: u64 = PIECE / 64;
 /// Requests in flight, over all holders.
 const MAX_REQUESTS: usize = 8;
 
+/// The pieces that can be urgent at once. A reader asks again for what it still lacks.
+const MAX_URGENT: usize = 1024;
+
+/// An urgent request may have this many blocks, however small the window is.
+const URGENT_BLOCKS: u32 = 2;
+
 /// Beyond this many bans the oldest is lifted. Pieces are verified all the same.
 const MAX_BANNED: usize = 1024;
 
@@ -47,8 +53,13 @@ impl Request {
     }
 
     fn blocks(&self) -> u64 {
-        blocks_for(self.len) << (self.offset % PIECE / BLOCK)
+        blocks_at(self.offset, self.len)
     }
+}
+
+/// A bit for each block that these bytes of one piece touch.
+fn blocks_at(offset: u64, len: u64) -> u64 {
+    blocks_for(offset % BLOCK + len) << (offset % PIECE / BLOCK)
 }
 
 /// A bit for each block of the first `len` bytes of a piece.
@@ -68,7 +79,14 @@ enum Senders {
 struct Piece {
     received: u64,
     requested: u64,
+    urgent: u64,
     senders: Senders,
+}
+
+impl Piece {
+    fn unrequested_urgent(&self) -> u64 {
+        self.urgent & !(self.received | self.requested)
+    }
 }
 
 #[derive(Debug, Default)]
@@ -94,6 +112,8 @@ pub struct Schedule {
     pieces: Vec<Piece>,
     /// The unverified pieces, in the order in which they are requested.
     wanted: Vec<usize>,
+    /// The pieces with blocks that somebody waits for, the oldest first.
+    urgent: Vec<usize>,
     /// The limit on connections bounds them.
     holders: BTreeMap<NodeId, Holder>,
     banned: Vec<NodeId>,
@@ -112,6 +132,7 @@ impl Schedule {
             len,
             pieces: vec![Piece::default(); count],
             wanted,
+            urgent: Vec::new(),
             holders: BTreeMap::new(),
             banned: Vec::new(),
             in_flight: Vec::new(),
@@ -130,7 +151,7 @@ impl Schedule {
         let blocks = content.chunks(BLOCK as usize).rev();
         let received = blocks.fold(0, |bits, block| bits << 1 | u64::from(is_written(block)));
         if received != 0 && received != blocks_for(self.piece_len(piece)) {
-            self.pieces[piece] = Piece { received, requested: 0, senders: Senders::Several };
+            self.pieces[piece] = Piece { received, senders: Senders::Several, ..Piece::default() };
         }
     }
 
@@ -175,6 +196,27 @@ impl Schedule {
             && !self.wanted.contains(&((offset / PIECE) as usize))
     }
 
+    /// Requests these bytes of one piece before all others, and without regard for the window. Returns whether they
+    /// are here already, verified or not.
+    pub fn prioritize(&mut self, offset: u64, len: u64) -> bool {
+        let number = (offset / PIECE) as usize;
+        let lacking = blocks_at(offset, len) & !self.pieces[number].received;
+        if lacking == 0 || self.is_verified(offset, len) {
+            return true;
+        }
+        self.pieces[number].urgent |= lacking;
+        if self.urgent.len() < MAX_URGENT && !self.urgent.contains(&number) {
+            self.urgent.push(number);
+        }
+        false
+    }
+
+    /// The fastest peer that has the whole file.
+    pub fn whole_holder(&self) -> Option<NodeId> {
+        let whole = self.holders.iter().filter(|(_, holder)| holder.missing.is_empty());
+        whole.min_by_key(|(_, holder)| holder.answer_ms).map(|(peer, _)| *peer)
+    }
+
     pub fn is_done(&self) -> bool {
         self.wanted.is_empty()
     }
@@ -182,10 +224,17 @@ impl Schedule {
     /// The next request, if there is room. Each must end in [`Schedule::arrived`] or [`Schedule::failed`].
     pub fn next_request(&mut self, now: Time) -> Option<Request> {
         let bytes: u64 = self.in_flight.iter().map(|request| request.len).sum();
-        if bytes >= self.window.bytes() || self.in_flight.len() >= MAX_REQUESTS {
+        if self.in_flight.len() >= MAX_REQUESTS {
             return None;
         }
-        let (from, number) = self.choose(now)?;
+        self.urgent
+            .retain(|number| self.pieces[*number].urgent & !self.pieces[*number].received != 0);
+        let mut urgent = self.urgent.clone();
+        urgent.retain(|number| self.pieces[*number].unrequested_urgent() != 0);
+        let has_room = bytes < self.window.bytes();
+        let (from, number) = self
+            .choose(&urgent, now)
+            .or_else(|| has_room.then(|| self.choose(&self.wanted, now))?)?;
         let piece_len = self.piece_len(number);
         let piece = &mut self.pieces[number];
         if piece.senders != Senders::One(from) {
@@ -195,9 +244,15 @@ impl Schedule {
             let is_untouched = piece.received | piece.requested == 0;
             piece.senders = if is_untouched { Senders::One(from) } else { Senders::Several };
         }
-        let free = blocks_for(piece_len) & !(piece.received | piece.requested);
+        let (free, most) = match piece.unrequested_urgent() {
+            0 => (
+                blocks_for(piece_len) & !(piece.received | piece.requested),
+                self.window.blocks_per_request(),
+            ),
+            urgent => (urgent, self.window.blocks_per_request().max(URGENT_BLOCKS)),
+        };
         let first = free.trailing_zeros();
-        let count = (free >> first).trailing_ones().min(self.window.blocks_per_request());
+        let count = (free >> first).trailing_ones().min(most);
         let start = u64::from(first) * BLOCK;
         let len = (u64::from(count) * BLOCK).min(piece_len - start);
         let request = Request { from, offset: number as u64 * PIECE + start, len, sent: now };
@@ -206,8 +261,8 @@ impl Schedule {
         Some(request)
     }
 
-    /// The holder that should answer soonest, and its first piece with a free block.
-    fn choose(&self, now: Time) -> Option<(NodeId, usize)> {
+    /// The holder that should answer soonest, and the first of these pieces that it can send.
+    fn choose(&self, pieces: &[usize], now: Time) -> Option<(NodeId, usize)> {
         let is_ready = |holder: &Holder| holder.rests_until.is_none_or(|until| now >= until);
         let mut ready: Vec<_> =
             self.holders.iter().filter(|(_, holder)| is_ready(holder)).collect();
@@ -219,12 +274,12 @@ impl Schedule {
         });
         ready.into_iter().find_map(|(&peer, holder)| {
             let may_send = |number: &usize| holder.has(*number) && self.is_open_to(*number, peer);
-            Some((peer, self.wanted.iter().copied().find(may_send)?))
+            Some((peer, pieces.iter().copied().find(may_send)?))
         })
     }
 
     fn is_open_to(&self, number: usize, peer: NodeId) -> bool {
-        let Piece { received, requested, senders } = self.pieces[number];
+        let Piece { received, requested, senders, .. } = self.pieces[number];
         let is_taken = match senders {
             Senders::One(sender) if sender == peer => false,
             Senders::One(sender) if requested == 0 => {

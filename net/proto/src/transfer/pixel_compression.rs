@@ -4,6 +4,8 @@
 
 use std::num::NonZeroU16;
 
+use super::BLOCK;
+
 /// The channels of the images are separate planes.
 #[must_use]
 pub fn compress(pixels: &[u8], image_width: NonZeroU16) -> Vec<u8> {
@@ -31,6 +33,37 @@ pub fn decompress(bytes: &[u8], image_width: NonZeroU16, max_len: usize) -> Opti
         above = row;
     }
     Some(pixels)
+}
+
+/// Compresses each [`BLOCK`] on its own, so that `compressed` can keep it for other requests. That gets the block's offset.
+pub fn compress_blocks(
+    pixels: &[u8],
+    mut compressed: impl FnMut(u64, &[u8]) -> Vec<u8>,
+) -> Vec<u8> {
+    let mut bytes = Vec::new();
+    for (offset, block) in (0..).step_by(BLOCK as usize).zip(pixels.chunks(BLOCK as usize)) {
+        let block = compressed(offset, block);
+        bytes.extend((block.len() as u16).to_be_bytes());
+        bytes.extend(block);
+    }
+    bytes
+}
+
+/// As [`decompress`], for such blocks.
+#[must_use]
+pub fn decompress_blocks(
+    mut bytes: &[u8],
+    image_width: NonZeroU16,
+    max_len: usize,
+) -> Option<Vec<u8>> {
+    let mut pixels = Vec::new();
+    for _ in 0..max_len.div_ceil(BLOCK as usize) {
+        let Some((len, rest)) = bytes.split_first_chunk() else { break };
+        let (block, rest) = rest.split_at_checked(u16::from_be_bytes(*len).into())?;
+        pixels.extend(decompress(block, image_width, max_len - pixels.len())?);
+        bytes = rest;
+    }
+    bytes.is_empty().then_some(pixels)
 }
 
 /// Each value minus the one `distance` before it.

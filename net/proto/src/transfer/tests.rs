@@ -90,3 +90,25 @@ fn a_restart_keeps_the_blocks_of_an_unfinished_piece() {
     assert_eq!(schedule.received(), 3 * BLOCK);
     assert_eq!(schedule.next_request(Time(0)).unwrap().offset, 3 * BLOCK);
 }
+
+#[test]
+fn urgent_bytes_come_first_and_only_once() {
+    let mut schedule = Schedule::new(9 * PIECE + 5, NodeId([1; 32]));
+    schedule.set_holder(NodeId([2; 32]), &[]);
+    let wanted = [(7 * PIECE + 3 * BLOCK - 1, 2), (9 * PIECE, 5), (2 * PIECE + BLOCK, BLOCK)];
+    assert!(wanted.iter().all(|(offset, len)| !schedule.prioritize(*offset, *len)));
+    let first = Vec::from_iter(std::iter::from_fn(|| schedule.next_request(Time(0))));
+    let ranges = Vec::from_iter(first.iter().map(|request| (request.offset, request.len)));
+    assert_eq!(ranges, [(7 * PIECE + 2 * BLOCK, 2 * BLOCK), wanted[1], wanted[2]]);
+    let mut first = first.into_iter();
+    let mut bytes = 0;
+    while let Some(request) = first.next().or_else(|| schedule.next_request(Time(0))) {
+        bytes += request.len;
+        schedule
+            .arrived(request, Time(1))
+            .into_iter()
+            .for_each(|piece| schedule.verdict(piece, true));
+        assert!(schedule.prioritize(request.offset, request.len));
+    }
+    assert!(schedule.is_done() && bytes == 9 * PIECE + 5);
+}

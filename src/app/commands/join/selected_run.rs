@@ -18,7 +18,7 @@ use crate::{
     data::{PRIVATE, Reading, Source},
     events::{EventSink, NoteKind, notes::note},
     node::{
-        Announcement, Inputs,
+        Announcement, Arrival, Inputs,
         description::{
             aim,
             invitation::Invitation,
@@ -65,6 +65,8 @@ pub(super) struct SelectedRun {
     pub(super) ticket: Option<Ticket>,
     /// Its last checkpoints, if a helper has finished it.
     pub(super) fetched: Vec<(Checkpoint, Bytes)>,
+    /// The download of its photos.
+    pub(super) arrival: Option<Arc<Arrival>>,
 }
 
 impl SelectedRun {
@@ -79,6 +81,7 @@ impl SelectedRun {
             announcement: None,
             ticket: None,
             fetched: Vec::new(),
+            arrival: None,
         }
     }
 }
@@ -186,12 +189,16 @@ async fn load_existing(
     let is_resumed = kept.is_some();
     let is_complete = found.is_complete()
         || kept.as_ref().is_some_and(|kept| kept.is_complete() && kept.data().is_none());
+    let mut arrival = None;
     let inputs = match is_complete && skips_data(&found, args, given) {
         true => load_for_model(&found, kept.as_ref(), network, sink).await?,
-        false => load_run(found, kept, given, network, may_download, sink).await?.into(),
+        false => load_run(found, kept, given, network, may_download, Some(&mut arrival), sink)
+            .await?
+            .into(),
     };
     Ok(SelectedRun {
         is_resumed,
+        arrival,
         is_demonstration,
         announcement,
         ..SelectedRun::joined(inputs, name)

@@ -49,6 +49,9 @@ pub struct Manifest {
     /// Whether the samples are photos for fine-tuning, which may be larger than others and stay on disk.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     photos: bool,
+    /// The side at which the content has these photos, if they are enlarged when they are read.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    stored_side: Option<usize>,
     /// BLAKE3 of each piece, in hexadecimal digits.
     pieces: Vec<String>,
 }
@@ -68,6 +71,7 @@ impl Manifest {
             table: Vec::new(),
             backbone: None,
             photos: false,
+            stored_side: None,
             pieces: Vec::new(),
         }
     }
@@ -88,6 +92,24 @@ impl Manifest {
         Self { photos, ..self }
     }
 
+    pub(crate) fn with_stored_side(self, stored_side: Option<usize>) -> Self {
+        Self { stored_side, ..self }
+    }
+
+    pub(crate) fn stored_side(&self) -> Option<usize> {
+        self.stored_side
+    }
+
+    /// The bytes of a sample in the content.
+    pub(crate) fn stored_values(&self) -> usize {
+        self.stored_side.map_or(self.shape().values(), |side| 3 * side * side)
+    }
+
+    /// The bytes of all labels, with which the content begins.
+    pub(crate) fn labels_len(&self) -> u64 {
+        (u64::from(self.train) + u64::from(self.test)) * label::width(self.classes) as u64
+    }
+
     pub(crate) fn with_pieces(self, pieces: Vec<String>) -> Self {
         Self { pieces, ..self }
     }
@@ -96,7 +118,7 @@ impl Manifest {
     #[doc(hidden)]
     pub fn image_width(&self) -> Option<usize> {
         matches!(self.sample_kind(), SampleKind::Photos | SampleKind::Pixels)
-            .then_some(self.columns)
+            .then_some(self.stored_side.unwrap_or(self.columns))
     }
 
     /// What the samples are.
@@ -141,6 +163,7 @@ impl Manifest {
             && (1..=MAX_CLASSES).contains(&read.classes)
             && (read.names.is_empty() || read.names.len() == read.classes)
             && read.train > 0
+            && read.stored_side.is_none_or(|side| read.photos && (1..read.height).contains(&side))
             && (read.table.is_empty() || read.table.len() == dims.values())
             && read.table.iter().all(Column::is_sound)
             && read.backbone.iter().all(BackboneId::is_sound)
@@ -171,7 +194,7 @@ impl Manifest {
     /// Bytes of the content.
     pub fn content_len(&self) -> u64 {
         (u64::from(self.train) + u64::from(self.test))
-            * (label::width(self.classes) + self.shape().values()) as u64
+            * (label::width(self.classes) + self.stored_values()) as u64
     }
 
     pub(crate) fn piece_count(&self) -> usize {

@@ -149,7 +149,10 @@ impl Data {
     }
 
     fn of_manifest(kind: &str, outline: Manifest, splits: [Split; 2]) -> Self {
-        let outline = outline.with_counts(splits.each_ref().map(|split| split.count() as u32));
+        let stored_side = splits[0].stored_side().and(splits[1].stored_side());
+        let outline = outline
+            .with_stored_side(stored_side)
+            .with_counts(splits.each_ref().map(|split| split.count() as u32));
         Self::new(kind, outline.shape(), Some(outline), splits)
     }
 
@@ -160,11 +163,17 @@ impl Data {
         manifest: Manifest,
         store: SampleStore,
     ) -> io::Result<Option<Self>> {
-        Ok(pieces::verified(&manifest, store)?.map(|splits| {
-            let data = Self::of_manifest(kind, manifest.clone().with_pieces(Vec::new()), splits);
-            data.content.manifest.get_or_init(|| manifest);
-            data
-        }))
+        Ok(pieces::verified(&manifest, store)?
+            .map(|splits| Self::from_stored(kind, manifest, splits)))
+    }
+
+    fn from_stored(kind: &str, manifest: Manifest, mut splits: [Split; 2]) -> Self {
+        if manifest.stored_side().is_some() {
+            splits = splits.map(|split| split.enlarged(manifest.shape().height));
+        }
+        let data = Self::of_manifest(kind, manifest.clone().with_pieces(Vec::new()), splits);
+        data.content.manifest.get_or_init(|| manifest);
+        data
     }
 
     fn outline(&self) -> Option<&Manifest> {
@@ -190,8 +199,7 @@ impl Data {
         let outline = self.outline()?;
         offset.checked_add(len).filter(|end| *end <= outline.piece_len(number))?;
         let start = outline.piece_range(number).start + offset as u64;
-        let bytes =
-            pieces::read(&self.content.splits, self.shape().classes, start..start + len as u64);
+        let bytes = pieces::read(&self.content.splits, outline, start..start + len as u64);
         self.check().is_ok().then_some(bytes)
     }
 

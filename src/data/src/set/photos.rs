@@ -2,10 +2,14 @@
 
 use std::{panic::RefUnwindSafe, sync::Arc};
 
-use super::{Data, Split, manifest::Manifest};
+use super::{Data, Split, manifest::Manifest, pieces};
 use crate::{
-    error::DataError, frame::Frame, limits::threads, picture::enlarged, shape::Dims,
-    store::rows::StoredRows,
+    error::DataError,
+    frame::Frame,
+    limits::threads,
+    picture::enlarged,
+    shape::Dims,
+    store::{arriving::ArrivingContent, rows::StoredRows},
 };
 
 /// Images that are enlarged at a time.
@@ -88,7 +92,7 @@ impl Data {
         Ok(())
     }
 
-    /// The same labels and splits, with a photo for fine-tuning as each sample.
+    /// The same labels and splits, with a photo for fine-tuning as each sample. Smaller ones are enlarged when they are read.
     #[doc(hidden)]
     pub fn with_photos(&self, frame: Frame, photos: &StoredRows) -> Self {
         let dims = Dims { height: frame.side(), columns: frame.side(), channels: 3 };
@@ -98,10 +102,32 @@ impl Data {
         )
     }
 
+    /// Whether its photos are stored at less than their size.
+    #[doc(hidden)]
+    pub fn has_compact_photos(&self) -> bool {
+        self.outline().is_some_and(|outline| outline.stored_side().is_some())
+    }
+
+    /// A set that can be trained on while it is downloaded. Waits for its labels; `None` if they are wrong, or never come.
+    #[doc(hidden)]
+    pub fn from_arriving(
+        kind: &str,
+        manifest: Manifest,
+        content: &Arc<dyn ArrivingContent>,
+    ) -> Option<Self> {
+        pieces::arriving(&manifest, content).map(|splits| Self::from_stored(kind, manifest, splits))
+    }
+
     pub(super) fn with_rows(&self, outline: Manifest, rows: &StoredRows) -> Self {
         let parts = [(0, self.train_split()), (self.train_split().count(), self.test_split())];
         let splits = parts.map(|(first, split)| {
-            Split::stored(rows.select(first..first + split.count()), split.labels().to_vec())
+            let stored =
+                Split::stored(rows.select(first..first + split.count()), split.labels().to_vec());
+            if rows.width() < outline.shape().values() {
+                stored.enlarged(outline.shape().height)
+            } else {
+                stored
+            }
         });
         // Generated digits then count as plain arrays.
         let kind = if self.is_drawn() { "npz" } else { self.kind() };

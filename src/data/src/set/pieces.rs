@@ -10,6 +10,7 @@ use crate::{
     label,
     limits::{memory, threads},
     store::{
+        arriving::{ArrivingContent, ArrivingRows},
         records::{Place, SampleStore},
         rows::StoredRows,
     },
@@ -39,13 +40,15 @@ fn read_part(
 }
 
 /// A range of the content, as far as there is any.
-pub(super) fn read(splits: &[Split; 2], classes: usize, mut range: Range<u64>) -> Vec<u8> {
+pub(super) fn read(splits: &[Split; 2], manifest: &Manifest, mut range: Range<u64>) -> Vec<u8> {
+    let classes = manifest.shape().classes;
     let mut bytes = Vec::new();
     for split in splits {
         let labels = |samples| label::to_bytes(&split.labels()[samples], classes);
         read_part(&mut range, split.count(), label::width(classes), labels, &mut bytes);
     }
     for split in splits {
+        let split = split.as_stored(manifest.stored_side());
         read_part(
             &mut range,
             split.count(),
@@ -62,9 +65,7 @@ pub(super) fn hashed(manifest: &Manifest, splits: &[Split; 2]) -> Manifest {
     let splits = &splits.each_ref().map(Split::for_pass);
     let count = manifest.piece_count();
     let hash = |number| {
-        blake3::hash(&read(splits, manifest.shape().classes, manifest.piece_range(number)))
-            .to_hex()
-            .to_string()
+        blake3::hash(&read(splits, manifest, manifest.piece_range(number))).to_hex().to_string()
     };
     let readers = count.div_ceil(PIECES_PER_READER).min(MAX_READERS);
     let readers = if memory::require((5 * PIECE * readers) as u64).is_ok() { readers } else { 1 };
@@ -75,7 +76,7 @@ pub(super) fn hashed(manifest: &Manifest, splits: &[Split; 2]) -> Manifest {
 pub(super) fn verified(manifest: &Manifest, store: SampleStore) -> io::Result<Option<[Split; 2]>> {
     let shape = manifest.shape();
     let count = shape.train as usize + shape.test as usize;
-    let label_bytes = count * label::width(shape.classes);
+    let label_bytes = manifest.labels_len() as usize;
     memory::require((count * 3 * size_of::<Place>()) as u64)?;
     let mut labels = Vec::new();
     let mut places = Vec::with_capacity(count);
@@ -92,19 +93,39 @@ pub(super) fn verified(manifest: &Manifest, store: SampleStore) -> io::Result<Op
             return Ok(None);
         }
         labels.extend(unplaced.drain(..unplaced.len().min(label_bytes - labels.len())));
-        for sample in unplaced.chunks_exact(shape.values()) {
+        for sample in unplaced.chunks_exact(manifest.stored_values()) {
             places.push(Place::of(offset, sample));
             offset += sample.len() as u64;
         }
-        unplaced.drain(..unplaced.len() / shape.values() * shape.values());
+        unplaced.drain(..unplaced.len() / manifest.stored_values() * manifest.stored_values());
     }
     let labels = label::from_bytes(&labels, shape.classes);
     if places.len() != count || labels.iter().any(|label| usize::from(*label) >= shape.classes) {
         return Ok(None);
     }
-    let all =
-        Split::stored(StoredRows::from_places(Arc::new(store), places, shape.values()), labels);
+    let all = Split::stored(
+        StoredRows::from_places(Arc::new(store), places, manifest.stored_values()),
+        labels,
+    );
     Ok(Some([all.select(0..shape.train as usize), all.select(shape.train as usize..count)]))
+}
+
+/// The samples of content that is on its way. Waits for the labels.
+pub(super) fn arriving(
+    manifest: &Manifest,
+    content: &Arc<dyn ArrivingContent>,
+) -> Option<[Split; 2]> {
+    let shape = manifest.shape();
+    let mut train = label::from_bytes(&content.read(0..manifest.labels_len()).ok()?, shape.classes);
+    if train.iter().any(|label| usize::from(*label) >= shape.classes) {
+        return None;
+    }
+    let test = train.split_off(shape.train as usize);
+    let width = manifest.stored_values();
+    Some([(0, train), (u64::from(shape.train), test)].map(|(before, labels)| {
+        let start = manifest.labels_len() + before * width as u64;
+        Split::arriving(ArrivingRows::new(Arc::clone(content), start, width), labels)
+    }))
 }
 
 #[cfg(test)]

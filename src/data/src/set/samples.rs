@@ -11,11 +11,14 @@ use ndarray::Array2;
 
 use crate::{
     digits::Digits,
+    frame::Frame,
     images::{Images, gather_in},
     label::{self, Label},
     limits::memory,
+    picture::rescaled,
     split::order::Sample,
     store::{
+        arriving::ArrivingRows,
         records::cache_size,
         rows::{LostSampleError, StoredRows},
     },
@@ -32,7 +35,21 @@ pub struct Split {
 enum Rows {
     Loaded(Images),
     Stored(StoredRows),
-    Generated { digits: Digits, images: OnceLock<Images> },
+    Arriving {
+        rows: ArrivingRows,
+        images: OnceLock<Images>,
+    },
+    /// Small photos, which are enlarged whenever they are read.
+    Enlarged {
+        small: Split,
+        from: Frame,
+        to: Frame,
+        images: OnceLock<Images>,
+    },
+    Generated {
+        digits: Digits,
+        images: OnceLock<Images>,
+    },
 }
 
 impl Split {
@@ -53,6 +70,42 @@ impl Split {
             rows.select(samples.iter().map(|sample| sample.row)),
             samples.iter().map(|sample| sample.label).collect(),
         )
+    }
+
+    pub(super) fn arriving(rows: ArrivingRows, labels: Vec<Label>) -> Self {
+        Self::of(Rows::Arriving { rows, images: OnceLock::new() }, labels)
+    }
+
+    /// The same photos at this side.
+    pub(super) fn enlarged(self, side: usize) -> Self {
+        let from = Frame::whole((self.width() / 3).isqrt());
+        let labels = self.labels.clone();
+        Self::of(
+            Rows::Enlarged { small: self, from, to: Frame::whole(side), images: OnceLock::new() },
+            labels,
+        )
+    }
+
+    /// The side of its photos before they are enlarged.
+    pub(super) fn stored_side(&self) -> Option<usize> {
+        if let Rows::Enlarged { from, .. } = &*self.rows { Some(from.side()) } else { None }
+    }
+
+    /// The samples as the content of a set has them, whose photos have `stored_side`.
+    pub(super) fn as_stored(&self, stored_side: Option<usize>) -> &Self {
+        if let (Rows::Enlarged { small, .. }, Some(_)) = (&*self.rows, stored_side) {
+            small
+        } else {
+            self
+        }
+    }
+
+    /// If the set is still being downloaded, these samples come first.
+    #[doc(hidden)]
+    pub fn prioritize(&self, samples: &[usize]) {
+        if let Rows::Arriving { rows, .. } = &*self.as_stored(self.stored_side()).rows {
+            rows.prioritize(samples);
+        }
     }
 
     pub(crate) fn generated(digits: Digits, count: u32) -> Self {
@@ -84,8 +137,16 @@ impl Split {
         &self,
         samples: impl IntoIterator<Item = usize, IntoIter: ExactSizeIterator>,
     ) -> Images {
-        if let Some(rows) = self.on_disk().filter(|rows| !rows.is_cached()) {
-            return rows.read(samples.into_iter());
+        match &*self.rows {
+            Rows::Stored(rows) if !rows.is_cached() => return rows.read(samples.into_iter()),
+            Rows::Arriving { rows, .. } => return rows.read(&Vec::from_iter(samples)),
+            Rows::Enlarged { small, from, to, .. } => {
+                let photos = Vec::from_iter(
+                    small.read(samples).rows().map(|photo| rescaled(photo, *from, *to)),
+                );
+                return Images { width: to.values(), pixels: photos.concat() };
+            }
+            Rows::Stored(_) | Rows::Loaded(_) | Rows::Generated { .. } => {}
         }
         let all = self.images(1);
         let samples = samples.into_iter();
@@ -123,7 +184,12 @@ impl Split {
     }
 
     pub(crate) fn width(&self) -> usize {
-        self.on_disk().map_or_else(|| self.images(1).width, StoredRows::width)
+        match &*self.rows {
+            Rows::Stored(rows) => rows.width(),
+            Rows::Arriving { rows, .. } => rows.width(),
+            Rows::Enlarged { to, .. } => to.values(),
+            Rows::Loaded(_) | Rows::Generated { .. } => self.images(1).width,
+        }
     }
 
     /// All samples in memory.
@@ -131,6 +197,9 @@ impl Split {
         match &*self.rows {
             Rows::Loaded(images) => images,
             Rows::Stored(rows) => rows.all(),
+            Rows::Arriving { images, .. } | Rows::Enlarged { images, .. } => {
+                images.get_or_init(|| self.read(0..self.count()))
+            }
             Rows::Generated { digits, images } => {
                 images.get_or_init(|| digits.images(self.count() as u32, threads))
             }
@@ -144,13 +213,16 @@ impl Split {
         may_cache: bool,
         old: Array2<f32>,
     ) -> Array2<f32> {
-        match self.on_disk().filter(|rows| !may_cache || rows.cached().is_none()) {
-            Some(rows) => {
-                let read = rows.read(samples.iter().map(|sample| *sample as usize));
-                gather_in(old, &read, &Vec::from_iter(0..samples.len() as u32))
-            }
-            None => gather_in(old, self.images(threads), samples),
+        let is_in_memory = match &*self.rows {
+            Rows::Stored(rows) => may_cache && rows.cached().is_some(),
+            Rows::Arriving { .. } | Rows::Enlarged { .. } => false,
+            Rows::Loaded(_) | Rows::Generated { .. } => true,
+        };
+        if is_in_memory {
+            return gather_in(old, self.images(threads), samples);
         }
+        let read = self.read(samples.iter().map(|sample| *sample as usize));
+        gather_in(old, &read, &Vec::from_iter(0..samples.len() as u32))
     }
 
     pub(super) fn select(&self, samples: impl ExactSizeIterator<Item = usize> + Clone) -> Self {
@@ -179,14 +251,21 @@ impl Split {
     pub(super) fn loaded_bytes(&self) -> u64 {
         let loaded = match &*self.rows {
             Rows::Loaded(images) => Some(images),
-            Rows::Generated { images, .. } => images.get(),
+            Rows::Generated { images, .. }
+            | Rows::Arriving { images, .. }
+            | Rows::Enlarged { images, .. } => images.get(),
             Rows::Stored(_) => None,
         };
         loaded.map_or(0, |images| images.pixels.len() as u64)
     }
 
     pub(super) fn check(&self) -> Result<(), LostSampleError> {
-        self.on_disk().map_or(Ok(()), StoredRows::check)
+        match &*self.rows {
+            Rows::Stored(rows) => rows.check(),
+            Rows::Arriving { rows, .. } => rows.check(),
+            Rows::Enlarged { small, .. } => small.check(),
+            Rows::Loaded(_) | Rows::Generated { .. } => Ok(()),
+        }
     }
 }
 

@@ -19,7 +19,7 @@ use crate::{
 /// A sample of a set on disk could not be read.
 #[derive(Clone, Debug, thiserror::Error)]
 #[error("the samples in the cache cannot be read any more ({0}); run the command again")]
-pub struct LostSampleError(String);
+pub struct LostSampleError(pub(super) String);
 
 /// The bytes that are read at a time to fill the cache.
 const WINDOW: u64 = 1 << 20;

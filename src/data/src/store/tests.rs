@@ -67,7 +67,7 @@ fn too_many_samples_are_refused_before_any_is_written() {
 
 #[test]
 fn sorted_runs_have_the_same_samples() {
-    let rows = super::rows::StoredRows::from_bytes(Vec::from_iter(0..=254), 5);
+    let rows = StoredRows::from_bytes(Vec::from_iter(0..=254), 5);
     assert!(rows.in_sorted_runs(100).is_none());
     let shuffled = rows.select((0..70).map(|at| at * 13 % 51));
     for run_bytes in [0, 300, 1 << 20] {

@@ -5,7 +5,7 @@
 pub(super) mod served_set;
 
 use std::sync::{
-    Arc,
+    Arc, Weak,
     atomic::{AtomicBool, Ordering},
 };
 
@@ -15,6 +15,7 @@ use ffp2p_proto::{BlobRef, Hash, NodeId, speed_test_len};
 
 use self::served_set::ServedSet;
 use super::{
+    arrival::Arrival,
     fetch_log::{FetchLog, Fetched},
     weights::ServedWeights,
 };
@@ -36,6 +37,8 @@ pub(crate) struct Demand {
 pub(crate) struct Serving {
     store: Arc<dyn BlobSource>,
     set: Option<ServedSet>,
+    /// Its download, if the node has started before the end of that.
+    arrival: Weak<Arrival>,
     /// The initial model.
     start: Option<(Hash, Bytes)>,
     weights: ServedWeights,
@@ -69,7 +72,16 @@ impl Serving {
         let baseline = spec.baseline().map(|baseline| blob_of(&baseline.file).hash);
         let demand = Arc::default();
         let log = Arc::default();
-        Self { store, set, start, weights, baseline, demand, log }
+        Self { store, set, arrival: Weak::new(), start, weights, baseline, demand, log }
+    }
+
+    pub(crate) fn with_arrival(self, arrival: Weak<Arrival>) -> Self {
+        Self { arrival, ..self }
+    }
+
+    /// Asks the set's download, if that is still going on. The set itself would wait for what it lacks.
+    fn ask_download<T>(&self, ask: impl FnOnce(&dyn BlobSource) -> T) -> Option<T> {
+        self.arrival.upgrade()?.unfinished().map(ask)
     }
 
     pub(crate) fn log(&self) -> Arc<FetchLog> {
@@ -99,7 +111,9 @@ impl BlobSource for Serving {
 
     fn part(&self, hash: &Hash, offset: u64, len: u32) -> Option<Bytes> {
         if let Some(set) = self.set(hash) {
-            return set.part(offset, len);
+            return self
+                .ask_download(|download| download.part(hash, offset, len))
+                .unwrap_or_else(|| set.part(offset, len));
         }
         match self.model(hash).or_else(|| speed_test(hash)) {
             Some(file) => cut(&file, offset, len),
@@ -110,8 +124,20 @@ impl BlobSource for Serving {
     fn index(&self, file: BlobRef) -> Option<Bytes> {
         match self.set(&file.hash) {
             Some(set) => Some(set.manifest_page(file)),
-            None => index_of(file.size, |offset, len| self.part(&file.hash, offset, len)),
+            None => index_of(file.size, |offset, len| self.part(&file.hash, offset, len)).or_else(
+                || {
+                    self.ask_download(|_| None)
+                        .unwrap_or_else(|| self.set.as_ref()?.block_index(&file.hash))
+                },
+            ),
         }
+    }
+
+    fn missing_pieces(&self, file: &Hash) -> Option<Bytes> {
+        let of_download = self
+            .set(file)
+            .and_then(|_| self.ask_download(|download| download.missing_pieces(file)));
+        of_download.unwrap_or_else(|| self.part(file, 0, 0))
     }
 
     fn image_width(&self, hash: &Hash) -> Option<usize> {

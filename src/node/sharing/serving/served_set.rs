@@ -1,6 +1,9 @@
 //! A data set as a file, whose name is the hash of its manifest.
 
+use std::collections::BTreeMap;
+
 use bytes::Bytes;
+use ffp2p_net::block_index_of;
 use ffp2p_proto::{BlobRef, Hash};
 
 use crate::{
@@ -16,16 +19,20 @@ pub(crate) struct ServedSet {
     data: Data,
     hash: Hash,
     manifest: Bytes,
+    /// The number of each piece.
+    pieces: BTreeMap<Hash, usize>,
 }
 
 impl ServedSet {
     /// `None` if the set cannot be shared.
     pub(crate) fn new(data: &Data) -> Option<Self> {
         let manifest = data.manifest()?.to_bytes();
+        let pieces = data.manifest()?.hashes().map(Hash).zip(0..).collect();
         (manifest.len() <= MAX_MANIFEST).then(|| Self {
             data: data.clone(),
             hash: Hash::of(&manifest),
             manifest: manifest.into(),
+            pieces,
         })
     }
 
@@ -39,6 +46,16 @@ impl ServedSet {
 
     pub(crate) fn manifest_page(&self, asked: BlobRef) -> Bytes {
         page(&self.manifest, asked)
+    }
+
+    /// What verifies the blocks of the piece with this hash.
+    pub(super) fn block_index(&self, piece: &Hash) -> Option<Bytes> {
+        let number = *self.pieces.get(piece)?;
+        Some(block_index_of(&self.data.piece(
+            number,
+            0,
+            self.data.manifest()?.piece_len(number),
+        )?))
     }
 
     pub(crate) fn image_width(&self) -> Option<usize> {

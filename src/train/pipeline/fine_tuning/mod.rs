@@ -194,6 +194,7 @@ impl Pipeline<'_> {
             &self.request.source,
             images,
             Frame::whole(side).squeezed(is_squeezed),
+            !settings.is_federated() && settings.compact_photos.unwrap_or(settings.may_adapt()),
         )?;
         let spec = settings.crop(!is_squeezed).build(&data).map_err(SpecArgsError::Spec)?;
         if spec.network.layers.pretrained() != Some(network.pretrained) {

@@ -181,15 +181,21 @@ impl<'a> Reader<'a> {
         source: &Source,
         images: &Data,
         frame: Frame,
+        may_compact: bool,
     ) -> Result<Data, FeaturesError> {
         let mut watch = self.progress.watch(Stage::Resize);
-        let key = format!("{:?} photos {frame:?}", source.clone().anywhere());
+        let kind = if may_compact { "compact photos" } else { "photos" };
+        let key = format!("{:?} {kind} {frame:?}", source.clone().anywhere());
         let cache = Cache::of_user().ok();
         let cached = cache.as_ref().map(|cache| DecodedSet::new(cache, &key, stamp_of(images)));
         let photos = match cached.as_ref().and_then(DecodedSet::samples) {
             Some(photos) => photos,
             None => {
                 let reduced = backbone::reduce(images, source, frame, &mut watch)?;
+                let reduced = may_compact
+                    .then(|| backbone::compact(images, &reduced, frame))
+                    .flatten()
+                    .unwrap_or(reduced);
                 cached
                     .and_then(|cached| cached.save(&reduced, has_unfinished_run))
                     .unwrap_or(reduced)

@@ -3,6 +3,8 @@
 //! Rule: honest checkpoints of one shard and step are equal, so the first one learned wins. Only a
 //! federated run can have two, and [`Checkpoints::unseats`] orders them.
 
+mod whole_steps;
+
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use crate::{Checkpoint, Hash, MAX_CHECKPOINTS_PER_SHARD, NodeId, ShardId};
@@ -41,8 +43,6 @@ pub(crate) struct Checkpoints {
     shards: BTreeMap<ShardId, BTreeMap<u64, Entry>>,
     /// Blobs that did not decode. They are not learned from others again.
     unreadable: VecDeque<Unreadable>,
-    /// The blobs on their way here. On a weak link, a holder drops a checkpoint long before it has arrived.
-    in_flight: BTreeSet<Hash>,
     /// Counts the times that a holder was added or removed.
     updates: u64,
 }
@@ -50,10 +50,6 @@ pub(crate) struct Checkpoints {
 impl Checkpoints {
     pub(super) fn updates(&self) -> u64 {
         self.updates
-    }
-
-    pub(super) fn set_in_flight(&mut self, hashes: BTreeSet<Hash>) {
-        self.in_flight = hashes;
     }
 
     fn is_unreadable(&self, checkpoint: &Checkpoint) -> bool {
@@ -136,10 +132,8 @@ impl Checkpoints {
     }
 
     /// Removes `holder` from the checkpoints that its heartbeat omits. A truncated list names the
-    /// newest of each shard, and says nothing about older ones. A checkpoint in flight stays if the
-    /// holder has only moved on.
+    /// newest of each shard, and says nothing about older ones.
     pub(crate) fn replace(&mut self, holder: NodeId, held: &[Checkpoint], are_all: bool) {
-        let in_flight = self.in_flight.clone();
         self.remove_holder(holder, |known| {
             let mut of_shard = held.iter().filter(|listed| listed.shard == known.shard);
             let oldest_listed = of_shard.clone().map(|listed| listed.step).min();
@@ -147,9 +141,7 @@ impl Checkpoints {
             let is_same = |listed: &Checkpoint| {
                 listed.step == known.step && listed.blob.hash == known.blob.hash
             };
-            let is_arriving = in_flight.contains(&known.blob.hash)
-                && of_shard.clone().any(|listed| listed.step > known.step);
-            !is_older && !is_arriving && !of_shard.any(is_same)
+            !is_older && !of_shard.any(is_same)
         });
     }
 
@@ -193,8 +185,7 @@ impl Checkpoints {
     }
 
     /// Bounds the checkpoints that only others hold. The newest and oldest stay and the rest are
-    /// thinned evenly, so that no rollback is long. Up to `most` wanted ones per shard are exempt, and
-    /// so are those in flight.
+    /// thinned evenly, so that no rollback is long. Up to `most` wanted ones per shard are exempt.
     pub(crate) fn trim(
         &mut self,
         me: NodeId,
@@ -202,10 +193,7 @@ impl Checkpoints {
         most: impl Fn(ShardId) -> usize,
     ) {
         for (&of, shard) in &mut self.shards {
-            let others = shard.iter().filter(|(_, entry)| {
-                !entry.holders.contains(&me)
-                    && !self.in_flight.contains(&entry.checkpoint.blob.hash)
-            });
+            let others = shard.iter().filter(|(_, entry)| !entry.holders.contains(&me));
             let (wanted, mut steps): (Vec<u64>, Vec<u64>) =
                 others.map(|(&step, _)| step).partition(|&step| is_wanted(of, step));
             steps.extend(wanted.iter().rev().skip(most(of)));

@@ -267,20 +267,6 @@ fn foreign_provenance_only_fills_gaps() {
 }
 
 #[test]
-fn a_checkpoint_is_kept_even_if_its_maker_drops_it_during_the_transfer() {
-    let mut scene = Scene::new(by_chapter(chain(1, 1_000, 10)));
-    let sent = checkpoint(0, 20);
-    scene.learn(A, [checkpoint(0, 10), sent]);
-    scene.known.publish_in_flight([sent.blob.hash].into());
-    scene.learn(A, (3..=90).map(|chapter| checkpoint(0, 10 * chapter)));
-    let moved_on = crate::Heartbeat { held: vec![checkpoint(0, 900)], ..heartbeat() };
-    scene.known.learn_status(A, moved_on, &mut scene.out);
-    assert_eq!(steps_known(&scene, 0), [20, 900]);
-    scene.known.fetched(sent.blob.hash, &mut scene.out);
-    assert!(scene.known.holds(S0, 20));
-}
-
-#[test]
 fn progress_goes_back_when_chapters_are_lost_with_a_peer() {
     let mut scene = Scene::new(by_chapter(chain(1, 1_000, 10)));
     scene.learn(B, [checkpoint(0, 20)]);

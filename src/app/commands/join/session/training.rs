@@ -89,7 +89,8 @@ impl Session {
             durability,
         };
         announcement.into_iter().for_each(|announcement| self.runtime.block_on(announcement.end()));
-        let launch = Launch { inputs: inputs.clone(), is_demonstration, fetched };
+        let arrival = selected.arrival.as_ref().map(std::sync::Arc::downgrade).unwrap_or_default();
+        let launch = Launch { arrival, inputs: inputs.clone(), is_demonstration, fetched };
         let mut started =
             self.runtime.block_on(Node::launch(launch, self.network.clone(), settings, sink))?;
         if node.output.has_page() && !exit_when_done {

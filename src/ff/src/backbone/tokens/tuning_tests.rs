@@ -130,7 +130,9 @@ fn trained(spec: &NetworkSpec, steps: u64, workers: &dyn Workers) -> Network {
 fn tuning_learns_and_its_bytes_are_pinned_on_any_threads() {
     let spec = spec();
     let network = trained(&spec, spec.steps, &Inline);
-    assert!(network == trained(&spec, spec.steps, &Scoped(3)));
+    for threads in [3, 16] {
+        assert!(network == trained(&spec, spec.steps, &Scoped(threads)));
+    }
     assert_eq!(Answers::labels(&network.answer(&photos(), false, &Inline).softmax), labels());
     if Rounding::measured().is_usual() {
         assert_eq!(&network.model_hash().to_hex()[..16], "65950b966448c9ad");

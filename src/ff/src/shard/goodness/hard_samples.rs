@@ -101,13 +101,7 @@ mod tests {
             goodness::gradients(flat_mut(&mut gradients), &scores, 1.0, &peer_term, &Inline);
 
             let weights = goodness::sample_weights(&scores, 7);
-            let hard = HardSamples::select(
-                &weights,
-                &inputs,
-                &gradients,
-                buffers,
-                &crate::numerics::Inline,
-            );
+            let hard = HardSamples::select(&weights, &inputs, &gradients, buffers, &Inline);
             let found = hard.backward().inputs.t().dot(&hard.backward().gradients);
             let exact = inputs.t().dot(&gradients);
             let error = ((found - &exact).pow2().sum() / exact.pow2().sum()).sqrt();

@@ -1,15 +1,20 @@
 //! The file that is being downloaded. Its verified pieces are served to peers at once.
 
+mod blocks;
+#[cfg(test)]
+mod tests;
+
 use std::io;
 
 use bytes::Bytes;
 use ffp2p_net::BlobSource;
 use ffp2p_proto::{
     BlobRef, Hash,
-    transfer::{PIECE, Schedule},
+    transfer::{BLOCK, PIECE, Schedule},
 };
 use parking_lot::Mutex;
 
+pub(super) use self::blocks::BlockIndexes;
 use super::{manifest_pages::page, spool::Spool};
 
 /// Tells whether these are the bytes of the piece with this number.
@@ -24,11 +29,45 @@ pub(super) struct Unfinished {
     pub(super) image_width: Option<usize>,
     pub(super) spool: Spool,
     pub(super) schedule: Schedule,
+    pub(super) blocks: BlockIndexes,
 }
 
 impl Unfinished {
     pub(super) fn read_piece(&mut self, number: usize) -> io::Result<Vec<u8>> {
         self.spool.read(number as u64 * PIECE, self.schedule.piece_len(number))
+    }
+
+    /// Asks for these bytes of one piece, and for what verifies them. Returns whether the bytes are here.
+    pub(super) fn prioritize(&mut self, offset: u64, len: u64) -> bool {
+        if !self.schedule.is_verified(offset, len) {
+            self.blocks.want((offset / PIECE) as usize);
+        }
+        self.schedule.prioritize(offset, len)
+    }
+
+    /// The same bytes, once they are verified.
+    pub(super) fn read_early(&mut self, offset: u64, len: u64) -> io::Result<Option<Vec<u8>>> {
+        if self.schedule.is_verified(offset, len) {
+            return self.spool.read(offset, len).map(Some);
+        }
+        if !self.prioritize(offset, len) {
+            return Ok(None);
+        }
+        let piece = (offset / PIECE) as usize;
+        let piece_start = offset - offset % PIECE;
+        let piece_len = self.schedule.piece_len(piece);
+        let start = offset - offset % BLOCK;
+        let end = (offset + len).next_multiple_of(BLOCK).min(piece_start + piece_len);
+        let bytes = self.spool.read(start, end - start)?;
+        match self.blocks.verify(piece, (offset % PIECE / BLOCK) as usize, &bytes) {
+            Some(true) => {
+                return Ok(Some(bytes[(offset - start) as usize..][..len as usize].to_vec()));
+            }
+            None if self.schedule.whole_holder().is_some() => {}
+            // The whole piece needs no index, and shows who has lied.
+            Some(false) | None => _ = self.schedule.prioritize(piece_start, piece_len),
+        }
+        Ok(None)
     }
 
     /// Takes over what an earlier process has written.

@@ -1,0 +1,180 @@
+//! The photos of a tuning, which a helper trains on while they are downloaded. Those of its next task come first.
+//!
+//! Rule: a reader gets only verified bytes. It waits for them until the download fails or is dropped.
+
+use std::{
+    ops::Range,
+    panic::RefUnwindSafe,
+    sync::{Arc, OnceLock},
+    thread,
+    time::Duration,
+};
+
+use bytes::Bytes;
+use ffp2p_net::{BlobSource, Config, RunInfo};
+use ffp2p_proto::transfer::PIECE;
+use parking_lot::Mutex;
+use tokio::{
+    sync::mpsc,
+    task::{JoinSet, spawn_blocking},
+    time::Instant,
+};
+
+use super::{fetching::fetch_set_into, incoming::Incoming};
+use crate::{
+    cache::SharingError,
+    data::{ArrivingContent, Data, SampleKind, kind_of, manifest::Manifest},
+    events::{Event, EventSink, notes::note},
+};
+
+/// A download that ends within this time is simply waited for.
+const PATIENCE: Duration = Duration::from_secs(3);
+const POLL: Duration = Duration::from_millis(20);
+const MAX_EVENTS: usize = 64;
+
+#[derive(Debug, Default)]
+struct Content {
+    incoming: Arc<Incoming>,
+    /// The whole set, or why there is none.
+    outcome: OnceLock<Result<Data, String>>,
+}
+
+// A panic cannot make unverified bytes readable.
+impl RefUnwindSafe for Content {}
+
+/// The offset and the length of each part of a range that lies in one piece.
+fn by_piece(Range { start, end }: Range<u64>) -> impl Iterator<Item = (u64, u64)> {
+    (start / PIECE..end.div_ceil(PIECE)).map(move |piece| {
+        let offset = start.max(piece * PIECE);
+        (offset, end.min((piece + 1) * PIECE) - offset)
+    })
+}
+
+impl Content {
+    fn try_read(&self, offset: u64, len: u64) -> Result<Option<Vec<u8>>, String> {
+        if let Some(outcome) = self.outcome.get() {
+            let data = outcome.as_ref()?;
+            let bytes =
+                data.piece((offset / PIECE) as usize, (offset % PIECE) as usize, len as usize);
+            return bytes.map(Some).ok_or_else(|| "their file has changed".to_owned());
+        }
+        let mut file = self.incoming.0.lock();
+        file.as_mut()
+            .map_or(Ok(None), |file| file.read_early(offset, len))
+            .map_err(|error| error.to_string())
+    }
+
+    fn index(&self) -> Option<Bytes> {
+        Some(self.incoming.0.lock().as_ref()?.index.clone())
+    }
+
+    /// Waits for the labels. `None` unless the set is one of photos.
+    fn early_set(self: Arc<Self>, id: &str) -> Option<Data> {
+        let manifest = Manifest::read(&self.index()?)
+            .filter(|manifest| manifest.sample_kind() == SampleKind::Photos)?;
+        Data::from_arriving(kind_of(id), manifest, &(self as Arc<dyn ArrivingContent>))
+            .filter(|data| data.id() == id)
+    }
+}
+
+impl ArrivingContent for Content {
+    fn prioritize(&self, range: Range<u64>) {
+        if let Some(file) = &mut *self.incoming.0.lock() {
+            by_piece(range).for_each(|(offset, len)| _ = file.prioritize(offset, len));
+        }
+    }
+
+    fn read(&self, range: Range<u64>) -> Result<Vec<u8>, String> {
+        let mut bytes = Vec::new();
+        for (offset, len) in by_piece(range) {
+            bytes.extend(loop {
+                match self.try_read(offset, len)? {
+                    Some(part) => break part,
+                    None => thread::sleep(POLL),
+                }
+            });
+        }
+        Ok(bytes)
+    }
+}
+
+/// A download in the background. Dropping it ends the download, which can be resumed, and fails its readers.
+#[derive(Debug)]
+pub(crate) struct Arrival {
+    content: Arc<Content>,
+    task: JoinSet<Result<Data, SharingError>>,
+    events: Mutex<mpsc::Receiver<Event>>,
+}
+
+impl Drop for Arrival {
+    fn drop(&mut self) {
+        self.content.outcome.get_or_init(|| Err("their download was given up".to_owned()));
+        // Releases the lock on the file.
+        self.content.incoming.0.lock().take();
+    }
+}
+
+impl Arrival {
+    pub(crate) fn start(id: &str, run: RunInfo, network: &Config) -> Self {
+        let (sender, events) = mpsc::channel(MAX_EVENTS);
+        let content = Arc::<Content>::default();
+        let filled = Arc::clone(&content);
+        let id = id.to_owned();
+        let network = network.clone();
+        let mut task = JoinSet::new();
+        task.spawn(async move {
+            let mut sink = |event: &Event| drop(sender.try_send(event.clone()));
+            let fetched =
+                fetch_set_into(Arc::clone(&filled.incoming), &id, run, &network, &mut sink).await;
+            filled.outcome.get_or_init(|| fetched.as_ref().cloned().map_err(ToString::to_string));
+            fetched
+        });
+        Self { content, task, events: Mutex::new(events) }
+    }
+
+    /// The set, as soon as training can begin.
+    pub(crate) async fn data(
+        &mut self,
+        id: &str,
+        sink: &mut dyn EventSink,
+    ) -> Result<Data, SharingError> {
+        let content = Arc::clone(&self.content);
+        let id = id.to_owned();
+        let began = Instant::now();
+        let mut early = std::pin::pin!(async move {
+            while began.elapsed() < PATIENCE || content.index().is_none() {
+                tokio::time::sleep(POLL).await;
+            }
+            let Ok(Some(data)) = spawn_blocking(move || content.early_set(&id)).await else {
+                return std::future::pending().await;
+            };
+            data
+        });
+        loop {
+            tokio::select! {
+                            biased;
+                            Some(event) = self.events.get_mut().recv() => sink.on_event(&event),
+                            Some(fetched) = self.task.join_next() => return fetched.map_err(|_| SharingError::Stopped)?,
+                            data = &mut early => {
+                                note(sink, "starting now: the photos of each task come first, and the rest follow");
+                                return Ok(data);
+                            }
+            }
+        }
+    }
+
+    /// The verified pieces, as long as some are missing.
+    pub(super) fn unfinished(&self) -> Option<&dyn BlobSource> {
+        self.content.outcome.get().is_none().then_some(&*self.content.incoming)
+    }
+
+    /// The download's notes since the last call. A running node shows its own progress instead of the download's.
+    pub(crate) fn take_notes(&self) -> Vec<String> {
+        let events = std::iter::from_fn(|| self.events.lock().try_recv().ok());
+        events
+            .filter_map(
+                |event| if let Event::Note { message } = event { Some(message) } else { None },
+            )
+            .collect()
+    }
+}
