@@ -40,7 +40,7 @@ pub(crate) enum Command {
     Describe(Progress),
     SetContribution(Contribution),
     FetchContribution(NodeId, oneshot::Sender<Contribution>),
-    Post(Bytes),
+    Post(Bytes, BTreeMap<NodeId, Bytes>),
     FetchBulletin(NodeId, oneshot::Sender<Bytes>),
     Report(oneshot::Sender<Report>),
 }
@@ -161,7 +161,12 @@ impl Handle {
     /// Replaces this node's bulletin: bytes of the application's choice, which every member of the run can read.
     /// One of more than [`MAX_BULLETIN`](crate::MAX_BULLETIN) bytes is never delivered.
     pub fn post(&self, bulletin: Bytes) {
-        self.queue(Command::Post(bulletin));
+        self.post_each(bulletin, BTreeMap::new());
+    }
+
+    /// The same, but these members each read their own.
+    pub fn post_each(&self, for_others: Bytes, own: BTreeMap<NodeId, Bytes>) {
+        self.queue(Command::Post(for_others, own));
     }
 
     /// Waits for the bulletin of a member of the run; `None` if it does not answer.

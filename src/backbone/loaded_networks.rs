@@ -21,7 +21,7 @@ static LOADED: Mutex<Vec<(BackboneId, Arc<FrozenNetwork>)>> = Mutex::new(Vec::ne
 const THREAD_BYTES: u64 = 24 << 20;
 
 /// All cores, as far as a quarter of the free memory allows.
-pub(super) fn feature_threads() -> usize {
+pub(crate) fn feature_threads() -> usize {
     let most = room().map_or(usize::MAX, |room| (room / 4 / THREAD_BYTES) as usize);
     Pool::default_threads(1).min(most).max(1)
 }

@@ -49,11 +49,13 @@ pub(crate) use extraction::forget_photos;
 pub(crate) use extraction::{
     extract_some, extract_with,
     pending_features::PendingFeatures,
+    speed::HelperSpeed,
     team::{MAX_PIECE_BYTES, Team},
     with_help::{Help, OverlappedStep},
 };
 pub(crate) use frozen_weights::attach_frozen;
 pub(crate) use hub_file::{HubFile, blob_of, compact_blob, initial_weights};
+pub(crate) use loaded_networks::feature_threads;
 pub(crate) use names::{Fallback, default_weights, resnet_weights, resolve, unpinned_names};
 pub(crate) use reduction::{compact, reduce};
 pub use weights::Backbone;

@@ -139,6 +139,8 @@ pub(crate) enum Report {
         audits: Audits,
         /// The other members.
         peers: Vec<PeerStatus>,
+        /// Whether the run would go on without its oldest worker.
+        first_can_leave: bool,
         /// The names of the helpers that wait for a run.
         idle_helpers: Vec<String>,
         /// The ids of the latest runs that were stopped.

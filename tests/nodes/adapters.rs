@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use crate::{
     commands::features::{on, write_many_photos},
-    support::{Node, Outcome, events, said},
+    support::{Node, Outcome, events, grey_png, said, says},
 };
 
 const SMALL: &str =
@@ -147,5 +147,84 @@ fn a_tuning_that_does_not_win_ends_with_the_quick_model_everywhere() {
         last(&run(folder, "fourth", from_store), "saved")["model"],
         *model,
         "it needs no cache"
+    );
+}
+
+#[test]
+#[ignore = "long: run by .ci/run"]
+fn a_helper_trains_on_the_photos_that_it_has_and_survives_the_death_of_their_owner() {
+    let folder = weights_and_photos();
+    let folder = folder.path();
+    write_many_photos(folder, 1600);
+    let spec =
+        format!("{SMALL} --compare=false --epochs=1 --branches=2 --factored-moments --delta=u4");
+    // It also gives the helper the weights, but not these photos.
+    write_many_photos(&folder.join("few"), 20);
+    last(&run(folder, "helper", &format!("train {}", spec.replace(":pets", ":few/pets"))), "done");
+    let mut helper = join(folder, "helper", "--json --wait --limit-mbit=2");
+    let flags = format!("{spec} --store=store");
+    let mut owner = join(folder, "owner", &flags);
+    helper.wait_for("an early start", says("the photos of each task come first"));
+    helper.wait("ready");
+    let status = last(&run(folder, "owner", "status --json --no-mdns"), "status");
+    assert_eq!(status["first_can_leave"], false, "{status}");
+    owner.signal("-KILL");
+    helper.wait("training");
+    owner = join(folder, "owner", &flags);
+    let alone = last(&run(folder, "third", &format!("train {spec}")), "done");
+    for node in [&mut owner, &mut helper] {
+        assert_eq!(node.wait("done")["model"], alone["model"]);
+    }
+}
+
+#[test]
+#[ignore = "long: run by .ci/run"]
+fn small_photos_give_the_same_weights_at_their_own_size() {
+    let folder = weights_and_photos();
+    let folder = folder.path();
+    let mut stream = Key::new(3, Purpose::Data).stream();
+    for number in 0..40 {
+        let file = format!("pets/{}/{number}.png", ["cat", "dog"][number % 2]);
+        fs::write(folder.join(file), grey_png(32, &[(); 1024].map(|()| stream.below(256) as u8)))
+            .unwrap();
+    }
+    let [compact, enlarged] = [true, false].map(|is_compact| {
+        run(
+            folder,
+            "first",
+            &format!("train {SMALL} --compare=false --epochs=2 --compact-photos={is_compact}"),
+        )
+    });
+    assert_ne!(last(&compact, "ready")["run"], last(&enlarged, "ready")["run"]);
+    assert_eq!(last(&compact, "done")["model"], last(&enlarged, "done")["model"]);
+}
+
+#[test]
+#[ignore = "long: run by .ci/run"]
+fn a_time_budget_gives_an_ordinary_run_which_the_same_command_finds_again() {
+    let folder = weights_and_photos();
+    let folder = folder.path();
+    let base = "--json --data=folder:pets --features=net.safetensors --resolution=42";
+    let timed = |line: &str| {
+        let mut command = on(folder, "first", &Vec::from_iter(format!("{line} {base}").split(' ')));
+        command.env("XDG_STATE_HOME", folder.join("state"));
+        said(command)
+    };
+    let chosen = |outcome: &Outcome| {
+        let note = events(&outcome.out).into_iter().find(says("--time chose")).expect(&outcome.err);
+        note["message"].as_str().unwrap().split('`').nth(1).unwrap().to_owned()
+    };
+    let refused = timed("train --time=1ms");
+    assert!(refused.code == 2 && refused.err.contains("would do is --time"), "{}", refused.err);
+    let [first, again] = [(); 2].map(|()| timed("train --time=8h --epochs=1 --store=store"));
+    assert!(chosen(&first).contains("--tune") && again.out.contains("as before"), "{}", again.out);
+    let typed = timed(&format!("train --epochs=1 {}", chosen(&first)));
+    for other in [&again, &typed] {
+        assert_eq!(last(other, "ready")["run"], last(&first, "ready")["run"]);
+    }
+    let node = timed("join --no-mdns --exit-when-done --time=8h");
+    assert!(
+        !node.out.contains("photos leave")
+            && !last(&node, "ready")["layers"].to_string().contains('g')
     );
 }

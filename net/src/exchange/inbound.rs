@@ -2,6 +2,7 @@
 //!
 //! Rule: of our run, a peer of another one gets only the spec. Invalid messages are dropped.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -43,6 +44,7 @@ pub(crate) struct Inbound {
     progress: Progress,
     contribution: Contribution,
     bulletin: Bytes,
+    own_bulletins: BTreeMap<NodeId, Bytes>,
     blobs: Arc<dyn BlobSource>,
 }
 
@@ -50,7 +52,15 @@ impl Inbound {
     pub(crate) fn new(run: Option<RunInfo>, blobs: Arc<dyn BlobSource>) -> Self {
         let (progress, contribution, bulletin) = Default::default();
 
-        Self { run, started: Instant::now(), progress, contribution, bulletin, blobs }
+        Self {
+            run,
+            started: Instant::now(),
+            progress,
+            contribution,
+            bulletin,
+            own_bulletins: BTreeMap::new(),
+            blobs,
+        }
     }
 
     pub(crate) fn describe(&mut self, progress: Progress) {
@@ -61,7 +71,8 @@ impl Inbound {
         self.contribution = contribution;
     }
 
-    pub(crate) fn post(&mut self, bulletin: Bytes) {
+    pub(crate) fn post(&mut self, bulletin: Bytes, own: BTreeMap<NodeId, Bytes>) {
+        self.own_bulletins = own;
         self.bulletin = bulletin;
     }
 
@@ -110,7 +121,9 @@ impl Inbound {
             Err(RequestKind::Message(bytes)) => on_message(io, slot.node(peer.key()), &bytes),
             Err(RequestKind::Peers) => members(peers, run, peer),
             Err(RequestKind::Contribution) => Answer::Contribution(self.contribution),
-            Err(RequestKind::Bulletin) => Answer::Bulletin(self.bulletin.clone()),
+            Err(RequestKind::Bulletin) => Answer::Bulletin(
+                self.own_bulletins.get(&slot.node(peer.key())).unwrap_or(&self.bulletin).clone(),
+            ),
             Err(_) => Answer::Ack,
         })
     }

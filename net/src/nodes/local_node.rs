@@ -176,7 +176,7 @@ impl LocalNode {
                 }
                 Command::Describe(progress) => inbound.describe(progress),
                 Command::SetContribution(own) => inbound.set_contribution(own),
-                Command::Post(bulletin) => inbound.post(bulletin),
+                Command::Post(bulletin, own) => inbound.post(bulletin, own),
                 Command::SetArchive(_) | Command::Disconnect(_) | Command::Report(_) => {
                     others.push(command)
                 }

@@ -14,6 +14,7 @@ use crate::train::config::SpecFlags;
 pub use machine::{ForgetArgs, InviteArgs};
 pub use model::{EvalArgs, ExportArgs, InspectArgs, PredictArgs, VerifyArgs};
 pub use project::{OpenArgs, ProjectsArgs, ProjectsCommand};
+pub(crate) use shared::TimeArgs;
 pub use shared::{KeepArgs, NetworkArgs, NodeArgs, OutputArgs};
 
 /// The parsed command line.
@@ -184,6 +185,8 @@ pub struct TrainArgs {
     pub(crate) spec: SpecFlags,
     #[command(flatten)]
     pub(crate) output: OutputArgs,
+    #[command(flatten)]
+    pub(crate) time: TimeArgs,
     /// Store checkpoints in this folder and resume from them; `none` stores nothing [default: a folder in
     /// ~/.local/state/ffp2p/runs]
     #[arg(long, value_name = "DIR|none")]
@@ -369,6 +372,9 @@ pub struct SimArgs {
     /// Let all machines take turns on one such link, as on one Wi-Fi channel
     #[arg(long)]
     pub(crate) shared_medium: bool,
+    /// Assume that helpers have the pretrained networks already, as after their first job
+    #[arg(long)]
+    pub(crate) warm: bool,
     /// Crashes per machine and hour; a machine returns within a minute, without its state
     #[arg(long, value_name = "N", default_value_t = 0.0, allow_negative_numbers = true)]
     pub(crate) churn: f64,

@@ -2,13 +2,21 @@
 //!
 //! Flatten a group with a heading last: clap also puts all later flags under that heading.
 
-use std::{ffi::OsString, path::PathBuf};
+use std::{
+    ffi::OsString,
+    path::{Path, PathBuf},
+    time::{Duration, Instant},
+};
 
 use clap::Args;
 use ffp2p_net::{MAX_NODE_NAME, is_node_name};
 use ffp2p_proto::AUDIT_ALL;
 
-use crate::{node::joining::lan::AUDIT_PERCENT, train::config::SpecFlags};
+use crate::{
+    node::joining::lan::AUDIT_PERCENT,
+    store::kept::opening::NONE,
+    train::{config::SpecFlags, pipeline::budget::Budget},
+};
 
 /// The output of a command.
 #[derive(Args, Clone, Debug, Default)]
@@ -30,6 +38,39 @@ pub struct OutputArgs {
     /// Write all events to this file as JSON lines, for `ffp2p replay` [default: a file in the run's store]
     #[arg(long, value_name = "FILE")]
     pub(crate) log: Option<PathBuf>,
+}
+
+const MAX_TIME: Duration = Duration::from_secs(365 * 24 * 3600);
+
+/// The time budget of a job.
+#[derive(Args, Clone, Copy, Debug, Default)]
+pub(crate) struct TimeArgs {
+    /// Train the best model that can be ready in this time, such as `20m` or `8h`
+    ///
+    /// It chooses the network, the resolution, the tuning and the epochs, and prints them as flags. Photos leave this
+    /// machine only with --tune or --share-photos.
+    #[arg(long = "time", value_name = "DURATION", value_parser = parse_time)]
+    pub(crate) limit: Option<Duration>,
+}
+
+fn parse_time(text: &str) -> Result<Duration, &'static str> {
+    humantime::parse_duration(text)
+        .ok()
+        .filter(|time| *time <= MAX_TIME)
+        .ok_or("write a time with its unit, such as 90s, 20m or 1h30m, up to a year")
+}
+
+impl TimeArgs {
+    /// It begins now.
+    pub(crate) fn budget(
+        self,
+        threads: usize,
+        store: Option<&Path>,
+        may_tune: bool,
+    ) -> Option<Budget> {
+        let is_resumable = store != Some(Path::new(NONE));
+        Some(Budget { time: self.limit?, began: Instant::now(), threads, may_tune, is_resumable })
+    }
 }
 
 /// The network of a node.
@@ -134,6 +175,8 @@ pub struct NodeArgs {
     pub(crate) spec: SpecFlags,
     #[command(flatten)]
     pub(crate) output: OutputArgs,
+    #[command(flatten)]
+    pub(crate) time: TimeArgs,
     /// Name the run, so that others can choose it [default: the name of its data; for `up`, that of this host]
     #[arg(long, value_name = "NAME", value_parser = parse_name)]
     pub(crate) name: Option<String>,

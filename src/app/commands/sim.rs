@@ -52,7 +52,9 @@ pub(super) fn run(args: SimArgs) -> Result<(), CommandError> {
     if !args.json {
         print_header(&simulation, &args);
     }
-    let (found, stalled) = print_rows(&simulation, Start::new(&run, &simulation), &nodes, &args)?;
+    let start = Start::new(&run, &simulation);
+    let start = if args.warm { start.with_cached_weights() } else { start };
+    let (found, stalled) = print_rows(&simulation, start, &nodes, &args)?;
     let remedy = scaling_limit(&found).and_then(|limit| remedy(&args, &run, &found, limit));
     print_conclusion(&found, stalled, remedy.as_ref(), args.json);
     Ok(())

@@ -91,6 +91,26 @@ impl Status<'_> {
         self.snapshot.peers.iter().filter(|peer| matches!(peer.role, Role::Worker | Role::Paused))
     }
 
+    fn first(&self) -> Option<&PeerView> {
+        self.workers().max_by_key(|peer| self.age_of(peer))
+    }
+
+    fn first_can_leave(&self) -> bool {
+        let first = self.first().map(|peer| peer.id);
+        self.workers()
+            .any(|peer| Some(peer.id) != first && !peer.leaving && self.observer.has_data(peer.id))
+    }
+
+    fn leaving_advice(&self) -> Option<String> {
+        let name = self.observer.name(self.first()?.id);
+        let is_training =
+            self.snapshot.shards.iter().any(|shard| shard.done < self.spec.network.steps);
+        (is_training && !self.spec.run_plan().is_private()).then(|| match self.first_can_leave() {
+            true => format!("{name} can leave: another machine has all the data"),
+            false => format!("{name} has to stay until another machine has all the data"),
+        })
+    }
+
     /// The sum of the peers' own audit counts.
     fn audits(&self) -> Audits {
         self.snapshot.peers.iter().fold(Audits::default(), |sum, peer| Audits {
@@ -138,6 +158,7 @@ impl Status<'_> {
             age_seconds: self.age(),
             audits: self.audits(),
             peers,
+            first_can_leave: self.first_can_leave(),
             idle_helpers: self.around.idle_helpers.clone(),
             stopped_runs: self.around.stopped_runs.clone(),
             shards: shards.clone(),
@@ -167,6 +188,7 @@ impl Status<'_> {
             speedup: contribution.and_then(Contribution::speedup),
             time: contribution.map(time_shares),
             awaited: contribution.and_then(|done| self.awaited(done)),
+            has_data: self.observer.has_data(peer.id),
             batch_bytes: peer.kept.batches,
             checkpoint_bytes: peer.kept.checkpoints,
             on_disk: peer.kept.on_disk,
@@ -224,6 +246,7 @@ impl Status<'_> {
                 "shard {number:3}  {owner:width$}  step {done:>6}/{steps}  {checkpoint}"
             ));
         }
+        lines.extend(self.leaving_advice());
         let Audits { checked, unchecked, probed, .. } = self.audits();
         lines.push(format!("audits of chapters: {checked} checked, {unchecked} due but not checked, {probed} checked in the first layer"));
         if let Some(score) = snapshot.scores.last() {

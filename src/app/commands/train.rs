@@ -1,7 +1,7 @@
 //! `ffp2p train`: trains a whole run in one process, without a network.
 
 use super::shared::{
-    backbone::prepare_given,
+    backbone::{prepare_given, supply},
     checks::{check_ending, check_out, thread_count},
     error::CommandError,
     event_sinks::event_sinks,
@@ -12,6 +12,7 @@ use crate::{
     app::{awake::Awake, cli::TrainArgs},
     events::{EventSink as _, notes::report_data},
     model::Which,
+    node::joining::backbone::fit_to_budget,
     store::{
         StoreUser,
         kept::{
@@ -41,6 +42,9 @@ pub(super) fn run(args: TrainArgs) -> Result<(), CommandError> {
     let catalogue = Catalogue::of_user();
     let scope = Scope::new(args.store.as_deref(), None);
     let ticket = args.store.is_none().then(|| catalogue.begin(given.run_name(), scope.clone()));
+    sink.expect_within(args.time.limit);
+    let budget = args.time.budget(threads, args.store.as_deref(), true);
+    let given = fit_to_budget(given, budget, supply(None), &mut *sink)?;
     let run = prepare_given(&given, args.store.as_deref(), None, &mut *sink)?;
     let run = resume_across_upgrade(run, &given, args.store.as_deref(), &mut *sink);
     check_out(args.output.out.as_deref(), &run.spec)?;

@@ -4,6 +4,7 @@
 
 pub(super) mod pending_features;
 mod shared;
+pub(super) mod speed;
 pub(super) mod team;
 pub(super) mod with_help;
 

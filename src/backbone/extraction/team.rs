@@ -10,6 +10,7 @@ use bytes::Bytes;
 use ffp2p_proto::{BlobRef, Hash, NodeId, PieceLeases};
 use parking_lot::Mutex;
 
+use super::speed::HelperSpeed;
 use crate::{
     backbone::missing_networks,
     data::{BackboneId, Data, FileHash, PHOTO_SIDE},
@@ -50,6 +51,9 @@ struct State {
     /// What helpers may fetch before they need it: the networks, and the data set of a tuning.
     weights: Option<BackboneId>,
     photos: Option<Data>,
+    /// The backbone that helpers are asked to time, and their answers.
+    timed: Option<BackboneId>,
+    speeds: BTreeMap<NodeId, HelperSpeed>,
     /// That of the latest round.
     backbone: Option<BackboneId>,
     leases: PieceLeases,
@@ -73,6 +77,8 @@ impl Team {
         Self(Mutex::new(State {
             weights: None,
             photos: None,
+            timed: None,
+            speeds: BTreeMap::new(),
             backbone: None,
             leases,
             pieces: BTreeMap::new(),
@@ -101,7 +107,20 @@ impl Team {
     }
 
     pub(crate) fn remove(&self, helper: NodeId) {
-        self.0.lock().leases.remove(helper);
+        let mut state = self.0.lock();
+        state.leases.remove(helper);
+        state.speeds.remove(&helper);
+    }
+
+    pub(crate) fn timed(&self) -> Option<BackboneId> {
+        self.0.lock().timed.clone()
+    }
+
+    pub(crate) fn note_speed(&self, helper: NodeId, speed: HelperSpeed) {
+        let speeds = &mut self.0.lock().speeds;
+        if speed.is_sound() && speeds.len() < PieceLeases::MAX_HELPERS {
+            speeds.insert(helper, speed);
+        }
     }
 
     pub(crate) fn leases(&self) -> Vec<(NodeId, BlobRef)> {
@@ -148,6 +167,17 @@ impl Team {
         if self.weights() != weights && missing_networks(id).is_empty() {
             self.0.lock().weights = weights;
         }
+    }
+
+    pub(crate) fn ask_speeds(&self, backbone: &BackboneId) {
+        self.offer_weights(backbone);
+        self.0.lock().timed = Some(backbone.clone());
+    }
+
+    pub(crate) fn take_speeds(&self) -> Vec<HelperSpeed> {
+        let mut state = self.0.lock();
+        state.timed = None;
+        std::mem::take(&mut state.speeds).into_values().collect()
     }
 
     pub(crate) fn offer_photos(&self, photos: &Data) {

@@ -12,7 +12,7 @@ use std::{
 
 use parking_lot::Mutex;
 
-use super::estimator::Estimator;
+use super::{deadline::Deadline, estimator::Estimator};
 use crate::events::{Event, EventSink, NoteKind, PROGRESS, Stage, StageProgress};
 
 /// The interval between reports is the elapsed time divided by `TICKS`, but at least this.
@@ -26,6 +26,7 @@ struct Tracker {
     estimator: Estimator,
     began: Instant,
     silent_for: Duration,
+    deadline: Option<Deadline>,
     has_review: bool,
     /// The steps of the run, and whether any progress of it has been seen.
     steps: u64,
@@ -42,6 +43,15 @@ impl Tracker {
         {
             progress.fraction.into_iter().for_each(crate::system::activity::set_job_progress);
             self.sink.on_event(&Event::Stage(progress));
+            // Earlier estimates know nothing of helpers.
+            let is_settled = progress.stage > Stage::Features
+                || progress.stage == Stage::Features && 2 * progress.done >= progress.of;
+            if let (Some(deadline), Some(left)) = (&mut self.deadline, progress.seconds_left)
+                && is_settled
+                && let Some(message) = deadline.check(elapsed.as_secs_f64(), left)
+            {
+                self.sink.on_event(&Event::Note { message });
+            }
         }
     }
 
@@ -75,6 +85,7 @@ impl JobProgress {
             estimator: Estimator::default(),
             began: Instant::now(),
             silent_for: Duration::ZERO,
+            deadline: None,
             has_review: false,
             steps: 0,
             has_begun: false,
@@ -92,6 +103,11 @@ impl JobProgress {
     pub(crate) fn expect_nodes(&self) {
         let listening = Duration::from_millis(ffp2p_proto::Config::default().listen_ms);
         self.job.lock().estimator.delay_run((listening + NODE_START).as_secs_f64());
+    }
+
+    /// It then says so if the job will take longer.
+    pub(crate) fn expect_within(&self, time: Option<Duration>) {
+        self.job.lock().deadline = time.map(|time| Deadline::new(time.as_secs_f64()));
     }
 
     /// Whether the page reviews the photos after the run, as a part of the job.

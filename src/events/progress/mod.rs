@@ -1,5 +1,6 @@
 //! Progress of a whole job. Stages report to a [`Progress`], and a [`JobProgress`] makes one bar and one estimate of that.
 
+mod deadline;
 mod estimator;
 mod job;
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use ffp2p_net::Handle;
-use ffp2p_proto::{BlobRef, Hash, NodeId, PieceLeases};
+use ffp2p_proto::{BlobRef, Hash, PieceLeases};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
 use crate::{
@@ -27,25 +27,27 @@ pub(super) struct OwnerState {
     /// `None` until the owner has read its files. It changes from round to round, within the same networks.
     pub(super) backbone: Option<BackboneId>,
     pub(super) rounding: Rounding,
-    pub(super) leases: Vec<(NodeId, BlobRef)>,
+    /// The backbone with which helpers are to measure their speed, and post it.
+    pub(super) timed: Option<BackboneId>,
+    /// Those of the helper that reads it.
+    pub(super) leases: Vec<BlobRef>,
     pub(super) has_ended: bool,
 }
 
 impl OwnerState {
-    /// The well-formed pieces that are leased to a helper.
-    pub(super) fn pieces_of(&self, helper: NodeId, backbone: &BackboneId) -> Vec<BlobRef> {
+    /// The well-formed pieces among the leases.
+    pub(super) fn pieces(&self, backbone: &BackboneId) -> Vec<BlobRef> {
         let photo_len = backbone.frame().values() as u64;
         let is_sound = |piece: &BlobRef| {
             (1..=MAX_PIECE_BYTES as u64).contains(&piece.size)
                 && piece.size.is_multiple_of(photo_len)
         };
-        let own = self.leases.iter().filter(|(node, _)| *node == helper).map(|(_, piece)| *piece);
-        own.filter(is_sound).take(PieceLeases::MAX_LEASES).collect()
+        self.leases.iter().copied().filter(is_sound).take(PieceLeases::MAX_LEASES).collect()
     }
 
     /// Whether this machine would compute the same features.
     pub(super) fn is_compatible(&self) -> bool {
-        self.backbone.iter().chain(&self.weights).all(is_usable)
+        self.backbone.iter().chain(&self.weights).chain(&self.timed).all(is_usable)
             && self.rounding == Rounding::measured()
     }
 }
@@ -77,7 +79,11 @@ impl HelperState {
 }
 
 pub(super) fn post(net: &Handle, state: &impl Serialize) {
-    net.post(serde_json::to_vec(state).unwrap_or_default().into());
+    net.post(encode(state));
+}
+
+pub(super) fn encode(state: &impl Serialize) -> Bytes {
+    serde_json::to_vec(state).unwrap_or_default().into()
 }
 
 pub(super) fn parse<T: DeserializeOwned>(bulletin: Option<Bytes>) -> Option<T> {
@@ -91,20 +97,21 @@ mod tests {
     #[test]
     fn a_helper_takes_only_a_few_pieces_of_whole_photos() {
         let backbone = BackboneId::torchvision().with_stages(32);
-        let helper = NodeId([255; 32]);
+
         let taken = |size| {
-            let lease = (helper, BlobRef { hash: Hash([255; 32]), size });
-            let leases = vec![lease; PieceLeases::MAX_HELPERS * PieceLeases::MAX_LEASES];
+            let lease = BlobRef { hash: Hash([255; 32]), size };
+            let leases = vec![lease; 2 * PieceLeases::MAX_LEASES];
             let state = OwnerState {
                 weights: None,
                 photos: None,
+                timed: None,
                 backbone: None,
                 rounding: Rounding::USUAL,
                 leases,
                 has_ended: false,
             };
             assert!(serde_json::to_vec(&state).unwrap().len() < ffp2p_net::MAX_BULLETIN);
-            state.pieces_of(helper, &backbone).len()
+            state.pieces(&backbone).len()
         };
         assert_eq!([3072, 0, 3073, 3072 << 20].map(taken), [PieceLeases::MAX_LEASES, 0, 0, 0]);
     }

@@ -15,7 +15,10 @@ use tokio::{
     time::{Instant, sleep},
 };
 
-use super::bulletins::{HelperState, OwnerState, POLL_INTERVAL, PieceResult, parse, post};
+use super::{
+    bulletins::{HelperState, OwnerState, POLL_INTERVAL, PieceResult, parse, post},
+    speed_test,
+};
 use crate::{
     backbone::{Backbone, missing_networks},
     data::{BackboneId, counted},
@@ -119,7 +122,7 @@ pub(crate) async fn help(
         }
     });
     let mut helper = Helper { preparation, network: &network, states };
-    let loaded = helper.load_backbone(sink).await;
+    let loaded = helper.load_backbone(&net, pool, sink).await;
     let is_unable = loaded.is_err();
     match loaded {
         Ok(None) => {}
@@ -152,6 +155,8 @@ impl Helper<'_> {
     /// `None` if the owner has no work after all. An error says why this machine cannot help.
     async fn load_backbone(
         &mut self,
+        net: &Handle,
+        pool: &Arc<Pool>,
         sink: &mut dyn EventSink,
     ) -> Result<Option<(BackboneId, Arc<Backbone>)>, String> {
         // The first is known while the owner still reads its files.
@@ -160,6 +165,17 @@ impl Helper<'_> {
         };
         // Loading takes seconds, and the result is remembered.
         drop(spawn_blocking(move || Backbone::cached(&weights)).await);
+        let next = self
+            .fetch_named(|state| state.timed.as_ref().or(state.backbone.as_ref()), sink)
+            .await?;
+        let is_timed = self.states.borrow().as_ref().is_some_and(|state| state.timed.is_some());
+        if let Some(timed) = next.filter(|_| is_timed) {
+            post(
+                net,
+                &speed_test::measure(net, self.preparation.announcer, timed, Arc::clone(pool))
+                    .await,
+            );
+        }
         let Some(id) = self.fetch_named(|state| state.backbone.as_ref(), sink).await? else {
             return Ok(None);
         };
@@ -270,7 +286,7 @@ impl Worker {
             }
             let leased = state
                 .filter(|state| state.backbone.as_ref() == Some(&self.id))
-                .map(|state| state.pieces_of(net.id(), &self.id))
+                .map(|state| state.pieces(&self.id))
                 .unwrap_or_default();
             self.pieces.renew(&leased).into_iter().for_each(|piece| net.fetch(piece, owner));
             post(net, &self.pieces.state(&self.id));

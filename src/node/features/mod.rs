@@ -5,6 +5,7 @@
 mod bulletins;
 mod helper;
 mod owner;
+mod speed_test;
 
 pub(crate) use helper::help;
 pub(crate) use owner::PhotoOwner;

@@ -11,7 +11,10 @@ use ffp2p_proto::{BlobRef, Hash, NodeId, PieceLeases};
 use parking_lot::Mutex;
 use tokio::sync::mpsc;
 
-use super::bulletins::{HelperState, OwnerState, POLL_INTERVAL, parse, post};
+use super::{
+    bulletins::{HelperState, OwnerState, POLL_INTERVAL, encode, parse},
+    speed_test,
+};
 use crate::{
     backbone::Team,
     data::{BackboneId, counted},
@@ -56,7 +59,10 @@ type Peers = BTreeMap<NodeId, Peer>;
 
 impl BlobSource for PhotoOwner {
     fn get(&self, hash: &Hash) -> Option<Bytes> {
-        self.team.pixels(hash).or_else(|| self.served_weights()?.get(hash))
+        self.team
+            .pixels(hash)
+            .or_else(|| speed_test::blob(hash))
+            .or_else(|| self.served_weights()?.get(hash))
     }
 
     fn part(&self, hash: &Hash, offset: u64, len: u32) -> Option<Bytes> {
@@ -128,14 +134,30 @@ impl PhotoOwner {
         while let Some(news) = reader.next(events).await {
             match news {
                 News::Event(event) => self.on_event(&mut peers, *event),
-                News::Round => post(net, &self.state()),
+                News::Round => self.post(net),
                 News::Bulletin(node, bytes) => {
-                    if let (Some(peer), Some(state)) = (peers.get_mut(&node), parse(bytes)) {
+                    let Some(peer) = peers.get_mut(&node) else { continue };
+                    if let Some(state) = parse(bytes.clone()) {
                         self.on_state(net, node, peer, &state);
+                    } else if let Some(speed) = parse(bytes) {
+                        self.team.note_speed(node, speed);
                     }
                 }
             }
         }
+    }
+
+    /// Each helper reads only its own leases, so the traffic grows no faster than the team.
+    fn post(&self, net: &Handle) {
+        let common = self.state();
+        let mut states = BTreeMap::new();
+        for (helper, piece) in self.team.leases() {
+            states.entry(helper).or_insert_with(|| common.clone()).leases.push(piece);
+        }
+        net.post_each(
+            encode(&common),
+            states.iter().map(|(helper, state)| (*helper, encode(state))).collect(),
+        );
     }
 
     fn state(&self) -> OwnerState {
@@ -145,7 +167,8 @@ impl PhotoOwner {
             photos: self.team.photos().map(|photos| photos.id().to_owned()),
             backbone: self.team.backbone(),
             rounding: *ROUNDING.get_or_init(Rounding::measured),
-            leases: self.team.leases(),
+            timed: self.team.timed(),
+            leases: Vec::new(),
             has_ended: self.team.tally().is_some(),
         }
     }
@@ -153,7 +176,7 @@ impl PhotoOwner {
     fn on_state(&self, net: &Handle, node: NodeId, peer: &mut Peer, state: &HelperState) {
         let Some(backbone) = self.team.backbone() else { return };
         self.team.admit(node);
-        for piece in self.state().pieces_of(node, &backbone) {
+        for (_, piece) in self.team.leases().into_iter().filter(|(helper, _)| *helper == node) {
             if !peer.fetching.contains_key(&piece.hash)
                 && let Some(features) = state.result_of(piece, &backbone)
             {

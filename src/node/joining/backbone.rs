@@ -10,9 +10,11 @@ use ffp2p_net::Config;
 use super::{discovery::FoundRun, network::runtime::runtime, search::discover_runs};
 use crate::{
     backbone::{
-        Backbone, Fallback, FeaturesError, HubFile, Team, attach_frozen, blob_of, default_weights,
+        Backbone, Fallback, FeaturesError, HubFile, Team, attach_frozen, blob_of, check_memory,
+        default_weights,
         download::{DownloadError, EncoderDownload, Hub, HubError, notes::download_notes},
-        initial_weights, manual_downloads, missing_networks, resnet_weights, unpinned_names,
+        initial_weights, manual_downloads, missing_networks, resnet_weights, resolve,
+        unpinned_names,
     },
     cache::models::keep_model,
     data::BackboneId,
@@ -29,7 +31,7 @@ use crate::{
             RunConfig, SpecArgsError,
             upgrades::{begun_on_refused_files, begun_under_other_rules},
         },
-        pipeline::Pipeline,
+        pipeline::{Pipeline, budget::Budget},
     },
 };
 
@@ -74,6 +76,27 @@ pub(crate) fn load_backbone(
         spec.form.backbone().map(Backbone::cached).transpose()
     };
     with_backbone(supply, sink, load).map(drop)
+}
+
+/// These flags, with those that `--time` chooses if it is given.
+pub(crate) fn fit_to_budget(
+    given: RunConfig,
+    budget: Option<Budget>,
+    supply: Supply<'_>,
+    sink: &mut dyn EventSink,
+) -> Result<RunConfig, JoinError> {
+    let Some(budget) = budget else { return Ok(given) };
+    let supply = Supply { is_users_choice: true, ..supply };
+    let obtain = |features: &Features, sink: &mut dyn EventSink| {
+        unpinned_names(features).iter().try_for_each(|name| get_named(name, supply, sink))?;
+        let weights = resolve(features, Fallback::Refused).map_err(|error| error.to_string())?;
+        weights.iter().try_for_each(|weights| {
+            check_memory(weights).map_err(|error| error.to_string())?;
+            get(weights, supply, sink)
+        })
+    };
+    let pipeline = Pipeline::new(&given, Fallback::Refused, sink).map_err(SpecArgsError::Data)?;
+    Ok(pipeline.with_help(&|_, _| (), supply.team).plan(budget, &obtain)?)
 }
 
 /// Reads the data and builds the run that the flags describe, unless they began another one that `store` holds.

@@ -1,6 +1,10 @@
 //! A member of a run that takes no work and has no store: it reads the run's state and fetches checkpoints.
 
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::Duration,
+};
 
 use bytes::Bytes;
 use ffp2p_net::{About, BlobSource, Contribution, Event, Handle, Traffic};
@@ -11,6 +15,7 @@ use ffp2p_proto::{
 use tokio::{sync::mpsc, task::JoinSet, time::Instant};
 
 use crate::{
+    cache::sets::hash_in,
     events::{EventSink, MachinePace},
     node::{
         BlobStore, JoinError, Names, NodeError,
@@ -28,6 +33,7 @@ struct PeerAnswer {
     peer: NodeId,
     about: Option<About>,
     contribution: Option<Contribution>,
+    lacks_data: bool,
 }
 
 #[derive(Debug)]
@@ -44,6 +50,9 @@ pub(crate) struct Observer {
     requests: JoinSet<PeerAnswer>,
     descriptions: BTreeMap<NodeId, About>,
     contributions: BTreeMap<NodeId, Contribution>,
+    /// The run's data set, if machines fetch it, and the peers that need no more of it.
+    set: Option<Hash>,
+    with_data: BTreeSet<NodeId>,
     /// The final checkpoints, until [`Self::step`] returns them.
     complete: Option<Vec<Checkpoint>>,
     downloads: Downloads,
@@ -78,6 +87,8 @@ impl Observer {
             requests: JoinSet::new(),
             descriptions: BTreeMap::new(),
             contributions: BTreeMap::new(),
+            set: hash_in(&spec.data),
+            with_data: BTreeSet::new(),
             complete: None,
         })
     }
@@ -113,9 +124,10 @@ impl Observer {
                 filter(event).and_then(|event| self.receive(event))
             }
             Some(answer) = self.requests.join_next() => {
-                let PeerAnswer { peer, about, contribution } = answer.map_err(|error| {
+                let PeerAnswer { peer, about, contribution, lacks_data } = answer.map_err(|error| {
                     JoinError::Peer(format!("a question to a peer failed: {error}"))
                 })?;
+                self.with_data.extend((!lacks_data).then_some(peer));
                 self.descriptions.extend(about.map(|about| (peer, about)));
                 self.contributions.extend(contribution.map(|contribution| (peer, contribution)));
                 None
@@ -135,11 +147,19 @@ impl Observer {
         {
             let net = self.net.clone();
             let run = self.run;
+            let set = self.set;
             self.requests.spawn(async move {
                 let described = net.fetch_spec(peer, run).await.ok();
                 let about = described.and_then(|described| described.about);
                 let contribution = net.fetch_contribution(peer).await;
-                PeerAnswer { peer, about, contribution }
+                let lacks_data = match set {
+                    Some(set) => net
+                        .fetch_missing(peer, set)
+                        .await
+                        .is_ok_and(|missing| missing.iter().any(|bits| *bits != 0)),
+                    None => false,
+                };
+                PeerAnswer { peer, about, contribution, lacks_data }
             });
         }
         match input_of(event, &self.store) {
@@ -239,6 +259,11 @@ impl Observer {
     /// As [`Self::descriptions`].
     pub(crate) fn contribution(&self, node: NodeId) -> Option<Contribution> {
         self.contributions.get(&node).copied()
+    }
+
+    /// As [`Self::descriptions`].
+    pub(crate) fn has_data(&self, node: NodeId) -> bool {
+        self.with_data.contains(&node)
     }
 
     pub(crate) fn traffic(&self) -> Traffic {

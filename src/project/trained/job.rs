@@ -8,6 +8,7 @@ use std::{
     collections::BTreeMap,
     fs, io,
     path::{Path, PathBuf},
+    time::Duration,
 };
 
 use ffp2p_files::{atomic_file, create_private_folder};
@@ -41,6 +42,9 @@ struct Note {
     is_finished: bool,
     #[serde(default)]
     tunes: bool,
+    /// Its `--time`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    minutes: Option<u16>,
     /// For each photo, whether the quick model that the tuning replaces got it right.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     quick_results: BTreeMap<String, bool>,
@@ -59,6 +63,10 @@ pub(crate) enum Init {
     Afresh,
     /// The pretrained network.
     Tune(Option<Federation>),
+    /// The strongest network that can be tuned in this time.
+    TuneWithin {
+        minutes: u16,
+    },
 }
 
 /// A training, finished or not.
@@ -114,13 +122,17 @@ impl Project {
     pub(crate) fn begin_job(&self, beginning: Init) -> Result<TrainingJob, ProjectError> {
         self.settings()?;
         let afresh = beginning != Init::Continue;
+        let minutes =
+            if let Init::TuneWithin { minutes } = beginning { Some(minutes) } else { None };
         let (tunes, federation) = match beginning {
             Init::Tune(federation) => (true, federation),
+            Init::TuneWithin { .. } => (true, None),
             Init::Continue | Init::Afresh => (false, None),
         };
         let is_alike = |job: &TrainingJob| {
             job.given().init.is_none()
                 && job.note.tunes == tunes
+                && job.note.minutes == minutes
                 && job.note.federation == federation
         };
         let continues = |job: &TrainingJob| !job.is_finished() && (!afresh || is_alike(job));
@@ -142,6 +154,7 @@ impl Project {
             model,
             is_finished: false,
             tunes,
+            minutes,
             quick_results,
             federation,
             run: None,
@@ -197,6 +210,10 @@ impl TrainingJob {
         }
         self.federation().into_iter().for_each(|federation| federation.apply(&mut given));
         given
+    }
+
+    pub(crate) fn time(&self) -> Option<Duration> {
+        Some(Duration::from_secs(60 * u64::from(self.note.minutes?)))
     }
 
     pub(crate) fn federation(&self) -> Option<&Federation> {

@@ -57,6 +57,9 @@ pub enum SpecArgsError {
         /// The bytes that are left.
         room: u64,
     },
+    /// No recipe fits `--time`.
+    #[error("--time {0}")]
+    Budget(String),
     /// The spec file cannot be used.
     #[error("{}: {reason}", shown_path(path))]
     File {
@@ -117,7 +120,7 @@ impl RunConfig {
     }
 
     /// These values, with the missing ones taken from `other`.
-    fn or(self, other: Self) -> Self {
+    pub(super) fn or(self, other: Self) -> Self {
         Self {
             data: self.data.or(other.data),
             init: self.init.or(other.init),

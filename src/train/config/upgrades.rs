@@ -124,7 +124,7 @@ pub(crate) fn record_start(disk: Option<&Disk>, config: &RunConfig, run: &Run) {
 }
 
 /// The flags in a form that does not depend on the current folder.
-pub(super) fn flags(config: &RunConfig) -> Vec<String> {
+pub(in crate::train) fn flags(config: &RunConfig) -> Vec<String> {
     let files = config.data.as_ref().and_then(|data| data.parse::<Source>().ok()?.anywhere());
     let data = files.map(|files| files.to_string()).or_else(|| config.data.clone());
     RunConfig { data, init: None, ..config.clone() }.to_flags()

@@ -26,6 +26,7 @@ const MIN_PROBED: u32 = 100;
 const MIN_SCORE: f32 = 0.1;
 const FOLDS: usize = 8;
 const PHOTOS_PER_FOLD: usize = 32;
+pub(super) const PROBED_PHOTOS: usize = FOLDS * PHOTOS_PER_FOLD;
 
 /// A sample of the training photos, in folds that keep related photos together.
 struct Sample {

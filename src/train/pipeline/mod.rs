@@ -2,6 +2,7 @@
 //!
 //! The run itself then trains, chooses between a tuned model and the quick one, and evaluates.
 
+pub(crate) mod budget;
 mod continuing;
 pub(crate) mod cross_validation;
 pub(crate) mod fine_tuning;

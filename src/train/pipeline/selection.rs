@@ -22,6 +22,7 @@ use crate::{
 
 /// Each trial holds out one of this many folds.
 const FOLDS: usize = 5;
+const LEARNT_SHARE: f64 = 1.0 - 1.0 / FOLDS as f64;
 
 /// Further folds are held out in turn until this many samples have been, or the longest trials together take this
 /// many multiply-accumulates.
@@ -67,6 +68,38 @@ pub(super) fn first_fold(data: &Data) -> Option<Fold> {
     data.folds(FOLDS).next()
 }
 
+/// The time of a run without a pretrained network, or on its features.
+pub(super) struct FitSeconds {
+    /// On one thread, on all, and on all with checkpoints.
+    one: f64,
+    all: f64,
+    stored: f64,
+    trials: f64,
+}
+
+impl FitSeconds {
+    pub(super) fn new(run: &Run, threads: usize) -> Self {
+        let one = training_seconds(run, 1);
+        let all = if threads == 1 { one } else { training_seconds(run, threads) };
+        let folds = match folds_used(run) {
+            _ if !applies(&run.spec) => 0.0,
+            1 => all,
+            folds => one * folds.div_ceil(threads) as f64,
+        };
+        let lengths = if chooses_epochs(&run.spec) { 2.0 } else { 1.0 };
+        Self {
+            one,
+            all,
+            stored: all + checkpoint_seconds(run),
+            trials: lengths * LEARNT_SHARE * folds,
+        }
+    }
+
+    pub(super) fn total(&self) -> f64 {
+        self.trials + self.stored
+    }
+}
+
 impl Pipeline<'_> {
     /// Trains on the [`first_fold`], whose held-out samples may still be blank. `None` if the run gets no trials.
     pub(super) fn first_trial(&self, data: Data, settings: &SpecBuilder) -> Option<EarlyTrial> {
@@ -81,24 +114,16 @@ impl Pipeline<'_> {
     pub(super) fn forecast_trials(&self, run: &Run, training: Stage) {
         let progress = &self.reader.progress;
         let threads = Pool::default_threads(1);
-        let one = training_seconds(run, 1);
-        let all = if threads == 1 { one } else { training_seconds(run, threads) };
-        let trials = match folds_used(run) {
-            1 => all,
-            folds => one * folds.div_ceil(threads) as f64,
-        };
-        let stored = all + checkpoint_seconds(run);
-        let share = 1.0 - 1.0 / FOLDS as f64;
-        let lengths = if chooses_epochs(&run.spec) { 2.0 } else { 1.0 };
-        progress.forecast(Stage::Select, lengths * share * trials);
+        let FitSeconds { one, all, stored, trials } = FitSeconds::new(run, threads);
+        progress.forecast(Stage::Select, trials);
         if training == Stage::QuickModel {
-            return progress.forecast(training, stored + share * all);
+            return progress.forecast(training, stored + LEARNT_SHARE * all);
         }
         progress.forecast(training, stored);
         if run.data.backbone().is_some() {
             progress.forecast(
                 Stage::Review,
-                share * one * super::cross_validation::FOLDS.div_ceil(threads) as f64,
+                LEARNT_SHARE * one * super::cross_validation::FOLDS.div_ceil(threads) as f64,
             );
         }
     }

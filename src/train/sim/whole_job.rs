@@ -2,18 +2,22 @@
 //!
 //! This part is arithmetic, not simulated. It leaves out the time to decode the files.
 
+use std::num::NonZeroU16;
+
+use ffp2p_proto::transfer::pixel_compression::compress;
+
 use super::{Prediction, Simulation};
 use crate::{
     backbone::{blob_of, compact_blob},
-    data::BackboneId,
+    data::{BackboneId, Data, SampleKind},
     model::OodDetector,
-    spec::Run,
+    spec::{Run, feature_count, pretrained_of},
 };
 
-/// The features of a photo, in forward passes of the tuned network: ResNet-18 sees it, too.
-const FEATURE_PASSES: f64 = 1.2;
-/// Loading the networks and fitting the quick model, which the first machine does alone, in forward passes.
-const SERIAL_PASSES: f64 = 200.0;
+/// The trials and the fit of the quick model, in GFLOP for each feature of each training photo.
+const FIT_GFLOP: f64 = 1.8e-4;
+/// Pieces of a set that are compressed, to estimate the rest.
+const SAMPLED_PIECES: usize = 4;
 
 /// The work before a run in GFLOP, and the bytes that each helper fetches.
 #[derive(Clone, Copy, Debug, Default)]
@@ -23,6 +27,10 @@ pub(crate) struct Start {
     serial: f64,
     weights: f64,
     data: f64,
+    /// Whether helpers train while the data arrive.
+    is_streamed: bool,
+    /// It exists only when the run begins.
+    quick_model: f64,
 }
 
 /// Seconds from the command to the model.
@@ -38,26 +46,58 @@ impl WholeJob {
     }
 }
 
+/// The bytes of a set as they are sent.
+fn sent_bytes(data: &Data) -> f64 {
+    let Some(manifest) = data.manifest() else { return 0.0 };
+    let whole = manifest.content_len() as f64;
+    let Some(width) =
+        manifest.image_width().and_then(|width| NonZeroU16::new(width.try_into().ok()?))
+    else {
+        return whole;
+    };
+    let count = manifest.hashes().count();
+    let numbers = (0..count).step_by(count.div_ceil(SAMPLED_PIECES).max(1));
+    let pieces = Vec::from_iter(
+        numbers.filter_map(|number| data.piece(number, 0, manifest.piece_len(number))),
+    );
+    let sent: usize =
+        pieces.iter().map(|piece| compress(piece, width).len().min(piece.len())).sum();
+    whole * sent as f64 / pieces.iter().map(Vec::len).sum::<usize>().max(1) as f64
+}
+
 impl Start {
     pub(crate) fn new(run: &Run, simulation: &Simulation) -> Self {
         let spec = &run.spec;
         let size = |id: BackboneId| compact_blob(&id).unwrap_or(blob_of(&id)).size as f64;
-        let data = run.data.manifest().map_or(0, |manifest| manifest.content_len()) as f64;
+        let data = sent_bytes(&run.data);
+        let is_streamed = run.data.sample_kind() == SampleKind::Photos;
         let Some(baseline) = spec.baseline() else {
             let start = run.start.as_ref().map_or(0, |start| start.file.len()) as f64;
             let weights = spec.frozen_weights().cloned().map_or(start, size);
-            return Self { weights, data, ..Self::default() };
+            return Self { weights, data, is_streamed, ..Self::default() };
         };
         let pass = simulation.costs.scoring(&spec.network, 1);
         let photos = f64::from(simulation.train_samples) + f64::from(simulation.test_samples);
         let profiled = OodDetector::MAX_COMPUTED_PHOTOS.min(simulation.train_samples as usize);
         let scale = OodDetector::SIDE.pow(2) as f64 / spec.form.height.pow(2) as f64;
+        let macs: u64 =
+            baseline.backbone.networks().map(|id| pretrained_of(&id).macs(id.frame().side())).sum();
+        let tuned_macs =
+            spec.network.layers.pretrained().map_or(macs, |tuned| tuned.macs(spec.form.height));
         Self {
-            shared: pass * (FEATURE_PASSES * photos + scale * profiled as f64),
-            serial: pass * SERIAL_PASSES,
+            is_streamed,
+            quick_model: baseline.file.size() as f64,
+            shared: pass * (macs as f64 / tuned_macs as f64 * photos + scale * profiled as f64),
+            serial: FIT_GFLOP
+                * feature_count(&baseline.backbone) as f64
+                * f64::from(simulation.train_samples),
             weights: baseline.backbone.networks().map(size).sum(),
             data,
         }
+    }
+
+    pub(crate) fn with_cached_weights(self) -> Self {
+        Self { weights: 0.0, ..self }
     }
 
     pub(crate) fn before(self, run: &Prediction, simulation: &Simulation) -> WholeJob {
@@ -68,12 +108,16 @@ impl Start {
             |bytes: f64| bytes * (run.nodes - 1) as f64 / simulation.link.bytes_per_ms() / 1e3;
         let unaided = sending(self.weights).min(self.shared / first);
         let begins = unaided + (self.shared - unaided * first) / all + self.serial / first;
-        // Until the helpers have everything, the first machine trains alone.
-        let late = (sending(self.weights + self.data) - begins).clamp(0.0, run.alone_seconds);
+        // Until the helpers can begin, the first machine trains alone.
+        let awaited = self.weights + if self.is_streamed { 0.0 } else { self.data };
+        let late = ((sending(awaited) - begins).max(0.0) + sending(self.quick_model))
+            .min(run.alone_seconds);
+        let arrived =
+            sending(self.weights + self.data + self.quick_model).min(begins + run.alone_seconds);
         let left = 1.0 - late / run.alone_seconds;
         WholeJob {
             alone: (self.shared + self.serial) / first + run.alone_seconds,
-            together: begins + late + left * run.together_seconds,
+            together: arrived.max(begins + late + left * run.together_seconds),
         }
     }
 }

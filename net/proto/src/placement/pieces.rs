@@ -35,8 +35,8 @@ impl Helper {
 }
 
 impl PieceLeases {
-    /// One machine cannot read and send photos for more.
-    pub const MAX_HELPERS: usize = 16;
+    /// As many as a run has members.
+    pub const MAX_HELPERS: usize = crate::MAX_MEMBERS;
     /// Pieces for each helper. They keep it busy while the owner computes one.
     pub const MAX_LEASES: usize = 6;
     /// After this many, no further helper is admitted.

@@ -45,6 +45,7 @@ const MAX_ANSWERS: usize = 5;
 pub(super) fn helps_all_day(args: &JoinArgs, given: &RunConfig) -> bool {
     let names_a_run = args.run.is_some()
         || args.new
+        || args.node.time.limit.is_some()
         || args.node.name.is_some()
         || *given != RunConfig::default();
     !names_a_run && args.node.output.out.is_none() && !args.exit_when_done && !args.leave_on_eof
@@ -67,6 +68,7 @@ pub(super) async fn choose(
     let reads_as_usual =
         given.reading == Reading::default() || given.data.is_some() || run.is_some();
     let is_plain = reads_as_usual
+        && node.time.limit.is_none()
         && given.settings == SpecBuilder::default()
         && (given.init.is_none() || run.is_some());
     match run {

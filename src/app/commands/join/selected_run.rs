@@ -10,6 +10,7 @@ use crate::{
         cli::JoinArgs,
         commands::shared::{
             backbone::{may_download, supply},
+            checks::thread_count,
             error::CommandError,
             signals,
         },
@@ -26,7 +27,7 @@ use crate::{
         },
         features::PhotoOwner,
         joining::{
-            backbone::{Supply, prepare_or_resume},
+            backbone::{Supply, fit_to_budget, prepare_or_resume},
             discovery::FoundRun,
             federated_tables::find_federated_run,
             lan::private_seed,
@@ -67,6 +68,8 @@ pub(super) struct SelectedRun {
     pub(super) fetched: Vec<(Checkpoint, Bytes)>,
     /// The download of its photos.
     pub(super) arrival: Option<Arc<Arrival>>,
+    /// The flags of a new run, with those that `--time` has chosen.
+    pub(super) flags: Option<RunConfig>,
 }
 
 impl SelectedRun {
@@ -82,6 +85,7 @@ impl SelectedRun {
             ticket: None,
             fetched: Vec::new(),
             arrival: None,
+            flags: None,
         }
     }
 }
@@ -237,6 +241,9 @@ async fn prepare(
     let stores =
         if args.chosen.is_some() { store.and_then(std::path::Path::parent) } else { store };
     let supply = Supply { team: owner.as_deref().map(PhotoOwner::team), ..supply(Some(network)) };
+    let budget =
+        args.node.time.budget(thread_count(args.node.threads, 1)?, store, args.share_photos);
+    let given = &fit_to_budget(given.clone(), budget, supply, sink)?;
     let run = prepare_or_resume(given, stores, supply, sink)?;
     owner.iter().for_each(|owner| owner.report(sink));
     let run = match &args.chosen {
@@ -253,6 +260,7 @@ async fn prepare(
     };
     Ok(SelectedRun {
         is_new: true,
+        flags: Some(given.clone()),
         is_demonstration,
         announcement,
         ticket,

@@ -15,15 +15,16 @@ use std::{
 use crate::{
     app::{
         awake::Awake,
-        cli::NetworkArgs,
+        cli::{NetworkArgs, TimeArgs},
         commands::shared::{
-            backbone::prepare_given,
+            backbone::{prepare_given, supply},
             checks::{check_out, thread_count},
             error::CommandError,
         },
         view,
     },
     events::{notes::report_data, progress::JobProgress},
+    node::joining::backbone::fit_to_budget,
     project::Project,
     store::{Disk, Durability},
     train::{
@@ -43,11 +44,16 @@ pub(super) fn run(project: &Project, network: &NetworkArgs) -> Result<(), Comman
     let stop = Arc::new(AtomicBool::new(false));
     let has_begun = Arc::new(AtomicBool::new(false));
     exit_with_page(Arc::clone(&stop), Arc::clone(&has_begun));
-    let given = job.given();
+
     let store = job.store();
     let _awake = Awake::new("training");
     let mut sink = JobProgress::new(view::for_stdout(true)).with_review(true);
-    let run = prepare_given(&given, Some(&store), Some(&network.visitor()?), &mut sink)?;
+    sink.expect_within(job.time());
+    let threads = thread_count(None, 1)?;
+    let network = network.visitor()?;
+    let budget = TimeArgs { limit: job.time() }.budget(threads, Some(&store), false);
+    let given = fit_to_budget(job.given(), budget, supply(Some(&network)), &mut sink)?;
+    let run = prepare_given(&given, Some(&store), Some(&network), &mut sink)?;
     let run = resume_across_upgrade(run, &given, Some(&store), &mut sink);
     check_out(Some(&job.out()), &run.spec)?;
     report_data(&mut sink, &run.data);
@@ -55,7 +61,7 @@ pub(super) fn run(project: &Project, network: &NetworkArgs) -> Result<(), Comman
     let disk = Disk::open(&store, &run.spec)?;
     record_start(Some(&disk), &given, &run);
     let options = TrainOptions {
-        threads: thread_count(None, 1)?,
+        threads,
         out: Some(job.out()),
         disk: Some(disk),
         durability: Durability::BestEffort,

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use ffp2p_files::output_file;
 
 use super::shared::{
-    backbone::prepare_given,
+    backbone::{prepare_given, supply},
     checks::{check_ending, check_out, thread_count},
     error::CommandError,
     event_sinks::event_sinks,
@@ -23,7 +23,10 @@ use crate::{
     node::{
         Announcement, Control,
         description::preparation::announcement,
-        joining::network::{defaults::machine_identity, runtime::runtime},
+        joining::{
+            backbone::fit_to_budget,
+            network::{defaults::machine_identity, runtime::runtime},
+        },
     },
     spec::{Placement, Spec},
     store::kept::catalogue::{Catalogue, Scope},
@@ -74,6 +77,9 @@ pub(super) fn run(args: UpArgs) -> Result<(), CommandError> {
     let announced = runtime.block_on(async {
         Announcement::start(&network, info, Some(&ticket), None).on_withdrawal(signals::exit)
     });
+    sink.expect_within(args.time.limit);
+    let budget = args.time.budget(Pool::default_threads(1), args.store.as_deref(), false);
+    let given = fit_to_budget(given, budget, supply(None), &mut *sink)?;
     let run = prepare_given(&given, args.store.as_deref(), None, &mut *sink)?;
     let run = resume_across_upgrade(run, &given, args.store.as_deref(), &mut *sink);
     let spec = run.spec.clone();

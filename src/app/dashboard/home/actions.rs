@@ -72,7 +72,7 @@ enum Change {
     SetInputs { inputs: Option<Inputs> },
     Lock { locked: bool },
     Train { afresh: bool },
-    Tune {},
+    Tune { minutes: Option<u16> },
     Share { train: bool },
     Unshare {},
     Invite {},
@@ -181,7 +181,7 @@ fn make_way(session: &Session, project: &Project, change: &Change) -> Result<(),
     }
     let is_joined =
         session.helper().as_ref().is_some_and(|helper| helper.joined(project).is_some());
-    if is_joined && matches!(change, Train { .. } | Tune {} | Share { .. } | Invite {}) {
+    if is_joined && matches!(change, Train { .. } | Tune { .. } | Share { .. } | Invite {}) {
         let text =
             "these photos go to another machine's project, which trains them; leave that first";
         return refused(text);
@@ -222,8 +222,10 @@ fn apply(
             let beginning = if afresh { Init::Afresh } else { Init::Continue };
             json!(inviting::train(session, project, |_| Ok(beginning))?)
         }
-        Change::Tune {} => {
-            json!(inviting::train(session, project, |company| inviting::tuning(project, company))?)
+        Change::Tune { minutes } => {
+            json!(inviting::train(session, project, |company| inviting::tuning(
+                project, company, minutes
+            ))?)
         }
         Change::Invite {} if session.invitation_of(project).is_some() => Value::Null,
         Change::Invite {} => json!(inviting::invite(session, project)?),

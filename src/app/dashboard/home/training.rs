@@ -94,6 +94,7 @@ fn command(job: &TrainingJob, audience: &Audience) -> io::Result<Command> {
     let mut command = own_program::command(&["join", "--new", "--json", "--leave-on-eof"])?;
     command.arg(format!("--name={}", run_name(job.project())));
     command.arg("--store").arg(job.store()).args(job.given().to_flags());
+    command.args(job.time().map(|time| format!("--time={}s", time.as_secs())));
     if !job.is_finished() {
         command.arg("--out").arg(job.out());
     }

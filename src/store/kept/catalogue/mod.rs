@@ -15,7 +15,7 @@ use ffp2p_files::{
 };
 use ffp2p_net::{RunRequests, is_node_name};
 use ffp2p_proto::{Hash, requests::next_stamp};
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
 use super::requests::RequestFile;
 use crate::{
@@ -34,6 +34,7 @@ const MAX_INDEX_BYTES: u64 = 64 << 20;
 const MAX_PAST_ENTRIES: usize = 64;
 
 const MAX_PENDING: usize = 128;
+const MAX_CHOICES: usize = 256;
 
 /// A command that has not read its data yet, so that its run has no id.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -49,6 +50,9 @@ pub(crate) struct Index {
     last_stamp: u64,
     pub(crate) entries: Vec<Entry>,
     pub(crate) pending: Vec<Pending>,
+    /// What `--time` chose, by a hash of the command.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    choices: Vec<(String, serde_json::Value)>,
 }
 
 impl Index {
@@ -186,6 +190,7 @@ impl Catalogue {
             owns_files || past <= MAX_PAST_ENTRIES
         });
         index.pending.truncate(MAX_PENDING);
+        index.choices.truncate(MAX_CHOICES);
         let ids = before.entries.iter().map(|entry| entry.network_id);
         let ids = ids.filter(|id| index.entries.iter().all(|entry| entry.network_id != *id));
         let ended = before.pending.iter().filter(|pending| !index.pending.contains(pending));
@@ -234,6 +239,18 @@ impl Catalogue {
             index.entries.insert(at, entry.clone());
         });
         entry
+    }
+
+    pub(crate) fn choice<T: DeserializeOwned>(&self, command: Hash) -> Option<T> {
+        let (_, choice) =
+            self.read_file().choices.into_iter().find(|(of, _)| *of == command.to_string())?;
+        serde_json::from_value(choice).ok()
+    }
+
+    pub(crate) fn record_choice(&self, command: Hash, choice: &impl Serialize) {
+        self.update(|index| {
+            index.choices.insert(0, (command.to_string(), serde_json::json!(choice)))
+        });
     }
 
     /// Changes the recorded state of a run.

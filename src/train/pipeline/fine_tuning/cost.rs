@@ -17,7 +17,7 @@ use crate::{
 };
 
 /// Tuning and scoring, in frozen forward passes per photo and epoch. Those of a ResNet use floats.
-fn passes(pretrained: Pretrained) -> f64 {
+pub(crate) fn passes(pretrained: Pretrained) -> f64 {
     match Kernel::chosen() {
         _ if pretrained.uses_lora() => 2.4,
         Kernel::Avx512Vnni | Kernel::AvxVnni | Kernel::NeonDot => 1.4,
@@ -60,10 +60,10 @@ pub(super) fn feature_seconds(other: Pretrained, at_hand: &BackboneId) -> Option
 }
 
 /// Wide layers spend less of their time outside the integer products.
-const WIDE_LAYER_COST: f64 = 0.7;
+pub(crate) const WIDE_LAYER_COST: f64 = 0.7;
 
 /// The last score uses floats.
-const SCORING_PASSES: f64 = 1.6;
+pub(crate) const SCORING_PASSES: f64 = 1.6;
 
 /// The photos that a run's steps see.
 fn photos_seen(spec: &Spec) -> f64 {

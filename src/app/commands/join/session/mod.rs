@@ -253,6 +253,7 @@ impl Session {
             }
             return Ok(None);
         };
+        selected.flags.iter().for_each(|flags| self.given.clone_from(flags));
         if selected.is_new {
             check_memory(selected.inputs.spec(), 0)?;
         }
@@ -294,6 +295,7 @@ impl Session {
         let sink =
             event_sinks(&node.output, self.site.clone(), node.store.is_none() && !leave_on_eof)?;
         sink.expect_nodes();
+        sink.expect_within(node.time.limit);
         let is_for_page = *leave_on_eof && self.args.chosen.is_none();
         Ok(Box::new(sink.with_review(is_for_page)))
     }

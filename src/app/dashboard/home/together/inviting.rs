@@ -101,8 +101,16 @@ pub(in crate::app::dashboard::home) fn train(
 pub(in crate::app::dashboard::home) fn tuning(
     project: &Project,
     company: &[String],
+    minutes: Option<u16>,
 ) -> Result<Init, PageError> {
-    Ok(Init::Tune(project.has_remote_photos().then(|| project.federation(company)).transpose()?))
+    match (project.has_remote_photos(), minutes) {
+        (false, None) => Ok(Init::Tune(None)),
+        (false, Some(minutes)) => Ok(Init::TuneWithin { minutes }),
+        (true, None) => Ok(Init::Tune(Some(project.federation(company)?))),
+        (true, Some(_)) => Err(PageError::Usage(
+            "some photos stayed on other machines, so tune for the usual time".to_owned(),
+        )),
+    }
 }
 
 pub(in crate::app::dashboard::home) fn contributors(

@@ -206,7 +206,8 @@ export function drawTraining(project) {
   $('train').classList.toggle('primary', !model || model.changed || hasFailed);
   $('estimate').hidden = project.isTraining;
   $('ask-help').onclick = () => reveal('others', 'share');
-  $('tune').onclick = () => project.change('tune', () => (project.isTraining ? null : {}));
+  const minutes = () => Number(/** @type {HTMLSelectElement} */ ($('tune-time')).value) || null;
+  $('tune').onclick = () => project.change('tune', () => (project.isTraining ? null : { minutes: minutes() }));
   Object.assign($('stop'), { hidden: !project.isTraining, onclick: () => ask(project, 'stop').then(() => project.refresh()) });
   for (const note of document.querySelectorAll('.changed')) note.hidden = !model?.changed || Boolean(project.shown.joined) || (project.isTraining && note.id === 'changed');
   drawButtons(project);

@@ -1,0 +1,41 @@
+//! The speed of a machine at features, by which `--time` plans.
+
+use std::time::{Duration, Instant};
+
+use serde::{Deserialize, Serialize};
+
+use crate::{backbone::Backbone, data::BackboneId, ff::Workers as _, system::pool::Pool};
+
+/// Long enough to feel a processor quota, or other programs.
+const TIMED: Duration = Duration::from_millis(400);
+
+/// What a helper says of itself.
+#[derive(Clone, Copy, Debug, Deserialize, Serialize)]
+pub(crate) struct HelperSpeed {
+    pub(crate) seconds_per_photo: f64,
+    pub(crate) bytes_per_second: f64,
+}
+
+impl HelperSpeed {
+    pub(super) fn is_sound(&self) -> bool {
+        [self.seconds_per_photo, self.bytes_per_second]
+            .iter()
+            .all(|value| value.is_normal() && *value > 0.0)
+    }
+}
+
+impl Backbone {
+    pub(crate) fn steady_seconds_per_photo(&self, pool: &Pool, id: &BackboneId) -> f64 {
+        let blank = vec![0; id.frame().values()];
+        let photos = vec![&blank[..]; pool.count()];
+        // The first round is slow, because it is the first to use its memory.
+        drop(self.features_on(pool, id, &photos));
+        let began = Instant::now();
+        let mut done = 0;
+        while done == 0 || began.elapsed() < TIMED {
+            drop(self.features_on(pool, id, &photos));
+            done += photos.len();
+        }
+        began.elapsed().as_secs_f64() / done as f64
+    }
+}

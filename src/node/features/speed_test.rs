@@ -1,0 +1,47 @@
+//! A helper times its processor and its link, for an owner that plans by `--time`.
+
+use std::{
+    sync::{Arc, LazyLock},
+    time::Duration,
+};
+
+use bytes::Bytes;
+use ffp2p_net::Handle;
+use ffp2p_proto::{Hash, NodeId};
+use tokio::{task::spawn_blocking, time::Instant};
+
+use crate::{
+    backbone::{Backbone, HelperSpeed},
+    data::BackboneId,
+    system::pool::Pool,
+};
+
+const BLOB_BYTES: u32 = 128 << 10;
+const MAX_ROUNDS: u32 = 64;
+const TIMED: Duration = Duration::from_secs(1);
+
+static BLOB: LazyLock<Bytes> = LazyLock::new(|| vec![1; BLOB_BYTES as usize].into());
+static HASH: LazyLock<Hash> = LazyLock::new(|| Hash::of(&BLOB));
+
+/// What the owner serves for it.
+pub(super) fn blob(hash: &Hash) -> Option<Bytes> {
+    (*hash == *HASH).then(|| BLOB.clone())
+}
+
+pub(super) async fn measure(
+    net: &Handle,
+    owner: NodeId,
+    id: BackboneId,
+    pool: Arc<Pool>,
+) -> Option<HelperSpeed> {
+    let timed = move || Some(Backbone::cached(&id).ok()?.steady_seconds_per_photo(&pool, &id));
+    let seconds_per_photo = spawn_blocking(timed).await.ok()??;
+    let began = Instant::now();
+    let mut rounds = 0;
+    while rounds < MAX_ROUNDS && began.elapsed() < TIMED {
+        net.fetch_part(owner, *HASH, 0, BLOB_BYTES).await.ok()?;
+        rounds += 1;
+    }
+    let bytes_per_second = f64::from(rounds * BLOB_BYTES) / began.elapsed().as_secs_f64();
+    Some(HelperSpeed { seconds_per_photo, bytes_per_second })
+}

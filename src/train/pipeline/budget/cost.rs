@@ -1,0 +1,141 @@
+//! The time of a recipe for photos, alone and with helpers.
+
+use super::recipes::Candidate;
+use crate::{
+    backbone::{Backbone, FeaturesError, HelperSpeed},
+    data::{BackboneId, Data, Frame},
+    model::OodDetector,
+    spec::{feature_count, pretrained_of},
+    system::pool::Pool,
+    train::pipeline::{
+        fine_tuning::cost::{SCORING_PASSES, WIDE_LAYER_COST, passes},
+        forecast::sample_count,
+        framing::PROBED_PHOTOS,
+    },
+};
+
+/// The share of a helper's speed that a job gains (docs/reference/PERFORMANCE.md).
+const HELPER_EFFICIENCY: f64 = 0.6;
+/// Helpers report their own speed. All of them together count for no more than this.
+const MAX_SPEED_UP: f64 = 8.0;
+/// The changes that a helper exchanges in a tuning, in bytes for each photo that is seen.
+const CHANGE_BYTES: f64 = 5000.0;
+
+/// What this machine has measured with one backbone, from which it estimates the others.
+pub(super) struct Costs<'a> {
+    pub(super) images: &'a Data,
+    pub(super) reference: BackboneId,
+    pub(super) seconds_per_photo: f64,
+    /// The trials and the training on its features.
+    pub(super) fit_seconds: f64,
+    /// The files may have to be decoded again, at another size.
+    pub(super) reading_seconds: f64,
+    pub(super) for_features: Pool,
+    pub(super) for_tuning: Pool,
+    pub(super) helpers: Vec<HelperSpeed>,
+}
+
+/// The parts of a job.
+#[derive(Clone, Copy, Debug)]
+struct Work {
+    /// Seconds on this machine alone.
+    serial: f64,
+    shared: f64,
+    /// Bytes for each helper: before it can begin, and while it works.
+    weights: f64,
+    traffic: f64,
+}
+
+impl Work {
+    /// `own` is this machine's time for the photo that the helpers have timed.
+    fn seconds(self, own: f64, helpers: &[HelperSpeed]) -> f64 {
+        let Some(link) = helpers.iter().map(|helper| helper.bytes_per_second).reduce(f64::max)
+        else {
+            return self.serial + self.shared;
+        };
+        let sending = |bytes: f64| bytes * helpers.len() as f64 / link;
+        let power: f64 = helpers.iter().map(|helper| own / helper.seconds_per_photo).sum();
+        let speed_up = (1.0 + HELPER_EFFICIENCY * power).min(MAX_SPEED_UP);
+        let unaided = sending(self.weights);
+        let aided = ((self.shared - unaided) / speed_up).max(sending(self.traffic));
+        self.serial + self.shared.min(unaided + aided)
+    }
+}
+
+fn macs(backbone: &BackboneId) -> f64 {
+    let of_network = |network: BackboneId| {
+        let pretrained = pretrained_of(&network);
+        let cost = if pretrained.described().is_some() { WIDE_LAYER_COST } else { 1.0 };
+        cost * pretrained.macs(network.frame().side()) as f64
+    };
+    backbone.networks().map(of_network).sum()
+}
+
+impl Costs<'_> {
+    /// From the sizes of its networks, which need not be here.
+    pub(super) fn estimate(&self, candidate: &Candidate) -> Result<f64, FeaturesError> {
+        self.seconds(candidate, |_, id| {
+            Ok(self.seconds_per_photo * macs(id) / macs(&self.reference))
+        })
+    }
+
+    pub(super) fn measure(&self, candidate: &Candidate) -> Result<f64, FeaturesError> {
+        self.seconds(candidate, |pool, id| {
+            Ok(Backbone::cached(id)?.steady_seconds_per_photo(pool, id))
+        })
+    }
+
+    fn seconds(
+        &self,
+        Candidate { choice, backbone }: &Candidate,
+        forward: impl Fn(&Pool, &BackboneId) -> Result<f64, FeaturesError>,
+    ) -> Result<f64, FeaturesError> {
+        let shape = self.images.shape();
+        let train = f64::from(shape.train);
+        let photos = sample_count(self.images);
+        let probed =
+            if self.images.has_oblong_files() { train.min(PROBED_PHOTOS as f64) } else { 0.0 };
+        let fit = self.fit_seconds * feature_count(backbone) as f64
+            / feature_count(&self.reference) as f64;
+        let is_new = |network: &BackboneId| {
+            self.reference.networks().all(|known| known.hash() != network.hash())
+        };
+        let mut work = Work {
+            serial: self.reading_seconds + fit,
+            shared: (photos + probed) * forward(&self.for_features, backbone)?,
+            weights: backbone.networks().filter(is_new).map(|network| network.size() as f64).sum(),
+            traffic: photos * backbone.frame().values() as f64 / (self.helpers.len() + 1) as f64,
+        };
+        if let (Some(side), Some(epochs), Some(network)) =
+            (choice.tuned_side, choice.epochs, backbone.networks().last())
+            && let Some(tuned) = pretrained_of(&network).for_tuning()
+        {
+            let seen = train * epochs as f64;
+            let profiled = train.min(OodDetector::MAX_COMPUTED_PHOTOS as f64)
+                * (OodDetector::SIDE as f64 / side as f64).powi(2);
+            let all = passes(tuned) * seen + SCORING_PASSES * f64::from(shape.test) + profiled;
+            work.shared += all * forward(&self.for_tuning, &network.weights().with_side(side))?;
+            // One more trial compares the two models.
+            work.serial += self.reading_seconds + fit / 2.0;
+            let sent = Frame::whole(side.min(self.images.usual_side()));
+            work.traffic += photos * sent.values() as f64 + seen * CHANGE_BYTES;
+        }
+        Ok(work.seconds(self.seconds_per_photo, &self.helpers))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn helpers_count_as_far_as_their_link_allows_and_never_cost_time() {
+        let work = Work { serial: 10.0, shared: 800.0, weights: 1e6, traffic: 1e7 };
+        let with = |seconds_per_photo, bytes_per_second| {
+            work.seconds(1.0, &[HelperSpeed { seconds_per_photo, bytes_per_second }; 5]).round()
+        };
+        assert_eq!(work.seconds(1.0, &[]), 810.0);
+        assert_eq!([1e9, 1e5, 1.0].map(|link| with(1.0, link)), [210.0, 560.0, 810.0]);
+        assert_eq!(with(1e-9, 1e9), 110.0, "a boast is bounded");
+    }
+}

@@ -1,0 +1,253 @@
+//! `--time`: turns a time budget into ordinary flags, from the measured speed of the machines.
+//!
+//! Rule: the choice is recorded, so that the same command resumes its run although the speeds have changed.
+
+mod cost;
+mod recipes;
+
+use std::{
+    thread,
+    time::{Duration, Instant},
+};
+
+use ffp2p_proto::Hash;
+
+use self::{
+    cost::Costs,
+    recipes::{Choice, Recipe},
+};
+use super::{
+    preparation::Pipeline,
+    selection::{FitSeconds, chooses_epochs},
+};
+use crate::{
+    backbone::{self, Backbone, FeaturesError, HelperSpeed, feature_threads, pixel_causes},
+    data::{Data, StoredRows, counted},
+    events::{EventSink, notes::note},
+    spec::{Features, Spec, feature_count},
+    store::kept::catalogue::Catalogue,
+    system::pool::Pool,
+    text::duration,
+    train::config::{RunConfig, SpecArgsError, upgrades::flags},
+};
+
+/// Helpers have this share of the budget to arrive, up to [`MAX_WAIT`].
+const WAIT_SHARE: f64 = 0.05;
+const MAX_WAIT: Duration = Duration::from_secs(60);
+/// The least budget is stated with this margin, since the next measurement will differ.
+const MARGIN: f64 = 1.15;
+/// A run on pixels gets at most this many times its usual epochs.
+const MAX_LENGTHENING: u64 = 25;
+
+/// Puts the weights of some features into the cache, or says why it cannot.
+pub(crate) type Obtain<'a> = dyn Fn(&Features, &mut dyn EventSink) -> Result<(), String> + 'a;
+
+/// The time for a job, and what it may use.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Budget {
+    pub(crate) time: Duration,
+    pub(crate) began: Instant,
+    pub(crate) threads: usize,
+    /// Without `--tune`. A node that tunes shares its photos.
+    pub(crate) may_tune: bool,
+    /// Whether the run has a store.
+    pub(crate) is_resumable: bool,
+}
+
+impl Budget {
+    fn seconds_left(&self) -> f64 {
+        self.time.saturating_sub(self.began.elapsed()).as_secs_f64()
+    }
+
+    /// The refusal if the cheapest job takes `seconds` from now.
+    fn too_short(&self, seconds: f64) -> SpecArgsError {
+        let least = MARGIN * (self.began.elapsed().as_secs_f64() + seconds);
+        let least = if least < 120.0 {
+            format!("{}s", least.ceil())
+        } else {
+            format!("{}m", (least / 60.0).ceil())
+        };
+        SpecArgsError::Budget(format!(
+            "is too short for these data; the least that would do is --time {least}"
+        ))
+    }
+}
+
+/// A choice and its forecast.
+struct Plan {
+    choice: Choice,
+    seconds: f64,
+    helpers: usize,
+}
+
+fn conflict(flag: &str) -> SpecArgsError {
+    SpecArgsError::Budget(format!("cannot choose a recipe with {flag}; leave one of them out"))
+}
+
+impl Pipeline<'_> {
+    /// The typed flags, with those of the strongest recipe that ends in time.
+    pub(crate) fn plan(
+        &self,
+        budget: Budget,
+        obtain: &Obtain<'_>,
+    ) -> Result<RunConfig, SpecArgsError> {
+        let RunConfig { settings, reading, init, .. } = self.config;
+        if init.is_some() || settings.is_federated() {
+            return Err(conflict(if init.is_some() { "--init" } else { "--placement federated" }));
+        }
+        let began = Instant::now();
+        let tunes = settings.tune == Some(true);
+        let data = if tunes {
+            self.reader.read_previews(&self.request)?
+        } else {
+            self.scan_decode_and_split()?
+        };
+        let reading_seconds = began.elapsed().as_secs_f64();
+        let key = (flags(self.config), budget.time, budget.may_tune, data.sample_count());
+        let key = Hash::of(format!("{key:?}").as_bytes());
+        let catalogue = budget.is_resumable.then(Catalogue::of_user);
+        if let Some(choice) = catalogue.as_ref().and_then(|catalogue| catalogue.choice(key)) {
+            return Ok(self.announce(&choice, "as before; a different --time chooses again"));
+        }
+        let has_network = tunes
+            || data.backbone().is_none()
+                && match &settings.features {
+                    Some(typed) => *typed != Features::None,
+                    None => pixel_causes(settings, reading, &data).is_empty(),
+                };
+        let Plan { choice, seconds, helpers } = match has_network {
+            true if settings.layers.is_some() => return Err(conflict("--layers")),
+            true if !data.are_images() => return Err(FeaturesError::NotImages.into()),
+            true => self.strongest_recipe(
+                &self.costs(&data, reading_seconds, budget, obtain)?,
+                budget,
+                obtain,
+            )?,
+            false => self.most_epochs(data, reading_seconds, budget)?,
+        };
+        catalogue.iter().for_each(|catalogue| catalogue.record_choice(key, &choice));
+        let machines = counted(helpers + 1, "machine");
+        Ok(self
+            .announce(&choice, &format!("which takes about {} on {machines}", duration(seconds))))
+    }
+
+    fn tell(&self, message: String) {
+        self.reader.progress.with_sink(|sink| note(sink, message));
+    }
+
+    fn announce(&self, choice: &Choice, remark: &str) -> RunConfig {
+        let chosen = choice.beyond(self.config);
+        let flags = chosen.to_flags().join(" ");
+        let flags =
+            if flags.is_empty() { "the usual recipe".to_owned() } else { format!("`{flags}`") };
+        self.tell(format!("--time chose {flags}, {remark}"));
+        self.config.clone().or(chosen)
+    }
+
+    /// Without a pretrained network, only the length is open.
+    fn most_epochs(
+        &self,
+        data: Data,
+        reading_seconds: f64,
+        budget: Budget,
+    ) -> Result<Plan, SpecArgsError> {
+        let run = self.config.build_run(data)?;
+        self.check_memory(&run)?;
+        let usual = run.spec.epochs;
+        let per_epoch = FitSeconds::new(&run, budget.threads).total() / usual as f64;
+        // Tables and features overfit in more epochs.
+        let may_lengthen = !chooses_epochs(&run.spec) && run.data.backbone().is_none();
+        let most = if may_lengthen { usual.saturating_mul(MAX_LENGTHENING) } else { usual };
+        let fitting = ((budget.seconds_left() - reading_seconds) / per_epoch) as u64;
+        let epochs = self.config.settings.epochs.unwrap_or(fitting.min(most).max(1));
+        let seconds = reading_seconds + per_epoch * epochs as f64;
+        if epochs > fitting {
+            return Err(budget.too_short(seconds));
+        }
+        let choice = Choice { epochs: (epochs != usual).then_some(epochs), ..Choice::default() };
+        Ok(Plan { choice, seconds, helpers: 0 })
+    }
+
+    fn costs<'a>(
+        &self,
+        images: &'a Data,
+        reading_seconds: f64,
+        budget: Budget,
+        obtain: &Obtain<'_>,
+    ) -> Result<Costs<'a>, SpecArgsError> {
+        let features = self.config.settings.features.clone().unwrap_or_else(Features::for_photos);
+        self.reader.progress.with_sink(|sink| obtain(&features, sink)).map_err(|why| {
+            SpecArgsError::Budget(format!(
+                "needs {features}, but {why}; name another network with --features"
+            ))
+        })?;
+        self.check_resolution()?;
+        let weights =
+            backbone::resolve(&features, self.fallback)?.ok_or(FeaturesError::NothingToTune)?;
+        let reference = backbone::framed(&weights, &self.config.settings, images);
+        self.reader.team.iter().for_each(|team| team.ask_speeds(&reference));
+        let blank = StoredRows::repeated(vec![1; feature_count(&reference)], images.sample_count());
+        let quick = Spec::builder()
+            .check(images.clone().with_features(reference.clone(), &blank))
+            .map_err(SpecArgsError::Spec)?;
+        self.check_memory(&quick)?;
+        let for_features = Pool::new(feature_threads());
+        Ok(Costs {
+            images,
+            reading_seconds,
+            seconds_per_photo: Backbone::cached(&reference)?
+                .steady_seconds_per_photo(&for_features, &reference),
+            fit_seconds: FitSeconds::new(&quick, budget.threads).total(),
+            for_features,
+            for_tuning: Pool::new(budget.threads),
+            helpers: self.await_helpers(budget),
+            reference,
+        })
+    }
+
+    fn await_helpers(&self, budget: Budget) -> Vec<HelperSpeed> {
+        let Some(team) = self.reader.team else { return Vec::new() };
+        let wait = budget.time.mul_f64(WAIT_SHARE).min(MAX_WAIT);
+        self.tell(format!(
+            "--time counts the machines that join within {}",
+            duration(wait.as_secs_f64())
+        ));
+        thread::sleep(wait);
+        team.take_speeds()
+    }
+
+    /// Only a network that is likely to end in time is downloaded, and then timed.
+    fn strongest_recipe(
+        &self,
+        costs: &Costs<'_>,
+        budget: Budget,
+        obtain: &Obtain<'_>,
+    ) -> Result<Plan, SpecArgsError> {
+        let mut least = None::<f64>;
+        let mut unavailable: Vec<Features> = Vec::new();
+        for recipe in Recipe::allowed(self.config, budget.may_tune) {
+            let features = recipe.features(self.config, costs.images);
+            let candidate = || recipe.candidate(self.config, costs.images);
+            let Some(sized) = candidate().filter(|_| !unavailable.contains(&features)) else {
+                continue;
+            };
+            let mut seconds = costs.estimate(&sized)?;
+            if seconds <= budget.seconds_left() {
+                if let Err(why) = self.reader.progress.with_sink(|sink| obtain(&features, sink)) {
+                    self.tell(format!("--time does without {features}: {why}"));
+                    unavailable.push(features);
+                    continue;
+                }
+                let Some(candidate) = candidate() else { continue };
+                seconds = costs.measure(&candidate)?;
+                if seconds <= budget.seconds_left() {
+                    let choice =
+                        Choice { fast_decode: self.request.hints.fast_decode, ..candidate.choice };
+                    return Ok(Plan { choice, seconds, helpers: costs.helpers.len() });
+                }
+            }
+            least = Some(least.map_or(seconds, |least| least.min(seconds)));
+        }
+        Err(least.map_or_else(|| conflict("these settings"), |least| budget.too_short(least)))
+    }
+}
