@@ -1,6 +1,6 @@
 """The speed-up that a person with a stopwatch sees: from Enter on the first machine until its model file exists.
 
-    stopwatch.py PROGRAM 0.5,0.5,0.25,0.125 [--mbit 100] [--weights DIR] [--alone SECONDS] -- --data DIR --tune
+    stopwatch.py PROGRAM 0.5,0.5,0.25,0.125 [--mbit 100] [--weights DIR] [--warm] [--alone SECONDS] -- --data DIR --tune
 
 Machines are shares of a core (cgroup v1, as root), in a network namespace of their own. The first has the data and the
 pretrained weights, and types the flags. The others have empty homes and type `join --wait`. With --mbit, all share
@@ -92,7 +92,7 @@ def measure(options, flags, folder, started):
         started.append(machine)
         return machine
 
-    helpers = [start(f"helper{at}", share, None, [*join, "--wait"]) for at, share in enumerate(shares[1:])]
+    helpers = [start(f"helper{at}", share, options.weights if options.warm else None, [*join, "--wait"]) for at, share in enumerate(shares[1:])]
     first = start("first", shares[0], options.weights, [*join, *flags, "--out", str(model)])
     alone = None if options.alone else start("alone", shares[0], options.weights, [options.program, "train", *for_train(flags)])
     while not (model.exists() and "done" in first.last):
@@ -133,6 +133,7 @@ def main():
     parser.add_argument("shares")
     parser.add_argument("--mbit", type=float)
     parser.add_argument("--weights")
+    parser.add_argument("--warm", action="store_true", help="the helpers have the weights too")
     parser.add_argument("--alone", type=float)
     parser.add_argument("--limit", type=float, default=3000)
     parser.add_argument("--logs", help="a folder for each machine's events")

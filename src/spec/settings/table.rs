@@ -85,7 +85,7 @@ macro_rules! settings_table {
 
                 /// Send a summary of Adam's moments with each change, which cuts the traffic by more than half.
                 /// Needs `--optimizer adam`, and `--delta u8` or `u4`.
-                factored_moments(BOOL): bool, rule: "true for LoRA with several branches, unless the layers or `--delta` are given";
+                factored_moments(BOOL): bool, rule: "false";
 
                 /// Begin with a chapter of N steps, so that machines check each other sooner.
                 /// Further short chapters end after 2N steps, 4N, and so on. At least the branches, and at most half a chapter.

@@ -13,6 +13,13 @@ const OVERTAKEN_MS: u64 = 10_000;
 /// Messages that arrive this close together may have been reordered, ms.
 const JITTER_MS: u64 = 10;
 
+/// On a weak link, a heartbeat may wait behind this many bytes. Giving its sender up would waste them, and fetch them again.
+const QUEUED_BYTES: u64 = 384 << 10;
+/// That wait adds at most this many timeouts.
+const MAX_QUEUE_TIMEOUTS: u64 = 3;
+/// Measured links jump, so each heartbeat shortens the wait by only one part in this many.
+const QUEUE_DECAY: u64 = 64;
+
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Member {
     pub(crate) role: Role,
@@ -35,6 +42,7 @@ pub(crate) struct Member {
     /// When it joined.
     pub(crate) since: Time,
     gone_at: Time,
+    queue_ms: u64,
     heartbeat_seq: u64,
     /// When its last heartbeat was accepted.
     last_heartbeat: Time,
@@ -75,7 +83,7 @@ impl Members {
             last_heartbeat: now,
             ..Member::default()
         });
-        member.gone_at = now.after(config.silent_ms);
+        member.gone_at = now.after(config.silent_ms).after(member.queue_ms);
         Some(member)
     }
 
@@ -119,6 +127,10 @@ impl Members {
         member.basis = beat.basis;
         member.speed = beat.compute_speed();
         member.link = beat.link();
+        let queue_ms = member.link.and_then(|link| QUEUED_BYTES.checked_div(link)).unwrap_or(0);
+        let decayed = member.queue_ms - member.queue_ms.div_ceil(QUEUE_DECAY);
+        member.queue_ms =
+            queue_ms.max(decayed).min(config.silent_ms.saturating_mul(MAX_QUEUE_TIMEOUTS));
         member.batches.clone_from(&beat.batches);
         member.evaluating = beat.evaluating;
         member.kept = beat.kept;
@@ -240,6 +252,19 @@ mod tests {
         assert!(members.expire(Time(4_499)).is_empty());
         assert_eq!(members.expire(Time(4_500)), [(A, Role::Worker)]);
         assert_eq!(members.heartbeat(A, &beat(3), Time(5_000), &config), Some(true));
+    }
+
+    #[test]
+    fn a_peer_on_a_weak_link_may_be_silent_for_longer_but_not_for_ever() {
+        let timeout = |link| {
+            let mut members = Members::default();
+            for seq in [1, 2] {
+                let beat = Heartbeat { speed: Heartbeat::pack_speeds(1, Some(link)), ..beat(seq) };
+                members.heartbeat(A, &beat, Time(0), &Config::default());
+            }
+            members.next_expiry().unwrap().0
+        };
+        assert_eq!([125_000, 384, 1].map(timeout), [2_503, 3_524, 10_000]);
     }
 
     #[test]

@@ -35,7 +35,7 @@ use crate::{
 const WAIT_SHARE: f64 = 0.05;
 const MAX_WAIT: Duration = Duration::from_secs(60);
 /// The least budget is stated with this margin, since the next measurement will differ.
-const MARGIN: f64 = 1.15;
+const MARGIN: f64 = 1.25;
 /// A run on pixels gets at most this many times its usual epochs.
 const MAX_LENGTHENING: u64 = 25;
 

@@ -248,8 +248,13 @@ impl Known {
     }
 
     /// Finished chapters whose means are kept, since a machine may skip several between its turns.
+    /// Small means are kept longer: while they are less than a checkpoint, and heartbeats can list them.
     pub(crate) fn means_kept(&self) -> u64 {
-        self.plan.layers.len() as u64 + 1 + u64::from(self.plan.extra_lag)
+        let between_turns = self.plan.layers.len() as u64 + 1 + u64::from(self.plan.extra_lag);
+        let sizes = self.checkpoints.latest(ShardId(0)).zip(self.changes.size(ShardId(0)));
+        let cheaper = sizes.and_then(|(whole, mean)| whole.checkpoint.blob.size.checked_div(mean));
+        let listed = (MAX_LISTED / self.plan.shard_count()) as u64;
+        between_turns.max(cheaper.unwrap_or(0).min(listed).saturating_sub(1))
     }
 
     /// The chapters whose changes matter.

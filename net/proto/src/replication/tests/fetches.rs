@@ -235,7 +235,7 @@ fn the_mean_is_fetched_in_place_of_a_checkpoint_where_the_start_is_held() {
 #[test]
 fn a_mean_that_would_be_given_up_at_once_is_not_fetched() {
     let config = Config { replicas: 1, ..Config::default() };
-    let plan = merged(chain(2, 60, 10), 2);
+    let plan = merged(chain(2, 140, 10), 2);
     let mut scene = Scene::with(Role::Worker, plan.clone(), config);
     scene.meet_all(&[A]);
     scene.hold([large(0, 10)]);
@@ -246,8 +246,8 @@ fn a_mean_that_would_be_given_up_at_once_is_not_fetched() {
     scene.work([JobStatus { phase: Phase::NeedsCheckpoint, ..branch_job(2, 0, 20) }]);
     let mut fetcher = Fetcher::new(Time(0));
     assert_eq!(asked(&mut scene, &mut fetcher), [(change(1, 0, None).blob, A)]);
-    scene.learn(A, [large(0, 50)]);
-    scene.hold([large(0, 50)]);
+    scene.learn(A, [large(0, 130)]);
+    scene.hold([large(0, 130)]);
     fetch_mean(&mut scene, &mut fetcher, &change(1, 0, None));
     scene.drain();
     crate::replication::checkpoint_eviction::settle(&scene.known, &mut scene.out);
