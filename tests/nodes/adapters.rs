@@ -169,7 +169,9 @@ fn a_helper_trains_on_the_photos_that_it_has_and_survives_the_death_of_their_own
     let status = last(&run(folder, "owner", "status --json --no-mdns"), "status");
     assert_eq!(status["first_can_leave"], false, "{status}");
     owner.signal("-KILL");
-    helper.wait("training");
+    helper.wait_for("the owner's end", |event| {
+        event["event"] == "peer" && event["state"] == "silent"
+    });
     owner = join(folder, "owner", &flags);
     let alone = last(&run(folder, "third", &format!("train {spec}")), "done");
     for node in [&mut owner, &mut helper] {

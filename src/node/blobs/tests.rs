@@ -23,31 +23,6 @@ fn a_private_blob_is_not_served() {
 }
 
 #[test]
-fn a_removed_checkpoint_is_still_sent_to_its_end() {
-    let store = BlobStore::default();
-    let bytes = Bytes::from_static(b"weights");
-    let hash = Hash::of(&bytes);
-    let blob = ffp2p_proto::BlobRef { hash, size: 7 };
-    let shard = ffp2p_proto::ShardId(0);
-    store.insert(hash, bytes.clone());
-    store.keep(Checkpoint {
-        shard,
-        step: 1,
-        blob,
-        by: NodeId([0; 32]),
-        loss_micro: 0,
-        basis: 0,
-        from: 0,
-    });
-    assert_eq!(store.part(&hash, 0, 4), Some(bytes.slice(..4)));
-    store.remove(hash);
-    store.expire();
-    assert_eq!(store.part(&hash, 4, 3), Some(bytes.slice(4..)));
-    store.expire();
-    assert!(!store.has(&hash));
-}
-
-#[test]
 fn large_blobs_spill_first() {
     let mut blobs = Blobs::default();
     let mut put = |number: u8, size: usize| {

@@ -52,7 +52,7 @@ impl SpecBuilder {
         let is_dense = !network.layers.is_convolutional();
         let usual = if is_plain || is_dense { Precision::F32 } else { Precision::I8 };
         network.layers = network.layers.bare().with_products(self.products.unwrap_or(usual));
-        network.layers.set_factored_moments(self.factored_moments == Some(true));
+        network.layers = network.layers.with_factored_moments(self.factored_moments == Some(true));
 
         network.batch_size = self.batch_size_or(DEFAULT.batch_size, samples);
         let batch_size = network.batch_size.max(1) as u64;

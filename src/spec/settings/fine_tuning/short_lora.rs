@@ -25,6 +25,8 @@ const MAX_EPOCHS: u64 = 6;
 const MANY_PHOTOS: u64 = 2500;
 /// Short chapters let more machines share a short run.
 const CHAPTERS: u64 = 32;
+/// From this many steps on, four branches cost under half a point (docs/reference/RESULTS.md, "What sharing the work costs").
+const FOUR_BRANCH_STEPS: u64 = 2000;
 
 /// Many photos at a low resolution gain from higher rates. On others, these distort good features.
 fn learns_fast(photos: u32, side: usize) -> bool {
@@ -41,7 +43,13 @@ fn epochs(photos: u64, side: usize) -> u64 {
     (PIXELS / photos.saturating_mul((side * side) as u64).max(1)).clamp(least, MAX_EPOCHS)
 }
 
-fn settings(given: &SpecBuilder, length: Length, sharing: SpecBuilder) -> SpecBuilder {
+fn settings(given: &SpecBuilder, length: Length, mut sharing: SpecBuilder) -> SpecBuilder {
+    let is_long = length.steps_per_epoch.saturating_mul(length.epochs) >= FOUR_BRANCH_STEPS;
+    let fills_four = given.chapter_steps.unwrap_or(length.steps_per_epoch) >= 4
+        && given.first_chapter_steps.is_none();
+    if is_long && fills_four && sharing.branches > Some(1) {
+        sharing.branches = Some(4);
+    }
     let branches = given.branches.or(sharing.branches).unwrap_or(1).max(1);
     let long = lora::settings(given, length, sharing);
     SpecBuilder {
@@ -56,6 +64,15 @@ fn settings(given: &SpecBuilder, length: Length, sharing: SpecBuilder) -> SpecBu
 mod tests {
     use super::*;
     use crate::spec::tuning_effort;
+
+    #[test]
+    fn only_long_runs_get_four_branches() {
+        let branches = |epochs| {
+            let length = Length { photos: 8000, side: 84, steps_per_epoch: 1000, epochs };
+            settings(&SpecBuilder::default(), length, SpecBuilder::default().branches(2)).branches
+        };
+        assert_eq!([1, 2].map(branches), [Some(2), Some(4)]);
+    }
 
     #[test]
     fn more_photos_get_fewer_epochs() {

@@ -18,6 +18,8 @@ use crate::{
 const HELPER_EFFICIENCY: f64 = 0.6;
 /// Helpers report their own speed. All of them together count for no more than this.
 const MAX_SPEED_UP: f64 = 8.0;
+/// The same for a tuning, whose two branches keep only five machines busy.
+const MAX_TUNING_SPEED_UP: f64 = 4.0;
 /// The changes that a helper exchanges in a tuning, in bytes for each photo that is seen.
 const CHANGE_BYTES: f64 = 5000.0;
 
@@ -44,6 +46,7 @@ struct Work {
     /// Bytes for each helper: before it can begin, and while it works.
     weights: f64,
     traffic: f64,
+    max_speed_up: f64,
 }
 
 impl Work {
@@ -55,7 +58,7 @@ impl Work {
         };
         let sending = |bytes: f64| bytes * helpers.len() as f64 / link;
         let power: f64 = helpers.iter().map(|helper| own / helper.seconds_per_photo).sum();
-        let speed_up = (1.0 + HELPER_EFFICIENCY * power).min(MAX_SPEED_UP);
+        let speed_up = (1.0 + HELPER_EFFICIENCY * power).min(self.max_speed_up);
         let unaided = sending(self.weights);
         let aided = ((self.shared - unaided) / speed_up).max(sending(self.traffic));
         self.serial + self.shared.min(unaided + aided)
@@ -101,6 +104,7 @@ impl Costs<'_> {
             self.reference.networks().all(|known| known.hash() != network.hash())
         };
         let mut work = Work {
+            max_speed_up: MAX_SPEED_UP,
             serial: self.reading_seconds + fit,
             shared: (photos + probed) * forward(&self.for_features, backbone)?,
             weights: backbone.networks().filter(is_new).map(|network| network.size() as f64).sum(),
@@ -115,6 +119,7 @@ impl Costs<'_> {
                 * (OodDetector::SIDE as f64 / side as f64).powi(2);
             let all = passes(tuned) * seen + SCORING_PASSES * f64::from(shape.test) + profiled;
             work.shared += all * forward(&self.for_tuning, &network.weights().with_side(side))?;
+            work.max_speed_up = MAX_TUNING_SPEED_UP;
             // One more trial compares the two models.
             work.serial += self.reading_seconds + fit / 2.0;
             let sent = Frame::whole(side.min(self.images.usual_side()));
@@ -130,7 +135,8 @@ mod tests {
 
     #[test]
     fn helpers_count_as_far_as_their_link_allows_and_never_cost_time() {
-        let work = Work { serial: 10.0, shared: 800.0, weights: 1e6, traffic: 1e7 };
+        let work =
+            Work { serial: 10.0, shared: 800.0, weights: 1e6, traffic: 1e7, max_speed_up: 8.0 };
         let with = |seconds_per_photo, bytes_per_second| {
             work.seconds(1.0, &[HelperSpeed { seconds_per_photo, bytes_per_second }; 5]).round()
         };

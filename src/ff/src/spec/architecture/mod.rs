@@ -246,8 +246,10 @@ impl Architecture {
     }
 
     #[doc(hidden)]
-    pub fn set_factored_moments(&mut self, are_factored: bool) {
+    #[must_use]
+    pub fn with_factored_moments(mut self, are_factored: bool) -> Self {
         self.factored_moments = are_factored;
+        self
     }
 
     /// The numbers that its layers multiply in training.
