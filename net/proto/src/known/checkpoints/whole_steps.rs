@@ -38,6 +38,9 @@ impl Known {
     /// The peers that replicate whole steps if they fall behind: those with the best links. One more than the replicas,
     /// because the trainer may be among them.
     pub(crate) fn step_copiers(&self) -> Vec<NodeId> {
+        if !self.plan().is_by_chapter() {
+            return Vec::new();
+        }
         let slowness = self.link_ranks();
         let mut hosts = Vec::from_iter(self.replica_hosts());
         hosts.sort_by_cached_key(|id| (slowness(*id), *id));

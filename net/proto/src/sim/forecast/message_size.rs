@@ -18,9 +18,6 @@ const KEY: usize = 32;
 /// Bytes of a heartbeat with empty lists.
 const HEARTBEAT: usize = 29;
 
-/// A broadcast heartbeat refers to an earlier one, which leaves about one part in this many.
-const HEARTBEAT_PARTS: u64 = 3;
-
 /// Bytes around a gossiped message: its source, number, topic, key and signature.
 const GOSSIP: u64 = 250;
 
@@ -32,8 +29,7 @@ pub(crate) const REQUEST: u64 = 130;
 
 /// Bytes of a message to all, as it goes to one peer.
 pub(crate) fn gossip(message: &Message) -> u64 {
-    let parts = if matches!(message, Message::Heartbeat(_)) { HEARTBEAT_PARTS } else { 1 };
-    GOSSIP + encoded_size(message) / parts
+    GOSSIP + encoded_size(message)
 }
 
 /// Bytes of a message to one peer.
@@ -43,7 +39,7 @@ pub(crate) fn direct(message: &Message) -> u64 {
 
 /// Bytes of an idle node's heartbeat with this many leases, per receiver.
 pub fn idle_heartbeat_bytes(leases: usize) -> u64 {
-    GOSSIP + (HEARTBEAT + leases * LEASE) as u64 / HEARTBEAT_PARTS
+    GOSSIP + (HEARTBEAT + leases * LEASE) as u64
 }
 
 /// The small constants are the message's tag, the lengths of its lists and its plain numbers.
@@ -80,9 +76,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_heartbeat_grows_with_its_leases() {
+    fn a_lease_more_makes_a_heartbeat_longer_by_a_lease() {
         let sizes: Vec<u64> = [0, 1, 10].map(idle_heartbeat_bytes).to_vec();
-        assert_eq!(sizes, [259, 272, 386]);
+        assert_eq!(sizes, [279, 317, 659]);
     }
 
     #[test]
