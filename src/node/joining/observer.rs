@@ -33,7 +33,7 @@ struct PeerAnswer {
     peer: NodeId,
     about: Option<About>,
     contribution: Option<Contribution>,
-    lacks_data: bool,
+    has_data: bool,
 }
 
 #[derive(Debug)]
@@ -87,7 +87,7 @@ impl Observer {
             requests: JoinSet::new(),
             descriptions: BTreeMap::new(),
             contributions: BTreeMap::new(),
-            set: hash_in(&spec.data),
+            set: hash_in(&spec.data).filter(|_| !spec.run_plan().is_private()),
             with_data: BTreeSet::new(),
             complete: None,
         })
@@ -124,10 +124,10 @@ impl Observer {
                 filter(event).and_then(|event| self.receive(event))
             }
             Some(answer) = self.requests.join_next() => {
-                let PeerAnswer { peer, about, contribution, lacks_data } = answer.map_err(|error| {
+                let PeerAnswer { peer, about, contribution, has_data } = answer.map_err(|error| {
                     JoinError::Peer(format!("a question to a peer failed: {error}"))
                 })?;
-                self.with_data.extend((!lacks_data).then_some(peer));
+                self.with_data.extend(has_data.then_some(peer));
                 self.descriptions.extend(about.map(|about| (peer, about)));
                 self.contributions.extend(contribution.map(|contribution| (peer, contribution)));
                 None
@@ -152,14 +152,14 @@ impl Observer {
                 let described = net.fetch_spec(peer, run).await.ok();
                 let about = described.and_then(|described| described.about);
                 let contribution = net.fetch_contribution(peer).await;
-                let lacks_data = match set {
+                let has_data = match set {
                     Some(set) => net
                         .fetch_missing(peer, set)
                         .await
-                        .is_ok_and(|missing| missing.iter().any(|bits| *bits != 0)),
-                    None => false,
+                        .is_ok_and(|missing| missing.iter().all(|bits| *bits == 0)),
+                    None => true,
                 };
-                PeerAnswer { peer, about, contribution, lacks_data }
+                PeerAnswer { peer, about, contribution, has_data }
             });
         }
         match input_of(event, &self.store) {
