@@ -1,4 +1,4 @@
-//! The speed of a machine at features, by which `--time` plans.
+//! Measures how fast a machine computes features, for `--time`.
 
 use std::time::{Duration, Instant};
 
@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{backbone::Backbone, data::BackboneId, ff::Workers as _, system::pool::Pool};
 
-/// Long enough to feel a processor quota, or other programs.
+/// Long enough to include CPU throttling and the load of other programs.
 const TIMED: Duration = Duration::from_millis(400);
 
 /// What a helper says of itself.
