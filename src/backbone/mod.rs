@@ -48,10 +48,8 @@ pub use extraction::extract;
 pub(crate) use extraction::forget_photos;
 pub(crate) use extraction::{
     extract_some, extract_with,
-    pending_features::PendingFeatures,
     speed::HelperSpeed,
     team::{MAX_PIECE_BYTES, Team},
-    with_help::{Help, OverlappedStep},
 };
 pub(crate) use frozen_weights::attach_frozen;
 pub(crate) use hub_file::{HubFile, blob_of, compact_blob, initial_weights};

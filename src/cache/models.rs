@@ -36,6 +36,7 @@ struct Verified {
 /// Keeps a verified file for this process only.
 pub(crate) fn keep_in_memory(hash: Hash, file: Bytes) {
     let mut files = IN_MEMORY.lock();
+    files.retain(|(other, _)| *other != hash);
     files.insert(0, (hash, file));
     files.truncate(MAX_FILES);
 }
@@ -79,10 +80,11 @@ pub(crate) fn remove_if_ours(path: &Path) -> io::Result<()> {
 
 /// The cached file, if it is intact.
 pub(crate) fn kept_model(blob: BlobRef) -> Option<Bytes> {
-    if let Some((_, file)) = IN_MEMORY.lock().iter().find(|(hash, _)| *hash == blob.hash) {
-        return Some(file.clone());
-    }
-    read_verified(&model_path(&blob.hash.to_string()).ok()?, blob)
+    in_memory(blob.hash).or_else(|| read_verified(&model_path(&blob.hash.to_string()).ok()?, blob))
+}
+
+pub(super) fn in_memory(name: Hash) -> Option<Bytes> {
+    IN_MEMORY.lock().iter().find(|(hash, _)| *hash == name).map(|(_, file)| file.clone())
 }
 
 /// The content of a file, if it is this blob.

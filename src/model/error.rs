@@ -78,6 +78,11 @@ pub enum ModelError {
         "this run needs its quick model, which is not on this machine; the command that began the run makes it again"
     )]
     NoQuickModel,
+    /// The quick model of a tuning cannot be fitted on this machine.
+    #[error(
+        "the quick model could not be fitted here; free some memory and join again, or begin the run with --late-fit false"
+    )]
+    QuickFit,
     /// A run cannot begin with it.
     #[error(
         "{path}: its layers are {its}, those of this run {wanted}; give --layers and --image-size as there, or leave \

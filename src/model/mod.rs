@@ -1,6 +1,5 @@
 //! A trained model: loading, saving, evaluation and prediction.
 
-mod comparison;
 mod error;
 mod export_hint;
 mod formats;
@@ -14,11 +13,9 @@ pub(crate) mod report;
 mod results;
 mod scoring;
 mod trained_network;
+mod tuning;
 
 pub(crate) use crate::ff::{Fit, HeldOut};
-pub(crate) use comparison::{
-    Comparison, Which, baseline_answers, baseline_file, leaves_choice_open,
-};
 pub use error::ModelError;
 pub(crate) use export_hint::{how_to_export, quoted};
 pub use formats::Format;
@@ -37,3 +34,10 @@ pub use scoring::other_correct;
 pub(crate) use scoring::{eval_event, score, scored_samples, shares_last_score};
 pub use trained_network::Model;
 pub(crate) use trained_network::model_size;
+pub(crate) use tuning::{
+    comparison::{Comparison, Which, leaves_choice_open},
+    quick_file::{
+        LateFindings, QuickTrial, adopt_baseline, baseline_answers, baseline_file, baseline_names,
+        computed_baseline,
+    },
+};

@@ -11,8 +11,8 @@ use ffp2p_proto::{SCORE_PARTS, Score};
 use ndarray::Array2;
 
 use super::{
-    comparison::{Comparison, baseline_answers},
     results::Results,
+    tuning::{comparison::Comparison, quick_file::baseline_answers},
 };
 use crate::{
     data::{Data, Label},

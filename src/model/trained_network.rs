@@ -18,7 +18,6 @@ use safetensors::SafeTensors;
 use serde_json::json;
 
 use super::{
-    comparison::{Comparison, TEST_ANSWERS, Which, baseline_file},
     error::ModelError,
     formats::{
         FileKind, Format, from_safetensors, only_written, to_onnx, write_npz, write_published,
@@ -30,6 +29,10 @@ use super::{
     provenance,
     results::Results,
     scoring::{blocks, each_block},
+    tuning::{
+        comparison::{Comparison, Which, tuned_trial},
+        quick_file::{FINDINGS, LateFindings, TEST_ANSWERS, baseline_file, late_findings},
+    },
 };
 use crate::{
     backbone::{Backbone, attach_frozen},
@@ -105,9 +108,8 @@ impl Model {
 
     /// Only a tuning with a baseline has more than this model.
     pub(crate) fn into_result(mut self, which: Which) -> Result<Self, ModelError> {
-        let comparison = self.comparison();
         let is_own = match which {
-            Which::Best => comparison.is_some_and(|comparison| comparison.tuned_wins),
+            Which::Best => self.comparison().is_some_and(|comparison| comparison.tuned_wins),
             Which::Quick => false,
             Which::Tuned => true,
         };
@@ -115,7 +117,17 @@ impl Model {
             return Self::baseline_of(&self.spec);
         }
         // The spec was fixed before the temperature was known, so that goes into the weights.
-        comparison.iter().for_each(|comparison| self.network.calibrate(comparison.temperature));
+        if let Some((_, fit)) =
+            self.network.shards().last().and_then(|top| tuned_trial(&self.spec, top))
+        {
+            self.network.calibrate(f32::from(fit.hundredths) / 100.0);
+        }
+        if let Some(findings) = late_findings(&self.spec) {
+            self.spec.edit(|extensions| extensions.ood_detector = findings.ood_detector);
+            if self.spec.is_too_long() {
+                self.spec.edit(|extensions| extensions.ood_detector = None);
+            }
+        }
         Ok(self)
     }
 
@@ -138,7 +150,11 @@ impl Model {
     }
 
     /// Its file, with its answers for the test samples of its data.
-    pub(crate) fn to_baseline_file(&self, data: &Data) -> std::io::Result<Vec<u8>> {
+    pub(crate) fn to_baseline_file(
+        &self,
+        data: &Data,
+        findings: Option<&LateFindings>,
+    ) -> std::io::Result<Vec<u8>> {
         let test = data.test_split();
         let of_block = |block: Vec<u32>| {
             Answers::classes(
@@ -149,6 +165,8 @@ impl Model {
         let answers = label::to_bytes(&answers, self.spec.network.classes);
         let mut metadata = self.metadata(&self.hash().to_string());
         metadata.insert(TEST_ANSWERS.to_owned(), STANDARD.encode(answers));
+        metadata
+            .extend(findings.map(|findings| (FINDINGS.to_owned(), json!(findings).to_string())));
         let mut file = Vec::new();
         write_safetensors(&mut file, self.network.tensor_views(), &metadata)?;
         Ok(file)

@@ -125,7 +125,7 @@ impl Completion {
         let spec = self.inputs.spec().clone();
         let gate = Arc::clone(&self.gate);
         // Set now: by the time the task starts, the state machine may have raised the priority.
-        self.gate.hurry(false);
+        self.gate.set_urgent(Activity::Scoring, false);
         let part = spec.run_plan().score_part(epoch);
         // Peers share only counts, so whoever scores the first part reports the matrix.
         self.lacks_confusion = part == Some(0) || self.lacks_confusion && epoch != spec.epochs;
@@ -219,7 +219,7 @@ impl Completion {
 
     /// Gives scoring the same priority as training.
     pub(super) fn hurry(&self) {
-        self.gate.hurry(true);
+        self.gate.set_urgent(Activity::Scoring, true);
     }
 
     /// Called whenever all final checkpoints are available. Returns whether the model is already assembled.

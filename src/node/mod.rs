@@ -17,6 +17,7 @@ pub(crate) mod joining;
 pub(crate) mod lifecycle;
 mod peers;
 mod persistence;
+mod quick_fit;
 mod reporting;
 mod sharing;
 mod shell;

@@ -7,7 +7,9 @@ use std::{
 
 use bytes::Bytes;
 use ffp2p_net::Handle;
-use ffp2p_proto::{Checkpoint, Hash, Input, Merge, Message, Notice, Output, Role, State};
+use ffp2p_proto::{
+    Checkpoint, FitCommand, Hash, Input, Merge, Message, Notice, Output, Role, State,
+};
 use tokio::task::JoinError;
 
 use super::{
@@ -19,12 +21,13 @@ use super::{
     jobs,
     peers::other_runs::{Answer, OtherRuns},
     persistence::Persistence,
+    quick_fit::{self, Fitter},
     reporting::{Reporter, is_alone},
     trainer::{BranchEnd, Command, Merged, Reply, Trainer},
     types::Ending,
 };
 use crate::{
-    model::how_to_export,
+    model::{ModelError, how_to_export},
     node::sharing::{Arrival, FetchLog},
     spec::Spec,
     train::diverged::Diverged,
@@ -39,6 +42,7 @@ pub(super) struct Shell {
     pub(super) trainer: Trainer,
     pub(super) store: Arc<BlobStore>,
     pub(super) completion: Completion,
+    pub(super) fitter: Fitter,
     pub(super) persistence: Persistence,
     pub(super) other_runs: OtherRuns,
     pub(super) reporter: Reporter,
@@ -127,6 +131,35 @@ impl Shell {
             Output::Finished => {}
         }
         Ok(Vec::new())
+    }
+
+    pub(super) fn on_fit_command(&mut self, command: FitCommand) {
+        match command {
+            FitCommand::Compute => {
+                self.reporter.note("fitting the quick model on this machine");
+                self.fitter.compute();
+            }
+            FitCommand::Adopt(blob) => self.fitter.adopt(blob),
+            FitCommand::ReportMissing => self.reporter.note(quick_fit::MISSING),
+        }
+    }
+
+    pub(super) fn on_fit_outcome(
+        &mut self,
+        outcome: Result<Result<quick_fit::Outcome, ModelError>, JoinError>,
+        state: &mut State,
+    ) -> Result<Option<Input>, NodeError> {
+        let outcome = outcome.map_err(|error| failed("fit of the quick model", &error))??;
+        if outcome.replaces {
+            self.completion.retract();
+            self.reporter.note("another machine sent a false quick model, which is now replaced");
+        }
+        outcome.note.into_iter().for_each(|message| self.reporter.note(message));
+        state.on_fit(outcome.news);
+        Ok(outcome
+            .saved
+            .err()
+            .and_then(|error| self.on_store_event(StoreEvent::WriteFailed(error))))
     }
 
     fn notify(&mut self, notice: Notice) {

@@ -244,6 +244,19 @@ impl Spec {
         self.form.baseline()
     }
 
+    /// The file from which that model is fitted, if the run need not wait for it.
+    pub(crate) fn late_fit_inputs(&self) -> Option<&BackboneId> {
+        self.baseline().filter(|baseline| baseline.is_late).map(|baseline| &baseline.file)
+    }
+
+    /// The spec as its run began, if its model has since got the profile of a late fit.
+    pub(super) fn without_late_findings(&self) -> Option<Self> {
+        self.late_fit_inputs().and(self.form.conventions.details().ood_detector.as_ref())?;
+        let mut spec = self.clone();
+        spec.edit(|extensions| extensions.ood_detector = None);
+        Some(spec)
+    }
+
     /// Its own backbone, or that of the quick model that it has to beat.
     pub(crate) fn quick_backbone(&self) -> Option<&BackboneId> {
         self.form.backbone().or(self.baseline().map(|baseline| &baseline.backbone))

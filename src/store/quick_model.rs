@@ -7,8 +7,8 @@ use super::{
     files::{RUNS, write_atomic},
 };
 use crate::{
-    backbone::blob_of,
-    cache::models::{keep_in_memory, kept_model, read_verified},
+    cache::quick_models::read,
+    model::{adopt_baseline, baseline_file},
     spec::Spec,
 };
 
@@ -17,19 +17,18 @@ pub(crate) fn path(store: &Path, spec: &Spec) -> PathBuf {
 }
 
 /// Copies it from the cache, unless the store has it.
-pub(super) fn save(store: &Path, spec: &Spec) -> Result<(), StoreError> {
+pub(crate) fn save(store: &Path, spec: &Spec) -> Result<(), StoreError> {
     let path = path(store, spec);
-    let blob = spec.baseline().map(|baseline| blob_of(&baseline.file));
-    let missing = blob.filter(|blob| read_verified(&path, *blob).is_none());
-    missing.and_then(kept_model).map_or(Ok(()), |file| write_atomic(&path, &file))
+    let new = baseline_file(spec).filter(|file| read(&path).as_ref() != Some(file));
+    new.map_or(Ok(()), |file| write_atomic(&path, &file))
 }
 
-/// Makes it available to this process, if the cache has lost it.
+/// Makes it available to this process, if the cache lacks it.
 pub(crate) fn restore(store: &Path, spec: &Spec) {
-    if let Some(blob) = spec.baseline().map(|baseline| blob_of(&baseline.file))
-        && kept_model(blob).is_none()
-        && let Some(file) = read_verified(&path(store, spec), blob)
+    if spec.baseline().is_some()
+        && baseline_file(spec).is_none()
+        && let Some(file) = read(&path(store, spec))
     {
-        keep_in_memory(blob.hash, file);
+        adopt_baseline(spec, file);
     }
 }

@@ -15,9 +15,6 @@ pub const MAX_FETCH_BYTES: u64 = 16 << 20;
 /// Training steps handed to the trainer and not yet answered.
 pub const MAX_TRAIN_IN_FLIGHT: usize = 2;
 
-/// The ratio of training time to the time for scores and audits, while both have work.
-pub const TRAINING_PARTS: u64 = 8;
-
 /// Peers remembered at once, the silent ones included.
 pub const MAX_MEMBERS: usize = 1024;
 

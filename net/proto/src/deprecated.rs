@@ -2,6 +2,10 @@
 
 use crate::{id::ShardId, plan::uniform::Plan};
 
+/// A ratio of training time to the time for scores and audits.
+#[deprecated(note = "side work gets idle time, and equal time once it is overdue")]
+pub const TRAINING_PARTS: u64 = 8;
+
 impl Plan {
     /// The earlier name of [`Plan::can_refresh`].
     #[deprecated(note = "use `can_refresh`")]

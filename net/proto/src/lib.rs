@@ -23,7 +23,7 @@ mod placement;
 mod plan;
 mod recent;
 mod replication;
-mod scores;
+mod side_work;
 #[cfg(feature = "sim")]
 pub mod sim;
 mod snapshot;
@@ -37,12 +37,16 @@ mod turn;
 
 pub use config::{
     AUDIT_ALL, Config, MAX_BATCHES_PER_MESSAGE, MAX_CHECKPOINTS_PER_SHARD, MAX_FETCH_BYTES,
-    MAX_FETCHES, MAX_MEMBERS, MAX_TRAIN_IN_FLIGHT, TRAINING_PARTS,
+    MAX_FETCHES, MAX_MEMBERS, MAX_TRAIN_IN_FLIGHT,
 };
+#[expect(deprecated, reason = "the old name stays public")]
+pub use deprecated::TRAINING_PARTS;
 pub use event::{Input, Merge, Notice, Output, Parts, Recomputed};
 #[cfg(any(test, fuzzing))]
 pub use fake::fuzz;
 pub use id::{BlobRef, Hash, NodeId, ShardId, Term, Time};
+#[doc(hidden)]
+pub use known::checkpoints::fit_files::MAX_FIT_BYTES;
 #[doc(hidden)]
 pub use lifecycle::{phases, requests, selection};
 pub use message::{
@@ -55,6 +59,8 @@ pub use placement::pieces::PieceLeases;
 pub use plan::uniform::Plan;
 pub use plan::{LayerPlan, MAX_SHARDS, Placement, RunPlan};
 pub use replication::speed_tests::speed_test_len;
-pub use scores::parts::SCORE_PARTS;
+pub use side_work::parts::SCORE_PARTS;
+#[doc(hidden)]
+pub use side_work::quick_fit::{FitCommand, FitNews};
 pub use snapshot::{PeerView, ShardView, Snapshot};
 pub use state::State;

@@ -216,6 +216,7 @@ pub struct Heartbeat {
     pub scores: Vec<Score>,
     /// The epoch that it is scoring, from 1; 0 for none. After
     /// [`State::share_last_score`](crate::State::share_last_score), it may be a part of the last score, or `u64::MAX` for a random audit.
+    /// One less stands for the fit of a tuning's quick model.
     pub evaluating: u64,
     /// How much it keeps, and whether it has room for more.
     pub kept: Kept,
@@ -231,6 +232,9 @@ pub(crate) const MAX_SPEED: u64 = (1 << SPEED_BITS) - 1;
 
 impl Heartbeat {
     pub(crate) const AUDITING: u64 = u64::MAX;
+    pub(crate) const FITTING: u64 = u64::MAX - 1;
+    /// Its entries in `held` are the files of the quick model's fit.
+    pub(crate) const FIT_SHARD: ShardId = ShardId(u16::MAX - 1);
 
     pub(crate) fn pack_speeds(compute: u64, link: Option<u64>) -> u64 {
         compute.min(MAX_SPEED) | link.unwrap_or(0).min(u64::MAX >> SPEED_BITS) << SPEED_BITS
@@ -346,7 +350,10 @@ impl Message {
             |list: &[Checkpoint]| list.iter().map(|checkpoint| checkpoint.blob.size).max();
         let changes = |list: &[Change]| list.iter().map(|change| change.blob.size).max();
         let largest = match self {
-            Self::Heartbeat(beat) => checkpoints(&beat.held).max(changes(&beat.changes)),
+            Self::Heartbeat(beat) => {
+                let held = beat.held.iter().filter(|held| held.shard != Heartbeat::FIT_SHARD);
+                held.map(|held| held.blob.size).max().max(changes(&beat.changes))
+            }
             Self::Checkpoints(list) => checkpoints(list),
             Self::Changes(list) => changes(list),
             Self::Merged { checkpoint, mean } => Some(checkpoint.blob.size.max(mean.blob.size)),

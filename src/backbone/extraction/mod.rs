@@ -2,17 +2,16 @@
 //!
 //! Labels, splits and order come from the set as it was read.
 
-pub(super) mod pending_features;
 mod shared;
 pub(super) mod speed;
 pub(super) mod team;
-pub(super) mod with_help;
+mod with_help;
 
 use std::{collections::BTreeMap, mem, rc::Rc};
 
 use self::{
     shared::{SharedWork, keyed_rows},
-    with_help::Help,
+    team::Team,
 };
 use super::{error::FeaturesError, loaded_networks::feature_threads, weights::Backbone};
 use crate::{
@@ -57,7 +56,7 @@ pub(crate) fn extract_with(
     source: Option<&Source>,
     backbone: &BackboneId,
     turn: Turn,
-    help: Option<Help<'_>>,
+    help: Option<&Team>,
 
     watch: &mut Watch<'_>,
 ) -> Result<Data, FeaturesError> {
@@ -139,7 +138,7 @@ pub(crate) fn extract_some(
     samples: &[usize],
     source: &Source,
     id: &BackboneId,
-    help: Option<Help<'_>>,
+    help: Option<&Team>,
 
     watch: &mut Watch<'_>,
 ) -> Result<Vec<u8>, FeaturesError> {
@@ -206,7 +205,7 @@ const PAUSE_POLL: std::time::Duration = std::time::Duration::from_millis(250);
 struct Loaded<'a> {
     id: &'a BackboneId,
     network: &'a Backbone,
-    help: Option<Help<'a>>,
+    help: Option<&'a Team>,
 }
 
 /// Turns a file or an image into the backbone's input.
@@ -225,8 +224,6 @@ struct Extraction<'a, 'w> {
     /// The number of images that the cache lacked.
     total: usize,
     batch: BTreeMap<FileHash, Vec<u8>>,
-    /// Reduced photos that helpers get later, by the number of overlapped steps that can do without them.
-    deferred: BTreeMap<usize, BTreeMap<FileHash, Vec<u8>>>,
     features: StoredRows,
     /// The first error, which ends the work.
     failure: Option<FeaturesError>,
@@ -259,7 +256,7 @@ impl<'a, 'w> Extraction<'a, 'w> {
             missing,
             total: 0,
             batch: BTreeMap::new(),
-            deferred: BTreeMap::new(),
+
             features,
             failure: None,
             job: None,
@@ -358,15 +355,7 @@ impl<'a, 'w> Extraction<'a, 'w> {
         let prepare = self.prepare;
         let batch: Vec<_> = mem::take(&mut self.batch).into_iter().collect();
         let photos = self.pool.map(&batch, |(key, image)| Some((*key, prepare(image)?)));
-        let mut due = Vec::new();
-        for (key, photo) in photos.into_iter().flatten() {
-            if let Some(steps) = self.deferral(&key) {
-                self.deferred.entry(steps).or_default().insert(key, photo);
-            } else {
-                due.push((key, photo));
-            }
-        }
-        self.compute(&due);
+        self.compute(&Vec::from_iter(photos.into_iter().flatten()));
     }
 
     /// Computes the features of reduced photos, or hands them to a helper.

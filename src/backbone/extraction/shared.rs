@@ -17,9 +17,6 @@ use crate::{
     spec::feature_count,
 };
 
-/// As many as four helpers can hold.
-const MAX_DEFERRED_PIECES: usize = 4 * PieceLeases::MAX_LEASES;
-
 /// Computes the features of reduced photos on this machine.
 type Compute<'a> = Box<dyn Fn(&[&[u8]]) -> Vec<u8> + 'a>;
 
@@ -102,7 +99,7 @@ impl<'a> SharedWork<'a> {
     }
 
     /// Leases the piece that is being filled, or computes it if nobody has room.
-    pub(super) fn hand_out(&mut self) {
+    fn hand_out(&mut self) {
         let piece = self.take_photos(self.keys.len());
         if !piece.keys.is_empty() && !self.team.lease(&piece) {
             self.compute_here(&piece);
@@ -117,11 +114,6 @@ impl<'a> SharedWork<'a> {
     /// The number of photos that helpers have done.
     pub(super) fn delivered(&self) -> usize {
         self.by_helper.values().map(Vec::len).sum()
-    }
-
-    /// The number of photos that may wait in memory for each overlapped step.
-    pub(super) fn max_deferred(&self) -> usize {
-        MAX_DEFERRED_PIECES * self.piece_photos
     }
 
     /// Computes a piece that is still open. Returns false once all are done and audited.
@@ -151,12 +143,6 @@ impl<'a> SharedWork<'a> {
         }
     }
 
-    /// The helpers' features so far. A later audit may void them.
-    pub(super) fn provisional(&self) -> impl Fn(&FileHash) -> Option<Vec<u8>> {
-        let places: BTreeMap<_, _> = self.by_helper.values().flatten().copied().collect();
-        move |key| self.store.read(*places.get(key)?).ok()
-    }
-
     /// Computes what is still open, and returns the helpers' features. Those of an expelled helper are left out.
     pub(super) fn finish(&mut self) -> impl Iterator<Item = (FileHash, Vec<u8>)> {
         while self.drain_piece() {}
@@ -176,13 +162,9 @@ impl<'a> SharedWork<'a> {
         }
     }
 
-    pub(super) fn compute_rows(&self, keys: &[FileHash], photos: &[&[u8]]) -> Rows {
-        keyed_rows(keys, &(self.compute)(photos))
-    }
-
     fn compute_here(&mut self, piece: &Piece) {
         let photos: Vec<&[u8]> = piece.pixels.chunks_exact(self.photo_len).collect();
-        self.own.extend(self.compute_rows(&piece.keys, &photos));
+        self.own.extend(keyed_rows(&piece.keys, &(self.compute)(&photos)));
         self.tally.own += photos.len();
     }
 

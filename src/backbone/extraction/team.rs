@@ -1,6 +1,6 @@
 //! Where the extraction of features meets the node that talks to its helpers.
 //!
-//! The work comes in rounds, each with its own backbone: the probes of resolution and crop, the whole set, and its profile.
+//! The work comes in rounds, each with its own backbone: the probes of resolution and crop, and the whole set.
 //!
 //! Rule: a piece stays in memory until its features are there, and the leases bound the number of pieces.
 

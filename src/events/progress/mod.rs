@@ -30,9 +30,7 @@ impl<'a> Progress<'a> {
         self.0.lock().latest.is_some()
     }
 
-    pub(crate) fn is_past(&self, stage: Stage) -> bool {
-        self.0.lock().latest.is_some_and(|(latest, _)| latest > stage)
-    }
+
 
     pub(crate) fn begin(&self, stage: Stage) {
         self.report(stage, 0, 0);

@@ -90,10 +90,10 @@ impl OodDetector {
     pub(crate) const MAX_COMPUTED_PHOTOS: usize = 300;
 
     /// The photos of a tuning that it is made from, as `id` sees them.
-    pub(crate) fn sample_of(id: &BackboneId, photos: &Data) -> Vec<Vec<u8>> {
+    fn sample_of(id: &BackboneId, photos: &Data, pool: &Pool) -> Vec<Vec<u8>> {
         let mut samples = crate::ff::epoch_order(0, 0, photos.shape().train);
         samples.truncate(Self::MAX_COMPUTED_PHOTOS);
-        Pool::new(Pool::default_threads(1)).map(&samples, |sample| {
+        pool.map(&samples, |sample| {
             let pixels = photos.train_batch(&[*sample], 1, ndarray::Array2::default((0, 0)));
             let photo: Vec<u8> = pixels.iter().map(|pixel| (255.0 * pixel).round() as u8).collect();
             rescaled(&photo, Frame::whole(photos.shape().height), id.frame())
@@ -105,11 +105,12 @@ impl OodDetector {
         id: &BackboneId,
         backbone: &Backbone,
         photos: &Data,
+        pool: &Pool,
         watch: &(dyn Fn(usize, usize) + Sync),
     ) -> Option<Self> {
-        let sample = Self::sample_of(id, photos);
+        let sample = Self::sample_of(id, photos, pool);
         let done = AtomicUsize::new(0);
-        let features = Pool::new(Pool::default_threads(1)).map(&sample, |photo| {
+        let features = pool.map(&sample, |photo| {
             watch(done.fetch_add(1, Ordering::Relaxed), sample.len());
             backbone.features(id, &[photo])
         });

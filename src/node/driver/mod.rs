@@ -278,6 +278,10 @@ impl Node {
                     self.handle(inputs)?;
                     self.publish_state();
                 }
+                Some(outcome) = self.shell.fitter.next() => {
+                    let input = self.shell.on_fit_outcome(outcome, &mut self.state)?;
+                    self.handle([input.unwrap_or(Input::Wakeup)])?;
+                }
                 Some(answer) = self.shell.other_runs.next() => self.on_other_run(answer)?,
                 () = &mut timer => self.handle([Input::Wakeup])?,
                 _ = progress.tick() => self.on_tick()?,
@@ -393,6 +397,9 @@ impl Node {
             for output in self.state.handle(input, now) {
                 self.finished |= matches!(output, Output::Finished);
                 inputs.extend(self.shell.execute(output, &self.state)?);
+            }
+            if let Some(command) = self.state.take_fit_command() {
+                self.shell.on_fit_command(command);
             }
         }
         Ok(())

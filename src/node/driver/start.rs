@@ -18,17 +18,18 @@ use crate::{
     ff::{NetworkSpec, encoded_len},
     model::shares_last_score,
     node::{
-        blobs::BlobStore,
+        blobs::{BlobStore, StoreEvent},
         completion::Completion,
         description::{about_absent_data, about_data, as_demonstration, run_info},
         error::NodeError,
         joining::network::endpoint::{is_restricted, requests, start_node},
         peers::{capacity::Capacity, joiners::Joiners, other_runs::OtherRuns},
         persistence::Persistence,
+        quick_fit::{self, Fitter},
         reporting::{Reporter, warning},
         sharing::Serving,
         shell::Shell,
-        trainer::{ComputeGate, Trainer},
+        trainer::{ComputeGate, Reply, Trainer},
         types::Settings,
     },
     spec::{
@@ -46,6 +47,13 @@ const STORE_QUEUE: usize = 8;
 
 const NO_FMA: &str = "this run is for processors without a fused multiply-add, as this machine has: \
      others can only keep replicas; begin it on a newer machine if there is one";
+
+/// What the node's loop listens to.
+struct Channels {
+    events: mpsc::Receiver<ffp2p_net::Event>,
+    answers: mpsc::Receiver<Vec<Reply>>,
+    store_events: mpsc::Receiver<StoreEvent>,
+}
 
 impl Node {
     /// Starts the network and the trainer, and restores stored checkpoints. Needs a Tokio runtime.
@@ -109,7 +117,8 @@ impl Node {
         let warning = inputs.run().and_then(|run| warning(run, is_open));
         let capacity = Capacity::new(info.id);
         let name = network.name.clone();
-        let remembered = disk.as_ref().map(|disk| disk.store().join("peers"));
+        let folder = disk.as_ref().map(|disk| disk.store().to_owned());
+        let remembered = folder.as_ref().map(|folder| folder.join("peers"));
         let network = ffp2p_net::Config { run: Some(info), remembered, ..network };
         let (store_sender, store_events) = mpsc::channel(STORE_QUEUE);
         let (store, mut restored) = BlobStore::open(disk, store_sender)?;
@@ -131,11 +140,20 @@ impl Node {
         let gate = Arc::new(ComputeGate::new(Pool::with(threads, nice)));
         let trainer = Trainer::start(schedule, Arc::clone(&gate), sender, plan.is_by_chapter())
             .map_err(NodeError::NoThread)?;
-        let state = first_state(net.id(), &inputs, config);
+        let mut state = first_state(net.id(), &inputs, config);
+        let context = quick_fit::Context {
+            inputs: inputs.clone(),
+            blobs: Arc::clone(&store),
+            gate: Arc::clone(&gate),
+            folder,
+            threads,
+            nice,
+        };
         let blobs = Arc::clone(&store);
         let completion =
             Completion::new(inputs, random_starts, out.clone(), durability, blobs, gate, exits);
         let shell = Shell {
+            fitter: Fitter::new(context, &mut state),
             completion,
             other_runs: OtherRuns::new(spec.clone(), about),
             reporter: Reporter::new(sink, spec.clone(), net.id(), name, warning),
@@ -150,9 +168,21 @@ impl Node {
             diverged: None,
             rescued: None,
         };
+        let channels = Channels { events, answers, store_events };
+        let node = Self::from_parts(state, shell, joiners, capacity, channels);
+        Ok((node, restored))
+    }
+
+    fn from_parts(
+        state: State,
+        shell: Shell,
+        joiners: Joiners,
+        capacity: Capacity,
+        Channels { events, answers, store_events }: Channels,
+    ) -> Self {
         // Closed, until the caller asks for its sender.
         let (_, siblings) = mpsc::channel(1);
-        let node = Self {
+        Self {
             state,
             shell,
             joiners,
@@ -167,8 +197,7 @@ impl Node {
             own_state: watch::Sender::default(),
             working: Some(Working::new()),
             departure: None,
-        };
-        Ok((node, restored))
+        }
     }
 
     fn restore(&mut self, restored: Vec<Checkpoint>) -> Result<(), NodeError> {

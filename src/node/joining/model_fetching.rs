@@ -12,7 +12,7 @@ use crate::{
         EventSink,
         notes::{WaitReporter, note},
     },
-    model::{Model, Which, eval_event},
+    model::{Model, ModelError, Which, baseline_file, eval_event},
     node::{
         JoinError,
         description::run_info,
@@ -60,10 +60,12 @@ pub(crate) async fn from_lan(
     let spec = &run.spec()?.clone();
     note(sink, format!("found run {}", spec.run_id().short()));
     fetch_baseline(spec, &network, Patience::WhileOffered, sink).await?;
-    if which == Which::Quick && spec.baseline().is_some() {
+    let mut has_quick = baseline_file(spec).is_some();
+    if which == Which::Quick && has_quick {
         return Ok(Model::baseline_of(spec)?);
     }
     let mut observer = Observer::join(spec, Role::Observer, network).await?;
+    observer.expect_quick_model(spec);
     let takes_latest = if_unfinished == IfUnfinished::TakeLatest;
     let mut wait = if_unfinished == IfUnfinished::Wait;
     let mut notes = WaitReporter::default();
@@ -72,24 +74,35 @@ pub(crate) async fn from_lan(
             break final_model(&observer, spec, which, &complete);
         }
         // A download that has begun outlasts a gap.
-        wait |= observer.report_downloads(sink);
+        let is_fetching = observer.report_downloads(sink);
+        wait |= is_fetching && missing(spec, &observer.snapshot()).is_none();
+        has_quick = has_quick || baseline_file(spec).is_some();
+        if which == Which::Quick && has_quick {
+            break Model::baseline_of(spec).map_err(JoinError::from);
+        }
+        if spec.baseline().is_some() && !has_quick && observer.elapsed() > ANNOUNCE_TIMEOUT {
+            let is_coming = observer.is_quick_model_in_reach();
+            let is_trained = missing(spec, &observer.snapshot()).is_none();
+            match which {
+                Which::Tuned if is_trained && !is_coming => {
+                    break partial_model(&mut observer, spec, which, sink).await;
+                }
+                Which::Tuned => {}
+                Which::Best if !(is_trained || takes_latest) => {}
+                _ if is_coming
+                    || if_unfinished == IfUnfinished::Wait && !requests().is_stopped(run.id) =>
+                {
+                    notes.update(sink, Some("waiting for the quick model".to_owned()));
+                    continue;
+                }
+                Which::Best | Which::Quick => break Err(ModelError::NoQuickModel.into()),
+            }
+        }
         if observer.elapsed() > ANNOUNCE_TIMEOUT {
-            let roles: Vec<Role> = observer.snapshot().peers.iter().map(|peer| peer.role).collect();
-            let label = run.label();
-            let message = if roles.contains(&Role::Worker) {
-                format!("waiting for the model of run {label}")
-            } else if roles.contains(&Role::Paused) {
-                format!(
-                    "nobody is training run {label}, because its machines are paused; waiting for them"
-                )
-            } else if requests().is_stopped(run.id) {
-                break Err(JoinError::Unfinished(format!("run {label} was stopped; {STOPPED}")));
-            } else {
-                format!(
-                    "nobody is training run {label}, because its machines are gone; waiting for one to return"
-                )
-            };
-            notes.update(sink, wait.then_some(message));
+            match reason_to_wait(&observer, run) {
+                Ok(message) => notes.update(sink, wait.then_some(message)),
+                Err(error) => break Err(error),
+            }
         }
         let is_tuning = which == Which::Best
             && spec.baseline().is_some()
@@ -100,6 +113,7 @@ pub(crate) async fn from_lan(
         }
         if takes_latest
             && !is_tuning
+            && (has_quick || which == Which::Tuned || spec.baseline().is_none())
             && latest_step(&observer).is_some()
             && observer.elapsed() > LISTEN_TIME
         {
@@ -115,14 +129,34 @@ pub(crate) async fn from_lan(
     model
 }
 
-/// Makes sure that the cache has the quick model of a tuning.
+/// Fails if the run was stopped.
+fn reason_to_wait(observer: &Observer, run: &FoundRun) -> Result<String, JoinError> {
+    let roles: Vec<Role> = observer.snapshot().peers.iter().map(|peer| peer.role).collect();
+    let label = run.label();
+    let message = if roles.contains(&Role::Worker) {
+        format!("waiting for the model of run {label}")
+    } else if roles.contains(&Role::Paused) {
+        format!("nobody is training run {label}, because its machines are paused; waiting for them")
+    } else if requests().is_stopped(run.id) {
+        return Err(JoinError::Unfinished(format!("run {label} was stopped; {STOPPED}")));
+    } else {
+        format!(
+            "nobody is training run {label}, because its machines are gone; waiting for one to return"
+        )
+    };
+    Ok(message)
+}
+
+/// Makes sure that the cache has the quick model of a tuning, if its spec names one.
 pub(super) async fn fetch_baseline(
     spec: &Spec,
     network: &ffp2p_net::Config,
     patience: Patience,
     sink: &mut dyn EventSink,
 ) -> Result<(), JoinError> {
-    let Some(baseline) = spec.baseline() else { return Ok(()) };
+    let Some(baseline) = spec.baseline().filter(|baseline| !baseline.is_late) else {
+        return Ok(());
+    };
     fetch_weights(
         &run_info(spec, network, None, None),
         &missing_networks(&baseline.file),

@@ -9,8 +9,8 @@ use std::{
 use bytes::Bytes;
 use ffp2p_net::{About, BlobSource, Contribution, Event, Handle, Traffic};
 use ffp2p_proto::{
-    Checkpoint, Config, Hash, Input, Message, NodeId, Notice, Output, Role, ShardId, Snapshot,
-    State, Time, transfer::PIECE,
+    Checkpoint, Config, FitCommand, Hash, Input, Message, NodeId, Notice, Output, Role, ShardId,
+    Snapshot, State, Time, transfer::PIECE,
 };
 use tokio::{sync::mpsc, task::JoinSet, time::Instant};
 
@@ -22,6 +22,7 @@ use crate::{
         description::run_info,
         input_of,
         joining::network::endpoint::start_node,
+        quick_fit,
         sharing::{Downloads, Visit},
     },
     spec::Spec,
@@ -39,6 +40,8 @@ struct PeerAnswer {
 #[derive(Debug)]
 pub(crate) struct Observer {
     run: Hash,
+    /// The run, once its quick model is wanted.
+    tuning: Option<Box<Spec>>,
     role: Role,
     state: State,
     net: Handle,
@@ -76,6 +79,7 @@ impl Observer {
             Config { audit_percent: u64::from(role == Role::Observer), ..Config::default() };
         Ok(Self {
             run,
+            tuning: None,
             role,
             state: State::with_plan(net.id(), role, spec.run_plan(), config, Time(0)),
             names: Names::new(net.id(), name),
@@ -100,10 +104,22 @@ impl Observer {
         time: Duration,
     ) -> Result<Self, JoinError> {
         let mut observer = Self::join(spec, Role::Onlooker, network).await?;
+        observer.expect_quick_model(spec);
         while observer.elapsed() < time {
             observer.step().await?;
         }
         Ok(observer)
+    }
+
+    /// With a late fit, the run then counts as complete only with its quick model.
+    pub(crate) fn expect_quick_model(&mut self, spec: &Spec) {
+        quick_fit::expect(&mut self.state, spec, &self.store);
+        self.tuning = Some(Box::new(spec.clone()));
+    }
+
+    /// Whether any machine has the quick model, or can make it.
+    pub(crate) fn is_quick_model_in_reach(&self) -> bool {
+        self.snapshot().peers.iter().any(|peer| self.state.has_fit_files(peer.id))
     }
 
     /// Handles one event. Returns the final checkpoints once all are fetched.
@@ -138,6 +154,11 @@ impl Observer {
         let now = Time(self.elapsed().as_millis() as u64);
         let outputs = input.map_or_else(Vec::new, |input| self.state.handle(input, now));
         self.execute(outputs);
+        if let (Some(FitCommand::Adopt(blob)), Some(spec)) =
+            (self.state.take_fit_command(), &self.tuning)
+        {
+            self.state.on_fit(quick_fit::adopt(spec, &self.store, blob));
+        }
         Ok(())
     }
 
@@ -263,7 +284,7 @@ impl Observer {
 
     /// As [`Self::descriptions`].
     pub(crate) fn has_data(&self, node: NodeId) -> bool {
-        self.with_data.contains(&node)
+        self.with_data.contains(&node) && self.state.has_fit_files(node)
     }
 
     pub(crate) fn traffic(&self) -> Traffic {

@@ -20,11 +20,12 @@ use super::{
     offers::{LISTING, MAX_LISTED, Manifest, PastRun},
 };
 use crate::{
-    backbone::blob_of,
+    cache::quick_models,
     model::baseline_file,
     node::{
         Finished,
         joining::network::endpoint::{is_restricted, requests},
+        quick_fit::blob_ref,
         sharing::Spool,
     },
     spec::Spec,
@@ -87,8 +88,14 @@ impl Archived {
             .map(|end| Span { shard: end.shard, first: last, last, by: end.by })
             .collect();
         let spec = String::from_utf8_lossy(&spec.canonical()).into_owned();
-        let manifest =
-            Manifest { spec, network_id: entry.network_id, summary, checkpoints, provenance };
+        let manifest = Manifest {
+            spec,
+            network_id: entry.network_id,
+            summary,
+            checkpoints,
+            provenance,
+            quick: None,
+        };
         Self {
             entry: entry.clone(),
             manifest,
@@ -111,16 +118,18 @@ impl Archived {
             let files = ends
                 .iter()
                 .map(|(end, folder)| (end.blob.hash, folder.join(end.blob.hash.to_string())));
-            let quick = spec
-                .baseline()
-                .map(|quick| (blob_of(&quick.file).hash, quick_model::path(&store, &spec)));
+            let path = quick_model::path(&store, &spec);
+            let blob =
+                spec.baseline().and_then(|_| quick_models::read(&path)).map(|file| blob_ref(&file));
+            let quick = blob.map(|blob| (blob.hash, path));
             let files =
                 files.chain(quick).map(|(hash, path)| (hash, Content::Stored(path))).collect();
             let summary = Summary::stored(&state, &entry.run.to_string()).unwrap_or_default();
-            Some(Self {
-                files,
-                ..Self::new(entry, &spec, ends.iter().map(|(end, _)| *end).collect(), summary)
-            })
+            let mut archived =
+                Self::new(entry, &spec, ends.iter().map(|(end, _)| *end).collect(), summary);
+            archived.manifest.quick = blob;
+            (blob.is_some() || spec.late_fit_inputs().is_none())
+                .then_some(Self { files, ..archived })
         })
     }
 }
@@ -164,6 +173,7 @@ impl Archive {
             new.manifest.provenance = provenance;
         }
         let quick = baseline_file(spec).map(|file| (Hash::of(&file), file));
+        new.manifest.quick = quick.as_ref().map(|(_, file)| blob_ref(file));
         for (hash, bytes) in
             checkpoints.into_iter().map(|(end, bytes)| (end.blob.hash, bytes)).chain(quick)
         {

@@ -6,15 +6,14 @@ use std::{collections::BTreeMap, time::Duration};
 
 use bytes::Bytes;
 use ffp2p_net::{Handle, MAX_BLOB, PeerInfo, is_node_name};
-use ffp2p_proto::{BlobRef, Checkpoint, Hash, ShardId, Span};
+use ffp2p_proto::{BlobRef, Checkpoint, Hash, MAX_FIT_BYTES, ShardId, Span};
 use futures::future::join_all;
 use serde::{Deserialize, Serialize};
 
 use crate::{
     backbone::blob_of,
-    cache::models::keep_in_memory,
     events::EventSink,
-    model::{Model, Which},
+    model::{Model, ModelError, Which, adopt_baseline, computed_baseline},
     node::{
         JoinError,
         description::is_id_of,
@@ -64,6 +63,8 @@ pub(super) struct Manifest {
     /// The last of each shard.
     pub(super) checkpoints: Vec<Checkpoint>,
     pub(super) provenance: Vec<Span>,
+    /// The quick model of a tuning. It counts only if the spec does not name it.
+    pub(super) quick: Option<BlobRef>,
 }
 
 /// The model of a finished run, on a helper.
@@ -88,7 +89,8 @@ impl Offer {
             && is_id_of(manifest.network_id, &spec)
             && manifest.summary.name.as_deref().is_none_or(is_node_name)
             && manifest.checkpoints.iter().map(|end| end.shard).eq(plan.model_shards())
-            && manifest.checkpoints.iter().all(is_final);
+            && manifest.checkpoints.iter().all(is_final)
+            && manifest.quick.is_none_or(|quick| quick.size <= MAX_FIT_BYTES);
         is_valid.then_some(Self { spec, manifest, holder: String::new() })
     }
 
@@ -139,11 +141,21 @@ impl Offer {
         sink: &mut dyn EventSink,
     ) -> Result<Vec<Bytes>, JoinError> {
         let visit = Visit::to_archives(net.clone());
-        if let Some(quick) = self.spec.baseline().map(|baseline| blob_of(&baseline.file)) {
-            keep_in_memory(
-                quick.hash,
-                download_model(&visit, quick, Patience::WhileOffered, sink).await?,
-            );
+        if let Some(baseline) =
+            self.spec.baseline().filter(|_| computed_baseline(&self.spec).is_none())
+        {
+            let blob =
+                if baseline.is_late { self.manifest.quick } else { Some(blob_of(&baseline.file)) };
+            let file = download_model(
+                &visit,
+                blob.ok_or(ModelError::NoQuickModel)?,
+                Patience::WhileOffered,
+                sink,
+            )
+            .await?;
+            if !adopt_baseline(&self.spec, file) {
+                return Err(ModelError::NoQuickModel.into());
+            }
         }
         let mut blobs = Vec::new();
         for blob in self.blobs() {
@@ -199,7 +211,13 @@ pub(crate) async fn find_offer(
     let offers = answers
         .filter_map(|(peer, bytes)| Some(Offer { holder: peer.name, ..Offer::read(&bytes, run)? }));
     let offers: Vec<Offer> = offers.collect();
-    let holders =
-        |offer: &&Offer| offers.iter().filter(|other| other.blobs().eq(offer.blobs())).count();
+    let holders = |offer: &&Offer| {
+        offers
+            .iter()
+            .filter(|other| {
+                other.blobs().eq(offer.blobs()) && other.manifest.quick == offer.manifest.quick
+            })
+            .count()
+    };
     offers.iter().max_by_key(holders).cloned()
 }

@@ -1,7 +1,7 @@
-//! Time-slices the thread pool between training and scoring.
+//! Shares the thread pool between training and side work.
 //!
-//! Rule: only one of them computes at a time, so step times reflect the machine's speed. Scoring
-//! gets all idle time, but only a small share while there is training to do.
+//! Rule: only one of them computes at a time, so step times reflect the machine's speed. Side work runs while the trainer is
+//! idle. If it is urgent, the two take turns.
 
 use std::{
     sync::atomic::{AtomicBool, Ordering},
@@ -9,7 +9,7 @@ use std::{
 };
 
 use ffp2p_net::Activity;
-use ffp2p_proto::TRAINING_PARTS;
+
 use parking_lot::{Condvar, Mutex, MutexGuard};
 
 use super::account::Account;
@@ -18,79 +18,47 @@ use crate::{
     system::pool::Pool,
 };
 
-/// Maximum credit that scoring can accumulate, in seconds. Bounds a step's delay.
-const MAX_CREDIT: f64 = 0.1;
-
-/// Minimum wait in seconds while training is idle and sends no notifications.
-const MIN_WAIT: f64 = 0.001;
-
-/// Wait timeout in seconds while training is active.
-const NOTIFIED_WAIT: f64 = 1.0;
+/// The scores, or the audits.
+#[derive(Debug, Default)]
+struct Lane {
+    /// Jobs that have asked for a turn and are not finished.
+    jobs: u32,
+    is_urgent: bool,
+    /// By how much it has had more time than the other lane.
+    lead: Duration,
+}
 
 #[derive(Debug, Default)]
 struct Turns {
-    scoring_since: Option<Instant>,
+    lanes: [Lane; 2],
+    side_turn_since: Option<Instant>,
     is_training: bool,
-    /// Whether scoring waits for its turn.
-    is_waiting: bool,
-    /// Whether scoring has the same priority as training.
-    is_urgent: bool,
-    /// Whether an audit gets only the time that training and scores leave.
-    audit_yields: bool,
-    /// When training became idle.
-    idle: Option<Instant>,
-    /// Scoring's time budget in seconds; negative when overdrawn.
-    credit: f64,
-    /// The scores that have asked for a turn and are not finished.
-    scores: u32,
-    /// The same for audits.
-    audits: u32,
-    /// Seconds by which scores have had more time than audits, while both were active.
-    lead: f64,
+    is_trainer_idle: bool,
+    /// What is left of the trainer's turn, which is as long as the last side turn.
+    owed: Duration,
     account: Account,
 }
 
+fn lane_of(activity: Activity) -> usize {
+    usize::from(activity == Activity::Checking)
+}
+
 impl Turns {
-    fn active(&mut self, activity: Activity) -> &mut u32 {
-        if activity == Activity::Checking { &mut self.audits } else { &mut self.scores }
+    /// The lane whose turn is next; `None` if it is the trainer's.
+    fn next(&self) -> Option<usize> {
+        let may_run = |lane: &Lane| {
+            lane.jobs > 0 && (self.is_trainer_idle || lane.is_urgent && self.owed.is_zero())
+        };
+        let ready = self.lanes.iter().enumerate().filter(|(_, lane)| may_run(lane));
+        ready.min_by_key(|(_, lane)| (!lane.is_urgent, lane.lead)).map(|(at, _)| at)
     }
 
-    fn are_both_active(&self) -> bool {
-        self.scores > 0 && self.audits > 0
-    }
-
-    fn trained(&mut self, seconds: f64) {
-        if self.audit_yields && self.scores == 0 {
-            return;
-        }
-        let parts = if self.is_urgent { 1.0 } else { TRAINING_PARTS as f64 };
-        self.idled(seconds / parts);
-    }
-
-    fn idled(&mut self, seconds: f64) {
-        self.credit = (self.credit + seconds).min(MAX_CREDIT);
-    }
-
-    fn scored(&mut self, activity: Activity, seconds: f64) {
-        self.credit -= seconds;
-        let own = if activity == Activity::Checking { -seconds } else { seconds };
-        self.lead =
-            if self.are_both_active() && !self.audit_yields { self.lead + own } else { 0.0 };
-    }
-
-    /// Scores and audits get equal time, not equal turns: an audit's turns are far longer.
-    fn is_next(&self, activity: Activity) -> bool {
-        let is_audit_next = self.lead > 0.0 && !self.audit_yields;
-        !self.are_both_active() || (activity == Activity::Checking) == is_audit_next
-    }
-
-    /// Seconds until scoring may run, after `idled` seconds of idleness. It may run at zero or below.
-    fn wait(&self, idled: f64) -> f64 {
-        -self.credit - idled
-    }
-
-    fn wait_now(&self) -> f64 {
-        self.wait(self.idle.map_or(0.0, |since| since.elapsed().as_secs_f64()))
+    /// The lanes get equal time, not equal turns: an audit's turns are far longer.
+    fn charge(&mut self, lane: usize, took: Duration) {
+        let other = self.lanes[1 - lane].lead;
+        self.lanes[1 - lane].lead = other.saturating_sub(took);
+        self.lanes[lane].lead = took.saturating_sub(other);
+        self.owed = took;
     }
 }
 
@@ -104,6 +72,8 @@ pub(crate) struct ComputeGate {
     buffers: Mutex<Buffers>,
     /// Suppresses idle benchmarks while the user needs the machine.
     paused: AtomicBool,
+    /// The same during the quick model's fit, which has threads of its own.
+    is_fitting: AtomicBool,
 }
 
 impl ComputeGate {
@@ -115,6 +85,7 @@ impl ComputeGate {
             changed: Condvar::new(),
             buffers: Mutex::default(),
             paused: AtomicBool::new(false),
+            is_fitting: AtomicBool::new(false),
         }
     }
 
@@ -122,10 +93,16 @@ impl ComputeGate {
         self.paused.store(paused, Ordering::Relaxed);
     }
 
-    /// Whether the time is spare: the user does not need the machine, and no score or audit is under way.
+    pub(crate) fn set_fitting(&self, is_fitting: bool) {
+        self.is_fitting.store(is_fitting, Ordering::Relaxed);
+    }
+
+    /// Whether the time is spare: the user does not need the machine, and no side work is under way.
     pub(crate) fn may_benchmark(&self) -> bool {
         let turns = self.turns.lock();
-        !self.paused.load(Ordering::Relaxed) && turns.scores + turns.audits == 0
+        !self.paused.load(Ordering::Relaxed)
+            && !self.is_fitting.load(Ordering::Relaxed)
+            && turns.lanes.iter().all(|lane| lane.jobs == 0)
     }
 
     /// Must not be held while waiting for a turn.
@@ -147,7 +124,7 @@ impl ComputeGate {
     /// Runs training work, after any scoring turn that is active or due.
     pub(crate) fn train<T>(&self, work: impl FnOnce() -> T) -> T {
         let mut turns = self.turns.lock();
-        while turns.scoring_since.is_some() || (turns.is_waiting && turns.wait_now() <= 0.0) {
+        while turns.side_turn_since.is_some() || turns.next().is_some() {
             self.changed.wait(&mut turns);
         }
         turns.is_training = true;
@@ -157,9 +134,9 @@ impl ComputeGate {
         let mut turns = self.turns.lock();
         turns.is_training = false;
         turns.account.switch(Activity::Waiting, Instant::now());
-        turns.trained(begin.elapsed().as_secs_f64());
-        // Waking a scorer that has no credit would cost two context switches a step.
-        let is_due = turns.is_waiting && turns.wait_now() <= 0.0;
+        turns.owed = turns.owed.saturating_sub(begin.elapsed());
+        // Waking side work in vain would cost two context switches a step.
+        let is_due = turns.next().is_some();
         drop(turns);
         if is_due {
             self.changed.notify_all();
@@ -177,36 +154,31 @@ impl ComputeGate {
         self.turns.lock().account.spent(Instant::now())
     }
 
-    /// Runs `wait`, and credits the time to scoring.
+    /// Runs `wait`, and leaves the time to side work.
     pub(crate) fn idle<T>(&self, wait: impl FnOnce() -> T) -> T {
-        self.turns.lock().idle = Some(Instant::now());
-        self.changed.notify_all();
+        self.leave();
         let found = wait();
-        let mut turns = self.turns.lock();
-        if let Some(since) = turns.idle.take() {
-            turns.idled(since.elapsed().as_secs_f64());
-        }
+        self.turns.lock().is_trainer_idle = false;
         found
     }
 
-    /// Marks training as finished for good.
+    /// Marks the trainer as idle, or as gone.
     pub(crate) fn leave(&self) {
         let mut turns = self.turns.lock();
         // After a panic, too: scoring must not wait for a thread that is gone.
         turns.is_training = false;
-        turns.idle = Some(Instant::now());
+        turns.is_trainer_idle = true;
         drop(turns);
         self.changed.notify_all();
     }
 
-    /// Gives scoring equal priority, when many epochs await their scores.
-    pub(crate) fn hurry(&self, is_urgent: bool) {
-        self.turns.lock().is_urgent = is_urgent;
-    }
-
-    /// Sets whether the current audit gets only idle time.
-    pub(crate) fn set_audit_yields(&self, yields: bool) {
-        self.turns.lock().audit_yields = yields;
+    /// Sets whether scores, or audits, take turns with the training.
+    pub(crate) fn set_urgent(&self, activity: Activity, is_urgent: bool) {
+        let was_urgent =
+            std::mem::replace(&mut self.turns.lock().lanes[lane_of(activity)].is_urgent, is_urgent);
+        if was_urgent != is_urgent {
+            self.changed.notify_all();
+        }
     }
 
     /// Low-priority workers, for scoring and audits.
@@ -217,30 +189,20 @@ impl ComputeGate {
     /// Waits for a turn of scoring.
     fn begin_turn(&self, activity: Activity, is_first: bool) {
         let mut turns = self.turns.lock();
-        *turns.active(activity) += u32::from(is_first);
-        loop {
-            turns.is_waiting = true;
-            let wait = turns.wait_now();
-            let is_free = !turns.is_training && turns.scoring_since.is_none();
-            if wait <= 0.0 && is_free && turns.is_next(activity) {
-                break;
-            }
-            // Idle training sends no notifications, so wait for the credit to accrue.
-            let accrues = turns.idle.is_some() && turns.is_next(activity);
-            let wait = if accrues { wait.max(MIN_WAIT) } else { NOTIFIED_WAIT };
-            let wait = Duration::from_secs_f64(wait);
-            self.changed.wait_for(&mut turns, wait);
+        let lane = lane_of(activity);
+        turns.lanes[lane].jobs += u32::from(is_first);
+        while turns.is_training || turns.side_turn_since.is_some() || turns.next() != Some(lane) {
+            self.changed.wait(&mut turns);
         }
-        turns.is_waiting = false;
-        turns.scoring_since = Some(Instant::now());
+        turns.side_turn_since = Some(Instant::now());
         turns.account.switch(activity, Instant::now());
     }
 
     fn end_turn(&self, activity: Activity, is_last: bool) {
         let mut turns = self.turns.lock();
-        *turns.active(activity) -= u32::from(is_last);
-        if let Some(begun) = turns.scoring_since.take() {
-            turns.scored(activity, begun.elapsed().as_secs_f64());
+        turns.lanes[lane_of(activity)].jobs -= u32::from(is_last);
+        if let Some(begun) = turns.side_turn_since.take() {
+            turns.charge(lane_of(activity), begun.elapsed());
             turns.account.switch(Activity::Waiting, Instant::now());
         }
         drop(turns);

@@ -22,6 +22,7 @@ fn score(gate: &ComputeGate, turns: u32, each: impl Fn()) {
 #[test]
 fn only_one_computes_at_a_time() {
     let gate = ComputeGate::new(Pool::new(1));
+    gate.set_urgent(Activity::Scoring, true);
     let busy = AtomicBool::new(false);
     let alone = || {
         assert!(!busy.swap(true, SeqCst));
@@ -58,58 +59,32 @@ fn benchmarks_take_no_time_from_a_score_or_from_the_user() {
     assert!(!gate.may_benchmark());
 }
 
-/// One-second scoring turns granted during `training` seconds of training.
-fn turns_next_to(training: u32, is_urgent: bool) -> u32 {
-    let mut turns = Turns { is_urgent, ..Turns::default() };
-    let mut count = 0;
-    for _ in 0..training {
-        if turns.wait(0.0) <= 0.0 {
-            turns.scored(Activity::Scoring, 1.0);
-            count += 1;
+/// The milliseconds of a score, an audit and the training, whose turns take 1, 250 and 1 ms, within a minute.
+fn shares(urgent: [bool; 2], is_trainer_idle: bool) -> [u64; 3] {
+    let lanes = urgent.map(|is_urgent| Lane { jobs: 1, is_urgent, ..Lane::default() });
+    let mut turns = Turns { lanes, is_trainer_idle, ..Turns::default() };
+    let mut spent = [0; 3];
+    while spent.iter().sum::<u64>() < 60_000 {
+        let next = turns.next();
+        let ms = if next == Some(1) { 250 } else { 1 };
+        match next {
+            Some(lane) => turns.charge(lane, Duration::from_millis(ms)),
+            None => turns.owed -= turns.owed.min(Duration::from_millis(ms)),
         }
-        turns.trained(1.0);
+        spent[next.unwrap_or(2)] += ms;
     }
-    count
+    spent
 }
 
 #[test]
-fn scoring_gets_a_small_part_unless_others_wait_for_it() {
-    assert_eq!((turns_next_to(800, false), turns_next_to(800, true)), (100, 800));
-    let mut turns = Turns::default();
-    turns.scored(Activity::Scoring, 0.5);
-    turns.idled(0.2);
-    assert!(turns.wait(0.2) > 0.0 && turns.wait(0.3) <= 1e-9);
-    turns.idled(1_000.0);
-    turns.scored(Activity::Scoring, MAX_CREDIT + 0.01);
-    assert!(turns.wait(0.0) > 0.0, "time that was not taken long ago is lost");
-}
-
-#[test]
-fn an_audit_that_yields_earns_only_idle_time_and_starves_no_score() {
-    let mut turns = Turns { audits: 1, audit_yields: true, ..Turns::default() };
-    turns.scored(Activity::Checking, 1.0);
-    turns.trained(1_000.0);
-    assert!(turns.wait(0.9) > 0.0 && turns.wait(1.0) <= 0.0);
-    turns.scores = 1;
-    turns.trained(8.0);
-    assert!(turns.wait(0.0) <= 0.0);
+fn side_work_gets_idle_time_and_half_of_all_time_if_it_is_urgent() {
+    assert_eq!(shares([false, false], false), [0, 0, 60_000]);
+    assert_eq!(shares([true, false], false), [30_000, 0, 30_000]);
+    assert_eq!(shares([false, true], true), [0, 60_000, 0]);
 }
 
 #[test]
 fn long_turns_of_an_audit_do_not_starve_a_score() {
-    let mut turns = Turns { scores: 1, audits: 1, ..Turns::default() };
-    let mut spent = [0.0; 2];
-    let both = [(Activity::Checking, 0.25), (Activity::Scoring, 0.001)];
-    while spent[1] < 10.0 {
-        let (activity, seconds) =
-            both.into_iter().find(|(activity, _)| turns.is_next(*activity)).unwrap();
-        turns.scored(activity, seconds);
-        spent[usize::from(activity == Activity::Checking)] += seconds;
-    }
-    assert!(spent[0] > 9.7 && spent[0] < 10.3, "{spent:?}");
-    turns.scored(Activity::Scoring, 1.0);
-    turns.audit_yields = true;
-    assert!(turns.is_next(Activity::Scoring) && !turns.is_next(Activity::Checking));
-    turns.scores = 0;
-    assert!(turns.is_next(Activity::Checking), "alone, it has every turn");
+    assert_eq!(shares([false, false], true), [30_000, 30_000, 0]);
+    assert_eq!(shares([true, true], false), [15_000, 15_000, 30_000]);
 }

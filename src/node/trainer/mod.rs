@@ -81,7 +81,7 @@ impl Trainer {
 
     /// Sets whether the current audit gets only idle time.
     pub(super) fn set_audit_yields(&self, yields: bool) {
-        self.gate.set_audit_yields(yields);
+        self.gate.set_urgent(ffp2p_net::Activity::Checking, !yields);
     }
 
     pub(super) fn command(&self, command: Command) -> Result<(), NodeError> {

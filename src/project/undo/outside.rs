@@ -7,6 +7,8 @@ use std::{
     path::{MAIN_SEPARATOR, Path},
 };
 
+use ffp2p_proto::Hash;
+
 use crate::{
     backbone,
     cache::{
@@ -16,27 +18,33 @@ use crate::{
         seen,
     },
     data::FileHash,
-    model::Model,
+    model::{Model, baseline_names},
     project::{
         error::{ProjectError, refused},
         folder::Project,
     },
-    spec::{Spec, StartName},
+    spec::Spec,
     store::{KeptRun, Origin, StateDir},
 };
 
 /// Removes the initial and quick models of these runs from the cache, unless one of the `remaining` runs needs them.
 pub(in crate::project) fn forget_cached_models(specs: &[Spec], remaining: &[KeptRun]) {
-    let files = |spec: &Spec| {
-        let quick = spec.baseline().map(|baseline| backbone::blob_of(&baseline.file));
-        spec.start.as_ref().and_then(StartName::blob).into_iter().chain(quick)
-    };
-    let needed: Vec<_> = remaining.iter().flat_map(|run| files(&run.spec)).collect();
-    for file in specs.iter().flat_map(files).filter(|file| !needed.contains(file)) {
-        // A tuning may start from the pretrained network, which is no model of this project.
-        let path = model_path(&file.hash.to_string()).ok().filter(|path| Model::load(path).is_ok());
+    let start = |spec: &Spec| Some(spec.start.as_ref()?.blob()?.hash);
+    let path = |name: Hash| model_path(&name.to_string()).ok();
+    let needed: Vec<_> = remaining
+        .iter()
+        .flat_map(|run| baseline_names(&run.spec).chain(start(&run.spec)))
+        .collect();
+    // A tuning may start from the pretrained network, which is no model of this project.
+    let starts = specs
+        .iter()
+        .filter_map(start)
+        .filter(|name| path(*name).is_some_and(|path| Model::load(&path).is_ok()));
+    for name in
+        specs.iter().flat_map(baseline_names).chain(starts).filter(|name| !needed.contains(name))
+    {
         // It is only a copy, and `ffp2p forget` finds it too.
-        drop(path.as_deref().map(remove_if_ours));
+        drop(path(name).as_deref().map(remove_if_ours));
     }
 }
 

@@ -149,6 +149,7 @@ macro_rules! builder {
                     resolution: spec.quick_backbone().and_then(unusual_resolution),
                     first_chapter_steps: extensions.first_chapter_steps,
                     extra_lag: extensions.extra_lag,
+                    late_fit: spec.late_fit_inputs().map(|_| true),
                     compact_photos: extensions.settings.compact_photos.then_some(true),
                     factored_moments: network.layers.has_factored_moments().then_some(true),
                     probe_init: extensions.settings.probe_init.then_some(true),

@@ -74,6 +74,10 @@ macro_rules! settings_table {
                 /// With `false`, there is no validation set, and the result is always the tuned model.
                 compare(BOOL): bool, rule: "true";
 
+                /// Let other machines tune while the quick model is fitted.
+                /// Both models come out the same, but the run has another id.
+                late_fit(BOOL): bool, rule: "true from 60 validation photos, unless the layers are given";
+
                 /// Store and send small square photos at their own size, and enlarge them in each step.
                 /// The weights come out the same, but the data set has another id.
                 compact_photos(BOOL): bool, rule: "true, unless the layers are given";

@@ -46,7 +46,7 @@ impl Pipeline<'_> {
         let run = self.select(Run { spec, data, start: None }, &settings, Stage::Train)?;
         let run = begin_with(run, path, file.into())?;
         match model.spec.frozen_weights() {
-            Some(weights) => self.with_profile(run, weights, None),
+            Some(weights) => self.with_profile(run, weights),
             None => Ok(run),
         }
     }

@@ -122,7 +122,7 @@ impl Reader<'_> {
                 &sample.photos,
                 source,
                 &id(settings),
-                self.help(&[]),
+                self.help(),
                 &mut watch,
             );
             features.map(|features| probe_score(&features, &labels, &sample.folds))

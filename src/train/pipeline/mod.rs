@@ -55,7 +55,7 @@ impl Pipeline<'_> {
         let mut data = self.scan_decode_and_split()?;
         if let Some(backbone) = self.choose_backbone(&data)? {
             self.load(&backbone, &data, settings, Stage::Train)?;
-            data = self.features(&data, &backbone, settings, None)?;
+            data = self.features(&data, &backbone)?;
         }
         self.select(self.config.build_run(data)?, settings, Stage::Train)
     }
@@ -71,13 +71,6 @@ impl Pipeline<'_> {
         let run = self.resize(&network, &images, &settings)?;
         let Some(backbone) = of_quick_model else { return self.start_from(network, run) };
         self.reader.team.iter().for_each(|team| team.offer_photos(&run.data));
-        let quick = self.quick_model(&images, &backbone, &run)?;
-        // Helpers have loaded only the quick model's networks.
-        let may_share = quick.is_beatable() && network.is_in_quick_model();
-        let profiling = may_share.then(|| self.share_profile(&run, &network.weights)).flatten();
-        match self.with_baseline(run, &quick)? {
-            Some(run) => self.with_profile(run, &network.weights, profiling),
-            None => Ok(quick.into_run()),
-        }
+        self.with_quick_model(run, self.features(&images, &backbone)?, &network.weights)
     }
 }

@@ -1,12 +1,11 @@
 //! The state of one preparation, and the ways to start one.
 
-use std::{cell::Cell, sync::mpsc, thread};
+use std::{sync::mpsc, thread};
 
 use super::{
     forecast::Job,
     reader::{Fetch, Reader},
     request::DataRequest,
-    trial::EarlyTrial,
 };
 use crate::{
     backbone::{Fallback, Team, causes_in_settings},
@@ -25,7 +24,6 @@ pub(crate) struct Pipeline<'a> {
     pub(super) request: DataRequest,
     pub(super) fallback: Fallback,
     pub(super) reader: Reader<'a>,
-    pub(super) early_trial: Cell<Option<EarlyTrial>>,
 }
 
 impl<'a> Pipeline<'a> {
@@ -46,7 +44,7 @@ impl<'a> Pipeline<'a> {
         if job.has_network || config.settings.features.is_some() {
             reader.expect_frames(config.frame_forecast(fallback));
         }
-        Ok(Self { config, request, fallback, reader, early_trial: Cell::default() })
+        Ok(Self { config, request, fallback, reader })
     }
 
     /// Without this, a missing network is an error, and this machine computes all features.

@@ -1,12 +1,9 @@
 //! The stages from files to the samples of a new run: pixels, rows or features.
 
-use std::collections::BTreeSet;
-
-use super::{forecast, preparation::Pipeline, selection};
+use super::{forecast, preparation::Pipeline};
 use crate::{
     backbone::{
-        self, Fallback, FeaturesError, OverlappedStep, PixelCause, causes_in_settings,
-        pixel_causes, pooled::Pooled,
+        self, Fallback, FeaturesError, PixelCause, causes_in_settings, pixel_causes, pooled::Pooled,
     },
     data::{BackboneId, Data, Hints, Source, StoredRows, Turn, counted},
     events::{Stage, notes::note},
@@ -216,33 +213,8 @@ impl Pipeline<'_> {
         Ok(())
     }
 
-    /// With helpers, this machine begins to train before all features are there. First comes a trial with `settings`, which
-    /// needs only the photos that it learns from, and then `fit`, which needs no test photos.
-    pub(super) fn features(
-        &self,
-        images: &Data,
-        id: &BackboneId,
-        settings: &SpecBuilder,
-        fit: Option<&dyn Fn(Data)>,
-    ) -> Result<Data, FeaturesError> {
-        let as_set = |features: &StoredRows| images.clone().with_features(id.clone(), features);
-        let fold = self.reader.team.and_then(|_| selection::first_fold(images));
-        let learnt: BTreeSet<u32> = fold.into_iter().flat_map(|fold| fold.learnt).collect();
-        let trial = OverlappedStep {
-            needs: &|sample| learnt.contains(&(sample as u32)),
-            work: &|features| self.early_trial.set(self.first_trial(as_set(features), settings)),
-        };
-        let is_for_training = |sample| sample < images.train_split().count();
-        let fit = fit.map(|fit| |features: &StoredRows| fit(as_set(features)));
-        let mut steps = vec![trial];
-        steps.extend(fit.as_ref().map(|work| OverlappedStep { needs: &is_for_training, work }));
-        self.reader.overlapped_features(
-            &self.request.source,
-            images.clone(),
-            id,
-            Turn::First,
-            &steps,
-        )
+    pub(super) fn features(&self, images: &Data, id: &BackboneId) -> Result<Data, FeaturesError> {
+        self.reader.features(&self.request.source, images.clone(), id, Turn::First)
     }
 }
 

@@ -8,11 +8,11 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use super::{
     forecast::{checkpoint_seconds, training_seconds},
     preparation::Pipeline,
-    trial::{EarlyTrial, TrainingFold},
+    trial::{StageWatch, TrainingFold},
 };
 use crate::{
-    data::{Column, Data, Fold},
-    events::{Stage, notes::note, progress::Progress},
+    data::{Column, Fold},
+    events::{Stage, notes::note},
     ff::{Inline, Objective, Pretrained, Workers, epoch_order},
     model::{Fit, HeldOut, OodDetector},
     spec::{Placement, Run, Spec, SpecBuilder},
@@ -64,10 +64,6 @@ fn applies(spec: &Spec) -> bool {
         && spec.network.objective == Objective::Softmax
 }
 
-pub(super) fn first_fold(data: &Data) -> Option<Fold> {
-    data.folds(FOLDS).next()
-}
-
 /// The time of a run without a pretrained network, or on its features.
 pub(super) struct FitSeconds {
     /// On one thread, on all, and on all with checkpoints.
@@ -101,15 +97,6 @@ impl FitSeconds {
 }
 
 impl Pipeline<'_> {
-    /// Trains on the [`first_fold`], whose held-out samples may still be blank. `None` if the run gets no trials.
-    pub(super) fn first_trial(&self, data: Data, settings: &SpecBuilder) -> Option<EarlyTrial> {
-        let run =
-            settings.check(data).ok().filter(|run| applies(&run.spec) && folds_used(run) > 0)?;
-        let fold = TrainingFold::new(&run.data, &first_fold(&run.data)?);
-        let pool = Pool::new(Pool::default_threads(1));
-        pool.inside(|| fold.train_early(&run, &pool))
-    }
-
     /// For the trials, for the stage `training` that follows them, and for a review.
     pub(super) fn forecast_trials(&self, run: &Run, training: Stage) {
         let progress = &self.reader.progress;
@@ -128,6 +115,35 @@ impl Pipeline<'_> {
         }
     }
 
+    /// Fails if their memory is lacking, and says so if the run is too long for any.
+    pub(super) fn check_trials(&self, run: &Run) -> Result<(), SpecArgsError> {
+        match folds_used(run) {
+            0 if run.data.shape().train >= MIN_SAMPLES => {
+                self.reader.progress.with_sink(|sink| note(sink, UNCALIBRATED))
+            }
+            folds => {
+                let scores = (run.data.train_split().count() / FOLDS)
+                    .saturating_mul(run.spec.network.classes)
+                    .min(MAX_SCORES);
+                let fold_bytes = run.data.loaded_bytes() + (scores * SCORE_BYTES) as u64;
+                self.check_memory_for(
+                    run,
+                    folds.min(Pool::default_threads(1)),
+                    folds as u64 * fold_bytes,
+                )?;
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) fn stage_watch(&self) -> impl Fn(Stage, usize, usize) -> bool + Sync {
+        let progress = &self.reader.progress;
+        move |stage, done, of| {
+            progress.report(stage, done, of);
+            true
+        }
+    }
+
     /// The run with what its trials found. `settings` are those that built it, and `training` is its stage.
     pub(super) fn select(
         &self,
@@ -139,59 +155,52 @@ impl Pipeline<'_> {
         if !applies(&run.spec) {
             return Ok(run);
         }
-        match folds_used(&run) {
-            0 if run.data.shape().train >= MIN_SAMPLES => {
-                self.reader.progress.with_sink(|sink| note(sink, UNCALIBRATED))
-            }
-            folds => {
-                let scores = (run.data.train_split().count() / FOLDS)
-                    .saturating_mul(run.spec.network.classes)
-                    .min(MAX_SCORES);
-                let fold_bytes = run.data.loaded_bytes() + (scores * SCORE_BYTES) as u64;
-                self.check_memory_for(
-                    &run,
-                    folds.min(Pool::default_threads(1)),
-                    folds as u64 * fold_bytes,
-                )?;
-            }
-        }
-
+        self.check_trials(&run)?;
         self.forecast_trials(&run, training);
-        if let Some((epochs, fit)) = best_trial(
-            &run,
-            settings.epochs.is_none(),
-            self.early_trial.take().as_ref(),
-            &self.reader.progress,
-        ) {
-            if let Ok(spec) = settings.clone().epochs(epochs).build(&run.data) {
-                let is_shorter = epochs < run.spec.epochs;
-                run.spec = spec;
-                if is_shorter {
-                    self.forecast_trials(&run, training);
-                }
+        let pool = Pool::new(Pool::default_threads(1));
+        let best = best_trial(&run, settings.epochs.is_none(), &pool, &self.stage_watch());
+        if let Some((epochs, _)) = best
+            && let Ok(spec) = settings.clone().epochs(epochs).build(&run.data)
+        {
+            let is_shorter = epochs < run.spec.epochs;
+            run.spec = spec;
+            if is_shorter {
+                self.forecast_trials(&run, training);
             }
-            run.spec.edit(|extensions| extensions.temperature = Some(fit.hundredths));
         }
-        if let Some(backbone) = run.spec.form.backbone() {
-            // A run without a record has to keep the id that earlier versions gave it.
-            let fit = if run.spec.split_record().is_some() {
-                OodDetector::cross_validated
-            } else {
-                OodDetector::of
-            };
-            let ood_detector =
-                fit(backbone, &run.data.train_split().first(OodDetector::MAX_PHOTOS))
-                    .map(|detector| detector.to_text());
-            run.spec.edit(|extensions| extensions.ood_detector = ood_detector);
-        }
-        // The names of the classes, or a very wide network, may have taken the room.
-        if run.spec.is_too_long() {
-            run.spec.edit(|extensions| extensions.ood_detector = None);
-        }
-        if run.spec.is_too_long() {
-            run.spec.edit(|extensions| extensions.temperature = None);
-        }
+        record_findings(&mut run, best.map(|(_, fit)| fit));
         Ok(run)
+    }
+}
+
+/// [`Pipeline::select`] for a run on features, whose length no trial changes.
+pub(super) fn calibrate(run: &mut Run, pool: &Pool, watch: &StageWatch<'_>) {
+    if applies(&run.spec) {
+        record_findings(run, best_trial(run, false, pool, watch).map(|(_, fit)| fit));
+    }
+}
+
+fn record_findings(run: &mut Run, fit: Option<Fit>) {
+    if let Some(fit) = fit {
+        run.spec.edit(|extensions| extensions.temperature = Some(fit.hundredths));
+    }
+    if let Some(backbone) = run.spec.form.backbone() {
+        // A run without a record has to keep the id that earlier versions gave it.
+        let fit = if run.spec.split_record().is_some() {
+            OodDetector::cross_validated
+        } else {
+            OodDetector::of
+        };
+        let ood_detector = fit(backbone, &run.data.train_split().first(OodDetector::MAX_PHOTOS))
+            .map(|detector| detector.to_text());
+        run.spec.edit(|extensions| extensions.ood_detector = ood_detector);
+    }
+    // The names of the classes, or a very wide network, may have taken the room.
+    if run.spec.is_too_long() {
+        run.spec.edit(|extensions| extensions.ood_detector = None);
+    }
+    if run.spec.is_too_long() {
+        run.spec.edit(|extensions| extensions.temperature = None);
     }
 }
 
@@ -228,12 +237,12 @@ fn thinned(mut fold: Fold, classes: usize) -> Fold {
 fn best_trial(
     run: &Run,
     may_shorten: bool,
-    early: Option<&EarlyTrial>,
-    progress: &Progress<'_>,
+    pool: &Pool,
+    watch: &StageWatch<'_>,
 ) -> Option<(u64, Fit)> {
     let Run { spec, data, .. } = run;
     let used = Some(folds_used(run)).filter(|used| *used > 0)?;
-    progress.begin(Stage::Select);
+    watch(Stage::Select, 0, 0);
     let is_long_enough = |epochs: &u64| epochs * spec.network.steps_per_epoch >= MIN_STEPS;
     let shorter = |epochs: &u64| Some(epochs / 2).filter(is_long_enough);
     let lengths = std::iter::successors(Some(spec.epochs), shorter);
@@ -242,20 +251,16 @@ fn best_trial(
     let folds = data.folds(FOLDS).take(used);
     let folds: Vec<TrainingFold> =
         folds.map(|fold| TrainingFold::new(data, &thinned(fold, spec.network.classes))).collect();
-    let pool = Pool::new(Pool::default_threads(1));
     // Folds run side by side. A single one splits its steps instead.
-    let workers: &dyn Workers = if used == 1 { &pool } else { &Inline };
+    let workers: &dyn Workers = if used == 1 { pool } else { &Inline };
     let mut best = None::<(u64, Fit)>;
     let mut worse = 0;
     let done = AtomicUsize::new(0);
     let all = folds.len() * lengths.iter().sum::<u64>() as usize;
-    let after_epoch = || progress.report(Stage::Select, done.fetch_add(1, Ordering::Relaxed), all);
+    let after_epoch = || watch(Stage::Select, done.fetch_add(1, Ordering::Relaxed), all);
     for epochs in lengths.into_iter().rev() {
         let held_out: Option<Vec<HeldOut>> = pool
-            .map(&folds, |fold| {
-                let reused = early.and_then(|early| fold.reuse(early, run, epochs, workers));
-                reused.or_else(|| fold.run(run, epochs, workers, &after_epoch))
-            })
+            .map(&folds, |fold| fold.run(run, epochs, workers, &after_epoch))
             .into_iter()
             .collect();
         let fit = Fit::of(&held_out?, spec.is_balanced());

@@ -10,9 +10,7 @@ use super::receipts::{Receipt, Receipts};
 use super::starts::Starts;
 use crate::known::Known;
 use crate::outbox::{Outbox, Signal};
-use crate::{
-    BlobRef, Checkpoint, Correction, Hash, NodeId, Notice, Output, Recomputed, TRAINING_PARTS, Time,
-};
+use crate::{BlobRef, Checkpoint, Correction, Hash, NodeId, Notice, Output, Recomputed, Time};
 
 /// A suspect's chapter is recomputed after this long without news, finished or not, ms.
 const STALLED_MS: u64 = 10_000;
@@ -174,17 +172,6 @@ impl Case {
     /// Whether it is a random check, with no suspect, claim or dispute.
     pub(super) fn is_only_drawn(&self) -> bool {
         self.suspects.is_empty() && self.claim.is_none() && !self.is_refuted && !self.is_disputed
-    }
-
-    /// Whether its job, with its share of the time, would last longer than this peer's part of the remaining training.
-    pub(super) fn outlasts_run(&self, known: &Known) -> bool {
-        let plan = known.plan();
-        let branches = u64::from(plan.branches_of(self.chapter));
-        let steps = plan.chapter_start(self.chapter + 1) - plan.chapter_start(self.chapter);
-        let recomputed = steps - steps / branches * (self.skipped.len() as u64).min(branches);
-        let remaining = plan.steps - plan.chapter_start(known.open_chapters().start);
-        let peers = known.workers().count() as u64 + 1;
-        recomputed.saturating_mul(TRAINING_PARTS) > remaining / peers
     }
 
     /// Whether all of it is this peer's own work.

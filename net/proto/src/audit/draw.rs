@@ -3,7 +3,7 @@
 use crate::Hash;
 
 /// Whether a chapter is checked, with a chance of `percent` / `others` percent, however small that is.
-pub(super) fn is_drawn(seed: u64, chapter: u64, percent: u64, others: u64) -> bool {
+pub(crate) fn is_drawn(seed: u64, chapter: u64, percent: u64, others: u64) -> bool {
     let draw = Hash::of(&[seed.to_le_bytes(), chapter.to_le_bytes()].concat()).head();
     draw % 100 * others + draw / 100 % others < percent
 }

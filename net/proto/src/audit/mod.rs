@@ -11,6 +11,7 @@ mod receipts;
 mod starts;
 
 use crate::Hash;
+pub(crate) use draw::is_drawn;
 
 /// Adds the start of the next shard (`None` in the first chapter) to the digest of a result's parents.
 pub(crate) fn parents_digest(before: u64, next: Option<Hash>) -> u64 {

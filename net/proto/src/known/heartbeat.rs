@@ -35,6 +35,7 @@ impl Known {
     pub(crate) fn on_heartbeat(&mut self, from: NodeId, heartbeat: &mut Heartbeat) -> Option<bool> {
         heartbeat.batches.retain(|run| run.from < run.until && run.until <= self.plan.steps);
         let is_new = self.members.heartbeat(from, heartbeat, self.now, &self.config)?;
+        heartbeat.held.retain(|held| held.shard != Heartbeat::FIT_SHARD);
         if is_new {
             self.note_arrival(from, heartbeat);
         }
@@ -86,7 +87,9 @@ impl Known {
             seq,
             role: self.role_now(),
             leaving: self.is_leaving(),
-            complete: self.own.complete.is_some() && !self.own.audits.is_open,
+            complete: self.own.complete.is_some()
+                && !self.own.audits.is_open
+                && !self.own.fit.is_open,
             basis: self.basis(),
             speed: Heartbeat::pack_speeds(self.own.speed, self.own.link),
             leases: self.leases.iter().take(MAX_LEASES).copied().collect(),
@@ -104,11 +107,18 @@ impl Known {
 
     /// This peer's [`Heartbeat::evaluating`].
     pub(crate) fn evaluating(&self) -> u64 {
-        self.own.scoring.evaluating.unwrap_or(self.auditing())
+        self.own
+            .scoring
+            .evaluating
+            .filter(|_| !self.own.fit.is_computing)
+            .unwrap_or(self.long_side_task())
     }
 
-    /// [`Heartbeat::AUDITING`] during a long random audit, and otherwise 0.
-    pub(crate) fn auditing(&self) -> u64 {
+    /// The same without scores: the fit, a long random audit, or 0.
+    pub(crate) fn long_side_task(&self) -> u64 {
+        if self.own.fit.is_computing {
+            return Heartbeat::FITTING;
+        }
         let is_long = self.own.audits.is_sampling && self.score_parts().is_some();
         if is_long { Heartbeat::AUDITING } else { 0 }
     }
@@ -157,6 +167,7 @@ impl Known {
         let mut held: Vec<Checkpoint> = self.checkpoints.held_by(self.me).collect();
         held.sort_by_key(|checkpoint| (priority(checkpoint), Reverse(checkpoint.step)));
         held.truncate(MAX_HELD);
+        held.extend(self.own.fit.files.listed(self.me));
         held
     }
 }

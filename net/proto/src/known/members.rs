@@ -4,6 +4,7 @@
 
 use std::collections::BTreeMap;
 
+use crate::known::checkpoints::fit_files::FitFiles;
 use crate::recent::Recent;
 use crate::{Audits, BatchRun, Config, Heartbeat, Kept, MAX_MEMBERS, NodeId, Role, ShardId, Time};
 
@@ -34,6 +35,7 @@ pub(crate) struct Member {
     pub(crate) batches: Vec<BatchRun>,
     /// The epoch that it is scoring, 0 for none.
     pub(crate) evaluating: u64,
+    pub(crate) fit: FitFiles,
     pub(crate) kept: Kept,
     pub(crate) audits: Audits,
     pub(crate) avoids: Vec<NodeId>,
@@ -133,6 +135,7 @@ impl Members {
             queue_ms.max(decayed).min(config.silent_ms.saturating_mul(MAX_QUEUE_TIMEOUTS));
         member.batches.clone_from(&beat.batches);
         member.evaluating = beat.evaluating;
+        member.fit = FitFiles::from_heartbeat(beat);
         member.kept = beat.kept;
         member.audits = beat.audits;
         member.avoids.clone_from(&beat.avoids);

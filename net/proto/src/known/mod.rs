@@ -28,7 +28,7 @@ use checkpoints::Checkpoints;
 use connectivity::Connectivity;
 use leases::Leases;
 use members::Members;
-use own::{AuditsView, BatchesView, JobsView, Own, ScoringView};
+use own::{AuditsView, BatchesView, FitView, JobsView, Own, ScoringView};
 use provenance::Provenance;
 #[cfg(feature = "sim")]
 pub(crate) use results::CONFLICT;
@@ -338,6 +338,10 @@ impl Known {
 
     pub(crate) fn publish_audits(&mut self, audits: AuditsView) {
         self.own.audits = audits;
+    }
+
+    pub(crate) fn publish_fit(&mut self, fit: FitView) {
+        self.own.fit = fit;
     }
 
     pub(crate) fn publish_scoring(&mut self, scoring: ScoringView) {

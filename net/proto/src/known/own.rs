@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
+use crate::known::checkpoints::fit_files::FitFiles;
 use crate::{Audits, BlobRef, NodeId, ShardId, Task, Time};
 
 /// A job's position.
@@ -91,6 +92,18 @@ pub(crate) struct AuditsView {
     pub(crate) counts: Audits,
 }
 
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct FitView {
+    pub(crate) files: FitFiles,
+    /// The file to fetch, with a holder.
+    pub(crate) source: Option<(BlobRef, NodeId)>,
+    pub(crate) is_computing: bool,
+    /// Whether the run has a quick model, which this peer lacks.
+    pub(crate) is_missing: bool,
+    /// Whether it is missing, or may be about to change.
+    pub(crate) is_open: bool,
+}
+
 /// This peer's status and the duties' views.
 #[derive(Debug, Default)]
 pub(crate) struct Own {
@@ -119,6 +132,7 @@ pub(crate) struct Own {
     /// Shards that must recompute batches for a starving reader.
     pub(crate) starving: BTreeSet<ShardId>,
     pub(crate) scoring: ScoringView,
+    pub(crate) fit: FitView,
     pub(crate) audits: AuditsView,
 }
 

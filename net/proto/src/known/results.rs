@@ -8,7 +8,7 @@ use super::Known;
 use super::checkpoints::Learned;
 use super::provenance::MAX_CELLS;
 use crate::outbox::{Outbox, Signal};
-use crate::scores::parts::{SCORE_PARTS, total};
+use crate::side_work::parts::{SCORE_PARTS, total};
 use crate::{Checkpoint, Correction, Hash, MAX_CHECKPOINTS_PER_SHARD, MAX_SHARDS, NodeId, Notice};
 use crate::{Output, Score, ShardId};
 

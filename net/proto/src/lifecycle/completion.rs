@@ -1,6 +1,6 @@
 //! Reports the finished model to the user.
 //!
-//! The report waits for all final checkpoints, the last score and the open audits. It is repeated if a
+//! The report waits for all final checkpoints, the quick model, the last score and the open audits. It is repeated if a
 //! checkpoint is lost or proves invalid.
 
 use crate::known::Known;
@@ -19,7 +19,7 @@ impl Completion {
     pub(crate) fn settle(&mut self, known: &Known, out: &mut Outbox) {
         let plan = known.plan();
         let complete = known.own().complete;
-        if complete.is_none() {
+        if complete.is_none() || known.own().fit.is_open {
             *self = Self::default();
         }
         if self.told {
@@ -42,7 +42,7 @@ impl Completion {
                 .is_some_and(|entry| entry.announcer != known.me())
         };
         let is_hasty = known.audits_enabled() && known.only_listens() && model.iter().any(is_told);
-        if !is_hasty && (is_over || known.role() == Role::Observer) {
+        if !is_hasty && !known.own().fit.is_open && (is_over || known.role() == Role::Observer) {
             self.told = true;
             out.notify(Notice::Complete(model));
         }

@@ -10,7 +10,9 @@ use crate::known::members::Member;
 /// Whether a peer that is leaving, or `done` with the model, may stop now.
 pub(crate) fn may_stop(known: &Known, done: bool) -> bool {
     let own = known.own();
-    let lingered = |since| known.now().since(since) >= known.config().linger_ms;
+    let lingered = |since| {
+        known.now().since(since) >= known.config().linger_ms.saturating_add(quick_model_ms(known))
+    };
     match (own.leaving, own.complete) {
         (Some(since), _) => lingered(since) || may_leave(known),
         (None, Some(since)) if known.config().exit_when_done && done => {
@@ -18,6 +20,15 @@ pub(crate) fn may_stop(known: &Known, done: bool) -> bool {
         }
         _ => false,
     }
+}
+
+/// The time that peers need to fetch the quick model from this one. On a weak link they begin only at the end.
+fn quick_model_ms(known: &Known) -> u64 {
+    const MAX_MS: u64 = 120_000;
+    let size =
+        known.own().fit.files.result.filter(|_| !known.is_leaving()).map_or(0, |file| file.size);
+    let times = known.keepers().filter_map(|(_, member)| size.checked_div(member.link?));
+    times.sum::<u64>().min(MAX_MS)
 }
 
 /// Whether every peer that wants the model has it or is leaving.
@@ -36,7 +47,9 @@ fn may_leave(known: &Known) -> bool {
     let latest = known.plan().shards().filter_map(|shard| known.checkpoints().latest(shard));
     let mut missed = latest.chain(known.tables_at_least(known.first_table()));
     let copied = missed.all(|entry| entry.holders.iter().any(|holder| *holder != known.me()))
-        && known.changes_lost_with(|id| id == known.me()).next().is_none();
+        && known.changes_lost_with(|id| id == known.me()).next().is_none()
+        && (!known.own().fit.files.suffice()
+            || known.keepers().any(|(_, member)| member.fit.suffice()));
     if known.workers().next().is_none() {
         // Paused peers take only replicas.
         return copied;

@@ -43,6 +43,7 @@ impl Candidates {
         }
         list.sort_by_key(|candidate| candidate.id);
         if known.plan().is_by_chapter() {
+            list.retain(|candidate| !known.is_fitting(candidate.id));
             return Self { list, sidelined: false };
         }
         let here = list.len();

@@ -42,7 +42,7 @@ pub(crate) fn paces(known: &Known) -> Vec<Pace> {
     let has_room = (team.members().len() as u64) < max_open_branches(known.plan());
     let pace = |(peer, speed)| {
         let idle = match team.candidate(peer) {
-            _ if !is_chosen || team.has(peer) => None,
+            _ if !is_chosen || team.has(peer) || known.is_fitting(peer) => None,
             None => Some(Idle::Late),
             Some(_) if has_room && team.is_out_for_its_link(peer) => Some(Idle::SlowLink),
             Some(_) => Some(Idle::NotNeeded),

@@ -73,7 +73,7 @@ impl Fetcher {
         for source in waited_for.chain(sources_of(known, needed)) {
             self.ask(source, None, known.now(), out);
         }
-        for source in sources_of(known, wanted) {
+        for source in sources_of(known, wanted).into_iter().chain(known.own().fit.source) {
             self.ask(source, Some(MAX_FETCH_BYTES), known.now(), out);
         }
         // A replica would hold up the first speed test, and peers would plan without its result.

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use super::checkpoint_eviction::is_backlog;
 use crate::known::Known;
 use crate::known::checkpoints::Entry;
-use crate::scores::order::scorer_at;
+use crate::side_work::queue::scorer_at;
 use crate::turn::{Turns, place};
 use crate::{BlobRef, NodeId, Role, ShardId};
 

@@ -1,7 +1,8 @@
 //! What a shell may tell or ask besides inputs and outputs. A shell that uses none of it still works.
 
 use super::State;
-use crate::{Hash, NodeId};
+use crate::side_work::quick_fit::{FitCommand, FitNews, QuickFit};
+use crate::{BlobRef, Hash, NodeId};
 
 impl State {
     /// Whether every peer that wants the model has it.
@@ -62,10 +63,38 @@ impl State {
         self.auditor.own_branches()
     }
 
-    /// Whether the current audit should get only the time in which there is nothing to train, and not its
-    /// [share](crate::TRAINING_PARTS). The answer can change with every input.
+    /// Whether the current audit should get only the time in which there is nothing to train.
+    /// The answer can change with every input.
     pub fn audit_yields_to_training(&self) -> bool {
         self.auditor.yields_to_training(&self.known)
+    }
+
+    /// The run is complete only with a quick model, which peers fit from the file `inputs`.
+    #[doc(hidden)]
+    pub fn expect_fit(&mut self, inputs: BlobRef) {
+        let fit = self.quick_fit.insert(QuickFit::new(inputs));
+        self.known.publish_fit(fit.view(&self.known));
+    }
+
+    /// To be called after each input.
+    #[doc(hidden)]
+    pub fn take_fit_command(&mut self) -> Option<FitCommand> {
+        self.quick_fit.as_mut()?.take_command()
+    }
+
+    /// Its outputs come with those of the next input.
+    #[doc(hidden)]
+    pub fn on_fit(&mut self, news: FitNews) {
+        let Some(fit) = &mut self.quick_fit else { return };
+        fit.on_news(news, &self.known, &mut self.out);
+        self.known.publish_fit(fit.view(&self.known));
+        self.timers.beat_now(self.known.now());
+    }
+
+    /// Whether `peer` has the quick model or can make it, if the run needs one.
+    #[doc(hidden)]
+    pub fn has_fit_files(&self, peer: NodeId) -> bool {
+        self.quick_fit.is_none() || self.known.fit_files_of(peer).suffice()
     }
 
     /// The peer whose work this one waits for, if it has nothing to train.

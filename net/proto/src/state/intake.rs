@@ -304,6 +304,7 @@ impl State {
         self.known.fetched(hash, &mut self.out);
         self.known.fetched_change(hash, &mut self.out);
         self.auditor.fetched(hash, self.known.now(), &mut self.out);
+        self.quick_fit.iter_mut().for_each(|fit| fit.fetched(hash, &mut self.out));
         if !self.out.holds(hash) {
             self.out.push(Output::Drop(hash));
         }
@@ -313,6 +314,7 @@ impl State {
         self.fetcher.failed(hash, from, self.known.now());
         self.jobs.not_delivered(hash, from);
         self.auditor.not_delivered(hash, from);
+        self.quick_fit.iter_mut().for_each(|fit| fit.not_delivered(hash, from, &self.known));
         self.known.not_delivered(hash, from);
         self.known.lose_change(hash, from, &mut self.out);
     }

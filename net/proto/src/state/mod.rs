@@ -18,7 +18,8 @@ use crate::outbox::{Effect, Outbox};
 use crate::placement::Placer;
 use crate::replication::checkpoint_eviction;
 use crate::replication::fetches::Fetcher;
-use crate::scores::Scorer;
+use crate::side_work::quick_fit::QuickFit;
+use crate::side_work::scores::Scorer;
 use crate::timers::Timers;
 use crate::{
     Config, Heartbeat, Input, Message, NodeId, Output, Plan, Role, RunPlan, Snapshot, Time,
@@ -35,6 +36,7 @@ pub struct State {
     announcer: Announcer,
     fetcher: Fetcher,
     scoring: Scorer,
+    quick_fit: Option<QuickFit>,
     auditor: Auditor,
     completion: Completion,
     timers: Timers,
@@ -67,6 +69,7 @@ impl State {
             announcer: Announcer::default(),
             fetcher: Fetcher::new(now),
             scoring: Scorer::default(),
+            quick_fit: None,
             auditor: Auditor::default(),
             completion: Completion::default(),
             timers: Timers::new(now),
@@ -168,6 +171,7 @@ impl State {
         self.auditor.settle(&self.known, &mut self.out);
         self.known.publish_audits(self.auditor.view(&self.known));
         self.absorb();
+        self.settle_fit();
         self.fetcher.settle(&self.known, &mut self.out);
         self.known.publish_routes(self.fetcher.routes());
         self.absorb();
@@ -183,6 +187,12 @@ impl State {
         self.completion.settle(&self.known, &mut self.out);
         self.absorb();
         self.finish();
+    }
+
+    fn settle_fit(&mut self) {
+        let Some(fit) = &mut self.quick_fit else { return };
+        fit.settle(&self.known);
+        self.known.publish_fit(fit.view(&self.known));
     }
 
     /// Stops if this peer may, or else sends a heartbeat that is due and plans the next tick.

@@ -23,6 +23,9 @@ pub struct Baseline {
     /// If set, it stays the result only if it leads by more than this many right answers.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub margin: Option<usize>,
+    /// If set, `file` has the inputs of its fit. The three fields above are then empty, and come with the model.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_late: bool,
 }
 
 impl Baseline {
@@ -33,7 +36,8 @@ impl Baseline {
             && self.file.is_sound()
             && self.backbone.is_sound()
             && self.held_out.is_sorted_by(|a, b| a < b)
-            && [self.labels.len(), self.errors.len()] == [count; 2]
+            && self.labels.len() == count
+            && self.errors.len() == if self.is_late { 0 } else { count }
             && self.labels.iter().all(|label| usize::from(*label) < classes)
     }
 }

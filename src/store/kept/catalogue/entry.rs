@@ -9,7 +9,8 @@ use ffp2p_proto::Hash;
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    backbone::{blob_of, initial_weights},
+    backbone::initial_weights,
+    model::baseline_names,
     spec::Spec,
     store::{Disk, Origin, StateDir, files::RUNS, kept::opening::NONE},
 };
@@ -132,9 +133,8 @@ pub(crate) struct Entry {
 
 impl Entry {
     pub(crate) fn new(spec: &Spec, role: Role, scope: Scope) -> Self {
-        let quick = spec.baseline().map(|baseline| blob_of(&baseline.file));
         let start = spec.start.as_ref().filter(|_| initial_weights(spec).is_none());
-        let models = quick.into_iter().chain(start.and_then(|start| start.blob()));
+        let models = baseline_names(spec).chain(start.and_then(|start| Some(start.blob()?.hash)));
         let run = spec.run_id();
         Self {
             run,
@@ -151,7 +151,7 @@ impl Entry {
             is_removed: false,
             members: BTreeSet::new(),
             data: spec.data.clone(),
-            models: models.map(|blob| blob.hash.to_string()).collect(),
+            models: models.map(|name| name.to_string()).collect(),
         }
     }
 

@@ -1,9 +1,6 @@
-//! Trains the quick model before a tuning, and holds out the photos on which the two are compared.
+//! The quick model that a tuning has to beat, and the photos that are held out to compare the two.
 
-use std::{
-    cell::Cell,
-    sync::atomic::{AtomicUsize, Ordering},
-};
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 use crate::{
     backbone::{FeaturesError, blob_of},
@@ -11,7 +8,7 @@ use crate::{
     data::{BYTE_CLASSES, BackboneId, Baseline, Data, Fold, counted, folds, label::class_sizes},
     events::{Stage, notes::note},
     ff::Inline,
-    model::{Fit, HeldOut, Model, leaves_choice_open},
+    model::{Fit, Model, QuickTrial, leaves_choice_open},
     spec::{Run, Spec},
     system::pool::Pool,
     train::{
@@ -19,7 +16,7 @@ use crate::{
         pipeline::{
             cross_validation,
             preparation::Pipeline,
-            trial::{TrainingFold, fit_network},
+            trial::{StageWatch, TrainingFold, fit_network},
             unseen::record_seen,
         },
     },
@@ -35,162 +32,131 @@ const MAX_PHOTOS: usize = 2000;
 /// The folds that are tried.
 const MAX_CANDIDATES: usize = 320;
 
-/// The quick run, and what came of its trial. Only the id of its data depends on the test photos.
-pub(in crate::train::pipeline) struct QuickModel {
-    run: Run,
-    outcome: Outcome,
-}
-
-enum Outcome {
-    /// The tuning is too small to hold photos out.
-    NotComparable,
-    /// It gets all training photos right in cross-validation.
-    Unbeatable {
-        photos: usize,
-    },
-    Failed,
-    Beatable {
-        held_out: Vec<u32>,
-        trial: HeldOut,
-    },
-}
-
-impl QuickModel {
-    /// The same for these features; `None` if their training split differs.
-    fn for_features(mut self, features: &Data) -> Option<Self> {
-        if self.run.data.train_split() != features.train_split() {
-            return None;
-        }
-        self.run.data = features.clone();
-        self.run.spec.data = features.id().to_owned();
-        Some(self)
-    }
-
-    pub(in crate::train::pipeline) fn is_beatable(&self) -> bool {
-        matches!(self.outcome, Outcome::Beatable { .. })
-    }
-
-    pub(in crate::train::pipeline) fn into_run(self) -> Run {
-        self.run
-    }
-}
-
 impl Pipeline<'_> {
-    /// Computes the features, and runs the trials. Helpers compute those of the test photos during the last one.
-    pub(in crate::train::pipeline) fn quick_model(
+    /// The tuning with its finished quick model; or the quick run, if nothing can beat that.
+    pub(super) fn with_early_fit(
         &self,
-        images: &Data,
-        backbone: &BackboneId,
-        tuning: &Run,
-    ) -> Result<QuickModel, SpecArgsError> {
-        let fit = |features| {
-            let run = self.quick_run(features)?;
-            Ok(QuickModel { outcome: self.validate_quick_model(tuning, &run), run })
-        };
-        let early = Cell::new(None);
-        let fit_early = |features| early.set(fit(features).ok());
-        let features =
-            self.features(images, backbone, &self.config.quick_settings(), Some(&fit_early))?;
-        let early = early.into_inner().and_then(|quick| quick.for_features(&features));
-        early.map_or_else(|| fit(features), Ok)
-    }
-
-    fn validate_quick_model(&self, tuning: &Run, quick: &Run) -> Outcome {
-        let Some(fold) = held_out_fold(&quick.data) else { return Outcome::NotComparable };
+        tuning: Run,
+        features: Data,
+        fold: Fold,
+        weights: &BackboneId,
+    ) -> Result<Run, SpecArgsError> {
         let photos = fold.held_out.len();
-        let network = with_validation(tuning.spec.clone(), photos).network;
-        if fold.learnt.len() < network.batch_size || network.check().is_err() {
-            return Outcome::NotComparable;
-        }
-        let after_epoch = self.count_epochs(quick, 0);
+        let quick = self.quick_run(features)?;
         let pool = Pool::new(Pool::default_threads(1));
-        let training = TrainingFold::new(&quick.data, &fold);
-        let trial = pool.inside(|| training.run(quick, quick.spec.epochs, &pool, &after_epoch));
-        let Some(trial) = trial else { return Outcome::Failed };
+        let watch = self.stage_watch();
+        let trial = validate(&quick, &fold, self.epochs_for_margin(&tuning, &quick), &pool, &watch);
+        let progress = &self.reader.progress;
         if leaves_choice_open(photos)
-            && trial.correct() == photos
-            && let Some(photos) = flawless_photos(quick, &pool)
+            && trial.as_ref().is_some_and(|trial| trial.correct == photos)
+            && let Some(photos) = flawless_photos(&quick, &pool)
         {
-            return Outcome::Unbeatable { photos };
-        }
-        Outcome::Beatable { held_out: fold.held_out, trial }
-    }
-
-    fn train_quick_model(&self, quick: &Run) -> Option<Model> {
-        let after_epoch = self.count_epochs(quick, 1);
-        let pool = Pool::new(Pool::default_threads(1));
-        let network = pool.inside(|| fit_network(quick, &pool, &after_epoch))?;
-        Some(Model {
-            spec: quick.spec.clone(),
-            network,
-            provenance: Vec::new(),
-            step: quick.spec.network.steps,
-        })
-    }
-
-    /// The stage has two trainings: the trial, and the model.
-    fn count_epochs(&self, quick: &Run, trainings_before: usize) -> impl Fn() + Sync {
-        let progress = &self.reader.progress;
-        let epochs = quick.spec.epochs as usize;
-        let next = AtomicUsize::new(trainings_before * epochs + 1);
-        move || progress.report(Stage::QuickModel, next.fetch_add(1, Ordering::Relaxed), 2 * epochs)
-    }
-
-    /// The same tuning, which ends with the quick model unless it beats that; `None` if it cannot.
-    pub(in crate::train::pipeline) fn with_baseline(
-        &self,
-        mut run: Run,
-        QuickModel { run: quick, outcome }: &QuickModel,
-    ) -> Result<Option<Run>, FeaturesError> {
-        let progress = &self.reader.progress;
-        let Some(backbone) = quick.data.backbone().cloned() else { return Ok(Some(run)) };
-        let failed = |run| {
-            let message = "the quick model could not be trained, so the result is the tuned one";
+            let message = format!(
+                "the result is the quick model: it gets all {photos} training photos right in cross-validation, so tuning cannot beat it; --compare false tunes anyway"
+            );
             progress.with_sink(|sink| note(sink, message));
-            Ok(Some(run))
+            self.forecast_trials(&quick, Stage::Train);
+            progress.forecast(Stage::Evaluate, 0.0);
+            return Ok(quick);
+        }
+        let Some((trial, model)) = trial.zip(train(&quick, &pool, &watch)) else {
+            return self.without_quick_model(tuning, weights);
         };
-        let (held_out, trial) = match outcome {
-            Outcome::Beatable { held_out, trial } => (held_out, trial),
-            Outcome::NotComparable => return Ok(Some(run)),
-            Outcome::Failed => return failed(run),
-            Outcome::Unbeatable { photos } => {
-                let message = format!(
-                    "the result is the quick model: it gets all {photos} training photos right in cross-validation, so tuning cannot beat it; --compare false tunes anyway"
-                );
-                progress.with_sink(|sink| note(sink, message));
-                self.forecast_trials(quick, Stage::Train);
-                progress.forecast(Stage::Evaluate, 0.0);
-                return Ok(None);
-            }
-        };
-        let Some(model) = self.train_quick_model(quick) else { return failed(run) };
+        let file = model.to_baseline_file(&quick.data, None).map_err(not_kept)?;
+        self.with_profile(self.with_baseline(tuning, &quick, fold, &file, Some(trial))?, weights)
+    }
+
+    pub(super) fn without_quick_model(
+        &self,
+        tuning: Run,
+        weights: &BackboneId,
+    ) -> Result<Run, SpecArgsError> {
+        let message = "the quick model could not be trained, so the result is the tuned one";
+        self.reader.progress.with_sink(|sink| note(sink, message));
+        self.with_profile(tuning, weights)
+    }
+
+    /// Those of the tuning, if it is granted a [`margin`].
+    pub(super) fn epochs_for_margin(&self, tuning: &Run, quick: &Run) -> Option<u64> {
+        (self.config.settings.may_adapt() && !quick.spec.is_balanced())
+            .then_some(tuning.spec.epochs)
+    }
+
+    /// Caches `file` and names it in the spec. It has the quick model, or without a `trial` the inputs of its fit.
+    pub(super) fn with_baseline(
+        &self,
+        mut tuning: Run,
+        quick: &Run,
+        Fold { held_out, .. }: Fold,
+        file: &[u8],
+        trial: Option<QuickTrial>,
+    ) -> Result<Run, FeaturesError> {
+        let Some(backbone) = quick.data.backbone().cloned() else { return Ok(tuning) };
         record_seen(quick);
         if leaves_choice_open(held_out.len()) {
             let message = format!(
                 "{} cannot tell whether tuning helps; both models are kept, so that you can compare them on more photos",
                 counted(held_out.len(), "validation photo")
             );
-            progress.with_sink(|sink| note(sink, message));
+            self.reader.progress.with_sink(|sink| note(sink, message));
         }
-        let fit = Fit::of(std::slice::from_ref(trial), quick.spec.is_balanced());
-        let baseline = Baseline {
-            file: keep(&model, &quick.data)
-                .map_err(|error| FeaturesError::QuickModel(error.to_string()))?,
-            backbone,
-            labels: held_out
-                .iter()
-                .map(|at| quick.data.train_split().labels()[*at as usize])
-                .collect(),
-            held_out: held_out.clone(),
-            errors: trial.errors(fit),
-            correct: trial.correct(),
-            margin: margin(held_out.len(), trial.correct(), run.spec.epochs)
-                .filter(|_| self.config.settings.may_adapt() && !quick.spec.is_balanced()),
-        };
-        run.spec = with_validation(run.spec, held_out.len());
-        run.spec.edit(|extensions| extensions.baseline = Some(Box::new(baseline)));
-        Ok(Some(run))
+        let id = BackboneId::of(file);
+        keep_model(blob_of(&id), file).map_err(not_kept)?;
+        let is_late = trial.is_none();
+        let QuickTrial { errors, correct, margin } = trial.unwrap_or_default();
+        let labels =
+            held_out.iter().map(|at| quick.data.train_split().labels()[*at as usize]).collect();
+        tuning.spec = with_validation(tuning.spec, held_out.len());
+        let baseline =
+            Baseline { file: id, backbone, held_out, labels, errors, correct, margin, is_late };
+        tuning.spec.edit(|extensions| extensions.baseline = Some(Box::new(baseline)));
+        Ok(tuning)
     }
+}
+
+pub(super) fn not_kept(error: impl std::error::Error) -> FeaturesError {
+    FeaturesError::QuickModel(error.to_string())
+}
+
+/// Trains without the held-out photos, and answers them.
+pub(super) fn validate(
+    quick: &Run,
+    fold: &Fold,
+    epochs_for_margin: Option<u64>,
+    pool: &Pool,
+    watch: &StageWatch<'_>,
+) -> Option<QuickTrial> {
+    let after_epoch = count_epochs(quick, 0, watch);
+    let training = TrainingFold::new(&quick.data, fold);
+    let answers = pool.inside(|| training.run(quick, quick.spec.epochs, pool, &after_epoch))?;
+    let correct = answers.correct();
+    Some(QuickTrial {
+        errors: answers.errors(Fit::of(std::slice::from_ref(&answers), quick.spec.is_balanced())),
+        correct,
+        margin: epochs_for_margin.and_then(|epochs| margin(fold.held_out.len(), correct, epochs)),
+    })
+}
+
+pub(super) fn train(quick: &Run, pool: &Pool, watch: &StageWatch<'_>) -> Option<Model> {
+    let after_epoch = count_epochs(quick, 1, watch);
+    let network = pool.inside(|| fit_network(quick, pool, &after_epoch))?;
+    Some(Model {
+        spec: quick.spec.clone(),
+        network,
+        provenance: Vec::new(),
+        step: quick.spec.network.steps,
+    })
+}
+
+/// The stage has two trainings: the trial, and the model.
+fn count_epochs(
+    quick: &Run,
+    trainings_before: usize,
+    watch: &StageWatch<'_>,
+) -> impl Fn() -> bool + Sync {
+    let epochs = quick.spec.epochs as usize;
+    let next = AtomicUsize::new(trainings_before * epochs + 1);
+    move || watch(Stage::QuickModel, next.fetch_add(1, Ordering::Relaxed), 2 * epochs)
 }
 
 /// The number of training photos, if they are enough to judge by, and cross-validation gets them all right.
@@ -199,10 +165,18 @@ fn flawless_photos(quick: &Run, pool: &Pool) -> Option<usize> {
         Some(quick.data.train_split().count()).filter(|photos| !leaves_choice_open(*photos))?;
     let correct = pool.map(&Vec::from_iter(quick.data.folds(cross_validation::FOLDS)), |fold| {
         TrainingFold::new(&quick.data, fold)
-            .run(quick, quick.spec.epochs, &Inline, &|| ())
+            .run(quick, quick.spec.epochs, &Inline, &|| true)
             .map_or(0, |trial| trial.correct())
     });
     (correct.iter().sum::<usize>() == photos).then_some(photos)
+}
+
+/// `None` if the tuning is too small to hold photos out.
+pub(super) fn validation_fold(tuning: &Spec, features: &Data) -> Option<Fold> {
+    held_out_fold(features).filter(|fold| {
+        let network = with_validation(tuning.clone(), fold.held_out.len()).network;
+        fold.learnt.len() >= network.batch_size && network.check().is_ok()
+    })
 }
 
 fn with_validation(mut spec: Spec, photos: usize) -> Spec {
@@ -226,7 +200,7 @@ fn margin(photos: usize, correct: usize, epochs: u64) -> Option<usize> {
 }
 
 /// Photos that belong together stay on one side, unless such groups are too large or too few for that.
-fn held_out_fold(data: &Data) -> Option<Fold> {
+pub(super) fn held_out_fold(data: &Data) -> Option<Fold> {
     let labels = data.train_split().labels();
     let enough =
         (ENOUGH_PHOTOS * data.shape().classes / BYTE_CLASSES).clamp(ENOUGH_PHOTOS, MAX_PHOTOS);
@@ -248,13 +222,6 @@ fn held_out_fold(data: &Data) -> Option<Fold> {
         .or_else(|| ungrouped().take(MAX_CANDIDATES).find(suits))
 }
 
-fn keep(model: &Model, data: &Data) -> std::io::Result<BackboneId> {
-    let file = model.to_baseline_file(data)?;
-    let id = BackboneId::of(&file);
-    keep_model(blob_of(&id), &file)?;
-    Ok(id)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -264,22 +231,5 @@ mod tests {
         assert_eq!([margin(8, 6, 6), margin(8, 8, 6), margin(8, 6, 1)], [Some(1), None, None]);
     }
 
-    use crate::spec::Spec;
-
-    #[test]
-    fn an_early_fit_counts_only_if_the_training_features_stay() {
-        let features = |train: u8, test: u8| {
-            let values = [vec![train; 40 * 960], vec![test; 10 * 960]].concat();
-            let backbone = BackboneId::torchvision().with_stages(96);
-            Data::open("digits:40+10")
-                .unwrap()
-                .with_features(backbone, &crate::data::StoredRows::from_bytes(values, 960))
-        };
-        let run = |features| Spec::builder().check(features).unwrap();
-        let early = || QuickModel { run: run(features(1, 0)), outcome: Outcome::NotComparable };
-        let completed = early().for_features(&features(1, 7)).unwrap().into_run();
-        assert_eq!(completed.spec.run_id(), run(features(1, 7)).spec.run_id());
-        assert_eq!(completed.data.id(), completed.spec.data);
-        assert!(early().for_features(&features(2, 7)).is_none());
-    }
+    
 }

@@ -3,6 +3,7 @@
 pub(crate) mod advice;
 mod baseline;
 pub(crate) mod cost;
+pub(crate) mod late_fit;
 mod profile;
 
 use std::path::Path;
@@ -211,7 +212,23 @@ impl Pipeline<'_> {
         Ok(run)
     }
 
-    pub(super) fn quick_run(&self, features: Data) -> Result<Run, SpecArgsError> {
+    /// The tuning, which ends with the quick model of these features unless it beats that.
+    pub(super) fn with_quick_model(
+        &self,
+        tuning: Run,
+        features: Data,
+        weights: &BackboneId,
+    ) -> Result<Run, SpecArgsError> {
+        match baseline::validation_fold(&tuning.spec, &features) {
+            None => self.with_profile(tuning, weights),
+            Some(fold) if self.fits_late(&features, fold.held_out.len()) => {
+                self.with_late_fit(tuning, features, fold, weights)
+            }
+            Some(fold) => self.with_early_fit(tuning, features, fold, weights),
+        }
+    }
+
+    fn quick_run(&self, features: Data) -> Result<Run, SpecArgsError> {
         let settings = self.config.quick_settings();
         self.select(
             settings.check(features).map_err(SpecArgsError::Spec)?,
@@ -239,7 +256,7 @@ impl Pipeline<'_> {
         run: Run,
     ) -> Result<Run, SpecArgsError> {
         if pretrained.uses_lora() {
-            return self.with_profile(run, &weights, None);
+            return self.with_profile(run, &weights);
         }
         if let (None, Some(flag)) = (&self.config.settings.features, self.config.rules_out_lora()) {
             let message = format!(

@@ -1,11 +1,12 @@
 //! Completes the spec of a run with LoRA: its frozen weights, and what its training photos are like.
 
 use crate::{
-    backbone::{self, Backbone, FeaturesError, PendingFeatures},
-    data::{BackboneId, Images},
+    backbone::{self, Backbone, FeaturesError},
+    data::BackboneId,
     events::Stage,
     model::OodDetector,
-    spec::{Problem, Run, SpecError, feature_count, nearest_side, pretrained_of},
+    spec::{Problem, Run, SpecError, nearest_side, pretrained_of},
+    system::pool::Pool,
     train::{config::SpecArgsError, pipeline::preparation::Pipeline},
 };
 
@@ -14,38 +15,20 @@ fn profiled_by(weights: &BackboneId) -> BackboneId {
 }
 
 impl Pipeline<'_> {
-    /// Hands the photos of the profile to helpers, which would otherwise wait for the quick model. `None` if there are none.
-    pub(in crate::train::pipeline) fn share_profile(
-        &self,
-        run: &Run,
-        weights: &BackboneId,
-    ) -> Option<PendingFeatures<'_>> {
-        let team = self.reader.help(&[]).map(|help| help.team).filter(|team| team.has_room())?;
-        let id = profiled_by(weights);
-        let network = Backbone::cached(&id).ok()?;
-        let photos = OodDetector::sample_of(&id, &run.data);
-        self.reader.progress.forecast(Stage::Profile, 0.0);
-        Some(PendingFeatures::begin(team, id, network, photos))
-    }
-
-    /// `None` if the photos are too few, or private.
-    fn profile(
-        &self,
-        run: &Run,
-        id: &BackboneId,
-        shared: Option<PendingFeatures<'_>>,
-    ) -> Result<Option<OodDetector>, FeaturesError> {
+    /// `None` if the photos are too few or private, or if the profile comes with the quick model.
+    fn profile(&self, run: &Run, id: &BackboneId) -> Result<Option<OodDetector>, FeaturesError> {
         let progress = &self.reader.progress;
+        if run.spec.late_fit_inputs().is_some() {
+            return Ok(None);
+        }
         progress.begin(Stage::Profile);
         // Machines with private photos have to agree on a spec without comparing them.
         if run.spec.run_plan().is_private() {
             return Ok(None);
         }
         let watch = |done, of| progress.report(Stage::Profile, done, of);
-        Ok(match shared {
-            Some(shared) => OodDetector::of(id, &Images::new(feature_count(id), shared.finish())),
-            None => OodDetector::of_photos(id, &*Backbone::cached(id)?, &run.data, &watch),
-        })
+        let pool = Pool::new(Pool::default_threads(1));
+        Ok(OodDetector::of_photos(id, &*Backbone::cached(id)?, &run.data, &pool, &watch))
     }
 
     /// Names the weights beside a run's adapters, loads them, and records the profile.
@@ -53,10 +36,9 @@ impl Pipeline<'_> {
         &self,
         mut run: Run,
         weights: &BackboneId,
-        shared: Option<PendingFeatures<'_>>,
     ) -> Result<Run, SpecArgsError> {
         let id = profiled_by(weights);
-        let detector = self.profile(&run, &id, shared)?;
+        let detector = self.profile(&run, &id)?;
         run.spec.edit(|extensions| {
             extensions.frozen = Some(id);
             extensions.ood_detector = detector.map(|detector| detector.to_text());

@@ -15,7 +15,7 @@ use super::{
     request::DataRequest,
 };
 use crate::{
-    backbone::{self, Backbone, FeaturesError, Help, OverlappedStep, Team, pooled::Pooled},
+    backbone::{self, Backbone, FeaturesError, Team, pooled::Pooled},
     cache::{Cache, decoded::DecodedSet},
     data::{
         BackboneId, Data, DataError, Frame, FrameForecast, Reading, Source, Turn, label,
@@ -74,8 +74,8 @@ impl<'a> Reader<'a> {
         Self { team, fetch: Some(fetch), ..self }
     }
 
-    pub(super) fn help<'s>(&'s self, steps: &'s [OverlappedStep<'s>]) -> Option<Help<'s>> {
-        self.team.filter(|team| !team.is_tainted()).map(|team| Help { team, steps })
+    pub(super) fn help(&self) -> Option<&'a Team> {
+        self.team.filter(|team| !team.is_tainted())
     }
 
     /// Scans, decodes and splits a set. Unchanged image files are skipped.
@@ -211,30 +211,15 @@ impl<'a> Reader<'a> {
         id: &BackboneId,
         turn: Turn,
     ) -> Result<Data, FeaturesError> {
-        self.overlapped_features(source, images, id, turn, &[])
-    }
-
-    /// As [`Self::features`]. With a team, `steps` may begin later stages before this one ends.
-    pub(super) fn overlapped_features(
-        &self,
-        source: &Source,
-        images: Data,
-        id: &BackboneId,
-        turn: Turn,
-        steps: &[OverlappedStep<'_>],
-    ) -> Result<Data, FeaturesError> {
         let mut report = self.progress.watch(Stage::Features);
         let mut revise = self.shared_stages.watch(&self.progress);
         let mut watch = |done, of| {
-            if self.progress.is_past(Stage::Features) {
-                return;
-            }
             report(done, of);
             if self.team.is_some() {
                 revise(done, of);
             }
         };
-        backbone::extract_with(images, Some(source), id, turn, self.help(steps), &mut watch)
+        backbone::extract_with(images, Some(source), id, turn, self.help(), &mut watch)
     }
 }
 

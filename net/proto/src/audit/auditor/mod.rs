@@ -15,6 +15,7 @@ use crate::known::Known;
 use crate::known::own::AuditsView;
 use crate::outbox::Outbox;
 use crate::recent::{Backoff, Recent};
+use crate::side_work::is_overdue;
 use crate::{Audits, BlobRef, Hash, NodeId, Notice, Output, Recomputed, ShardId, Time};
 
 /// Open cases beyond which no chapter is drawn.
@@ -40,8 +41,8 @@ pub(crate) struct Auditor {
     next: u64,
     /// The job that the shell has not answered.
     under_way: Option<Output>,
-    /// The chapter of that job, if it could not end before the run when it began.
-    late: Option<u64>,
+    /// The first open chapter when it began.
+    begun_in: u64,
     /// Chapters that were checked because they had two results.
     disputed: Recent<u64>,
     disputers: Backoff,
@@ -162,17 +163,14 @@ impl Auditor {
         let first = ready.min_by_key(|case| case.suspects.is_empty() && case.claim.is_none());
         let Some(case) = first else { return };
         let job = case.begin(known);
-        self.late = case.outlasts_run(known).then_some(case.chapter);
+        self.begun_in = known.open_chapters().start;
         self.under_way = Some(job.clone());
         out.push(job);
     }
 
-    /// Whether the current job should take only idle time. If it ends after the run anyway, a share of the training's
-    /// time would not bring its verdict sooner, and would hold up every peer that waits for this one.
+    /// Whether the current job should take only idle time. Any reason but chance is urgent, and waits for this job.
     pub(crate) fn yields_to_training(&self, known: &Known) -> bool {
-        let late = self.late.and_then(|chapter| self.cases.get(&chapter));
-        // Any other reason for an audit is urgent, and waits for this job.
-        late.is_some_and(|case| case.outlasts_run(known)) && self.are_all_random(known)
+        self.under_way.is_some() && self.are_all_random(known) && !is_overdue(self.begun_in, known)
     }
 
     fn are_all_random(&self, known: &Known) -> bool {
@@ -193,7 +191,7 @@ impl Auditor {
         out: &mut Outbox,
     ) {
         let job = self.under_way.take();
-        self.late = None;
+
         let made = made.unwrap_or_default();
         // A case that changed meanwhile is recomputed again.
         let is_answered = |case: &Case| job == Some(case.job(known));

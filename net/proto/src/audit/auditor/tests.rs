@@ -171,21 +171,17 @@ fn drawn(chapters: u64) -> (Scene, Auditor) {
 }
 
 #[test]
-fn a_drawn_audit_yields_to_training_only_if_it_would_outlast_the_run() {
-    // Each of the two peers must have eight chapters left.
-    for (chapters, yields) in [(16, true), (17, false)] {
-        let (mut scene, mut auditor) = drawn(chapters);
-        assert_eq!(auditor.yields_to_training(&scene.known), yields, "{chapters}");
-        scene.learn(A, ends_of(20));
+fn a_drawn_audit_yields_to_training_for_one_round_of_the_pipeline() {
+    let (mut scene, auditor) = drawn(16);
+    for (step, yields) in [(20, true), (30, true), (40, false)] {
+        scene.hold(ends_of(step));
         scene.update();
-        assert_eq!(auditor.yields_to_training(&scene.known), yields, "it keeps its share");
-        auditor.audited(0, Some(again(false)), &scene.known, &mut scene.out);
-        assert!(!auditor.yields_to_training(&scene.known));
+        assert_eq!(auditor.yields_to_training(&scene.known), yields, "{step}");
     }
 }
 
 #[test]
-fn an_audit_gets_its_share_back_when_a_verdict_is_urgent_or_the_run_gets_longer() {
+fn an_audit_gets_its_share_back_when_a_verdict_is_urgent_or_its_peer_is_alone() {
     type Cause = fn(&mut Scene, &mut Auditor);
     let causes: [Cause; 4] = [
         |scene, auditor| auditor.unverified(B, ShardId(0), 1, &scene.known, &mut scene.out),

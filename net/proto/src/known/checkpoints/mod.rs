@@ -3,6 +3,7 @@
 //! Rule: honest checkpoints of one shard and step are equal, so the first one learned wins. Only a
 //! federated run can have two, and [`Checkpoints::unseats`] orders them.
 
+pub(crate) mod fit_files;
 mod whole_steps;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};

@@ -51,7 +51,7 @@ impl Known {
             && (self.can_audit() || self.workers().any(|(id, _)| self.is_verified(id)))
     }
 
-    fn takes_word_of(&self, peer: NodeId) -> bool {
+    pub(crate) fn takes_word_of(&self, peer: NodeId) -> bool {
         let record = self.record_of(peer);
         !self.audits_enabled()
             || record.is_verified

@@ -1,13 +1,10 @@
 //! Scores epochs and audits chapters in short slices between training steps.
 
+use crate::Output;
 use crate::sim::events::Event;
-use crate::{Output, TRAINING_PARTS};
 
 /// The time that scoring gets at once, microseconds.
-pub(super) const SLICE_US: u64 = 20_000;
-
-/// Training time per unit of scoring time while other epochs wait.
-const HURRIED_TRAINING_PARTS: u64 = 1;
+const SLICE_US: u64 = 20_000;
 
 #[derive(Debug)]
 pub(crate) enum Background {
@@ -28,7 +25,7 @@ struct Job {
 pub(crate) struct Scorer {
     /// The last one had the latest slice.
     jobs: Vec<Job>,
-    /// Whether other epochs wait for it.
+    /// Whether the score is overdue.
     hurries: bool,
     /// The time by which it has delayed the current training job, microseconds.
     delay: u64,
@@ -37,8 +34,9 @@ pub(crate) struct Scorer {
 impl Scorer {
     /// Begins a job, which takes `us` microseconds alone. Returns whether it is the only one.
     pub(crate) fn begin(&mut self, job: Background, us: u64) -> bool {
+        self.hurries &= matches!(job, Background::Audit(_));
         self.jobs.push(Job { work: job, left_us: us });
-        self.hurries = false;
+
         self.jobs.len() == 1
     }
 
@@ -46,30 +44,21 @@ impl Scorer {
         self.hurries = true;
     }
 
-    /// Whether an audit is the only job.
-    pub(crate) fn only_audits(&self) -> bool {
-        matches!(self.jobs[..], [Job { work: Background::Audit(_), left_us: 1.. }])
-    }
-
-    /// Gives the audit's turn to an unfinished score.
-    pub(crate) fn skip_audit(&mut self) {
-        if matches!(self.jobs.last(), Some(Job { work: Background::Score(_), left_us: 1.. })) {
-            self.jobs.rotate_right(1);
-        }
-    }
-
     /// Gives the next job a slice; returns the time until the next one, microseconds, or `None` if a job
     /// is done.
-    pub(crate) fn slice(&mut self, trains: bool) -> Option<u64> {
-        if self.jobs.last()?.left_us > 0 {
-            self.jobs.rotate_left(1);
-        }
+    pub(crate) fn slice(&mut self, trains: bool, audit_yields: bool) -> Option<u64> {
+        self.jobs.last().filter(|job| job.left_us > 0)?;
+        let may_run = |job: &Job| match job.work {
+            Background::Score(_) => !trains || self.hurries,
+            Background::Audit(_) => !trains || !audit_yields,
+        };
+        let Some(next) = self.jobs.iter().position(may_run) else { return Some(SLICE_US) };
+        self.jobs.rotate_left(next + 1);
         let job = self.jobs.last_mut()?;
         let slice = job.left_us.min(SLICE_US);
         job.left_us -= slice;
-        let parts = if self.hurries { HURRIED_TRAINING_PARTS } else { TRAINING_PARTS };
         self.delay += if trains { slice } else { 0 };
-        (slice > 0).then_some(if trains { (1 + parts) * slice } else { slice })
+        (slice > 0).then_some(if trains { 2 * slice } else { slice })
     }
 
     pub(crate) fn take(&mut self) -> (Option<Background>, bool) {
@@ -87,15 +76,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn scoring_leaves_training_most_of_the_time_until_others_wait() {
+    fn scoring_takes_only_idle_time_until_it_is_hurried() {
         let mut scoring = Scorer::default();
-        assert_eq!(scoring.slice(true), None);
-        scoring.begin(Background::Score(Box::new(Output::HurryScore)), 3 * SLICE_US);
-        assert_eq!((scoring.slice(true), scoring.take_delay()), (Some(9 * SLICE_US), SLICE_US));
+        assert_eq!(scoring.slice(true, false), None);
+        scoring.begin(Background::Score(Box::new(Output::HurryScore)), 2 * SLICE_US);
+        assert_eq!((scoring.slice(true, false), scoring.take_delay()), (Some(SLICE_US), 0));
         scoring.hurry();
-        assert_eq!((scoring.slice(true), scoring.take_delay()), (Some(2 * SLICE_US), SLICE_US));
-        assert_eq!((scoring.slice(false), scoring.take_delay()), (Some(SLICE_US), 0));
-        assert_eq!(scoring.slice(false), None);
+        assert_eq!(
+            (scoring.slice(true, false), scoring.take_delay()),
+            (Some(2 * SLICE_US), SLICE_US)
+        );
+        assert_eq!((scoring.slice(false, false), scoring.take_delay()), (Some(SLICE_US), 0));
+        assert_eq!(scoring.slice(false, false), None);
         assert!(scoring.take().0.is_some() && scoring.take().0.is_none());
     }
 
@@ -107,7 +99,7 @@ mod tests {
                 scoring.begin(Background::Score(Box::new(Output::HurryScore)), slices * SLICE_US);
             }
             let mut until_done = || {
-                let slices = std::iter::from_fn(|| scoring.slice(false)).count();
+                let slices = std::iter::from_fn(|| scoring.slice(false, false)).count();
                 (slices, scoring.take().1)
             };
             let first = until_done();

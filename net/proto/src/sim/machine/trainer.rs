@@ -8,7 +8,7 @@ use std::rc::Rc;
 use crate::fake::shell::undone;
 use crate::sim::events::Event;
 use crate::sim::forecast::costs::Costs;
-use crate::sim::machine::scorer::{Background, SLICE_US, Scorer};
+use crate::sim::machine::scorer::{Background, Scorer};
 use crate::sim::machine::speedometer::Speedometer;
 use crate::sim::machine::store::Store;
 use crate::sim::mathematics::digest::loss_micro;
@@ -186,14 +186,7 @@ impl Trainer {
     /// Continues scoring for a slice of time; returns the time until the next one, microseconds, or `None`
     /// if a job is done.
     pub(crate) fn score_on(&mut self, audit_yields: bool) -> Option<u64> {
-        let trains = !self.jobs.is_empty();
-        if trains && audit_yields && self.scoring.only_audits() {
-            return Some(SLICE_US);
-        }
-        if audit_yields {
-            self.scoring.skip_audit();
-        }
-        self.scoring.slice(trains)
+        self.scoring.slice(!self.jobs.is_empty(), audit_yields)
     }
 
     /// The finished background job, and whether another follows.

@@ -1,22 +1,13 @@
-//! Scores each epoch on one peer. The turn passes on unless that peer announces that it is scoring.
-
-pub(crate) mod order;
-pub(crate) mod parts;
+//! Scores each epoch on one peer.
 
 use std::collections::BTreeSet;
 
 use crate::known::Known;
 use crate::known::own::ScoringView;
 use crate::outbox::{Outbox, Signal};
-use crate::turn::Turns;
+
+use super::{is_overdue, parts, queue::Queue};
 use crate::{Checkpoint, Hash, Message, Output, Score, Time};
-use order::own_place;
-
-/// Turns for which another peer's claim to be scoring is respected.
-const SCORING_PATIENCE: u64 = 10;
-
-/// Waiting epochs beyond which the current score is hurried.
-const MAX_WAITING: usize = 2;
 
 #[derive(Debug, Default)]
 pub(crate) struct Scorer {
@@ -26,13 +17,15 @@ pub(crate) struct Scorer {
     claimed: Time,
     /// The checkpoints being scored, which are held.
     under_way: Option<Vec<Hash>>,
+    /// The first open chapter when the score began.
+    begun_in: u64,
     is_hurried: bool,
     /// Whether a correction has invalidated them.
     is_void: bool,
     /// Epochs that this peer tried to score and could not.
     unscored: BTreeSet<u64>,
     /// The unscored epochs whose checkpoints all exist.
-    scorable: Turns<u64>,
+    scorable: Queue,
 }
 
 impl Scorer {
@@ -43,7 +36,7 @@ impl Scorer {
         }
         self.note_scorable(known);
         if self.under_way.is_some() {
-            if !self.is_hurried && self.waiting(known) > MAX_WAITING {
+            if !self.is_hurried && (self.waiting(known) > 0 || is_overdue(self.begun_in, known)) {
                 self.is_hurried = true;
                 out.push(Output::HurryScore);
             }
@@ -67,7 +60,7 @@ impl Scorer {
         let end = known.plan().epoch_end(epoch);
         let mut shards = known.plan().model_shards();
         if let Some(held) = known.held_at(end) {
-            self.start(epoch, &held, out);
+            self.start(epoch, &held, known, out);
         } else if shards.any(|shard| known.checkpoints().at(shard, end).is_none()) {
             self.evaluating = None;
         }
@@ -87,10 +80,11 @@ impl Scorer {
         true
     }
 
-    fn start(&mut self, epoch: u64, held: &[Checkpoint], out: &mut Outbox) {
+    fn start(&mut self, epoch: u64, held: &[Checkpoint], known: &Known, out: &mut Outbox) {
         let checkpoints: Vec<Hash> = held.iter().map(|held| held.blob.hash).collect();
         checkpoints.iter().for_each(|hash| out.hold(*hash));
         self.under_way = Some(checkpoints.clone());
+        self.begun_in = known.open_chapters().start;
         self.is_hurried = false;
         self.is_void = false;
         out.push(Output::Evaluate { epoch, checkpoints });
@@ -99,13 +93,13 @@ impl Scorer {
     /// Starts a part of the last score, unless an earlier epoch is due. Every peer fetches the last checkpoints.
     fn start_part(&mut self, known: &Known, out: &mut Outbox) -> bool {
         let last = known.plan().epochs();
-        let is_due = self.scorable.waiting().any(|epoch| epoch == last)
+        let is_due = self.scorable.unleased(known).any(|epoch| epoch == last)
             && !self.unscored.contains(&last)
             && self.evaluating.or_else(|| self.due_epoch(known)).is_none_or(|epoch| epoch == last);
         let next = is_due.then(|| parts::next_part(known).zip(known.held_at(known.plan().steps)));
         let Some((part, held)) = next.flatten() else { return false };
         self.evaluating = Some(part);
-        self.start(part, &held, out);
+        self.start(part, &held, known, out);
         out.heartbeat(Vec::new());
         true
     }
@@ -122,34 +116,22 @@ impl Scorer {
             |shard| known.checkpoints().latest(shard).map_or(0, |entry| entry.checkpoint.step);
         let furthest = plan.model_shards().map(latest).min().unwrap_or(0);
         let ended = (1..=plan.epochs()).take_while(|epoch| plan.epoch_end(*epoch) <= furthest);
-        let scorable = ended.filter(|epoch| known.awaits_score(*epoch) && exist(*epoch));
-        self.scorable.track(scorable, known.now());
+        // The last score is that of the run's result, which may be the quick model.
+        let is_ready =
+            |epoch: u64| exist(epoch) && (epoch < plan.epochs() || !known.own().fit.is_missing);
+        self.scorable
+            .set(ended.filter(|epoch| known.awaits_score(*epoch) && is_ready(*epoch)), known);
     }
 
     /// The first epoch that it is this peer's turn to score.
     fn due_epoch(&self, known: &Known) -> Option<u64> {
-        let mut untried = self.unclaimed(known).filter(|epoch| !self.unscored.contains(epoch));
-        untried.find(|&epoch| own_place(known, epoch) <= self.turn(epoch, known))
-    }
-
-    fn turn(&self, epoch: u64, known: &Known) -> u64 {
-        self.scorable.turn(epoch, known.now(), known.config().score_ms)
-    }
-
-    /// The scorable epochs that no other peer is scoring. A claim on the last epoch is ignored, because
-    /// the user waits for that score and peers have nothing else to do.
-    fn unclaimed(&self, known: &Known) -> impl Iterator<Item = u64> {
-        self.scorable.waiting().filter(|&epoch| {
-            epoch == known.plan().epochs()
-                || self.turn(epoch, known) >= SCORING_PATIENCE
-                || known.workers().all(|(_, member)| member.evaluating != epoch)
-        })
+        self.scorable.due(known).find(|epoch| !self.unscored.contains(epoch))
     }
 
     /// The number of scorable epochs that nobody is scoring.
     fn waiting(&self, known: &Known) -> usize {
         let mine = self.evaluating.filter(|_| self.under_way.is_some());
-        self.unclaimed(known).filter(|epoch| mine != Some(*epoch)).count()
+        self.scorable.unleased(known).filter(|epoch| mine != Some(*epoch)).count()
     }
 
     /// The scorer has answered; without samples when it could not do it.
@@ -174,7 +156,7 @@ impl Scorer {
     pub(crate) fn roll_back(&mut self) {
         self.is_void = self.under_way.is_some();
         self.unscored.clear();
-        self.scorable = Turns::default();
+        self.scorable = Queue::default();
     }
 
     /// Releases a lost blob, and lets the epochs that end at `steps` be tried again.
@@ -197,6 +179,7 @@ impl Scorer {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::side_work::queue::LEASE_TURNS;
     use crate::testing::{A, B, SPEED, Scene, chain, checkpoint, heartbeat, score};
     use crate::{Checkpoint, Config, Heartbeat, Role, RunPlan};
 
@@ -289,7 +272,7 @@ mod tests {
         scene.hold(model(1));
         scene.hear(A, Heartbeat { evaluating: 1, ..slow() });
         assert_eq!(asked(&mut scene, &mut scoring), None);
-        scene.wait(SCORING_PATIENCE * SCORE_MS - 1);
+        scene.wait(LEASE_TURNS * SCORE_MS - 1);
         assert_eq!(asked(&mut scene, &mut scoring), None);
         scene.wait(1);
         assert_eq!(asked(&mut scene, &mut scoring), Some(1));
@@ -363,7 +346,7 @@ mod tests {
     }
 
     #[test]
-    fn a_score_is_hurried_once_when_many_epochs_wait() {
+    fn a_score_is_hurried_once_when_another_waits() {
         let (mut scene, mut scoring) = scene();
         let hurries = |scene: &mut Scene, scoring: &mut Scorer| {
             scoring.settle(&scene.known, &mut scene.out);
@@ -371,11 +354,11 @@ mod tests {
         };
         scene.hold(model(1));
         assert_eq!(asked(&mut scene, &mut scoring), Some(1));
-        scene.hold([model(2), model(3), model(4)].concat());
+        scene.hold(model(2));
         scene.hear(A, Heartbeat { evaluating: 2, ..slow() });
         assert!(!hurries(&mut scene, &mut scoring), "A scores the second");
-        assert_eq!(scoring.view(&scene.known).waiting, 2);
-        scene.hold(model(5));
+        assert_eq!(scoring.view(&scene.known).waiting, 0);
+        scene.hold(model(3));
         assert!(hurries(&mut scene, &mut scoring));
         assert!(!hurries(&mut scene, &mut scoring));
         scoring.scored(score(1), &scene.known, &mut scene.out);

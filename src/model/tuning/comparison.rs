@@ -1,24 +1,17 @@
 //! The choice between a tuned model and the quick one.
 //!
-//! Rule: it follows from the spec and the top shard's last checkpoint, so all peers choose alike. No test photo takes part.
+//! Rule: it follows from the quick model's trial and the top shard's last checkpoint, so all peers choose alike. No test photo takes part.
 
 use std::fmt;
 
-use base64::{Engine as _, engine::general_purpose::STANDARD};
-use bytes::Bytes;
 use ndarray::{Axis, Slice};
-use safetensors::SafeTensors;
 
+use super::quick_file::quick_trial;
 use crate::{
-    backbone::blob_of,
-    cache::models::kept_model,
     data::{Label, counted, label},
     ff::{Answers, Fit, HeldOut, ShardState},
     spec::Spec,
 };
-
-/// The entry in the metadata of a baseline's file that has its answer for each test photo, in Base64.
-pub(super) const TEST_ANSWERS: &str = "ffp2p.test_answers";
 
 /// With this many held-out photos the quick model has to lead by a standard error, because a smaller lead is mostly chance.
 /// With fewer, the tuned one has to, unless the baseline grants it a margin.
@@ -40,47 +33,46 @@ pub(crate) struct Comparison {
     photos: usize,
     quick_correct: usize,
     tuned_correct: usize,
-    /// The divisor that calibrates the tuned model's scores.
-    pub(super) temperature: f32,
-    pub(super) tuned_wins: bool,
+    pub(in crate::model) tuned_wins: bool,
+}
+
+/// The tuned model's answers for the held-out photos, and their calibration. `None` until `top` has answered them all.
+pub(in crate::model) fn tuned_trial(spec: &Spec, top: &ShardState) -> Option<(HeldOut, Fit)> {
+    let labels = spec.baseline()?.labels.clone();
+    let mut logits = spec.network.validation_logits(&top.statistics)?;
+    // The last step is filled up with repeated photos.
+    logits.slice_axis_inplace(Axis(0), Slice::from(..labels.len()));
+    let answers = HeldOut::new(&Answers::probabilities(&spec.network, &logits), labels);
+    let fit = Fit::of(std::slice::from_ref(&answers), spec.is_balanced());
+    Some((answers, fit))
 }
 
 impl Comparison {
-    /// `None` unless the run has a baseline, and `top` has answered all held-out photos.
+    /// `None` unless both models have answered all held-out photos.
     pub(crate) fn of(spec: &Spec, top: &ShardState) -> Option<Self> {
         let baseline = spec.baseline()?;
         let photos = baseline.labels.len();
-        let mut logits = spec.network.validation_logits(&top.statistics)?;
-        // The last step is filled up with repeated photos.
-        logits.slice_axis_inplace(Axis(0), Slice::from(..photos));
-        let tuned =
-            HeldOut::new(&Answers::probabilities(&spec.network, &logits), baseline.labels.clone());
+        let (tuned, fit) = tuned_trial(spec, top)?;
+        let quick = quick_trial(spec)?;
         let is_balanced = spec.is_balanced();
-        let fit = Fit::of(std::slice::from_ref(&tuned), is_balanced);
         let sizes = label::class_sizes(baseline.labels.iter().copied());
         let weight = |label: &Label| match is_balanced {
             true => 1.0 / sizes[usize::from(*label)] as f64,
             false => 1.0,
         };
-        let pairs = baseline.errors.iter().zip(tuned.errors(fit)).zip(&baseline.labels);
+        let pairs = quick.errors.iter().zip(tuned.errors(fit)).zip(&baseline.labels);
         let gains: Vec<f64> = pairs
             .map(|((quick, tuned), label)| weight(label) * (f64::from(*quick) - f64::from(tuned)))
             .collect();
         let tuned_correct = tuned.correct();
         // On so few photos, better probabilities alone prove little.
-        let may_win = photos >= MANY_HELD_OUT || tuned_correct > baseline.correct;
-        let is_close = baseline
+        let may_win = photos >= MANY_HELD_OUT || tuned_correct > quick.correct;
+        let is_close = quick
             .margin
-            .is_some_and(|margin| baseline.correct.saturating_sub(tuned_correct) <= margin);
+            .is_some_and(|margin| quick.correct.saturating_sub(tuned_correct) <= margin);
         let tuned_wins = is_close || may_win && favours_tuned(&gains);
-        let temperature = f32::from(fit.hundredths) / 100.0;
-        Some(Self {
-            photos,
-            quick_correct: baseline.correct,
-            tuned_correct,
-            temperature,
-            tuned_wins,
-        })
+
+        Some(Self { photos, quick_correct: quick.correct, tuned_correct, tuned_wins })
     }
 }
 
@@ -116,18 +108,6 @@ impl fmt::Display for Comparison {
         let is_behind = self.tuned_wins && tuned_correct < quick_correct;
         f.write_str(if is_behind { ", which is within chance" } else { "" })
     }
-}
-
-/// The file of a run's quick model, if the cache has it.
-pub(crate) fn baseline_file(spec: &Spec) -> Option<Bytes> {
-    kept_model(blob_of(&spec.baseline()?.file))
-}
-
-/// That model's answers for the run's test photos. Peers could not compute them, because they lack the features.
-pub(crate) fn baseline_answers(spec: &Spec) -> Option<Vec<Label>> {
-    let (_, header) = SafeTensors::read_metadata(&baseline_file(spec)?).ok()?;
-    let bytes = STANDARD.decode(header.metadata().as_ref()?.get(TEST_ANSWERS)?).ok()?;
-    Some(label::from_bytes(&bytes, spec.network.classes))
 }
 
 #[cfg(test)]

@@ -1,0 +1,78 @@
+//! Who holds the files of the quick model's fit.
+//!
+//! A heartbeat cannot get another field, so it lists them as checkpoints of a shard that no run has.
+
+use crate::known::Known;
+use crate::{BlobRef, Checkpoint, Heartbeat, NodeId};
+
+/// The size of either file, at most.
+pub const MAX_FIT_BYTES: u64 = 256 << 20;
+
+// The steps of those checkpoints.
+const INPUTS: u64 = 0;
+const ADOPTED: u64 = 1;
+const COMPUTED: u64 = 2;
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct FitFiles {
+    pub(crate) inputs: Option<BlobRef>,
+    pub(crate) result: Option<BlobRef>,
+    /// Whether the holder has computed that result itself.
+    pub(crate) is_computed: bool,
+}
+
+impl FitFiles {
+    pub(crate) fn from_heartbeat(heartbeat: &Heartbeat) -> Self {
+        let find = |step| {
+            let entry = heartbeat
+                .held
+                .iter()
+                .find(|held| (held.shard, held.step) == (Heartbeat::FIT_SHARD, step));
+            entry.map(|held| held.blob).filter(|blob| blob.size <= MAX_FIT_BYTES)
+        };
+        let computed = find(COMPUTED);
+        Self {
+            inputs: find(INPUTS),
+            result: computed.or(find(ADOPTED)),
+            is_computed: computed.is_some(),
+        }
+    }
+
+    pub(crate) fn listed(self, by: NodeId) -> impl Iterator<Item = Checkpoint> {
+        let result = if self.is_computed { COMPUTED } else { ADOPTED };
+        [(INPUTS, self.inputs), (result, self.result)].into_iter().filter_map(
+            move |(step, blob)| {
+                Some(Checkpoint {
+                    shard: Heartbeat::FIT_SHARD,
+                    step,
+                    blob: blob?,
+                    by,
+                    loss_micro: 0,
+                    basis: 0,
+                    from: 0,
+                })
+            },
+        )
+    }
+
+    /// Whether their holder can end the run without help.
+    pub(crate) fn suffice(self) -> bool {
+        self.inputs.or(self.result).is_some()
+    }
+}
+
+impl Known {
+    pub(crate) fn fit_files_of(&self, id: NodeId) -> FitFiles {
+        match self.members().get(id) {
+            _ if id == self.me() => self.own().fit.files,
+            member => member.map(|member| member.fit).unwrap_or_default(),
+        }
+    }
+
+    pub(crate) fn is_fitting(&self, id: NodeId) -> bool {
+        match self.members().get(id) {
+            _ if id == self.me() => self.own().fit.is_computing,
+            member => member.is_some_and(|member| member.evaluating == Heartbeat::FITTING),
+        }
+    }
+}

@@ -1,0 +1,201 @@
+//! Who takes which piece of side work.
+//!
+//! A peer's lease is the number of the piece in its heartbeats: an epoch, or [`Heartbeat::FITTING`]. It ends when that peer
+//! falls silent. With each turn for which a piece has no valid lease, one more peer takes it as a backup.
+
+use std::cmp::Reverse;
+
+use crate::known::Known;
+use crate::placement::assignment::time;
+use crate::turn::{Turns, place};
+use crate::{Hash, Heartbeat, NodeId, ShardId, Task};
+
+/// Turns for which another peer's lease on a score is respected.
+pub(super) const LEASE_TURNS: u64 = 10;
+
+/// Pieces whose inputs exist, and whose result does not.
+#[derive(Debug, Default)]
+pub(super) struct Queue(Turns<u64>);
+
+impl Queue {
+    pub(super) fn set(&mut self, pieces: impl IntoIterator<Item = u64>, known: &Known) {
+        self.0.track(pieces, known.now());
+    }
+
+    /// The pieces without another peer's valid lease. None is valid on those that the user waits for at the end.
+    pub(super) fn unleased(&self, known: &Known) -> impl Iterator<Item = u64> {
+        self.0.waiting().filter(|&piece| {
+            piece >= known.plan().epochs()
+                || self.turn(piece, known) >= LEASE_TURNS
+                || !is_leased(piece, known)
+        })
+    }
+
+    /// Those that it is this peer's turn to take.
+    pub(super) fn due(&self, known: &Known) -> impl Iterator<Item = u64> {
+        self.unleased(known).filter(|&piece| own_place(known, piece) <= self.turn(piece, known))
+    }
+
+    fn turn(&self, piece: u64, known: &Known) -> u64 {
+        self.0.turn(piece, known.now(), known.config().score_ms)
+    }
+}
+
+pub(super) fn is_leased(piece: u64, known: &Known) -> bool {
+    known.workers().any(|(_, worker)| worker.evaluating == piece)
+}
+
+/// Orders peers by when they would finish a piece.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct Rank {
+    /// 0 if it works on this piece, 1 if on none, and 2 if on another.
+    readiness: u8,
+    lacks_inputs: bool,
+    /// How long its share of a step takes.
+    load: u64,
+    speed: Reverse<u64>,
+    lot: Hash,
+}
+
+fn rank(known: &Known, piece: u64, id: NodeId, speed: u64, leased: u64) -> Rank {
+    let plan = known.plan();
+    let has_inputs = if piece == Heartbeat::FITTING {
+        known.fit_files_of(id).inputs.is_some()
+    } else {
+        let chapter = plan.chapter_ending(plan.epoch_end(piece));
+        known.leases().owner(Task::chapter(chapter)) == Some(id)
+    };
+    let work = if piece < plan.epochs() { known.work_of(id, &known.open_chapters()) } else { 0 };
+    Rank {
+        readiness: if leased == piece { 0 } else { 1 + u8::from(leased > 0) },
+        lacks_inputs: !has_inputs,
+        load: time(work, speed),
+        speed: Reverse(speed),
+        lot: ShardId(piece as u16).rank_of(id),
+    }
+}
+
+fn other_ranks(known: &Known, piece: u64) -> impl Iterator<Item = (Rank, NodeId)> {
+    known
+        .workers()
+        .map(move |(id, worker)| (rank(known, piece, id, worker.speed, worker.evaluating), id))
+}
+
+fn own_place(known: &Known, piece: u64) -> u64 {
+    let mine = rank(known, piece, known.me(), known.own().speed, known.long_side_task());
+    place((mine, known.me()), other_ranks(known, piece))
+}
+
+/// The first peer in the order for the unscored epoch that ends at `step`.
+pub(crate) fn scorer_at(known: &Known, step: u64) -> Option<NodeId> {
+    let epoch =
+        known.plan().epochs_ending(step).find(|epoch| !known.scores().contains_key(epoch))?;
+    let mine = rank(known, epoch, known.me(), known.own().speed, known.evaluating());
+    other_ranks(known, epoch).chain([(mine, known.me())]).min().map(|(_, id)| id)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::known::own::ScoringView;
+    use crate::testing::{
+        A, B, ME, SPEED, Scene, by_chapter, chain, chapter_lease, heartbeat, job, score,
+        shard_lease,
+    };
+    use crate::{Heartbeat, RunPlan};
+
+    fn plan() -> RunPlan {
+        RunPlan { epoch_steps: 10, ..RunPlan::example(&[4], 100, 10) }
+    }
+
+    /// Of four shards, ME owns `me`, A owns `a`, and B the rest.
+    fn owners(me: u16, a: u16) -> Scene {
+        let mut scene = Scene::new(plan());
+        scene.meet_all(&[A, B]);
+        let owner = |shard| match shard {
+            _ if shard < me => ME,
+            _ if shard < me + a => A,
+            _ => B,
+        };
+        (0..4).for_each(|shard| scene.lease(&[shard_lease(shard, 1, owner(shard), 0)]));
+        scene.work((0..me).map(|shard| job(shard, 0)));
+        scene
+    }
+
+    /// How many come before this peer, and who comes first.
+    fn order(scene: &Scene, epoch: u64) -> (u64, Option<NodeId>) {
+        let end = scene.known.plan().epoch_end(epoch);
+        (own_place(&scene.known, epoch), scorer_at(&scene.known, end))
+    }
+
+    #[test]
+    fn the_peer_with_least_to_do_scores() {
+        assert_eq!(order(&owners(2, 1), 1), (2, Some(B)), "A and B have one shard each");
+        assert_eq!(order(&owners(0, 2), 1), (0, Some(ME)));
+        let mut scene = owners(2, 1);
+        scene.hear(B, Heartbeat { speed: SPEED / 4, ..heartbeat() });
+        assert_eq!(order(&scene, 1), (1, Some(A)), "B is so slow that its shard takes longer");
+    }
+
+    #[test]
+    fn the_last_epoch_is_scored_by_the_fastest() {
+        let mut scene = owners(2, 1);
+        scene.hear(A, Heartbeat { speed: SPEED + 1, ..heartbeat() });
+        assert_eq!(order(&scene, 10).1, Some(A));
+        scene.known.set_speed(3 * SPEED);
+        assert_eq!(order(&scene, 10), (0, Some(ME)));
+    }
+
+    #[test]
+    fn the_current_scorer_ranks_first_and_a_busy_scorer_last() {
+        let mut scene = owners(0, 2);
+        scene.hear(B, Heartbeat { evaluating: 1, ..heartbeat() });
+        assert_eq!(order(&scene, 1), (1, Some(B)));
+        let scoring = ScoringView { evaluating: Some(2), under_way: false, waiting: 0 };
+        scene.known.publish_scoring(scoring);
+        scene.hear(B, heartbeat());
+        assert!(matches!(order(&scene, 1).1, Some(A | B)), "this peer scores the second");
+        assert_eq!(order(&scene, 2).1, Some(ME));
+    }
+
+    #[test]
+    fn the_peer_that_trained_the_chapter_has_nothing_to_fetch() {
+        let plan = by_chapter(RunPlan { epoch_steps: 10, ..chain(2, 100, 10) });
+        let mut scene = Scene::new(plan.clone());
+        scene.meet_all(&[A, B]);
+        let chapters = [chapter_lease(&plan, 0, 1, B), chapter_lease(&plan, 1, 1, B)];
+        scene.lease(&chapters);
+        assert_eq!(order(&scene, 1).1, Some(B), "though it has another chapter to do");
+        scene.lease(&[chapter_lease(&plan, 0, 2, A)]);
+        assert_eq!(order(&scene, 1).1, Some(A));
+    }
+
+    #[test]
+    fn a_finished_scorer_is_free_at_once() {
+        let plan = by_chapter(RunPlan { epoch_steps: 10, ..chain(2, 100, 10) });
+        let mut scene = Scene::new(plan.clone());
+        scene.meet_all(&[A]);
+        scene.lease(&[chapter_lease(&plan, 1, 1, B)]);
+        scene.hear(B, Heartbeat { evaluating: 1, ..heartbeat() });
+        assert_ne!(order(&scene, 2).1, Some(B));
+        scene.known.learn_score(score(1), &mut scene.out);
+        assert_eq!(order(&scene, 2).1, Some(B), "its next heartbeat is still to come");
+    }
+
+    #[test]
+    fn of_peers_alike_each_epoch_has_another_first() {
+        let mut scene = Scene::new(plan());
+        scene.meet_all(&[A, B]);
+        let first: Vec<_> = (1..10).map(|epoch| order(&scene, epoch).1).collect();
+        assert!([ME, A, B].iter().all(|id| first.contains(&Some(*id))), "{first:?}");
+    }
+
+    #[test]
+    fn nobody_scores_where_no_epoch_ends_or_the_score_is_here() {
+        let mut scene = owners(0, 2);
+        assert_eq!(scorer_at(&scene.known, 15), None);
+        assert_eq!(scorer_at(&scene.known, 10), Some(ME));
+        scene.known.learn_score(score(1), &mut scene.out);
+        assert_eq!(scorer_at(&scene.known, 10), None);
+    }
+}

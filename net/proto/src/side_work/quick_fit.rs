@@ -1,0 +1,261 @@
+//! The quick model of a tuning, which one peer fits while the others train.
+//!
+//! The run id names the file that it is made from, so any worker can make it again, with the same bytes.
+//!
+//! Rule: another peer's result stands only until it is doubted. That is so if an audit draws it, if there is a second one, or if
+//! the run ends before any of its makers is verified. A peer's own result is final.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::queue::{Queue, is_leased};
+use crate::audit::is_drawn;
+use crate::known::Known;
+use crate::known::checkpoints::fit_files::FitFiles;
+use crate::known::own::FitView;
+use crate::outbox::Outbox;
+use crate::recent::{Backoff, Recent};
+use crate::turn::place;
+use crate::{BlobRef, Hash, Heartbeat, NodeId, Role};
+
+/// A file that takes longer to fetch gets only one replica until the training is over, ms.
+const SLOW_FETCH_MS: u64 = 2_000;
+
+/// What the shell is to do. It answers the first two with [`State::on_fit`](crate::State::on_fit).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum FitCommand {
+    /// Make the result from the inputs, which are in the store.
+    Compute,
+    /// Check and keep this result of another peer, which is in the store.
+    Adopt(BlobRef),
+    /// Tell the user that the training is over, and that no peer has either file.
+    ReportMissing,
+}
+
+/// What the shell has put into the store, or has found.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum FitNews {
+    /// The inputs.
+    Inputs {
+        /// Whether this machine has made them. It then takes no other's word for the result.
+        are_own: bool,
+    },
+    /// A result that was made on this machine.
+    Computed(BlobRef),
+    /// A well-formed result from elsewhere.
+    Adopted(BlobRef),
+    /// The file to adopt is no result of this run.
+    Malformed,
+}
+
+#[derive(Debug)]
+pub(crate) struct QuickFit {
+    inputs: BlobRef,
+    files: FitFiles,
+    queue: Queue,
+    is_doubted: bool,
+    /// The result of each peer that says it has computed one.
+    makers: Recent<NodeId, Option<BlobRef>>,
+    /// Peers that have not delivered, or have delivered nonsense.
+    failed: Backoff,
+    /// The file that is on its way, or due to be fetched.
+    source: Option<(BlobRef, NodeId)>,
+    /// The command that the shell has not answered, and the one that it has not taken.
+    under_way: Option<FitCommand>,
+    command: Option<FitCommand>,
+    has_reported: bool,
+}
+
+impl QuickFit {
+    pub(crate) fn new(inputs: BlobRef) -> Self {
+        Self {
+            inputs,
+            files: FitFiles::default(),
+            queue: Queue::default(),
+            is_doubted: false,
+            makers: Recent::default(),
+            failed: Backoff::default(),
+            source: None,
+            under_way: None,
+            command: None,
+            has_reported: false,
+        }
+    }
+
+    pub(crate) fn settle(&mut self, known: &Known) {
+        self.source.take_if(|(_, from)| !known.members().contains(*from));
+        if self.files.is_computed || self.under_way.is_some() {
+            return;
+        }
+        self.note_doubts(known);
+        let offer = self.best_offer(known);
+        let is_missing = self.files.result.is_none() && offer.is_none();
+        // A fit may take any time, so its lease holds as long as there is something else to do.
+        let is_free = is_trained(known) || !is_leased(Heartbeat::FITTING, known);
+        self.queue.set((is_missing && is_free).then_some(Heartbeat::FITTING), known);
+        let is_due =
+            self.is_doubted || !known.only_listens() && self.queue.due(known).next().is_some();
+        let must_compute = is_due && known.takes_work();
+        if must_compute && self.files.inputs.is_some() {
+            // The first benchmark must have the processor to itself.
+            if known.own().speed > 0 {
+                self.begin(FitCommand::Compute);
+            }
+            return;
+        }
+        let inputs = self.holders(self.inputs, known);
+        let needs_inputs = must_compute
+            || is_missing
+                && known.takes_work()
+                && is_copier(self.inputs, &inputs, known.config().replicas, known);
+        let result = || {
+            let blob = offer.filter(|offer| Some(*offer) != self.files.result)?;
+            let holders = self.holders(blob, known);
+            known.source(blob, &holders).filter(|_| is_copier(blob, &holders, usize::MAX, known))
+        };
+        let lacked = known
+            .source(self.inputs, &inputs)
+            .filter(|_| needs_inputs && self.files.inputs.is_none());
+        self.source = self.source.or(lacked).or_else(result);
+        let is_stranded = is_missing
+            && inputs.is_empty()
+            && self.files.inputs.is_none()
+            && is_trained(known)
+            && !known.only_listens();
+        if is_stranded && !std::mem::replace(&mut self.has_reported, true) {
+            self.command = Some(FitCommand::ReportMissing);
+        }
+    }
+
+    fn begin(&mut self, command: FitCommand) {
+        self.source = None;
+        self.under_way = Some(command);
+        self.command = Some(command);
+    }
+
+    fn note_doubts(&mut self, known: &Known) {
+        for (id, member) in known.keepers().filter(|(_, member)| member.fit.is_computed) {
+            *self.makers.entry(id) = member.fit.result;
+        }
+        let Some(held) = self.files.result.filter(|_| known.audits_enabled()) else { return };
+        let is_disputed =
+            known.keepers().any(|(_, member)| member.fit.result.is_some_and(|other| other != held));
+        let is_vouched =
+            || self.makers.iter().any(|(id, made)| *made == Some(held) && known.is_verified(*id));
+        let is_over = known.held_at(known.plan().steps).is_some() && !known.own().audits.is_open;
+        self.is_doubted |= is_disputed || is_over && !is_vouched();
+    }
+
+    fn holders(&self, file: BlobRef, known: &Known) -> BTreeSet<NodeId> {
+        let all = known.members().iter().filter(|(id, member)| {
+            [member.fit.inputs, member.fit.result].contains(&Some(file))
+                && matches!(member.role, Role::Worker | Role::Paused)
+                && known.standing(*id).is_reachable()
+                && !self.failed.is_paused(*id, known.now())
+        });
+        all.map(|(id, _)| id).collect()
+    }
+
+    /// The result with the most holders whose word counts. Of equals, the one that is here stays.
+    fn best_offer(&self, known: &Known) -> Option<BlobRef> {
+        let offered = known.members().iter().filter_map(|(_, member)| member.fit.result);
+        let distinct: BTreeMap<_, _> = offered.map(|blob| ((blob.hash, blob.size), blob)).collect();
+        let support = |blob: BlobRef| {
+            let holders = self.holders(blob, known);
+            let believed = holders.iter().filter(|id| known.takes_word_of(**id)).count();
+            let counts = !holders.is_empty() && (believed > 0 || self.files.result.is_none());
+            counts.then_some(((believed, Some(blob) == self.files.result, holders.len()), blob))
+        };
+        let results = distinct.into_values().filter(|blob| blob.hash != self.inputs.hash);
+        results.filter_map(support).max_by_key(|(support, _)| *support).map(|(_, blob)| blob)
+    }
+
+    pub(crate) fn take_command(&mut self) -> Option<FitCommand> {
+        self.command.take()
+    }
+
+    pub(crate) fn on_news(&mut self, news: FitNews, known: &Known, out: &mut Outbox) {
+        let adopting = if let Some(FitCommand::Adopt(blob)) = self.under_way.take() {
+            Some(blob)
+        } else {
+            None
+        };
+        match news {
+            FitNews::Inputs { are_own } => {
+                out.hold(self.inputs.hash);
+                self.files.inputs = Some(self.inputs);
+                self.is_doubted |= are_own;
+            }
+            FitNews::Computed(blob) | FitNews::Adopted(blob) => {
+                out.hold(blob.hash);
+                out.release_all(self.files.result.replace(blob).map(|earlier| earlier.hash));
+                self.files.is_computed = news == FitNews::Computed(blob);
+                let config = known.config();
+                let others = (known.workers().count() as u64).max(1);
+                self.is_doubted |=
+                    is_drawn(config.audit_seed, Heartbeat::FITTING, config.audit_percent, others);
+            }
+            FitNews::Malformed => {
+                for holder in adopting.map(|blob| self.holders(blob, known)).unwrap_or_default() {
+                    self.failed.pause(holder, known.now());
+                }
+            }
+        }
+        out.release_all(adopting.map(|blob| blob.hash));
+    }
+
+    pub(crate) fn fetched(&mut self, hash: Hash, out: &mut Outbox) {
+        let Some((blob, _)) = self.source.take_if(|(blob, _)| blob.hash == hash) else { return };
+        out.hold(hash);
+        if blob == self.inputs {
+            self.files.inputs = Some(blob);
+        } else {
+            self.begin(FitCommand::Adopt(blob));
+        }
+    }
+
+    pub(crate) fn not_delivered(&mut self, hash: Hash, from: NodeId, known: &Known) {
+        if self.source.take_if(|source| (source.0.hash, source.1) == (hash, from)).is_some() {
+            self.failed.pause(from, known.now());
+        }
+    }
+
+    pub(crate) fn view(&self, known: &Known) -> FitView {
+        let is_about_to = self.is_doubted
+            && self.files.inputs.is_some()
+            && !self.files.is_computed
+            && known.takes_work();
+        let is_computing = is_about_to || self.under_way == Some(FitCommand::Compute);
+        let is_missing = self.files.result.is_none();
+        FitView {
+            files: self.files,
+            source: self.source,
+            is_computing,
+            is_missing,
+            is_open: is_missing
+                || is_computing
+                || self.under_way.is_some()
+                || self.source.is_some(),
+        }
+    }
+}
+
+fn is_trained(known: &Known) -> bool {
+    let plan = known.plan();
+    plan.model_shards().all(|shard| known.checkpoints().at(shard, plan.steps).is_some())
+}
+
+/// Whether this peer should fetch a file now, of which a good link would carry so many `replicas`.
+fn is_copier(file: BlobRef, holders: &BTreeSet<NodeId>, replicas: usize, known: &Known) -> bool {
+    if !known.takes_work() || is_trained(known) {
+        return true;
+    }
+    let is_slow = known.own().link.is_some_and(|link| file.size / link > SLOW_FETCH_MS);
+    let wanted = if is_slow { 1 } else { replicas };
+    let staying = known.keepers().filter(|(id, _)| holders.contains(id)).count();
+    let lacking = known.workers().map(|(id, _)| id).filter(|id| !holders.contains(id));
+    !known.only_listens() && staying + (place(known.me(), lacking) as usize) <= wanted
+}
+
+#[cfg(test)]
+#[path = "quick_fit_tests.rs"]
+mod tests;

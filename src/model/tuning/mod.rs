@@ -1,0 +1,4 @@
+//! The two models of a tuning.
+
+pub(super) mod comparison;
+pub(super) mod quick_file;

@@ -1,0 +1,126 @@
+//! The file of a tuning's quick model: an ordinary model, whose metadata have what the comparison needs.
+
+use base64::{Engine as _, engine::general_purpose::STANDARD};
+use bytes::Bytes;
+use ffp2p_proto::Hash;
+use safetensors::SafeTensors;
+use serde::{Deserialize, Serialize};
+
+use crate::{
+    backbone::blob_of,
+    cache::{
+        models::{keep_in_memory, kept_model},
+        quick_models,
+    },
+    data::{Label, label},
+    ff::{Network, model_hash},
+    model::formats::from_safetensors,
+    spec::Spec,
+};
+
+/// The entry with its answer for each test photo, in Base64.
+pub(in crate::model) const TEST_ANSWERS: &str = "ffp2p.test_answers";
+/// The entry with its [`LateFindings`].
+pub(in crate::model) const FINDINGS: &str = "ffp2p.findings";
+
+/// How it did on the held-out photos. See [`Baseline`](crate::data::Baseline).
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub(crate) struct QuickTrial {
+    pub(crate) errors: Vec<u8>,
+    pub(crate) correct: usize,
+    pub(crate) margin: Option<usize>,
+}
+
+/// What the tuning's spec would have recorded, had it waited for the fit.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct LateFindings {
+    pub(crate) run: Hash,
+    pub(crate) trial: QuickTrial,
+    /// That of the tuned model.
+    pub(crate) ood_detector: Option<String>,
+}
+
+fn entry(file: &[u8], key: &str) -> Option<String> {
+    let (_, header) = SafeTensors::read_metadata(file).ok()?;
+    header.metadata().as_ref()?.get(key).cloned()
+}
+
+fn findings_in(file: &[u8]) -> Option<LateFindings> {
+    serde_json::from_str(&entry(file, FINDINGS)?).ok()
+}
+
+/// Whether an untrusted file can be the late quick model of this run. Only fitting it again shows whether it is.
+fn is_well_formed(spec: &Spec, file: &[u8]) -> bool {
+    let check = || {
+        let baseline = spec.baseline()?;
+        let findings = findings_in(file)?;
+        let own = Spec::from_canonical(entry(file, "ffp2p.spec")?.as_bytes()).ok()?;
+        let tensors = from_safetensors(&SafeTensors::deserialize(file).ok()?).ok()?;
+        Some(
+            findings.run == spec.run_id()
+                && findings.trial.errors.len() == baseline.held_out.len()
+                && own.form.backbone() == Some(&baseline.backbone)
+                && own.form.names(own.network.classes) == spec.form.names(spec.network.classes)
+                && entry(file, "ffp2p.model")? == model_hash(&tensors).to_string()
+                && Network::from_tensors(own.network, &tensors).is_ok(),
+        )
+    };
+    check().unwrap_or(false)
+}
+
+/// Makes a file from a peer or a store the run's quick model, for this process. Returns false if it cannot be that.
+pub(crate) fn adopt_baseline(spec: &Spec, file: Bytes) -> bool {
+    let is_valid = spec.baseline().is_some_and(|baseline| match baseline.is_late {
+        true => is_well_formed(spec, &file),
+        false => Hash::of(&file) == blob_of(&baseline.file).hash,
+    });
+    match spec.late_fit_inputs() {
+        _ if !is_valid => {}
+        Some(_) => quick_models::keep_for_process(spec.run_id(), file),
+        None => keep_in_memory(Hash::of(&file), file),
+    }
+    is_valid
+}
+
+/// The late quick model of a run, if this machine has fitted it. It replaces any other.
+pub(crate) fn computed_baseline(spec: &Spec) -> Option<Bytes> {
+    quick_models::computed(spec.run_id()).filter(|file| adopt_baseline(spec, file.clone()))
+}
+
+/// The file of a run's quick model, if the cache has it.
+pub(crate) fn baseline_file(spec: &Spec) -> Option<Bytes> {
+    let baseline = spec.baseline()?;
+    match baseline.is_late {
+        true => quick_models::of_process(spec.run_id()).or_else(|| computed_baseline(spec)),
+        false => kept_model(blob_of(&baseline.file)),
+    }
+}
+
+/// The names of the cached files that belong to a run's quick model.
+pub(crate) fn baseline_names(spec: &Spec) -> impl Iterator<Item = Hash> + use<> {
+    let named = spec.baseline().map(|baseline| blob_of(&baseline.file).hash);
+    named.into_iter().chain(spec.late_fit_inputs().map(|_| quick_models::name(spec.run_id())))
+}
+
+/// That model's answers for the run's test photos.
+pub(crate) fn baseline_answers(spec: &Spec) -> Option<Vec<Label>> {
+    let bytes = STANDARD.decode(entry(&baseline_file(spec)?, TEST_ANSWERS)?).ok()?;
+    Some(label::from_bytes(&bytes, spec.network.classes))
+}
+
+pub(in crate::model) fn late_findings(spec: &Spec) -> Option<LateFindings> {
+    spec.late_fit_inputs()?;
+    findings_in(&baseline_file(spec)?)
+}
+
+pub(super) fn quick_trial(spec: &Spec) -> Option<QuickTrial> {
+    let baseline = spec.baseline()?;
+    Some(match baseline.is_late {
+        true => late_findings(spec)?.trial,
+        false => QuickTrial {
+            errors: baseline.errors.clone(),
+            correct: baseline.correct,
+            margin: baseline.margin,
+        },
+    })
+}

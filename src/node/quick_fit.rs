@@ -1,0 +1,149 @@
+//! Fits a tuning's quick model beside the training, or keeps that of a peer, as the state machine says.
+
+use std::{
+    path::PathBuf,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+    time::Duration,
+};
+
+use bytes::Bytes;
+use ffp2p_net::BlobSource as _;
+use ffp2p_proto::{BlobRef, FitNews, Hash, State};
+use tokio::task::{JoinError, JoinSet};
+
+use super::{blobs::BlobStore, driver::launch::Inputs, trainer::ComputeGate};
+use crate::{
+    backbone::blob_of,
+    cache::{models::kept_model, quick_models},
+    model::{ModelError, adopt_baseline, baseline_file, computed_baseline},
+    spec::Spec,
+    store::{StoreError, quick_model},
+    system::{activity::is_paused, pool::Pool},
+    train::pipeline::fine_tuning::{advice::baseline_note, late_fit::fit},
+};
+
+const PAUSE_POLL: Duration = Duration::from_millis(250);
+
+pub(super) const MISSING: &str = "the tuning is complete, but no machine here has its quick model; start the machine with the photos again, or take the tuned model with `ffp2p export --which tuned`";
+
+pub(super) fn blob_ref(file: &[u8]) -> BlobRef {
+    BlobRef { hash: Hash::of(file), size: file.len() as u64 }
+}
+
+fn insert(store: &BlobStore, file: Bytes) -> BlobRef {
+    let blob = blob_ref(&file);
+    store.insert(blob.hash, file);
+    blob
+}
+
+/// Tells a new state machine that its run has a late fit, if so, and whether the result is here.
+pub(super) fn expect(state: &mut State, spec: &Spec, store: &BlobStore) {
+    let Some(inputs) = spec.late_fit_inputs() else { return };
+    state.expect_fit(blob_of(inputs));
+    if let Some(file) = computed_baseline(spec) {
+        state.on_fit(FitNews::Computed(insert(store, file)));
+    } else if let Some(file) = baseline_file(spec) {
+        state.on_fit(FitNews::Adopted(insert(store, file)));
+    }
+}
+
+pub(super) fn adopt(spec: &Spec, store: &BlobStore, blob: BlobRef) -> FitNews {
+    match store.get(&blob.hash).is_some_and(|file| adopt_baseline(spec, file)) {
+        true => FitNews::Adopted(blob),
+        false => FitNews::Malformed,
+    }
+}
+
+pub(super) struct Outcome {
+    pub(super) news: FitNews,
+    /// Whether it differs from a result that was here before.
+    pub(super) replaces: bool,
+    pub(super) note: Option<String>,
+    pub(super) saved: Result<(), StoreError>,
+}
+
+/// What its tasks need.
+pub(super) struct Context {
+    pub(super) inputs: Inputs,
+    pub(super) blobs: Arc<BlobStore>,
+    pub(super) gate: Arc<ComputeGate>,
+    /// The node's store on disk.
+    pub(super) folder: Option<PathBuf>,
+    pub(super) threads: usize,
+    pub(super) nice: bool,
+}
+
+pub(super) struct Fitter {
+    context: Arc<Context>,
+    is_cancelled: Arc<AtomicBool>,
+    tasks: JoinSet<Result<Outcome, ModelError>>,
+}
+
+impl Fitter {
+    pub(super) fn new(context: Context, state: &mut State) -> Self {
+        let spec = context.inputs.spec();
+        expect(state, spec, &context.blobs);
+        if let Some(run) = context.inputs.run()
+            && let Some(file) = spec.late_fit_inputs().and_then(|id| kept_model(blob_of(id)))
+        {
+            insert(&context.blobs, file);
+            state.on_fit(FitNews::Inputs { are_own: !run.data.files().is_empty() });
+        }
+        Self { context: Arc::new(context), is_cancelled: Arc::default(), tasks: JoinSet::new() }
+    }
+
+    pub(super) fn compute(&mut self) {
+        let is_cancelled = Arc::clone(&self.is_cancelled);
+        let watch = move |_, _, _| {
+            while is_paused() && !is_cancelled.load(Ordering::Relaxed) {
+                std::thread::sleep(PAUSE_POLL);
+            }
+            !is_cancelled.load(Ordering::Relaxed)
+        };
+        self.spawn(move |context| {
+            let run = context.inputs.run()?;
+            let inputs = context.blobs.get(&blob_of(run.spec.late_fit_inputs()?).hash)?;
+            context.gate.set_fitting(true);
+            let file = fit(run, &inputs, &Pool::with(context.threads, context.nice), &watch);
+            context.gate.set_fitting(false);
+            Some(FitNews::Computed(insert(&context.blobs, file?)))
+        });
+    }
+
+    pub(super) fn adopt(&mut self, blob: BlobRef) {
+        self.spawn(move |context| Some(adopt(context.inputs.spec(), &context.blobs, blob)));
+    }
+
+    fn spawn(&mut self, work: impl FnOnce(&Context) -> Option<FitNews> + Send + 'static) {
+        let context = Arc::clone(&self.context);
+        self.tasks.spawn_blocking(move || {
+            let spec = context.inputs.spec();
+            let before = quick_models::of_process(spec.run_id());
+            let news = work(&context).ok_or(ModelError::QuickFit)?;
+            let is_new = baseline_file(spec) != before;
+            Ok(Outcome {
+                news,
+                replaces: is_new && before.is_some(),
+                note: context.inputs.run().filter(|_| is_new).and_then(baseline_note),
+                saved: context
+                    .folder
+                    .as_ref()
+                    .map_or(Ok(()), |folder| quick_model::save(folder, spec)),
+            })
+        });
+    }
+
+    /// `None` if no task is running.
+    pub(super) async fn next(&mut self) -> Option<Result<Result<Outcome, ModelError>, JoinError>> {
+        self.tasks.join_next().await
+    }
+}
+
+impl Drop for Fitter {
+    fn drop(&mut self) {
+        self.is_cancelled.store(true, Ordering::Relaxed);
+    }
+}

@@ -1,0 +1,134 @@
+//! A quick model that is not part of the run id, so that the tuning need not wait for it.
+//!
+//! Rule: the id names a file with all inputs of the fit. Every machine fits from that file, and so gets the same bytes.
+
+use bytes::Bytes;
+use ffp2p_proto::MAX_FIT_BYTES;
+use serde::{Deserialize, Serialize};
+
+use super::baseline::{held_out_fold, not_kept, train, validate};
+use crate::{
+    backbone::{Backbone, Team},
+    cache::quick_models,
+    data::{BackboneId, Data, Fold, StoredRows, memory},
+    events::Stage,
+    model::{LateFindings, OodDetector, computed_baseline, leaves_choice_open},
+    spec::{Run, Spec, feature_count},
+    system::pool::Pool,
+    train::{
+        config::SpecArgsError,
+        memory::needed_alone,
+        pipeline::{preparation::Pipeline, selection::calibrate, trial::StageWatch},
+    },
+};
+
+/// The first line of the inputs, as JSON. The features of the training photos follow, and then those of the test photos.
+#[derive(Serialize, Deserialize)]
+struct Header {
+    /// That of the quick run, before its trials.
+    spec: String,
+    groups: Vec<u32>,
+    epochs_for_margin: Option<u64>,
+}
+
+impl Pipeline<'_> {
+    /// With few validation photos, the quick model decides whether there is a tuning at all.
+    pub(super) fn fits_late(&self, features: &Data, held_out: usize) -> bool {
+        let settings = &self.config.settings;
+        let bytes = features.sample_count() as u64 * features.shape().values() as u64;
+        // The rest is left for the header.
+        bytes <= MAX_FIT_BYTES / 8 * 7
+            && settings.late_fit.unwrap_or(settings.may_adapt() && !leaves_choice_open(held_out))
+    }
+
+    /// Without helpers nothing could overlap, so the fit comes first. Otherwise it is left to the node.
+    pub(super) fn with_late_fit(
+        &self,
+        tuning: Run,
+        features: Data,
+        fold: Fold,
+        weights: &BackboneId,
+    ) -> Result<Run, SpecArgsError> {
+        let quick = self.config.quick_settings().check(features).map_err(SpecArgsError::Spec)?;
+        self.check_memory(&quick)?;
+        self.check_trials(&quick)?;
+        let inputs = encode(&quick, self.epochs_for_margin(&tuning, &quick)).map_err(not_kept)?;
+        let run = self.with_profile(
+            self.with_baseline(tuning.clone(), &quick, fold, &inputs, None)?,
+            weights,
+        )?;
+        if self.reader.help().is_some_and(Team::has_room) || computed_baseline(&run.spec).is_some()
+        {
+            for stage in [Stage::Select, Stage::QuickModel, Stage::Profile] {
+                self.reader.progress.forecast(stage, 0.0);
+            }
+            return Ok(run);
+        }
+        self.forecast_trials(&quick, Stage::QuickModel);
+        match fit(&run, &inputs, &Pool::new(Pool::default_threads(1)), &self.stage_watch()) {
+            Some(_) => Ok(run),
+            None => self.without_quick_model(tuning, weights),
+        }
+    }
+}
+
+fn encode(
+    Run { spec, data, .. }: &Run,
+    epochs_for_margin: Option<u64>,
+) -> serde_json::Result<Vec<u8>> {
+    let spec = serde_json::to_string(spec)?;
+    let mut file =
+        serde_json::to_vec(&Header { spec, groups: data.groups().to_vec(), epochs_for_margin })?;
+    file.push(b'\n');
+    for split in [data.train_split(), data.test_split()] {
+        split.read(0..split.count()).rows().for_each(|row| file.extend(row));
+    }
+    Ok(file)
+}
+
+/// The quick run of untrusted inputs. Its labels are those of the tuning.
+fn decode(tuning: &Run, inputs: &[u8]) -> Option<(Run, Option<u64>)> {
+    let backbone = &tuning.spec.baseline()?.backbone;
+    let mut parts = inputs.splitn(2, |byte| *byte == b'\n');
+    let Header { spec, groups, epochs_for_margin } = serde_json::from_slice(parts.next()?).ok()?;
+    let width = feature_count(backbone);
+    let features =
+        parts.next().filter(|features| features.len() == width * tuning.data.sample_count())?;
+    let rows = StoredRows::from_bytes(features.to_vec(), width);
+    let data = tuning.data.clone().with_features(backbone.clone(), &rows).with_groups(groups);
+    let spec = Spec::from_canonical(spec.as_bytes()).ok()?;
+    Some((Run::of(spec, data).ok()?, epochs_for_margin))
+}
+
+/// Makes the file of a tuning's quick model, and caches it. `None` if the inputs are invalid, memory is lacking, the training
+/// diverges, or `watch` stops it.
+pub(crate) fn fit(
+    tuning: &Run,
+    inputs: &[u8],
+    pool: &Pool,
+    watch: &StageWatch<'_>,
+) -> Option<Bytes> {
+    let (mut quick, epochs_for_margin) = decode(tuning, inputs)?;
+    memory::require(needed_alone(&quick, 1, 1)).ok()?;
+    let held_out = &tuning.spec.baseline()?.held_out;
+    let fold = held_out_fold(&quick.data).filter(|fold| fold.held_out == *held_out)?;
+    calibrate(&mut quick, pool, watch);
+    let trial = validate(&quick, &fold, epochs_for_margin, pool, watch)?;
+    let model = train(&quick, pool, watch)?;
+    let frozen = tuning.spec.frozen_weights()?;
+    let report = |done, of| _ = watch(Stage::Profile, done, of);
+    let detector = OodDetector::of_photos(
+        frozen,
+        &*Backbone::cached(frozen).ok()?,
+        &tuning.data,
+        pool,
+        &report,
+    );
+    tuning.data.check().ok()?;
+    let run = tuning.spec.run_id();
+    let findings =
+        LateFindings { run, trial, ood_detector: detector.map(|detector| detector.to_text()) };
+    let file = Bytes::from(model.to_baseline_file(&quick.data, Some(&findings)).ok()?);
+    quick_models::keep_computed(run, file.clone());
+    Some(file)
+}
