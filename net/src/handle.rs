@@ -29,6 +29,8 @@ const MAX_LOST_FETCHES: usize = 4096;
 
 pub(crate) enum Command {
     Broadcast(Message),
+    BroadcastBundle(Vec<Message>),
+    SetLink(u64),
     Send(NodeId, Message),
     Fetch(BlobRef, NodeId),
     FetchSpec(NodeId, Hash, SpecReply),
@@ -122,6 +124,18 @@ impl Handle {
     /// Sends `message` to every peer of the run. It may be lost.
     pub fn broadcast(&self, message: Message) {
         self.queue(Command::Broadcast(message));
+    }
+
+    /// The same for up to [`MAX_BUNDLE`](crate::MAX_BUNDLE) small messages, at the cost of one.
+    #[doc(hidden)]
+    pub fn broadcast_bundle(&self, messages: Vec<Message>) {
+        self.queue(Command::BroadcastBundle(messages));
+    }
+
+    /// Sizes later fetches for a link of this speed.
+    #[doc(hidden)]
+    pub fn set_link(&self, bytes_per_ms: u64) {
+        self.queue(Command::SetLink(bytes_per_ms));
     }
 
     /// Sends `message` to one peer. It may be lost.

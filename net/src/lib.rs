@@ -73,6 +73,8 @@ pub use wire::about::{About, AboutData, Activity, Contribution, Described, Progr
 #[cfg(any(test, fuzzing))]
 pub use wire::fuzz;
 pub use wire::greeting::{MAX_NODE_NAME, is_node_name, to_node_name};
+#[doc(hidden)]
+pub use wire::heartbeats::MAX_BUNDLE;
 pub use wire::limits::{MAX_BULLETIN, MAX_CHUNK, MAX_SPEC};
 #[doc(hidden)]
 pub use {

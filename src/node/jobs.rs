@@ -1,9 +1,10 @@
 //! Converts state machine outputs to trainer commands, resolving hashes to blobs.
 
 use bytes::Bytes;
-use ffp2p_proto::{Hash, Input, Merge, Output, Parts};
+use ffp2p_proto::{BlobRef, Checkpoint, Hash, Input, Merge, Output, Parts, RunPlan, WholeChapter};
 
 use super::{blobs::BlobStore, trainer::Command};
+use crate::spec::checkpoint::NO_NODE;
 
 /// `None` if the output is not a job. If a blob is lost, the error holds the inputs that report the
 /// loss and fail the job.
@@ -34,6 +35,20 @@ pub(super) fn command(job: Output, store: &BlobStore) -> Result<Option<Command>,
         }
         _ => return Ok(None),
     }))
+}
+
+/// A lost start is left out, so that the trainer fails the chapter.
+pub(super) fn whole_chapter(job: &WholeChapter, plan: &RunPlan, store: &BlobStore) -> Command {
+    let step = plan.chapter_start(job.chapter);
+    let starts = plan.model_shards().zip(&job.starts).filter_map(|(shard, &hash)| {
+        let bytes = store.read(&hash)?;
+        let blob = BlobRef { hash, size: bytes.len() as u64 };
+        Some((
+            Checkpoint { shard, step, blob, by: NO_NODE, loss_micro: 0, basis: 0, from: 0 },
+            bytes,
+        ))
+    });
+    Command::Chapter { chapter: job.chapter, starts: starts.collect() }
 }
 
 /// Reads a list of blobs and an optional extra one. The error is the hash of a lost blob.

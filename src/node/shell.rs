@@ -19,7 +19,10 @@ use super::{
     error::NodeError,
     inputs::input_of,
     jobs,
-    peers::other_runs::{Answer, OtherRuns},
+    peers::{
+        bundles::Bundles,
+        other_runs::{Answer, OtherRuns},
+    },
     persistence::Persistence,
     quick_fit::{self, Fitter},
     reporting::{Reporter, is_alone},
@@ -39,6 +42,7 @@ pub(super) struct Shell {
     /// File for the trained model.
     pub(super) out: Option<PathBuf>,
     pub(super) net: Handle,
+    pub(super) bundles: Bundles,
     pub(super) trainer: Trainer,
     pub(super) store: Arc<BlobStore>,
     pub(super) completion: Completion,
@@ -84,7 +88,7 @@ impl Shell {
         state: &State,
     ) -> Result<Vec<Input>, NodeError> {
         match output {
-            Output::Broadcast(message) => self.net.broadcast(message),
+            Output::Broadcast(message) => self.bundles.broadcast(&self.net, message),
             Output::Send { to, message } => self.net.send(to, message),
             Output::Load { .. }
             | Output::Train { .. }
@@ -133,7 +137,16 @@ impl Shell {
         Ok(Vec::new())
     }
 
-    pub(super) fn on_fit_command(&mut self, command: FitCommand) {
+    /// Executes what the state machine asks for besides its outputs.
+    pub(super) fn take_commands(&mut self, state: &mut State) -> Result<(), NodeError> {
+        if let Some(command) = state.take_fit_command() {
+            self.on_fit_command(command);
+        }
+        let Some(job) = state.take_whole_chapter() else { return Ok(()) };
+        self.trainer.command(jobs::whole_chapter(&job, &self.spec.run_plan(), &self.store))
+    }
+
+    fn on_fit_command(&mut self, command: FitCommand) {
         match command {
             FitCommand::Compute => {
                 self.reporter.note("fitting the quick model on this machine");
@@ -163,6 +176,9 @@ impl Shell {
     }
 
     fn notify(&mut self, notice: Notice) {
+        if let Notice::PeerJoined { .. } = notice {
+            self.bundles.enable(false);
+        }
         if let Notice::Corrected { .. } = notice {
             self.completion.retract();
         } else if let Notice::PeerJoined { peer, role } = notice {
@@ -182,11 +198,20 @@ impl Shell {
         }
     }
 
-    pub(super) fn on_trainer(&mut self, answer: Reply) -> Vec<Input> {
+    pub(super) fn on_trainer(&mut self, answer: Reply, state: &mut State) -> Vec<Input> {
         vec![match answer {
             Reply::Loaded { shard, load, ok } => Input::Loaded { shard, load, ok },
             Reply::Refused { shard, load, step, bad } => Input::Refused { shard, load, step, bad },
             Reply::Speed(speed) => Input::Speed(speed),
+            Reply::Chapter { chapter, ends, took } => {
+                self.reporter.whole_chapter(chapter, ends.len(), took);
+                let keep = |BranchEnd { blob: (blob, bytes), loss_micro }| {
+                    self.store.insert(blob.hash, bytes);
+                    (blob, loss_micro)
+                };
+                state.on_whole_chapter(&Vec::from_iter(ends.into_iter().map(keep)));
+                Input::Wakeup
+            }
             Reply::Refreshed { shard, load, step, batch: (batch, bytes) } => {
                 self.put_batch(batch.hash, bytes);
                 Input::Refreshed { shard, load, step, batch }
@@ -204,7 +229,7 @@ impl Shell {
             }
             Reply::Diverged { shard, step, fault, refusal } => {
                 self.diverged = Some(Diverged::new(&self.spec.network, shard, step, fault));
-                return [vec![Input::Diverged { step }], self.on_trainer(*refusal)].concat();
+                return [vec![Input::Diverged { step }], self.on_trainer(*refusal, state)].concat();
             }
             Reply::Trained { shard, load, step, batch, checkpoint, took } => {
                 self.reporter.step(shard, load, step, took);

@@ -19,7 +19,7 @@ use super::{disk::Disk, error::StoreError};
 
 /// A node rests this many times as long as it has written. With very short chapters, most checkpoints are obsolete by then.
 const REST_FACTOR: u32 = 30;
-const MAX_REST: Duration = Duration::from_secs(1);
+const MAX_REST: Duration = Duration::from_secs(3);
 
 enum Task {
     Keep(Checkpoint, Bytes),

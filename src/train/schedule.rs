@@ -68,6 +68,11 @@ impl Schedule {
         Ok(Self { spec, data, batches, threads, start, random_starts: RandomStarts::default() })
     }
 
+    #[cfg(feature = "net")]
+    pub(crate) fn run(&self) -> Run {
+        Run { spec: self.spec.clone(), data: self.data.clone(), start: self.start.clone() }
+    }
+
     /// Takes random first states from `random_starts`, which must be of this run.
     #[cfg(feature = "net")]
     pub(crate) fn with_random_starts(self, random_starts: RandomStarts) -> Self {

@@ -46,6 +46,8 @@ pub use event::{Input, Merge, Notice, Output, Parts, Recomputed};
 pub use fake::fuzz;
 pub use id::{BlobRef, Hash, NodeId, ShardId, Term, Time};
 #[doc(hidden)]
+pub use jobs::whole_chapters::WholeChapter;
+#[doc(hidden)]
 pub use known::checkpoints::fit_files::MAX_FIT_BYTES;
 #[doc(hidden)]
 pub use lifecycle::{phases, requests, selection};

@@ -90,7 +90,7 @@ pub struct Checkpoint {
     pub loss_micro: u64,
     /// The digest of the [`Correction`]s before it; 0 for none.
     pub basis: u64,
-    /// The claimed digest of its parent checkpoints; 0 if it is not audited.
+    /// The claimed digest of its parent checkpoints; 0 if it was merged from announced changes, or is not audited.
     pub from: u64,
 }
 

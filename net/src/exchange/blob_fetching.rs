@@ -21,6 +21,10 @@ const MAX_RUNNING: usize = 1024;
 /// Maximum parts in flight per blob.
 const PARTS_PER_FETCH: usize = 4;
 
+/// A part takes the link this long, unless it would be smaller than the second figure.
+const PART_MS: u64 = 25;
+const MIN_PART: u64 = 16 << 10;
+
 /// Maximum parts in flight per peer.
 const PARTS_PER_PEER: usize = 16;
 
@@ -78,6 +82,8 @@ struct Fetch {
 pub(crate) struct Fetches {
     /// Bytes of one part, and of all parts in one request, at most.
     part: u32,
+    /// The same for the measured link.
+    link_part: u32,
     last: u64,
     running: BTreeMap<u64, Fetch>,
     /// Parts requested from each peer and not yet answered.
@@ -88,7 +94,19 @@ impl Fetches {
     /// `part` is the maximum part size, in bytes.
     pub(crate) fn new(part: u64) -> Self {
         let part = part.clamp(1, MAX_CHUNK as u64) as u32;
-        Self { part, last: 0, running: BTreeMap::new(), requested: BTreeMap::new() }
+        Self {
+            part,
+            link_part: part,
+            last: 0,
+            running: BTreeMap::new(),
+            requested: BTreeMap::new(),
+        }
+    }
+
+    /// On a weak link, heartbeats would wait behind large parts until their sender counts as gone.
+    pub(crate) fn set_link(&mut self, bytes_per_ms: u64) {
+        self.link_part =
+            bytes_per_ms.saturating_mul(PART_MS).max(MIN_PART).min(self.part.into()) as u32;
     }
 
     /// Starts a fetch. Returns its outcome at once if no request is needed.
@@ -107,7 +125,7 @@ impl Fetches {
         let fetch = Fetch {
             blob,
             from,
-            part: self.part,
+            part: self.link_part,
             next: 0,
             retries: Vec::new(),
             retried: false,
@@ -130,7 +148,7 @@ impl Fetches {
                     last.push(wanted);
                 }
                 _ => {
-                    room = self.part.saturating_sub(wanted.part.len);
+                    room = self.link_part.saturating_sub(wanted.part.len);
                     requests.push(vec![wanted]);
                 }
             }

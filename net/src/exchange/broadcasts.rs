@@ -1,23 +1,17 @@
 //! Broadcasts over gossipsub. A message is relayed only if it is valid and some peer may have missed it.
 
-use ffp2p_proto::{Message, NodeId};
+use ffp2p_proto::NodeId;
 use libp2p::gossipsub::{self, MessageAcceptance, PublishError, TopicHash};
 
 use crate::event::Event;
 use crate::io::node_io::NodeIo;
-use crate::wire::heartbeats::Heartbeats;
+use crate::wire::heartbeats::{Broadcast, Heartbeats};
 use crate::wire::messages;
 use crate::wire::node_id::{Slot, node_id};
 
 /// Sends a message to every peer of the run. `audience` is the digest of those that hear us directly.
-pub(crate) fn publish(
-    io: &mut NodeIo<'_>,
-    heartbeats: &mut Heartbeats,
-    topic: TopicHash,
-    audience: u64,
-    message: Message,
-) {
-    let bytes = match messages::encode_broadcast(audience, &heartbeats.pack(message, audience)) {
+pub(crate) fn publish(io: &mut NodeIo<'_>, topic: TopicHash, audience: u64, message: &Broadcast) {
+    let bytes = match messages::encode_broadcast(audience, message) {
         Ok(bytes) => [&io.slot.0.to_be_bytes()[..], &bytes].concat(),
         Err(error) => return tracing::error!("a broadcast is dropped: {error}"),
     };
@@ -40,7 +34,9 @@ pub(crate) fn receive(
     match messages::decode_broadcast(bytes) {
         Ok((audience, decoded)) => {
             io.counters.add_gossip_in(message.data.len());
-            io.emit(Event::Received { from, message: heartbeats.unpack(from, decoded) });
+            for message in heartbeats.unpack(from, decoded) {
+                io.emit(Event::Received { from, message });
+            }
             if audience == own_audience {
                 return MessageAcceptance::Ignore;
             }

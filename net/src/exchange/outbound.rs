@@ -207,6 +207,10 @@ impl Outbound {
         }
     }
 
+    pub(crate) fn set_link(&mut self, bytes_per_ms: u64) {
+        self.fetches.set_link(bytes_per_ms);
+    }
+
     /// Requests the parts from `from` that are missing and may be requested now.
     pub(crate) fn request_parts(&mut self, io: &mut NodeIo<'_>, peers: &RemoteNodes, from: NodeId) {
         let Some(id) = peers.address(from) else { return };

@@ -24,7 +24,7 @@ use crate::handle::{Command, Commands};
 use crate::io::node_io::Port;
 use crate::io::{Io, WorkResult};
 use crate::wire::frames::{Answer, Request};
-use crate::wire::heartbeats::Heartbeats;
+use crate::wire::heartbeats::{Broadcast, Heartbeats};
 use crate::wire::messages::PeerAddresses;
 use crate::wire::presence::ListedNode;
 
@@ -145,8 +145,19 @@ impl LocalNode {
                 Command::Broadcast(message) => {
                     let Some(topic) = remotes.topic() else { continue };
                     let audience = peers.audience_digest(*key, topic, Instant::now());
-                    broadcasts::publish(io, &mut self.heartbeats, topic.clone(), audience, message);
+                    broadcasts::publish(
+                        io,
+                        topic.clone(),
+                        audience,
+                        &self.heartbeats.pack(message, audience),
+                    );
                 }
+                Command::BroadcastBundle(messages) => {
+                    let Some(topic) = remotes.topic() else { continue };
+                    let audience = peers.audience_digest(*key, topic, Instant::now());
+                    broadcasts::publish(io, topic.clone(), audience, &Broadcast::Bundle(messages));
+                }
+                Command::SetLink(bytes_per_ms) => outbound.set_link(bytes_per_ms),
                 Command::Send(to, message) => {
                     // A newcomer gets such a greeting, and lacks our last full heartbeat.
                     if matches!(message, ffp2p_proto::Message::Heartbeat(_)) {

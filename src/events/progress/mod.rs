@@ -30,8 +30,6 @@ impl<'a> Progress<'a> {
         self.0.lock().latest.is_some()
     }
 
-
-
     pub(crate) fn begin(&self, stage: Stage) {
         self.report(stage, 0, 0);
     }

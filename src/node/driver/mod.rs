@@ -249,6 +249,7 @@ impl Node {
         let mut timer = std::pin::pin!(sleep_until(self.started));
         while !self.finished || self.shell.completion.is_assembling() {
             let wakeup = self.started + Duration::from_millis(self.state.next_wakeup().0);
+            let wakeup = self.shell.bundles.due().map_or(wakeup, |due| due.min(wakeup));
             if timer.deadline() != wakeup {
                 timer.as_mut().reset(wakeup);
             }
@@ -264,7 +265,7 @@ impl Node {
                 Some(peer) = self.siblings.recv() => self.state.vouch_for(peer),
                 answers = self.answers.recv() => {
                     for answer in answers.ok_or(NodeError::Stopped("trainer"))? {
-                        let inputs = self.shell.on_trainer(answer);
+                        let inputs = self.shell.on_trainer(answer, &mut self.state);
                         self.handle(inputs)?;
                     }
                 }
@@ -283,7 +284,10 @@ impl Node {
                     self.handle([input.unwrap_or(Input::Wakeup)])?;
                 }
                 Some(answer) = self.shell.other_runs.next() => self.on_other_run(answer)?,
-                () = &mut timer => self.handle([Input::Wakeup])?,
+                () = &mut timer => {
+                    self.shell.bundles.flush(&self.shell.net);
+                    self.handle([Input::Wakeup])?;
+                }
                 _ = progress.tick() => self.on_tick()?,
             }
             self.shell.reporter.awaits(self.state.awaited());
@@ -351,6 +355,10 @@ impl Node {
     fn on_tick(&mut self) -> Result<(), NodeError> {
         self.report_progress();
         self.publish_state();
+        self.shell.bundles.enable(self.state.trains_alone());
+        self.state.set_downloading(
+            self.shell.arrival.upgrade().is_some_and(|arrival| arrival.unfinished().is_some()),
+        );
         // Only a newcomer gives way: peers may lie about their age.
         if self.started.elapsed() < JOIN_WINDOW {
             self.capacity.ask(&self.shell.net);
@@ -369,6 +377,11 @@ impl Node {
         let permille = if self.has_data() { progress.permille } else { 1000 };
         self.shell.net.describe(ffp2p_net::Progress { permille, ..progress });
         let paces = self.state.paces();
+        if let Some(link) =
+            paces.iter().find(|pace| pace.peer == self.shell.net.id()).and_then(|pace| pace.link)
+        {
+            self.shell.net.set_link(link);
+        }
         let seat = Seat::among(&paces, self.shell.net.id());
         self.own_state.send_modify(|state| *state = OwnState { progress, seat, ..*state });
         self.shell.reporter.set_spans_hosts(self.shell.net.has_met_other_host());
@@ -398,9 +411,7 @@ impl Node {
                 self.finished |= matches!(output, Output::Finished);
                 inputs.extend(self.shell.execute(output, &self.state)?);
             }
-            if let Some(command) = self.state.take_fit_command() {
-                self.shell.on_fit_command(command);
-            }
+            self.shell.take_commands(&mut self.state)?;
         }
         Ok(())
     }

@@ -23,7 +23,7 @@ use crate::{
         description::{about_absent_data, about_data, as_demonstration, run_info},
         error::NodeError,
         joining::network::endpoint::{is_restricted, requests, start_node},
-        peers::{capacity::Capacity, joiners::Joiners, other_runs::OtherRuns},
+        peers::{bundles::Bundles, capacity::Capacity, joiners::Joiners, other_runs::OtherRuns},
         persistence::Persistence,
         quick_fit::{self, Fitter},
         reporting::{Reporter, warning},
@@ -153,6 +153,7 @@ impl Node {
         let completion =
             Completion::new(inputs, random_starts, out.clone(), durability, blobs, gate, exits);
         let shell = Shell {
+            bundles: Bundles::default(),
             fitter: Fitter::new(context, &mut state),
             completion,
             other_runs: OtherRuns::new(spec.clone(), about),
@@ -280,6 +281,7 @@ fn first_state(me: NodeId, inputs: &Inputs, config: Config) -> State {
     };
     let mut state = State::with_plan(me, Role::Worker, run.spec.run_plan(), config, Time(0));
     state.queue_short_steps();
+    state.allow_whole_chapters();
     state.measure_link(branch_results_len(&run.spec.network));
     if shares_last_score(&run.spec, run.data.shape().test) {
         state.share_last_score();

@@ -2,6 +2,7 @@
 
 pub(super) mod announcement;
 pub(super) mod bulletins;
+pub(super) mod bundles;
 pub(super) mod capacity;
 pub(super) mod departure;
 pub(super) mod joiners;

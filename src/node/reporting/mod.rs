@@ -282,6 +282,19 @@ impl Reporter {
         }
     }
 
+    /// Counts a chapter of so many shards as if its branches had been trained one by one.
+    pub(super) fn whole_chapter(&mut self, chapter: u64, shards: usize, took: Duration) {
+        let plan = self.spec.run_plan();
+        let steps = plan.chapter_start(chapter)..plan.chapter_start(chapter + 1);
+        for shard in plan.model_shards().take(shards) {
+            let each = took / (shards * steps.clone().count()) as u32;
+            // Real loads count up from 1.
+            let load = u64::MAX - chapter;
+            steps.clone().for_each(|step| self.step(shard, load, step, each));
+            (0..plan.branches_of(chapter)).for_each(|_| self.chapter(shard));
+        }
+    }
+
     /// Notes the time of each activity, until the run is complete.
     pub(super) fn time(&mut self, spent: Vec<Duration>) {
         if !self.is_complete {

@@ -164,7 +164,7 @@ impl Arrival {
     }
 
     /// The verified pieces, as long as some are missing.
-    pub(super) fn unfinished(&self) -> Option<&dyn BlobSource> {
+    pub(crate) fn unfinished(&self) -> Option<&dyn BlobSource> {
         self.content.outcome.get().is_none().then_some(&*self.content.incoming)
     }
 

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use ffp2p_proto::{BlobRef, Hash, ShardId};
+use ffp2p_proto::{BlobRef, Checkpoint, Hash, ShardId};
 
 use crate::ff::{Fault, Shard};
 
@@ -46,6 +46,11 @@ pub(crate) enum Command {
         changes: Vec<Bytes>,
         are_means: bool,
     },
+    /// Train and merge all branches of a chapter.
+    Chapter {
+        chapter: u64,
+        starts: Vec<(Checkpoint, Bytes)>,
+    },
     Unload {
         shard: ShardId,
     },
@@ -61,6 +66,12 @@ pub(crate) struct BranchEnd {
     pub(crate) blob: Blob,
     /// The mean loss in millionths.
     pub(crate) loss_micro: u64,
+}
+
+impl BranchEnd {
+    pub(super) fn new(blob: Blob, loss: f64) -> Self {
+        Self { blob, loss_micro: (loss.max(0.0) * 1e6) as u64 }
+    }
 }
 
 /// The result of a merge.
@@ -97,6 +108,12 @@ pub(crate) enum Reply {
         shard: ShardId,
         step: u64,
         outcome: Result<Merged, Option<Hash>>,
+    },
+    /// The checkpoints at its end; none if it failed.
+    Chapter {
+        chapter: u64,
+        ends: Vec<BranchEnd>,
+        took: Duration,
     },
     /// The step is out of order, or an input does not belong to this run.
     Refused {

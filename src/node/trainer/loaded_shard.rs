@@ -87,7 +87,7 @@ impl Loaded {
             (State::Shard(state), None) => checkpoint::encode(state, spec, shard),
             (State::Feedback(table), _) => checkpoint::encode_table(table, spec),
         };
-        BranchEnd { blob: hashed(bytes), loss_micro: (mean.max(0.0) * 1e6) as u64 }
+        BranchEnd::new(hashed(bytes), mean)
     }
 }
 

@@ -7,6 +7,7 @@ mod input_cache;
 mod loaded_shard;
 mod merging;
 mod speed;
+mod whole_chapter;
 mod worker;
 
 use std::{

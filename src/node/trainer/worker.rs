@@ -22,6 +22,7 @@ use super::{
     loaded_shard::{Loaded, State, hashed, is_last_use},
     merging::{self, MergeError, Parts},
     speed::Speed,
+    whole_chapter::ChapterTrainer,
 };
 use crate::{
     ff::{Activations, Fault, LayerInput, Shard, ShardState, StepReport, encode},
@@ -70,6 +71,7 @@ pub(super) struct Worker<'a> {
     by_id: Vec<Shard>,
     shards: BTreeMap<ShardId, Loaded>,
     cache: InputCache,
+    whole: Option<ChapterTrainer>,
     speed: Speed,
     created: Instant,
     salt: u64,
@@ -97,6 +99,7 @@ impl<'a> Worker<'a> {
             shards,
             cache,
             salt,
+            whole: None,
             speed: Speed::default(),
             created: Instant::now(),
         }
@@ -167,7 +170,10 @@ impl<'a> Worker<'a> {
     }
 
     fn answer(&mut self, command: Command) -> Option<Reply> {
-        let trains = matches!(command, Command::Train { .. } | Command::Refresh { .. });
+        let trains = matches!(
+            command,
+            Command::Train { .. } | Command::Refresh { .. } | Command::Chapter { .. }
+        );
         self.gate.set_activity(if trains { Activity::Training } else { Activity::Merging });
         match command {
             Command::Load { shard, load, step, begin, checkpoint } => {
@@ -186,6 +192,19 @@ impl<'a> Worker<'a> {
             Command::Merge { shard, step, from, start, changes, are_means } => {
                 let parts = Parts { from, start: start.as_ref(), changes: &changes, are_means };
                 Some(self.merge(shard, step, parts))
+            }
+            Command::Chapter { chapter, starts } => {
+                let begin = Instant::now();
+                let Self { whole, schedule, speed, gate, .. } = self;
+                *whole = whole.take().or_else(|| ChapterTrainer::new(schedule));
+                let ends = whole
+                    .as_mut()
+                    .and_then(|whole| whole.train(schedule, chapter, &starts, speed, gate.pool()));
+                Some(Reply::Chapter {
+                    chapter,
+                    ends: ends.unwrap_or_default(),
+                    took: begin.elapsed(),
+                })
             }
             Command::Unload { shard } => {
                 self.shards.remove(&shard);

@@ -97,6 +97,7 @@ impl Receipts {
     /// Compares the shards that were recomputed.
     pub(super) fn compare(&self, made: &Recomputed) -> Comparison {
         let mut found = Comparison::default();
+        let has_branches = self.0.keys().any(|(part, _)| *part != Part::End);
         let mut has_false_branch = false;
         for ((part, shard), versions) in &self.0 {
             let shard = shard.index();
@@ -111,7 +112,10 @@ impl Receipts {
                 if right != Some(&receipt.hash) {
                     has_false_branch |= *part != Part::End;
                     found.wrong.push(*receipt);
-                } else if *part != Part::End || made.changes.is_empty() {
+                } else if *part != Part::End
+                    || made.changes.is_empty()
+                    || receipt.from != 0 && !has_branches
+                {
                     found.right.insert(receipt.by);
                 }
             }

@@ -9,6 +9,7 @@ mod merges;
 mod shard;
 mod trainer;
 mod unread;
+pub(crate) mod whole_chapters;
 
 #[cfg(test)]
 mod tests;

@@ -38,7 +38,9 @@ impl Known {
     /// Whether `task` has an owner that can be expected to do it.
     pub(crate) fn is_taken(&self, task: Task) -> bool {
         match self.leases.owner(task) {
-            Some(owner) if owner == self.me => self.own.jobs.jobs.contains_key(&task),
+            Some(owner) if owner == self.me => {
+                self.own.has_whole_chapter || self.own.jobs.jobs.contains_key(&task)
+            }
             Some(owner) => self.standing(owner).gets_work(),
             None => false,
         }

@@ -284,8 +284,16 @@ impl Known {
         self.own.expected_branch_bytes = bytes;
     }
 
+    pub(crate) fn set_downloading(&mut self, is_downloading: bool) {
+        self.own.is_downloading = is_downloading;
+    }
+
     pub(crate) fn publish_link_test(&mut self, is_running: bool) {
         self.own.is_testing_link = is_running;
+    }
+
+    pub(crate) fn publish_whole_chapter(&mut self, is_busy: bool) {
+        self.own.has_whole_chapter = is_busy;
     }
 
     pub(crate) fn publish_backup(&mut self, backup: Option<Task>) {

@@ -112,10 +112,14 @@ pub(crate) struct Own {
     /// Bytes per ms.
     pub(crate) link: Option<u64>,
     pub(crate) is_testing_link: bool,
+    /// Whether its data set is still arriving.
+    pub(crate) is_downloading: bool,
     /// The size of a branch's results, for as long as none is known.
     pub(crate) expected_branch_bytes: u64,
     /// Another peer's branch that it trains too.
     pub(crate) backup: Option<Task>,
+    /// Whether the trainer has the first open chapter as a whole.
+    pub(crate) has_whole_chapter: bool,
     /// When it was asked to leave.
     pub(crate) leaving: Option<Time>,
     pub(crate) paused: bool,

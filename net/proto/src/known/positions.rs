@@ -26,7 +26,12 @@ impl Known {
         let own = self.leases.of(self.me).filter_map(|lease| lease.task.shard());
         let shards = own.map(|shard| (shard, self.position(shard)));
         let branches = self.own.jobs().filter(|job| job.task.shard().is_none());
-        shards.chain(branches.map(|job| (job.shard, job.done))).collect()
+        let whole = self
+            .plan
+            .shards()
+            .filter(|_| self.own.has_whole_chapter)
+            .map(|shard| (shard, self.start(shard)));
+        shards.chain(branches.map(|job| (job.shard, job.done))).chain(whole).collect()
     }
 
     pub(crate) fn holds(&self, shard: ShardId, step: u64) -> bool {

@@ -73,7 +73,7 @@ impl Known {
         let held =
             self.checkpoints.at(shard, step).filter(|entry| entry.holders.contains(&self.me));
         let before = held.map(|entry| entry.checkpoint.blob.hash);
-        if !self.plan.merges(shard) {
+        if !self.plan.merges(shard) || checkpoint.from != 0 && checkpoint.by == self.me {
             self.note_training(self.plan.chapter_ending(step), out);
         }
         let learned = self.checkpoints.learn_own(checkpoint, self.me);
@@ -206,7 +206,10 @@ impl Known {
                     out.signal(Signal::Disputed(chapter, self.me));
                 }
                 self.corrections.saw(&checkpoint);
-                if !self.plan.merges(shard) || self.is_relayed_merge(&checkpoint, holder) {
+                if !self.plan.merges(shard)
+                    || checkpoint.from != 0
+                    || self.is_relayed_merge(&checkpoint, holder)
+                {
                     self.note_result(by, holder, shard, chapter, out);
                 }
                 let is_model = self.plan.feedback_shard() != Some(shard);

@@ -22,7 +22,7 @@ pub(crate) fn may_stop(known: &Known, done: bool) -> bool {
     }
 }
 
-/// The time that peers need to fetch the quick model from this one. On a weak link they begin only at the end.
+/// The time that peers need to fetch the quick model from this one. On a weak link they may still lack it at the end.
 fn quick_model_ms(known: &Known) -> u64 {
     const MAX_MS: u64 = 120_000;
     let size =
@@ -41,6 +41,9 @@ pub(crate) fn nobody_waits(known: &Known) -> bool {
 
 /// Whether leaving now loses nothing that somebody here would miss.
 fn may_leave(known: &Known) -> bool {
+    if known.own().has_whole_chapter {
+        return false;
+    }
     if known.keepers().next().is_none() {
         return true;
     }

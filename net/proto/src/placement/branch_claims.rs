@@ -70,7 +70,7 @@ impl BranchClaims {
     }
 }
 
-fn lease(known: &Known, task: Task) -> Lease {
+pub(crate) fn lease(known: &Known, task: Task) -> Lease {
     let from = known.plan().chapter_start(task.in_chapter().unwrap_or(0));
     Lease { task, term: known.leases().next_term(task), owner: known.me(), from }
 }

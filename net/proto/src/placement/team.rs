@@ -19,6 +19,19 @@ const ENTRY_LEAD_PERCENT: u64 = 25;
 const MOVE_MS_PER_PERCENT: u64 = 50;
 const MAX_MOVE_LEAD_PERCENT: u64 = 75;
 
+/// The messages, fetches and waiting that a team spends on each result of a branch, however small that is, ms.
+const RESULT_MS: u64 = 3;
+/// For this long after its listening, a newcomer takes part regardless. Peers verify each other by those results.
+const INTRODUCTION_MS: u64 = 1_000;
+
+/// What a chapter costs a team besides training and transfers.
+fn overhead(known: &Known) -> u64 {
+    let ages = known.workers().map(|(_, worker)| known.now().since(worker.since));
+    let is_settled = ages.min() >= Some(known.config().listen_ms.saturating_add(INTRODUCTION_MS));
+    let results = known.plan().shard_count() as u64 * u64::from(known.plan().branches);
+    if is_settled && known.own().link.is_some() { time(RESULT_MS * results, 1) } else { 0 }
+}
+
 /// The bytes of a branch's results. Shards without a result yet count as the mean of the others.
 fn branch_bytes(known: &Known) -> u64 {
     let size = |shard| {
@@ -72,7 +85,7 @@ fn best_count(known: &Known, all: &[Candidate], chapter_times: &[u64]) -> usize 
 }
 
 /// Whether `id` has a lease, or has made the latest result of a shard. A backup does that without a lease.
-fn is_training(known: &Known, id: NodeId) -> bool {
+pub(crate) fn is_training(known: &Known, id: NodeId) -> bool {
     let mut latest =
         known.plan().model_shards().filter_map(|shard| known.checkpoints().latest(shard));
     known.leases().of(id).next().is_some() || latest.any(|entry| entry.checkpoint.by == id)
@@ -108,6 +121,19 @@ pub(crate) fn is_in_team(known: &Known) -> bool {
     Team::new(known, &Candidates::of(known).list).has(known.me())
 }
 
+/// The time of a chapter's steps on this peer, once its speed is known.
+pub(crate) fn chapter_ms(known: &Known) -> Option<u64> {
+    chapter_work(known.plan()).checked_div(known.own().speed)
+}
+
+pub(crate) fn trains_alone(known: &Known) -> bool {
+    let team = Team::new(known, &Candidates::of(known).list);
+    known.plan().is_by_chapter()
+        && !known.plan().is_private()
+        && team.members.len() == 1
+        && team.has(known.me())
+}
+
 /// The candidates, and those of them that should take branches.
 pub(super) struct Team {
     all: Vec<Candidate>,
@@ -122,7 +148,9 @@ impl Team {
         let (all, times) = with_transfers(known, candidates);
         let chapter_times = chapter_times(plan, &times);
         let count = best_count(known, &all, &chapter_times);
-        let together = chapter_times[..count].last().copied().unwrap_or(u64::MAX);
+        let together = chapter_times[..count]
+            .last()
+            .map_or(u64::MAX, |time| time.saturating_add(overhead(known)));
         let work = chapter_work(plan);
         let members = match best_alone(known, candidates, count > 1) {
             Some(alone)

@@ -1,7 +1,7 @@
 //! Replicas for a peer that takes no work, and cannot follow every chapter: its link is weak, or chapters are very short.
 
 use crate::known::Known;
-use crate::placement::team::is_in_team;
+use crate::placement::team::{is_in_team, is_training};
 use crate::{ShardId, Time};
 
 /// A peer falls behind if this many chapters pass while it fetches the model, or between two heartbeats.
@@ -38,16 +38,12 @@ fn falls_behind(known: &Known, chapter_ms: u64) -> bool {
     let plan = known.plan();
     let copy_ms = || known.catch_up_ms(known.me()).max(known.heartbeat_interval_ms());
     // When nobody trains, the latest step stays, and is the one to have.
-    let is_training = || {
-        known
-            .workers()
-            .any(|(id, worker)| !worker.leaving && known.leases().of(id).next().is_some())
-    };
+    let goes_on = || known.workers().any(|(id, _)| is_training(known, id));
     plan.is_by_chapter()
         && !plan.is_private()
         && known.own().jobs().next().is_none()
         && !known.open_chapters().is_empty()
         && chapter_ms < copy_ms() / CHAPTERS
-        && is_training()
+        && goes_on()
         && !is_in_team(known)
 }

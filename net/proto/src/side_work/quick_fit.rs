@@ -15,10 +15,13 @@ use crate::known::own::FitView;
 use crate::outbox::Outbox;
 use crate::recent::{Backoff, Recent};
 use crate::turn::place;
-use crate::{BlobRef, Hash, Heartbeat, NodeId, Role};
+use crate::{BlobRef, Hash, Heartbeat, NodeId, Role, Time};
 
-/// A file that takes longer to fetch gets only one replica until the training is over, ms.
+/// A file that takes longer to fetch is copied by one peer at a time until the training is over, ms.
 const SLOW_FETCH_MS: u64 = 2_000;
+
+/// A shorter lack of holders may be a gap in the link, and is not reported, ms.
+const STRANDED_MS: u64 = 10_000;
 
 /// What the shell is to do. It answers the first two with [`State::on_fit`](crate::State::on_fit).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -62,6 +65,7 @@ pub(crate) struct QuickFit {
     /// The command that the shell has not answered, and the one that it has not taken.
     under_way: Option<FitCommand>,
     command: Option<FitCommand>,
+    stranded_since: Option<Time>,
     has_reported: bool,
 }
 
@@ -77,6 +81,7 @@ impl QuickFit {
             source: None,
             under_way: None,
             command: None,
+            stranded_since: None,
             has_reported: false,
         }
     }
@@ -104,9 +109,7 @@ impl QuickFit {
         }
         let inputs = self.holders(self.inputs, known);
         let needs_inputs = must_compute
-            || is_missing
-                && known.takes_work()
-                && is_copier(self.inputs, &inputs, known.config().replicas, known);
+            || is_missing && known.takes_work() && is_copier(self.inputs, &inputs, 1, known);
         let result = || {
             let blob = offer.filter(|offer| Some(*offer) != self.files.result)?;
             let holders = self.holders(blob, known);
@@ -116,12 +119,12 @@ impl QuickFit {
             .source(self.inputs, &inputs)
             .filter(|_| needs_inputs && self.files.inputs.is_none());
         self.source = self.source.or(lacked).or_else(result);
-        let is_stranded = is_missing
-            && inputs.is_empty()
-            && self.files.inputs.is_none()
-            && is_trained(known)
-            && !known.only_listens();
-        if is_stranded && !std::mem::replace(&mut self.has_reported, true) {
+        let is_stranded =
+            is_missing && inputs.is_empty() && self.files.inputs.is_none() && is_trained(known);
+        self.stranded_since = is_stranded.then(|| self.stranded_since.unwrap_or(known.now()));
+        if self.stranded_since.is_some_and(|since| known.now().since(since) >= STRANDED_MS)
+            && !std::mem::replace(&mut self.has_reported, true)
+        {
             self.command = Some(FitCommand::ReportMissing);
         }
     }
@@ -244,16 +247,20 @@ fn is_trained(known: &Known) -> bool {
     plan.model_shards().all(|shard| known.checkpoints().at(shard, plan.steps).is_some())
 }
 
-/// Whether this peer should fetch a file now, of which a good link would carry so many `replicas`.
+/// Whether this peer should fetch a file now, which is to have so many `replicas`.
 fn is_copier(file: BlobRef, holders: &BTreeSet<NodeId>, replicas: usize, known: &Known) -> bool {
     if !known.takes_work() || is_trained(known) {
         return true;
     }
+    // Without all photos it could not finish the run anyway, and they need the link.
+    if known.own().is_downloading {
+        return false;
+    }
     let is_slow = known.own().link.is_some_and(|link| file.size / link > SLOW_FETCH_MS);
-    let wanted = if is_slow { 1 } else { replicas };
     let staying = known.keepers().filter(|(id, _)| holders.contains(id)).count();
     let lacking = known.workers().map(|(id, _)| id).filter(|id| !holders.contains(id));
-    !known.only_listens() && staying + (place(known.me(), lacking) as usize) <= wanted
+    let before = place(known.me(), lacking) as usize;
+    !known.only_listens() && staying + before <= replicas && (before == 0 || !is_slow)
 }
 
 #[cfg(test)]

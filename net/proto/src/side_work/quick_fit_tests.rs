@@ -138,15 +138,19 @@ fn nonsense_and_withheld_files_do_not_keep_the_true_result_away() {
 }
 
 #[test]
-fn a_weak_link_carries_one_replica_until_the_training_is_over() {
+fn a_weak_link_carries_the_photos_first_and_then_one_copy_at_a_time() {
     let large = BlobRef { size: 4 << 20, ..blob("true") };
     let files = FitFiles { result: Some(large), ..made("true") };
     let mut peer = Peer::new(0, 0);
     peer.scene.known.set_link(Some(400));
     peer.hear(A, files, 0);
-    peer.hear(B, files, 0);
+    let before = NodeId([0; 32]);
+    peer.hear(before, FitFiles::default(), 0);
     assert_eq!(peer.run().result, None);
-    peer.end_training();
+    peer.hear(before, files, 0);
+    peer.scene.known.set_downloading(true);
+    assert_eq!(peer.run().result, None);
+    peer.scene.known.set_downloading(false);
     assert_eq!(peer.run().result, Some(large));
 }
 
@@ -154,7 +158,8 @@ fn a_weak_link_carries_one_replica_until_the_training_is_over() {
 fn a_peer_without_any_source_says_so_once() {
     let mut peer = Peer::new(1, 0);
     peer.end_training();
-    for command in [Some(FitCommand::ReportMissing), None] {
+    for command in [None, Some(FitCommand::ReportMissing), None] {
+        peer.scene.wait(STRANDED_MS);
         assert!(peer.settle().is_open);
         assert_eq!(peer.fit.take_command(), command);
     }

@@ -2,7 +2,7 @@
 
 use super::State;
 use crate::side_work::quick_fit::{FitCommand, FitNews, QuickFit};
-use crate::{BlobRef, Hash, NodeId};
+use crate::{BlobRef, Hash, NodeId, WholeChapter};
 
 impl State {
     /// Whether every peer that wants the model has it.
@@ -95,6 +95,35 @@ impl State {
     #[doc(hidden)]
     pub fn has_fit_files(&self, peer: NodeId) -> bool {
         self.quick_fit.is_none() || self.known.fit_files_of(peer).suffice()
+    }
+
+    /// Whether this peer's data set is still arriving.
+    #[doc(hidden)]
+    pub fn set_downloading(&mut self, is_downloading: bool) {
+        self.known.set_downloading(is_downloading);
+    }
+
+    /// Whether this peer trains alone, so that no other waits for the news of each result.
+    #[doc(hidden)]
+    pub fn trains_alone(&self) -> bool {
+        crate::placement::team::trains_alone(&self.known)
+    }
+
+    /// From now on the shell calls [`Self::take_whole_chapter`] after each input.
+    #[doc(hidden)]
+    pub fn allow_whole_chapters(&mut self) {
+        self.whole_chapters.enable();
+    }
+
+    #[doc(hidden)]
+    pub fn take_whole_chapter(&mut self) -> Option<WholeChapter> {
+        self.whole_chapters.take()
+    }
+
+    /// Each shard's checkpoint, which is in the store, with its mean loss in millionths; none after a failure. A wakeup must follow.
+    #[doc(hidden)]
+    pub fn on_whole_chapter(&mut self, ends: &[(BlobRef, u64)]) {
+        self.whole_chapters.trained(ends, &self.known, &mut self.out);
     }
 
     /// The peer whose work this one waits for, if it has nothing to train.

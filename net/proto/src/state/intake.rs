@@ -329,6 +329,7 @@ impl State {
     fn on_lost(&mut self, hash: Hash) {
         let Self { known, out, .. } = self;
         self.jobs.lost(hash, known, out);
+        self.whole_chapters.lost(hash, out);
         self.announcer.lost(hash, out);
         known.lose_change(hash, known.me(), out);
         let steps = known.lost(hash, out);

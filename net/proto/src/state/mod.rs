@@ -11,6 +11,7 @@ use crate::flow::announcements::Announcer;
 use crate::flow::flow_control::FlowControl;
 use crate::flow::starvation::Starvation;
 use crate::jobs::Jobs;
+use crate::jobs::whole_chapters::WholeChapters;
 use crate::known::Known;
 use crate::lifecycle::completion::Completion;
 use crate::lifecycle::shutdown::may_stop;
@@ -31,6 +32,7 @@ pub struct State {
     known: Known,
     placement: Placer,
     jobs: Jobs,
+    whole_chapters: WholeChapters,
     starvation: Starvation,
     flow_control: FlowControl,
     announcer: Announcer,
@@ -64,6 +66,7 @@ impl State {
             known: Known::new(me, role, plan, config, now),
             placement: Placer::default(),
             jobs: Jobs::default(),
+            whole_chapters: WholeChapters::default(),
             starvation: Starvation::default(),
             flow_control: FlowControl::default(),
             announcer: Announcer::default(),
@@ -119,9 +122,12 @@ impl State {
                 Message::Request { .. } | Message::Announce(_) | Message::Corrected(_)
             );
         }
-        // Only its own job reads a step inside a branch.
+        // Only its own job reads a load or a step inside a branch.
         !(self.known.plan().is_by_chapter()
-            && matches!(input, Input::Trained { checkpoint: None, .. }))
+            && matches!(
+                input,
+                Input::Trained { checkpoint: None, .. } | Input::Loaded { ok: true, .. }
+            ))
     }
 
     /// When `handle(Input::Wakeup, …)` must be called next, at the latest.
@@ -150,19 +156,7 @@ impl State {
             self.timers.beat_now(self.known.now());
         }
         self.known.update();
-        if self.known.plan().is_by_chapter() {
-            self.jobs.follow(&self.known, &mut self.out);
-            self.absorb();
-        }
-        self.placement.settle(&self.known, &mut self.out);
-        self.known.publish_backup(self.placement.backup());
-        self.known.publish_moves(self.placement.view());
-        self.absorb();
-        self.starvation.settle(&self.known, &mut self.out);
-        self.known.publish_starving(self.starvation.view(&self.known));
-        self.absorb();
-        self.jobs.settle(&self.known, &mut self.out);
-        self.absorb();
+        self.settle_training();
         checkpoint_eviction::settle(&self.known, &mut self.out);
         self.absorb();
         self.flow_control.settle(&self.known, &mut self.out);
@@ -187,6 +181,30 @@ impl State {
         self.completion.settle(&self.known, &mut self.out);
         self.absorb();
         self.finish();
+    }
+
+    fn settle_training(&mut self) {
+        if self.whole_chapters.settle(&self.known, &mut self.out) {
+            self.jobs.roll_back(0, &mut self.out);
+            self.absorb();
+        }
+        self.known.publish_whole_chapter(self.whole_chapters.is_busy());
+        if self.whole_chapters.is_busy() {
+            return;
+        }
+        if self.known.plan().is_by_chapter() {
+            self.jobs.follow(&self.known, &mut self.out);
+            self.absorb();
+        }
+        self.placement.settle(&self.known, &mut self.out);
+        self.known.publish_backup(self.placement.backup());
+        self.known.publish_moves(self.placement.view());
+        self.absorb();
+        self.starvation.settle(&self.known, &mut self.out);
+        self.known.publish_starving(self.starvation.view(&self.known));
+        self.absorb();
+        self.jobs.settle(&self.known, &mut self.out);
+        self.absorb();
     }
 
     fn settle_fit(&mut self) {

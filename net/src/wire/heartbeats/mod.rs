@@ -7,6 +7,8 @@ use std::collections::BTreeMap;
 use ffp2p_proto::{Change, Checkpoint, Heartbeat, Lease, MAX_LIST, Message, NodeId};
 use serde::{Deserialize, Serialize};
 
+/// Messages in one [bundle](crate::Handle::broadcast_bundle).
+pub const MAX_BUNDLE: usize = 48;
 /// Short heartbeats between two full ones.
 const MAX_SHORT: u32 = 11;
 /// The senders whose full heartbeats are kept. The one that was renewed longest ago gives way.
@@ -16,6 +18,8 @@ const MAX_SENDERS: usize = 256;
 pub(crate) enum Broadcast {
     Full(Message),
     Short(ShortHeartbeat),
+    /// Small messages under one signature.
+    Bundle(Vec<Message>),
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -58,6 +62,9 @@ impl Broadcast {
     pub(crate) fn is_bounded(&self) -> bool {
         match self {
             Self::Full(message) => message.is_bounded(),
+            Self::Bundle(messages) => {
+                messages.len() <= MAX_BUNDLE && messages.iter().all(Message::is_bounded)
+            }
             Self::Short(ShortHeartbeat { leases, held, changes, rest, .. }) => {
                 leases.len().max(held.len()).max(changes.len()) <= MAX_LIST
                     && Message::Heartbeat(rest.clone()).is_bounded()
@@ -116,17 +123,21 @@ impl Heartbeats {
         self.sent = None;
     }
 
-    pub(crate) fn unpack(&mut self, from: NodeId, broadcast: Broadcast) -> Message {
+    pub(crate) fn unpack(&mut self, from: NodeId, broadcast: Broadcast) -> Vec<Message> {
         match broadcast {
+            Broadcast::Bundle(messages) => messages,
             Broadcast::Full(message) => {
                 if let Message::Heartbeat(heartbeat) = &message {
                     self.keep(from, heartbeat.clone());
                 }
-                message
+                vec![message]
             }
             // An empty list tells nothing, except that its sender is there.
             Broadcast::Short(short) => {
-                self.complete(from, short).map_or(Message::Leases(Vec::new()), Message::Heartbeat)
+                vec![
+                    self.complete(from, short)
+                        .map_or(Message::Leases(Vec::new()), Message::Heartbeat),
+                ]
             }
         }
     }
@@ -179,7 +190,7 @@ mod tests {
             let bytes = encode_broadcast(0, &sender.pack(heartbeat(seq), seq / 50)).unwrap();
             assert_eq!(
                 receiver.unpack(SENDER, decode_broadcast(&bytes).unwrap().1),
-                heartbeat(seq)
+                [heartbeat(seq)]
             );
             sent += bytes.len();
             plain += encode_broadcast(0, &Broadcast::Full(heartbeat(seq))).unwrap().len();
@@ -194,7 +205,7 @@ mod tests {
         for seq in 1..30 {
             let expected =
                 if seq <= MAX_SHORT.into() { Message::Leases(Vec::new()) } else { heartbeat(seq) };
-            assert_eq!(receiver.unpack(SENDER, sender.pack(heartbeat(seq), 0)), expected);
+            assert_eq!(receiver.unpack(SENDER, sender.pack(heartbeat(seq), 0)), [expected]);
         }
     }
 }

@@ -230,6 +230,4 @@ mod tests {
     fn a_tie_on_few_photos_goes_to_a_whole_tuning_unless_the_quick_model_is_flawless() {
         assert_eq!([margin(8, 6, 6), margin(8, 8, 6), margin(8, 6, 1)], [Some(1), None, None]);
     }
-
-    
 }

@@ -88,7 +88,10 @@ impl Known {
                 .at(chapter, shard, Some(branch))
                 .is_some_and(|entry| entry.change.by == holder)
         };
-        let has_trained = !self.plan.merged || (0..self.plan.branches_of(chapter)).any(made_branch);
+        let is_whole = checkpoint.from != 0
+            && self.plan.tasks_of(chapter).all(|task| self.leases.owner(task) == Some(holder));
+        let has_trained =
+            !self.plan.merged || is_whole || (0..self.plan.branches_of(chapter)).any(made_branch);
         is_owner && has_trained && self.can_undo(holder, shard, chapter)
     }
 
