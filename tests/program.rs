@@ -49,6 +49,7 @@ mod nodes {
     mod adapters;
     mod encoders;
     mod kills;
+    mod late_fit;
     mod pausing;
     mod peers;
     mod same_bytes;

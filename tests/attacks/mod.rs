@@ -249,6 +249,43 @@ async fn the_largest_numbers() {
     .await;
 }
 
+/// Claims to fit a quick model for ever, and to hold its files.
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "long: run by .ci/run"]
+async fn side_work_that_never_ends() {
+    withstand(SOME, |attacker, _| {
+        let blob = BlobRef { hash: Hash([7; 32]), size: u64::MAX };
+        let file = |step| Checkpoint {
+            shard: ShardId(u16::MAX - 1),
+            step,
+            blob,
+            by: attacker.id(),
+            loss_micro: 0,
+            basis: 0,
+            from: 0,
+        };
+        let held = (0..4).map(file).collect();
+        let beat = Heartbeat { evaluating: u64::MAX - 1, held, ..attacker.beat() };
+        attacker.say(Message::Heartbeat(beat));
+    })
+    .await;
+}
+
+/// Leases a chapter, and announces false ends as if it had trained it whole.
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "long: run by .ci/run"]
+async fn a_false_whole_chapter() {
+    withstand(SOME, |attacker, heard| {
+        let Some(chapter) = attacker::chapter_in(heard).map(|chapter| chapter + 2) else { return };
+        attacker.lease_chapter(chapter);
+        let ends = attacker.states(attacker.plan.chapter_start(chapter + 1), |_| ());
+        attacker.say(Message::Checkpoints(
+            ends.into_iter().map(|end| Checkpoint { from: 1, ..end }).collect(),
+        ));
+    })
+    .await;
+}
+
 /// Says that true chapters are false.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "long: run by .ci/run"]

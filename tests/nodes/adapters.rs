@@ -11,7 +11,7 @@ use crate::{
     support::{Node, Outcome, events, grey_png, said, says},
 };
 
-const SMALL: &str =
+pub(super) const SMALL: &str =
     "--json --data=folder:pets --tune --features=net.safetensors --image-size=42 --batch-size=4";
 
 fn shape_of(name: &str) -> Vec<usize> {
@@ -28,7 +28,7 @@ fn shape_of(name: &str) -> Vec<usize> {
     listed.map_or(vec![384; 1 + usize::from(is_square)], |(_, shape)| shape.to_vec())
 }
 
-fn weights_and_photos() -> tempfile::TempDir {
+pub(crate) fn weights_and_photos() -> tempfile::TempDir {
     let folder = tempfile::tempdir().unwrap();
     let mut stream = Key::new(1, Purpose::Data).stream();
     let values: Vec<u8> =
@@ -44,7 +44,7 @@ fn weights_and_photos() -> tempfile::TempDir {
     folder
 }
 
-fn run(folder: &Path, machine: &str, line: &str) -> Outcome {
+pub(super) fn run(folder: &Path, machine: &str, line: &str) -> Outcome {
     said(on(folder, machine, &Vec::from_iter(line.split(' '))))
 }
 
@@ -53,7 +53,7 @@ pub(super) fn last(outcome: &Outcome, name: &str) -> Value {
     events(&outcome.out).into_iter().rfind(|event| event["event"] == name).unwrap()
 }
 
-fn join(folder: &Path, machine: &str, flags: &str) -> Node {
+pub(super) fn join(folder: &Path, machine: &str, flags: &str) -> Node {
     let line = format!("join --no-mdns --threads=1 {flags}");
     Node::start(on(folder, machine, &Vec::from_iter(line.split(' '))))
 }

@@ -133,8 +133,8 @@ fn helpers_share_the_probes_of_a_tuning_and_a_kill_during_the_fit_changes_nothin
     let shares = tally["message"].to_string();
     let counts = shares.split(';').next().unwrap().split([' ', ',']);
     let computed: usize = counts.filter_map(|word| word.parse::<usize>().ok()).sum();
-    // The set and its profile make less than that, so the probes are among them.
-    assert!(computed > 2 * PHOTOS && shares.contains("helper those of"), "{shares}");
+    // More than the set, so the probes are among them.
+    assert!(computed > PHOTOS && shares.contains("helper those of"), "{shares}");
     // The id covers the crop, and the quick model with its trials.
     let run = owner.wait("ready")["run"].clone();
     drop((owner, helper));

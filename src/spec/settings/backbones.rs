@@ -87,6 +87,11 @@ pub(crate) fn native_side(pretrained: Pretrained) -> Option<usize> {
     pretrained.described().map(|encoder| nearest_side(pretrained, encoder.side.into()))
 }
 
+/// The multiply-accumulates of a photo's features.
+pub(crate) fn photo_macs(id: &BackboneId) -> u64 {
+    id.networks().map(|network| pretrained_of(&network).macs(network.frame().side())).sum()
+}
+
 /// The number of features that a backbone gives for a photo.
 pub(crate) fn feature_count(backbone: &BackboneId) -> usize {
     let count = |network: BackboneId| match network.is_last_stage_only() {

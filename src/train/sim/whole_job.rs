@@ -1,4 +1,4 @@
-//! Adds to the forecast of a run what comes before it: the quick model of a tuning, and the helpers' downloads.
+//! Adds to the forecast of a run what comes with it: the features of photos, the quick model of a tuning, and the helpers' downloads.
 //!
 //! This part is arithmetic, not simulated. It leaves out the time to decode the files.
 
@@ -10,8 +10,8 @@ use super::{Prediction, Simulation};
 use crate::{
     backbone::{blob_of, compact_blob},
     data::{BackboneId, Data, SampleKind},
-    model::OodDetector,
-    spec::{Run, feature_count, pretrained_of},
+    model::{OodDetector, baseline_file},
+    spec::{Run, feature_count, photo_macs},
 };
 
 /// The trials and the fit of the quick model, in GFLOP for each feature of each training photo.
@@ -19,18 +19,28 @@ const FIT_GFLOP: f64 = 1.8e-4;
 /// Pieces of a set that are compressed, to estimate the rest.
 const SAMPLED_PIECES: usize = 4;
 
-/// The work before a run in GFLOP, and the bytes that each helper fetches.
+/// What is left of a photo after compression, if it cannot be sampled.
+const USUAL_COMPRESSION: f64 = 0.5;
+/// Heartbeats, polling and their packets, in bytes per second and helper. A full link slows them down too.
+const CHATTER: f64 = 20e3;
+const MAX_CHATTER_SHARE: f64 = 0.5;
+
+/// The work besides a run in GFLOP, and the bytes that helpers fetch.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Start {
-    /// What helpers share once they have the weights.
-    shared: f64,
-    serial: f64,
+    /// Helpers share them once they have the weights.
+    features: f64,
+    /// The traffic if helpers computed all of them.
+    feature_bytes: f64,
+    /// The quick model's fit and the profile, on the first machine.
+    fit: f64,
+    is_fit_late: bool,
+    /// Each helper fetches these three.
     weights: f64,
     data: f64,
+    quick_model: f64,
     /// Whether helpers train while the data arrive.
     is_streamed: bool,
-    /// It exists only when the run begins.
-    quick_model: f64,
 }
 
 /// Seconds from the command to the model.
@@ -69,30 +79,29 @@ impl Start {
     pub(crate) fn new(run: &Run, simulation: &Simulation) -> Self {
         let spec = &run.spec;
         let size = |id: BackboneId| compact_blob(&id).unwrap_or(blob_of(&id)).size as f64;
-        let data = sent_bytes(&run.data);
-        let is_streamed = run.data.sample_kind() == SampleKind::Photos;
-        let Some(baseline) = spec.baseline() else {
-            let start = run.start.as_ref().map_or(0, |start| start.file.len()) as f64;
-            let weights = spec.frozen_weights().cloned().map_or(start, size);
-            return Self { weights, data, is_streamed, ..Self::default() };
+        let initial = run.start.as_ref().map_or(0, |start| start.file.len()) as f64;
+        let plain = Self {
+            weights: spec.frozen_weights().cloned().map_or(initial, size),
+            data: sent_bytes(&run.data),
+            is_streamed: run.data.sample_kind() == SampleKind::Photos,
+            ..Self::default()
         };
-        let pass = simulation.costs.scoring(&spec.network, 1);
-        let photos = f64::from(simulation.train_samples) + f64::from(simulation.test_samples);
-        let profiled = OodDetector::MAX_COMPUTED_PHOTOS.min(simulation.train_samples as usize);
-        let scale = OodDetector::SIDE.pow(2) as f64 / spec.form.height.pow(2) as f64;
-        let macs: u64 =
-            baseline.backbone.networks().map(|id| pretrained_of(&id).macs(id.frame().side())).sum();
-        let tuned_macs =
-            spec.network.layers.pretrained().map_or(macs, |tuned| tuned.macs(spec.form.height));
+        let Some(backbone) = spec.quick_backbone() else { return plain };
+        let gflop = |id: &BackboneId| 2e-9 * photo_macs(id) as f64;
+        let learnt = f64::from(simulation.train_samples);
+        let photos = learnt + f64::from(simulation.test_samples);
+        let width = feature_count(backbone) as f64;
+        let profiled = learnt.min(OodDetector::MAX_COMPUTED_PHOTOS as f64);
         Self {
-            is_streamed,
-            quick_model: baseline.file.size() as f64,
-            shared: pass * (macs as f64 / tuned_macs as f64 * photos + scale * profiled as f64),
-            serial: FIT_GFLOP
-                * feature_count(&baseline.backbone) as f64
-                * f64::from(simulation.train_samples),
-            weights: baseline.backbone.networks().map(size).sum(),
-            data,
+            features: photos * gflop(backbone),
+            feature_bytes: photos * (USUAL_COMPRESSION * backbone.frame().values() as f64 + width),
+            fit: spec
+                .frozen_weights()
+                .map_or(0.0, |frozen| FIT_GFLOP * width * learnt + profiled * gflop(frozen)),
+            is_fit_late: spec.late_fit_inputs().is_some(),
+            weights: backbone.networks().map(size).sum(),
+            quick_model: baseline_file(spec).map_or(0, |file| file.len()) as f64,
+            ..plain
         }
     }
 
@@ -103,21 +112,34 @@ impl Start {
     pub(crate) fn before(self, run: &Prediction, simulation: &Simulation) -> WholeJob {
         let first = simulation.gflops[0];
         let all: f64 = simulation.gflops.iter().cycle().take(run.nodes).sum();
+        let helpers = (run.nodes - 1) as f64;
+        let link = 1e3 * simulation.link.bytes_per_ms();
+        let free_link = link - (CHATTER * helpers).min(MAX_CHATTER_SHARE * link);
         // They all leave the first machine, or take turns on the medium.
-        let sending =
-            |bytes: f64| bytes * (run.nodes - 1) as f64 / simulation.link.bytes_per_ms() / 1e3;
-        let unaided = sending(self.weights).min(self.shared / first);
-        let begins = unaided + (self.shared - unaided * first) / all + self.serial / first;
-        // Until the helpers can begin, the first machine trains alone.
-        let awaited = self.weights + if self.is_streamed { 0.0 } else { self.data };
-        let late = ((sending(awaited) - begins).max(0.0) + sending(self.quick_model))
-            .min(run.alone_seconds);
-        let arrived =
-            sending(self.weights + self.data + self.quick_model).min(begins + run.alone_seconds);
-        let left = 1.0 - late / run.alone_seconds;
+        let sending = |bytes: f64| bytes * helpers / free_link;
+
+        let unaided = sending(self.weights).min(self.features / first);
+        // Computing and fetching overlap only in part.
+        let help = 1.0
+            / (1.0 / (all - first)).hypot(self.feature_bytes / free_link / self.features.max(1.0));
+        let audited = simulation.config.audit_percent.min(100) as f64 / 100.0;
+        let features =
+            unaided + (self.features - unaided * first) / (first + help * (1.0 - audited));
+        let late_fit = if self.is_fit_late { self.fit } else { 0.0 };
+        let begins = features + (self.fit - late_fit) / first;
+
+        // Downloads hold the helpers up as far as training needs the same link. Meanwhile the first machine works alone.
+        let run_bytes = 1e6 * run.megabytes * simulation.spec.epochs as f64 * run.busy as f64 / 2.0;
+        let contended =
+            if self.is_streamed { (run_bytes / link / run.together_seconds).min(1.0) } else { 1.0 };
+        let downloads =
+            sending(self.weights) - unaided + contended * sending(self.data + self.quick_model);
+        let rest_alone = late_fit / first + run.alone_seconds;
+        let lonely = downloads.min(rest_alone);
+        let rest = lonely + (rest_alone - lonely) / run.speed_up();
         WholeJob {
-            alone: (self.shared + self.serial) / first + run.alone_seconds,
-            together: arrived.max(begins + late + left * run.together_seconds),
+            alone: (self.features + self.fit) / first + run.alone_seconds,
+            together: begins + rest.max(sending(self.data).min(rest_alone)),
         }
     }
 }
@@ -140,8 +162,15 @@ mod tests {
         };
         let job = |start: Start| start.before(&of_run, &simulation);
         assert_eq!(job(Start::new(&run, &simulation)).speed_up(), 2.0, "digits are not sent");
-        let serial = job(Start { shared: 1000.0, serial: 500.0, ..Start::default() });
+        let serial = job(Start { features: 1000.0, fit: 500.0, ..Start::default() });
         assert_eq!((serial.alone, serial.together), (250.0, 150.0));
+        let late =
+            job(Start { features: 1000.0, fit: 500.0, is_fit_late: true, ..Start::default() });
+        assert_eq!((late.alone, late.together), (250.0, 125.0));
+        assert!(
+            job(Start { features: 1000.0, feature_bytes: 1e12, ..Start::default() }).together
+                > 149.0
+        );
         assert_eq!(job(Start { data: 1e9, ..Start::default() }).speed_up(), 1.0);
     }
 }

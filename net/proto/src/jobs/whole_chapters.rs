@@ -7,7 +7,8 @@ use crate::audit::parents_digest;
 use crate::known::Known;
 use crate::outbox::{Outbox, Signal};
 use crate::placement::branch_claims::lease;
-use crate::placement::team::{chapter_ms, trains_alone};
+use crate::placement::finish_time::chapter_ms;
+use crate::placement::team::trains_alone;
 use crate::{BlobRef, Checkpoint, Hash, Message};
 
 /// Longer chapters hardly notice the cost of their branches, whose small changes make cheaper replicas.

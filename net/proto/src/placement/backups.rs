@@ -57,6 +57,7 @@ impl Backups {
         if known.plan().is_private()
             || !known.takes_work()
             || known.only_listens()
+            || known.own().fit.is_computing
             || known.own().speed == 0
         {
             *self = Self::default();

@@ -33,7 +33,11 @@ impl BranchClaims {
         let named = takers_of(known, &takeable, |id| !self.passed.contains_key(&id));
         let named = takeable.iter().zip(named).filter_map(|(task, taker)| Some((*task, taker?)));
         self.turns.track(named, known.now());
-        if known.only_listens() || !known.takes_work() {
+        // Without its link, a peer cannot tell whether to leave the run to the one that fits.
+        let awaits_link = known.own().is_testing_link
+            && known.own().link.is_none()
+            && known.workers().any(|(id, _)| known.is_fitting(id));
+        if known.only_listens() || !known.takes_work() || awaits_link {
             return;
         }
         let mine = self.turns.waiting().filter(|(_, taker)| *taker == known.me());

@@ -6,6 +6,7 @@
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
+use super::finish_time::chapter_ms;
 use crate::known::Known;
 use crate::{NodeId, Placement};
 
@@ -43,7 +44,7 @@ impl Candidates {
         }
         list.sort_by_key(|candidate| candidate.id);
         if known.plan().is_by_chapter() {
-            list.retain(|candidate| !known.is_fitting(candidate.id));
+            list.retain(|candidate| !known.is_fitting(candidate.id) || may_wait_for_fit(known));
             return Self { list, sidelined: false };
         }
         let here = list.len();
@@ -54,6 +55,14 @@ impl Candidates {
         }
         Self { list, sidelined }
     }
+}
+
+/// If the peer that fits the quick model is best off alone, the others leave the run to it: moving it back over a weak link
+/// would cost more than their head start gains. A fit takes about a tenth of the training, so a false claim ends too.
+fn may_wait_for_fit(known: &Known) -> bool {
+    const MAX_SHARE: u64 = 5;
+    let run_ms = chapter_ms(known).map(|ms| ms.saturating_mul(known.plan().chapters()));
+    known.open_chapters().start == 0 && run_ms.is_none_or(|ms| known.age_ms() < ms / MAX_SHARE)
 }
 
 /// Keeps only the peer with the most shards, or else the fastest.

@@ -121,11 +121,6 @@ pub(crate) fn is_in_team(known: &Known) -> bool {
     Team::new(known, &Candidates::of(known).list).has(known.me())
 }
 
-/// The time of a chapter's steps on this peer, once its speed is known.
-pub(crate) fn chapter_ms(known: &Known) -> Option<u64> {
-    chapter_work(known.plan()).checked_div(known.own().speed)
-}
-
 pub(crate) fn trains_alone(known: &Known) -> bool {
     let team = Team::new(known, &Candidates::of(known).list);
     known.plan().is_by_chapter()
@@ -191,14 +186,18 @@ impl Team {
     }
 
     /// The members without a side task, or all if each has one. Beside a branch, such a task would slow down every
-    /// chapter that follows.
+    /// chapter that follows. The fit rules a branch out.
     pub(super) fn available(&self, known: &Known) -> Vec<Candidate> {
         let mut free = self.members.clone();
         // Members that fill half of the pipeline often wait for each other, and do their side tasks meanwhile.
         if branch_pace::max_open_branches(known.plan()) > 2 * free.len() as u64 {
             free.retain(|member| !known.has_side_task(member.id));
         }
-        if free.is_empty() { self.members.clone() } else { free }
+        if free.is_empty() {
+            free.clone_from(&self.members);
+        }
+        free.retain(|member| !known.is_fitting(member.id));
+        free
     }
 }
 

@@ -62,8 +62,14 @@ fn rank(known: &Known, piece: u64, id: NodeId, speed: u64, leased: u64) -> Rank 
     let has_inputs = if piece == Heartbeat::FITTING {
         known.fit_files_of(id).inputs.is_some()
     } else {
-        let chapter = plan.chapter_ending(plan.epoch_end(piece));
-        known.leases().owner(Task::chapter(chapter)) == Some(id)
+        let end = plan.epoch_end(piece);
+        let trained = known
+            .checkpoints()
+            .at(ShardId(0), end)
+            .map(|entry| entry.checkpoint)
+            .filter(|end| end.from != 0);
+        known.leases().owner(Task::chapter(plan.chapter_ending(end))).or(trained.map(|end| end.by))
+            == Some(id)
     };
     let work = if piece < plan.epochs() { known.work_of(id, &known.open_chapters()) } else { 0 };
     Rank {

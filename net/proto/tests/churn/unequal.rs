@@ -129,7 +129,7 @@ fn random_rooms_are_faster_than_their_fastest_machine() {
         "lowest {:.2}, median {median:.2}; the last machine cost over 5 % in {hurt} rooms",
         gains[0]
     );
-    assert!(gains[0] > 0.9 && median > 1.3, "{gains:?}");
+    assert!(gains[0] >= 0.95 && median > 1.3, "{gains:?}");
 }
 
 #[test]

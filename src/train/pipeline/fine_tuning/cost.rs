@@ -8,7 +8,7 @@ use crate::{
     events::Stage,
     ff::{Kernel, Pretrained},
     model::OodDetector,
-    spec::{Run, Spec, native_side, pretrained_of, tuning_effort},
+    spec::{Run, Spec, native_side, photo_macs, tuning_effort},
     system::pool::Pool,
     train::pipeline::{
         forecast::{seconds_per_photo, seconds_per_photo_on},
@@ -54,7 +54,7 @@ pub(crate) fn tuning_seconds(
 
 /// Seconds on one thread for a photo's features of `other`, from the speed of a backbone that is here.
 pub(super) fn feature_seconds(other: Pretrained, at_hand: &BackboneId) -> Option<f64> {
-    let macs: u64 = at_hand.networks().map(|id| pretrained_of(&id).macs(id.frame().side())).sum();
+    let macs = photo_macs(at_hand);
     let seconds = seconds_per_photo_on(&Pool::new(1), &*Backbone::cached(at_hand).ok()?, at_hand);
     Some(WIDE_LAYER_COST * seconds * other.macs(native_side(other)?) as f64 / macs as f64)
 }

@@ -1,0 +1,147 @@
+//! The quick model of a tuning is fitted while the run goes on.
+
+use std::{fs, path::Path};
+
+use serde_json::Value;
+
+use super::adapters::{SMALL, join, last, run, weights_and_photos};
+use crate::{
+    commands::features::{on, write_many_photos},
+    support::{Node, lan::Lan, says},
+};
+
+fn flags() -> String {
+    format!("{SMALL} --late-fit=true --epochs=1 --branches=2")
+}
+
+/// The quick and the tuned model in a store, as files.
+fn models(folder: &Path, store: &str) -> [Vec<u8>; 2] {
+    ["quick", "tuned"].map(|which| {
+        last(
+            &run(
+                folder,
+                "exporter",
+                &format!("export --json --store={store} --now --which={which} --out=model"),
+            ),
+            "saved",
+        );
+        fs::read(folder.join("model")).unwrap()
+    })
+}
+
+/// Trains the run alone, and gives the helper the weights. Returns the result's hash.
+fn prepare(folder: &Path) -> Value {
+    last(&run(folder, "helper", &format!("train {SMALL} --epochs=1 --compare=false")), "done");
+    // Enough work to outlast the helper's search for the run.
+    write_many_photos(folder, 400);
+    last(&run(folder, "alone", &format!("train {} --store=of-alone", flags())), "done")["model"]
+        .clone()
+}
+
+#[test]
+#[ignore = "long: run by .ci/run"]
+fn a_late_fit_gives_the_models_of_an_early_one() {
+    let folder = weights_and_photos();
+    let folder = folder.path();
+    // It gets the weights, but no quick model.
+    last(&run(folder, "other", &format!("train {SMALL} --epochs=1 --compare=false")), "done");
+    let [early, late] = [false, true].map(|is_late| {
+        let trained = run(
+            folder,
+            "first",
+            &format!("train {SMALL} --epochs=1 --late-fit={is_late} --store={is_late}"),
+        );
+        let [quick, _] = models(folder, &is_late.to_string());
+        let tuned = last(&run(folder, "other", "verify --json model --data=folder:pets"), "done");
+        let answers = run(folder, "first", "predict --json model pets").out;
+        (last(&trained, "done")["model"].clone(), quick, tuned["model"].clone(), answers)
+    });
+    assert!(early == late);
+}
+
+#[test]
+#[ignore = "long: run by .ci/run"]
+fn a_kill_during_the_fit_loses_nothing() {
+    let folder = weights_and_photos();
+    let folder = folder.path();
+    let alone = prepare(folder);
+    let mut helper = join(folder, "helper", "--json --wait --store=of-helper");
+    let mut owner = join(folder, "owner", &flags());
+    owner.wait_for("the fit", says("fitting the quick model"));
+    owner.signal("-KILL");
+    owner = join(folder, "owner", &flags());
+    for node in [&mut owner, &mut helper] {
+        assert_eq!(node.wait("done")["model"], alone);
+    }
+    drop(owner);
+    let expected = models(folder, "of-alone");
+    assert!(models(folder, "of-helper") == expected);
+    for (which, file) in ["quick", "tuned"].into_iter().zip(expected) {
+        last(
+            &run(
+                folder,
+                "third",
+                &format!("export --json --no-mdns --which={which} --out=fetched"),
+            ),
+            "saved",
+        );
+        assert!(fs::read(folder.join("fetched")).unwrap() == file, "{which}");
+    }
+}
+
+#[test]
+#[ignore = "long: run by .ci/run"]
+fn a_cut_while_the_helper_lacks_photos_and_the_quick_model_changes_nothing() {
+    let Some(lan) = Lan::new(2) else { return };
+    let folder = weights_and_photos();
+    let folder = folder.path();
+    let alone = prepare(folder);
+    let start = |host, machine, flags: &str| {
+        let line = format!("join --threads=1 --rendezvous=meet-{machine} {flags}");
+        let mut command = lan.command(host, &on(folder, machine, &Vec::from_iter(line.split(' '))));
+        command.current_dir(folder);
+        Node::start(command)
+    };
+    let mut helper = start(1, "helper", "--json --wait --limit-mbit=1");
+    let mut owner = start(0, "owner", &flags());
+    helper.wait_for("an early start", says("the photos of each task come first"));
+    helper.wait("peer");
+    lan.cut(1);
+    helper.wait_for("the cut", |event| event["state"] == "silent");
+    assert_eq!(owner.wait("done")["model"], alone);
+    lan.heal(1);
+    assert_eq!(helper.wait("done")["model"], alone);
+}
+
+#[test]
+#[ignore = "long: run by .ci/run"]
+fn a_forged_quick_model_is_replaced() {
+    let folder = weights_and_photos();
+    let folder = folder.path();
+    last(&run(folder, "liar", &format!("train {} --store=of-alone", flags())), "done");
+    // The liar's cache gets a well-formed result with another finding, which its node then offers as its own.
+    let marker = br#"correct\":"#;
+    let mut forged = 0;
+    for entry in fs::read_dir(folder.join("liar/ffp2p/models")).unwrap() {
+        let path = entry.unwrap().path();
+        let mut file = fs::read(&path).unwrap();
+        if let Some(at) =
+            file.windows(marker.len()).take(1 << 20).position(|window| window == marker)
+        {
+            file[at + marker.len()] ^= 1;
+            fs::write(path, file).unwrap();
+            forged += 1;
+        }
+    }
+    assert_eq!(forged, 1);
+    let mut liar = join(folder, "liar", &flags());
+    liar.wait("ready");
+    let mut helper = join(folder, "helper", "--json --wait --audit=all --store=of-helper");
+    helper.wait_for("its own fit", says("a false quick model"));
+    helper.wait("done");
+    let stored = |store: &str| {
+        let run = fs::read_dir(folder.join(store).join("runs")).unwrap().next().unwrap().unwrap();
+        fs::read(run.path().join("quick.safetensors")).unwrap()
+    };
+    assert!(stored("of-helper") == stored("of-alone"));
+}
