@@ -7,7 +7,7 @@ use crate::audit::parents_digest;
 use crate::known::Known;
 use crate::outbox::{Outbox, Signal};
 use crate::placement::branch_claims::lease;
-use crate::placement::finish_time::chapter_ms;
+
 use crate::placement::team::trains_alone;
 use crate::{BlobRef, Checkpoint, Hash, Message};
 
@@ -44,7 +44,7 @@ impl WholeChapters {
     /// Returns whether it has begun a chapter, which replaces all other jobs.
     pub(crate) fn settle(&mut self, known: &Known, out: &mut Outbox) -> bool {
         let plan = known.plan();
-        let is_short = chapter_ms(known).is_some_and(|ms| ms <= MAX_CHAPTER_MS);
+        let is_short = known.chapter_ms().is_some_and(|ms| ms <= MAX_CHAPTER_MS);
         if !self.is_enabled
             || self.is_busy()
             || !is_short

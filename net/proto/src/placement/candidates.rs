@@ -6,7 +6,6 @@
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
-use super::finish_time::chapter_ms;
 use crate::known::Known;
 use crate::{NodeId, Placement};
 
@@ -61,7 +60,7 @@ impl Candidates {
 /// would cost more than their head start gains. A fit takes about a tenth of the training, so a false claim ends too.
 fn may_wait_for_fit(known: &Known) -> bool {
     const MAX_SHARE: u64 = 5;
-    let run_ms = chapter_ms(known).map(|ms| ms.saturating_mul(known.plan().chapters()));
+    let run_ms = known.chapter_ms().map(|ms| ms.saturating_mul(known.plan().chapters()));
     known.open_chapters().start == 0 && run_ms.is_none_or(|ms| known.age_ms() < ms / MAX_SHARE)
 }
 

@@ -5,7 +5,6 @@
 
 use super::assignment::time;
 use crate::RunPlan;
-use crate::known::Known;
 
 /// What sending, merging and fetching add to the latency, as a percentage of a single transfer.
 const TRANSFERS_PERCENT: u64 = 270;
@@ -38,11 +37,6 @@ pub(super) fn branch_work(plan: &RunPlan) -> u64 {
 
 pub(super) fn chapter_work(plan: &RunPlan) -> u64 {
     branch_work(plan).saturating_mul(plan.branches.into())
-}
-
-/// The time of a chapter's steps on this peer, once its speed is known.
-pub(crate) fn chapter_ms(known: &Known) -> Option<u64> {
-    chapter_work(known.plan()).checked_div(known.own().speed)
 }
 
 /// The chapter times of the first peer, of the first two, and so on. The lowest latencies must come first.

@@ -8,7 +8,7 @@ mod backups;
 pub(crate) mod branch_claims;
 mod branch_pace;
 pub(crate) mod candidates;
-pub(crate) mod finish_time;
+mod finish_time;
 mod lease_handover;
 pub(crate) mod pace;
 pub(crate) mod pieces;

@@ -122,12 +122,9 @@ impl State {
                 Message::Request { .. } | Message::Announce(_) | Message::Corrected(_)
             );
         }
-        // Only its own job reads a load or a step inside a branch.
+        // Only its own job reads a step inside a branch.
         !(self.known.plan().is_by_chapter()
-            && matches!(
-                input,
-                Input::Trained { checkpoint: None, .. } | Input::Loaded { ok: true, .. }
-            ))
+            && matches!(input, Input::Trained { checkpoint: None, .. }))
     }
 
     /// When `handle(Input::Wakeup, …)` must be called next, at the latest.

@@ -124,10 +124,13 @@ impl Known {
         if late == 0 || self.plan.is_private() {
             return false;
         }
+        self.chapter_ms().is_some_and(|ms| late > ms.saturating_mul(PATIENCE))
+    }
+
+    /// The time of a chapter's steps on this peer, once its speed is known.
+    pub(crate) fn chapter_ms(&self) -> Option<u64> {
         let costs = self.plan.shards().map(|shard| self.plan.cost(shard));
-        let work = costs.sum::<u64>().saturating_mul(self.plan.chapter_steps);
-        let alone = work.checked_div(self.own.speed);
-        alone.is_some_and(|ms| late > ms.saturating_mul(PATIENCE))
+        costs.sum::<u64>().saturating_mul(self.plan.chapter_steps).checked_div(self.own.speed)
     }
 }
 
