@@ -10,9 +10,9 @@ pub(crate) mod scores;
 
 use crate::known::Known;
 
-/// Whether work that began during `chapter` has waited long enough for idle time: one round of the pipeline. A lone peer is
+/// Whether work that began during `chapter` has waited for idle time for so many rounds of the pipeline. A lone peer is
 /// never idle.
-pub(crate) fn is_overdue(chapter: u64, known: &Known) -> bool {
+pub(crate) fn is_overdue(chapter: u64, rounds: u64, known: &Known) -> bool {
     let round = if known.plan().is_by_chapter() { known.plan().shard_count() as u64 } else { 0 };
-    known.open_chapters().start > chapter + round || known.workers().next().is_none()
+    known.open_chapters().start > chapter + rounds * round || known.workers().next().is_none()
 }

@@ -36,7 +36,8 @@ impl Scorer {
         }
         self.note_scorable(known);
         if self.under_way.is_some() {
-            if !self.is_hurried && (self.waiting(known) > 0 || is_overdue(self.begun_in, known)) {
+            if !self.is_hurried && (self.waiting(known) > 0 || is_overdue(self.begun_in, 1, known))
+            {
                 self.is_hurried = true;
                 out.push(Output::HurryScore);
             }

@@ -31,6 +31,11 @@ const MAX_HELD_BYTES: u64 = 256 << 20;
 /// peers wait for that check, so a short run cannot afford it.
 const LAST_CHECK_CHAPTERS: u64 = 2;
 
+/// A random audit is long, and beside a branch it holds up every later chapter. So it waits for idle time for this many rounds
+/// of the pipeline, unless more cases than the second figure are open.
+const IDLE_ROUNDS: u64 = 6;
+const MAX_IDLE_CASES: usize = 4;
+
 #[derive(Debug, Default)]
 pub(crate) struct Auditor {
     /// Chapters of the run as this peer knows it.
@@ -170,7 +175,10 @@ impl Auditor {
 
     /// Whether the current job should take only idle time. Any reason but chance is urgent, and waits for this job.
     pub(crate) fn yields_to_training(&self, known: &Known) -> bool {
-        self.under_way.is_some() && self.are_all_random(known) && !is_overdue(self.begun_in, known)
+        self.under_way.is_some()
+            && self.are_all_random(known)
+            && self.cases.len() <= MAX_IDLE_CASES
+            && !is_overdue(self.begun_in, IDLE_ROUNDS, known)
     }
 
     fn are_all_random(&self, known: &Known) -> bool {

@@ -171,9 +171,9 @@ fn drawn(chapters: u64) -> (Scene, Auditor) {
 }
 
 #[test]
-fn a_drawn_audit_yields_to_training_for_one_round_of_the_pipeline() {
+fn a_drawn_audit_yields_to_training_until_it_is_overdue() {
     let (mut scene, auditor) = drawn(16);
-    for (step, yields) in [(20, true), (30, true), (40, false)] {
+    for (step, yields) in [(20, true), (130, true), (140, false)] {
         scene.hold(ends_of(step));
         scene.update();
         assert_eq!(auditor.yields_to_training(&scene.known), yields, "{step}");
