@@ -310,7 +310,7 @@ pub enum Message {
     },
     /// To a reader: activation batches that the sender holds.
     Announce(Vec<Batch>),
-    /// To a new connection: the record of trainers.
+    /// To a new connection: the record of trainers. To all: those of a federated chapter that the sender has merged.
     Provenance(Vec<Span>),
     /// To all, and repeatedly to peers with another basis: a chapter was false.
     Corrected(Correction),

@@ -8,7 +8,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::known::Known;
 use crate::outbox::{Outbox, Signal};
 use crate::turn::Turns;
-use crate::{BlobRef, Change, Checkpoint, Hash, Merge, NodeId, Output, Parts, ShardId, Task};
+use crate::{
+    BlobRef, Change, Checkpoint, Hash, Merge, Message, NodeId, Output, Parts, ShardId, Span, Task,
+};
 
 type Cell = (u64, ShardId);
 
@@ -19,8 +21,10 @@ const BYTES_PER_MS: u64 = 1_000;
 const MAX_TRANSFER_MS: u64 = 60_000;
 
 /// What a merged checkpoint is announced with.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 struct Credit {
+    /// The trainers of the branches, if they were merged here.
+    trainers: Vec<NodeId>,
     /// The peer that merged first.
     by: NodeId,
     /// The mean loss, in millionths.
@@ -75,7 +79,11 @@ impl Merger {
         let Some(changes) = all else { return };
         let losses =
             changes.iter().fold(0, |sum: u64, change| sum.saturating_add(change.loss_micro));
-        let credit = Credit { by: known.me(), loss_micro: losses / changes.len().max(1) as u64 };
+        let credit = Credit {
+            trainers: changes.iter().map(|change| change.by).collect(),
+            by: known.me(),
+            loss_micro: losses / changes.len().max(1) as u64,
+        };
         let parts = Parts::Branches(changes.iter().map(|change| change.blob.hash).collect());
         let from = known.plan().chapter_start(chapter);
         self.begin((chapter, shard), from, parts, credit, known, out);
@@ -88,7 +96,7 @@ impl Merger {
         let means = chapters.map(|chapter| held(known, (chapter, shard), None));
         let Some(means) = means.collect::<Option<Vec<Change>>>() else { return };
         let Some(last) = means.last() else { return };
-        let credit = Credit { by: last.by, loss_micro: last.loss_micro };
+        let credit = Credit { trainers: Vec::new(), by: last.by, loss_micro: last.loss_micro };
         let parts = Parts::Means(means.iter().map(|mean| mean.blob.hash).collect());
         self.begin((chapter, shard), from, parts, credit, known, out);
     }
@@ -265,7 +273,7 @@ fn made(
     out: &mut Outbox,
 ) {
     let step = known.plan().chapter_start(chapter + 1);
-    let Credit { by, loss_micro } = open.credit;
+    let Credit { by, loss_micro, ref trainers } = open.credit;
     let accepted = known.checkpoints().at(shard, step).map(|entry| entry.checkpoint);
     if !open.means.is_empty() && accepted.is_none() && known.audits_enabled() {
         // Nothing vouches for the means.
@@ -285,6 +293,15 @@ fn made(
         return out.release_all([blob.hash, mean.blob.hash]);
     }
     out.signal(Signal::Merged(checkpoint, mean));
+    // A federated branch that was trained twice has two results, and only the merger knows which one counts.
+    if known.plan().records_branches() && !trainers.is_empty() {
+        let parts = (chapter * known.plan().recorded_parts()..).zip(trainers);
+        let record = Message::Provenance(
+            parts.map(|(at, &by)| Span { shard, first: at, last: at, by }).collect(),
+        );
+        out.send(known.me(), record.clone());
+        out.broadcast(record);
+    }
 }
 
 #[cfg(test)]

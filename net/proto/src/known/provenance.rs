@@ -21,6 +21,10 @@ impl Provenance {
         learn(&mut self.chapters, (shard, chapter), by)
     }
 
+    pub(crate) fn maker(&self, shard: ShardId, chapter: u64) -> Option<NodeId> {
+        self.chapters.get(&(shard, chapter)).copied()
+    }
+
     /// Names the trainer of a federated checkpoint that replaced its rival.
     pub(crate) fn correct(&mut self, shard: ShardId, chapter: u64, by: NodeId) {
         if let Some(trainer) = self.chapters.get_mut(&(shard, chapter)) {

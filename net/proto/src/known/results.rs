@@ -328,6 +328,34 @@ impl Known {
         self.own.complete = None;
     }
 
+    /// Takes the word of `from` for the federated branches that it has merged, or may just have. Returns the other spans.
+    pub(crate) fn learn_merged_branches(
+        &mut self,
+        mut spans: Vec<crate::Span>,
+        from: NodeId,
+    ) -> Vec<crate::Span> {
+        if !self.plan.records_branches() {
+            return spans;
+        }
+        spans.retain(|span| {
+            let chapter = span.first / self.plan.recorded_parts();
+            let is_merger = match self.provenance.maker(span.shard, chapter) {
+                Some(maker) => maker == from,
+                None => {
+                    !self.is_newcomer
+                        && self.plan.has(span.shard)
+                        && self.near_chapters().contains(&chapter)
+                }
+            };
+            let counts = is_merger && span.first == span.last;
+            if counts {
+                self.provenance.learn_branch((span.shard, span.first), span.by, false);
+            }
+            !counts
+        });
+        spans
+    }
+
     /// Adds another peer's record of trainers.
     pub(crate) fn learn_provenance(&mut self, spans: Vec<crate::Span>) {
         // A record of future chapters would suppress their events.

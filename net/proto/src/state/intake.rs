@@ -205,7 +205,10 @@ impl State {
                 known.announces(from, |shard| batches.iter().any(|batch| batch.shard == shard));
                 self.jobs.announced(from, &batches, known, out);
             }
-            Message::Provenance(spans) => known.learn_provenance(spans),
+            Message::Provenance(spans) => {
+                let others = known.learn_merged_branches(spans, from);
+                known.learn_provenance(others);
+            }
             Message::Corrected(claim) => self.auditor.claimed(from, claim, known, out),
         }
     }
