@@ -1,21 +1,26 @@
 //! Adds to the forecast of a run what comes with it: the features of photos, the quick model of a tuning, and the helpers' downloads.
 //!
-//! This part is arithmetic, not simulated. It leaves out the time to decode the files.
+//! This part is arithmetic, not simulated. It leaves out the time to decode large files.
 
 use std::num::NonZeroU16;
 
-use ffp2p_proto::transfer::pixel_compression::compress;
+use ffp2p_proto::{WholeChapter, transfer::pixel_compression::compress};
 
 use super::{Prediction, Simulation};
 use crate::{
     backbone::{blob_of, compact_blob},
     data::{BackboneId, Data, SampleKind},
     model::{OodDetector, baseline_file},
-    spec::{Run, feature_count, photo_macs},
+    spec::{Run, checkpoint::checkpoints_len, feature_count, photo_macs},
 };
 
 /// The trials and the fit of the quick model, in GFLOP for each feature of each training photo.
 const FIT_GFLOP: f64 = 1.8e-4;
+/// Loading a byte of the pretrained networks, and reading and resizing a small photo, in GFLOP.
+const LOAD_GFLOP: f64 = 4e-6;
+const READ_GFLOP: f64 = 0.2;
+/// Until a helper has found the run, and has listened to its peers.
+const JOIN_SECONDS: f64 = 3.0;
 /// Pieces of a set that are compressed, to estimate the rest.
 const SAMPLED_PIECES: usize = 4;
 
@@ -28,6 +33,8 @@ const MAX_CHATTER_SHARE: f64 = 0.5;
 /// The work besides a run in GFLOP, and the bytes that helpers fetch.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Start {
+    /// Before anything can be shared.
+    reading: f64,
     /// Helpers share them once they have the weights.
     features: f64,
     /// The traffic if helpers computed all of them.
@@ -75,6 +82,19 @@ fn sent_bytes(data: &Data) -> f64 {
     whole * sent as f64 / pieces.iter().map(Vec::len).sum::<usize>().max(1) as f64
 }
 
+/// Simulated nodes always train branch by branch. A real one trains very short chapters whole, as fast as `train`.
+fn speed_up(run: &Prediction, simulation: &Simulation) -> f64 {
+    let plan = simulation.spec.run_plan();
+    let is_short = 1e3 * run.alone_seconds / run.chapters as f64 <= WholeChapter::MAX_MS as f64;
+    let may_be_whole =
+        plan.is_by_chapter() && !plan.is_private() && plan.feedback_shard().is_none();
+    if is_short && may_be_whole && run.crashes == 0 {
+        run.speed_up().max(1.0)
+    } else {
+        run.speed_up()
+    }
+}
+
 impl Start {
     pub(crate) fn new(run: &Run, simulation: &Simulation) -> Self {
         let spec = &run.spec;
@@ -92,6 +112,7 @@ impl Start {
         let photos = learnt + f64::from(simulation.test_samples);
         let width = feature_count(backbone) as f64;
         let profiled = learnt.min(OodDetector::MAX_COMPUTED_PHOTOS as f64);
+        let weights = backbone.networks().map(size).sum();
         Self {
             features: photos * gflop(backbone),
             feature_bytes: photos * (USUAL_COMPRESSION * backbone.frame().values() as f64 + width),
@@ -99,7 +120,8 @@ impl Start {
                 .frozen_weights()
                 .map_or(0.0, |frozen| FIT_GFLOP * width * learnt + profiled * gflop(frozen)),
             is_fit_late: spec.late_fit_inputs().is_some(),
-            weights: backbone.networks().map(size).sum(),
+            weights,
+            reading: LOAD_GFLOP * weights + READ_GFLOP * photos,
             quick_model: baseline_file(spec).map_or(0, |file| file.len()) as f64,
             ..plain
         }
@@ -126,7 +148,7 @@ impl Start {
         let features =
             unaided + (self.features - unaided * first) / (first + help * (1.0 - audited));
         let late_fit = if self.is_fit_late { self.fit } else { 0.0 };
-        let begins = features + (self.fit - late_fit) / first;
+        let begins = features + (self.reading + self.fit - late_fit) / first;
 
         // Downloads hold the helpers up as far as training needs the same link. Meanwhile the first machine works alone.
         let run_bytes = 1e6 * run.megabytes * simulation.spec.epochs as f64 * run.busy as f64 / 2.0;
@@ -135,10 +157,13 @@ impl Start {
         let downloads =
             sending(self.weights) - unaided + contended * sending(self.data + self.quick_model);
         let rest_alone = late_fit / first + run.alone_seconds;
-        let lonely = downloads.min(rest_alone);
-        let rest = lonely + (rest_alone - lonely) / run.speed_up();
+        // A helper that starts late also needs the model as it is by then.
+        let catching_up = JOIN_SECONDS + sending(checkpoints_len(&simulation.spec.network) as f64);
+        let lonely =
+            if self.data > 0.0 { downloads + catching_up } else { downloads }.min(rest_alone);
+        let rest = lonely + (rest_alone - lonely) / speed_up(run, simulation);
         WholeJob {
-            alone: (self.features + self.fit) / first + run.alone_seconds,
+            alone: (self.reading + self.features + self.fit) / first + run.alone_seconds,
             together: begins + rest.max(sending(self.data).min(rest_alone)),
         }
     }

@@ -11,9 +11,6 @@ use crate::placement::branch_claims::lease;
 use crate::placement::team::trains_alone;
 use crate::{BlobRef, Checkpoint, Hash, Message};
 
-/// Longer chapters hardly notice the cost of their branches, whose small changes make cheaper replicas.
-const MAX_CHAPTER_MS: u64 = 60;
-
 /// A chapter for the trainer. The shell answers with [`State::on_whole_chapter`](crate::State::on_whole_chapter).
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
@@ -22,6 +19,11 @@ pub struct WholeChapter {
     pub chapter: u64,
     /// The checkpoint of each shard at its start.
     pub starts: Vec<Hash>,
+}
+
+impl WholeChapter {
+    /// Longer chapters hardly notice the cost of their branches, whose small changes make cheaper replicas.
+    pub const MAX_MS: u64 = 60;
 }
 
 #[derive(Debug, Default)]
@@ -44,7 +46,7 @@ impl WholeChapters {
     /// Returns whether it has begun a chapter, which replaces all other jobs.
     pub(crate) fn settle(&mut self, known: &Known, out: &mut Outbox) -> bool {
         let plan = known.plan();
-        let is_short = known.chapter_ms().is_some_and(|ms| ms <= MAX_CHAPTER_MS);
+        let is_short = known.chapter_ms().is_some_and(|ms| ms <= WholeChapter::MAX_MS);
         if !self.is_enabled
             || self.is_busy()
             || !is_short
