@@ -75,7 +75,7 @@ pub enum ModelError {
     Features(#[from] FeaturesError),
     /// The result of a tuning may be its quick model, which is not in the cache.
     #[error(
-        "this run needs its quick model, which is not on this machine; the command that began the run makes it again"
+        "this run needs its quick model, which is not on this machine; wait if it is still being fitted, or else the command that began the run makes it again"
     )]
     NoQuickModel,
     /// The quick model of a tuning cannot be fitted on this machine.

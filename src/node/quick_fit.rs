@@ -86,6 +86,12 @@ impl Fitter {
     pub(super) fn new(context: Context, state: &mut State) -> Self {
         let spec = context.inputs.spec();
         expect(state, spec, &context.blobs);
+        // It may have come from an archive since the store was opened. A failing store shows at the next checkpoint.
+        if let Some(Err(error)) =
+            context.folder.as_ref().map(|folder| quick_model::save(folder, spec))
+        {
+            tracing::warn!(%error, "the quick model is not stored");
+        }
         if let Some(run) = context.inputs.run()
             && let Some(file) = spec.late_fit_inputs().and_then(|id| kept_model(blob_of(id)))
         {

@@ -137,7 +137,7 @@ fn a_forged_quick_model_is_replaced() {
     let mut liar = join(folder, "liar", &flags());
     liar.wait("ready");
     let mut helper = join(folder, "helper", "--json --wait --audit=all --store=of-helper");
-    helper.wait_for("its own fit", says("a false quick model"));
+    helper.wait_for("its own fit", says("fitting the quick model"));
     helper.wait("done");
     let stored = |store: &str| {
         let run = fs::read_dir(folder.join(store).join("runs")).unwrap().next().unwrap().unwrap();

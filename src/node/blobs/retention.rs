@@ -21,7 +21,6 @@ pub(super) struct Retention {
     checkpoints: BTreeMap<Hash, Checkpoint>,
     /// When an observer was last sent a part of each step.
     fetched: BTreeMap<u64, Instant>,
-
     /// Checkpoints that only peers still need.
     retained: BTreeSet<Hash>,
 }

@@ -93,6 +93,8 @@ impl QuickFit {
         }
         self.note_doubts(known);
         let offer = self.best_offer(known);
+        // A false file that trickles in must not keep a better one waiting.
+        self.source.take_if(|(file, _)| *file != self.inputs && Some(*file) != offer);
         let is_missing = self.files.result.is_none() && offer.is_none();
         // A fit may take any time, so its lease holds as long as there is something else to do.
         let is_free = is_trained(known) || !is_leased(Heartbeat::FITTING, known);
@@ -110,15 +112,16 @@ impl QuickFit {
         let inputs = self.holders(self.inputs, known);
         let needs_inputs = must_compute
             || is_missing && known.takes_work() && is_copier(self.inputs, &inputs, 1, known);
-        let result = || {
-            let blob = offer.filter(|offer| Some(*offer) != self.files.result)?;
+        let result = offer.filter(|offer| Some(*offer) != self.files.result).and_then(|blob| {
             let holders = self.holders(blob, known);
             known.source(blob, &holders).filter(|_| is_copier(blob, &holders, usize::MAX, known))
-        };
+        });
         let lacked = known
             .source(self.inputs, &inputs)
             .filter(|_| needs_inputs && self.files.inputs.is_none());
-        self.source = self.source.or(lacked).or_else(result);
+        // The inputs end all doubt, so they go before a result.
+        self.source.take_if(|(file, _)| must_compute && lacked.is_some() && *file != self.inputs);
+        self.source = self.source.or(lacked).or(result);
         let is_stranded =
             is_missing && inputs.is_empty() && self.files.inputs.is_none() && is_trained(known);
         self.stranded_since = is_stranded.then(|| self.stranded_since.unwrap_or(known.now()));
@@ -139,9 +142,12 @@ impl QuickFit {
         for (id, member) in known.keepers().filter(|(_, member)| member.fit.is_computed) {
             *self.makers.entry(id) = member.fit.result;
         }
-        let Some(held) = self.files.result.filter(|_| known.audits_enabled()) else { return };
-        let is_disputed =
-            known.keepers().any(|(_, member)| member.fit.result.is_some_and(|other| other != held));
+        let offered = || known.keepers().filter_map(|(_, member)| member.fit.result);
+        let Some(held) = self.files.result.or(offered().next()).filter(|_| known.audits_enabled())
+        else {
+            return;
+        };
+        let is_disputed = offered().any(|other| other != held);
         let is_vouched =
             || self.makers.iter().any(|(id, made)| *made == Some(held) && known.is_verified(*id));
         let is_over = known.held_at(known.plan().steps).is_some() && !known.own().audits.is_open;

@@ -164,3 +164,13 @@ fn a_peer_without_any_source_says_so_once() {
         assert_eq!(peer.fit.take_command(), command);
     }
 }
+
+#[test]
+fn a_result_that_never_arrives_holds_nothing_up() {
+    let mut peer = Peer::new(1, 0);
+    peer.hear(A, FitFiles { inputs: None, ..made("false") }, 0);
+    assert_eq!(peer.settle().source, Some((blob("false"), A)));
+    peer.hear(B, made("true"), 0);
+    assert_eq!(peer.settle().source, Some((blob("inputs"), B)));
+    assert_eq!(peer.run(), made("true"));
+}
