@@ -1,10 +1,9 @@
 //! Converts state machine outputs to trainer commands, resolving hashes to blobs.
 
 use bytes::Bytes;
-use ffp2p_proto::{BlobRef, Checkpoint, Hash, Input, Merge, Output, Parts, RunPlan, WholeChapter};
+use ffp2p_proto::{Hash, Input, Merge, Output, Parts, WholeChapter};
 
 use super::{blobs::BlobStore, trainer::Command};
-use crate::spec::checkpoint::NO_NODE;
 
 /// `None` if the output is not a job. If a blob is lost, the error holds the inputs that report the
 /// loss and fail the job.
@@ -38,16 +37,9 @@ pub(super) fn command(job: Output, store: &BlobStore) -> Result<Option<Command>,
 }
 
 /// A lost start is left out, so that the trainer fails the chapter.
-pub(super) fn whole_chapter(job: &WholeChapter, plan: &RunPlan, store: &BlobStore) -> Command {
-    let step = plan.chapter_start(job.chapter);
-    let starts = plan.model_shards().zip(&job.starts).filter_map(|(shard, &hash)| {
-        let bytes = store.read(&hash)?;
-        let blob = BlobRef { hash, size: bytes.len() as u64 };
-        Some((
-            Checkpoint { shard, step, blob, by: NO_NODE, loss_micro: 0, basis: 0, from: 0 },
-            bytes,
-        ))
-    });
+pub(super) fn whole_chapter(job: &WholeChapter, store: &BlobStore) -> Command {
+    let starts =
+        job.starts.iter().filter_map(|start| Some((*start, store.read(&start.blob.hash)?)));
     Command::Chapter { chapter: job.chapter, starts: starts.collect() }
 }
 

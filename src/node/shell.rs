@@ -143,7 +143,7 @@ impl Shell {
             self.on_fit_command(command);
         }
         let Some(job) = state.take_whole_chapter() else { return Ok(()) };
-        self.trainer.command(jobs::whole_chapter(&job, &self.spec.run_plan(), &self.store))
+        self.trainer.command(jobs::whole_chapter(&job, &self.store))
     }
 
     fn on_fit_command(&mut self, command: FitCommand) {

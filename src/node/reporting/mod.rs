@@ -286,7 +286,7 @@ impl Reporter {
     pub(super) fn whole_chapter(&mut self, chapter: u64, shards: usize, took: Duration) {
         let plan = self.spec.run_plan();
         let steps = plan.chapter_start(chapter)..plan.chapter_start(chapter + 1);
-        for shard in plan.model_shards().take(shards) {
+        for shard in plan.shards().take(shards) {
             let each = took / (shards * steps.clone().count()) as u32;
             // Real loads count up from 1.
             let load = u64::MAX - chapter;

@@ -63,7 +63,9 @@ impl ChapterTrainer {
         let ends = self.sequential.checkpoints();
         self.state.clear();
         self.state.extend(ends.iter().map(|(end, _)| end.blob.hash));
-        let with_losses = ends.into_iter().zip(losses);
+        let new = ends.into_iter().filter(|(end, _)| end.step == plan.chapter_start(chapter + 1));
+        // A table has no loss.
+        let with_losses = new.zip(losses.into_iter().chain([0.0]));
         Some(
             with_losses
                 .map(|((end, bytes), loss)| BranchEnd::new((end.blob, bytes), loss))

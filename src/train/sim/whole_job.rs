@@ -86,8 +86,7 @@ fn sent_bytes(data: &Data) -> f64 {
 fn speed_up(run: &Prediction, simulation: &Simulation) -> f64 {
     let plan = simulation.spec.run_plan();
     let is_short = 1e3 * run.alone_seconds / run.chapters as f64 <= WholeChapter::MAX_MS as f64;
-    let may_be_whole =
-        plan.is_by_chapter() && !plan.is_private() && plan.feedback_shard().is_none();
+    let may_be_whole = plan.is_by_chapter() && !plan.is_private();
     if is_short && may_be_whole && run.crashes == 0 {
         run.speed_up().max(1.0)
     } else {

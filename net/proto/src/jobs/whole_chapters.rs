@@ -17,8 +17,8 @@ use crate::{BlobRef, Checkpoint, Hash, Message};
 pub struct WholeChapter {
     /// From 0.
     pub chapter: u64,
-    /// The checkpoint of each shard at its start.
-    pub starts: Vec<Hash>,
+    /// The checkpoint of each shard at its start, and then the tables that are still to be read.
+    pub starts: Vec<Checkpoint>,
 }
 
 impl WholeChapter {
@@ -47,16 +47,11 @@ impl WholeChapters {
     pub(crate) fn settle(&mut self, known: &Known, out: &mut Outbox) -> bool {
         let plan = known.plan();
         let is_short = known.chapter_ms().is_some_and(|ms| ms <= WholeChapter::MAX_MS);
-        if !self.is_enabled
-            || self.is_busy()
-            || !is_short
-            || !known.has_audits()
-            || known.only_listens()
-        {
+        if !self.is_enabled || self.is_busy() || !is_short || known.only_listens() {
             return false;
         }
         let Some(chapter) = known.open_chapters().next() else { return false };
-        let Some(starts) = known.held_at(plan.chapter_start(chapter)) else { return false };
+        let Some(starts) = held_starts(chapter, known) else { return false };
         let others_train = known
             .leases()
             .iter()
@@ -67,8 +62,7 @@ impl WholeChapters {
         let leases = Vec::from_iter(plan.tasks_of(chapter).map(|task| lease(known, task)));
         out.signal(Signal::Leases(leases.clone()));
         out.broadcast(Message::Leases(leases));
-        let starts = Vec::from_iter(starts.iter().map(|start| start.blob.hash));
-        starts.iter().for_each(|hash| out.hold(*hash));
+        starts.iter().for_each(|start| out.hold(start.blob.hash));
         self.under_way = Some((WholeChapter { chapter, starts }, known.basis()));
         self.is_taken = false;
         true
@@ -85,9 +79,9 @@ impl WholeChapters {
             .under_way
             .iter_mut()
             .flat_map(|(job, _)| &mut job.starts)
-            .filter(|start| **start == hash)
+            .filter(|start| start.blob.hash == hash)
         {
-            out.release(std::mem::replace(start, Hash([0; 32])));
+            out.release(std::mem::replace(&mut start.blob.hash, Hash([0; 32])));
         }
     }
 
@@ -97,22 +91,18 @@ impl WholeChapters {
             return;
         };
         self.is_enabled &= !ends.is_empty();
-        let start = known.plan().chapter_start(chapter);
-        let is_accepted = |(shard, hash): (_, &Hash)| {
+        let is_accepted = |start: &Checkpoint| {
             known
                 .checkpoints()
-                .at(shard, start)
-                .is_some_and(|entry| entry.checkpoint.blob.hash == *hash)
+                .at(start.shard, start.step)
+                .is_some_and(|entry| entry.checkpoint.blob == start.blob)
         };
-        let is_valid =
-            begun_on == known.basis() && known.plan().model_shards().zip(&starts).all(is_accepted);
+        let is_valid = begun_on == known.basis() && starts.iter().all(is_accepted);
         let step = known.plan().chapter_start(chapter + 1);
         let basis = known.corrections().basis(step);
         let mut from = 0;
-        for ((shard, start), &(blob, loss_micro)) in
-            known.plan().model_shards().zip(&starts).zip(ends)
-        {
-            from = parents_digest(from, Some(*start));
+        for ((shard, start), &(blob, loss_micro)) in known.plan().shards().zip(&starts).zip(ends) {
+            from = parents_digest(from, Some(start.blob.hash));
             out.hold(blob.hash);
             if is_valid {
                 out.signal(Signal::Made(Checkpoint {
@@ -128,8 +118,21 @@ impl WholeChapters {
                 out.release(blob.hash);
             }
         }
-        out.release_all(starts);
+        out.release_all(starts.iter().map(|start| start.blob.hash));
     }
+}
+
+/// `None` also in the last chapters of a run with tables, which make none.
+fn held_starts(chapter: u64, known: &Known) -> Option<Vec<Checkpoint>> {
+    let plan = known.plan();
+    let start = plan.chapter_start(chapter);
+    let held = |(shard, step)| {
+        let entry = known.checkpoints().at(shard, step)?;
+        entry.holders.contains(&known.me()).then_some(entry.checkpoint)
+    };
+    plan.shards()
+        .all(|shard| start < plan.end(shard))
+        .then(|| known.whole_step(start).map(held).collect())?
 }
 
 #[cfg(test)]

@@ -20,7 +20,7 @@ impl Known {
     }
 
     /// Whether a chapter can be recomputed from its starts alone, without private data or tables.
-    pub(crate) fn has_audits(&self) -> bool {
+    pub(in crate::known) fn has_audits(&self) -> bool {
         let plan = &self.plan;
         plan.is_by_chapter() && !plan.is_private() && plan.feedback_shard().is_none()
     }
