@@ -11,10 +11,14 @@ use std::{
 
 use bytes::Bytes;
 use ffp2p_net::BlobSource as _;
-use ffp2p_proto::{BlobRef, FitNews, Hash, State};
+use ffp2p_proto::{BlobRef, FitNews, State};
 use tokio::task::{JoinError, JoinSet};
 
-use super::{blobs::BlobStore, driver::launch::Inputs, trainer::ComputeGate};
+use super::{
+    blobs::BlobStore,
+    driver::launch::Inputs,
+    trainer::{ComputeGate, hashed},
+};
 use crate::{
     backbone::blob_of,
     cache::{models::kept_model, quick_models},
@@ -29,12 +33,8 @@ const PAUSE_POLL: Duration = Duration::from_millis(250);
 
 pub(super) const MISSING: &str = "the tuning is complete, but no machine here has its quick model; start the machine with the photos again, or take the tuned model with `ffp2p export --which tuned`";
 
-pub(super) fn blob_ref(file: &[u8]) -> BlobRef {
-    BlobRef { hash: Hash::of(file), size: file.len() as u64 }
-}
-
 fn insert(store: &BlobStore, file: Bytes) -> BlobRef {
-    let blob = blob_ref(&file);
+    let (blob, file) = hashed(file);
     store.insert(blob.hash, file);
     blob
 }

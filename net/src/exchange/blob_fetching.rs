@@ -21,9 +21,9 @@ const MAX_RUNNING: usize = 1024;
 /// Maximum parts in flight per blob.
 const PARTS_PER_FETCH: usize = 4;
 
-/// A part takes the link this long, unless it would be smaller than the second figure.
+/// Target transfer time of a part.
 const PART_MS: u64 = 25;
-const MIN_PART: u64 = 16 << 10;
+const MIN_PART_BYTES: u64 = 16 << 10;
 
 /// Maximum parts in flight per peer.
 const PARTS_PER_PEER: usize = 16;
@@ -106,7 +106,7 @@ impl Fetches {
     /// On a weak link, heartbeats would wait behind large parts until their sender counts as gone.
     pub(crate) fn set_link(&mut self, bytes_per_ms: u64) {
         self.link_part =
-            bytes_per_ms.saturating_mul(PART_MS).max(MIN_PART).min(self.part.into()) as u32;
+            bytes_per_ms.saturating_mul(PART_MS).max(MIN_PART_BYTES).min(self.part.into()) as u32;
     }
 
     /// Starts a fetch. Returns its outcome at once if no request is needed.

@@ -70,16 +70,14 @@ fn is_well_formed(spec: &Spec, file: &[u8]) -> bool {
 
 /// Makes a file from a peer or a store the run's quick model, for this process. Returns false if it cannot be that.
 pub(crate) fn adopt_baseline(spec: &Spec, file: Bytes) -> bool {
-    let is_valid = spec.baseline().is_some_and(|baseline| match baseline.is_late {
-        true => is_well_formed(spec, &file),
-        false => Hash::of(&file) == blob_of(&baseline.file).hash,
-    });
-    match spec.late_fit_inputs() {
-        _ if !is_valid => {}
-        Some(_) => quick_models::keep_for_process(spec.run_id(), file),
-        None => keep_in_memory(Hash::of(&file), file),
+    let Some(baseline) = spec.baseline() else { return false };
+    let named = blob_of(&baseline.file).hash;
+    match baseline.is_late {
+        true if is_well_formed(spec, &file) => quick_models::keep_for_process(spec.run_id(), file),
+        false if Hash::of(&file) == named => keep_in_memory(named, file),
+        _ => return false,
     }
-    is_valid
+    true
 }
 
 /// The late quick model of a run, if this machine has fitted it. It replaces any other.

@@ -25,8 +25,8 @@ use crate::{
     node::{
         Finished,
         joining::network::endpoint::{is_restricted, requests},
-        quick_fit::blob_ref,
         sharing::Spool,
+        trainer::hashed,
     },
     spec::Spec,
     store::{
@@ -119,8 +119,11 @@ impl Archived {
                 .iter()
                 .map(|(end, folder)| (end.blob.hash, folder.join(end.blob.hash.to_string())));
             let path = quick_model::path(&store, &spec);
-            let blob =
-                spec.baseline().and_then(|_| quick_models::read(&path)).map(|file| blob_ref(&file));
+            let blob = spec
+                .baseline()
+                .and_then(|_| quick_models::read(&path))
+                .map(hashed)
+                .map(|(blob, _)| blob);
             let quick = blob.map(|blob| (blob.hash, path));
             let files =
                 files.chain(quick).map(|(hash, path)| (hash, Content::Stored(path))).collect();
@@ -172,12 +175,12 @@ impl Archive {
         if provenance.len() <= MAX_SPANS {
             new.manifest.provenance = provenance;
         }
-        let quick = baseline_file(spec).map(|file| (Hash::of(&file), file));
-        new.manifest.quick = quick.as_ref().map(|(_, file)| blob_ref(file));
-        for (hash, bytes) in
-            checkpoints.into_iter().map(|(end, bytes)| (end.blob.hash, bytes)).chain(quick)
+        let quick = baseline_file(spec).map(hashed);
+        new.manifest.quick = quick.as_ref().map(|(blob, _)| *blob);
+        for (blob, bytes) in
+            checkpoints.into_iter().map(|(end, bytes)| (end.blob, bytes)).chain(quick)
         {
-            new.files.entry(hash).or_insert_with(|| {
+            new.files.entry(blob.hash).or_insert_with(|| {
                 new.temporary_bytes += bytes.len() as u64;
                 Content::Temporary(Spool::temporary(bytes.into()))
             });

@@ -34,8 +34,9 @@ impl ChapterTrainer {
         workers: &dyn Workers,
     ) -> Option<Vec<BranchEnd>> {
         let plan = schedule.run_plan();
-        let is_loaded = !starts.is_empty()
-            && self.state.drain(..).eq(starts.iter().map(|(start, _)| start.blob.hash));
+        let loaded = std::mem::take(&mut self.state);
+        let is_loaded = !loaded.is_empty()
+            && loaded.into_iter().eq(starts.iter().map(|(start, _)| start.blob.hash));
         if !is_loaded && self.sequential.resume(starts) != plan.chapter_start(chapter) {
             return None;
         }
@@ -61,7 +62,6 @@ impl ChapterTrainer {
         };
         let losses = self.sequential.chapter_while(chapter, workers, &mut time_step).ok()??;
         let ends = self.sequential.checkpoints();
-        self.state.clear();
         self.state.extend(ends.iter().map(|(end, _)| end.blob.hash));
         let new = ends.into_iter().filter(|(end, _)| end.step == plan.chapter_start(chapter + 1));
         // A table has no loss.

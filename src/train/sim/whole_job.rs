@@ -158,9 +158,9 @@ impl Start {
         let rest_alone = late_fit / first + run.alone_seconds;
         // A helper that starts late also needs the model as it is by then.
         let catching_up = JOIN_SECONDS + sending(checkpoints_len(&simulation.spec.network) as f64);
-        let lonely =
+        let solo_seconds =
             if self.data > 0.0 { downloads + catching_up } else { downloads }.min(rest_alone);
-        let rest = lonely + (rest_alone - lonely) / speed_up(run, simulation);
+        let rest = solo_seconds + (rest_alone - solo_seconds) / speed_up(run, simulation);
         WholeJob {
             alone: (self.reading + self.features + self.fit) / first + run.alone_seconds,
             together: begins + rest.max(sending(self.data).min(rest_alone)),

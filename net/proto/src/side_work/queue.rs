@@ -54,7 +54,7 @@ struct Rank {
     /// How long its share of a step takes.
     load: u64,
     speed: Reverse<u64>,
-    lot: Hash,
+    tie_breaker: Hash,
 }
 
 fn rank(known: &Known, piece: u64, id: NodeId, speed: u64, leased: u64) -> Rank {
@@ -77,7 +77,7 @@ fn rank(known: &Known, piece: u64, id: NodeId, speed: u64, leased: u64) -> Rank 
         lacks_inputs: !has_inputs,
         load: time(work, speed),
         speed: Reverse(speed),
-        lot: ShardId(piece as u16).rank_of(id),
+        tie_breaker: ShardId(piece as u16).rank_of(id),
     }
 }
 

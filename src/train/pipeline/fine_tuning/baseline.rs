@@ -59,11 +59,11 @@ impl Pipeline<'_> {
             progress.forecast(Stage::Evaluate, 0.0);
             return Ok(quick);
         }
-        let Some((trial, model)) = trial.zip(train(&quick, &pool, &watch)) else {
+        let Some(model) = trial.as_ref().and_then(|_| train(&quick, &pool, &watch)) else {
             return self.without_quick_model(tuning, weights);
         };
         let file = model.to_baseline_file(&quick.data, None).map_err(not_kept)?;
-        self.with_profile(self.with_baseline(tuning, &quick, fold, &file, Some(trial))?, weights)
+        self.with_profile(self.with_baseline(tuning, &quick, fold, &file, trial)?, weights)
     }
 
     pub(super) fn without_quick_model(

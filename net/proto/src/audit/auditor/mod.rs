@@ -32,7 +32,7 @@ const MAX_HELD_BYTES: u64 = 256 << 20;
 const LAST_CHECK_CHAPTERS: u64 = 2;
 
 /// A random audit is long, and beside a branch it holds up every later chapter. So it waits for idle time for this many rounds
-/// of the pipeline, unless more cases than the second figure are open.
+/// of the pipeline, unless more than [`MAX_IDLE_CASES`] are open.
 const IDLE_ROUNDS: u64 = 6;
 const MAX_IDLE_CASES: usize = 4;
 
@@ -173,7 +173,7 @@ impl Auditor {
         out.push(job);
     }
 
-    /// Whether the current job should take only idle time. Any reason but chance is urgent, and waits for this job.
+    /// Whether the current job should take only idle time. Not if an urgent audit waits behind it.
     pub(crate) fn yields_to_training(&self, known: &Known) -> bool {
         self.under_way.is_some()
             && self.are_all_random(known)
