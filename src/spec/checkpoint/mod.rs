@@ -90,7 +90,6 @@ pub(crate) fn encoded_len(spec: &NetworkSpec, shard: Shard, step: u64) -> usize 
 }
 
 /// The length of the checkpoints of all shards at one step.
-#[cfg(feature = "net")]
 pub(crate) fn checkpoints_len(spec: &NetworkSpec) -> u64 {
     spec.shards().into_iter().map(|shard| encoded_len(spec, shard, 0) as u64).sum()
 }
