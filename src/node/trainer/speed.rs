@@ -18,6 +18,7 @@ const MIN_SECONDS: f64 = 0.5;
 const SHARE: f64 = 0.2;
 
 /// A speed below a third of the estimate replaces it after this long, because peers plan with it.
+/// The longest step does not count: one stall would make them move all shards.
 const DROP_SECONDS: f64 = 1.0;
 
 /// Idle time before a benchmark. It doubles while there is nothing to train.
@@ -46,6 +47,7 @@ pub(super) struct Speed {
     /// Multiply-accumulates.
     work: u64,
     seconds: f64,
+    longest_step: f64,
     /// Multiply-accumulates a second, smoothed; 0 before the first measurement.
     smoothed: f64,
     /// Measurements in the estimate, starting with the last benchmark.
@@ -64,7 +66,9 @@ impl Speed {
         self.next_benchmark = None;
         self.steps += 1;
         self.work += work;
-        self.seconds += begin.elapsed().as_secs_f64();
+        let seconds = begin.elapsed().as_secs_f64();
+        self.seconds += seconds;
+        self.longest_step = self.longest_step.max(seconds);
     }
 
     /// Only training puts a benchmark off. A machine without work still rebuilds replicas.
@@ -83,7 +87,7 @@ impl Speed {
     /// Millions of multiply-accumulates a second, every [`STEPS`] steps.
     pub(super) fn report(&mut self) -> Option<u64> {
         let measured = self.work as f64 / self.seconds;
-        if self.seconds >= DROP_SECONDS && 3.0 * measured < self.smoothed {
+        if self.seconds - self.longest_step >= DROP_SECONDS && 3.0 * measured < self.smoothed {
             return Some(self.renew(measured, 1));
         }
         if self.steps < STEPS || self.seconds <= 0.0 {
@@ -221,6 +225,17 @@ mod tests {
             [8, 9, 7, 7, 12, 2].map(&mut report),
             [6, 7, 7, 7, 8, 2].map(|billions| Some(1000 * billions))
         );
+    }
+
+    #[test]
+    fn one_stalled_step_is_no_collapse() {
+        let mut speed = Speed::default();
+        speed.renew(4e9, 9);
+        let begin = Instant::now() - Duration::from_secs(2);
+        speed.trained(1_000_000_000, begin);
+        assert_eq!(speed.report(), None);
+        speed.trained(1_000_000_000, begin);
+        assert!(speed.report().is_some_and(|millions| millions <= 500));
     }
 
     #[test]

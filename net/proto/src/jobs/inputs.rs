@@ -11,6 +11,11 @@ use crate::{Batch, BlobRef, Hash, NodeId, ShardId};
 /// Peers remembered as holders of one batch.
 const MAX_HOLDERS: usize = 4;
 
+/// A reader fetches so many steps ahead, and more as long as they fit these bytes. A whole window of large batches at
+/// once would stop training on both machines, as after a shard has moved.
+const PREFETCH_STEPS: u64 = 4;
+const PREFETCH_BYTES: u64 = 4 << 20;
+
 #[derive(Clone, Debug)]
 struct Input {
     blob: BlobRef,
@@ -162,12 +167,20 @@ impl Inputs {
     }
 
     /// The batches that were announced and are not here, each with a peer that has it.
-    pub(super) fn announced(&self) -> impl Iterator<Item = (u64, BlobRef, NodeId)> + '_ {
+    fn announced(&self) -> impl Iterator<Item = (u64, BlobRef, NodeId)> + '_ {
         let inputs = self.steps.iter();
         let inputs = inputs
             .flat_map(|(&step, of_step)| of_step.iter().flatten().map(move |input| (step, input)));
         let lacking = inputs.filter(|(_, input)| !input.here);
         lacking.filter_map(|(step, input)| Some((step, input.blob, *input.holders.first()?)))
+    }
+
+    /// Those that a reader at step `next` fetches now.
+    pub(super) fn to_fetch(&self, next: u64) -> impl Iterator<Item = (u64, BlobRef, NodeId)> + '_ {
+        self.announced().filter(move |(step, blob, _)| {
+            let step_bytes = blob.size.saturating_mul(self.from.len() as u64).max(1);
+            step.saturating_sub(next) < PREFETCH_STEPS.max(PREFETCH_BYTES / step_bytes)
+        })
     }
 
     pub(super) fn announced_by(&self, peer: NodeId) -> impl Iterator<Item = Hash> + '_ {
@@ -207,6 +220,17 @@ mod tests {
         inputs.discard(4, &mut out);
         assert!(!out.holds(all[0].blob.hash), "what was read is not held any more");
         assert_eq!(Inputs::new(Vec::new()).here(0), Some(Vec::new()), "the lowest read nothing");
+    }
+
+    #[test]
+    fn large_batches_are_fetched_only_a_few_steps_ahead() {
+        for (size, steps) in [(2, 30), (256 << 10, 8), (u64::MAX, 4)] {
+            let (mut inputs, mut out) = inputs();
+            let mut all = Vec::from_iter((10..40).map(|step| batch(0, step)));
+            all.iter_mut().for_each(|batch| batch.blob.size = size);
+            inputs.announce(A, ME, &all, &(10..40), &mut out);
+            assert!(inputs.to_fetch(10).map(|(step, ..)| step).eq(10..10 + steps));
+        }
     }
 
     #[test]

@@ -387,7 +387,7 @@ impl Jobs {
             let Work::Shard(inputs) = &job.work else { continue };
             view.missing.insert(job.status.shard, inputs.missing(job.status.next));
             if job.status.is_ready() {
-                view.announced.extend(inputs.announced());
+                view.announced.extend(inputs.to_fetch(job.status.next));
             }
         }
         Some(view)

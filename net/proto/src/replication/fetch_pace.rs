@@ -12,7 +12,10 @@ use crate::{Hash, ShardId, Time};
 const PAUSE_PER_FETCH: u64 = 9;
 
 /// All due blobs are requested within this time, however long a chapter is, ms.
-const MAX_PACE_MS: u64 = 12_000;
+const MAX_PACE_MS: u64 = 24_000;
+
+/// The same until a chapter has been timed.
+const FIRST_PACE_MS: u64 = 12_000;
 
 /// A margin for chapters that end early, ms. Chapters under 2 s get no pauses.
 const ROOM_MS: u64 = 1_500;
@@ -66,7 +69,10 @@ impl Pacing {
     }
 
     /// The time for requesting the whole backlog.
-    fn pace_ms(&self) -> u64 {
+    pub(crate) fn pace_ms(&self) -> u64 {
+        if self.chapter_ms == u64::MAX {
+            return FIRST_PACE_MS;
+        }
         (self.chapter_ms / 4 * 3).saturating_sub(ROOM_MS).min(MAX_PACE_MS)
     }
 
@@ -196,7 +202,7 @@ mod tests {
         pacing.due(4);
         assert!(pacing.is_due(Time(0), 1));
         pacing.asked(Hash([1; 32]), Time(0));
-        let share = MAX_PACE_MS / 4;
+        let share = FIRST_PACE_MS / 4;
         assert!(!pacing.is_due(Time(share - 1), 1) && pacing.is_due(Time(share), 1));
         pacing.ended(Hash([1; 32]), Time(10));
         assert!(!pacing.is_due(Time(99), 1) && pacing.is_due(Time(100), 1));

@@ -61,6 +61,7 @@ impl Fetcher {
     pub(crate) fn settle(&mut self, known: &Known, out: &mut Outbox) {
         self.pacing.update(known);
         self.shortages.update(known);
+        self.shortages.allow_for(self.pacing.pace_ms());
         let needed = needed_checkpoints(known);
         let wanted = wanted_checkpoints(known, &self.shortages);
         self.routes = routes(known, needed.iter().chain(&wanted));
@@ -77,8 +78,10 @@ impl Fetcher {
             self.ask(source, Some(MAX_FETCH_BYTES), known.now(), out);
         }
         // A replica would hold up the first speed test, and peers would plan without its result.
-        let awaits_link = known.only_listens() && self.is_testing_link();
-        if !awaits_link && self.pacing.may_ask(known) {
+        // Among owners of shards, a newcomer that has not heard all holders yet would copy every shard.
+        let waits =
+            known.only_listens() && (self.is_testing_link() || !known.plan().is_by_chapter());
+        if !waits && self.pacing.may_ask(known) {
             let (rebuilt, whole) = audit_starts(known);
             self.routes.append(&mut routes(known, rebuilt.iter()));
             for source in sources_of(known, rebuilt).into_iter().chain(whole) {

@@ -12,15 +12,19 @@ use crate::side_work::queue::scorer_at;
 use crate::turn::{Turns, place};
 use crate::{BlobRef, NodeId, Role, ShardId};
 
-/// The patience for replicas, ms: longer than pacing can delay them.
-const TURN_MS: u64 = 15_000;
+/// The patience for replicas, ms: at least, and beyond the time by which pacing can delay them.
+const MIN_TURN_MS: u64 = 15_000;
+const MARGIN_MS: u64 = 3_000;
 
 /// Peers that fetch the finished branches of a leaving peer.
 const RESCUERS: u64 = 2;
 
 /// The shards that lack replicas, each with the last step that had enough.
 #[derive(Debug, Default)]
-pub(crate) struct Shortages(Turns<(ShardId, u64)>);
+pub(crate) struct Shortages {
+    turns: Turns<(ShardId, u64)>,
+    pace_ms: u64,
+}
 
 impl Shortages {
     pub(crate) fn update(&mut self, known: &Known) {
@@ -37,17 +41,22 @@ impl Shortages {
             Some((shard, safe.unwrap_or(0))).max(self.of(shard))
         };
         let shortages: Vec<_> = known.plan().shards().filter_map(shortage).collect();
-        self.0.track(shortages, known.now());
+        self.turns.track(shortages, known.now());
+    }
+
+    pub(crate) fn allow_for(&mut self, pace_ms: u64) {
+        self.pace_ms = pace_ms;
     }
 
     fn of(&self, shard: ShardId) -> Option<(ShardId, u64)> {
-        self.0.waiting().find(|(waiting, _)| *waiting == shard)
+        self.turns.waiting().find(|(waiting, _)| *waiting == shard)
     }
 
     /// The number of peers that have let their turn pass.
     fn missed(&self, entry: &Entry, known: &Known) -> usize {
         let shortage = self.of(entry.checkpoint.shard);
-        shortage.map_or(0, |shortage| self.0.turn(shortage, known.now(), TURN_MS) as usize)
+        let turn_ms = MIN_TURN_MS.max(self.pace_ms + MARGIN_MS);
+        shortage.map_or(0, |shortage| self.turns.turn(shortage, known.now(), turn_ms) as usize)
     }
 }
 

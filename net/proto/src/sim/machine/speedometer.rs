@@ -8,7 +8,7 @@ const STEPS: u64 = 32;
 /// Share of the newest measurement in the reported speed, percent.
 const NEWEST_PERCENT: u64 = 20;
 
-/// A speed below a third of the last one is believed after this long, microseconds.
+/// A speed below a third of the last one is believed after this long, besides the longest step, microseconds.
 const DROP_US: u64 = 1_000_000;
 
 /// Measures of the steps since the last report, and the speed that was reported.
@@ -18,6 +18,7 @@ pub(crate) struct Speedometer {
     /// Thousands of multiply-accumulates.
     work: u64,
     us: u64,
+    longest_us: u64,
     /// In millions of multiply-accumulates a second; 0 before the first report.
     reported: u64,
 }
@@ -34,8 +35,9 @@ impl Speedometer {
         self.steps += 1;
         self.work += work;
         self.us += us;
+        self.longest_us = self.longest_us.max(us);
         let measured = self.work * 1_000 / self.us.max(1);
-        let has_dropped = self.us >= DROP_US && measured < self.reported / 3;
+        let has_dropped = self.us - self.longest_us >= DROP_US && measured < self.reported / 3;
         if self.steps < STEPS && !has_dropped {
             return None;
         }
@@ -46,6 +48,7 @@ impl Speedometer {
         self.steps = 0;
         self.work = 0;
         self.us = 0;
+        self.longest_us = 0;
         Some(self.reported.max(1))
     }
 }

@@ -32,7 +32,7 @@ fn asked(outputs: Vec<Output>) -> Vec<Hash> {
 
 #[test]
 fn copies_are_taken_one_after_the_other_unless_somebody_leaves() {
-    let mut me = peer(Role::Worker, &[4], Config::default());
+    let mut me = peer(Role::Worker, &[4], Config { listen_ms: 50, ..Config::default() });
     hear(&mut me, B, &[], 90);
     let first = hear(&mut me, A, &[0, 1, 2, 3].map(|shard| checkpoint(shard, 10)), 100);
     assert_eq!(first.len(), 1);
@@ -46,8 +46,16 @@ fn copies_are_taken_one_after_the_other_unless_somebody_leaves() {
 }
 
 #[test]
-fn a_fetch_that_fails_gives_way_to_the_next() {
+fn a_newcomer_copies_nothing_before_it_has_heard_all_holders() {
     let mut me = peer(Role::Worker, &[4], Config::default());
+    let held = [checkpoint(0, 10)];
+    assert_eq!(hear(&mut me, A, &held, 100), []);
+    assert_eq!(hear(&mut me, A, &held, Config::default().listen_ms), [held[0].blob.hash]);
+}
+
+#[test]
+fn a_fetch_that_fails_gives_way_to_the_next() {
+    let mut me = peer(Role::Worker, &[4], Config { listen_ms: 50, ..Config::default() });
     let first = hear(&mut me, A, &[0, 1, 2, 3].map(|shard| checkpoint(shard, 10)), 100)[0];
     let failed = Input::FetchFailed { hash: first, from: A, lied: false };
     let next = asked(me.handle(failed, Time(100)));
