@@ -32,7 +32,7 @@ pub enum FeaturesError {
     },
     /// The samples are not images.
     #[error(
-        "--features and --tune are for images, and these samples are rows of numbers; leave them out"
+        "--features and --tune are for images, and these samples are rows of numbers; leave them out, or name a text encoder for free text"
     )]
     NotImages,
     /// An image size was given.
@@ -91,6 +91,21 @@ pub enum FeaturesError {
         /// The bytes that are left.
         room: u64,
     },
+    /// A text encoder was named for samples without free text.
+    #[error(
+        "--features: this network reads text, and these samples have none; name a column with --text, or leave --features out"
+    )]
+    NoTexts,
+    /// Tuning was asked for on text.
+    #[error(
+        "--tune is not supported for text; try a larger encoder instead, such as --features sentence-transformers/all-MiniLM-L12-v2 or FacebookAI/roberta-base"
+    )]
+    TextNotTunable,
+    /// Free text was asked for together with this flag.
+    #[error(
+        "free text cannot be chosen together with {0}; leave that out, or --text and --features"
+    )]
+    TextConflict(&'static str),
 }
 
 impl FeaturesError {

@@ -32,6 +32,7 @@ mod names;
 #[cfg(feature = "net")]
 pub(crate) mod pooled;
 mod reduction;
+mod text;
 mod weights;
 
 pub(crate) use self::{default_choice::likely_frames, loaded_networks::check_memory};
@@ -48,14 +49,22 @@ pub use extraction::extract;
 pub(crate) use extraction::forget_photos;
 pub(crate) use extraction::{
     extract_some, extract_with,
+    extractor::{Extractor, PieceFormat},
     speed::HelperSpeed,
-    team::{MAX_PIECE_BYTES, Team},
+    team::Team,
+    texts::encode_texts,
 };
 pub(crate) use frozen_weights::attach_frozen;
 pub(crate) use hub_file::{HubFile, blob_of, compact_blob, initial_weights};
 pub(crate) use loaded_networks::feature_threads;
-pub(crate) use names::{Fallback, default_weights, resnet_weights, resolve, unpinned_names};
+pub(crate) use names::{
+    Fallback, default_weights, resnet_weights, resolve, resolve_for_text, unpinned_names,
+};
 pub(crate) use reduction::{compact, reduce};
+pub(crate) use text::{
+    TextEncoder,
+    survey::{default_text_encoder, encoding_seconds},
+};
 pub use weights::Backbone;
 pub(crate) use weights::{
     cached_file, manual_downloads, missing_networks, require_files, tensors_in, weights_file,

@@ -13,7 +13,7 @@ use super::{
 use crate::{
     cache::models,
     data::BackboneId,
-    spec::{Features, HubName, named_weights},
+    spec::{Features, HubName, named_weights, text_description},
 };
 
 /// Whether the default of an earlier version may stand in for today's, if only that one is in the cache.
@@ -32,7 +32,19 @@ pub(crate) fn resolve(
         return Ok(Some(resnet_weights(fallback)));
     }
     let networks: Result<Vec<_>, _> = parts(features).into_iter().map(resolve_one).collect();
-    Ok(networks?.into_iter().reduce(BackboneId::beside))
+    let networks = networks?;
+    if networks.iter().any(|network| text_description(network).is_some()) {
+        return Err(FeaturesError::NoTexts);
+    }
+    Ok(networks.into_iter().reduce(BackboneId::beside))
+}
+
+/// The same for a table.
+pub(crate) fn resolve_for_text(features: &Features) -> Result<BackboneId, FeaturesError> {
+    let [path] = parts(features)[..] else { return Err(FeaturesError::NotImages) };
+    Some(resolve_one(path)?)
+        .filter(|id| text_description(id).is_some())
+        .ok_or(FeaturesError::NotImages)
 }
 
 /// What stands on each side of a `+`.

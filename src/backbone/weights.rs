@@ -11,7 +11,7 @@ use super::{
         config::CONFIG,
         error::{ImportError, excerpt},
         folder::ModelFolder,
-        quantized_file::{description_in, id_of},
+        quantized_file::{Description, description_in, id_of},
         tensor_index::WEIGHTS,
     },
     error::FeaturesError,
@@ -22,10 +22,13 @@ use crate::{
     cache::models,
     data::{BackboneId, PHOTO_SIDE, memory, rescaled},
     ff::{Fidelity, FrozenNetwork, NumberFormat, Pretrained, ResNet, Tensor, Workers as _},
-    spec::{is_usable, origin_of, pretrained_of, weights_for},
+    spec::{is_usable, origin_of, pretrained_of, text_description, weights_for},
     system::pool::Pool,
     text::{megabytes, shown_path},
 };
+
+pub(super) const OTHER_NETWORK: &str =
+    "the file is not the network that the run describes; start the run again";
 
 const NAME_ITS_FOLDER: &str =
     "for another transformer, name its repository, or its folder with config.json";
@@ -62,6 +65,9 @@ impl Backbone {
             return Ok(latest);
         }
         let wrong = |reason| FeaturesError::File { path: id.hash().into(), reason };
+        if text_description(id).is_some() {
+            return Err(FeaturesError::NoTexts);
+        }
         if !is_usable(&weights) {
             return Err(wrong(
                 "this version does not know its network; install a newer one".into(),
@@ -105,10 +111,7 @@ impl Backbone {
 
     /// As [`Backbone::features`], on all threads of a pool.
     pub(crate) fn features_on(&self, pool: &Pool, id: &BackboneId, photos: &[&[u8]]) -> Vec<u8> {
-        // More parts than threads, so that fast cores do not wait for slow ones.
-        let count = if pool.count() == 1 { 1 } else { 4 * pool.count() };
-        let parts: Vec<_> = photos.chunks(photos.len().div_ceil(count).max(1)).collect();
-        pool.map(&parts, |part| self.features(id, part)).concat()
+        in_parts(pool, photos, |part| self.features(id, part))
     }
 
     /// The features of decoded photos, as `id` defines them.
@@ -142,6 +145,17 @@ impl Backbone {
         }
         rows.concat()
     }
+}
+
+/// The features of all inputs, in more parts than threads, so that fast cores do not wait for slow ones.
+pub(super) fn in_parts(
+    pool: &Pool,
+    inputs: &[&[u8]],
+    features: impl Fn(&[&[u8]]) -> Vec<u8> + Sync,
+) -> Vec<u8> {
+    let count = if pool.count() == 1 { 1 } else { 4 * pool.count() };
+    let parts: Vec<_> = inputs.chunks(inputs.len().div_ceil(count).max(1)).collect();
+    pool.map(&parts, |part| features(part)).concat()
 }
 
 pub(super) fn import(path: &Path) -> Result<BackboneId, FeaturesError> {
@@ -180,7 +194,9 @@ fn import_file(path: &Path) -> Result<BackboneId, String> {
         None if length > BackboneId::MAX_BYTES => return Err(too_large()),
         None => weights_for(recognize(&bytes)?, BackboneId::of(&bytes)),
     };
-    loaded_networks::find_or_load(&id, || parse(pretrained_of(&id), &bytes))?;
+    if text_description(&id).is_none() {
+        loaded_networks::find_or_load(&id, || parse(pretrained_of(&id), &bytes))?;
+    }
     models::keep_model(blob_of(&id), &bytes)
         .map_err(|error| ImportError::Cache(error).to_string())?;
     Ok(id)
@@ -216,10 +232,8 @@ fn features_of(
 
 pub(super) fn parse(pretrained: Pretrained, bytes: &[u8]) -> Result<FrozenNetwork, String> {
     // A peer may pair the hash of one network with the description of another.
-    if description_in(bytes) != pretrained.described() {
-        return Err(
-            "the file is not the network that the run describes; start the run again".to_owned()
-        );
+    if description_in(bytes) != pretrained.described().map(Description::Image) {
+        return Err(OTHER_NETWORK.to_owned());
     }
     let file =
         SafeTensors::deserialize(bytes).map_err(|error| not_weights_for(pretrained, &error))?;
@@ -235,7 +249,7 @@ pub(crate) fn tensors_in(pretrained: Pretrained, bytes: &[u8]) -> Result<Vec<Ten
     Ok(file.iter().filter_map(|(name, view)| decode(name, &view)).collect())
 }
 
-fn decode(name: &str, view: &TensorView<'_>) -> Option<Tensor> {
+pub(super) fn decode(name: &str, view: &TensorView<'_>) -> Option<Tensor> {
     let empty = Tensor { name: name.to_owned(), shape: view.shape().to_vec(), data: Vec::new() };
     let format = if view.dtype() == Dtype::I8 && empty.holds_bytes() {
         NumberFormat::I8
@@ -339,7 +353,11 @@ fn missing(id: &BackboneId) -> FeaturesError {
     let copy = |id: &BackboneId| {
         if id.encoder().is_some() {
             let name = origin_of(id).map_or_else(
-                || pretrained_of(id).title.to_owned(),
+                || {
+                    text_description(id)
+                        .map_or(pretrained_of(id).title, |text| text.family.title())
+                        .to_owned()
+                },
                 |origin| origin.repository().to_owned(),
             );
             return format!(

@@ -19,7 +19,7 @@ use super::{
 use crate::{
     data::{BackboneId, FileHash},
     ff::{Pretrained, Rounding},
-    spec::{feature_count, pretrained_of},
+    spec::{feature_bytes, pretrained_of},
 };
 
 /// Raise this when preprocessing or quantisation changes for all photos.
@@ -34,7 +34,7 @@ const ENCODER_PREFIX: &str = "features-encoder-";
 /// How the name of a backbone's folder begins.
 fn folder_prefix(backbone: &BackboneId) -> String {
     if backbone.networks().any(|network| network.encoder().is_some()) {
-        return format!("{ENCODER_PREFIX}{}-", feature_count(backbone));
+        return format!("{ENCODER_PREFIX}{}-", feature_bytes(backbone));
     }
     let names: Vec<&str> =
         backbone.networks().map(|network| pretrained_of(&network).name).collect();
@@ -60,7 +60,7 @@ fn features_in(folder: &str) -> Option<usize> {
         singles().flat_map(|first| singles().map(move |second| first.clone().beside(second)));
     let kinds = weights().chain(singles()).chain(pairs);
     let matching = kinds.filter(|kind| folder.starts_with(&folder_prefix(kind)));
-    matching.max_by_key(|kind| folder_prefix(kind).len()).as_ref().map(feature_count)
+    matching.max_by_key(|kind| folder_prefix(kind).len()).as_ref().map(feature_bytes)
 }
 
 /// A record is the photo's hash, its features, and the hash of both.
@@ -110,7 +110,7 @@ impl PhotoCache {
         let name = format!("{kind}{}", &blake3::hash(key.as_bytes()).to_hex()[..SHORT_HASH]);
         let folder = data_folder()?.join(name);
         claim_private_folder(&folder)?;
-        Self::open(&folder.join(CONTENT), feature_count(backbone))
+        Self::open(&folder.join(CONTENT), feature_bytes(backbone))
     }
 
     fn open(path: &Path, features: usize) -> io::Result<Self> {

@@ -27,7 +27,7 @@ pub use judgement::{Judgement, Mistake};
 pub use labels::MismatchError;
 pub(crate) use labels::known_labels_in;
 pub use prediction::{Explanation, PredictError, Prediction, Sorter};
-pub(crate) use prediction::{ImageReader, OodDetector, UNLIKE};
+pub(crate) use prediction::{ImageReader, OodDetector, RowAnswers, UNLIKE};
 pub(crate) use provenance::{Trainers, trainers};
 pub(crate) use results::{LISTED_PAIRS, Results, WrongAnswer};
 pub use scoring::other_correct;

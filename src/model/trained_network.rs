@@ -35,7 +35,7 @@ use super::{
     },
 };
 use crate::{
-    backbone::{Backbone, attach_frozen},
+    backbone::{Extractor, attach_frozen},
     data::{Background, Column, Data, Frame, Images, Label, gather, label, lfs_pointer},
     ff::{Answers, Evaluation, Inline, Layers as _, Network, Workers, model_hash},
     spec::{Classifier, Spec, checkpoint::encoded_len},
@@ -313,17 +313,20 @@ impl Model {
         let io = |source| ModelError::Io { path: path.display().to_string(), source };
         format.check(&self.spec).map_err(io)?;
         let network = &self.network;
-        let metadata = self.metadata(&self.hash().to_string());
+        let mut metadata = self.metadata(&self.hash().to_string());
         if format.is_complete() {
             attach_frozen(&self.spec)?;
         }
         if format == FileKind::Transformers {
             return write_transformers(path, &self.spec, network, &metadata).map_err(io);
         }
-        let backbone = self.spec.form.backbone().filter(|_| format.is_complete());
-        let backbone = backbone.map(Backbone::cached).transpose()?;
-        let backbone = backbone.as_deref().map(Backbone::frozen);
-        let onnx = || to_onnx(&self.spec, backbone, network, &metadata);
+        let extractor = self.spec.form.backbone().or(self.spec.form.text_encoder());
+        let extractor =
+            extractor.filter(|_| format.is_complete()).map(Extractor::cached).transpose()?;
+        if let Some(Extractor::Texts(encoder)) = &extractor {
+            metadata.insert("ffp2p.tokenizer".to_owned(), encoder.exported_tokenizer()?);
+        }
+        let onnx = || to_onnx(&self.spec, extractor.as_ref(), network, &metadata);
         let fill = |file: &mut fs::File| match format {
             FileKind::Safetensors => write_safetensors(file, network.tensor_views(), &metadata),
             FileKind::Onnx => file.write_all(&onnx()?),
@@ -373,6 +376,9 @@ impl Model {
             let fields: Vec<_> =
                 Column::fields(&form.table).map(|(input, _)| trimmed(input)).collect();
             entries.push(("ffp2p.table", json!(fields).to_string()));
+        }
+        if form.has_texts() {
+            entries.push(("ffp2p.texts", json!(Column::text_names(&form.table)).to_string()));
         }
         if let Some(label) = form.label_column() {
             entries.push(("ffp2p.label", label.to_owned()));

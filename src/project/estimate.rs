@@ -8,7 +8,8 @@ use super::{
 };
 use crate::{
     backbone::{
-        Backbone, Fallback, FeaturesError, MIN_PHOTO_SIDE, default_weights,
+        Backbone, Fallback, FeaturesError, MIN_PHOTO_SIDE, default_text_encoder, default_weights,
+        encoding_seconds,
         pooled::{Pooled, is_features},
         resnet_weights, sized,
     },
@@ -56,6 +57,9 @@ impl Project {
         {
             return Ok(OVERHEAD + REVIEW_SECONDS + seconds / threads as f64);
         }
+        if let Some((_, seconds)) = self.text_encoding() {
+            return Ok(OVERHEAD + seconds / threads as f64);
+        }
         // Rows and small pictures are read in a moment, so their run itself is timed.
         let run = match RunConfig::check(&self.given(false)) {
             Err(SpecArgsError::Features(FeaturesError::Missing { .. })) => {
@@ -66,6 +70,14 @@ impl Project {
         let pool = Pool::new(threads);
         let seconds = pool.inside(|| bench::whole_run(&run, threads, &pool));
         Ok(OVERHEAD + seconds.map_err(TrainError::from)?)
+    }
+
+    /// If its table has free text, the encoder and its seconds on one core.
+    pub(crate) fn text_encoding(&self) -> Option<(BackboneId, f64)> {
+        let table = self.has_table().then(|| self.read_table())?.ok()?;
+        let encoder = default_text_encoder(table.texts()?);
+        let seconds = encoding_seconds(table.texts()?, &encoder);
+        Some((encoder, seconds))
     }
 
     /// Whether training needs the pretrained network, as far as the size of the photos tells.

@@ -16,7 +16,7 @@ use super::{
     undo::{Act, CONTENT, record},
 };
 use crate::{
-    data::{Hints, Reading, column_names, first_rows},
+    data::{Data, DataError, Hints, Reading, TextColumns, column_names, first_rows},
     text::shown_path,
 };
 
@@ -80,15 +80,19 @@ impl Project {
         }
     }
 
+    /// As training reads it: with dates, ramps and free text.
+    pub(super) fn read_table(&self) -> Result<Data, DataError> {
+        let hints = Hints { is_detailed: true, text: TextColumns::Detected, ..Hints::default() };
+        self.source().read_with(&Reading::default(), &hints, &mut |_, _| {})
+    }
+
     /// Reads its table; `None` for a project of photos.
     #[must_use]
     pub fn table(&self) -> Option<Table> {
         let path = Some(self.table_path()).filter(|path| path.exists())?;
         let columns = column_names(&path).unwrap_or_default();
         let rows = first_rows(&path, SHOWN_ROWS).unwrap_or_default();
-        // As training reads it: with dates and ramps.
-        let hints = Hints { is_detailed: true, ..Hints::default() };
-        Some(match self.source().read_with(&Reading::default(), &hints, &mut |_, _| {}) {
+        Some(match self.read_table() {
             Ok(data) => {
                 let label = data.conventions().label().map(str::to_owned);
                 Table { columns, label, found: data.found().unwrap_or_default(), rows }

@@ -67,6 +67,9 @@ impl SpecBuilder {
                 Problem::Resolution,
             )?;
         }
+        if let Some(names) = &self.text {
+            require(form.has_texts(), "text", names.join(","), Problem::Ignore)?;
+        }
         let ignored = self.ignore.as_deref().unwrap_or_default();
         let is_input = |column| ignored.iter().any(|name| name == Column::source(column));
         let fits = ignored.is_empty()
@@ -76,7 +79,7 @@ impl SpecBuilder {
 
     fn check_features(&self, spec: &Spec) -> Result<(), SpecError> {
         let network = &spec.network;
-        let has_features = spec.form.backbone().is_some();
+        let has_features = spec.form.backbone().is_some() || spec.form.has_texts();
         let are_photos = spec.form.is_fine_tuning();
         require(self.tune.is_none_or(|tunes| tunes == are_photos), "tune", "", Problem::Tune)?;
         require(self.compare.is_none() || are_photos, "compare", "", Problem::NeedsTune)?;

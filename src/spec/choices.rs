@@ -5,8 +5,10 @@ use std::{fmt, path::PathBuf};
 pub use ffp2p_proto::Placement;
 use serde::{Deserialize, Serialize};
 
-use super::settings::backbones::{feature_count, named_weights, pretrained_of};
-use super::settings::encoders::{SIGLIP, origin_of, siglip};
+use super::settings::{
+    backbones::{feature_count, named_weights, pretrained_of},
+    encoders::{origin_of, pinned_encoders},
+};
 use crate::{data::BackboneId, ff::Objective};
 
 /// The activations that a layer outputs for the next one.
@@ -101,11 +103,8 @@ impl Features {
     pub(crate) fn of(backbone: &BackboneId) -> Self {
         let name = |network: BackboneId| {
             if let Some(origin) = origin_of(&network) {
-                return if network.weights() == siglip() {
-                    SIGLIP.to_owned()
-                } else {
-                    origin.to_string()
-                };
+                let pinned = pinned_encoders().find(|(_, id)| *id == network.weights());
+                return pinned.map_or_else(|| origin.to_string(), |(name, _)| name.to_owned());
             }
             let name = pretrained_of(&network).name;
             let is_default =

@@ -72,6 +72,11 @@ impl SampleForm {
         self.conventions.backbone.as_ref()
     }
 
+    /// The network that turns the free text of a table into features.
+    pub(crate) fn text_encoder(&self) -> Option<&BackboneId> {
+        self.conventions.text_encoder()
+    }
+
     /// Whether the samples are photos, on which a pretrained network is trained further.
     pub(crate) fn is_fine_tuning(&self) -> bool {
         self.conventions.is_fine_tuning()
@@ -228,9 +233,9 @@ impl Spec {
         self.form.frozen_weights()
     }
 
-    /// Those, or else its backbone: the files that its model needs.
+    /// Those, or else its backbone or text encoder: the files that its model needs.
     pub(crate) fn pretrained_weights(&self) -> Option<&BackboneId> {
-        self.frozen_weights().or(self.form.backbone())
+        self.frozen_weights().or(self.form.backbone()).or(self.form.text_encoder())
     }
 
     /// The pretrained networks that its result may need, which is its own model or its quick one. Some may come twice.

@@ -6,7 +6,10 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use super::settings::backbones::{feature_count, is_usable, pretrained_of};
+use super::settings::{
+    backbones::{feature_count, is_usable, pretrained_of},
+    text_encoders::text_description,
+};
 use crate::{
     data::{BackboneId, Column, Conventions, Data, Frame, Reading, Source},
     ff::{Map, NetworkSpec},
@@ -26,7 +29,7 @@ pub struct SampleForm {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub classes: Vec<String>,
     /// The inputs of a table, whose rows are stored as images of height 1; empty for images.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[serde(default, skip_serializing_if = "Vec::is_empty", with = "crate::data::table_json")]
     pub table: Vec<Column>,
     /// How the training files were interpreted.
     #[serde(default, skip_serializing_if = "Conventions::is_empty")]
@@ -98,6 +101,7 @@ impl SampleForm {
             && (network.standardized || !is_table)
             && (!is_table || self.measures() == [1, 1, self.table.len()])
             && self.table.iter().all(Column::is_sound)
+            && self.names_what_texts_need()
             && self.backbone().is_none_or(|backbone| {
                 is_usable(backbone)
                     && backbone
@@ -110,6 +114,16 @@ impl SampleForm {
             && self.names_what_adapters_need(network)
             && names.len() == self.classes.len()
             && names.len() <= network.classes
+    }
+
+    fn names_what_texts_need(&self) -> bool {
+        let features = self.text_encoder().and_then(text_description).map(|text| text.features());
+        self.text_encoder().is_some() == self.has_texts()
+            && Column::texts(&self.table).all(|column| Some(column.len()) == features)
+    }
+
+    pub(crate) fn has_texts(&self) -> bool {
+        self.table.last().is_some_and(Column::is_free_text)
     }
 
     fn names_what_adapters_need(

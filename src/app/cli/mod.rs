@@ -140,6 +140,9 @@ pub struct JoinArgs {
     /// Let the machines that join compute the features of the photos; they get downscaled copies
     #[arg(long, conflicts_with_all = ["run", "wait"])]
     pub(crate) share_photos: bool,
+    /// The same for the free text of a table; they get token ids, which reveal the texts
+    #[arg(long, conflicts_with_all = ["run", "wait", "share_photos"])]
+    pub(crate) share_texts: bool,
     /// Limit network traffic to this many Mbit/s in each direction
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(2..=100_000))]
     pub(crate) limit_mbit: Option<u32>,

@@ -17,9 +17,12 @@ pub struct PredictArgs {
     /// The exported model
     #[arg(value_name = "MODEL")]
     pub(crate) model: PathBuf,
-    /// Images, folders, archives or `-` for standard input; tables if the model was trained on one
-    #[arg(value_name = "FILE", required = true)]
+    /// Images, folders, archives or `-` for standard input; tables or .txt files if the model was trained on those
+    #[arg(value_name = "FILE", required_unless_present = "text")]
     pub(crate) files: Vec<PathBuf>,
+    /// Classify this text; for a model with several text columns, repeat the flag in their order
+    #[arg(long, value_name = "TEXT", allow_hyphen_values = true, conflicts_with_all = ["files", "out", "sort", "why"])]
+    pub(crate) text: Vec<String>,
     /// Write a CSV file: the input rows or image names, plus the columns prediction and confidence
     #[arg(long, value_name = "FILE")]
     pub(crate) out: Option<PathBuf>,

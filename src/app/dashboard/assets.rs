@@ -83,6 +83,7 @@ const OTHERS: &[(&str, Asset)] = assets![
     "home/stages.js": SCRIPT,
     "home/start.css": STYLE,
     "home/table_rows.js": SCRIPT,
+    "home/text_box.js": SCRIPT,
     "home/team_picture.js": SCRIPT,
     "home/teamwork.js": SCRIPT,
     "home/together.css": STYLE,

@@ -154,7 +154,7 @@ impl<'a> EncoderDownload<'a> {
         let licence = self.licence.as_deref().unwrap_or("no stated");
         format!(
             "{} ({}, {}, {licence} licence)",
-            self.config.encoder.family.title(),
+            self.config.title(),
             self.name.repository(),
             megabytes(self.size())
         )

@@ -1,27 +1,37 @@
 //! Reads the description of an encoder from `config.json` and from its image processor's settings.
 
-use serde::de::DeserializeOwned;
+use serde::{Deserialize as _, de::DeserializeOwned};
 use serde_json::{Value, json};
 
-use super::error::{ImportError, excerpt};
-use crate::ff::{Encoder, Family, Pretrained};
+use super::{
+    error::{ImportError, excerpt},
+    text_config::TextConfig,
+    tokenizer::TOKENIZER,
+};
+use crate::ff::{Encoder, Family, Pretrained, TextFamily};
 
 pub(crate) const CONFIG: &str = "config.json";
 const PREPROCESSOR: &str = "preprocessor_config.json";
 /// Where a processor of images and text has the same settings.
 const PROCESSOR: &str = "processor_config.json";
 
-/// A configuration may list the names of 22,000 classes.
-pub(crate) const MAX_JSON_BYTES: u64 = 8 << 20;
+/// A multilingual tokenizer has 17 MB.
+pub(crate) const MAX_JSON_BYTES: u64 = 32 << 20;
 
 /// The approximations by tanh are within 0.0005 of GELU, far below the error of quantization.
 const GELUS: [&str; 5] = ["gelu", "gelu_python", "gelu_pytorch_tanh", "gelu_new", "gelu_fast"];
 
 /// A description within the bounds.
+#[derive(Clone, Debug)]
+pub(crate) enum Config {
+    Image(ImageConfig),
+    Text(TextConfig),
+}
+
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Config {
-    pub(crate) encoder: Encoder,
-    pub(super) has_qkv_bias: bool,
+pub(crate) struct ImageConfig {
+    pub(super) encoder: Encoder,
+    has_qkv_bias: bool,
 }
 
 impl Config {
@@ -29,8 +39,13 @@ impl Config {
     pub(crate) fn read<E: From<ImportError>>(
         mut read: impl FnMut(&'static str) -> Result<Option<Vec<u8>>, E>,
     ) -> Result<Self, E> {
+        let file = parse(CONFIG, &read(CONFIG)?.ok_or(ImportError::NoFile(CONFIG))?)?;
+        if let Ok(family) = TextFamily::deserialize(&file["model_type"]) {
+            let tokenizer = read(TOKENIZER)?.ok_or(ImportError::NoTokenizer)?;
+            return Ok(Self::Text(TextConfig::from_json(family, &file, &tokenizer)?));
+        }
         let mut json = |name| Ok::<_, E>(read(name)?.map(|bytes| parse(name, &bytes)).transpose()?);
-        let mut config = Self::from_json(&json(CONFIG)?.ok_or(ImportError::NoFile(CONFIG))?)?;
+        let mut config = ImageConfig::from_json(&file)?;
         let preprocessor = match json(PREPROCESSOR)? {
             None => {
                 json(PROCESSOR)?.and_then(|processor| processor.get("image_processor").cloned())
@@ -39,9 +54,38 @@ impl Config {
         };
         config.apply_preprocessor(&preprocessor.ok_or(ImportError::NoFile(PREPROCESSOR))?)?;
         Pretrained::from_encoder(config.encoder).map_err(ImportError::Unsupported)?;
-        Ok(config)
+        Ok(Self::Image(config))
     }
 
+    pub(crate) fn title(&self) -> &'static str {
+        match self {
+            Self::Image(image) => image.encoder.family.title(),
+            Self::Text(text) => text.description.family.title(),
+        }
+    }
+
+    /// What precedes the names of its tensors in a model with a head.
+    pub(super) fn prefix(&self) -> &'static str {
+        match self {
+            Self::Image(image) => image.encoder.family.prefix(),
+            Self::Text(text) => text.description.family.prefix(),
+        }
+    }
+
+    pub(super) fn tensor_shapes(&self) -> Vec<(String, Vec<usize>)> {
+        match self {
+            Self::Image(image) => image.encoder.tensor_shapes(),
+            Self::Text(text) => text.description.tensor_shapes(),
+        }
+    }
+
+    /// Whether its file rightly lacks this tensor.
+    pub(super) fn omits(&self, name: &str) -> bool {
+        matches!(self, Self::Image(image) if !image.has_qkv_bias && image.encoder.is_qkv_bias(name))
+    }
+}
+
+impl ImageConfig {
     fn from_json(file: &Value) -> Result<Self, ImportError> {
         let (family, config) = match file["model_type"].as_str() {
             Some("dinov2") => (Family::Dinov2, file),
@@ -108,7 +152,7 @@ fn parse(file: &'static str, bytes: &[u8]) -> Result<Value, ImportError> {
 }
 
 /// Refuses the options that change the mathematics.
-fn check_options(config: &Value) -> Result<(), ImportError> {
+pub(super) fn check_options(config: &Value) -> Result<(), ImportError> {
     if !config["auto_map"].is_null() {
         return Err(ImportError::Unsupported(
             "its auto_map asks for remote code, which ffp2p never runs".to_owned(),
@@ -122,17 +166,24 @@ fn check_options(config: &Value) -> Result<(), ImportError> {
         ("use_swiglu_ffn", json!(false)),
         ("num_register_tokens", json!(0)),
         ("quantization_config", Value::Null),
+        ("position_embedding_type", json!("absolute")),
+        ("activation", json!("gelu")),
+        ("is_decoder", json!(false)),
     ];
     let wrong =
         required.iter().find(|(name, value)| !config[name].is_null() && config[name] != *value);
     wrong.map_or(Ok(()), |(name, _)| Err(unsupported(config, name)))
 }
 
-fn unsupported(config: &Value, name: &str) -> ImportError {
+pub(super) fn unsupported(config: &Value, name: &str) -> ImportError {
     ImportError::Unsupported(format!("its {name} is {}", excerpt(&config[name])))
 }
 
-fn field<T: DeserializeOwned>(config: &Value, name: &str, default: T) -> Result<T, ImportError> {
+pub(super) fn field<T: DeserializeOwned>(
+    config: &Value,
+    name: &str,
+    default: T,
+) -> Result<T, ImportError> {
     if config[name].is_null() {
         return Ok(default);
     }
@@ -159,7 +210,8 @@ mod tests {
         let file = |name| {
             Ok(Some(if name == CONFIG { config } else { preprocessor }.to_string().into_bytes()))
         };
-        Config::read(file).map(|config| config.encoder)
+        let Config::Image(image) = Config::read::<ImportError>(file)? else { panic!("{config}") };
+        Ok(image.encoder)
     }
 
     #[test]

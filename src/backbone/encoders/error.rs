@@ -12,6 +12,10 @@ pub(crate) enum ImportError {
     )]
     NoFile(&'static str),
     #[error(
+        "it has no tokenizer.json; save the model and its AutoTokenizer with save_pretrained of transformers, and name that folder"
+    )]
+    NoTokenizer,
+    #[error(
         "its weights are only in pickle files, which can run code; convert them with save_pretrained of transformers, and name that folder"
     )]
     Pickle,
@@ -21,7 +25,9 @@ pub(crate) enum ImportError {
     Sharded,
     #[error("its {file} is damaged ({reason}); get that file again")]
     Damaged { file: &'static str, reason: String },
-    #[error("this network is not supported: {0}; name a DINOv2, ViT or SigLIP, such as {SIGLIP}")]
+    #[error(
+        "this network is not supported: {0}; name a DINOv2, ViT or SigLIP, such as {SIGLIP}, or for text a BERT, DistilBERT, RoBERTa or XLM-R"
+    )]
     Unsupported(String),
     #[error("its config.json contradicts its weights: {0}; take both from the same model")]
     Contradiction(String),

@@ -1,7 +1,7 @@
-//! Imports a vision transformer from the files of `transformers`.
+//! Imports a vision transformer or a text encoder from the files of `transformers`.
 //!
 //! Rule: only JSON and safetensors are read, so nothing in a repository runs. What is cached, hashed and sent to peers is
-//! one file, with the description and the int8 weights.
+//! one file, with the description, the int8 weights and any tokenizer.
 
 pub(super) mod config;
 pub(super) mod error;
@@ -12,3 +12,5 @@ pub(super) mod tensor_index;
 pub(super) mod tensor_writer;
 #[cfg(test)]
 mod tests;
+mod text_config;
+pub(super) mod tokenizer;

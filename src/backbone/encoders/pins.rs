@@ -3,14 +3,16 @@
 //! Rule: a name keeps its weights when its repository changes, so the same command goes on with the same run.
 
 use super::error::ImportError;
-use crate::{cache::models, data::BackboneId, spec::is_usable};
+use crate::{cache::models, data::BackboneId, spec::is_usable_extractor};
 
 fn record_name(source: &str) -> String {
     format!("{}.json", blake3::hash(source.as_bytes()))
 }
 
 pub(crate) fn pinned(source: &str) -> Option<BackboneId> {
-    serde_json::from_slice(&models::read_record(&record_name(source))?).ok().filter(is_usable)
+    serde_json::from_slice(&models::read_record(&record_name(source))?)
+        .ok()
+        .filter(is_usable_extractor)
 }
 
 pub(crate) fn pin(source: &str, id: &BackboneId) -> Result<(), ImportError> {

@@ -3,37 +3,59 @@
 use std::io::{Read, Seek};
 
 use safetensors::SafeTensors;
+use serde::{Deserialize, Serialize};
 
 use super::{
     config::Config, error::ImportError, tensor_index::TensorIndex, tensor_writer::TensorWriter,
+    text_config::TextConfig, tokenizer::TOKENIZER,
 };
 use crate::{
     backbone::hub_file::blob_of,
     cache::models::keep_model,
-    data::BackboneId,
-    ff::{Encoder, Pretrained},
-    spec::{HubName, encoder_weights, siglip},
+    data::{BackboneId, memory},
+    ff::{Encoder, Pretrained, TextDescription},
+    spec::{HubName, encoder_weights, pinned_encoders, text_weights},
 };
 
 const DESCRIPTION: &str = "ffp2p.encoder";
 
+#[derive(Clone, Copy, PartialEq, Serialize, Deserialize)]
+#[serde(untagged)]
+pub(crate) enum Description {
+    Image(Encoder),
+    Text(TextDescription),
+}
+
 pub(crate) struct QuantizedFile {
-    encoder: Encoder,
-    pub(super) bytes: Vec<u8>,
+    encoder: Description,
+    pub(in crate::backbone) bytes: Vec<u8>,
 }
 
 impl QuantizedFile {
     /// `file` has the published floats, but for its first `skipped` bytes.
     pub(crate) fn convert(
-        &Config { encoder, .. }: &Config,
+        config: &Config,
         index: &TensorIndex,
         mut file: impl Read + Seek,
         skipped: u64,
     ) -> Result<Self, ImportError> {
         let mut writer = TensorWriter::default();
-        encoder.quantize(&mut |name| index.tensor(name, &mut file, skipped), &mut |tensor| {
-            writer.push(tensor)
-        })?;
+        let read = &mut |name: &str| index.tensor(name, &mut file, skipped);
+        let encoder = match config {
+            Config::Image(image) => {
+                image.encoder.quantize(read, &mut |tensor| writer.push(tensor))?;
+                Description::Image(image.encoder)
+            }
+            Config::Text(TextConfig { description, tokenizer }) => {
+                // The word embeddings are one tensor, which is read and then decoded.
+                memory::require(
+                    2 * (description.vocabulary * description.width * size_of::<f32>()) as u64,
+                )?;
+                description.quantize(read, &mut |tensor| writer.push(tensor))?;
+                writer.push_file(TOKENIZER, tokenizer.as_bytes());
+                Description::Text(*description)
+            }
+        };
         let bytes = serde_json::to_string(&encoder)
             .ok()
             .and_then(|description| writer.finish(Some((DESCRIPTION, description))));
@@ -58,15 +80,26 @@ impl QuantizedFile {
     }
 }
 
-/// The pinned network has one id, wherever it came from.
-pub(crate) fn id_of(file: &[u8], encoder: Encoder, origin: Option<&HubName>) -> BackboneId {
-    let id = encoder_weights(BackboneId::of(file), encoder, origin);
-    Some(siglip()).filter(|pinned| pinned.hash() == id.hash()).unwrap_or(id)
+/// A pinned network has one id, wherever it came from.
+pub(crate) fn id_of(file: &[u8], encoder: Description, origin: Option<&HubName>) -> BackboneId {
+    let id = match encoder {
+        Description::Image(image) => encoder_weights(BackboneId::of(file), image, origin),
+        Description::Text(text) => text_weights(BackboneId::of(file), text, origin),
+    };
+    pinned_encoders()
+        .map(|(_, pinned)| pinned)
+        .find(|pinned| pinned.hash() == id.hash())
+        .unwrap_or(id)
 }
 
 /// `None` unless these bytes are such a file, within the bounds.
-pub(crate) fn description_in(file: &[u8]) -> Option<Encoder> {
+pub(crate) fn description_in(file: &[u8]) -> Option<Description> {
     let (_, header) = SafeTensors::read_metadata(file).ok()?;
     let encoder = serde_json::from_str(header.metadata().as_ref()?.get(DESCRIPTION)?).ok()?;
-    Pretrained::from_encoder(encoder).ok()?.encoder()
+    match encoder {
+        Description::Image(image) => {
+            Pretrained::from_encoder(image).ok()?.encoder().map(Description::Image)
+        }
+        Description::Text(text) => text.check().is_ok().then_some(encoder),
+    }
 }

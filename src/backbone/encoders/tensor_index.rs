@@ -55,13 +55,15 @@ impl TensorIndex {
     }
 
     fn new(config: &Config, header: &Metadata, start: u64) -> Result<Self, ImportError> {
-        let mut tensors = BTreeMap::from_iter(header.tensors());
-        let prefix = config.encoder.family.prefix();
+        let mut tensors = BTreeMap::from_iter(
+            header.tensors().into_iter().map(|(name, info)| (current_name(&name), info)),
+        );
+        let prefix = config.prefix();
         let prefix = if tensors.keys().any(|name| name.starts_with(prefix)) { prefix } else { "" };
         let offset = |within: usize| start.saturating_add(within as u64);
         let mut entries = BTreeMap::new();
-        for (name, shape) in config.encoder.tensor_shapes() {
-            if !config.has_qkv_bias && config.encoder.is_qkv_bias(&name) {
+        for (name, shape) in config.tensor_shapes() {
+            if config.omits(&name) {
                 entries.insert(name, Entry { shape, stored: None });
                 continue;
             }
@@ -151,7 +153,13 @@ fn float_format(dtype: Dtype) -> Option<NumberFormat> {
     formats.into_iter().find_map(|(known, format)| (known == dtype).then_some(format))
 }
 
+/// The first BERTs kept the names of TensorFlow.
+fn current_name(name: &str) -> String {
+    name.replace("LayerNorm.gamma", "LayerNorm.weight").replace("LayerNorm.beta", "LayerNorm.bias")
+}
+
 fn changes_tokens(name: &str) -> bool {
     let is_unused = name.ends_with(".mask_token") || name.ends_with(".position_ids");
-    (name.starts_with("encoder.") || name.starts_with("embeddings.")) && !is_unused
+    ["encoder.", "transformer.", "embeddings."].iter().any(|start| name.starts_with(start))
+        && !is_unused
 }

@@ -27,6 +27,15 @@ impl TensorWriter {
         self.0.push(Encoded { name: tensor.name, shape: tensor.shape, dtype, bytes });
     }
 
+    pub(super) fn push_file(&mut self, name: &str, bytes: &[u8]) {
+        self.0.push(Encoded {
+            name: name.to_owned(),
+            shape: vec![bytes.len()],
+            dtype: Dtype::U8,
+            bytes: bytes.to_vec(),
+        });
+    }
+
     /// There is one entry of metadata at most, because several would be written in a random order.
     pub(crate) fn finish(self, metadata: Option<(&str, String)>) -> Option<Vec<u8>> {
         let views = self.0.iter().map(|Encoded { name, shape, dtype, bytes }| {

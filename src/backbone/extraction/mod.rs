@@ -1,15 +1,18 @@
-//! Computes the features of a set of images, on all cores.
+//! Computes the features of a set of images or texts, on all cores.
 //!
 //! Labels, splits and order come from the set as it was read.
 
+pub(super) mod extractor;
 mod shared;
 pub(super) mod speed;
 pub(super) mod team;
+pub(super) mod texts;
 mod with_help;
 
 use std::{collections::BTreeMap, mem, rc::Rc};
 
 use self::{
+    extractor::Extractor,
     shared::{SharedWork, keyed_rows},
     team::Team,
 };
@@ -24,7 +27,7 @@ use crate::{
         memory, photo,
     },
     ff::Workers as _,
-    spec::feature_count,
+    spec::feature_bytes,
     system::{
         activity::{Working, is_paused},
         pool::Pool,
@@ -33,9 +36,6 @@ use crate::{
 
 /// The memory that keeping track of a photo takes.
 const PHOTO_BYTES: u64 = 250;
-/// Files in memory at a time, per thread.
-pub(super) const BATCH: usize = 4;
-
 /// Replaces each image of a set with its features. `source` is where the set was read; without it, or for sets that
 /// are not image files, the set's own pixels are enlarged. `watch` receives the images done, and their total.
 ///
@@ -64,7 +64,7 @@ pub(crate) fn extract_with(
         return Err(FeaturesError::NotImages);
     }
     let id = backbone;
-    let network = Backbone::cached(id)?;
+    let network = Extractor::Photos(Backbone::cached(id)?);
     let backbone = Loaded { id, network: &network, help };
     let images = if matches!(source, Some(Source::Folder { .. })) {
         images
@@ -95,7 +95,7 @@ pub(super) fn of_image_files(
     if files.is_empty() {
         return Ok(Vec::new());
     }
-    let network = Backbone::cached(id)?;
+    let network = Extractor::Photos(Backbone::cached(id)?);
     let backbone = Loaded { id, network: &network, help: None };
     let key = |file: &FileHash| file_key(file, Tones::default(), Turn::First);
     let prepare = |file: &[u8]| photo(file, Tones::default(), id.frame()).ok();
@@ -142,7 +142,7 @@ pub(crate) fn extract_some(
 
     watch: &mut Watch<'_>,
 ) -> Result<Vec<u8>, FeaturesError> {
-    let backbone = Loaded { id, network: &*Backbone::cached(id)?, help };
+    let backbone = Loaded { id, network: &Extractor::Photos(Backbone::cached(id)?), help };
     let features = of_samples(images, samples, Some(source), backbone, Turn::First, watch)?;
     Ok(features.read(0..samples.len()).rows().flatten().copied().collect())
 }
@@ -204,7 +204,7 @@ const PAUSE_POLL: std::time::Duration = std::time::Duration::from_millis(250);
 #[derive(Clone, Copy)]
 struct Loaded<'a> {
     id: &'a BackboneId,
-    network: &'a Backbone,
+    network: &'a Extractor,
     help: Option<&'a Team>,
 }
 
@@ -238,7 +238,7 @@ impl<'a, 'w> Extraction<'a, 'w> {
         prepare: &'a Prepare<'a>,
         watch: &'a mut Watch<'w>,
     ) -> Result<Self, FeaturesError> {
-        let width = feature_count(backbone.id);
+        let width = feature_bytes(backbone.id);
         let room = memory::require(keys.len() as u64 * PHOTO_BYTES);
         let features = room
             .and_then(|()| StoredRows::new(scratch_store(), keys.len(), width))
@@ -330,7 +330,7 @@ impl<'a, 'w> Extraction<'a, 'w> {
         if self.missing.contains_key(&key) {
             self.batch.insert(key, image.to_vec());
         }
-        if self.batch.len() >= BATCH * self.pool.count() {
+        if self.batch.len() >= self.backbone.network.batch() * self.pool.count() {
             self.flush();
         }
     }

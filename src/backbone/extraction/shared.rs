@@ -1,4 +1,4 @@
-//! Deals photos out to a team, audits what comes back, and computes the rest.
+//! Deals photos or texts out to a team, audits what comes back, and computes the rest.
 //!
 //! Rule: a helper's features count only at the end, so one wrong result voids all of that helper's. They have a cache of
 //! their own, which `train` and `verify` never read.
@@ -10,11 +10,14 @@ use std::{
 
 use ffp2p_proto::{Hash, NodeId, PieceLeases};
 
-use super::team::{Delivery, MAX_PIECE_BYTES, Piece, Tally, Team};
+use super::{
+    extractor::PieceFormat,
+    team::{Delivery, Piece, Tally, Team},
+};
 use crate::{
     cache::{features::PhotoCache, files::scratch_store},
     data::{BackboneId, FileHash, Place, SampleStore},
-    spec::feature_count,
+    spec::feature_bytes,
 };
 
 /// Computes the features of reduced photos on this machine.
@@ -31,9 +34,9 @@ pub(super) fn keyed_rows(keys: &[FileHash], features: &[u8]) -> Rows {
 pub(super) struct SharedWork<'a> {
     team: &'a Team,
     compute: Compute<'a>,
-    photo_len: usize,
+    format: PieceFormat,
     row_len: usize,
-    piece_photos: usize,
+
     /// Photos that this machine computes at a time. A helper that arrives meanwhile has to wait for them.
     own_photos: usize,
     cache: Option<PhotoCache>,
@@ -41,7 +44,7 @@ pub(super) struct SharedWork<'a> {
     seen: BTreeSet<FileHash>,
     /// The piece that is being filled.
     keys: Vec<FileHash>,
-    pixels: Vec<u8>,
+    inputs: Vec<u8>,
     own: Rows,
     /// A row that the store loses is computed again.
     by_helper: BTreeMap<NodeId, Vec<(FileHash, Place)>>,
@@ -58,19 +61,16 @@ impl<'a> SharedWork<'a> {
         compute: Compute<'a>,
     ) -> Self {
         team.begin_round(backbone);
-        // The second network may see the photos enlarged.
-        let largest = backbone.networks().map(|network| network.frame().values()).max();
         Self {
             team,
             compute,
-            photo_len: backbone.frame().values(),
-            row_len: feature_count(backbone),
-            piece_photos: MAX_PIECE_BYTES / largest.unwrap_or(MAX_PIECE_BYTES),
+            format: PieceFormat::new(backbone),
+            row_len: feature_bytes(backbone),
             own_photos,
             cache,
             seen: BTreeSet::new(),
             keys: Vec::new(),
-            pixels: Vec::new(),
+            inputs: Vec::new(),
             own: Rows::new(),
             by_helper: BTreeMap::new(),
             store: scratch_store(),
@@ -83,8 +83,8 @@ impl<'a> SharedWork<'a> {
             return;
         }
         self.keys.push(key);
-        self.pixels.extend(photo);
-        if self.keys.len() < self.piece_photos {
+        self.inputs.extend(photo);
+        if !self.format.is_full(&self.inputs) {
             return;
         }
         self.audit_deliveries();
@@ -92,7 +92,7 @@ impl<'a> SharedWork<'a> {
             self.compute_here(&orphan);
         }
         if !self.team.has_room() {
-            let few = self.take_photos(self.own_photos.min(self.piece_photos));
+            let few = self.take_photos(self.own_photos.min(self.keys.len()));
             return self.compute_here(&few);
         }
         self.hand_out();
@@ -133,9 +133,9 @@ impl<'a> SharedWork<'a> {
 
     /// Duplicates a piece that its helper may have nearly finished. The first result counts.
     fn back_up(&mut self, hash: Hash, piece: &Piece) {
-        let photos: Vec<&[u8]> = piece.pixels.chunks_exact(self.photo_len).collect();
+        let photos = self.format.split(&piece.inputs);
         let while_open =
-            photos.chunks(self.own_photos).take_while(|_| self.team.pixels(&hash).is_some());
+            photos.chunks(self.own_photos).take_while(|_| self.team.inputs(&hash).is_some());
         let features: Vec<u8> = while_open.flat_map(&self.compute).collect();
         if self.team.cancel(hash) {
             self.own.extend(keyed_rows(&piece.keys, &features));
@@ -156,14 +156,13 @@ impl<'a> SharedWork<'a> {
 
     fn take_photos(&mut self, count: usize) -> Piece {
         let kept = self.keys.len() - count;
-        Piece {
-            keys: self.keys.split_off(kept),
-            pixels: self.pixels.split_off(kept * self.photo_len).into(),
-        }
+        let kept_len =
+            self.format.split(&self.inputs)[..kept].iter().map(|input| input.len()).sum();
+        Piece { keys: self.keys.split_off(kept), inputs: self.inputs.split_off(kept_len).into() }
     }
 
     fn compute_here(&mut self, piece: &Piece) {
-        let photos: Vec<&[u8]> = piece.pixels.chunks_exact(self.photo_len).collect();
+        let photos = self.format.split(&piece.inputs);
         self.own.extend(keyed_rows(&piece.keys, &(self.compute)(&photos)));
         self.tally.own += photos.len();
     }
@@ -193,8 +192,8 @@ impl<'a> SharedWork<'a> {
     }
 
     fn passes(&self, Delivery { piece, features, audited, .. }: &Delivery) -> bool {
-        let photo = |at: &usize| &piece.pixels[at * self.photo_len..][..self.photo_len];
-        let photos: Vec<&[u8]> = audited.iter().map(photo).collect();
+        let all = self.format.split(&piece.inputs);
+        let photos: Vec<&[u8]> = audited.iter().map(|at| all[*at]).collect();
         let claimed = audited.iter().flat_map(|at| &features[at * self.row_len..][..self.row_len]);
         features.len() == piece.keys.len() * self.row_len && claimed.eq(&(self.compute)(&photos))
     }
@@ -231,7 +230,7 @@ mod tests {
                     // A faster helper has taken it.
                     continue;
                 }
-                let pixels = team.pixels(&piece.hash).unwrap();
+                let pixels = team.inputs(&piece.hash).unwrap();
                 let mut features = compute(&pixels.chunks(photo_len).collect::<Vec<_>>());
                 if helper != honest {
                     voided.extend(pixels.iter().step_by(photo_len));

@@ -13,17 +13,14 @@ use parking_lot::Mutex;
 use super::speed::HelperSpeed;
 use crate::{
     backbone::missing_networks,
-    data::{BackboneId, Data, FileHash, PHOTO_SIDE},
+    data::{BackboneId, Data, FileHash},
 };
 
-/// The largest piece, and the most that a network sees of one: about half a second of one core's work.
-pub(crate) const MAX_PIECE_BYTES: usize = 8 * 3 * PHOTO_SIDE * PHOTO_SIDE;
-
-/// Reduced photos, one after the other, and their cache keys.
+/// Reduced photos or tokenized texts, one after the other, and their cache keys.
 #[derive(Clone, Debug)]
 pub(super) struct Piece {
     pub(super) keys: Vec<FileHash>,
-    pub(super) pixels: Bytes,
+    pub(super) inputs: Bytes,
 }
 
 /// A helper's result, which has not been checked yet.
@@ -125,12 +122,17 @@ impl Team {
 
     pub(crate) fn leases(&self) -> Vec<(NodeId, BlobRef)> {
         let state = self.0.lock();
-        let blob = |hash| BlobRef { hash, size: state.pieces[&hash].pixels.len() as u64 };
+        let blob = |hash| BlobRef { hash, size: state.pieces[&hash].inputs.len() as u64 };
         state.leases.leases().map(|(helper, hash)| (helper, blob(hash))).collect()
     }
 
-    pub(crate) fn pixels(&self, piece: &Hash) -> Option<Bytes> {
-        Some(self.0.lock().pieces.get(piece)?.pixels.clone())
+    pub(crate) fn inputs(&self, piece: &Hash) -> Option<Bytes> {
+        Some(self.0.lock().pieces.get(piece)?.inputs.clone())
+    }
+
+    /// The number of its photos or texts.
+    pub(crate) fn count_in(&self, piece: &Hash) -> Option<usize> {
+        Some(self.0.lock().pieces.get(piece)?.keys.len())
     }
 
     /// A result without a lease is ignored. So is one of an earlier round, which may have had the same pixels.
@@ -198,7 +200,7 @@ impl Team {
 
     /// Whether a helper has taken the piece.
     pub(super) fn lease(&self, piece: &Piece) -> bool {
-        let hash = Hash::of(&piece.pixels);
+        let hash = Hash::of(&piece.inputs);
         let mut state = self.0.lock();
         // Different files may have the same pixels.
         let is_leased = !state.pieces.contains_key(&hash) && state.leases.lease(hash);

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, mem, rc::Rc};
 
-use super::{BATCH, Extraction, Loaded, shared::SharedWork, team::Team};
+use super::{Extraction, Loaded, shared::SharedWork, team::Team};
 use crate::{
     cache::features::PhotoCache, data::FileHash, ff::Workers as _, system::activity::Working,
 };
@@ -64,7 +64,8 @@ impl<'a> Extraction<'a, '_> {
         }
         let pool = Rc::clone(&self.pool);
         let compute = Box::new(move |photos: &[&[u8]]| network.features_on(&pool, id, photos));
-        self.shared = Some(SharedWork::new(team, id, cache, BATCH * self.pool.count(), compute));
+        self.shared =
+            Some(SharedWork::new(team, id, cache, network.batch() * self.pool.count(), compute));
         offer_all(self);
         self.flush();
         self.drain();

@@ -100,6 +100,9 @@ pub struct Details {
     /// The columns whose training cells had a percent sign.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub percentages: Vec<String>,
+    /// The network that turns the free text of a table into features.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub text_encoder: Option<BackboneId>,
     /// The frozen weights of a network with adapters. Its side is that of the features in `ood_detector`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub frozen: Option<BackboneId>,
@@ -134,6 +137,7 @@ static NO_DETAILS: Details = Details {
     group_by: None,
     unordered_dates: Vec::new(),
     percentages: Vec::new(),
+    text_encoder: None,
     frozen: None,
     baseline: None,
     first_chapter_steps: None,
@@ -219,6 +223,11 @@ impl Conventions {
     pub fn edit(&mut self, change: impl FnOnce(&mut Details)) {
         change(self.background.get_or_insert_default());
         self.background.take_if(|details| *details == NO_DETAILS);
+    }
+
+    #[doc(hidden)]
+    pub fn text_encoder(&self) -> Option<&BackboneId> {
+        self.details().text_encoder.as_ref()
     }
 
     /// How image files become bytes.

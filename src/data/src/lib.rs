@@ -55,6 +55,7 @@ pub use store::rows::LostSampleError;
 // Hidden items serve the `ffp2p` package and may change in any version.
 #[doc(hidden)]
 pub use crate::{
+    column::json as table_json,
     contents::{
         holds_table,
         names::{ORIGINS_FILE, UNSURE_FOLDER},
@@ -82,7 +83,7 @@ pub use crate::{
     source::remark::Remark,
     source::{
         PRIVATE, UNKNOWN,
-        hints::{Hints, Rules},
+        hints::{Hints, Rules, TextColumns},
         kind_of,
     },
     split::division::{
@@ -95,6 +96,7 @@ pub use crate::{
         journal::Journal,
         records::{Place, SampleStore, cache_size, disk_room},
         rows::StoredRows,
+        texts::Texts,
         workspace::{FrameForecast, Outlook, Workspace},
     },
     summary::{counted, listed_names},

@@ -17,9 +17,15 @@ pub(crate) fn describe(
     remarks: &[String],
 ) -> String {
     let each = |count, noun| format!("{} each", counted(count, noun));
+    let texts = Column::texts(table).count();
+    let others = Column::before_texts(table).len();
     let (noun, form) = match kind {
         SampleKind::Pixels | SampleKind::Photos => ("image", shape.dims().to_string()),
         SampleKind::Features => ("image", each(shape.values(), "feature")),
+        SampleKind::Table if texts > 0 && others == 0 => ("row", each(texts, "text")),
+        SampleKind::Table if texts > 0 => {
+            ("row", format!("{} and {}", counted(texts, "text"), each(others, "other input")))
+        }
         SampleKind::Table if Column::are_detailed(table) => ("row", each(table.len(), "input")),
         SampleKind::Table => ("row", each(table.len(), "number")),
     };

@@ -69,7 +69,8 @@ mod tests;
 
 #[doc(hidden)]
 pub use backbone::{
-    CompactWeights, Encoder, Family, Fidelity, FrozenNetwork, Pretrained, PublishedWeights, Tuning,
+    CompactWeights, Encoder, Family, Fidelity, FrozenNetwork, Pretrained, PublishedWeights,
+    TextDescription, TextFamily, TextNetwork, Tuning,
 };
 pub use backbone::{FoldedConvolution, ResNet, ResidualBlock};
 pub use byte_labels::{Below, FirstInput};

@@ -111,6 +111,11 @@ impl FileKind {
                 "only a model of --tune --features resnet18 is an ordinary ResNet-18; leave --format out",
             ));
         }
+        if self == Self::Html && spec.form.has_texts() {
+            return Err(std::io::Error::other(
+                "a web page has no tokenizer for free text; name an .onnx or .safetensors file",
+            ));
+        }
         let networks = spec.pretrained_weights().into_iter().flat_map(BackboneId::networks);
         let of_encoders: u64 = networks
             .filter(|network| network.encoder().is_some())

@@ -6,6 +6,7 @@ mod explanation;
 mod image_reader;
 mod ood_detector;
 mod sorter;
+mod texts;
 
 use std::{
     fs::File,
@@ -14,11 +15,11 @@ use std::{
 };
 
 pub use self::{explanation::Explanation, sorter::Sorter};
-pub(crate) use self::{image_reader::ImageReader, ood_detector::OodDetector};
+pub(crate) use self::{image_reader::ImageReader, ood_detector::OodDetector, texts::RowAnswers};
 use super::trained_network::Model;
 use crate::{
     backbone::FeaturesError,
-    data::{Column, Frame, ImageFlaw, Images, MAX_FILE, reframed},
+    data::{Column, Frame, ImageFlaw, Images, MAX_FILE, listed_names, reframed},
     ff::Inline,
     system::pool::Pool,
     text::shown_path,
@@ -76,6 +77,12 @@ pub enum PredictError {
     /// The model's backbone is not on this machine.
     #[error(transparent)]
     Features(#[from] FeaturesError),
+    /// The model reads these columns of free text, which [`Model::predict_text`] takes.
+    #[error("this model needs one text for each of these columns: {}", listed_names(.0))]
+    NeedsTexts(Vec<String>),
+    /// A text was given to a model without a column of free text.
+    #[error("this model reads no free text; give it what it was trained on")]
+    NoText,
 }
 
 impl Model {
@@ -143,23 +150,16 @@ impl Model {
     /// missing number, and 1 or 0 for a category. The number may also be repeated for each entry of its column.
     ///
     /// # Errors
-    /// If it has another length, or the model was trained on images.
+    /// If it has another length, or the model was trained on images or free text.
     pub fn predict_row(&self, numbers: &[f64]) -> Result<Prediction, PredictError> {
         if self.spec.form.table.is_empty() {
             return Err(PredictError::NeedsImage);
         }
         let inputs = &self.spec.form.table;
-        if numbers.len() == inputs.len() {
-            return self.classify(Column::scaled(inputs, numbers));
+        if self.spec.form.has_texts() {
+            return Err(PredictError::NeedsTexts(Column::text_names(inputs)));
         }
-        let wanted = Column::fields(inputs).count();
-        if numbers.len() != wanted {
-            return Err(PredictError::Length { found: numbers.len(), wanted });
-        }
-        let each = Column::fields(inputs)
-            .zip(numbers)
-            .flat_map(|((_, count), number)| vec![*number; count]);
-        self.classify(Column::scaled(inputs, &each.collect::<Vec<_>>()))
+        self.classify(scaled_row(inputs, numbers)?)
     }
 
     fn image_reader(&self) -> Result<ImageReader, PredictError> {
@@ -186,4 +186,18 @@ impl Model {
         let class = self.spec.form.names(label + 1).swap_remove(label);
         Prediction { label, class, probabilities, is_out_of_distribution: false }
     }
+}
+
+/// The bytes of the numbers that [`Model::predict_row`] takes.
+fn scaled_row(inputs: &[Column], numbers: &[f64]) -> Result<Vec<u8>, PredictError> {
+    if numbers.len() == inputs.len() {
+        return Ok(Column::scaled(inputs, numbers));
+    }
+    let wanted = Column::fields(inputs).count();
+    if numbers.len() != wanted {
+        return Err(PredictError::Length { found: numbers.len(), wanted });
+    }
+    let each =
+        Column::fields(inputs).zip(numbers).flat_map(|((_, count), number)| vec![*number; count]);
+    Ok(Column::scaled(inputs, &each.collect::<Vec<_>>()))
 }

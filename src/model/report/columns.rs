@@ -17,6 +17,9 @@ const MAX_ROWS: usize = 1000;
 
 const MAX_LISTED: usize = 12;
 
+/// Characters shown of a text.
+const MAX_QUOTED: usize = 120;
+
 /// Line height and character width, in pixels.
 const LINE: usize = 20;
 const LETTER: usize = 8;
@@ -66,6 +69,13 @@ pub(crate) fn importance(model: &Model, data: &Data, pool: &Pool) -> Option<Stri
     Some(format!("points of accuracy lost without a column: {}", named.join(", ")))
 }
 
+/// The start of a text, on one line and escaped.
+fn excerpt(text: &str) -> String {
+    let line = Vec::from_iter(text.split_whitespace()).join(" ");
+    let start = String::from_iter(line.chars().take(MAX_QUOTED));
+    format!("“{}{}”", escaped(&start), if start.len() < line.len() { "…" } else { "" })
+}
+
 /// One line for each mistake, with the quantised values that the model saw.
 pub(crate) fn svg(data: &Data, mistakes: &[WrongAnswer], names: &[String]) -> String {
     let line = |mistake: &WrongAnswer| {
@@ -77,7 +87,9 @@ pub(crate) fn svg(data: &Data, mistakes: &[WrongAnswer], names: &[String]) -> St
         });
         let class = escaped(&names[usize::from(mistake.label)]);
         let predicted = escaped(&names[usize::from(mistake.taken_for)]);
-        let values = values.take(MAX_LISTED).collect::<Vec<_>>().join(", ");
+        let texts =
+            data.test_texts(mistake.sample as usize).into_values().map(|text| excerpt(&text));
+        let values = texts.chain(values).take(MAX_LISTED).collect::<Vec<_>>().join(", ");
         format!("{class} taken for {predicted}, {:.0} %: {values}", 100.0 * mistake.probability)
     };
     let title = if mistakes.is_empty() {

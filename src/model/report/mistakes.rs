@@ -1,6 +1,7 @@
 //! Mistakes by the names of their files, as CSV or JSON.
 
 use std::{
+    borrow::Cow,
     collections::{BTreeMap, BTreeSet},
     path::Path,
 };
@@ -67,16 +68,21 @@ pub(crate) struct NamedMistake {
     /// The line of a table's row, from 1.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) line: Option<usize>,
+    /// The free text of a table's row, by column.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) texts: BTreeMap<String, String>,
 }
 
-pub(crate) fn csv(mistakes: &[NamedMistake], has_lines: bool) -> Vec<u8> {
+pub(crate) fn csv(mistakes: &[NamedMistake], has_lines: bool, text_columns: &[String]) -> Vec<u8> {
     let mut table = Spreadsheet::new(b',');
     table.row(
         ["path", "label", "answer", "confidence", "split", "sample"]
             .into_iter()
-            .chain(["table", "line"].into_iter().filter(|_| has_lines)),
+            .chain(["table", "line"].into_iter().filter(|_| has_lines))
+            .map(Cow::from)
+            .chain(text_columns.iter().map(|name| Spreadsheet::text(name))),
     );
-    for NamedMistake { path, label, answer, confidence, split, sample, table: file, line } in
+    for NamedMistake { path, label, answer, confidence, split, sample, table: file, line, texts } in
         mistakes
     {
         let [label, _] = Spreadsheet::answer(label, 0.0);
@@ -91,7 +97,13 @@ pub(crate) fn csv(mistakes: &[NamedMistake], has_lines: bool) -> Vec<u8> {
             sample,
         ];
         let file = file.as_ref().map(|file| Spreadsheet::text(file).into_owned());
-        table.row(cells.into_iter().chain(file).chain(line.map(|line| line.to_string())));
+        let texts = text_columns
+            .iter()
+            .filter_map(|name| texts.get(name))
+            .map(|text| Spreadsheet::text(text).into_owned());
+        table.row(
+            cells.into_iter().chain(file).chain(line.map(|line| line.to_string())).chain(texts),
+        );
     }
     table.finish()
 }

@@ -14,10 +14,12 @@ use super::COMMON;
 use crate::data::Source;
 
 /// What the machine is doing. Peers send one of these texts in place of a spec.
-const ACTIVITIES: [&str; 4] = ["reading photos", "reading a table", "reading its data", SHARING];
+const ACTIVITIES: [&str; 5] =
+    ["reading photos", "reading a table", "reading its data", SHARING, SHARING_TEXTS];
 
-/// The activity of a machine that takes help with the features of its photos.
+/// The activity of a machine that takes help with the features of its photos, or of its texts.
 const SHARING: &str = "reading and sharing photos";
+const SHARING_TEXTS: &str = "reading and sharing texts";
 
 /// The beginning of every announcement's id; the rest is random.
 fn mark() -> Hash {
@@ -42,8 +44,9 @@ pub(crate) fn announcement(name: Option<String>, data: Option<&str>) -> RunInfo 
 }
 
 /// The announcement of a run whose features others may compute.
-pub(crate) fn sharing_announcement(name: Option<String>) -> RunInfo {
-    RunInfo { spec: SHARING.into(), ..announcement(name, None) }
+pub(crate) fn sharing_announcement(name: Option<String>, has_texts: bool) -> RunInfo {
+    let activity = if has_texts { SHARING_TEXTS } else { SHARING };
+    RunInfo { spec: activity.into(), ..announcement(name, None) }
 }
 
 /// An announcement, as another machine sees it.
@@ -78,7 +81,7 @@ impl Preparation {
     }
 
     pub(crate) fn shares_photos(&self) -> bool {
-        self.activity == SHARING
+        [SHARING, SHARING_TEXTS].contains(&self.activity)
     }
 
     /// What a helper announces. It has no activity, so nobody takes it for the announcer.

@@ -10,10 +10,10 @@ use ffp2p_proto::{BlobRef, Hash, PieceLeases};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
 use crate::{
-    backbone::MAX_PIECE_BYTES,
+    backbone::PieceFormat,
     data::BackboneId,
     ff::Rounding,
-    spec::{feature_count, is_usable},
+    spec::{feature_bytes, is_usable_extractor},
 };
 
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(200);
@@ -37,17 +37,14 @@ pub(super) struct OwnerState {
 impl OwnerState {
     /// The well-formed pieces among the leases.
     pub(super) fn pieces(&self, backbone: &BackboneId) -> Vec<BlobRef> {
-        let photo_len = backbone.frame().values() as u64;
-        let is_sound = |piece: &BlobRef| {
-            (1..=MAX_PIECE_BYTES as u64).contains(&piece.size)
-                && piece.size.is_multiple_of(photo_len)
-        };
+        let format = PieceFormat::new(backbone);
+        let is_sound = |piece: &BlobRef| format.allows(piece.size);
         self.leases.iter().copied().filter(is_sound).take(PieceLeases::MAX_LEASES).collect()
     }
 
     /// Whether this machine would compute the same features.
     pub(super) fn is_compatible(&self) -> bool {
-        self.backbone.iter().chain(&self.weights).chain(&self.timed).all(is_usable)
+        self.backbone.iter().chain(&self.weights).chain(&self.timed).all(is_usable_extractor)
             && self.rounding == Rounding::measured()
     }
 }
@@ -68,13 +65,17 @@ pub(super) struct PieceResult {
 
 impl HelperState {
     /// The features of a piece, if they are done. Their size follows from the piece, not from the helper's word.
-    pub(super) fn result_of(&self, piece: BlobRef, backbone: &BackboneId) -> Option<BlobRef> {
+    pub(super) fn result_of(
+        &self,
+        piece: Hash,
+        inputs: usize,
+        backbone: &BackboneId,
+    ) -> Option<BlobRef> {
         if self.backbone != *backbone {
             return None;
         }
-        let result = self.results.iter().find(|result| result.piece == piece.hash)?;
-        let photos = piece.size / backbone.frame().values() as u64;
-        Some(BlobRef { hash: result.features, size: photos * feature_count(backbone) as u64 })
+        let result = self.results.iter().find(|result| result.piece == piece)?;
+        Some(BlobRef { hash: result.features, size: (inputs * feature_bytes(backbone)) as u64 })
     }
 }
 

@@ -20,7 +20,7 @@ use super::{
     speed_test,
 };
 use crate::{
-    backbone::{Backbone, missing_networks},
+    backbone::{Extractor, PieceFormat, missing_networks},
     data::{BackboneId, counted},
     events::{
         EventSink, NoteKind,
@@ -32,7 +32,7 @@ use crate::{
         peers::bulletins::read_bulletin,
         sharing::{Patience, fetch_weights, prefetch_set},
     },
-    spec::is_usable,
+    spec::is_usable_extractor,
     system::{activity::Working, pool::Pool},
 };
 
@@ -78,12 +78,12 @@ impl Pieces {
     /// The first of these pieces that has arrived. It then counts as begun.
     fn begin(&self, leased: &[BlobRef]) -> Option<(Hash, Bytes)> {
         let mut pieces = self.0.lock();
-        let (hash, pixels) = leased.iter().find_map(|piece| {
-            let Progress::Fetched(pixels) = pieces.get(&piece.hash)? else { return None };
-            Some((piece.hash, pixels.clone()))
+        let (hash, inputs) = leased.iter().find_map(|piece| {
+            let Progress::Fetched(inputs) = pieces.get(&piece.hash)? else { return None };
+            Some((piece.hash, inputs.clone()))
         })?;
         pieces.insert(hash, Progress::Computing);
-        Some((hash, pixels))
+        Some((hash, inputs))
     }
 
     fn state(&self, backbone: &BackboneId) -> HelperState {
@@ -127,10 +127,11 @@ pub(crate) async fn help(
     match loaded {
         Ok(None) => {}
         Ok(Some((id, backbone))) => {
+            let noun = PieceFormat::new(&id).noun();
             let worker = Worker { id, backbone, pool: Arc::clone(pool), pieces };
             let computing = async {
                 let photos = worker.run(&net, owner, helper.states.clone(), sink).await;
-                let photos = counted(photos, "photo");
+                let photos = counted(photos, noun);
                 sink.on_note(
                     NoteKind::Routine,
                     &format!("this machine computed the features of {photos}"),
@@ -138,7 +139,7 @@ pub(crate) async fn help(
             };
             tokio::join!(computing, helper.prefetch_photos());
         }
-        Err(why) => note(sink, format!("this machine cannot help with the photos: {why}")),
+        Err(why) => note(sink, format!("this machine cannot help with the features: {why}")),
     }
     net.shutdown().await;
     is_unable || matches!(tasks.join_next().await, Some(Ok(true)))
@@ -158,13 +159,13 @@ impl Helper<'_> {
         net: &Handle,
         pool: &Arc<Pool>,
         sink: &mut dyn EventSink,
-    ) -> Result<Option<(BackboneId, Arc<Backbone>)>, String> {
+    ) -> Result<Option<(BackboneId, Extractor)>, String> {
         // The first is known while the owner still reads its files.
         let Some(weights) = self.fetch_named(|state| state.weights.as_ref(), sink).await? else {
             return Ok(None);
         };
         // Loading takes seconds, and the result is remembered.
-        drop(spawn_blocking(move || Backbone::cached(&weights)).await);
+        drop(spawn_blocking(move || Extractor::cached(&weights)).await);
         let next = self
             .fetch_named(|state| state.timed.as_ref().or(state.backbone.as_ref()), sink)
             .await?;
@@ -179,7 +180,7 @@ impl Helper<'_> {
         let Some(id) = self.fetch_named(|state| state.backbone.as_ref(), sink).await? else {
             return Ok(None);
         };
-        let backbone = Backbone::cached(&id).map_err(|error| error.to_string())?;
+        let backbone = Extractor::cached(&id).map_err(|error| error.to_string())?;
         Ok(Some((id, backbone)))
     }
 
@@ -257,7 +258,7 @@ async fn follow(net: Handle, owner: NodeId, states: watch::Sender<Option<OwnerSt
 #[derive(Clone)]
 struct Worker {
     id: BackboneId,
-    backbone: Arc<Backbone>,
+    backbone: Extractor,
     pool: Arc<Pool>,
     pieces: Arc<Pieces>,
 }
@@ -291,15 +292,20 @@ impl Worker {
             self.pieces.renew(&leased).into_iter().for_each(|piece| net.fetch(piece, owner));
             post(net, &self.pieces.state(&self.id));
             if computing.is_empty()
-                && let Some((piece, pixels)) = self.pieces.begin(&leased)
+                && let Some((piece, inputs)) = self.pieces.begin(&leased)
             {
                 has_begun = true;
                 let worker = self.clone();
-                computing.spawn_blocking(move || worker.compute(piece, &pixels));
+                computing.spawn_blocking(move || worker.compute(piece, &inputs));
             }
             notes.update(
                 sink,
-                has_begun.then(|| "computing the features of some of its photos".to_owned()),
+                has_begun.then(|| {
+                    format!(
+                        "computing the features of some of its {}s",
+                        PieceFormat::new(&self.id).noun()
+                    )
+                }),
             );
             tokio::select! {
                 changed = states.changed() => if changed.is_err() {
@@ -313,9 +319,9 @@ impl Worker {
     fn follow_round(&mut self, id: &BackboneId) {
         let is_loaded = |network| self.id.weights().networks().any(|loaded| loaded == network);
         if *id != self.id
-            && is_usable(id)
+            && is_usable_extractor(id)
             && id.weights().networks().all(is_loaded)
-            && let Ok(backbone) = Backbone::cached(id)
+            && let Ok(backbone) = Extractor::cached(id)
         {
             self.backbone = backbone;
             self.id = id.clone();
@@ -323,8 +329,8 @@ impl Worker {
         }
     }
 
-    fn compute(&self, piece: Hash, pixels: &[u8]) -> usize {
-        let photos: Vec<&[u8]> = pixels.chunks_exact(self.id.frame().values()).collect();
+    fn compute(&self, piece: Hash, inputs: &[u8]) -> usize {
+        let photos = PieceFormat::new(&self.id).split(inputs);
         let features =
             self.pool.inside(|| self.backbone.features_on(&self.pool, &self.id, &photos));
         self.pieces.advance(

@@ -16,7 +16,7 @@ use super::{
     speed_test,
 };
 use crate::{
-    backbone::Team,
+    backbone::{PieceFormat, Team},
     data::{BackboneId, counted},
     events::{self, EventSink, NoteKind, notes::note},
     ff::Rounding,
@@ -60,7 +60,7 @@ type Peers = BTreeMap<NodeId, Peer>;
 impl BlobSource for PhotoOwner {
     fn get(&self, hash: &Hash) -> Option<Bytes> {
         self.team
-            .pixels(hash)
+            .inputs(hash)
             .or_else(|| speed_test::blob(hash))
             .or_else(|| self.served_weights()?.get(hash))
     }
@@ -73,8 +73,12 @@ impl BlobSource for PhotoOwner {
     }
 
     fn image_width(&self, hash: &Hash) -> Option<usize> {
-        match self.team.pixels(hash) {
-            Some(_) => Some(self.team.backbone()?.frame().side()),
+        match self.team.inputs(hash) {
+            Some(_) => self
+                .team
+                .backbone()
+                .filter(|id| PieceFormat::new(id).has_photos())
+                .map(|id| id.frame().side()),
             None => self.served_photos(hash)?.image_width(),
         }
     }
@@ -178,7 +182,8 @@ impl PhotoOwner {
         self.team.admit(node);
         for (_, piece) in self.team.leases().into_iter().filter(|(helper, _)| *helper == node) {
             if !peer.fetching.contains_key(&piece.hash)
-                && let Some(features) = state.result_of(piece, &backbone)
+                && let Some(inputs) = self.team.count_in(&piece.hash)
+                && let Some(features) = state.result_of(piece.hash, inputs, &backbone)
             {
                 peer.fetching.insert(piece.hash, Incoming { backbone: backbone.clone(), features });
                 net.fetch(features, node);
@@ -227,22 +232,25 @@ impl PhotoOwner {
         for by in fetchers {
             sink.on_event(&events::Event::Fetched { by, what: Fetched::Data.name().to_owned() });
         }
-        let Some(tally) = self.team.tally() else {
+        let Some((tally, id)) = self.team.tally().zip(self.team.backbone()) else {
             return sink.on_note(NoteKind::Routine, "there were no features to compute");
         };
+        let noun = PieceFormat::new(&id).noun();
         let mut shares =
-            format!("this machine computed the features of {}", counted(tally.own, "photo"));
+            format!("this machine computed the features of {}", counted(tally.own, noun));
         for (helper, photos) in &tally.helpers {
             shares += &format!(", {} those of {}", name(helper), thousands(*photos as u64));
         }
         if tally.audited > 0 {
-            shares += &format!("; it checked {} of the others", counted(tally.audited, "photo"));
+            shares += &format!("; it checked {} of the others", counted(tally.audited, noun));
         }
         sink.on_note(NoteKind::Routine, &shares);
         for helper in tally.expelled.iter().map(name) {
             note(
                 sink,
-                format!("{helper} sent wrong features, so all its photos were computed again here"),
+                format!(
+                    "{helper} sent wrong features, so all its {noun}s were computed again here"
+                ),
             );
         }
     }

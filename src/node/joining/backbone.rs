@@ -10,7 +10,7 @@ use ffp2p_net::Config;
 use super::{discovery::FoundRun, network::runtime::runtime, search::discover_runs};
 use crate::{
     backbone::{
-        Backbone, Fallback, FeaturesError, HubFile, Team, attach_frozen, blob_of, check_memory,
+        Extractor, Fallback, FeaturesError, HubFile, Team, attach_frozen, blob_of, check_memory,
         default_weights,
         download::{DownloadError, EncoderDownload, Hub, HubError, notes::download_notes},
         initial_weights, manual_downloads, missing_networks, resnet_weights, resolve,
@@ -24,7 +24,9 @@ use crate::{
         description::{aim, run_info},
         sharing::{Patience, fetch_network},
     },
-    spec::{Features, HubName, Run, SIGLIP, Spec, origin_of, siglip},
+    spec::{
+        Features, HubName, Run, SIGLIP, Spec, origin_of, pinned_encoders, siglip, text_description,
+    },
     text::megabytes,
     train::{
         config::{
@@ -63,6 +65,14 @@ impl<'a> Supply<'a> {
             is_users_choice: false,
         }
     }
+
+    /// For a network that a run can do without. A machine that is offline on purpose would search for peers every time.
+    fn for_optional(self) -> Self {
+        match Hub::of_user().forbidden_by() {
+            Some(_) => Self { network: None, usual_network: || None, ..self },
+            None => self,
+        }
+    }
 }
 
 /// Makes sure that the backbone of a model is here, if it has one.
@@ -73,7 +83,7 @@ pub(crate) fn load_backbone(
 ) -> Result<(), JoinError> {
     let load = |_: &mut dyn EventSink| {
         attach_frozen(spec)?;
-        spec.form.backbone().map(Backbone::cached).transpose()
+        spec.form.backbone().or(spec.form.text_encoder()).map(Extractor::cached).transpose()
     };
     with_backbone(supply, sink, load).map(drop)
 }
@@ -132,10 +142,14 @@ pub(crate) fn prepare_with_best_weights(
     let failure = OnceCell::new();
     let tried_stronger = OnceCell::new();
     let fetch = |id: &BackboneId, sink: &mut dyn EventSink| {
-        if given.settings.features.is_none() && given.init.is_none() && *id == siglip() {
+        let is_default = given.settings.features.is_none() && given.init.is_none();
+        let is_optional =
+            is_default && given.settings.text.is_none() && text_description(id).is_some();
+        if is_default && *id == siglip() {
             tried_stronger.get_or_init(|| get_if_possible(id, supply, sink));
         } else if failure.get().is_none()
-            && let Err(why) = get(id, supply, sink)
+            && let Err(why) =
+                get(id, if is_optional { supply.for_optional() } else { supply }, sink)
         {
             failure.get_or_init(|| why);
         }
@@ -149,6 +163,9 @@ pub(crate) fn prepare_with_best_weights(
     else {
         return Ok(best?);
     };
+    if text_description(id).is_some() {
+        return Err(JoinError::NoBackbone { why: why.clone(), advice: advice.clone() });
+    }
     let has_stand_in = |weights: fn(Fallback) -> BackboneId| {
         *id == weights(Fallback::Refused) && *id != weights(Fallback::Allowed)
     };
@@ -169,13 +186,8 @@ pub(crate) fn prepare_with_best_weights(
 }
 
 /// For the stronger default, without which the run takes the usual pair.
-fn get_if_possible(id: &BackboneId, mut supply: Supply<'_>, sink: &mut dyn EventSink) {
-    if Hub::of_user().forbidden_by().is_some() {
-        // A machine that is offline on purpose would search for peers before every run.
-        supply.network = None;
-        supply.usual_network = || None;
-    }
-    if let Err(why) = get(id, supply, sink) {
+fn get_if_possible(id: &BackboneId, supply: Supply<'_>, sink: &mut dyn EventSink) {
+    if let Err(why) = get(id, supply.for_optional(), sink) {
         let pair = Features::for_photos();
         note(
             sink,
@@ -215,7 +227,9 @@ fn get(id: &BackboneId, supply: Supply<'_>, sink: &mut dyn EventSink) -> Result<
                 .map_err(|error| format!("it cannot be cached ({error})"))?;
             continue;
         }
-        let origin = origin_of(&network).filter(|_| supply.is_users_choice || network == siglip());
+        let origin = origin_of(&network).filter(|_| {
+            supply.is_users_choice || pinned_encoders().any(|(_, pinned)| pinned == network)
+        });
         if origin.iter().any(|origin| {
             EncoderDownload::import_from_client(&hub, origin, Some(&network)).is_some()
         }) {

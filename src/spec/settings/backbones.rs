@@ -1,6 +1,9 @@
 //! From the id of a backbone to the description of its network.
 
-use super::encoders::{SIGLIP, described_network, siglip};
+use super::{
+    encoders::{described_network, pinned_encoders},
+    text_encoders::text_description,
+};
 use crate::{
     data::{BackboneId, PHOTO_SIDE},
     ff::Pretrained,
@@ -101,11 +104,22 @@ pub(crate) fn feature_count(backbone: &BackboneId) -> usize {
     backbone.networks().map(count).sum()
 }
 
+/// The bytes of the features of one photo or text.
+pub(crate) fn feature_bytes(id: &BackboneId) -> usize {
+    text_description(id)
+        .map_or_else(|| feature_count(id), |text| text.features() * size_of::<i16>())
+}
+
+/// As [`is_usable`], where a text encoder will do too.
+pub(crate) fn is_usable_extractor(id: &BackboneId) -> bool {
+    is_usable(id) || text_description(id).is_some()
+}
+
 /// The default weights of the network that `text` names, or of two with a `+` between them.
 pub(crate) fn named_weights(text: &str) -> Option<BackboneId> {
-    let named = |name| match name {
-        SIGLIP => Some(siglip()),
-        _ => published_weights(Pretrained::named(name)?).next(),
+    let named = |name| match pinned_encoders().find(|(repository, _)| *repository == name) {
+        Some((_, id)) => Some(id),
+        None => published_weights(Pretrained::named(name)?).next(),
     };
     match text.split_once('+') {
         Some((first, second)) => Some(named(first)?.beside(named(second)?)),

@@ -7,6 +7,7 @@ use super::{
     table::settings_table,
 };
 use crate::{
+    data::Column,
     ff::{self, NetworkSpec},
     spec::{self, Placement, Spec},
 };
@@ -139,6 +140,7 @@ macro_rules! builder {
                     recipe: None,
                     tuned: network.layers.pretrained().filter(|pretrained| pretrained.described().is_some()),
                     ignore: None,
+                    text: spec.form.has_texts().then(|| Column::text_names(&spec.form.table)),
                     group_by: None,
                     labels: None,
                     split: None,
@@ -157,6 +159,7 @@ macro_rules! builder {
                     tune: spec.form.is_fine_tuning().then_some(true),
                     compare: (spec.frozen_weights().is_some() && spec.baseline().is_none()).then_some(false),
                     features: spec.form.backbone()
+                        .or(spec.form.text_encoder())
                         .or(spec.frozen_weights().filter(|id| id.encoder().is_some()))
                         .map(spec::Features::of),
                     products: (network.layers.is_convolutional() || products == ff::Precision::I8).then_some(products),

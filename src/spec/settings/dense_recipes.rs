@@ -2,12 +2,12 @@
 
 use super::builder::{DEFAULT, SpecBuilder};
 use crate::{
-    data::{BackboneId, MAX_CLASSES, Shape},
+    data::{BackboneId, Column, Data, MAX_CLASSES, Shape},
     ff::{
         Head, LabelEmbedding, LinearProbe, LrSchedule, Negatives, Norm, Objective, Optimizer,
         Precision,
     },
-    spec::Classifier,
+    spec::{Classifier, Features},
 };
 
 const ADAM_RATE: f32 = 0.002;
@@ -74,6 +74,36 @@ pub(super) fn tables(given: &SpecBuilder, shape: &Shape) -> SpecBuilder {
         head_lr: is_adam.then_some(ADAM_RATE),
         schedule: Some(LrSchedule::Linear),
         ..SpecBuilder::default()
+    }
+}
+
+/// The layer on the features of texts (docs/reference/RESULTS.md, "Text").
+const TEXT_BATCH: usize = 64;
+const TEXT_RATE: f32 = 0.001;
+
+/// A table with free text has far more inputs than others, and needs dropout.
+pub(super) fn with_texts(given: &SpecBuilder, data: &Data) -> SpecBuilder {
+    let shape = &data.shape();
+    let usual = SpecBuilder {
+        text: Some(Column::text_names(data.table())),
+        features: data.conventions().text_encoder().map(Features::of),
+        ..tables(given, shape)
+    };
+    if given.objective == Some(Objective::Goodness) {
+        return usual;
+    }
+    let batch_size = given.batch_size_or(TEXT_BATCH, shape.train);
+    let units = given.shards.and_then(|shards| FEATURE_UNITS.checked_next_multiple_of(shards));
+    SpecBuilder {
+        layers: Some([shape.values(), units.unwrap_or(FEATURE_UNITS)].into()),
+        epochs: Some(epochs(FEATURE_STEPS, given, shape.train, batch_size).clamp(10, 100)),
+        batch_size: Some(batch_size),
+        branches: Some(1),
+        lr: usual.lr.and(Some(TEXT_RATE)),
+        norm: (batch_size > 1).then_some(Norm::Batch),
+        dropout: Some(0.5),
+        label_smoothing: Some(0.1),
+        ..usual
     }
 }
 

@@ -4,6 +4,9 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
+use super::text_encoders::{
+    ENGLISH_ENCODER, MULTILINGUAL_ENCODER, english_encoder, multilingual_encoder,
+};
 use crate::{
     data::BackboneId,
     ff::{Encoder, Family, Pretrained},
@@ -75,9 +78,12 @@ pub(crate) fn encoder_weights(
     origin: Option<&HubName>,
 ) -> BackboneId {
     let record = Record { description, origin: origin.map(HubName::to_string) };
-    // By way of text, 0.485 keeps its three digits.
-    let record = serde_json::to_string(&record).and_then(|text| serde_json::from_str(&text));
-    file.with_architecture(Some(Pretrained::DESCRIBED)).with_encoder(record.unwrap_or_default())
+    file.with_architecture(Some(Pretrained::DESCRIBED)).with_encoder(short_json(&record))
+}
+
+/// By way of text, 0.485 keeps its three digits.
+pub(super) fn short_json(record: &impl Serialize) -> serde_json::Value {
+    serde_json::to_string(record).and_then(|text| serde_json::from_str(&text)).unwrap_or_default()
 }
 
 /// `None` unless the id has a description within the bounds.
@@ -87,7 +93,17 @@ pub(super) fn described_network(id: &BackboneId) -> Option<Pretrained> {
 
 /// The repository and the commit from which its file was made, if it came from the hub.
 pub(crate) fn origin_of(id: &BackboneId) -> Option<HubName> {
-    HubName::parse(&Record::deserialize(id.encoder()?).ok()?.origin?)
+    HubName::parse(id.encoder()?["origin"].as_str()?)
+}
+
+/// The encoders whose commit and hash are known beforehand, by their repositories.
+pub(crate) fn pinned_encoders() -> impl Iterator<Item = (&'static str, BackboneId)> {
+    [
+        (SIGLIP, siglip()),
+        (ENGLISH_ENCODER, english_encoder()),
+        (MULTILINGUAL_ENCODER, multilingual_encoder()),
+    ]
+    .into_iter()
 }
 
 pub(crate) const SIGLIP: &str = "google/siglip-base-patch16-224";

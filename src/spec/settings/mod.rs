@@ -9,3 +9,4 @@ pub(super) mod fine_tuning;
 pub(super) mod flags;
 mod recipe;
 pub(super) mod table;
+pub(super) mod text_encoders;

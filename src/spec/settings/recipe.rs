@@ -6,11 +6,13 @@ use super::{
     backbones::unusual_resolution,
     builder::SpecBuilder,
     defaults::LONG_RUN_EPOCHS,
-    dense_recipes::{epochs, for_features, paper, tables},
+    dense_recipes::{epochs, for_features, paper, tables, with_texts},
     fine_tuning::tuning,
 };
 use crate::{
-    data::{BYTE_CLASSES, Background, Cues, Data, Label, SampleKind, Shape, label::class_sizes},
+    data::{
+        BYTE_CLASSES, Background, Column, Cues, Data, Label, SampleKind, Shape, label::class_sizes,
+    },
     ff::{Architecture, Head, LrSchedule, Map, Norm, Objective, Optimizer, Precision},
     spec::{Features, Preset, Spec, SpecError},
 };
@@ -110,6 +112,7 @@ impl Preset {
                 images(&given.clone().or(short), shape, data.cues(), effort(shape.train))
             }
             Self::Digits => SpecBuilder::default(),
+            Self::Tables if Column::texts(data.table()).next().is_some() => with_texts(given, data),
             Self::Tables => tables(given, shape),
             Self::Paper => paper(given, shape),
         }

@@ -33,6 +33,10 @@ macro_rules! settings_table {
                 /// Separate their names with commas, or repeat the flag.
                 ignore(COLUMNS): Vec<String>, rule: "none";
 
+                /// Read exactly these columns of a table as free text.
+                /// At most four. `--features none` reads none.
+                text(COLUMNS): Vec<String>, rule: "those that look like it, unless --layers is given";
+
                 /// What gives photos their labels, where that is ambiguous.
                 /// `inner-folders` are those within folds or patients, as in `patient_7/benign/`.
                 labels(NAME): spec::LabelSource, rule: "the folders, else a list, else the names";
@@ -117,9 +121,9 @@ macro_rules! first_settings {
                 /// A DINOv2, ViT or SigLIP on the Hugging Face hub, such as `facebook/dinov2-base`, or its folder. Also
                 /// `resnet18`, `resnet18-i8`, `dinov2`, a safetensors file with other weights for one, any two
                 /// with a `+` between them, or `none`. Other machines receive only the features.
-                /// With `--tune` it names the initial weights.
+                /// With `--tune` it names the initial weights. For text, it names a BERT, DistilBERT, RoBERTa or XLM-R.
                 features(NETWORK): spec::Features,
-                    rule: "google/siglip-base-patch16-224 for up to 2,000 photos of 96 pixels or more, else resnet18-i8+dinov2; --tune tunes dinov2", inherited: true;
+                    rule: "google/siglip-base-patch16-224 for up to 2,000 photos of 96 pixels or more, else resnet18-i8+dinov2; --tune tunes dinov2; a MiniLM for text", inherited: true;
                 /// Number of classes, if the data have no samples of the last ones.
                 /// At most 10,000.
                 classes(N): usize => network.classes, rule: "as in the data";

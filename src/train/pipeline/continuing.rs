@@ -5,7 +5,7 @@ use std::path::Path;
 use super::preparation::Pipeline;
 use crate::{
     backbone::{self, Fallback, FeaturesError},
-    data::{BackboneId, Data, Remark, SampleKind, listed_names, memory},
+    data::{BackboneId, Column, Data, Remark, SampleKind, listed_names, memory},
     events::Stage,
     model::{Model, ModelError, begin_with},
     spec::{Features, Preset, Run, Spec, shape_of, siglip},
@@ -52,6 +52,14 @@ impl Pipeline<'_> {
     }
 
     fn check_inherited(&self, spec @ Spec { form, .. }: &Spec) -> Result<(), FeaturesError> {
+        if form.has_texts() && self.config.settings.tune == Some(true) {
+            return Err(FeaturesError::TextNotTunable);
+        }
+        let own_texts = NameIndex::new(&Column::text_names(&form.table));
+        if self.config.settings.text.iter().flatten().any(|name| own_texts.position(name).is_none())
+        {
+            return Err(FeaturesError::TextConflict("--init"));
+        }
         if self.config.settings.tune.is_some_and(|tunes| tunes != form.is_fine_tuning()) {
             return Err(FeaturesError::TuningInherited);
         }
@@ -65,6 +73,7 @@ impl Pipeline<'_> {
         let own = spec.pretrained_weights().map(BackboneId::weights);
         let is_same = match &self.config.settings.features {
             None => true,
+            Some(asked) if form.has_texts() => backbone::resolve_for_text(asked).ok() == own,
             // Scripts name it with any model that had the default features.
             Some(Features::Resnet18) => own.is_some_and(|weights| {
                 [

@@ -89,6 +89,10 @@ impl<'a> Pipeline<'a> {
 }
 
 impl RunConfig {
+    pub(crate) fn has_table(&self) -> bool {
+        matches!(self.source(), Ok(Source::Csv { .. }))
+    }
+
     /// Reads the data set and builds the run. Photos may take minutes, and `sink` gets the progress of each stage.
     ///
     /// # Errors

@@ -101,7 +101,10 @@ impl<'a> Reader<'a> {
             (None, Some(frame)) => {
                 self.resize(source, &data, frame, spec.extensions().settings.compact_photos)
             }
-            (None, None) => Ok(data),
+            (None, None) => match spec.form.text_encoder() {
+                Some(id) => self.text_features(data, id, Some(&spec.form.table)),
+                None => Ok(data),
+            },
         }
     }
 

@@ -5,12 +5,11 @@ use crate::{
     backbone::{
         self, Fallback, FeaturesError, PixelCause, causes_in_settings, pixel_causes, pooled::Pooled,
     },
-    data::{BackboneId, Data, Hints, Source, StoredRows, Turn, counted},
+    data::{BackboneId, Data, Hints, StoredRows, Turn, counted},
     events::{Stage, notes::note},
-    ff::Objective,
     spec::{
-        Features, Preset, Problem, Run, SpecBuilder, SpecError, feature_count, nearest_side,
-        pretrained_of, resolution_of,
+        Features, Problem, Run, SpecBuilder, SpecError, feature_count, nearest_side, pretrained_of,
+        resolution_of,
     },
     train::config::{RunConfig, SpecArgsError},
 };
@@ -131,7 +130,7 @@ impl Pipeline<'_> {
     }
 
     /// Reads a table in detail, unless the settings were written for one input a number.
-    fn read_files(&self) -> Result<Data, SpecArgsError> {
+    pub(super) fn read_files(&self) -> Result<Data, SpecArgsError> {
         let settings = &self.config.settings;
         let read = |is_detailed| {
             let ignored = settings.ignore.clone().unwrap_or_default();
@@ -139,13 +138,11 @@ impl Pipeline<'_> {
             self.reader.read(&self.request.with_hints(hints))
         };
         // Federated machines publish the scales of their inputs, and quantiles are the cells of single rows.
-        if !matches!(self.request.source, Source::Csv { .. }) || settings.is_federated() {
+        if !self.is_table() || settings.is_federated() {
             return Ok(read(false)?);
         }
         let Some(layers) = &settings.layers else {
-            let is_plain = settings.recipe == Some(Preset::Digits)
-                || settings.objective == Some(Objective::Goodness);
-            return Ok(read(!is_plain)?);
+            return Ok(read(!self.has_plain_recipe())?);
         };
         let plain = read(false).ok().filter(|data| data.shape().values() == layers.map(0).values());
         Ok(plain.map_or_else(|| read(true), Ok)?)

@@ -65,6 +65,12 @@ pub(super) async fn choose(
         let text = "--share-photos is for a new model of the photos that --data names, without --init or --placement federated; on the machines that help, type only `ffp2p join`";
         return Err(CommandError::Usage(text.to_owned()));
     }
+    if args.share_texts
+        && (!given.has_table() || given.init.is_some() || given.settings.is_federated())
+    {
+        let text = "--share-texts is for a new model of the table that --data names, without --init or --placement federated; on the machines that help, type only `ffp2p join`";
+        return Err(CommandError::Usage(text.to_owned()));
+    }
     let reads_as_usual =
         given.reading == Reading::default() || given.data.is_some() || run.is_some();
     let is_plain = reads_as_usual

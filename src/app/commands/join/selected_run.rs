@@ -230,7 +230,7 @@ async fn prepare(
         let unlock = if node.secret.is_some() { " --secret" } else { "" };
         note(sink, format!("on the other machines, type `ffp2p join{unlock}` now"));
         sink.on_note(NoteKind::Exposure, &sharing_note(given, node));
-        sharing_announcement(name.clone())
+        sharing_announcement(name.clone(), args.share_texts)
     } else {
         announcement(name.clone(), given.data.as_deref())
     };
@@ -271,6 +271,7 @@ async fn prepare(
 /// Whether other machines help with the features of a new run.
 pub(super) fn shares_features(args: &JoinArgs, given: &RunConfig) -> bool {
     match given.settings.tune {
+        _ if given.has_table() => args.share_texts,
         // Tuning shares its photos anyway. Nodes of `up` all have the files.
         Some(true) => given.makes_quick_model_first() && args.chosen.is_none(),
         Some(false) | None => args.share_photos,

@@ -15,7 +15,7 @@ use crate::{
         },
         view::{self, line},
     },
-    data::{Data, Reading, Remark, Source, counted, listed_names},
+    data::{Column, Data, Reading, Remark, Source, counted, listed_names},
     events::{
         Event, Stage,
         progress::{JobProgress, Progress},
@@ -233,7 +233,7 @@ fn worst_file(
     }
     all.sort_by(|one, other| other.confidence.total_cmp(&one.confidence));
     Ok(if has_extension(path, "csv") {
-        mistakes::csv(&all, data.test_row(0).is_some())
+        mistakes::csv(&all, data.test_row(0).is_some(), &Column::text_names(data.table()))
     } else {
         mistakes::json(&all)
     })

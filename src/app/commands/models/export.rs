@@ -2,14 +2,13 @@
 
 use std::path::Path;
 
-use crate::app::commands::shared::backbone::require_backbone_of_file;
 use crate::{
     app::{
         awake::stay_awake_while_busy,
         cli::ExportArgs,
         commands::shared::{
             access::unlocking,
-            backbone::require_backbone,
+            backbone::{require_backbone, require_backbone_of_file},
             checks::{check_ending, check_out, check_writable, load_model},
             error::CommandError,
         },
@@ -67,15 +66,16 @@ pub(crate) fn run(args: ExportArgs) -> Result<(), CommandError> {
     args.trained_by.iter().try_for_each(|path| model.save_trained_by(path))?;
     let lacks_backbone =
         format == FileKind::Safetensors && model.spec.pretrained_weights().is_some();
+    let complete = if model.spec.form.has_texts() { ".onnx" } else { ".onnx or .html" };
     let file = args.out.display().to_string();
     let model = model.hash().to_string();
     sink.on_event(&Event::Saved { file, model: model.clone() });
     if !args.json {
         note(&mut *sink, format!("model {model}"));
         if lacks_backbone {
-            view::remark(
-                "the file does not contain its pretrained network, which the first `predict` on a machine gets from a peer or the internet; an .onnx or .html file contains it",
-            );
+            view::remark(&format!(
+                "the file does not contain its pretrained network, which the first `predict` on a machine gets from a peer or the internet; an {complete} file contains it"
+            ));
         }
     }
     Ok(())

@@ -89,6 +89,9 @@ fn describe(model: &Model) {
             "backbone  {title} ({name}), which turns a photo of {side} x {side} into these features"
         ));
     }
+    if let Some(encoder) = spec.form.text_encoder() {
+        line(&format!("encoder   {}, which turns free text into features", source_of(encoder)));
+    }
     if let Some(frozen) = spec.frozen_weights() {
         let name = source_of(frozen);
         let title = crate::spec::pretrained_of(frozen).title;
@@ -135,6 +138,9 @@ fn describe(model: &Model) {
 
 /// The name of a column, with its categories if it has any.
 fn input(column: &[Column]) -> String {
+    if column[0].is_free_text() {
+        return format!("{} (free text)", shown(&column[0].name));
+    }
     let texts: Vec<String> = column
         .iter()
         .filter_map(|input| input.text.clone())

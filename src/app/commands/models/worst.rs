@@ -1,6 +1,6 @@
 //! `eval --worst`: the mistakes of a model, the surest first, so that wrong labels come to the top.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::{
     app::{commands::shared::error::CommandError, view},
@@ -38,6 +38,7 @@ pub(super) fn on_test_samples(
             confidence: mistake.probability,
             split: "test",
             sample: Some(mistake.sample),
+            texts: data.test_texts(mistake.sample as usize),
         }
     };
     mistakes.iter().map(named).collect()
@@ -105,6 +106,7 @@ pub(super) fn on_training_photos(
             sample: None,
             table: None,
             line: None,
+            texts: BTreeMap::new(),
         }
     };
     Ok(judged.into_iter().map(named).collect())

@@ -36,6 +36,9 @@ pub(super) fn run(args: PredictArgs) -> Result<(), CommandError> {
     require_backbone_of_file(&model.spec)?;
     let reader = ImageReader::new(&model.spec)?;
     let mut answers = Answers::new(&model, &args);
+    if !args.text.is_empty() {
+        return rows::answer_texts(&model, &args.text, &answers);
+    }
     if let Some(picture) = &args.why {
         return why::explain(&model, &args, picture, &pool, &mut answers);
     }

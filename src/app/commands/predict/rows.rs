@@ -9,9 +9,10 @@ use ffp2p_files::output_file;
 
 use super::answers::Answers;
 use crate::{
-    app::{cli::PredictArgs, view},
-    data::{DataError, Hints, PredictionInput},
-    model::Model,
+    app::{cli::PredictArgs, commands::shared::error::CommandError, view},
+    backbone::FeaturesError,
+    data::{Column, DataError, Hints, PredictionInput, listed_names},
+    model::{Model, RowAnswers},
     system::pool::Pool,
     text::shown_path,
 };
@@ -22,6 +23,8 @@ enum TableError {
     Read(#[from] DataError),
     #[error(transparent)]
     Write(#[from] io::Error),
+    #[error(transparent)]
+    Encode(#[from] FeaturesError),
 }
 
 /// Returns how writing `--out` went, if there was anything to write.
@@ -46,10 +49,39 @@ pub(super) fn answer(
         match outcome {
             Ok(()) => written = Some(Ok(())),
             Err(TableError::Write(error)) => written = Some(Err(error)),
-            Err(TableError::Read(error)) => answers.fail(&shown_path(file), &error.to_string()),
+            Err(TableError::Read(error @ DataError::Absent { .. }))
+                if model.spec.form.has_texts() =>
+            {
+                answers.fail(&shown_path(file), &format!("{error} (a sentence goes after --text)"))
+            }
+            Err(error) => answers.fail(&shown_path(file), &error.to_string()),
         }
     }
     written
+}
+
+/// One row, of which only the texts are given.
+pub(super) fn answer_texts(
+    model: &Model,
+    texts: &[String],
+    answers: &Answers,
+) -> Result<(), CommandError> {
+    let inputs = &model.spec.form.table;
+    let texts = Vec::from_iter(texts.iter().map(String::as_str));
+    let missing = vec![f64::NAN; Column::fields(inputs).count()];
+    let (prediction, note) = model
+        .answer_texts(&missing, &texts)
+        .map_err(|error| CommandError::Usage(format!("--text: {error}")))?;
+    let others = Column::by_source(Column::before_texts(inputs));
+    let others = Vec::from_iter(others.map(|column| Column::source(column).to_owned()));
+    if !others.is_empty() {
+        view::remark(&format!(
+            "the other columns count as missing ({}); a table can give them",
+            listed_names(&others)
+        ));
+    }
+    answers.print("text", (&prediction.probabilities).into(), None, note.as_deref());
+    Ok(())
 }
 
 fn answer_table(
@@ -68,14 +100,16 @@ fn answer_table(
     }
     let mut number = 0_u64;
     table.each_block(|block| {
-        let found = model.probabilities(block.samples(), pool);
+        let RowAnswers { probabilities: found, notes } = model.answer_block(block, pool)?;
         for (row, probabilities) in found.rows().into_iter().enumerate() {
             number += 1;
             answers.print(
-                &format!("{name} row {number}"),
+                &block
+                    .document(row)
+                    .map_or_else(|| format!("{name} row {number}"), |path| shown_path(&path)),
                 probabilities,
-                Some(block.line(row)),
-                block.note(row),
+                block.document(row).is_none().then(|| block.line(row)),
+                notes[row].as_deref(),
             );
         }
         if let Some(out) = &mut out {

@@ -83,7 +83,7 @@ pub(crate) fn may_download(what: &str) -> bool {
     if !(terminal.is_term() && io::stdin().is_terminal()) {
         return true;
     }
-    let question = format!("Photos need a pretrained network, once. Download {what}? [Y/n] ");
+    let question = format!("This needs a pretrained network, once. Download {what}? [Y/n] ");
     let read = terminal.write_str(&question).and_then(|()| io::stdin().read_line(&mut answer));
     read.is_ok_and(|length| length > 0)
         && ["", "y", "yes"].contains(&answer.trim().to_lowercase().as_str())

@@ -11,8 +11,8 @@ use super::{
     session::Session,
 };
 use crate::{
+    backbone::FeaturesError,
     data::PredictionInput,
-    ff::Inline,
     model::{Model, PredictError, Prediction, UNLIKE},
     project::Project,
     system::pool::Pool,
@@ -58,12 +58,21 @@ pub(super) fn for_row(session: &Session, model: &Model, table: &[u8]) -> Result<
     let folder = tempfile::tempdir_in(session.scratch()).map_err(failed)?;
     let file = folder.path().join("row.csv");
     fs::write(&file, table).map_err(failed)?;
-    let (samples, notes) =
-        PredictionInput::open(&file, &model.spec.form.table, &model.spec.hints())?
-            .samples_and_notes()?;
-    let answers = model.probabilities(&samples, &Inline);
-    let Some(first) = answers.rows().into_iter().next() else { return refused("fill in a field") };
-    Ok(in_json(model, &model.prediction(first.to_vec()), notes[0].as_deref()))
+    let mut first = None;
+    let answered = PredictionInput::open(&file, &model.spec.form.table, &model.spec.hints())?
+        .each_block(|block| {
+            if first.is_none() {
+                first = Some(model.answer_block(block, &Pool::new(1))?);
+            }
+            Ok::<_, FeaturesError>(())
+        });
+    answered.map_err(|error| unusable(error.into()))?;
+    let Some(first) = first else { return refused("fill in a field") };
+    Ok(in_json(
+        model,
+        &model.prediction(first.probabilities.row(0).to_vec()),
+        first.notes[0].as_deref(),
+    ))
 }
 
 /// The picture of the parts that counted, as an address, and the project's most similar photos.

@@ -19,7 +19,7 @@ use crate::{
     backbone::{Fallback, HubFile, default_weights, missing_networks},
     data::{Column, listed_names},
     project::{MAX_UNDO_STEPS, Project, Step, Trained, TrainingJob},
-    spec::MANY_PHOTOS,
+    spec::{Features, MANY_PHOTOS},
     store::{
         KeptRun,
         kept::{listing::kept_runs, summary::Summary},
@@ -101,8 +101,9 @@ pub(super) fn overview(session: &Session) -> Value {
 
 fn model(project: &Project, trained: &Trained) -> Value {
     let column = |inputs: &[Column]| {
-        let categories: Vec<_> = inputs.iter().filter_map(|input| input.text.as_ref()).collect();
-        json!({ "name": Column::source(inputs), "categories": categories })
+        let categories: Vec<_> =
+            Column::before_texts(inputs).iter().filter_map(|input| input.text.as_ref()).collect();
+        json!({ "name": Column::source(inputs), "categories": categories, "is_text": inputs[0].is_free_text() })
     };
     let form = &trained.model().spec.form;
     json!({
@@ -166,6 +167,8 @@ pub(super) fn estimate(project: &Project) -> Result<Value, PageError> {
     let missing = if project.needs_backbone() { missing_networks(&weights) } else { Vec::new() };
     let files: Vec<HubFile> = missing.iter().filter_map(HubFile::of).collect();
     let download = (!files.is_empty()).then(|| HubFile::describe(&files));
+    let encoder = project.text_encoding().and_then(|(id, _)| missing_networks(&id).pop());
+    let download = download.or(encoder.map(|id| Features::of(&id).to_string()));
     Ok(
         json!({ "seconds": seconds, "download": download, "tuning": tuning(project), "tuning_from": tuning_from(project) }),
     )

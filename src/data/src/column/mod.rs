@@ -4,7 +4,9 @@
 //! order and the scale is a short decimal, so its bytes are the same on every machine.
 
 pub(crate) mod dates;
+pub mod json;
 pub(crate) mod ramps;
+pub(crate) mod texts;
 
 use serde::{Deserialize, Serialize};
 
@@ -28,8 +30,8 @@ const DIGITS: i32 = 4;
 /// Keeps the sum of squares finite.
 const MAX_MAGNITUDE: f64 = 1e100;
 
-/// One input from a table: a standardised numeric column, one of several ramps that share a column's name, or the
-/// indicator of one category. Serialised as a JSON array.
+/// One input from a table: a standardised numeric column, one of several ramps that share a column's name, the
+/// indicator of one category, or one feature of a text. Serialised as a JSON array.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(from = "Fields", into = "Fields")]
 pub struct Column {
@@ -79,7 +81,9 @@ impl Column {
     #[doc(hidden)]
     pub fn are_detailed(inputs: &[Self]) -> bool {
         Self::grouped(inputs).any(|column| {
-            Self::are_ramps(column) || column[0].text.is_some() && column[0].mean == 0.0
+            Self::are_ramps(column)
+                || column[0].is_free_text()
+                || column[0].text.is_some() && column[0].mean == 0.0
         })
     }
 
@@ -103,7 +107,7 @@ impl Column {
     pub fn in_words(column: &[Self], bytes: &[u8]) -> Option<String> {
         let z_scores = bytes.iter().map(|byte| (f64::from(*byte) - MEAN) / STEPS);
         let mut inputs = column.iter().zip(z_scores);
-        if column.first()?.text.is_some() {
+        if column.first().filter(|input| !input.is_free_text())?.text.is_some() {
             let (category, _) = inputs.find(|(_, z_score)| *z_score > 0.0)?;
             return category.text.clone();
         }
@@ -160,10 +164,10 @@ impl Column {
     }
 
     /// The numbers that a program supplies for a row, each with its count of inputs: the middle ramp stands for
-    /// its column.
+    /// its column. Texts have none.
     #[doc(hidden)]
     pub fn fields(inputs: &[Self]) -> impl Iterator<Item = (&Self, usize)> {
-        let parts = Self::grouped(inputs).flat_map(|column| {
+        let parts = Self::grouped(Self::before_texts(inputs)).flat_map(|column| {
             column.chunks(if Self::are_ramps(column) { column.len() } else { 1 })
         });
         parts.map(|field| (&field[field.len() / 2], field.len()))

@@ -93,7 +93,7 @@ pub(super) fn is_tar(path: &Path) -> bool {
 pub(crate) fn walk(path: &Path, each: &mut OnMember<'_>) -> io::Result<()> {
     // Reading a pipe would use up its content.
     if !path.is_file() {
-        walk_folder(path, each);
+        walk_folder(path, MAX_INNER, each);
     } else if is_tar(path) {
         visit_tar(path, &mut |member, _| each(member))?;
     } else if start(path, 2) == b"PK"
@@ -102,6 +102,48 @@ pub(crate) fn walk(path: &Path, each: &mut OnMember<'_>) -> io::Result<()> {
         walk_zip(&zip, each);
     }
     Ok(())
+}
+
+/// As [`walk`], for a folder whose inner files are all wanted.
+pub(crate) fn walk_all(path: &Path, each: &mut OnMember<'_>) -> io::Result<()> {
+    if path.is_file() {
+        return walk(path, each);
+    }
+    walk_folder(path, MAX_ENTRIES, each);
+    Ok(())
+}
+
+/// Passes on the name and the content of a wanted file, or of those in a folder or an archive, which is read only once.
+pub(crate) fn read_each(
+    path: &Path,
+    is_wanted: fn(&str) -> bool,
+    each: &mut dyn FnMut(&str, &mut dyn Read) -> io::Result<()>,
+) -> io::Result<()> {
+    let name = path.file_name().unwrap_or_default().to_string_lossy();
+    if path.is_file() && is_wanted(&name) {
+        return each(&name, &mut File::open(path)?);
+    }
+    let mut result = Ok(());
+    let mut visit = |member: &Member, read: &mut dyn FnMut() -> io::Result<()>| {
+        if is_wanted(&member.name) {
+            result = read();
+        }
+        if result.is_ok() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+    };
+    if is_tar(path) {
+        visit_tar(path, &mut |member, content| {
+            visit(&member, &mut || each(&member.name, content))
+        })?;
+    } else {
+        let mut zip = path.is_file().then(|| zip_archive::open(File::open(path)?)).transpose()?;
+        walk_all(path, &mut |member| {
+            visit(&member, &mut || match zip.as_mut().zip(member.index) {
+                Some((zip, index)) => each(&member.name, &mut zip.by_index(index)?),
+                None => member.open(path, |content| each(&member.name, content)),
+            })
+        })?;
+    }
+    result
 }
 
 /// A reader that ends with an error when its allowance is used up.
@@ -164,14 +206,14 @@ pub(crate) fn walk_zip(zip: &Archive<impl Read + Seek>, each: &mut OnMember<'_>)
     }
 }
 
-fn walk_folder(path: &Path, each: &mut OnMember<'_>) {
+fn walk_folder(path: &Path, max_inner: usize, each: &mut OnMember<'_>) {
     let mut folders = VecDeque::from([(String::new(), 0)]);
     let mut inner = 0;
     while let Some((folder, depth)) = folders.pop_front() {
         let entries = fs::read_dir(path.join(&folder)).into_iter().flatten().flatten();
         for entry in entries.take(MAX_ENTRIES) {
             inner += usize::from(depth > 0);
-            if inner > MAX_INNER {
+            if inner > max_inner {
                 return;
             }
             let name = entry.file_name().to_string_lossy().into_owned();
@@ -180,7 +222,7 @@ fn walk_folder(path: &Path, each: &mut OnMember<'_>) {
             }
             let name = format!("{folder}{name}");
             if entry.path().is_dir() {
-                if depth < MAX_DEPTH && folders.len() < MAX_INNER {
+                if depth < MAX_DEPTH && folders.len() < max_inner {
                     folders.push_back((name + "/", depth + 1));
                 }
             } else if entry.path().is_file() && each(Member { name, index: None }).is_break() {

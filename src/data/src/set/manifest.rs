@@ -41,7 +41,7 @@ pub struct Manifest {
     train: u32,
     test: u32,
     /// The inputs of a table, each a byte of a sample; empty for images.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[serde(default, skip_serializing_if = "Vec::is_empty", with = "crate::column::json")]
     table: Vec<Column>,
     /// The backbone whose outputs the samples are, if they are features of photos.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -33,6 +33,7 @@ use crate::{
     store::{
         records::{SampleStore, cache_size},
         rows::LostSampleError,
+        texts::Texts,
     },
     summary,
 };
@@ -55,6 +56,7 @@ pub struct Data {
     /// Those of the training rows of a table that was read here.
     row_fingerprints: Arc<[Fingerprint]>,
     test_rows: Option<Arc<TestRows>>,
+    texts: Option<Arc<Texts>>,
     /// The median of the shorter sides of its image files.
     file_side: Option<usize>,
     /// The small images behind a set of features, if those were computed here.
@@ -111,6 +113,7 @@ impl Data {
             groups: Arc::default(),
             row_fingerprints: Arc::default(),
             test_rows: None,
+            texts: None,
             file_side: None,
             previews: None,
             origin: None,

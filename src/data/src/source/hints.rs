@@ -24,6 +24,8 @@ pub struct Hints {
     pub rules: Rules,
     /// The columns of a table that are no inputs.
     pub ignored: Vec<String>,
+    /// The columns of a table that are free text, unless a model's inputs decide that.
+    pub text: TextColumns,
     /// Whether a table gets ramps, dates and its most frequent categories. Programs that name the width of their
     /// first layer rely on one input for each number.
     pub is_detailed: bool,
@@ -45,6 +47,18 @@ pub struct Hints {
     pub split: SplitPlan,
     /// Whether a table's inputs are those of an initial model, so that a remark names what they leave out.
     pub has_inherited_inputs: bool,
+}
+
+/// Which columns are read as free text.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub enum TextColumns {
+    /// None: they are categories, or are left out.
+    #[default]
+    None,
+    /// Those that look like it.
+    Detected,
+    /// Exactly these.
+    Named(Vec<String>),
 }
 
 /// How files become samples. Runs of earlier versions need their own rules to find their sets again.
@@ -102,6 +116,7 @@ impl Hints {
             split,
             has_inherited_inputs: _,
             fast_decode: _,
+            text: _,
         } = self;
         let rule = if split.rule == SplitRule::Stable { " stable" } else { "" };
         format!(

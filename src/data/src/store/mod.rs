@@ -6,4 +6,5 @@ pub(crate) mod records;
 pub(crate) mod rows;
 #[cfg(test)]
 mod tests;
+pub(crate) mod texts;
 pub(crate) mod workspace;

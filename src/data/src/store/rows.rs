@@ -80,6 +80,11 @@ impl StoredRows {
         Self::from_bytes(row, width).select(std::iter::repeat_n(0, count))
     }
 
+    /// Room for other samples on the same disk.
+    pub(crate) fn beside(&self, count: usize, width: usize) -> io::Result<Self> {
+        Self::new(self.store.beside(), count, width)
+    }
+
     pub(crate) fn from_places(store: Arc<SampleStore>, places: Vec<Place>, width: usize) -> Self {
         Self {
             store,

@@ -22,6 +22,7 @@ pub use self::fidelity::Fidelity;
 pub use self::frozen::FrozenNetwork;
 pub(crate) use self::frozen_op::FrozenOp;
 pub use self::resnet::{ResNet, ResidualBlock};
+pub use self::tokens::text::{TextDescription, TextFamily, TextNetwork};
 pub use self::tuning::Tuning;
 
 impl Pretrained {

@@ -105,7 +105,14 @@ impl Graph {
     fn value(name: &str, number: Number, sample: &[usize]) -> ValueProto {
         let samples = ExtentProto { value: None, name: Some("samples".to_owned()) };
         let extent = |&extent: &usize| ExtentProto { value: Some(extent as i64), name: None };
-        let dim = [samples].into_iter().chain(sample.iter().map(extent)).collect();
+        Self::value_with(
+            name,
+            number,
+            [samples].into_iter().chain(sample.iter().map(extent)).collect(),
+        )
+    }
+
+    fn value_with(name: &str, number: Number, dim: Vec<ExtentProto>) -> ValueProto {
         let shape = Some(ShapeProto { dim });
         let tensor = Some(TensorTypeProto { elem_type: number as i32, shape });
         ValueProto { name: name.to_owned(), kind: Some(TypeProto { tensor }) }
@@ -126,6 +133,14 @@ impl Graph {
             shape.dim.extend(sides);
         }
         self.inner.input.push(input);
+        name.to_owned()
+    }
+
+    /// An input of any number of texts and tokens.
+    pub(super) fn token_input(&mut self, name: &str) -> OnnxValue {
+        let extents = ["texts", "tokens"]
+            .map(|axis| ExtentProto { value: None, name: Some(axis.to_owned()) });
+        self.inner.input.push(Self::value_with(name, Number::I64, extents.into()));
         name.to_owned()
     }
 

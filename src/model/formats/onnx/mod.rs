@@ -7,13 +7,14 @@ mod graph;
 mod layers;
 mod proto;
 
-use std::{collections::BTreeMap, io, sync::Arc};
+use std::{collections::BTreeMap, io};
 
 use crate::{
+    backbone::Extractor,
     data::Column,
     ff::{
-        Attribute, FrozenNetwork, LabelEmbedding, Network, NetworkSpec, Norm, Objective,
-        OnnxGraph as _, OnnxValue, Tensor,
+        Attribute, LabelEmbedding, Network, NetworkSpec, Norm, Objective, OnnxGraph as _,
+        OnnxValue, Tensor, TextNetwork,
     },
     spec::{Classifier, Spec},
 };
@@ -29,12 +30,12 @@ const TINY: f32 = 1e-12;
 
 pub(crate) fn to_onnx(
     spec: &Spec,
-    backbone: Option<&[Arc<FrozenNetwork>]>,
+    extractor: Option<&Extractor>,
     network: &Network,
     metadata: &BTreeMap<String, String>,
 ) -> io::Result<Vec<u8>> {
     let mut graph = Graph::default();
-    let bytes = input(&mut graph, spec, backbone);
+    let bytes = input(&mut graph, spec, extractor);
     let scores = if spec.network.layers.has_stages() {
         network
             .write_stages(&mut graph, &bytes)
@@ -84,18 +85,27 @@ fn by_layers(graph: &mut Graph, spec: &Spec, owned: &[Tensor], bytes: &OnnxValue
 
 /// The input as whole numbers from 0 to 255. `image` takes bytes; `row` takes raw numbers, with categories
 /// one-hot.
-fn input(graph: &mut Graph, spec: &Spec, backbone: Option<&[Arc<FrozenNetwork>]>) -> OnnxValue {
+fn input(graph: &mut Graph, spec: &Spec, extractor: Option<&Extractor>) -> OnnxValue {
     let form = &spec.form;
     let float = |graph: &mut Graph, value: &OnnxValue| graph.cast(value, Number::F32);
     if let Some(frame) = form.frame() {
         let pixels = backbone::photo(graph, frame);
-        let found = form.backbone().zip(backbone);
-        found.map(|(id, frozen)| backbone::features(graph, id, frozen, &pixels)).unwrap_or(pixels)
+        match form.backbone().zip(extractor) {
+            Some((id, Extractor::Photos(network))) => {
+                backbone::features(graph, id, network.frozen(), &pixels)
+            }
+            _ => pixels,
+        }
     } else if form.table.is_empty() {
         let image = graph.input("image", Number::U8, &[form.channels, form.height, form.width]);
         float(graph, &image)
     } else {
-        let row = row_input(graph, &form.table);
+        let row = match extractor {
+            Some(Extractor::Texts(encoder)) => {
+                row_with_texts(graph, &form.table, encoder.network())
+            }
+            _ => row_input(graph, &form.table),
+        };
         let [means, deviations]: [Vec<f64>; 2] = [
             form.table.iter().map(|column| column.mean).collect(),
             form.table.iter().map(|column| column.deviation).collect(),
@@ -128,6 +138,22 @@ fn row_input(graph: &mut Graph, inputs: &[Column]) -> OnnxValue {
     let each = Column::fields(inputs).zip(0..).flat_map(|((_, count), at)| vec![at; count]);
     let each = graph.ints(&each.collect::<Vec<_>>());
     graph.op_with("Gather", &[&row, &each], [("axis", Attribute::Int(1))])
+}
+
+/// The same, followed by the features of `input_ids` and `attention_mask`. Those have the texts of each row in turn.
+fn row_with_texts(graph: &mut Graph, inputs: &[Column], encoder: &TextNetwork) -> OnnxValue {
+    let others = Column::before_texts(inputs);
+    let [ids, mask] = ["input_ids", "attention_mask"].map(|name| graph.token_input(name));
+    let features = encoder.write_onnx(graph, &ids, &mask);
+    let features = graph.scalar_op("Mul", &features, i16::MAX.into());
+    let features = graph.op("Round", &[&features]);
+    let features = graph.reshape_samples(&features, &[inputs.len() - others.len()]);
+    let features = graph.cast(&features, Number::F64);
+    if others.is_empty() {
+        return features;
+    }
+    let row = row_input(graph, others);
+    graph.op_with("Concat", &[&row, &features], [("axis", Attribute::Int(1))])
 }
 
 /// Flattens the samples, and applies contrast normalisation or standardisation.

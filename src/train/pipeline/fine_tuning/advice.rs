@@ -72,6 +72,12 @@ pub(crate) fn exposure_note(spec: &Spec, network: &ffp2p_net::Config) -> Option<
 
 /// The same before other machines help with the features, whose resolution is known only after the reading.
 pub(crate) fn sharing_note(config: &RunConfig, network: &ffp2p_net::Config) -> String {
+    if config.has_table() {
+        return format!(
+            "the texts leave this machine as token ids, which reveal them: {}",
+            who_gets_photos(network)
+        );
+    }
     let may_be_large = matches!(config.settings.features, Some(Features::File(_)));
     let usual = if may_be_large { MAX_PHOTO_SIDE } else { PHOTO_SIDE };
     let side = usual.max(config.settings.resolution.max(config.reading.image_size).unwrap_or(0));

@@ -18,7 +18,7 @@ use crate::{
     backbone::{self, Backbone, FeaturesError, Team, pooled::Pooled},
     cache::{Cache, decoded::DecodedSet},
     data::{
-        BackboneId, Data, DataError, Frame, FrameForecast, Reading, Source, Turn, label,
+        BackboneId, Column, Data, DataError, Frame, FrameForecast, Reading, Source, Turn, label,
         memory::room,
     },
     events::{EventSink, Stage, progress::Progress},
@@ -202,6 +202,23 @@ impl<'a> Reader<'a> {
             }
         };
         Ok(photos.with_origin(images).with_cues_of(images))
+    }
+
+    pub(super) fn text_features(
+        &self,
+        table: Data,
+        id: &BackboneId,
+        inputs: Option<&[Column]>,
+    ) -> Result<Data, FeaturesError> {
+        let seconds = table.texts().map_or(0.0, |texts| backbone::encoding_seconds(texts, id));
+        self.progress.forecast(Stage::Features, seconds / backbone::feature_threads() as f64);
+        backbone::encode_texts(
+            table,
+            id,
+            inputs,
+            self.help(),
+            &mut self.progress.watch(Stage::Features),
+        )
     }
 
     pub(super) fn features(

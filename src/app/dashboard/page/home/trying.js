@@ -9,6 +9,7 @@ import { chosen } from './files.js';
 import { fill } from './parts.js';
 import { showReasons } from './reasons.js';
 import { sortPhotos, updateSorting } from './sorting.js';
+import { textBox } from './text_box.js';
 import { plain } from './wording.js';
 import { percent } from '../format.js';
 import { setText } from '../header.js';
@@ -125,7 +126,7 @@ function drawFields(project) {
   const { inputs, hash } = project.shown.model;
   if ($('try-row').dataset.model === hash) return;
   $('try-row').dataset.model = hash;
-  const fields = inputs.map(({ categories }) =>
+  const fields = inputs.map(({ categories, is_text }) => is_text ? textBox() :
     categories.length > 0 ? make('select', {}, ...categories.map((it) => new Option(it, it))) : make('input', { type: 'text' }));
   $('try-row').replaceChildren(...fields.map((field, at) => make('label', {}, inputs[at].name, field)), make('button', { className: 'primary' }, 'Ask'));
 }
@@ -133,6 +134,7 @@ function drawFields(project) {
 export function drawTrying(project) {
   const { model, table, classes } = project.shown;
   const isTable = model?.inputs.length > 0;
+  const hasText = model?.inputs.some((it) => it.is_text);
   if (shownModel !== model?.hash) stopTrying();
   if (project.isExample && model && shownModel !== model.hash) tryExample(project);
   shownModel = model?.hash;
@@ -152,11 +154,13 @@ export function drawTrying(project) {
   $('try-row').onsubmit = (event) => {
     event.preventDefault();
     const line = (cells) => cells.map((cell) => `"${cell.replaceAll('"', '""')}"`).join(',');
-    const typed = model.inputs.map((_, at) => $('try-row').elements[at].value || '?');
+    const typed = model.inputs.map((_, at) => $('try-row').elements[at].value.trim() || '?');
+    // In CSV, a text could pass for a comment or for the header.
+    if (hasText) return answer(project, JSON.stringify([Object.fromEntries(model.inputs.map((it, at) => [it.name, typed[at]]))]));
     answer(project, `${line(model.inputs.map((it) => it.name))}\n${line(typed)}\n`);
   };
   const data = ['zip', 'Zip', table ? 'The table' : 'The photos, in a folder for each class'];
   $('take').hidden = !model && !table && classes.every((it) => it.photos.length === 0);
-  refill($('downloads'), [...(model ? MODEL_FILES : []), data].map(([format, name, words]) =>
+  refill($('downloads'), [...MODEL_FILES.filter(([format]) => model && !(hasText && format === 'html')), data].map(([format, name, words]) =>
     keyed(format, make('li', {}, make('a', { href: address('download', { ...naming(project), format }), download: `${project.name}.${format}`, title: words }, name)))));
 }

@@ -2,13 +2,13 @@
 
 use std::mem::take;
 
-use super::{classes::Classes, files::Tables, row_identity::RowIdentities};
+use super::{Job, classes::Classes, files::Tables, row_identity::RowIdentities, rows::sketches};
 use crate::{
-    column::Column,
+    column::{Column, json},
     error::DataError,
     source::{choices::SplitRule, hints::Hints, reading::Reading, remark::Remark},
     split::{
-        division::{Division, Splitter, record::SplitRecord, seen::Capacity},
+        division::{Division, Splitter, record::SplitRecord, seen::Capacity, similar_texts},
         order::{Fingerprint, Sample, fingerprint, interleave},
     },
 };
@@ -24,33 +24,40 @@ pub(super) struct DividedRows<'a> {
 }
 
 pub(super) fn capacity(classes: &Classes, inputs: &[Column]) -> Capacity {
-    Capacity::beside(&classes.names, serde_json::to_vec(inputs).map_or(0, |json| json.len()))
+    Capacity::beside(&classes.names, json::max_len(inputs))
 }
 
 impl<'a> DividedRows<'a> {
-    /// `samples` are those of the first table, and `subject` is its column of groups.
+    /// `samples` are those of the first table.
     pub(super) fn of(
-        Tables { first, test, is_test, .. }: &'a Tables,
+        job: Job<'a>,
         mut samples: Vec<Sample<'a>>,
         classes: &Classes,
-        subject: Option<usize>,
-        reading: &Reading,
-        hints: &Hints,
         remarks: &mut Vec<Remark>,
     ) -> Result<Self, DataError> {
+        let Job { tables: Tables { first, test, is_test, .. }, reading, hints, .. } = job;
+        let subject = job.subject();
         let offset = if test.is_some() { first.sheet.rows() } else { 0 };
         if let Some(test) = test {
             let own = test.samples(classes)?.into_iter();
             samples.extend(own.map(|sample| Sample { row: offset + sample.row, ..sample }));
         }
-        let groups = first.groups(subject);
+        let ranked_groups = first.groups(subject);
         let mut rows = RowIdentities::of(first, test.as_ref(), subject);
         rows.adapt_to(&reading.table, hints);
+        let sketches = Vec::from_iter(
+            job.tables.all().flat_map(|table| sketches(&table.sheet, job.compared_texts())),
+        );
+        let by_row = &mut rows.identities.by_row;
+        similar_texts::join_similar(by_row, &sketches);
+        let with_similar = (!sketches.is_empty())
+            .then(|| Vec::from_iter(by_row.iter().map(|identity| identity.group as usize)));
+        let groups = with_similar.as_ref().unwrap_or(&ranked_groups);
         let is_test_row = |row| row >= offset;
         let splitter = Splitter {
             identities: &rows.identities,
-            ranked_groups: subject.map(|_| &groups[..]),
-            related: &groups,
+            ranked_groups: subject.map(|_| &ranked_groups[..]),
+            related: groups,
             is_test: (test.is_some() || *is_test).then_some(&is_test_row),
             capacity: capacity(classes, &reading.table),
             noun: "row",
@@ -62,6 +69,9 @@ impl<'a> DividedRows<'a> {
             return Err(super::too_few_rows(first, classes, subject));
         }
         remarks.extend(take(&mut division.remarks));
+        if with_similar.is_some() {
+            remarks.extend(similar_texts::leak_warning(&division.splits, &rows.identities.by_row));
+        }
         let [train, mut test] = division.splits.clone().map(interleave);
         for sample in &mut test {
             sample.row -= offset;

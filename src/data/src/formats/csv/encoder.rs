@@ -39,6 +39,7 @@ enum Kind {
     Numbers(Scale),
     Date(DatePart),
     Categories(Categories),
+    FreeText,
 }
 
 /// The positions of a column's categories, as they are spelt and without case.
@@ -98,6 +99,7 @@ impl<'a> Encoder<'a> {
                         known_order = Some(order);
                         Kind::Date(part.in_order(order))
                     }
+                    (None, Some(_)) if inputs[0].is_free_text() => Kind::FreeText,
                     (None, Some(_)) => Kind::Categories(Categories::of(inputs)),
                     (None, None) => Kind::Numbers(Scale::of(sheet, column, inputs, hints)),
                 };
@@ -130,6 +132,12 @@ impl<'a> Encoder<'a> {
         self.columns.iter().any(|encoded| encoded.column >= width)
     }
 
+    /// The cells of a row that are free text.
+    pub(super) fn texts(&self, row: usize) -> impl Iterator<Item = &'a str> {
+        let columns = self.columns.iter().filter(|encoded| matches!(encoded.kind, Kind::FreeText));
+        columns.map(move |encoded| self.sheet.text(row, encoded.column))
+    }
+
     /// Appends the inputs of a row, a byte each.
     pub(super) fn encode(&self, row: usize, bytes: &mut Vec<u8>, mut report: impl FnMut(BadCell)) {
         let mut reported = None;
@@ -144,6 +152,10 @@ impl<'a> Encoder<'a> {
                     let number = part.read(self.sheet.cell(row, column));
                     Column::push_number(inputs, number.flatten(), bytes);
                     (number.is_some(), "is not a date")
+                }
+                Kind::FreeText => {
+                    Column::push_number(inputs, None, bytes);
+                    continue;
                 }
                 Kind::Categories(categories) => {
                     let start = bytes.len();
@@ -190,6 +202,7 @@ impl<'a> Encoder<'a> {
                 Kind::Date(part) => {
                     clipped(inputs, rows.filter_map(|row| part.read(sheet.cell(row, column))?))
                 }
+                Kind::FreeText => continue,
                 Kind::Categories(known) => {
                     let rows =
                         rows.filter(|row| self.category(*row, column, inputs, known).is_none());

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{
+    inputs::free_text::mean_words,
     sheet::Sheet,
     vocabulary::{is_missing, label_rank, loose_name, most_frequent},
 };
@@ -86,7 +87,7 @@ fn by_name(sheet: &Sheet, free: &[usize]) -> Option<Choice> {
     Some((column, if free.last() == Some(&column) { "the last column" } else { "by its name" }))
 }
 
-/// The last column; without a header, the first if only that can be a label.
+/// The last column; without a header, the first if only that can be a label. Free text is none.
 fn by_position(sheet: &Sheet, free: &[usize]) -> Option<Choice> {
     let &first = free.first()?;
     let &last = free.last()?;
@@ -99,6 +100,14 @@ fn by_position(sheet: &Sheet, free: &[usize]) -> Option<Choice> {
     let may_be_label = |column| {
         holds_classes(sheet, column) && !is_corner(column) && !is_measurement(sheet, column)
     };
+    if !may_be_label(last)
+        && mean_words(&sheet.names()[last], sheet.cells(last)).is_some()
+        && let [only] =
+            Vec::from_iter(free.iter().copied().filter(|column| may_be_label(*column)))[..]
+        && sheet.header().is_some()
+    {
+        return Some((only, "the only column of classes"));
+    }
     let is_first = sheet.header().is_none() && !may_be_label(last) && may_be_label(first);
     Some(if is_first { (first, "the first column") } else { (last, "the last column") })
 }

@@ -1,4 +1,4 @@
-//! CSV tables: rows of numbers and categories, with a label column.
+//! CSV tables: rows of numbers, categories and free text, with a label column.
 //!
 //! Rule: samples are ordered by their hashes, so that row order and separator do not change the set. Scales
 //! and categories come from the training split only.
@@ -32,6 +32,7 @@ use crate::{
     limits::memory,
     set::{Data, Split, TestRows},
     source::{
+        choices::GroupBy,
         hints::Hints,
         reading::{Reading, Watch},
         remark::{Remark, others},
@@ -40,8 +41,8 @@ use crate::{
         self,
         order::{Fingerprint, Sample},
     },
-    store::workspace::Workspace,
-    summary::counted,
+    store::{texts::Texts, workspace::Workspace},
+    summary::{counted, listed_names},
     text::thousands,
 };
 use classes::Classes;
@@ -70,6 +71,7 @@ pub(crate) fn open(
     workspace: &Workspace,
     watch: &mut Watch<'_>,
 ) -> Result<Data, DataError> {
+    let reading = &Reading { table: Column::with_placeholders(&reading.table), ..reading.clone() };
     into_set(
         &tables(path, label, reading, hints, Threshold::TRAINING, watch)?,
         reading,
@@ -84,6 +86,8 @@ pub(crate) fn open(
 struct Job<'a> {
     tables: &'a Tables,
     grouping: &'a Grouping,
+    /// The names of the columns of free text.
+    text_columns: &'a [String],
     reading: &'a Reading,
     hints: &'a Hints,
 }
@@ -98,6 +102,7 @@ struct Encoded {
     groups: Vec<u32>,
     fingerprints: Vec<Fingerprint>,
     test_lines: Vec<usize>,
+    texts: Texts,
 }
 
 fn into_set(
@@ -110,14 +115,18 @@ fn into_set(
     let Tables { first, test, .. } = tables;
     let mut remarks: Vec<Remark> = others(tables.remarks.clone()).collect();
     let grouping = Grouping::of(&first.sheet, first.column, hints)?;
-    let job = Job { tables, grouping: &grouping, reading, hints };
+    let text_columns = &inputs::free_text::choose(first, grouping.column, &reading.table, hints)?;
+    if reading.table.is_empty() && !text_columns.is_empty() {
+        remarks.push(Remark::Other(format!("free text: {}", listed_names(text_columns))));
+    }
+    let job = Job { tables, grouping: &grouping, text_columns, reading, hints };
     let is_long = tables.all().any(|table| table.sheet.is_sample());
-    let Encoded { classes, inputs, details, splits, groups, fingerprints, test_lines } = if is_long
-    {
-        long::encode(job, workspace, &mut remarks, watch)?
-    } else {
-        encode_in_memory(job, &mut remarks, watch)?
-    };
+    let Encoded { classes, inputs, details, splits, groups, fingerprints, test_lines, texts } =
+        if is_long {
+            long::encode(job, workspace, &mut remarks, watch)?
+        } else {
+            encode_in_memory(job, workspace, &mut remarks, watch)?
+        };
     if test.is_none() && splits.iter().all(|split| split.count() > 0) {
         remarks.extend(grouping.remark);
         remarks.push(Remark::HeldOutRows);
@@ -127,6 +136,7 @@ fn into_set(
     let data = Data::of_table("csv", inputs, classes.manifest_names(), classes.names.len(), splits)
         .with_remarks(remarks)
         .with_groups(groups)
+        .with_texts(texts)
         .with_row_fingerprints(fingerprints)
         .with_test_rows(TestRows { file, lines: test_lines });
     let label = Some(first.sheet.names()[first.column].clone());
@@ -137,6 +147,7 @@ fn into_set(
 
 fn encode_in_memory(
     job: Job<'_>,
+    workspace: &Workspace,
     remarks: &mut Vec<Remark>,
     watch: &mut Watch<'_>,
 ) -> Result<Encoded, DataError> {
@@ -147,13 +158,14 @@ fn encode_in_memory(
     remarks.extend(others(tables.all().flat_map(|table| table.remarks.clone())));
     let samples = first.samples(&classes)?;
     job.check_not_quantity(&classes, &samples, remarks)?;
-    let mut divided =
-        DividedRows::of(tables, samples, &classes, job.subject(), reading, hints, remarks)?;
+    let mut divided = DividedRows::of(job, samples, &classes, remarks)?;
     let DividedRows { train, test, .. } = &divided;
     let (inputs, mut details) = job.inputs(train, test, remarks, watch)?;
     let hints = &hints.clone().with_details(&details);
     let test_sheet = &tables.test.as_ref().unwrap_or(first).sheet;
-    let splits = encode([(sheet, train), (test_sheet, test)], &inputs, hints, remarks, watch)?;
+    let mut texts = Texts::new(&workspace.folder, Column::texts(&inputs).count());
+    let splits =
+        encode([(sheet, train), (test_sheet, test)], &inputs, hints, &mut texts, remarks, watch)?;
     let test_lines = test.iter().map(|sample| test_sheet.line(sample.row)).collect();
     memory::require(sheet.rows() as u64 * RECORD_BYTES).map_err(unreadable(sheet.file()))?;
     let (record, fingerprints) = divided.records(&classes, &inputs, reading, hints);
@@ -166,10 +178,16 @@ fn encode_in_memory(
         groups: divided.groups,
         fingerprints,
         test_lines,
+        texts,
     })
 }
 
-impl Job<'_> {
+impl<'a> Job<'a> {
+    /// The columns whose near copies stay on one side.
+    fn compared_texts(self) -> &'a [String] {
+        if self.hints.group_by == Some(GroupBy::None) { &[] } else { self.text_columns }
+    }
+
     fn least_classes(self) -> usize {
         if self.reading.test_only { 1 } else { 2 }
     }
@@ -204,7 +222,7 @@ impl Job<'_> {
         remarks: &mut Vec<Remark>,
         watch: &mut Watch<'_>,
     ) -> Result<(Vec<Column>, Details), DataError> {
-        let Self { tables, grouping, reading, hints } = self;
+        let Self { tables, grouping, reading, hints, .. } = self;
         let first @ LabelledRows { sheet, .. } = &tables.first;
         let mut details = Details::default();
         details.percentages.clone_from(&hints.percentages);
@@ -214,7 +232,7 @@ impl Job<'_> {
         if inputs.is_empty() {
             // Without training rows, the test rows give the scale.
             let fitted_on = if train.is_empty() { test } else { train };
-            inputs = fit_inputs(first, grouping.column, fitted_on, hints, remarks, watch)?;
+            inputs = fit_inputs(self, fitted_on, remarks, watch)?;
             remarks.extend(inputs::target_leakage::remark(sheet, &inputs, train));
             remarks.extend(others(inputs::spelling::record(sheet, &inputs, hints, &mut details)));
         } else if hints.has_inherited_inputs {
@@ -231,18 +249,17 @@ impl Job<'_> {
 }
 
 fn fit_inputs(
-    table: &LabelledRows,
-    group: Option<usize>,
+    Job { tables, grouping, text_columns, hints, .. }: Job<'_>,
     samples: &[Sample<'_>],
-    hints: &Hints,
     remarks: &mut Vec<Remark>,
     watch: &mut Watch<'_>,
 ) -> Result<Vec<Column>, DataError> {
-    let LabelledRows { sheet, column, .. } = table;
+    let LabelledRows { sheet, column, .. } = &tables.first;
     let rows: Vec<usize> = samples.iter().map(|sample| sample.row).collect();
     let mut report =
         |done| watch(NUMBERS_READ + (FITTED - NUMBERS_READ) * done / sheet.names().len(), WHOLE);
-    let (inputs, left_out) = inputs::fit(sheet, *column, group, &rows, hints, &mut report)?;
+    let (inputs, left_out) =
+        inputs::fit(sheet, *column, grouping.column, text_columns, &rows, hints, &mut report)?;
     remarks.extend(others(left_out));
     Ok(inputs)
 }
@@ -277,7 +294,9 @@ pub fn column_names(file: &Path) -> Result<Vec<String>, DataError> {
 /// If the file is not a table.
 pub fn first_rows(file: &Path, count: usize) -> Result<Vec<Vec<String>>, DataError> {
     let sheet = Sheet::open(file, None, &[], &[])?;
-    let row = |row| (0..sheet.names().len()).map(|at| sheet.cell(row, at).to_owned()).collect();
+    let row = |row| {
+        (0..sheet.names().len()).map(|at| Texts::start_of(sheet.cell(row, at)).to_owned()).collect()
+    };
     Ok((0..sheet.rows().min(count)).map(row).collect())
 }
 
@@ -286,6 +305,7 @@ fn encode(
     splits: [(&Sheet, &[Sample<'_>]); 2],
     inputs: &[Column],
     hints: &Hints,
+    texts: &mut Texts,
     remarks: &mut Vec<Remark>,
     watch: &mut Watch<'_>,
 ) -> Result<[Split; 2], DataError> {
@@ -312,6 +332,11 @@ fn encode(
             }
             done += places.len();
             watch(FITTED + (WHOLE - FITTED) * (done - 1) / all, WHOLE);
+        }
+        if Column::texts(inputs).next().is_some() {
+            rows.iter()
+                .try_for_each(|sample| texts.push_row(encoder.texts(sample.row)))
+                .map_err(unreadable(sheet.file()))?;
         }
         let labels = rows.iter().map(|row| row.label).collect();
         Ok::<_, DataError>(Split::new(Images { width, pixels }, labels))

@@ -1,6 +1,10 @@
 //! Reads a table for prediction, and writes it back with the answers.
 
-use std::{borrow::Cow, ops::Range, path::Path};
+use std::{
+    borrow::Cow,
+    ops::Range,
+    path::{Path, PathBuf},
+};
 
 use super::{
     encoder::Encoder,
@@ -25,6 +29,8 @@ pub struct PredictionInput<'a> {
     hints: &'a Hints,
     remarks: Vec<String>,
     has_decimal_commas: bool,
+    /// Whether each row is a file, which its first cell names.
+    has_documents: bool,
 }
 
 /// Consecutive rows of such a table, as samples.
@@ -34,16 +40,26 @@ pub struct PredictionBlock<'a> {
     sheet: &'a Sheet,
     rows: Range<usize>,
     samples: Images,
+    texts: Vec<&'a str>,
     notes: Vec<Option<String>>,
 }
 
 impl<'a> PredictionInput<'a> {
-    /// Opens a file, labelled or not, for a model with these inputs.
+    /// Opens a file, labelled or not, for a model with these inputs. One that reads only a text also takes .txt files.
     ///
     /// # Errors
     /// If it is not a table, or lacks a column.
     pub fn open(file: &Path, inputs: &'a [Column], hints: &'a Hints) -> Result<Self, DataError> {
-        let sheet = Sheet::open(file, None, inputs, &[])?;
+        let table = Sheet::open(file, None, inputs, &[]);
+        let name = Column::source(inputs);
+        let reads_one_text =
+            Column::texts(inputs).next().is_some_and(|text| text.len() == inputs.len());
+        let is_table =
+            table.as_ref().is_ok_and(|sheet| sheet.find(name).is_some() && sheet.rows() > 0);
+        let documents =
+            if reads_one_text && !is_table { Sheet::from_documents(file, name)? } else { None };
+        let has_documents = documents.is_some();
+        let sheet = documents.map_or(table, Ok)?;
         sheet.require_memory(0)?;
         let remarks = sheet
             .remarks()
@@ -57,7 +73,7 @@ impl<'a> PredictionInput<'a> {
             .any(|numeral| {
                 numeral.value(Mark::Point).is_none() && numeral.value(Mark::Comma).is_some()
             });
-        Ok(Self { sheet, inputs, hints, remarks, has_decimal_commas })
+        Ok(Self { sheet, inputs, hints, remarks, has_decimal_commas, has_documents })
     }
 
     /// Remarks on guesses and skipped rows.
@@ -84,6 +100,7 @@ impl<'a> PredictionInput<'a> {
                 each(&PredictionBlock {
                     table: self,
                     sheet,
+                    texts: rows.clone().flat_map(|row| encoder.texts(row)).collect(),
                     rows,
                     samples: Images::new(self.inputs.len(), bytes),
                     notes,
@@ -143,9 +160,21 @@ fn encode(encoder: &Encoder<'_>, row: usize, bytes: &mut Vec<u8>) -> Option<Stri
 }
 
 impl PredictionBlock<'_> {
-    /// One sample for each row.
+    /// The cells of free text, row by row.
+    pub fn texts(&self) -> &[&str] {
+        &self.texts
+    }
+
+    /// One sample for each row, still without the features of its texts.
     pub fn samples(&self) -> &Images {
         &self.samples
+    }
+
+    /// The file that a row stands for, if it is a whole one.
+    pub fn document(&self, row: usize) -> Option<PathBuf> {
+        let name = self.table.has_documents.then(|| self.sheet.cell(self.rows.start + row, 0))?;
+        let path = self.sheet.file();
+        Some(if path.ends_with(name) { path.to_owned() } else { path.join(name) })
     }
 
     /// The line of a row in the file.

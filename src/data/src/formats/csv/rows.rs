@@ -8,7 +8,11 @@ use super::{
     classes::Classes, dialect::tally::Tally, sheet::Sheet, vocabulary::is_spreadsheet_error,
 };
 use crate::{
-    error::DataError, limits::threads, source::hints::Hints, split::order::Sample, summary::counted,
+    error::DataError,
+    limits::threads,
+    source::hints::Hints,
+    split::{division::similar_texts::Sketch, order::Sample},
+    summary::counted,
 };
 
 /// If more than one row in this many is too long, cells contain the separator and the table is refused.
@@ -84,6 +88,11 @@ impl LabelledRows {
         Ok(Self { sheet, column, rows, hashes, remarks })
     }
 
+    /// The rows in an order that does not depend on that of the file.
+    pub(super) fn by_hash(&self) -> impl Iterator<Item = usize> {
+        self.hashes.iter().map(|(_, row)| *row)
+    }
+
     /// The rows by class and hash. Fails if a label is not among the classes.
     pub(super) fn samples(&self, classes: &Classes) -> Result<Vec<Sample<'_>>, DataError> {
         let mut labels = vec![0; self.sheet.rows()];
@@ -114,6 +123,15 @@ impl LabelledRows {
         }
         groups
     }
+}
+
+/// For each row of a sheet, that of its texts in these columns. There are none without columns.
+pub(super) fn sketches(sheet: &Sheet, texts: &[String]) -> Vec<Option<Sketch>> {
+    let columns = Vec::from_iter(texts.iter().filter_map(|name| sheet.find(name)));
+    let rows = if texts.is_empty() { 0 } else { sheet.rows() };
+    (0..rows)
+        .map(|row| Sketch::from_row(columns.iter().map(|column| sheet.text(row, *column))))
+        .collect()
 }
 
 /// The rows, sorted by the hash of their cells.

@@ -11,7 +11,7 @@ use super::{
         Records,
         parsed::{Expected, Parsed},
     },
-    files::choice::choose,
+    files::{choice::choose, documents},
     number::columns::Numbers,
     readers::{
         self,
@@ -24,7 +24,10 @@ use crate::{
     column::Column,
     error::{DataError, unreadable},
     limits::memory,
-    source::{hints::Hints, reading::Watch},
+    source::{
+        hints::{Hints, TextColumns},
+        reading::Watch,
+    },
     summary::listed_names,
     text::{shown, shown_path},
 };
@@ -70,6 +73,20 @@ impl Sheet {
         Ok(sheet)
     }
 
+    /// The .txt files at `path`, if there are any, in a column of this name.
+    pub(super) fn from_documents(path: &Path, column: &str) -> Result<Option<Self>, DataError> {
+        let Some(table) = documents::unlabelled(path, column)? else { return Ok(None) };
+        let mut sheet =
+            Self::of(&table, &Expected::default(), &[], Threshold::TRAINING, &mut |_, _| {})?;
+        if sheet.rows() == 1 && sheet.cell(0, 1).contains('\n') {
+            sheet.parsed.remarks.push(format!(
+                "read as one text (for one on each line, begin with the line `{}`)",
+                shown(column)
+            ));
+        }
+        Ok(Some(sheet))
+    }
+
     /// Reads a table of a set.
     pub(super) fn read(
         table: &TableFile,
@@ -79,12 +96,16 @@ impl Sheet {
         threshold: Threshold,
         watch: &mut Watch<'_>,
     ) -> Result<Self, DataError> {
-        let expected = Expected {
+        let mut expected = Expected {
+            finds_text: hints.text == TextColumns::Detected,
             label: hints.label.as_deref(),
             rules: hints.rules,
             ignored: &hints.ignored,
             ..expected(label, inputs, &hints.classes)
         };
+        if let TextColumns::Named(names) = &hints.text {
+            expected.names.extend(names.iter().map(String::as_str));
+        }
         Self::of(table, &expected, inputs, threshold, watch)
     }
 
@@ -314,7 +335,8 @@ fn expected<'a>(
     inputs: &'a [Column],
     classes: &'a [String],
 ) -> Expected<'a> {
-    let texts = inputs.iter().filter_map(|input| input.text.as_ref()).chain(classes);
+    let texts =
+        Column::before_texts(inputs).iter().filter_map(|input| input.text.as_ref()).chain(classes);
     Expected {
         names: Column::by_source(inputs).map(Column::source).chain(label).collect(),
         texts: texts.map(String::as_str).collect(),

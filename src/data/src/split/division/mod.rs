@@ -5,6 +5,7 @@
 pub(crate) mod identity;
 pub(crate) mod record;
 pub(crate) mod seen;
+pub(crate) mod similar_texts;
 mod stable;
 #[cfg(test)]
 mod tests;

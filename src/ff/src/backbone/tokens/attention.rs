@@ -104,9 +104,20 @@ pub(super) fn write_onnx(
     heads: usize,
     input: &OnnxValue,
 ) -> OnnxValue {
-    let head_channels = map.channels / heads;
-    let by_token = graph.reshape_samples(input, &[map.height, 3 * heads, head_channels]);
-    let by_head = graph.transpose(&by_token, &[0, 2, 1, 3]);
+    let by_token = graph.reshape_samples(input, &[map.height, 3 * heads, map.channels / heads]);
+    write_heads(graph, map.channels, heads, &by_token, None)
+}
+
+/// `by_token` is samples x tokens x three times the heads x their channels. `bias` is added to the scores.
+pub(super) fn write_heads(
+    graph: &mut impl OnnxGraph,
+    channels: usize,
+    heads: usize,
+    by_token: &OnnxValue,
+    bias: Option<&OnnxValue>,
+) -> OnnxValue {
+    let head_channels = channels / heads;
+    let by_head = graph.transpose(by_token, &[0, 2, 1, 3]);
     let [queries, keys, values] = [0, heads, 2 * heads].map(|first| {
         let indices: Vec<i64> = (first as i64..).take(heads).collect();
         let indices = graph.ints(&indices);
@@ -115,8 +126,9 @@ pub(super) fn write_onnx(
     let queries = graph.scalar_op("Mul", &queries, score_factor(head_channels));
     let keys = graph.transpose(&keys, &[0, 1, 3, 2]);
     let scores = graph.op("MatMul", &[&queries, &keys]);
+    let scores = bias.map(|bias| graph.op("Add", &[&scores, bias])).unwrap_or(scores);
     let weights = graph.op_with("Softmax", &[&scores], [("axis", Attribute::Int(3))]);
     let attended = graph.op("MatMul", &[&weights, &values]);
     let by_token = graph.transpose(&attended, &[0, 2, 1, 3]);
-    graph.reshape_samples(&by_token, &[map.channels])
+    graph.reshape_samples(&by_token, &[channels])
 }

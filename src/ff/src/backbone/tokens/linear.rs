@@ -79,13 +79,7 @@ impl FrozenLinear {
 
     /// The tensors from which [`FrozenLinear::load`] makes the same module, without rounding anything.
     pub(super) fn compact(&self, op: NormLinearAct) -> Vec<Tensor> {
-        let bytes = self.weights.bytes();
-        let integers: Vec<f32> = bytes.iter().map(|byte| byte.cast_signed().into()).collect();
-        let outputs = self.bias.len();
-        let module =
-            CompactModule { integers: &integers, scales: self.weights.scales(), bias: &self.bias };
-        let mut tensors =
-            module.to_tensors(&op.name(op.modules[0]), [outputs, bytes.len() / outputs]);
+        let mut tensors = self.weights.compact(&op.name(op.modules[0]), &self.bias);
         let vector = |name: &str, data: &[f32]| Tensor::new(&op.name(name), &[data.len()], data);
         if let Some(([name, _], gain)) = op.norm.map(weight_and_bias).zip(self.norm_gain.as_ref()) {
             tensors.push(vector(&name, gain));

@@ -11,6 +11,7 @@ mod pooling;
 mod quantized;
 #[cfg(test)]
 mod tests;
+pub(super) mod text;
 #[cfg(test)]
 mod tuning_tests;
 

@@ -12,7 +12,9 @@ use std::iter::successors;
 use ffp2p_kernels::{COLUMNS, FixedFactor, Kernel, Line, TERMS};
 use ndarray::Array2;
 
+use crate::backbone::frozen::compact::CompactModule;
 use crate::layer::quantized::rounding::{RowScale, TOP, magnitude, scales};
+use crate::network::Tensor;
 use crate::numerics::kernel::{PADDING, aligned_start, ranges};
 use crate::numerics::matrix::flat_mut;
 use crate::numerics::reductions::{byte, largest};
@@ -92,6 +94,8 @@ pub(crate) struct SecondRows {
 }
 
 impl SecondRows {
+    pub(super) const NONE: Self = Self { period: usize::MAX, skipped: 1 };
+
     pub(crate) fn every(period: usize) -> Self {
         Self { period, skipped: 0 }
     }
@@ -179,7 +183,7 @@ impl PackedWeights {
         Self::from_bytes(&bytes, output_scales)
     }
 
-    /// The inverse of [`PackedWeights::bytes`] and [`PackedWeights::scales`].
+    /// The inverse of [`PackedWeights::compact`].
     pub(super) fn from_bytes(bytes: &[u8], scales: Vec<f32>) -> Self {
         let inputs = bytes.len() / scales.len();
         let words = inputs / TERMS;
@@ -201,9 +205,12 @@ impl PackedWeights {
         self.inputs
     }
 
-    /// One for each output.
-    pub(super) fn scales(&self) -> &[f32] {
-        &self.scales
+    /// The tensors of a module with these weights in the compact form.
+    pub(super) fn compact(&self, module: &str, bias: &[f32]) -> Vec<Tensor> {
+        let integers: Vec<f32> =
+            self.bytes().iter().map(|byte| byte.cast_signed().into()).collect();
+        CompactModule { integers: &integers, scales: &self.scales, bias }
+            .to_tensors(module, [bias.len(), self.inputs])
     }
 
     /// Adds the product of tokens with these weights to `base`.

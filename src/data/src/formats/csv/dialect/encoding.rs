@@ -43,7 +43,10 @@ enum Charset<'a> {
 }
 
 /// The text of a file, and the name of its encoding if that was guessed. `known` words decide a guess.
-pub(super) fn decode<'a>(bytes: &'a [u8], known: &[&str]) -> (Cow<'a, str>, Option<&'static str>) {
+pub(in crate::formats::csv) fn decode<'a>(
+    bytes: &'a [u8],
+    known: &[&str],
+) -> (Cow<'a, str>, Option<&'static str>) {
     let charset = detect(bytes, known);
     let text = match charset {
         Charset::Utf8(text) => text.into(),

@@ -236,7 +236,8 @@ impl<'a> Table<'a> {
                 Some(Kind::Numbers(_)) => {
                     !Numeral::is_number(first) && (is_odd || Numeral::is_number(text))
                 }
-                _ => is_odd,
+                // A text of several lines may begin with a heading.
+                _ => is_odd && !text.contains('\n'),
             }
     }
 

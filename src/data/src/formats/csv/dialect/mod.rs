@@ -1,7 +1,7 @@
 //! The dialect of a CSV file: encoding, separator, quotes and header, each detected once for the whole file.
 
 pub(super) mod blocks;
-mod encoding;
+pub(super) mod encoding;
 mod header;
 pub(super) mod parsed;
 mod records;

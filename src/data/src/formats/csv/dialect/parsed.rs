@@ -42,6 +42,8 @@ pub(crate) struct Expected<'a> {
     pub(crate) ignored: &'a [String],
     /// Whether it lists files and their labels.
     pub(crate) is_list: bool,
+    /// Whether columns of free text are looked for.
+    pub(crate) finds_text: bool,
     pub(crate) rules: Rules,
 }
 

@@ -259,7 +259,7 @@ impl Cursor<'_> {
         let rows = lines.filter(|line| cells(line) == width).count();
         let has_rows = if count == 0 { last == column + 1 && width > 2 } else { rows * 2 > count };
         let swallows_rows = width == 0 && count > 20 || column + cells(first) == width && has_rows;
-        (ends_cell(at) && !swallows_rows).then_some(at)
+        (ends_cell(at) && (!swallows_rows || is_prose(&bytes[..at], separator))).then_some(at)
     }
 
     /// Consumes a separator (true) or the end of the line (false).
@@ -278,6 +278,15 @@ impl Cursor<'_> {
         self.rest = &self.rest[1..];
         true
     }
+}
+
+/// Whether lines have spaces between words, and use the separator as punctuation, as those of a letter do.
+fn is_prose(lines: &[u8], separator: u8) -> bool {
+    let after_separators = lines.windows(2).filter(|pair| pair[0] == separator);
+    let spaced = after_separators.clone().filter(|pair| pair[1].is_ascii_whitespace()).count();
+    let has_words =
+        lines.windows(2).any(|pair| pair[1] == b' ' && ![separator, b' '].contains(&pair[0]));
+    has_words && spaced * 2 >= after_separators.count()
 }
 
 #[inline]

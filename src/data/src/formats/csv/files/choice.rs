@@ -2,6 +2,7 @@
 
 use std::{ops::ControlFlow, path::Path};
 
+use super::documents;
 use crate::{
     contents::{
         names::{self, Confidence, TableName},
@@ -81,6 +82,19 @@ impl Candidate {
 /// The tables at `path`. With `test_only`, one to test on is enough.
 pub(crate) fn choose(path: &Path, test_only: bool) -> Result<Choice, DataError> {
     let mut tables = candidates(path)?;
+    if tables.len() > 1
+        && tables.iter().all(|table| table.name.confidence == Confidence::Possible)
+        && let Some((first, test)) = documents::by_class(path)?
+    {
+        let remark = Some("each .txt file is a row, and its folder is its label".to_owned());
+        return Ok(Choice {
+            first,
+            is_test: false,
+            tests: Vec::from_iter(test),
+            are_doubtful: false,
+            remark,
+        });
+    }
     if tables.is_empty() || tables.len() == 1 && !path.is_dir() {
         let first =
             TableFile::at(&if path.is_dir() { path.join("train.csv") } else { path.into() });

@@ -1,6 +1,7 @@
 //! Reads the table to learn from and the one to test on, and finds their label column.
 
 pub(super) mod choice;
+pub(super) mod documents;
 
 use std::path::Path;
 

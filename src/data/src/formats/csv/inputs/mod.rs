@@ -1,6 +1,7 @@
-//! Classifies columns as numbers, dates, categories or unusable, and fits their inputs.
+//! Classifies columns as numbers, dates, categories, free text or unusable, and fits their inputs.
 
 pub(super) mod flaws;
+pub(super) mod free_text;
 pub(super) mod ignored;
 mod profile;
 pub(super) mod spelling;
@@ -10,7 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::{identifiers::is_row_id, sheet::Sheet};
 use crate::{
-    column::{Column, dates::DatePart},
+    column::{Column, dates::DatePart, json},
     error::DataError,
     limits::{self, MAX_PIXELS, threads},
     source::hints::Hints,
@@ -54,6 +55,7 @@ pub(super) fn fit(
     sheet: &Sheet,
     label: usize,
     group: Option<usize>,
+    texts: &[String],
     rows: &[usize],
     hints: &Hints,
     watch: &mut dyn FnMut(usize),
@@ -74,13 +76,17 @@ pub(super) fn fit(
         );
     }
     let sample = Sample::of(rows);
-    let (profiles, remark) = each_column(
+    let (mut profiles, remark) = each_column(
         sheet,
         label,
         &unused,
-        |column| profiles(sheet, column, &sample, hints),
+        |column| match &sheet.names()[column] {
+            name if texts.contains(name) => Ok(vec![Profile::FreeText { name: name.clone() }]),
+            _ => profiles(sheet, column, &sample, hints),
+        },
         watch,
     )?;
+    profiles.sort_by_key(|profile| matches!(profile, Profile::FreeText { .. }));
     let count = if sheet.is_sample() { sheet.all_rows() } else { rows.len() };
     let ramps = (count.isqrt() / 4).clamp(2, MAX_RAMPS);
     let mut detail = Detail { ramps, categories: MAX_CATEGORIES };
@@ -88,7 +94,7 @@ pub(super) fn fit(
         let inputs: Vec<Column> =
             profiles.iter().flat_map(|profile| profile.inputs(detail)).collect();
         let fits = inputs.len() <= MIN_INPUTS.max(MAX_ENCODED_BYTES / count.max(1))
-            && serde_json::to_vec(&inputs).is_ok_and(|json| json.len() <= MAX_JSON_BYTES);
+            && json::max_len(&inputs) <= MAX_JSON_BYTES;
         if fits || detail.ramps < 2 && detail.categories <= FEW_TEXTS / 4 {
             return Ok((inputs, remark));
         }
@@ -134,8 +140,9 @@ fn each_column<T: Send + Sync>(
     let reasons: Vec<_> = reasons.collect();
     let remark = format!("{} left out: {}", counted(count, "column"), reasons.join(", "));
     if inputs.is_empty() {
-        let reason =
-            format!("nothing to learn from ({remark}); add a column of numbers or categories");
+        let reason = format!(
+            "nothing to learn from ({remark}); add a column of numbers or categories, or name one with --text"
+        );
         return Err(sheet.error_at(None, None, reason));
     }
     Ok((inputs, Some(remark).filter(|_| count > 0)))

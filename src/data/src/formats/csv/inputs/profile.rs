@@ -33,6 +33,9 @@ pub(super) enum Profile {
         name: String,
         texts: Vec<String>,
     },
+    FreeText {
+        name: String,
+    },
 }
 
 /// Texts that differ only in case.
@@ -95,6 +98,7 @@ impl Profile {
             Self::Numbers { standardised, distribution } => {
                 distribution.ramps(&standardised.name, detail.ramps)
             }
+            Self::FreeText { name } => vec![Column::placeholder(name)],
             Self::Categories { name, texts } => {
                 let mut kept: Vec<_> = texts.iter().take(detail.categories).collect();
                 kept.sort();

@@ -25,10 +25,10 @@ use crate::{
         remark::{Remark, others},
     },
     split::{
-        division::{Splitter, identity::threshold},
+        division::{Splitter, identity::threshold, similar_texts},
         order::{Sample, fingerprint, interleave},
     },
-    store::{records::SampleStore, rows::StoredRows, workspace::Workspace},
+    store::{records::SampleStore, rows::StoredRows, texts::Texts, workspace::Workspace},
     text::thousands,
 };
 use scan::{Scan, Scanned};
@@ -36,6 +36,14 @@ use scan::{Scan, Scanned};
 /// The memory of a row while the set is split, and with the samples of an earlier model.
 const ROW_BYTES: u64 = 135;
 const COMPARED_ROW_BYTES: u64 = 240;
+
+/// What each of its texts adds.
+const TEXT_BYTES: u64 = 200;
+
+fn row_bytes(job: Job<'_>) -> u64 {
+    let plain = if job.hints.has_inherited_inputs { COMPARED_ROW_BYTES } else { ROW_BYTES };
+    plain + TEXT_BYTES * job.text_columns.len() as u64
+}
 
 pub(super) fn encode(
     job: Job<'_>,
@@ -46,8 +54,7 @@ pub(super) fn encode(
     let Job { tables, reading, hints, .. } = job;
     let file = tables.first.sheet.file();
     let count: usize = tables.all().map(|table| table.sheet.all_rows()).sum();
-    let row_bytes = if hints.has_inherited_inputs { COMPARED_ROW_BYTES } else { ROW_BYTES };
-    memory::require(count as u64 * row_bytes).map_err(unreadable(file))?;
+    memory::require(count as u64 * row_bytes(job)).map_err(unreadable(file))?;
     let mut of_sample = RowIdentities::of(&tables.first, tables.test.as_ref(), job.subject());
     let (inputs, mut details) = fit(job, &of_sample, remarks)?;
     of_sample.adapt_to(&inputs, hints);
@@ -55,23 +62,14 @@ pub(super) fn encode(
 
     let rows = StoredRows::new(SampleStore::temporary(&workspace.folder), count, inputs.len())
         .map_err(unreadable(file))?;
-    let mut scan = Scan::new(rows, count, &of_sample, &inputs, hints);
-    let label_cells = scan.add(&tables.first, job.subject(), remarks, watch)?;
-    let first_count = scan.count();
-    let classes = Classes::of(
-        &label_cells,
-        0,
-        &Vec::from_iter(0..label_cells.rows()),
-        first_count,
-        job.least_classes(),
-        hints,
-    )?;
-    scan.label(&label_cells, &classes)?;
-    if let Some(test) = &tables.test {
-        let label_cells = scan.add(test, None, remarks, watch)?;
-        scan.label(&label_cells, &classes)?;
+    let texts = Texts::new(&workspace.folder, Column::texts(&inputs).count());
+    let mut scan = Scan::new(rows, texts, count, &of_sample, &inputs, hints);
+    let (classes, first_count) = scan_all(job, &mut scan, remarks, watch)?;
+    let Scanned { rows, mut identities, labels, lines, texts, sketches } = scan.finish(remarks);
+    let compares_texts = !job.compared_texts().is_empty();
+    if compares_texts {
+        similar_texts::join_similar(&mut identities.by_row, &sketches);
     }
-    let Scanned { rows, identities, labels, lines } = scan.finish(remarks);
     remarks.extend(others(twin_remark(&classes.names)));
 
     let by_row = &identities.by_row;
@@ -101,6 +99,9 @@ pub(super) fn encode(
         return Err(super::too_few_rows(&tables.first, &classes, job.subject()));
     }
     remarks.extend(take(&mut division.remarks));
+    if compares_texts {
+        remarks.extend(similar_texts::leak_warning(&division.splits, by_row));
+    }
     details.split = division.record(&identities, capacity);
 
     let splits @ [train, test] = &division.splits.map(in_training_order);
@@ -113,7 +114,34 @@ pub(super) fn encode(
         groups: train.iter().map(|sample| by_row[sample.row].group as u32).collect(),
         fingerprints: trained.map(|sample| by_row[sample.row].fingerprint).collect(),
         test_lines: test.iter().map(|sample| lines[sample.row] as usize).collect(),
+        texts: texts.select(splits.iter().flatten().map(|sample| sample.row)),
     })
+}
+
+/// Returns the classes, and the number of rows of the first table.
+fn scan_all(
+    job: Job<'_>,
+    scan: &mut Scan<'_>,
+    remarks: &mut Vec<Remark>,
+    watch: &mut Watch<'_>,
+) -> Result<(Classes, usize), DataError> {
+    let Job { tables, hints, .. } = job;
+    let label_cells = scan.add(&tables.first, job.subject(), remarks, watch)?;
+    let first_count = scan.count();
+    let classes = Classes::of(
+        &label_cells,
+        0,
+        &Vec::from_iter(0..label_cells.rows()),
+        first_count,
+        job.least_classes(),
+        hints,
+    )?;
+    scan.label(&label_cells, &classes)?;
+    if let Some(test) = &tables.test {
+        let label_cells = scan.add(test, None, remarks, watch)?;
+        scan.label(&label_cells, &classes)?;
+    }
+    Ok((classes, first_count))
 }
 
 fn in_training_order(mut samples: Vec<Sample<'_>>) -> Vec<Sample<'_>> {

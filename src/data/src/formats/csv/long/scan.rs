@@ -20,8 +20,8 @@ use crate::{
         reading::Watch,
         remark::{Remark, others},
     },
-    split::division::identity::Identities,
-    store::rows::StoredRows,
+    split::division::{identity::Identities, similar_texts::Sketch},
+    store::{rows::StoredRows, texts::Texts},
     text::thousands,
 };
 
@@ -35,6 +35,9 @@ pub(super) struct Scanned {
     pub(super) identities: Identities,
     pub(super) labels: Vec<Label>,
     pub(super) lines: Vec<u32>,
+    pub(super) texts: Texts,
+    /// Empty without free text.
+    pub(super) sketches: Vec<Option<Sketch>>,
 }
 
 /// The different cells of a label column, each with its first line.
@@ -80,6 +83,7 @@ pub(super) struct Scan<'a> {
 impl<'a> Scan<'a> {
     pub(super) fn new(
         rows: StoredRows,
+        texts: Texts,
         total: usize,
         of_sample: &'a RowIdentities<'a>,
         inputs: &'a [Column],
@@ -87,8 +91,14 @@ impl<'a> Scan<'a> {
     ) -> Self {
         let identities =
             Identities { by_row: Vec::with_capacity(total), scheme: of_sample.identities.scheme };
-        let done =
-            Scanned { rows, identities, labels: Vec::new(), lines: Vec::with_capacity(total) };
+        let done = Scanned {
+            rows,
+            identities,
+            labels: Vec::new(),
+            lines: Vec::with_capacity(total),
+            texts,
+            sketches: Vec::new(),
+        };
         Self {
             of_sample,
             inputs,
@@ -114,6 +124,7 @@ impl<'a> Scan<'a> {
     ) -> Result<Sheet, DataError> {
         let encoder = Encoder::new(sheet, self.inputs, self.hints)?;
         let width = self.inputs.len();
+        let has_texts = Column::texts(self.inputs).next().is_some();
         let mut left_out = LeftOut::default();
         let mut spellings = Spellings::default();
         sheet.each_block(|block| {
@@ -129,6 +140,13 @@ impl<'a> Scan<'a> {
                     self.unlabelled.push(spellings.number(block, row, *column)?);
                     self.done.identities.by_row.push(identities[row]);
                     self.done.lines.push(block.line(row) as u32);
+                    if has_texts {
+                        self.done
+                            .texts
+                            .push_row(encoder.texts(row))
+                            .map_err(unreadable(sheet.file()))?;
+                        self.done.sketches.push(Sketch::from_row(encoder.texts(row)));
+                    }
                 }
             }
             watch(NUMBERS_READ + (WHOLE - NUMBERS_READ) * self.count() / (self.total + 1), WHOLE);

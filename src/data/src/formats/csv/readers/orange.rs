@@ -8,6 +8,7 @@ use crate::{
             Records,
             parsed::{Expected, Parsed},
         },
+        inputs::free_text::mean_words,
         number::Numeral,
     },
     summary::{counted, listed_names},
@@ -34,7 +35,9 @@ const MISSING: [&str; 2] = ["?", "~"];
 enum Role {
     Input,
     Class,
-    /// Flagged as `meta`, `ignore` or `weight`, or a free text.
+    /// Flagged as `meta`, or a string. It is used only as free text.
+    Meta,
+    /// Flagged as `ignore` or `weight`.
     Unused,
 }
 
@@ -82,7 +85,7 @@ impl Header {
             && !records.cells(0).all(Numeral::is_number);
         let column = |((name, role), kind): ((&str, Role), &&str)| {
             let is_text = role == Role::Input && ["s", "string", "text", "basket"].contains(kind);
-            (name.to_owned(), if is_text { Role::Unused } else { role })
+            (name.to_owned(), if is_text { Role::Meta } else { role })
         };
         let columns = records.cells(0).zip(roles).zip(&types).map(column).collect();
         is_header.then_some(Self { columns, rows, separator })
@@ -96,9 +99,10 @@ impl Header {
             };
             match cell.split_once('#').filter(|(marks, name)| is_marks(marks) && !name.is_empty()) {
                 Some((marks, name)) if marks.contains('c') => (name.to_owned(), Role::Class),
-                Some((marks, name)) if marks.contains(['m', 'i', 'w', 'S']) => {
+                Some((marks, name)) if marks.contains(['i', 'w']) => {
                     (name.to_owned(), Role::Unused)
                 }
+                Some((marks, name)) if marks.contains(['m', 'S']) => (name.to_owned(), Role::Meta),
                 Some((_, name)) => (name.to_owned(), Role::Input),
                 None => (cell.to_owned(), Role::Input),
             }
@@ -117,8 +121,15 @@ impl Header {
         expected: &Expected<'_>,
     ) -> Parsed {
         let is_kept: Vec<bool> = (self.columns.iter())
-            .map(|(name, role)| {
-                *role != Role::Unused || expected.is_question || expected.needs(name)
+            .zip(0..)
+            .map(|((name, role), column)| {
+                let cells = (self.rows..records.count()).map(|row| records.cell(row, column));
+                let is_used = match role {
+                    Role::Input | Role::Class => true,
+                    Role::Meta => expected.finds_text && mean_words(name, cells).is_some(),
+                    Role::Unused => false,
+                };
+                is_used || expected.is_question || expected.needs(name)
             })
             .collect();
         let mut rows = Records::default();
@@ -162,7 +173,8 @@ fn role(flags: &str) -> Option<Role> {
     words
         .map(|word| match word {
             "c" | "class" => Some(Role::Class),
-            "m" | "meta" | "i" | "ignore" | "w" | "weight" => Some(Role::Unused),
+            "m" | "meta" => Some(Role::Meta),
+            "i" | "ignore" | "w" | "weight" => Some(Role::Unused),
             _ => None,
         })
         .try_fold(Role::Input, |_, role| role)

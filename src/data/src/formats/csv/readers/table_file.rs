@@ -33,6 +33,8 @@ pub(crate) struct TableFile {
     path: PathBuf,
     /// The archive that it is in.
     member: Option<(PathBuf, Member)>,
+    /// Its content, if it was put together from other files.
+    text: Option<String>,
 }
 
 pub(in crate::formats::csv) enum Content {
@@ -68,7 +70,11 @@ impl Content {
 
 impl TableFile {
     pub(crate) fn at(path: &Path) -> Self {
-        Self { path: path.to_owned(), member: None }
+        Self { path: path.to_owned(), member: None, text: None }
+    }
+
+    pub(crate) fn from_text(path: &Path, text: String) -> Self {
+        Self { text: Some(text), ..Self::at(path) }
     }
 
     /// A file in this folder or archive.
@@ -76,6 +82,7 @@ impl TableFile {
         Self {
             path: container.join(member.name.trim_start_matches('/')),
             member: member.index.map(|_| (container.to_owned(), member.clone())),
+            text: None,
         }
     }
 
@@ -84,6 +91,9 @@ impl TableFile {
     }
 
     pub(in crate::formats::csv) fn content(&self) -> Result<Content, DataError> {
+        if let Some(text) = &self.text {
+            return Ok(Content::Other(text.clone().into()));
+        }
         let (bytes, length) = self.stored()?;
         Content::unpacked(&self.path, bytes, length)
     }
@@ -94,7 +104,7 @@ impl TableFile {
         stored
             .metadata()
             .ok()
-            .filter(|file| file.is_file())
+            .filter(|file| file.is_file() && self.text.is_none())
             .map(|file| limits::max_unpacked(file.len()))
     }
 

@@ -2,6 +2,8 @@
 //!
 //! Rule: only features enter the manifest and the pieces, so peers never receive a photo.
 
+mod texts;
+
 use std::sync::Arc;
 
 use super::{Data, manifest::Manifest};

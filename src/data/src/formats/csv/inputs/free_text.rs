@@ -1,0 +1,212 @@
+//! Tells free text from categories, names, ids, paths and addresses.
+
+use std::collections::BTreeSet;
+
+use crate::{
+    column::{
+        Column,
+        dates::DatePart,
+        texts::{MAX_NAME_BYTES, MAX_TEXT_COLUMNS},
+    },
+    error::DataError,
+    formats::csv::{rows::LabelledRows, vocabulary::is_id},
+    source::hints::{Hints, TextColumns},
+    text::{has_word, words},
+};
+
+/// Cells that are examined, and characters of each.
+const MAX_CELLS: usize = 1000;
+const MAX_LETTERS: usize = 400;
+
+/// A column with text in fewer rows than one in so many is not worth a download.
+const RARE: usize = 50;
+
+/// Mean words of a cell: with a header that announces text, for phrases in lower case, and for any sentences.
+const ANNOUNCED_WORDS: f64 = 1.5;
+const PHRASE_WORDS: f64 = 2.5;
+const SENTENCE_WORDS: f64 = 6.0;
+
+/// The same despite a header that announces something else. `email` may have the mail itself.
+const PROSE_WORDS: f64 = 12.0;
+
+/// Fewer different sentences are the choices of a form.
+const MIN_SENTENCES: usize = 12;
+
+const TEXT_HEADERS: &str = "text texts message body content comment comments review description subject title \
+    headline summary question query sentence utterance tweet note notes feedback nachricht betreff beschreibung texto texte";
+const OTHER_HEADERS: &str = "name names firstname lastname fullname surname username author authors customer company \
+    address street city location path filepath file filename folder url link useragent agent adresse nombre nom 姓名 地址";
+
+/// Scripts without spaces: Thai, Lao, Burmese, Khmer, Japanese and Chinese.
+fn is_unspaced(letter: char) -> bool {
+    matches!(letter, '\u{e00}'..='\u{109f}' | '\u{1780}'..='\u{17ff}' | '\u{3040}'..='\u{9fff}')
+}
+
+fn is_path(cell: &str) -> bool {
+    let first = cell.split(' ').next().unwrap_or_default();
+    let has_extension = cell.rsplit_once('.').is_some_and(|(_, ending)| {
+        (2..=4).contains(&ending.len()) && ending.bytes().all(|byte| byte.is_ascii_alphanumeric())
+    });
+    let is_absolute = first.starts_with(['/', '\\']) || first.get(1..3) == Some(":\\");
+    is_absolute
+        || has_extension
+            && (first.contains(['/', '\\']) || cell.split(' ').count() <= SENTENCE_WORDS as usize)
+}
+
+#[derive(Default)]
+struct WordCount {
+    all: usize,
+    capitalized: usize,
+}
+
+impl WordCount {
+    fn add(&mut self, cell: &str) {
+        let start: String = cell.chars().take(MAX_LETTERS).collect();
+        for token in start.split_whitespace().filter(|token| !token.contains("://")) {
+            let word = token.trim_matches(|letter: char| !letter.is_alphanumeric());
+            let unspaced = word.chars().filter(|letter| is_unspaced(*letter)).count();
+            let is_code =
+                word.contains(|letter: char| letter.is_numeric() || "/\\@_=".contains(letter));
+            if unspaced > 0 {
+                self.all += unspaced / 2;
+            } else if !word.is_empty() && !is_code {
+                self.all += 1;
+                self.capitalized += usize::from(word.starts_with(char::is_uppercase));
+            }
+        }
+    }
+}
+
+/// The mean number of words in the cells of a column, if it is free text. Missing cells are empty.
+pub(in crate::formats::csv) fn mean_words<'a>(
+    name: &str,
+    cells: impl Iterator<Item = &'a str>,
+) -> Option<f64> {
+    let mut rows = 0;
+    let cells = cells.take(RARE * MAX_CELLS).inspect(|_| rows += 1).filter(|cell| !cell.is_empty());
+    let cells = Vec::from_iter(cells.take(MAX_CELLS));
+    let mut count = WordCount::default();
+    let may_have_words = |cell: &&&str| cell.contains(char::is_alphabetic) && !is_path(cell);
+    cells.iter().filter(may_have_words).for_each(|cell| count.add(cell));
+    let mean = count.all as f64 / cells.len().max(1) as f64;
+    if mean < ANNOUNCED_WORDS
+        || cells.len() * RARE < rows
+        || DatePart::all_of(&cells, None).is_some()
+    {
+        return None;
+    }
+    let ends_in = |list| words(name).last().is_some_and(|word| has_word(list, word));
+    let distinct = BTreeSet::from_iter(&cells).len();
+    let is_varied = distinct > 1 && distinct * 2 > cells.len();
+    let are_phrases = mean >= PHRASE_WORDS && count.capitalized * 3 <= count.all * 2;
+    let is_text = if is_id(name) || ends_in(OTHER_HEADERS) {
+        mean >= PROSE_WORDS && are_phrases && is_varied
+    } else if mean >= SENTENCE_WORDS || ends_in(TEXT_HEADERS) && are_phrases {
+        is_varied || distinct >= MIN_SENTENCES
+    } else {
+        is_varied && (are_phrases || ends_in(TEXT_HEADERS))
+    };
+    is_text.then_some(mean)
+}
+
+/// The names of the columns that are read as free text: those of a model's `inputs`, or else as the hints say.
+pub(in crate::formats::csv) fn choose(
+    table: &LabelledRows,
+    group: Option<usize>,
+    inputs: &[Column],
+    hints: &Hints,
+) -> Result<Vec<String>, DataError> {
+    if !inputs.is_empty() {
+        return Ok(Column::text_names(inputs));
+    }
+    let sheet = &table.sheet;
+    let is_free = |column: &usize| {
+        ![Some(table.column), group].contains(&Some(*column))
+            && hints.ignored.iter().all(|name| sheet.find(name) != Some(*column))
+    };
+    let columns: BTreeSet<usize> = match &hints.text {
+        TextColumns::None => BTreeSet::new(),
+        TextColumns::Named(names) => {
+            names.iter().map(|name| sheet.column(name)).collect::<Result<_, _>>()?
+        }
+        TextColumns::Detected => {
+            let with_words = |column: usize| {
+                let name =
+                    Some(&sheet.names()[column]).filter(|name| name.len() <= MAX_NAME_BYTES)?;
+                Some((
+                    mean_words(name, table.by_hash().map(|row| sheet.text(row, column)))?,
+                    column,
+                ))
+            };
+            let mut found =
+                Vec::from_iter((0..sheet.names().len()).filter(is_free).filter_map(with_words));
+            found.sort_by(|(one, _), (other, _)| other.total_cmp(one));
+            found.into_iter().map(|(_, column)| column).take(MAX_TEXT_COLUMNS).collect()
+        }
+    };
+    if columns.len() > MAX_TEXT_COLUMNS {
+        let reason = format!(
+            "--text takes at most {MAX_TEXT_COLUMNS} columns; name fewer, or join them into one"
+        );
+        return Err(sheet.error_at(None, None, reason));
+    }
+    let name_of = |column: usize| {
+        let name = &sheet.names()[column];
+        let reason = if !is_free(&column) {
+            "it is the label, names groups or is ignored; leave it out of --text"
+        } else if name.len() > MAX_NAME_BYTES {
+            "its name is too long for --text; shorten it"
+        } else {
+            return Ok(name.clone());
+        };
+        Err(sheet.error_at(None, Some(column), reason.to_owned()))
+    };
+    columns.into_iter().map(name_of).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// 200 cells, in which `*` stands for one of `kinds` words.
+    fn is_text(name: &str, pattern: &str, kinds: u8) -> bool {
+        let word =
+            |kind: u8| String::from_iter([b'a' + kind % 26, b'a' + kind / 26].map(char::from));
+        let cells = Vec::from_iter((0..200).map(|row| pattern.replace('*', &word(row % kinds))));
+        mean_words(name, cells.iter().map(String::as_str)).is_some()
+    }
+
+    #[test]
+    fn sentences_in_any_script_are_text() {
+        for (name, pattern, kinds) in [
+            ("v2", "my * is broken", 200),
+            ("message", "my * is broken", 20),
+            ("x", "PUMP * LEAKS AT THE LOWER SEAL", 200),
+            ("Headline", "Markets Fall Again*", 200),
+            ("内容", "我的订单*还没有到请帮我查一下", 200),
+            ("отзыв", "очень хороший * товар", 200),
+            ("email", "see https://example.org/* for\nthe invoice 😀", 200),
+        ] {
+            assert!(is_text(name, pattern, kinds), "{pattern}");
+        }
+    }
+
+    #[test]
+    fn categories_names_ids_paths_and_addresses_are_not() {
+        for (name, pattern, kinds) in [
+            ("answer", "I neither agree nor disagree with *", 5),
+            ("job", "head of * sales", 70),
+            ("x", "Family*, Mrs. Given Second (Maiden)", 200),
+            ("full_name", "given van der *", 200),
+            ("x", "550e8400-e29b-41d4-*", 200),
+            ("x", "C:\\My files\\old tax forms\\copy of *", 200),
+            ("x", "my scan of *.pdf", 200),
+            ("title", "https://example.org/a-page-about-*", 200),
+            ("email", "*@example.org", 200),
+            ("Address", "12 rue de la *, Upper Town, North County", 200),
+            ("message", "", 1),
+        ] {
+            assert!(!is_text(name, pattern, kinds), "{pattern}");
+        }
+    }
+}

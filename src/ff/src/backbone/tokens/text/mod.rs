@@ -1,0 +1,12 @@
+//! Text encoders of the BERT kind. They share the products and the attention of a vision transformer, but normalise after
+//! each shortcut, and their samples differ in length.
+
+mod description;
+mod network;
+mod onnx;
+#[cfg(test)]
+mod tests;
+mod weights;
+
+pub use self::description::{TextDescription, TextFamily};
+pub use self::network::TextNetwork;

@@ -1,0 +1,98 @@
+//! A model's answers for rows that may have free text.
+
+use ndarray::Array2;
+
+use super::{PredictError, Prediction};
+use crate::{
+    backbone::{FeaturesError, TextEncoder},
+    data::{Column, Images, PredictionBlock},
+    ff::Fidelity,
+    model::trained_network::Model,
+    system::pool::Pool,
+    text::thousands,
+};
+
+/// For each row.
+pub(crate) struct RowAnswers {
+    pub(crate) probabilities: Array2<f32>,
+    pub(crate) notes: Vec<Option<String>>,
+}
+
+impl Model {
+    /// Classifies a row with free text. `numbers` are those of its other columns, as for [`Model::predict_row`], and
+    /// `texts` has one for each text column, in their order.
+    ///
+    /// # Errors
+    /// If either has another length, or the model's text encoder is not on this machine.
+    pub fn predict_text(
+        &self,
+        numbers: &[f64],
+        texts: &[&str],
+    ) -> Result<Prediction, PredictError> {
+        self.answer_texts(numbers, texts).map(|(prediction, _)| prediction)
+    }
+
+    /// The same, with a note if a text was cut.
+    pub(crate) fn answer_texts(
+        &self,
+        numbers: &[f64],
+        texts: &[&str],
+    ) -> Result<(Prediction, Option<String>), PredictError> {
+        let inputs = &self.spec.form.table;
+        let columns = Column::text_names(inputs);
+        if columns.is_empty() {
+            return Err(PredictError::NoText);
+        }
+        if texts.len() != columns.len() {
+            return Err(PredictError::NeedsTexts(columns));
+        }
+        let mut row = super::scaled_row(Column::before_texts(inputs), numbers)?;
+        row.resize(inputs.len(), 0);
+        // As the cells of a table are.
+        let texts = Vec::from_iter(texts.iter().map(|text| text.trim()));
+        let mut found =
+            self.answer_rows(&Images::new(inputs.len(), row), &texts, vec![None], &Pool::new(1))?;
+        Ok((self.prediction(found.probabilities.row(0).to_vec()), found.notes.remove(0)))
+    }
+
+    pub(crate) fn answer_block(
+        &self,
+        block: &PredictionBlock<'_>,
+        pool: &Pool,
+    ) -> Result<RowAnswers, FeaturesError> {
+        let notes = (0..block.samples().count()).map(|row| block.note(row).map(str::to_owned));
+        self.answer_rows(block.samples(), block.texts(), notes.collect(), pool)
+    }
+
+    fn answer_rows(
+        &self,
+        rows: &Images,
+        texts: &[&str],
+        mut notes: Vec<Option<String>>,
+        pool: &Pool,
+    ) -> Result<RowAnswers, FeaturesError> {
+        let Some(id) = self.spec.form.text_encoder() else {
+            return Ok(RowAnswers { probabilities: self.probabilities(rows, pool), notes });
+        };
+        let encoder = TextEncoder::cached(id)?;
+        let tokenized: Vec<_> =
+            pool.map(texts, |text| encoder.tokenize(text)).into_iter().collect::<Result<_, _>>()?;
+        for (of_row, note) in tokenized.chunks(texts.len() / rows.count()).zip(&mut notes) {
+            if of_row.iter().any(|text| text.is_cut) {
+                let others = note.take().map(|note| note + "; ").unwrap_or_default();
+                let limit = thousands(encoder.max_tokens() as u64);
+                *note = Some(format!("{others}the text was cut to at most {limit} tokens"));
+            }
+        }
+        let records = Vec::from_iter(tokenized.iter().map(|text| &text.record[..]));
+        let features = encoder.features_on(pool, &records, Fidelity::Precise);
+        let mut samples = Vec::new();
+        for (row, features) in rows.rows().zip(features.chunks(features.len() / rows.count())) {
+            Column::push_with_features(&self.spec.form.table, row, features, &mut samples);
+        }
+        Ok(RowAnswers {
+            probabilities: self.probabilities(&Images::new(rows.width(), samples), pool),
+            notes,
+        })
+    }
+}
