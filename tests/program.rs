@@ -54,4 +54,5 @@ mod nodes {
     mod peers;
     mod same_bytes;
     mod shared_features;
+    mod texts;
 }

@@ -52,7 +52,7 @@ pub(crate) use extraction::{
     extractor::{Extractor, PieceFormat},
     speed::HelperSpeed,
     team::Team,
-    texts::encode_texts,
+    texts::{EncodedTable, encode_texts},
 };
 pub(crate) use frozen_weights::attach_frozen;
 pub(crate) use hub_file::{HubFile, blob_of, compact_blob, initial_weights};

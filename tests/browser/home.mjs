@@ -169,6 +169,24 @@ async function table(browser, page) {
   agree(await exported(browser, await download(page, 'Web page'), ask), model, 'row.csv', 'the exported page');
 }
 
+async function tickets(page) {
+  const things = 'lamp kettle bicycle mattress printer jacket sofa camera guitar blender mirror helmet'.split(' ');
+  const rows = things.flatMap((it) => [`Where is my ${it}?,shipping`, `The ${it} never arrived,shipping`, `Refund the ${it} please,billing`, `I paid twice for the ${it},billing`]);
+  writeFileSync(join(home, 'tickets.csv'), ['message,label', '<img src=x onerror=fail()> is late,shipping', ...rows].join('\n'));
+  await drop(page, '#title', [join(home, 'tickets.csv')]);
+  await shows(page, 'rows', '<img src=x', 'a text stays text');
+  await shows(page, 'estimate', 'Texts need a pretrained network', 'the download is announced');
+  await train(page);
+  const sentence = '# my parcel, "urgent", has not arrived';
+  await page.getByLabel('message').fill(sentence);
+  await page.keyboard.press('Enter');
+  const answer = await best(page);
+  check(answer[0] === 'shipping', 'the box answers a new sentence');
+  agree(answer, await download(page, 'Safetensors'), `--text=${sentence}`, 'the page');
+  await accessible(page, 'light');
+  await picture(page, join(out, 'home-text.png'), DESKTOP);
+}
+
 async function antsAndBees(page) {
   const folder = join(home, 'insects');
   mkdirSync(folder);
@@ -225,6 +243,8 @@ await main(async () => {
     await back();
     await table(browser, page);
     await back();
+    await tickets(page);
+    await back();
     if (photos) await antsAndBees(page);
     await refusals(address);
 
@@ -232,7 +252,7 @@ await main(async () => {
     await once(server, 'exit');
     await page.goto(await start());
     await shows(page, 'projects', '2 classes, trained', 'the projects are there after a kill');
-    check(await page.locator('#projects li').count() === (photos ? 3 : 2), 'refused requests have made none');
+    check(await page.locator('#projects li').count() === (photos ? 4 : 3), 'refused requests have made none');
     await accessible(page, 'light');
     await picture(page, join(out, 'home-overview.png'), DESKTOP);
     const sets = join(home, '.cache/ffp2p/data');

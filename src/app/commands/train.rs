@@ -2,7 +2,7 @@
 
 use super::shared::{
     backbone::{prepare_given, supply},
-    checks::{check_ending, check_out, thread_count},
+    checks::{check_ending, check_out, suited_to_out, thread_count},
     error::CommandError,
     event_sinks::event_sinks,
     run_notes::RunNotes,
@@ -35,7 +35,7 @@ pub(super) fn run(args: TrainArgs) -> Result<(), CommandError> {
     let signals = Signals::listen()?;
     let threads = thread_count(args.threads, 1)?;
     args.output.out.as_deref().map_or(Ok(()), check_ending)?;
-    let given = args.spec.read()?;
+    let given = suited_to_out(args.spec.read()?, args.output.out.as_deref());
     let mut sink = event_sinks(&args.output, args.output.site(false)?, args.store.is_none())?;
     let _awake = Awake::new("training");
     given.run_name().iter().for_each(|name| sink.on_run_name(name));

@@ -4,7 +4,10 @@ use super::{Extraction, Loaded, extractor::Extractor, team::Team};
 use crate::{
     backbone::{error::FeaturesError, loaded_networks::feature_threads, text::TextEncoder},
     cache::files::scratch_store,
-    data::{BackboneId, Column, Data, FileHash, Place, Remark, SampleStore, Texts, Watch, counted},
+    data::{
+        BackboneId, Column, Data, FileHash, Place, Remark, SampleStore, StoredRows, Texts, Watch,
+        counted,
+    },
     system::pool::Pool,
     text::thousands,
 };
@@ -56,15 +59,34 @@ impl Records {
     }
 }
 
-/// `inputs` are those of a model. Without them, they are fitted to the training rows.
+/// A table as it was read, and the features of its texts.
+pub(crate) struct EncodedTable {
+    table: Data,
+    encoder: BackboneId,
+    features: StoredRows,
+}
+
+impl EncodedTable {
+    /// Those of a new model.
+    pub(crate) fn fit_inputs(&self) -> Vec<Column> {
+        self.table.fit_text_inputs(&self.features)
+    }
+
+    pub(crate) fn with_inputs(&self, inputs: Vec<Column>) -> Result<Data, FeaturesError> {
+        self.table
+            .clone()
+            .with_text_features(&self.encoder, &self.features, inputs)
+            .map_err(FeaturesError::disk)
+    }
+}
+
 pub(crate) fn encode_texts(
     table: Data,
     id: &BackboneId,
-    inputs: Option<&[Column]>,
     help: Option<&Team>,
     watch: &mut Watch<'_>,
-) -> Result<Data, FeaturesError> {
-    let Some(texts) = table.texts() else { return Ok(table) };
+) -> Result<EncodedTable, FeaturesError> {
+    let texts = table.texts().ok_or(FeaturesError::NoTexts)?;
     let encoder = TextEncoder::cached(id)?;
     let records = Records::new(texts, &encoder, watch)?;
     let remark = (records.cut > 0).then(|| {
@@ -77,6 +99,5 @@ pub(crate) fn encode_texts(
     let loaded = Loaded { id, network: &Extractor::Texts(encoder), help };
     let work = Extraction::new(&records.keys, loaded, &|record| Some(record.to_vec()), watch)?;
     let features = work.complete(|work| records.offer_missing(work))?;
-    let inputs = inputs.map_or_else(|| table.fit_text_inputs(&features), <[Column]>::to_vec);
-    table.with_remark(remark).with_text_features(id, &features, inputs).map_err(FeaturesError::disk)
+    Ok(EncodedTable { table: table.with_remark(remark), encoder: id.clone(), features })
 }

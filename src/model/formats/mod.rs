@@ -113,7 +113,7 @@ impl FileKind {
         }
         if self == Self::Html && spec.form.has_texts() {
             return Err(std::io::Error::other(
-                "a web page has no tokenizer for free text; name an .onnx or .safetensors file",
+                "a web page has no tokenizer for free text; name an .onnx or .safetensors file, or train with --features none",
             ));
         }
         let networks = spec.pretrained_weights().into_iter().flat_map(BackboneId::networks);

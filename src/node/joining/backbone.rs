@@ -105,8 +105,17 @@ pub(crate) fn fit_to_budget(
             get(weights, supply, sink)
         })
     };
+    if given.has_table() {
+        get_all_named(&given, supply, sink)?;
+    }
+    // A table's encoder is no part of the choice. The stage that lacks it says so.
+    let fetch = |id: &BackboneId, sink: &mut dyn EventSink| {
+        if text_description(id).is_some() {
+            drop(get(id, supply, sink));
+        }
+    };
     let pipeline = Pipeline::new(&given, Fallback::Refused, sink).map_err(SpecArgsError::Data)?;
-    Ok(pipeline.with_help(&|_, _| (), supply.team).plan(budget, &obtain)?)
+    Ok(pipeline.with_help(&fetch, supply.team).plan(budget, &obtain)?)
 }
 
 /// Reads the data and builds the run that the flags describe, unless they began another one that `store` holds.
@@ -134,11 +143,7 @@ pub(crate) fn prepare_with_best_weights(
     sink: &mut dyn EventSink,
 ) -> Result<Run, JoinError> {
     let supply = Supply { is_users_choice: true, ..supply };
-    for name in given.settings.features.iter().flat_map(unpinned_names) {
-        get_named(&name, supply, sink).map_err(|reason| {
-            SpecArgsError::Features(FeaturesError::File { path: name.to_string().into(), reason })
-        })?;
-    }
+    get_all_named(given, supply, sink)?;
     let failure = OnceCell::new();
     let tried_stronger = OnceCell::new();
     let fetch = |id: &BackboneId, sink: &mut dyn EventSink| {
@@ -250,6 +255,18 @@ fn get(id: &BackboneId, supply: Supply<'_>, sink: &mut dyn EventSink) -> Result<
         }
     }
     if downloads.is_empty() { Ok(()) } else { from_hub(&hub, &downloads, supply, sink) }
+}
+
+fn get_all_named(
+    given: &RunConfig,
+    supply: Supply<'_>,
+    sink: &mut dyn EventSink,
+) -> Result<(), SpecArgsError> {
+    for name in given.settings.features.iter().flat_map(unpinned_names) {
+        get_named(&name, supply, sink)
+            .map_err(|reason| FeaturesError::File { path: name.to_string().into(), reason })?;
+    }
+    Ok(())
 }
 
 /// Puts a repository into the cache for the first time. No peer can help, because its hash is not known yet.

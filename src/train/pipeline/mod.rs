@@ -22,12 +22,7 @@ pub(crate) use self::{
     forecast::USUAL_FEATURES, preparation::Pipeline, reader::Reader, request::DataRequest,
     run_files::read_for, unseen::record_seen,
 };
-use crate::{
-    backbone::{FeaturesError, Team},
-    events::Stage,
-    spec::Run,
-    train::config::SpecArgsError,
-};
+use crate::{backbone::Team, events::Stage, spec::Run, train::config::SpecArgsError};
 
 impl Pipeline<'_> {
     pub(crate) fn prepare(&self) -> Result<Run, SpecArgsError> {
@@ -57,7 +52,11 @@ impl Pipeline<'_> {
     fn training(&self) -> Result<Run, SpecArgsError> {
         let settings = &self.config.settings;
         if self.is_table() {
-            return self.select(self.config.build_run(self.read_table()?)?, settings, Stage::Train);
+            return self.select(
+                self.config.build_run(self.read_table(|_| Ok(()))?)?,
+                settings,
+                Stage::Train,
+            );
         }
         self.check_features()?;
         self.offer_default_weights();
@@ -70,9 +69,7 @@ impl Pipeline<'_> {
     }
 
     fn fine_tuning(&self) -> Result<Run, SpecArgsError> {
-        if self.is_table() && self.read_with_texts()?.texts().is_some() {
-            return Err(FeaturesError::TextNotTunable.into());
-        }
+        self.refuse_tuning_on_text()?;
         let network = self.network_to_tune()?;
         self.warn_of_feature_only_photos(None);
         self.reader.offer_weights(&network.networks);

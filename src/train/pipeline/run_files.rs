@@ -101,8 +101,8 @@ impl<'a> Reader<'a> {
             (None, Some(frame)) => {
                 self.resize(source, &data, frame, spec.extensions().settings.compact_photos)
             }
-            (None, None) => match spec.form.text_encoder() {
-                Some(id) => self.text_features(data, id, Some(&spec.form.table)),
+            (None, None) => match data.texts().and(spec.form.text_encoder()) {
+                Some(id) => self.text_features(data, id)?.with_inputs(spec.form.table.clone()),
                 None => Ok(data),
             },
         }

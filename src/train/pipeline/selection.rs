@@ -11,7 +11,7 @@ use super::{
     trial::{StageWatch, TrainingFold},
 };
 use crate::{
-    data::{Column, Fold},
+    data::{Column, Data, Fold},
     events::{Stage, notes::note},
     ff::{Inline, Objective, Pretrained, Workers, epoch_order},
     model::{Fit, HeldOut, OodDetector},
@@ -142,6 +142,20 @@ impl Pipeline<'_> {
             progress.report(stage, done, of);
             true
         }
+    }
+
+    /// The cross-validated loss of the default recipe on these samples; `None` if they get no trials.
+    pub(super) fn default_loss(&self, data: &Data) -> Result<Option<f64>, SpecArgsError> {
+        let Some(run) = Spec::builder().check(data.clone()).ok().filter(|run| folds_used(run) > 0)
+        else {
+            return Ok(None);
+        };
+        self.check_trials(&run)?;
+        let pool = Pool::new(Pool::default_threads(1));
+        // How many such trials follow is not known, so they have no count.
+        let watch = self.stage_watch();
+        Ok(best_trial(&run, true, &pool, &|stage, _, _| watch(stage, 0, 0))
+            .map(|(_, fit)| fit.loss))
     }
 
     /// The run with what its trials found. `settings` are those that built it, and `training` is its stage.

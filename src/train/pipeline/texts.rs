@@ -4,21 +4,30 @@
 
 use super::preparation::Pipeline;
 use crate::{
-    backbone::{FeaturesError, default_text_encoder, require_files, resolve_for_text},
+    backbone::{
+        EncodedTable, FeaturesError, default_text_encoder, encoding_seconds, require_files,
+        resolve_for_text,
+    },
     data::{BackboneId, Column, Data, DataError, Hints, Source, TextColumns, Texts, listed_names},
-    events::notes::note,
     ff::Objective,
     spec::{Features, MULTILINGUAL_ENCODER, Preset, multilingual_encoder},
     train::config::SpecArgsError,
 };
+
+/// Each trial weighs the texts less by this factor.
+const DAMPING: f64 = 4.0;
+const MAX_DAMPINGS: usize = 2;
 
 impl Pipeline<'_> {
     pub(super) fn is_table(&self) -> bool {
         matches!(self.request.source, Source::Csv { .. })
     }
 
-    /// The rows, with the features of their texts.
-    pub(super) fn read_table(&self) -> Result<Data, SpecArgsError> {
+    /// The rows, with the features of their texts. `check_time` gets the seconds that those will take on one core.
+    pub(super) fn read_table(
+        &self,
+        check_time: impl Fn(f64) -> Result<(), SpecArgsError>,
+    ) -> Result<Data, SpecArgsError> {
         let settings = &self.config.settings;
         let typed = settings.features.as_ref().filter(|asked| **asked != Features::None);
         let typed = typed.map(resolve_for_text).transpose()?;
@@ -46,12 +55,35 @@ impl Pipeline<'_> {
                 return Err(error.into());
             };
             let columns = listed_names(&Column::text_names(table.table()));
-            self.note(format!(
+            self.tell(format!(
                 "warning: the model will not understand the free text in {columns}, because {error}"
             ));
             return Ok(without);
         }
-        Ok(self.reader.text_features(table, &encoder, None)?)
+        check_time(encoding_seconds(texts, &encoder))?;
+        self.weigh_texts(&self.reader.text_features(table, &encoder)?)
+    }
+
+    /// A thousand inputs of a text that says little would drown the other columns. The settings play no part, so equal
+    /// files give equal data sets.
+    fn weigh_texts(&self, encoded: &EncodedTable) -> Result<Data, SpecArgsError> {
+        let mut inputs = encoded.fit_inputs();
+        let others = Column::before_texts(&inputs).len();
+        let mut best = encoded.with_inputs(inputs.clone())?;
+        if others == 0 {
+            return Ok(best);
+        }
+        let Some(mut least) = self.default_loss(&best)? else { return Ok(best) };
+        for _ in 0..MAX_DAMPINGS {
+            inputs[others..].iter_mut().for_each(|input| input.deviation *= DAMPING);
+            let damped = encoded.with_inputs(inputs.clone())?;
+            let Some(loss) = self.default_loss(&damped)?.filter(|loss| *loss < least) else {
+                break;
+            };
+            best = damped;
+            least = loss;
+        }
+        Ok(best)
     }
 
     /// Whether the settings were written for one input a number.
@@ -60,7 +92,15 @@ impl Pipeline<'_> {
         settings.recipe == Some(Preset::Digits) || settings.objective == Some(Objective::Goodness)
     }
 
-    pub(super) fn read_with_texts(&self) -> Result<Data, DataError> {
+    pub(super) fn refuse_tuning_on_text(&self) -> Result<(), SpecArgsError> {
+        let tunes = self.config.settings.tune == Some(true);
+        if tunes && self.is_table() && self.read_with_texts()?.texts().is_some() {
+            return Err(FeaturesError::TextNotTunable.into());
+        }
+        Ok(())
+    }
+
+    fn read_with_texts(&self) -> Result<Data, DataError> {
         let settings = &self.config.settings;
         self.reader.read(&self.request.with_hints(Hints {
             ignored: settings.ignore.clone().unwrap_or_default(),
@@ -73,12 +113,8 @@ impl Pipeline<'_> {
     fn default_encoder(&self, texts: &Texts) -> BackboneId {
         let encoder = default_text_encoder(texts);
         if encoder == multilingual_encoder() {
-            self.note(format!("many texts are not in English, so the encoder is {MULTILINGUAL_ENCODER} (--features chooses another)"));
+            self.tell(format!("many texts are not in English, so the encoder is {MULTILINGUAL_ENCODER} (--features chooses another)"));
         }
         encoder
-    }
-
-    fn note(&self, message: String) {
-        self.reader.progress.with_sink(|sink| note(sink, message));
     }
 }

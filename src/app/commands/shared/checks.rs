@@ -7,9 +7,10 @@ use ffp2p_files::output_file;
 use super::error::CommandError;
 use crate::{
     model::{FileKind, Model, model_size},
-    spec::Spec,
+    spec::{Features, Spec},
     system::pool::Pool,
     text::shown_path,
+    train::config::RunConfig,
 };
 
 /// Stands for every run, or every data set, after `rm`.
@@ -43,6 +44,15 @@ pub(crate) fn check_out(out: Option<&Path>, spec: &Spec) -> Result<(), CommandEr
             "--out {name}: {error}; name a file in a folder that has room and can be written"
         ))
     })
+}
+
+/// A web page cannot read free text, so a table that is trained for one does without, unless the flags ask for it.
+pub(crate) fn suited_to_out(mut given: RunConfig, out: Option<&Path>) -> RunConfig {
+    let is_page = out.is_some_and(|out| FileKind::of(out) == FileKind::Html);
+    if is_page && given.has_table() && given.settings.text.is_none() && given.init.is_none() {
+        given.settings.features.get_or_insert(Features::None);
+    }
+    given
 }
 
 /// Refuses an `--out` whose ending names a format that is not written.

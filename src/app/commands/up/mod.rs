@@ -9,7 +9,7 @@ use ffp2p_files::output_file;
 
 use super::shared::{
     backbone::{prepare_given, supply},
-    checks::{check_ending, check_out, thread_count},
+    checks::{check_ending, check_out, suited_to_out, thread_count},
     error::CommandError,
     event_sinks::event_sinks,
     protocol_config::protocol_config,
@@ -64,7 +64,7 @@ pub(super) fn run(args: UpArgs) -> Result<(), CommandError> {
     protocol_config(&args.keep)?;
     args.output.out.as_deref().map_or(Ok(()), check_ending)?;
     // A wrong spec is reported once, here, not by every node.
-    let given = args.spec.clone().read()?;
+    let given = suited_to_out(args.spec.clone().read()?, args.output.out.as_deref());
     let mut sink = event_sinks(&args.output, args.output.site(true)?, args.store.is_none())?;
     sink.expect_nodes();
     let runtime = runtime()?;

@@ -6,7 +6,7 @@ use std::{
 };
 
 use super::{FORMATS, MOST_DIGITS, Source, detect::detect};
-use crate::{digits::VERSION, error::DataError, file_type};
+use crate::{digits::VERSION, error::DataError, file_type, formats::csv::holds_documents};
 
 impl Source {
     /// The generated set with this id; `None` for sets of files and for other generator versions.
@@ -43,7 +43,13 @@ impl FromStr for Source {
                 let path = at_home(text, std::env::home_dir());
                 let (path, label) =
                     split_label(&path).filter(|_| format.takes_label()).unwrap_or((path, None));
-                Ok((format.source)(path, label))
+                let source = (format.source)(path, label);
+                if let Self::Folder { path } = &source
+                    && holds_documents(path)
+                {
+                    return Ok(Self::Csv { path: path.clone(), label: None });
+                }
+                Ok(source)
             }
         }
     }

@@ -97,12 +97,16 @@ impl Pipeline<'_> {
         }
         let began = Instant::now();
         let tunes = settings.tune == Some(true);
-        let data = if tunes {
+        let data = if self.is_table() {
+            self.refuse_tuning_on_text()?;
+            self.read_table_within(budget)?
+        } else if tunes {
             self.reader.read_previews(&self.request)?
         } else {
             self.scan_decode_and_split()?
         };
-        let reading_seconds = began.elapsed().as_secs_f64();
+        // The run will find the features of texts in the cache.
+        let reading_seconds = began.elapsed().as_secs_f64() - self.reader.text_seconds();
         let key = (flags(self.config), budget.time, budget.may_tune, data.sample_count());
         let key = Hash::of(format!("{key:?}").as_bytes());
         let catalogue = budget.is_resumable.then(Catalogue::of_user);
@@ -111,6 +115,7 @@ impl Pipeline<'_> {
         }
         let has_network = tunes
             || data.backbone().is_none()
+                && !self.is_table()
                 && match &settings.features {
                     Some(typed) => *typed != Features::None,
                     None => pixel_causes(settings, reading, &data).is_empty(),
@@ -131,7 +136,17 @@ impl Pipeline<'_> {
             .announce(&choice, &format!("which takes about {} on {machines}", duration(seconds))))
     }
 
-    fn tell(&self, message: String) {
+    /// Refuses texts that cannot be encoded in time, unless other machines may help.
+    fn read_table_within(&self, budget: Budget) -> Result<Data, SpecArgsError> {
+        self.read_table(|seconds| match seconds / budget.threads as f64 {
+            seconds if seconds > budget.seconds_left() && self.reader.team.is_none() => {
+                Err(budget.too_short(seconds))
+            }
+            _ => Ok(()),
+        })
+    }
+
+    pub(super) fn tell(&self, message: String) {
         self.reader.progress.with_sink(|sink| note(sink, message));
     }
 

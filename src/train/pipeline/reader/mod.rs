@@ -15,10 +15,10 @@ use super::{
     request::DataRequest,
 };
 use crate::{
-    backbone::{self, Backbone, FeaturesError, Team, pooled::Pooled},
+    backbone::{self, Backbone, EncodedTable, FeaturesError, Team, pooled::Pooled},
     cache::{Cache, decoded::DecodedSet},
     data::{
-        BackboneId, Column, Data, DataError, Frame, FrameForecast, Reading, Source, Turn, label,
+        BackboneId, Data, DataError, Frame, FrameForecast, Reading, Source, Turn, label,
         memory::room,
     },
     events::{EventSink, Stage, progress::Progress},
@@ -41,6 +41,7 @@ pub(crate) struct Reader<'a> {
     journals: RefCell<Journals>,
     was_slow: Cell<bool>,
     is_loaded: Cell<bool>,
+    text_seconds: Cell<f64>,
     pub(super) team: Option<&'a Team>,
     pub(super) shared_stages: SharedStages,
     fetch: Option<&'a Fetch<'a>>,
@@ -54,6 +55,7 @@ impl<'a> Reader<'a> {
             journals: RefCell::default(),
             was_slow: Cell::new(false),
             is_loaded: Cell::new(false),
+            text_seconds: Cell::new(0.0),
             team: None,
             shared_stages: SharedStages::default(),
             fetch: None,
@@ -208,17 +210,23 @@ impl<'a> Reader<'a> {
         &self,
         table: Data,
         id: &BackboneId,
-        inputs: Option<&[Column]>,
-    ) -> Result<Data, FeaturesError> {
+    ) -> Result<EncodedTable, FeaturesError> {
         let seconds = table.texts().map_or(0.0, |texts| backbone::encoding_seconds(texts, id));
         self.progress.forecast(Stage::Features, seconds / backbone::feature_threads() as f64);
-        backbone::encode_texts(
+        let began = Instant::now();
+        let encoded = backbone::encode_texts(
             table,
             id,
-            inputs,
             self.help(),
             &mut self.progress.watch(Stage::Features),
-        )
+        );
+        self.text_seconds.set(began.elapsed().as_secs_f64());
+        encoded
+    }
+
+    /// How long that took.
+    pub(super) fn text_seconds(&self) -> f64 {
+        self.text_seconds.get()
     }
 
     pub(super) fn features(

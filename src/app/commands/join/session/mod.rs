@@ -19,7 +19,7 @@ use crate::{
         cli::{JoinArgs, NodeArgs},
         commands::shared::{
             backbone::require_backbones_of_run,
-            checks::{check_out, thread_count},
+            checks::{check_out, suited_to_out, thread_count},
             error::CommandError,
             event_sinks::event_sinks,
             protocol_config::protocol_config,
@@ -96,7 +96,7 @@ impl Session {
         if stop_on_eof {
             signals.stop_on_eof();
         }
-        let given = spec.read()?;
+        let given = suited_to_out(spec.read()?, args.node.output.out.as_deref());
         let site = args.node.output.site(false)?;
         let runtime = Online::start(&network)?;
         let role = match (args.wait, helps_all_day(&args, &given)) {

@@ -49,6 +49,7 @@ use classes::Classes;
 use dialect::parsed::{FITTED, NUMBERS_READ, WHOLE};
 use division::DividedRows;
 use encoder::Encoder;
+pub(crate) use files::documents::holds_documents;
 use files::{Tables, tables};
 use identifiers::Grouping;
 use inputs::flaws::Flaws;

@@ -8,6 +8,7 @@ use std::{
 
 use super::{
     encoder::Encoder,
+    files::documents,
     number::{Mark, Numeral},
     sheet::Sheet,
     spreadsheet::Spreadsheet,
@@ -54,8 +55,8 @@ impl<'a> PredictionInput<'a> {
         let name = Column::source(inputs);
         let reads_one_text =
             Column::texts(inputs).next().is_some_and(|text| text.len() == inputs.len());
-        let is_table =
-            table.as_ref().is_ok_and(|sheet| sheet.find(name).is_some() && sheet.rows() > 0);
+        let is_table = documents::is_one(file)
+            && table.as_ref().is_ok_and(|sheet| sheet.find(name).is_some() && sheet.rows() > 0);
         let documents =
             if reads_one_text && !is_table { Sheet::from_documents(file, name)? } else { None };
         let has_documents = documents.is_some();

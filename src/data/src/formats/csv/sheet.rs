@@ -60,13 +60,15 @@ impl Sheet {
     ) -> Result<Self, DataError> {
         let choice = choose(file, true)?;
         let is_question = !inputs.is_empty();
+        // A text may be longer than a block.
+        let is_streamed = is_question && Column::texts(inputs).next().is_none();
         let test = choice.tests.first().filter(|_| is_question);
         let expected = Expected { is_question, ..expected(label, inputs, classes) };
         let mut sheet = Self::of(
             test.unwrap_or(&choice.first),
             &expected,
             inputs,
-            if is_question { Threshold::PREDICTION } else { Threshold::TRAINING },
+            if is_streamed { Threshold::PREDICTION } else { Threshold::TRAINING },
             &mut |_, _| {},
         )?;
         sheet.parsed.remarks.extend(test.map(|table| format!("read {}", shown_path(table.path()))));

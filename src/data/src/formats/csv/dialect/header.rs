@@ -105,6 +105,9 @@ impl Layout {
         let footer =
             (last_rows..records.count()).rev().take_while(|row| is_last && table.is_footer(*row));
         let end = footer.last().unwrap_or(records.count());
+        // Any line may be a text, if that is all that a model reads.
+        let are_texts =
+            names.len() == 1 && texts.is_empty() && matches!(table.kinds[..], [Kind::Other]);
         let is_skipped = |row: usize| {
             let is_above = match header {
                 Some(header) => {
@@ -114,7 +117,7 @@ impl Layout {
                 }
                 None => row < preamble.end && table.is_sparse(row),
             };
-            is_above || row >= end || table.is_comment(row)
+            is_above || !are_texts && (row >= end || table.is_comment(row))
         };
         let rows = (0..records.count()).filter(|row| !is_first || Some(*row) != header);
         let (skipped, samples) = rows.partition(|row| is_skipped(*row));

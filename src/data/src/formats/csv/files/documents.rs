@@ -6,6 +6,7 @@ use serde_json::json;
 
 use crate::{
     contents::{
+        holds_table,
         names::{Confidence, TableName},
         walk::{read_each, walk_all},
     },
@@ -31,6 +32,10 @@ const MANY: usize = 10;
 
 fn is_document(name: &str) -> bool {
     name.to_lowercase().ends_with(".txt") && TableName::of(name).is_some()
+}
+
+pub(in crate::formats::csv) fn is_one(path: &Path) -> bool {
+    path.is_file() && is_document(&path.to_string_lossy())
 }
 
 fn too_many(path: &Path) -> DataError {
@@ -71,30 +76,37 @@ fn folders_below<'a>(root: &str, names: &'a [String]) -> BTreeSet<&'a str> {
 
 /// The documents to train on and those to test on, if `path` has a folder of them for each class.
 pub(super) fn by_class(path: &Path) -> Result<Option<(TableFile, Option<TableFile>)>, DataError> {
-    let names = names_in(path)?;
+    let Some((train, test)) = split_folders(&names_in(path)?) else { return Ok(None) };
+    let read = |root: String| table(path, "text", Some(&root));
+    Ok(Some((read(train)?, test.map(read).transpose()?)))
+}
+
+/// Whether this is a set of documents, without any photos.
+pub(crate) fn holds_documents(path: &Path) -> bool {
+    holds_table(path) && names_in(path).is_ok_and(|names| split_folders(&names).is_some())
+}
+
+/// The folders that hold the classes: those to train on, and those to test on.
+fn split_folders(names: &[String]) -> Option<(String, Option<String>)> {
     let mut root = String::new();
-    while let [only] = Vec::from_iter(folders_below(&root, &names))[..] {
+    while let [only] = Vec::from_iter(folders_below(&root, names))[..] {
         root += only;
     }
     let split = |spellings: &[&str]| {
-        let folders = folders_below(&root, &names);
+        let folders = folders_below(&root, names);
         let named = |spelling| {
             folders.iter().find(|folder| folder.to_lowercase() == format!("{spelling}/"))
         };
         let found = spellings.iter().find_map(named).map(|folder| format!("{root}{folder}"));
-        found.filter(|folder| !folders_below(folder, &names).is_empty())
+        found.filter(|folder| !folders_below(folder, names).is_empty())
     };
     let train = split(&TRAIN_NAMES);
     let test = train.as_ref().and_then(|_| split(&TEST_NAMES));
     let train = train.unwrap_or(root);
-    let classes = folders_below(&train, &names);
+    let classes = folders_below(&train, names);
     let is_certain = names.len() >= MANY
         || names.len() > classes.len() && names.iter().all(|name| name.contains('/'));
-    if classes.len() < 2 || !is_certain {
-        return Ok(None);
-    }
-    let read = |root: String| table(path, "text", Some(&root));
-    Ok(Some((read(train)?, test.map(read).transpose()?)))
+    (classes.len() > 1 && is_certain).then_some((train, test))
 }
 
 /// One document, or all of a folder or an archive, in a column of this name.
@@ -102,8 +114,7 @@ pub(in crate::formats::csv) fn unlabelled(
     path: &Path,
     column: &str,
 ) -> Result<Option<TableFile>, DataError> {
-    let is_one = path.is_file() && is_document(&path.to_string_lossy());
-    (is_one || !names_in(path)?.is_empty()).then(|| table(path, column, None)).transpose()
+    (is_one(path) || !names_in(path)?.is_empty()).then(|| table(path, column, None)).transpose()
 }
 
 /// As JSON Lines, sorted by name. With a `root`, it has only the documents in the folders below that.

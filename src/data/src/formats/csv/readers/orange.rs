@@ -81,7 +81,8 @@ impl Header {
         let is_certain = has_words || has_letters;
         let is_header = is_certain
             && types.iter().all(is_type)
-            && flags.iter().any(|flag| flag.is_empty() || flag.contains('='))
+            && (types.contains(&"string")
+                || flags.iter().any(|flag| flag.is_empty() || flag.contains('=')))
             && !records.cells(0).all(Numeral::is_number);
         let column = |((name, role), kind): ((&str, Role), &&str)| {
             let is_text = role == Role::Input && ["s", "string", "text", "basket"].contains(kind);

@@ -1,6 +1,7 @@
 //! Small tables: as spreadsheets write them, and those that are refused.
 
 mod dialects;
+mod texts;
 
 use std::fs;
 

@@ -1,0 +1,114 @@
+//! Tables with free text, from the file to the answer, on the tiny encoders of `tests/encoders`.
+
+use std::{fs, path::Path};
+
+use ffp2p::ff::{Key, Purpose};
+use serde_json::Value;
+
+use super::adapters::{join, last};
+use crate::{
+    commands::features::on,
+    support::{Outcome, events, said, says},
+};
+
+const TRAIN: &str = "train --json --store=none --data=tickets.csv";
+
+/// With the encoder in `bert`. Only the message tells the label.
+fn tickets(rows: usize, words: usize) -> tempfile::TempDir {
+    let folder = tempfile::tempdir().unwrap();
+    let encoder = folder.path().join("bert");
+    fs::create_dir(&encoder).unwrap();
+    let fixture = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/encoders/tiny-bert");
+    for file in fs::read_dir(fixture).unwrap().flatten() {
+        fs::copy(file.path(), encoder.join(file.file_name())).unwrap();
+    }
+    let mut stream = Key::new(1, Purpose::Data).stream();
+    let mut table = "id,months,message,label\n".to_owned();
+    for row in 0..rows {
+        let (label, letters) = [("early", b"abcdefgh"), ("late", b"mnoprstu")][row % 2];
+        let mut word =
+            || String::from_iter((0..4).map(|_| char::from(letters[stream.below(8) as usize])));
+        let message = Vec::from_iter((0..words).map(|_| word())).join(" ");
+        table += &format!("{row},{},\"Hello,\n{message}\",{label}\n", row % 7);
+    }
+    fs::write(folder.path().join("tickets.csv"), table).unwrap();
+    folder
+}
+
+fn run(folder: &Path, line: &str) -> Outcome {
+    said(on(folder, "home", &Vec::from_iter(line.split(' '))))
+}
+
+#[test]
+fn a_model_learns_from_text_and_shows_it_as_text() {
+    let folder = tickets(200, 6);
+    let folder = folder.path();
+    let trained = run(folder, &format!("{TRAIN} --features=bert --out=m.safetensors"));
+    assert!(last(&trained, "eval")["softmax_accuracy"].as_f64() > Some(0.9));
+    assert!(trained.out.contains("free text: message"), "{}", trained.out);
+    assert_eq!(run(folder, "verify m.safetensors --data=tickets.csv").code, 0);
+    let answer = run(folder, "predict m.safetensors --json --text=tumors,stumps,sports,trumps");
+    assert_eq!(events(&answer.out)[0]["label"], "late", "{}", answer.err);
+
+    let wrong = "=<b>tumors stumps sports trumps";
+    let rows = format!(
+        "months,message,label\n1,{wrong},early\n2,,early\n3,{},late\n4,😀 我的,late\n",
+        "stump ".repeat(2 << 20)
+    );
+    fs::write(folder.join("new.csv"), rows).unwrap();
+    let answers = events(&run(folder, "predict m.safetensors new.csv --json").out);
+    assert!(answers.len() == 4 && answers[2]["note"].to_string().contains("cut"), "{answers:?}");
+    for (file, shown) in
+        [("w.csv", "'=<b>tumors"), ("w.svg", "=&lt;b&gt;tumors"), ("w.json", wrong)]
+    {
+        let judged = run(folder, &format!("eval m.safetensors --data=new.csv --worst={file}"));
+        assert!(judged.err.contains("1 long text cut"), "{}", judged.err);
+        assert!(fs::read_to_string(folder.join(file)).unwrap().contains(shown), "{file}");
+    }
+}
+
+#[test]
+fn without_its_encoder_a_table_trains_as_it_did() {
+    let folder = tickets(60, 6);
+    let train = |flags: &str| run(folder.path(), format!("{TRAIN} --epochs=1 {flags}").trim());
+    let offline = train("");
+    let warning = says("warning: the model will not understand the free text in message");
+    assert!(events(&offline.out).iter().any(warning), "{}", offline.out);
+    for flags in ["--features=none", "--out=m.html"] {
+        assert_eq!(last(&train(flags), "done")["model"], last(&offline, "done")["model"]);
+    }
+    assert_eq!(train("--layers=1,8").code, 0);
+    for (flags, words) in [
+        ("--ignore=months", "not on this machine"),
+        ("--tune", "larger encoder"),
+        ("--text=label", "it is the label"),
+        ("--features=bert --ignore=message", "name a column with --text"),
+        ("--text=message --placement=federated", "--placement federated"),
+    ] {
+        let Outcome { code, err, .. } = train(flags);
+        assert!(code != 0 && err.contains(words), "{flags}: {err}");
+    }
+}
+
+#[test]
+#[ignore = "long: run by .ci/run"]
+fn helpers_encode_texts_and_a_kill_changes_nothing() {
+    let folder = tickets(20_000, 25);
+    let folder = folder.path();
+    let spec = "--features=bert --ignore=months --epochs=1";
+    let start = |machine: &str, flags: &str| {
+        join(folder, machine, &format!("--json --store=none --node-name={machine} {flags}"))
+    };
+    let [mut helper, mut doomed] = ["helper", "doomed"].map(|machine| start(machine, "--wait"));
+    let mut owner = start("owner", &format!("--data=tickets.csv --share-texts {spec}"));
+    owner.wait_for("the warning", says("token ids, which reveal them"));
+    doomed.wait_for("its work", says("features of some of its texts"));
+    doomed.signal("-KILL");
+
+    let shares = owner.wait_for("the tally", says("computed the features")).to_string();
+    assert!(shares.contains("helper those of") && shares.contains("it checked"), "{shares}");
+    let model = |event: Value| event["model"].clone();
+    let alone = model(last(&run(folder, &format!("{TRAIN} {spec}")), "done"));
+    assert_eq!(model(owner.wait("done")), alone);
+    assert_eq!(model(helper.wait("done")), alone);
+}
