@@ -17,6 +17,8 @@ import { setText } from './header.js';
 const MIN_BAR = 5;
 /** The shortest time that the lanes span, in milliseconds. */
 const MIN_SPAN = 5000;
+/** Older marks are only lines, so that labels do not hide the work. */
+const MAX_LABELS = 3;
 
 /** @param {string} id */
 const element = (id) => /** @type {HTMLElement} */ (document.getElementById(id));
@@ -33,13 +35,15 @@ function drawLegend(layers) {
  * @param {CanvasRenderingContext2D} context
  * @param {import('./timeline.js').Mark} mark
  * @param {number} x
+ * @param {boolean} hasLabel
  */
-function drawMark(context, { text, isLoss }, x) {
+function drawMark(context, { text, isLoss }, x, hasLabel) {
   const { clientWidth, clientHeight } = context.canvas;
   const width = context.measureText(text).width + 10;
   const left = x + width > clientWidth ? Math.max(0, x - width) : x;
   context.fillStyle = styled(isLoss ? 'warn' : 'ink');
   context.fillRect(x - 1, 0, 2, clientHeight);
+  if (!hasLabel) return;
   context.fillRect(left, 0, width, 17);
   context.fillStyle = styled('card');
   context.fillText(text, left + 5, 13);
@@ -75,7 +79,8 @@ export function lanes({ timeline: { bars, marks }, numbers, places, at, phase })
       context.fillRect(x(bar.from), (height * bar.lane) / bar.lanes, Math.max(1, x(bar.to) - x(bar.from) - 0.5), height / bar.lanes);
     }
     const shown = marks.filter((mark) => isOwn(mark) && mark.at >= from && mark.at <= until);
-    for (const mark of shown) drawMark(context, mark, x(mark.at));
+    const labelled = marks.slice(-MAX_LABELS).findLast(isOwn);
+    for (const mark of shown) drawMark(context, mark, x(mark.at), mark === labelled);
     canvas.ariaLabel = [`Timeline: ${own.length} pieces of work`, ...shown.map((mark) => `${mark.text} at ${clock(mark.at)}`)].join('; ');
   });
 }
