@@ -104,7 +104,13 @@ impl Classes {
             );
         }
         if count < least {
-            let found = names.first().map_or("nothing".to_owned(), |name| shown(name).into_owned());
+            let Some(found) = names.first().map(|name| shown(name)) else {
+                return error_at(
+                    None,
+                    "no row has a label; fill it in, or choose another column (csv:FILE:COLUMN)"
+                        .to_owned(),
+                );
+            };
             return error_at(
                 None,
                 format!("{least} classes or more are needed, and it has {found}"),
