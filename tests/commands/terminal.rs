@@ -134,12 +134,9 @@ fn a_terminal_keeps_only_the_result_unless_more_is_asked_for() {
         written.split("\r\n").map(bare).filter(|line| !line.is_empty()).collect()
     };
     let lines = lasting_lines(&["train"]);
-    let result = lines.iter().position(|line| line.starts_with("done in")).unwrap();
-    assert!(
-        lines[result].contains("% by goodness), so probably") && lines.len() <= 6,
-        "{lines:#?}"
-    );
-    assert!(lines[result].contains("% right on 50 test samples"), "{lines:#?}");
+    let result = lines.iter().position(|line| line.starts_with("Accuracy")).unwrap();
+    assert!(lines[result + 1].ends_with("% by goodness") && lines.len() <= 6, "{lines:#?}");
+    assert!(lines[result].contains("% on 50 test samples (likely"), "{lines:#?}");
     let lines = lasting_lines(&["train", "--verbose"]);
     assert!(lines.iter().any(|line| line.starts_with("epoch 1: ")), "{lines:#?}");
 }
@@ -160,4 +157,31 @@ fn log_lines_come_above_the_bars() {
         let bare = console::strip_ansi_codes(line.rsplit("\x1b[2K").next().unwrap());
         assert!(bare.starts_with("20") && !bare.contains(" steps"), "{written:?}");
     }
+}
+
+#[cfg(target_os = "linux")]
+#[test]
+fn runs_and_scores_are_tables_of_80_columns() {
+    let folder = tempfile::tempdir().unwrap();
+    let screen = |args: &str| {
+        let command = format!("stty rows 24 cols 80; {} {args}", env!("CARGO_BIN_EXE_ffp2p"));
+        let mut script = Command::new("script");
+        script.args(["-qec", &command, "/dev/null"]).current_dir(&folder).stdin(Stdio::null());
+        script.env("TERM", "xterm").env("NO_COLOR", "1").env_remove("CI");
+        let output = script.env("XDG_STATE_HOME", folder.path()).output().unwrap();
+        assert!(output.status.success(), "{output:?}");
+        let written = String::from_utf8(output.stdout).unwrap();
+        let lasting = console::strip_ansi_codes(written.rsplit("\x1b[2K").next().unwrap());
+        Vec::from_iter(lasting.trim_start().lines().map(str::to_owned))
+    };
+    screen(&format!("train {} --out m.safetensors", TINY.join(" ")));
+    let scores = screen("eval m.safetensors --data digits:200+50");
+    assert!(scores[0].starts_with("Accuracy") && scores[2].starts_with("CLASS"), "{scores:#?}");
+    let samples =
+        scores[3..].iter().map(|row| row.rsplit(' ').next().unwrap().parse::<u32>().unwrap());
+    assert_eq!(samples.sum::<u32>(), 50);
+    let runs = screen("runs --kept");
+    assert!(runs.len() == 2 && runs[1].contains("complete     100 %"), "{runs:#?}");
+    assert!(scores.iter().chain(&runs).all(|line| line.len() <= 80));
+    assert!(screen("runs --kept -v")[0].contains("784,32,32"));
 }

@@ -221,6 +221,9 @@ pub struct StatusArgs {
     /// Print one JSON object
     #[arg(long)]
     pub(crate) json: bool,
+    /// In a terminal, print all details; a file or a pipe always gets those
+    #[arg(short, long)]
+    pub(crate) verbose: bool,
     /// Choose the run with this name or id prefix
     #[arg(long, value_name = "NAME|ID")]
     pub(crate) run: Option<String>,
@@ -277,6 +280,9 @@ pub struct RunsArgs {
     /// Print one JSON object per line
     #[arg(long)]
     pub(crate) json: bool,
+    /// In a terminal, print all details; a file or a pipe always gets those
+    #[arg(short, long)]
+    pub(crate) verbose: bool,
     #[command(flatten)]
     pub(crate) network: NetworkArgs,
 }

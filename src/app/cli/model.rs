@@ -138,6 +138,9 @@ pub struct EvalArgs {
     /// Print one JSON object per line
     #[arg(long)]
     pub(crate) json: bool,
+    /// In a terminal, print all details; a file or a pipe always gets those
+    #[arg(short, long)]
+    pub(crate) verbose: bool,
     /// Threads to compute with [default: all cores]
     #[arg(long, value_name = "N")]
     pub(crate) threads: Option<usize>,

@@ -4,7 +4,10 @@ use super::{machine::remove_runs, shared::error::CommandError};
 use crate::{
     app::{
         cli::{RunsArgs, RunsCommand},
-        view::line,
+        view::{
+            layout::{self, RunRow, run_table},
+            line,
+        },
     },
     data::listed_names,
     events::reports::Report,
@@ -21,6 +24,7 @@ use crate::{
             offers::{PastRun, past_runs},
         },
     },
+    spec::Spec,
     store::{
         KeptRun, StateDir,
         kept::{
@@ -38,9 +42,7 @@ pub(super) fn run(args: RunsArgs) -> Result<(), CommandError> {
         return remove_runs(&state, ids, &args);
     }
     let mut runs = state.runs();
-    if !args.kept {
-        list_live(&args)?;
-    }
+    let mut rows = if args.kept { Vec::new() } else { list_live(&args)? };
     let unreadable = state.unreadable(&runs);
     if runs.is_empty() && unreadable.is_empty() && !args.json {
         line(&format!("no run is kept in {}", state.path().display()));
@@ -55,7 +57,14 @@ pub(super) fn run(args: RunsArgs) -> Result<(), CommandError> {
     };
     let latest = index.runs().find(|entry| entry.role == Role::Asked).map(|entry| entry.run);
     runs.sort_by_cached_key(|run| std::cmp::Reverse(entry_of(run).map(|entry| entry.stamp)));
+    let is_table = layout::is_wanted(args.json, args.verbose);
     for run in &runs {
+        if is_table {
+            if rows.iter().all(|row| row.id != run.id()) {
+                rows.push(RunRow::from_kept(run));
+            }
+            continue;
+        }
         let role = entry_of(run).map_or(Role::Asked, |entry| entry.role);
         let remark = match role {
             Role::Asked if Some(run.id()) == latest && runs.len() > 1 => {
@@ -66,6 +75,7 @@ pub(super) fn run(args: RunsArgs) -> Result<(), CommandError> {
         };
         line(&if args.json { kept_as_json(run, role) } else { kept_as_text(run) + remark });
     }
+    run_table(rows).print();
     if runs.len() > 1 && !args.json {
         let size = megabytes(runs.iter().map(|run| run.bytes).sum());
         line(&format!(
@@ -75,7 +85,8 @@ pub(super) fn run(args: RunsArgs) -> Result<(), CommandError> {
     Ok(())
 }
 
-fn list_live(args: &RunsArgs) -> Result<(), CommandError> {
+/// Returns the runs that go into the table of a terminal, and prints everything else.
+fn list_live(args: &RunsArgs) -> Result<Vec<RunRow>, CommandError> {
     let network = args.network.visitor()?;
     let online = Online::start(&network)?;
     let lookout = online.block_on(Lookout::open(&network))?;
@@ -89,8 +100,15 @@ fn list_live(args: &RunsArgs) -> Result<(), CommandError> {
     if runs.len() + locked.len() + preparing.len() + invitations.len() == 0 && !args.json {
         line("no run is trained here now; start one with `ffp2p join`");
     }
+    let mut rows = Vec::new();
     for run in runs {
-        line(&if args.json { run.as_json() } else { run.in_words() });
+        if layout::is_wanted(args.json, args.verbose)
+            && run.spec.as_ref().is_ok_and(Spec::is_trainable_here)
+        {
+            rows.push(RunRow::from_live(&run));
+        } else {
+            line(&if args.json { run.as_json() } else { run.in_words() });
+        }
     }
     for run in preparing {
         line(&if args.json { preparation_as_json(run) } else { run.to_string() });
@@ -116,5 +134,5 @@ fn list_live(args: &RunsArgs) -> Result<(), CommandError> {
         };
         line(&if args.json { locked_as_json(&at) } else { text() });
     }
-    Ok(())
+    Ok(rows)
 }

@@ -12,10 +12,14 @@ use super::shared::{access::unlocking, error::CommandError};
 use crate::{
     app::{
         cli::StatusArgs,
-        view::{line, sentence, time_spent, trained},
+        view::{
+            layout::{self, RunRow, StatusLine, Table, percent, run_table},
+            line, sentence, time_spent, trained,
+        },
     },
     data::kind_of,
     events::{
+        Event,
         report_parts::{DataStatus, PeerStatus, ShardStatus},
         reports::Report,
     },
@@ -48,7 +52,7 @@ struct Status<'a> {
 
 pub(super) fn run(args: StatusArgs) -> Result<(), CommandError> {
     let mut network = args.network.visitor()?;
-    let text = Online::start(&network)?.block_on(async {
+    Online::start(&network)?.block_on(async {
         let around =
             unlocking(&mut network, async |network| overview(network, args.run.as_deref()).await)
                 .await?;
@@ -63,12 +67,14 @@ pub(super) fn run(args: StatusArgs) -> Result<(), CommandError> {
             snapshot: observer.snapshot(),
             data,
         };
-        let text = if args.json { status.report().to_json() } else { status.as_table() };
+        if layout::is_wanted(args.json, args.verbose) {
+            status.print_tables();
+        } else {
+            line(&if args.json { status.report().to_json() } else { status.details() });
+        }
         observer.leave().await;
-        Ok::<_, CommandError>(text)
-    })?;
-    line(&text);
-    Ok(())
+        Ok(())
+    })
 }
 
 impl Status<'_> {
@@ -201,19 +207,62 @@ impl Status<'_> {
         by.awaited().map(|peer| self.observer.name(peer))
     }
 
-    fn as_table(&self) -> String {
+    fn percent_done(&self) -> u64 {
+        let Self { spec, snapshot, .. } = self;
+        let steps = spec.network.steps.max(1);
+        let done = snapshot.shards.iter().map(|shard| shard.done.min(steps)).sum::<u64>();
+        done * 100 / (steps * snapshot.shards.len().max(1) as u64)
+    }
+
+    fn accuracy(&self) -> Option<f64> {
+        let event = eval_event(self.spec, self.snapshot.scores.last()?);
+        let Event::Eval { softmax_accuracy, .. } = event else { return None };
+        Some(softmax_accuracy)
+    }
+
+    fn print_tables(&self) {
+        let run = RunRow {
+            percent_done: self.percent_done(),
+            accuracy: self.accuracy(),
+            machines: self.workers().count(),
+            ..RunRow::from_live(&self.around.run)
+        };
+        run_table([run]).print();
+        line("");
+        let mut machines =
+            Table::new(["MACHINE", "STATE", "GFLOP/S", "LINK", "TRAINED"], "GFLOP/S");
+        let mut notes = Vec::new();
+        for peer in self.workers() {
+            let PeerStatus { name, link_mbit, idle, share, .. } = self.peer(peer);
+            notes.extend(idle.map(|why| format!("{name} is idle: {why}")));
+            let link = link_mbit.map_or_else(|| "-".to_owned(), |mbit| format!("{mbit:.1} Mbit/s"));
+            machines.push([
+                name,
+                role_of(peer).to_owned(),
+                format!("{:.1}", gflops(peer)),
+                link,
+                percent(share),
+            ]);
+        }
+        machines.print();
+        line("");
+        if let Some(data) = self.data {
+            StatusLine::new("Data", description::in_words(data)).print();
+        }
+        StatusLine::new("Layers", self.spec.network.layers.to_string()).print();
+        notes.extend(self.leaving_advice());
+        notes.iter().chain(&self.around.lines).for_each(|note| StatusLine::note(note).print());
+    }
+
+    fn details(&self) -> String {
         let Self { spec, snapshot, .. } = self;
         let mut lines = self.header();
         let width = self.workers().map(|peer| self.observer.name(peer.id).chars().count()).max();
         let width = width.unwrap_or(0).max("nobody".len());
         for peer in self.workers() {
-            let role = match peer.role {
-                _ if peer.leaving => "leaving",
-                Role::Paused => "paused",
-                Role::Worker | Role::Observer | Role::Onlooker => "worker",
-            };
+            let role = role_of(peer);
             let name = self.observer.name(peer.id);
-            let speed = peer.speed as f64 / 500.0;
+            let speed = gflops(peer);
             lines.push(format!(
                 "node {name:width$}  {role:7}  {speed:6.1} GFLOP/s{}",
                 storage(&peer.kept)
@@ -257,12 +306,10 @@ impl Status<'_> {
     }
 
     fn header(&self) -> Vec<String> {
-        let Self { spec, data, snapshot, .. } = self;
+        let Self { spec, data, .. } = self;
         let age =
             self.age().map_or_else(String::new, |age| format!(", up for {}", duration(age as f64)));
-        let steps = spec.network.steps.max(1);
-        let done = snapshot.shards.iter().map(|shard| shard.done.min(steps)).sum::<u64>();
-        let percent = done * 100 / (steps * snapshot.shards.len().max(1) as u64);
+        let percent = self.percent_done();
         let progress =
             if percent == 100 { "complete".to_owned() } else { format!("{percent} % done") };
         let data = data.map_or_else(|| kind_of(&spec.data).to_owned(), description::in_words);
@@ -280,6 +327,18 @@ impl Status<'_> {
             format!("flags {typed}"),
         ]
     }
+}
+
+fn role_of(peer: &PeerView) -> &'static str {
+    match peer.role {
+        _ if peer.leaving => "leaving",
+        Role::Paused => "paused",
+        Role::Worker | Role::Observer | Role::Onlooker => "worker",
+    }
+}
+
+fn gflops(peer: &PeerView) -> f64 {
+    peer.speed as f64 / 500.0
 }
 
 fn storage(kept: &Kept) -> String {

@@ -2,13 +2,19 @@
 //!
 //! Rule: a note is shown unless it is known to be routine, so that no warning is lost.
 
-use std::mem::{replace, take};
+use std::{
+    mem::{replace, take},
+    path::Path,
+};
 
-use super::sentences::{invite, sentence, trained};
+use super::{
+    layout::{StatusLine, accuracy_in_words, percent},
+    sentences::{lan_address, sentence, trained},
+};
 use crate::{
     events::{Event, NoteKind},
-    model::quoted,
-    text::{duration, megabytes, thousands},
+    model::{FileKind, quoted},
+    text::{duration, megabytes},
 };
 
 const GOOD_SCORE: f64 = 0.9;
@@ -33,39 +39,20 @@ struct Score {
     by_goodness: Option<f64>,
 }
 
-/// A score on fewer samples comes with its uncertainty.
-const FEW_SAMPLES: u32 = 200;
-
-/// The 95 % confidence interval of a share.
-fn wilson_interval(share: f64, samples: f64) -> [f64; 2] {
-    const Z: f64 = 1.96;
-    let centre = share * samples + Z * Z / 2.0;
-    let radius = Z * (samples * share * (1.0 - share) + Z * Z / 4.0).sqrt();
-    [centre - radius, centre + radius].map(|bound| bound.max(0.0) / (samples + Z * Z))
-}
-
 impl Score {
-    fn in_words(self) -> String {
-        let Self { samples, accuracy, by_goodness, .. } = self;
-        let other = by_goodness.map(|share| format!(" ({:.2} % by goodness)", 100.0 * share));
-        let doubt = (1..FEW_SAMPLES).contains(&samples).then(|| {
-            let [low, high] = wilson_interval(accuracy, samples.into()).map(|share| 100.0 * share);
-            format!(", so probably {low:.0} to {high:.0} % on new ones")
-        });
-        let samples = thousands(samples.into());
-        format!(
-            "{:.2} % right on {samples} test samples{}{}",
-            100.0 * accuracy,
-            other.unwrap_or_default(),
-            doubt.unwrap_or_default()
-        )
+    fn line(self) -> StatusLine {
+        let mut text = accuracy_in_words(self.accuracy, self.samples);
+        text.extend(
+            self.by_goodness.map(|share| format!("\n{} by goodness", percent(Some(share)))),
+        );
+        StatusLine::new("Accuracy", text)
     }
 }
 
 #[derive(Debug, Default)]
 pub(super) struct Brief {
-    /// What other machines type to reach this node.
-    invitation: String,
+    /// Where other machines reach this node.
+    address: Option<String>,
     /// That of the latest epoch.
     score: Option<Score>,
     advice: Option<String>,
@@ -79,24 +66,38 @@ pub(super) struct Brief {
 
 impl Brief {
     /// The lines for an event, if it is worth any.
+    pub(super) fn apply(&mut self, event: &Event) -> Vec<StatusLine> {
+        if let Event::Done { model, seconds, .. } = event {
+            return self.result(model, *seconds);
+        }
+        Vec::from_iter(self.line_for(event))
+    }
+
     #[expect(clippy::wildcard_enum_match_arm, reason = "other events keep their sentences")]
-    pub(super) fn apply(&mut self, event: &Event) -> Option<String> {
+    fn line_for(&mut self, event: &Event) -> Option<StatusLine> {
         match event {
             Event::Fetching { bytes, of, .. } if bytes == of => self.fetched += of,
             _ if task_of(event).is_some() => return None,
             // Nodes leave once the model is written.
             Event::Peer { state, .. } if state == "left" && self.file.is_some() => return None,
             Event::Ready { listen, .. } => {
-                self.invitation = invite(listen);
+                self.address = lan_address(listen).cloned();
                 let bytes = Some(take(&mut self.fetched)).filter(|bytes| *bytes > 0)?;
-                return Some(format!("fetched {} from other machines", megabytes(bytes)));
+                return Some(StatusLine::new(
+                    "Fetched",
+                    format!("{} from other machines", megabytes(bytes)),
+                ));
             }
             Event::Takeover { from, .. } | Event::ChapterOwner { from, .. } => {
                 let is_loss = from.as_ref()?.reason.as_deref() == Some("silent");
-                return sentence(event).filter(|_| is_loss);
+                return sentence(event)
+                    .filter(|_| is_loss)
+                    .map(|text| StatusLine::warning("Recovered", text));
             }
             Event::Contribution { own, share, speedup, .. } => {
-                return own.then(|| format!("this machine {}", trained(*share, *speedup)));
+                return own.then(|| {
+                    StatusLine::new("Share", format!("this machine {}", trained(*share, *speedup)))
+                });
             }
             &Event::Eval { epoch, samples, softmax_accuracy, goodness_accuracy, .. } => {
                 let score = Score {
@@ -108,47 +109,57 @@ impl Brief {
                 // Machines score at the same time, so epochs may come out of order, and even after the end.
                 if self.score.is_none_or(|latest| epoch > latest.epoch) {
                     self.score = Some(score);
-                    return self
-                        .is_done
-                        .then(|| format!("after the last epoch: {}", score.in_words()));
+                    return self.is_done.then(|| score.line());
                 }
             }
             Event::Saved { file, .. } if !self.is_done => self.file = Some(file.clone()),
-            Event::Done { model, seconds, .. } => return Some(self.result(model, *seconds)),
-            _ => return sentence(event),
+            Event::Saved { file, .. } => return Some(StatusLine::new("Saved", file)),
+            Event::Peer { .. } | Event::Fetched { .. } => {
+                return Some(StatusLine::new("Machine", sentence(event)?));
+            }
+            _ => return sentence(event).map(StatusLine::note),
         }
         None
     }
 
-    pub(super) fn note(&mut self, kind: NoteKind, message: String) -> Option<String> {
+    pub(super) fn note(&mut self, kind: NoteKind, message: String) -> Vec<StatusLine> {
+        let mut lines = Vec::new();
         match kind {
-            NoteKind::Routine | NoteKind::Progress => None,
-            NoteKind::IfPoor => {
-                self.advice = Some(message);
-                None
+            NoteKind::Routine | NoteKind::Progress => {}
+            NoteKind::IfPoor => self.advice = Some(message),
+            NoteKind::Started => {
+                lines.push(StatusLine::new("Run", message));
+                lines.extend(self.address.as_ref().map(|address| {
+                    StatusLine::new(
+                        "Invite",
+                        format!("`ffp2p join` on other machines (or add --peer {address})"),
+                    )
+                }));
             }
-            NoteKind::Started => Some(message + &self.invitation),
-            NoteKind::Exposure => (!replace(&mut self.has_shown_exposure, true)).then_some(message),
-            NoteKind::Status => Some(message),
+            NoteKind::Exposure if replace(&mut self.has_shown_exposure, true) => {}
+            NoteKind::Exposure => lines.push(StatusLine::warning("Sharing", message)),
+            NoteKind::Status => lines.push(StatusLine::new("Status", message)),
         }
+        lines
     }
 
-    fn result(&mut self, model: &str, seconds: f64) -> String {
+    fn result(&mut self, model: &str, seconds: f64) -> Vec<StatusLine> {
         self.is_done = true;
-        let score = self.score.map(|score| format!(": {}", score.in_words())).unwrap_or_default();
         let mut lines =
-            vec![format!("done in {}{score}", duration(seconds)), format!("model {model}")];
-        lines.extend(self.file.take().map(|file| {
-            let is_ours = ![".onnx", ".npz", ".html"]
-                .iter()
-                .any(|ending| file.to_lowercase().ends_with(ending));
-            let next =
-                is_ours.then(|| format!("; to use it: ffp2p predict {} FILE", quoted(&file)));
-            format!("written to {file}{}", next.unwrap_or_default())
-        }));
+            vec![StatusLine::new("Finished", format!("model {model:.8} in {}", duration(seconds)))];
+        lines.extend(self.score.map(Score::line));
+        if let Some(file) = self.file.take() {
+            lines.push(StatusLine::new("Saved", &file));
+            if FileKind::of(Path::new(&file)) == FileKind::Safetensors {
+                lines.push(StatusLine::new(
+                    "Next",
+                    format!("`ffp2p predict {} FILE`", quoted(&file)),
+                ));
+            }
+        }
         let is_poor = self.score.is_some_and(|score| score.accuracy < GOOD_SCORE);
-        lines.extend(self.advice.take().filter(|_| is_poor));
-        lines.join("\n")
+        lines.extend(self.advice.take().filter(|_| is_poor).map(StatusLine::note));
+        lines
     }
 }
 
@@ -174,36 +185,31 @@ mod tests {
         ];
         let mut brief = Brief::default();
         for kind in [NoteKind::Progress, NoteKind::Routine, NoteKind::IfPoor] {
-            assert_eq!(brief.note(kind, format!("{kind:?}")), None);
+            assert_eq!(brief.note(kind, format!("{kind:?}")), []);
         }
-        let text: Vec<String> = events.iter().filter_map(|event| brief.apply(event)).collect();
-        text.join("\n").lines().map(str::to_owned).collect()
+        let lines = events.iter().flat_map(|event| brief.apply(event));
+        lines
+            .map(|line| console::strip_ansi_codes(line.render(80).trim_end()).into_owned())
+            .collect()
     }
 
     #[test]
     fn warnings_and_the_score_of_the_last_epoch_stay() {
-        let lines = lines_for(0.95);
-        assert_eq!(
-            lines[..3],
-            ["a warning", "done in 2 s: 95.00 % right on 1,200 test samples", "model ab"]
-        );
-        assert!(
-            lines.len() == 4 && lines[3].starts_with("written to my model; to use it"),
-            "{lines:?}"
-        );
-        assert_eq!(lines_for(0.5)[4], "IfPoor");
+        let expected = [
+            "      Note  a warning",
+            "  Finished  model ab in 2 s",
+            "  Accuracy  95.0 % on 1,200 test samples (likely 93.6 to 96.1 %)",
+            "     Saved  my model",
+            &format!("      Next  `ffp2p predict {} FILE`", quoted("my model")),
+        ];
+        assert_eq!(lines_for(0.95), expected);
+        assert_eq!(lines_for(0.5)[5], "      Note  IfPoor");
     }
 
     #[test]
     fn who_gets_the_data_is_said_once() {
         let mut brief = Brief::default();
         let shown = ["photos", "open"].map(|text| brief.note(NoteKind::Exposure, text.into()));
-        assert_eq!(shown, [Some("photos".into()), None]);
-    }
-
-    #[test]
-    fn a_score_on_few_samples_has_its_interval() {
-        let score = Score { epoch: 1, samples: 12, accuracy: 10.0 / 12.0, by_goodness: None };
-        assert!(score.in_words().ends_with("probably 55 to 95 % on new ones"));
+        assert_eq!(shown, [vec![StatusLine::warning("Sharing", "photos")], vec![]]);
     }
 }

@@ -3,6 +3,7 @@
 mod board;
 mod brief;
 mod epochs;
+pub(crate) mod layout;
 mod machines;
 mod output;
 mod printer;

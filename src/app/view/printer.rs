@@ -10,6 +10,7 @@ use super::{
     board::Board,
     brief::Brief,
     epochs::Epochs,
+    layout::columns,
     output::{escaped, print},
     queue::{Item, Receiver},
     sentences::sentence,
@@ -112,7 +113,9 @@ impl Printer {
     fn apply(&mut self, event: &Event, now: f64) {
         self.board.apply(event, now);
         if let Some(brief) = &mut self.brief {
-            return brief.apply(event).iter().for_each(|line| self.push(line));
+            return self
+                .pending
+                .extend(brief.apply(event).iter().map(|line| line.render(columns())));
         }
         self.epochs.apply(event, now).iter().for_each(|line| self.push(line));
         match event {
@@ -142,7 +145,7 @@ impl Printer {
         if kind == NoteKind::Progress {
             self.board.show_task(message.clone());
         }
-        brief.note(kind, message).iter().for_each(|line| self.push(line));
+        self.pending.extend(brief.note(kind, message).iter().map(|line| line.render(columns())));
     }
 
     fn push(&mut self, line: &str) {

@@ -7,12 +7,15 @@ use crate::{
     text::{duration, megabytes},
 };
 
-/// The command line for another machine, if it can reach this one.
-pub(super) fn invite(listen: &[String]) -> String {
-    let at = listen
+/// The address at which other machines can reach this one.
+pub(super) fn lan_address(listen: &[String]) -> Option<&String> {
+    listen
         .first()
-        .filter(|at| at.parse::<std::net::SocketAddr>().is_ok_and(|at| !at.ip().is_loopback()));
-    at.map_or_else(String::new, |at| {
+        .filter(|at| at.parse::<std::net::SocketAddr>().is_ok_and(|at| !at.ip().is_loopback()))
+}
+
+fn invite(listen: &[String]) -> String {
+    lan_address(listen).map_or_else(String::new, |at| {
         format!("\non another machine: ffp2p join, or ffp2p join --peer {at} if that finds nothing")
     })
 }

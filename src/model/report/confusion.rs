@@ -9,7 +9,7 @@ use crate::{
     text::shown,
 };
 
-const MAX_LINES: usize = 20;
+pub(crate) const MAX_LINES: usize = 20;
 
 /// Cell size in pixels.
 const CELL: usize = 44;
@@ -20,22 +20,33 @@ const LETTER: usize = 8;
 /// Longer class names are truncated in pictures.
 const MAX_LETTERS: usize = 18;
 
+/// The classes that were tested and their recall, the worst first.
+pub(crate) fn by_recall(results: &Results, classes: usize) -> Vec<(usize, f64)> {
+    let mut known =
+        Vec::from_iter((0..classes).filter_map(|class| Some((class, results.recall(class)?))));
+    known.sort_by(|(_, a), (_, b)| a.total_cmp(b));
+    known
+}
+
+pub(crate) fn commonest_mistake(results: &Results, class: usize) -> Option<ConfusedPair> {
+    results
+        .pairs(class)
+        .filter(|pair| pair.taken_for != pair.label)
+        .min_by_key(|pair| Reverse(pair.count))
+}
+
 /// Recall, precision, F1 and the commonest confusion of each class, the worst class first.
 pub(crate) fn lines(results: &Results, names: &[String]) -> Vec<String> {
     let names = Vec::from_iter(names.iter().map(|name| shown(name)));
-    let known = (0..names.len()).filter_map(|class| Some((class, results.recall(class)?)));
-    let mut known: Vec<(usize, f64)> = known.collect();
-    known.sort_by(|(_, a), (_, b)| a.total_cmp(b));
+    let known = by_recall(results, names.len());
     let left = known.len().saturating_sub(MAX_LINES);
     let shown = known.iter().take(MAX_LINES);
     let width = shown.clone().map(|(class, _)| names[*class].chars().count()).max().unwrap_or(0);
     let line = |&(class, share): &(usize, f64)| {
-        let others = results.pairs(class).filter(|pair| pair.taken_for != pair.label);
-        let taken =
-            others.min_by_key(|pair| Reverse(pair.count)).map_or_else(String::new, |pair| {
-                let share = 100.0 * f64::from(pair.count) / f64::from(results.tested(class));
-                format!(", {share:.1} % taken for {}", names[usize::from(pair.taken_for)])
-            });
+        let taken = commonest_mistake(results, class).map_or_else(String::new, |pair| {
+            let share = 100.0 * f64::from(pair.count) / f64::from(results.tested(class));
+            format!(", {share:.1} % taken for {}", names[usize::from(pair.taken_for)])
+        });
         let percent = |share: Option<f64>| {
             share.map_or("    - ".to_owned(), |share| format!("{:5.1} ", 100.0 * share))
         };

@@ -46,7 +46,7 @@ fn steps(run: &KeptRun) -> u64 {
 }
 
 /// Seconds since the last checkpoint, if any.
-fn age(run: &KeptRun) -> Option<u64> {
+pub(crate) fn age(run: &KeptRun) -> Option<u64> {
     let age = SystemTime::now().duration_since(run.changed).map_or(0, |age| age.as_secs());
     (run.changed != SystemTime::UNIX_EPOCH).then_some(age)
 }

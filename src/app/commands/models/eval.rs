@@ -13,7 +13,11 @@ use crate::{
             checks::{check_writable, load_model, thread_count},
             error::CommandError,
         },
-        view::{self, line},
+        view::{
+            self,
+            layout::{self, StatusLine, Table, accuracy_in_words, percent},
+            line,
+        },
     },
     data::{Column, Data, Reading, Remark, Source, counted, listed_names},
     events::{
@@ -84,7 +88,11 @@ pub(crate) fn run(args: EvalArgs) -> Result<(), CommandError> {
     {
         *unknown.entry(data.names()[usize::from(*own)].clone()).or_default() += 1;
     }
-    report(&model, &data, &judged, unknown, args.json);
+    if layout::is_wanted(args.json, args.verbose) {
+        print_table(&model.spec, &judged, unknown);
+    } else {
+        report(&model, &data, &judged, unknown, args.json);
+    }
     if !args.json {
         columns::importance(&model, &data, &pool).iter().for_each(|text| line(text));
     }
@@ -158,18 +166,55 @@ fn report(
             line(&format!("{:10} {:.2} %", "top 5", judged.top5_accuracy() * 100.0));
         }
         line(&format!("on {} test samples of {}", found.samples, data.id()));
-        if !unknown_classes.is_empty() {
-            let count: usize = unknown_classes.values().sum();
-            let correct =
-                if by_softmax { found.softmax_correct } else { other_correct(&model.spec, found) };
-            line(&format!(
-                "{} left out, because the model does not know {}; counted as mistakes, they make it {:.2} %",
-                counted(count, "more sample"),
-                listed_names(&Vec::from_iter(unknown_classes.into_keys())),
-                100.0 * f64::from(correct) / (f64::from(found.samples) + count as f64)
-            ));
-        }
+        unknown_note(&model.spec, judged, unknown_classes).iter().for_each(|text| line(text));
         confusion::lines(judged, &names).iter().for_each(|text| line(text));
+    }
+}
+
+/// The right answers of the run's own classifier.
+fn correct(spec: &Spec, judged: &Results) -> f64 {
+    let found = judged.evaluation();
+    let by_softmax = spec.classifier == Classifier::Softmax;
+    f64::from(if by_softmax { found.softmax_correct } else { other_correct(spec, found) })
+}
+
+fn unknown_note(spec: &Spec, judged: &Results, classes: BTreeMap<String, usize>) -> Option<String> {
+    let count: usize = classes.values().sum();
+    let all = f64::from(judged.evaluation().samples) + count as f64;
+    (count > 0).then(|| format!(
+"{} left out, because the model does not know {}; counted as mistakes, they make it {:.2} %",
+counted(count, "more sample"), listed_names(&Vec::from_iter(classes.into_keys())), 100.0 * correct(spec, judged) / all))
+}
+
+fn print_table(spec: &Spec, judged: &Results, unknown_classes: BTreeMap<String, usize>) {
+    let samples = judged.evaluation().samples;
+    let accuracy = correct(spec, judged) / f64::from(samples.max(1));
+    StatusLine::new("Accuracy", accuracy_in_words(accuracy, samples)).print();
+    if judged.has_many_classes() {
+        StatusLine::new("Top 5", percent(Some(judged.top5_accuracy()))).print();
+    }
+    if let Some(text) = unknown_note(spec, judged, unknown_classes) {
+        StatusLine::warning("Warning", text).print();
+    }
+    line("");
+    let names = spec.form.names(spec.network.classes);
+    let classes = confusion::by_recall(judged, names.len());
+    let mut table =
+        Table::new(["CLASS", "MISTAKEN FOR", "PRECISION", "RECALL", "F1", "SAMPLES"], "PRECISION");
+    for &(class, recall) in classes.iter().take(confusion::MAX_LINES) {
+        let mistake = confusion::commonest_mistake(judged, class);
+        table.push([
+            names[class].clone(),
+            mistake.map_or("-", |pair| &names[usize::from(pair.taken_for)]).to_owned(),
+            percent(judged.precision(class)),
+            percent(Some(recall)),
+            percent(judged.f1(class)),
+            judged.tested(class).to_string(),
+        ]);
+    }
+    table.print();
+    if let left @ 1.. = classes.len().saturating_sub(confusion::MAX_LINES) {
+        line(&format!("and {left} more with a higher recall"));
     }
 }
 

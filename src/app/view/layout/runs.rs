@@ -1,0 +1,78 @@
+//! The table of `ffp2p runs` and `ffp2p status`.
+
+use ffp2p_proto::Hash;
+
+use super::{accuracy::percent, table::Table};
+use crate::{
+    node::joining::discovery::FoundRun,
+    store::{
+        KeptRun,
+        kept::{listing::age, requests::is_stopped, summary::Summary},
+    },
+    text::duration,
+};
+
+#[derive(Debug)]
+pub(crate) struct RunRow {
+    pub(crate) id: Hash,
+    pub(crate) name: Option<String>,
+    pub(crate) state: &'static str,
+    pub(crate) percent_done: u64,
+    pub(crate) accuracy: Option<f64>,
+    pub(crate) machines: usize,
+    pub(crate) age_seconds: Option<u64>,
+}
+
+impl RunRow {
+    pub(crate) fn from_live(run: &FoundRun) -> Self {
+        Self {
+            id: run.run_id(),
+            name: run.name(),
+            state: if run.is_complete() { "complete" } else { "training" },
+            percent_done: run
+                .about
+                .as_ref()
+                .map_or(0, |about| u64::from(about.progress.permille) / 10),
+            accuracy: run.summary.facts(None).accuracy,
+            machines: run.workers().into(),
+            age_seconds: Some(run.ages.oldest.as_secs()),
+        }
+    }
+
+    pub(crate) fn from_kept(run: &KeptRun) -> Self {
+        let facts = Summary::of(run).facts(None);
+        let step = run.steps.iter().copied().min().unwrap_or(0);
+        Self {
+            id: run.id(),
+            name: facts.name,
+            state: match (run.is_complete(), is_stopped(run)) {
+                _ if run.in_use => "in use",
+                (true, true) => "withdrawn",
+                (true, false) => "complete",
+                (false, true) => "stopped",
+                (false, false) => "unfinished",
+            },
+            percent_done: step.saturating_mul(100) / run.spec.network.steps.max(1),
+            accuracy: facts.accuracy,
+            machines: facts.machines.len(),
+            age_seconds: age(run),
+        }
+    }
+}
+
+pub(crate) fn run_table(runs: impl IntoIterator<Item = RunRow>) -> Table<7> {
+    let mut table =
+        Table::new(["ID", "NAME", "STATE", "PROGRESS", "ACCURACY", "MACHINES", "AGE"], "PROGRESS");
+    for run in runs {
+        table.push([
+            run.id.short(),
+            run.name.unwrap_or_else(|| "-".to_owned()),
+            run.state.to_owned(),
+            format!("{} %", run.percent_done),
+            percent(run.accuracy),
+            run.machines.to_string(),
+            run.age_seconds.map_or_else(|| "-".to_owned(), |age| duration(age as f64)),
+        ]);
+    }
+    table
+}
