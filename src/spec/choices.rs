@@ -7,7 +7,8 @@ use serde::{Deserialize, Serialize};
 
 use super::settings::{
     backbones::{feature_count, named_weights, pretrained_of},
-    encoders::{origin_of, pinned_encoders},
+    encoders::origin_of,
+    pinned::pinned_encoders,
 };
 use crate::{data::BackboneId, ff::Objective};
 

@@ -4,10 +4,32 @@
 
 use std::{borrow::Cow, io::Write};
 
+use console::Term;
+
 use crate::text::acts;
 
 const PREFIX: &str = "ffp2p: ";
 const REMARK_PREFIX: &str = "note: ";
+
+const MIN_ROWS: u16 = 4;
+const MIN_COLUMNS: u16 = 20;
+
+/// Whether standard output is a terminal that can show the board, outside of CI.
+pub(super) fn is_terminal() -> bool {
+    let stdout = Term::stdout();
+    let variable = |name| std::env::var(name).unwrap_or_default();
+    let has_escapes = match variable("TERM").as_str() {
+        "dumb" => false,
+        // On Windows this call also turns escape sequences on.
+        _ if cfg!(windows) => stdout.features().colors_supported(),
+        name => !name.is_empty(),
+    };
+    let is_large = |(rows, columns)| rows >= MIN_ROWS && columns >= MIN_COLUMNS;
+    stdout.is_term()
+        && has_escapes
+        && stdout.size_checked().is_some_and(is_large)
+        && matches!(variable("CI").as_str(), "" | "0" | "false")
+}
 
 /// Prints a line on standard output.
 pub(crate) fn line(text: &str) {

@@ -11,10 +11,10 @@ use super::{
     brief::Brief,
     epochs::Epochs,
     layout::columns,
-    output::{escaped, print},
+    output::{escaped, is_terminal, print},
     queue::{Item, Receiver},
     sentences::sentence,
-    terminal::{self, Terminal},
+    terminal::Terminal,
 };
 use crate::events::{Event, NoteKind};
 
@@ -44,7 +44,7 @@ pub(super) enum Style {
 impl Style {
     /// The style with every sentence that suits standard output.
     pub(super) fn detect() -> Self {
-        if terminal::is_supported() { Self::Board } else { Self::Lines }
+        if is_terminal() { Self::Board } else { Self::Lines }
     }
 }
 

@@ -7,28 +7,8 @@ use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 
 use super::{board::Board, output::print};
 
-const MIN_ROWS: u16 = 4;
-const MIN_COLUMNS: u16 = 20;
-
 /// Rows that the board's text leaves free: the latest scrolling line, the bar and the cursor.
 const RESERVED_ROWS: usize = 3;
-
-/// Whether standard output is a terminal that can show the board, outside of CI.
-pub(super) fn is_supported() -> bool {
-    let stdout = Term::stdout();
-    let variable = |name| std::env::var(name).unwrap_or_default();
-    let has_escapes = match variable("TERM").as_str() {
-        "dumb" => false,
-        // On Windows this call also turns escape sequences on.
-        _ if cfg!(windows) => stdout.features().colors_supported(),
-        name => !name.is_empty(),
-    };
-    let is_large = |(rows, columns)| rows >= MIN_ROWS && columns >= MIN_COLUMNS;
-    stdout.is_term()
-        && has_escapes
-        && stdout.size_checked().is_some_and(is_large)
-        && matches!(variable("CI").as_str(), "" | "0" | "false")
-}
 
 /// The part of the terminal that is redrawn.
 #[derive(Debug, Default)]

@@ -1,10 +1,11 @@
 //! Reads the description of an encoder from `config.json` and from its image processor's settings.
 
-use serde::{Deserialize as _, de::DeserializeOwned};
-use serde_json::{Value, json};
+use serde::Deserialize as _;
+use serde_json::Value;
 
 use super::{
-    error::{ImportError, excerpt},
+    config_fields::{check_options, field, unsupported},
+    error::ImportError,
     text_config::TextConfig,
     tokenizer::TOKENIZER,
 };
@@ -17,9 +18,6 @@ const PROCESSOR: &str = "processor_config.json";
 
 /// A multilingual tokenizer has 17 MB.
 pub(crate) const MAX_JSON_BYTES: u64 = 32 << 20;
-
-/// The approximations by tanh are within 0.0005 of GELU, far below the error of quantization.
-const GELUS: [&str; 5] = ["gelu", "gelu_python", "gelu_pytorch_tanh", "gelu_new", "gelu_fast"];
 
 /// A description within the bounds.
 #[derive(Clone, Debug)]
@@ -151,45 +149,6 @@ fn parse(file: &'static str, bytes: &[u8]) -> Result<Value, ImportError> {
         .map_err(|error| ImportError::damaged(file, error))
 }
 
-/// Refuses the options that change the mathematics.
-pub(super) fn check_options(config: &Value) -> Result<(), ImportError> {
-    if !config["auto_map"].is_null() {
-        return Err(ImportError::Unsupported(
-            "its auto_map asks for remote code, which ffp2p never runs".to_owned(),
-        ));
-    }
-    if !GELUS.contains(&field(config, "hidden_act", GELUS[0].to_owned())?.as_str()) {
-        return Err(unsupported(config, "hidden_act"));
-    }
-    let required = [
-        ("num_channels", json!(3)),
-        ("use_swiglu_ffn", json!(false)),
-        ("num_register_tokens", json!(0)),
-        ("quantization_config", Value::Null),
-        ("position_embedding_type", json!("absolute")),
-        ("activation", json!("gelu")),
-        ("is_decoder", json!(false)),
-    ];
-    let wrong =
-        required.iter().find(|(name, value)| !config[name].is_null() && config[name] != *value);
-    wrong.map_or(Ok(()), |(name, _)| Err(unsupported(config, name)))
-}
-
-pub(super) fn unsupported(config: &Value, name: &str) -> ImportError {
-    ImportError::Unsupported(format!("its {name} is {}", excerpt(&config[name])))
-}
-
-pub(super) fn field<T: DeserializeOwned>(
-    config: &Value,
-    name: &str,
-    default: T,
-) -> Result<T, ImportError> {
-    if config[name].is_null() {
-        return Ok(default);
-    }
-    T::deserialize(&config[name]).map_err(|_| unsupported(config, name))
-}
-
 /// The side of a square, in any of the forms that `transformers` writes.
 fn side(config: &Value, name: &str, default: u16) -> Result<u16, ImportError> {
     let value = &config[name];
@@ -204,6 +163,8 @@ fn side(config: &Value, name: &str, default: u16) -> Result<u16, ImportError> {
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::*;
 
     fn read(config: &Value, preprocessor: &Value) -> Result<Encoder, ImportError> {

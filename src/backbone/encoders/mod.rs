@@ -4,6 +4,7 @@
 //! one file, with the description, the int8 weights and any tokenizer.
 
 pub(super) mod config;
+mod config_fields;
 pub(super) mod error;
 pub(super) mod folder;
 pub(super) mod pins;

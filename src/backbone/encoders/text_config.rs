@@ -3,7 +3,7 @@
 use serde_json::Value;
 
 use super::{
-    config::{check_options, field, unsupported},
+    config_fields::{check_options, field, unsupported},
     error::ImportError,
     tokenizer::Tokenizer,
 };

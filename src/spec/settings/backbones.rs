@@ -1,8 +1,7 @@
 //! From the id of a backbone to the description of its network.
 
 use super::{
-    encoders::{described_network, pinned_encoders},
-    text_encoders::text_description,
+    encoders::described_network, pinned::pinned_encoders, text_encoders::text_description,
 };
 use crate::{
     data::{BackboneId, PHOTO_SIDE},

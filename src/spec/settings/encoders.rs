@@ -4,9 +4,6 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use super::text_encoders::{
-    ENGLISH_ENCODER, MULTILINGUAL_ENCODER, english_encoder, multilingual_encoder,
-};
 use crate::{
     data::BackboneId,
     ff::{Encoder, Family, Pretrained},
@@ -94,16 +91,6 @@ pub(super) fn described_network(id: &BackboneId) -> Option<Pretrained> {
 /// The repository and the commit from which its file was made, if it came from the hub.
 pub(crate) fn origin_of(id: &BackboneId) -> Option<HubName> {
     HubName::parse(id.encoder()?["origin"].as_str()?)
-}
-
-/// The encoders whose commit and hash are known beforehand, by their repositories.
-pub(crate) fn pinned_encoders() -> impl Iterator<Item = (&'static str, BackboneId)> {
-    [
-        (SIGLIP, siglip()),
-        (ENGLISH_ENCODER, english_encoder()),
-        (MULTILINGUAL_ENCODER, multilingual_encoder()),
-    ]
-    .into_iter()
 }
 
 pub(crate) const SIGLIP: &str = "google/siglip-base-patch16-224";

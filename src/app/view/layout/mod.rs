@@ -9,7 +9,7 @@ mod table;
 use console::{Color, Term, style};
 use textwrap::{Options, WordSplitter};
 
-use super::output::{escaped, print};
+use super::output::{escaped, is_terminal, print};
 pub(crate) use accuracy::{accuracy_in_words, percent};
 pub(crate) use runs::{RunRow, run_table};
 pub(crate) use table::Table;
@@ -22,7 +22,7 @@ const NO_BREAK_SPACE: &str = "\u{a0}";
 
 /// Whether standard output gets this layout.
 pub(crate) fn is_wanted(json: bool, verbose: bool) -> bool {
-    !json && !verbose && super::terminal::is_supported()
+    !json && !verbose && is_terminal()
 }
 
 pub(super) fn columns() -> usize {

@@ -6,7 +6,10 @@ use std::{
 };
 
 use super::{FORMATS, MOST_DIGITS, Source, detect::detect};
-use crate::{digits::VERSION, error::DataError, file_type, formats::csv::holds_documents};
+use crate::{
+    contents::holds_table, digits::VERSION, error::DataError, file_type,
+    formats::csv::holds_documents,
+};
 
 impl Source {
     /// The generated set with this id; `None` for sets of files and for other generator versions.
@@ -45,6 +48,7 @@ impl FromStr for Source {
                     split_label(&path).filter(|_| format.takes_label()).unwrap_or((path, None));
                 let source = (format.source)(path, label);
                 if let Self::Folder { path } = &source
+                    && holds_table(path)
                     && holds_documents(path)
                 {
                     return Ok(Self::Csv { path: path.clone(), label: None });

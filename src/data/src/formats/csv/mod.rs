@@ -116,7 +116,8 @@ fn into_set(
     let Tables { first, test, .. } = tables;
     let mut remarks: Vec<Remark> = others(tables.remarks.clone()).collect();
     let grouping = Grouping::of(&first.sheet, first.column, hints)?;
-    let text_columns = &inputs::free_text::choose(first, grouping.column, &reading.table, hints)?;
+    let text_columns =
+        &inputs::text_columns::choose(first, grouping.column, &reading.table, hints)?;
     if reading.table.is_empty() && !text_columns.is_empty() {
         remarks.push(Remark::Other(format!("free text: {}", listed_names(text_columns))));
     }

@@ -6,7 +6,6 @@ use serde_json::json;
 
 use crate::{
     contents::{
-        holds_table,
         names::{Confidence, TableName},
         walk::{read_each, walk_all},
     },
@@ -81,9 +80,9 @@ pub(super) fn by_class(path: &Path) -> Result<Option<(TableFile, Option<TableFil
     Ok(Some((read(train)?, test.map(read).transpose()?)))
 }
 
-/// Whether this is a set of documents, without any photos.
+/// Whether it has a folder of documents for each class.
 pub(crate) fn holds_documents(path: &Path) -> bool {
-    holds_table(path) && names_in(path).is_ok_and(|names| split_folders(&names).is_some())
+    names_in(path).is_ok_and(|names| split_folders(&names).is_some())
 }
 
 /// The folders that hold the classes: those to train on, and those to test on.

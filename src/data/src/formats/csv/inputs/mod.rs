@@ -6,6 +6,7 @@ pub(super) mod ignored;
 mod profile;
 pub(super) mod spelling;
 pub(super) mod target_leakage;
+pub(super) mod text_columns;
 
 use std::collections::{BTreeMap, BTreeSet};
 
