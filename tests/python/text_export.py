@@ -19,7 +19,7 @@ import onnxruntime
 from tokenizers import Tokenizer
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
-WORDS = "my parcel please refund log in thanks the urgent a 我的 😀".split()
+WORDS = ["my", "parcel", "please", "refund", "log", "in", "thanks", "the", "urgent", "a", "我的", "😀"]
 
 
 def run(*words):
