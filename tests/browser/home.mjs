@@ -256,9 +256,9 @@ await main(async () => {
     await accessible(page, 'light');
     await picture(page, join(out, 'home-overview.png'), DESKTOP);
     const sets = join(home, '.cache/ffp2p/data');
-    const features = join(sets, readdirSync(sets).find((name) => name.startsWith('features-')), 'content');
+    const features = readdirSync(sets).filter((name) => name.startsWith('features-')).map((name) => join(sets, name, 'content'));
     for (const name of readdirSync(join(home, '.local/share/ffp2p/projects'))) if (!name.startsWith('.')) ffp2p('projects', 'rm', name);
-    check(readFileSync(features).every((byte) => byte === 0), 'deleted projects leave no features in the cache');
+    check(features.length > 1 && features.every((file) => readFileSync(file).every((byte) => byte === 0)), 'deleted projects leave no features in the cache');
     check(wrong.length === 0, `no errors, and no request that leaves the host ${wrong.join('; ')}`);
   } catch (error) {
     await page.screenshot({ path: join(out, 'home-failed.png'), fullPage: true });

@@ -13,6 +13,7 @@ use crate::{
     backbone,
     cache::{
         decoded::forget_sets,
+        features::PhotoCache,
         models::{model_path, remove_if_ours},
         previews::PreviewCache,
         seen,
@@ -120,6 +121,18 @@ impl Project {
         }
     }
 
+    /// Empties the caches of its text encoders, because nothing tells which records came from its earlier tables.
+    fn forget_texts(&self, specs: &[Spec]) {
+        let current = self.text_encoding().map(|(encoder, _)| encoder);
+        let used = specs.iter().filter_map(|spec| spec.form.conventions.text_encoder());
+        for encoder in used.chain(&current) {
+            for cache in [PhotoCache::of_user(encoder), PhotoCache::of_helpers(encoder)] {
+                // `ffp2p forget` finds it too.
+                drop(cache.and_then(|mut cache| cache.clear()));
+            }
+        }
+    }
+
     pub(super) fn forget_runs_and_caches(&self) -> Result<(), ProjectError> {
         let state = StateDir::of_user().ok();
         let all = state.as_ref().map(StateDir::runs).unwrap_or_default();
@@ -138,6 +151,7 @@ impl Project {
         let remaining = state.as_ref().map(StateDir::runs).unwrap_or_default();
         forget_cached_models(&specs, &remaining);
         forget_photos(self.path());
+        self.forget_texts(&specs);
         let sets: Vec<_> = specs.into_iter().map(|spec| spec.data).collect();
         sets.iter().for_each(|id| seen::forget(id));
         forget_sets(&BTreeSet::new(), &sets);
