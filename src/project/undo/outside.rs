@@ -124,7 +124,7 @@ impl Project {
     /// Empties the caches of its text encoders, because nothing tells which records came from its earlier tables.
     fn forget_texts(&self, specs: &[Spec]) {
         let current = self.text_encoding().map(|(encoder, _)| encoder);
-        let used = specs.iter().filter_map(|spec| spec.form.conventions.text_encoder());
+        let used = specs.iter().filter_map(|spec| spec.form.text_encoder());
         for encoder in used.chain(&current) {
             for cache in [PhotoCache::of_user(encoder), PhotoCache::of_helpers(encoder)] {
                 // `ffp2p forget` finds it too.
