@@ -12,7 +12,7 @@ use crate::{
     text::thousands,
 };
 
-/// For each row.
+/// The class probabilities and the note of each row.
 pub(crate) struct RowAnswers {
     pub(crate) probabilities: Array2<f32>,
     pub(crate) notes: Vec<Option<String>>,
@@ -48,7 +48,7 @@ impl Model {
         }
         let mut row = super::scaled_row(Column::before_texts(inputs), numbers)?;
         row.resize(inputs.len(), 0);
-        // As the cells of a table are.
+        // Table cells are trimmed too.
         let texts = Vec::from_iter(texts.iter().map(|text| text.trim()));
         let mut found =
             self.answer_rows(&Images::new(inputs.len(), row), &texts, vec![None], &Pool::new(1))?;

@@ -41,7 +41,7 @@ pub(crate) fn find_by_id<T>(
 }
 
 /// The saved steps of the slowest shard.
-fn steps(run: &KeptRun) -> u64 {
+pub(crate) fn steps(run: &KeptRun) -> u64 {
     run.steps.iter().copied().min().unwrap_or(0)
 }
 

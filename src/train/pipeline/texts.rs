@@ -86,7 +86,7 @@ impl Pipeline<'_> {
         Ok(best)
     }
 
-    /// Whether the settings were written for one input a number.
+    /// Whether the settings expect one input per numeric column.
     pub(super) fn has_plain_recipe(&self) -> bool {
         let settings = &self.config.settings;
         settings.recipe == Some(Preset::Digits) || settings.objective == Some(Objective::Goodness)

@@ -181,9 +181,12 @@ fn correct(spec: &Spec, judged: &Results) -> f64 {
 fn unknown_note(spec: &Spec, judged: &Results, classes: BTreeMap<String, usize>) -> Option<String> {
     let count: usize = classes.values().sum();
     let all = f64::from(judged.evaluation().samples) + count as f64;
+    let left_out = counted(count, "more sample");
+    let names = listed_names(&Vec::from_iter(classes.into_keys()));
+    let accuracy = 100.0 * correct(spec, judged) / all;
     (count > 0).then(|| format!(
-"{} left out, because the model does not know {}; counted as mistakes, they make it {:.2} %",
-counted(count, "more sample"), listed_names(&Vec::from_iter(classes.into_keys())), 100.0 * correct(spec, judged) / all))
+        "{left_out} left out, because the model does not know {names}; counted as mistakes, they make it {accuracy:.2} %"
+    ))
 }
 
 fn print_table(spec: &Spec, judged: &Results, unknown_classes: BTreeMap<String, usize>) {

@@ -1,4 +1,4 @@
-//! What all commands look like in a terminal: labelled lines and tables.
+//! The layout for terminals: labelled lines and tables.
 //!
 //! Rule: it escapes what it is given. Pipes never get its output, because scripts read theirs.
 

@@ -7,7 +7,11 @@ use crate::{
     node::joining::discovery::FoundRun,
     store::{
         KeptRun,
-        kept::{listing::age, requests::is_stopped, summary::Summary},
+        kept::{
+            listing::{age, steps},
+            requests::is_stopped,
+            summary::Summary,
+        },
     },
     text::duration,
 };
@@ -41,7 +45,6 @@ impl RunRow {
 
     pub(crate) fn from_kept(run: &KeptRun) -> Self {
         let facts = Summary::of(run).facts(None);
-        let step = run.steps.iter().copied().min().unwrap_or(0);
         Self {
             id: run.id(),
             name: facts.name,
@@ -52,7 +55,7 @@ impl RunRow {
                 (false, true) => "stopped",
                 (false, false) => "unfinished",
             },
-            percent_done: step.saturating_mul(100) / run.spec.network.steps.max(1),
+            percent_done: steps(run).saturating_mul(100) / run.spec.network.steps.max(1),
             accuracy: facts.accuracy,
             machines: facts.machines.len(),
             age_seconds: age(run),
