@@ -46,9 +46,7 @@ fn main() -> ExitCode {
     match commands::run(cli.command) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
-            if !error.to_string().is_empty() {
-                view::complain(&error.to_string());
-            }
+            error.report();
             ExitCode::from(error.exit_code())
         }
     }

@@ -20,6 +20,7 @@ mod commands {
     mod models;
     mod orientation;
     mod real_sizes;
+    mod screens;
     mod stores;
     mod terminal;
     mod tuning;
@@ -46,7 +47,7 @@ mod library {
 
 mod nodes {
     mod access;
-    mod adapters;
+    pub(crate) mod adapters;
     mod encoders;
     mod kills;
     mod late_fit;

@@ -3,7 +3,7 @@
 //! Rule: scripts rely on these names and meanings. Events and fields may be added, but none may change.
 
 pub(crate) mod log_file;
-mod note_kind;
+mod note;
 pub(crate) mod notes;
 #[cfg(test)]
 mod page_tests;
@@ -17,8 +17,9 @@ mod stage;
 
 use serde::{Deserialize, Serialize};
 
+pub(crate) use note::{Headline, Topic};
 #[doc(hidden)]
-pub use note_kind::NoteKind;
+pub use note::{Note, NoteKind};
 use parts::is_false;
 pub use parts::{
     ClassSummary, ConfusedPair, Former, LinkTraffic, MachinePace, StageProgress, Stopped,
@@ -50,10 +51,16 @@ pub trait EventSink: Send {
     /// Receives the run's name, if it has one, before the `ready` event.
     fn on_run_name(&mut self, _name: &str) {}
 
-    /// Receives a note with its kind, for which the released [`Event::Note`] has no room.
+    /// Short for [`Self::take_note`] with a kind.
     #[doc(hidden)]
-    fn on_note(&mut self, _kind: NoteKind, message: &str) {
-        self.on_event(&Event::Note { message: message.to_owned() });
+    fn on_note(&mut self, kind: NoteKind, message: &str) {
+        self.take_note(Note::new(message).with_kind(kind));
+    }
+
+    /// Receives a note with all that the released [`Event::Note`] has no room for.
+    #[doc(hidden)]
+    fn take_note(&mut self, note: Note) {
+        self.on_event(&Event::Note { message: note.message });
     }
 
     /// Receives the time that a stage is expected to take.

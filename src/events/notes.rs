@@ -2,11 +2,14 @@
 
 use std::time::{Duration, Instant};
 
-use super::{Event, EventSink, NoteKind};
-use crate::data::{Data, Remark};
+use super::{Event, EventSink, Headline, Note, Topic};
+use crate::{
+    data::{Data, Remark, SampleKind, counted, listed_names},
+    text::thousands,
+};
 
-pub(crate) fn note(sink: &mut dyn EventSink, message: impl Into<String>) {
-    sink.on_event(&Event::Note { message: message.into() });
+pub(crate) fn note(sink: &mut dyn EventSink, note: impl Into<Note>) {
+    sink.take_note(note.into());
 }
 
 /// Keeps a wait from being silent: a note when it begins, and then an event every few seconds.
@@ -31,7 +34,7 @@ impl WaitReporter {
         let Some(message) = message else { return };
         match self.wait.as_ref().map(|(_, began)| began.elapsed()) {
             None => {
-                note(sink, &message);
+                note(sink, Note::about(Topic::Task, &message));
                 *self = Self::after_note(&message);
             }
             Some(waited) if waited >= self.next_report => {
@@ -60,17 +63,49 @@ pub(crate) async fn remind_during<T>(
     }
 }
 
-/// Passes on an event, and the kind of a note.
-pub(crate) fn forward(sink: &mut dyn EventSink, event: &Event, kind: Option<NoteKind>) {
-    match (event, kind) {
-        (Event::Note { message }, Some(kind)) => sink.on_note(kind, message),
-        _ => sink.on_event(event),
+fn data_in_short(data: &Data) -> String {
+    let shape = data.shape();
+    let noun = match data.sample_kind() {
+        SampleKind::Table => "test row",
+        SampleKind::Pixels => "test image",
+        SampleKind::Features | SampleKind::Photos | _ => "test photo",
+    };
+    let train = thousands(shape.train.into());
+    let test = counted(shape.test as usize, noun);
+    let sizes = format!("{train} training and {test}, {}", counted(shape.classes, "class"));
+    let named = format!("{sizes}: {}", listed_names(data.names()));
+    if named.chars().count() <= Headline::WIDTH {
+        return named;
     }
+    named.chars().take(Headline::WIDTH - 1).chain(['…']).collect()
+}
+
+/// `None` if it changes no decision.
+fn topic_of(remark: &Remark) -> Option<Topic> {
+    if remark.warning_about_data().or_else(|| remark.warning_about_split()).is_some() {
+        return Some(Topic::Warning);
+    }
+    let is_routine = matches!(
+        remark,
+        Remark::Turned(_)
+            | Remark::Oblong
+            | Remark::Narrow
+            | Remark::SomeNarrow
+            | Remark::HeldOutImages
+            | Remark::HeldOutRows
+    );
+    (!is_routine).then_some(Topic::Remark)
 }
 
 pub(crate) fn report_data(sink: &mut dyn EventSink, data: &Data) {
     let Some(message) = data.found() else { return };
-    note(sink, message);
+    let mut found = Note::new(message).headline(Topic::Data, data_in_short(data));
+    for remark in data.remarks() {
+        if let Some(topic) = topic_of(remark) {
+            found = found.headline(topic, remark.to_string());
+        }
+    }
+    note(sink, found);
     sink.on_event(&Event::Warnings {
         data: data.remarks().iter().filter_map(Remark::warning_about_data).collect(),
         split: data.remarks().iter().filter_map(Remark::warning_about_split).collect(),

@@ -1,14 +1,19 @@
 //! The command that exports a kept run, ready to paste into a shell.
 
-use crate::spec::Spec;
+use crate::{
+    events::{Note, Topic},
+    spec::Spec,
+};
 
 /// How to export the model of a run from the store that the user named, or from the default folder.
-pub(crate) fn how_to_export(spec: &Spec, named: Option<&str>) -> String {
+pub(crate) fn how_to_export(spec: &Spec, named: Option<&str>) -> Note {
     let from = named.map_or_else(
         || format!("--run {}", spec.run_id().short()),
         |folder| format!("--store {}", quoted(folder)),
     );
-    format!("to write it to a file: ffp2p export {from} --out model.safetensors")
+    let command = format!("ffp2p export {from} --out model.safetensors");
+    Note::new(format!("to write it to a file: {command}"))
+        .headline(Topic::Next, format!("`{command}`"))
 }
 
 /// A path as a shell takes it.

@@ -22,6 +22,7 @@ use super::{
 use crate::{
     backbone::blob_of,
     cache::{models::kept_model, quick_models},
+    events::Note,
     model::{ModelError, adopt_baseline, baseline_file, computed_baseline},
     spec::Spec,
     store::{StoreError, quick_model},
@@ -61,7 +62,7 @@ pub(super) struct Outcome {
     pub(super) news: FitNews,
     /// Whether it differs from a result that was here before.
     pub(super) replaces: bool,
-    pub(super) note: Option<String>,
+    pub(super) note: Option<Note>,
     pub(super) saved: Result<(), StoreError>,
 }
 

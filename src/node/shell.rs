@@ -30,6 +30,7 @@ use super::{
     types::Ending,
 };
 use crate::{
+    events::Note,
     model::{ModelError, how_to_export},
     node::sharing::{Arrival, FetchLog},
     spec::Spec,
@@ -149,7 +150,7 @@ impl Shell {
     fn on_fit_command(&mut self, command: FitCommand) {
         match command {
             FitCommand::Compute => {
-                self.reporter.note("fitting the quick model on this machine");
+                self.reporter.note(Note::detail("fitting the quick model on this machine"));
                 self.fitter.compute();
             }
             FitCommand::Adopt(blob) => self.fitter.adopt(blob),
@@ -325,7 +326,7 @@ impl Shell {
             }
             TaskResult::Unusable(shard, step) => Some(Input::Unusable { shard, step }),
             TaskResult::Compared(comparison) => {
-                self.reporter.note(comparison.to_string());
+                self.reporter.note(comparison.note());
                 None
             }
             TaskResult::Model(Ok(assembled)) => {
@@ -363,7 +364,7 @@ impl Shell {
         if self.out.is_none() && self.rescued.is_none() {
             self.reporter.note(match folder {
                 Some(_) => how_to_export(&self.spec, self.persistence.named_folder()),
-                None => "the model is in memory only, as long as a node has it".to_owned(),
+                None => "the model is in memory only, as long as a node has it".into(),
             });
         }
     }

@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicBool, AtomicU16, AtomicUsize, Ordering::Relaxed};
 
 static IS_PAUSED: AtomicBool = AtomicBool::new(false);
 static WORKING: AtomicUsize = AtomicUsize::new(0);
-static JOB_PERMILLE: AtomicU16 = AtomicU16::new(0);
+static PREPARED: AtomicU16 = AtomicU16::new(0);
 static HAS_TRANSFERRED: AtomicBool = AtomicBool::new(false);
 
 pub(crate) fn set_paused(is_paused: bool) {
@@ -15,12 +15,44 @@ pub(crate) fn is_paused() -> bool {
     IS_PAUSED.load(Relaxed)
 }
 
-pub(crate) fn set_job_progress(fraction: f64) {
-    JOB_PERMILLE.store((1000.0 * fraction) as u16, Relaxed);
+/// The part of a job's bar that the stages before its run have filled. The run's steps fill the rest.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Prepared {
+    permille: u16,
 }
 
-pub(crate) fn job_permille() -> u16 {
-    JOB_PERMILLE.load(Relaxed)
+impl Prepared {
+    pub(crate) fn from_permille(permille: u16) -> Self {
+        Self { permille: permille.min(999) }
+    }
+
+    pub(crate) fn from_fraction(fraction: f64) -> Self {
+        Self::from_permille((1000.0 * fraction) as u16)
+    }
+
+    pub(crate) fn permille(self) -> u16 {
+        self.permille
+    }
+
+    /// The percentage of the job that is done, given that of its steps.
+    pub(crate) fn job_percent(self, percent_of_steps: u64) -> u64 {
+        let before = u64::from(self.permille);
+        (100 * before + (1000 - before) * percent_of_steps.min(100)) / 1000
+    }
+}
+
+/// That of the job which this process works on, or waits for.
+pub(crate) fn prepared() -> Prepared {
+    Prepared::from_permille(PREPARED.load(Relaxed))
+}
+
+pub(crate) fn set_prepared(prepared: Prepared) {
+    PREPARED.store(prepared.permille, Relaxed);
+}
+
+/// For reports of other machines, which may be out of date.
+pub(crate) fn raise_prepared(prepared: Prepared) {
+    PREPARED.fetch_max(prepared.permille, Relaxed);
 }
 
 /// Records that a part of a large file was sent or received.

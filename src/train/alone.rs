@@ -140,7 +140,7 @@ pub(crate) fn train_and_store(
     let step = run.spec.network.steps;
     let model = Model { spec, network: sequential.into_network(), provenance: Vec::new(), step };
     if let Some(comparison) = model.comparison() {
-        sink.on_event(&Event::Note { message: comparison.to_string() });
+        sink.take_note(comparison.note());
     }
     let model = model.into_result(which)?;
     let hash = model.hash().to_string();
@@ -162,7 +162,7 @@ pub(crate) fn train_and_store(
     });
     if let (None, Some(store)) = (&out, &store) {
         let named = (durability == Durability::Required).then_some(store.as_str());
-        sink.on_event(&Event::Note { message: how_to_export(&run.spec, named) });
+        sink.take_note(how_to_export(&run.spec, named));
     }
     saved?;
     let nowhere = (needs_file && file.is_none()).then_some(TrainError::Nowhere);

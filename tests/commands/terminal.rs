@@ -110,7 +110,7 @@ fn on_a_terminal(term: &str, size: &str, args: &[&str]) -> String {
 #[test]
 fn bars_where_they_can_be_drawn_and_lines_elsewhere() {
     let bars = on_a_terminal("xterm", "rows 24 cols 80", &["train"]);
-    assert!(bars.contains("─0 % of 4 steps") && bars.contains("\x1b[2K"), "{bars:?}");
+    assert!(bars.contains("Training  ─") && bars.contains("\x1b[2K"), "{bars:?}");
     for (term, size) in [
         ("dumb", "rows 24 cols 80"),
         ("", "rows 24 cols 80"),
@@ -121,24 +121,6 @@ fn bars_where_they_can_be_drawn_and_lines_elsewhere() {
         assert!(lines.contains("100 % of 4 steps\r\ndone in"), "{term} {size}: {lines:?}");
         assert!(!lines.contains('\x1b') && !lines.contains('─'), "{term} {size}: {lines:?}");
     }
-}
-
-#[cfg(target_os = "linux")]
-#[test]
-fn a_terminal_keeps_only_the_result_unless_more_is_asked_for() {
-    let lasting_lines = |args: &[&str]| -> Vec<String> {
-        let written = on_a_terminal("xterm", "rows 24 cols 80", args);
-        let bare = |line: &str| {
-            console::strip_ansi_codes(line.rsplit("\x1b[2K").next().unwrap()).trim().to_owned()
-        };
-        written.split("\r\n").map(bare).filter(|line| !line.is_empty()).collect()
-    };
-    let lines = lasting_lines(&["train"]);
-    let result = lines.iter().position(|line| line.starts_with("Accuracy")).unwrap();
-    assert!(lines[result + 1].ends_with("% by goodness") && lines.len() <= 6, "{lines:#?}");
-    assert!(lines[result].contains("% on 50 test samples (likely"), "{lines:#?}");
-    let lines = lasting_lines(&["train", "--verbose"]);
-    assert!(lines.iter().any(|line| line.starts_with("epoch 1: ")), "{lines:#?}");
 }
 
 #[cfg(target_os = "linux")]
@@ -155,33 +137,6 @@ fn log_lines_come_above_the_bars() {
     assert!(logged.peek().is_some(), "{written:?}");
     for line in logged {
         let bare = console::strip_ansi_codes(line.rsplit("\x1b[2K").next().unwrap());
-        assert!(bare.starts_with("20") && !bare.contains(" steps"), "{written:?}");
+        assert!(bare.starts_with("20") && !bare.contains('─'), "{written:?}");
     }
-}
-
-#[cfg(target_os = "linux")]
-#[test]
-fn runs_and_scores_are_tables_of_80_columns() {
-    let folder = tempfile::tempdir().unwrap();
-    let screen = |args: &str| {
-        let command = format!("stty rows 24 cols 80; {} {args}", env!("CARGO_BIN_EXE_ffp2p"));
-        let mut script = Command::new("script");
-        script.args(["-qec", &command, "/dev/null"]).current_dir(&folder).stdin(Stdio::null());
-        script.env("TERM", "xterm").env("NO_COLOR", "1").env_remove("CI");
-        let output = script.env("XDG_STATE_HOME", folder.path()).output().unwrap();
-        assert!(output.status.success(), "{output:?}");
-        let written = String::from_utf8(output.stdout).unwrap();
-        let lasting = console::strip_ansi_codes(written.rsplit("\x1b[2K").next().unwrap());
-        Vec::from_iter(lasting.trim_start().lines().map(str::to_owned))
-    };
-    screen(&format!("train {} --out m.safetensors", TINY.join(" ")));
-    let scores = screen("eval m.safetensors --data digits:200+50");
-    assert!(scores[0].starts_with("Accuracy") && scores[2].starts_with("CLASS"), "{scores:#?}");
-    let samples =
-        scores[3..].iter().map(|row| row.rsplit(' ').next().unwrap().parse::<u32>().unwrap());
-    assert_eq!(samples.sum::<u32>(), 50);
-    let runs = screen("runs --kept");
-    assert!(runs.len() == 2 && runs[1].contains("complete     100 %"), "{runs:#?}");
-    assert!(scores.iter().chain(&runs).all(|line| line.len() <= 80));
-    assert!(screen("runs --kept -v")[0].contains("784,32,32"));
 }

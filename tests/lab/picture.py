@@ -23,11 +23,10 @@ from xml.sax.saxutils import escape
 
 import pyte
 
-COLUMNS, LINES = 100, 40
+COLUMNS, LINES = 80, 40
 # Sizes of the picture, in its units: of a character at most, and of a line.
 WIDTH, HEIGHT, MARGIN = 8.43, 20, 20
-COLOURS = [(r"^\$", "#8bd5a0"), (r"^([━─]|\s*\d+ %|\[)", "#8ab4f8"), (r"^epoch", "#f5d76e"), (r"^\d+ %", "#d7dde8"),
-           (r"silent|took", "#f28b82")]
+COLOURS = [(r"^\$|Finished", "#8bd5a0"), (r"[━─]", "#8ab4f8"), (r"silent|Recovered", "#f28b82"), (r"^ {0,9}[A-Z]", "#d7dde8")]
 # The recording's length, and how long its end stands, in seconds; and its frames at most.
 LENGTH, END, FRAMES = 16, 5, 48
 
@@ -52,7 +51,7 @@ def record(command, kill):
         lines = [line.rstrip() for line in show.display if line.strip() and not line.startswith("kept in")]
         if not frames or frames[-1][1] != lines:
             frames.append((time.monotonic() - started, lines))
-        done = [int(found[1]) for found in (re.match(r"(\d+) % of", line) for line in lines) if found]
+        done = [int(found[1]) for found in (re.search(r"[━─] +(\d+) %", line) for line in lines) if found]
         if not is_killed and done and done[-1] >= kill:
             nodes = subprocess.run(["pgrep", "-P", str(child)], capture_output=True, text=True).stdout.split()
             os.kill(int(nodes[1]), signal.SIGKILL)

@@ -10,6 +10,8 @@ pub(crate) mod lan;
 pub(crate) mod machines;
 pub(crate) mod mathematics;
 pub(crate) mod process;
+#[cfg(target_os = "linux")]
+pub(crate) mod screen;
 
 use std::{
     collections::VecDeque,

@@ -26,7 +26,7 @@ const GROUPS: [(&str, &str); 5] = [
     ("Commands for models", "eval inspect verify replay"),
     ("Commands for several machines", "up status stop invite doctor pause resume"),
     ("Commands for the files on this machine", "projects runs data forget"),
-    ("Other commands", "bench sim completions man"),
+    ("Other commands", "example bench sim completions man"),
 ];
 
 /// The template of the program's own help. clap would list all of `program`'s commands in one block.

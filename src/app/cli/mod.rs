@@ -123,6 +123,17 @@ pub enum Command {
     /// End a run that this machine started, on all machines; its checkpoints are kept
     #[command(after_help = "Example:\n  ffp2p stop --run pets")]
     Stop(StopArgs),
+    /// Write generated pictures of cells, to try the commands for photos without any of your own
+    #[command(after_help = "Example:\n  ffp2p example cells")]
+    Example(ExampleArgs),
+}
+
+/// `ffp2p example`
+#[derive(Args, Clone, Debug)]
+pub struct ExampleArgs {
+    /// A new or empty folder
+    #[arg(value_name = "DIR", default_value = "cells")]
+    pub(crate) folder: PathBuf,
 }
 
 /// `ffp2p join`

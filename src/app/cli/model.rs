@@ -89,6 +89,9 @@ pub struct ExportArgs {
     /// Print one JSON object per line
     #[arg(long)]
     pub(crate) json: bool,
+    /// In a terminal, print all details; a file or a pipe always gets those
+    #[arg(short, long)]
+    pub(crate) verbose: bool,
     /// Read only this store [default: ask the LAN, then look at this machine's kept runs]
     #[arg(long, value_name = "DIR")]
     pub(crate) store: Option<PathBuf>,
@@ -164,6 +167,9 @@ pub struct VerifyArgs {
     /// Print one JSON object per line
     #[arg(long)]
     pub(crate) json: bool,
+    /// In a terminal, print all details; a file or a pipe always gets those
+    #[arg(short, long)]
+    pub(crate) verbose: bool,
     /// Threads to train with [default: all cores]
     #[arg(long, value_name = "N")]
     pub(crate) threads: Option<usize>,

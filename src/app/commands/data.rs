@@ -7,7 +7,10 @@ use super::{
 use crate::{
     app::{
         cli::{DataArgs, DataCommand},
-        view::line,
+        view::{
+            layout::{self, Table},
+            line,
+        },
     },
     cache::{Cache, CachedSet, owned_files::layouts},
     events::{report_parts::CachedData, reports::Report},
@@ -21,8 +24,11 @@ pub(super) fn run(args: DataArgs) -> Result<(), CommandError> {
             let sets = cache.list();
             if sets.is_empty() && !args.json {
                 line(&format!("no data set is cached in {}", cache.path().display()));
+            } else if layout::is_wanted(args.json, false) {
+                print_table(&sets);
+            } else {
+                sets.iter().for_each(|set| line(&describe(set, false, args.json)));
             }
-            sets.iter().for_each(|set| line(&describe(set, false, args.json)));
         }
         Some(DataCommand::Rm { mut names }) => {
             if names.iter().any(|name| name == ALL) {
@@ -36,6 +42,15 @@ pub(super) fn run(args: DataArgs) -> Result<(), CommandError> {
         }
     }
     Ok(())
+}
+
+fn print_table(sets: &[CachedSet]) {
+    let mut table = Table::new(["NAME", "STATE", "SIZE"], "SIZE");
+    for set in sets {
+        let state = if set.is_complete { "complete" } else { "incomplete" };
+        table.push([set.name.clone(), state.to_owned(), megabytes(set.bytes)]);
+    }
+    table.print();
 }
 
 fn describe(set: &CachedSet, is_removed: bool, json: bool) -> String {

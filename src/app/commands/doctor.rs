@@ -4,7 +4,13 @@ use ffp2p_net::{Diagnosis, Echo, Finding, Neighbour, examine};
 
 use super::shared::error::CommandError;
 use crate::{
-    app::{cli::DoctorArgs, view::line},
+    app::{
+        cli::DoctorArgs,
+        view::{
+            layout::{self, StatusLine},
+            line,
+        },
+    },
     events::{report_parts, reports::Report},
     ff::Rounding,
     node::{NodeError, joining::network::runtime::runtime},
@@ -27,6 +33,8 @@ const FIREWALLS: [(&str, &str); 4] = [
     ),
 ];
 
+const TITLE_WIDTH: usize = 13;
+
 /// The placeholder in the command for Windows.
 const PROGRAM: &str = "PATH\\ffp2p.exe";
 
@@ -37,19 +45,17 @@ pub(super) fn run(args: DoctorArgs) -> Result<(), CommandError> {
         line("looking around for ten seconds ...");
     }
     let diagnosis = runtime()?.block_on(examine(network)).map_err(NodeError::from)?;
-    let text = if args.json {
-        report(&diagnosis, machine).to_json()
+    if args.json {
+        line(&report(&diagnosis, machine).to_json());
     } else {
-        as_text(&diagnosis, &machine)
-    };
-    line(&text);
+        print(&diagnosis, &machine);
+    }
     Ok(())
 }
 
-fn as_text(diagnosis: &Diagnosis, machine: &str) -> String {
-    let mut lines = Vec::new();
-    let mut row = |title: &str, text: String| lines.push(format!("{title:<13}{text}"));
-    row("this machine", machine.to_owned());
+fn print(diagnosis: &Diagnosis, machine: &str) {
+    let row = |title: &str, text: String| layout::field(title, TITLE_WIDTH, &text);
+    row(if layout::is_terminal() { "machine" } else { "this machine" }, machine.to_owned());
     row("rounding", describe_rounding());
     row("kernel", super::shared::kernel::describe());
     for interface in &diagnosis.interfaces {
@@ -69,22 +75,24 @@ fn as_text(diagnosis: &Diagnosis, machine: &str) -> String {
     for peer in &diagnosis.report.unreached {
         row("not reached", peer.to_string());
     }
-    lines.push(String::new());
+    line("");
     if diagnosis.findings.is_empty() {
-        lines.push("nothing keeps nodes apart here".to_owned());
+        line("nothing keeps nodes apart here");
     }
-    lines.extend(diagnosis.findings.iter().map(|finding| format!("found: {finding}")));
+    for finding in &diagnosis.findings {
+        match layout::is_terminal() {
+            true => StatusLine::warning("Found", finding.to_string()).print(),
+            false => line(&format!("found: {finding}")),
+        }
+    }
     if diagnosis.findings.iter().any(Finding::is_firewall) {
-        lines.push("\nto open the ports:".to_owned());
+        line("\nto open the ports:");
         let own = std::env::current_exe().ok().filter(|_| cfg!(windows));
         let program = own.map_or_else(|| PROGRAM.to_owned(), |path| path.display().to_string());
-        lines.extend(
-            FIREWALLS
-                .iter()
-                .map(|(system, how)| format!("  {system}: {}", how.replace(PROGRAM, &program))),
-        );
+        for (system, how) in FIREWALLS {
+            line(&format!("  {system}: {}", how.replace(PROGRAM, &program)));
+        }
     }
-    lines.join("\n")
 }
 
 fn describe_rounding() -> String {

@@ -3,6 +3,7 @@
 mod bench;
 mod data;
 mod doctor;
+mod example;
 mod invite;
 mod join;
 mod machine;
@@ -74,6 +75,7 @@ pub fn run(command: Command) -> Result<(), CommandError> {
         Command::Doctor(args) => doctor::run(args),
         Command::Runs(args) => runs::run(args),
         Command::Data(args) => data::run(args),
+        Command::Example(args) => example::run(&args),
         Command::Invite(args) => invite::run(args),
         Command::Pause => machine::pause(true),
         Command::Resume => machine::pause(false),

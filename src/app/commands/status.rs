@@ -13,7 +13,7 @@ use crate::{
     app::{
         cli::StatusArgs,
         view::{
-            layout::{self, RunRow, StatusLine, Table, percent, run_table},
+            layout::{self, RunRow, StatusLine, Table, run_table},
             line, sentence, time_spent, trained,
         },
     },
@@ -23,7 +23,7 @@ use crate::{
         report_parts::{DataStatus, PeerStatus, ShardStatus},
         reports::Report,
     },
-    model::eval_event,
+    model::{eval_event, report::accuracy::percent},
     node::{
         description,
         joining::{discovery::join_flags, network::endpoint::Online, observer::Observer},
@@ -207,13 +207,6 @@ impl Status<'_> {
         by.awaited().map(|peer| self.observer.name(peer))
     }
 
-    fn percent_done(&self) -> u64 {
-        let Self { spec, snapshot, .. } = self;
-        let steps = spec.network.steps.max(1);
-        let done = snapshot.shards.iter().map(|shard| shard.done.min(steps)).sum::<u64>();
-        done * 100 / (steps * snapshot.shards.len().max(1) as u64)
-    }
-
     fn accuracy(&self) -> Option<f64> {
         let event = eval_event(self.spec, self.snapshot.scores.last()?);
         let Event::Eval { softmax_accuracy, .. } = event else { return None };
@@ -222,7 +215,10 @@ impl Status<'_> {
 
     fn print_tables(&self) {
         let run = RunRow {
-            percent_done: self.percent_done(),
+            percent_done: self
+                .observer
+                .prepared()
+                .job_percent(self.observer.percent_done(self.spec)),
             accuracy: self.accuracy(),
             machines: self.workers().count(),
             ..RunRow::from_live(&self.around.run)
@@ -309,7 +305,7 @@ impl Status<'_> {
         let Self { spec, data, .. } = self;
         let age =
             self.age().map_or_else(String::new, |age| format!(", up for {}", duration(age as f64)));
-        let percent = self.percent_done();
+        let percent = self.observer.percent_done(self.spec);
         let progress =
             if percent == 100 { "complete".to_owned() } else { format!("{percent} % done") };
         let data = data.map_or_else(|| kind_of(&spec.data).to_owned(), description::in_words);

@@ -4,7 +4,7 @@ use super::shared::{access::unlocking, error::CommandError};
 use crate::{
     app::{cli::StopArgs, view},
     data::counted,
-    events::notes::note,
+    events::{Note, Topic, notes::note},
     node::{
         joining::network::endpoint::Online,
         lifecycle::stopping::{Outcome, stop_run},
@@ -15,7 +15,7 @@ use crate::{
 pub(super) fn run(args: StopArgs) -> Result<(), CommandError> {
     let asked = args.run.as_deref();
     asked.map_or(Ok(()), check_run)?;
-    let mut sink = view::for_stdout(args.json);
+    let mut sink = view::for_command(args.json, false);
     let mut visitor = args.network.visitor()?;
     let stop = async |visitor: &mut ffp2p_net::Config| stop_run(visitor, asked, &mut *sink).await;
     let (run, outcome) = Online::start(&visitor)?.block_on(unlocking(&mut visitor, stop))?;
@@ -40,6 +40,6 @@ pub(super) fn run(args: StopArgs) -> Result<(), CommandError> {
             return Err(CommandError::Failed(text));
         }
     };
-    note(&mut *sink, message);
+    note(&mut *sink, Note::about(Topic::Stopped, message));
     Ok(())
 }

@@ -36,7 +36,12 @@ pub(super) fn run(args: TrainArgs) -> Result<(), CommandError> {
     let threads = thread_count(args.threads, 1)?;
     args.output.out.as_deref().map_or(Ok(()), check_ending)?;
     let given = suited_to_out(args.spec.read()?, args.output.out.as_deref());
-    let mut sink = event_sinks(&args.output, args.output.site(false)?, args.store.is_none())?;
+    let mut sink = event_sinks(
+        args.output.view(),
+        &args.output,
+        args.output.site(false)?,
+        args.store.is_none(),
+    )?;
     let _awake = Awake::new("training");
     given.run_name().iter().for_each(|name| sink.on_run_name(name));
     let catalogue = Catalogue::of_user();

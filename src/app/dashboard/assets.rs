@@ -98,6 +98,7 @@ const OTHERS: &[(&str, Asset)] = assets![
     "machines.js": SCRIPT,
     "page.css": STYLE,
     "page.js": SCRIPT,
+    "presence.js": SCRIPT,
     "replay.js": SCRIPT,
     "result.js": SCRIPT,
     "run_state.js": SCRIPT,

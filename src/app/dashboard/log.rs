@@ -15,7 +15,7 @@ use serde_json::json;
 
 use super::DashboardError;
 use crate::{
-    events::{Event, EventSink, NoteKind, log_file::read_from},
+    events::{Event, EventSink, Note, log_file::read_from},
     store::StateDir,
 };
 
@@ -92,9 +92,9 @@ impl EventSink for Logged {
         self.sink.on_run_name(name);
     }
 
-    fn on_note(&mut self, kind: NoteKind, message: &str) {
-        self.record(&Event::Note { message: message.to_owned() });
-        self.sink.on_note(kind, message);
+    fn take_note(&mut self, note: Note) {
+        self.record(&Event::Note { message: note.message.clone() });
+        self.sink.take_note(note);
     }
 
     fn on_event(&mut self, event: &Event) {

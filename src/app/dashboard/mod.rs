@@ -9,6 +9,7 @@ mod event_history;
 pub(crate) mod home;
 pub(crate) mod http;
 mod log;
+mod open_tabs;
 mod prometheus;
 mod result;
 mod server;
@@ -27,7 +28,7 @@ use std::{
 use parking_lot::Mutex;
 
 use crate::{
-    events::{Event, EventSink, NoteKind, log_file},
+    events::{Event, EventSink, Note, Topic, log_file},
     text::shown_path,
 };
 pub(crate) use assets::{GUEST, HOME, named as asset};
@@ -99,6 +100,11 @@ pub(crate) struct Site {
 }
 
 impl Site {
+    /// Whether a browser has the page open.
+    pub(crate) fn is_watched(&self) -> bool {
+        self.state.is_watched()
+    }
+
     pub(crate) fn start(address: Option<&str>) -> Result<Arc<Self>, DashboardError> {
         let listener = listen(address)?;
         let failed = |source| DashboardError::Listen { at: DEFAULT, source };
@@ -222,9 +228,9 @@ impl EventSink for Dashboard {
         self.sink.on_run_name(name);
     }
 
-    fn on_note(&mut self, kind: NoteKind, message: &str) {
-        self.record(&Event::Note { message: message.to_owned() });
-        self.sink.on_note(kind, message);
+    fn take_note(&mut self, note: Note) {
+        self.record(&Event::Note { message: note.message.clone() });
+        self.sink.take_note(note);
     }
 
     fn on_event(&mut self, event: &Event) {
@@ -236,7 +242,7 @@ impl EventSink for Dashboard {
 impl Dashboard {
     fn record(&mut self, event: &Event) {
         if let Some(message) = self.take_url_note() {
-            self.sink.on_event(&Event::Note { message });
+            self.sink.take_note(Note::about(Topic::Page, message));
         }
         self.state.result.add(event);
         self.state.history.add(event);

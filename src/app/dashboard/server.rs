@@ -30,9 +30,13 @@ use super::{
     assets, curves_csv,
     event_history::{History, Line},
     http::Server,
+    open_tabs::OpenTabs,
     prometheus::Metrics,
     result::RunResult,
 };
+use axum::http::Method;
+use axum::routing::put;
+use std::time::Instant;
 
 const MAX_VIEWERS: usize = 64;
 const MAX_PICTURE_BYTES: usize = 16 << 20;
@@ -57,6 +61,7 @@ pub(super) struct ServerState {
     pub(super) token: Option<blake3::Hash>,
     pub(super) result: Arc<RunResult>,
     viewers: Arc<Semaphore>,
+    tabs: Mutex<OpenTabs>,
 }
 
 impl ServerState {
@@ -68,7 +73,12 @@ impl ServerState {
             token,
             result: Arc::default(),
             viewers,
+            tabs: Mutex::default(),
         }
+    }
+
+    pub(super) fn is_watched(&self) -> bool {
+        self.viewers.available_permits() < MAX_VIEWERS || self.tabs.lock().any(Instant::now())
     }
 }
 
@@ -86,6 +96,7 @@ fn routes(state: Arc<ServerState>) -> Router {
         .route("/", get(|| async { assets::INDEX }))
         .route("/{name}", get(asset))
         .route("/events", get(events))
+        .route("/tabs/{tab}", put(report_tab).delete(report_tab))
         .route("/log.jsonl", get(log))
         .route("/curves.csv", get(curves))
         .route("/metrics", get(metrics))
@@ -94,6 +105,10 @@ fn routes(state: Arc<ServerState>) -> Router {
         .route("/predict", predict.layer(DefaultBodyLimit::max(MAX_PICTURE_BYTES)))
         .layer(from_fn_with_state(Arc::clone(&state), guard))
         .with_state(state)
+}
+
+async fn report_tab(State(state): State<Arc<ServerState>>, Path(tab): Path<u32>, method: Method) {
+    state.tabs.lock().report(tab, method == Method::PUT, Instant::now());
 }
 
 /// Checks access and adds the security headers.

@@ -8,28 +8,23 @@ use std::{
 };
 
 use super::{
-    layout::{StatusLine, accuracy_in_words, percent},
-    sentences::{lan_address, sentence, trained},
+    layout::StatusLine,
+    sentences::{sentence, trained},
 };
 use crate::{
-    events::{Event, NoteKind},
-    model::{FileKind, quoted},
-    text::{duration, megabytes},
+    events::{Event, Headline, Note, NoteKind, Stopped, Topic},
+    model::{
+        FileKind, quoted,
+        report::accuracy::{percent, short_accuracy},
+    },
+    text::{duration, thousands},
 };
 
 const GOOD_SCORE: f64 = 0.9;
 
-/// Characters of a progress bar.
-const BAR: usize = 12;
-
-/// The words of a task under way, which the progress line shows in place of a line that stays.
-pub(super) fn task_of(event: &Event) -> Option<String> {
-    let is_task = matches!(event, Event::Fetching { .. } | Event::Waiting { .. });
-    let text = sentence(event).filter(|_| is_task)?;
-    let Event::Fetching { bytes, of, .. } = event else { return Some(text) };
-    let filled = "#".repeat((bytes.min(of) * BAR as u64 / of.max(&1)) as usize);
-    Some(format!("[{filled:BAR$}] {text}"))
-}
+/// Machines with the data that are remembered, and the characters for their names.
+const MAX_RECEIVERS: usize = 256;
+const NAMES_WIDTH: usize = 54;
 
 #[derive(Clone, Copy, Debug)]
 struct Score {
@@ -40,28 +35,56 @@ struct Score {
 }
 
 impl Score {
-    fn line(self) -> StatusLine {
-        let mut text = accuracy_in_words(self.accuracy, self.samples);
-        text.extend(
-            self.by_goodness.map(|share| format!("\n{} by goodness", percent(Some(share)))),
-        );
-        StatusLine::new("Accuracy", text)
+    fn in_words(self) -> String {
+        short_accuracy(self.accuracy, self.samples)
     }
 }
 
 #[derive(Debug, Default)]
 pub(super) struct Brief {
-    /// Where other machines reach this node.
-    address: Option<String>,
     /// That of the latest epoch.
     score: Option<Score>,
-    advice: Option<String>,
+    advice: Vec<String>,
+    chosen: Option<String>,
     /// The model's file, which is announced before the end.
     file: Option<String>,
+    /// The machines that have fetched the data from this one.
+    receivers: Vec<String>,
     is_done: bool,
-    has_shown_exposure: bool,
-    /// The bytes of the downloads that have ended since the last run began.
-    fetched: u64,
+    is_helper: bool,
+    has_shown_sharing: bool,
+    has_invited: bool,
+}
+
+/// A note without headlines is shown whole, or not at all.
+pub(super) fn headlines(note: Note) -> Vec<Headline> {
+    let topic = match note.kind {
+        Some(NoteKind::Routine) => None,
+        Some(NoteKind::Progress) => Some(Topic::Task),
+        Some(NoteKind::IfPoor) => Some(Topic::IfPoor),
+        Some(NoteKind::Exposure) => Some(Topic::Sharing),
+        Some(NoteKind::Started | NoteKind::Status) | None => Some(Topic::Remark),
+    };
+    note.headlines.unwrap_or_else(|| {
+        Vec::from_iter(topic.map(|topic| Headline { topic, text: note.message }))
+    })
+}
+
+pub(crate) fn saved_lines(file: &str, kind: FileKind) -> Vec<StatusLine> {
+    let mut lines = vec![StatusLine::new("Saved", file)];
+    if kind == FileKind::Safetensors {
+        lines.push(StatusLine::new("Next", format!("`ffp2p predict {} FILE`", quoted(file))));
+    }
+    lines
+}
+
+fn stop_line(Stopped { alone, store, .. }: &Stopped) -> StatusLine {
+    let text = match (alone, store) {
+        (true, Some(_)) => "the checkpoints are kept, and the same command resumes the run",
+        (true, None) => "nothing is kept on disk, so the work is lost",
+        (false, _) => "on this machine; `ffp2p stop` where the run began ends it on all",
+    };
+    StatusLine::warning("Stopped", text)
 }
 
 impl Brief {
@@ -76,18 +99,11 @@ impl Brief {
     #[expect(clippy::wildcard_enum_match_arm, reason = "other events keep their sentences")]
     fn line_for(&mut self, event: &Event) -> Option<StatusLine> {
         match event {
-            Event::Fetching { bytes, of, .. } if bytes == of => self.fetched += of,
-            _ if task_of(event).is_some() => return None,
-            // Nodes leave once the model is written.
-            Event::Peer { state, .. } if state == "left" && self.file.is_some() => return None,
-            Event::Ready { listen, .. } => {
-                self.address = lan_address(listen).cloned();
-                let bytes = Some(take(&mut self.fetched)).filter(|bytes| *bytes > 0)?;
-                return Some(StatusLine::new(
-                    "Fetched",
-                    format!("{} from other machines", megabytes(bytes)),
-                ));
-            }
+            // The board shows these.
+            Event::Fetching { .. }
+            | Event::Waiting { .. }
+            | Event::Peer { .. }
+            | Event::Ready { .. } => {}
             Event::Takeover { from, .. } | Event::ChapterOwner { from, .. } => {
                 let is_loss = from.as_ref()?.reason.as_deref() == Some("silent");
                 return sentence(event)
@@ -95,9 +111,8 @@ impl Brief {
                     .map(|text| StatusLine::warning("Recovered", text));
             }
             Event::Contribution { own, share, speedup, .. } => {
-                return own.then(|| {
-                    StatusLine::new("Share", format!("this machine {}", trained(*share, *speedup)))
-                });
+                let text = format!("this machine {}", trained(*share, *speedup));
+                return (*own && self.is_helper).then(|| StatusLine::new("Helped", text));
             }
             &Event::Eval { epoch, samples, softmax_accuracy, goodness_accuracy, .. } => {
                 let score = Score {
@@ -109,56 +124,91 @@ impl Brief {
                 // Machines score at the same time, so epochs may come out of order, and even after the end.
                 if self.score.is_none_or(|latest| epoch > latest.epoch) {
                     self.score = Some(score);
-                    return self.is_done.then(|| score.line());
+                    return self.is_done.then(|| StatusLine::new("Accuracy", score.in_words()));
                 }
             }
             Event::Saved { file, .. } if !self.is_done => self.file = Some(file.clone()),
             Event::Saved { file, .. } => return Some(StatusLine::new("Saved", file)),
-            Event::Peer { .. } | Event::Fetched { .. } => {
-                return Some(StatusLine::new("Machine", sentence(event)?));
+            Event::Fetched { by, what } if what == "data" => {
+                if !self.is_helper
+                    && !self.receivers.contains(by)
+                    && self.receivers.len() < MAX_RECEIVERS
+                {
+                    self.receivers.push(by.clone());
+                }
             }
+            Event::Restored { shards, .. } => {
+                let step = thousands(*shards.iter().min()?);
+                return Some(StatusLine::new("Resuming", format!("from step {step}")));
+            }
+            Event::Stopped(stopped) => return Some(stop_line(stopped)),
             _ => return sentence(event).map(StatusLine::note),
         }
         None
     }
 
-    pub(super) fn note(&mut self, kind: NoteKind, message: String) -> Vec<StatusLine> {
-        let mut lines = Vec::new();
-        match kind {
-            NoteKind::Routine | NoteKind::Progress => {}
-            NoteKind::IfPoor => self.advice = Some(message),
-            NoteKind::Started => {
-                lines.push(StatusLine::new("Run", message));
-                lines.extend(self.address.as_ref().map(|address| {
-                    StatusLine::new(
-                        "Invite",
-                        format!("`ffp2p join` on other machines (or add --peer {address})"),
-                    )
-                }));
+    pub(super) fn line_of(&mut self, Headline { topic, text }: Headline) -> Option<StatusLine> {
+        self.is_helper |= topic == Topic::Joining;
+        let label = match topic {
+            Topic::IfPoor => {
+                self.advice.push(text);
+                return None;
             }
-            NoteKind::Exposure if replace(&mut self.has_shown_exposure, true) => {}
-            NoteKind::Exposure => lines.push(StatusLine::warning("Sharing", message)),
-            NoteKind::Status => lines.push(StatusLine::new("Status", message)),
+            Topic::Chosen => {
+                self.chosen = Some(text);
+                return None;
+            }
+            Topic::Sharing if replace(&mut self.has_shown_sharing, true) => return None,
+            Topic::Invite if replace(&mut self.has_invited, true) => return None,
+            Topic::Task => return None,
+            Topic::Sharing => return Some(StatusLine::warning("Sharing", text)),
+            Topic::Warning => return Some(StatusLine::warning("Warning", text)),
+            Topic::Remark => return Some(StatusLine::note(text)),
+            Topic::Data => "Data",
+            Topic::Invite => "Invite",
+            Topic::Joining => "Joining",
+            Topic::QuickModel => "Quick model",
+
+            Topic::Exporting => "Exporting",
+            Topic::Accuracy => "Accuracy",
+            Topic::Next => "Next",
+            Topic::Serving => "Serving",
+            Topic::Page => "Page",
+            Topic::Stopped => "Stopped",
+            Topic::Verified => "Verified",
+        };
+        Some(StatusLine::new(label, text))
+    }
+
+    /// Who has the data. It is updated in place, and stays when the command ends.
+    pub(super) fn receivers(&self) -> Option<StatusLine> {
+        let (first, mut others) = self.receivers.split_first()?;
+        let mut text = first.clone();
+        while let Some((name, rest)) = others.split_first()
+            && text.len() + name.len() < NAMES_WIDTH - 2
+        {
+            text += &format!(", {name}");
+            others = rest;
         }
-        lines
+        text.extend((!others.is_empty()).then(|| format!(" and {} more", others.len())));
+        Some(StatusLine::new("Shared with", text))
     }
 
     fn result(&mut self, model: &str, seconds: f64) -> Vec<StatusLine> {
         self.is_done = true;
-        let mut lines =
-            vec![StatusLine::new("Finished", format!("model {model:.8} in {}", duration(seconds)))];
-        lines.extend(self.score.map(Score::line));
-        if let Some(file) = self.file.take() {
-            lines.push(StatusLine::new("Saved", &file));
-            if FileKind::of(Path::new(&file)) == FileKind::Safetensors {
-                lines.push(StatusLine::new(
-                    "Next",
-                    format!("`ffp2p predict {} FILE`", quoted(&file)),
-                ));
-            }
+        let score = self.score.map(|score| score.in_words() + " ").unwrap_or_default();
+        let model = self.chosen.take().unwrap_or_else(|| format!("model {model:.8}"));
+        let text = format!("{score}in {}, {model}", duration(seconds));
+        let mut lines = vec![StatusLine::new("Finished", text)];
+        if let Some(share) = self.score.and_then(|score| score.by_goodness) {
+            lines.push(StatusLine::new("By goodness", format!("{} right", percent(Some(share)))));
         }
-        let is_poor = self.score.is_some_and(|score| score.accuracy < GOOD_SCORE);
-        lines.extend(self.advice.take().filter(|_| is_poor).map(StatusLine::note));
+        if self.score.is_some_and(|score| score.accuracy < GOOD_SCORE) {
+            lines.extend(take(&mut self.advice).into_iter().map(StatusLine::hint));
+        }
+        if let Some(file) = self.file.take() {
+            lines.extend(saved_lines(&file, FileKind::of(Path::new(&file))));
+        }
         lines
     }
 }
@@ -167,8 +217,11 @@ impl Brief {
 mod tests {
     use super::*;
 
+    fn lines_of(brief: &mut Brief, note: Note) -> Vec<StatusLine> {
+        headlines(note).into_iter().filter_map(|headline| brief.line_of(headline)).collect()
+    }
+
     fn lines_for(accuracy: f64) -> Vec<String> {
-        let note = |message: &str| Event::Note { message: message.to_owned() };
         let eval = |epoch, softmax_accuracy| Event::Eval {
             epoch,
             samples: 1200,
@@ -177,7 +230,7 @@ mod tests {
             last_layer_accuracy: Some(0.1),
         };
         let events = [
-            note("a warning"),
+            Event::Note { message: "a warning".to_owned() },
             eval(3, accuracy),
             eval(2, 0.2),
             Event::Saved { file: "my model".into(), model: "ab".into() },
@@ -185,7 +238,7 @@ mod tests {
         ];
         let mut brief = Brief::default();
         for kind in [NoteKind::Progress, NoteKind::Routine, NoteKind::IfPoor] {
-            assert_eq!(brief.note(kind, format!("{kind:?}")), []);
+            assert_eq!(lines_of(&mut brief, Note::new(format!("{kind:?}")).with_kind(kind)), []);
         }
         let lines = events.iter().flat_map(|event| brief.apply(event));
         lines
@@ -196,20 +249,31 @@ mod tests {
     #[test]
     fn warnings_and_the_score_of_the_last_epoch_stay() {
         let expected = [
-            "      Note  a warning",
-            "  Finished  model ab in 2 s",
-            "  Accuracy  95.0 % on 1,200 test samples (likely 93.6 to 96.1 %)",
-            "     Saved  my model",
-            &format!("      Next  `ffp2p predict {} FILE`", quoted("my model")),
+            "       Note  a warning",
+            "   Finished  95.0 % right (likely 93.6 to 96.1) in 2 s, model ab",
+            "      Saved  my model",
+            &format!("       Next  `ffp2p predict {} FILE`", quoted("my model")),
         ];
         assert_eq!(lines_for(0.95), expected);
-        assert_eq!(lines_for(0.5)[5], "      Note  IfPoor");
+        assert_eq!(lines_for(0.5)[2], "       Hint  IfPoor");
     }
 
     #[test]
     fn who_gets_the_data_is_said_once() {
         let mut brief = Brief::default();
-        let shown = ["photos", "open"].map(|text| brief.note(NoteKind::Exposure, text.into()));
+        let shown =
+            ["photos", "open"].map(|text| lines_of(&mut brief, Note::about(Topic::Sharing, text)));
         assert_eq!(shown, [vec![StatusLine::warning("Sharing", "photos")], vec![]]);
+    }
+
+    #[test]
+    fn a_whole_room_takes_one_line() {
+        let mut brief = Brief::default();
+        for number in (0..30).chain(0..30) {
+            let event = Event::Fetched { by: format!("laptop-{number}"), what: "data".into() };
+            assert_eq!(brief.apply(&event), []);
+        }
+        let expected = "laptop-0, laptop-1, laptop-2, laptop-3, laptop-4 and 25 more";
+        assert_eq!(brief.receivers(), Some(StatusLine::new("Shared with", expected)));
     }
 }

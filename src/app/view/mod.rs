@@ -3,6 +3,7 @@
 mod board;
 mod brief;
 mod epochs;
+mod errors;
 pub(crate) mod layout;
 mod machines;
 mod output;
@@ -13,9 +14,11 @@ mod sinks;
 mod speed;
 mod terminal;
 
-pub use output::complain;
-pub(crate) use output::{error_in, is_complaint, line, remark};
+pub(crate) use brief::saved_lines;
+pub use errors::complain;
+pub(crate) use errors::{error_in, is_complaint, remark, report};
+pub(crate) use output::line;
 pub use queue::Log;
 pub(crate) use sentences::{sentence, time_spent, trained};
-pub(crate) use sinks::for_training;
 pub use sinks::{JsonLines, TextView, for_stdout};
+pub(crate) use sinks::{for_command, for_parent};

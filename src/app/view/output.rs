@@ -1,4 +1,4 @@
-//! Writes to standard output and standard error.
+//! Writes to standard output.
 //!
 //! Rule: text from a file or a peer reaches a terminal only through [`escaped`]. A closed pipe is not an error.
 
@@ -8,26 +8,26 @@ use console::Term;
 
 use crate::text::acts;
 
-const PREFIX: &str = "ffp2p: ";
-const REMARK_PREFIX: &str = "note: ";
-
 const MIN_ROWS: u16 = 4;
 const MIN_COLUMNS: u16 = 20;
 
 /// Whether standard output is a terminal that can show the board, outside of CI.
-pub(super) fn is_terminal() -> bool {
-    let stdout = Term::stdout();
+pub(crate) fn is_terminal() -> bool {
+    is_capable(&Term::stdout())
+}
+
+pub(super) fn is_capable(stream: &Term) -> bool {
     let variable = |name| std::env::var(name).unwrap_or_default();
     let has_escapes = match variable("TERM").as_str() {
         "dumb" => false,
         // On Windows this call also turns escape sequences on.
-        _ if cfg!(windows) => stdout.features().colors_supported(),
+        _ if cfg!(windows) => stream.features().colors_supported(),
         name => !name.is_empty(),
     };
     let is_large = |(rows, columns)| rows >= MIN_ROWS && columns >= MIN_COLUMNS;
-    stdout.is_term()
+    stream.is_term()
         && has_escapes
-        && stdout.size_checked().is_some_and(is_large)
+        && stream.size_checked().is_some_and(is_large)
         && matches!(variable("CI").as_str(), "" | "0" | "false")
 }
 
@@ -43,26 +43,6 @@ pub(super) fn print(text: &str) {
     }
     let mut out = std::io::stdout().lock();
     let _ = out.write_all(text.as_bytes()).and_then(|()| out.flush());
-}
-
-/// Prints an error or a warning on standard error.
-pub fn complain(text: &str) {
-    let _ = writeln!(std::io::stderr(), "{PREFIX}{}", escaped(text));
-}
-
-/// Prints something that is no error on standard error.
-pub(crate) fn remark(text: &str) {
-    complain(&format!("{REMARK_PREFIX}{text}"));
-}
-
-/// Whether another `ffp2p` wrote this line with [`complain`] or [`remark`].
-pub(crate) fn is_complaint(line: &str) -> bool {
-    line.starts_with(PREFIX)
-}
-
-/// The error that another `ffp2p` reported in this line.
-pub(crate) fn error_in(line: &str) -> Option<&str> {
-    line.strip_prefix(PREFIX).filter(|text| !text.starts_with(REMARK_PREFIX))
 }
 
 fn needs_escape(letter: char) -> bool {

@@ -7,8 +7,8 @@ use std::{
 };
 
 use super::{
-    board::Board,
-    brief::Brief,
+    board::{Board, Compact},
+    brief::{Brief, headlines},
     epochs::Epochs,
     layout::columns,
     output::{escaped, is_terminal, print},
@@ -16,7 +16,10 @@ use super::{
     sentences::sentence,
     terminal::Terminal,
 };
-use crate::events::{Event, NoteKind};
+use crate::{
+    events::{Event, Note, Topic},
+    system::activity::prepared,
+};
 
 /// The minimum time between two redraws.
 const TICK: Duration = Duration::from_millis(200);
@@ -51,10 +54,8 @@ impl Style {
 /// Prints until the queue is closed.
 pub(super) fn run(style: Style, queue: &Receiver) {
     let has_board = style != Style::Lines;
-    let is_brief = style == Style::Brief;
-    let brief = is_brief.then(Brief::default);
-    let board = if is_brief { Board::brief() } else { Board::default() };
-    let mut printer = Printer { has_board, brief, board, ..Printer::default() };
+    let brief = (style == Style::Brief).then(Brief::default);
+    let mut printer = Printer { has_board, brief, ..Printer::default() };
     let mut terminal = Terminal::default();
     let started = Instant::now();
     let mut next_draw = started;
@@ -71,7 +72,7 @@ pub(super) fn run(style: Style, queue: &Receiver) {
                 let event = printer.since_enter(event, now);
                 printer.apply(&event, now);
             }
-            Ok(Item::Note(kind, message)) => printer.note(kind, message),
+            Ok(Item::Note(note)) => printer.note(note, now),
             // Already escaped by the logger, and possibly coloured.
             Ok(Item::Log(lines)) => printer.pending += &lines,
             Err(RecvTimeoutError::Timeout) => {}
@@ -86,7 +87,9 @@ pub(super) fn run(style: Style, queue: &Receiver) {
         if !has_board {
             print(&printer.take_lines(now));
         } else if Instant::now() >= next_draw || !is_open {
-            terminal.draw(&printer.take_lines(now), &printer.board, now);
+            terminal.draw(&printer.take_lines(now), |columns, rows| {
+                printer.live_lines(now, columns, rows)
+            });
             next_draw = Instant::now() + TICK;
         }
     }
@@ -100,6 +103,8 @@ struct Printer {
     /// If it is set, it chooses the lines.
     brief: Option<Brief>,
     board: Board,
+    compact: Compact,
+    is_finished: bool,
     epochs: Epochs,
     pending: String,
     next_summary: Option<f64>,
@@ -113,6 +118,7 @@ impl Printer {
     fn apply(&mut self, event: &Event, now: f64) {
         self.board.apply(event, now);
         if let Some(brief) = &mut self.brief {
+            self.compact.apply(event, &self.board);
             return self
                 .pending
                 .extend(brief.apply(event).iter().map(|line| line.render(columns())));
@@ -140,12 +146,32 @@ impl Printer {
         event
     }
 
-    fn note(&mut self, kind: NoteKind, message: String) {
-        let Some(brief) = &mut self.brief else { return self.push(&message) };
-        if kind == NoteKind::Progress {
-            self.board.show_task(message.clone());
+    fn note(&mut self, note: Note, now: f64) {
+        let Some(brief) = &mut self.brief else {
+            return self.apply(&Event::Note { message: note.message }, now);
+        };
+        for headline in headlines(note) {
+            self.compact.set_task((headline.topic == Topic::Task).then(|| headline.text.clone()));
+            self.pending.extend(brief.line_of(headline).map(|line| line.render(columns())));
         }
-        self.pending.extend(brief.note(kind, message).iter().map(|line| line.render(columns())));
+    }
+
+    /// The lines that are redrawn.
+    fn live_lines(&self, now: f64, columns: usize, rows: usize) -> Vec<String> {
+        let Some(brief) = &self.brief else { return self.board.render(now, columns, rows) };
+        if self.is_finished {
+            return Vec::new();
+        }
+        let receivers = brief.receivers().map(|line| line.render(columns)).unwrap_or_default();
+        let mut lines = Vec::from_iter(receivers.lines().take(1).map(str::to_owned));
+        lines.extend(self.compact.render(
+            &self.board,
+            prepared(),
+            now,
+            columns,
+            rows.saturating_sub(lines.len()),
+        ));
+        lines
     }
 
     fn push(&mut self, line: &str) {
@@ -172,7 +198,11 @@ impl Printer {
     fn finish(&mut self, now: f64) {
         self.epochs.finish().iter().for_each(|line| self.push(line));
         self.next_summary = Some(now);
-        self.board.end_task();
+        self.board.end_job();
+        self.is_finished = true;
+        self.pending.extend(
+            self.brief.as_ref().and_then(Brief::receivers).map(|line| line.render(columns())),
+        );
     }
 }
 
@@ -246,6 +276,6 @@ pub(super) mod tests {
         printer.apply(&Event::Note { message: "a\x1b[2Jb".into() }, 0.1);
         assert_eq!(printer.take_lines(9.0), "run 00 alone\na\\u001b[2Jb\n");
         printer.apply(&done(), 9.0);
-        assert!(printer.board.lines(9.0, 80, 24).is_empty());
+        assert!(printer.board.render(9.0, 80, 24).is_empty());
     }
 }

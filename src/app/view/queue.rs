@@ -15,7 +15,7 @@ use std::{
 use parking_lot::Mutex;
 
 use super::sentences::sentence;
-use crate::events::{Event, NoteKind};
+use crate::events::{Event, Note};
 
 const CAPACITY: usize = 1024;
 
@@ -25,7 +25,7 @@ static LOG_QUEUE: Mutex<Option<Sender>> = Mutex::new(None);
 #[derive(Debug)]
 pub(super) enum Item {
     Event(Event),
-    Note(NoteKind, String),
+    Note(Note),
     /// Whole lines.
     Log(String),
 }

@@ -8,14 +8,16 @@ use std::{
     time::Duration,
 };
 
+use serde::Serialize;
 use serde_json::json;
 
 use super::{
-    output::{complain, line},
+    errors::complain,
+    output::line,
     printer::{self, Style},
     queue::{Item, Log, Sender, queue},
 };
-use crate::events::{Event, EventSink, NoteKind};
+use crate::events::{Event, EventSink, Note};
 
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -26,7 +28,7 @@ pub fn for_stdout(json: bool) -> Box<dyn EventSink> {
 }
 
 /// As [`for_stdout`], but a terminal gets only the few lines that matter, unless `verbose` is set.
-pub(crate) fn for_training(json: bool, verbose: bool) -> Box<dyn EventSink> {
+pub(crate) fn for_command(json: bool, verbose: bool) -> Box<dyn EventSink> {
     if json || verbose || Style::detect() == Style::Lines {
         return for_stdout(json);
     }
@@ -37,9 +39,36 @@ pub(crate) fn for_training(json: bool, verbose: bool) -> Box<dyn EventSink> {
 #[derive(Clone, Copy, Debug, Default)]
 pub struct JsonLines;
 
+fn note_as_json(note: &Note) -> String {
+    #[derive(Serialize)]
+    struct Tagged<'a> {
+        event: &'static str,
+        #[serde(flatten)]
+        note: &'a Note,
+    }
+    serde_json::to_string(&Tagged { event: "note", note }).unwrap_or_default()
+}
+
+/// JSON lines for the `ffp2p` that has started this one. Their notes keep their headlines.
+pub(crate) fn for_parent() -> Box<dyn EventSink> {
+    Box::new(ParentLines)
+}
+
+struct ParentLines;
+
+impl EventSink for ParentLines {
+    fn take_note(&mut self, note: Note) {
+        line(&note_as_json(&note));
+    }
+
+    fn on_event(&mut self, event: &Event) {
+        JsonLines.on_event(event);
+    }
+}
+
 impl EventSink for JsonLines {
-    fn on_note(&mut self, kind: NoteKind, message: &str) {
-        line(&format!(r#"{{"event":"note","message":{},"kind":{}}}"#, json!(message), json!(kind)));
+    fn take_note(&mut self, note: Note) {
+        line(&note_as_json(&Note { headlines: None, ..note }));
     }
 
     fn on_event(&mut self, event: &Event) {
@@ -101,9 +130,9 @@ impl TextView {
 }
 
 impl EventSink for TextView {
-    fn on_note(&mut self, kind: NoteKind, message: &str) {
+    fn take_note(&mut self, note: Note) {
         if let Some(sender) = &self.sender {
-            sender.send(Item::Note(kind, message.to_owned()));
+            sender.send(Item::Note(note));
         }
     }
 

@@ -5,10 +5,10 @@
 use console::{Term, truncate_str};
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 
-use super::{board::Board, output::print};
+use super::output::print;
 
-/// Rows that the board's text leaves free: the latest scrolling line, the bar and the cursor.
-const RESERVED_ROWS: usize = 3;
+/// Rows that the board's text leaves free: the latest scrolling line and the cursor.
+const RESERVED_ROWS: usize = 2;
 
 /// The part of the terminal that is redrawn.
 #[derive(Debug, Default)]
@@ -20,21 +20,24 @@ pub(super) struct Terminal {
 }
 
 impl Terminal {
-    /// Prints `scrolling`, and below it the board at `now` seconds.
-    pub(super) fn draw(&mut self, scrolling: &str, board: &Board, now: f64) {
+    /// Prints `scrolling`, and below it the lines that `board` gives for so many columns and rows.
+    pub(super) fn draw(
+        &mut self,
+        scrolling: &str,
+        board: impl FnOnce(usize, usize) -> Vec<String>,
+    ) {
         let (rows, columns) = Term::stdout().size();
         self.resize(columns.into());
         let rows = usize::from(rows).saturating_sub(RESERVED_ROWS);
         let fit = |line: &String| format!("{}\n", truncate_str(line, self.columns, ""));
-        let text: String = board.lines(now, self.columns, rows).iter().map(fit).collect();
+        let text: String = board(self.columns, rows).iter().map(fit).collect();
         // `ProgressBar::println` pads lines instead of ending them, which garbles copied or reflowed text.
         if let Some(bar) = self.bar.take_if(|_| !scrolling.is_empty() || text.is_empty()) {
             bar.finish_and_clear();
         }
         print(scrolling);
         if text != self.bar.as_ref().map(ProgressBar::message).unwrap_or_default() {
-            let bar = self.bar.take().unwrap_or_else(new_bar).with_position(board.percent(now));
-            self.bar.insert(bar).set_message(text);
+            self.bar.get_or_insert_with(new_bar).set_message(text);
             // At the right edge, an echoed key such as ^C would wrap and shift the board.
             print("\r");
         }
@@ -52,7 +55,7 @@ impl Terminal {
     fn resize(&mut self, columns: usize) {
         let before = std::mem::replace(&mut self.columns, columns);
         if let Some(bar) = self.bar.as_ref().filter(|_| before != columns) {
-            let cells = (1 + bar.message().lines().count()) * before;
+            let cells = bar.message().lines().count() * before;
             print("\r\x1b[J");
             let _ = Term::stdout().clear_last_lines(cells / columns.max(1));
             self.detach();
@@ -61,8 +64,8 @@ impl Terminal {
 }
 
 fn new_bar() -> ProgressBar {
-    let style = ProgressStyle::with_template("{wide_bar:.cyan/8}\n{msg}");
-    let style = style.unwrap_or_else(|_| ProgressStyle::default_bar()).progress_chars("━─");
+    let style = ProgressStyle::with_template("{msg}");
+    let style = style.unwrap_or_else(|_| ProgressStyle::default_bar());
     // This target has no rate limit, so the message is always the text on the screen.
     let target = ProgressDrawTarget::term_like(Box::new(Term::buffered_stdout()));
     ProgressBar::with_draw_target(Some(100), target).with_style(style)

@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use super::failure::Progress;
 use crate::{
-    events::{EventSink, NoteKind, notes::note},
+    events::{EventSink, Note, NoteKind, Topic, notes::note},
     text::{duration, megabytes},
 };
 
@@ -53,6 +53,6 @@ pub(crate) fn download_notes(
                 format!("download: {why}; trying again in {}", duration(wait.as_secs_f64()))
             }
         };
-        note(sink, message);
+        note(sink, Note::about(Topic::Task, message));
     }
 }

@@ -1,6 +1,7 @@
 //! One bar and one estimate for all stages of a job. Times are in seconds.
 //!
-//! Rule: the bar never goes back, and it stands still if the work does.
+//! Rule: the bar never goes back, and it stands still if the work does. A stage fills only its share of the bar,
+//! which comes from the forecasts alone, because a busy machine slows the later stages too.
 
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -22,6 +23,11 @@ const STALL_PAUSES: f64 = 4.0;
 /// Between two advances, the clock takes at most this share off what is left of a stage.
 const MAX_EXTRAPOLATION: f64 = 0.9;
 const MIN_LEFT: f64 = 0.3;
+/// The share of the remaining bar for a short stage without a forecast, and for reading the files.
+const SHORT_STAGE: f64 = 0.03;
+const READING: f64 = 0.15;
+/// Within a stage, the bar is at most this far ahead of the count.
+const MAX_LEAD: f64 = 0.25;
 
 #[derive(Clone, Copy, Debug)]
 struct Mark {
@@ -41,6 +47,8 @@ pub(super) struct Estimator {
     /// The shares of a fine-tuning's steps that take twice as long as the others.
     backward_steps: Range<f64>,
     fraction: f64,
+    /// Where the bar stood when the count of that stage began.
+    stage_start: f64,
     estimated_at: f64,
 }
 
@@ -87,6 +95,7 @@ impl Estimator {
             if self.is_over() {
                 self.fraction = 0.0;
             }
+            self.stage_start = self.fraction;
             self.forecasts.retain(|planned, _| *planned >= stage);
             self.marks.clear();
         }
@@ -148,13 +157,35 @@ impl Estimator {
         (!has_stalled).then(|| (left - silence.min(MAX_EXTRAPOLATION * left) + later).max(MIN_LEFT))
     }
 
+    /// The part of the remaining bar that belongs to the stage under way.
+    fn share_of_bar(&self, stage: Stage) -> f64 {
+        match self.forecasts.get(&stage) {
+            Some(&own) if own > 0.0 => own / (own + self.later_seconds()),
+            _ if stage >= Stage::Train => 1.0,
+            None if stage == Stage::Features => 1.0,
+            _ if stage == Stage::Decode => READING,
+            _ => SHORT_STAGE,
+        }
+    }
+
+    fn advance(&mut self, stage: Stage, passed: f64, left: f64) {
+        let width = (1.0 - self.stage_start) * self.share_of_bar(stage);
+        let counted = self.marks.back().map_or(0.0, |mark| mark.share);
+        let limit = self.stage_start + width * (counted + MAX_LEAD).min(1.0);
+        let step = |end: f64, left: f64| (end - self.fraction) * passed / (passed + left);
+        let left_of_stage = (left - self.later_seconds()).max(MIN_LEFT);
+        let step = step(1.0, left).min(step(self.stage_start + width, left_of_stage));
+        self.fraction += step.min(limit - self.fraction).max(0.0);
+    }
+
     /// Moves the bar at the speed that fills it in the time that is left. `None` while nothing is under way.
     pub(super) fn estimate(&mut self, now: f64) -> Option<StageProgress> {
         let passed = now - std::mem::replace(&mut self.estimated_at, now);
         let latest = self.latest.filter(|_| !self.is_over())?;
         let seconds_left = self.seconds_left(now).filter(|_| latest.stage != Stage::Download);
-        self.fraction +=
-            seconds_left.map_or(0.0, |left| (1.0 - self.fraction) * passed / (passed + left));
+        if let Some(left) = seconds_left {
+            self.advance(latest.stage, passed, left);
+        }
         Some(StageProgress { fraction: Some(self.fraction), seconds_left, ..latest })
     }
 }
@@ -184,6 +215,29 @@ mod tests {
             }
             assert!((0.97..1.0).contains(&before));
         }
+    }
+
+    #[test]
+    fn on_a_busy_machine_a_stage_fills_only_its_share() {
+        let mut estimator = Estimator::default();
+        estimator.forecast(Stage::Load, 1.0);
+        estimator.forecast(Stage::Features, 3.0);
+        estimator.forecast(Stage::FineTune, 12.0);
+        let mut now = 0.0;
+        for (stage, of, most) in [
+            (Stage::Scan, 0, 0.03),
+            (Stage::Decode, 80, 0.18),
+            (Stage::Load, 0, 0.23),
+            (Stage::Features, 80, 0.39),
+        ] {
+            for done in 0..80 {
+                now += 1.0;
+                estimator.observe(now, stage, done.min(of), of);
+                let fraction = estimator.estimate(now).unwrap().fraction.unwrap();
+                assert!(fraction <= most, "{fraction} while {stage}");
+            }
+        }
+        assert!(estimator.fraction > 0.25);
     }
 
     #[test]

@@ -13,7 +13,10 @@ use std::{
 use parking_lot::Mutex;
 
 use super::{deadline::Deadline, estimator::Estimator};
-use crate::events::{Event, EventSink, NoteKind, PROGRESS, Stage, StageProgress};
+use crate::{
+    events::{Event, EventSink, Note, PROGRESS, Stage, StageProgress},
+    system::activity::{Prepared, set_prepared},
+};
 
 /// The interval between reports is the elapsed time divided by `TICKS`, but at least this.
 const MIN_TICK: Duration = Duration::from_millis(250);
@@ -41,7 +44,9 @@ impl Tracker {
         if let Some(progress) = estimate
             .filter(|progress| progress.stage != Stage::Download && elapsed >= self.silent_for)
         {
-            progress.fraction.into_iter().for_each(crate::system::activity::set_job_progress);
+            if let Some(fraction) = progress.fraction.filter(|_| progress.stage < Stage::Train) {
+                set_prepared(Prepared::from_fraction(fraction));
+            }
             self.sink.on_event(&Event::Stage(progress));
             // Earlier estimates know nothing of helpers.
             let is_settled = progress.stage > Stage::Features
@@ -80,6 +85,7 @@ pub(crate) struct JobProgress {
 
 impl JobProgress {
     pub(crate) fn new(sink: Box<dyn EventSink>) -> Self {
+        set_prepared(Prepared::default());
         let job = Tracker {
             sink,
             estimator: Estimator::default(),
@@ -172,8 +178,8 @@ impl EventSink for JobProgress {
         self.job.lock().sink.on_run_name(name);
     }
 
-    fn on_note(&mut self, kind: NoteKind, message: &str) {
-        self.job.lock().sink.on_note(kind, message);
+    fn take_note(&mut self, note: Note) {
+        self.job.lock().sink.take_note(note);
     }
 
     fn on_backward_steps(&mut self, shares: Range<f64>) {

@@ -2,7 +2,7 @@
 
 use crate::{
     data::listed_names,
-    events::Event,
+    events::{Event, Note, Topic},
     text::{shown, thousands},
 };
 
@@ -12,6 +12,9 @@ const MAX_NAMED: usize = 5;
 /// The largest class is mentioned if it exceeds an equal share by this factor, or comes this near the accuracy.
 const UNEQUAL: f64 = 1.2;
 const NEAR: f64 = 0.1;
+
+/// A terminal names the balanced accuracy if the plain one exceeds it by this much.
+const FLATTERING: f64 = 0.03;
 
 /// A missed class is rare if the largest has this many times its samples.
 const RARE: u64 = 2;
@@ -77,7 +80,7 @@ pub(crate) fn class_report(
     names: &[String],
     counts: &ClassCounts,
     remedy: Option<&str>,
-) -> Vec<String> {
+) -> Vec<Note> {
     let mut classes = Vec::new();
     let mut untested = Vec::new();
     for (name, (&found, &size)) in names.iter().zip(counts.correct.iter().zip(&counts.tested)) {
@@ -99,12 +102,23 @@ pub(crate) fn class_report(
     if baseline * classes.len() as f64 > UNEQUAL || accuracy < baseline + NEAR {
         let mean_recall =
             classes.iter().map(ClassResult::recall).sum::<f64>() / classes.len() as f64;
-        notes.push(format!(
+        let message = format!(
             "always answering {} would score {:.1} %; with all classes weighed equally, this model scores {:.1} % (balanced accuracy)",
             shown(largest.name),
             100.0 * baseline,
             100.0 * mean_recall
-        ));
+        );
+        let flatters = accuracy < baseline + NEAR || accuracy > mean_recall + FLATTERING;
+        let headline = format!(
+            "balanced accuracy {:.1} %; a constant answer scores {:.1} %",
+            100.0 * mean_recall,
+            100.0 * baseline
+        );
+        notes.push(if flatters {
+            Note::new(message).headline(Topic::Remark, headline)
+        } else {
+            Note::detail(message)
+        });
     }
     let mut missed: Vec<_> = classes.iter().filter(|class| 2 * class.found < class.size).collect();
     // By recall, compared exactly.
@@ -117,13 +131,12 @@ pub(crate) fn class_report(
         let advice = remedy.filter(|_| helps).map_or_else(String::new, |flag| {
             format!("; {flag} finds more of them, and raises more false alarms")
         });
-        notes.push(format!("mostly missed: {}{more}{advice}", named.join(", ")));
+        notes.push(format!("mostly missed: {}{more}{advice}", named.join(", ")).into());
     }
     if !untested.is_empty() {
         notes.push(format!(
             "never tested, so the accuracy says nothing about it: {} (add examples, or raise --test-share)",
-            listed_names(&untested)
-        ));
+            listed_names(&untested)).into());
     }
     notes
 }
@@ -134,6 +147,9 @@ mod tests {
 
     fn class_report(names: &[String], confusion: &[Vec<u32>], remedy: Option<&str>) -> Vec<String> {
         super::class_report(names, &ClassCounts::of_matrix(confusion), remedy)
+            .into_iter()
+            .map(|note| note.message)
+            .collect()
     }
 
     fn report(confusion: &[&[u32]], is_balanced: bool) -> Vec<String> {

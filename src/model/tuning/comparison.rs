@@ -9,6 +9,7 @@ use ndarray::{Axis, Slice};
 use super::quick_file::quick_trial;
 use crate::{
     data::{Label, counted, label},
+    events::{Note, Topic},
     ff::{Answers, Fit, HeldOut, ShardState},
     spec::Spec,
 };
@@ -87,6 +88,13 @@ fn favours_tuned(gains: &[f64]) -> bool {
     // Without a difference between the models, each sign is as likely as the other, and this is the sum's deviation.
     let deviation = gains.iter().map(|gain| gain * gain).sum::<f64>().sqrt();
     sum > if gains.len() < MANY_HELD_OUT { deviation } else { -deviation }
+}
+
+impl Comparison {
+    pub(crate) fn note(self) -> Note {
+        let winner = if self.tuned_wins { "tuned model" } else { "quick model" };
+        Note::new(self.to_string()).headline(Topic::Chosen, winner)
+    }
 }
 
 impl fmt::Display for Comparison {

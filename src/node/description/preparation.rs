@@ -11,7 +11,7 @@ use ffp2p_net::{About, RunInfo};
 use ffp2p_proto::{Hash, NodeId};
 
 use super::COMMON;
-use crate::data::Source;
+use crate::{data::Source, system::activity::Prepared};
 
 /// What the machine is doing. Peers send one of these texts in place of a spec.
 const ACTIVITIES: [&str; 5] =
@@ -78,6 +78,10 @@ impl Preparation {
             announcer,
             percent: about.map_or(0, |about| about.progress.permille.min(999) / 10),
         })
+    }
+
+    pub(crate) fn prepared(&self) -> Prepared {
+        Prepared::from_permille(10 * self.percent)
     }
 
     pub(crate) fn shares_photos(&self) -> bool {

@@ -34,8 +34,9 @@ use super::{
 use crate::{
     events::PROGRESS,
     model::{Model, eval_event},
+    node::peers::job_share::JobShare,
     store::kept::summary::Summary,
-    system::activity::Working,
+    system::activity::{Working, raise_prepared},
 };
 
 /// Shown in the run that other machines move to.
@@ -80,6 +81,7 @@ pub struct Node {
     shell: Shell,
     capacity: Capacity,
     joiners: Joiners,
+    job_share: JobShare,
     events: mpsc::Receiver<ffp2p_net::Event>,
     answers: mpsc::Receiver<Vec<Reply>>,
     store_events: mpsc::Receiver<StoreEvent>,
@@ -300,6 +302,7 @@ impl Node {
         let event = event.ok_or(NodeError::Stopped("network"))?;
         self.capacity.on_network(&event);
         self.joiners.on_network(&event);
+        self.job_share.on_network(&event);
         let input = self.shell.on_network(event);
         self.handle(input)
     }
@@ -372,6 +375,8 @@ impl Node {
     }
 
     fn report_progress(&mut self) {
+        self.job_share.update();
+        raise_prepared(self.job_share.prepared());
         let progress = self.shell.reporter.progress(&self.state.snapshot());
         // Peers must not take a node that fetches the model for one that has work to give.
         let permille = if self.has_data() { progress.permille } else { 1000 };

@@ -23,7 +23,10 @@ use crate::{
         description::{about_absent_data, about_data, as_demonstration, run_info},
         error::NodeError,
         joining::network::endpoint::{is_restricted, requests, start_node},
-        peers::{bundles::Bundles, capacity::Capacity, joiners::Joiners, other_runs::OtherRuns},
+        peers::{
+            bundles::Bundles, capacity::Capacity, job_share::JobShare, joiners::Joiners,
+            other_runs::OtherRuns,
+        },
         persistence::Persistence,
         quick_fit::{self, Fitter},
         reporting::{Reporter, warning},
@@ -37,7 +40,11 @@ use crate::{
         checkpoint::{change_len, checkpoints_len},
     },
     store::Guard,
-    system::{activity::Working, clock::now_ms, pool::Pool},
+    system::{
+        activity::{Working, prepared},
+        clock::now_ms,
+        pool::Pool,
+    },
     train::{random_starts::RandomStarts, schedule::Schedule},
 };
 
@@ -185,6 +192,7 @@ impl Node {
         let (_, siblings) = mpsc::channel(1);
         Self {
             state,
+            job_share: JobShare::new(shell.net.clone(), prepared()),
             shell,
             joiners,
             capacity,

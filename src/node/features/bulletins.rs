@@ -32,6 +32,9 @@ pub(super) struct OwnerState {
     /// Those of the helper that reads it.
     pub(super) leases: Vec<BlobRef>,
     pub(super) has_ended: bool,
+    /// The progress of its whole job.
+    #[serde(default)]
+    pub(super) permille: u16,
 }
 
 impl OwnerState {
@@ -110,6 +113,7 @@ mod tests {
                 rounding: Rounding::USUAL,
                 leases,
                 has_ended: false,
+                permille: 0,
             };
             assert!(serde_json::to_vec(&state).unwrap().len() < ffp2p_net::MAX_BULLETIN);
             state.pieces(&backbone).len()

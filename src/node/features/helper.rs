@@ -33,7 +33,10 @@ use crate::{
         sharing::{Patience, fetch_weights, prefetch_set},
     },
     spec::is_usable_extractor,
-    system::{activity::Working, pool::Pool},
+    system::{
+        activity::{Prepared, Working, set_prepared},
+        pool::Pool,
+    },
 };
 
 /// An owner that does not answer for this long is gone.
@@ -245,6 +248,7 @@ async fn follow(net: Handle, owner: NodeId, states: watch::Sender<Option<OwnerSt
     while last_answer.elapsed() < SILENCE {
         if let Some(state) = parse::<OwnerState>(read_bulletin(&net, owner).await) {
             last_answer = Instant::now();
+            set_prepared(Prepared::from_permille(state.permille));
             if state.has_ended {
                 return true;
             }

@@ -24,6 +24,7 @@ use crate::{
         peers::bulletins::{BulletinReader, News},
         sharing::{Fetched, ServedSet, ServedWeights},
     },
+    system::activity::prepared,
     text::thousands,
 };
 
@@ -174,6 +175,7 @@ impl PhotoOwner {
             timed: self.team.timed(),
             leases: Vec::new(),
             has_ended: self.team.tally().is_some(),
+            permille: prepared().permille(),
         }
     }
 

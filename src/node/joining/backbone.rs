@@ -18,7 +18,7 @@ use crate::{
     },
     cache::models::keep_model,
     data::BackboneId,
-    events::{Event, EventSink, Stage, notes::note, progress::Progress},
+    events::{Event, EventSink, Note, Stage, notes::note, progress::Progress},
     node::{
         JoinError,
         description::{aim, run_info},
@@ -245,9 +245,10 @@ fn get(id: &BackboneId, supply: Supply<'_>, sink: &mut dyn EventSink) -> Result<
             scope.spawn(|| from_peers(&network, supply, &mut runs, sink)).join().ok()?
         });
         match fetched.map(|file| megabytes(file.len() as u64)) {
-            Some(size) => {
-                note(sink, format!("fetched the pretrained network ({size}) from a peer"))
-            }
+            Some(size) => note(
+                sink,
+                Note::detail(format!("fetched the pretrained network ({size}) from a peer")),
+            ),
             None => match origin {
                 Some(origin) => download_encoder(&hub, &origin, Some(&network), supply, sink)?,
                 None => downloads.push(on_hub.ok_or("no peer has it")?),

@@ -11,8 +11,7 @@ use futures::future::join_all;
 use super::{network::endpoint::requests, observer::Observer};
 use crate::{
     data::{PRIVATE, kind_of},
-    events::{EventSink, NoteKind, notes::note},
-    events::{reports::Report, speed},
+    events::{EventSink, Note, NoteKind, Topic, notes::note, reports::Report, speed},
     model::eval_event,
     node::{
         JoinError, MAX_MACHINES,
@@ -24,6 +23,7 @@ use crate::{
     },
     spec::{Setting, Spec, typed_settings},
     store::kept::{choice::run_label, summary::Summary},
+    system::activity::Prepared,
 };
 
 /// For commands that can continue without a run.
@@ -48,6 +48,8 @@ pub struct FoundRun {
     pub(crate) ages: MemberAges,
     /// Whether a machine that has asked for it is in it.
     pub(crate) is_attended: bool,
+    /// Known once the run has been observed.
+    pub(crate) prepared: Prepared,
 }
 
 /// How long the members that have answered have been in a run.
@@ -160,6 +162,7 @@ impl FoundRun {
             summary,
             ages,
             is_attended: false,
+            prepared: Prepared::default(),
         })
     }
 
@@ -173,6 +176,7 @@ impl FoundRun {
             summary,
             ages: MemberAges::default(),
             is_attended: false,
+            prepared: Prepared::default(),
         }
     }
 
@@ -213,6 +217,7 @@ impl FoundRun {
         if let Some(score) = observer.snapshot().scores.last() {
             self.summary.apply(&eval_event(&spec, score));
         }
+        self.prepared = observer.prepared();
         observer.leave().await;
         Ok(())
     }
@@ -319,10 +324,8 @@ impl FoundRun {
 
     pub(crate) fn report_joining(&self, sink: &mut dyn EventSink) {
         let is_usual = self.spec.as_ref().is_ok_and(Spec::is_trainable_here);
-        note(
-            sink,
-            format!("joining run {}", if is_usual { self.label() } else { self.in_words() }),
-        );
+        let run = if is_usual { self.label() } else { self.in_words() };
+        note(sink, Note::new(format!("joining run {run}")).headline(Topic::Joining, run));
         if is_usual {
             sink.on_note(NoteKind::Routine, &format!("run {}", self.in_words()));
         }

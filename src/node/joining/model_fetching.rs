@@ -9,7 +9,7 @@ use super::{discovery::FoundRun, network::endpoint::requests, observer::Observer
 use crate::{
     backbone::missing_networks,
     events::{
-        EventSink,
+        EventSink, Note,
         notes::{WaitReporter, note},
     },
     model::{Model, ModelError, Which, baseline_file, eval_event},
@@ -20,6 +20,7 @@ use crate::{
     },
     spec::Spec,
     store::kept::assembly::unfinished_message,
+    system::activity::{Prepared, raise_prepared},
     text::thousands,
 };
 
@@ -58,7 +59,7 @@ pub(crate) async fn from_lan(
     sink: &mut dyn EventSink,
 ) -> Result<Model, JoinError> {
     let spec = &run.spec()?.clone();
-    note(sink, format!("found run {}", spec.run_id().short()));
+    note(sink, Note::detail(format!("found run {}", spec.run_id().short())));
     fetch_baseline(spec, &network, Patience::WhileOffered, sink).await?;
     let mut has_quick = baseline_file(spec).is_some();
     if which == Which::Quick && has_quick {
@@ -73,6 +74,7 @@ pub(crate) async fn from_lan(
         if let Some(complete) = observer.step().await? {
             break final_model(&observer, spec, which, &complete);
         }
+        show_progress(&observer, spec);
         // A download that has begun outlasts a gap.
         let is_fetching = observer.report_downloads(sink);
         wait |= is_fetching && missing(spec, &observer.snapshot()).is_none();
@@ -127,6 +129,12 @@ pub(crate) async fn from_lan(
     observer.snapshot().scores.iter().for_each(|score| run.summary.apply(&eval_event(spec, score)));
     observer.leave().await;
     model
+}
+
+/// For an export, the whole job comes before its own work.
+fn show_progress(observer: &Observer, spec: &Spec) {
+    let percent = observer.prepared().job_percent(observer.percent_done(spec));
+    raise_prepared(Prepared::from_permille(10 * percent as u16));
 }
 
 /// Fails if the run was stopped.

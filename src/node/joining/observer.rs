@@ -22,10 +22,12 @@ use crate::{
         description::run_info,
         input_of,
         joining::network::endpoint::start_node,
+        peers::job_share::JobShare,
         quick_fit,
         sharing::{Downloads, Visit},
     },
     spec::Spec,
+    system::activity::Prepared,
 };
 
 /// What a peer has said about itself.
@@ -59,6 +61,7 @@ pub(crate) struct Observer {
     /// The final checkpoints, until [`Self::step`] returns them.
     complete: Option<Vec<Checkpoint>>,
     downloads: Downloads,
+    job_share: JobShare,
 }
 
 impl Observer {
@@ -83,6 +86,7 @@ impl Observer {
             role,
             state: State::with_plan(net.id(), role, spec.run_plan(), config, Time(0)),
             names: Names::new(net.id(), name),
+            job_share: JobShare::new(net.clone(), Prepared::default()),
             downloads: Downloads::new(Visit::from_member(net.clone(), run)),
             net,
             events,
@@ -154,6 +158,7 @@ impl Observer {
         let now = Time(self.elapsed().as_millis() as u64);
         let outputs = input.map_or_else(Vec::new, |input| self.state.handle(input, now));
         self.execute(outputs);
+        self.job_share.update();
         if let (Some(FitCommand::Adopt(blob)), Some(spec)) =
             (self.state.take_fit_command(), &self.tuning)
         {
@@ -163,6 +168,7 @@ impl Observer {
     }
 
     fn receive(&mut self, event: Event) -> Option<Input> {
+        self.job_share.on_network(&event);
         if let Event::Connected(peer) = event
             && self.role == Role::Onlooker
         {
@@ -249,6 +255,18 @@ impl Observer {
     /// Returns whether bytes of the model have arrived since the last call.
     pub(crate) fn report_downloads(&mut self, sink: &mut dyn EventSink) -> bool {
         self.downloads.report(sink)
+    }
+
+    pub(crate) fn prepared(&self) -> Prepared {
+        self.job_share.prepared()
+    }
+
+    /// Of all shards' steps, rounded down.
+    pub(crate) fn percent_done(&self, spec: &Spec) -> u64 {
+        let shards = self.snapshot().shards;
+        let steps = spec.network.steps.max(1);
+        let done = shards.iter().map(|shard| shard.done.min(steps)).sum::<u64>();
+        done * 100 / (steps * shards.len().max(1) as u64)
     }
 
     pub(crate) fn elapsed(&self) -> Duration {

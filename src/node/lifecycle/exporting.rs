@@ -14,10 +14,10 @@ use super::{
 };
 use crate::{
     events::{
-        EventSink,
+        EventSink, Note, Topic,
         notes::{WaitReporter, note},
     },
-    model::{Model, Which},
+    model::{Model, Which, report::accuracy::accuracy_in_words},
     node::{
         JoinError,
         description::aim,
@@ -36,8 +36,10 @@ use crate::{
             assembly::{assemble, unfinished_message},
             catalogue::{Catalogue, Storage},
             listing::kept_as_text,
+            summary::Summary,
         },
     },
+    system::activity::raise_prepared,
     text::shown_path,
 };
 
@@ -141,15 +143,20 @@ impl<'a> Export<'a> {
                     )
                 }
             };
-            note(
-                sink,
-                format!(
-                    "exporting run {}: {}",
-                    chosen.in_words(found.elapsed()),
-                    summary.in_words(&model.spec)
-                ),
-            );
+            let run = chosen.in_words(found.elapsed());
+            let message = format!("exporting run {run}: {}", summary.in_words(&model.spec));
+            note(sink, self.export_note(message, run, &summary, &model.spec));
             return Ok(model);
+        }
+    }
+
+    fn export_note(&self, message: String, run: String, summary: &Summary, spec: &Spec) -> Note {
+        let note = Note::new(message).headline(Topic::Exporting, run);
+        match summary.final_score(spec).filter(|_| self.query.which == Which::Best) {
+            Some((accuracy, samples)) => {
+                note.headline(Topic::Accuracy, accuracy_in_words(accuracy, samples))
+            }
+            None => note,
         }
     }
 
@@ -289,7 +296,8 @@ impl<'a> Export<'a> {
                     return Ok(run);
                 }
                 Some(run) if run.is_working() || kept(&run).is_some_and(|kept| kept.in_use) => {
-                    last_news = Instant::now()
+                    run.preparation.iter().for_each(|found| raise_prepared(found.prepared()));
+                    last_news = Instant::now();
                 }
                 Some(_) | None => {}
             }
@@ -366,7 +374,9 @@ impl<'a> Export<'a> {
             } else {
                 "the latest kept run (--run takes another)"
             };
-            note(sink, format!("exporting {called}: {}", kept_as_text(&run)));
+            let message = format!("exporting {called}: {}", kept_as_text(&run));
+            let label = format!("{}, kept on this machine", chosen.label());
+            note(sink, self.export_note(message, label, &Summary::of(&run), &run.spec));
             check(&run.spec)?;
             return Ok(assemble(&run.spec, &run.stores, now, which)?);
         }

@@ -33,7 +33,10 @@ use crate::{
     },
     spec::Spec,
     store::kept::catalogue::Entry,
-    system::{activity::is_paused, pool::Pool},
+    system::{
+        activity::{Prepared, is_paused, raise_prepared, set_prepared},
+        pool::Pool,
+    },
     train::sim::useful_machines,
 };
 
@@ -199,6 +202,11 @@ impl Follower {
         let mut notes = WaitReporter::default();
         let mut has_named_lock = false;
         loop {
+            let is_idle = matches!(self.lifecycle.phase(), Phase::Searching | Phase::Waiting);
+            match self.expected.as_ref().filter(|_| !is_idle) {
+                Some(expected) => raise_prepared(expected.prepared()),
+                None => set_prepared(Prepared::default()),
+            }
             notes.update(sink, self.wait_in_words(visitor));
             sleep(TICK).await;
             self.observe(Some(&lookout), OwnState::default());
@@ -212,7 +220,7 @@ impl Follower {
             }
             if self.latest.mismatch.is_some() && self.latest.mismatch != self.mismatch {
                 self.mismatch.clone_from(&self.latest.mismatch);
-                self.mismatch.iter().for_each(|message| note(sink, message));
+                self.mismatch.iter().for_each(|message| note(sink, message.as_str()));
             }
             // A question for the secret would end the waiting of a machine that nobody watches.
             if visitor.secret.is_some()

@@ -17,7 +17,7 @@ use crate::{
         joining::network::endpoint::{requests, start_node},
     },
     store::kept::catalogue::Ticket,
-    system::activity::job_permille,
+    system::activity::prepared,
 };
 
 /// A run that is ready sooner is never announced.
@@ -103,7 +103,7 @@ impl Announcement {
 
 async fn report_progress(net: &Handle) {
     loop {
-        net.describe(Progress { permille: job_permille(), ..Progress::default() });
+        net.describe(Progress { permille: prepared().permille(), ..Progress::default() });
         sleep(UPDATE_INTERVAL).await;
     }
 }

@@ -22,7 +22,7 @@ use ffp2p_proto::{Audits, Hash, NodeId, Pace, Role, RunPlan, ShardId, Snapshot};
 use tokio::time::Instant;
 
 use crate::{
-    events::{Event, EventSink, Former, MachinePace, NoteKind, StepRate, Stopped, ready::ready},
+    events::{Event, EventSink, Former, MachinePace, Note, StepRate, Stopped, ready::ready},
     node::sharing::Fetched,
     spec::Spec,
     text::shard_label,
@@ -49,7 +49,7 @@ pub(super) struct Reporter {
     /// Whether the node was reported to be ready.
     is_ready: bool,
     /// Shown right after the ready event.
-    warning: Option<&'static str>,
+    warning: Option<Note>,
     has_trained: bool,
     /// The load under which each shard's last step was done here.
     loads: BTreeMap<ShardId, u64>,
@@ -74,7 +74,7 @@ impl Reporter {
         spec: Spec,
         me: NodeId,
         name: String,
-        warning: Option<&'static str>,
+        warning: Option<Note>,
     ) -> Self {
         let mut names = Names::new(me, name);
         names.came(me);
@@ -105,8 +105,8 @@ impl Reporter {
         }
     }
 
-    pub(super) fn note(&mut self, message: impl Into<String>) {
-        self.sink.on_event(&Event::Note { message: message.into() });
+    pub(super) fn note(&mut self, note: impl Into<Note>) {
+        self.sink.take_note(note.into());
     }
 
     /// Emits a note that starts with the peer's name.
@@ -132,7 +132,7 @@ impl Reporter {
             self.sink.on_event(&event);
         }
         if let Some(warning) = self.warning.take() {
-            self.sink.on_note(NoteKind::Exposure, warning);
+            self.note(warning);
         }
     }
 

@@ -2,6 +2,8 @@
 
 use ffp2p_net::{Event, Finding, MdnsReport, Report, Via};
 
+use crate::events::{Note, Topic};
+
 /// Formats events and suppresses repeats.
 #[derive(Debug, Default)]
 pub(super) struct NetworkNotes {
@@ -11,8 +13,8 @@ pub(super) struct NetworkNotes {
 
 impl NetworkNotes {
     #[expect(clippy::wildcard_enum_match_arm, reason = "other events need no note")]
-    pub(super) fn of(&mut self, event: Event, needs_no_invitation: bool) -> Option<String> {
-        Some(match event {
+    pub(super) fn of(&mut self, event: Event, needs_no_invitation: bool) -> Option<Note> {
+        Some(Note::new(match event {
             Event::NotReached { address, why } => {
                 format!("{address} is not reached: {why}; still trying")
             }
@@ -24,14 +26,29 @@ impl NetworkNotes {
                 self.has_named_copy = true;
                 Finding::CopiedIdentity(at).to_string()
             }
-            Event::Alone(report) if has_fault(&report) => report.to_string(),
-            Event::Alone(report) if !needs_no_invitation => format!(
-                "this machine trains alone for now; {}",
-                if is_offline(&report) { OFFLINE } else { INVITATION }
-            ),
+            Event::Alone(report) => return alone_note(&report, needs_no_invitation),
             _ => return None,
-        })
+        }))
     }
+}
+
+fn alone_note(report: &Report, needs_no_invitation: bool) -> Option<Note> {
+    if has_fault(report) {
+        let text = "other machines may not find this one; `ffp2p doctor` says why";
+        return Some(match report.mdns {
+            // The user has chosen that.
+            MdnsReport::Off => Note::detail(report.to_string()),
+            MdnsReport::Heard(_) | MdnsReport::Deaf | MdnsReport::Failed(_) => {
+                Note::new(report.to_string()).headline(Topic::Warning, text)
+            }
+        });
+    }
+    let alone = "this machine trains alone for now";
+    (!needs_no_invitation).then(|| match is_offline(report) {
+        true => Note::new(format!("{alone}; {OFFLINE}"))
+            .headline(Topic::Warning, "this machine is offline, so no other can join"),
+        false => Note::detail(format!("{alone}; {INVITATION}")),
+    })
 }
 
 const INVITATION: &str =

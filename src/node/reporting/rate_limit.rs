@@ -2,11 +2,13 @@
 
 use std::time::{Duration, Instant};
 
-use crate::events::{Event, EventSink, NoteKind};
+use crate::events::{Event, EventSink, Note};
 
 /// Limits for membership changes, owner changes, notes and fetches. Owners change with every chapter,
 /// which may take only milliseconds.
 const MAX_PER_MINUTE: [u32; 4] = [2_000, 20_000, 2_000, 2_000];
+
+const NOTES: usize = 2;
 
 /// The event's index in [`MAX_PER_MINUTE`]; `None` if it is unlimited.
 #[expect(clippy::wildcard_enum_match_arm, reason = "all other events are unlimited")]
@@ -14,7 +16,7 @@ fn kind(event: &Event) -> Option<usize> {
     match event {
         Event::Peer { .. } => Some(0),
         Event::Owner { .. } | Event::ChapterOwner { .. } => Some(1),
-        Event::Note { .. } => Some(2),
+        Event::Note { .. } => Some(NOTES),
         Event::Fetched { .. } => Some(3),
         _ => None,
     }
@@ -31,26 +33,33 @@ pub(super) fn rate_limited(sink: Box<dyn EventSink>) -> Box<dyn EventSink> {
 }
 
 impl EventSink for RateLimited {
-    /// No peer can trigger a note that has a kind.
-    fn on_note(&mut self, kind: NoteKind, message: &str) {
-        self.sink.on_note(kind, message);
+    fn take_note(&mut self, note: Note) {
+        if self.admits(NOTES) {
+            self.sink.take_note(note);
+        }
     }
 
     fn on_event(&mut self, event: &Event) {
+        if kind(event).is_none_or(|kind| self.admits(kind)) {
+            self.sink.on_event(event);
+        }
+    }
+}
+
+impl RateLimited {
+    fn admits(&mut self, kind: usize) -> bool {
         let Self { sink, since, emitted } = self;
-        let Some(kind) = kind(event) else { return sink.on_event(event) };
         if since.elapsed() >= Duration::from_secs(60) {
             *since = Instant::now();
             *emitted = [0; 4];
         }
         emitted[kind] = emitted[kind].saturating_add(1);
-        if emitted[kind] <= MAX_PER_MINUTE[kind] {
-            sink.on_event(event);
-        } else if emitted[kind] == MAX_PER_MINUTE[kind] + 1 {
+        if emitted[kind] == MAX_PER_MINUTE[kind] + 1 {
             let what = ["comings and goings", "new owners", "notes", "fetches"][kind];
             let message = format!("too many {what}: the others of this minute are left out");
             sink.on_event(&Event::Note { message });
         }
+        emitted[kind] <= MAX_PER_MINUTE[kind]
     }
 }
 

@@ -24,7 +24,7 @@ use super::{fetching::fetch_set_into, incoming::Incoming};
 use crate::{
     cache::SharingError,
     data::{ArrivingContent, Data, SampleKind, kind_of, manifest::Manifest},
-    events::{Event, EventSink, notes::note},
+    events::{Event, EventSink, Note, notes::note},
 };
 
 /// A download that ends within this time is simply waited for.
@@ -156,7 +156,7 @@ impl Arrival {
                             Some(event) = self.events.get_mut().recv() => sink.on_event(&event),
                             Some(fetched) = self.task.join_next() => return fetched.map_err(|_| SharingError::Stopped)?,
                             data = &mut early => {
-                                note(sink, "starting now: the photos of each task come first, and the rest follow");
+                                note(sink, Note::detail("starting now: the photos of each task come first, and the rest follow"));
                                 return Ok(data);
                             }
             }

@@ -9,7 +9,7 @@ use serde_json::json;
 
 use crate::{
     data::listed_names,
-    events::{Event, EventSink, NoteKind, log_file, report_parts::RunFacts},
+    events::{Event, EventSink, Note, log_file, report_parts::RunFacts},
     spec::Spec,
     store::{KeptRun, StateDir},
     system::naming::host_name,
@@ -29,6 +29,8 @@ pub(crate) struct Summary {
     machines: Vec<String>,
     /// The latest epoch that was scored, and its accuracy.
     score: Option<(u64, f64)>,
+    /// The test samples behind that score; unknown up to version 0.5.0.
+    samples: Option<u32>,
 }
 
 impl Summary {
@@ -62,10 +64,11 @@ impl Summary {
             } else if name != peer {
                 self.add_machine(name);
             }
-        } else if let Event::Eval { epoch, softmax_accuracy, .. } = *event
+        } else if let Event::Eval { epoch, samples, softmax_accuracy, .. } = *event
             && self.score.is_none_or(|(latest, _)| epoch >= latest)
         {
             self.score = Some((epoch, softmax_accuracy));
+            self.samples = Some(samples);
         }
     }
 
@@ -75,6 +78,12 @@ impl Summary {
         if self.machines.len() < MAX_MACHINES && !self.machines.contains(&name) {
             self.machines.push(name);
         }
+    }
+
+    /// The accuracy after the last epoch, and its number of samples.
+    pub(crate) fn final_score(&self, spec: &Spec) -> Option<(f64, u32)> {
+        let (_, accuracy) = self.score.filter(|(epoch, _)| *epoch == spec.epochs)?;
+        Some((accuracy, self.samples?))
     }
 
     pub(crate) fn in_words(&self, spec: &Spec) -> String {
@@ -137,8 +146,8 @@ impl EventSink for SummaryWriter {
         self.sink.on_run_name(name);
     }
 
-    fn on_note(&mut self, kind: NoteKind, message: &str) {
-        self.sink.on_note(kind, message);
+    fn take_note(&mut self, note: Note) {
+        self.sink.take_note(note);
     }
 
     fn on_event(&mut self, event: &Event) {

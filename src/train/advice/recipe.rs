@@ -3,7 +3,7 @@
 use super::pixels::pixel_note;
 use crate::{
     data::{Cues, Data, SampleKind, counted, kind_of},
-    events::{EventSink, NoteKind, Stage, notes::note},
+    events::{EventSink, Note, NoteKind, Stage, Topic, notes::note},
     ff::Objective,
     spec::{ActivationKind, Placement, Run, Spec, SpecBuilder},
     system::pool::Pool,
@@ -98,7 +98,7 @@ fn report_crop(sink: &mut dyn EventSink, spec: &Spec, data: &Data) {
     } else if data.has_oblong_files() {
         note(
             sink,
-            "only the central square of a photo is used, so if objects lie near its ends, add --crop false",
+            Note::new("only the central square of a photo is used, so if objects lie near its ends, add --crop false").headline(Topic::IfPoor, "photos are cropped; if objects lie near the ends, add --crop false"),
         );
     }
 }
@@ -185,7 +185,7 @@ pub(crate) fn report_duration(sink: &mut dyn EventSink, run: &Run, threads: usiz
     let timed = || pool.inside(|| bench::whole_run(run, threads, &pool)).ok();
     let Some(seconds) = lora_seconds(run, &pool).or_else(timed) else { return };
     if run.data.sample_kind() == SampleKind::Photos {
-        return note(sink, duration_note(spec, seconds));
+        return note(sink, Note::detail(duration_note(spec, seconds)));
     }
     sink.on_forecast(Stage::Train, seconds);
     let mut message =

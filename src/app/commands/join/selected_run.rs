@@ -17,7 +17,7 @@ use crate::{
     },
     cache::Cache,
     data::{PRIVATE, Reading, Source},
-    events::{EventSink, NoteKind, notes::note},
+    events::{EventSink, Note, NoteKind, Topic, notes::note},
     node::{
         Announcement, Arrival, Inputs,
         description::{
@@ -228,8 +228,10 @@ async fn prepare(
         .then(|| Arc::new(PhotoOwner::new(PieceLeases::new(args.node.keep.audit, private_seed()))));
     let info = if shares {
         let unlock = if node.secret.is_some() { " --secret" } else { "" };
-        note(sink, format!("on the other machines, type `ffp2p join{unlock}` now"));
-        sink.on_note(NoteKind::Exposure, &sharing_note(given, node));
+        let command = format!("`ffp2p join{unlock}`");
+        let invitation = Note::new(format!("on the other machines, type {command} now"));
+        note(sink, invitation.headline(Topic::Invite, format!("run {command} on other machines")));
+        note(sink, sharing_note(given, node).with_kind(NoteKind::Exposure));
         sharing_announcement(name.clone(), args.share_texts)
     } else {
         announcement(name.clone(), given.data.as_deref())

@@ -15,7 +15,7 @@ use crate::{
         },
         view::{
             self,
-            layout::{self, StatusLine, Table, accuracy_in_words, percent},
+            layout::{self, StatusLine, Table},
             line,
         },
     },
@@ -29,6 +29,7 @@ use crate::{
     model::{
         LISTED_PAIRS, MAX_MISTAKES, Model, Results, known_labels_in, other_correct,
         report::{
+            accuracy::{accuracy_in_words, percent},
             columns, confusion,
             mistakes::{self, PhotoPaths},
             worst_images,
@@ -56,7 +57,7 @@ pub(crate) fn run(args: EvalArgs) -> Result<(), CommandError> {
     let source: Source = args.data.parse()?;
     let model = load_model(&args.model)?;
     require_backbone_of_file(&model.spec)?;
-    let mut sink = JobProgress::new(view::for_training(args.json, false)).after_a_second();
+    let mut sink = JobProgress::new(view::for_command(args.json, false)).after_a_second();
     let request = request(&args, &model.spec, source);
     let data = {
         let reader = Reader::for_spec(&model.spec, &mut sink);
@@ -268,7 +269,7 @@ fn worst_file(
         return Ok(sheet.map_err(|error| CommandError::Failed(error.to_string()))?.into_bytes());
     }
     // The report stays the last line of JSON.
-    let sink = if is_json { Box::new(|_: &Event| ()) } else { view::for_training(false, false) };
+    let sink = if is_json { Box::new(|_: &Event| ()) } else { view::for_command(false, false) };
     match worst::on_training_photos(
         request,
         model,

@@ -12,9 +12,12 @@ use crate::{
             checks::{check_ending, check_out, check_writable, load_model},
             error::CommandError,
         },
-        view,
+        view::{
+            self,
+            layout::{self, StatusLine},
+        },
     },
-    events::{Event, EventSink, notes::note},
+    events::{Event, EventSink, Note, Topic, notes::note},
     model::{FileKind, Model, Which, check_transformers_folder},
     node::{
         JoinError,
@@ -32,7 +35,7 @@ use ffp2p_files::output_file;
 
 pub(crate) fn run(args: ExportArgs) -> Result<(), CommandError> {
     check_args(&args)?;
-    let mut sink = view::for_stdout(args.json);
+    let mut sink = view::for_command(args.json, args.verbose);
     let mut network = None;
     let online;
     let model = match (&args.model, &args.store) {
@@ -58,16 +61,35 @@ pub(crate) fn run(args: ExportArgs) -> Result<(), CommandError> {
         }
     }
     if format == FileKind::Transformers && !args.json {
-        note(&mut *sink, "preparing a head for transformers, which can take minutes");
+        note(
+            &mut *sink,
+            Note::about(Topic::Task, "preparing a head for transformers, which can take minutes"),
+        );
     }
     if let Some(caveat) = model.write_ordered(&args.out, format, &[])? {
         view::remark(&caveat);
     }
     args.trained_by.iter().try_for_each(|path| model.save_trained_by(path))?;
+    report_saved(&args, &model, format, sink);
+    Ok(())
+}
+
+fn report_saved(args: &ExportArgs, model: &Model, format: FileKind, mut sink: Box<dyn EventSink>) {
     let lacks_backbone =
         format == FileKind::Safetensors && model.spec.pretrained_weights().is_some();
     let complete = if model.spec.form.has_texts() { ".onnx" } else { ".onnx or .html" };
     let file = args.out.display().to_string();
+    if layout::is_wanted(args.json, args.verbose) {
+        // This prints its lines, and removes its bar.
+        drop(sink);
+        if lacks_backbone {
+            StatusLine::note(format!(
+                "it needs its pretrained network; an {complete} file has that"
+            ))
+            .print();
+        }
+        return view::saved_lines(&file, format).iter().for_each(StatusLine::print);
+    }
     let model = model.hash().to_string();
     sink.on_event(&Event::Saved { file, model: model.clone() });
     if !args.json {
@@ -78,7 +100,6 @@ pub(crate) fn run(args: ExportArgs) -> Result<(), CommandError> {
             ));
         }
     }
-    Ok(())
 }
 
 fn check_which(which: Which, model: &Model) -> Result<(), CommandError> {
@@ -128,7 +149,13 @@ fn from_store(
     let model = assemble(&spec, &stores, args.now, args.which)?;
     // Scripts read a single object here.
     if !args.json {
-        note(sink, format!("run {} as kept in {}", spec.run_id().short(), shown_path(dir)));
+        note(
+            sink,
+            Note::about(
+                Topic::Exporting,
+                format!("run {} as kept in {}", spec.run_id().short(), shown_path(dir)),
+            ),
+        );
     }
     Ok(model)
 }

@@ -6,7 +6,7 @@ use crate::{
     app::{
         cli::InspectArgs,
         commands::shared::{checks::load_model, error::CommandError},
-        view::line,
+        view::{layout, line},
     },
     backbone::{HubFile, initial_weights},
     data::{BackboneId, Column, kind_of, listed_names},
@@ -15,6 +15,8 @@ use crate::{
     spec::{Setting, has_listed_samples, name_of, typed_settings},
     text::{megabytes, shown, thousands},
 };
+
+const NAME_WIDTH: usize = 10;
 
 /// Longer lists are truncated.
 const MAX_CLASSES: usize = 20;
@@ -30,10 +32,14 @@ pub(crate) fn run(args: InspectArgs) -> Result<(), CommandError> {
     } else {
         describe(&model);
         for (at, layer) in trained.iter().flatten().enumerate() {
-            line(&format!("layer {:<3} {}", at, trainers_as_text(layer)));
+            field(&format!("layer {at}"), &trainers_as_text(layer));
         }
     }
     Ok(())
+}
+
+fn field(name: &str, text: &str) {
+    layout::field(name, NAME_WIDTH, text);
 }
 
 fn weights(model: &Model) -> u64 {
@@ -77,63 +83,69 @@ fn describe(model: &Model) {
     let listed = names.iter().take(MAX_CLASSES).cloned().collect::<Vec<_>>().join(", ");
     let settings = typed_settings(spec, None);
     let typed = settings.iter().map(Setting::to_string);
-    line(&format!("model     {}", model.hash()));
-    line(&format!("run       {}", spec.run_id()));
-    line(&format!("tells     {} classes apart: {listed}{rest}", names.len()));
-    line(&format!("sees      {}", spec.form));
+    field("model", &model.hash().to_string());
+    field("run", &spec.run_id().to_string());
+    field("tells", &format!("{} classes apart: {listed}{rest}", names.len()));
+    field("sees", &spec.form.to_string());
     for backbone in spec.form.backbone().into_iter().flat_map(BackboneId::networks) {
         let name = source_of(&backbone);
         let side = backbone.frame().side();
         let title = crate::spec::pretrained_of(&backbone).title;
-        line(&format!(
-            "backbone  {title} ({name}), which turns a photo of {side} x {side} into these features"
-        ));
+        field(
+            "backbone",
+            &format!(
+                "{title} ({name}), which turns a photo of {side} x {side} into these features"
+            ),
+        );
     }
     if let Some(encoder) = spec.form.text_encoder() {
-        line(&format!("encoder   {}, which turns free text into features", source_of(encoder)));
+        field("encoder", &format!("{}, which turns free text into features", source_of(encoder)));
     }
     if let Some(frozen) = spec.frozen_weights() {
         let name = source_of(frozen);
         let title = crate::spec::pretrained_of(frozen).title;
-        line(&format!("backbone  {title} ({name}), for which this file has the adapters"));
+        field("backbone", &format!("{title} ({name}), for which this file has the adapters"));
     }
     if let Some([learnt, opposite]) = spec.background().in_words() {
-        line(&format!("drawn     {learnt}; images that are {opposite} are inverted"));
+        field("drawn", &format!("{learnt}; images that are {opposite} are inverted"));
     }
     if let Some(label) = spec.form.label_column() {
-        line(&format!("label     {}", shown(label)));
+        field("label", &shown(label));
     }
     if !spec.form.table.is_empty() {
-        line(&format!(
-            "inputs    {}",
-            Column::by_source(&spec.form.table).map(input).collect::<Vec<_>>().join(", ")
-        ));
+        field(
+            "inputs",
+            &Column::by_source(&spec.form.table).map(input).collect::<Vec<_>>().join(", "),
+        );
     }
-    line(&format!("data      {}", kind_of(&spec.data)));
+    field("data", kind_of(&spec.data));
     if spec.test_share() == Some(0.0) {
-        line("split     none: it was trained on all samples (--test-share 0), and has no score");
+        field("split", "none: it was trained on all samples (--test-share 0), and has no score");
     } else if has_listed_samples(&spec.data) {
         let share =
             spec.test_share().map(|share| format!(" --test-share {share}")).unwrap_or_default();
-        line(&format!("split     --split {}{share}", name_of(&spec.split_plan().rule)));
+        field("split", &format!("--split {}{share}", name_of(&spec.split_plan().rule)));
     }
-    line(&format!(
-        "layers    {}: {} numbers, {}",
-        spec.network.layers,
-        thousands(weights),
-        megabytes(weights * size_of::<f32>() as u64)
-    ));
+    field(
+        "layers",
+        &format!(
+            "{}: {} numbers, {}",
+            spec.network.layers,
+            thousands(weights),
+            megabytes(weights * size_of::<f32>() as u64)
+        ),
+    );
     if let Some(file) = initial_weights(spec).as_ref().and_then(HubFile::of) {
-        line(&format!("began     with {} ({})", file.title, file.repository));
+        field("began", &format!("with {} ({})", file.title, file.repository));
     } else if let Some(start) = &spec.start {
-        line(&format!("began     with the model in a file with the hash {}", start.file));
+        field("began", &format!("with the model in a file with the hash {}", start.file));
     }
     if model.step < spec.network.steps {
         let step = thousands(model.step);
         let steps = thousands(spec.network.steps);
         line(&format!("unfinished: taken out after step {step} of {steps}"));
     }
-    line(&format!("settings  {}", typed.collect::<Vec<_>>().join(" ")));
+    field("settings", &typed.collect::<Vec<_>>().join(" ").to_string());
 }
 
 /// The name of a column, with its categories if it has any.

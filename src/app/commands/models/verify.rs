@@ -13,7 +13,7 @@ use crate::{
     },
     data::{Data, PRIVATE, Reading, Source, kind_of},
     events::{
-        EventSink,
+        EventSink, Note, Topic,
         notes::{note, report_data},
         progress::JobProgress,
     },
@@ -37,7 +37,7 @@ pub(crate) fn run(args: VerifyArgs) -> Result<(), CommandError> {
         let text = "it was taken out before its run was complete; export it again when the run is";
         return Err(CommandError::Usage(format!("{}: {text}", shown_path(&args.model))));
     }
-    let mut sink = JobProgress::new(view::for_stdout(args.json)).after_a_second();
+    let mut sink = JobProgress::new(view::for_command(args.json, args.verbose)).after_a_second();
     let data = data_of(&model.spec, &args, &mut sink)?;
     report_data(&mut sink, &data);
     let mut spec = model.spec.clone();
@@ -65,7 +65,8 @@ pub(crate) fn run(args: VerifyArgs) -> Result<(), CommandError> {
             shown_path(&args.model)
         )));
     }
-    note(&mut sink, "verified: the run gives this model, byte by byte");
+    let result = "the run gives this model, byte by byte";
+    note(&mut sink, Note::new(format!("verified: {result}")).headline(Topic::Verified, result));
     Ok(())
 }
 

@@ -10,7 +10,10 @@ use ffp2p_net::Config;
 
 use super::error::CommandError;
 use crate::{
-    app::{cli::NetworkArgs, view},
+    app::{
+        cli::NetworkArgs,
+        view::{self, layout::StatusLine},
+    },
     backbone::{Backbone, initial_weights, weights_file},
     events::{Event, EventSink, notes::note},
     node::joining::backbone::{
@@ -83,7 +86,8 @@ pub(crate) fn may_download(what: &str) -> bool {
     if !(terminal.is_term() && io::stdin().is_terminal()) {
         return true;
     }
-    let question = format!("This needs a pretrained network, once. Download {what}? [Y/n] ");
+    let question = StatusLine::warning("Needed once", format!("Download {what}? [Y/n]"));
+    let question = format!("{} ", question.render_for_stderr().trim_end());
     let read = terminal.write_str(&question).and_then(|()| io::stdin().read_line(&mut answer));
     read.is_ok_and(|length| length > 0)
         && ["", "y", "yes"].contains(&answer.trim().to_lowercase().as_str())

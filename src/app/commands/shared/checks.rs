@@ -70,7 +70,8 @@ pub(crate) fn check_writable(flag: &str, path: &Path) -> Result<(), CommandError
 
 /// Loads a model that the user named, so a failure is a usage error.
 pub(crate) fn load_model(path: &Path) -> Result<Model, CommandError> {
-    Model::load(path).map_err(|error| CommandError::Usage(error.to_string()))
+    let advice = if path.exists() { "" } else { "; `ffp2p export --out FILE` writes a model" };
+    Model::load(path).map_err(|error| CommandError::Usage(format!("{error}{advice}")))
 }
 
 #[cfg(test)]

@@ -3,7 +3,13 @@
 //! Rule: every message says what to do, and `docs/reference/CLI.md` lists every code.
 
 use crate::{
-    app::dashboard::{DashboardError, home::PageError},
+    app::{
+        dashboard::{DashboardError, home::PageError},
+        view::{
+            self,
+            layout::{self, StatusLine},
+        },
+    },
     backbone::FeaturesError,
     cache::SharingError,
     data::DataError,
@@ -75,6 +81,43 @@ pub enum CommandError {
 }
 
 impl CommandError {
+    /// Prints it on standard error.
+    #[doc(hidden)]
+    pub fn report(&self) {
+        let text = self.to_string();
+        let mut lines = Vec::new();
+        // The run's own view has said where it stopped.
+        let is_shown = self.exit_code() == Self::Interrupted.exit_code() && layout::is_terminal();
+        if !is_shown {
+            lines.push(StatusLine::error(&text));
+            lines.extend(self.hint().map(StatusLine::hint));
+        }
+        if !text.is_empty() {
+            view::report(&text, &lines);
+        }
+    }
+
+    /// The command that helps with this kind of error.
+    #[expect(clippy::wildcard_enum_match_arm, reason = "other messages say all there is to do")]
+    fn hint(&self) -> Option<&'static str> {
+        Some(match self {
+            Self::Data(error) | Self::Spec(SpecArgsError::Data(error))
+                if matches!(error, DataError::Unknown { .. } | DataError::Absent { .. }) =>
+            {
+                "name a folder of photos or a table; `ffp2p example` makes photos"
+            }
+            Self::Spec(_) | Self::Data(_) | Self::Usage(_) => {
+                "add -h to see this command's flags and an example"
+            }
+            Self::NothingYet(_) | Self::Model(ModelError::Missing { .. }) => {
+                "`ffp2p runs` lists the runs; `ffp2p doctor` checks the network"
+            }
+            Self::Node(NodeError::Network(_)) => "`ffp2p doctor` checks the network",
+            Self::Project(_) => "`ffp2p projects` lists the projects",
+            _ => return None,
+        })
+    }
+
     /// 2 for wrong usage or input, 3 for nothing to export yet, 130 when interrupted, 1 otherwise.
     #[must_use]
     pub fn exit_code(&self) -> u8 {

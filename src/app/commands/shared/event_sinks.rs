@@ -9,7 +9,7 @@ use crate::{
         dashboard::{Dashboard, Logged, Site},
         view,
     },
-    events::progress::JobProgress,
+    events::{EventSink, progress::JobProgress},
     store::{
         StateDir,
         kept::{opening::NONE, summary::SummaryWriter},
@@ -17,6 +17,10 @@ use crate::{
 };
 
 impl OutputArgs {
+    pub(crate) fn view(&self) -> Box<dyn EventSink> {
+        view::for_command(self.json, self.verbose)
+    }
+
     /// Whether `--dashboard` asks for a page.
     pub(crate) fn has_page(&self) -> bool {
         self.dashboard.as_ref().is_some_and(|address| address.as_deref() != Some(NONE))
@@ -32,11 +36,12 @@ impl OutputArgs {
 
 /// Chains the sinks. With the default store, the run's folder gets a summary, and a log unless `--log` is given.
 pub(crate) fn event_sinks(
+    view: Box<dyn EventSink>,
     output: &OutputArgs,
     site: Option<Arc<Site>>,
     is_default_store: bool,
 ) -> Result<Box<JobProgress>, CommandError> {
-    let mut sink = view::for_training(output.json, output.verbose);
+    let mut sink = view;
     if let Some(path) = &output.log {
         sink = Box::new(Logged::to_file(sink, path)?);
     } else if let Some(runs) = StateDir::of_user().ok().filter(|_| is_default_store) {

@@ -8,7 +8,7 @@ use crate::{
     app::{cli::OutputArgs, view},
     cache::Cache,
     data::{Remark, SplitRecord},
-    events::{Event, EventSink, NoteKind, notes::forward},
+    events::{Event, EventSink, Note, NoteKind, Topic},
     model::report::classes::{ClassCounts, class_report},
     spec::{Run, Spec},
     text::{megabytes, shown_path},
@@ -36,7 +36,7 @@ pub(crate) struct RunNotes {
     /// These follow `ready`, which scripts expect first.
     first: Vec<Note>,
     last: Vec<Note>,
-    stays: Option<String>,
+    stays: Option<Note>,
     is_done: bool,
     verdict: Option<PendingVerdict>,
     comparison: Option<JoinHandle<String>>,
@@ -46,17 +46,8 @@ pub(crate) struct RunNotes {
     has_unused_data: bool,
 }
 
-struct Note {
-    kind: Option<NoteKind>,
-    message: String,
-}
-
-fn plain(message: String) -> Note {
-    Note { kind: None, message }
-}
-
 fn routine(message: String) -> Note {
-    Note { kind: Some(NoteKind::Routine), message }
+    Note::new(message).with_kind(NoteKind::Routine)
 }
 
 /// A verdict that waits for the end of the run.
@@ -83,22 +74,24 @@ impl RunNotes {
         }
     }
 
-    pub(crate) fn started(&mut self, spec: &Spec, name: Option<&str>) {
+    pub(crate) fn started(&mut self, spec: &Spec, name: Option<&str>, is_locked: bool) {
         let id = spec.run_id().short();
         let called = name.map_or_else(|| id.clone(), |name| format!("{name} ({id})"));
-        self.first.push(Note {
-            kind: Some(NoteKind::Started),
-            message: format!("started run {called} on this machine"),
-        });
+        let unlock = if is_locked { " --secret" } else { "" };
+        let note = Note::new(format!("started run {called} on this machine"))
+            .with_kind(NoteKind::Started)
+            .headline(Topic::Invite, format!("run `ffp2p join{unlock}` on other machines"));
+        self.first.push(note);
     }
 
     pub(crate) fn earlier_run(&mut self, notes: Vec<String>) {
-        self.first.extend(notes.into_iter().map(plain));
+        self.first.extend(notes.into_iter().map(Note::new));
     }
 
     pub(crate) fn invite(&mut self, name: &str) {
-        self.first
-            .push(plain(format!("other machines join this run with `ffp2p join --run {name}`")));
+        let command = format!("`ffp2p join --run {name}`");
+        let note = Note::new(format!("other machines join this run with {command}"));
+        self.first.push(note.headline(Topic::Invite, format!("run {command} on other machines")));
     }
 
     pub(crate) fn machine_limit(&mut self, given: &RunConfig, run: &Run) {
@@ -107,7 +100,7 @@ impl RunNotes {
 
     /// Suggests `--tune` at the end, or compares its result with the quick model.
     pub(crate) fn judge_photos(&mut self, given: &RunConfig, run: &Run, threads: usize) {
-        self.first.extend(baseline_note(run).map(plain));
+        self.first.extend(baseline_note(run));
         self.verdict = Verdict::of(given, run, threads).map(|verdict| PendingVerdict {
             verdict,
             last_epoch: run.spec.epochs,
@@ -119,9 +112,9 @@ impl RunNotes {
     pub(crate) fn explain_score(&mut self, run: &Run) {
         self.unexplained = (!run.data.is_drawn()).then(|| run.spec.clone());
         if run.data.shape().test == 0 {
-            self.last.push(plain(NO_SCORE.to_owned()));
+            self.last.push(Note::new(NO_SCORE));
         } else if run.spec.split_record().is_some_and(SplitRecord::may_leak) {
-            self.last.push(plain(Remark::PossiblySeen.to_string()));
+            self.last.push(Note::new(Remark::PossiblySeen.to_string()));
         }
     }
 
@@ -136,10 +129,10 @@ impl RunNotes {
             return;
         };
         match verdict {
-            Verdict::Offer(offer) => self.last.extend(offer(accuracy).into_iter().map(plain)),
+            Verdict::Offer(offer) => self.last.extend(offer(accuracy).into_iter().map(Note::new)),
             Verdict::Comparison(compare) => {
-                self.last.push(plain(
-                    "the tuned model is complete; comparing it with the quick one".to_owned(),
+                self.last.push(Note::new(
+                    "the tuned model is complete; comparing it with the quick one",
                 ));
                 self.comparison = thread::Builder::new().spawn(move || compare(accuracy)).ok();
             }
@@ -151,7 +144,13 @@ impl RunNotes {
         let advice =
             if is_saved { " safely" } else { ", so first save the model: ffp2p export --out FILE" };
         let next = if helps_all_day { ", and helps with the next run" } else { "" };
-        self.stays = Some(format!("{STAYS}{next}; Ctrl-C ends it{advice}"));
+        let headline = match (is_saved, helps_all_day) {
+            (true, true) => "the model, and waiting for the next run; Ctrl-C is safe now",
+            (true, false) => "the model to other machines; Ctrl-C is safe now",
+            (false, _) => "the model from memory; before Ctrl-C, run `ffp2p export --out FILE`",
+        };
+        let note = Note::new(format!("{STAYS}{next}; Ctrl-C ends it{advice}"));
+        self.stays = Some(note.headline(Topic::Serving, headline));
     }
 
     /// Mentions at the end that the fetched data set remains on disk.
@@ -179,22 +178,20 @@ impl RunNotes {
         };
         let message = format!("the page closes with this command; {advice}");
         self.last.push(if is_kept {
-            plain(message + ", and lets you try the model")
+            Note::new(message + ", and lets you try the model").headline(Topic::Page, advice)
         } else {
             routine(message)
         });
     }
 
     fn emit(&mut self, notes: impl IntoIterator<Item = Note>) {
-        for Note { kind, message } in notes {
-            forward(&mut *self.sink, &Event::Note { message }, kind);
-        }
+        notes.into_iter().for_each(|note| self.sink.take_note(note));
     }
 }
 
 impl EventSink for RunNotes {
-    fn on_note(&mut self, kind: NoteKind, message: &str) {
-        self.sink.on_note(kind, message);
+    fn take_note(&mut self, note: Note) {
+        self.sink.take_note(note);
     }
 
     fn on_event(&mut self, event: &Event) {
@@ -205,7 +202,7 @@ impl EventSink for RunNotes {
             pending.accuracy = Some(*softmax_accuracy);
         } else if matches!(event, Event::Done { .. }) {
             self.begin_verdict();
-            self.last.extend(self.has_unused_data.then(|| plain(UNUSED.to_owned())));
+            self.last.extend(self.has_unused_data.then(|| Note::new(UNUSED)));
         }
         self.has_unused_data &= !matches!(event, Event::Training { .. });
         if let Some((epoch, counts)) = ClassCounts::of_event(event)
@@ -221,7 +218,7 @@ impl EventSink for RunNotes {
                 &counts,
                 (!spec.is_balanced()).then_some(remedy),
             );
-            self.last.splice(..0, report.into_iter().map(plain));
+            self.last.splice(..0, report);
         }
         // A node that stays computes the matrix after it is done.
         let is_end = self.is_done || matches!(event, Event::Done { .. } | Event::Stopped(_));
@@ -240,9 +237,9 @@ impl EventSink for RunNotes {
                 self.comparison
                     .take_if(|thread| thread.is_finished())
                     .and_then(|thread| thread.join().ok())
-                    .map(plain),
+                    .map(Note::new),
             );
-            notes.extend(self.stays.take_if(|_| self.comparison.is_none()).map(plain));
+            notes.extend(self.stays.take_if(|_| self.comparison.is_none()));
         }
         self.emit(notes);
     }
@@ -254,7 +251,7 @@ impl Drop for RunNotes {
         let comparison = self.comparison.take().filter(|_| self.stays.is_none());
         match comparison.and_then(|thread| thread.join().ok()) {
             Some(message) if self.is_json => view::remark(&message),
-            message => self.emit(message.map(plain)),
+            message => self.emit(message.map(Note::new)),
         }
     }
 }

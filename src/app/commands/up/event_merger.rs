@@ -7,7 +7,7 @@ use crate::{
         commands::shared::error::CommandError,
         view::{Log, is_complaint},
     },
-    events::{Event, EventSink, NoteKind, PROGRESS, StepRate, Stopped, notes::forward},
+    events::{Event, EventSink, Note, PROGRESS, StepRate, Stopped},
 };
 
 /// The peer state that `state` cancels.
@@ -113,7 +113,7 @@ impl EventMerger {
     }
 
     #[expect(clippy::wildcard_enum_match_arm, reason = "other events are compared as JSON")]
-    pub(super) fn show(&mut self, mut event: Event, kind: Option<NoteKind>) {
+    pub(super) fn show(&mut self, mut event: Event) {
         clear_own(&mut event);
         if let Event::Takeover { shards, places, terms, .. } = &mut event {
             self.keep_new(shards, places, terms);
@@ -172,7 +172,13 @@ impl EventMerger {
             _ => Some(event.to_json()),
         };
         if key.is_none_or(|key| self.seen.insert(key)) {
-            forward(&mut *self.sink, &event, kind);
+            self.sink.on_event(&event);
+        }
+    }
+
+    pub(super) fn note(&mut self, note: Note) {
+        if self.seen.insert(format!("note {}", note.message)) {
+            self.sink.take_note(note);
         }
     }
 
@@ -292,7 +298,7 @@ mod tests {
             state: state.into(),
         };
         for state in ["joined", "joined", "silent", "silent", "joined", "silent"] {
-            merged.show(event(state), None);
+            merged.show(event(state));
         }
         let expected = ["joined", "silent", "joined", "silent"].map(|state| event(state).to_json());
         assert!(shown.try_iter().eq(expected));

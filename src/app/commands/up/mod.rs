@@ -2,6 +2,7 @@
 
 mod event_merger;
 mod nodes;
+mod open_page;
 
 use std::path::{Path, PathBuf};
 
@@ -18,7 +19,7 @@ use super::shared::{
 };
 use crate::{
     app::cli::UpArgs,
-    events::{Event, EventSink, notes::note},
+    events::{EventSink, notes::note},
     model::Model,
     node::{
         Announcement, Control,
@@ -65,7 +66,9 @@ pub(super) fn run(args: UpArgs) -> Result<(), CommandError> {
     args.output.out.as_deref().map_or(Ok(()), check_ending)?;
     // A wrong spec is reported once, here, not by every node.
     let given = suited_to_out(args.spec.clone().read()?, args.output.out.as_deref());
-    let mut sink = event_sinks(&args.output, args.output.site(true)?, args.store.is_none())?;
+    let site = args.output.site(true)?;
+    let mut sink =
+        event_sinks(args.output.view(), &args.output, site.clone(), args.store.is_none())?;
     sink.expect_nodes();
     let runtime = runtime()?;
     let network = args.network.node_with(secret.as_deref())?;
@@ -114,7 +117,11 @@ pub(super) fn run(args: UpArgs) -> Result<(), CommandError> {
     flags.push(format!("--chosen={}", spec.run_id()));
     flags.extend(is_apart.then(|| "--apart".to_owned()));
     let launch = Launch { args: &args, spec: flags, secret };
-    runtime.block_on(watch(&launch, nodes, &signals, Box::new(notes)))
+    runtime.block_on(watch(&launch, nodes, &signals, Box::new(notes)))?;
+    if let Some(site) = site.filter(|_| !args.output.json) {
+        runtime.block_on(open_page::serve(&site, &signals));
+    }
+    Ok(())
 }
 
 /// The user did not name this file, so a failure is not a usage error.
@@ -141,6 +148,18 @@ fn back_up_other_model(spec: &Spec, sink: &mut dyn EventSink) -> std::io::Result
     Ok(())
 }
 
+fn obey(control: Control, stops: u32, nodes: &mut Nodes) {
+    match control {
+        Control::Pause | Control::Resume => nodes.pause(control == Control::Pause),
+        Control::Stop | Control::Abandon => {
+            nodes.leave();
+            if stops > 1 {
+                nodes.kill();
+            }
+        }
+    }
+}
+
 /// Starts the nodes and shows their events until the last one has ended.
 async fn watch(
     launch: &Launch<'_>,
@@ -157,40 +176,37 @@ async fn watch(
     let mut interrupted = 0;
     let mut failed = None;
     while running > 0 {
-        tokio::select! {
-                    output = nodes.next() => match output {
-                        Some(Output::Event(event, kind)) => merged.show(*event, kind),
-                        Some(Output::Line(line)) => merged.forward_stderr(line),
-                        Some(Output::Ended(number)) => {
-                            running -= 1;
-                            let end = nodes.end(number);
-                            if end.and_then(|end| end.code()) == Some(CommandError::Interrupted.exit_code().into()) {
-         interrupted += 1;
-        } else if let Some(end) = end.filter(|_| stops == 0) {
-                                let message = format!("node {number} of this host ended early ({end})");
-                                merged.show(Event::Note { message }, None);
-                            }
-                            failed = failed.or(end);
-                            if end.and_then(|end| end.code()) == Some(WRONG_INPUT) {
-                                nodes.leave();
-                            }
-                        }
-                        None => {
-                            let text = "the output of a node was not read: its reader panicked";
-                            return Err(CommandError::Failed(text.to_owned()));
-                        }
-                    },
-                    Some(control) = controls.recv() => match control {
-                        Control::Pause | Control::Resume => nodes.pause(control == Control::Pause),
-                        Control::Stop | Control::Abandon => {
-                            stops += 1;
-                            nodes.leave();
-                            if stops > 1 {
-                                nodes.kill();
-                            }
-                        }
-                    },
+        let output = tokio::select! {
+            output = nodes.next() => output,
+            Some(control) = controls.recv() => {
+                stops += u32::from(matches!(control, Control::Stop | Control::Abandon));
+                obey(control, stops, &mut nodes);
+                continue;
+            }
+        };
+        match output {
+            Some(Output::Event(event)) => merged.show(*event),
+            Some(Output::Note(note)) => merged.note(note),
+            Some(Output::Line(line)) => merged.forward_stderr(line),
+            Some(Output::Ended(number)) => {
+                running -= 1;
+                let end = nodes.end(number);
+                let code = end.and_then(|end| end.code());
+                if code == Some(CommandError::Interrupted.exit_code().into()) {
+                    interrupted += 1;
+                } else if let Some(end) = end.filter(|_| stops == 0) {
+                    merged.note(format!("node {number} of this host ended early ({end})").into());
                 }
+                failed = failed.or(end);
+                if code == Some(WRONG_INPUT) {
+                    nodes.leave();
+                }
+            }
+            None => {
+                let text = "the output of a node was not read: its reader panicked";
+                return Err(CommandError::Failed(text.to_owned()));
+            }
+        }
     }
     match (merged.finish()?, stops, failed.and_then(|end| end.code())) {
         (_, _, Some(WRONG_INPUT)) => {

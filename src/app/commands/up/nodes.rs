@@ -18,7 +18,7 @@ use crate::{
         },
         own_program::{self, SECRET_VARIABLE},
     },
-    events::{Event, NoteKind},
+    events::{Event, Note},
     store::kept::opening::NONE,
     system::naming::{host_name, numbered},
 };
@@ -26,7 +26,8 @@ use crate::{
 const QUEUE_CAPACITY: usize = 1024;
 
 pub(super) enum Output {
-    Event(Box<Event>, Option<NoteKind>),
+    Event(Box<Event>),
+    Note(Note),
     /// A line of its standard error.
     Line(String),
     /// The last item of the node with this number.
@@ -50,9 +51,11 @@ impl Nodes {
     pub(super) fn start(launch: &Launch<'_>, count: usize) -> Result<Self, CommandError> {
         let (sender, output) = mpsc::channel(QUEUE_CAPACITY);
         let event = |line: String| {
-            serde_json::from_str(&line)
-                .ok()
-                .map(|event| Output::Event(event, NoteKind::from_line(&line)))
+            let event: Event = serde_json::from_str(&line).ok()?;
+            match matches!(event, Event::Note { .. }) {
+                true => serde_json::from_str(&line).ok().map(Output::Note),
+                false => Some(Output::Event(Box::new(event))),
+            }
         };
         let mut children = Vec::new();
         for number in 0..count {

@@ -2,21 +2,25 @@
 //!
 //! Rule: it escapes what it is given. Pipes never get its output, because scripts read theirs.
 
-mod accuracy;
+mod bar;
 mod runs;
 mod table;
 
-use console::{Color, Term, style};
+use console::{Color, Style, Term};
 use textwrap::{Options, WordSplitter};
 
-use super::output::{escaped, is_terminal, print};
-pub(crate) use accuracy::{accuracy_in_words, percent};
+pub(crate) use super::output::is_terminal;
+use super::output::{escaped, line, print};
+
+pub(super) use bar::{bar, progress_line};
 pub(crate) use runs::{RunRow, run_table};
 pub(crate) use table::Table;
 
 /// Columns of a label, and of the gap after it.
-const LABEL: usize = 10;
+const LABEL: usize = 11;
 const GAP: usize = 2;
+
+pub(super) const MARGIN: usize = LABEL + GAP;
 
 const NO_BREAK_SPACE: &str = "\u{a0}";
 
@@ -29,44 +33,69 @@ pub(super) fn columns() -> usize {
     Term::stdout().size().1.into()
 }
 
+/// Prints a named value. In a pipe, the name is padded to `width`.
+pub(crate) fn field(name: &str, width: usize, text: &str) {
+    if !is_terminal() {
+        return line(&format!("{name:width$}{text}"));
+    }
+    let (first, rest) = name.split_at_checked(1).unwrap_or_default();
+    StatusLine::new(&(first.to_uppercase() + rest), text).print();
+}
+
 /// A label at the left margin, and text that wraps beside it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct StatusLine {
-    label: &'static str,
+    label: String,
     colour: Color,
     text: String,
 }
 
 impl StatusLine {
-    pub(crate) fn new(label: &'static str, text: impl Into<String>) -> Self {
-        Self { label, colour: Color::Green, text: text.into() }
+    pub(crate) fn new(label: &str, text: impl Into<String>) -> Self {
+        Self { label: label.to_owned(), colour: Color::Green, text: text.into() }
     }
 
     pub(crate) fn note(text: impl Into<String>) -> Self {
         Self { colour: Color::Cyan, ..Self::new("Note", text) }
     }
 
-    pub(crate) fn warning(label: &'static str, text: impl Into<String>) -> Self {
+    pub(crate) fn warning(label: &str, text: impl Into<String>) -> Self {
         Self { colour: Color::Yellow, ..Self::new(label, text) }
+    }
+
+    pub(crate) fn error(text: impl Into<String>) -> Self {
+        Self { colour: Color::Red, ..Self::new("Error", text) }
+    }
+
+    pub(crate) fn hint(text: impl Into<String>) -> Self {
+        Self { colour: Color::Cyan, ..Self::new("Hint", text) }
     }
 
     pub(crate) fn print(&self) {
         print(&self.render(columns()));
     }
 
-    /// Paths, addresses and `commands` stay whole, so that they can be copied.
     pub(super) fn render(&self, columns: usize) -> String {
+        self.render_with(Style::new(), columns)
+    }
+
+    pub(crate) fn render_for_stderr(&self) -> String {
+        self.render_with(Style::new().for_stderr(), Term::stderr().size().1.into())
+    }
+
+    /// Paths, addresses and `commands` stay whole, so that they can be copied.
+    fn render_with(&self, style: Style, columns: usize) -> String {
         let text = escaped(&self.text);
         let glue = |(index, part): (usize, &str)| {
             if index % 2 == 1 { part.replace(' ', NO_BREAK_SPACE) } else { part.to_owned() }
         };
         let glued = Vec::from_iter(text.split('`').enumerate().map(glue)).join("`");
-        let options = Options::new(columns.saturating_sub(LABEL + GAP))
+        let options = Options::new(columns.saturating_sub(MARGIN))
             .break_words(false)
             .word_splitter(WordSplitter::NoHyphenation);
-        let indent = format!("\n{:1$}", "", LABEL + GAP);
+        let indent = format!("\n{:MARGIN$}", "");
         let text = textwrap::wrap(&glued, options).join(&indent).replace(NO_BREAK_SPACE, " ");
-        format!("{:>LABEL$}{:GAP$}{text}\n", style(self.label).fg(self.colour).bold(), "")
+        format!("{:>LABEL$}{:GAP$}{text}\n", style.fg(self.colour).bold().apply_to(&self.label), "")
     }
 }
 
@@ -81,10 +110,10 @@ mod tests {
             "now \x1b run `ffp2p join --wait` in /a/long-path/that-does-not/fit",
         );
         let expected = [
-            "      Next  now \\u001b run",
-            "            `ffp2p join --wait` in",
-            "            /a/long-path/that-does-not/fit",
+            "       Next  now \\u001b run",
+            "             `ffp2p join --wait` in",
+            "             /a/long-path/that-does-not/fit",
         ];
-        assert_eq!(Vec::from_iter(console::strip_ansi_codes(&line.render(36)).lines()), expected);
+        assert_eq!(Vec::from_iter(console::strip_ansi_codes(&line.render(37)).lines()), expected);
     }
 }

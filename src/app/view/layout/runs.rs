@@ -2,8 +2,9 @@
 
 use ffp2p_proto::Hash;
 
-use super::{accuracy::percent, table::Table};
+use super::table::Table;
 use crate::{
+    model::report::accuracy::percent,
     node::joining::discovery::FoundRun,
     store::{
         KeptRun,
@@ -33,10 +34,9 @@ impl RunRow {
             id: run.run_id(),
             name: run.name(),
             state: if run.is_complete() { "complete" } else { "training" },
-            percent_done: run
-                .about
-                .as_ref()
-                .map_or(0, |about| u64::from(about.progress.permille) / 10),
+            percent_done: run.about.as_ref().map_or(0, |about| {
+                run.prepared.job_percent(u64::from(about.progress.permille) / 10)
+            }),
             accuracy: run.summary.facts(None).accuracy,
             machines: run.workers().into(),
             age_seconds: Some(run.ages.oldest.as_secs()),

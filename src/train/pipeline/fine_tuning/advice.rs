@@ -4,9 +4,9 @@ use super::cost::{feature_seconds, tuning_seconds};
 use crate::{
     backbone::{Fallback, MIN_SIGLIP_SIDE, default_weights},
     data::{BackboneId, MAX_PHOTO_SIDE, PHOTO_SIDE},
-    events::Event,
+    events::{Event, Note, Topic},
     ff::{Encoder, Family, Pretrained},
-    model::baseline_answers,
+    model::{baseline_answers, report::accuracy::short_accuracy},
     spec::{Features, MANY_PHOTOS, Placement, Run, SIGLIP, Spec},
     text::duration,
     train::{
@@ -18,7 +18,7 @@ use crate::{
     },
 };
 
-/// The part of the largest possible speed-up that four machines have reached (docs/reference/PERFORMANCE.md, "Tuning").
+/// The part of the largest possible speed-up that four machines have reached (docs/reference/PERFORMANCE.md).
 const EFFICIENCY: f64 = 0.75;
 
 /// A quick model with this accuracy leaves no room.
@@ -43,7 +43,7 @@ fn times(seconds: f64, speedup: f64) -> String {
 }
 
 /// Says how good the quick model of a tuning is.
-pub(crate) fn baseline_note(Run { spec, data, .. }: &Run) -> Option<String> {
+pub(crate) fn baseline_note(Run { spec, data, .. }: &Run) -> Option<Note> {
     let answers = baseline_answers(spec)?;
     let correct = answers
         .iter()
@@ -53,47 +53,51 @@ pub(crate) fn baseline_note(Run { spec, data, .. }: &Run) -> Option<String> {
     let percent = 100.0 * correct as f64 / answers.len().max(1) as f64;
     let score = (!answers.is_empty()).then(|| format!(", with {percent:.1} % on the test photos"));
     let score = score.unwrap_or_default();
-    Some(format!(
+    let message = format!(
         "the quick model is ready{score}; `ffp2p export --now` gives it while the tuning lasts"
-    ))
+    );
+    let state = match answers.len() {
+        0 => "ready".to_owned(),
+        photos => short_accuracy(percent / 100.0, photos as u32),
+    };
+    Some(
+        Note::new(message)
+            .headline(Topic::QuickModel, format!("{state}; `ffp2p export --now` has it")),
+    )
 }
 
 /// Says who can get the photos; `None` unless a node serves any.
-pub(crate) fn exposure_note(spec: &Spec, network: &ffp2p_net::Config) -> Option<String> {
+pub(crate) fn exposure_note(spec: &Spec, network: &ffp2p_net::Config) -> Option<Note> {
     let is_served = spec.form.is_fine_tuning() && spec.placement != Placement::Federated;
-    is_served.then(|| {
-        format!(
-            "the photos leave this machine, downscaled to {0} x {0}: {1}",
-            spec.form.height,
-            who_gets_photos(network)
-        )
-    })
+    let side = spec.form.height;
+    is_served.then(|| leaving_note("photos", &format!(", downscaled to {side} x {side}"), network))
 }
 
 /// The same before other machines help with the features, whose resolution is known only after the reading.
-pub(crate) fn sharing_note(config: &RunConfig, network: &ffp2p_net::Config) -> String {
+pub(crate) fn sharing_note(config: &RunConfig, network: &ffp2p_net::Config) -> Note {
     if config.has_table() {
-        return format!(
-            "the texts leave this machine as token ids, which reveal them: {}",
-            who_gets_photos(network)
-        );
+        return leaving_note("texts", " as token ids, which reveal them", network);
     }
     let may_be_large = matches!(config.settings.features, Some(Features::File(_)));
     let usual = if may_be_large { MAX_PHOTO_SIDE } else { PHOTO_SIDE };
     let side = usual.max(config.settings.resolution.max(config.reading.image_size).unwrap_or(0));
-    format!(
-        "the photos leave this machine, downscaled to at most {side} x {side}: {}",
-        who_gets_photos(network)
-    )
+    leaving_note("photos", &format!(", downscaled to at most {side} x {side}"), network)
 }
 
-fn who_gets_photos(network: &ffp2p_net::Config) -> &'static str {
-    match network.secret.is_some() || network.allowed.is_some() {
-        true => "the machines that this locked run admits get them",
-        false => {
-            "any machine of this network can get them. To lock the run, stop it and add --secret"
-        }
+fn leaving_note(samples: &str, form: &str, network: &ffp2p_net::Config) -> Note {
+    let leave = format!("the {samples} leave this machine{form}");
+    if network.secret.is_some() || network.allowed.is_some() {
+        return Note::new(format!("{leave}: the machines that this locked run admits get them"))
+            .headline(
+                Topic::Sharing,
+                format!("only with the machines of this locked run, {samples} included"),
+            );
     }
+    let who = "any machine of this network can get them. To lock the run, stop it and add --secret";
+    Note::new(format!("{leave}: {who}")).headline(
+        Topic::Sharing,
+        format!("with anybody on this network, {samples} included (lock: --secret)"),
+    )
 }
 
 /// Suggests tuning after a quick model with this accuracy, if that leaves room and there are enough photos.

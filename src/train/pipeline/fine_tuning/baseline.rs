@@ -6,7 +6,7 @@ use crate::{
     backbone::{FeaturesError, blob_of},
     cache::models::keep_model,
     data::{BYTE_CLASSES, BackboneId, Baseline, Data, Fold, counted, folds, label::class_sizes},
-    events::{Stage, notes::note},
+    events::{Note, Stage, Topic, notes::note},
     ff::Inline,
     model::{Fit, Model, QuickTrial, leaves_choice_open},
     spec::{Run, Spec},
@@ -94,10 +94,12 @@ impl Pipeline<'_> {
         let Some(backbone) = quick.data.backbone().cloned() else { return Ok(tuning) };
         record_seen(quick);
         if leaves_choice_open(held_out.len()) {
+            let photos = counted(held_out.len(), "validation photo");
             let message = format!(
-                "{} cannot tell whether tuning helps; both models are kept, so that you can compare them on more photos",
-                counted(held_out.len(), "validation photo")
+                "{photos} cannot tell whether tuning helps; both models are kept, so that you can compare them on more photos"
             );
+            let headline = "too few photos to pick a model; try both: `ffp2p export --which`";
+            let message = Note::new(message).headline(Topic::Warning, headline);
             self.reader.progress.with_sink(|sink| note(sink, message));
         }
         let id = BackboneId::of(file);

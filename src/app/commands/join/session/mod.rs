@@ -26,6 +26,7 @@ use crate::{
             signals::Signals,
         },
         dashboard::Site,
+        view,
     },
     events::{
         EventSink, NoteKind,
@@ -292,8 +293,14 @@ impl Session {
 
     fn sink(&self) -> Result<Box<dyn EventSink>, CommandError> {
         let JoinArgs { node, leave_on_eof, .. } = &self.args;
-        let sink =
-            event_sinks(&node.output, self.site.clone(), node.store.is_none() && !leave_on_eof)?;
+        let view =
+            if *leave_on_eof && node.output.json { view::for_parent() } else { node.output.view() };
+        let sink = event_sinks(
+            view,
+            &node.output,
+            self.site.clone(),
+            node.store.is_none() && !leave_on_eof,
+        )?;
         sink.expect_nodes();
         sink.expect_within(node.time.limit);
         let is_for_page = *leave_on_eof && self.args.chosen.is_none();
@@ -329,7 +336,9 @@ impl Session {
         let was_warned = selected.is_new && shares_features(&self.args, &self.given);
         let exposure = exposure_note(spec, &self.network)
             .filter(|_| is_owner && !was_warned && !self.args.leave_on_eof);
-        exposure.into_iter().for_each(|message| sink.on_note(NoteKind::Exposure, &message));
+        exposure
+            .into_iter()
+            .for_each(|exposure| note(sink, exposure.with_kind(NoteKind::Exposure)));
         Ok(())
     }
 

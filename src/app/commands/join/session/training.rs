@@ -217,7 +217,7 @@ impl Session {
             let data = self.given.data.clone().or_else(|| recorded_data_path(spec));
             notes.judge_photos(&RunConfig { data, ..self.given.clone() }, run, self.threads);
             if selected.is_new && self.moves == 0 {
-                notes.started(spec, selected.name.as_deref());
+                notes.started(spec, selected.name.as_deref(), self.network.secret.is_some());
                 notes.machine_limit(&self.given, run);
             }
         }

@@ -22,7 +22,11 @@ use tokio::sync::mpsc;
 
 use self::{pause_file::PauseFile, system::Sources};
 use super::error::CommandError;
-use crate::{node::Control, system::activity::set_paused};
+use crate::{
+    app::view::{self, layout::StatusLine},
+    node::Control,
+    system::activity::set_paused,
+};
 pub(crate) use node_locks::is_node_lock;
 pub(crate) use pause_file::ask_nodes;
 pub(crate) use system::survive_pauses;
@@ -212,7 +216,7 @@ impl Signals {
 impl Drop for Signals {
     fn drop(&mut self) {
         if self.thread.is_finished() {
-            crate::app::view::complain("the thread that waits for signals has failed");
+            view::complain("the thread that waits for signals has failed");
         }
     }
 }
@@ -220,7 +224,7 @@ impl Drop for Signals {
 /// Ends the process as Ctrl-C does when there is nothing to save.
 pub(crate) fn exit() -> ! {
     let interrupted = CommandError::Interrupted;
-    crate::app::view::complain(&interrupted.to_string());
+    view::report(&interrupted.to_string(), &[StatusLine::warning("Stopped", "on request")]);
     std::process::exit(interrupted.exit_code().into())
 }
 

@@ -1,15 +1,17 @@
 //! The content of the board: progress, speed, time left, accuracy and machines.
 
+mod compact;
+
 use super::{
-    brief::task_of,
+    layout::bar,
     machines::Machines,
-    output::escaped,
     speed::{Estimate, SpeedEstimator},
 };
 use crate::{
     events::{Event, Stage, StageProgress, speed},
     text::{duration, thousands},
 };
+pub(super) use compact::Compact;
 
 /// A job without a report for so many seconds is over.
 const JOB_TIMEOUT: f64 = 3.0;
@@ -31,32 +33,20 @@ pub(super) struct Board {
     score: Option<(u64, f64)>,
     /// The latest loss of the top shard.
     loss: Option<f64>,
-    /// Whether it leaves out details, and shows the tasks before a run, which then get no lines of their own.
-    is_brief: bool,
-    task: Option<String>,
     /// The latest report on the whole job, and its time.
     job: Option<(StageProgress, f64)>,
 }
 
 impl Board {
-    pub(super) fn brief() -> Self {
-        Self { is_brief: true, ..Self::default() }
-    }
-
-    pub(super) fn end_task(&mut self) {
-        self.task = None;
+    pub(super) fn end_job(&mut self) {
         self.job = None;
-    }
-
-    pub(super) fn show_task(&mut self, task: String) {
-        self.task = Some(task);
     }
 
     /// Applies an event at `now` seconds.
     #[expect(clippy::wildcard_enum_match_arm, reason = "a view ignores other events")]
     pub(super) fn apply(&mut self, event: &Event, now: f64) {
         self.machines.apply(event);
-        self.task = task_of(event).filter(|_| self.is_brief && self.shards == 0);
+
         match event {
             Event::Stage(progress) => self.job = progress.fraction.map(|_| (*progress, now)),
             Event::Ready { peer, shards, steps, .. } if self.shards == 0 => {
@@ -98,18 +88,16 @@ impl Board {
     }
 
     /// Of the whole job if that is known, and otherwise of the run.
-    pub(super) fn percent(&self, now: f64) -> u64 {
+    fn percent(&self, now: f64) -> u64 {
         let of_job = self.job(now).and_then(|job| job.fraction);
         of_job.map_or_else(|| self.speed.percent(self.steps), |share| (100.0 * share) as u64)
     }
 
     /// `None` if the run has stalled or is paused, which its own summary explains.
     fn job_summary(&self, now: f64) -> Option<String> {
-        let StageProgress { stage, done, of, seconds_left, .. } = self.job(now)?;
-        let mut text = format!("{} % done, {stage}", self.percent(now));
-        if of > 1 && matches!(stage, Stage::Resize | Stage::Features | Stage::Evaluate) {
-            text += &format!(" ({} of {})", thousands(done), thousands(of));
-        }
+        let job = self.job(now)?;
+        let seconds_left = job.seconds_left;
+        let mut text = format!("{} % done, {}", self.percent(now), stage_in_words(job));
         text.extend(seconds_left.map(|left| format!(", about {} left", duration(left))));
         text.extend((self.peers > 1).then(|| format!(", {} peers", self.peers)));
         (self.shards == 0 || seconds_left.is_some() && !self.is_paused).then_some(text)
@@ -142,14 +130,18 @@ impl Board {
         (self.shards > 0).then(|| parts.join(", "))
     }
 
-    /// At most `rows` lines, the most important first; none after the run.
-    pub(super) fn lines(&self, now: f64, columns: usize, rows: usize) -> Vec<String> {
-        let Some(mut summary) = self.summary(now).filter(|_| !self.is_done) else {
-            return Vec::from_iter(self.task.as_deref().map(|task| escaped(task).into_owned()));
-        };
-        if let Some((_, share)) = self.score.filter(|_| self.is_brief) {
-            summary += &format!(", {:.1} % right so far", 100.0 * share);
+    /// A bar above the lines.
+    pub(super) fn render(&self, now: f64, columns: usize, rows: usize) -> Vec<String> {
+        let mut lines = self.lines(now, columns, rows.saturating_sub(1));
+        if !lines.is_empty() {
+            lines.insert(0, bar(self.percent(now), columns));
         }
+        lines
+    }
+
+    /// At most `rows` lines, the most important first; none after the run.
+    fn lines(&self, now: f64, columns: usize, rows: usize) -> Vec<String> {
+        let Some(summary) = self.summary(now).filter(|_| !self.is_done) else { return Vec::new() };
         let mut lines: Vec<String> = Vec::new();
         for part in summary.split_inclusive(", ") {
             match lines.last_mut() {
@@ -160,16 +152,26 @@ impl Board {
         let accuracy = |(epoch, share): (u64, f64)| {
             format!("accuracy {:.2} % after epoch {epoch}", 100.0 * share)
         };
-        lines.extend(self.score.filter(|_| !self.is_brief).map(accuracy));
+        lines.extend(self.score.map(accuracy));
         lines.extend(self.machines.lines(columns));
-        let loss = self.loss.filter(|_| !self.is_brief);
-        lines.extend(loss.map(|loss| format!("loss {loss:.3} in the last layer")));
-        if lines.len() > rows && rows > 2 {
-            lines[rows - 1] = format!("({} more lines)", lines.len() + 1 - rows);
-        }
-        lines.truncate(rows);
-        lines
+        lines.extend(self.loss.map(|loss| format!("loss {loss:.3} in the last layer")));
+        cut_to(rows, lines)
     }
+}
+
+fn stage_in_words(StageProgress { stage, done, of, .. }: StageProgress) -> String {
+    if of > 1 && matches!(stage, Stage::Resize | Stage::Features | Stage::Evaluate) {
+        return format!("{stage} ({} of {})", thousands(done), thousands(of));
+    }
+    stage.to_string()
+}
+
+fn cut_to(rows: usize, mut lines: Vec<String>) -> Vec<String> {
+    if lines.len() > rows && rows > 2 {
+        lines[rows - 1] = format!("({} more lines)", lines.len() + 1 - rows);
+    }
+    lines.truncate(rows);
+    lines
 }
 
 #[cfg(test)]

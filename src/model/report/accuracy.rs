@@ -24,6 +24,12 @@ pub(crate) fn accuracy_in_words(share: f64, samples: u32) -> String {
     )
 }
 
+/// The same without the number of samples.
+pub(crate) fn short_accuracy(share: f64, samples: u32) -> String {
+    let [low, high] = wilson_interval(share, samples.into()).map(|share| 100.0 * share);
+    format!("{} right (likely {low:.1} to {high:.1})", percent(Some(share)))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

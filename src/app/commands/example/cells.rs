@@ -1,0 +1,82 @@
+//! Drawings of a blood smear. The class is the number of lobes in the nucleus of its white cell.
+
+use std::f32::consts::TAU;
+
+use crate::ff::Stream;
+
+pub(super) const SIDE: usize = 80;
+pub(super) const CLASSES: [(&str, usize); 4] =
+    [("round", 1), ("two-lobed", 2), ("three-lobed", 3), ("four-lobed", 4)];
+
+type Colour = [f32; 3];
+const PLASMA: Colour = [232.0, 222.0, 214.0];
+const RED_CELL: Colour = [208.0, 140.0, 140.0];
+const WHITE_CELL: Colour = [196.0, 176.0, 218.0];
+const NUCLEUS: Colour = [104.0, 66.0, 160.0];
+
+const RED_CELLS: usize = 12;
+const PLATELETS: usize = 3;
+/// The standard deviations of a disc's colour and of a pixel's.
+const STAIN: f32 = 10.0;
+const NOISE: f32 = 6.0;
+
+/// Lengths are shares of the side.
+struct Disc {
+    centre: [f32; 2],
+    radius: f32,
+    colour: Colour,
+}
+
+impl Disc {
+    fn new(centre: [f32; 2], radius: f32, colour: Colour, random: &mut Stream) -> Self {
+        let stain = STAIN * random.normal();
+        Self {
+            centre,
+            radius: radius * (0.8 + 0.4 * random.unit()),
+            colour: colour.map(|value| value + stain),
+        }
+    }
+
+    fn paint(&self, pixels: &mut [Colour]) {
+        let [x, y] = self.centre.map(|share| share * SIDE as f32);
+        for (at, pixel) in pixels.iter_mut().enumerate() {
+            let distance = libm::hypotf((at % SIDE) as f32 - x, (at / SIDE) as f32 - y);
+            let depth = self.radius * SIDE as f32 - distance;
+            if depth > 0.0 {
+                let cover = (depth / 2.0).min(1.0);
+                *pixel = [0, 1, 2].map(|channel| {
+                    pixel[channel] + cover * (self.colour[channel] - pixel[channel])
+                });
+            }
+        }
+    }
+}
+
+fn smear(lobes: usize, random: &mut Stream) -> Vec<Disc> {
+    let mut discs = Vec::new();
+    for (count, radius, colour) in [(RED_CELLS, 0.12, RED_CELL), (PLATELETS, 0.05, NUCLEUS)] {
+        for _ in 0..count {
+            discs.push(Disc::new([random.unit(), random.unit()], radius, colour, random));
+        }
+    }
+    let [x, y] = [random.unit(), random.unit()].map(|share| 0.25 + 0.5 * share);
+    discs.push(Disc::new([x, y], 0.25, WHITE_CELL, random));
+    let turn = random.unit();
+    // All nuclei have about the same area.
+    let radius = 0.02 + 0.11 / (lobes as f32).sqrt();
+    for lobe in 0..lobes {
+        let (sin, cos) =
+            libm::sincosf(TAU * (turn + (lobe as f32 + 0.4 * random.unit()) / lobes as f32));
+        let reach = 0.05 + 0.06 * random.unit();
+        discs.push(Disc::new([x + reach * cos, y + reach * sin], radius, NUCLEUS, random));
+    }
+    discs
+}
+
+/// The red, green and blue planes of one picture.
+pub(super) fn draw(lobes: usize, random: &mut Stream) -> Vec<u8> {
+    let mut pixels = vec![PLASMA; SIDE * SIDE];
+    smear(lobes, random).iter().for_each(|disc| disc.paint(&mut pixels));
+    let planes = (0..3).flat_map(|channel| pixels.iter().map(move |pixel| pixel[channel]));
+    planes.map(|value| (value + NOISE * random.normal()) as u8).collect()
+}

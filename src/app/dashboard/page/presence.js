@@ -1,0 +1,15 @@
+// Tells the program that this tab is open, so that `ffp2p up` goes on serving it.
+
+const INTERVAL = 20_000; // milliseconds
+
+const [tab] = crypto.getRandomValues(new Uint32Array(1));
+
+/** @param {'PUT' | 'DELETE'} method */
+function report(method) {
+  // It fails once the program has ended.
+  fetch(`tabs/${tab}${location.search}`, { method, keepalive: true }).catch(() => clearInterval(timer));
+}
+
+const timer = setInterval(() => report('PUT'), INTERVAL);
+addEventListener('pageshow', () => report('PUT'));
+addEventListener('pagehide', () => report('DELETE'));

@@ -1,0 +1,123 @@
+//! What commands leave in a terminal of 80 columns. `INSTA_UPDATE=always` rewrites the snapshots.
+
+#![cfg(target_os = "linux")]
+
+use std::{
+    io::{Read, Write},
+    net::TcpStream,
+};
+
+use super::features::write_many_photos;
+use crate::{nodes::adapters::weights_and_photos, support::screen::Screen};
+
+const DIGITS: &str = "--data digits:2000+200 --layers 784,64 --objective softmax --epochs 4";
+const LOCAL: &str = "--no-mdns --listen 127.0.0.1:0";
+
+/// What depends on the machine's speed.
+const VARYING: [(&str, &str); 6] = [
+    (r"\d+ (s|min)\b( \d+ s\b)?", "[time]"),
+    (r" {2,}(\[time\]|AGE)", "  $1"),
+    (r"trained \d+ %", "trained [share]"),
+    (r"(?m)^(pc\d +\w+) .*", "$1  [speed, link, share]"),
+    (r"GFLOP/S +LINK", "GFLOP/S  LINK"),
+    (r"(?m)^ +Note  pc\d is idle.*\n?", ""),
+];
+
+fn compare(name: &str, screen: &str) {
+    insta::with_settings!({ filters => VARYING.to_vec(), prepend_module_to_snapshot => false, omit_expression => true }, {
+        insta::assert_snapshot!(name, format!("[{name}]\n{screen}"));
+    });
+}
+
+#[test]
+fn one_machine_trains_lists_and_evaluates() {
+    let folder = tempfile::tempdir().unwrap();
+    let screen = |args: &str| Screen::start(folder.path(), "pc1", args).end(0);
+    compare("train", &screen(&format!("train {DIGITS} --out digits.safetensors")));
+    compare("eval", &screen("eval digits.safetensors --data digits:2000+200"));
+    compare("runs", &screen("runs --kept"));
+    compare("export", &screen(&format!("export {LOCAL} --out copy.safetensors")));
+    assert!(screen("runs --kept -v").contains("784,64"));
+    assert!(screen(&format!("train {DIGITS} --store none -v")).contains("epoch 4: "));
+}
+
+#[test]
+fn errors_have_a_hint() {
+    let folder = tempfile::tempdir().unwrap();
+    for (name, args) in [
+        ("unknown-data", "train --data cells"),
+        ("wrong-flag", "train --epochs 0"),
+        ("missing-model", "predict cells.safetensors photo.jpg"),
+    ] {
+        compare(name, &Screen::start(folder.path(), "pc1", args).end(2));
+    }
+}
+
+#[test]
+fn the_example_is_a_data_set_and_overwrites_nothing() {
+    let folder = tempfile::tempdir().unwrap();
+    let start = |args| Screen::start(folder.path(), "pc1", args);
+    compare("example", &start("example").end(0));
+    assert!(start("example").end(2).contains("not empty"));
+    let screen = start("train --data cells --image-size 8 --layers 192,16 --epochs 1").end(0);
+    assert!(screen.contains("600 training and 200 test images, 4 classes"), "{screen}");
+}
+
+#[test]
+#[ignore = "long: run by .ci/run"]
+fn two_machines_tune_and_a_third_exports() {
+    let folder = weights_and_photos();
+    write_many_photos(folder.path(), 600);
+    let start = |machine: &str, args: &str| {
+        Screen::start(folder.path(), machine, &format!("{args} {LOCAL} "))
+    };
+    let mut helper = start("pc2", "join --node-name pc2 --wait --threads 1");
+    helper.wait_for("waiting");
+    let mut owner = start(
+        "pc1",
+        "join --node-name pc1 --data pets --tune --features net.safetensors --image-size 42 --epochs 3 --threads 1",
+    );
+    helper.wait_for("Joining");
+    let export = start("pc3", "export --wait --out pets.safetensors");
+
+    owner.wait_for("safe now");
+    let screen = owner.wait_for("Shared with  pc2");
+    assert!(screen.lines().count() <= 9, "{screen}");
+    compare("join-owner", &screen);
+    compare("join-helper", &helper.wait_for("safe now"));
+    // The model may arrive before its last score.
+    let screen = export.end(0);
+    let lines = screen.lines().filter(|line| !line.contains("Accuracy"));
+    compare("export-wait", &Vec::from_iter(lines).join("\n"));
+    compare("status", &start("pc3", "status").end(0));
+}
+
+#[test]
+fn up_serves_while_its_page_is_open() {
+    for is_closed in [true, false] {
+        let folder = tempfile::tempdir().unwrap();
+        let mut up = Screen::start(
+            folder.path(),
+            "pc1",
+            &format!("up -n 2 {DIGITS} --no-mdns --dashboard 127.0.0.1:0"),
+        );
+        let screen = up.wait_for("/\n");
+        let address = screen.split('/').nth(2).unwrap();
+        let request = |line: &str| {
+            let mut stream = TcpStream::connect(address).unwrap();
+            write!(stream, "{line} HTTP/1.0\r\nHost: {address}\r\n\r\n").unwrap();
+            let mut answer = String::new();
+            stream.read_to_string(&mut answer).unwrap();
+            answer
+        };
+        request("PUT /tabs/7");
+        up.wait_for("Serving");
+        assert!(request("GET /model.json").contains("drawings"));
+        if is_closed {
+            request("DELETE /tabs/7");
+        } else {
+            up.press_ctrl_c();
+        }
+        up.end(0);
+    }
+}
