@@ -1,6 +1,8 @@
 # shellcheck shell=bash
 # The systems that ffp2p is released for, and their compilers on Linux on x86-64. Other scripts source this file.
-# On Debian and Ubuntu they need: apt install musl-tools gcc-aarch64-linux-gnu libc6-dev-arm64-cross gcc-mingw-w64-x86-64
+
+# What they need on Debian and Ubuntu.
+apt_packages=(musl-tools gcc-aarch64-linux-gnu libc6-dev-arm64-cross gcc-mingw-w64-x86-64 python3-venv zip)
 
 targets=(x86_64-unknown-linux-musl aarch64-unknown-linux-musl x86_64-pc-windows-gnu)
 
