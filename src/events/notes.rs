@@ -88,6 +88,7 @@ fn topic_of(remark: &Remark) -> Option<Topic> {
     let is_routine = matches!(
         remark,
         Remark::Turned(_)
+            | Remark::Related(_)
             | Remark::Oblong
             | Remark::Narrow
             | Remark::SomeNarrow
@@ -101,7 +102,10 @@ pub(crate) fn report_data(sink: &mut dyn EventSink, data: &Data) {
     let Some(message) = data.found() else { return };
     let mut found = Note::new(message).headline(Topic::Data, data_in_short(data));
     for remark in data.remarks() {
-        if let Some(topic) = topic_of(remark) {
+        if let Remark::Blank { count, example } = remark {
+            let images = counted(*count, "blank image");
+            found = found.headline(Topic::Remark, format!("{images}, such as {example}"));
+        } else if let Some(topic) = topic_of(remark) {
             found = found.headline(topic, remark.to_string());
         }
     }

@@ -228,7 +228,9 @@ impl Status<'_> {
         let mut machines =
             Table::new(["MACHINE", "STATE", "GFLOP/S", "LINK", "TRAINED"], "GFLOP/S");
         let mut notes = Vec::new();
-        for peer in self.workers() {
+        let mut workers = Vec::from_iter(self.workers());
+        workers.sort_by_cached_key(|peer| self.observer.name(peer.id));
+        for peer in workers {
             let PeerStatus { name, link_mbit, idle, share, .. } = self.peer(peer);
             notes.extend(idle.map(|why| format!("{name} is idle: {why}")));
             let link = link_mbit.map_or_else(|| "-".to_owned(), |mbit| format!("{mbit:.1} Mbit/s"));

@@ -25,11 +25,15 @@ fn write(mut to: impl Write, plain: &str, lines: &[StatusLine]) {
 
 /// Prints an error or a warning on standard error.
 pub fn complain(text: &str) {
-    report(text, &[StatusLine::warning("Warning", text)]);
+    write(std::io::stderr(), text, &[StatusLine::warning("Warning", text)]);
 }
 
 /// Says why the command ends.
 pub(crate) fn report(plain: &str, lines: &[StatusLine]) {
+    // A terminal may have echoed ^C there.
+    if is_capable(&Term::stderr()) {
+        let _ = Term::stderr().clear_line();
+    }
     write(std::io::stderr(), plain, lines);
 }
 

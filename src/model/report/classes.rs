@@ -16,6 +16,9 @@ const NEAR: f64 = 0.1;
 /// A terminal names the balanced accuracy if the plain one exceeds it by this much.
 const FLATTERING: f64 = 0.03;
 
+/// With fewer test samples, the score of a class is mostly chance, and a terminal leaves it out.
+const MIN_TELLING: u64 = 5;
+
 /// A missed class is rare if the largest has this many times its samples.
 const RARE: u64 = 2;
 
@@ -108,7 +111,8 @@ pub(crate) fn class_report(
             100.0 * baseline,
             100.0 * mean_recall
         );
-        let flatters = accuracy < baseline + NEAR || accuracy > mean_recall + FLATTERING;
+        let flatters = accuracy < baseline + NEAR
+            || accuracy > mean_recall + FLATTERING && total >= MIN_TELLING * classes.len() as u64;
         let headline = format!(
             "balanced accuracy {:.1} %; a constant answer scores {:.1} %",
             100.0 * mean_recall,
@@ -131,7 +135,9 @@ pub(crate) fn class_report(
         let advice = remedy.filter(|_| helps).map_or_else(String::new, |flag| {
             format!("; {flag} finds more of them, and raises more false alarms")
         });
-        notes.push(format!("mostly missed: {}{more}{advice}", named.join(", ")).into());
+        let message = format!("mostly missed: {}{more}{advice}", named.join(", "));
+        let is_telling = missed.iter().any(|class| class.size >= MIN_TELLING);
+        notes.push(if is_telling { Note::new(message) } else { Note::detail(message) });
     }
     if !untested.is_empty() {
         notes.push(format!(

@@ -18,7 +18,7 @@ use crate::{
     },
     cache::models::keep_model,
     data::BackboneId,
-    events::{Event, EventSink, Note, Stage, notes::note, progress::Progress},
+    events::{Event, EventSink, Note, Stage, Topic, notes::note, progress::Progress},
     node::{
         JoinError,
         description::{aim, run_info},
@@ -194,12 +194,11 @@ pub(crate) fn prepare_with_best_weights(
 fn get_if_possible(id: &BackboneId, supply: Supply<'_>, sink: &mut dyn EventSink) {
     if let Err(why) = get(id, supply.for_optional(), sink) {
         let pair = Features::for_photos();
-        note(
-            sink,
-            format!(
-                "the more accurate {SIGLIP} is not on this machine, and {why}; --features {pair} skips it"
-            ),
+        let message = format!(
+            "the more accurate {SIGLIP} is not on this machine, and {why}; --features {pair} skips it"
         );
+        let headline = "the more accurate SigLIP is not available (-v says why)";
+        note(sink, Note::new(message).headline(Topic::Remark, headline));
     }
 }
 

@@ -60,10 +60,11 @@ pub(crate) fn report_recipe(
     }
     let Cues { handedness, brightness, position } = data.cues();
     if network.flip && !handedness && config.settings.flip.is_none() && !data.is_drawn() {
-        sink.on_note(
-            NoteKind::IfPoor,
-            "mirrored images count as the same class; if left and right matter, add --flip false",
-        );
+        let advice =
+            "mirrored images count as the same class; if left and right matter, add --flip false";
+        let advice =
+            if spec.form.is_fine_tuning() { Note::detail(advice) } else { Note::new(advice) };
+        note(sink, advice.with_kind(NoteKind::IfPoor));
     }
     for (matters, cue, is_kept, flag) in [
         (handedness, "left and right", !network.flip, "--flip false"),

@@ -27,7 +27,7 @@ export function drawMachine(card, { number, name, share, task, isGone, rates = '
     for (const className of PARTS) card.append(Object.assign(document.createElement('span'), { className }), ' ');
   }
   [percent(share), 'of the work:', name, task, rates].forEach((text, at) => setText(card.children[at], text));
-  card.title = `${name} has done ${percent(share)} of the work`;
+  card.title = `${name} has done ${percent(share)} of the work\n${task}`;
   card.style.setProperty('--own', css(/** @type {[number, number, number]} */ (machine(number))));
   card.classList.toggle('gone', isGone);
 }

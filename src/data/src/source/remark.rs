@@ -49,6 +49,15 @@ pub enum Remark {
     NewerLayout(String),
     /// Nothing depends on it.
     Other(String),
+    /// So many images are held out only together with others.
+    Related(usize),
+    /// Some images have a single colour.
+    Blank {
+        /// Their number.
+        count: usize,
+        /// The path of the first.
+        example: String,
+    },
 }
 
 impl fmt::Display for Remark {
@@ -97,7 +106,13 @@ impl fmt::Display for Remark {
                  (train from scratch for a full test split)",
                 counted(*count, "unseen sample")
             ),
-            Self::Leak { text, .. } | Self::NewerLayout(text) | Self::Other(text) => {
+            Self::Related(count) => write!(f, "{} are near copies or frames of a series, and are held out only as groups", counted(*count, "image")),
+    Self::Blank { count, example } => {
+        let images = counted(*count, "blank image");
+        let advice = "remove or convert those that should show something";
+        write!(f, "{images} of a single colour, such as {example} ({advice})")
+    }
+    Self::Leak { text, .. } | Self::NewerLayout(text) | Self::Other(text) => {
                 f.write_str(text)
             }
         }

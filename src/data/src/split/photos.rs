@@ -31,8 +31,6 @@ pub(crate) const MAX_PAIRS: usize = 30_000_000;
 /// Up to this size of a class, comparing all pairs is as fast as an index.
 const SMALL_CLASS: usize = 600;
 
-const RELATED: &str = "are near copies or frames of a series, and are held out only as groups";
-
 /// What is known of the photos of a set. All slices but `samples` are indexed by row.
 pub(crate) struct Photos<'a> {
     pub(crate) samples: &'a [Sample<'a>],
@@ -181,8 +179,7 @@ impl Photos<'_> {
         }
         let listed = |classes: &[String]| (!classes.is_empty()).then(|| listed_names(classes));
         let remarks = [
-            (related > 0)
-                .then(|| Remark::Other(format!("{} {RELATED}", counted(related, "image")))),
+            (related > 0).then_some(Remark::Related(related)),
             listed(&with_one_series).map(Remark::OneSeries),
             listed(&with_few_series).map(Remark::FewSeries),
         ];

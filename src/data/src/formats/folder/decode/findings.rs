@@ -11,7 +11,6 @@ use crate::{
     source::remark::Remark,
     split::thumbnail::{GreyGrid, Thumbnail},
     store::records::Place,
-    summary::counted,
 };
 
 pub(in crate::formats::folder) struct Findings {
@@ -126,14 +125,8 @@ impl Findings {
     ) -> impl Iterator<Item = Remark> {
         let turned = self.originals().filter(|file| file.orientation.is_some()).count();
         let blank = self.rows_where(|preview| preview.is_blank);
-        let blank = blank.first().map(|first| {
-            let images = counted(blank.len(), "blank image");
-            let advice = "remove or convert those that should show something";
-            Remark::Other(format!(
-                "{images} of a single colour, such as {} ({advice})",
-                path(*first)
-            ))
-        });
+        let blank =
+            blank.first().map(|first| Remark::Blank { count: blank.len(), example: path(*first) });
         [shape_remark(self.originals()), (turned > 0).then_some(Remark::Turned(turned)), blank]
             .into_iter()
             .flatten()
