@@ -6,8 +6,10 @@ const [tab] = crypto.getRandomValues(new Uint32Array(1));
 
 /** @param {'PUT' | 'DELETE'} method */
 function report(method) {
-  // It fails once the program has ended.
-  fetch(`tabs/${tab}${location.search}`, { method, keepalive: true }).catch(() => clearInterval(timer));
+  // A browser counts an unread response as aborted. The request fails once the program has ended.
+  fetch(`tabs/${tab}${location.search}`, { method, keepalive: true })
+    .then((response) => response.text())
+    .catch(() => clearInterval(timer));
 }
 
 const timer = setInterval(() => report('PUT'), INTERVAL);
