@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-/// A note without a kind may be a warning, and is always shown.
+/// A note without a kind or headlines may be a warning, and is always shown.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 #[non_exhaustive]

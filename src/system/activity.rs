@@ -41,7 +41,7 @@ impl Prepared {
     }
 }
 
-/// That of the job which this process works on, or waits for.
+/// How far the preparation has come, for the job that this process works on or waits for.
 pub(crate) fn prepared() -> Prepared {
     Prepared::from_permille(PREPARED.load(Relaxed))
 }
