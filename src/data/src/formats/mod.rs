@@ -9,6 +9,7 @@ mod input;
 mod mnist;
 mod npz;
 pub(crate) mod png_writer;
+pub(crate) mod tree;
 pub(crate) mod zip_archive;
 
 use crate::{

@@ -70,6 +70,8 @@ pub enum Rules {
     V02,
     /// Those of version 0.3.0.
     V03,
+    /// Those of versions 0.4.0 to 0.6.0, which also repaired valid tables.
+    V06,
     /// Those of this version.
     #[default]
     Current,
@@ -131,12 +133,12 @@ impl Hints {
         self.rules == Rules::V01
     }
 
-    pub(crate) fn is_current(&self) -> bool {
-        self.rules == Rules::Current
+    pub(crate) fn is_since_v04(&self) -> bool {
+        self.rules > Rules::V03
     }
 
     /// Whether labels that look like a quantity are refused. A model's classes settle the question.
     pub(crate) fn refuses_quantities(&self) -> bool {
-        self.is_current() && !self.are_classes && self.classes.is_empty()
+        self.is_since_v04() && !self.are_classes && self.classes.is_empty()
     }
 }

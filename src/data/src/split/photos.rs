@@ -126,7 +126,7 @@ impl Photos<'_> {
 
     fn search(&self, class_size: usize, hints: &Hints) -> Search {
         let reach = 2 * self.max_pairs / self.samples.len();
-        if hints.split.rule == SplitRule::Ranked || !hints.is_current() {
+        if hints.split.rule == SplitRule::Ranked || !hints.is_since_v04() {
             Search::Following(reach)
         } else if class_size <= reach.max(SMALL_CLASS) {
             Search::Following(class_size)

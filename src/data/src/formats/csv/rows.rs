@@ -62,7 +62,7 @@ impl LeftOut {
             return Err(sheet.error_at(Some(long[0]), None, reason));
         }
         let is_missing =
-            |label: &str| label.is_empty() || hints.is_current() && is_spreadsheet_error(label);
+            |label: &str| label.is_empty() || hints.is_since_v04() && is_spreadsheet_error(label);
         let (bare, rows): (Vec<_>, Vec<_>) =
             rows.into_iter().partition(|row| is_missing(label(*row)));
 

@@ -1,18 +1,12 @@
 //! Image files in a folder, a .zip, a .tar or a .tar.gz: `CLASS/`, or `train/CLASS/` and `test/CLASS/`, or
 //! with their labels in a list or in their names.
 
-mod archive;
-mod archive_index;
 mod decode;
-mod directory;
 mod file_names;
-mod file_tree;
 mod labels;
 mod layout;
 mod samples;
-mod tar_file;
 mod walk;
-mod zip_file;
 
 use std::{
     path::{Path, PathBuf},
@@ -20,8 +14,9 @@ use std::{
 };
 
 use crate::{
-    error::{DataError, expect_type},
+    error::DataError,
     file_type,
+    formats::tree::{Address, FileTree},
     picture::ImageFlaw,
     set::Data,
     source::{
@@ -31,30 +26,8 @@ use crate::{
     },
     store::workspace::Workspace,
 };
-use archive::Archive;
 pub use decode::holds_any_file;
-use directory::Directory;
-use file_tree::FileTree;
 use labels::inventory;
-
-/// Evaluates `$body` with `$tree` bound to the folder or archive at `$path`.
-macro_rules! with_tree {
-    ($path:expr, $hints:expr, |$tree:ident| $body:expr) => {
-        if $path.is_dir() {
-            Directory::open($path).and_then(|$tree| $body)
-        } else {
-            open_archive($path, $hints).and_then(|$tree| $body)
-        }
-    };
-}
-
-fn open_archive<'a>(path: &'a Path, hints: &Hints) -> Result<Archive<'a>, DataError> {
-    if file_type::of_file(path).is == file_type::ZIP {
-        return zip_file::open(path, hints);
-    }
-    expect_type(path, &[file_type::GZIP, file_type::TAR])?;
-    tar_file::open(path)
-}
 
 pub(super) fn read(
     path: &Path,
@@ -63,8 +36,7 @@ pub(super) fn read(
     workspace: &Workspace,
     watch: &mut Watch<'_>,
 ) -> Result<Data, DataError> {
-    let listed =
-        with_tree!(path, hints, |tree| samples::list(tree, reading, hints, workspace.threads))?;
+    let listed = samples::list(FileTree::open(path, hints)?, reading, hints, workspace.threads)?;
     samples::load(listed, reading, hints, workspace, watch)
 }
 
@@ -99,15 +71,7 @@ pub fn visit_images(
     most: usize,
     each: &mut OnFound<'_>,
 ) -> Result<Vec<String>, DataError> {
-    with_tree!(path, &Hints::default(), |tree| visit(&tree, by_class, most, each))
-}
-
-fn visit<T: FileTree>(
-    tree: &T,
-    by_class: bool,
-    most: usize,
-    each: &mut OnFound<'_>,
-) -> Result<Vec<String>, DataError> {
+    let tree = &FileTree::open(path, &Hints::default())?;
     let (classes, [train, test], remarks) = if by_class {
         let found = inventory(tree, true, &Hints::default())?;
         (
@@ -148,35 +112,31 @@ pub fn images_below(
 ) -> Option<Result<Option<String>, DataError>> {
     let batch_size = if path.is_dir() { 1 } else { usize::MAX };
     is_container(path)
-        .then(|| with_tree!(path, &Hints::default(), |tree| read_all(&tree, batch_size, each)))
+        .then(|| read_all(&FileTree::open(path, &Hints::default())?, batch_size, each))
 }
 
 /// How many images [`images_below`] would visit, without reading them. `None` if `path` cannot be listed.
 pub fn count_images(path: &Path) -> Option<usize> {
-    let count = || {
-        with_tree!(path, &Hints::default(), |tree| {
-            walk::all_images(&tree, Rules::V03).map(|(images, _)| images.len())
-        })
-    };
-    is_container(path).then(count)?.ok()
+    image_paths(path).map(|paths| paths.len())
 }
 
 /// The paths that [`images_below`] would visit, relative to the folder. `None` if that cannot be listed.
 pub fn image_paths(folder: &Path) -> Option<Vec<PathBuf>> {
-    let (images, _) = walk::all_images(&Directory::open(folder).ok()?, Rules::V03).ok()?;
+    let (images, _) =
+        walk::all_images(&FileTree::open(folder, &Hints::default()).ok()?, Rules::V03).ok()?;
     Some(images.iter().map(|image| path_from_bytes(&image.name)).collect())
 }
 
 /// An archive is one batch. A folder is read file by file, so that an unreadable file does not stop the rest.
-fn read_all<T: FileTree>(
-    tree: &T,
+fn read_all(
+    tree: &FileTree,
     batch_size: usize,
     each: &mut OnImage<'_>,
 ) -> Result<Option<String>, DataError> {
     // With the masks, which some runs have among their samples.
     let (images, remark) = walk::all_images(tree, Rules::V03)?;
 
-    let read = |images: &[walk::Image<T::Location>]| {
+    let read = |images: &[walk::Image]| {
         let locations: Vec<_> = images.iter().map(|image| &image.location).collect();
         tree.read(&locations, &mut |at, bytes| {
             each(tree.path().join(path_from_bytes(&images[at].name)), bytes);
@@ -206,8 +166,11 @@ pub(super) fn stamp(path: &Path, reading: &Reading, hints: &Hints) -> Option<Str
         Some(())
     };
     if path.is_dir() {
-        let found = inventory(&Directory::open(path).ok()?, reading.test_only, hints).ok()?;
-        found.splits.iter().flatten().try_for_each(|image| add(&image.location))?;
+        let found = inventory(&FileTree::open(path, hints).ok()?, reading.test_only, hints).ok()?;
+        found.splits.iter().flatten().try_for_each(|image| match &image.location {
+            Address::Path(file) => add(file),
+            Address::Entry(_) => None,
+        })?;
         // A list can change the labels and the split of the same files.
         let labels =
             found.splits.map(|images| images.iter().map(|image| image.class).collect::<Vec<_>>());

@@ -7,15 +7,17 @@ use std::{collections::BTreeSet, mem::take, path::Path, sync::Arc};
 
 use super::{
     decode::{Decoded, Files, Findings, Pass, PhotoFiles},
-    file_tree::FileTree,
     labels::inventory,
     walk::{Image, Inventory},
 };
 use crate::{
     conventions::Conventions,
     error::{DataError, also_unusable, unreadable},
-    label::names::{quantity_remark, twin_remark},
-    label::{Label, class_sizes},
+    formats::tree::FileTree,
+    label::{
+        Label, class_sizes,
+        names::{quantity_remark, twin_remark},
+    },
     limits::memory,
     set::{Data, Split, groups},
     source::{
@@ -43,7 +45,7 @@ const COMPARED_BYTES: usize = 850;
 
 /// The files of a set, without the tree that has listed them.
 pub(super) struct Listed {
-    set: Inventory<()>,
+    set: Inventory,
     /// The training images, then the test images.
     images: Vec<Image<()>>,
     train_count: usize,
@@ -51,37 +53,20 @@ pub(super) struct Listed {
     max_bytes: u64,
 }
 
-pub(super) fn list<T: FileTree>(
-    tree: T,
+pub(super) fn list(
+    tree: FileTree,
     reading: &Reading,
     hints: &Hints,
     threads: usize,
 ) -> Result<Listed, DataError> {
-    let Inventory {
-        classes,
-        splits: [train, test],
-        prefixes,
-        has_class_folders,
-        has_test_split,
-        columns,
-        remarks,
-    } = inventory(&tree, reading.test_only, hints)?;
-    let set = Inventory {
-        classes,
-        splits: Default::default(),
-        prefixes,
-        has_class_folders,
-        has_test_split,
-        columns,
-        remarks,
-    };
+    let mut set = inventory(&tree, reading.test_only, hints)?;
+    let [train, test] = take(&mut set.splits);
     let path = tree.path().to_owned();
     let max_bytes = tree.max_bytes();
     drop(tree);
     let train_count = train.len();
-    let apart = |Image { class, name, location }: Image<T::Location>| {
-        (Image { class, name, location: () }, location.into())
-    };
+    let apart =
+        |Image { class, name, location }: Image| (Image { class, name, location: () }, location);
     let (images, addresses): (Vec<_>, _) = train.into_iter().chain(test).map(apart).unzip();
     let largest =
         class_sizes(images.iter().map(|image| image.class as Label)).into_iter().max().unwrap_or(0);
@@ -236,7 +221,7 @@ fn divide<'a>(
 }
 
 /// An image's path in the set, for a message.
-fn path_of<S>(set: &Inventory<S>, split: usize, image: &Image<S>) -> String {
+fn path_of(set: &Inventory, split: usize, image: &Image<()>) -> String {
     let folder = set.has_class_folders.then(|| format!("{}/", shown(&set.classes[image.class])));
     format!("{}{}{}", set.prefixes[split], folder.unwrap_or_default(), shown_bytes(&image.name))
 }

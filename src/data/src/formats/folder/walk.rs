@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 
 use super::{
     file_names::{LeftOut, is_ignored, is_list},
-    file_tree::{Entry, FileTree, Kind},
     layout::{self, Layout, Member, VARIANTS, variants},
 };
 use crate::{
@@ -13,6 +12,7 @@ use crate::{
         names::UNSURE_FOLDER,
     },
     error::DataError,
+    formats::tree::{Address, Entry, FileTree, Kind},
     label::MAX_CLASSES,
     limits::{MAX_FOLDERS, MAX_IMAGES},
     source::{
@@ -31,17 +31,17 @@ const MAX_DEPTH: usize = 32;
 const MAX_LISTS: usize = 64;
 
 /// An image file; `name` is its path below the folder of its class.
-pub(super) struct Image<S> {
+pub(super) struct Image<S = Address> {
     pub(super) class: usize,
     pub(super) name: Vec<u8>,
     pub(super) location: S,
 }
 
 /// The image files of a set.
-pub(super) struct Inventory<S> {
+pub(super) struct Inventory {
     /// Sorted names; a label is an index into them.
     pub(super) classes: Vec<String>,
-    pub(super) splits: [Vec<Image<S>>; 2],
+    pub(super) splits: [Vec<Image>; 2],
     /// The path prefix of each split.
     pub(super) prefixes: [String; 2],
     /// If not, the names of the images follow the prefix at once.
@@ -69,15 +69,15 @@ pub(super) struct Seen {
 }
 
 /// All files, named by their whole paths.
-pub(super) struct Survey<S> {
-    pub(super) images: Vec<Image<S>>,
+pub(super) struct Survey {
+    pub(super) images: Vec<Image>,
     /// Files that may be lists of labels.
-    pub(super) lists: Vec<Image<S>>,
+    pub(super) lists: Vec<Image>,
     pub(super) left: LeftOut,
 }
 
-struct Walk<'a, T: FileTree> {
-    tree: &'a T,
+struct Walk<'a> {
+    tree: &'a FileTree,
     rules: Rules,
     /// Whether the name of an image begins with the folders around its class.
     is_nested: bool,
@@ -91,50 +91,43 @@ struct Walk<'a, T: FileTree> {
     folders: usize,
     seen: Seen,
     /// Collects the lists of labels, if they are wanted.
-    lists: Option<Vec<Image<T::Location>>>,
+    lists: Option<Vec<Image>>,
 }
 
-struct SplitFiles<S> {
+struct SplitFiles {
     /// Sorted names.
     classes: Vec<String>,
-    images: Vec<Image<S>>,
+    images: Vec<Image>,
 }
 
 /// Images, and a remark on the other files.
-type Listing<S> = (Vec<Image<S>>, Option<String>);
+type Listing = (Vec<Image>, Option<String>);
 
 /// Lists a set whose classes are folders. With `test_only` it may lack `train/`; then the classes are those
 /// of `test/`.
-pub(super) fn by_folders<T: FileTree>(
-    tree: &T,
+pub(super) fn by_folders(
+    tree: &FileTree,
     test_only: bool,
     hints: &Hints,
-) -> (Result<Inventory<T::Location>, DataError>, Seen) {
+) -> (Result<Inventory, DataError>, Seen) {
     let mut walk = Walk::new(tree, hints.rules);
     let found = inventory(&mut walk, test_only, hints);
     walk.seen.is_unclear = matches!(&found, Err(DataError::Table { .. }));
     (found, walk.seen)
 }
 
-pub(super) fn survey<T: FileTree>(
-    tree: &T,
-    hints: &Hints,
-) -> Result<Survey<T::Location>, DataError> {
+pub(super) fn survey(tree: &FileTree, hints: &Hints) -> Result<Survey, DataError> {
     let mut walk = Walk { lists: Some(Vec::new()), ..Walk::new(tree, hints.rules) };
     let mut images = Vec::new();
     walk.folder(&mut vec![tree.root()], &[], 0, &mut images)?;
     Ok(Survey { images, lists: walk.lists.unwrap_or_default(), left: walk.left })
 }
 
-fn inventory<T: FileTree>(
-    walk: &mut Walk<'_, T>,
-    test_only: bool,
-    hints: &Hints,
-) -> Result<Inventory<T::Location>, DataError> {
+fn inventory(walk: &mut Walk<'_>, test_only: bool, hints: &Hints) -> Result<Inventory, DataError> {
     let tree = walk.tree;
     let layout = layout::find(tree, test_only, hints, &mut walk.seen.has_fault)?;
     walk.learns_unsure =
-        !hints.is_current() || hints.classes.iter().any(|name| name == UNSURE_FOLDER);
+        !hints.is_since_v04() || hints.classes.iter().any(|name| name == UNSURE_FOLDER);
     walk.is_nested = layout.is_nested();
     let Layout { splits: [train, test], prefixes, others, mut remarks } = layout;
     others.iter().for_each(|entry| walk.leave_out(&entry.name, entry.kind));
@@ -194,10 +187,7 @@ fn inventory<T: FileTree>(
 }
 
 /// All images, regardless of the layout.
-pub(super) fn all_images<T: FileTree>(
-    tree: &T,
-    rules: Rules,
-) -> Result<Listing<T::Location>, DataError> {
+pub(super) fn all_images(tree: &FileTree, rules: Rules) -> Result<Listing, DataError> {
     let mut walk = Walk::new(tree, rules);
     let mut images = Vec::new();
     walk.folder(&mut vec![tree.root()], &[], 0, &mut images)?;
@@ -205,7 +195,7 @@ pub(super) fn all_images<T: FileTree>(
 }
 
 /// The classes without an image, in words.
-fn empty_classes<S>(classes: &[String], images: &[Image<S>]) -> Option<String> {
+fn empty_classes(classes: &[String], images: &[Image]) -> Option<String> {
     let used: BTreeSet<usize> = images.iter().map(|image| image.class).collect();
     let empty = classes.iter().enumerate().filter(|(i, _)| !used.contains(i));
     let names: Vec<_> = empty.map(|(_, name)| shown(name).into_owned()).collect();
@@ -214,12 +204,12 @@ fn empty_classes<S>(classes: &[String], images: &[Image<S>]) -> Option<String> {
 }
 
 /// Maps a split's own class indices to the labels of the set.
-fn label<T: FileTree>(
-    tree: &T,
+fn label(
+    tree: &FileTree,
     classes: &[String],
-    SplitFiles { classes: names, images }: SplitFiles<T::Location>,
+    SplitFiles { classes: names, images }: SplitFiles,
     test: &str,
-) -> Result<Vec<Image<T::Location>>, DataError> {
+) -> Result<Vec<Image>, DataError> {
     let known = NameIndex::new(classes);
     let ranks: Vec<_> = names.iter().map(|name| known.position(name)).collect();
     images
@@ -234,8 +224,8 @@ fn label<T: FileTree>(
         .collect()
 }
 
-impl<'a, T: FileTree> Walk<'a, T> {
-    fn new(tree: &'a T, rules: Rules) -> Self {
+impl<'a> Walk<'a> {
+    fn new(tree: &'a FileTree, rules: Rules) -> Self {
         Self {
             tree,
             rules,
@@ -289,11 +279,11 @@ impl<'a, T: FileTree> Walk<'a, T> {
         &mut self,
         prefix: &str,
         is_train: bool,
-        members: Vec<Member<T::Location>>,
-    ) -> Result<SplitFiles<T::Location>, DataError> {
+        members: Vec<Member>,
+    ) -> Result<SplitFiles, DataError> {
         let mut classes = Vec::new();
         let mut images = Vec::new();
-        let is_class = |Member { entry, .. }: &Member<_>| {
+        let is_class = |Member { entry, .. }: &Member| {
             entry.kind == Kind::Folder
                 && !is_ignored(&entry.name)
                 && (self.learns_unsure || entry.name != UNSURE_FOLDER.as_bytes())
@@ -344,10 +334,10 @@ impl<'a, T: FileTree> Walk<'a, T> {
     /// Adds the images below the last of `ancestors`, with `prefix` before their names.
     fn folder(
         &mut self,
-        ancestors: &mut Vec<T::Location>,
+        ancestors: &mut Vec<Address>,
         prefix: &[u8],
         class: usize,
-        images: &mut Vec<Image<T::Location>>,
+        images: &mut Vec<Image>,
     ) -> Result<(), DataError> {
         // Links can make few folders look like many.
         self.folders += 1;
@@ -360,7 +350,7 @@ impl<'a, T: FileTree> Walk<'a, T> {
         // Sets for segmentation have masks/ beside images/.
         let has_masks = self.rules > Rules::V01
             && entries.iter().any(|entry| entry.name.eq_ignore_ascii_case(b"images"));
-        let variants = (self.rules == Rules::Current).then(|| variants::among(&entries));
+        let variants = (self.rules > Rules::V03).then(|| variants::among(&entries));
         for Entry { name, location, kind } in entries {
             let is_variant = variants.as_ref().is_some_and(|names| names.contains(&name));
             self.has_variants |= is_variant;
@@ -382,9 +372,7 @@ impl<'a, T: FileTree> Walk<'a, T> {
                     let list = Image { class, name: [prefix, &name].concat(), location };
                     self.lists.get_or_insert_default().push(list);
                 }
-                Kind::Folder
-                    if ancestors.iter().any(|inner| self.tree.is_loop(&location, inner)) =>
-                {
+                Kind::Folder if ancestors.iter().any(|inner| location.contains(inner)) => {
                     self.left.count("behind links to a folder above");
                 }
                 Kind::Folder if ancestors.len() == MAX_DEPTH => {

@@ -11,11 +11,7 @@ use std::{
 use crate::{
     error::DataError,
     file_type,
-    formats::folder::{
-        directory::read_image,
-        file_tree::{Address, OnFile},
-        tar_file, zip_file,
-    },
+    formats::tree::{Address, OnFile, directory::read_image, tar_file, zip_file},
     limits::{
         memory,
         threads::{cores, map_on},
@@ -208,11 +204,8 @@ impl Files {
     }
 
     fn unpack(&self, rows: &[usize], each: &mut OnFile<'_>) -> Result<(), DataError> {
-        let position = |row: &usize| match &self.addresses[*row] {
-            Address::Entry(position) => Some(position),
-            Address::Path(_) => None,
-        };
-        let positions = Vec::from_iter(rows.iter().filter_map(position));
+        let positions =
+            Vec::from_iter(rows.iter().filter_map(|row| self.addresses[*row].position()));
         if positions.is_empty() {
             Ok(())
         } else if file_type::of_file(&self.root).is == file_type::ZIP {

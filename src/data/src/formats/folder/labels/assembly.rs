@@ -5,9 +5,9 @@ use std::collections::BTreeSet;
 use super::words::{Path, Split, common_folder};
 use crate::{
     error::DataError,
-    formats::folder::{
-        file_tree::FileTree,
-        walk::{Image, Inventory, Survey},
+    formats::{
+        folder::walk::{Image, Inventory, Survey},
+        tree::FileTree,
     },
     label::MAX_CLASSES,
     source::remark::{Remark, others},
@@ -34,13 +34,13 @@ pub(super) struct Labels {
     pub(super) remarks: Vec<String>,
 }
 
-pub(super) fn assemble<T: FileTree>(
-    tree: &T,
-    Survey { images, lists, mut left }: Survey<T::Location>,
+pub(super) fn assemble(
+    tree: &FileTree,
+    Survey { images, lists, mut left }: Survey,
     paths: &[Path],
     labels: Labels,
     test_only: bool,
-) -> Result<Inventory<T::Location>, DataError> {
+) -> Result<Inventory, DataError> {
     let present: BTreeSet<Split> =
         labels.of_images.iter().flatten().filter_map(|label| label.split).collect();
     let train = present.first().copied();
@@ -117,7 +117,7 @@ pub(super) fn assemble<T: FileTree>(
 
 /// The sorted labels of one split.
 fn classes(
-    tree: &impl FileTree,
+    tree: &FileTree,
     labels: &Labels,
     split: Option<Split>,
     test_only: bool,
@@ -142,7 +142,7 @@ fn classes(
 }
 
 /// Takes the folder that the images share from their names, and returns it.
-fn take_folder<S>(images: &mut [Image<S>]) -> String {
+fn take_folder(images: &mut [Image]) -> String {
     let folder = common_folder(images.iter().map(|image| &image.name[..])).to_vec();
     images.iter_mut().for_each(|image| drop(image.name.drain(..folder.len())));
     shown_bytes(&folder)

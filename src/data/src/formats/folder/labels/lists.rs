@@ -13,7 +13,7 @@ use super::{
 };
 use crate::{
     error::DataError,
-    formats::folder::{file_tree::FileTree, walk::Image},
+    formats::{folder::walk::Image, tree::FileTree},
     limits::MAX_SAMPLES,
     source::hints::Hints,
     split::subjects::ListColumn,
@@ -41,9 +41,9 @@ pub(super) enum NoLabels {
 }
 
 impl<'a> Lists<'a> {
-    pub(super) fn read<T: FileTree>(
-        tree: &T,
-        files: &[Image<T::Location>],
+    pub(super) fn read(
+        tree: &FileTree,
+        files: &[Image],
         paths: &'a [Path],
         images: &'a [Path],
         hints: &Hints,

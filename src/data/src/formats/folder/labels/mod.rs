@@ -17,12 +17,10 @@ mod words;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{
-    file_tree::FileTree,
-    walk::{self, Inventory, Seen},
-};
+use super::walk::{self, Inventory, Seen};
 use crate::{
     error::{DataError, unreadable},
+    formats::tree::FileTree,
     limits::memory,
     source::{
         choices::LabelSource,
@@ -71,11 +69,11 @@ enum Choice {
 }
 
 /// Lists a set. With `test_only` it may lack a training split.
-pub(super) fn inventory<T: FileTree>(
-    tree: &T,
+pub(super) fn inventory(
+    tree: &FileTree,
     test_only: bool,
     hints: &Hints,
-) -> Result<Inventory<T::Location>, DataError> {
+) -> Result<Inventory, DataError> {
     let (by_folders, seen) = walk::by_folders(tree, test_only, hints);
     let folders = judge(&seen, hints);
     let are_classes = hints.labels.map_or(folders.may_be_classes(), LabelSource::are_folders);
@@ -158,7 +156,7 @@ impl Sources<'_> {
         let Self { folders, seen, .. } = *self;
         let are_known =
             |names: &[String]| names.iter().all(|name| position(&hints.classes, name).is_some());
-        let is_settled = !hints.is_current() || are_known(&seen.classes);
+        let is_settled = !hints.is_since_v04() || are_known(&seen.classes);
         let not =
             |what: &str| Choice::Folders(Some(format!("the folders are the classes, not {what}")));
         let why_no_list = match self.lists.labels() {
@@ -186,7 +184,8 @@ impl Sources<'_> {
             Ok(_) => return Ok(Choice::Folders(None)),
             Err(why) => return Ok(Choice::Nothing(format!("{why_no_list}, and {why}"))),
         };
-        let are_rivals = folders == Folders::Containers && !self.folders_fail && hints.is_current();
+        let are_rivals =
+            folders == Folders::Containers && !self.folders_fail && hints.is_since_v04();
         let first = labels.of_images.iter().flatten().next();
         if !are_rivals || first.is_some_and(|label| are_known(std::slice::from_ref(&label.class))) {
             return Ok(Choice::Other(labels));
@@ -207,7 +206,7 @@ impl Sources<'_> {
     }
 }
 
-fn splits_without_labels(tree: &impl FileTree, seen: &Seen, why: &str) -> DataError {
+fn splits_without_labels(tree: &FileTree, seen: &Seen, why: &str) -> DataError {
     let names = listed(seen.classes.iter().map(|name| format!("{}/", shown(name))));
     tree.layout_error(format!(
         "{names} look like a split, not like classes (rename them if they are classes), but \

@@ -63,12 +63,9 @@ impl Path {
     }
 
     /// The paths of images and lists. A folder and an archive that wraps it give the same.
-    pub(super) fn below_common<S>(
-        images: &[Image<S>],
-        lists: &[Image<S>],
-    ) -> (Vec<Self>, Vec<Self>) {
+    pub(super) fn below_common(images: &[Image], lists: &[Image]) -> (Vec<Self>, Vec<Self>) {
         let start = common_folder(images.iter().chain(lists).map(|file| &file.name[..])).len();
-        let path = |file: &Image<S>| Self::new(String::from_utf8_lossy(&file.name[start..]).into());
+        let path = |file: &Image| Self::new(String::from_utf8_lossy(&file.name[start..]).into());
         (images.iter().map(path).collect(), lists.iter().map(path).collect())
     }
 

@@ -9,29 +9,26 @@ use super::{
 };
 use crate::{
     error::DataError,
-    formats::folder::{
-        file_names::is_ignored,
-        file_tree::{Entry, FileTree, Kind},
+    formats::{
+        folder::file_names::is_ignored,
+        tree::{Entry, Kind},
     },
     source::{choices::LabelSource, remark::Remark},
     summary::listed,
     text::folded,
 };
 
-impl<T: FileTree> Finder<'_, T> {
+impl Finder<'_> {
     /// The folders that hold the photos of another one again, under the same names.
-    pub(super) fn variant_folders(
-        &self,
-        entries: &[Entry<T::Location>],
-    ) -> Vec<Entry<T::Location>> {
-        let is_asked = self.hints.is_current() && self.hints.labels != Some(LabelSource::Folders);
+    pub(super) fn variant_folders(&self, entries: &[Entry]) -> Vec<Entry> {
+        let is_asked = self.hints.is_since_v04() && self.hints.labels != Some(LabelSource::Folders);
         let Some((original, variants)) = variants::folders(entries).filter(|_| is_asked) else {
             return Vec::new();
         };
         let own = self.list(original);
         let photos: BTreeSet<_> =
             variants::images(&own).map(|file| variants::photo_of(file).name).collect();
-        let repeats = |folder: &&Entry<_>| {
+        let repeats = |folder: &&Entry| {
             let inner = self.list(folder);
             let known = variants::images(&inner)
                 .filter(|file| photos.contains(&variants::photo_of(file).name));
@@ -41,10 +38,7 @@ impl<T: FileTree> Finder<'_, T> {
     }
 
     /// The classes among the entries of a split, or within them.
-    pub(super) fn members(
-        &self,
-        entries: Vec<Entry<T::Location>>,
-    ) -> Result<Members<T::Location>, DataError> {
+    pub(super) fn members(&self, entries: Vec<Entry>) -> Result<Members, DataError> {
         let variants = self.variant_folders(&entries);
         let entries = without(&entries, &variants.iter().map(Some).collect::<Vec<_>>());
         let mut remarks =
@@ -54,7 +48,7 @@ impl<T: FileTree> Finder<'_, T> {
                 && !is_ignored(&entry.name)
                 && self.has_images(entry, MAX_NESTED)
         });
-        let within = |folder: &Entry<_>| {
+        let within = |folder: &Entry| {
             let outer = [&folder.name[..], b"/"].concat();
             self.list(folder).into_iter().map(move |entry| Member { entry, outer: outer.clone() })
         };
@@ -77,11 +71,10 @@ impl<T: FileTree> Finder<'_, T> {
     }
 
     /// Whether the classes are the folders within these.
-    fn hold_the_classes(&self, outer: &[Entry<T::Location>]) -> Result<bool, DataError> {
-        let is_known = |folder: &Entry<_>| {
-            self.hints.classes.iter().any(|class| folded(class) == name(folder))
-        };
-        if !self.hints.is_current()
+    fn hold_the_classes(&self, outer: &[Entry]) -> Result<bool, DataError> {
+        let is_known =
+            |folder: &Entry| self.hints.classes.iter().any(|class| folded(class) == name(folder));
+        if !self.hints.is_since_v04()
             || outer.iter().all(is_known)
             || outer.iter().all(is_date) && self.hints.labels.is_none()
         {

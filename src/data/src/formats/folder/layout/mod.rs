@@ -10,15 +10,15 @@ pub(super) mod variants;
 
 use std::{cell::Cell, collections::BTreeSet};
 
-use super::{
-    file_names::{contents, is_ignored},
-    file_tree::{Entry, FileTree, Kind},
-};
+use super::file_names::{contents, is_ignored};
 use crate::{
     column::dates::MONTHS,
     contents::image_names::{is_image, unsupported_image},
     error::DataError,
-    formats::cifar10,
+    formats::{
+        cifar10,
+        tree::{Entry, FileTree, Kind},
+    },
     limits::MAX_FOLDERS,
     source::{hints::Hints, remark::Remark},
     split::{TEST_NAMES, TRAIN_NAMES},
@@ -36,31 +36,31 @@ const EXTRAS: &str =
 pub(super) const VARIANTS: &str = "masks or variants of the photos";
 
 /// A class's folder, or a stray file.
-pub(super) struct Member<S> {
-    pub(super) entry: Entry<S>,
+pub(super) struct Member {
+    pub(super) entry: Entry,
     /// The path prefix of the fold or the subject that it lies in, if any.
     pub(super) outer: Vec<u8>,
 }
 
-pub(super) struct Layout<S> {
+pub(super) struct Layout {
     /// The entries of each split: its classes, and stray files. A class may have several folders.
-    pub(super) splits: [Option<Vec<Member<S>>>; 2],
+    pub(super) splits: [Option<Vec<Member>>; 2],
     /// The path prefix of each split.
     pub(super) prefixes: [String; 2],
     /// Entries that belong to neither split.
-    pub(super) others: Vec<Entry<S>>,
+    pub(super) others: Vec<Entry>,
     pub(super) remarks: Vec<Remark>,
 }
 
 /// The entries of a split, once variants and outer folders are seen through.
-struct Members<S> {
-    members: Vec<Member<S>>,
-    variants: Vec<Entry<S>>,
+struct Members {
+    members: Vec<Member>,
+    variants: Vec<Entry>,
     remarks: Vec<Remark>,
 }
 
-struct Finder<'a, T> {
-    tree: &'a T,
+struct Finder<'a> {
+    tree: &'a FileTree,
     test_only: bool,
     hints: &'a Hints,
     /// Folders that may still be listed: links can make few look like many.
@@ -69,12 +69,12 @@ struct Finder<'a, T> {
 }
 
 /// Detects the layout. With `test_only`, one class is enough and the training split is optional.
-pub(super) fn find<T: FileTree>(
-    tree: &T,
+pub(super) fn find(
+    tree: &FileTree,
     test_only: bool,
     hints: &Hints,
     has_several_sets: &mut bool,
-) -> Result<Layout<T::Location>, DataError> {
+) -> Result<Layout, DataError> {
     let has_several_sets = Cell::from_mut(has_several_sets);
     let finder =
         Finder { tree, has_several_sets, test_only, hints, budget: Cell::new(MAX_FOLDERS) };
@@ -93,12 +93,8 @@ pub(super) fn find<T: FileTree>(
     })
 }
 
-impl<T: FileTree> Finder<'_, T> {
-    fn within(
-        &self,
-        entries: &[Entry<T::Location>],
-        depth: usize,
-    ) -> Result<Option<Layout<T::Location>>, DataError> {
+impl Finder<'_> {
+    fn within(&self, entries: &[Entry], depth: usize) -> Result<Option<Layout>, DataError> {
         let variants = self.variant_folders(entries);
         if variants.is_empty() {
             return self.without_variants(entries, depth);
@@ -115,9 +111,9 @@ impl<T: FileTree> Finder<'_, T> {
 
     fn without_variants(
         &self,
-        entries: &[Entry<T::Location>],
+        entries: &[Entry],
         depth: usize,
-    ) -> Result<Option<Layout<T::Location>>, DataError> {
+    ) -> Result<Option<Layout>, DataError> {
         if let Some(found) = self.splits(entries) {
             return found.map(Some);
         }
@@ -155,10 +151,7 @@ impl<T: FileTree> Finder<'_, T> {
     }
 
     /// The layout, if one of the entries is a training split.
-    fn splits(
-        &self,
-        entries: &[Entry<T::Location>],
-    ) -> Option<Result<Layout<T::Location>, DataError>> {
+    fn splits(&self, entries: &[Entry]) -> Option<Result<Layout, DataError>> {
         let train = *named(entries, &TRAIN_NAMES).first()?;
         let inner = self.list(train);
         let classes = folders(&inner).count();
@@ -167,12 +160,12 @@ impl<T: FileTree> Finder<'_, T> {
             let classes: Vec<_> = members.into_iter().map(|member| member.entry).collect();
             self.test_split(entries, &classes)
         });
-        let is_extra = |folder: &Entry<_>| {
+        let is_extra = |folder: &Entry| {
             rank(folder, &TEST_NAMES).is_some()
                 || EXTRAS.split(' ').any(|start| name(folder).starts_with(start))
         };
         let are_dates = folders(&inner).all(is_date);
-        let is_rival = |folder: &&Entry<_>| {
+        let is_rival = |folder: &&Entry| {
             folder.name != train.name
                 && !is_extra(folder)
                 && self.has_images(folder, MAX_NESTED)
@@ -194,9 +187,9 @@ impl<T: FileTree> Finder<'_, T> {
 
     fn of_splits(
         &self,
-        entries: &[Entry<T::Location>],
-        splits: [Option<&Entry<T::Location>>; 2],
-    ) -> Result<Layout<T::Location>, DataError> {
+        entries: &[Entry],
+        splits: [Option<&Entry>; 2],
+    ) -> Result<Layout, DataError> {
         let mut set = Layout {
             splits: [None, None],
             prefixes: splits.map(|split| split.map(prefix).unwrap_or_default()),
@@ -212,20 +205,16 @@ impl<T: FileTree> Finder<'_, T> {
     }
 
     /// The entry that is named like a test split and has images of these classes.
-    fn test_split<'e>(
-        &self,
-        entries: &'e [Entry<T::Location>],
-        classes: &[Entry<T::Location>],
-    ) -> Option<&'e Entry<T::Location>> {
+    fn test_split<'e>(&self, entries: &'e [Entry], classes: &[Entry]) -> Option<&'e Entry> {
         let names = if self.hints.is_legacy() { &TEST_NAMES[..1] } else { &TEST_NAMES[..] };
-        let has_classes = |folder: &&Entry<_>| {
+        let has_classes = |folder: &&Entry| {
             share_folders(&self.list(folder), classes) && self.has_images(folder, MAX_NESTED)
         };
         named(entries, names).into_iter().find(has_classes)
     }
 
     /// The layout in which the entries are the classes, or folders that contain them.
-    fn flat(&self, entries: &[Entry<T::Location>]) -> Result<Layout<T::Location>, DataError> {
+    fn flat(&self, entries: &[Entry]) -> Result<Layout, DataError> {
         let test = self.test_split(entries, entries).filter(|_| !self.hints.is_legacy());
         let mut set = self.of_splits(entries, [None, test])?;
         let classes = std::mem::take(&mut set.others);
@@ -261,15 +250,15 @@ impl<T: FileTree> Finder<'_, T> {
     }
 
     /// Whether a folder that stands alone is a class, rather than a wrapper of classes.
-    fn is_class(&self, folder: &Entry<T::Location>) -> bool {
+    fn is_class(&self, folder: &Entry) -> bool {
         let is_known =
-            |entry: &Entry<_>| self.hints.classes.iter().any(|class| folded(class) == name(entry));
+            |entry: &Entry| self.hints.classes.iter().any(|class| folded(class) == name(entry));
         let inner = self.list(folder);
         folders(&inner).next().is_none() || is_known(folder) && !folders(&inner).any(is_known)
     }
 
     /// Unsupported formats also count, so that the user is told to convert them.
-    fn has_images(&self, folder: &Entry<T::Location>, depth: usize) -> bool {
+    fn has_images(&self, folder: &Entry, depth: usize) -> bool {
         let inner = self.list(folder);
         let mut files =
             inner.iter().filter(|entry| entry.kind == Kind::File && !is_ignored(&entry.name));
@@ -278,15 +267,15 @@ impl<T: FileTree> Finder<'_, T> {
     }
 
     /// An unreadable folder counts as empty.
-    fn list(&self, folder: &Entry<T::Location>) -> Vec<Entry<T::Location>> {
+    fn list(&self, folder: &Entry) -> Vec<Entry> {
         let Some(left) = self.budget.get().checked_sub(1) else { return Vec::new() };
         self.budget.set(left);
         self.tree.list(&folder.location).unwrap_or_default()
     }
 }
 
-impl<S> Layout<S> {
-    fn fill(&mut self, split: usize, Members { members, variants, remarks }: Members<S>) {
+impl Layout {
+    fn fill(&mut self, split: usize, Members { members, variants, remarks }: Members) {
         self.splits[split] = Some(members);
         self.others.extend(variants);
         let new: Vec<_> =
@@ -300,22 +289,22 @@ impl<S> Layout<S> {
     }
 }
 
-fn plain<S>(entries: Vec<Entry<S>>) -> impl Iterator<Item = Member<S>> {
+fn plain(entries: Vec<Entry>) -> impl Iterator<Item = Member> {
     entries.into_iter().map(|entry| Member { entry, outer: Vec::new() })
 }
 
-fn variants_remark<S>(variants: &[Entry<S>]) -> Remark {
+fn variants_remark(variants: &[Entry]) -> Remark {
     let names = listed(variants.iter().map(prefix));
     Remark::NewerLayout(format!(
         "{VARIANTS} are left out: {names} (--labels folders makes them classes)"
     ))
 }
 
-fn folders<S>(entries: &[Entry<S>]) -> impl Iterator<Item = &Entry<S>> {
+fn folders(entries: &[Entry]) -> impl Iterator<Item = &Entry> {
     entries.iter().filter(|entry| entry.kind == Kind::Folder && !is_ignored(&entry.name))
 }
 
-fn without<S: Clone>(entries: &[Entry<S>], taken: &[Option<&Entry<S>>]) -> Vec<Entry<S>> {
+fn without(entries: &[Entry], taken: &[Option<&Entry>]) -> Vec<Entry> {
     entries
         .iter()
         .filter(|entry| taken.iter().flatten().all(|other| other.name != entry.name))
@@ -323,37 +312,37 @@ fn without<S: Clone>(entries: &[Entry<S>], taken: &[Option<&Entry<S>>]) -> Vec<E
         .collect()
 }
 
-fn name<S>(entry: &Entry<S>) -> String {
+fn name(entry: &Entry) -> String {
     folded(&String::from_utf8_lossy(&entry.name))
 }
 
-fn prefix<S>(entry: &Entry<S>) -> String {
+fn prefix(entry: &Entry) -> String {
     format!("{}/", shown_bytes(&entry.name))
 }
 
 /// The index in `names` of a word in the entry's name, as in `Train` or `seg_train`. Shorter names rank
 /// first.
-fn rank<S>(entry: &Entry<S>, names: &[&str]) -> Option<(usize, usize)> {
+fn rank(entry: &Entry, names: &[&str]) -> Option<(usize, usize)> {
     let name = name(entry);
     let words = name.split(|letter: char| !letter.is_alphabetic());
     Some((names.iter().position(|wanted| words.clone().any(|word| word == *wanted))?, name.len()))
 }
 
 /// The folders with one of these names, in the order of the names.
-fn named<'e, S>(entries: &'e [Entry<S>], names: &[&str]) -> Vec<&'e Entry<S>> {
+fn named<'e>(entries: &'e [Entry], names: &[&str]) -> Vec<&'e Entry> {
     let mut found: Vec<_> =
         folders(entries).filter(|folder| rank(folder, names).is_some()).collect();
     found.sort_by_key(|folder| rank(folder, names));
     found
 }
 
-fn share_folders<S>(one: &[Entry<S>], other: &[Entry<S>]) -> bool {
+fn share_folders(one: &[Entry], other: &[Entry]) -> bool {
     let names: BTreeSet<String> = folders(one).map(name).collect();
     folders(other).any(|folder| names.contains(&name(folder)))
 }
 
 /// Whether a name is like `2024`, `2024-05`, `20240517` or `May`.
-fn is_date<S>(entry: &Entry<S>) -> bool {
+fn is_date(entry: &Entry) -> bool {
     name(entry).split(|letter: char| !letter.is_alphanumeric()).any(|word| {
         let is_year = word
             .get(..4)

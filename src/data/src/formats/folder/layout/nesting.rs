@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::{is_date, name};
 use crate::{
-    formats::folder::file_tree::Entry,
+    formats::tree::Entry,
     split::{TEST_NAMES, TRAIN_NAMES},
     text::{has_word, words},
 };
@@ -29,13 +29,13 @@ pub(super) enum Outer {
 }
 
 /// A name without its number or its single letter: `fold` of `fold_3` and of `Fold A`.
-fn stem<S>(folder: &Entry<S>) -> Vec<String> {
+fn stem(folder: &Entry) -> Vec<String> {
     words(&name(folder)).into_iter().filter(|word| word.chars().count() > 1).collect()
 }
 
 /// `inner` has the folders within all of the `outer` ones.
-pub(super) fn judge<S>(outer: &[Entry<S>], inner: &[Entry<S>]) -> Outer {
-    let is_plain = |folder: &&Entry<S>| {
+pub(super) fn judge(outer: &[Entry], inner: &[Entry]) -> Outer {
+    let is_plain = |folder: &&Entry| {
         let name = name(folder);
         let is_split = TRAIN_NAMES.iter().chain(&TEST_NAMES).any(|split| *split == name);
         !is_split && !is_date(folder) && !has_word(CONTAINERS, &name)

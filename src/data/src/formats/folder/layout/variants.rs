@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use super::name;
 use crate::{
     contents::image_names::{is_image, without_ending},
-    formats::folder::file_tree::{Entry, Kind},
+    formats::tree::{Entry, Kind},
     text::{has_word, words},
 };
 
@@ -24,9 +24,9 @@ fn is_marker(word: &str) -> bool {
 }
 
 /// The folder of the photos themselves, and the folders beside it that are named like their variants.
-pub(super) fn folders<S>(entries: &[Entry<S>]) -> Option<(&Entry<S>, Vec<&Entry<S>>)> {
+pub(super) fn folders(entries: &[Entry]) -> Option<(&Entry, Vec<&Entry>)> {
     let original = super::folders(entries).find(|folder| has_word(ORIGINALS, &name(folder)))?;
-    let is_variant = |folder: &&Entry<S>| words(&name(folder)).iter().any(|word| is_marker(word));
+    let is_variant = |folder: &&Entry| words(&name(folder)).iter().any(|word| is_marker(word));
     let variants: Vec<_> = super::folders(entries).filter(is_variant).collect();
     (!variants.is_empty()).then_some((original, variants))
 }
@@ -39,7 +39,7 @@ pub(super) struct Photo {
     is_marked: bool,
 }
 
-pub(super) fn photo_of<S>(file: &Entry<S>) -> Photo {
+pub(super) fn photo_of(file: &Entry) -> Photo {
     let name = name(file);
     let mut parts: Vec<&str> = without_ending(&name).split(SEPARATORS).collect();
     let marker = parts.iter().position(|part| is_marker(part.trim_end_matches(char::is_numeric)));
@@ -53,12 +53,12 @@ pub(super) fn photo_of<S>(file: &Entry<S>) -> Photo {
     Photo { name: parts.join("_"), is_marked: marker.is_some() }
 }
 
-pub(super) fn images<S>(entries: &[Entry<S>]) -> impl Iterator<Item = &Entry<S>> {
+pub(super) fn images(entries: &[Entry]) -> impl Iterator<Item = &Entry> {
     entries.iter().filter(|entry| entry.kind == Kind::File && is_image(&entry.name))
 }
 
 /// The names of those entries of a folder that are variants of its other entries.
-pub(in crate::formats::folder) fn among<S>(entries: &[Entry<S>]) -> BTreeSet<Vec<u8>> {
+pub(in crate::formats::folder) fn among(entries: &[Entry]) -> BTreeSet<Vec<u8>> {
     let files: Vec<_> = images(entries).map(|file| (file, photo_of(file))).collect();
     let unmarked = files.iter().filter(|(_, photo)| !photo.is_marked);
     let photos: BTreeSet<&String> = unmarked.map(|(_, photo)| &photo.name).collect();

@@ -60,7 +60,7 @@ pub(super) fn parse(
     watch: &mut Watch<'_>,
 ) -> Result<Parsed, DataError> {
     let extras = parts::check(file, bytes)?;
-    let is_current = expected.rules == Rules::Current;
+    let is_current = expected.rules > Rules::V03;
     let mut workbook = Xlsx::new(Cursor::new(bytes)).map_err(|error| invalid(file, &error))?;
     let sheets = workbook.sheets_metadata().iter();
     let sheets = sheets.filter(|sheet| {
@@ -107,7 +107,7 @@ fn arranged(grid: &Grid<'_>, expected: &Expected<'_>) -> Result<Parsed, DataErro
     let columns = grid.filled_columns();
     let records = grid.records(&columns)?;
     let numeric = grid.numeric(&columns);
-    Ok(match orange::Header::of(&records, b',').filter(|_| expected.rules == Rules::Current) {
+    Ok(match orange::Header::of(&records, b',').filter(|_| expected.rules > Rules::V03) {
         Some(header) => header.parse(&records, &numeric, expected),
         None => Parsed { numeric, ..dialect::arrange(records, columns.len(), b',', expected) },
     })

@@ -10,7 +10,7 @@ use std::{
 use super::{
     archive::Archive,
     archive_index::{Index, MAX_PATH, Node},
-    file_tree::OnFile,
+    entry::OnFile,
 };
 use crate::{
     error::{DataError, unreadable},
@@ -66,16 +66,16 @@ fn check_unpacked(unpacked: u64, length: u64) -> io::Result<()> {
     }
 }
 
-pub(super) fn open(path: &Path) -> Result<Archive<'_>, DataError> {
+pub(crate) fn open(path: &Path) -> Result<Archive, DataError> {
     let length = path.metadata().map_err(unreadable(path))?.len();
     let mut index = Index::new();
     let has_trailing_bytes = scan(path, length, |position, entry| {
         add_entry(&mut index, position, entry).map(|()| true)
     })?;
+    let path = path.to_owned();
     Ok(Archive {
-        path,
         index,
-        unpack: Box::new(move |files, each| read(path, files, each)),
+        unpack: Box::new(move |files, each| read(&path, files, each)),
         max_bytes: limits::max_unpacked(length).min(MAX_UNPACKED),
         remark: has_trailing_bytes.then(|| Remark::Other(TRAILING_BYTES.to_owned())),
     })
@@ -156,11 +156,10 @@ fn refuse<T>(reason: impl Into<String>) -> io::Result<T> {
     Err(io::Error::other(reason.into()))
 }
 
-pub(super) fn read(path: &Path, files: &[&usize], each: &mut OnFile<'_>) -> Result<(), DataError> {
+pub(crate) fn read(path: &Path, files: &[usize], each: &mut OnFile<'_>) -> Result<(), DataError> {
     let length = path.metadata().map_err(unreadable(path))?.len();
     // Through links, one entry can be several images.
-    let mut pending: Vec<(usize, usize)> =
-        files.iter().map(|position| **position).zip(0..).collect();
+    let mut pending: Vec<(usize, usize)> = files.iter().copied().zip(0..).collect();
     pending.sort_unstable_by(|a, b| b.cmp(a));
     let mut bytes = Vec::new();
     scan(path, length, |position, entry| {

@@ -11,7 +11,7 @@ use zip::result::ZipError;
 use super::{
     archive::Archive,
     archive_index::{Index, MAX_PATH, Node},
-    file_tree::OnFile,
+    entry::OnFile,
 };
 use crate::{
     error::DataError,
@@ -44,7 +44,7 @@ struct Names {
     are_all: bool,
 }
 
-pub(super) fn open<'a>(path: &'a Path, hints: &Hints) -> Result<Archive<'a>, DataError> {
+pub(crate) fn open(path: &Path, hints: &Hints) -> Result<Archive, DataError> {
     let (file, length) = open_file(path)?;
     let mut archive = zip_archive::open(file).map_err(|error| damaged(path, error))?;
     let is_current = hints.rules >= Rules::V03;
@@ -57,10 +57,10 @@ pub(super) fn open<'a>(path: &'a Path, hints: &Hints) -> Result<Archive<'a>, Dat
         (links > 0).then(|| "in the zip, links to its own files are followed".to_owned()),
     ];
     let archive = RefCell::new(archive);
+    let path = path.to_owned();
     Ok(Archive {
-        path,
         index,
-        unpack: Box::new(move |files, each| read(path, &archive, is_current, files, each)),
+        unpack: Box::new(move |files, each| read(&path, &archive, is_current, files, each)),
         max_bytes: limits::max_unpacked(length),
         remark: remarks
             .into_iter()
@@ -162,10 +162,10 @@ fn index(
 }
 
 /// As [`read`], for an archive that is not open.
-pub(super) fn read_entries(
+pub(crate) fn read_entries(
     path: &Path,
     rules: Rules,
-    files: &[&usize],
+    files: &[usize],
     each: &mut OnFile<'_>,
 ) -> Result<(), DataError> {
     let (file, _) = open_file(path)?;
@@ -178,11 +178,11 @@ fn read(
     path: &Path,
     archive: &RefCell<Zip>,
     skips_damaged: bool,
-    files: &[&usize],
+    files: &[usize],
     each: &mut OnFile<'_>,
 ) -> Result<(), DataError> {
     for (at, position) in files.iter().enumerate() {
-        let bytes = match unpack(&mut archive.borrow_mut(), **position, MAX_FILE) {
+        let bytes = match unpack(&mut archive.borrow_mut(), *position, MAX_FILE) {
             Ok(bytes) => bytes.ok_or(ImageFlaw::Heavy),
             Err(error) if skips_damaged && is_damage(&error) => {
                 Err(ImageFlaw::Damaged("it cannot be unpacked".to_owned()))

@@ -7,14 +7,12 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use super::file_tree::{Entry, FileTree, Kind, OnFile};
+use super::entry::{Address, Entry, Kind};
 use crate::{
     error::{DataError, unreadable},
     formats::input::read_file,
     limits::{MAX_FILE, MAX_IMAGES, memory},
     picture::ImageFlaw,
-    source::remark::Remark,
-    text::shown_path,
 };
 
 /// The memory that finding the layout takes for a file, and the files between two checks of that.
@@ -22,39 +20,26 @@ const ENTRY_BYTES: u64 = 500;
 const CHECKED_ENTRIES: usize = 4096;
 
 #[derive(Debug)]
-pub(super) struct Directory<'a> {
-    path: &'a Path,
-    root: PathBuf,
+pub(crate) struct Directory {
+    pub(super) root: PathBuf,
     listed: RefCell<ListingCache>,
 }
 
 /// Detecting the layout lists each folder several times.
 #[derive(Debug, Default)]
 struct ListingCache {
-    folders: BTreeMap<PathBuf, Vec<Entry<PathBuf>>>,
+    folders: BTreeMap<PathBuf, Vec<Entry>>,
     /// Folders and their entries; none is added beyond [`MAX_IMAGES`].
     count: usize,
 }
 
-impl<'a> Directory<'a> {
-    pub(super) fn open(path: &'a Path) -> Result<Self, DataError> {
+impl Directory {
+    pub(crate) fn open(path: &Path) -> Result<Self, DataError> {
         let root = fs::canonicalize(path).map_err(unreadable(path))?;
-        Ok(Self { path, root, listed: RefCell::default() })
-    }
-}
-
-impl FileTree for Directory<'_> {
-    type Location = PathBuf;
-
-    fn path(&self) -> &Path {
-        self.path
+        Ok(Self { root, listed: RefCell::default() })
     }
 
-    fn root(&self) -> PathBuf {
-        self.root.clone()
-    }
-
-    fn list(&self, folder: &PathBuf) -> Result<Vec<Entry<PathBuf>>, DataError> {
+    pub(super) fn list(&self, folder: &PathBuf) -> Result<Vec<Entry>, DataError> {
         let mut listed = self.listed.borrow_mut();
         if let Some(entries) = listed.folders.get(folder) {
             return Ok(entries.clone());
@@ -64,15 +49,15 @@ impl FileTree for Directory<'_> {
             let found = found.map_err(unreadable(folder))?;
             let name = found.file_name().as_encoded_bytes().to_vec();
             let (location, kind) = kind(&found).map_err(unreadable(&found.path()))?;
-            entries.push(Entry { name, location, kind });
+            entries.push(Entry { name, location: Address::Path(location), kind });
             let count = listed.count + entries.len();
             if count.is_multiple_of(CHECKED_ENTRIES) {
                 memory::require(count.min(MAX_IMAGES) as u64 * ENTRY_BYTES)
-                    .map_err(unreadable(self.path))?;
+                    .map_err(unreadable(&self.root))?;
             }
             if entries.len() > MAX_IMAGES {
-                let folder = shown_path(folder);
-                return Err(self.layout_error(format!("more than {MAX_IMAGES} files in {folder}")));
+                let reason = format!("more than {MAX_IMAGES} files in one folder");
+                return Err(DataError::Layout { set: folder.clone(), reason });
             }
         }
         entries.sort_unstable_by(|a, b| a.name.cmp(&b.name));
@@ -82,32 +67,10 @@ impl FileTree for Directory<'_> {
         }
         Ok(entries)
     }
-
-    fn is_loop(&self, target: &PathBuf, folder: &PathBuf) -> bool {
-        folder.starts_with(target)
-    }
-
-    fn read(&self, files: &[&PathBuf], each: &mut OnFile<'_>) -> Result<(), DataError> {
-        for (i, file) in files.iter().enumerate() {
-            let bytes = read_image(file, &self.root)?;
-            if !each(i, bytes.as_deref().map_err(Clone::clone)) {
-                return Ok(());
-            }
-        }
-        Ok(())
-    }
-
-    fn max_bytes(&self) -> u64 {
-        u64::MAX
-    }
-
-    fn remark(&self) -> Option<Remark> {
-        None
-    }
 }
 
 /// The bytes of an image in the folder `root`.
-pub(super) fn read_image(
+pub(crate) fn read_image(
     file: &Path,
     root: &Path,
 ) -> Result<Result<Vec<u8>, ImageFlaw>, DataError> {

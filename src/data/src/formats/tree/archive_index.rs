@@ -5,14 +5,14 @@
 
 use std::collections::BTreeMap;
 
-use super::file_tree::{Entry, Kind};
+use super::entry::{Address, Entry, Kind};
 use crate::limits::MAX_FOLDERS;
 
 /// The longest path in an archive. In bytes, as on Linux.
-pub(super) const MAX_PATH: usize = 4096;
+pub(crate) const MAX_PATH: usize = 4096;
 
 #[derive(Debug)]
-pub(super) enum Node {
+pub(crate) enum Node {
     /// An index into the folders.
     Folder(usize),
     /// The position of a file among the archive's entries.
@@ -24,19 +24,19 @@ pub(super) enum Node {
 }
 
 #[derive(Debug)]
-pub(super) struct Index {
+pub(crate) struct Index {
     folders: Vec<BTreeMap<Vec<u8>, Node>>,
 }
 
 impl Index {
-    pub(super) const ROOT: usize = 0;
+    pub(crate) const ROOT: usize = 0;
 
-    pub(super) fn new() -> Self {
+    pub(crate) fn new() -> Self {
         Self { folders: vec![BTreeMap::new()] }
     }
 
     /// Creates a folder and its parents. An error completes the sentence "PATH ...".
-    pub(super) fn add_folder(&mut self, path: &[u8]) -> Result<usize, &'static str> {
+    pub(crate) fn add_folder(&mut self, path: &[u8]) -> Result<usize, &'static str> {
         let mut folder = Self::ROOT;
         for name in components(path) {
             let next = self.folders.len();
@@ -56,7 +56,7 @@ impl Index {
     }
 
     /// As [`Index::add_folder`], for any other entry.
-    pub(super) fn add(&mut self, path: &[u8], node: Node) -> Result<(), &'static str> {
+    pub(crate) fn add(&mut self, path: &[u8], node: Node) -> Result<(), &'static str> {
         let (parent, name) = split_name(path);
         if matches!(name, b"" | b"." | b"..") {
             return Err("is not a file name");
@@ -69,18 +69,18 @@ impl Index {
     }
 
     /// A hard link names a file that precedes it.
-    pub(super) fn add_hard_link(&mut self, path: &[u8], target: &[u8]) -> Result<(), &'static str> {
+    pub(crate) fn add_hard_link(&mut self, path: &[u8], target: &[u8]) -> Result<(), &'static str> {
         self.add(path, self.file_at(target).map_or(Node::Link(Vec::new()), Node::File))
     }
 
     /// A symbolic link is resolved when its folder is listed, because its target may come later.
-    pub(super) fn add_symlink(&mut self, path: &[u8], target: &[u8]) -> Result<(), &'static str> {
+    pub(crate) fn add_symlink(&mut self, path: &[u8], target: &[u8]) -> Result<(), &'static str> {
         let (parent, _) = split_name(path);
         let inside = (!target.starts_with(b"/")).then(|| [parent, target].concat());
         self.add(path, Node::Link(inside.unwrap_or_default()))
     }
 
-    pub(super) fn list(&self, folder: usize) -> Vec<Entry<usize>> {
+    pub(crate) fn list(&self, folder: usize) -> Vec<Entry> {
         let entry = |(name, node): (&Vec<u8>, &Node)| {
             let (kind, location) = match node {
                 Node::Folder(inner) => (Kind::Folder, *inner),
@@ -90,7 +90,7 @@ impl Index {
                     .map_or((Kind::UnfollowedLink, 0), |position| (Kind::File, position)),
                 Node::Other => (Kind::Other, 0),
             };
-            Entry { name: name.clone(), location, kind }
+            Entry { name: name.clone(), location: Address::Entry(location), kind }
         };
         self.folders[folder].iter().map(entry).collect()
     }
