@@ -1,0 +1,194 @@
+//! Parquet files, read as rows of text cells and as embedded photos.
+
+mod codec;
+mod columns;
+mod cursor;
+mod footer;
+mod pages;
+mod schema;
+mod source;
+mod spelling;
+#[cfg(test)]
+mod tests;
+mod thrift;
+
+use std::fs::File;
+use std::io;
+use std::path::Path;
+use std::sync::Arc;
+
+use self::columns::Columns;
+use self::footer::{ENCRYPTED_MAGIC, Group, MAGIC};
+use self::schema::Leaf;
+use self::source::{Pass, Source, at_most, ensure};
+use self::spelling::Kind;
+use crate::limits;
+
+/// Values that are decoded at a time, over all columns, and of one column.
+const BATCH_CELLS: usize = 1 << 16;
+const MAX_BATCH_ROWS: usize = 1024;
+
+/// Cells and their bytes, as multiples of what a file may unpack to. Dictionaries and runs
+/// store a repeated value in no space at all.
+const MAX_CELLS_RATIO: u64 = 2;
+const MAX_CONTENT_RATIO: u64 = 16;
+
+/// Bytes after the magic that tell Parquet from text.
+const TELLING_BYTES: usize = 12;
+
+/// Whether a file that begins so is Parquet. Unlike text, that goes on with a control character.
+pub(crate) fn is_parquet(start: &[u8]) -> bool {
+    let is_binary = |byte: &u8| byte.is_ascii_control() && !byte.is_ascii_whitespace();
+    let rest = start.strip_prefix(MAGIC).or_else(|| start.strip_prefix(ENCRYPTED_MAGIC));
+    rest.is_some_and(|rest| rest.iter().take(TELLING_BYTES).any(is_binary))
+}
+
+#[derive(Debug)]
+pub(crate) struct ParquetFile {
+    source: Arc<Source>,
+    groups: Vec<Group>,
+    rows: usize,
+    columns: Columns,
+}
+
+impl ParquetFile {
+    /// Reads the footer, and the first values of binary and timestamp columns.
+    pub(crate) fn open(path: &Path) -> io::Result<Self> {
+        let file = File::open(path)?;
+        let length = file.metadata()?.len();
+        Self::new(Source::File(file.into(), length))
+    }
+
+    pub(crate) fn from_bytes(bytes: Vec<u8>) -> io::Result<Self> {
+        Self::new(Source::Memory(bytes.into()))
+    }
+
+    fn new(source: Source) -> io::Result<Self> {
+        let source = Arc::new(source);
+        let footer = footer::read(&source)?;
+        let columns = columns::choose(&footer, Pass::new(&source))?;
+        let rows = footer.groups.iter().map(|group| group.rows).sum();
+        let file = Self { source, groups: footer.groups, rows, columns };
+        let cells = rows.saturating_mul(file.names().len());
+        file.check_expansion(cells, MAX_CELLS_RATIO, "cells")?;
+        Ok(file)
+    }
+
+    pub(crate) fn rows(&self) -> usize {
+        self.rows
+    }
+
+    /// The columns that become cells.
+    pub(crate) fn names(&self) -> &[String] {
+        &self.columns.names
+    }
+
+    /// Whether each cell is a number or empty.
+    pub(crate) fn is_numeric(&self, column: usize) -> bool {
+        self.leaf(column).is_some_and(|leaf| {
+            !leaf.is_list()
+                && matches!(
+                    leaf.kind,
+                    Kind::Signed | Kind::Unsigned | Kind::Float | Kind::Decimal(_)
+                )
+        })
+    }
+
+    /// Whether the cells are items joined with `|`.
+    pub(crate) fn is_list(&self, column: usize) -> bool {
+        self.leaf(column).is_some_and(Leaf::is_list)
+    }
+
+    /// The columns that have no form as text.
+    pub(crate) fn unread_columns(&self) -> &[String] {
+        &self.columns.unread
+    }
+
+    /// The first column of embedded photos. Its cells are their paths, or empty.
+    pub(crate) fn photo_column(&self) -> Option<usize> {
+        self.columns.photos.as_ref().map(|(column, _)| *column)
+    }
+
+    /// Gives the index and cells of each wanted row, until `each` returns false.
+    pub(crate) fn each_row(
+        &self,
+        is_wanted: &mut dyn FnMut(usize) -> bool,
+        each: &mut dyn FnMut(usize, &[&str]) -> bool,
+    ) -> io::Result<()> {
+        let pass = Pass::new(&self.source);
+        let batch = (BATCH_CELLS / self.names().len().max(1)).clamp(1, MAX_BATCH_ROWS);
+        let mut rows = 0..;
+        let mut total = 0;
+        let mut spare = Vec::new();
+        for group in &self.groups {
+            let open = |leaf| cursor::open(&pass, group, leaf, batch);
+            let mut cursors: Vec<_> =
+                self.columns.cells.iter().map(|leaf| leaf.as_ref().map(open)).collect();
+            for row in rows.by_ref().take(group.rows) {
+                if !is_wanted(row) {
+                    cursors.iter_mut().flatten().try_for_each(|cursor| cursor.bytes().map(drop))?;
+                    continue;
+                }
+                let mut cells: Vec<&str> = spare;
+                let mut bytes = 0;
+                for cursor in &mut cursors {
+                    let cell = cursor.as_mut().map_or(Ok(""), |cursor| cursor.text())?;
+                    bytes += cell.len();
+                    cursor::check_row(bytes)?;
+                    cells.push(cell);
+                }
+                total += bytes;
+                self.check_expansion(total, MAX_CONTENT_RATIO, "or more bytes of text")?;
+                if !each(row, &cells) {
+                    return Ok(());
+                }
+                // This ends the borrow of the cursors, and keeps the allocation.
+                cells.clear();
+                spare = cells.into_iter().map(|_| "").collect();
+            }
+        }
+        Ok(())
+    }
+
+    /// Gives the photo of each of the ascending `rows`, with its position among them, until `each`
+    /// returns false.
+    pub(crate) fn each_photo(
+        &self,
+        rows: &[usize],
+        each: &mut dyn FnMut(usize, Option<&[u8]>) -> bool,
+    ) -> io::Result<()> {
+        let Some((_, leaf)) = &self.columns.photos else { return ensure(rows.is_empty()) };
+        let pass = Pass::new(&self.source);
+        let mut wanted = rows.iter().copied().enumerate().peekable();
+        let mut end = 0;
+        let mut total = 0;
+        for group in &self.groups {
+            let mut cursor = None;
+            let mut row = end;
+            end += group.rows;
+            while wanted.peek().is_some_and(|(_, next)| (row..end).contains(next)) {
+                let photo =
+                    cursor.get_or_insert_with(|| cursor::open(&pass, group, leaf, 1)).bytes()?;
+                while let Some((position, _)) = wanted.next_if(|&(_, next)| next == row) {
+                    total += photo.map_or(0, <[u8]>::len);
+                    self.check_expansion(total, MAX_CONTENT_RATIO, "or more bytes of photos")?;
+                    if !each(position, photo) {
+                        return Ok(());
+                    }
+                }
+                row += 1;
+            }
+        }
+        ensure(wanted.next().is_none())
+    }
+
+    fn leaf(&self, column: usize) -> Option<&Leaf> {
+        self.columns.cells.get(column)?.as_ref()
+    }
+
+    fn check_expansion(&self, count: usize, ratio: u64, noun: &str) -> io::Result<()> {
+        let most = limits::max_unpacked(self.source.length()).saturating_mul(ratio);
+        let way = "the limit grows with the file, so write it without dictionaries and compression";
+        at_most(count, most.try_into().unwrap_or(usize::MAX), noun, way)
+    }
+}

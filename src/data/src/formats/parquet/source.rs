@@ -1,0 +1,96 @@
+//! The bytes of a Parquet file, and how much work they may cause.
+
+use std::fs::File;
+use std::io::{self, Read, Seek, SeekFrom};
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use bytes::Bytes;
+use parking_lot::Mutex;
+
+use crate::limits::{self, memory};
+use crate::text::thousands;
+
+pub(super) fn invalid(text: &str) -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidData, text)
+}
+
+pub(super) fn damaged() -> io::Error {
+    invalid("it is a damaged Parquet file; download or write it again")
+}
+
+pub(super) fn ensure(is_sound: bool) -> io::Result<()> {
+    if is_sound { Ok(()) } else { Err(damaged()) }
+}
+
+/// Refuses more than `most` of something. `way` is advice.
+pub(super) fn at_most(count: usize, most: usize, noun: &str, way: &str) -> io::Result<()> {
+    if count <= most {
+        return Ok(());
+    }
+    let count = thousands(count as u64);
+    let most = thousands(most as u64);
+    Err(limits::exceeded(format!("it has {count} {noun}, where the limit is {most}; {way}")))
+}
+
+/// The last resort, for damage that passes the checks and makes a library panic.
+pub(super) fn guarded<T>(call: impl FnOnce() -> T) -> io::Result<T> {
+    catch_unwind(AssertUnwindSafe(call)).map_err(|_| damaged())
+}
+
+pub(super) fn zeros(length: usize) -> io::Result<Vec<u8>> {
+    memory::require(length as u64)?;
+    Ok(vec![0; length])
+}
+
+#[derive(Debug)]
+pub(super) enum Source {
+    File(Mutex<File>, u64),
+    Memory(Bytes),
+}
+
+impl Source {
+    pub(super) fn length(&self) -> u64 {
+        match self {
+            Self::File(_, length) => *length,
+            Self::Memory(bytes) => bytes.len() as u64,
+        }
+    }
+
+    pub(super) fn read(&self, start: u64, length: usize) -> io::Result<Bytes> {
+        ensure(start.saturating_add(length as u64) <= self.length())?;
+        match self {
+            Self::File(file, _) => {
+                let mut bytes = zeros(length)?;
+                let mut file = file.lock();
+                file.seek(SeekFrom::Start(start))?;
+                file.read_exact(&mut bytes)?;
+                Ok(bytes.into())
+            }
+            Self::Memory(bytes) => Ok(bytes.slice(start as usize..start as usize + length)),
+        }
+    }
+}
+
+/// One reading of a file. All its columns share one allowance of unpacked bytes.
+pub(super) struct Pass {
+    pub(super) source: Arc<Source>,
+    unpacked: AtomicU64,
+}
+
+impl Pass {
+    pub(super) fn new(source: &Arc<Source>) -> Arc<Self> {
+        Arc::new(Self { source: Arc::clone(source), unpacked: AtomicU64::new(0) })
+    }
+
+    /// Accounts for bytes that are about to be allocated.
+    pub(super) fn spend(&self, bytes: usize) -> io::Result<()> {
+        let bytes = bytes as u64;
+        let total = self.unpacked.fetch_add(bytes, Ordering::Relaxed).saturating_add(bytes);
+        if total > limits::max_unpacked(self.source.length()) {
+            return Err(limits::unpacks_too_far(self.source.length()));
+        }
+        Ok(())
+    }
+}
