@@ -74,6 +74,8 @@ struct Typed<T: DataType> {
     cell: String,
     /// Recent numbers with their spellings, as most columns repeat a few. A power of two of them.
     recent: Vec<(Option<u64>, String)>,
+    /// The numbers of this batch that were not among them.
+    misses: usize,
 }
 
 impl<T: DataType<T: Spell>> Typed<T> {
@@ -92,6 +94,7 @@ impl<T: DataType<T: Spell>> Typed<T> {
             is_dense: false,
             unread_levels: 0..0,
             next_value: 0,
+            misses: 0,
             cell: String::new(),
             // The names of classes may be long, and are quick to spell.
             recent: vec![
@@ -103,6 +106,10 @@ impl<T: DataType<T: Spell>> Typed<T> {
 
     #[cold]
     fn refill(&mut self) -> io::Result<()> {
+        // Where numbers rarely repeat, remembering them only crowds the processor's cache.
+        if std::mem::take(&mut self.misses) > self.batch / 4 * 3 {
+            self.recent.truncate(1);
+        }
         self.definitions.clear();
         self.repetitions.clear();
         self.values.clear();
@@ -125,35 +132,24 @@ impl<T: DataType<T: Spell>> Typed<T> {
             self.refill()?;
         }
         let first = self.next_value;
+        if self.is_dense {
+            self.unread_levels.start += 1;
+            self.next_value += 1;
+            return Ok(first..first + 1);
+        }
         for level in &mut self.unread_levels {
-            self.next_value +=
-                usize::from(self.is_dense || self.definitions[level] == self.present);
+            self.next_value += usize::from(self.definitions[level] == self.present);
             if self.repetitions.get(level + 1).is_none_or(|&repetition| repetition == 0) {
                 break;
             }
         }
         Ok(first..self.next_value)
     }
-}
 
-impl<T: DataType<T: Spell>> Cursor for Typed<T> {
-    fn text(&mut self) -> io::Result<&str> {
-        let row = self.advance()?;
-        let values = &self.values[row];
-        if let [value] = values
-            && let Some(bits) = value.bits()
-        {
-            let slot = ((bits ^ bits >> 32).wrapping_mul(SCATTER) >> 40) as usize
-                & (self.recent.len() - 1);
-            let (known, text) = &mut self.recent[slot];
-            if known.replace(bits) != Some(bits) {
-                text.clear();
-                value.spell(&self.kind, text);
-            }
-            return Ok(text);
-        }
+    #[inline(never)]
+    fn joined(&mut self, row: Range<usize>) -> io::Result<&str> {
         self.cell.clear();
-        for (index, value) in values.iter().enumerate() {
+        for (index, value) in self.values[row].iter().enumerate() {
             check_row(self.cell.len() + value.as_bytes().len())?;
             if index > 0 {
                 self.cell.push('|');
@@ -161,6 +157,24 @@ impl<T: DataType<T: Spell>> Cursor for Typed<T> {
             value.spell(&self.kind, &mut self.cell);
         }
         Ok(&self.cell)
+    }
+}
+
+impl<T: DataType<T: Spell>> Cursor for Typed<T> {
+    fn text(&mut self) -> io::Result<&str> {
+        let row = self.advance()?;
+        let number = if row.len() == 1 { self.values[row.start].bits() } else { None };
+        let Some(bits) = number else { return self.joined(row) };
+        let hash = (bits ^ bits >> 32).wrapping_mul(SCATTER) >> 40;
+        let slot = hash as usize & (self.recent.len() - 1);
+        let (known, text) = &mut self.recent[slot];
+        if *known != number {
+            *known = number;
+            self.misses += 1;
+            text.clear();
+            self.values[row.start].spell(&self.kind, text);
+        }
+        Ok(text)
     }
 
     fn bytes(&mut self) -> io::Result<Option<&[u8]>> {

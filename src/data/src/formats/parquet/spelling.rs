@@ -1,6 +1,6 @@
 //! Values as text, spelt as pandas writes them to a CSV file.
 
-use std::fmt::{LowerExp, Write};
+use std::fmt::Write;
 use std::sync::Arc;
 
 use half::f16;
@@ -148,11 +148,15 @@ impl Spell for FixedLenByteArray {
 }
 
 /// From `large` on, NumPy writes an exponent.
-fn float<F: zmij::Float + Into<f64> + LowerExp + Copy>(value: F, large: f64, out: &mut String) {
+fn float<F: zmij::Float + Into<f64> + Copy>(value: F, large: f64, out: &mut String) {
     let size = value.into().abs();
+    let mut buffer = zmij::Buffer::new();
+    let text = buffer.format(value);
     if (1e-4..large).contains(&size) || size == 0.0 || size.is_infinite() {
-        out.push_str(zmij::Buffer::new().format(value));
-    } else if let Some((digits, exponent)) = format!("{value:e}").split_once('e') {
+        out.push_str(text);
+    } else if let Ok(short) = text.parse::<f64>()
+        && let Some((digits, exponent)) = format!("{short:e}").split_once('e')
+    {
         let _ = write!(out, "{digits}e{:+03}", exponent.parse().unwrap_or(0));
     }
 }
