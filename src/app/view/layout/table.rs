@@ -51,8 +51,7 @@ impl<const N: usize> Table<N> {
         let widths = self.widths(columns);
         let fit = |(column, cell): (usize, &String)| {
             let side = if column < self.word_columns { Alignment::Left } else { Alignment::Right };
-            pad_str(&truncate_str(cell, widths[column], "…"), widths[column], side, None)
-                .into_owned()
+            pad_str(&without_middle(cell, widths[column]), widths[column], side, None).into_owned()
         };
         let mut text = String::new();
         for (number, row) in self.rows.iter().enumerate() {
@@ -64,6 +63,17 @@ impl<const N: usize> Table<N> {
     }
 }
 
+/// Long names of classes often differ only at their ends.
+fn without_middle(text: &str, width: usize) -> String {
+    if measure_text_width(text) <= width {
+        return text.to_owned();
+    }
+    let ends = text.char_indices().rev().map(|(at, _)| &text[at..]);
+    let end =
+        ends.take_while(|end| measure_text_width(end) <= width / 2).last().unwrap_or_default();
+    truncate_str(text, width - measure_text_width(end), "…").into_owned() + end
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -73,7 +83,17 @@ mod tests {
         let mut table = Table::new(["CLASS", "RECALL"], "RECALL");
         table.push(["猫", "100.0 %"].map(str::to_owned));
         table.push(["a name that is too long", "7.5 %"].map(str::to_owned));
-        let expected = ["CLASS         RECALL", "猫           100.0 %", "a name tha…    7.5 %"];
+        let expected = ["CLASS         RECALL", "猫           100.0 %", "a nam… long    7.5 %"];
         assert_eq!(Vec::from_iter(console::strip_ansi_codes(&table.render(20)).lines()), expected);
+    }
+
+    #[test]
+    fn names_with_a_common_start_stay_apart() {
+        let names =
+            ["card_payment_not_recognised", "card_payment_not_refunded", "猫猫猫猫猫猫猫犬"];
+        assert_eq!(
+            names.map(|name| without_middle(name, 13)),
+            ["card_p…gnised", "card_p…funded", "猫猫猫…猫猫犬"]
+        );
     }
 }
