@@ -105,6 +105,19 @@ mod tests {
     }
 
     #[test]
+    fn flags_may_follow_a_subcommand() {
+        for (call, command) in commands(&Cli::command(), "") {
+            let are_global = command.get_arguments().all(clap::Arg::is_global_set);
+            assert!(are_global || !command.has_subcommands(), "{call}");
+        }
+        let parsed = |line: &str| format!("{:?}", Cli::try_parse_from(line.split(' ')).unwrap());
+        assert_eq!(
+            parsed("ffp2p runs rm all --secret --swarm lab --json"),
+            parsed("ffp2p runs --secret --swarm lab --json rm all")
+        );
+    }
+
+    #[test]
     fn the_overview_names_each_command_once() {
         let program = Cli::command();
         let mut all: Vec<&str> = program.get_subcommands().map(Command::get_name).collect();

@@ -85,9 +85,11 @@ pub enum Command {
     Replay(ReplayArgs),
     /// List the runs on this LAN and on this disk, or remove kept runs
     #[command(after_help = "Examples:\n  ffp2p runs --kept\n  ffp2p runs rm 3f2a")]
+    #[command(mut_args = |flag| flag.global(true))]
     Runs(RunsArgs),
     /// List the cached data sets and features, or remove some
     #[command(after_help = "Examples:\n  ffp2p data list\n  ffp2p data rm folder-9c1e")]
+    #[command(mut_args = |flag| flag.global(true))]
     Data(DataArgs),
     /// List or change the projects that `ffp2p open` shows
     #[command(
