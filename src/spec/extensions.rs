@@ -301,6 +301,7 @@ impl SpecBuilder {
     /// `hints`, with what these settings say about reading files.
     pub(crate) fn over_hints(&self, hints: Hints) -> Hints {
         Hints {
+            label: self.target.clone().or(hints.label),
             are_classes: self.classes.is_some(),
             labels: self.labels.or(hints.labels),
             group_by: self.group_by.clone().or(hints.group_by),

@@ -48,7 +48,7 @@ pub enum Command {
     Up(UpArgs),
     /// Train on this machine alone, without a network
     #[command(
-        after_help = "Example:\n  ffp2p train --data csv:flowers.csv:species --out flowers.safetensors"
+        after_help = "Example:\n  ffp2p train --data flowers.csv --target species --out flowers.safetensors"
     )]
     Train(TrainArgs),
     /// Write the trained model to a file, from a peer or from a kept run

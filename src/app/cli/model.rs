@@ -123,6 +123,9 @@ pub struct EvalArgs {
     /// Data set whose test split is used, as in `train --data`; images are resized to fit the model
     #[arg(long, value_name = "SET")]
     pub(crate) data: String,
+    /// The column that has the labels [default: that of the training]
+    #[arg(long, value_name = "COLUMN")]
+    pub(crate) target: Option<String>,
     /// Share of each class to test on, if a folder has no test/ [default: all that the model has not seen]
     #[arg(long, value_name = "P", allow_negative_numbers = true)]
     pub(crate) test_share: Option<f64>,
@@ -158,6 +161,9 @@ pub struct VerifyArgs {
     /// The training data, as in `train --data` [default: the run's generated or fetched data]
     #[arg(long, value_name = "SET")]
     pub(crate) data: Option<String>,
+    /// The column that has the labels [default: that of the training]
+    #[arg(long, value_name = "COLUMN", requires = "data")]
+    pub(crate) target: Option<String>,
     /// The training's --init model, unless it is stored on this machine
     #[arg(long, value_name = "MODEL")]
     pub(crate) init: Option<PathBuf>,

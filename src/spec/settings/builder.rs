@@ -30,6 +30,7 @@ pub(crate) use as_text;
 macro_rules! parameter {
     (recipe, $placeholder:ident, $type:ty) => { spec::Recipe };
     ($name:ident, LIST, $type:ty) => { impl Into<$type> };
+    ($name:ident, COLUMN, $type:ty) => { impl Into<$type> };
     ($name:ident, $other:ident, $type:ty) => { $type };
 }
 
@@ -139,6 +140,7 @@ macro_rules! builder {
                     $($($($name: Some(*$spec_field),)? $($name: Some($network_field),)?)*)*
                     recipe: None,
                     tuned: network.layers.pretrained().filter(|pretrained| pretrained.described().is_some()),
+                    target: None,
                     ignore: None,
                     text: spec.form.has_texts().then(|| Column::text_names(&spec.form.table)),
                     group_by: None,

@@ -20,6 +20,11 @@
 macro_rules! settings_table {
     ($consumer:ident) => {
         $crate::spec::first_settings! { $consumer spec::Preset;
+            "Labels" {
+                /// The column that has the labels.
+                /// Of a table, or of the list of labels beside photos.
+                target(COLUMN): String, rule: "detected";
+            }
             "Unusual data" {
                 /// Train on all classes equally often, however many samples they have.
                 /// The model then finds more of a rare class, and raises more false alarms.

@@ -40,7 +40,7 @@ fn data_help() -> String {
     format!(
         "Data set: a file or a folder of photos or tables [default: digits]\n\n\
          Its kind is detected, or named as one of `{}`. A folder has a subfolder of images for each class, or `train/CLASS` and `test/CLASS`, and \
-         may be an archive. `csv:FILE:LABEL` names a table's label column. `digits` are generated.",
+         may be an archive. `--target` names the label column. `digits` are generated.",
         crate::data::Source::FORMS.join("`, `")
     )
 }
@@ -105,10 +105,10 @@ macro_rules! args {
             /// Reads the spec file, if any, and overrides it with the flags.
             ///
             /// # Errors
-            /// If the file cannot be read or contains an unknown key or value.
+            /// If the file cannot be read or contains an unknown key or value, or `--target` does not fit the data.
             pub fn read(mut self) -> Result<RunConfig, SpecArgsError> {
                 let file = self.spec.take().map(|path| read_toml(&path)).transpose()?;
-                Ok(self.given().or(file.map(SpecFlags::given).unwrap_or_default()))
+                self.given().or(file.map(SpecFlags::given).unwrap_or_default()).with_target_in_data()
             }
 
             /// Opens the data set and builds the spec.

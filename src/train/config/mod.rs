@@ -25,7 +25,7 @@ use crate::{
     data::{DataError, Reading, Source},
     model::ModelError,
     spec::{SpecBuilder, SpecError},
-    text::{megabytes, shown_path},
+    text::{megabytes, shown, shown_path},
 };
 #[cfg(feature = "cli")]
 pub(crate) use args::choice;
@@ -60,6 +60,9 @@ pub enum SpecArgsError {
     /// No recipe fits `--time`.
     #[error("--time {0}")]
     Budget(String),
+    /// `--target` does not fit the data set.
+    #[error("--target {0}")]
+    Target(String),
     /// The spec file cannot be used.
     #[error("{}: {reason}", shown_path(path))]
     File {
@@ -102,7 +105,39 @@ pub struct RunConfig {
     pub settings: SpecBuilder,
 }
 
+/// The source with the label column of `--target`. A folder of photos gets that as a hint instead.
+pub(crate) fn with_target(source: Source, target: Option<&str>) -> Result<Source, SpecArgsError> {
+    let Some(target) = target else { return Ok(source) };
+    let problem = match source {
+        Source::Csv { label: Some(label), .. } if label != target => {
+            format!("--data names the column {}; leave one of them out", shown(&label))
+        }
+        Source::Csv { path, .. } => {
+            return Ok(Source::Csv { path, label: Some(target.to_owned()) });
+        }
+        Source::Folder { .. } => return Ok(source),
+        Source::Digits { .. }
+        | Source::Mnist { .. }
+        | Source::Cifar10 { .. }
+        | Source::Npz { .. } => {
+            "these data have no columns; leave it out, or name a table with --data".to_owned()
+        }
+    };
+    Err(SpecArgsError::Target(format!("{}: {problem}", shown(target))))
+}
+
 impl RunConfig {
+    /// Spells a table's `--target` as `csv:FILE:COLUMN`, so that both are one command to stores and to other processes.
+    pub(crate) fn with_target_in_data(mut self) -> Result<Self, SpecArgsError> {
+        if let Some(target) = &self.settings.target
+            && let table @ Source::Csv { .. } = with_target(self.source()?, Some(target))?
+        {
+            self.data = Some(table.to_string());
+            self.settings.target = None;
+        }
+        Ok(self)
+    }
+
     pub(crate) fn source(&self) -> Result<Source, DataError> {
         self.data.as_deref().map_or(Ok(Source::DIGITS), str::parse)
     }

@@ -98,7 +98,7 @@ impl RunConfig {
     /// # Errors
     /// The first invalid file or setting.
     pub fn prepare(&self, sink: &mut dyn EventSink) -> Result<Run, SpecArgsError> {
-        Pipeline::new(self, Fallback::Allowed, sink)?.prepare()
+        Pipeline::new(&self.clone().with_target_in_data()?, Fallback::Allowed, sink)?.prepare()
     }
 
     /// [`RunConfig::prepare`] without progress.

@@ -4,7 +4,7 @@ use crate::{
     backbone::causes_in_settings,
     data::{DataError, Hints, Reading, Rules, Source, SplitPlan, SplitRule},
     spec::{Preset, Spec},
-    train::config::RunConfig,
+    train::config::{RunConfig, SpecArgsError, with_target},
 };
 
 #[derive(Clone, Debug)]
@@ -60,6 +60,15 @@ impl DataRequest {
     pub(crate) fn from_spec(spec: &Spec, source: Source, reading: Reading) -> Self {
         let reading = Reading { test_share: reading.test_share.or(spec.test_share()), ..reading };
         Self { source, reading, hints: spec.hints() }
+    }
+
+    /// With another label column than a model has recorded.
+    pub(crate) fn with_target(mut self, target: Option<&str>) -> Result<Self, SpecArgsError> {
+        self.source = with_target(self.source, target)?;
+        if matches!(self.source, Source::Folder { .. }) {
+            self.hints.label = target.map(str::to_owned).or(self.hints.label);
+        }
+        Ok(self)
     }
 
     pub(crate) fn with_reading(&self, reading: Reading) -> Self {

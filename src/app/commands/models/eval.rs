@@ -56,9 +56,9 @@ pub(crate) fn run(args: EvalArgs) -> Result<(), CommandError> {
     check_output("--worst", args.worst.as_deref(), &["csv", "json", "svg"], kinds)?;
     let source: Source = args.data.parse()?;
     let model = load_model(&args.model)?;
+    let request = request(&args, &model.spec, source).with_target(args.target.as_deref())?;
     require_backbone_of_file(&model.spec)?;
     let mut sink = JobProgress::new(view::for_command(args.json, false)).after_a_second();
-    let request = request(&args, &model.spec, source);
     let data = {
         let reader = Reader::for_spec(&model.spec, &mut sink);
         let read = || reader.read_unseen(&model.spec, &request, args.test_share);

@@ -23,7 +23,7 @@ use crate::{
     train::{
         TrainOptions,
         config::run_inputs::{local_data, with_local_start_model},
-        pipeline::Reader,
+        pipeline::{DataRequest, Reader},
         train_and_store,
     },
 };
@@ -87,10 +87,11 @@ fn data_of(spec: &Spec, args: &VerifyArgs, sink: &mut dyn EventSink) -> Result<D
     if let Some(named) = &args.data {
         let source: Source = named.parse()?;
         let reading = Reading { test_share: args.test_share, ..Reading::default() };
+        let request =
+            DataRequest::from_spec(spec, source, reading).with_target(args.target.as_deref())?;
         require_backbone_of_file(spec)?;
-        return Ok(Reader::for_spec(spec, sink)
-            .without_index()
-            .read_files_of(spec, &source, reading)?);
+        let reader = Reader::for_spec(spec, sink).without_index();
+        return Ok(reader.surviving_changes(&request.source, || reader.read_for(spec, &request))?);
     }
     local_data(&spec.data)?.ok_or_else(|| {
         let model = shown_path(&args.model);
