@@ -370,7 +370,7 @@ pub enum Event {
     },
     /// Progress of a job that reads files, from the first file to the last score; one to four times a second.
     Stage(StageProgress),
-    /// Why a score on this data set may be too high, in words without flags. Follows the note on what was found.
+    /// Why a score on this data set may be too high, in words without flags. Follows the note on what was found, and comes again if a later stage changes it.
     #[non_exhaustive]
     Warnings {
         /// These hold for any score.

@@ -2,6 +2,8 @@
 
 use std::time::{Duration, Instant};
 
+use parking_lot::Mutex;
+
 use super::{Event, EventSink, Headline, Note, Topic};
 use crate::{
     data::{Data, Remark, SampleKind, counted, listed_names},
@@ -63,12 +65,12 @@ pub(crate) async fn remind_during<T>(
     }
 }
 
-fn data_in_short(data: &Data) -> String {
+fn data_in_short(data: &Data, is_preview: bool) -> String {
     let shape = data.shape();
     let noun = match data.sample_kind() {
         SampleKind::Table => "test row",
-        SampleKind::Pixels => "test image",
-        SampleKind::Features | SampleKind::Photos | _ => "test photo",
+        SampleKind::Pixels if !is_preview => "test image",
+        SampleKind::Pixels | SampleKind::Features | SampleKind::Photos | _ => "test photo",
     };
     let train = thousands(shape.train.into());
     let test = counted(shape.test as usize, noun);
@@ -98,10 +100,8 @@ fn topic_of(remark: &Remark) -> Option<Topic> {
     (!is_routine).then_some(Topic::Remark)
 }
 
-pub(crate) fn report_data(sink: &mut dyn EventSink, data: &Data) {
-    let Some(message) = data.found() else { return };
-    let mut found = Note::new(message).headline(Topic::Data, data_in_short(data));
-    for remark in data.remarks() {
+fn with_headlines(mut found: Note, remarks: &[Remark]) -> Note {
+    for remark in remarks {
         if let Remark::Blank { count, example } = remark {
             let images = counted(*count, "blank image");
             found = found.headline(Topic::Remark, format!("{images}, such as {example}"));
@@ -109,9 +109,80 @@ pub(crate) fn report_data(sink: &mut dyn EventSink, data: &Data) {
             found = found.headline(topic, remark.to_string());
         }
     }
-    note(sink, found);
-    sink.on_event(&Event::Warnings {
+    found
+}
+
+fn warnings(data: &Data) -> Event {
+    Event::Warnings {
         data: data.remarks().iter().filter_map(Remark::warning_about_data).collect(),
         split: data.remarks().iter().filter_map(Remark::warning_about_split).collect(),
-    });
+    }
+}
+
+/// As [`Data::found`], without the size of a sample: a network will see the photos at a size that is still open.
+fn found_photos(previews: &Data) -> String {
+    let shape = previews.shape();
+    let train = counted(shape.train as usize, "image");
+    let test = match shape.test {
+        0 => ", none".to_owned(),
+        test => format!(" and {}", thousands(test.into())),
+    };
+    let classes = counted(shape.classes, "class");
+    let names = listed_names(previews.names());
+    let remarks = String::from_iter(previews.remarks().iter().map(|remark| format!("; {remark}")));
+    format!("found {train} to train on{test} to test on, {classes}: {names}{remarks}")
+}
+
+pub(crate) fn report_data(sink: &mut dyn EventSink, data: &Data) {
+    DataNotes::default().begin(sink, data, false);
+}
+
+/// Tells what a job has read once, however often it reads its files.
+#[derive(Debug, Default)]
+pub(crate) struct DataNotes(Mutex<Option<Told>>);
+
+#[derive(Debug)]
+struct Told {
+    sizes: [u32; 2],
+    classes: Vec<String>,
+    remarks: Vec<Remark>,
+    warnings: Event,
+}
+
+impl Told {
+    fn of(data: &Data) -> Self {
+        Self {
+            sizes: [data.shape().train, data.shape().test],
+            classes: data.names().to_vec(),
+            remarks: data.remarks().to_vec(),
+            warnings: warnings(data),
+        }
+    }
+}
+
+impl DataNotes {
+    /// Tells the first reading. The pixels of a preview are not what the run trains on.
+    pub(crate) fn begin(&self, sink: &mut dyn EventSink, data: &Data, is_preview: bool) {
+        let mut told = self.0.lock();
+        let Some(found) = data.found().filter(|_| told.is_none()) else { return };
+        let found = Note::new(if is_preview { found_photos(data) } else { found });
+        let found = found.headline(Topic::Data, data_in_short(data, is_preview));
+        note(sink, with_headlines(found, data.remarks()));
+        sink.on_event(&told.insert(Told::of(data)).warnings);
+    }
+
+    /// Tells what is new in the run's own set: all, if the files or their split have changed meanwhile.
+    pub(crate) fn end(self, sink: &mut dyn EventSink, data: &Data) {
+        let Told { sizes, classes, mut remarks, warnings } = Told::of(data);
+        let told =
+            self.0.into_inner().filter(|told| told.sizes == sizes && told.classes == classes);
+        let Some(told) = told else { return report_data(sink, data) };
+        remarks.retain(|remark| !told.remarks.contains(remark));
+        for remark in remarks {
+            note(sink, with_headlines(Note::detail(remark.to_string()), &[remark]));
+        }
+        if warnings != told.warnings {
+            sink.on_event(&warnings);
+        }
+    }
 }

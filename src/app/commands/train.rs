@@ -1,7 +1,7 @@
 //! `ffp2p train`: trains a whole run in one process, without a network.
 
 use super::shared::{
-    backbone::{prepare_given, supply},
+    backbone::supply,
     checks::{check_ending, check_out, suited_to_out, thread_count},
     error::CommandError,
     event_sinks::event_sinks,
@@ -10,9 +10,9 @@ use super::shared::{
 };
 use crate::{
     app::{awake::Awake, cli::TrainArgs},
-    events::{EventSink as _, notes::report_data},
+    events::EventSink as _,
     model::Which,
-    node::joining::backbone::fit_to_budget,
+    node::joining::backbone::prepare_job,
     store::{
         StoreUser,
         kept::{
@@ -25,7 +25,7 @@ use crate::{
         advice::recipe::{report_duration, report_recipe},
         config::{
             repeated::{entry_for, notes_on_earlier_run},
-            upgrades::{record_start, resume_across_upgrade},
+            upgrades::record_start,
         },
         train_and_store,
     },
@@ -49,14 +49,11 @@ pub(super) fn run(args: TrainArgs) -> Result<(), CommandError> {
     let ticket = args.store.is_none().then(|| catalogue.begin(given.run_name(), scope.clone()));
     sink.expect_within(args.time.limit);
     let budget = args.time.budget(threads, args.store.as_deref(), true);
-    let given = fit_to_budget(given, budget, supply(None), &mut *sink)?;
-    let run = prepare_given(&given, args.store.as_deref(), None, &mut *sink)?;
-    let run = resume_across_upgrade(run, &given, args.store.as_deref(), &mut *sink);
+    let store = args.store.as_deref();
+    let (given, run) = prepare_job(given, budget, store, None, supply(None), &mut *sink)?;
     check_out(args.output.out.as_deref(), &run.spec)?;
-    report_data(&mut *sink, &run.data);
     report_recipe(&mut *sink, &given, &run);
     report_duration(&mut *sink, &run, threads);
-    let store = args.store.as_deref();
     let entry = entry_for(&given, &run, scope);
     let earlier_run = notes_on_earlier_run(&catalogue, &entry);
     let OpenStore { disk, durability } =

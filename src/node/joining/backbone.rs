@@ -18,7 +18,11 @@ use crate::{
     },
     cache::models::keep_model,
     data::BackboneId,
-    events::{Event, EventSink, Note, Stage, Topic, notes::note, progress::Progress},
+    events::{
+        Event, EventSink, Note, Stage, Topic,
+        notes::{DataNotes, note},
+        progress::Progress,
+    },
     node::{
         JoinError,
         description::{aim, run_info},
@@ -31,7 +35,10 @@ use crate::{
     train::{
         config::{
             RunConfig, SpecArgsError,
-            upgrades::{begun_on_refused_files, begun_under_other_rules},
+            upgrades::{
+                begun_on_refused_files, begun_under_other_rules, resume_across_upgrade,
+                resume_chosen_run,
+            },
         },
         pipeline::{Pipeline, budget::Budget},
     },
@@ -88,9 +95,41 @@ pub(crate) fn load_backbone(
     with_backbone(supply, sink, load).map(drop)
 }
 
-/// These flags, with those that `--time` chooses if it is given.
-pub(crate) fn fit_to_budget(
+/// The run that the flags describe, unless they began another one that `store` holds; and those flags with what `--time` has
+/// chosen. `chosen` is the run of `up`, for one of its nodes.
+pub(crate) fn prepare_job(
     given: RunConfig,
+    budget: Option<Budget>,
+    store: Option<&Path>,
+    chosen: Option<&str>,
+    supply: Supply<'_>,
+    sink: &mut dyn EventSink,
+) -> Result<(RunConfig, Run), JoinError> {
+    let given = given.with_target_in_data()?;
+    if let Some(id) = chosen {
+        // `up` has told of the data. Its node may have a new store beside those that hold the run.
+        let run = prepare_or_resume(&given, store.and_then(Path::parent), None, supply, sink)?;
+        let run = resume_chosen_run(run, &given, store, id, sink);
+        return Ok((given, run));
+    }
+    let notes = DataNotes::default();
+    if given.names_new_network() && given.init.is_none() {
+        // The stages cannot begin before its download.
+        let pipeline =
+            Pipeline::new(&given, Fallback::Refused, sink).map_err(SpecArgsError::Data)?;
+        pipeline.with_notes(Some(&notes)).read_and_show()?;
+    }
+    let given = fit_to_budget(given, &notes, budget, supply, sink)?;
+    let run = prepare_or_resume(&given, store, Some(&notes), supply, sink)?;
+    let run = resume_across_upgrade(run, &given, store, sink);
+    notes.end(sink, &run.data);
+    Ok((given, run))
+}
+
+/// These flags, with those that `--time` chooses if it is given.
+fn fit_to_budget(
+    given: RunConfig,
+    notes: &DataNotes,
     budget: Option<Budget>,
     supply: Supply<'_>,
     sink: &mut dyn EventSink,
@@ -115,20 +154,21 @@ pub(crate) fn fit_to_budget(
         }
     };
     let pipeline = Pipeline::new(&given, Fallback::Refused, sink).map_err(SpecArgsError::Data)?;
-    Ok(pipeline.with_help(&fetch, supply.team).plan(budget, &obtain)?)
+    Ok(pipeline.with_help(&fetch, supply.team).with_notes(Some(notes)).plan(budget, &obtain)?)
 }
 
 /// Reads the data and builds the run that the flags describe, unless they began another one that `store` holds.
-pub(crate) fn prepare_or_resume(
+fn prepare_or_resume(
     given: &RunConfig,
     store: Option<&Path>,
+    notes: Option<&DataNotes>,
     supply: Supply<'_>,
     sink: &mut dyn EventSink,
 ) -> Result<Run, JoinError> {
     if let Some(run) = begun_under_other_rules(given, store, sink) {
         return Ok(run);
     }
-    match prepare_with_best_weights(given, supply, sink) {
+    match prepare_with_best_weights(given, notes, supply, sink) {
         Err(error @ JoinError::Spec(SpecArgsError::Data(_))) => {
             begun_on_refused_files(given, store, sink).ok_or(error)
         }
@@ -139,6 +179,7 @@ pub(crate) fn prepare_or_resume(
 /// Falls back to the weights of an earlier version only after the default ones could not be had.
 pub(crate) fn prepare_with_best_weights(
     given: &RunConfig,
+    notes: Option<&DataNotes>,
     supply: Supply<'_>,
     sink: &mut dyn EventSink,
 ) -> Result<Run, JoinError> {
@@ -160,7 +201,10 @@ pub(crate) fn prepare_with_best_weights(
         }
     };
     let prepare = |fallback, sink: &mut dyn EventSink| {
-        Pipeline::new(given, fallback, sink)?.with_help(&fetch, supply.team).prepare()
+        Pipeline::new(given, fallback, sink)?
+            .with_help(&fetch, supply.team)
+            .with_notes(notes)
+            .prepare()
     };
     let best = prepare(Fallback::Refused, sink);
     let (Err(SpecArgsError::Features(FeaturesError::Missing { id, advice })), Some(why)) =

@@ -8,7 +8,7 @@ use std::{
 use ffp2p_net::{Config as Network, DEFAULT_PORT, Listen, Secret};
 
 use super::{
-    backbone::{Supply, prepare_or_resume},
+    backbone::{Supply, prepare_job},
     discovery::{FoundRun, add_details},
     error::JoinError,
     federated_tables::find_federated_run,
@@ -22,10 +22,7 @@ use super::{
     search::{Joinable, await_run, discover_runs, find_joinable},
 };
 use crate::{
-    events::{
-        EventSink,
-        notes::{note, report_data},
-    },
+    events::{EventSink, notes::note},
     model::{Model, Which},
     node::{
         NodeError,
@@ -49,7 +46,7 @@ use crate::{
             RunConfig,
             repeated::entry_for,
             run_inputs::{cache_start_model, record_data_path},
-            upgrades::{record_start, resume_across_upgrade},
+            upgrades::record_start,
         },
         pipeline::fine_tuning::advice::exposure_note,
     },
@@ -201,18 +198,16 @@ impl Lan {
         mut sink: impl EventSink + 'static,
     ) -> Result<Node, JoinError> {
         let visitor = as_visitor(self.network.clone());
-        let run =
-            prepare_or_resume(given, None, Supply::on(&visitor, self.may_download), &mut sink)?;
-        let run = resume_across_upgrade(run, given, None, &mut sink);
-        let run = find_federated_run(&run, given, &visitor).await?.map_or(run, |(_, run)| run);
-        report_data(&mut sink, &run.data);
+        let supply = Supply::on(&visitor, self.may_download);
+        let (given, run) = prepare_job(given.clone(), None, None, None, supply, &mut sink)?;
+        let run = find_federated_run(&run, &given, &visitor).await?.map_or(run, |(_, run)| run);
         if let Some(text) = exposure_note(&run.spec, &self.network) {
             note(&mut sink, text);
         }
         self.node(
             run,
             self.run.clone().or_else(|| given.run_name()),
-            Some(given),
+            Some(&given),
             self.network.clone(),
             sink,
         )

@@ -25,13 +25,10 @@ impl Pipeline<'_> {
         let model = Model::read(path, &file)?;
         self.warn_of_feature_only_photos(model.spec.form.backbone());
         self.check_inherited(&model.spec)?;
-        model
-            .spec
-            .pretrained_weights()
-            .into_iter()
-            .try_for_each(|weights| self.reader.fetch(weights))?;
+        self.reader.awaited.set(model.spec.pretrained_weights().cloned());
         self.reader.expect_frame_of(&model.spec);
         let data = with_lost_classes(self.read_to_continue(&model.spec)?, &model.spec);
+        self.reader.show(&data, false);
         let mut inherited = shape_of(&model.spec);
         let layers = &model.spec.network.layers;
         if layers.is_convolutional()

@@ -60,7 +60,7 @@ impl Pipeline<'_> {
         }
         self.check_features()?;
         self.offer_default_weights();
-        let mut data = self.scan_decode_and_split()?;
+        let mut data = self.read_and_show()?;
         if let Some(backbone) = self.choose_backbone(&data)? {
             self.load(&backbone, &data, settings, Stage::Train)?;
             data = self.features(&data, &backbone)?;
@@ -73,7 +73,7 @@ impl Pipeline<'_> {
         let network = self.network_to_tune()?;
         self.warn_of_feature_only_photos(None);
         self.reader.offer_weights(&network.networks);
-        let images = self.reader.read_previews(&self.request)?;
+        let images = self.read_and_show()?;
         let network = self.with_stronger_quick_model(network, &images)?;
         let settings = self.frame_for_tuning(&network, &images)?;
         let of_quick_model = self.load_for_tuning(&network, &images, &settings)?;

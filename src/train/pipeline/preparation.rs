@@ -8,9 +8,9 @@ use super::{
     request::DataRequest,
 };
 use crate::{
-    backbone::{Fallback, Team, causes_in_settings},
+    backbone::{Fallback, Team, causes_in_settings, unpinned_names},
     data::{DataError, Source, Watch, memory::room},
-    events::{Event, EventSink, Stage},
+    events::{Event, EventSink, Stage, notes::DataNotes},
     spec::Run,
     system::pool::Pool,
     train::{
@@ -52,6 +52,11 @@ impl<'a> Pipeline<'a> {
         Self { reader: self.reader.with_help(fetch, team), ..self }
     }
 
+    pub(crate) fn with_notes(mut self, notes: Option<&'a DataNotes>) -> Self {
+        self.reader.notes = notes;
+        self
+    }
+
     /// Comes before anything trains or times the run, because a failed allocation would abort the process.
     pub(super) fn check_memory(&self, run: &Run) -> Result<(), SpecArgsError> {
         self.check_memory_for(run, 1, 0)
@@ -91,6 +96,11 @@ impl<'a> Pipeline<'a> {
 impl RunConfig {
     pub(crate) fn has_table(&self) -> bool {
         matches!(self.source(), Ok(Source::Csv { .. }))
+    }
+
+    /// Whether `--features` names a repository of which nothing is known before its download.
+    pub(crate) fn names_new_network(&self) -> bool {
+        self.settings.features.iter().any(|asked| !unpinned_names(asked).is_empty())
     }
 
     /// Reads the data set and builds the run. Photos may take minutes, and `sink` gets the progress of each stage.

@@ -63,7 +63,32 @@ impl Pipeline<'_> {
         }
     }
 
-    pub(super) fn scan_decode_and_split(&self) -> Result<Data, SpecArgsError> {
+    /// The files of a new model as they are before any network has seen them. The user is told what they hold.
+    pub(crate) fn read_and_show(&self) -> Result<Data, SpecArgsError> {
+        let data = if self.config.settings.tune == Some(true) {
+            self.refuse_tuning_on_text()?;
+            self.reader.read_previews(&self.request)?
+        } else if self.is_table() {
+            self.read_rows()?
+        } else {
+            self.scan_decode_and_split()?
+        };
+        self.reader.show(&data, self.needs_photo_network(&data));
+        Ok(data)
+    }
+
+    pub(super) fn needs_photo_network(&self, data: &Data) -> bool {
+        let RunConfig { settings, reading, .. } = self.config;
+        settings.tune == Some(true)
+            || data.backbone().is_none()
+                && !self.is_table()
+                && match &settings.features {
+                    Some(typed) => *typed != Features::None,
+                    None => pixel_causes(settings, reading, data).is_empty(),
+                }
+    }
+
+    fn scan_decode_and_split(&self) -> Result<Data, SpecArgsError> {
         match Pooled::find(&self.request.source) {
             Some(pooled) if self.can_train_on(pooled.backbone())? => {
                 Ok(self.reader.read_pooled(&pooled, &self.request)?)
@@ -82,7 +107,8 @@ impl Pipeline<'_> {
             return Ok(causes_in_settings(settings, &self.config.reading).is_empty());
         };
         let resolutions = settings.resolution.zip(resolution_of(sent));
-        Ok(backbone::resolve(asked, self.fallback)? == Some(sent.weights())
+        Ok(backbone::unpinned_names(asked).is_empty()
+            && backbone::resolve(asked, self.fallback)? == Some(sent.weights())
             && !settings.is_federated()
             && resolutions.is_none_or(|(typed, own)| typed == own)
             && settings.crop.is_none_or(|crops| crops != sent.frame().is_squeezed())
@@ -151,10 +177,7 @@ impl Pipeline<'_> {
     /// `None` if the run trains on the samples as they are.
     pub(super) fn choose_backbone(&self, data: &Data) -> Result<Option<BackboneId>, FeaturesError> {
         let asked = self.config.settings.features.as_ref();
-        if data.backbone().is_some()
-            || asked.is_none()
-                && !pixel_causes(&self.config.settings, &self.config.reading, data).is_empty()
-        {
+        if !self.needs_photo_network(data) {
             return Ok(None);
         }
         let stronger = self

@@ -23,15 +23,18 @@ impl Pipeline<'_> {
         matches!(self.request.source, Source::Csv { .. })
     }
 
-    /// The rows, with the features of their texts. `check_time` gets the seconds that those will take on one core.
-    pub(super) fn read_table(
-        &self,
-        check_time: impl Fn(f64) -> Result<(), SpecArgsError>,
-    ) -> Result<Data, SpecArgsError> {
+    fn typed_encoder(&self) -> Option<&Features> {
+        self.config.settings.features.as_ref().filter(|asked| **asked != Features::None)
+    }
+
+    fn requires_texts(&self) -> bool {
+        self.typed_encoder().is_some() || self.config.settings.text.is_some()
+    }
+
+    /// The rows, with their texts if the settings allow those.
+    pub(super) fn read_rows(&self) -> Result<Data, SpecArgsError> {
         let settings = &self.config.settings;
-        let typed = settings.features.as_ref().filter(|asked| **asked != Features::None);
-        let typed = typed.map(resolve_for_text).transpose()?;
-        let is_required = typed.is_some() || settings.text.is_some();
+        let is_required = self.requires_texts();
         let conflicts = [
             ("--placement federated", settings.is_federated()),
             ("--features none", settings.features == Some(Features::None)),
@@ -46,12 +49,23 @@ impl Pipeline<'_> {
             return self.read_files();
         }
         let table = self.read_with_texts()?;
-        let Some(texts) = table.texts() else {
-            return if is_required { Err(FeaturesError::NoTexts.into()) } else { Ok(table) };
-        };
+        if is_required && table.texts().is_none() {
+            return Err(FeaturesError::NoTexts.into());
+        }
+        Ok(table)
+    }
+
+    /// The rows, with the features of their texts. `check_time` gets the seconds that those will take on one core.
+    pub(super) fn read_table(
+        &self,
+        check_time: impl Fn(f64) -> Result<(), SpecArgsError>,
+    ) -> Result<Data, SpecArgsError> {
+        let typed = self.typed_encoder().map(resolve_for_text).transpose()?;
+        let table = self.read_and_show()?;
+        let Some(texts) = table.texts() else { return Ok(table) };
         let encoder = typed.unwrap_or_else(|| self.default_encoder(texts));
         if let Err(error) = self.reader.fetch(&encoder).and_then(|()| require_files(&encoder)) {
-            let Some(Ok(without)) = (!is_required).then(|| self.read_files()) else {
+            let Some(Ok(without)) = (!self.requires_texts()).then(|| self.read_files()) else {
                 return Err(error.into());
             };
             let columns = listed_names(&Column::text_names(table.table()));

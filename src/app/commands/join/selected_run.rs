@@ -27,7 +27,7 @@ use crate::{
         },
         features::PhotoOwner,
         joining::{
-            backbone::{Supply, fit_to_budget, prepare_or_resume},
+            backbone::{Supply, prepare_job},
             discovery::FoundRun,
             federated_tables::find_federated_run,
             lan::private_seed,
@@ -42,11 +42,7 @@ use crate::{
     },
     system::activity::Working,
     train::{
-        advice::recipe::report_recipe,
-        config::{
-            RunConfig,
-            upgrades::{resume_across_upgrade, resume_chosen_run},
-        },
+        advice::recipe::report_recipe, config::RunConfig,
         pipeline::fine_tuning::advice::sharing_note,
     },
 };
@@ -239,21 +235,14 @@ async fn prepare(
     let announcement = ticket.as_ref().map(|ticket| {
         Announcement::start(node, info, Some(ticket), owner.clone()).on_withdrawal(signals::exit)
     });
-    // A node of `up` may have a new store beside those that hold the run.
-    let stores =
-        if args.chosen.is_some() { store.and_then(std::path::Path::parent) } else { store };
     let supply = Supply { team: owner.as_deref().map(PhotoOwner::team), ..supply(Some(network)) };
     let budget =
         args.node.time.budget(thread_count(args.node.threads, 1)?, store, args.share_photos);
-    let given = &fit_to_budget(given.clone(), budget, supply, sink)?;
-    let run = prepare_or_resume(given, stores, supply, sink)?;
+    let (given, run) =
+        prepare_job(given.clone(), budget, store, args.chosen.as_deref(), supply, sink)?;
     owner.iter().for_each(|owner| owner.report(sink));
-    let run = match &args.chosen {
-        Some(id) => resume_chosen_run(run, given, store, id, sink),
-        None => resume_across_upgrade(run, given, store, sink),
-    };
-    report_recipe(sink, given, &run);
-    let (run, name) = match find_federated_run(&run, given, network).await? {
+    report_recipe(sink, &given, &run);
+    let (run, name) = match find_federated_run(&run, &given, network).await? {
         Some((found, run)) => {
             found.report_joining(sink);
             (run, name.or_else(|| found.name()))
@@ -262,7 +251,7 @@ async fn prepare(
     };
     Ok(SelectedRun {
         is_new: true,
-        flags: Some(given.clone()),
+        flags: Some(given),
         is_demonstration,
         announcement,
         ticket,

@@ -17,22 +17,17 @@ use crate::{
         awake::Awake,
         cli::{NetworkArgs, TimeArgs},
         commands::shared::{
-            backbone::{prepare_given, supply},
+            backbone::supply,
             checks::{check_out, thread_count},
             error::CommandError,
         },
         view,
     },
-    events::{notes::report_data, progress::JobProgress},
-    node::joining::backbone::fit_to_budget,
+    events::progress::JobProgress,
+    node::joining::backbone::prepare_job,
     project::Project,
     store::{Disk, Durability},
-    train::{
-        TrainOptions,
-        advice::recipe::report_recipe,
-        config::upgrades::{record_start, resume_across_upgrade},
-        train,
-    },
+    train::{TrainOptions, advice::recipe::report_recipe, config::upgrades::record_start, train},
 };
 
 /// The time to finish a step and to save, after the page has gone.
@@ -52,11 +47,9 @@ pub(super) fn run(project: &Project, network: &NetworkArgs) -> Result<(), Comman
     let threads = thread_count(None, 1)?;
     let network = network.visitor()?;
     let budget = TimeArgs { limit: job.time() }.budget(threads, Some(&store), false);
-    let given = fit_to_budget(job.given(), budget, supply(Some(&network)), &mut sink)?;
-    let run = prepare_given(&given, Some(&store), Some(&network), &mut sink)?;
-    let run = resume_across_upgrade(run, &given, Some(&store), &mut sink);
+    let (given, run) =
+        prepare_job(job.given(), budget, Some(&store), None, supply(Some(&network)), &mut sink)?;
     check_out(Some(&job.out()), &run.spec)?;
-    report_data(&mut sink, &run.data);
     report_recipe(&mut sink, &given, &run);
     let disk = Disk::open(&store, &run.spec)?;
     record_start(Some(&disk), &given, &run);

@@ -1,9 +1,6 @@
 //! Gets a missing backbone for a command, which asks before a download if there is a terminal.
 
-use std::{
-    io::{self, IsTerminal as _},
-    path::Path,
-};
+use std::io::{self, IsTerminal as _};
 
 use console::Term;
 use ffp2p_net::Config;
@@ -16,14 +13,9 @@ use crate::{
     },
     backbone::{Backbone, initial_weights, weights_file},
     events::{Event, EventSink, notes::note},
-    node::joining::backbone::{
-        Supply, load_backbone, prepare_or_resume, prepare_with_best_weights, with_backbone,
-    },
+    node::joining::backbone::{Supply, load_backbone, prepare_with_best_weights, with_backbone},
     spec::{Run, Spec},
-    train::{
-        advice::pixels::pixel_note,
-        config::{RunConfig, SpecFlags},
-    },
+    train::{advice::pixels::pixel_note, config::SpecFlags},
 };
 
 pub(crate) fn supply(network: Option<&Config>) -> Supply<'_> {
@@ -32,20 +24,10 @@ pub(crate) fn supply(network: Option<&Config>) -> Supply<'_> {
     Supply { network, usual_network, may_download, team: None, is_users_choice: false }
 }
 
-/// The run that the flags describe, unless they began another one that `store` holds.
-pub(crate) fn prepare_given(
-    given: &RunConfig,
-    store: Option<&Path>,
-    network: Option<&Config>,
-    sink: &mut dyn EventSink,
-) -> Result<Run, CommandError> {
-    Ok(prepare_or_resume(given, store, supply(network), sink)?)
-}
-
 /// The run that the flags describe, for a command that only measures it. Notes go to standard error.
 pub(crate) fn prepare_to_measure(args: SpecFlags) -> Result<Run, CommandError> {
     let given = args.read()?;
-    let run = prepare_with_best_weights(&given, supply(None), &mut to_stderr)?;
+    let run = prepare_with_best_weights(&given, None, supply(None), &mut to_stderr)?;
     pixel_note(&given, &run.data).into_iter().for_each(|message| note(&mut to_stderr, message));
     Ok(run)
 }

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use ffp2p_files::output_file;
 
 use super::shared::{
-    backbone::{prepare_given, supply},
+    backbone::supply,
     checks::{check_ending, check_out, suited_to_out, thread_count},
     error::CommandError,
     event_sinks::event_sinks,
@@ -25,7 +25,7 @@ use crate::{
         Announcement, Control,
         description::preparation::announcement,
         joining::{
-            backbone::fit_to_budget,
+            backbone::prepare_job,
             network::{defaults::machine_identity, runtime::runtime},
         },
     },
@@ -37,7 +37,6 @@ use crate::{
         config::{
             SpecArgsError,
             repeated::{entry_for, notes_on_earlier_run},
-            upgrades::resume_across_upgrade,
         },
         pipeline::fine_tuning::advice::exposure_note,
     },
@@ -82,9 +81,8 @@ pub(super) fn run(args: UpArgs) -> Result<(), CommandError> {
     });
     sink.expect_within(args.time.limit);
     let budget = args.time.budget(Pool::default_threads(1), args.store.as_deref(), false);
-    let given = fit_to_budget(given, budget, supply(None), &mut *sink)?;
-    let run = prepare_given(&given, args.store.as_deref(), None, &mut *sink)?;
-    let run = resume_across_upgrade(run, &given, args.store.as_deref(), &mut *sink);
+    let (given, run) =
+        prepare_job(given, budget, args.store.as_deref(), None, supply(None), &mut *sink)?;
     let spec = run.spec.clone();
     spec.check_fetchable(ffp2p_net::MAX_BLOB).map_err(SpecArgsError::Spec)?;
     match &args.output.out {

@@ -21,7 +21,7 @@ use super::{
     selection::{FitSeconds, chooses_epochs},
 };
 use crate::{
-    backbone::{self, Backbone, FeaturesError, HelperSpeed, feature_threads, pixel_causes},
+    backbone::{self, Backbone, FeaturesError, HelperSpeed, feature_threads},
     data::{Data, StoredRows, counted},
     events::{EventSink, notes::note},
     spec::{Features, Spec, feature_count},
@@ -91,20 +91,13 @@ impl Pipeline<'_> {
         budget: Budget,
         obtain: &Obtain<'_>,
     ) -> Result<RunConfig, SpecArgsError> {
-        let RunConfig { settings, reading, init, .. } = self.config;
+        let RunConfig { settings, init, .. } = self.config;
         if init.is_some() || settings.is_federated() {
             return Err(conflict(if init.is_some() { "--init" } else { "--placement federated" }));
         }
         let began = Instant::now();
-        let tunes = settings.tune == Some(true);
-        let data = if self.is_table() {
-            self.refuse_tuning_on_text()?;
-            self.read_table_within(budget)?
-        } else if tunes {
-            self.reader.read_previews(&self.request)?
-        } else {
-            self.scan_decode_and_split()?
-        };
+        let data =
+            if self.is_table() { self.read_table_within(budget)? } else { self.read_and_show()? };
         // The run will find the features of texts in the cache.
         let reading_seconds = began.elapsed().as_secs_f64() - self.reader.text_seconds();
         let key = (flags(self.config), budget.time, budget.may_tune, data.sample_count());
@@ -113,14 +106,7 @@ impl Pipeline<'_> {
         if let Some(choice) = catalogue.as_ref().and_then(|catalogue| catalogue.choice(key)) {
             return Ok(self.announce(&choice, "as before; a different --time chooses again"));
         }
-        let has_network = tunes
-            || data.backbone().is_none()
-                && !self.is_table()
-                && match &settings.features {
-                    Some(typed) => *typed != Features::None,
-                    None => pixel_causes(settings, reading, &data).is_empty(),
-                };
-        let Plan { choice, seconds, helpers } = match has_network {
+        let Plan { choice, seconds, helpers } = match self.needs_photo_network(&data) {
             true if settings.layers.is_some() => return Err(conflict("--layers")),
             true if !data.are_images() => return Err(FeaturesError::NotImages.into()),
             true => self.strongest_recipe(

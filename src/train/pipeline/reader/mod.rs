@@ -21,7 +21,7 @@ use crate::{
         BackboneId, Data, DataError, Frame, FrameForecast, Reading, Source, Turn, label,
         memory::room,
     },
-    events::{EventSink, Stage, progress::Progress},
+    events::{EventSink, Stage, notes::DataNotes, progress::Progress},
     store::kept::listing::kept_runs,
 };
 
@@ -45,6 +45,9 @@ pub(crate) struct Reader<'a> {
     pub(super) team: Option<&'a Team>,
     pub(super) shared_stages: SharedStages,
     fetch: Option<&'a Fetch<'a>>,
+    pub(super) notes: Option<&'a DataNotes>,
+    /// The network of an initial model, which is fetched once the files are read.
+    pub(super) awaited: Cell<Option<BackboneId>>,
 }
 
 impl<'a> Reader<'a> {
@@ -59,6 +62,8 @@ impl<'a> Reader<'a> {
             team: None,
             shared_stages: SharedStages::default(),
             fetch: None,
+            notes: None,
+            awaited: Cell::new(None),
         }
     }
 
@@ -107,6 +112,21 @@ impl<'a> Reader<'a> {
         let data = source.read_in(&workspace, reading, hints, &mut watch);
         self.was_slow.set(self.was_slow.get() || began.elapsed() >= SLOW_READ);
         data
+    }
+
+    /// Tells the user what was read. It comes before all that takes long. Images that are `for_network` are only previews.
+    pub(super) fn show(&self, data: &Data, for_network: bool) {
+        let is_preview = for_network && data.are_images();
+        // That drops the remark on their size.
+        let data = if is_preview { &data.clone().with_origin(data) } else { data };
+        if let Some(notes) = self.notes {
+            self.progress.with_sink(|sink| notes.begin(sink, data, is_preview));
+        }
+    }
+
+    fn before_network(&self, data: &Data) -> Result<(), FeaturesError> {
+        self.show(data, true);
+        self.awaited.take().map_or(Ok(()), |id| self.fetch(&id))
     }
 
     /// With a copy in the cache, a run on the pixels of image files goes on after those have changed.
@@ -185,6 +205,7 @@ impl<'a> Reader<'a> {
         frame: Frame,
         may_compact: bool,
     ) -> Result<Data, FeaturesError> {
+        self.before_network(images)?;
         let mut watch = self.progress.watch(Stage::Resize);
         let kind = if may_compact { "compact photos" } else { "photos" };
         let key = format!("{:?} {kind} {frame:?}", source.clone().anywhere());
@@ -211,6 +232,7 @@ impl<'a> Reader<'a> {
         table: Data,
         id: &BackboneId,
     ) -> Result<EncodedTable, FeaturesError> {
+        self.before_network(&table)?;
         let seconds = table.texts().map_or(0.0, |texts| backbone::encoding_seconds(texts, id));
         self.progress.forecast(Stage::Features, seconds / backbone::feature_threads() as f64);
         let began = Instant::now();
@@ -236,6 +258,7 @@ impl<'a> Reader<'a> {
         id: &BackboneId,
         turn: Turn,
     ) -> Result<Data, FeaturesError> {
+        self.before_network(&images)?;
         let mut report = self.progress.watch(Stage::Features);
         let mut revise = self.shared_stages.watch(&self.progress);
         let mut watch = |done, of| {

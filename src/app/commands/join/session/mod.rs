@@ -327,8 +327,9 @@ impl Session {
         }
         check_out(out, spec)?;
         let Some(run) = selected.inputs.run() else { return Ok(()) };
-        report_data(sink, &run.data);
-        if selected.is_new && !self.args.leave_on_eof {
+        if !selected.is_new {
+            report_data(sink, &run.data);
+        } else if !self.args.leave_on_eof {
             report_duration(sink, run, self.threads);
         }
         // A newcomer that has fetched the photos needs no warning.
