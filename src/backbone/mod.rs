@@ -58,7 +58,8 @@ pub(crate) use frozen_weights::attach_frozen;
 pub(crate) use hub_file::{HubFile, blob_of, compact_blob, initial_weights};
 pub(crate) use loaded_networks::feature_threads;
 pub(crate) use names::{
-    Fallback, default_weights, resnet_weights, resolve, resolve_for_text, unpinned_names,
+    Fallback, default_weights, known_networks, resnet_weights, resolve, resolve_for_text,
+    unpinned_names,
 };
 pub(crate) use reduction::{compact, reduce};
 pub(crate) use text::{

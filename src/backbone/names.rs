@@ -77,6 +77,14 @@ pub(crate) fn unpinned_names(features: &Features) -> Vec<HubName> {
         .collect()
 }
 
+/// The networks of these features that are known without a download.
+pub(crate) fn known_networks(features: &Features) -> Vec<BackboneId> {
+    match resolve(features, Fallback::Refused) {
+        Ok(weights) => weights.into_iter().collect(),
+        Err(_) => parts(features).into_iter().flat_map(resolve_one).collect(),
+    }
+}
+
 /// The name of a network or of a repository, the hash of a published or cached file, or a path.
 fn resolve_one(path: &Path) -> Result<BackboneId, FeaturesError> {
     if let Some(name) = hub_name(path) {

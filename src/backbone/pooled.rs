@@ -106,12 +106,13 @@ impl Pooled {
         self.examples.iter().filter(|example| example.is_features).count()
     }
 
-    /// Computes the features of the photos that are here, and joins them with the others.
+    /// Computes the features of the photos that are here, and joins them with the others. Without a `watch`, nothing is
+    /// computed, and their hashes stand in for them.
     pub(crate) fn read(
         &self,
         reading: &Reading,
         hints: &Hints,
-        watch: &mut Watch<'_>,
+        watch: Option<&mut Watch<'_>>,
     ) -> Result<Data, FeaturesError> {
         let row = |example: &Example, file: FileHash, features| FeatureRow {
             file,
@@ -140,7 +141,16 @@ impl Pooled {
                 .filter_map(|photo| read_bounded(&photo.path))
                 .for_each(|bytes| offer(&bytes));
         };
-        let computed = of_image_files(&files, &self.backbone, &mut visit, watch)?;
+        let computed = match watch {
+            Some(watch) => of_image_files(&files, &self.backbone, &mut visit, watch)?,
+            None => {
+                let width = feature_count(&self.backbone);
+                files
+                    .iter()
+                    .map(|file| Some(file.iter().copied().cycle().take(width).collect()))
+                    .collect()
+            }
+        };
         let own = photos.iter().zip(files).zip(computed);
         rows.extend(
             own.filter_map(|((example, file), features)| Some(row(example, file, features?))),

@@ -222,3 +222,55 @@ pub(crate) struct Remedy {
     /// What they reach.
     pub(crate) speed_up: f64,
 }
+
+#[derive(Debug, Serialize)]
+pub(crate) struct DryRun {
+    /// Those of a table, in the order of its file.
+    pub(crate) columns: Vec<ColumnUse>,
+    /// By label.
+    pub(crate) classes: Vec<ClassSize>,
+    /// Training samples.
+    pub(crate) train: u32,
+    /// Test samples.
+    pub(crate) test: u32,
+    /// What is left out, how the samples were split, and all else that the reading has found, in words.
+    pub(crate) remarks: Vec<String>,
+    /// Why a score may be too high, as in the event `warnings`.
+    pub(crate) warnings: Vec<String>,
+    /// The network that would compute features, as `--features` takes it, or null.
+    pub(crate) features: Option<String>,
+    /// Whether a network would be fine-tuned.
+    pub(crate) tune: bool,
+    /// The networks that this machine lacks.
+    pub(crate) downloads: Vec<Download>,
+    /// The expected time on this machine alone, without the downloads; null if the network is unknown before its download.
+    pub(crate) seconds: Option<f64>,
+    /// The reasons for its choices, in words.
+    pub(crate) notes: Vec<String>,
+}
+
+#[derive(Debug, Serialize)]
+pub(crate) struct ColumnUse {
+    /// Its name.
+    pub(crate) name: String,
+    /// What it is read as, or why it is left out, in words.
+    pub(crate) role: String,
+}
+
+#[derive(Debug, Serialize)]
+pub(crate) struct ClassSize {
+    /// Its name.
+    pub(crate) name: String,
+    /// Its training samples.
+    pub(crate) train: usize,
+    /// Its test samples.
+    pub(crate) test: usize,
+}
+
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+pub(crate) struct Download {
+    /// Its repository on the hub, or the hash of a file that only a peer can have.
+    pub(crate) name: String,
+    /// Its size, to a megabyte; null if only the hub knows it.
+    pub(crate) bytes: Option<u64>,
+}

@@ -8,8 +8,8 @@ use serde::Serialize;
 use super::{
     parts::ConfusedPair,
     report_parts::{
-        BatchCost, CachedData, DataStatus, Finding, Interface, Met, Multicast, NewcomerSpeed,
-        PeerStatus, PhaseCost, Remedy, RunFacts, ShardStatus, Stall, Trainer, Tried,
+        BatchCost, CachedData, DataStatus, DryRun, Finding, Interface, Met, Multicast,
+        NewcomerSpeed, PeerStatus, PhaseCost, Remedy, RunFacts, ShardStatus, Stall, Trainer, Tried,
     },
 };
 use crate::ff::{Architecture, Objective, Precision};
@@ -18,6 +18,8 @@ use crate::ff::{Architecture, Objective, Precision};
 #[derive(Debug, Serialize)]
 #[serde(tag = "event", rename_all = "kebab-case")]
 pub(crate) enum Report {
+    /// Of `train`, `join` and `up` with `--dry-run`, which print no other event.
+    DryRun(DryRun),
     /// Of `runs`: a run on the network. What its peers do not say is null.
     Run {
         /// The run id.

@@ -142,10 +142,10 @@ pub struct ExampleArgs {
 #[derive(Args, Clone, Debug)]
 pub struct JoinArgs {
     /// Join the run or the invitation with this name or id prefix, and use its settings
-    #[arg(long, value_name = "NAME|ID")]
+    #[arg(long, value_name = "NAME|ID", conflicts_with = "dry_run")]
     pub(crate) run: Option<String>,
     /// Wait for a run on the LAN that this machine can help with, and join it
-    #[arg(long, conflicts_with_all = ["run", "new"])]
+    #[arg(long, conflicts_with_all = ["run", "new", "dry_run"])]
     pub(crate) wait: bool,
     /// Train the run that the flags describe, without looking for other runs
     #[arg(long, conflicts_with = "run")]

@@ -38,6 +38,9 @@ pub struct OutputArgs {
     /// Write all events to this file as JSON lines, for `ffp2p replay` [default: a file in the run's store]
     #[arg(long, value_name = "FILE")]
     pub(crate) log: Option<PathBuf>,
+    /// Show how the data are read, the downloads and the expected time, and start nothing
+    #[arg(long)]
+    pub(crate) dry_run: bool,
 }
 
 const MAX_TIME: Duration = Duration::from_secs(365 * 24 * 3600);

@@ -3,6 +3,7 @@
 use super::shared::{
     backbone::supply,
     checks::{check_ending, check_out, suited_to_out, thread_count},
+    dry_run,
     error::CommandError,
     event_sinks::event_sinks,
     run_notes::RunNotes,
@@ -32,8 +33,13 @@ use crate::{
 };
 
 pub(super) fn run(args: TrainArgs) -> Result<(), CommandError> {
-    let signals = Signals::listen()?;
     let threads = thread_count(args.threads, 1)?;
+    let store = args.store.as_deref();
+    let budget = args.time.budget(threads, store, true);
+    if args.output.dry_run {
+        return dry_run::run(args.spec, &args.output, budget);
+    }
+    let signals = Signals::listen()?;
     args.output.out.as_deref().map_or(Ok(()), check_ending)?;
     let given = suited_to_out(args.spec.read()?, args.output.out.as_deref());
     let mut sink = event_sinks(
@@ -48,8 +54,6 @@ pub(super) fn run(args: TrainArgs) -> Result<(), CommandError> {
     let scope = Scope::new(args.store.as_deref(), None);
     let ticket = args.store.is_none().then(|| catalogue.begin(given.run_name(), scope.clone()));
     sink.expect_within(args.time.limit);
-    let budget = args.time.budget(threads, args.store.as_deref(), true);
-    let store = args.store.as_deref();
     let (given, run) = prepare_job(given, budget, store, None, supply(None), &mut *sink)?;
     check_out(args.output.out.as_deref(), &run.spec)?;
     report_recipe(&mut *sink, &given, &run);

@@ -3,7 +3,7 @@
 //! Rule: all that can be checked without the weights is checked before the user is asked.
 
 use std::{
-    fs::{self, File},
+    fs::File,
     io::{self, Read as _},
     ops::Range,
 };
@@ -84,13 +84,8 @@ impl<'a> EncoderDownload<'a> {
         name: &HubName,
         expected: Option<&BackboneId>,
     ) -> Option<()> {
-        let folder = hub.client_folder(name.repository())?;
-        let commit = fs::read_to_string(folder.join("refs").join(name.revision()));
-        let origin = name.at(commit.as_deref().map_or(name.revision(), str::trim))?;
-        let file = ModelFolder::open(&folder.join("snapshots").join(origin.revision()))
-            .ok()?
-            .quantize()
-            .ok()?;
+        let (folder, origin) = hub.client_snapshot(name)?;
+        let file = ModelFolder::open(&folder).ok()?.quantize().ok()?;
         is_expected(&file, expected).then(|| keep(&file, name, &origin).ok())?
     }
 

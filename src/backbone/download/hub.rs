@@ -15,7 +15,23 @@ use super::{
     partial_file::PartialFile,
     transfer::{Transfer, Wanted},
 };
-use crate::{backbone::hub_file::HubFile, cache::models};
+use crate::{
+    backbone::{encoders::tensor_index::WEIGHTS, hub_file::HubFile, weights::missing_networks},
+    cache::models,
+    data::BackboneId,
+    events::report_parts::Download,
+    spec::{HubName, origin_of},
+};
+
+/// The megabytes that are downloaded of the documented encoders. Those of others are known only to the hub.
+const MEGABYTES: [(&str, u64); 6] = [
+    ("google/siglip-base-patch16-224", 372),
+    ("google/vit-base-patch16-224", 346),
+    ("facebook/dinov2-base", 346),
+    ("facebook/dinov2-large", 1218),
+    ("sentence-transformers/all-MiniLM-L6-v2", 90),
+    ("sentence-transformers/paraphrase-multilingual-MiniLM-L12-v2", 470),
+];
 
 /// The hub, or the mirror that the user's variables name.
 pub(crate) struct Hub {
@@ -40,8 +56,39 @@ impl Hub {
     }
 
     /// Where the hub's own clients keep a repository.
-    pub(super) fn client_folder(&self, repository: &str) -> Option<PathBuf> {
+    fn client_folder(&self, repository: &str) -> Option<PathBuf> {
         Some(self.environment.cache()?.join(format!("models--{}", repository.replace('/', "--"))))
+    }
+
+    /// Where they keep this revision, and the name with its commit.
+    pub(super) fn client_snapshot(&self, name: &HubName) -> Option<(PathBuf, HubName)> {
+        let folder = self.client_folder(name.repository())?;
+        let commit = std::fs::read_to_string(folder.join("refs").join(name.revision()));
+        let origin = name.at(commit.as_deref().map_or(name.revision(), str::trim))?;
+        Some((folder.join("snapshots").join(origin.revision()), origin))
+    }
+
+    /// The download of a repository, unless the hub's clients have it. The hub is not asked.
+    pub(crate) fn download_of(&self, name: &HubName) -> Option<Download> {
+        let is_here =
+            self.client_snapshot(name).is_some_and(|(folder, _)| folder.join(WEIGHTS).exists());
+        let known = MEGABYTES.iter().find(|(repository, _)| *repository == name.repository());
+        let bytes = known.map(|(_, megabytes)| megabytes * 1_000_000);
+        (!is_here).then(|| Download { name: name.repository().to_owned(), bytes })
+    }
+
+    /// The same for the networks of a backbone that the cache lacks.
+    pub(crate) fn downloads_for(&self, id: &BackboneId) -> Vec<Download> {
+        let download = |network: &BackboneId| {
+            let name = match (origin_of(network), HubFile::of(network)) {
+                (Some(origin), _) => return self.download_of(&origin),
+                (None, Some(file)) if self.cached_by_client(&file).is_some() => return None,
+                (None, Some(file)) => file.repository,
+                (None, None) => network.hash(),
+            };
+            Some(Download { name: name.to_owned(), bytes: Some(network.size()) })
+        };
+        missing_networks(id).iter().filter_map(download).collect()
     }
 
     /// The file, if one of the hub's own clients has downloaded it.

@@ -8,6 +8,7 @@ use crate::{
         BackboneId, Column, Data, FileHash, Place, Remark, SampleStore, StoredRows, Texts, Watch,
         counted,
     },
+    spec::text_description,
     system::pool::Pool,
     text::thousands,
 };
@@ -67,6 +68,16 @@ pub(crate) struct EncodedTable {
 }
 
 impl EncodedTable {
+    /// With zeros as features, which needs no encoder.
+    pub(crate) fn blank(table: Data, id: &BackboneId) -> Result<Self, FeaturesError> {
+        let (texts, encoder) =
+            table.texts().zip(text_description(id)).ok_or(FeaturesError::NoTexts)?;
+        let width = encoder.features() * size_of::<i16>();
+        let features =
+            StoredRows::new(scratch_store(), texts.count(), width).map_err(FeaturesError::disk)?;
+        Ok(Self { table, encoder: id.clone(), features })
+    }
+
     /// Those of a new model.
     pub(crate) fn fit_inputs(&self) -> Vec<Column> {
         self.table.fit_text_inputs(&self.features)

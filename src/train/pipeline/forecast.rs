@@ -6,11 +6,11 @@ use std::{
 };
 
 use crate::{
-    backbone::Backbone,
-    data::{BackboneId, Data},
+    backbone::{Backbone, feature_threads},
+    data::{BackboneId, Data, StoredRows},
     events::{Stage, progress::Progress},
     ff::Workers as _,
-    spec::{Run, weights},
+    spec::{Run, feature_count, pretrained_of, weights},
     system::pool::Pool,
     train::bench,
 };
@@ -19,12 +19,17 @@ use crate::{
 pub(crate) const USUAL_FEATURES: f64 = 0.04;
 const USUAL_TUNING: f64 = 0.12;
 /// Seconds to load the networks, and to train on features.
-const USUAL_LOADING: f64 = 1.0;
+pub(super) const USUAL_LOADING: f64 = 1.0;
 const USUAL_TRAINING: f64 = 3.0;
 /// Seconds for each weight at the end of a chapter. With few photos, that is more than the chapter's steps take.
 const USUAL_CHAPTER_END: f64 = 7e-9;
 /// The same for a checkpoint, which trials do without.
 const USUAL_CHECKPOINT: f64 = 8e-9;
+
+/// The multiply-accumulates of a thread in a second, for a network that is not here to be timed.
+const USUAL_MACS: f64 = 6e10;
+/// Wide layers spend less of their time outside the integer products.
+pub(super) const WIDE_LAYER_COST: f64 = 0.7;
 
 /// What follows the reading, as far as the settings tell.
 #[derive(Clone, Copy, Debug)]
@@ -64,6 +69,26 @@ pub(super) fn seconds_per_photo_on(pool: &Pool, network: &Backbone, id: &Backbon
     };
     // The first round is slow, because it is the first to use its memory.
     (0..2).map(timed).fold(f64::INFINITY, f64::min) / photos.len() as f64
+}
+
+/// The work for a photo's features.
+pub(super) fn macs(backbone: &BackboneId) -> f64 {
+    let of_network = |network: BackboneId| {
+        let pretrained = pretrained_of(&network);
+        let cost = if pretrained.described().is_some() { WIDE_LAYER_COST } else { 1.0 };
+        cost * pretrained.macs(network.frame().side()) as f64
+    };
+    backbone.networks().map(of_network).sum()
+}
+
+pub(super) fn usual_seconds_per_photo(id: &BackboneId) -> f64 {
+    macs(id) / USUAL_MACS / feature_threads() as f64
+}
+
+/// A set of the size that these features will give, to check and to time a run without them.
+pub(super) fn with_blank_features(images: &Data, id: &BackboneId) -> Data {
+    let blank = StoredRows::repeated(vec![1; feature_count(id)], images.sample_count());
+    images.clone().with_features(id.clone(), &blank)
 }
 
 pub(super) fn sample_count(data: &Data) -> f64 {

@@ -4,10 +4,7 @@
 
 use std::sync::{Arc, OnceLock};
 
-use super::{
-    forecast::{sample_count, seconds_per_photo},
-    reader::Reader,
-};
+use super::{forecast::sample_count, reader::Reader};
 use crate::{
     backbone::{self, Fallback, FeaturesError, UPSCALED_RESOLUTION, least_resolution},
     data::{BackboneId, Data, Frame, FrameForecast, Outlook, Source},
@@ -108,9 +105,15 @@ impl Reader<'_> {
         if trials.is_empty() || sample.folds.len() < 2 {
             return Ok(best);
         }
-        let each = seconds_per_photo(&*self.load(&id(&best))?, &id(&best));
+        self.load(&id(&best))?;
+        let each = self.seconds_per_photo(&id(&best))?;
         let count = sample.photos.len();
         let all = count * (1 + trials.len());
+        if self.is_dry() {
+            // The features of one round count among those of the run.
+            self.progress.forecast(Stage::Probe, each * (all - count) as f64);
+            return Ok(best);
+        }
         self.progress.forecast(Stage::Probe, each * all as f64);
         self.progress.forecast(Stage::Features, each * (sample_count(images) - count as f64));
         let labels: Vec<_> =

@@ -5,6 +5,8 @@
 pub(crate) mod budget;
 mod continuing;
 pub(crate) mod cross_validation;
+#[cfg(feature = "cli")]
+pub(crate) mod dry_run;
 pub(crate) mod fine_tuning;
 mod forecast;
 mod framing;

@@ -5,7 +5,7 @@ use crate::{
     backbone::{
         self, Fallback, FeaturesError, PixelCause, causes_in_settings, pixel_causes, pooled::Pooled,
     },
-    data::{BackboneId, Data, Hints, StoredRows, Turn, counted},
+    data::{BackboneId, Data, Hints, Turn, counted},
     events::{Stage, notes::note},
     spec::{
         Features, Problem, Run, SpecBuilder, SpecError, feature_count, nearest_side, pretrained_of,
@@ -207,7 +207,7 @@ impl Pipeline<'_> {
         let weights =
             backbone::stronger_default(&self.config.settings, &self.request.source, images);
         weights.iter().try_for_each(|weights| self.reader.fetch_only(weights))?;
-        Ok(weights.filter(|weights| backbone::require_files(weights).is_ok()))
+        Ok(weights.filter(|weights| self.reader.check_fetched(weights).is_ok()))
     }
 
     /// Also forecasts the features, and the stage `training` that learns from them.
@@ -218,15 +218,14 @@ impl Pipeline<'_> {
         settings: &SpecBuilder,
         training: Stage,
     ) -> Result<(), SpecArgsError> {
-        let network = self.reader.load(id)?;
+        self.reader.load(id)?;
         let photos = forecast::sample_count(images);
-        let each = forecast::seconds_per_photo(&network, id);
+        let each = self.reader.seconds_per_photo(id)?;
         self.reader.progress.forecast(Stage::Features, photos * each);
         self.reader.shared_stages.set_seconds_per_photo(id, each);
-        let blank = StoredRows::repeated(vec![1; feature_count(id)], images.sample_count());
-        if let Ok(blank) = settings.check(images.clone().with_features(id.clone(), &blank)) {
+        if let Ok(blank) = settings.check(forecast::with_blank_features(images, id)) {
             self.check_memory(&blank)?;
-            if photos <= MAX_FORECAST_PHOTOS {
+            if photos <= MAX_FORECAST_PHOTOS || self.reader.is_dry() {
                 self.forecast_trials(&blank, training);
             }
         }

@@ -167,10 +167,19 @@ impl Pipeline<'_> {
     ) -> Result<Run, SpecArgsError> {
         self.check_memory(&run)?;
         if !applies(&run.spec) {
+            // Adapters cannot be timed without their network.
+            let uses_lora =
+                run.spec.network.layers.pretrained().is_some_and(|network| network.uses_lora());
+            if self.reader.is_dry() && !uses_lora {
+                self.forecast_trials(&run, training);
+            }
             return Ok(run);
         }
         self.check_trials(&run)?;
         self.forecast_trials(&run, training);
+        if self.reader.is_dry() {
+            return Ok(run);
+        }
         let pool = Pool::new(Pool::default_threads(1));
         let best = best_trial(&run, settings.epochs.is_none(), &pool, &self.stage_watch());
         if let Some((epochs, _)) = best

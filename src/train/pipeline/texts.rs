@@ -5,8 +5,7 @@
 use super::preparation::Pipeline;
 use crate::{
     backbone::{
-        EncodedTable, FeaturesError, default_text_encoder, encoding_seconds, require_files,
-        resolve_for_text,
+        EncodedTable, FeaturesError, default_text_encoder, encoding_seconds, resolve_for_text,
     },
     data::{BackboneId, Column, Data, DataError, Hints, Source, TextColumns, Texts, listed_names},
     ff::Objective,
@@ -64,15 +63,21 @@ impl Pipeline<'_> {
         let table = self.read_and_show()?;
         let Some(texts) = table.texts() else { return Ok(table) };
         let encoder = typed.unwrap_or_else(|| self.default_encoder(texts));
-        if let Err(error) = self.reader.fetch(&encoder).and_then(|()| require_files(&encoder)) {
-            let Some(Ok(without)) = (!self.requires_texts()).then(|| self.read_files()) else {
+        if let Err(error) =
+            self.reader.fetch(&encoder).and_then(|()| self.reader.check_fetched(&encoder))
+        {
+            if let Some(Ok(without)) = (!self.requires_texts()).then(|| self.read_files()) {
+                let columns = listed_names(&Column::text_names(table.table()));
+                self.tell(format!(
+                    "warning: the model will not understand the free text in {columns}, because {error}"
+                ));
+                self.reader.show(&without, false);
+                return Ok(without);
+            }
+            // A dry run lists the encoder among its downloads.
+            if !self.reader.is_dry() || !matches!(error, FeaturesError::Missing { .. }) {
                 return Err(error.into());
-            };
-            let columns = listed_names(&Column::text_names(table.table()));
-            self.tell(format!(
-                "warning: the model will not understand the free text in {columns}, because {error}"
-            ));
-            return Ok(without);
+            }
         }
         check_time(encoding_seconds(texts, &encoder))?;
         self.weigh_texts(&self.reader.text_features(table, &encoder)?)
@@ -84,7 +89,7 @@ impl Pipeline<'_> {
         let mut inputs = encoded.fit_inputs();
         let others = Column::before_texts(&inputs).len();
         let mut best = encoded.with_inputs(inputs.clone())?;
-        if others == 0 {
+        if others == 0 || self.reader.is_dry() {
             return Ok(best);
         }
         let Some(mut least) = self.default_loss(&best)? else { return Ok(best) };

@@ -7,10 +7,30 @@ mod session;
 
 pub(super) use running::{HAS_SIBLINGS, SIBLING};
 
-use super::shared::{checks::check_ending, error::CommandError};
+use super::shared::{
+    checks::{check_ending, thread_count},
+    dry_run,
+    error::CommandError,
+};
 use crate::app::cli::JoinArgs;
 
 pub(super) fn run(args: JoinArgs) -> Result<(), CommandError> {
+    if args.node.output.dry_run {
+        return run_dry(args);
+    }
     args.node.output.out.as_deref().map_or(Ok(()), check_ending)?;
     session::Session::new(args)?.run()
+}
+
+fn run_dry(args: JoinArgs) -> Result<(), CommandError> {
+    let given = args.node.spec.clone().read()?;
+    if given.data.is_none() && !args.new {
+        let text = "--dry-run does not look for runs on the network; name your data with --data";
+        return Err(CommandError::Usage(text.to_owned()));
+    }
+    run_selection::check_sharing(&args, &given)?;
+    let JoinArgs { node, share_photos, .. } = args;
+    let budget =
+        node.time.budget(thread_count(node.threads, 1)?, node.store.as_deref(), share_photos);
+    dry_run::run(node.spec, &node.output, budget)
 }

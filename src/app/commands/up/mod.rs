@@ -11,6 +11,7 @@ use ffp2p_files::output_file;
 use super::shared::{
     backbone::supply,
     checks::{check_ending, check_out, suited_to_out, thread_count},
+    dry_run,
     error::CommandError,
     event_sinks::event_sinks,
     protocol_config::protocol_config,
@@ -53,11 +54,15 @@ const DEFAULT_OUT: &str = "model.safetensors";
 
 pub(super) fn run(args: UpArgs) -> Result<(), CommandError> {
     let UpArgs { nodes, node: mut args } = args;
-    let signals = Signals::listen()?;
     if !(1..=MAX_NODES).contains(&nodes) {
         return Err(CommandError::Usage(format!("--nodes {nodes}: choose 1 to {MAX_NODES}")));
     }
     args.threads = Some(thread_count(args.threads, nodes)?);
+    let budget = || args.time.budget(Pool::default_threads(1), args.store.as_deref(), false);
+    if args.output.dry_run {
+        return dry_run::run(args.spec, &args.output, budget());
+    }
+    let signals = Signals::listen()?;
     // Chosen once, so that a problem with it is reported once.
     args.network.rendezvous = args.network.rendezvous()?;
     let secret = args.network.secret()?;
@@ -80,7 +85,7 @@ pub(super) fn run(args: UpArgs) -> Result<(), CommandError> {
         Announcement::start(&network, info, Some(&ticket), None).on_withdrawal(signals::exit)
     });
     sink.expect_within(args.time.limit);
-    let budget = args.time.budget(Pool::default_threads(1), args.store.as_deref(), false);
+    let budget = budget();
     let (given, run) =
         prepare_job(given, budget, args.store.as_deref(), None, supply(None), &mut *sink)?;
     let spec = run.spec.clone();

@@ -8,8 +8,8 @@ use crate::{
     spec::{feature_count, pretrained_of},
     system::pool::Pool,
     train::pipeline::{
-        fine_tuning::cost::{SCORING_PASSES, WIDE_LAYER_COST, passes},
-        forecast::sample_count,
+        fine_tuning::cost::{SCORING_PASSES, passes},
+        forecast::{macs, sample_count},
         framing::PROBED_PHOTOS,
     },
 };
@@ -63,15 +63,6 @@ impl Work {
         let aided = ((self.shared - unaided) / speed_up).max(sending(self.traffic));
         self.serial + self.shared.min(unaided + aided)
     }
-}
-
-fn macs(backbone: &BackboneId) -> f64 {
-    let of_network = |network: BackboneId| {
-        let pretrained = pretrained_of(&network);
-        let cost = if pretrained.described().is_some() { WIDE_LAYER_COST } else { 1.0 };
-        cost * pretrained.macs(network.frame().side()) as f64
-    };
-    backbone.networks().map(of_network).sum()
 }
 
 impl Costs<'_> {

@@ -17,14 +17,15 @@ use self::{
     recipes::{Choice, Recipe},
 };
 use super::{
+    forecast::{usual_seconds_per_photo, with_blank_features},
     preparation::Pipeline,
     selection::{FitSeconds, chooses_epochs},
 };
 use crate::{
-    backbone::{self, Backbone, FeaturesError, HelperSpeed, feature_threads},
-    data::{Data, StoredRows, counted},
-    events::{EventSink, notes::note},
-    spec::{Features, Spec, feature_count},
+    backbone::{self, FeaturesError, HelperSpeed, feature_threads},
+    data::{Data, counted},
+    events::{EventSink, Stage, notes::note},
+    spec::{Features, Spec},
     store::kept::catalogue::Catalogue,
     system::pool::Pool,
     text::duration,
@@ -100,6 +101,8 @@ impl Pipeline<'_> {
             if self.is_table() { self.read_table_within(budget)? } else { self.read_and_show()? };
         // The run will find the features of texts in the cache.
         let reading_seconds = began.elapsed().as_secs_f64() - self.reader.text_seconds();
+        let skipped = self.reader.record(|dry| dry.forecasts.get(&Stage::Features).copied());
+        let reading_seconds = reading_seconds + skipped.flatten().unwrap_or(0.0);
         let key = (flags(self.config), budget.time, budget.may_tune, data.sample_count());
         let key = Hash::of(format!("{key:?}").as_bytes());
         let catalogue = budget.is_resumable.then(Catalogue::of_user);
@@ -116,7 +119,10 @@ impl Pipeline<'_> {
             )?,
             false => self.most_epochs(data, reading_seconds, budget)?,
         };
-        catalogue.iter().for_each(|catalogue| catalogue.record_choice(key, &choice));
+        self.reader.record(|dry| dry.planned_seconds = Some(seconds));
+        if let Some(catalogue) = catalogue.filter(|_| !self.reader.is_dry()) {
+            catalogue.record_choice(key, &choice);
+        }
         let machines = counted(helpers + 1, "machine");
         Ok(self
             .announce(&choice, &format!("which takes about {} on {machines}", duration(seconds))))
@@ -187,17 +193,18 @@ impl Pipeline<'_> {
             backbone::resolve(&features, self.fallback)?.ok_or(FeaturesError::NothingToTune)?;
         let reference = backbone::framed(&weights, &self.config.settings, images);
         self.reader.team.iter().for_each(|team| team.ask_speeds(&reference));
-        let blank = StoredRows::repeated(vec![1; feature_count(&reference)], images.sample_count());
         let quick = Spec::builder()
-            .check(images.clone().with_features(reference.clone(), &blank))
+            .check(with_blank_features(images, &reference))
             .map_err(SpecArgsError::Spec)?;
         self.check_memory(&quick)?;
         let for_features = Pool::new(feature_threads());
         Ok(Costs {
             images,
             reading_seconds,
-            seconds_per_photo: Backbone::cached(&reference)?
-                .steady_seconds_per_photo(&for_features, &reference),
+            seconds_per_photo: match self.reader.network(&reference)? {
+                Some(network) => network.steady_seconds_per_photo(&for_features, &reference),
+                None => usual_seconds_per_photo(&reference),
+            },
             fit_seconds: FitSeconds::new(&quick, budget.threads).total(),
             for_features,
             for_tuning: Pool::new(budget.threads),
@@ -240,7 +247,12 @@ impl Pipeline<'_> {
                     continue;
                 }
                 let Some(candidate) = candidate() else { continue };
-                seconds = costs.measure(&candidate)?;
+                // A dry run has not fetched it.
+                if backbone::unpinned_names(&features).is_empty()
+                    && self.reader.network(&candidate.backbone)?.is_some()
+                {
+                    seconds = costs.measure(&candidate)?;
+                }
                 if seconds <= budget.seconds_left() {
                     let choice =
                         Choice { fast_decode: self.request.hints.fast_decode, ..candidate.choice };

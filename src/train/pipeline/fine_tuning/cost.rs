@@ -11,7 +11,7 @@ use crate::{
     spec::{Run, Spec, native_side, photo_macs, tuning_effort},
     system::pool::Pool,
     train::pipeline::{
-        forecast::{seconds_per_photo, seconds_per_photo_on},
+        forecast::{WIDE_LAYER_COST, seconds_per_photo_on},
         reader::Reader,
     },
 };
@@ -59,9 +59,6 @@ pub(super) fn feature_seconds(other: Pretrained, at_hand: &BackboneId) -> Option
     Some(WIDE_LAYER_COST * seconds * other.macs(native_side(other)?) as f64 / macs as f64)
 }
 
-/// Wide layers spend less of their time outside the integer products.
-pub(crate) const WIDE_LAYER_COST: f64 = 0.7;
-
 /// The last score uses floats.
 pub(crate) const SCORING_PASSES: f64 = 1.6;
 
@@ -83,17 +80,13 @@ pub(crate) fn lora_seconds(Run { spec, data, .. }: &Run, pool: &Pool) -> Option<
 
 /// Forecasts the stages that use the tuned network, which has been loaded.
 pub(super) fn forecast(
-    Reader { progress, shared_stages, .. }: &Reader<'_>,
+    reader @ Reader { progress, shared_stages, .. }: &Reader<'_>,
     Run { spec, data, .. }: &Run,
     weights: &BackboneId,
 ) {
-    let (Ok(network), Some(pretrained)) =
-        (Backbone::cached(weights), spec.network.layers.pretrained())
-    else {
-        return;
-    };
+    let Some(pretrained) = spec.network.layers.pretrained() else { return };
     let side = spec.form.height;
-    let timed = seconds_per_photo(&network, &weights.clone().with_side(side));
+    let Ok(timed) = reader.seconds_per_photo(&weights.clone().with_side(side)) else { return };
     // By now this machine may be sending the weights to its helpers, which inflates that time severalfold.
     let forward = shared_stages.max_forward_seconds(side).map_or(timed, |most| timed.min(most));
     let profiled = OodDetector::MAX_COMPUTED_PHOTOS.min(data.shape().train as usize);

@@ -143,7 +143,7 @@ impl Pipeline<'_> {
             return Ok(network);
         };
         self.reader.fetch_only(&network.weights)?;
-        backbone::require_files(&network.weights)?;
+        self.reader.require(&network.weights)?;
         Ok(Tuned { networks, ..network })
     }
 
@@ -154,7 +154,7 @@ impl Pipeline<'_> {
         images: &Data,
     ) -> Result<SpecBuilder, FeaturesError> {
         self.reader.fetch(&network.networks)?;
-        backbone::require_files(&network.networks)?;
+        self.reader.require(&network.networks)?;
         self.reader.frame(&self.request.source, images, &network.networks, &self.config.settings)
     }
 
@@ -220,6 +220,7 @@ impl Pipeline<'_> {
         weights: &BackboneId,
     ) -> Result<Run, SpecArgsError> {
         match baseline::validation_fold(&tuning.spec, &features) {
+            _ if self.reader.is_dry() => Ok(tuning),
             None => self.with_profile(tuning, weights),
             Some(fold) if self.fits_late(&features, fold.held_out.len()) => {
                 self.with_late_fit(tuning, features, fold, weights)
@@ -264,6 +265,9 @@ impl Pipeline<'_> {
                 pretrained.title
             );
             self.reader.progress.with_sink(|sink| note(sink, message));
+        }
+        if self.reader.is_dry() {
+            return Ok(run);
         }
         Ok(begin_with(run, Path::new(weights.hash()), backbone::weights_file(&weights)?)?)
     }

@@ -37,6 +37,11 @@ impl Pipeline<'_> {
         mut run: Run,
         weights: &BackboneId,
     ) -> Result<Run, SpecArgsError> {
+        if self.reader.is_dry() {
+            self.reader.load(weights)?;
+            super::cost::forecast(&self.reader, &run, weights);
+            return Ok(run);
+        }
         let id = profiled_by(weights);
         let detector = self.profile(&run, &id)?;
         run.spec.edit(|extensions| {

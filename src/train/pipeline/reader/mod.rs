@@ -2,6 +2,7 @@
 
 mod changed_photos;
 mod journals;
+pub(super) mod rehearsal;
 
 use std::{
     cell::{Cell, RefCell},
@@ -9,17 +10,19 @@ use std::{
     time::{Duration, Instant},
 };
 
-use self::journals::Journals;
+use parking_lot::Mutex;
+
+use self::{journals::Journals, rehearsal::Rehearsal};
 use super::{
     forecast::{self, Job, SharedStages},
     request::DataRequest,
 };
 use crate::{
-    backbone::{self, Backbone, EncodedTable, FeaturesError, Team, pooled::Pooled},
+    backbone::{self, Backbone, EncodedTable, FeaturesError, Team, download::Hub, pooled::Pooled},
     cache::{Cache, decoded::DecodedSet},
     data::{
-        BackboneId, Data, DataError, Frame, FrameForecast, Reading, Source, Turn, label,
-        memory::room,
+        BackboneId, Data, DataError, Frame, FrameForecast, Reading, Source, StoredRows, Turn,
+        label, memory::room,
     },
     events::{EventSink, Stage, notes::DataNotes, progress::Progress},
     store::kept::listing::kept_runs,
@@ -48,6 +51,8 @@ pub(crate) struct Reader<'a> {
     pub(super) notes: Option<&'a DataNotes>,
     /// The network of an initial model, which is fetched once the files are read.
     pub(super) awaited: Cell<Option<BackboneId>>,
+    /// Set in a dry run, whose features and photos are blank.
+    pub(super) rehearsal: Option<&'a Mutex<Rehearsal>>,
 }
 
 impl<'a> Reader<'a> {
@@ -63,6 +68,7 @@ impl<'a> Reader<'a> {
             shared_stages: SharedStages::default(),
             fetch: None,
             notes: None,
+            rehearsal: None,
             awaited: Cell::new(None),
         }
     }
@@ -85,6 +91,15 @@ impl<'a> Reader<'a> {
         self.team.filter(|team| !team.is_tainted())
     }
 
+    pub(super) fn is_dry(&self) -> bool {
+        self.rehearsal.is_some()
+    }
+
+    /// Does nothing unless this is a dry run.
+    pub(super) fn record<T>(&self, change: impl FnOnce(&mut Rehearsal) -> T) -> Option<T> {
+        self.rehearsal.map(|rehearsal| change(&mut rehearsal.lock()))
+    }
+
     /// Scans, decodes and splits a set. Unchanged image files are skipped.
     pub(crate) fn read(&self, request: &DataRequest) -> Result<Data, DataError> {
         if matches!(request.source, Source::Folder { .. } | Source::Csv { .. }) {
@@ -93,7 +108,7 @@ impl<'a> Reader<'a> {
         let began = Instant::now();
         let mut watch = |done: usize, of: usize| {
             self.journals.borrow_mut().note_files(of);
-            if done.is_power_of_two() || done + 1 == of {
+            if !self.is_dry() && (done.is_power_of_two() || done + 1 == of) {
                 forecast::while_decoding(
                     &self.progress,
                     self.job,
@@ -110,6 +125,7 @@ impl<'a> Reader<'a> {
         let DataRequest { source, reading, hints } = request;
         let workspace = self.journals.borrow_mut().workspace(source);
         let data = source.read_in(&workspace, reading, hints, &mut watch);
+        self.record(|dry| dry.forecasts.insert(Stage::Decode, began.elapsed().as_secs_f64()));
         self.was_slow.set(self.was_slow.get() || began.elapsed() >= SLOW_READ);
         data
     }
@@ -119,6 +135,7 @@ impl<'a> Reader<'a> {
         let is_preview = for_network && data.are_images();
         // That drops the remark on their size.
         let data = if is_preview { &data.clone().with_origin(data) } else { data };
+        self.record(|dry| dry.data = Some(data.clone()));
         if let Some(notes) = self.notes {
             self.progress.with_sink(|sink| notes.begin(sink, data, is_preview));
         }
@@ -166,8 +183,17 @@ impl<'a> Reader<'a> {
         request: &DataRequest,
     ) -> Result<Data, FeaturesError> {
         self.fetch(pooled.backbone())?;
+        if self.is_dry() {
+            let data = pooled.read(&request.reading, &request.hints, None)?;
+            let own = data.sample_count().saturating_sub(pooled.feature_only_photos());
+            return self.skip_features(pooled.backbone(), own).map(|()| data);
+        }
         forecast::while_decoding(&self.progress, self.job, 0, 0.0);
-        pooled.read(&request.reading, &request.hints, &mut self.progress.watch(Stage::Features))
+        pooled.read(
+            &request.reading,
+            &request.hints,
+            Some(&mut self.progress.watch(Stage::Features)),
+        )
     }
 
     /// If the network cannot be had, the stage that needs it says so.
@@ -189,12 +215,47 @@ impl<'a> Reader<'a> {
         self.team.iter().for_each(|team| team.offer_weights(id));
     }
 
-    pub(super) fn load(&self, id: &BackboneId) -> Result<Arc<Backbone>, FeaturesError> {
+    /// Fails if the run has to do without a network that it has tried to fetch. A dry run expects downloads to succeed.
+    pub(super) fn check_fetched(&self, id: &BackboneId) -> Result<(), FeaturesError> {
+        let can_get = |hub: Hub| hub.forbidden_by().is_none() || hub.downloads_for(id).is_empty();
+        if self.is_dry() && can_get(Hub::of_user()) { Ok(()) } else { backbone::require_files(id) }
+    }
+
+    /// The same for a network that the run cannot do without. A dry run only lists it.
+    pub(super) fn require(&self, id: &BackboneId) -> Result<(), FeaturesError> {
+        self.record(|dry| dry.need(id)).map_or_else(|| backbone::require_files(id), Ok)
+    }
+
+    /// `None` only in a dry run, if it would have to be fetched.
+    pub(super) fn network(&self, id: &BackboneId) -> Result<Option<Arc<Backbone>>, FeaturesError> {
+        let is_absent = self.is_dry() && !backbone::missing_networks(id).is_empty();
+        (!is_absent).then(|| Backbone::cached(id)).transpose()
+    }
+
+    pub(super) fn load(&self, id: &BackboneId) -> Result<(), FeaturesError> {
         self.fetch(id)?;
         if !self.is_loaded.replace(true) {
             self.progress.begin(Stage::Load);
         }
-        Backbone::cached(id)
+        self.record(|dry| {
+            dry.need(id);
+            dry.forecasts.insert(Stage::Load, forecast::USUAL_LOADING);
+        });
+        self.network(id).map(drop)
+    }
+
+    pub(super) fn seconds_per_photo(&self, id: &BackboneId) -> Result<f64, FeaturesError> {
+        Ok(match self.network(id)? {
+            Some(network) => forecast::seconds_per_photo(&network, id),
+            None => forecast::usual_seconds_per_photo(id),
+        })
+    }
+
+    fn skip_features(&self, id: &BackboneId, photos: usize) -> Result<(), FeaturesError> {
+        self.load(id)?;
+        self.record(|dry| dry.features = Some(id.clone()));
+        self.progress.forecast(Stage::Features, photos as f64 * self.seconds_per_photo(id)?);
+        Ok(())
     }
 
     /// The same samples as photos for tuning. They stay on disk: in the cache if possible, or else in a temporary file.
@@ -206,6 +267,12 @@ impl<'a> Reader<'a> {
         may_compact: bool,
     ) -> Result<Data, FeaturesError> {
         self.before_network(images)?;
+        if self.is_dry() {
+            // Small ones, because the id of a set is a hash of all its bytes.
+            let blank = vec![0; Frame::whole(PREVIEW_SIDE.min(frame.side())).values()];
+            let blank = StoredRows::repeated(blank, images.sample_count());
+            return Ok(images.with_photos(frame, &blank).with_cues_of(images));
+        }
         let mut watch = self.progress.watch(Stage::Resize);
         let kind = if may_compact { "compact photos" } else { "photos" };
         let key = format!("{:?} {kind} {frame:?}", source.clone().anywhere());
@@ -235,6 +302,11 @@ impl<'a> Reader<'a> {
         self.before_network(&table)?;
         let seconds = table.texts().map_or(0.0, |texts| backbone::encoding_seconds(texts, id));
         self.progress.forecast(Stage::Features, seconds / backbone::feature_threads() as f64);
+        if self.is_dry() {
+            self.require(id)?;
+            self.record(|dry| dry.features = Some(id.clone()));
+            return EncodedTable::blank(table, id);
+        }
         let began = Instant::now();
         let encoded = backbone::encode_texts(
             table,
@@ -259,6 +331,10 @@ impl<'a> Reader<'a> {
         turn: Turn,
     ) -> Result<Data, FeaturesError> {
         self.before_network(&images)?;
+        if self.is_dry() {
+            self.skip_features(id, images.sample_count())?;
+            return Ok(forecast::with_blank_features(&images, id));
+        }
         let mut report = self.progress.watch(Stage::Features);
         let mut revise = self.shared_stages.watch(&self.progress);
         let mut watch = |done, of| {

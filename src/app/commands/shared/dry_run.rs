@@ -1,0 +1,88 @@
+//! `--dry-run` of `train`, `join` and `up`: prints how the data are read, and what the run would take.
+
+use super::{
+    checks::{check_ending, check_out, suited_to_out},
+    error::CommandError,
+};
+use crate::{
+    app::{
+        cli::OutputArgs,
+        view::{layout::field, line},
+    },
+    data::counted,
+    events::{
+        Event,
+        progress::JobProgress,
+        report_parts::{ClassSize, ColumnUse, Download, DryRun},
+        reports::Report,
+    },
+    text::{duration, megabytes, shown, thousands},
+    train::{
+        config::SpecFlags,
+        pipeline::{budget::Budget, dry_run::dry_run},
+    },
+};
+
+/// That of the labels, in a pipe.
+const WIDTH: usize = 10;
+
+pub(crate) fn run(
+    spec: SpecFlags,
+    output: &OutputArgs,
+    budget: Option<Budget>,
+) -> Result<(), CommandError> {
+    let out = output.out.as_deref();
+    out.map_or(Ok(()), check_ending)?;
+    let given = suited_to_out(spec.read()?, out);
+    let view = if output.json { Box::new(|_: &Event| ()) } else { output.view() };
+    let (report, spec) = dry_run(given, budget, &mut JobProgress::new(view).after_a_second())?;
+    spec.map_or(Ok(()), |spec| check_out(out, &spec))?;
+    if output.json {
+        line(&Report::DryRun(report).to_json());
+    } else {
+        print(&report);
+    }
+    Ok(())
+}
+
+/// One item a line, and the label beside the first.
+fn list(label: &str, items: impl IntoIterator<Item = String>) {
+    for (at, item) in items.into_iter().enumerate() {
+        field(if at == 0 { label } else { "" }, WIDTH, &item);
+    }
+}
+
+fn split(train: usize, test: usize) -> String {
+    format!("{} to train on, {} to test on", thousands(train as u64), thousands(test as u64))
+}
+
+fn print(report: &DryRun) {
+    let column = |ColumnUse { name, role }: &ColumnUse| format!("{}: {role}", shown(name));
+    list("columns", report.columns.iter().map(column));
+    let class =
+        |class: &ClassSize| format!("{}: {}", shown(&class.name), split(class.train, class.test));
+    list("classes", report.classes.iter().map(class));
+    let samples = split(report.train as usize, report.test as usize);
+    field("split", WIDTH, &format!("{samples}, in {}", counted(report.classes.len(), "class")));
+    report.remarks.iter().for_each(|remark| field("note", WIDTH, remark));
+    let model = match (&report.features, report.tune) {
+        (Some(features), true) => {
+            format!("a fine-tuned network, and a quick model on the features of {features}")
+        }
+        (Some(features), false) => format!("trained on the features of {features}"),
+        (None, true) => "a fine-tuned network".to_owned(),
+        (None, false) => "trained without a pretrained network".to_owned(),
+    };
+    field("model", WIDTH, &model);
+    let download = |Download { name, bytes }: &Download| {
+        format!("{name} ({})", bytes.map_or("size unknown".to_owned(), megabytes))
+    };
+    let none = report.downloads.is_empty().then(|| "none".to_owned());
+    list("downloads", report.downloads.iter().map(download).chain(none));
+    let time = report.seconds.map_or("unknown until the network is here".to_owned(), |seconds| {
+        format!("about {} on this machine alone", duration(seconds.max(1.0)))
+    });
+    field("time", WIDTH, &time);
+    report.notes.iter().for_each(|note| field("note", WIDTH, note));
+    field("next", WIDTH, "nothing was started; leave --dry-run out to train");
+}
