@@ -64,7 +64,7 @@ pub(crate) use names::{
 pub(crate) use reduction::{compact, reduce};
 pub(crate) use text::{
     TextEncoder,
-    survey::{default_text_encoder, encoding_seconds},
+    survey::{default_text_encoder, encoding_seconds, is_unreadable},
 };
 pub use weights::Backbone;
 pub(crate) use weights::{

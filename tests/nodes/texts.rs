@@ -58,6 +58,7 @@ fn a_model_learns_from_text_and_shows_it_as_text() {
     fs::write(folder.join("new.csv"), rows).unwrap();
     let answers = events(&run(folder, "predict m.safetensors new.csv --json").out);
     assert!(answers.len() == 4 && answers[2]["note"].to_string().contains("cut"), "{answers:?}");
+    assert!(answers[1]["note"].to_string().contains("`message` is empty"), "{answers:?}");
     for (file, shown) in
         [("w.csv", "'=<b>tumors"), ("w.svg", "=&lt;b&gt;tumors"), ("w.json", wrong)]
     {

@@ -1,9 +1,10 @@
-//! What the first texts of a table say about the encoder that it needs, and about its time.
+//! What some texts of a table say about the encoder that it needs, and about its time.
 
-use whatlang::Lang;
+use whatlang::{Detector, Lang, Script};
 
 use crate::{
     data::{BackboneId, Texts},
+    ff::epoch_order,
     spec::{english_encoder, multilingual_encoder, text_description},
 };
 
@@ -14,16 +15,24 @@ const MAX_LETTERS: usize = 300;
 /// Among English texts, one in so many may be in another language.
 const TOLERATED: usize = 5;
 
+/// Most English texts have one of these, and few others do.
+const ENGLISH_WORDS: &str = "the and you your my it to for with this that what how why when where not can have has \
+                             are be from please";
+/// So many short texts together show their language.
+const JOINED: usize = 8;
+
 /// Rough figures, for a forecast without the encoder.
 const BYTES_PER_TOKEN: usize = 4;
 const MACS_PER_SECOND: f64 = 1e11;
 
-fn in_order(texts: &Texts) -> impl Iterator<Item = String> {
-    (0..texts.count()).filter_map(|number| texts.read(number).ok())
+/// From all over the table, which may be sorted by language or by class.
+fn shuffled(texts: &Texts) -> impl Iterator<Item = String> {
+    let drawn = epoch_order(0, 0, texts.count() as u32);
+    drawn.into_iter().filter_map(|number| texts.read(number as usize).ok())
 }
 
 pub(crate) fn default_text_encoder(texts: &Texts) -> BackboneId {
-    if are_english(in_order(texts)) { english_encoder() } else { multilingual_encoder() }
+    if are_english(shuffled(texts)) { english_encoder() } else { multilingual_encoder() }
 }
 
 /// On one core.
@@ -31,7 +40,7 @@ pub(crate) fn encoding_seconds(texts: &Texts, encoder: &BackboneId) -> f64 {
     let Some(description) = text_description(encoder) else { return 0.0 };
     let tokens = |text: String| 2 + (text.len() / BYTES_PER_TOKEN).min(description.max_tokens());
     let examined = texts.count().clamp(1, MAX_TEXTS);
-    let mean = in_order(texts).take(examined).map(tokens).sum::<usize>() as f64 / examined as f64;
+    let mean = shuffled(texts).take(examined).map(tokens).sum::<usize>() as f64 / examined as f64;
     texts.count() as f64 * mean * description.token_macs() as f64 / MACS_PER_SECOND
 }
 
@@ -42,7 +51,35 @@ pub(super) fn are_english(texts: impl Iterator<Item = String>) -> bool {
     let is_foreign = |text: &String| {
         whatlang::detect(text).is_some_and(|found| found.is_reliable() && found.lang() != Lang::Eng)
     };
-    // Short texts show their language only together.
-    !is_foreign(&starts.join(" "))
-        && starts.iter().filter(|text| is_foreign(text)).count() * TOLERATED <= starts.len()
+    // Short texts show their language only together, and only without the English ones between them.
+    let doubtful =
+        Vec::from_iter(starts.iter().map(String::as_str).filter(|text| !has_english_word(text)));
+    let groups = doubtful.chunks(JOINED).filter(|group| is_unlike_english(&group.join(" ")));
+    let short: usize = groups.map(<[_]>::len).sum();
+    let long = starts.iter().filter(|text| is_foreign(text)).count();
+    short.max(long) * TOLERATED <= starts.len()
+}
+
+fn has_english_word(text: &str) -> bool {
+    let mut words = text.split(|letter: char| !letter.is_alphabetic());
+    words.any(|word| ENGLISH_WORDS.split(' ').any(|english| english.eq_ignore_ascii_case(word)))
+}
+
+/// A doubt between Spanish and Portuguese does not matter, so the likeliest language is compared only with English.
+fn is_unlike_english(text: &str) -> bool {
+    let other = whatlang::detect_lang(text).filter(|language| *language != Lang::Eng);
+    let found =
+        other.and_then(|other| Detector::with_allowlist(vec![other, Lang::Eng]).detect(text));
+    found.is_some_and(|found| found.is_reliable() && found.lang() != Lang::Eng)
+}
+
+/// Whether the encoder is the English one, and most letters of the text are not Latin.
+pub(crate) fn is_unreadable(text: &str, encoder: &BackboneId) -> bool {
+    let letters =
+        String::from_iter(text.chars().take(MAX_LETTERS).filter(|letter| letter.is_alphabetic()));
+    let is_latin = |letter: &char| {
+        letter.is_ascii() || whatlang::detect_script(&letter.to_string()) == Some(Script::Latin)
+    };
+    2 * letters.chars().filter(is_latin).count() < letters.chars().count()
+        && encoder.hash() == english_encoder().hash()
 }

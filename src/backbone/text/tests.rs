@@ -7,7 +7,10 @@ use std::{
 
 use serde_json::{Value, json};
 
-use super::{survey::are_english, *};
+use super::{
+    survey::{are_english, is_unreadable},
+    *,
+};
 use crate::{
     backbone::encoders::folder::ModelFolder,
     spec::{english_encoder, is_usable, multilingual_encoder},
@@ -100,5 +103,34 @@ fn a_few_foreign_texts_do_not_change_the_encoder() {
     {
         let texts = (0..100).map(|at| if at < count { other } else { english }.to_owned());
         assert_eq!(are_english(texts), expected, "{count} of {other}");
+    }
+}
+
+#[test]
+fn short_foreign_texts_count_too() {
+    let english = "Why was my card payment declined when I tried to pay at the shop this morning?";
+    let spanish = "no se puede abrir el archivo|falta un nombre de usuario|la tarjeta no funciona|error al leer los datos|\
+                   quiero cambiar mi clave";
+    let german = "Datei nicht gefunden|Karte ist gesperrt|Fehler beim Lesen|Konto bitte schließen|Passwort geht nicht";
+    let terse = "card stopped working|wrong exchange rate|ok see u later|transfer still pending|need another password";
+    for (others, tenths, expected) in
+        [(spanish, 5, false), (german, 3, false), (german, 1, true), (terse, 5, true)]
+    {
+        let mut short = others.split('|').cycle();
+        let texts = (0..60)
+            .map(|at| if at % 10 < tenths { short.next().unwrap() } else { english }.to_owned());
+        assert_eq!(are_english(texts), expected, "{tenths} tenths of {others}");
+    }
+}
+
+#[test]
+fn the_english_encoder_reads_only_latin_letters() {
+    for text in ["บัตร ATM ของฉันหาย", "我的订单还没有到", "где мой заказ", "ບັດຂອງຂ້ອຍ"]
+    {
+        assert!(is_unreadable(text, &english_encoder()), "{text}");
+        assert!(!is_unreadable(text, &multilingual_encoder()), "{text}");
+    }
+    for text in ["été", "what does 猫 mean", "42 😀", ""] {
+        assert!(!is_unreadable(text, &english_encoder()), "{text}");
     }
 }

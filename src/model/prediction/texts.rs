@@ -4,12 +4,13 @@ use ndarray::Array2;
 
 use super::{PredictError, Prediction};
 use crate::{
-    backbone::{FeaturesError, TextEncoder},
-    data::{Column, Images, PredictionBlock},
+    backbone::{FeaturesError, TextEncoder, is_unreadable},
+    data::{BackboneId, Column, Images, PredictionBlock},
     ff::Fidelity,
     model::trained_network::Model,
+    spec::MULTILINGUAL_ENCODER,
     system::pool::Pool,
-    text::thousands,
+    text::{shown, thousands},
 };
 
 /// The class probabilities and the note of each row.
@@ -32,7 +33,7 @@ impl Model {
         self.answer_texts(numbers, texts).map(|(prediction, _)| prediction)
     }
 
-    /// The same, with a note if a text was cut.
+    /// The same, with a note if a text is empty, unreadable or was cut.
     pub(crate) fn answer_texts(
         &self,
         numbers: &[f64],
@@ -77,12 +78,18 @@ impl Model {
         let encoder = TextEncoder::cached(id)?;
         let tokenized: Vec<_> =
             pool.map(texts, |text| encoder.tokenize(text)).into_iter().collect::<Result<_, _>>()?;
-        for (of_row, note) in tokenized.chunks(texts.len() / rows.count()).zip(&mut notes) {
-            if of_row.iter().any(|text| text.is_cut) {
-                let others = note.take().map(|note| note + "; ").unwrap_or_default();
+        let columns = Column::text_names(&self.spec.form.table);
+        let by_row = texts.chunks(columns.len()).zip(tokenized.chunks(columns.len()));
+        for ((texts, tokenized), note) in by_row.zip(&mut notes) {
+            let mut all = Vec::from_iter(note.take());
+            all.extend(
+                texts.iter().zip(&columns).filter_map(|(text, column)| flaw(text, column, id)),
+            );
+            if tokenized.iter().any(|text| text.is_cut) {
                 let limit = thousands(encoder.max_tokens() as u64);
-                *note = Some(format!("{others}the text was cut to at most {limit} tokens"));
+                all.push(format!("the text was cut to at most {limit} tokens"));
             }
+            *note = (!all.is_empty()).then(|| all.join("; "));
         }
         let records = Vec::from_iter(tokenized.iter().map(|text| &text.record[..]));
         let features = encoder.features_on(pool, &records, Fidelity::Precise);
@@ -95,4 +102,15 @@ impl Model {
             notes,
         })
     }
+}
+
+/// Why a text tells the model nothing.
+fn flaw(text: &str, column: &str, encoder: &BackboneId) -> Option<String> {
+    let column = shown(column);
+    if text.trim().is_empty() {
+        return Some(format!("`{column}` is empty"));
+    }
+    is_unreadable(text, encoder).then(|| {
+        format!("the English encoder cannot read the script of `{column}` (train with --features {MULTILINGUAL_ENCODER})")
+    })
 }
