@@ -47,6 +47,9 @@ const SCORE_BYTES: usize = 20;
 /// The shortest trial.
 const MIN_STEPS: u64 = 40;
 
+/// A trial that only compares two sets is this many times shorter than their run.
+const BRIEF: u64 = 4;
+
 /// Longer trials end after two in a row whose loss is this many times the best.
 const WORSE: f64 = 1.03;
 
@@ -144,7 +147,7 @@ impl Pipeline<'_> {
         }
     }
 
-    /// The cross-validated loss of the default recipe on these samples; `None` if they get no trials.
+    /// The cross-validated loss of a brief run of the default recipe on these samples; `None` if they get no trials.
     pub(super) fn default_loss(&self, data: &Data) -> Result<Option<f64>, SpecArgsError> {
         let Some(run) = Spec::builder().check(data.clone()).ok().filter(|run| folds_used(run) > 0)
         else {
@@ -154,7 +157,8 @@ impl Pipeline<'_> {
         let pool = Pool::new(Pool::default_threads(1));
         // How many such trials follow is not known, so they have no count.
         let watch = self.stage_watch();
-        Ok(best_trial(&run, true, &pool, &|stage, _, _| watch(stage, 0, 0))
+        let epochs = run.spec.epochs.div_ceil(BRIEF);
+        Ok(best_trial(&run, &[epochs], &pool, &|stage, _, _| watch(stage, 0, 0))
             .map(|(_, fit)| fit.loss))
     }
 
@@ -181,7 +185,12 @@ impl Pipeline<'_> {
             return Ok(run);
         }
         let pool = Pool::new(Pool::default_threads(1));
-        let best = best_trial(&run, settings.epochs.is_none(), &pool, &self.stage_watch());
+        let best = best_trial(
+            &run,
+            &lengths(&run.spec, settings.epochs.is_none()),
+            &pool,
+            &self.stage_watch(),
+        );
         if let Some((epochs, _)) = best
             && let Ok(spec) = settings.clone().epochs(epochs).build(&run.data)
         {
@@ -199,7 +208,7 @@ impl Pipeline<'_> {
 /// [`Pipeline::select`] for a run on features, whose length no trial changes.
 pub(super) fn calibrate(run: &mut Run, pool: &Pool, watch: &StageWatch<'_>) {
     if applies(&run.spec) {
-        record_findings(run, best_trial(run, false, pool, watch).map(|(_, fit)| fit));
+        record_findings(run, best_trial(run, &[run.spec.epochs], pool, watch).map(|(_, fit)| fit));
     }
 }
 
@@ -257,20 +266,23 @@ fn thinned(mut fold: Fold, classes: usize) -> Fold {
     fold
 }
 
+/// The epochs that are tried, the most first.
+fn lengths(spec: &Spec, may_shorten: bool) -> Vec<u64> {
+    let is_long_enough = |epochs: &u64| epochs * spec.network.steps_per_epoch >= MIN_STEPS;
+    let shorter = |epochs: &u64| Some(epochs / 2).filter(is_long_enough);
+    let count = if may_shorten && chooses_epochs(spec) { usize::MAX } else { 1 };
+    std::iter::successors(Some(spec.epochs), shorter).take(count).collect()
+}
+
 fn best_trial(
     run: &Run,
-    may_shorten: bool,
+    lengths: &[u64],
     pool: &Pool,
     watch: &StageWatch<'_>,
 ) -> Option<(u64, Fit)> {
     let Run { spec, data, .. } = run;
     let used = Some(folds_used(run)).filter(|used| *used > 0)?;
     watch(Stage::Select, 0, 0);
-    let is_long_enough = |epochs: &u64| epochs * spec.network.steps_per_epoch >= MIN_STEPS;
-    let shorter = |epochs: &u64| Some(epochs / 2).filter(is_long_enough);
-    let lengths = std::iter::successors(Some(spec.epochs), shorter);
-    let count = if may_shorten && chooses_epochs(spec) { usize::MAX } else { 1 };
-    let lengths: Vec<u64> = lengths.take(count).collect();
     let folds = data.folds(FOLDS).take(used);
     let folds: Vec<TrainingFold> =
         folds.map(|fold| TrainingFold::new(data, &thinned(fold, spec.network.classes))).collect();
@@ -281,7 +293,7 @@ fn best_trial(
     let done = AtomicUsize::new(0);
     let all = folds.len() * lengths.iter().sum::<u64>() as usize;
     let after_epoch = || watch(Stage::Select, done.fetch_add(1, Ordering::Relaxed), all);
-    for epochs in lengths.into_iter().rev() {
+    for epochs in lengths.iter().copied().rev() {
         let held_out: Option<Vec<HeldOut>> = pool
             .map(&folds, |fold| fold.run(run, epochs, workers, &after_epoch))
             .into_iter()
