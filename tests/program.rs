@@ -9,6 +9,7 @@ mod commands {
     mod after_training;
     mod answers;
     mod awake;
+    mod before_training;
     mod changing_photos;
     mod cli;
     mod data_sets;
@@ -55,5 +56,5 @@ mod nodes {
     mod peers;
     mod same_bytes;
     mod shared_features;
-    mod texts;
+    pub(crate) mod texts;
 }

@@ -14,7 +14,7 @@ use crate::{
 const TRAIN: &str = "train --json --store=none --data=tickets.csv";
 
 /// With the encoder in `bert`. Only the message tells the label.
-fn tickets(rows: usize, words: usize) -> tempfile::TempDir {
+pub(crate) fn tickets(rows: usize, words: usize) -> tempfile::TempDir {
     let folder = tempfile::tempdir().unwrap();
     let encoder = folder.path().join("bert");
     fs::create_dir(&encoder).unwrap();
@@ -35,7 +35,7 @@ fn tickets(rows: usize, words: usize) -> tempfile::TempDir {
     folder
 }
 
-fn run(folder: &Path, line: &str) -> Outcome {
+pub(crate) fn run(folder: &Path, line: &str) -> Outcome {
     said(on(folder, "home", &Vec::from_iter(line.split(' '))))
 }
 
