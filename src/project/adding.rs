@@ -24,7 +24,8 @@ use super::{
 };
 use crate::{
     data::{
-        FileHash, FoundImage, ImageFlaw, MAX_FILE, counted, holds_table, is_container, visit_images,
+        FileHash, FoundImage, ImageFlaw, MAX_FILE, counted, documents_as_csv, holds_documents,
+        holds_table, is_container, visit_images,
     },
     system::pool::Pool,
     text::{folded, shown, shown_path, thousands},
@@ -86,7 +87,7 @@ pub(crate) fn is_table(path: &Path) -> bool {
 }
 
 impl Project {
-    /// Copies images, folders and archives into the project, or one table. Without `class`, their folders, a list
+    /// Copies images, folders and archives into the project, or one table or folder of texts. Without `class`, their folders, a list
     /// among them or their names give the classes.
     ///
     /// # Errors
@@ -97,6 +98,15 @@ impl Project {
             && holds_table(table)
         {
             return self.set_table(table).map(|()| Added::default());
+        }
+        if let [folder] = sources
+            && class.is_none()
+            && holds_documents(folder)
+        {
+            let (table, remarks) = documents_as_csv(folder)?;
+            let file = tempfile::NamedTempFile::new_in(self.path()).map_err(failed(self.path()))?;
+            fs::write(&file, table).map_err(failed(self.path()))?;
+            return self.set_table(file.path()).map(|()| Added { photos: 0, remarks });
         }
         if self.has_table() {
             return refused("this project has a table; make a new project for photos");

@@ -104,3 +104,44 @@ fn the_stages_of_a_job_fill_one_bar() {
     assert!(fractions.is_sorted() && fractions.iter().all(|share| *share < 1.0), "{fractions:?}");
     assert_eq!(all.last().unwrap()["event"], "done");
 }
+
+#[test]
+fn a_file_without_an_answer_keeps_its_row() {
+    let folder = tempfile::tempdir().unwrap();
+    let folder = folder.path();
+    write_many_photos(folder, 20);
+    output(folder, "train --data=pets --image-size=8 --epochs=1 --batch-size=4 --out=model");
+    fs::write(folder.join("pets/cat/1.png"), "no picture").unwrap();
+    assert_eq!(run(folder, "predict model pets --out=all.csv").code, 2);
+    let lines = lines_of(folder, "all.csv");
+    assert_eq!(lines.len(), 22);
+    assert!(
+        lines[0].ends_with("confidence,error")
+            && lines[1].ends_with(',')
+            && lines[2].contains("1.png,,,"),
+        "{lines:?}"
+    );
+}
+
+#[test]
+fn text_files_are_learnt_added_to_a_project_and_answered_in_one_table() {
+    let folder = crate::nodes::texts::tickets(6, 6);
+    let folder = folder.path();
+    for (at, letter) in ('a'..='z').enumerate() {
+        let class = folder.join("mails").join(["good", "bad"][at % 2]);
+        fs::create_dir_all(&class).unwrap();
+        fs::write(
+            class.join(format!("{at}.md")),
+            format!("{0} and {0}", letter.to_string().repeat(9)),
+        )
+        .unwrap();
+    }
+    output(folder, "train --data=mails --features=bert --epochs=1 --out=model");
+    output(folder, "projects add post mails");
+    assert_eq!(
+        run(folder, "predict model mails/good/0.md gone.txt mails/bad --out=all.csv").code,
+        2
+    );
+    let lines = lines_of(folder, "all.csv");
+    assert!(lines.len() == 16 && lines[2].starts_with("gone.txt,,,,"), "{lines:?}");
+}

@@ -2,9 +2,10 @@
 
     python3 tests/lab/sizes.py target/release/ffp2p DIR photos --count 1000000 [flags of train]
     python3 tests/lab/sizes.py target/release/ffp2p DIR rows --count 10000000
+    python3 tests/lab/sizes.py target/release/ffp2p DIR parquet
     python3 tests/lab/sizes.py target/release/ffp2p DIR caps [flags of train]
 
-The generated data stay in DIR. It needs NumPy.
+The generated data stay in DIR. It needs NumPy, and pyarrow for Parquet.
 """
 
 import argparse
@@ -113,6 +114,26 @@ def growth(args, flags):
     print(f"ten times the size takes {times[1] / times[0]:.1f} times as long")
 
 
+def parquet(args, flags):
+    """Reads one table as CSV and as Parquet in turn, until the data are shown."""
+    import pyarrow.csv
+    import pyarrow.parquet
+
+    files = {kind: args.folder / f"rows-{args.count}.{kind}" for kind in ("csv", "snappy.parquet", "zstd.parquet")}
+    if not files["zstd.parquet"].exists():
+        make_rows(files["csv"], args.count)
+        for codec in ("snappy", "zstd"):
+            pyarrow.parquet.write_table(pyarrow.csv.read_csv(files["csv"]), files[f"{codec}.parquet"], compression=codec)
+    times = {kind: [] for kind in files}
+    for kind, file in list(files.items()) * 5:
+        print(kind)
+        with tempfile.TemporaryDirectory(dir=args.folder) as cache, control_group(args.cap) as enter:
+            command = [args.program, "train", f"--data={file}", *flags]
+            times[kind].append(measure(command, cache, enter, lambda event: event["event"] == "warnings"))
+    for kind, seconds in times.items():
+        print(f"{kind}: {np.median(seconds):.1f} s, {np.median(seconds) / np.median(times['csv']):.2f} times the CSV's")
+
+
 def caps(args, flags):
     """Raises the cap until the training succeeds. Below that, it has to refuse."""
     megabytes = 70
@@ -135,9 +156,9 @@ if __name__ == "__main__":
     parser = argparse.ArgumentParser(allow_abbrev=False)
     parser.add_argument("program")
     parser.add_argument("folder", type=Path)
-    parser.add_argument("kind", choices=["photos", "rows", "caps"])
+    parser.add_argument("kind", choices=["photos", "rows", "parquet", "caps"])
     parser.add_argument("--count", type=int, default=1_000_000)
     parser.add_argument("--cap", type=int, default=2000, help="in MB")
     arguments, others = parser.parse_known_args()
     arguments.folder.mkdir(exist_ok=True)
-    (caps if arguments.kind == "caps" else growth)(arguments, others)
+    {"caps": caps, "parquet": parquet}.get(arguments.kind, growth)(arguments, others)

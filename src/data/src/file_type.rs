@@ -1,6 +1,12 @@
 //! File types by their signatures, with advice for a user who gave the wrong file.
 
-use std::{fs::File, io::Read, path::Path};
+use std::{
+    fs::File,
+    io::{BufReader, Read},
+    path::Path,
+};
+
+use crate::formats::gunzip::MaybeGzip;
 
 /// Bytes that are read: up to the end of tar's signature.
 pub(crate) const START: u64 = 262;
@@ -18,8 +24,8 @@ const ANY: &str = "write folder:PATH of images in train/<class>/ and test/<class
 
 /// Tables have no signature, and are recognised by their extension.
 pub(crate) const TABLE: &str = "a table";
-const TABLES: [&str; 8] =
-    [".csv", ".tsv", ".csv.gz", ".tsv.gz", ".jsonl", ".ndjson", ".arff", ".tab"];
+const TABLES: [&str; 9] =
+    [".csv", ".tsv", ".csv.gz", ".tsv.gz", ".jsonl", ".ndjson", ".arff", ".tab", ".parquet"];
 
 /// Bytes that tell whether a file is text.
 const TEXT_START: usize = 1 << 16;
@@ -72,8 +78,7 @@ macro_rules! by_pandas {
 }
 
 /// Tables that are not read: signature, type and advice.
-const BINARY_TABLES: [(&[u8], &str, &str); 11] = [
-    (b"PAR1\x15", "a Parquet file", by_pandas!("read_parquet")),
+const BINARY_TABLES: [(&[u8], &str, &str); 10] = [
     (b"ARROW1\0", "an Arrow or Feather file", by_pandas!("read_feather")),
     (b"FEA1\0", "a Feather file", by_pandas!("read_feather")),
     (
@@ -109,8 +114,12 @@ pub(crate) fn is_text(text: &[u8]) -> bool {
     let start = &text[..text.len().min(TEXT_START)];
     let is_markup =
         matches!(start, [b'<', first, ..] if first.is_ascii_alphabetic() || b"!?".contains(first));
-    let controls = start.iter().filter(|byte| **byte < 8).count();
-    !start.is_empty() && !is_markup && controls * RARE_CONTROLS <= start.len()
+    !start.is_empty() && !is_markup && !is_binary(start)
+}
+
+/// Whether decoded text has too many control characters to be one.
+pub(crate) fn is_binary(text: &[u8]) -> bool {
+    text.iter().filter(|byte| **byte < 8).count() * RARE_CONTROLS > text.len()
 }
 
 /// Whether a file with these first bytes is text that may be a table.
@@ -183,9 +192,37 @@ pub(crate) fn of_file(path: &Path) -> Form {
     if !path.is_file() {
         return other("neither a file nor a folder");
     }
+    first_bytes(path).and_then(|start| of(&start)).unwrap_or(other(UNKNOWN))
+}
+
+/// `None` unless it is a regular file that can be read.
+pub(crate) fn first_bytes(path: &Path) -> Option<Vec<u8>> {
     let mut start = Vec::new();
-    let read = File::open(path).and_then(|file| file.take(START).read_to_end(&mut start));
-    read.ok().and_then(|_| of(&start)).unwrap_or(other(UNKNOWN))
+    File::open(path.is_file().then_some(path)?).ok()?.take(START).read_to_end(&mut start).ok()?;
+    Some(start)
+}
+
+/// The first bytes of a file, unpacked if it is gzip; none if it cannot be read.
+pub(crate) fn unpacked_start(file: &Path, count: u64) -> Vec<u8> {
+    let mut bytes = Vec::new();
+    let input = File::open(file).and_then(|file| MaybeGzip::new(BufReader::new(file)));
+    // What was read before an error still tells the type.
+    drop(input.and_then(|input| input.take(count).read_to_end(&mut bytes)));
+    bytes
+}
+
+/// Whether this is a tar, packed or not.
+pub(crate) fn is_tar(path: &Path) -> bool {
+    path.is_file() && of(&unpacked_start(path, START)).is_some_and(|form| form.is == TAR)
+}
+
+/// Whether its content is that of a folder, a zip or a tar, whatever its name.
+pub(crate) fn has_files(path: &Path) -> bool {
+    path.is_dir() || is_zip(path) || is_tar(path)
+}
+
+pub(crate) fn is_zip(path: &Path) -> bool {
+    first_bytes(path).and_then(|start| of(&start)).is_some_and(|form| form.is == ZIP)
 }
 
 pub(crate) fn has_ending(path: &Path, endings: &[&str]) -> bool {

@@ -55,16 +55,19 @@ pub use store::rows::LostSampleError;
 // Hidden items serve the `ffp2p` package and may change in any version.
 #[doc(hidden)]
 pub use crate::{
-    column::json as table_json,
+    column::{ColumnRole, json as table_json},
     contents::{
-        holds_table,
+        holds_documents, holds_table,
         names::{ORIGINS_FILE, UNSURE_FOLDER},
         table_ending,
     },
     conventions::{Background, Details},
     file_type::lfs_pointer,
     formats::{
-        csv::{PredictionBlock, PredictionInput, Spreadsheet, column_names, first_rows},
+        csv::{
+            PredictionBlock, PredictionInput, PredictionRecord, Spreadsheet, column_names,
+            documents_as_csv, first_rows,
+        },
         folder::{
             FoundImage, count_images, holds_any_file, image_paths, images_below, is_container,
             visit_images,

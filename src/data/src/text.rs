@@ -2,7 +2,11 @@
 //!
 //! Rule: untrusted text passes through [`shown`], which escapes everything that could control a terminal.
 
-use std::{borrow::Cow, collections::HashMap, path::Path};
+use std::{
+    borrow::Cow,
+    collections::HashMap,
+    path::{Path, PathBuf},
+};
 
 use unicode_normalization::UnicodeNormalization as _;
 
@@ -121,6 +125,16 @@ pub fn shown_bytes(name: &[u8]) -> String {
         chunk.invalid().iter().for_each(|byte| text.push_str(&format!("\\x{byte:02x}")));
     }
     text
+}
+
+#[cfg(unix)]
+pub(crate) fn path_from_bytes(name: &[u8]) -> PathBuf {
+    <std::ffi::OsStr as std::os::unix::ffi::OsStrExt>::from_bytes(name).into()
+}
+
+#[cfg(not(unix))]
+pub(crate) fn path_from_bytes(name: &[u8]) -> PathBuf {
+    String::from_utf8_lossy(name).into_owned().into()
 }
 
 fn escaped(text: &str) -> String {

@@ -14,6 +14,7 @@ use crate::{
 };
 
 /// The class probabilities and the note of each row.
+#[derive(Default)]
 pub(crate) struct RowAnswers {
     pub(crate) probabilities: Array2<f32>,
     pub(crate) notes: Vec<Option<String>>,
@@ -61,6 +62,9 @@ impl Model {
         block: &PredictionBlock<'_>,
         pool: &Pool,
     ) -> Result<RowAnswers, FeaturesError> {
+        if block.samples().count() == 0 {
+            return Ok(RowAnswers::default());
+        }
         let notes = (0..block.samples().count()).map(|row| block.note(row).map(str::to_owned));
         self.answer_rows(block.samples(), block.texts(), notes.collect(), pool)
     }

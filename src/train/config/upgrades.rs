@@ -182,6 +182,8 @@ fn by_typed_settings(
     let is_candidate = |run: &Origin| {
         run.version.as_deref() != Some(env!("CARGO_PKG_VERSION"))
             && !typed.is_empty()
+            && (run.spec.form.conventions.may_be_legacy()
+                || run.spec.hints().label == fresh.spec.hints().label)
             && config.settings.split.is_none_or(|rule| rule == run.spec.split_plan().rule)
             && run.spec.test_share().is_none_or(|share| Some(share) == config.reading.test_share)
             && (config.settings.recipe.is_none() || kind(&run.spec) == kind(&fresh.spec))
@@ -205,7 +207,8 @@ fn is_related(old: &Spec, new: &Spec) -> bool {
         && (old.start == new.start || initial_weights(old).is_some() && new.start.is_none() && new.frozen_weights().is_some())
         && old.hints().group_by == new.hints().group_by
         && old.hints().labels == new.hints().labels
-        && (old.form.classes.is_empty() || old.form.classes == new.form.classes)
+        // An earlier version may have found other classes in the same table.
+&& (old.form.classes.is_empty() || kind_of(&old.data) == "csv" || old.form.classes == new.form.classes)
 }
 
 /// The run of `spec`, if `--data` names its data set.

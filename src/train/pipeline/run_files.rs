@@ -69,8 +69,8 @@ impl<'a> Reader<'a> {
             without_recorded_choices(spec, &request.hints)
                 .map_or(Err(error), |hints| read(&request.with_hints(hints)))
         });
-        let earlier =
-            if is_stable { Vec::new() } else { earlier_rules(spec, source, found.as_ref().ok()) };
+        let mut earlier = earlier_rules(spec, source, found.as_ref().ok());
+        earlier.retain(|rules| !is_stable || *rules == Rules::V06);
         // Features and photos take long, so they are first made only of sets that have the run's classes.
         let is_plain = !spec.form.is_fine_tuning() && spec.form.backbone().is_none();
         let may_be_own =
@@ -138,7 +138,12 @@ pub(super) fn without_recorded_choices(spec: &Spec, hints: &Hints) -> Option<Hin
     let recorded = spec.hints();
     let labels = hints.labels.filter(|_| hints.labels != recorded.labels);
     let group_by = hints.group_by.clone().filter(|_| hints.group_by != recorded.group_by);
-    (labels != hints.labels || group_by != hints.group_by).then(|| Hints {
+    let label = hints
+        .label
+        .clone()
+        .filter(|_| !spec.form.table.is_empty() || hints.label != recorded.label);
+    (label != hints.label || labels != hints.labels || group_by != hints.group_by).then(|| Hints {
+        label,
         labels,
         group_by,
         ..hints.clone()
@@ -166,6 +171,11 @@ fn earlier_rules(spec: &Spec, source: &Source, found: Option<&Data>) -> Vec<Rule
     let has_changed =
         if is_table { may_be_split } else { found.is_none_or(Data::has_newer_layout) };
     let may_be_legacy = may_be_split && spec.form.may_be_legacy();
-    let rules = [(Rules::V03, has_changed), (Rules::V02, has_changed), (Rules::V01, may_be_legacy)];
+    let rules = [
+        (Rules::V06, has_changed),
+        (Rules::V03, has_changed),
+        (Rules::V02, has_changed),
+        (Rules::V01, may_be_legacy),
+    ];
     rules.into_iter().filter_map(|(rules, may_differ)| may_differ.then_some(rules)).collect()
 }

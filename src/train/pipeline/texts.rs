@@ -121,9 +121,11 @@ impl Pipeline<'_> {
 
     fn read_with_texts(&self) -> Result<Data, DataError> {
         let settings = &self.config.settings;
+        let unnamed =
+            if self.requires_texts() { TextColumns::Required } else { TextColumns::Detected };
         self.reader.read(&self.request.with_hints(Hints {
             ignored: settings.ignore.clone().unwrap_or_default(),
-            text: settings.text.clone().map_or(TextColumns::Detected, TextColumns::Named),
+            text: settings.text.clone().map_or(unnamed, TextColumns::Named),
             is_detailed: true,
             ..self.request.hints.clone()
         }))

@@ -103,6 +103,15 @@ impl Answers {
         line(&answer.to_string());
     }
 
+    /// For a record that holds no sample, which is no failure.
+    pub(super) fn print_unanswered(&self, row: &str, number: usize, reason: &str) {
+        if self.json {
+            line(&json!({ "file": row, "line": number, "error": reason }).to_string());
+        } else if !self.is_quiet {
+            line(&format!("{row}: no answer: {reason}"));
+        }
+    }
+
     pub(super) fn fail(&mut self, file: &str, reason: &str) {
         self.failed += 1;
         if self.json {

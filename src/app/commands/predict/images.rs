@@ -41,7 +41,6 @@ struct Queue<'a> {
     files: Vec<(PathBuf, Vec<u8>)>,
     pixels: Vec<Vec<u8>>,
     has_inverted: bool,
-    args: &'a PredictArgs,
     table: Option<PhotoTable>,
 }
 
@@ -54,6 +53,8 @@ pub(super) fn answer(
     answers: &mut Answers,
     sorting: Option<&mut Sorting>,
 ) -> Option<PhotoTable> {
+    let table =
+        args.out.as_ref().map(|out| PhotoTable::new(out, answers.top(), args.top.is_some()));
     let mut queue = Queue {
         model,
         reader,
@@ -63,8 +64,7 @@ pub(super) fn answer(
         files: Vec::new(),
         pixels: Vec::new(),
         has_inverted: false,
-        args,
-        table: None,
+        table,
     };
     for path in &args.files {
         let name = shown_path(path);
@@ -132,6 +132,7 @@ impl Queue<'_> {
     fn fail(&mut self, name: &str, reason: &str) {
         self.flush();
         self.report(|answers| answers.fail(name, reason));
+        self.table.iter_mut().for_each(|table| table.add_error(name, reason));
     }
 
     fn flush(&mut self) {
@@ -145,11 +146,10 @@ impl Queue<'_> {
             let name = shown_path(&path);
             self.answers.print_photo(&name, &prediction);
             self.sorting.iter_mut().for_each(|sorting| sorting.place(&path, &file, &prediction));
-            let Some(out) = &self.args.out else { continue };
-            let new = || PhotoTable::new(out, self.answers.top(), self.args.top.is_some());
+            let Some(table) = &mut self.table else { continue };
             let is_unfamiliar =
                 self.reader.has_detector().then_some(prediction.is_out_of_distribution);
-            self.table.get_or_insert_with(new).add(&name, &self.answers.ranked(row), is_unfamiliar);
+            table.add(&name, &self.answers.ranked(row), is_unfamiliar);
         }
     }
 }

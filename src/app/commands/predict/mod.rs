@@ -29,9 +29,9 @@ pub(super) fn run(args: PredictArgs) -> Result<(), CommandError> {
     let model = load_model(&args.model)?;
     let is_table = !model.spec.form.table.is_empty();
     if let Some(out) = &args.out {
-        check_out(out, &args.files, is_table).map_err(|reason| {
-            CommandError::Usage(format!("--out {}: {reason}", shown_path(out)))
-        })?;
+        check_out(out, &args.files, is_table && !model.spec.form.has_texts()).map_err(
+            |reason| CommandError::Usage(format!("--out {}: {reason}", shown_path(out))),
+        )?;
     }
     require_backbone_of_file(&model.spec)?;
     let reader = ImageReader::new(&model.spec)?;
@@ -51,7 +51,7 @@ pub(super) fn run(args: PredictArgs) -> Result<(), CommandError> {
     } else {
         let table = images::answer(&model, &reader, &args, &pool, &mut answers, sorting.as_mut());
         has_sorted = sorting.map_or(Ok(false), Sorting::finish)?;
-        table.zip(out).map(|(table, out)| table.finish(out))
+        table.filter(|_| answers.has_photos()).zip(out).map(|(table, out)| table.finish(out))
     };
     if let Some((written, out)) = written.zip(out) {
         written.map_err(|error| CommandError::Failed(format!("{}: {error}", shown_path(out))))?;
@@ -65,13 +65,13 @@ pub(super) fn run(args: PredictArgs) -> Result<(), CommandError> {
     }))
 }
 
-fn check_out(out: &Path, files: &[PathBuf], is_table: bool) -> Result<(), String> {
+fn check_out(out: &Path, files: &[PathBuf], takes_one: bool) -> Result<(), String> {
     let has_ending = |ending| out.extension().is_some_and(|own| own.eq_ignore_ascii_case(ending));
     let reason = if !["csv", "tsv", "txt"].into_iter().any(has_ending) {
         "the answers are written as CSV; name a .csv file"
     } else if files.iter().any(|file| output_file::is_same(file, out)) {
         "this would replace the table that is read; name another file"
-    } else if is_table && files.len() > 1 {
+    } else if takes_one && files.len() > 1 {
         "it holds one table; run the command once for each"
     } else {
         return output_file::check(out, 0).map_err(|error| format!("{error}; name another file"));

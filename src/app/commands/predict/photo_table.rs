@@ -15,23 +15,25 @@ use crate::data::Spreadsheet;
 pub(super) struct PhotoTable {
     /// Without `--top`, it has only the columns that scripts expect.
     marks_unfamiliar: bool,
-    content: Vec<u8>,
+    header: Vec<String>,
+    /// The row of a file without an answer has one more cell, its error.
+    rows: Vec<Vec<String>>,
     unfinished_path: PathBuf,
-    /// `None` if it cannot be written, which matters only after an interruption.
-    unfinished: Option<File>,
+    /// It is made for the first answer. Whether it can be written matters only after an interruption.
+    unfinished: Option<io::Result<File>>,
 }
 
 impl PhotoTable {
     pub(super) fn new(out: &Path, top: usize, marks_unfamiliar: bool) -> Self {
-        let mut header = Spreadsheet::new(b',');
         let names = ["file".to_owned()].into_iter().chain(Spreadsheet::answer_names(top));
-        header.row(names.chain(marks_unfamiliar.then(|| "unfamiliar".to_owned())));
-        let content = header.finish();
-        let unfinished_path = out.with_extension("unfinished.csv");
-        let unfinished = output_file::replace(&unfinished_path, &content)
-            .and_then(|()| File::options().append(true).open(&unfinished_path))
-            .ok();
-        Self { marks_unfamiliar, content, unfinished_path, unfinished }
+        let header = names.chain(marks_unfamiliar.then(|| "unfamiliar".to_owned())).collect();
+        Self {
+            marks_unfamiliar,
+            header,
+            rows: Vec::new(),
+            unfinished_path: out.with_extension("unfinished.csv"),
+            unfinished: None,
+        }
     }
 
     /// `is_unfamiliar` is `None` if the model cannot tell.
@@ -42,14 +44,38 @@ impl PhotoTable {
             cells.push(is_unfamiliar.map(|flag| flag.to_string()).unwrap_or_default());
         }
         let mut row = Spreadsheet::continued(b',');
-        row.row(cells);
-        let row = row.finish();
-        self.unfinished.take_if(|file| file.write_all(&row).is_err());
-        self.content.extend(row);
+        row.row(&cells);
+        let unfinished = self.unfinished.take().unwrap_or_else(|| self.begin_unfinished());
+        self.unfinished =
+            Some(unfinished.and_then(|mut file| file.write_all(&row.finish()).map(|()| file)));
+        self.rows.push(cells);
     }
 
-    pub(super) fn finish(self, out: &Path) -> io::Result<()> {
-        output_file::replace(out, &self.content)?;
+    fn begin_unfinished(&self) -> io::Result<File> {
+        let mut start = Spreadsheet::new(b',');
+        start.row(&self.header);
+        output_file::replace(&self.unfinished_path, &start.finish())?;
+        File::options().append(true).open(&self.unfinished_path)
+    }
+
+    pub(super) fn add_error(&mut self, name: &str, reason: &str) {
+        let mut cells = vec![Spreadsheet::text(name).into_owned()];
+        cells.resize(self.header.len(), String::new());
+        cells.push(Spreadsheet::text(reason).into_owned());
+        self.rows.push(cells);
+    }
+
+    pub(super) fn finish(mut self, out: &Path) -> io::Result<()> {
+        if self.rows.iter().any(|row| row.len() > self.header.len()) {
+            self.header.push("error".to_owned());
+        }
+        let mut table = Spreadsheet::new(b',');
+        table.row(&self.header);
+        for mut row in self.rows {
+            row.resize(self.header.len(), String::new());
+            table.row(row);
+        }
+        output_file::replace(out, &table.finish())?;
         drop(self.unfinished);
         // There may be none.
         let _ = fs::remove_file(&self.unfinished_path);

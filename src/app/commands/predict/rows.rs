@@ -2,7 +2,7 @@
 
 use std::{
     io::{self, Write},
-    path::Path,
+    path::PathBuf,
 };
 
 use ffp2p_files::output_file;
@@ -11,7 +11,7 @@ use super::answers::Answers;
 use crate::{
     app::{cli::PredictArgs, commands::shared::error::CommandError, view},
     backbone::FeaturesError,
-    data::{Column, DataError, Hints, PredictionInput, listed_names},
+    data::{Column, DataError, Hints, PredictionInput, PredictionRecord, listed_names},
     model::{Model, RowAnswers},
     system::pool::Pool,
     text::shown_path,
@@ -36,9 +36,19 @@ pub(super) fn answer(
 ) -> Option<io::Result<()>> {
     let hints = Hints { date_order: args.date_order, ..model.spec.hints() };
     let mut written = None;
-    for file in &args.files {
-        let classify =
-            |out: Option<&mut dyn Write>| answer_table(model, file, &hints, pool, answers, out);
+    // Several text files make one table of answers.
+    let at_a_time = if args.out.is_some() { usize::MAX } else { 1 };
+    for files in args.files.chunks(at_a_time) {
+        let file = &files[0];
+        let mut classify = |out: Option<&mut dyn Write>| {
+            let table = PredictionInput::open_all(
+                files,
+                args.out.as_deref(),
+                &model.spec.form.table,
+                &hints,
+            )?;
+            answer_table(model, files, &table, pool, answers, out)
+        };
         let outcome = match &args.out {
             Some(path) => {
                 output_file::replace_with(path, |out| classify(Some(out)).map_err(io::Error::other))
@@ -86,14 +96,13 @@ pub(super) fn answer_texts(
 
 fn answer_table(
     model: &Model,
-    file: &Path,
-    hints: &Hints,
+    files: &[PathBuf],
+    table: &PredictionInput<'_>,
     pool: &Pool,
-    answers: &Answers,
+    answers: &mut Answers,
     mut out: Option<&mut dyn Write>,
 ) -> Result<(), TableError> {
-    let name = shown_path(file);
-    let table = PredictionInput::open(file, &model.spec.form.table, hints)?;
+    let name = if let [file] = files { shown_path(file) } else { "the texts".to_owned() };
     table.remarks().iter().for_each(|remark| view::remark(&format!("{name}: {remark}")));
     if let Some(out) = &mut out {
         out.write_all(&table.answered_header(answers.top()))?;
@@ -101,20 +110,23 @@ fn answer_table(
     let mut number = 0_u64;
     table.each_block(|block| {
         let RowAnswers { probabilities: found, notes } = model.answer_block(block, pool)?;
-        for (row, probabilities) in found.rows().into_iter().enumerate() {
+        for PredictionRecord { line, document, sample, .. } in block.records() {
             number += 1;
-            answers.print(
-                &block
-                    .document(row)
-                    .map_or_else(|| format!("{name} row {number}"), |path| shown_path(&path)),
-                probabilities,
-                block.document(row).is_none().then(|| block.line(row)),
-                notes[row].as_deref(),
-            );
+            let line = document.is_none().then_some(line);
+            let name =
+                document.map_or_else(|| format!("{name} row {number}"), |path| shown_path(&path));
+            match (sample, line) {
+                (Ok(row), _) => answers.print(&name, found.row(row), line, notes[row].as_deref()),
+                (Err(reason), Some(line)) => answers.print_unanswered(&name, line, &reason),
+                (Err(reason), None) => answers.fail(&name, &format!("{name}: {reason}")),
+            }
         }
         if let Some(out) = &mut out {
             out.write_all(
-                &block.answered(found.rows().into_iter().map(|row| answers.ranked(row))),
+                &block.answered(
+                    answers.top(),
+                    found.rows().into_iter().map(|row| answers.ranked(row)),
+                ),
             )?;
         }
         Ok(())

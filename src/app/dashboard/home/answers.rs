@@ -61,7 +61,7 @@ pub(super) fn for_row(session: &Session, model: &Model, table: &[u8]) -> Result<
     let mut first = None;
     let answered = PredictionInput::open(&file, &model.spec.form.table, &model.spec.hints())?
         .each_block(|block| {
-            if first.is_none() {
+            if first.is_none() && block.samples().count() > 0 {
                 first = Some(model.answer_block(block, &Pool::new(1))?);
             }
             Ok::<_, FeaturesError>(())

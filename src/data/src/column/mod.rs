@@ -59,6 +59,16 @@ impl From<Column> for Fields {
     }
 }
 
+/// What a training makes of a column of its table.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ColumnRole {
+    /// The name of the column.
+    pub name: String,
+    /// In words, such as "numbers" or "left out: always the same".
+    pub role: String,
+}
+
 impl Column {
     /// Fits the scale to training values; `None` if they are constant.
     pub(crate) fn of(name: &str, text: Option<&str>, numbers: &[f64]) -> Option<Self> {

@@ -1,4 +1,4 @@
-//! Which files are images, by their extensions.
+//! Which files are images or texts, by their extensions.
 
 /// Extensions that are read; version 0.1.0 read the first [`LEGACY_IMAGES`].
 const IMAGES: [&str; 15] = [
@@ -12,6 +12,29 @@ const UNSUPPORTED_IMAGES: [&str; 23] = [
     "apng", "arw", "avif", "cr2", "cr3", "dcm", "dng", "exr", "hdr", "heic", "heif", "hif", "ico",
     "j2k", "jp2", "jxl", "nef", "orf", "psd", "raf", "rw2", "svg", "tga",
 ];
+
+const TEXTS: [&str; 10] =
+    ["txt", "text", "md", "markdown", "rst", "eml", "html", "htm", "tex", "log"];
+
+/// What follows the last dot of a name is no ending if it is longer.
+const MAX_ENDING: usize = 8;
+
+/// Also in formats that are not read, so that a folder of them gets the advice for photos.
+pub(crate) fn is_photo(name: &[u8]) -> bool {
+    is_image(name) || unsupported_image(name).is_some()
+}
+
+/// Collections of mails and news have no endings, or numbers and hashes in their place.
+pub(crate) fn may_be_text(name: &[u8]) -> bool {
+    let last = memchr::memrchr(b'.', name).map_or(&[][..], |dot| &name[dot + 1..]);
+    ending(name, &TEXTS).is_some()
+        || last.iter().all(u8::is_ascii_digit)
+        || last.len() > MAX_ENDING && last.iter().any(|byte| !byte.is_ascii_alphabetic())
+}
+
+pub(crate) fn has_sample_ending(name: &[u8]) -> bool {
+    is_image(name) || ending(name, &TEXTS).is_some()
+}
 
 pub(crate) fn is_image(name: &[u8]) -> bool {
     ending(name, &IMAGES).is_some()
@@ -27,9 +50,9 @@ pub(crate) fn unsupported_image(name: &[u8]) -> Option<&'static str> {
     ending(name, &UNSUPPORTED_IMAGES)
 }
 
-/// A name without the ending of an image, whether that is read or not.
+/// A name without the ending of a text or an image, whether that is read or not.
 pub(crate) fn without_ending(name: &str) -> &str {
-    let has_ending = is_image(name.as_bytes()) || unsupported_image(name.as_bytes()).is_some();
+    let has_ending = has_sample_ending(name.as_bytes()) || is_photo(name.as_bytes());
     name.rsplit_once('.').filter(|_| has_ending).map_or(name, |(stem, _)| stem)
 }
 

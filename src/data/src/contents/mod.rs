@@ -1,42 +1,52 @@
 //! What a file, a folder or an archive holds, as far as names and first bytes tell.
 
 pub(crate) mod image_names;
+pub(crate) mod medium;
 pub(crate) mod names;
-pub(crate) mod walk;
 
-use std::{collections::BTreeSet, fs::File, io::Read as _, ops::ControlFlow, path::Path};
+use std::{collections::BTreeSet, io::Read as _, path::Path};
 
 use crate::{
-    file_type::{self, TABLE, ZIP, has_ending},
-    formats::csv::Sheet,
+    file_type::{self, TABLE, ZIP, has_ending, is_tar, unpacked_start},
+    formats::{
+        csv::{Sheet, TableFile},
+        folder::{embedded::Shards, listing::Image, walk::all_files},
+        parquet::{ParquetFile, is_parquet, is_parquet_file},
+        tree::{FileTree, directory::PREVIEW_PHOTOS},
+    },
+    source::hints::Rules,
 };
-use names::{Confidence, TableName, is_photo};
-use walk::{Member, is_tar, start, walk};
+use image_names::is_photo;
+use medium::Medium;
+use names::{Confidence, TableName};
 
 /// Bytes that tell whether a file is text.
 const START: u64 = 4096;
 
-/// With this many photos, a table beside them is their list of labels.
-const MANY_PHOTOS: usize = 64;
+/// With this many texts for each photo, the photos only illustrate them.
+const TEXTS_PER_PHOTO: usize = 4;
 
-/// So it is with this many in several folders. Fewer may be charts of the table.
+/// With this many photos in several folders, a table beside them is their list of labels. Fewer may be its charts.
 const FEW_PHOTOS: usize = 4;
 
 /// Tables, and bytes of each, in which the names of photos are looked for.
 const MAX_LISTS: usize = 8;
 const LIST_BYTES: u64 = 1 << 20;
 
-/// Whether this is a table in any format, or a folder or an archive with tables that do not label photos.
+/// Whether this is a table in any format, or a folder or an archive with texts, or with tables that do not label photos.
 pub fn holds_table(path: &Path) -> bool {
     let form = file_type::of_file(path).is;
     if path.is_dir() || form == ZIP || is_tar(path) {
         return holds_only_tables(path);
     }
-    if !path.is_file() || is_photo(&path.to_string_lossy()) {
+    if is_parquet_file(path) {
+        return !ParquetFile::open(path).is_ok_and(|file| file.photo_column().is_some());
+    }
+    if !path.is_file() || is_photo(path.as_os_str().as_encoded_bytes()) {
         return false;
     }
     let table_name = TableName::of(&path.to_string_lossy());
-    let start = start(path, START);
+    let start = unpacked_start(path, START);
     form == TABLE
         || table_name.is_some_and(|name| name.confidence != Confidence::Possible)
         || file_type::binary_table(&start).is_some()
@@ -48,42 +58,64 @@ pub(crate) fn holds_arrays(path: &Path) -> bool {
     if file_type::of_file(path).is != ZIP {
         return false;
     }
-    let mut has_arrays = false;
-    drop(walk(path, &mut |member| {
-        has_arrays = member.name.ends_with(".npy") && !member.name.contains('/');
-        if has_arrays { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
-    }));
-    has_arrays || has_ending(path, &[".npz"])
+    let is_array = |file: &Image| file.name.ends_with(b".npy") && !file.name.contains(&b'/');
+    has_ending(path, &[".npz"])
+        || matches!(&first_files(path)[..], files @ [_, ..] if files.iter().all(is_array))
+}
+
+/// None unless it is a folder or an archive that can be listed. Its reader then says why.
+fn first_files(path: &Path) -> Vec<Image> {
+    let listed =
+        file_type::has_files(path).then(|| all_files(&FileTree::preview(path)?, Rules::Current));
+    listed.and_then(Result::ok).map(|(files, _)| files).unwrap_or_default()
+}
+
+fn start_of(path: &Path, file: &Image, count: u64) -> Vec<u8> {
+    let mut bytes = Vec::new();
+    // What was read before an error still tells something.
+    drop(
+        TableFile::within(path, &file.name, &file.location)
+            .stream(|input| input.take(count).read_to_end(&mut bytes)),
+    );
+    bytes
+}
+
+/// Whether the files of a folder or an archive are texts rather than photos.
+pub fn holds_documents(path: &Path) -> bool {
+    are_documents(path, &first_files(path))
+}
+
+fn are_documents(path: &Path, files: &[Image]) -> bool {
+    let photos = files.iter().filter(|file| is_photo(&file.name)).count();
+    let texts = Vec::from_iter(files.iter().filter(|file| Medium::Texts.takes(file.file_name())));
+    photos < PREVIEW_PHOTOS
+        && texts.len() > (TEXTS_PER_PHOTO * photos).max(2)
+        && texts
+            .iter()
+            .take(MAX_LISTS)
+            .any(|file| file_type::is_plain_text(&start_of(path, file, START)))
 }
 
 fn holds_only_tables(path: &Path) -> bool {
-    let mut tables = Vec::new();
-    let mut photos = Vec::new();
-    let mut is_workbook = false;
-    drop(walk(path, &mut |member| {
-        is_workbook = member.index.is_some() && names::workbook(&member.name).is_some();
-        if is_photo(&member.name) {
-            photos.push(member.name);
-        } else if tables.len() < MAX_LISTS && TableName::of(&member.name).is_some() {
-            tables.push(member);
-        }
-        match is_workbook || photos.len() >= MANY_PHOTOS {
-            true => ControlFlow::Break(()),
-            false => ControlFlow::Continue(()),
-        }
-    }));
-    let is_certain = |table: &Member| {
-        TableName::of(&table.name).is_some_and(|name| name.confidence != Confidence::Possible)
-    };
-    is_workbook
-        || photos.is_empty() && !tables.is_empty()
-        || tables.iter().any(is_certain) && !are_samples(path, &photos, &tables)
+    let files = first_files(path);
+    let photos = Vec::from_iter(
+        files.iter().filter(|file| is_photo(&file.name)).map(|file| file.path().into_owned()),
+    );
+    let confidence = |file: &Image| TableName::of(&file.path()).map(|name| name.confidence);
+    let mut tables = Vec::from_iter(files.iter().filter(|file| confidence(file).is_some()));
+    tables.sort_by_cached_key(|file| confidence(file));
+    tables.truncate(MAX_LISTS);
+    let has_certain = tables.iter().any(|table| confidence(table) != Some(Confidence::Possible));
+    let has_tables = photos.is_empty() && !tables.is_empty()
+        || has_certain && !are_samples(path, &photos, &tables);
+    !path.is_dir() && files.iter().any(|file| names::workbook(&file.path()).is_some())
+        || (has_tables || are_documents(path, &files)) && Shards::find(path).is_none()
 }
 
 /// Whether the photos beside these tables are what is to be learnt.
-fn are_samples(path: &Path, photos: &[String], tables: &[Member]) -> bool {
+fn are_samples(path: &Path, photos: &[String], tables: &[&Image]) -> bool {
     let folders: BTreeSet<_> = photos.iter().map(|name| Path::new(name).parent()).collect();
-    if photos.len() >= MANY_PHOTOS || photos.len() >= FEW_PHOTOS && folders.len() > 1 {
+    if photos.len() >= PREVIEW_PHOTOS || photos.len() >= FEW_PHOTOS && folders.len() > 1 {
         return true;
     }
     tables.iter().any(|table| {
@@ -95,10 +127,9 @@ fn are_samples(path: &Path, photos: &[String], tables: &[Member]) -> bool {
 }
 
 /// The text of a table's first rows, without the header: a chart may be named after a column or a class.
-fn first_rows(path: &Path, table: &Member) -> String {
-    let mut bytes = Vec::new();
-    drop(table.read(path, LIST_BYTES, &mut bytes));
-    if let Ok(sheet) = Sheet::of_list(Path::new(&table.name), &bytes) {
+fn first_rows(path: &Path, table: &Image) -> String {
+    let bytes = start_of(path, table, LIST_BYTES);
+    if let Ok(sheet) = Sheet::of_list(path, &bytes) {
         let columns = sheet.names().len();
         let cells = 0..(sheet.rows() * columns).min(LIST_BYTES as usize);
         return cells.flat_map(|at| [sheet.cell(at / columns, at % columns), "\n"]).collect();
@@ -109,19 +140,16 @@ fn first_rows(path: &Path, table: &Member) -> String {
 
 /// The usual ending of a table with this content, whatever its name.
 pub fn table_ending(file: &Path) -> &'static str {
-    let mut start = Vec::new();
-    drop(File::open(file).and_then(|file| file.take(START).read_to_end(&mut start)));
-    let mut is_workbook = false;
-    drop(walk(file, &mut |member| {
-        is_workbook |= names::workbook(&member.name).is_some();
-        ControlFlow::Continue(())
-    }));
-    match (file_type::of(&start).map(|form| form.is), start.trim_ascii_start()) {
+    let start = unpacked_start(file, START);
+    let is_workbook = first_files(file).iter().any(|file| names::workbook(&file.path()).is_some());
+    let form = file_type::first_bytes(file).and_then(|start| file_type::of(&start));
+    match (form.map(|form| form.is), start.trim_ascii_start()) {
         _ if is_workbook => "xlsx",
         (Some(ZIP), _) => "zip",
         (Some(file_type::TAR), _) => "tar",
         _ if is_tar(file) => "tar.gz",
         (Some(file_type::GZIP), _) => "csv.gz",
+        _ if is_parquet(&start) => "parquet",
         (_, [b'{', ..]) => "jsonl",
         (_, [b'[', rest @ ..]) if rest.trim_ascii_start().starts_with(b"{") => "json",
         _ if names::is_arff(&String::from_utf8_lossy(&start)) => "arff",

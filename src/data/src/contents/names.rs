@@ -1,6 +1,11 @@
 //! What the names of files say about them.
 
-use crate::file_type::{self, Form};
+use std::{collections::BTreeMap, path::Path};
+
+use crate::{
+    file_type::{self, Form},
+    text::shown,
+};
 
 /// What `predict --sort` writes beside the classes: the folder of doubtful photos, and the list of all origins.
 pub const UNSURE_FOLDER: &str = "_unsure";
@@ -10,18 +15,14 @@ pub const ORIGINS_FILE: &str = ".origins.csv";
 /// Endings of tables, in order of preference, with how much each says.
 const TABLES: [(&str, Confidence); 4] = [
     ("csv tsv", Confidence::Plain),
-    ("xlsx xlsm jsonl ndjson arff tab", Confidence::Other),
-    ("parquet feather arrow xls xlsb ods sav dta sas7bdat", Confidence::Refused),
+    ("xlsx xlsm jsonl ndjson arff tab parquet", Confidence::Other),
+    ("feather arrow xls xlsb ods sav dta sas7bdat", Confidence::Refused),
     ("json data txt dat", Confidence::Possible),
 ];
 
 const PACKINGS: &str = "gz zip bz2 xz zst 7z";
 
-/// Also of formats that are not read, so that a folder of them gets the advice for photos.
-const PHOTOS: &str = "png jpg jpeg jpe jfif webp gif bmp tif tiff pbm pgm ppm pnm mpo heic heif \
-                      avif jxl jp2 dcm dng cr2 cr3 nef arw";
-
-const DOCUMENTS: &str = "readme license licence citation changelog requirements";
+const NOTES: &str = "readme license licence citation changelog requirements notice copying";
 
 /// How surely an ending means a table that can be read; the surest sorts first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -53,8 +54,10 @@ impl TableName {
         let (_, confidence) = TABLES.into_iter().find(|(endings, _)| has(endings, ending))?;
         let confidence =
             if packed.is_some() { confidence.max(Confidence::Other) } else { confidence };
-        let is_document =
-            confidence == Confidence::Possible && has(DOCUMENTS, stem) || name == ORIGINS_FILE;
+        // Excel keeps a file `~$NAME` beside an open workbook.
+        let is_document = name.starts_with("~$")
+            || confidence == Confidence::Possible && has(NOTES, stem)
+            || name == ORIGINS_FILE;
         (!is_document).then(|| Self {
             stem: stem.to_owned(),
             ending: ending.to_owned(),
@@ -63,12 +66,84 @@ impl TableName {
     }
 }
 
+/// A file that is a part of a table, as `train-00001-of-00003`, `part-00001-…` or `0001` is.
+#[derive(Clone, Copy)]
+pub(crate) struct Shard<'a> {
+    /// What the names of all parts begin with.
+    pub(crate) table: &'a str,
+    /// The number of parts, if the name has it.
+    pub(crate) count: Option<usize>,
+}
+
+impl<'a> Shard<'a> {
+    /// Numbers without leading zeros may as well be years or folds.
+    pub(crate) fn from_stem(stem: &'a str) -> Option<Self> {
+        const BREAKS: [char; 3] = ['-', '_', '.'];
+        let parts = Vec::from_iter(stem.split(BREAKS));
+        let count = |at: usize| match parts[at + 1..] {
+            ["of", count, ..] => count.parse().ok(),
+            _ => None,
+        };
+        let is_number = |at: &usize| {
+            parts[*at].parse::<usize>().is_ok()
+                && (parts[*at].len() > 2 && parts[*at].starts_with('0')
+                    || count(*at).is_some()
+                    || matches!(parts[..*at], [.., "part" | "shard"]))
+        };
+        let at = (0..parts.len()).find(is_number)?;
+        let length: usize = parts[..at].iter().map(|part| part.len() + 1).sum();
+        Some(Self { table: stem[..length].trim_end_matches(BREAKS), count: count(at) })
+    }
+}
+
+/// Says so if the names of these shards announce more of them.
+pub(crate) fn missing_shards<'a>(files: impl Iterator<Item = &'a Path>) -> Option<String> {
+    let mut found = BTreeMap::<(&str, usize), usize>::new();
+    for shard in files.filter_map(|file| Shard::from_stem(file.file_stem()?.to_str()?)) {
+        *found.entry((shard.table, shard.count.unwrap_or(0))).or_default() += 1;
+    }
+    let ((table, count), here) = found.into_iter().find(|((_, count), here)| here < count)?;
+    Some(format!(
+        "only {here} of the {count} shards of `{}` are read (put all into one folder, and name that)",
+        shown(table)
+    ))
+}
+
 fn has(list: &str, word: &str) -> bool {
     list.split(' ').any(|known| known.eq_ignore_ascii_case(word))
 }
 
-pub(super) fn is_photo(name: &str) -> bool {
-    name.rsplit_once('.').is_some_and(|(_, ending)| has(PHOTOS, ending))
+/// Folders and files that systems and storage devices make: never part of a set.
+const SYSTEM: [&str; 16] = [
+    "icon\r",
+    "ehthumbs.db",
+    "@__thumb",
+    "@eadir",
+    "@recycle",
+    "@sharebin",
+    "@tmp",
+    "#recycle",
+    "#snapshot",
+    "$recycle.bin",
+    "system volume information",
+    "lost+found",
+    "__macosx",
+    "__pycache__",
+    "thumbs.db",
+    "desktop.ini",
+];
+
+/// Whether this is a hidden or a system file.
+pub(crate) fn is_ignored(name: &[u8]) -> bool {
+    let lower = name.to_ascii_lowercase();
+    name.starts_with(b".")
+        || lower.ends_with(b"zone.identifier")
+        || SYSTEM.iter().any(|system| system.as_bytes() == lower)
+}
+
+/// Whether a file is a note on a set, such as its README.
+pub(crate) fn is_note(name: &str) -> bool {
+    has(NOTES, name.rsplit_once('.').map_or(name, |(stem, _)| stem))
 }
 
 /// The kind of workbook that a zip with this member is.

@@ -8,6 +8,7 @@ mod idx;
 mod input;
 mod mnist;
 mod npz;
+pub(crate) mod parquet;
 pub(crate) mod png_writer;
 pub(crate) mod tree;
 pub(crate) mod zip_archive;

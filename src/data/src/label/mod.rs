@@ -1,6 +1,10 @@
-//! The number of a class, and its bytes.
+//! The number of a class, and how labels and splits are recognised in tables and in lists of files.
 
+pub(crate) mod columns;
+pub(crate) mod headers;
 pub(crate) mod names;
+pub(crate) mod splits;
+pub(crate) mod word_vote;
 
 /// The number of a class, from 0.
 pub type Label = u16;

@@ -1,8 +1,11 @@
 //! Checks of class names that hold for tables, lists of labels and folders alike.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use crate::text::{folded, has_word, shown, words};
+use crate::{
+    source::{hints::Hints, remark::Remark},
+    text::{folded, has_word, shown, words},
+};
 
 /// With more different numbers, a label may be a quantity.
 pub(crate) const MANY_LABELS: usize = 20;
@@ -18,8 +21,55 @@ const QUANTITY_WORDS: &str = "price cost amount age weight height length salary 
 /// Numbered classes have at least this share of the mean number of samples each, as one in so many.
 const RAREST_CLASS: usize = 4;
 
+/// What data sets write in place of a label that they withhold.
+const MARKS: [&str; 8] = ["-1", "-1.0", "-99", "-99.0", "-100", "-100.0", "-999", "-999.0"];
+
+/// What stands between the labels of one sample.
+const JOINTS: [char; 7] = ['#', '|', ';', ',', '+', '/', ' '];
+
+/// The cells that mean "no label" beside these training labels. In a scale such as -1, 0 and 1, each is a class.
+pub(crate) fn unlabelled_marks(labels: &BTreeSet<&str>, hints: &Hints) -> Vec<&'static str> {
+    let number = |label: &str| label.strip_suffix(".0").unwrap_or(label).parse::<i64>().ok();
+    let numbers = BTreeSet::from_iter(labels.iter().filter_map(|label| number(label)));
+    let known = BTreeSet::from_iter(hints.classes.iter().filter_map(|class| number(class)));
+    let is_class = |mark: i64| {
+        let others = Vec::from_iter(numbers.iter().copied().filter(|other| *other != mark));
+        let stands_apart = match others[..] {
+            [] => labels.len() != 2,
+            [first @ (0 | 1), .., last] => {
+                last.abs_diff(first) < 2 * others.len() as u64 && last != -mark
+            }
+            _ => false,
+        };
+        known.contains(&mark) || numbers.contains(&mark) && (hints.are_classes || !stands_apart)
+    };
+    MARKS
+        .into_iter()
+        .filter(|mark| hints.is_current() && !number(mark).is_some_and(is_class))
+        .collect()
+}
+
+/// Whether a label is several others, perhaps as Python writes a list.
+pub(crate) fn is_combination(label: &str, joint: char, all: &BTreeSet<&str>) -> bool {
+    let mut parts = label.split(joint).map(without_brackets).filter(|part| !part.is_empty());
+    parts.clone().count() > 1 && parts.all(|part| all.contains(part))
+}
+
+fn without_brackets(label: &str) -> &str {
+    label.trim_matches(['[', ']', '\'', '"', ' '])
+}
+
+/// Remarks on classes that probably are none of their own.
+pub(crate) fn class_remarks(names: &[String]) -> impl Iterator<Item = Remark> {
+    let all = names.iter().map(|name| without_brackets(name)).collect();
+    let combined =
+        names.iter().find(|name| JOINTS.iter().any(|joint| is_combination(name, *joint, &all)));
+    let combined = combined.map(|name| Remark::Doubt(format!("`{}` looks like several labels, but is learnt as a class of its own (keep one label for each sample)", shown(name))));
+    twin_remark(names).map(Remark::Other).into_iter().chain(combined)
+}
+
 /// Names two classes that are probably one.
-pub(crate) fn twin_remark(names: &[String]) -> Option<String> {
+fn twin_remark(names: &[String]) -> Option<String> {
     let mut seen = BTreeMap::new();
     names.iter().find_map(|name| {
         let other = seen.insert(folded(name.trim_end_matches('.')), name)?;

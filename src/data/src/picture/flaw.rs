@@ -43,10 +43,13 @@ pub enum ImageFlaw {
 const TOO_LARGE_HERE: &str =
     "too large for the free memory; close other programs, or scale it down";
 const GONE: &str = "no longer there";
+const LOCKED: &str = "not readable; check its permissions and its disk";
 
 impl ImageFlaw {
     /// The file was deleted after it had been listed. The released enum cannot get a variant for that.
     pub(crate) const VANISHED: Self = Self::Format(GONE);
+
+    pub(crate) const UNREADABLE: Self = Self::Format(LOCKED);
 
     /// This ends a reading, because a set must not depend on the machine.
     pub(crate) const NO_MEMORY: Self = Self::Format(TOO_LARGE_HERE);
@@ -56,7 +59,7 @@ impl ImageFlaw {
 fn advice_for(kind: &str) -> String {
     match [HEIC, LFS].iter().find(|form| form.is == kind) {
         Some(form) => format!("; {}", form.way),
-        None if [GONE, TOO_LARGE_HERE].contains(&kind) => String::new(),
+        None if [GONE, LOCKED, TOO_LARGE_HERE].contains(&kind) => String::new(),
         None => ", no PNG, JPEG, WebP, GIF or BMP; convert it to one of these".to_owned(),
     }
 }

@@ -4,6 +4,7 @@ use std::{io, path::Path};
 
 use super::{Data, Split, TestRows, manifest::Manifest, sample_kind::SampleKind};
 use crate::{
+    column::ColumnRole,
     limits::memory,
     source::remark::Remark,
     split::{
@@ -54,6 +55,16 @@ impl Data {
         let files =
             self.files.iter().take(self.train_split().labels().len()).map(|file| fingerprint(file));
         files.chain(self.row_fingerprints.iter().copied()).collect()
+    }
+
+    pub(crate) fn with_column_roles(self, roles: Vec<ColumnRole>) -> Self {
+        Self { column_roles: roles.into(), ..self }
+    }
+
+    /// Those of all columns, if a table was read here.
+    #[doc(hidden)]
+    pub fn column_roles(&self) -> &[ColumnRole] {
+        &self.column_roles
     }
 
     pub(crate) fn with_test_rows(self, rows: TestRows) -> Self {

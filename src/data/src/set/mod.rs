@@ -21,7 +21,7 @@ use std::{
 use ndarray::Array2;
 
 use crate::{
-    column::Column,
+    column::{Column, ColumnRole},
     conventions::{Background, Conventions},
     digits::{CLASSES, Digits, VERSION, pen::SIDE},
     images::Images,
@@ -49,6 +49,7 @@ pub struct Data {
     content: Arc<Content>,
     conventions: Conventions,
     remarks: Arc<[Remark]>,
+    column_roles: Arc<[ColumnRole]>,
     /// The file of each sample, if they were read from image files here.
     files: Arc<[FileHash]>,
     originals: Option<Arc<dyn Originals>>,
@@ -108,6 +109,7 @@ impl Data {
             content: Arc::new(content),
             conventions: Conventions::default(),
             remarks: Arc::default(),
+            column_roles: Arc::default(),
             files: Arc::default(),
             originals: None,
             groups: Arc::default(),

@@ -12,7 +12,7 @@ use crate::{
 /// Resolves ambiguities in files as an earlier training did. Empty for a new run.
 #[derive(Clone, Debug, Default)]
 pub struct Hints {
-    /// The name of a table's label column.
+    /// The name of the label column of a table, or of a list of labels.
     pub label: Option<String>,
     /// The names of the classes.
     pub classes: Vec<String>,
@@ -57,6 +57,8 @@ pub enum TextColumns {
     None,
     /// Those that look like it.
     Detected,
+    /// The same for a user who has asked for text, so also sentences that recur.
+    Required,
     /// Exactly these.
     Named(Vec<String>),
 }
@@ -135,6 +137,10 @@ impl Hints {
 
     pub(crate) fn is_since_v04(&self) -> bool {
         self.rules > Rules::V03
+    }
+
+    pub(crate) fn is_current(&self) -> bool {
+        self.rules == Rules::Current
     }
 
     /// Whether labels that look like a quantity are refused. A model's classes settle the question.

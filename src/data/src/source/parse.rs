@@ -6,10 +6,7 @@ use std::{
 };
 
 use super::{FORMATS, MOST_DIGITS, Source, detect::detect};
-use crate::{
-    contents::holds_table, digits::VERSION, error::DataError, file_type,
-    formats::csv::holds_documents,
-};
+use crate::{contents::holds_documents, digits::VERSION, error::DataError, file_type};
 
 impl Source {
     /// The generated set with this id; `None` for sets of files and for other generator versions.
@@ -48,7 +45,6 @@ impl FromStr for Source {
                     split_label(&path).filter(|_| format.takes_label()).unwrap_or((path, None));
                 let source = (format.source)(path, label);
                 if let Self::Folder { path } = &source
-                    && holds_table(path)
                     && holds_documents(path)
                 {
                     return Ok(Self::Csv { path: path.clone(), label: None });

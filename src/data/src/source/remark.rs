@@ -45,6 +45,8 @@ pub enum Remark {
         /// With advice for the page.
         plain: String,
     },
+    /// The labels or the files may not be what the user takes them for.
+    Doubt(String),
     /// An earlier version made another set of such files.
     NewerLayout(String),
     /// Nothing depends on it.
@@ -112,7 +114,7 @@ impl fmt::Display for Remark {
         let advice = "remove or convert those that should show something";
         write!(f, "{images} of a single colour, such as {example} ({advice})")
     }
-    Self::Leak { text, .. } | Self::NewerLayout(text) | Self::Other(text) => {
+    Self::Leak { text, .. } | Self::Doubt(text) | Self::NewerLayout(text) | Self::Other(text) => {
                 f.write_str(text)
             }
         }
@@ -120,12 +122,12 @@ impl fmt::Display for Remark {
 }
 
 impl Remark {
-    /// Why any score on the set may be too high, in words without flags.
+    /// Why any score on the set may mislead.
     pub fn warning_about_data(&self) -> Option<String> {
         if let Self::Leak { plain, .. } = self {
             return Some(plain.clone());
         }
-        matches!(self, Self::OneSeries(_)).then(|| self.to_string())
+        matches!(self, Self::OneSeries(_) | Self::Doubt(_)).then(|| self.to_string())
     }
 
     /// Why the score on the test split may be too high, although a cross-validation is sound.

@@ -30,6 +30,8 @@ pub(crate) struct ListColumn {
     pub(crate) name: String,
     /// Whether its name is that of a subject, and not only of an id.
     pub(crate) is_subject: bool,
+    /// A column with any other name is only warned of.
+    pub(crate) is_id: bool,
     /// For each row.
     pub(crate) cells: Vec<Option<String>>,
 }
@@ -94,10 +96,10 @@ pub(super) fn find(
 fn candidates(samples: &[Sample<'_>], names: &[&[u8]], columns: &[ListColumn]) -> Vec<Subjects> {
     let new = |source, keys, are_named| Subjects { source, keys, are_named, are_used: false };
     let mut all = Vec::new();
-    for ListColumn { name, is_subject, cells } in columns {
+    for ListColumn { name, is_subject, is_id, cells } in columns {
         let mut subjects = new(GroupBy::Column(name.clone()), cells.clone(), *is_subject);
         // `lesion_id` names a subject if each has one class, as `camera_id` has not.
-        subjects.are_named |= subjects.pairs(samples) * 9 <= subjects.count() * 10;
+        subjects.are_named |= *is_id && subjects.pairs(samples) * 9 <= subjects.count() * 10;
         all.push(subjects);
     }
     all.sort_by_cached_key(Subjects::count);

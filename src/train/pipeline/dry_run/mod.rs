@@ -101,8 +101,11 @@ fn plan(
     recorder.pipeline(given, Fallback::Refused)?.plan(budget, &obtain)
 }
 
-fn columns(_data: &Data) -> Vec<ColumnUse> {
-    Vec::new()
+fn columns(data: &Data) -> Vec<ColumnUse> {
+    data.column_roles()
+        .iter()
+        .map(|column| ColumnUse { name: column.name.clone(), role: column.role.clone() })
+        .collect()
 }
 
 fn classes(data: &Data) -> Vec<ClassSize> {

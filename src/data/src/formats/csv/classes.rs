@@ -8,8 +8,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::{number::Numeral, sheet::Sheet, vocabulary::is_missing};
 use crate::{
     error::DataError,
-    label::names::{MANY_LABELS, quantity_refusal},
-    label::{Label, MAX_CLASSES},
+    label::{
+        Label, MAX_CLASSES,
+        names::{MANY_LABELS, quantity_refusal},
+    },
     source::hints::{Hints, Rules},
     split::order::Sample,
     text::{composed, shown, thousands},
@@ -67,7 +69,7 @@ impl Classes {
         let error_at = |row, reason| Err(sheet.error_at(row, Some(column), reason));
         let are_numbers = texts.iter().all(|(text, number)| number.is_some() || is_missing(text));
         let quantity = "a quantity cannot be learnt (regression), only classes: names or whole \
-                        numbers; choose another label column (csv:FILE:COLUMN)";
+                        numbers; choose another label column (--target COLUMN)";
         // A few sizes such as `0.5 l` are names; hundreds of prices are not.
         let is_varied = texts.len() > MANY_LABELS && texts.len() * 2 > samples;
         let has_fraction =
@@ -85,7 +87,7 @@ impl Classes {
             let advice = if are_numbers {
                 quantity
             } else {
-                "merge rare classes, or choose another label column (csv:FILE:COLUMN)"
+                "merge rare classes, or choose another label column (--target COLUMN)"
             };
             return error_at(None, format!("{found} different labels, at most {most}; {advice}"));
         }
@@ -94,7 +96,7 @@ impl Classes {
         }
         if is_varied && count > MANY_NAMES && least > 1 && hints.refuses_quantities() {
             let advice =
-                format!("choose another label column (csv:FILE:COLUMN), or give --classes {count}");
+                format!("choose another label column (--target COLUMN), or give --classes {count}");
             return error_at(
                 None,
                 format!(
@@ -107,7 +109,7 @@ impl Classes {
             let Some(found) = names.first().map(|name| shown(name)) else {
                 return error_at(
                     None,
-                    "no row has a label; fill it in, or choose another column (csv:FILE:COLUMN)"
+                    "no row has a label; fill it in, or choose another column (--target COLUMN)"
                         .to_owned(),
                 );
             };

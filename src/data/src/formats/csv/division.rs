@@ -46,19 +46,21 @@ impl<'a> DividedRows<'a> {
         let mut rows = RowIdentities::of(first, test.as_ref(), subject);
         rows.adapt_to(&reading.table, hints);
         let sketches = Vec::from_iter(
-            job.tables.all().flat_map(|table| sketches(&table.sheet, job.compared_texts())),
+            job.tables.all().flat_map(|table| sketches(&table.sheet, job.compared_texts)),
         );
         let by_row = &mut rows.identities.by_row;
-        similar_texts::join_similar(by_row, &sketches);
+        let grouped = similar_texts::join_similar(by_row, &sketches);
+        remarks.extend(grouped.filter(|_| !job.tables.has_own_split()));
         let with_similar = (!sketches.is_empty())
             .then(|| Vec::from_iter(by_row.iter().map(|identity| identity.group as usize)));
         let groups = with_similar.as_ref().unwrap_or(&ranked_groups);
-        let is_test_row = |row| row >= offset;
+        let is_test_row =
+            |row| if test.is_some() { row >= offset } else { *is_test || first.is_test(row) };
         let splitter = Splitter {
             identities: &rows.identities,
             ranked_groups: subject.map(|_| &ranked_groups[..]),
             related: groups,
-            is_test: (test.is_some() || *is_test).then_some(&is_test_row),
+            is_test: job.tables.has_own_split().then_some(&is_test_row),
             capacity: capacity(classes, &reading.table),
             noun: "row",
             reading,

@@ -2,14 +2,16 @@
 //!
 //! Neither is an input: in a sorted table they give the class away, and they say nothing about new rows.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::BTreeSet;
 
 use super::{
+    rows::LabelledRows,
     sheet::Sheet,
     vocabulary::{is_id, is_subject},
 };
 use crate::{
     error::DataError,
+    label::columns::settled_groups,
     source::{choices::GroupBy, hints::Hints, remark::Remark},
     text::shown,
 };
@@ -71,8 +73,11 @@ pub(super) struct Grouping {
 
 impl Grouping {
     /// The column of `--group-by`, or else of those that name groups, the one with the largest.
-    pub(super) fn of(sheet: &Sheet, label: usize, hints: &Hints) -> Result<Self, DataError> {
-        let others = (0..sheet.names().len()).filter(|at| *at != label && !hints.is_legacy());
+    pub(super) fn of(table: &LabelledRows, hints: &Hints) -> Result<Self, DataError> {
+        let sheet = &table.sheet;
+        let label = table.column;
+        let others = (0..sheet.names().len())
+            .filter(|at| *at != label && !table.unused.contains_key(at) && !hints.is_legacy());
         let candidates: Vec<_> =
             others.filter_map(|column| Some((groups(sheet, column, label)?, column))).collect();
         let found = candidates.iter().filter(|(count, _)| *count >= MIN_GROUPS).min();
@@ -113,23 +118,18 @@ fn groups(sheet: &Sheet, column: usize, label: usize) -> Option<usize> {
     if !is_id(name) && !is_subject(name) && !are_codes {
         return None;
     }
-    // The label of each group, unless it has several.
-    let mut labels = HashMap::<&str, Option<&str>>::new();
-    for (group, label) in sheet.cells(column).zip(sheet.cells(label)) {
-        labels.entry(group).or_insert(Some(label)).take_if(|known| *known != label);
-    }
-    if !(FEW_GROUPS..sheet.rows()).contains(&labels.len()) {
+    let (count, settles_label) = settled_groups(sheet.cells(column).zip(sheet.cells(label)));
+    if !(FEW_GROUPS..sheet.rows()).contains(&count) {
         return None;
     }
     // `store_id` is an ordinary category unless it determines the label, and `subject` may be a school
     // subject.
-    let settles_label = labels.values().flatten().count() * 10 >= labels.len() * 9;
-    let is_numbered = labels.keys().any(|group| has_digit(group));
+    let is_numbered = sheet.cells(column).any(has_digit);
     let changes =
         sheet.cells(column).zip(sheet.cells(column).skip(1)).filter(|(a, b)| a != b).count();
     let names_groups = match is_subject(name) || name.eq_ignore_ascii_case("id") {
         true => settles_label || is_numbered,
-        false => settles_label && (is_id(name) || changes < labels.len()),
+        false => settles_label && (is_id(name) || changes < count),
     };
-    names_groups.then_some(labels.len())
+    names_groups.then_some(count)
 }

@@ -1,15 +1,27 @@
-//! Chooses the label column.
+//! Chooses the label column of a table, and the columns that only go with it.
+//!
+//! Rule: where the position of the columns and their content point to different labels, the table is refused.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{
-    inputs::free_text::mean_words,
+    inputs::free_text::{mean_words, recurs},
     sheet::Sheet,
-    vocabulary::{is_missing, label_rank, loose_name, most_frequent},
+    vocabulary::{is_missing, loose_name, most_frequent},
 };
 use crate::{
-    column::Column, error::DataError, label::names::quantity_refusal, source::hints::Hints,
-    text::shown,
+    column::Column,
+    error::DataError,
+    label::{
+        columns::{OneHot, bit},
+        headers::{label_rank, may_name_label},
+        names::quantity_refusal,
+        splits::SplitColumn,
+        word_vote::agreement,
+    },
+    source::hints::{Hints, TextColumns},
+    summary::listed_names,
+    text::{NameIndex, has_word, shown, words},
 };
 
 /// A wider table may hold images.
@@ -18,52 +30,238 @@ const MIN_PIXELS: usize = 64;
 /// Fewer different numbers in a column without a name may well be codes.
 const MANY_NUMBERS: usize = 256;
 
+/// The columns that Label Studio adds, of which the first shows that it did.
+const BOOKKEEPING: [&str; 5] =
+    ["annotation_id", "annotator", "created_at", "updated_at", "lead_time"];
+
+/// Columns of classes that are compared with a text.
+const MAX_RIVALS: usize = 32;
+
+/// Words in the name of a column that spells the label out.
+const SPELLINGS: &str = "label class target";
+
 /// A column, and why it is the label.
 type Choice = (usize, &'static str);
 
-/// The label column, and a remark with the reason. `inputs` are a model's, if the table is read for one.
-pub(super) fn choose(
-    sheet: &Sheet,
-    named: Option<&str>,
-    inputs: &[Column],
-    hints: &Hints,
-) -> Result<(usize, String), DataError> {
-    let remark = |column: usize| format!("label: `{}`", shown(&sheet.names()[column]));
-    if let Some(name) = named {
-        let position = name
-            .parse::<usize>()
-            .ok()
-            .filter(|position| (1..=sheet.names().len()).contains(position));
-        let column = sheet
-            .column(name)
-            .or_else(|error| position.map(|position| position - 1).ok_or(error))?;
-        return Ok((column, remark(column)));
-    }
-    let taken: BTreeSet<usize> =
-        Column::by_source(inputs).filter_map(|column| sheet.find(Column::source(column))).collect();
-    let is_free = |column: &usize| {
-        !taken.contains(column) && sheet.cells(*column).any(|cell| !cell.is_empty())
-    };
-    let free: Vec<usize> = (0..sheet.names().len()).filter(is_free).collect();
-    let declared = sheet.declared_label().filter(|column| free.contains(column));
-    let declared = declared.map(|column| (column, "as the header says"));
-    let choice = of_model(sheet, &free, hints).or(declared).or_else(|| by_name(sheet, &free));
-    let (column, reason) = choice.or_else(|| by_position(sheet, &free)).ok_or_else(|| {
-        let reason = match sheet.rows() {
-            0 => "it has no rows",
-            _ => "it has no label column; `ffp2p predict` answers rows without labels",
+/// Columns that are no inputs, each with the reason.
+pub(super) type Unused = BTreeMap<usize, &'static str>;
+
+pub(super) struct Target {
+    pub(super) column: usize,
+    pub(super) remark: String,
+    pub(super) split: Option<SplitColumn>,
+    pub(super) unused: Unused,
+}
+
+/// A table's columns before the label is known.
+pub(super) struct Candidates<'a> {
+    sheet: &'a Sheet,
+    hints: &'a Hints,
+    /// Those that may be the label.
+    free: Vec<usize>,
+    /// The label, if the user, a model or the header settles it.
+    settled: Option<Choice>,
+    split: Option<SplitColumn>,
+    unused: Unused,
+}
+
+impl<'a> Candidates<'a> {
+    /// `inputs` are a model's, if the table is read for one.
+    pub(super) fn new(
+        sheet: &'a Sheet,
+        named: Option<&str>,
+        inputs: &[Column],
+        hints: &'a Hints,
+    ) -> Result<Self, DataError> {
+        let find =
+            |name| sheet.column(name).or_else(|error| sheet.as_cells().numbered(name).ok_or(error));
+        let named = named.map(find).transpose()?.map(|column| (column, ""));
+        let taken: BTreeSet<usize> = Column::by_source(inputs)
+            .filter_map(|column| sheet.find(Column::source(column)))
+            .collect();
+        let is_free = |column: &usize| {
+            !taken.contains(column) && sheet.cells(*column).any(|cell| !cell.is_empty())
         };
-        sheet.error_at(None, None, reason.to_owned())
-    })?;
-    Ok((column, format!("{}, {reason} (csv:FILE:COLUMN chooses another)", remark(column))))
+        let free: Vec<usize> = (0..sheet.names().len()).filter(is_free).collect();
+        let declared = sheet.declared_label().filter(|column| free.contains(column));
+        let declared = declared.map(|column| (column, "as the header says"));
+        let settled = named
+            .or_else(|| of_model(sheet, &free, hints))
+            .or(declared)
+            .or_else(|| by_name(sheet, &free));
+        let mut all = Self { sheet, hints, free, settled, split: None, unused: Unused::new() };
+        if hints.is_current() && sheet.header().is_some() {
+            all.narrow();
+        }
+        Ok(all)
+    }
+
+    /// Sets the columns aside that have another role.
+    fn narrow(&mut self) {
+        let Self { sheet, hints, settled, .. } = *self;
+        let cells = sheet.as_cells();
+        let texts = if let TextColumns::Named(names) = &hints.text { &names[..] } else { &[] };
+        let named = texts.iter().chain(&hints.ignored).filter_map(|name| sheet.find(name));
+        let taken = BTreeSet::from_iter(named.chain(settled.map(|(label, _)| label)));
+        self.free.retain(|column| !taken.contains(column));
+        let is_annotated = sheet.find(BOOKKEEPING[0]).is_some();
+        for &column in &self.free {
+            let name = cells.header()[column].as_str();
+            if is_annotated && BOOKKEEPING.contains(&name) {
+                self.unused.insert(column, "added by Label Studio");
+            } else if name.is_empty()
+                && cells.column(column).filter(|cell| !cell.is_empty()).count() * 2 < sheet.rows()
+            {
+                self.unused.insert(column, "stray cells without a header");
+            } else if self.split.is_none() {
+                // `is_valid` may as well be the label.
+                self.split = SplitColumn::by_cells(&cells, column)
+                    .filter(|split| !split.is_flag() || settled.is_some());
+            }
+        }
+        self.unused.extend(self.split.map(|split| (split.index, "it names the split")));
+        self.free.retain(|column| !self.unused.contains_key(column));
+    }
+
+    /// The last columns apart from free text, if each row has a single 1 among them, or a few rows none.
+    pub(super) fn one_hot(&self) -> Option<OneHot> {
+        let sheet = self.sheet;
+        if self.settled.is_some() || !self.hints.is_current() || sheet.find(OneHot::NAME).is_some()
+        {
+            return None;
+        }
+        let cells = sheet.as_cells();
+        let mut is_labelled = vec![false; sheet.rows()];
+        let mut columns = Vec::new();
+        for &column in self.free.iter().rev().skip_while(|column| is_text(sheet, **column)) {
+            let set = (0..sheet.rows()).filter(|row| bit(sheet.cell(*row, column)) == Some(true));
+            if !cells.is_flag(column) || set.clone().any(|row| is_labelled[row]) {
+                break;
+            }
+            set.for_each(|row| is_labelled[row] = true);
+            columns.push(column);
+        }
+        let labelled = is_labelled.into_iter().filter(|is_labelled| *is_labelled).count();
+        let filled = (0..sheet.rows())
+            .filter(|row| columns.iter().any(|column| !sheet.cell(*row, *column).is_empty()))
+            .count();
+        // Two flags also exclude each other where one is an input that rules the label out.
+        let tolerated = if columns.len() > 2 { filled / 10 } else { 0 };
+        (columns.len() > 1 && filled - labelled <= tolerated)
+            .then(|| OneHot::new(cells.header(), &columns))
+    }
+
+    pub(super) fn choose(mut self) -> Result<Target, DataError> {
+        let sheet = self.sheet;
+        let (column, reason) =
+            self.settled.or_else(|| by_position(sheet, &self.free)).ok_or_else(|| {
+                let reason = match sheet.rows() {
+                    0 => "it has no rows",
+                    _ => "it has no label column; `ffp2p predict` answers rows without labels",
+                };
+                sheet.error_at(None, None, reason.to_owned())
+            })?;
+        if self.hints.is_current() {
+            let cells = sheet.as_cells();
+            self.free.retain(|other| *other != column);
+            let twins =
+                Vec::from_iter(self.free.extract_if(.., |other| cells.are_alike(column, *other)));
+            if self.settled.is_none() {
+                self.check_rivals(column)?;
+            }
+            // Without a text, a twin with an unrelated name may be the true input, so it only gets a warning.
+            let own_words = words(&sheet.names()[column]);
+            let has_text = !twins.is_empty() && main_text(sheet, column).is_some();
+            let is_spelling = |twin: &usize| {
+                let name = &sheet.names()[*twin];
+                has_text
+                    || words(name)
+                        .iter()
+                        .any(|word| own_words.contains(word) || has_word(SPELLINGS, word))
+            };
+            if holds_classes(sheet, column) && sheet.names().len() > twins.len() + 1 {
+                self.unused.extend(
+                    twins
+                        .into_iter()
+                        .filter(is_spelling)
+                        .map(|twin| (twin, "it repeats the label")),
+                );
+            }
+        }
+        let mut remark = format!("label: `{}`", shown(&sheet.names()[column]));
+        if !reason.is_empty() {
+            remark += &format!(", {reason} (--target chooses another)");
+        }
+        Ok(Target { column, remark, split: self.split, unused: self.unused })
+    }
+
+    /// Fails if another column fits better than the one that only its position suggests.
+    fn check_rivals(&self, chosen: usize) -> Result<(), DataError> {
+        let sheet = self.sheet;
+        let cells = sheet.as_cells();
+        let others = self.free.iter().copied();
+        let of_classes =
+            others.clone().filter(|column| holds_classes(sheet, *column)).take(MAX_RIVALS);
+        let is_named = |column: usize| may_name_label(&sheet.names()[column]);
+        let rivals: Vec<usize> = if !holds_classes(sheet, chosen) {
+            // The checks of the classes have better words for numbers.
+            let is_unique = cells.values(chosen).len() == sheet.rows()
+                && sheet.number(0, chosen).is_none()
+                && main_text(sheet, chosen).is_some();
+            if !is_unique && !is_text(sheet, chosen) {
+                return Ok(());
+            }
+            of_classes.collect()
+        } else {
+            let Some(text) = main_text(sheet, chosen) else {
+                return Ok(());
+            };
+            let follows_text = |column| {
+                agreement(
+                    cells.some_rows().map(|row| (cells.cell(row, text), cells.cell(row, column))),
+                ) > 0.0
+            };
+            let is_plausible = is_named(chosen) || follows_text(chosen);
+            // Flags that each follow the text are several labels, of which the last must not be learnt from the others.
+            let is_rival = |column: &usize| match is_plausible {
+                true => {
+                    cells.is_flag(chosen)
+                        && cells.is_flag(*column)
+                        && *column + 1 == chosen
+                        && follows_text(*column)
+                }
+                false => is_named(*column) || follows_text(*column),
+            };
+            let rivals = Vec::from_iter(of_classes.filter(is_rival));
+            if rivals.is_empty() { rivals } else { [rivals, vec![chosen]].concat() }
+        };
+        if rivals.is_empty() {
+            return Ok(());
+        }
+        let names = listed_names(&Vec::from_iter(
+            rivals.iter().map(|column| sheet.names()[*column].clone()),
+        ));
+        Err(sheet.error_at(None, None, format!("it is not clear which column is the label ({names}); name it with --target COLUMN, and --ignore those that new rows will lack")))
+    }
+}
+
+/// The column with the most free text.
+fn main_text(sheet: &Sheet, label: usize) -> Option<usize> {
+    let texts =
+        (0..sheet.names().len()).filter(|column| *column != label && is_text(sheet, *column));
+    texts.max_by_key(|column| sheet.cells(*column).map(str::len).sum::<usize>())
+}
+
+fn is_text(sheet: &Sheet, column: usize) -> bool {
+    mean_words(&sheet.names()[column], sheet.cells(column)).is_some()
+        && !recurs(sheet.cells(column))
 }
 
 /// The column with the name of a model's label, or with its classes.
 fn of_model(sheet: &Sheet, free: &[usize], hints: &Hints) -> Option<Choice> {
-    let classes: BTreeSet<&str> = hints.classes.iter().map(String::as_str).collect();
+    let classes = NameIndex::new(&hints.classes);
     let has_classes = |column: &usize| {
-        let known = sheet.cells(*column).filter(|cell| classes.contains(cell));
-        !hints.classes.is_empty() && known.count() * 2 > sheet.rows()
+        !hints.classes.is_empty() && sheet.as_cells().has_classes(*column, &classes)
     };
     let named = hints.label.as_deref().and_then(|name| sheet.find(name));
     Some((named.or_else(|| free.iter().copied().rfind(has_classes))?, "as in training"))
@@ -114,7 +312,7 @@ fn by_position(sheet: &Sheet, free: &[usize]) -> Option<Choice> {
 
 /// Whether a column has texts or whole numbers that repeat.
 fn holds_classes(sheet: &Sheet, column: usize) -> bool {
-    let texts: BTreeSet<&str> = sheet.cells(column).filter(|cell| !cell.is_empty()).collect();
+    let texts = sheet.as_cells().values(column);
     // Asking for a number parses the whole table, which may yet be refused for its size.
     let is_plain = |text: &&str| {
         text.bytes().all(|byte| byte.is_ascii_digit()) || !text.contains(char::is_numeric)

@@ -28,11 +28,10 @@ use crate::{
     conventions::{Conventions, Details},
     error::{DataError, unreadable},
     images::Images,
-    label::names::{quantity_remark, twin_remark},
+    label::names::{class_remarks, quantity_remark},
     limits::memory,
     set::{Data, Split, TestRows},
     source::{
-        choices::GroupBy,
         hints::Hints,
         reading::{Reading, Watch},
         remark::{Remark, others},
@@ -49,16 +48,18 @@ use classes::Classes;
 use dialect::parsed::{FITTED, NUMBERS_READ, WHOLE};
 use division::DividedRows;
 use encoder::Encoder;
-pub(crate) use files::documents::holds_documents;
+pub use files::documents::documents_as_csv;
 use files::{Tables, tables};
 use identifiers::Grouping;
 use inputs::flaws::Flaws;
-pub use prediction::{PredictionBlock, PredictionInput};
+use label_column::Unused;
+pub use prediction::{PredictionBlock, PredictionInput, PredictionRecord};
 use readers::long_file::Threshold;
+pub(crate) use readers::table_file::TableFile;
 use rows::LabelledRows;
 pub(crate) use sheet::Sheet;
 pub use spreadsheet::Spreadsheet;
-pub(crate) use vocabulary::{is_id, is_missing, is_spreadsheet_error, is_subject};
+pub(crate) use vocabulary::{is_id, is_missing, is_spreadsheet_error, is_subject, loose_name};
 
 /// The memory that recording the split takes for a row.
 const RECORD_BYTES: u64 = 48;
@@ -89,15 +90,23 @@ struct Job<'a> {
     grouping: &'a Grouping,
     /// The names of the columns of free text.
     text_columns: &'a [String],
+    /// Those whose near copies stay on one side.
+    compared_texts: &'a [String],
     reading: &'a Reading,
     hints: &'a Hints,
+}
+
+/// The inputs of a set, how its table spells them, and its other columns.
+struct Inputs {
+    inputs: Vec<Column>,
+    details: Details,
+    unused: Unused,
 }
 
 /// The encoded rows of a set.
 struct Encoded {
     classes: Classes,
-    inputs: Vec<Column>,
-    details: Details,
+    inputs: Inputs,
     splits: [Split; 2],
     /// Both are of the training rows.
     groups: Vec<u32>,
@@ -114,22 +123,24 @@ fn into_set(
     watch: &mut Watch<'_>,
 ) -> Result<Data, DataError> {
     let Tables { first, test, .. } = tables;
-    let mut remarks: Vec<Remark> = others(tables.remarks.clone()).collect();
-    let grouping = Grouping::of(&first.sheet, first.column, hints)?;
+    let mut remarks = tables.remarks.clone();
+    let grouping = Grouping::of(first, hints)?;
     let text_columns =
-        &inputs::text_columns::choose(first, grouping.column, &reading.table, hints)?;
-    if reading.table.is_empty() && !text_columns.is_empty() {
+        &inputs::text_columns::choose(first, grouping.column, &reading.table, hints, &mut remarks)?;
+    let compared_texts = &inputs::text_columns::compared(first, text_columns, hints);
+    if reading.table.is_empty() && !first.sheet.has_documents() && !text_columns.is_empty() {
         remarks.push(Remark::Other(format!("free text: {}", listed_names(text_columns))));
     }
-    let job = Job { tables, grouping: &grouping, text_columns, reading, hints };
+    let job = Job { tables, grouping: &grouping, text_columns, compared_texts, reading, hints };
     let is_long = tables.all().any(|table| table.sheet.is_sample());
-    let Encoded { classes, inputs, details, splits, groups, fingerprints, test_lines, texts } =
-        if is_long {
-            long::encode(job, workspace, &mut remarks, watch)?
-        } else {
-            encode_in_memory(job, workspace, &mut remarks, watch)?
-        };
-    if test.is_none() && splits.iter().all(|split| split.count() > 0) {
+    let Encoded { classes, inputs, splits, groups, fingerprints, test_lines, texts } = if is_long {
+        long::encode(job, workspace, &mut remarks, watch)?
+    } else {
+        encode_in_memory(job, workspace, &mut remarks, watch)?
+    };
+    let Inputs { inputs, details, unused } = inputs;
+    let roles = inputs::roles::of_columns(first, &inputs, &unused);
+    if !tables.has_own_split() && splits.iter().all(|split| split.count() > 0) {
         remarks.extend(grouping.remark);
         remarks.push(Remark::HeldOutRows);
     }
@@ -137,6 +148,7 @@ fn into_set(
     let file = test.as_ref().unwrap_or(first).sheet.file().to_owned();
     let data = Data::of_table("csv", inputs, classes.manifest_names(), classes.names.len(), splits)
         .with_remarks(remarks)
+        .with_column_roles(roles)
         .with_groups(groups)
         .with_texts(texts)
         .with_row_fingerprints(fingerprints)
@@ -156,13 +168,13 @@ fn encode_in_memory(
     let Job { tables, reading, hints, .. } = job;
     let first @ LabelledRows { sheet, column, rows, .. } = &tables.first;
     let classes = Classes::of(sheet, *column, rows, rows.len(), job.least_classes(), hints)?;
-    remarks.extend(others(twin_remark(&classes.names)));
+    remarks.extend(class_remarks(&classes.names));
     remarks.extend(others(tables.all().flat_map(|table| table.remarks.clone())));
     let samples = first.samples(&classes)?;
     job.check_not_quantity(&classes, &samples, remarks)?;
     let mut divided = DividedRows::of(job, samples, &classes, remarks)?;
     let DividedRows { train, test, .. } = &divided;
-    let (inputs, mut details) = job.inputs(train, test, remarks, watch)?;
+    let Inputs { inputs, mut details, unused } = job.inputs(train, test, remarks, watch)?;
     let hints = &hints.clone().with_details(&details);
     let test_sheet = &tables.test.as_ref().unwrap_or(first).sheet;
     let mut texts = Texts::new(&workspace.folder, Column::texts(&inputs).count());
@@ -174,8 +186,7 @@ fn encode_in_memory(
     details.split = record;
     Ok(Encoded {
         classes,
-        inputs,
-        details,
+        inputs: Inputs { inputs, details, unused },
         splits,
         groups: divided.groups,
         fingerprints,
@@ -184,12 +195,7 @@ fn encode_in_memory(
     })
 }
 
-impl<'a> Job<'a> {
-    /// The columns whose near copies stay on one side.
-    fn compared_texts(self) -> &'a [String] {
-        if self.hints.group_by == Some(GroupBy::None) { &[] } else { self.text_columns }
-    }
-
+impl Job<'_> {
     fn least_classes(self) -> usize {
         if self.reading.test_only { 1 } else { 2 }
     }
@@ -223,7 +229,7 @@ impl<'a> Job<'a> {
         test: &[Sample<'_>],
         remarks: &mut Vec<Remark>,
         watch: &mut Watch<'_>,
-    ) -> Result<(Vec<Column>, Details), DataError> {
+    ) -> Result<Inputs, DataError> {
         let Self { tables, grouping, reading, hints, .. } = self;
         let first @ LabelledRows { sheet, .. } = &tables.first;
         let mut details = Details::default();
@@ -231,10 +237,17 @@ impl<'a> Job<'a> {
         details.unordered_dates.clone_from(&hints.unordered_dates);
         details.record_choices(hints);
         let mut inputs = reading.table.clone();
+        let mut unused = first.unused.clone();
         if inputs.is_empty() {
             // Without training rows, the test rows give the scale.
             let fitted_on = if train.is_empty() { test } else { train };
-            inputs = fit_inputs(self, fitted_on, remarks, watch)?;
+            let rows = Vec::from_iter(fitted_on.iter().map(|sample| sample.row));
+            let mut report = |done| {
+                watch(NUMBERS_READ + (FITTED - NUMBERS_READ) * done / sheet.names().len(), WHOLE)
+            };
+            (inputs, unused) =
+                inputs::fit(first, grouping.column, self.text_columns, &rows, hints, &mut report)?;
+            remarks.extend(others(inputs::roles::left_out(sheet, &unused)));
             remarks.extend(inputs::target_leakage::remark(sheet, &inputs, train));
             remarks.extend(others(inputs::spelling::record(sheet, &inputs, hints, &mut details)));
         } else if hints.has_inherited_inputs {
@@ -246,24 +259,8 @@ impl<'a> Job<'a> {
             inputs.len(),
             tables.all().map(|table| table.sheet.all_rows()).sum(),
         )?;
-        Ok((inputs, details))
+        Ok(Inputs { inputs, details, unused })
     }
-}
-
-fn fit_inputs(
-    Job { tables, grouping, text_columns, hints, .. }: Job<'_>,
-    samples: &[Sample<'_>],
-    remarks: &mut Vec<Remark>,
-    watch: &mut Watch<'_>,
-) -> Result<Vec<Column>, DataError> {
-    let LabelledRows { sheet, column, .. } = &tables.first;
-    let rows: Vec<usize> = samples.iter().map(|sample| sample.row).collect();
-    let mut report =
-        |done| watch(NUMBERS_READ + (FITTED - NUMBERS_READ) * done / sheet.names().len(), WHOLE);
-    let (inputs, left_out) =
-        inputs::fit(sheet, *column, grouping.column, text_columns, &rows, hints, &mut report)?;
-    remarks.extend(others(left_out));
-    Ok(inputs)
 }
 
 /// The error for a table of which no row is held out. Most often another column is the label.
@@ -275,7 +272,7 @@ fn too_few_rows(table: &LabelledRows, classes: &Classes, group: Option<usize>) -
     let labels = counted(classes.names.len(), "different label");
     let reason = format!(
         "too few rows to hold some out: {} of {} have a label here, with {labels}; add rows, or choose another \
-         label column (csv:FILE:COLUMN); or give --test-share 0.5, or a folder with train.csv and test.csv",
+         label column (--target COLUMN); or give --test-share 0.5, or a folder with train.csv and test.csv",
         thousands(rows.len() as u64),
         counted(sheet.rows(), "row"),
     );
@@ -287,7 +284,7 @@ fn too_few_rows(table: &LabelledRows, classes: &Classes, group: Option<usize>) -
 /// # Errors
 /// If the file is not a table.
 pub fn column_names(file: &Path) -> Result<Vec<String>, DataError> {
-    Ok(Sheet::open(file, None, &[], &[])?.names().to_vec())
+    Ok(files::main_sheet(file)?.names().to_vec())
 }
 
 /// The cells of a table's first rows.
@@ -295,7 +292,7 @@ pub fn column_names(file: &Path) -> Result<Vec<String>, DataError> {
 /// # Errors
 /// If the file is not a table.
 pub fn first_rows(file: &Path, count: usize) -> Result<Vec<Vec<String>>, DataError> {
-    let sheet = Sheet::open(file, None, &[], &[])?;
+    let sheet = files::main_sheet(file)?;
     let row = |row| {
         (0..sheet.names().len()).map(|at| Texts::start_of(sheet.cell(row, at)).to_owned()).collect()
     };

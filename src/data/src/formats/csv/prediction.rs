@@ -1,14 +1,16 @@
 //! Reads a table for prediction, and writes it back with the answers.
+//!
+//! Rule: each record below the header comes back in its place, with an answer or with the reason why it has none.
 
 use std::{
     borrow::Cow,
-    ops::Range,
     path::{Path, PathBuf},
 };
 
 use super::{
+    dialect::account::{Omission, Reason},
     encoder::Encoder,
-    files::documents,
+    files::questions,
     number::{Mark, Numeral},
     sheet::Sheet,
     spreadsheet::Spreadsheet,
@@ -30,8 +32,8 @@ pub struct PredictionInput<'a> {
     hints: &'a Hints,
     remarks: Vec<String>,
     has_decimal_commas: bool,
-    /// Whether each row is a file, which its first cell names.
-    has_documents: bool,
+    /// Whether any record gets no answer. Only then is there a column `error`.
+    has_errors: bool,
 }
 
 /// Consecutive rows of such a table, as samples.
@@ -39,34 +41,55 @@ pub struct PredictionInput<'a> {
 pub struct PredictionBlock<'a> {
     table: &'a PredictionInput<'a>,
     sheet: &'a Sheet,
-    rows: Range<usize>,
+    records: Vec<Result<usize, Omission>>,
     samples: Images,
     texts: Vec<&'a str>,
     notes: Vec<Option<String>>,
 }
 
+/// A record of a block.
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct PredictionRecord {
+    /// Its line in the table.
+    pub line: usize,
+    /// The text file that it stands for, if it is a whole one.
+    pub document: Option<PathBuf>,
+    /// Its position among the block's samples, or why it has no answer.
+    pub sample: Result<usize, String>,
+}
+
+fn error_of(omission: Omission) -> String {
+    match omission.reason == Reason::Unreadable {
+        true => "it cannot be read as text; check its content and its permissions".to_owned(),
+        false => format!("it is a row {}", omission.reason.in_words()),
+    }
+}
+
 impl<'a> PredictionInput<'a> {
-    /// Opens a file, labelled or not, for a model with these inputs. One that reads only a text also takes .txt files.
+    /// Opens a table, labelled or not, for a model with these inputs. One that reads only a text also takes text files.
     ///
     /// # Errors
     /// If it is not a table, or lacks a column.
     pub fn open(file: &Path, inputs: &'a [Column], hints: &'a Hints) -> Result<Self, DataError> {
-        let table = Sheet::open(file, None, inputs, &[]);
-        let name = Column::source(inputs);
-        let reads_one_text =
-            Column::texts(inputs).next().is_some_and(|text| text.len() == inputs.len());
-        let is_table = documents::is_one(file)
-            && table.as_ref().is_ok_and(|sheet| sheet.find(name).is_some() && sheet.rows() > 0);
-        let documents =
-            if reads_one_text && !is_table { Sheet::from_documents(file, name)? } else { None };
-        let has_documents = documents.is_some();
-        let sheet = documents.map_or(table, Ok)?;
+        Self::open_all(&[file.to_owned()], None, inputs, hints)
+    }
+
+    /// The same for one table or any number of text files. It never reads `out`, where the answers go.
+    ///
+    /// # Errors
+    /// As [`PredictionInput::open`].
+    pub fn open_all(
+        paths: &[PathBuf],
+        out: Option<&Path>,
+        inputs: &'a [Column],
+        hints: &'a Hints,
+    ) -> Result<Self, DataError> {
+        let (sheet, mut remarks) = questions::open(paths, out, inputs)?;
         sheet.require_memory(0)?;
-        let remarks = sheet
-            .remarks()
-            .into_iter()
-            .chain(Encoder::new(&sheet, inputs, hints)?.remarks())
-            .collect();
+        remarks.extend(sheet.remarks());
+        remarks.extend(Encoder::new(&sheet, inputs, hints)?.remarks());
+        let has_errors = sheet.left_out().has_any_in_body();
         let has_decimal_commas = (0..sheet.names().len())
             .flat_map(|column| sheet.cells(column))
             .filter(|cell| cell.contains([',', '.']))
@@ -74,7 +97,7 @@ impl<'a> PredictionInput<'a> {
             .any(|numeral| {
                 numeral.value(Mark::Point).is_none() && numeral.value(Mark::Comma).is_some()
             });
-        Ok(Self { sheet, inputs, hints, remarks, has_decimal_commas, has_documents })
+        Ok(Self { sheet, inputs, hints, remarks, has_decimal_commas, has_errors })
     }
 
     /// Remarks on guesses and skipped rows.
@@ -94,19 +117,22 @@ impl<'a> PredictionInput<'a> {
         let size = BLOCK_ROWS.min(BLOCK_BYTES.div_ceil(self.inputs.len()));
         self.sheet.each_block(|sheet| {
             let encoder = encoder.for_block(sheet);
-            (0..sheet.rows()).step_by(size).try_for_each(|first| {
-                let rows = first..sheet.rows().min(first + size);
+            let mut body = sheet.body().peekable();
+            while body.peek().is_some() {
+                let records = Vec::from_iter(body.by_ref().take(size));
+                let rows = records.iter().flatten().copied();
                 let mut bytes = Vec::new();
                 let notes = rows.clone().map(|row| encode(&encoder, row, &mut bytes)).collect();
                 each(&PredictionBlock {
                     table: self,
                     sheet,
-                    texts: rows.clone().flat_map(|row| encoder.texts(row)).collect(),
-                    rows,
+                    texts: rows.flat_map(|row| encoder.texts(row)).collect(),
+                    records,
                     samples: Images::new(self.inputs.len(), bytes),
                     notes,
-                })
-            })
+                })?;
+            }
+            Ok(())
         })
     }
 
@@ -137,7 +163,8 @@ impl<'a> PredictionInput<'a> {
                 header
                     .iter()
                     .map(|name| Spreadsheet::cell(name))
-                    .chain(Spreadsheet::answer_names(top).map(Cow::from)),
+                    .chain(Spreadsheet::answer_names(top).map(Cow::from))
+                    .chain(self.has_errors.then_some("error".into())),
             );
         }
         table.finish()
@@ -171,16 +198,17 @@ impl PredictionBlock<'_> {
         &self.samples
     }
 
-    /// The file that a row stands for, if it is a whole one.
-    pub fn document(&self, row: usize) -> Option<PathBuf> {
-        let name = self.table.has_documents.then(|| self.sheet.cell(self.rows.start + row, 0))?;
-        let path = self.sheet.file();
-        Some(if path.ends_with(name) { path.to_owned() } else { path.join(name) })
-    }
-
-    /// The line of a row in the file.
-    pub fn line(&self, row: usize) -> usize {
-        self.sheet.line(self.rows.start + row)
+    /// All its records, in order.
+    pub fn records(&self) -> impl Iterator<Item = PredictionRecord> {
+        let mut samples = 0..;
+        self.records.iter().map(move |record| {
+            let name = self.sheet.record(*record).next().filter(|_| self.sheet.has_documents());
+            PredictionRecord {
+                line: record.map_or_else(|omission| omission.line, |row| self.sheet.line(row)),
+                document: name.map(|name| self.sheet.file().join(name)),
+                sample: record.map(|_| samples.next().unwrap_or_default()).map_err(error_of),
+            }
+        })
     }
 
     /// A note on the cells of a row that are unreadable, or unlike those of the training.
@@ -188,8 +216,12 @@ impl PredictionBlock<'_> {
         self.notes[row].as_deref()
     }
 
-    /// The rows with their answers, in the table's own separator and decimal mark.
-    pub fn answered<'a>(&self, answers: impl Iterator<Item = Vec<(&'a str, f32)>>) -> Vec<u8> {
+    /// The records with the `top` answers of each sample, in the table's own separator and decimal mark.
+    pub fn answered<'a>(
+        &self,
+        top: usize,
+        mut answers: impl Iterator<Item = Vec<(&'a str, f32)>>,
+    ) -> Vec<u8> {
         let sheet = self.sheet;
         let mut table = Spreadsheet::continued(self.table.separator());
         let in_cells = |(class, probability)| {
@@ -204,11 +236,19 @@ impl PredictionBlock<'_> {
             ]
             .map(Cow::from)
         };
-        for (row, ranked) in self.rows.clone().zip(answers) {
-            let cells =
-                (0..sheet.names().len()).map(|column| Spreadsheet::cell(sheet.cell(row, column)));
-            let surplus = sheet.surplus(row).map(Spreadsheet::cell);
-            table.row(cells.chain(ranked.into_iter().flat_map(in_cells)).chain(surplus));
+        let width = sheet.names().len();
+        for record in &self.records {
+            let cells = sheet.record(*record).map(Spreadsheet::cell);
+            let mut row = Vec::from_iter(cells.clone().take(width));
+            row.resize(width, "".into());
+            row.extend(
+                record.ok().and_then(|_| answers.next()).into_iter().flatten().flat_map(in_cells),
+            );
+            if self.table.has_errors {
+                row.resize(width + Spreadsheet::answer_names(top).count(), "".into());
+                row.push(record.err().map(error_of).unwrap_or_default().into());
+            }
+            table.row(row.into_iter().chain(cells.skip(width).filter(|cell| !cell.is_empty())));
         }
         table.finish()
     }

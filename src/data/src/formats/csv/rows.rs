@@ -1,16 +1,22 @@
 //! The rows of a table that have a label.
 //!
-//! Rule: in the label column only an empty cell or an error such as `#N/A` is missing: `None` and `NA` are classes.
+//! Rule: in the label column only an empty cell, an error such as `#N/A` or a mark such as -1 is missing:
+//! `None` and `NA` are classes.
 
-use std::collections::BTreeMap;
+use std::{borrow::Cow, collections::BTreeMap};
 
 use super::{
-    classes::Classes, dialect::tally::Tally, sheet::Sheet, vocabulary::is_spreadsheet_error,
+    classes::Classes,
+    dialect::account::{LeftOut, Reason, Selection},
+    label_column::Unused,
+    sheet::Sheet,
+    vocabulary::{is_missing, is_spreadsheet_error},
 };
 use crate::{
     error::DataError,
+    label::splits::{Split, SplitColumn},
     limits::threads,
-    source::hints::Hints,
+    source::{choices::SplitRule, hints::Hints},
     split::{division::similar_texts::Sketch, order::Sample},
     summary::counted,
 };
@@ -27,31 +33,38 @@ pub(super) struct LabelledRows {
     pub(super) sheet: Sheet,
     pub(super) column: usize,
     /// The rows that are used.
-    pub(super) rows: Vec<usize>,
+    pub(super) rows: Selection,
+    pub(super) filter: RowFilter,
+    /// The columns that only go with the label.
+    pub(super) unused: Unused,
     /// The same by their hashes. Splits are sorted by those, which is fast if they lie in that order.
     hashes: Vec<(Hash, usize)>,
     pub(super) remarks: Vec<String>,
 }
 
-/// The rows without a label, and those with too many cells.
-#[derive(Default)]
-pub(super) struct LeftOut {
-    long: Tally,
-    bare: Tally,
+/// Which rows of a table are used, and which of them are tested on.
+#[derive(Clone)]
+pub(super) struct RowFilter {
+    /// Cells that stand for no label.
+    pub(super) marks: Vec<&'static str>,
+    /// A column of splits, and the one of them that is tested on.
+    pub(super) split: Option<(SplitColumn, Split)>,
 }
 
-impl LeftOut {
-    /// Counts those of a sheet, and returns the others.
-    pub(super) fn usable_rows(
-        &mut self,
+impl RowFilter {
+    pub(super) fn is_test(&self, sheet: &Sheet, row: usize) -> bool {
+        self.split
+            .is_some_and(|(column, test)| column.split(sheet.cell(row, column.index)) == Some(test))
+    }
+
+    pub(super) fn select(
+        &self,
         sheet: &Sheet,
         column: usize,
         hints: &Hints,
-    ) -> Result<Vec<usize>, DataError> {
-        let label =
-            |row| if hints.is_legacy() { sheet.text(row, column) } else { sheet.cell(row, column) };
-        let (long, rows): (Vec<usize>, Vec<usize>) =
-            (0..sheet.rows()).partition(|row| sheet.surplus(*row).next().is_some());
+    ) -> Result<Selection, DataError> {
+        let is_long = |row: &usize| sheet.surplus(*row).next().is_some();
+        let long = Vec::from_iter((0..sheet.rows()).filter(is_long));
         if long.len() > 1 && long.len() * LONG_ROWS > sheet.rows() {
             let cells = sheet.width(long[0]);
             let columns = sheet.names().len();
@@ -61,31 +74,49 @@ impl LeftOut {
             );
             return Err(sheet.error_at(Some(long[0]), None, reason));
         }
-        let is_missing =
-            |label: &str| label.is_empty() || hints.is_since_v04() && is_spreadsheet_error(label);
-        let (bare, rows): (Vec<_>, Vec<_>) =
-            rows.into_iter().partition(|row| is_missing(label(*row)));
-
-        self.long.add(Tally::of(long.iter().map(|row| sheet.line(*row))));
-        self.bare.add(Tally::of(bare.iter().map(|row| sheet.line(*row))));
-        Ok(rows)
-    }
-
-    /// With those of the sheet.
-    pub(super) fn remarks(&self, sheet: &Sheet) -> Vec<String> {
-        let long = self.long.in_words("row", "with too many cells left out");
-        let bare = self.bare.in_words("row", "without a label left out");
-        sheet.remarks().into_iter().chain(long).chain(bare).collect()
+        Ok(sheet.select(|row| {
+            let label =
+                if hints.is_legacy() { sheet.text(row, column) } else { sheet.cell(row, column) };
+            if is_long(&row) {
+                return Some(Reason::TooLong);
+            }
+            if label.is_empty()
+                || self.marks.contains(&label)
+                || hints.is_since_v04() && is_spreadsheet_error(label)
+            {
+                return Some(Reason::Unlabelled);
+            }
+            let (splits, test) = self.split?;
+            match splits.split(sheet.cell(row, splits.index)) {
+                None => Some(Reason::NoSplit),
+                Some(split) if split == Split::Train || split == test => None,
+                Some(Split::Validation) => Some(Reason::Validation),
+                Some(_) => Some(Reason::Unlabelled),
+            }
+        }))
     }
 }
 
 impl LabelledRows {
-    pub(super) fn of(sheet: Sheet, column: usize, hints: &Hints) -> Result<Self, DataError> {
-        let mut left_out = LeftOut::default();
-        let rows = left_out.usable_rows(&sheet, column, hints)?;
-        let remarks = left_out.remarks(&sheet);
-        let hashes = hashes(&sheet, &rows);
-        Ok(Self { sheet, column, rows, hashes, remarks })
+    pub(super) fn new(
+        sheet: Sheet,
+        column: usize,
+        filter: RowFilter,
+        unused: Unused,
+        hints: &Hints,
+    ) -> Result<Self, DataError> {
+        let rows = filter.select(&sheet, column, hints)?;
+        let remarks = sheet.remarks().into_iter().chain(LeftOut::from(&rows).remarks()).collect();
+        // Runs whose settings are all typed keep their ids: those with the ranked split, and those on a single text.
+        let has_new_order =
+            hints.is_current() && hints.split.rule == SplitRule::Stable && sheet.names().len() > 2;
+        let is_by_value = |other| has_new_order && other != column;
+        let hashes = hashes(&sheet, &rows, is_by_value);
+        Ok(Self { sheet, column, rows, filter, unused, hashes, remarks })
+    }
+
+    pub(super) fn is_test(&self, row: usize) -> bool {
+        self.filter.is_test(&self.sheet, row)
     }
 
     /// The rows in an order that does not depend on that of the file.
@@ -96,7 +127,7 @@ impl LabelledRows {
     /// The rows by class and hash. Fails if a label is not among the classes.
     pub(super) fn samples(&self, classes: &Classes) -> Result<Vec<Sample<'_>>, DataError> {
         let mut labels = vec![0; self.sheet.rows()];
-        for &row in &self.rows {
+        for &row in self.rows.iter() {
             labels[row] = classes.label(&self.sheet, row, self.column)?;
         }
         let samples =
@@ -135,7 +166,11 @@ pub(super) fn sketches(sheet: &Sheet, texts: &[String]) -> Vec<Option<Sketch>> {
 }
 
 /// The rows, sorted by the hash of their cells.
-fn hashes(sheet: &Sheet, rows: &[usize]) -> Vec<(Hash, usize)> {
+fn hashes(
+    sheet: &Sheet,
+    rows: &[usize],
+    is_by_value: impl Fn(usize) -> bool + Sync,
+) -> Vec<(Hash, usize)> {
     let batches: Vec<_> = rows.chunks(BATCH).collect();
     let columns = sheet.names().len();
     let of_batch = |batch: usize| -> Vec<(Hash, usize)> {
@@ -143,7 +178,9 @@ fn hashes(sheet: &Sheet, rows: &[usize]) -> Vec<(Hash, usize)> {
         let hash = |&row: &usize| {
             bytes.clear();
             for column in 0..columns {
-                bytes.extend_from_slice(sheet.cell(row, column).as_bytes());
+                let cell = sheet.cell(row, column);
+                let cell = if is_by_value(column) { plain(cell) } else { cell.into() };
+                bytes.extend_from_slice(cell.as_bytes());
                 bytes.push(b'\n');
             }
             (*blake3::hash(&bytes).as_bytes(), row)
@@ -154,4 +191,20 @@ fn hashes(sheet: &Sheet, rows: &[usize]) -> Vec<(Hash, usize)> {
     let start = |(hash, _): &(Hash, usize)| hash.first_chunk().copied().map(u64::from_be_bytes);
     all.sort_unstable_by(|a, b| start(a).cmp(&start(b)).then_with(|| a.cmp(b)));
     all
+}
+
+/// One spelling for what programs write in several, so that a table's format does not change the order of its rows.
+fn plain(cell: &str) -> Cow<'_, str> {
+    let has_more_spellings = cell.ends_with('0') && cell.contains('.')
+        || cell.contains(['e', 'E'])
+        || cell.starts_with(['.', '+']);
+    match cell {
+        "True" | "TRUE" => "true".into(),
+        "False" | "FALSE" => "false".into(),
+        _ if is_missing(cell) => "".into(),
+        _ if has_more_spellings => {
+            cell.parse::<f64>().map_or(cell.into(), |number| number.to_string().into())
+        }
+        _ => cell.into(),
+    }
 }

@@ -9,27 +9,25 @@ use std::{
 use super::{
     dialect::{
         Records,
+        account::{LeftOut, Omission, Reason, Selection},
         parsed::{Expected, Parsed},
     },
-    files::{choice::choose, documents},
     number::columns::Numbers,
     readers::{
         self,
         long_file::{LongFile, Threshold},
-        table_file::{Content, TableFile},
+        table_file::{Content, Table},
     },
     vocabulary::{is_missing, loose_name},
 };
 use crate::{
     column::Column,
     error::{DataError, unreadable},
+    label::columns::{Cells, OneHot},
     limits::memory,
-    source::{
-        hints::{Hints, TextColumns},
-        reading::Watch,
-    },
+    source::reading::Watch,
     summary::listed_names,
-    text::{shown, shown_path},
+    text::shown,
 };
 
 #[derive(Debug)]
@@ -42,73 +40,20 @@ pub(crate) struct Sheet {
     /// By name without case and punctuation; `None` where that fits several.
     by_loose_name: BTreeMap<String, Option<usize>>,
     /// The columns that a model reads as numbers, and the size of those in training.
-    sizes: Vec<(usize, f64)>,
+    sizes: Vec<(String, f64)>,
     /// Read on first use, so that a table past a limit is refused before its cells are parsed.
     numbers: OnceLock<Vec<Numbers>>,
     /// If set, the rows here are only a sample of this file.
     long: Option<LongFile>,
+    /// The columns of that file which are one column here.
+    one_hot: Option<OneHot>,
+    /// Whether each row is a text file, which its first cell names. The user has never seen such columns.
+    has_documents: bool,
 }
 
 impl Sheet {
-    /// Reads a file, or the main table of a folder or an archive. A known `label`, `inputs` and `classes` resolve
-    /// ambiguities. With `inputs` its rows are to be answered, so a table to test on comes first.
-    pub(super) fn open(
-        file: &Path,
-        label: Option<&str>,
-        inputs: &[Column],
-        classes: &[String],
-    ) -> Result<Self, DataError> {
-        let choice = choose(file, true)?;
-        let is_question = !inputs.is_empty();
-        // A text may be longer than a block.
-        let is_streamed = is_question && Column::texts(inputs).next().is_none();
-        let test = choice.tests.first().filter(|_| is_question);
-        let expected = Expected { is_question, ..expected(label, inputs, classes) };
-        let mut sheet = Self::of(
-            test.unwrap_or(&choice.first),
-            &expected,
-            inputs,
-            if is_streamed { Threshold::PREDICTION } else { Threshold::TRAINING },
-            &mut |_, _| {},
-        )?;
-        sheet.parsed.remarks.extend(test.map(|table| format!("read {}", shown_path(table.path()))));
-        Ok(sheet)
-    }
-
-    /// The .txt files at `path`, if there are any, in a column of this name.
-    pub(super) fn from_documents(path: &Path, column: &str) -> Result<Option<Self>, DataError> {
-        let Some(table) = documents::unlabelled(path, column)? else { return Ok(None) };
-        let mut sheet =
-            Self::of(&table, &Expected::default(), &[], Threshold::TRAINING, &mut |_, _| {})?;
-        if sheet.rows() == 1 && sheet.cell(0, 1).contains('\n') {
-            sheet.parsed.remarks.push(format!(
-                "read as one text (for one on each line, begin with the line `{}`)",
-                shown(column)
-            ));
-        }
-        Ok(Some(sheet))
-    }
-
-    /// Reads a table of a set.
-    pub(super) fn read(
-        table: &TableFile,
-        label: Option<&str>,
-        inputs: &[Column],
-        hints: &Hints,
-        threshold: Threshold,
-        watch: &mut Watch<'_>,
-    ) -> Result<Self, DataError> {
-        let mut expected = Expected {
-            finds_text: hints.text == TextColumns::Detected,
-            label: hints.label.as_deref(),
-            rules: hints.rules,
-            ignored: &hints.ignored,
-            ..expected(label, inputs, &hints.classes)
-        };
-        if let TextColumns::Named(names) = &hints.text {
-            expected.names.extend(names.iter().map(String::as_str));
-        }
-        Self::of(table, &expected, inputs, threshold, watch)
+    pub(super) fn from_documents(path: &Path, parsed: Parsed) -> Self {
+        Self { has_documents: true, ..Self::named(path, parsed) }
     }
 
     /// Reads a list of labels.
@@ -118,22 +63,22 @@ impl Sheet {
         Ok(Self::named(file, readers::parse(file, content, &expected, &mut |_, _| {})?))
     }
 
-    fn of(
-        table: &TableFile,
-        expected: &Expected<'_>,
+    /// `inputs` are those of a model, if the table is read for one.
+    pub(super) fn read(
+        table: &Table,
+        expected: &Expected,
         inputs: &[Column],
         threshold: Threshold,
         watch: &mut Watch<'_>,
     ) -> Result<Self, DataError> {
         let (long, sample) = LongFile::survey(table, expected, threshold, watch)?.unzip();
-        let parsed = sample
-            .map_or_else(|| readers::parse(table.path(), table.content()?, expected, watch), Ok)?;
+        let parsed = sample.map_or_else(|| readers::parse_table(table, expected, watch), Ok)?;
         let sheet = Self::named(table.path(), parsed);
         let size = |input: &Column| {
-            Some((sheet.find(input.name.trim_end())?, input.mean.abs().max(input.deviation)))
+            (input.name.trim_end().to_owned(), input.mean.abs().max(input.deviation))
         };
         let fields = Column::fields(inputs).map(|(input, _)| input);
-        let sizes = fields.filter(|input| input.text.is_none()).filter_map(size).collect();
+        let sizes = fields.filter(|input| input.text.is_none()).map(size).collect();
         Ok(Self { sizes, long, ..sheet })
     }
 
@@ -165,7 +110,68 @@ impl Sheet {
             sizes: Vec::new(),
             numbers: OnceLock::new(),
             long: None,
+            one_hot: None,
+            has_documents: false,
         }
+    }
+
+    /// The same table with one last column of labels in place of those for each class.
+    pub(super) fn with_one_hot(self, one_hot: OneHot) -> Self {
+        let sheet = Self::named(&self.file, self.parsed.with_one_hot(&one_hot));
+        Self { sizes: self.sizes, long: self.long, one_hot: Some(one_hot), ..sheet }
+    }
+
+    pub(super) fn has_documents(&self) -> bool {
+        self.has_documents
+    }
+
+    pub(super) fn as_cells(&self) -> Cells<'_> {
+        Cells::new(&self.parsed.header, self.rows(), |row, column| self.cell(row, column))
+    }
+
+    /// The rows for which there is no `reason` to leave them out.
+    pub(super) fn select(&self, reason: impl Fn(usize) -> Option<Reason>) -> Selection {
+        Selection::new((0..self.rows()).map(|row| self.line(row)), reason)
+    }
+
+    /// The records of the whole file that are not among its rows.
+    pub(super) fn left_out(&self) -> LeftOut {
+        self.long.as_ref().map_or_else(|| (&self.parsed.samples).into(), LongFile::left_out)
+    }
+
+    /// Every record below the header, in order: its row, or why it has none.
+    pub(super) fn body(&self) -> impl Iterator<Item = Result<usize, Omission>> {
+        let samples = &self.parsed.samples;
+        let mut omitted = samples
+            .omitted()
+            .iter()
+            .copied()
+            .filter(|omission| omission.reason.is_in_body())
+            .peekable();
+        let mut rows = 0..samples.len();
+        std::iter::from_fn(move || {
+            let is_next = |omission: &Omission| {
+                samples.get(rows.start).is_none_or(|next| omission.row <= *next)
+            };
+            omitted.next_if(is_next).map(Err).or_else(|| rows.next().map(Ok))
+        })
+    }
+
+    /// The cells of such a record, as many as it has.
+    pub(super) fn record(
+        &self,
+        record: Result<usize, Omission>,
+    ) -> impl Iterator<Item = &str> + Clone {
+        let row = match record {
+            Ok(row) => Some(self.parsed.samples[row]),
+            Err(omission) => (omission.reason != Reason::Empty).then_some(omission.row),
+        };
+        row.into_iter().flat_map(|row| self.parsed.records.cells(row))
+    }
+
+    /// Whether its very first record is the header.
+    pub(super) fn begins_with_header(&self) -> bool {
+        self.parsed.samples.omitted().iter().all(|omission| omission.reason != Reason::Title)
     }
 
     pub(super) fn is_sample(&self) -> bool {
@@ -183,7 +189,10 @@ impl Sheet {
         mut each: impl FnMut(&Self) -> Result<(), E>,
     ) -> Result<(), E> {
         let Some(long) = &self.long else { return each(self) };
-        long.each_block(|block| each(&self.with_rows(block, 0..self.names.len())))
+        long.each_block(|block| {
+            let block = self.one_hot.iter().fold(block, Parsed::with_one_hot);
+            each(&self.with_rows(block, 0..self.names.len()))
+        })
     }
 
     /// A sheet of one of its columns, with these lines and cells.
@@ -211,7 +220,11 @@ impl Sheet {
     /// Parses the numbers of all columns, unless that has been done.
     #[inline]
     pub(super) fn read_numbers(&self, watch: &mut Watch<'_>) -> &[Numbers] {
-        self.numbers.get_or_init(|| Numbers::of(&self.parsed, &self.sizes, watch))
+        self.numbers.get_or_init(|| {
+            let sizes =
+                self.sizes.iter().filter_map(|(name, size)| Some((self.find(name)?, *size)));
+            Numbers::of(&self.parsed, &Vec::from_iter(sizes), watch)
+        })
     }
 
     pub(super) fn has_percent_signs(&self, column: usize) -> bool {
@@ -246,8 +259,9 @@ impl Sheet {
     }
 
     /// Remarks on its encoding and on skipped rows.
-    pub(crate) fn layout_remarks(&self) -> &[String] {
-        &self.parsed.remarks
+    pub(crate) fn layout_remarks(&self) -> Vec<String> {
+        let left_out = self.left_out().remarks().filter(|_| !self.has_documents);
+        self.parsed.remarks.iter().cloned().chain(left_out).collect()
     }
 
     /// Remarks on guesses and skipped rows.
@@ -257,7 +271,7 @@ impl Sheet {
             let (cell, value) = numbers.notation.guess()?;
             Some(format!("`{cell}` in `{}` is read as {value}", shown(name)))
         });
-        self.parsed.remarks.iter().cloned().chain(guess).collect()
+        self.layout_remarks().into_iter().chain(guess).collect()
     }
 
     pub(crate) fn rows(&self) -> usize {
@@ -322,28 +336,12 @@ impl Sheet {
     ) -> DataError {
         let line = row.map(|row| format!(", line {}", self.line(row)));
         let column = column.map(|column| format!(", column `{}`", shown(&self.names[column])));
-        let place = [line, column].into_iter().flatten().collect();
+        let place = [line, column].into_iter().flatten().filter(|_| !self.has_documents).collect();
         DataError::Table { file: self.file.clone(), place, reason }
     }
 
     /// The line of a row in the file, from 1.
     pub(super) fn line(&self, row: usize) -> usize {
         self.parsed.records.line(self.parsed.samples[row])
-    }
-}
-
-fn expected<'a>(
-    label: Option<&'a str>,
-    inputs: &'a [Column],
-    classes: &'a [String],
-) -> Expected<'a> {
-    let texts =
-        Column::before_texts(inputs).iter().filter_map(|input| input.text.as_ref()).chain(classes);
-    Expected {
-        names: Column::by_source(inputs).map(Column::source).chain(label).collect(),
-        texts: texts.map(String::as_str).collect(),
-        are_numbered: !inputs.is_empty()
-            && inputs.iter().all(|input| input.name.parse::<usize>().is_ok()),
-        ..Expected::default()
     }
 }

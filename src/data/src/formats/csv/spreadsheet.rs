@@ -73,6 +73,15 @@ impl Spreadsheet {
         })
     }
 
+    /// Whether a file with these first bytes holds the answers of an earlier prediction.
+    pub(super) fn has_answers(start: &[u8]) -> bool {
+        let header =
+            String::from_utf8_lossy(start.split(|byte| *byte == b'\n').next().unwrap_or_default());
+        let names = Vec::from_iter(header.trim_end().split([',', ';', '\t', '|']));
+        header.starts_with(BYTE_ORDER_MARK)
+            && names.windows(2).any(|pair| Self::answer_names(1).eq(pair.iter().copied()))
+    }
+
     /// Further rows for a file that has its start.
     pub fn continued(separator: u8) -> Self {
         Self::starting_with(Vec::new(), separator)

@@ -9,14 +9,6 @@ const MISSING: [&str; 8] = ["", "na", "n/a", "nan", "null", "none", "?", "#n/a"]
 /// What spreadsheets show in place of a value that they cannot compute.
 const ERRORS: &str = "#N/A #DIV/0! #VALUE! #REF! #NAME? #NUM! #NULL! #SPILL! #CALC!";
 
-/// Names of label columns, the most reliable first: `class` may be a ticket's, and `y` a coordinate.
-const LABELS: [&str; 4] = [
-    "label labels target classlabel groundtruth etiqueta étiquette ziel 标签 ラベル метка",
-    "survived diagnosis outcome churn diagnose diagnóstico diagnostico",
-    "class classes classname classification species variety klasse classe clase класс 类别",
-    "y",
-];
-
 /// Last words in the names of columns that identify something.
 const IDS: &str = "id uuid guid idx nr no";
 
@@ -49,15 +41,9 @@ pub(crate) fn is_spreadsheet_error(cell: &str) -> bool {
 }
 
 /// A name without case, spaces and punctuation; unchanged if it has nothing else.
-pub(super) fn loose_name(name: &str) -> String {
+pub(crate) fn loose_name(name: &str) -> String {
     let letters = folded(name).replace(|letter: char| !letter.is_alphanumeric(), "");
     if letters.is_empty() { name.to_owned() } else { letters }
-}
-
-/// Ranks a name as that of a label column; 0 is the most likely.
-pub(super) fn label_rank(name: &str) -> Option<usize> {
-    let name = loose_name(name);
-    LABELS.iter().position(|list| has_word(list, &name))
 }
 
 /// Whether this is a name such as `id`, `Order No.`, `PassengerId` or `Unnamed: 0`.

@@ -2,10 +2,13 @@
 //!
 //! Rule: only hidden and system files are dropped silently. Every other unused file is counted, with the reason.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::{
-    contents::image_names::{ending, unsupported_image},
+    contents::{
+        image_names::{ending, unsupported_image},
+        medium::Medium,
+    },
     file_type::HEIC,
     summary::{counted, listed},
     text::{shown_bytes, thousands},
@@ -16,34 +19,6 @@ const MAX_KINDS: usize = 5;
 
 const LIST_WORDS: &str = "label train test val metadata annotation";
 
-/// Folders and files that systems and storage devices make: never part of a set.
-const SYSTEM: [&str; 16] = [
-    "icon\r",
-    "ehthumbs.db",
-    "@__thumb",
-    "@eadir",
-    "@recycle",
-    "@sharebin",
-    "@tmp",
-    "#recycle",
-    "#snapshot",
-    "$recycle.bin",
-    "system volume information",
-    "lost+found",
-    "__macosx",
-    "__pycache__",
-    "thumbs.db",
-    "desktop.ini",
-];
-
-/// Whether this is a hidden or a system file.
-pub(super) fn is_ignored(name: &[u8]) -> bool {
-    let lower = name.to_ascii_lowercase();
-    name.starts_with(b".")
-        || lower.ends_with(b"zone.identifier")
-        || SYSTEM.iter().any(|system| system.as_bytes() == lower)
-}
-
 /// Whether a file may be a list of labels. A competition's form for the answers only looks like one.
 pub(super) fn is_list(name: &[u8]) -> bool {
     let lower = String::from_utf8_lossy(name).to_lowercase();
@@ -53,28 +28,70 @@ pub(super) fn is_list(name: &[u8]) -> bool {
         // Label Studio's exports.
         || lower.starts_with("project-");
     !["submi", "predict"].iter().any(|word| lower.contains(word))
-        && (ending(name, &["csv", "tsv", "tab", "jsonl", "ndjson", "xlsx"]).is_some()
+        && (ending(name, &["csv", "tsv", "tab", "jsonl", "ndjson", "xlsx", "parquet"]).is_some()
             || is_named && ending(name, &["txt", "json"]).is_some())
 }
 
 /// Files that are left out, counted by the reason.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub(super) struct LeftOut {
+pub(crate) struct LeftOut {
     reasons: BTreeMap<String, usize>,
+    /// The names of the folders that are not used, by the reason.
+    folders: BTreeMap<&'static str, BTreeSet<Vec<u8>>>,
 }
 
 impl LeftOut {
-    pub(super) fn count(&mut self, reason: &str) {
+    pub(crate) fn count(&mut self, reason: &str) {
         // Reasons never contain file names, so the map stays small.
         *self.reasons.entry(reason.to_owned()).or_default() += 1;
     }
 
-    pub(super) fn count_by_ending(&mut self, name: &[u8]) {
+    pub(super) fn count_by_ending(&mut self, name: &[u8], medium: Medium) {
         match unsupported_image(name) {
+            _ if medium.has_texts() => self.count(if Medium::AllTexts.takes(name) {
+                "notes or lists"
+            } else {
+                "not texts"
+            }),
             Some(known) => self.count(&format!(".{known}")),
             None if name.ends_with(b".features") => self.count("with only the features of a photo"),
             None => self.count("not images"),
         }
+    }
+
+    pub(super) fn name_folder(&mut self, reason: &'static str, name: &[u8]) {
+        self.folders.entry(reason).or_default().insert(name.to_vec());
+    }
+
+    pub(super) fn folders(&self) -> impl Iterator<Item = &Vec<u8>> {
+        self.folders.values().flatten()
+    }
+
+    /// For folders in which a file is used after all.
+    pub(super) fn forget_folders_of(&mut self, file: &[u8]) {
+        for names in self.folders.values_mut() {
+            names.retain(|name| file.split(|byte| *byte == b'/').all(|part| part != name));
+        }
+    }
+
+    /// Makes the count add up to so many unused files. Those without a reason so far lie where nobody has looked.
+    pub(super) fn settle(&mut self, unused: usize) {
+        (self.total()..unused).for_each(|_| self.count("in other folders"));
+    }
+
+    /// On the files and the folders.
+    pub(crate) fn remark(&self) -> Option<String> {
+        let folders =
+            self.folders.iter().filter(|(_, names)| !names.is_empty()).map(|(reason, names)| {
+                format!(
+                    "{reason}: {}",
+                    listed(names.iter().map(|name| format!("{}/", shown_bytes(name))))
+                )
+            });
+        let parts = Vec::from_iter(
+            self.in_words().into_iter().chain(self.advice().map(str::to_owned)).chain(folders),
+        );
+        (!parts.is_empty()).then(|| parts.join("; "))
     }
 
     pub(super) fn total(&self) -> usize {
@@ -134,13 +151,14 @@ pub(super) fn contents(folders: &[&[u8]], files: usize) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::contents::names::is_ignored;
 
     #[test]
     fn unused_files_are_counted_by_reason() {
         let mut left = LeftOut::default();
         assert_eq!(left.in_words(), None);
         for name in ["a.heic", "b.HEIC", "notes.txt", "x.psd", "heic", "c.heic"] {
-            left.count_by_ending(name.as_bytes());
+            left.count_by_ending(name.as_bytes(), Medium::Images);
         }
         let text = "6 files left out: 3 .heic, 2 not images, 1 .psd";
         assert_eq!(left.in_words().as_deref(), Some(text));

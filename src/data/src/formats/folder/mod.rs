@@ -2,11 +2,13 @@
 //! with their labels in a list or in their names.
 
 mod decode;
-mod file_names;
+pub(crate) mod embedded;
+pub(crate) mod file_names;
 mod labels;
 mod layout;
+pub(crate) mod listing;
 mod samples;
-mod walk;
+pub(crate) mod walk;
 
 use std::{
     path::{Path, PathBuf},
@@ -14,9 +16,13 @@ use std::{
 };
 
 use crate::{
+    contents::medium::Medium,
     error::DataError,
     file_type,
-    formats::tree::{Address, FileTree},
+    formats::{
+        parquet::is_parquet_file,
+        tree::{Address, FileTree},
+    },
     picture::ImageFlaw,
     set::Data,
     source::{
@@ -25,9 +31,18 @@ use crate::{
         remark::Remark,
     },
     store::workspace::Workspace,
+    text::path_from_bytes,
 };
 pub use decode::holds_any_file;
-use labels::inventory;
+pub(crate) use labels::inventory;
+use listing::OnImage;
+
+fn open_tree(path: &Path, hints: &Hints) -> Result<FileTree, DataError> {
+    match embedded::Shards::find(path) {
+        Some(shards) => shards.into_tree(),
+        None => FileTree::open(path, Medium::Images, hints),
+    }
+}
 
 pub(super) fn read(
     path: &Path,
@@ -36,13 +51,14 @@ pub(super) fn read(
     workspace: &Workspace,
     watch: &mut Watch<'_>,
 ) -> Result<Data, DataError> {
-    let listed = samples::list(FileTree::open(path, hints)?, reading, hints, workspace.threads)?;
+    let listed = samples::list(open_tree(path, hints)?, reading, hints, workspace.threads)?;
     samples::load(listed, reading, hints, workspace, watch)
 }
 
-/// Whether the path is a folder or an archive.
+/// Whether the path is a folder, an archive or a Parquet file.
 pub fn is_container(path: &Path) -> bool {
     path.is_dir()
+        || is_parquet_file(path)
         || matches!(file_type::of_file(path).is, file_type::GZIP | file_type::TAR | file_type::ZIP)
 }
 
@@ -71,17 +87,14 @@ pub fn visit_images(
     most: usize,
     each: &mut OnFound<'_>,
 ) -> Result<Vec<String>, DataError> {
-    let tree = &FileTree::open(path, &Hints::default())?;
+    let tree = &open_tree(path, &Hints::default())?;
     let (classes, [train, test], remarks) = if by_class {
         let found = inventory(tree, true, &Hints::default())?;
-        (
-            found.classes,
-            found.splits,
-            found.remarks.iter().map(Remark::to_string).collect::<Vec<_>>(),
-        )
+        let remarks = Vec::from_iter(found.all_remarks().iter().map(Remark::to_string));
+        (found.classes, found.splits, remarks)
     } else {
-        let (images, remark) = walk::all_images(tree, Rules::Current)?;
-        (Vec::new(), [images, Vec::new()], remark.into_iter().collect())
+        let (images, left) = walk::all_files(tree, Rules::Current)?;
+        (Vec::new(), [images, Vec::new()], left.remark().into_iter().collect())
     };
     let images: Vec<_> = train.iter().chain(&test).collect();
     if images.len() > most {
@@ -101,18 +114,13 @@ pub fn visit_images(
     Ok(remarks)
 }
 
-/// Gets the path and the bytes of an image.
-type OnImage<'a> = dyn FnMut(PathBuf, Result<&[u8], ImageFlaw>) + 'a;
-
 /// Visits all images in a folder or an archive, and returns a remark on the other files. `None` if `path` is
 /// neither.
 pub fn images_below(
     path: &Path,
     each: &mut OnImage<'_>,
 ) -> Option<Result<Option<String>, DataError>> {
-    let batch_size = if path.is_dir() { 1 } else { usize::MAX };
-    is_container(path)
-        .then(|| read_all(&FileTree::open(path, &Hints::default())?, batch_size, each))
+    is_container(path).then(|| read_all(path, each))
 }
 
 /// How many images [`images_below`] would visit, without reading them. `None` if `path` cannot be listed.
@@ -123,37 +131,22 @@ pub fn count_images(path: &Path) -> Option<usize> {
 /// The paths that [`images_below`] would visit, relative to the folder. `None` if that cannot be listed.
 pub fn image_paths(folder: &Path) -> Option<Vec<PathBuf>> {
     let (images, _) =
-        walk::all_images(&FileTree::open(folder, &Hints::default()).ok()?, Rules::V03).ok()?;
+        walk::all_files(&open_tree(folder, &Hints::default()).ok()?, Rules::V03).ok()?;
     Some(images.iter().map(|image| path_from_bytes(&image.name)).collect())
 }
 
-/// An archive is one batch. A folder is read file by file, so that an unreadable file does not stop the rest.
-fn read_all(
-    tree: &FileTree,
-    batch_size: usize,
-    each: &mut OnImage<'_>,
-) -> Result<Option<String>, DataError> {
+fn read_all(path: &Path, each: &mut OnImage<'_>) -> Result<Option<String>, DataError> {
+    if let Some(shards) = embedded::Shards::find(path) {
+        return Ok(shards.visit(each));
+    }
+    let tree = FileTree::open(path, Medium::Images, &Hints::default())?;
     // With the masks, which some runs have among their samples.
-    let (images, remark) = walk::all_images(tree, Rules::V03)?;
-
-    let read = |images: &[walk::Image]| {
-        let locations: Vec<_> = images.iter().map(|image| &image.location).collect();
-        tree.read(&locations, &mut |at, bytes| {
-            each(tree.path().join(path_from_bytes(&images[at].name)), bytes);
-            true
-        })
-    };
-    images.chunks(batch_size).map(read).reduce(Result::and).transpose().map(|_| remark)
-}
-
-#[cfg(unix)]
-fn path_from_bytes(name: &[u8]) -> PathBuf {
-    <std::ffi::OsStr as std::os::unix::ffi::OsStrExt>::from_bytes(name).into()
-}
-
-#[cfg(not(unix))]
-fn path_from_bytes(name: &[u8]) -> PathBuf {
-    String::from_utf8_lossy(name).into_owned().into()
+    let (images, left) = walk::all_files(&tree, Rules::V03)?;
+    tree.read(&Vec::from_iter(images.iter().map(|image| &image.location)), &mut |at, bytes| {
+        each(path.join(path_from_bytes(&images[at].name)), bytes);
+        true
+    })?;
+    Ok(left.remark())
 }
 
 /// A hash of the paths, sizes and modification times of the files, and of their labels.
@@ -166,7 +159,7 @@ pub(super) fn stamp(path: &Path, reading: &Reading, hints: &Hints) -> Option<Str
         Some(())
     };
     if path.is_dir() {
-        let found = inventory(&FileTree::open(path, hints).ok()?, reading.test_only, hints).ok()?;
+        let found = inventory(&open_tree(path, hints).ok()?, reading.test_only, hints).ok()?;
         found.splits.iter().flatten().try_for_each(|image| match &image.location {
             Address::Path(file) => add(file),
             Address::Entry(_) => None,

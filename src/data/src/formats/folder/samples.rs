@@ -8,7 +8,7 @@ use std::{collections::BTreeSet, mem::take, path::Path, sync::Arc};
 use super::{
     decode::{Decoded, Files, Findings, Pass, PhotoFiles},
     labels::inventory,
-    walk::{Image, Inventory},
+    listing::{Image, Inventory},
 };
 use crate::{
     conventions::Conventions,
@@ -16,7 +16,7 @@ use crate::{
     formats::tree::FileTree,
     label::{
         Label, class_sizes,
-        names::{quantity_remark, twin_remark},
+        names::{class_remarks, quantity_remark},
     },
     limits::memory,
     set::{Data, Split, groups},
@@ -82,13 +82,13 @@ pub(super) fn list(
 }
 
 pub(super) fn load(
-    Listed { mut set, images, train_count, files, max_bytes }: Listed,
+    Listed { set, images, train_count, files, max_bytes }: Listed,
     reading: &Reading,
     hints: &Hints,
     workspace: &Workspace,
     watch: &mut Watch<'_>,
 ) -> Result<Data, DataError> {
-    let mut remarks = take(&mut set.remarks);
+    let mut remarks = set.all_remarks();
     let Inventory { ref classes, has_test_split, .. } = set;
     let share = if has_test_split { 0.0 } else { reading.share() };
     let training_photos = (train_count as f64 * (1.0 - share)) as usize;
@@ -126,7 +126,7 @@ pub(super) fn load(
     let dims = dims
         .filter(|_| is_usable)
         .ok_or_else(|| DataError::Layout { set: root, reason: TOO_FEW.to_owned() })?;
-    remarks.extend(others(twin_remark(classes)));
+    remarks.extend(class_remarks(classes));
     remarks.extend(others(quantity_remark(classes).filter(|_| hints.refuses_quantities())));
     remarks.extend(findings.remarks(path));
     if !has_test_split && !splits.iter().any(Vec::is_empty) {
@@ -145,6 +145,7 @@ pub(super) fn load(
     );
     let splits = splits.map(|samples| Split::from_samples(&pixels, &samples));
     let mut conventions = Conventions::of_tones(tones);
+    conventions.label.clone_from(&hints.label);
     conventions.edit(|details| {
         details.record_choices(hints);
         details.split = record;
@@ -222,6 +223,7 @@ fn divide<'a>(
 
 /// An image's path in the set, for a message.
 fn path_of(set: &Inventory, split: usize, image: &Image<()>) -> String {
-    let folder = set.has_class_folders.then(|| format!("{}/", shown(&set.classes[image.class])));
+    let folder =
+        set.has_class_folders[split].then(|| format!("{}/", shown(&set.classes[image.class])));
     format!("{}{}{}", set.prefixes[split], folder.unwrap_or_default(), shown_bytes(&image.name))
 }

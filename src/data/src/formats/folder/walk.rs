@@ -1,27 +1,31 @@
-//! Walks a folder or an archive, collects the images of each class, and counts the unused files.
+//! Walks a folder or an archive, collects the images or texts of each class, and counts the unused files.
+//!
+//! Rule: this is the only walk. It gives each entry a [`Fate`], so none is dropped without a reason.
 
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, mem::take};
 
 use super::{
-    file_names::{LeftOut, is_ignored, is_list},
+    file_names::{LeftOut, is_list},
     layout::{self, Layout, Member, VARIANTS, variants},
+    listing::{Image, Inventory, Seen, Survey},
 };
 use crate::{
     contents::{
-        image_names::{is_image, is_legacy_image},
-        names::UNSURE_FOLDER,
+        image_names::is_legacy_image,
+        medium::Medium,
+        names::{UNSURE_FOLDER, is_ignored},
     },
     error::DataError,
     formats::tree::{Address, Entry, FileTree, Kind},
     label::MAX_CLASSES,
-    limits::{MAX_FOLDERS, MAX_IMAGES},
+    limits::{MAX_FOLDERS, MAX_IMAGES, is_exceeded},
     source::{
+        choices::LabelSource,
         hints::{Hints, Rules},
         remark::Remark,
     },
-    split::subjects::ListColumn,
     summary::{counted, listed},
-    text::{NameIndex, shown, shown_bytes},
+    text::{NameIndex, has_word, shown, shown_bytes, words},
 };
 
 /// Nesting of folders below a class.
@@ -30,50 +34,22 @@ const MAX_DEPTH: usize = 32;
 /// Lists of labels that are read. Further ones count as other files.
 const MAX_LISTS: usize = 64;
 
-/// An image file; `name` is its path below the folder of its class.
-pub(super) struct Image<S = Address> {
-    pub(super) class: usize,
-    pub(super) name: Vec<u8>,
-    pub(super) location: S,
-}
+/// Names of folders whose samples have no label.
+const UNLABELLED: &str = "unsup unsupervised unlabeled unlabelled unsorted nolabel";
 
-/// The image files of a set.
-pub(super) struct Inventory {
-    /// Sorted names; a label is an index into them.
-    pub(super) classes: Vec<String>,
-    pub(super) splits: [Vec<Image>; 2],
-    /// The path prefix of each split.
-    pub(super) prefixes: [String; 2],
-    /// If not, the names of the images follow the prefix at once.
-    pub(super) has_class_folders: bool,
-    /// If not, all images are in the first split.
-    pub(super) has_test_split: bool,
-    /// The columns of lists that may name subjects, with a cell for each image of both splits.
-    pub(super) columns: Vec<ListColumn>,
-    pub(super) remarks: Vec<Remark>,
-}
+const NOT_ENTERED: &str = "not looked into";
 
-/// What a search for class folders has met, whether or not they make a set.
-#[derive(Default)]
-pub(super) struct Seen {
-    /// The folders that would be the classes.
-    pub(super) classes: Vec<String>,
-    /// Whether they lie in a folder with the very name of a split, as those of a project do.
-    pub(super) is_in_split: bool,
-    /// Whether the search ended at a fault that other labels would only hide.
-    pub(super) has_fault: bool,
-    /// Whether two levels of folders may be the classes.
-    pub(super) is_unclear: bool,
-    /// Whether there may be a list of labels.
-    pub(super) has_list: bool,
-}
-
-/// All files, named by their whole paths.
-pub(super) struct Survey {
-    pub(super) images: Vec<Image>,
-    /// Files that may be lists of labels.
-    pub(super) lists: Vec<Image>,
-    pub(super) left: LeftOut,
+/// What becomes of an entry.
+enum Fate {
+    Hidden,
+    Sample,
+    List,
+    Entered,
+    LeftOut(&'static str),
+    /// A file of another kind than the samples.
+    Foreign,
+    /// A folder. Its files are counted in the end.
+    Skipped(&'static str),
 }
 
 struct Walk<'a> {
@@ -82,12 +58,9 @@ struct Walk<'a> {
     /// Whether the name of an image begins with the folders around its class.
     is_nested: bool,
     left: LeftOut,
-    /// Names of the folders that are not looked into.
-    others: BTreeSet<Vec<u8>>,
-    variant_folders: BTreeSet<Vec<u8>>,
     has_variants: bool,
-    /// Whether the doubtful photos of a sorting are a class, as in some earlier models.
-    learns_unsure: bool,
+    /// Whether a folder that cannot be listed stands among the files, where reading it fails in its turn.
+    keeps_unreadable: bool,
     folders: usize,
     seen: Seen,
     /// Collects the lists of labels, if they are wanted.
@@ -99,9 +72,6 @@ struct SplitFiles {
     classes: Vec<String>,
     images: Vec<Image>,
 }
-
-/// Images, and a remark on the other files.
-type Listing = (Vec<Image>, Option<String>);
 
 /// Lists a set whose classes are folders. With `test_only` it may lack `train/`; then the classes are those
 /// of `test/`.
@@ -125,19 +95,18 @@ pub(super) fn survey(tree: &FileTree, hints: &Hints) -> Result<Survey, DataError
 
 fn inventory(walk: &mut Walk<'_>, test_only: bool, hints: &Hints) -> Result<Inventory, DataError> {
     let tree = walk.tree;
+    let noun = tree.noun();
     let layout = layout::find(tree, test_only, hints, &mut walk.seen.has_fault)?;
-    walk.learns_unsure =
-        !hints.is_since_v04() || hints.classes.iter().any(|name| name == UNSURE_FOLDER);
     walk.is_nested = layout.is_nested();
     let Layout { splits: [train, test], prefixes, others, mut remarks } = layout;
     others.iter().for_each(|entry| walk.leave_out(&entry.name, entry.kind));
     let first = usize::from(train.is_none());
     let has_test = test.is_some();
     walk.seen.is_in_split = matches!(prefixes[first].as_str(), "train/" | "test/");
-    let splits = [
-        walk.split(&prefixes[0], true, train.unwrap_or_default()),
-        walk.split(&prefixes[1], false, test.unwrap_or_default()),
-    ];
+    let mut members = [train, test].map(Option::unwrap_or_default);
+    remarks.extend(walk.leave_out_unlabelled(&mut members, hints));
+    let [train, test] = members;
+    let splits = [walk.split(&prefixes[0], true, train), walk.split(&prefixes[1], false, test)];
     walk.seen.has_fault = splits.iter().any(Result::is_err);
     let [train, test] = splits;
     let splits = [train?, test?];
@@ -147,8 +116,8 @@ fn inventory(walk: &mut Walk<'_>, test_only: bool, hints: &Hints) -> Result<Inve
     // Evaluation needs no training images.
     for ((prefix, split), is_needed) in prefixes.iter().zip(&splits).zip([!test_only, has_test]) {
         if is_needed && split.images.is_empty() {
-            let unused = walk.unused().map(|unused| format!("; {unused}")).unwrap_or_default();
-            return Err(tree.layout_error(format!("no image in {prefix}<class>/{unused}")));
+            let unused = walk.left.remark().map(|unused| format!("; {unused}")).unwrap_or_default();
+            return Err(tree.layout_error(format!("no {noun} in {prefix}<class>/{unused}")));
         }
     }
     let mut classes = splits[first].classes.clone();
@@ -168,30 +137,54 @@ fn inventory(walk: &mut Walk<'_>, test_only: bool, hints: &Hints) -> Result<Inve
         )));
     }
     let tested = (has_test && prefixes[1] != "test/")
-        .then(|| format!("the test images are those in {}", prefixes[1]));
+        .then(|| format!("the test {noun}s are those in {}", prefixes[1]));
     let empty = empty_classes(&classes, &splits[first].images);
     remarks.extend([tested, empty].into_iter().flatten().map(Remark::Other));
-    let unused =
-        walk.unused().map(if walk.has_variants { Remark::NewerLayout } else { Remark::Other });
-    remarks.extend(unused.into_iter().chain(tree.remark()));
+    remarks.extend(untested_class(&splits));
     let [train, test] = splits.map(|split| label(tree, &classes, split, &prefixes[1]));
     Ok(Inventory {
         classes,
         splits: [train?, test?],
         prefixes,
-        has_class_folders: !walk.is_nested,
+        has_class_folders: [!walk.is_nested; 2],
+        left: take(&mut walk.left),
+        has_variants: walk.has_variants,
+        is_listed: false,
         has_test_split: has_test,
         columns: Vec::new(),
         remarks,
     })
 }
 
-/// All images, regardless of the layout.
-pub(super) fn all_images(tree: &FileTree, rules: Rules) -> Result<Listing, DataError> {
-    let mut walk = Walk::new(tree, rules);
+/// All samples by their whole paths, regardless of the layout.
+pub(crate) fn all_files(tree: &FileTree, rules: Rules) -> Result<(Vec<Image>, LeftOut), DataError> {
+    let mut walk = Walk { keeps_unreadable: true, ..Walk::new(tree, rules) };
     let mut images = Vec::new();
     walk.folder(&mut vec![tree.root()], &[], 0, &mut images)?;
-    Ok((images, walk.unused()))
+    if walk.left.folders().next().is_some() {
+        settle(tree, &mut walk.left, images.len());
+    }
+    Ok((images, walk.left))
+}
+
+/// Counts the files that are neither `used` nor left out so far, so that the numbers add up to what the tree has.
+pub(super) fn settle(tree: &FileTree, left: &mut LeftOut, used: usize) {
+    let tree = tree.with_medium(Medium::Nothing);
+    let mut walk = Walk::new(&tree, Rules::Current);
+    // Past the limit of folders, the unused ones are only named.
+    drop(walk.folder(&mut vec![tree.root()], &[], 0, &mut Vec::new()));
+    left.settle(walk.left.total().saturating_sub(used));
+}
+
+/// Warns of a large class that a test split with all the others lacks.
+fn untested_class([train, test]: &[SplitFiles; 2]) -> Option<Remark> {
+    let tested = NameIndex::new(&test.classes);
+    let class = train.classes.iter().position(|name| tested.position(name).is_none())?;
+    let size = train.images.iter().filter(|image| image.class == class).count();
+    let is_odd = test.classes.len() > 1
+        && test.classes.len() + 1 == train.classes.len()
+        && 2 * size * train.classes.len() >= train.images.len();
+    is_odd.then(|| Remark::Doubt(format!("{}/ is learnt as a class, but the test split lacks it (move it away if its samples have no label)", shown(&train.classes[class]))))
 }
 
 /// The classes without an image, in words.
@@ -200,7 +193,7 @@ fn empty_classes(classes: &[String], images: &[Image]) -> Option<String> {
     let empty = classes.iter().enumerate().filter(|(i, _)| !used.contains(i));
     let names: Vec<_> = empty.map(|(_, name)| shown(name).into_owned()).collect();
     (!names.is_empty())
-        .then(|| format!("classes without an image here: {}", listed(names.into_iter())))
+        .then(|| format!("classes without a sample here: {}", listed(names.into_iter())))
 }
 
 /// Maps a split's own class indices to the labels of the set.
@@ -231,47 +224,83 @@ impl<'a> Walk<'a> {
             rules,
             is_nested: false,
             left: LeftOut::default(),
-            others: BTreeSet::new(),
-            variant_folders: BTreeSet::new(),
+            keeps_unreadable: false,
             has_variants: false,
-            learns_unsure: false,
+
             folders: 0,
             seen: Seen::default(),
             lists: None,
         }
     }
 
-    /// A remark on the files and folders that are left out.
-    fn unused(&self) -> Option<String> {
-        let names = self.others.iter().map(|name| format!("{}/", shown_bytes(name)));
-        let folders = format!("not looked into: {}", listed(names));
-        let folders = (!self.others.is_empty()).then_some(folders);
-        let names = self.variant_folders.iter().map(|name| format!("{}/", shown_bytes(name)));
-        let variants = format!("{VARIANTS} are left out: {}", listed(names));
-        let variants = (!self.variant_folders.is_empty()).then_some(variants);
-        let parts =
-            [self.left.in_words(), self.left.advice().map(str::to_owned), folders, variants];
-        let parts: Vec<_> = parts.into_iter().flatten().collect();
-        (!parts.is_empty()).then(|| parts.join("; "))
+    /// Takes the folders out of the splits that are named as having no labels, unless they are a model's classes.
+    fn leave_out_unlabelled(
+        &mut self,
+        splits: &mut [Vec<Member>; 2],
+        hints: &Hints,
+    ) -> Option<Remark> {
+        let tested = BTreeSet::from_iter(splits[1].iter().map(|member| member.entry.name.clone()));
+        let may_lack_labels = hints.is_current()
+            && hints.labels != Some(LabelSource::Folders)
+            && (!tested.is_empty() || self.tree.medium().has_texts());
+        let lacks_labels = |Member { entry, .. }: &mut Member| {
+            let name = String::from_utf8_lossy(&entry.name).into_owned();
+            let is_named = name == UNSURE_FOLDER && hints.is_since_v04()
+                || may_lack_labels
+                    && has_word(UNLABELLED, &words(&name).concat())
+                    && !tested.contains(&entry.name);
+            entry.kind == Kind::Folder && is_named && !hints.classes.contains(&name)
+        };
+        let found = Vec::from_iter(
+            splits
+                .iter_mut()
+                .flat_map(|members| members.extract_if(.., lacks_labels))
+                .map(|member| member.entry.name),
+        );
+        found.iter().for_each(|name| self.leave_out(name, Kind::Folder));
+        let name = shown_bytes(found.iter().find(|name| *name != UNSURE_FOLDER.as_bytes())?);
+        Some(Remark::NewerLayout(format!(
+            "{name}/ is taken for samples without a label (--labels folders makes it a class)"
+        )))
     }
 
     fn wants_list(&self, name: &[u8]) -> bool {
         self.lists.as_ref().is_some_and(|lists| lists.len() < MAX_LISTS) && is_list(name)
     }
 
+    /// That of an entry within a class, as far as its name and kind tell.
+    fn fate(&self, name: &[u8], kind: Kind) -> Fate {
+        let medium = self.tree.medium();
+        let is_new =
+            || medium == Medium::Images && self.rules == Rules::V01 && !is_legacy_image(name);
+        match kind {
+            _ if is_ignored(name) => Fate::Hidden,
+            Kind::File if medium.takes(name) && !is_new() => Fate::Sample,
+            Kind::File if self.wants_list(name) => Fate::List,
+            Kind::File => Fate::Foreign,
+            Kind::Folder => Fate::Entered,
+            Kind::Dangling => Fate::LeftOut("behind broken links"),
+            Kind::UnfollowedLink => Fate::LeftOut("behind links (pack them with tar -h)"),
+            Kind::Other => Fate::LeftOut("neither file nor folder"),
+        }
+    }
+
     /// A file or a folder that is in no class.
     fn leave_out(&mut self, name: &[u8], kind: Kind) {
-        self.seen.has_list |= kind == Kind::File && is_list(name) && !is_ignored(name);
-        match kind {
-            _ if is_ignored(name) => {}
-            Kind::File if is_image(name) => {
-                self.left.count("outside of the classes");
+        self.count_unused(name, &self.fate(name, kind));
+    }
+
+    fn count_unused(&mut self, name: &[u8], fate: &Fate) {
+        match fate {
+            Fate::Hidden => {}
+            Fate::Sample => self.left.count("outside of the classes"),
+            Fate::List | Fate::Foreign => {
+                self.seen.has_list |= self.tree.medium() != Medium::Nothing && is_list(name);
+                self.left.count_by_ending(name, self.tree.medium());
             }
-            Kind::File => self.left.count_by_ending(name),
-            Kind::Folder => self.others.extend([name.to_vec()]),
-            Kind::Dangling => self.left.count("behind broken links"),
-            Kind::UnfollowedLink => self.left.count("behind links (pack them with tar -h)"),
-            Kind::Other => self.left.count("neither file nor folder"),
+            Fate::LeftOut(reason) => self.left.count(reason),
+            Fate::Entered => self.left.name_folder(NOT_ENTERED, name),
+            Fate::Skipped(reason) => self.left.name_folder(reason, name),
         }
     }
 
@@ -283,11 +312,8 @@ impl<'a> Walk<'a> {
     ) -> Result<SplitFiles, DataError> {
         let mut classes = Vec::new();
         let mut images = Vec::new();
-        let is_class = |Member { entry, .. }: &Member| {
-            entry.kind == Kind::Folder
-                && !is_ignored(&entry.name)
-                && (self.learns_unsure || entry.name != UNSURE_FOLDER.as_bytes())
-        };
+        let is_class =
+            |Member { entry, .. }: &Member| entry.kind == Kind::Folder && !is_ignored(&entry.name);
         let (folders, strays): (Vec<_>, Vec<_>) = members.into_iter().partition(is_class);
         strays.iter().for_each(|Member { entry, .. }| self.leave_out(&entry.name, entry.kind));
         for parts in folders.chunk_by(|a, b| a.entry.name == b.entry.name) {
@@ -345,47 +371,69 @@ impl<'a> Walk<'a> {
             return Err(self.tree.layout_error(format!("more than {MAX_FOLDERS} folders")));
         }
         let Some(folder) = ancestors.last() else { return Ok(()) };
-        let entries = self.tree.list(folder)?;
-        let is_read = if self.rules == Rules::V01 { is_legacy_image } else { is_image };
+        let entries = match self.tree.list(folder) {
+            Err(DataError::Unreadable { source, .. })
+                if ancestors.len() > 1 && !is_exceeded(&source) =>
+            {
+                let name = prefix.strip_suffix(b"/").unwrap_or(prefix);
+                match self.keeps_unreadable {
+                    true => {
+                        images.push(Image { class, name: name.to_vec(), location: folder.clone() })
+                    }
+                    false => self.left.name_folder("folders that cannot be read", name),
+                }
+                return Ok(());
+            }
+            entries => entries?,
+        };
+        let has_photos = self.tree.medium() == Medium::Images;
         // Sets for segmentation have masks/ beside images/.
-        let has_masks = self.rules > Rules::V01
+        let has_masks = has_photos
+            && self.rules > Rules::V01
             && entries.iter().any(|entry| entry.name.eq_ignore_ascii_case(b"images"));
-        let variants = (self.rules > Rules::V03).then(|| variants::among(&entries));
+        let variants = (has_photos && self.rules > Rules::V03).then(|| variants::among(&entries));
         for Entry { name, location, kind } in entries {
             let is_variant = variants.as_ref().is_some_and(|names| names.contains(&name));
             self.has_variants |= is_variant;
-            match kind {
-                _ if is_ignored(&name) => {}
-                Kind::Folder if has_masks && name.eq_ignore_ascii_case(b"masks") => {
-                    self.leave_out(&name, kind)
+            let fate = match self.fate(&name, kind) {
+                Fate::Sample if is_variant => Fate::LeftOut(VARIANTS),
+                Fate::Entered if has_masks && name.eq_ignore_ascii_case(b"masks") => {
+                    Fate::Skipped(NOT_ENTERED)
                 }
-                Kind::Folder if is_variant => drop(self.variant_folders.insert(name)),
-                Kind::File if is_variant => self.left.count(VARIANTS),
-                Kind::File if is_read(&name) => {
-                    if images.len() == MAX_IMAGES {
-                        let reason = format!("more than {MAX_IMAGES} images in a split");
-                        return Err(self.tree.layout_error(reason));
-                    }
-                    images.push(Image { class, name: [prefix, &name].concat(), location });
+                Fate::Entered if is_variant => {
+                    Fate::Skipped("masks or variants of the photos are left out")
                 }
-                Kind::File if self.wants_list(&name) => {
-                    let list = Image { class, name: [prefix, &name].concat(), location };
-                    self.lists.get_or_insert_default().push(list);
+                Fate::Entered if ancestors.iter().any(|inner| location.contains(inner)) => {
+                    Fate::LeftOut("behind links to a folder above")
                 }
-                Kind::Folder if ancestors.iter().any(|inner| location.contains(inner)) => {
-                    self.left.count("behind links to a folder above");
+                Fate::Entered if ancestors.len() == MAX_DEPTH => {
+                    Fate::LeftOut("in folders too deep")
                 }
-                Kind::Folder if ancestors.len() == MAX_DEPTH => {
-                    self.left.count("in folders too deep")
+                fate @ (Fate::Hidden
+                | Fate::Sample
+                | Fate::List
+                | Fate::Entered
+                | Fate::LeftOut(_)
+                | Fate::Foreign
+                | Fate::Skipped(_)) => fate,
+            };
+            let file = |location| Image { class, name: [prefix, &name].concat(), location };
+            match fate {
+                Fate::Sample if images.len() == MAX_IMAGES => {
+                    return Err(self.tree.layout_error(format!(
+                        "more than {MAX_IMAGES} {}s in a split",
+                        self.tree.noun()
+                    )));
                 }
-                Kind::Folder => {
+                Fate::Sample => images.push(file(location)),
+                Fate::List => self.lists.get_or_insert_default().push(file(location)),
+                Fate::Entered => {
                     ancestors.push(location);
-                    let prefix = [prefix, &name, b"/"].concat();
-                    self.folder(ancestors, &prefix, class, images)?;
+                    self.folder(ancestors, &[prefix, &name, b"/"].concat(), class, images)?;
                     ancestors.pop();
                 }
-                Kind::File | Kind::Dangling | Kind::UnfollowedLink | Kind::Other => {
-                    self.leave_out(&name, kind)
+                Fate::Hidden | Fate::LeftOut(_) | Fate::Foreign | Fate::Skipped(_) => {
+                    self.count_unused(&name, &fate)
                 }
             }
         }

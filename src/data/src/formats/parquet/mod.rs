@@ -12,17 +12,16 @@ mod spelling;
 mod tests;
 mod thrift;
 
-use std::fs::File;
-use std::io;
-use std::path::Path;
-use std::sync::Arc;
+use std::{fs::File, io, path::Path, sync::Arc};
 
-use self::columns::Columns;
-use self::footer::{ENCRYPTED_MAGIC, Group, MAGIC};
-use self::schema::Leaf;
-use self::source::{Pass, Source, at_most, ensure};
-use self::spelling::Kind;
-use crate::limits;
+use self::{
+    columns::Columns,
+    footer::{ENCRYPTED_MAGIC, Group, MAGIC},
+    schema::Leaf,
+    source::{Pass, Source, at_most, ensure},
+    spelling::Kind,
+};
+use crate::{error::DataError, file_type, limits};
 
 /// Values that are decoded at a time, over all columns, and of one column.
 const BATCH_CELLS: usize = 1 << 16;
@@ -41,6 +40,19 @@ pub(crate) fn is_parquet(start: &[u8]) -> bool {
     let is_binary = |byte: &u8| byte.is_ascii_control() && !byte.is_ascii_whitespace();
     let rest = start.strip_prefix(MAGIC).or_else(|| start.strip_prefix(ENCRYPTED_MAGIC));
     rest.is_some_and(|rest| rest.iter().take(TELLING_BYTES).any(is_binary))
+}
+
+pub(crate) fn is_parquet_file(path: &Path) -> bool {
+    file_type::first_bytes(path).is_some_and(|start| is_parquet(&start))
+}
+
+/// The errors of this module already say what to do.
+pub(crate) fn refusal(file: &Path) -> impl Fn(io::Error) -> DataError {
+    |error| DataError::Table {
+        file: file.to_owned(),
+        place: String::new(),
+        reason: error.to_string(),
+    }
 }
 
 #[derive(Debug)]
@@ -92,11 +104,6 @@ impl ParquetFile {
                     Kind::Signed | Kind::Unsigned | Kind::Float | Kind::Decimal(_)
                 )
         })
-    }
-
-    /// Whether the cells are items joined with `|`.
-    pub(crate) fn is_list(&self, column: usize) -> bool {
-        self.leaf(column).is_some_and(Leaf::is_list)
     }
 
     /// The columns that have no form as text.

@@ -10,5 +10,5 @@ pub(crate) struct Archive {
     pub(crate) index: Index,
     pub(crate) unpack: Box<Unpack>,
     pub(crate) max_bytes: u64,
-    pub(crate) remark: Option<Remark>,
+    pub(crate) remarks: Vec<Remark>,
 }

@@ -9,6 +9,7 @@ use std::{
 
 use super::entry::{Address, Entry, Kind};
 use crate::{
+    contents::image_names::is_photo,
     error::{DataError, unreadable},
     formats::input::read_file,
     limits::{MAX_FILE, MAX_IMAGES, memory},
@@ -19,10 +20,16 @@ use crate::{
 const ENTRY_BYTES: u64 = 500;
 const CHECKED_ENTRIES: usize = 4096;
 
+/// A preview ends after so many photos, or so many entries of inner folders: of each, and of all.
+pub(crate) const PREVIEW_PHOTOS: usize = 64;
+const PREVIEW_FOLDER_ENTRIES: usize = 2000;
+const PREVIEW_ENTRIES: usize = 20_000;
+
 #[derive(Debug)]
 pub(crate) struct Directory {
     pub(super) root: PathBuf,
     listed: RefCell<ListingCache>,
+    is_preview: bool,
 }
 
 /// Detecting the layout lists each folder several times.
@@ -31,12 +38,13 @@ struct ListingCache {
     folders: BTreeMap<PathBuf, Vec<Entry>>,
     /// Folders and their entries; none is added beyond [`MAX_IMAGES`].
     count: usize,
+    photos: usize,
 }
 
 impl Directory {
-    pub(crate) fn open(path: &Path) -> Result<Self, DataError> {
+    pub(crate) fn open(path: &Path, is_preview: bool) -> Result<Self, DataError> {
         let root = fs::canonicalize(path).map_err(unreadable(path))?;
-        Ok(Self { root, listed: RefCell::default() })
+        Ok(Self { root, is_preview, listed: RefCell::default() })
     }
 
     pub(super) fn list(&self, folder: &PathBuf) -> Result<Vec<Entry>, DataError> {
@@ -46,9 +54,18 @@ impl Directory {
         }
         let mut entries = Vec::new();
         for found in fs::read_dir(folder).map_err(unreadable(folder))? {
+            let has_many =
+                entries.len() >= PREVIEW_FOLDER_ENTRIES || listed.count >= PREVIEW_ENTRIES;
+            if self.is_preview
+                && (listed.photos >= PREVIEW_PHOTOS || has_many && *folder != self.root)
+            {
+                break;
+            }
             let found = found.map_err(unreadable(folder))?;
             let name = found.file_name().as_encoded_bytes().to_vec();
             let (location, kind) = kind(&found).map_err(unreadable(&found.path()))?;
+            listed.photos +=
+                usize::from(self.is_preview && is_photo(&name) && !name.starts_with(b"."));
             entries.push(Entry { name, location: Address::Path(location), kind });
             let count = listed.count + entries.len();
             if count.is_multiple_of(CHECKED_ENTRIES) {
@@ -80,6 +97,12 @@ pub(crate) fn read_image(
             if source.kind() == io::ErrorKind::NotFound && root.is_dir() =>
         {
             Err(ImageFlaw::VANISHED)
+        }
+        // Other errors may pass, and a set must not depend on that.
+        Err(DataError::Unreadable { source, .. })
+            if source.kind() == io::ErrorKind::PermissionDenied =>
+        {
+            Err(ImageFlaw::UNREADABLE)
         }
         read => read?.ok_or(ImageFlaw::Heavy),
     })

@@ -7,22 +7,28 @@ mod entry;
 pub(crate) mod tar_file;
 pub(crate) mod zip_file;
 
-use std::path::{Path, PathBuf};
+use std::{
+    path::{Path, PathBuf},
+    rc::Rc,
+};
 
 use crate::{
+    contents::medium::Medium,
     error::{DataError, expect_type},
     file_type,
+    picture::ImageFlaw,
     source::{hints::Hints, remark::Remark},
 };
 use archive::Archive;
 use archive_index::Index;
-use directory::{Directory, read_image};
+use directory::{Directory, PREVIEW_PHOTOS, read_image};
 pub(crate) use entry::{Address, Entry, Kind, OnFile};
 
 pub(crate) struct FileTree {
     /// As it was named.
     path: PathBuf,
-    storage: Storage,
+    storage: Rc<Storage>,
+    medium: Medium,
 }
 
 enum Storage {
@@ -31,16 +37,53 @@ enum Storage {
 }
 
 impl FileTree {
-    pub(crate) fn open(path: &Path, hints: &Hints) -> Result<Self, DataError> {
+    pub(crate) fn open(path: &Path, medium: Medium, hints: &Hints) -> Result<Self, DataError> {
+        Self::new(path, medium, hints, false)
+    }
+
+    /// Enough of its files to tell what it holds, however large it is.
+    pub(crate) fn preview(path: &Path) -> Result<Self, DataError> {
+        Self::new(path, Medium::AllFiles, &Hints::default(), true)
+    }
+
+    fn new(
+        path: &Path,
+        medium: Medium,
+        hints: &Hints,
+        is_preview: bool,
+    ) -> Result<Self, DataError> {
         let storage = if path.is_dir() {
-            Storage::Directory(Directory::open(path)?)
-        } else if file_type::of_file(path).is == file_type::ZIP {
+            Storage::Directory(Directory::open(path, is_preview)?)
+        } else if file_type::is_zip(path) {
             Storage::Archive(zip_file::open(path, hints)?)
         } else {
-            expect_type(path, &[file_type::GZIP, file_type::TAR])?;
-            Storage::Archive(tar_file::open(path)?)
+            if !file_type::is_tar(path) {
+                expect_type(path, &[file_type::GZIP])?;
+            }
+            Storage::Archive(tar_file::open(
+                path,
+                if is_preview { PREVIEW_PHOTOS } else { usize::MAX },
+            )?)
         };
-        Ok(Self { path: path.to_owned(), storage })
+        Ok(Self { path: path.to_owned(), storage: storage.into(), medium })
+    }
+
+    pub(crate) fn from_archive(path: &Path, archive: Archive, medium: Medium) -> Self {
+        Self { path: path.to_owned(), storage: Storage::Archive(archive).into(), medium }
+    }
+
+    /// The same files, of which others are the samples.
+    pub(crate) fn with_medium(&self, medium: Medium) -> Self {
+        Self { path: self.path.clone(), storage: Rc::clone(&self.storage), medium }
+    }
+
+    pub(crate) fn medium(&self) -> Medium {
+        self.medium
+    }
+
+    /// What a message calls a sample.
+    pub(crate) fn noun(&self) -> &'static str {
+        self.medium.noun()
     }
 
     pub(crate) fn path(&self) -> &Path {
@@ -48,14 +91,14 @@ impl FileTree {
     }
 
     fn archive(&self) -> Option<&Archive> {
-        match &self.storage {
+        match &*self.storage {
             Storage::Archive(archive) => Some(archive),
             Storage::Directory(_) => None,
         }
     }
 
     pub(crate) fn root(&self) -> Address {
-        match &self.storage {
+        match &*self.storage {
             Storage::Directory(directory) => Address::Path(directory.root.clone()),
             Storage::Archive(_) => Address::Entry(Index::ROOT),
         }
@@ -63,14 +106,14 @@ impl FileTree {
 
     /// The entries of a folder, sorted by name.
     pub(crate) fn list(&self, folder: &Address) -> Result<Vec<Entry>, DataError> {
-        match (&self.storage, folder) {
+        match (&*self.storage, folder) {
             (Storage::Directory(directory), Address::Path(path)) => directory.list(path),
             (Storage::Archive(archive), Address::Entry(folder)) => Ok(archive.index.list(*folder)),
             _ => Ok(Vec::new()),
         }
     }
 
-    /// Passes the files to `each`, in any order.
+    /// Passes the files to `each`, in any order. One that cannot be read does not stop the rest.
     pub(crate) fn read(&self, files: &[&Address], each: &mut OnFile<'_>) -> Result<(), DataError> {
         if let Some(archive) = self.archive() {
             let positions = Vec::from_iter(files.iter().filter_map(|file| file.position()));
@@ -78,7 +121,13 @@ impl FileTree {
         }
         for (at, file) in files.iter().enumerate() {
             if let Address::Path(path) = file
-                && !each(at, read_image(path, &self.path)?.as_deref().map_err(Clone::clone))
+                && !each(
+                    at,
+                    read_image(path, &self.path)
+                        .unwrap_or(Err(ImageFlaw::UNREADABLE))
+                        .as_deref()
+                        .map_err(Clone::clone),
+                )
             {
                 break;
             }
@@ -91,8 +140,8 @@ impl FileTree {
         self.archive().map_or(u64::MAX, |archive| archive.max_bytes)
     }
 
-    pub(crate) fn remark(&self) -> Option<Remark> {
-        self.archive()?.remark.clone()
+    pub(crate) fn remarks(&self) -> Vec<Remark> {
+        self.archive().map(|archive| archive.remarks.clone()).unwrap_or_default()
     }
 
     /// An error whose `reason` also says what to do.

@@ -13,6 +13,7 @@ use super::{
     entry::OnFile,
 };
 use crate::{
+    contents::{image_names::is_photo, names::is_ignored},
     error::{DataError, unreadable},
     formats::gunzip::{MaybeGzip, TRAILING_BYTES},
     limits::{self, MAX_FILE},
@@ -66,18 +67,25 @@ fn check_unpacked(unpacked: u64, length: u64) -> io::Result<()> {
     }
 }
 
-pub(crate) fn open(path: &Path) -> Result<Archive, DataError> {
+/// It lists no further than so many images.
+pub(super) fn open(path: &Path, mut max_images: usize) -> Result<Archive, DataError> {
     let length = path.metadata().map_err(unreadable(path))?.len();
     let mut index = Index::new();
     let has_trailing_bytes = scan(path, length, |position, entry| {
-        add_entry(&mut index, position, entry).map(|()| true)
+        let name = entry.path_bytes();
+        let is_hidden =
+            || name.split(|byte| *byte == b'/').any(|part| part != b"." && is_ignored(part));
+        max_images -= usize::from(is_photo(&name) && !is_hidden());
+        add_entry(&mut index, position, entry).map(|()| max_images > 0)
     })?;
     let path = path.to_owned();
     Ok(Archive {
         index,
         unpack: Box::new(move |files, each| read(&path, files, each)),
         max_bytes: limits::max_unpacked(length).min(MAX_UNPACKED),
-        remark: has_trailing_bytes.then(|| Remark::Other(TRAILING_BYTES.to_owned())),
+        remarks: Vec::from_iter(
+            has_trailing_bytes.then(|| Remark::Other(TRAILING_BYTES.to_owned())),
+        ),
     })
 }
 
@@ -154,6 +162,22 @@ fn add_entry(
 
 fn refuse<T>(reason: impl Into<String>) -> io::Result<T> {
     Err(io::Error::other(reason.into()))
+}
+
+/// What `read` makes of one entry, of any size.
+pub(crate) fn stream<T>(
+    path: &Path,
+    wanted: usize,
+    mut read: impl FnMut(&mut dyn Read) -> io::Result<T>,
+) -> io::Result<T> {
+    let mut result = Err(io::ErrorKind::UnexpectedEof.into());
+    let scanned = scan(path, path.metadata()?.len(), |position, entry| {
+        if position == wanted {
+            result = read(entry);
+        }
+        Ok(position < wanted)
+    });
+    scanned.map_err(io::Error::other).and(result)
 }
 
 pub(crate) fn read(path: &Path, files: &[usize], each: &mut OnFile<'_>) -> Result<(), DataError> {

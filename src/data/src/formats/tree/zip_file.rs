@@ -62,11 +62,7 @@ pub(crate) fn open(path: &Path, hints: &Hints) -> Result<Archive, DataError> {
         index,
         unpack: Box::new(move |files, each| read(&path, &archive, is_current, files, each)),
         max_bytes: limits::max_unpacked(length),
-        remark: remarks
-            .into_iter()
-            .flatten()
-            .reduce(|one, other| format!("{one}; {other}"))
-            .map(Remark::NewerLayout),
+        remarks: remarks.into_iter().flatten().map(Remark::NewerLayout).collect(),
     })
 }
 

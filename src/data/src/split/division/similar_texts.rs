@@ -9,6 +9,7 @@ use crate::{
     source::remark::Remark,
     split::{order::Sample, union_find::UnionFind},
     store::texts::Texts,
+    summary::counted,
     text::folded,
 };
 
@@ -86,15 +87,20 @@ fn similar_rows(sketches: &[Option<Sketch>], min_equal: usize) -> UnionFind {
     groups
 }
 
-/// Gives the rows with similar texts one group, together with the groups that they had.
-pub(crate) fn join_similar(identities: &mut [Identity], sketches: &[Option<Sketch>]) {
+/// Gives the rows with similar texts one group, together with the groups that they had. The remark counts them.
+pub(crate) fn join_similar(
+    identities: &mut [Identity],
+    sketches: &[Option<Sketch>],
+) -> Option<Remark> {
     let mut roots = Vec::new();
+    let mut copies = 0;
     for min_equal in MIN_EQUAL {
         let mut groups = similar_rows(sketches, min_equal);
         // Rows whose texts are equal anyway say nothing about the threshold.
         let distinct = BTreeSet::from_iter(sketches.iter().zip(groups.roots()));
         let mut sizes = vec![0; sketches.len()];
         distinct.iter().for_each(|(_, root)| sizes[*root] += 1);
+        copies = sketches.len() - sizes.iter().filter(|size| **size > 0).count();
         groups.join_equal(
             identities.iter().take(sketches.len()).map(|identity| Some(identity.group)),
         );
@@ -112,6 +118,7 @@ pub(crate) fn join_similar(identities: &mut [Identity], sketches: &[Option<Sketc
     for (identity, root) in identities.iter_mut().zip(roots) {
         identity.group = leaders[root].position;
     }
+    (copies > 0).then(|| Remark::Other(format!("{} with the same or nearly the same text as another, and held out only together with it (--group-by none parts them)", counted(copies, "row"))))
 }
 
 /// For a split that the user has made, or a set with too few different texts to hold any out.

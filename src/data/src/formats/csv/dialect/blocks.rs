@@ -7,17 +7,18 @@ use std::{
 };
 
 use super::{
+    cursor::{NO_SEPARATOR, Quotes, Syntax},
     encoding::{PartDecoder, guess_remark},
     header::{Layout, Part},
     parsed::{Expected, Parsed, refused_at, too_many_columns},
-    records::{NO_SEPARATOR, Records, Syntax},
+    records::Records,
     separator,
-    tally::Tally,
 };
 use crate::error::{DataError, unreadable};
 
-/// The text after a block, into which its last row may reach.
-const MAX_ROW_BYTES: usize = 2 << 20;
+/// The text after a block, into which its last row may reach: at first, and at most.
+const USUAL_ROW_BYTES: usize = 2 << 20;
+const MAX_ROW_BYTES: usize = 64 << 20;
 
 /// The rows that show the header and the kinds of the columns.
 const START_ROWS: usize = 1000;
@@ -53,25 +54,25 @@ impl Text<'_> {
 
 pub(crate) struct Blocks<'a> {
     file: &'a Path,
-    expected: &'a Expected<'a>,
+    expected: &'a Expected,
     block_bytes: usize,
     text: Text<'a>,
     syntax: Syntax,
     start: Records,
     header: Vec<String>,
     line: usize,
-    skipped: Tally,
-    stray_quote: Option<usize>,
+
+    quotes: Quotes,
 }
 
 impl<'a> Blocks<'a> {
     pub(crate) fn new(
         file: &'a Path,
         input: &'a mut dyn BufRead,
-        expected: &'a Expected<'a>,
+        expected: &'a Expected,
         block_bytes: usize,
     ) -> Result<Self, DataError> {
-        let known = [&expected.names[..], &expected.texts].concat();
+        let known = expected.words();
         let mut text = Text {
             input,
             known,
@@ -79,14 +80,13 @@ impl<'a> Blocks<'a> {
             unread: String::new(),
             has_ended: false,
         };
-        text.fill(block_bytes + MAX_ROW_BYTES).map_err(unreadable(file))?;
-        let (syntax, rest) = separator::detect(&text.unread, &expected.names);
-        let start = Records::of(rest, syntax, START_ROWS);
+        text.fill(block_bytes + USUAL_ROW_BYTES).map_err(unreadable(file))?;
+        let (syntax, rest) = separator::detect(&text.unread, expected);
+        let read =
+            if syntax.is_standard && !text.has_ended { Records::from_prefix } else { Records::of };
+        let start = read(rest, syntax, START_ROWS);
         text.unread.drain(..text.unread.len() - rest.len());
-        let header = super::header(
-            &start,
-            &Layout::of(&start, syntax.width, &expected.names, &expected.texts),
-        );
+        let header = super::header(&start, &Layout::of(&start, syntax.width, expected));
         Ok(Self {
             file,
             expected,
@@ -96,8 +96,8 @@ impl<'a> Blocks<'a> {
             start,
             header,
             line: 1,
-            skipped: Tally::default(),
-            stray_quote: None,
+
+            quotes: Quotes::default(),
         })
     }
 
@@ -110,8 +110,13 @@ impl<'a> Blocks<'a> {
         self.header.len()
     }
 
+    /// Its remarks are on all blocks so far.
     pub(crate) fn next_block(&mut self) -> Result<Option<Parsed>, DataError> {
-        self.text.fill(self.block_bytes + MAX_ROW_BYTES).map_err(unreadable(self.file))?;
+        self.next_within(USUAL_ROW_BYTES)
+    }
+
+    fn next_within(&mut self, row_bytes: usize) -> Result<Option<Parsed>, DataError> {
+        self.text.fill(self.block_bytes + row_bytes).map_err(unreadable(self.file))?;
         let Text { unread, has_ended, .. } = &mut self.text;
         // DOS ends a file with Ctrl-Z.
         unread.truncate(unread.trim_end_matches('\u{1a}').len());
@@ -122,7 +127,14 @@ impl<'a> Blocks<'a> {
         // A footer has to lie in one block.
         let is_last = *has_ended && unread.len() < 2 * self.block_bytes;
         let length = if is_last { unread.len() } else { self.block_bytes };
-        let (records, taken) = Records::of_start(unread, length, self.syntax, &mut self.line);
+        let mut line = self.line;
+        let (records, taken) = Records::of_start(unread, length, self.syntax, &mut line);
+        let is_cut = !*has_ended
+            && (taken == unread.len() || records.quotes().is_open && self.expected.is_current());
+        if is_cut && row_bytes < MAX_ROW_BYTES {
+            return self.next_within(2 * row_bytes);
+        }
+        self.line = line;
         if records.is_truncated() {
             return Err(too_many_columns(self.file));
         }
@@ -133,27 +145,17 @@ impl<'a> Blocks<'a> {
             return Err(refused_at(self.file, self.line - 1, reason));
         }
         let part = Part { records: &records, start: &self.start, is_first, is_last };
-        let layout =
-            Layout::of_part(part, self.syntax.width, &self.expected.names, &self.expected.texts);
-        self.skipped.add(Tally::of(layout.skipped.iter().map(|row| records.line(*row))));
-        self.stray_quote = self.stray_quote.or(records.stray_quote());
-        Ok(Some(self.table_of(records, layout.samples)))
-    }
-
-    /// These rows under the file's header, with remarks on the blocks so far.
-    pub(crate) fn table_of(&self, records: Records, samples: Vec<usize>) -> Parsed {
+        let layout = Layout::of_part(part, self.syntax.width, self.expected);
+        self.quotes = self.quotes.and(records.quotes());
         let encoding = self.text.decoder.guess().map(guess_remark);
-        Parsed {
+        Ok(Some(Parsed {
             records,
-            samples,
+            samples: layout.samples,
             header: self.header.clone(),
             separator: Some(self.syntax.separator).filter(|separator| *separator != NO_SEPARATOR),
             label: None,
             numeric: BTreeSet::new(),
-            remarks: encoding
-                .into_iter()
-                .chain(super::layout_remarks(self.stray_quote, self.skipped))
-                .collect(),
-        }
+            remarks: encoding.into_iter().chain(self.quotes.remarks()).collect(),
+        }))
     }
 }

@@ -1,13 +1,22 @@
 //! Tells the header and the samples from titles, units, comments and totals.
 //!
 //! A cell counts as a name if it is text above numbers, or unique in a column whose values repeat.
+//!
+//! Rule: below the header, a row with all its cells is a sample, unless they contradict the kinds of their columns.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::records::Records;
-use crate::formats::csv::{
-    number::Numeral,
-    vocabulary::{is_missing, is_total, is_unit, loose_name, most_frequent},
+use super::{
+    account::{Reason, Selection},
+    parsed::Expected,
+    records::Records,
+};
+use crate::{
+    formats::csv::{
+        number::Numeral,
+        vocabulary::{is_missing, is_total, is_unit, loose_name, most_frequent},
+    },
+    label::headers::label_rank,
 };
 
 /// Rows in which the header is looked for.
@@ -23,8 +32,7 @@ const SAMPLE_CELLS: usize = 200_000;
 #[derive(Debug)]
 pub(super) struct Layout {
     pub(super) header: Option<usize>,
-    pub(super) samples: Vec<usize>,
-    pub(super) skipped: Vec<usize>,
+    pub(super) samples: Selection,
     /// The usual number of cells of a sample.
     pub(super) width: usize,
 }
@@ -62,6 +70,10 @@ struct HeaderScore {
     has_no_units: bool,
     is_no_remark: bool,
     different_names: usize,
+    /// A row of a rare class also looks like names, so these decide among equals.
+    has_no_numbers: bool,
+    names_a_label: bool,
+    is_first_without_numbers: bool,
 }
 
 struct Table<'a> {
@@ -71,26 +83,26 @@ struct Table<'a> {
     filled: usize,
     /// A model's categories, which may not repeat in a short table.
     known: BTreeSet<&'a str>,
+    /// Versions up to 0.6.0 also skipped rows that fit their columns.
+    is_strict: bool,
 }
 
 impl Layout {
-    /// `names` are columns that the table should have, and `texts` are cells.
-    pub(super) fn of(records: &Records, width: usize, names: &[&str], texts: &[&str]) -> Self {
+    pub(super) fn of(records: &Records, width: usize, expected: &Expected) -> Self {
         Self::of_part(
             Part { records, start: records, is_first: true, is_last: true },
             width,
-            names,
-            texts,
+            expected,
         )
     }
 
     pub(super) fn of_part(
         Part { records, start, is_first, is_last }: Part<'_>,
         width: usize,
-        names: &[&str],
-        texts: &[&str],
+        expected: &Expected,
     ) -> Self {
-        let table = Table::of(start, width, texts);
+        let names = &Vec::from_iter(expected.names.iter().map(String::as_str));
+        let table = Table::of(start, width, expected);
         let first_rows = 0..start.count().min(MAX_PREAMBLE);
         let first_sample = first_rows.clone().find(|row| table.is_sample(*row));
         let preamble = 0..first_sample.unwrap_or(first_rows.end.min(1));
@@ -106,27 +118,40 @@ impl Layout {
             (last_rows..records.count()).rev().take_while(|row| is_last && table.is_footer(*row));
         let end = footer.last().unwrap_or(records.count());
         // Any line may be a text, if that is all that a model reads.
-        let are_texts =
-            names.len() == 1 && texts.is_empty() && matches!(table.kinds[..], [Kind::Other]);
-        let is_skipped = |row: usize| {
-            let is_above = match header {
-                Some(header) => {
-                    is_first && row < header
-                        || records.cells(row).eq(start.cells(header)) && !table.is_numbered(row)
-                        || row < preamble.end && table.has_units(row)
-                }
-                None => row < preamble.end && table.is_sparse(row),
-            };
-            is_above || !are_texts && (row >= end || table.is_comment(row))
+        let are_texts = names.len() == 1
+            && expected.texts.is_empty()
+            && matches!(table.kinds[..], [Kind::Other]);
+        let text_names =
+            BTreeSet::from_iter(expected.text_names.iter().map(|name| loose_name(name)));
+        let text_columns = Vec::from_iter((0..width).filter(|column| {
+            header
+                .is_some_and(|header| text_names.contains(&loose_name(start.cell(header, *column))))
+        }));
+        let is_asked = |row| {
+            expected.is_question
+                && text_columns.iter().any(|column| !records.cell(row, *column).is_empty())
         };
-        let rows = (0..records.count()).filter(|row| !is_first || Some(*row) != header);
-        let (skipped, samples) = rows.partition(|row| is_skipped(*row));
-        Self { header, samples, skipped, width }
+        let reason = |row: usize| match header {
+            Some(header) if is_first && row < header => Some(Reason::Title),
+            Some(header) if is_first && row == header => Some(Reason::Header),
+            Some(header)
+                if width > 1
+                    && records.cells(row).eq(start.cells(header))
+                    && !table.is_numbered(row) =>
+            {
+                Some(Reason::Remark)
+            }
+            Some(_) if is_asked(row) => None,
+            Some(_) if row < preamble.end && table.has_units(row) => Some(Reason::Remark),
+            None if row < preamble.end && table.is_sparse(row) => Some(Reason::Title),
+            _ => (!are_texts && (row >= end || table.is_comment(row))).then_some(Reason::Remark),
+        };
+        Self { header, samples: Selection::from_records(records, reason), width }
     }
 }
 
 impl<'a> Table<'a> {
-    fn of(records: &'a Records, width: usize, texts: &[&'a str]) -> Self {
+    fn of(records: &'a Records, width: usize, expected: &'a Expected) -> Self {
         let stride = (records.count() * width / SAMPLE_CELLS) | 1;
         let rows = (0..records.count()).filter(|row| *row < MAX_PREAMBLE || row % stride == 0);
         // A header is repeated where files were joined, and must not look like a row of categories.
@@ -142,7 +167,8 @@ impl<'a> Table<'a> {
             records,
             kinds: (0..width).map(kind).collect(),
             filled,
-            known: texts.iter().copied().collect(),
+            known: expected.texts.iter().map(String::as_str).collect(),
+            is_strict: expected.is_current(),
         }
     }
 
@@ -198,11 +224,26 @@ impl<'a> Table<'a> {
             has_no_units: !self.has_units(row),
             is_no_remark: !is_remark,
             different_names: names.iter().filter(|name| !name.is_empty()).count(),
+            has_no_numbers: self.is_strict && self.votes(row).numbers == 0,
+            names_a_label: self.is_strict && names.iter().any(|name| label_rank(name) == Some(0)),
+            is_first_without_numbers: self.is_strict
+                && row == 0
+                && !self.kinds.iter().any(|kind| matches!(kind, Kind::Numbers(_))),
         }
     }
 
+    /// The cells of a row, without those in columns where any text may stand.
+    fn telling_cells(&self, row: usize) -> impl Iterator<Item = &str> {
+        let is_telling =
+            |column| !self.is_strict || !matches!(self.kinds.get(column), Some(Kind::Other));
+        self.records
+            .cells(row)
+            .enumerate()
+            .filter_map(move |(column, cell)| is_telling(column).then_some(cell))
+    }
+
     fn has_units(&self, row: usize) -> bool {
-        self.records.cells(row).filter(|cell| is_unit(cell)).count() * 2 >= self.records.filled(row)
+        self.telling_cells(row).filter(|cell| is_unit(cell)).count() * 2 >= self.records.filled(row)
     }
 
     /// The first of `rows` that has most of these names.
@@ -229,6 +270,18 @@ impl<'a> Table<'a> {
         let Some(text) = ["#", "//", "%"].iter().find_map(|mark| first.strip_prefix(mark)) else {
             return false;
         };
+        let fits = match self.kinds.first() {
+            Some(Kind::Categories(texts)) => {
+                texts.get(first) > Some(&1)
+                    || self.known.contains(first)
+                    || self.votes(row).categories > 0 && !texts.contains_key(text.trim())
+            }
+            Some(Kind::Other) => true,
+            Some(Kind::Numbers(_)) | None => false,
+        };
+        if self.is_strict && fits && self.records.width(row) == self.kinds.len() {
+            return false;
+        }
         // `#17` and `#ff0000` are values in a column of similar ones, and `#DIV/0!` is a value anywhere.
         let is_odd = text.starts_with(' ') || self.records.width(row) != self.kinds.len();
         self.is_sparse(row)
@@ -245,12 +298,28 @@ impl<'a> Table<'a> {
     }
 
     fn is_footer(&self, row: usize) -> bool {
-        let Votes { categories, numbers, .. } = self.votes(row);
+        let Votes { names, categories, numbers } = self.votes(row);
         let is_note = self.filled > 1
             && self.records.filled(row) == 1
             && numbers == 0
             && (self.records.width(row) == 1 || self.records.cell(row, 0).contains([' ', ':']));
-        categories == 0 && (is_note || self.records.cells(row).any(is_total))
+        if !self.is_strict || self.records.width(row) != self.kinds.len() {
+            return categories == 0 && (is_note || self.records.cells(row).any(is_total));
+        }
+        let begins_as_total =
+            self.records.cells(row).find(|cell| !cell.is_empty()).is_some_and(is_total);
+        categories == 0
+            && (is_note && names > 0
+                || self.telling_cells(row).any(is_total)
+                || begins_as_total && self.has_new_number(row))
+    }
+
+    /// Whether a row has a number that no row above has in that column, as a sum usually is.
+    fn has_new_number(&self, row: usize) -> bool {
+        self.records.cells(row).enumerate().any(|(column, cell)| {
+            Numeral::is_number(cell)
+                && (0..row).all(|above| self.records.cell(above, column) != cell)
+        })
     }
 }
 

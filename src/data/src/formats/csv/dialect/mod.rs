@@ -1,12 +1,13 @@
 //! The dialect of a CSV file: encoding, separator, quotes and header, each detected once for the whole file.
 
+pub(super) mod account;
 pub(super) mod blocks;
+mod cursor;
 pub(super) mod encoding;
 mod header;
 pub(super) mod parsed;
 mod records;
 mod separator;
-pub(super) mod tally;
 
 use std::{borrow::Cow, collections::BTreeSet, path::Path};
 
@@ -16,15 +17,13 @@ use crate::{
     limits::memory,
     source::reading::Watch,
 };
+use cursor::{NO_SEPARATOR, Syntax};
 use header::Layout;
 use parsed::{
     Expected, MAX_ROWS, Parsed, REPORTED_ROWS, SPLIT, WHOLE, check_counts, too_many_columns,
 };
-pub(super) use records::MAX_CELLS;
-pub(super) use records::Records;
-use records::Syntax;
-use records::{NO_SEPARATOR, least_rows};
-use tally::Tally;
+use records::least_rows;
+pub(super) use records::{MAX_CELLS, Records};
 
 /// The memory of a row without its cells.
 const RECORD_BYTES: usize = 64;
@@ -35,7 +34,7 @@ const SAVE_AS_CSV: &str = "save the table as CSV (UTF-8) and write csv:FILE";
 pub(super) fn decode<'a>(
     file: &Path,
     bytes: &'a [u8],
-    expected: &Expected<'_>,
+    expected: &Expected,
 ) -> Result<(Cow<'a, str>, Option<String>), DataError> {
     if let Some(form) = file_type::binary_table(bytes) {
         return Err(DataError::Form { path: file.to_owned(), form });
@@ -43,7 +42,7 @@ pub(super) fn decode<'a>(
     if std::str::from_utf8(bytes).is_err() {
         memory::require(3 * bytes.len() as u64).map_err(unreadable(file))?;
     }
-    let (text, guessed) = encoding::decode(bytes, &[&expected.names[..], &expected.texts].concat());
+    let (text, guessed) = encoding::decode(bytes, &expected.words());
     check_text(file, bytes, &text)?;
     Ok((text, guessed.map(encoding::guess_remark)))
 }
@@ -52,11 +51,11 @@ pub(super) fn decode<'a>(
 pub(super) fn split(
     file: &Path,
     text: &str,
-    expected: &Expected<'_>,
+    expected: &Expected,
     watch: &mut Watch<'_>,
 ) -> Result<(Records, Syntax), DataError> {
     // DOS ends a file with Ctrl-Z.
-    let (syntax, text) = separator::detect(text.trim_end_matches('\u{1a}'), &expected.names);
+    let (syntax, text) = separator::detect(text.trim_end_matches('\u{1a}'), expected);
     let rows = least_rows(text, syntax, MAX_ROWS);
     check_counts(file, rows, rows * syntax.width)?;
     let lines = memchr::memchr_iter(b'\n', text.as_bytes()).count().clamp(rows, MAX_ROWS);
@@ -70,7 +69,11 @@ pub(super) fn split(
             watch((text.len() - left) / text.len().div_ceil(SPLIT), WHOLE);
         }
     });
-    check_counts(file, records.count(), records.cell_count().max(records.count() * syntax.width))?;
+    check_counts(
+        file,
+        records.count().max(records.empty().len()),
+        records.cell_count().max(records.count() * syntax.width),
+    )?;
     if records.is_truncated() {
         return Err(too_many_columns(file));
     }
@@ -82,13 +85,10 @@ pub(super) fn arrange(
     records: Records,
     width: usize,
     separator: u8,
-    expected: &Expected<'_>,
+    expected: &Expected,
 ) -> Parsed {
-    let layout = Layout::of(&records, width, &expected.names, &expected.texts);
-    let remarks = layout_remarks(
-        records.stray_quote(),
-        Tally::of(layout.skipped.iter().map(|row| records.line(*row))),
-    );
+    let layout = Layout::of(&records, width, expected);
+    let remarks = Vec::from_iter(records.quotes().remarks());
     Parsed {
         header: header(&records, &layout),
         records,
@@ -98,12 +98,6 @@ pub(super) fn arrange(
         numeric: BTreeSet::new(),
         remarks,
     }
-}
-
-fn layout_remarks(stray_quote: Option<usize>, skipped: Tally) -> Vec<String> {
-    let quote = stray_quote.map(|line| format!("ignored an unclosed quote in line {line}"));
-    let skipped = skipped.in_words("row", "of titles, units, comments or totals");
-    quote.into_iter().chain(skipped.map(|rows| format!("skipped {rows}"))).collect()
 }
 
 /// Refuses binary files, web pages and placeholders.

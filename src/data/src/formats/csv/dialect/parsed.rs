@@ -2,12 +2,17 @@
 
 use std::{collections::BTreeSet, path::Path};
 
-use super::records::{MAX_CELLS, Records};
+use super::{
+    account::Selection,
+    records::{MAX_CELLS, Records},
+};
 use crate::{
+    column::Column,
     error::DataError,
     formats::csv::vocabulary::loose_name,
+    label::columns::OneHot,
     limits::{MAX_PIXELS, MAX_SET_SAMPLES},
-    source::hints::Rules,
+    source::hints::{Hints, Rules, TextColumns},
     text::thousands,
 };
 
@@ -26,20 +31,22 @@ pub(crate) const FITTED: usize = 75;
 pub(crate) const REPORTED_ROWS: usize = 1 << 14;
 
 /// What the user or a model expects of a table.
-#[derive(Debug, Default)]
-pub(crate) struct Expected<'a> {
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Expected {
     /// Names of columns.
-    pub(crate) names: Vec<&'a str>,
+    pub(crate) names: Vec<String>,
+    /// Those among them that hold free text.
+    pub(crate) text_names: Vec<String>,
     /// Categories and classes.
-    pub(crate) texts: Vec<&'a str>,
+    pub(crate) texts: Vec<String>,
     /// The label column in a model's training.
-    pub(crate) label: Option<&'a str>,
+    pub(crate) label: Option<String>,
     /// Whether a model knows its columns only by their numbers.
     pub(crate) are_numbered: bool,
     /// Whether its rows are to be answered.
     pub(crate) is_question: bool,
     /// The columns that are no inputs.
-    pub(crate) ignored: &'a [String],
+    pub(crate) ignored: Vec<String>,
     /// Whether it lists files and their labels.
     pub(crate) is_list: bool,
     /// Whether columns of free text are looked for.
@@ -47,7 +54,37 @@ pub(crate) struct Expected<'a> {
     pub(crate) rules: Rules,
 }
 
-impl Expected<'_> {
+impl Expected {
+    /// `inputs` are those of a model, if the table is read for one.
+    pub(crate) fn new(label: Option<&str>, inputs: &[Column], hints: &Hints) -> Self {
+        let named = if let TextColumns::Named(names) = &hints.text { &names[..] } else { &[] };
+        let names = Column::by_source(inputs).map(Column::source).chain(label).map(str::to_owned);
+        let categories =
+            Column::before_texts(inputs).iter().filter_map(|input| input.text.as_ref());
+        Self {
+            names: names.chain(named.to_vec()).collect(),
+            text_names: [&Column::text_names(inputs), named].concat(),
+            texts: categories.chain(&hints.classes).cloned().collect(),
+            label: hints.label.clone(),
+            are_numbered: !inputs.is_empty()
+                && inputs.iter().all(|input| input.name.parse::<usize>().is_ok()),
+            is_question: false,
+            ignored: hints.ignored.clone(),
+            is_list: false,
+            finds_text: matches!(hints.text, TextColumns::Detected | TextColumns::Required),
+            rules: hints.rules,
+        }
+    }
+
+    pub(crate) fn is_current(&self) -> bool {
+        self.rules == Rules::Current
+    }
+
+    /// Words that decide between encodings.
+    pub(crate) fn words(&self) -> Vec<&str> {
+        self.names.iter().chain(&self.texts).map(String::as_str).collect()
+    }
+
     pub(crate) fn needs(&self, column: &str) -> bool {
         let column = loose_name(column);
         self.names.iter().chain(&self.label).any(|name| loose_name(name) == column)
@@ -58,7 +95,7 @@ impl Expected<'_> {
 pub(crate) struct Parsed {
     pub(crate) records: Records,
     /// The records that are samples.
-    pub(crate) samples: Vec<usize>,
+    pub(crate) samples: Selection,
     /// A cell for each column; all are empty where there is no header.
     pub(crate) header: Vec<String>,
     /// `None` for a single column.
@@ -74,13 +111,40 @@ impl Parsed {
     /// A table whose records are all samples.
     pub(crate) fn of_rows(header: Vec<String>, records: Records, separator: u8) -> Self {
         Self {
-            samples: (0..records.count()).collect(),
+            samples: Selection::from_records(&records, |_| None),
             records,
             separator: (header.len() > 1).then_some(separator),
             header,
             label: None,
             numeric: BTreeSet::new(),
             remarks: Vec::new(),
+        }
+    }
+
+    /// The same table with a last column `label` in place of those for each class.
+    pub(crate) fn with_one_hot(self, one_hot: &OneHot) -> Self {
+        let kept =
+            Vec::from_iter((0..self.header.len()).filter(|column| !one_hot.contains(*column)));
+        let mut records = Records::default();
+        for row in 0..self.records.count() {
+            let cell = |column| self.records.cell(row, column);
+            let label = Vec::from_iter(one_hot.labels(cell)).join("|");
+            let surplus = self.records.cells(row).skip(self.header.len());
+            records.push_changed(
+                self.records.line(row),
+                kept.iter().map(|column| cell(*column)).chain([label.as_str()]).chain(surplus),
+            );
+        }
+        Self {
+            records,
+            header: kept
+                .iter()
+                .map(|column| self.header[*column].clone())
+                .chain([OneHot::NAME.to_owned()])
+                .collect(),
+            label: Some(kept.len()),
+            numeric: (0..kept.len()).filter(|at| self.numeric.contains(&kept[*at])).collect(),
+            ..self
         }
     }
 }

@@ -1,29 +1,17 @@
 //! Splits text into rows and cells.
 //!
-//! CSV libraries let a stray quote swallow all rows up to the next quote. Here a cell spans lines only if it
-//! is closed properly and those lines do not look like rows.
+//! Rule: a record is read as RFC 4180 says, unless that leaves its quotes or its number of cells wrong. Only then is it
+//! repaired, so that a stray quote does not swallow the rows up to the next one.
 
-use std::{borrow::Cow, io, ops::Range};
+use std::{io, ops::Range};
 
-use memchr::{memchr, memchr_iter, memchr2_iter, memchr3};
+use memchr::{memchr_iter, memchr2_iter};
 
-use crate::limits::{MAX_PIXELS, memory};
+use super::cursor::{Cursor, Mode, Quotes, Syntax, trimmed};
+use crate::limits::{MAX_PIXELS, MAX_SET_SAMPLES, memory};
 
 /// The offsets of this many cells take 1 GiB.
 pub(crate) const MAX_CELLS: usize = 1 << 28;
-
-/// The separator of a table with one column.
-pub(super) const NO_SEPARATOR: u8 = b'\n';
-
-/// How cells are written.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Syntax {
-    /// An ASCII character; a space stands for any number of them.
-    pub(crate) separator: u8,
-    pub(super) quote: u8,
-    /// The usual number of cells in a row; 0 while it is unknown.
-    pub(crate) width: usize,
-}
 
 /// The rows of a file that are not blank, each with any number of cells.
 #[derive(Debug, Default)]
@@ -32,8 +20,16 @@ pub(crate) struct Records {
     text: String,
     ends: Vec<u32>,
     rows: Vec<Row>,
-    stray_quote: Option<usize>,
+    empty: Vec<EmptyRecord>,
+    quotes: Quotes,
     is_truncated: bool,
+}
+
+/// A record whose cells are all empty.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct EmptyRecord {
+    pub(crate) next_row: usize,
+    pub(crate) line: usize,
 }
 
 #[derive(Debug)]
@@ -67,6 +63,22 @@ impl Records {
         Self::default().split(text, syntax, most, |_, _| {})
     }
 
+    /// As [`Records::of`] for the start of a longer text, without the row that is cut.
+    pub(super) fn from_prefix(text: &str, syntax: Syntax, most: usize) -> Self {
+        let mut all = Self::default();
+        let mut cursor = Cursor::new(text, syntax, 1);
+        while all.count() <= most && !all.is_truncated {
+            let whole = all.count();
+            all.read_row(&mut cursor);
+            if cursor.rest.is_empty() || cursor.quotes.is_open {
+                all.rows.truncate(whole.max(1));
+                break;
+            }
+            all.quotes = cursor.quotes;
+        }
+        all
+    }
+
     /// As [`Records::of`], in reserved memory. `watch` gets the line and the bytes that are left.
     pub(super) fn split(
         self,
@@ -76,14 +88,14 @@ impl Records {
         mut watch: impl FnMut(usize, usize),
     ) -> Self {
         let mut all = self;
-        let mut cursor = Cursor { rest: text, syntax, line: 1, stray_quote: None };
+        let mut cursor = Cursor::new(text, syntax, 1);
         while !cursor.rest.is_empty() && !all.is_truncated {
             let line = cursor.line;
             all.read_row(&mut cursor);
             watch(line, cursor.rest.len());
-            all.is_truncated |= all.rows.len() > most;
+            all.is_truncated |= all.rows.len() > most || all.empty.len() > MAX_SET_SAMPLES;
         }
-        Self { stray_quote: cursor.stray_quote, ..all }
+        Self { quotes: cursor.quotes, ..all }
     }
 
     /// The rows that begin in the first `length` bytes of `text`, and the bytes that they take. `line` moves on.
@@ -94,44 +106,82 @@ impl Records {
         line: &mut usize,
     ) -> (Self, usize) {
         let mut all = Self::default();
-        let mut cursor = Cursor { rest: text, syntax, line: *line, stray_quote: None };
+        let mut cursor = Cursor::new(text, syntax, *line);
         while text.len() - cursor.rest.len() < length.min(text.len()) && !all.is_truncated {
             all.read_row(&mut cursor);
         }
         *line = cursor.line;
-        (Self { stray_quote: cursor.stray_quote, ..all }, text.len() - cursor.rest.len())
+        (Self { quotes: cursor.quotes, ..all }, text.len() - cursor.rest.len())
     }
 
     fn read_row(&mut self, cursor: &mut Cursor<'_>) {
-        let line = cursor.line;
+        let start = *cursor;
         let first = self.ends.len();
         let length = self.text.len();
+        if !start.syntax.is_standard || !self.read_cells(cursor, Mode::Strict) {
+            self.ends.truncate(first);
+            self.text.truncate(length);
+            cursor.rewind(start);
+            self.read_cells(cursor, Mode::Repair);
+        }
+        if self.text.len() == length && start.is_at_blank_line() {
+            self.ends.truncate(first);
+        } else {
+            self.end_row(start.line, first, length);
+        }
+    }
+
+    /// Returns false as soon as a strict reading fails.
+    fn read_cells(&mut self, cursor: &mut Cursor<'_>, mode: Mode) -> bool {
+        let first = self.ends.len();
+        let before = cursor.quotes;
+        let width = cursor.syntax.width;
         loop {
-            cursor.cell(&mut self.text, self.ends.len() - first);
+            cursor.cell(&mut self.text, self.ends.len() - first, mode);
             self.ends.push(u32::try_from(self.text.len()).unwrap_or(u32::MAX));
-            self.is_truncated = self.ends.len() - first > MAX_PIXELS || self.ends.len() > MAX_CELLS;
-            if !cursor.has_next_cell() || self.is_truncated {
-                break;
+            let cells = self.ends.len() - first;
+            self.is_truncated = cells > MAX_PIXELS || self.ends.len() > MAX_CELLS;
+            let has_ended = !cursor.has_next_cell() || self.is_truncated;
+            let is_uneven = width > 0 && (cells > width || has_ended && cells < width);
+            let spans_lines = cursor.quotes.multiline_cells > before.multiline_cells;
+            if mode == Mode::Strict
+                && (cursor.quotes.faults > before.faults || is_uneven && spans_lines)
+            {
+                return false;
+            }
+            if has_ended {
+                return true;
             }
         }
-        self.end_row(line, first, length);
     }
 
     /// Appends a row of another format. The caller bounds the text and the cells.
     pub(crate) fn push_row<'a>(&mut self, line: usize, cells: impl Iterator<Item = &'a str>) {
-        let first = self.ends.len();
         let length = self.text.len();
+        let first = self.push_cells(cells).start;
+        self.end_row(line, first, length);
+    }
+
+    /// The same for a changed row of other records. It stays a row even if it has become empty.
+    pub(crate) fn push_changed<'a>(&mut self, line: usize, cells: impl Iterator<Item = &'a str>) {
+        let cells = self.push_cells(cells);
+        self.rows.push(Row { line, cells });
+    }
+
+    fn push_cells<'a>(&mut self, cells: impl Iterator<Item = &'a str>) -> Range<usize> {
+        let first = self.ends.len();
         for cell in cells {
             self.text.push_str(trimmed(cell));
             self.ends.push(u32::try_from(self.text.len()).unwrap_or(u32::MAX));
         }
-        self.end_row(line, first, length);
+        first..self.ends.len()
     }
 
-    /// Keeps the row that began at this cell and this length of the text, unless it is blank.
+    /// Keeps the row that began at this cell and this length of the text.
     fn end_row(&mut self, line: usize, first: usize, length: usize) {
         if self.text.len() == length {
             self.ends.truncate(first);
+            self.empty.push(EmptyRecord { next_row: self.rows.len(), line });
         } else {
             self.rows.push(Row { line, cells: first..self.ends.len() });
         }
@@ -154,8 +204,12 @@ impl Records {
         self.is_truncated
     }
 
-    pub(super) fn stray_quote(&self) -> Option<usize> {
-        self.stray_quote
+    pub(super) fn quotes(&self) -> Quotes {
+        self.quotes
+    }
+
+    pub(crate) fn empty(&self) -> &[EmptyRecord] {
+        &self.empty
     }
 
     /// The line in which a row begins, from 1.
@@ -184,120 +238,4 @@ impl Records {
     pub(crate) fn filled(&self, row: usize) -> usize {
         self.cells(row).filter(|cell| !cell.is_empty()).count()
     }
-}
-
-struct Cursor<'a> {
-    rest: &'a str,
-    syntax: Syntax,
-    line: usize,
-    stray_quote: Option<usize>,
-}
-
-impl Cursor<'_> {
-    /// Appends the next cell, which is in this column.
-    fn cell(&mut self, text: &mut String, column: usize) {
-        let quote = char::from(self.syntax.quote);
-        if !self.rest.as_bytes().first().is_some_and(u8::is_ascii_graphic) {
-            self.rest = self.rest.trim_start_matches([' ', '\u{feff}']);
-        }
-        let mut quoted = Cow::Borrowed("");
-        if self.rest.as_bytes().first() == Some(&self.syntax.quote) {
-            let inner = &self.rest[1..];
-            self.rest = inner;
-            if let Some(end) = self.closing_quote(column) {
-                let cell = &inner[..end];
-                quoted = Cow::Borrowed(cell);
-                if memchr3(self.syntax.quote, b'\n', b'\r', cell.as_bytes()).is_some() {
-                    self.line += cell.matches(['\n', '\r']).count() - cell.matches("\r\n").count();
-                    quoted =
-                        cell.replace(&String::from_iter([quote; 2]), &quote.to_string()).into();
-                }
-                self.rest = &inner[end + 1..];
-            } else {
-                self.stray_quote.get_or_insert(self.line);
-            }
-        }
-        // Cells are too short for a search with vectors to pay.
-        let separator = self.syntax.separator;
-        let end =
-            self.rest.bytes().position(|byte| byte == separator || byte == b'\n' || byte == b'\r');
-        let (bare, rest) = self.rest.split_at(end.unwrap_or(self.rest.len()));
-        self.rest = rest;
-        match quoted.is_empty() {
-            true => text.push_str(trimmed(bare)),
-            false if bare.is_empty() => text.push_str(trimmed(&quoted)),
-            false => text.push_str(trimmed(&(quoted + bare))),
-        }
-    }
-
-    /// The offset of the quote that closes the cell, if there is a plausible one.
-    fn closing_quote(&self, column: usize) -> Option<usize> {
-        let Syntax { separator, quote, width } = self.syntax;
-        let bytes = self.rest.as_bytes();
-        let ends_cell = |at: usize| {
-            let next = bytes[at + 1..].iter().find(|byte| **byte != b' ' || separator == b' ');
-            next.is_none_or(|next| [separator, b'\n', b'\r'].contains(next))
-        };
-        let mut at = 0;
-        loop {
-            at += memchr(quote, &bytes[at..])?;
-            if bytes[..at].ends_with(b"\\") && !ends_cell(at) {
-                at += 1;
-            } else if bytes.get(at + 1) == Some(&quote) {
-                at += 2;
-            } else {
-                break;
-            }
-        }
-        let Some((first, others)) = self.rest[..at].split_once(['\n', '\r']) else {
-            return Some(at);
-        };
-        let cells = |line: &str| 1 + line.matches(char::from(separator)).count();
-        let mut lines = others.split(['\n', '\r']).filter(|line| !line.is_empty());
-        let last = lines.next_back().map_or(0, cells);
-        let count = lines.clone().count();
-        let rows = lines.filter(|line| cells(line) == width).count();
-        let has_rows = if count == 0 { last == column + 1 && width > 2 } else { rows * 2 > count };
-        let swallows_rows = width == 0 && count > 20 || column + cells(first) == width && has_rows;
-        (ends_cell(at) && (!swallows_rows || is_prose(&bytes[..at], separator))).then_some(at)
-    }
-
-    /// Consumes a separator (true) or the end of the line (false).
-    fn has_next_cell(&mut self) -> bool {
-        if self.rest.as_bytes().first().is_some_and(u8::is_ascii_graphic) {
-            self.rest = &self.rest[1..];
-            return true;
-        }
-        let rest = self.rest.trim_start_matches(' ');
-        let next_line = rest.strip_prefix("\r\n").or_else(|| rest.strip_prefix(['\n', '\r']));
-        if next_line.is_some() || rest.is_empty() {
-            self.rest = next_line.unwrap_or_default();
-            self.line += 1;
-            return false;
-        }
-        self.rest = &self.rest[1..];
-        true
-    }
-}
-
-/// Whether lines have spaces between words, and use the separator as punctuation, as those of a letter do.
-fn is_prose(lines: &[u8], separator: u8) -> bool {
-    let after_separators = lines.windows(2).filter(|pair| pair[0] == separator);
-    let spaced = after_separators.clone().filter(|pair| pair[1].is_ascii_whitespace()).count();
-    let has_words =
-        lines.windows(2).any(|pair| pair[1] == b' ' && ![separator, b' '].contains(&pair[0]));
-    has_words && spaced * 2 >= after_separators.count()
-}
-
-#[inline]
-fn trimmed(cell: &str) -> &str {
-    let ends = cell.as_bytes().first().zip(cell.as_bytes().last());
-    match ends.is_none_or(|(first, last)| first.is_ascii_graphic() && last.is_ascii_graphic()) {
-        true => cell,
-        false => cell.trim_matches(is_padding),
-    }
-}
-
-fn is_padding(letter: char) -> bool {
-    letter.is_whitespace() || matches!(letter, '\0' | '\u{200b}')
 }

@@ -1,32 +1,51 @@
 //! Which tables of a folder or an archive are trained and tested on, by their names.
 
-use std::{ops::ControlFlow, path::Path};
-
-use super::documents;
-use crate::{
-    contents::{
-        names::{self, Confidence, TableName},
-        walk::{Member, walk},
-    },
-    error::DataError,
-    formats::csv::{
-        dialect::parsed::refused,
-        readers::table_file::{TableFile, damaged},
-    },
-    split::{TEST_NAMES, TRAIN_NAMES},
-    summary::listed_names,
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    path::Path,
 };
 
-/// Tables that are kept to choose from, besides those named `train` or `test`; and in all.
-const MAX_OTHERS: usize = 100;
-const MAX_TABLES: usize = 1000;
+use crate::{
+    contents::{
+        medium::Medium,
+        names::{self, Confidence, Shard, TableName, missing_shards},
+    },
+    error::DataError,
+    file_type,
+    formats::{
+        csv::{
+            dialect::parsed::refused,
+            readers::table_file::{Table, TableFile, damaged},
+        },
+        folder::{file_names::LeftOut, listing::Image, walk::all_files},
+        tree::FileTree,
+    },
+    source::{
+        hints::Hints,
+        remark::{Remark, others},
+    },
+    split::{TEST_NAMES, TRAIN_NAMES},
+    summary::{counted, listed_names},
+    text::{path_from_bytes, shown_path},
+};
+
+/// The files at a path.
+pub(super) struct Contents<'a> {
+    pub(super) path: &'a Path,
+    /// `None` for a single table.
+    pub(super) tree: Option<FileTree>,
+    pub(super) files: Vec<Image>,
+    /// What is not a file, such as a broken link.
+    left: LeftOut,
+    tables: Vec<Candidate>,
+}
 
 pub(crate) struct Choice {
-    pub(crate) first: TableFile,
+    pub(crate) first: Table,
     /// Whether the first table is only tested on.
     pub(crate) is_test: bool,
     /// The tables to test on, in order of preference.
-    pub(crate) tests: Vec<TableFile>,
+    pub(crate) tests: Vec<Table>,
     /// Whether those are of another format than the first, and so may be something else.
     pub(crate) are_doubtful: bool,
     /// Names the first table, unless that is clear.
@@ -34,7 +53,11 @@ pub(crate) struct Choice {
 }
 
 struct Candidate {
-    member: Member,
+    table: Table,
+    /// That of its first file, in the folder or the archive.
+    path: String,
+    /// Both are as if `train/0001.csv` were `train.csv`.
+    folder: String,
     name: TableName,
 }
 
@@ -49,12 +72,8 @@ struct Rank {
 }
 
 impl Candidate {
-    fn folder(&self) -> &str {
-        self.member.name.rsplit_once('/').map_or("", |(folder, _)| folder)
-    }
-
     fn depth(&self) -> usize {
-        self.member.name.matches('/').count()
+        self.path.matches('/').count()
     }
 
     /// Ranks it as a split with one of these names: `train` comes before `adult_train`.
@@ -73,80 +92,168 @@ impl Candidate {
         })
     }
 
+    fn is_sure(&self) -> bool {
+        self.name.confidence != Confidence::Possible
+            || self.name.stem == "train" && self.depth() == 0
+    }
+
     fn is_like(&self, other: &Self) -> bool {
         let is_plain = |table: &Self| table.name.confidence == Confidence::Plain;
         if is_plain(other) { is_plain(self) } else { self.name.ending == other.name.ending }
     }
 }
 
-/// The tables at `path`. With `test_only`, one to test on is enough.
-pub(crate) fn choose(path: &Path, test_only: bool) -> Result<Choice, DataError> {
-    let mut tables = candidates(path)?;
-    if tables.len() > 1
-        && tables.iter().all(|table| table.name.confidence == Confidence::Possible)
-        && let Some((first, test)) = documents::by_class(path)?
-    {
-        let remark = Some("each .txt file is a row, and its folder is its label".to_owned());
-        return Ok(Choice {
-            first,
-            is_test: false,
-            tests: Vec::from_iter(test),
-            are_doubtful: false,
-            remark,
-        });
-    }
-    if tables.is_empty() || tables.len() == 1 && !path.is_dir() {
-        let first =
-            TableFile::at(&if path.is_dir() { path.join("train.csv") } else { path.into() });
-        let first = tables.first().map_or(first, |table| TableFile::within(path, &table.member));
-        return Ok(Choice {
-            first,
-            is_test: false,
-            tests: Vec::new(),
-            are_doubtful: false,
-            remark: None,
-        });
-    }
-    tables.sort_by(|a, b| a.member.name.cmp(&b.member.name));
-    let train = best(&tables, |table| table.rank(&TRAIN_NAMES));
-    let test = best(&tables, |table| table.rank(&TEST_NAMES));
-    let (first, is_test) = match (&train[..], &test[..]) {
-        // As `train.csv` beside `train.tsv`.
-        ([first, rest @ ..], _) if rest.iter().all(|other| is_twin(other, first)) => {
-            (*first, false)
+impl<'a> Contents<'a> {
+    pub(super) fn list(path: &'a Path, hints: &Hints) -> Result<Self, DataError> {
+        let single = Self {
+            path,
+            tree: None,
+            files: Vec::new(),
+            left: LeftOut::default(),
+            tables: Vec::new(),
+        };
+        let tree = match file_type::has_files(path)
+            .then(|| FileTree::open(path, Medium::AllFiles, hints))
+        {
+            None => return Ok(single),
+            // It may be a workbook, whose reader knows better what is wrong.
+            Some(Err(_)) if file_type::is_zip(path) => return Ok(single),
+            Some(Err(DataError::Archive { source, .. })) => return Err(damaged(path, &source)),
+            Some(tree) => tree?,
+        };
+        let (files, left) = all_files(&tree, hints.rules)?;
+        if !path.is_dir() && files.iter().any(|file| names::workbook(&file.path()).is_some()) {
+            return Ok(single);
         }
-        ([], [first, ..]) if test_only => (*first, true),
-        ([], _) => (only(path, &tables)?, false),
-        _ => return Err(several(path, &train)),
-    };
-    let tests = if is_test { Vec::new() } else { tests_of(first, &tables) };
-    let is_named = first.rank(&TRAIN_NAMES).is_some_and(|rank| !rank.has_other_words);
-    Ok(Choice {
-        first: TableFile::within(path, &first.member),
-        is_test,
-        are_doubtful: tests.iter().any(|test| !test.is_like(first)),
-        tests: tests.iter().map(|test| TableFile::within(path, &test.member)).collect(),
-        remark: (!is_named && !is_test).then(|| format!("read {}", listed(&[first]))),
-    })
+        Ok(Self { path, tables: candidates(path, &files, hints), tree: Some(tree), files, left })
+    }
+
+    /// Keeps only these tables to choose from.
+    pub(super) fn retain(&mut self, is_kept: impl Fn(&TableFile) -> bool) {
+        self.tables.retain(|table| is_kept(table.table.first()));
+    }
+
+    /// The path of a file that surely is a table.
+    pub(super) fn sure_table(&self) -> Option<&str> {
+        self.tables.iter().find(|table| table.is_sure()).map(|table| table.path.as_str())
+    }
+
+    /// Whether such a table is named as a split.
+    pub(super) fn has_split_table(&self) -> bool {
+        self.tables.iter().any(|table| table.is_sure() && is_split(&table.name.stem))
+    }
+
+    /// Remarks on the shards of the `used` tables, and on all other files.
+    pub(super) fn account(&self, used: &[&Path]) -> Vec<Remark> {
+        let tables = self
+            .tables
+            .iter()
+            .map(|candidate| &candidate.table)
+            .filter(|table| used.contains(&table.path()));
+        let read = BTreeSet::from_iter(
+            tables.clone().flat_map(Table::shards).map(TableFile::path).chain(used.iter().copied()),
+        );
+        let joined = tables.filter(|table| table.shards().len() > 1).map(|table| {
+            format!(
+                "{} is the first of {} shards, whose lines are counted as one table's",
+                shown_path(table.path()),
+                table.shards().len()
+            )
+        });
+        let unused = self.files.iter().filter(|file| {
+            !read.contains(self.path)
+                && !read.contains(&*self.path.join(path_from_bytes(&file.name)))
+        });
+        let unused = Vec::from_iter(unused.map(|file| file.path().into_owned()));
+        let unused = (!unused.is_empty()).then(|| {
+            format!("{} not used: {}", counted(unused.len(), "other file"), listed_names(&unused))
+        });
+        others(joined.chain(unused).chain(self.left.remark()))
+            .chain(missing_shards(read.into_iter()).map(Remark::Doubt))
+            .collect()
+    }
+
+    /// With `test_only`, a table to test on is enough.
+    pub(super) fn choose(&self, test_only: bool) -> Result<Choice, DataError> {
+        let Self { path, tables, .. } = self;
+        if tables.is_empty() && path.is_dir() {
+            return Err(refused(path, "it has no table; add train.csv, or name the file"));
+        }
+        if tables.len() <= 1 && !path.is_dir() {
+            let first = tables
+                .first()
+                .map_or_else(|| Table::new(TableFile::at(path)), |only| only.table.clone());
+            return Ok(Choice {
+                first,
+                is_test: false,
+                tests: Vec::new(),
+                are_doubtful: false,
+                remark: None,
+            });
+        }
+        let train = best(tables, |table| table.rank(&TRAIN_NAMES));
+        let test = best(tables, |table| table.rank(&TEST_NAMES));
+        let (first, is_test) = match (&train[..], &test[..]) {
+            // As `train.csv` beside `train.tsv`.
+            ([first, rest @ ..], _) if rest.iter().all(|other| is_twin(other, first)) => {
+                (*first, false)
+            }
+            ([], [first, ..]) if test_only => (*first, true),
+            ([], _) => (only(path, tables)?, false),
+            _ => return Err(several(path, &train)),
+        };
+        let tests = if is_test { Vec::new() } else { tests_of(first, tables) };
+        let is_named = first.rank(&TRAIN_NAMES).is_some_and(|rank| !rank.has_other_words);
+        Ok(Choice {
+            first: first.table.clone(),
+            is_test,
+            are_doubtful: tests.iter().any(|test| !test.is_like(first)),
+            tests: tests.iter().map(|test| test.table.clone()).collect(),
+            remark: (!is_named && !is_test).then(|| format!("read {}", listed(&[first]))),
+        })
+    }
 }
 
-/// The files that may be tables; none in a workbook, whose zip is one table.
-fn candidates(path: &Path) -> Result<Vec<Candidate>, DataError> {
-    let mut tables = Vec::new();
-    let walked = walk(path, &mut |member| {
-        if member.index.is_some() && names::workbook(&member.name).is_some() {
-            tables.clear();
-            return ControlFlow::Break(());
-        }
-        if let Some(name) = TableName::of(&member.name) {
-            let is_split = TRAIN_NAMES.iter().chain(&TEST_NAMES).any(|split| *split == name.stem);
-            if tables.len() < if is_split { MAX_TABLES } else { MAX_OTHERS } {
-                tables.push(Candidate { member, name });
+fn is_split(name: &str) -> bool {
+    TRAIN_NAMES.iter().chain(&TEST_NAMES).any(|split| name.eq_ignore_ascii_case(split))
+}
+
+/// The files that may be tables, sorted by path. Shards are one table.
+fn candidates(root: &Path, files: &[Image], hints: &Hints) -> Vec<Candidate> {
+    let mut tables = Vec::<Candidate>::new();
+    let mut sharded = BTreeMap::new();
+    let mut files =
+        Vec::from_iter(files.iter().filter_map(|file| Some((file, TableName::of(&file.path())?))));
+    files.sort_by_key(|(file, _)| &file.name);
+    for (file, mut name) in files {
+        let path = file.path().into_owned();
+        let folder = path.rsplit_once('/').map_or("", |(folder, _)| folder).to_owned();
+        let file = TableFile::within(root, &file.name, &file.location);
+        if let Some(shard) = Shard::from_stem(&name.stem).filter(|shard| {
+            hints.is_current() && (name.confidence != Confidence::Possible || shard.count.is_some())
+        }) {
+            let key = (folder.clone(), shard.table.to_owned(), shard.count, name.ending.clone());
+            let first = *sharded.entry(key).or_insert(tables.len());
+            if let Some(first) = tables.get_mut(first) {
+                first.table.push(file);
+                continue;
             }
+            name.stem = shard.table.to_owned();
         }
-        ControlFlow::Continue(())
-    });
-    walked.map(|()| tables).map_err(|error| damaged(path, &error))
+        tables.push(Candidate { table: Table::new(file), path, folder, name });
+    }
+    let outermost = tables.iter().filter(|table| table.is_sure()).map(Candidate::depth).min();
+    let has_train = tables.iter().any(|table| table.rank(&TRAIN_NAMES).is_some());
+    for table in tables.iter_mut().filter(|table| hints.is_current() && table.is_sure()) {
+        let (outer, last) = table.folder.rsplit_once('/').unwrap_or(("", &table.folder));
+        if is_split(last) && Some(table.depth()) == outermost {
+            if !has_train && table.rank(&TEST_NAMES).is_none() {
+                table.name.stem = last.to_lowercase();
+            }
+            table.folder = outer.to_owned();
+        }
+    }
+    tables
 }
 
 /// The tables with the least rank.
@@ -156,7 +263,7 @@ fn best<T: Ord>(tables: &[Candidate], rank: impl Fn(&Candidate) -> Option<T>) ->
 }
 
 fn is_twin(one: &Candidate, other: &Candidate) -> bool {
-    one.folder() == other.folder() && one.name.stem == other.name.stem
+    one.folder == other.folder && one.name.stem == other.name.stem && one.name != other.name
 }
 
 /// The one table where none is named `train`.
@@ -192,7 +299,7 @@ fn tests_of<'a>(train: &Candidate, tables: &'a [Candidate]) -> Vec<&'a Candidate
             || table.name.confidence != Confidence::Possible
             || table.name.stem == "test"
     };
-    let beside = tables.iter().filter(|table| table.folder() == train.folder()).filter(is_table);
+    let beside = tables.iter().filter(|table| table.folder == train.folder).filter(is_table);
     let mut tests: Vec<_> = beside.filter(|table| fits(table).is_some()).collect();
     if tests.iter().any(|test| test.is_like(train)) {
         tests.retain(|test| test.is_like(train));
@@ -202,7 +309,7 @@ fn tests_of<'a>(train: &Candidate, tables: &'a [Candidate]) -> Vec<&'a Candidate
 }
 
 fn listed(tables: &[&Candidate]) -> String {
-    listed_names(&tables.iter().map(|table| table.member.name.clone()).collect::<Vec<_>>())
+    listed_names(&tables.iter().map(|table| table.path.clone()).collect::<Vec<_>>())
 }
 
 fn several(path: &Path, tables: &[&Candidate]) -> DataError {

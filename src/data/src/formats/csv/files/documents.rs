@@ -1,161 +1,206 @@
-//! Text files as a table: a row for each, with its name, its content, and its folder as the label.
+//! Text files as a table: a row for each, with its path, its content and its label.
+//!
+//! Rule: their classes and splits are found as those of photos are.
 
-use std::{collections::BTreeSet, io::Read as _, ops::ControlFlow, path::Path};
+use std::{collections::BTreeMap, path::Path};
 
-use serde_json::json;
-
+use super::choice::Contents;
 use crate::{
-    contents::{
-        names::{Confidence, TableName},
-        walk::{read_each, walk_all},
-    },
+    contents::medium::Medium,
     error::{DataError, unreadable},
-    formats::csv::{
-        dialect::{
-            encoding,
-            parsed::{MAX_TEXT, refused},
+    file_type,
+    formats::{
+        csv::{
+            dialect::{
+                Records, encoding,
+                parsed::{MAX_TEXT, Parsed, refused, too_much_text},
+            },
+            label_column::Unused,
+            rows::{LabelledRows, RowFilter},
+            sheet::Sheet,
+            spreadsheet::Spreadsheet,
         },
-        readers::table_file::{TableFile, damaged},
+        folder::{
+            inventory,
+            listing::{Image, Inventory},
+        },
+        tree::FileTree,
     },
-    limits::{MAX_SAMPLES, memory},
-    split::{TEST_NAMES, TRAIN_NAMES},
+    limits::memory,
+    source::{
+        choices::{GroupBy, LabelSource},
+        hints::Hints,
+        remark::Remark,
+    },
     store::texts::Texts,
-    text::{composed, thousands},
+    summary::listed_names,
+    text::{composed, shown},
 };
 
 /// Enough for [`Texts::start_of`] in any encoding.
-const READ_BYTES: u64 = 128 << 10;
+const READ_BYTES: usize = 128 << 10;
 
 /// Beside a file that may be the table, fewer documents are taken for notes on it.
 const MANY: usize = 10;
 
-fn is_document(name: &str) -> bool {
-    name.to_lowercase().ends_with(".txt") && TableName::of(name).is_some()
+pub(super) const PATH_COLUMN: &str = "id";
+const LABEL_COLUMN: usize = 2;
+const DEFAULT_LABEL: &str = "label";
+
+pub(super) struct Documents {
+    pub(super) train: Sheet,
+    pub(super) test: Option<Sheet>,
+    pub(super) remarks: Vec<Remark>,
 }
 
-pub(in crate::formats::csv) fn is_one(path: &Path) -> bool {
-    path.is_file() && is_document(&path.to_string_lossy())
-}
-
-fn too_many(path: &Path) -> DataError {
-    let most = thousands(MAX_SAMPLES as u64);
-    refused(
-        path,
-        format!(
-            "it has over {most} files or {} GiB of text; save them as one CSV file",
-            MAX_TEXT >> 30
-        ),
-    )
-}
-
-/// The documents in a folder or an archive; none if it has a table.
-fn names_in(path: &Path) -> Result<Vec<String>, DataError> {
-    let mut names = Vec::new();
-    let walked = walk_all(path, &mut |member| {
-        let is_table = |name: TableName| {
-            name.confidence != Confidence::Possible
-                || name.stem == "train" && !member.name.contains('/')
-        };
-        if TableName::of(&member.name).is_some_and(is_table) {
-            names.clear();
-            return ControlFlow::Break(());
-        }
-        names.extend(Some(member.name).filter(|name| is_document(name)));
-        if names.len() > MAX_SAMPLES { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
-    });
-    walked.map_err(|error| damaged(path, &error))?;
-    if names.len() > MAX_SAMPLES { Err(too_many(path)) } else { Ok(names) }
-}
-
-/// The folders directly below `root` that have documents, each with its final slash.
-fn folders_below<'a>(root: &str, names: &'a [String]) -> BTreeSet<&'a str> {
-    let folder = |name: &'a String| name.strip_prefix(root)?.split_inclusive('/').next();
-    names.iter().filter_map(folder).filter(|folder| folder.ends_with('/')).collect()
-}
-
-/// The documents to train on and those to test on, if `path` has a folder of them for each class.
-pub(super) fn by_class(path: &Path) -> Result<Option<(TableFile, Option<TableFile>)>, DataError> {
-    let Some((train, test)) = split_folders(&names_in(path)?) else { return Ok(None) };
-    let read = |root: String| table(path, "text", Some(&root));
-    Ok(Some((read(train)?, test.map(read).transpose()?)))
-}
-
-/// Whether it has a folder of documents for each class.
-pub(crate) fn holds_documents(path: &Path) -> bool {
-    names_in(path).is_ok_and(|names| split_folders(&names).is_some())
-}
-
-/// The folders that hold the classes: those to train on, and those to test on.
-fn split_folders(names: &[String]) -> Option<(String, Option<String>)> {
-    let mut root = String::new();
-    while let [only] = Vec::from_iter(folders_below(&root, names))[..] {
-        root += only;
-    }
-    let split = |spellings: &[&str]| {
-        let folders = folders_below(&root, names);
-        let named = |spelling| {
-            folders.iter().find(|folder| folder.to_lowercase() == format!("{spelling}/"))
-        };
-        let found = spellings.iter().find_map(named).map(|folder| format!("{root}{folder}"));
-        found.filter(|folder| !folders_below(folder, names).is_empty())
+/// The text files with their labels; `None` if a table is the set instead. `named` is a column of a list of labels.
+pub(super) fn labelled(
+    contents: &Contents<'_>,
+    named: Option<&str>,
+    test_only: bool,
+    hints: &Hints,
+) -> Result<Option<Documents>, DataError> {
+    let medium = if hints.is_current() { Medium::Texts } else { Medium::LegacyTexts };
+    let texts = Vec::from_iter(contents.files.iter().filter(|file| medium.takes(file.file_name())));
+    let table = contents.sure_table().filter(|_| hints.labels.is_none());
+    let are_many = texts.len() >= MANY || hints.labels.is_some();
+    let are_nested = texts.len() > 2 && texts.iter().all(|file| file.name.contains(&b'/'));
+    let may_be_set =
+        if table.is_some() { are_many && hints.is_current() } else { are_many || are_nested };
+    let Some(tree) = contents.tree.as_ref().filter(|_| may_be_set && !texts.is_empty()) else {
+        return Ok(None);
     };
-    let train = split(&TRAIN_NAMES);
-    let test = train.as_ref().and_then(|_| split(&TEST_NAMES));
-    let train = train.unwrap_or(root);
-    let classes = folders_below(&train, names);
-    let is_certain = names.len() >= MANY
-        || names.len() > classes.len() && names.iter().all(|name| name.contains('/'));
-    (classes.len() > 1 && is_certain).then_some((train, test))
-}
-
-/// One document, or all of a folder or an archive, in a column of this name.
-pub(in crate::formats::csv) fn unlabelled(
-    path: &Path,
-    column: &str,
-) -> Result<Option<TableFile>, DataError> {
-    (is_one(path) || !names_in(path)?.is_empty()).then(|| table(path, column, None)).transpose()
-}
-
-/// As JSON Lines, sorted by name. With a `root`, it has only the documents in the folders below that.
-fn table(path: &Path, column: &str, root: Option<&str>) -> Result<TableFile, DataError> {
-    let mut rows = Vec::new();
-    let mut bytes = 0_u64;
-    let read = read_each(path, is_document, &mut |name, file| {
-        let label = match root.map(|root| name.strip_prefix(root)?.split_once('/')) {
-            Some(Some((folder, _))) => format!(r#","label":{}"#, json!(composed(folder))),
-            Some(None) => return Ok(()),
-            None => String::new(),
-        };
-        if bytes <= MAX_TEXT {
-            let mut content = Vec::new();
-            file.take(READ_BYTES).read_to_end(&mut content)?;
-            let (text, _) = encoding::decode(whole_characters(&content), &[]);
-            let row = format!(
-                "{{\"id\":{},{}:{}{label}}}\n",
-                json!(name),
-                json!(column),
-                json!(Texts::start_of(&text))
-            );
-            bytes += row.len() as u64;
-            rows.push(row);
-            if rows.len().is_power_of_two() {
-                memory::require(3 * bytes)?;
-            }
+    let tree = tree.with_medium(medium);
+    let label = named.or(hints.label.as_deref()).filter(|name| *name != DEFAULT_LABEL);
+    let hints = &Hints {
+        label: label
+            .filter(|_| named.is_some() || contents.sure_table().is_some())
+            .map(str::to_owned),
+        labels: if hints.is_current() { hints.labels } else { Some(LabelSource::Folders) },
+        ..hints.clone()
+    };
+    let set = match (inventory(&tree, test_only, hints), table) {
+        (Ok(set), None) => set,
+        (Ok(set), Some(_)) if set.is_listed => set,
+        (Ok(_), Some(table)) if !contents.has_split_table() => {
+            return Err(tree.choice_error(format!("the samples may be the rows of {} or the text files; name that table, or give --labels folders", shown(table))));
         }
-        Ok(())
-    });
-    read.map_err(unreadable(path))?;
-    if bytes > MAX_TEXT {
-        return Err(too_many(path));
+        (Err(DataError::Layout { reason, .. }), None) if are_many => {
+            return Err(tree.choice_error(format!(
+                "{reason}; a set of texts is a folder for each class, or has a list of labels"
+            )));
+        }
+        (Err(error), None) if are_many => return Err(error),
+        (Err(error @ DataError::Table { .. }), Some(_))
+            if label.is_none() && !contents.has_split_table() =>
+        {
+            return Err(error);
+        }
+        _ => return Ok(None),
+    };
+    into_sheets(contents, &tree, set, label.unwrap_or(DEFAULT_LABEL), hints).map(Some)
+}
+
+fn into_sheets(
+    contents: &Contents<'_>,
+    tree: &FileTree,
+    mut set: Inventory,
+    label: &str,
+    hints: &Hints,
+) -> Result<Documents, DataError> {
+    let paths = BTreeMap::from_iter(contents.files.iter().map(|file| (&file.location, file)));
+    let files = Vec::from_iter(set.splits.iter().flatten());
+    let group_by = hints.group_by.as_ref().filter(|group_by| **group_by != GroupBy::None);
+    let listed = set.columns.iter().find(|column| group_by.is_some() || column.is_subject);
+    let group_name = listed
+        .map(|column| column.name.as_str())
+        .or((group_by == Some(&GroupBy::Folder)).then_some("folder"));
+    let mut splits = [Records::default(), Records::default()];
+    let mut unread = Vec::new();
+    for (at, (file, text)) in files.iter().zip(read(tree, &files)?).enumerate() {
+        let path = paths.get(&file.location).unwrap_or(file).path();
+        let Some(text) = text else {
+            set.left.count("not readable as text");
+            unread.push(path.into_owned());
+            continue;
+        };
+        let group = group_name.map(|_| match listed {
+            Some(column) => column.cells[at].as_deref().unwrap_or_default(),
+            None => path.rsplit_once('/').map_or("", |(folder, _)| folder),
+        });
+        let records = &mut splits[usize::from(at >= set.splits[0].len())];
+        records.push_row(
+            records.count() + 1,
+            [&*path, &text, &composed(&set.classes[file.class])].into_iter().chain(group),
+        );
     }
-    rows.sort_unstable();
-    Ok(TableFile::from_text(path, rows.concat()))
+    let header = Vec::from_iter(
+        [PATH_COLUMN, "text", label].into_iter().chain(group_name).map(str::to_owned),
+    );
+    let [train, test] = splits.map(|records| {
+        Sheet::from_documents(tree.path(), Parsed::of_rows(header.clone(), records, b','))
+    });
+    let mut remarks = vec![Remark::Other("each text file is a row".to_owned())];
+    remarks.extend(set.all_remarks());
+    remarks.extend(
+        (!unread.is_empty())
+            .then(|| Remark::Other(format!("not readable as text: {}", listed_names(&unread)))),
+    );
+    Ok(Documents { train, test: Some(test).filter(|test| test.rows() > 0), remarks })
+}
+
+pub(super) fn rows(sheet: Sheet, hints: &Hints) -> Result<LabelledRows, DataError> {
+    let filter = RowFilter { marks: Vec::new(), split: None };
+    LabelledRows::new(sheet, LABEL_COLUMN, filter, Unused::from([(0, "it names the files")]), hints)
+}
+
+/// The text files of a folder as one CSV file, with remarks on the other files.
+///
+/// # Errors
+/// If they have no labels.
+pub fn documents_as_csv(path: &Path) -> Result<(Vec<u8>, Vec<String>), DataError> {
+    let hints = &Hints::default();
+    let Documents { train, test, remarks } =
+        labelled(&Contents::list(path, hints)?, None, false, hints)?.ok_or_else(|| {
+            refused(path, "the texts have no labels; sort them into a folder for each class")
+        })?;
+    let mut table = Spreadsheet::new(b',');
+    let of_split = |cell| test.is_some().then_some(cell);
+    table.row(train.names()[1..].iter().map(String::as_str).chain(of_split("split")));
+    for (sheet, split) in [&train].into_iter().chain(&test).zip(["train", "test"]) {
+        (0..sheet.rows())
+            .for_each(|row| table.row(sheet.record(Ok(row)).skip(1).chain(of_split(split))));
+    }
+    Ok((table.finish(), remarks.iter().map(Remark::to_string).collect()))
+}
+
+/// The text of each file; `None` if it cannot be read, or is not text.
+pub(super) fn read(tree: &FileTree, files: &[&Image]) -> Result<Vec<Option<String>>, DataError> {
+    let mut texts = vec![None; files.len()];
+    let mut total = 0_u64;
+    let mut room = Ok(());
+    tree.read(&Vec::from_iter(files.iter().map(|file| &file.location)), &mut |at, bytes| {
+        texts[at] = bytes.ok().and_then(decode);
+        total += (files[at].name.len() + texts[at].as_ref().map_or(0, String::len)) as u64;
+        if at.is_power_of_two() {
+            room = memory::require(3 * total);
+        }
+        room.is_ok() && total <= MAX_TEXT
+    })?;
+    room.map_err(unreadable(tree.path()))?;
+    if total > MAX_TEXT { Err(too_much_text(tree.path())) } else { Ok(texts) }
+}
+
+pub(super) fn decode(bytes: &[u8]) -> Option<String> {
+    let (text, _) = encoding::decode(whole_characters(&bytes[..bytes.len().min(READ_BYTES)]), &[]);
+    (!file_type::is_binary(text.as_bytes()) && !bytes.starts_with(b"%PDF"))
+        .then(|| Texts::start_of(&text).to_owned())
 }
 
 /// A character that the limit has cut in two would make UTF-8 look like another encoding.
 fn whole_characters(bytes: &[u8]) -> &[u8] {
     match std::str::from_utf8(bytes) {
-        Err(error) if error.error_len().is_none() && bytes.len() as u64 == READ_BYTES => {
+        Err(error) if error.error_len().is_none() && bytes.len() == READ_BYTES => {
             &bytes[..error.valid_up_to()]
         }
         _ => bytes,

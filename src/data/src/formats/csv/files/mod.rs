@@ -1,24 +1,42 @@
 //! Reads the table to learn from and the one to test on, and finds their label column.
 
-pub(super) mod choice;
+mod choice;
 pub(super) mod documents;
+pub(super) mod questions;
 
-use std::path::Path;
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    path::Path,
+};
 
 use super::{
-    label_column,
-    readers::{long_file::Threshold, table_file::TableFile},
-    rows::LabelledRows,
+    dialect::parsed::Expected,
+    label_column::{Candidates, Target, Unused},
+    readers::{long_file::Threshold, table_file::Table},
+    rows::{LabelledRows, RowFilter},
     sheet::Sheet,
+    vocabulary::is_missing,
 };
 use crate::{
     error::DataError,
+    label::{
+        columns::OneHot,
+        names::unlabelled_marks,
+        splits::{Split, SplitColumn},
+    },
     source::{
         hints::{Hints, Rules},
         reading::{Reading, Watch},
+        remark::{Remark, others},
     },
-    text::shown_path,
+    summary::listed_names,
+    text::{folded, has_word, shown, shown_path},
 };
+use choice::Contents;
+use documents::Documents;
+
+/// What stands in all rows of a test split whose labels are withheld.
+const PLACEHOLDERS: &str = "- unknown unlabeled unlabelled hidden";
 
 /// The memory that hashing and splitting take for a row.
 const ROW_BYTES: usize = 280;
@@ -29,10 +47,26 @@ pub(super) struct Tables {
     pub(super) test: Option<LabelledRows>,
     /// Whether the first table is only tested on.
     pub(super) is_test: bool,
-    pub(super) remarks: Vec<String>,
+    pub(super) remarks: Vec<Remark>,
 }
 
 impl Tables {
+    fn new(
+        first: LabelledRows,
+        test: Option<LabelledRows>,
+        reading: &Reading,
+        remarks: Vec<Remark>,
+    ) -> Self {
+        match test {
+            Some(first) if reading.test_only => Self { first, test: None, is_test: true, remarks },
+            test => Self { first, test, is_test: false, remarks },
+        }
+    }
+
+    pub(super) fn has_own_split(&self) -> bool {
+        self.test.is_some() || self.is_test || self.first.filter.split.is_some()
+    }
+
     pub(super) fn all(&self) -> impl Iterator<Item = &LabelledRows> {
         [&self.first].into_iter().chain(&self.test)
     }
@@ -47,49 +81,162 @@ pub(super) fn tables(
     threshold: Threshold,
     watch: &mut Watch<'_>,
 ) -> Result<Tables, DataError> {
-    let open = |file: &TableFile, watch: &mut Watch<'_>| {
-        let sheet = Sheet::read(file, named, &reading.table, hints, threshold, watch)?;
+    let contents = Contents::list(path, hints)?;
+    if let Some(Documents { train, test, remarks }) =
+        documents::labelled(&contents, named, reading.test_only, hints)?
+    {
+        let rows = |sheet| documents::rows(sheet, hints);
+        return Ok(Tables::new(rows(train)?, test.map(rows).transpose()?, reading, remarks));
+    }
+    let expected = Expected::new(named, &reading.table, hints);
+    let open = |table: &Table, watch: &mut Watch<'_>| {
+        let sheet = Sheet::read(table, &expected, &reading.table, threshold, watch)?;
         sheet.require_memory(ROW_BYTES).map(|()| sheet)
     };
-    let choice = choice::choose(path, reading.test_only)?;
+    let choice = contents.choose(reading.test_only)?;
     let sheet = open(&choice.first, watch)?;
-    let is_test = choice.is_test;
     if sheet.names().len() < 2 {
         let reason = "it has only one column; separate the cells with commas, semicolons or tabs";
         return Err(sheet.error_at(None, None, reason.to_owned()));
     }
-    let mut others = Vec::new();
-    let mut remarks = Vec::from_iter(choice.remark);
+    let mut tests = Vec::new();
+    let mut remarks = Vec::from_iter(others(choice.remark));
     // Earlier versions did not look at other formats.
-    for file in choice.tests.iter().filter(|_| hints.rules >= Rules::V03 || !choice.are_doubtful) {
-        match open(file, &mut |_, _| {}) {
-            Err(error) if choice.are_doubtful => remarks.push(format!("not tested on {error}")),
-            other => others.push((file.path(), other?)),
+    for table in choice.tests.iter().filter(|_| hints.rules >= Rules::V03 || !choice.are_doubtful) {
+        match open(table, &mut |_, _| {}) {
+            Err(error) if choice.are_doubtful => {
+                remarks.push(Remark::Other(format!("not tested on {error}")))
+            }
+            other => tests.push(other?),
         }
     }
-    // The test table of a competition has every column but the label.
-    let lacking = others.first().filter(|_| sheet.header().is_some()).and_then(|(_, other)| {
-        let mut lacking = sheet.names().iter().filter(|name| other.find(name).is_none());
-        lacking.next().filter(|_| lacking.next().is_none()).map(String::as_str)
-    });
-    let (column, remark) = label_column::choose(&sheet, named.or(lacking), &reading.table, hints)?;
-    remarks.insert(0, remark);
+    let (sheet, target) = with_target(sheet, &mut tests, named, reading, hints)?;
+    remarks.insert(0, Remark::Other(target.remark));
+    let labels = sheet.as_cells().values(target.column);
+    let mut filter = RowFilter { marks: unlabelled_marks(&labels, hints), split: None };
     let mut test = None;
-    for (file, other) in others {
+    for other in tests {
         let has_labels =
-            |column: &usize| other.cells(*column).any(|cell| !["", "?"].contains(&cell));
-        if let Some(column) = other.find(&sheet.names()[column]).filter(has_labels) {
-            test = Some((other, column));
+            |column: &usize| !are_withheld(&other.as_cells().values(*column), &labels, hints);
+        if let Some(column) = other.find(&sheet.names()[target.column]).filter(has_labels) {
+            test = Some(LabelledRows::new(other, column, filter.clone(), Unused::new(), hints)?);
             break;
         }
-        remarks.push(format!("{} has no labels (`ffp2p predict` answers it)", shown_path(file)));
+        remarks.push(Remark::Other(format!(
+            "{} has no labels (`ffp2p predict` answers it)",
+            shown_path(other.file())
+        )));
     }
+    if let Some(splits) = target.split.filter(|_| test.is_none() && !choice.is_test) {
+        filter = with_splits(&sheet, target.column, splits, hints).unwrap_or(filter);
+        remarks.extend(filter.split.map(|_| {
+            Remark::Other(format!(
+                "`{}` gives the test rows (--ignore it for another split)",
+                shown(&sheet.names()[splits.index])
+            ))
+        }));
+    }
+    remarks.extend(filter.marks.iter().find(|mark| labels.contains(*mark)).map(|mark| {
+        Remark::Doubt(format!(
+            "{mark} is taken for a missing label (if it is a class, give --classes {})",
+            labels.len()
+        ))
+    }));
+    remarks.extend(
+        contents.account(&Vec::from_iter(
+            test.iter().map(|test| test.sheet.file()).chain([sheet.file()]),
+        )),
+    );
     if test.is_none() || !reading.test_only {
         sheet.read_numbers(watch);
     }
-    let test = test.map(|(other, column)| LabelledRows::of(other, column, hints)).transpose()?;
-    Ok(match test {
-        Some(first) if reading.test_only => Tables { first, test: None, is_test: true, remarks },
-        _ => Tables { first: LabelledRows::of(sheet, column, hints)?, test, is_test, remarks },
+    let first = LabelledRows::new(sheet, target.column, filter, target.unused, hints)?;
+    let tables = Tables::new(first, test, reading, remarks);
+    Ok(Tables { is_test: tables.is_test || choice.is_test, ..tables })
+}
+
+/// Finds the label. If it has a column for each class, all tables get one column instead.
+fn with_target(
+    sheet: Sheet,
+    tests: &mut Vec<Sheet>,
+    named: Option<&str>,
+    reading: &Reading,
+    hints: &Hints,
+) -> Result<(Sheet, Target), DataError> {
+    // The test table of a competition has every column but the label.
+    let lacking = tests.first().filter(|_| sheet.header().is_some()).and_then(|other| {
+        let mut lacking = sheet.names().iter().filter(|name| other.find(name).is_none());
+        lacking.next().filter(|_| lacking.next().is_none()).map(String::as_str)
+    });
+    let candidates = Candidates::new(&sheet, named.or(lacking), &reading.table, hints)?;
+    let Some(one_hot) = candidates.one_hot() else {
+        return candidates.choose().map(|target| (sheet, target));
+    };
+    let classes = one_hot.classes();
+    let joined = |test: Sheet| {
+        let columns: Option<Vec<usize>> = classes.iter().map(|class| test.find(class)).collect();
+        columns
+            .map(|columns| OneHot::new(test.names(), &columns))
+            .into_iter()
+            .fold(test, Sheet::with_one_hot)
+    };
+    *tests = tests.drain(..).map(joined).collect();
+    let sheet = sheet.with_one_hot(one_hot);
+    let target = Candidates::new(&sheet, Some(OneHot::NAME), &reading.table, hints)?.choose()?;
+    let remark = format!(
+        "label: the column that has a 1 among {} (--target chooses another)",
+        listed_names(&classes)
+    );
+    Ok((sheet, Target { remark, ..target }))
+}
+
+/// Whether the labels of a test split only stand in for the true ones.
+fn are_withheld(labels: &BTreeSet<&str>, trained: &BTreeSet<&str>, hints: &Hints) -> bool {
+    let marks = unlabelled_marks(trained, hints);
+    let is_placeholder = |label: &str| {
+        hints.is_current()
+            && !trained.contains(label)
+            && (is_missing(label) || has_word(PLACEHOLDERS, &folded(label)))
+    };
+    labels.iter().all(|label| *label == "?" || marks.contains(label) || is_placeholder(label))
+}
+
+/// Tests on the last split that has labels; `None` if no row is for training.
+fn with_splits(
+    sheet: &Sheet,
+    label: usize,
+    splits: SplitColumn,
+    hints: &Hints,
+) -> Option<RowFilter> {
+    let mut labels = BTreeMap::<Option<Split>, BTreeSet<&str>>::new();
+    for (split, label) in
+        sheet.cells(splits.index).zip(sheet.cells(label)).filter(|(_, label)| !label.is_empty())
+    {
+        labels.entry(splits.split(split)).or_default().insert(label);
+    }
+    let trained = labels.remove(&Some(Split::Train))?;
+    let test = labels
+        .iter()
+        .rfind(|(_, own)| !are_withheld(own, &trained, hints))
+        .and_then(|(split, _)| *split);
+    Some(RowFilter {
+        marks: unlabelled_marks(&trained, hints),
+        split: test.map(|test| (splits, test)),
     })
+}
+
+/// The table to learn from, whatever its labels.
+pub(super) fn main_sheet(path: &Path) -> Result<Sheet, DataError> {
+    let hints = &Hints::default();
+    let contents = Contents::list(path, hints)?;
+    match documents::labelled(&contents, None, false, hints)? {
+        Some(documents) => Ok(documents.train),
+        None => Sheet::read(
+            &contents.choose(true)?.first,
+            &Expected::default(),
+            &[],
+            Threshold::TRAINING,
+            &mut |_, _| {},
+        ),
+    }
 }

@@ -1,7 +1,7 @@
 //! Encodes the rows of a set, and counts their odd cells and short rows.
 
 use crate::{
-    formats::csv::{dialect::tally::Tally, encoder::Encoder},
+    formats::csv::{dialect::account::Tally, encoder::Encoder},
     limits::threads,
     source::remark::{Remark, others},
 };

@@ -1,6 +1,6 @@
 //! Tells free text from categories, names, ids, paths and addresses.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, HashMap};
 
 use crate::{
     column::dates::DatePart,
@@ -25,6 +25,10 @@ const PROSE_WORDS: f64 = 12.0;
 
 /// Fewer different sentences are the choices of a form.
 const MIN_SENTENCES: usize = 12;
+
+/// Sentences are fixed if there are at most so many, and nine rows in ten have one that has so many rows.
+const MAX_FIXED: usize = 256;
+const FIXED_ROWS: usize = 4;
 
 const TEXT_HEADERS: &str = "text texts message body content comment comments review description subject title \
     headline summary question query sentence utterance tweet note notes feedback nachricht betreff beschreibung texto texte";
@@ -76,31 +80,66 @@ pub(in crate::formats::csv) fn mean_words<'a>(
     name: &str,
     cells: impl Iterator<Item = &'a str>,
 ) -> Option<f64> {
-    let mut rows = 0;
-    let cells = cells.take(RARE * MAX_CELLS).inspect(|_| rows += 1).filter(|cell| !cell.is_empty());
-    let cells = Vec::from_iter(cells.take(MAX_CELLS));
-    let mut count = WordCount::default();
-    let may_have_words = |cell: &&&str| cell.contains(char::is_alphabetic) && !is_path(cell);
-    cells.iter().filter(may_have_words).for_each(|cell| count.add(cell));
-    let mean = count.all as f64 / cells.len().max(1) as f64;
-    if mean < ANNOUNCED_WORDS
-        || cells.len() * RARE < rows
-        || DatePart::all_of(&cells, None).is_some()
-    {
-        return None;
+    Wording::new(cells).filter(|wording| wording.is_text(name)).map(|wording| wording.mean)
+}
+
+/// Whether nearly all cells recur, as the messages of a machine do. New rows will then have the same ones.
+pub(in crate::formats::csv) fn recurs<'a>(cells: impl Iterator<Item = &'a str>) -> bool {
+    let mut counts = HashMap::<&str, usize>::new();
+    cells.filter(|cell| !cell.is_empty()).for_each(|cell| *counts.entry(cell).or_default() += 1);
+    let fixed = Vec::from_iter(counts.values().copied().filter(|rows| *rows >= FIXED_ROWS));
+    fixed.len() <= MAX_FIXED
+        && fixed.iter().sum::<usize>() * 10 >= counts.values().sum::<usize>() * 9
+}
+
+fn ends_in(name: &str, list: &str) -> bool {
+    words(name).last().is_some_and(|word| has_word(list, word))
+}
+
+pub(super) fn announces_text(name: &str) -> bool {
+    ends_in(name, TEXT_HEADERS)
+}
+
+/// What the cells of a column are like, if they have several words.
+pub(super) struct Wording {
+    pub(super) mean: f64,
+    pub(super) is_varied: bool,
+    distinct: usize,
+    are_phrases: bool,
+}
+
+impl Wording {
+    pub(super) fn new<'a>(cells: impl Iterator<Item = &'a str>) -> Option<Self> {
+        let mut rows = 0;
+        let cells =
+            cells.take(RARE * MAX_CELLS).inspect(|_| rows += 1).filter(|cell| !cell.is_empty());
+        let cells = Vec::from_iter(cells.take(MAX_CELLS));
+        let mut count = WordCount::default();
+        let may_have_words = |cell: &&&str| cell.contains(char::is_alphabetic) && !is_path(cell);
+        cells.iter().filter(may_have_words).for_each(|cell| count.add(cell));
+        let mean = count.all as f64 / cells.len().max(1) as f64;
+        if mean < ANNOUNCED_WORDS
+            || cells.len() * RARE < rows
+            || DatePart::all_of(&cells, None).is_some()
+        {
+            return None;
+        }
+        let distinct = BTreeSet::from_iter(&cells).len();
+        let is_varied = distinct > 1 && distinct * 2 > cells.len();
+        let are_phrases = mean >= PHRASE_WORDS && count.capitalized * 3 <= count.all * 2;
+        Some(Self { mean, is_varied, distinct, are_phrases })
     }
-    let ends_in = |list| words(name).last().is_some_and(|word| has_word(list, word));
-    let distinct = BTreeSet::from_iter(&cells).len();
-    let is_varied = distinct > 1 && distinct * 2 > cells.len();
-    let are_phrases = mean >= PHRASE_WORDS && count.capitalized * 3 <= count.all * 2;
-    let is_text = if is_id(name) || ends_in(OTHER_HEADERS) {
-        mean >= PROSE_WORDS && are_phrases && is_varied
-    } else if mean >= SENTENCE_WORDS || ends_in(TEXT_HEADERS) && are_phrases {
-        is_varied || distinct >= MIN_SENTENCES
-    } else {
-        is_varied && (are_phrases || ends_in(TEXT_HEADERS))
-    };
-    is_text.then_some(mean)
+
+    pub(super) fn is_text(&self, name: &str) -> bool {
+        let Self { mean, is_varied, distinct, are_phrases } = *self;
+        if is_id(name) || ends_in(name, OTHER_HEADERS) {
+            mean >= PROSE_WORDS && are_phrases && is_varied
+        } else if mean >= SENTENCE_WORDS || announces_text(name) && are_phrases {
+            is_varied || distinct >= MIN_SENTENCES
+        } else {
+            is_varied && (are_phrases || announces_text(name))
+        }
+    }
 }
 
 #[cfg(test)]

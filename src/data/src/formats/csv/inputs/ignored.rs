@@ -13,7 +13,7 @@ use crate::{
 
 /// A remark on the categories, ranges and columns of the training rows that `inputs` lack.
 pub(in crate::formats::csv) fn remark(
-    LabelledRows { sheet, column: label, .. }: &LabelledRows,
+    LabelledRows { sheet, column: label, unused, .. }: &LabelledRows,
     group: Option<usize>,
     train: &[Sample<'_>],
     inputs: &[Column],
@@ -26,6 +26,7 @@ pub(in crate::formats::csv) fn remark(
     let sample = super::Sample::of(&rows);
     let is_new = |column: &usize| {
         !used.contains(column)
+            && !unused.contains_key(column)
             && ![Some(*label), group].contains(&Some(*column))
             && hints.ignored.iter().all(|name| sheet.find(name) != Some(*column))
             && super::profiles(sheet, *column, &sample, hints).is_ok()

@@ -4,20 +4,21 @@ pub(super) mod flaws;
 pub(super) mod free_text;
 pub(super) mod ignored;
 mod profile;
+pub(super) mod roles;
 pub(super) mod spelling;
 pub(super) mod target_leakage;
 pub(super) mod text_columns;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
-use super::{identifiers::is_row_id, sheet::Sheet};
+use super::{identifiers::is_row_id, label_column::Unused, rows::LabelledRows, sheet::Sheet};
 use crate::{
     column::{Column, dates::DatePart, json},
     error::DataError,
     limits::{self, MAX_PIXELS, threads},
     source::hints::Hints,
     summary::counted,
-    text::{shown, thousands},
+    text::thousands,
 };
 use profile::{Detail, FEW_TEXTS, Profile};
 
@@ -42,27 +43,27 @@ const FEW_NUMBERS: usize = 10;
 /// A column is numeric if it has this many numbers per text cell.
 const RARE_TEXTS: usize = 20;
 
-const MAX_LISTED: usize = 5;
-
 /// What is made of a column, or why it has no inputs.
 type Fitted<T> = Result<Vec<T>, &'static str>;
 
 const EMPTY: &str = "empty";
 const CONSTANT: &str = "always the same";
 const VARIED: &str = "too many different texts";
+const PHRASES: &str = "too many different phrases, which --text COLUMN would read";
 
-/// Fits the inputs on `rows`. Also returns a remark on the columns that are left out. `watch` gets the columns done.
+/// Fits the inputs on `rows`. Also returns the columns that are left out. `watch` gets the columns done.
 pub(super) fn fit(
-    sheet: &Sheet,
-    label: usize,
+    table: &LabelledRows,
     group: Option<usize>,
     texts: &[String],
     rows: &[usize],
     hints: &Hints,
     watch: &mut dyn FnMut(usize),
-) -> Result<(Vec<Column>, Option<String>), DataError> {
+) -> Result<(Vec<Column>, Unused), DataError> {
+    let sheet = &table.sheet;
+    let label = table.column;
     let ignored = hints.ignored.iter().map(|name| sheet.column(name));
-    let mut unused: BTreeMap<usize, &str> = BTreeMap::new();
+    let mut unused = table.unused.clone();
     unused.extend(group.map(|column| (column, "it names groups of rows")));
     for column in ignored {
         unused.insert(column?, "--ignore");
@@ -77,7 +78,7 @@ pub(super) fn fit(
         );
     }
     let sample = Sample::of(rows);
-    let (mut profiles, remark) = each_column(
+    let (mut profiles, unused) = each_column(
         sheet,
         label,
         &unused,
@@ -97,7 +98,7 @@ pub(super) fn fit(
         let fits = inputs.len() <= MIN_INPUTS.max(MAX_ENCODED_BYTES / count.max(1))
             && json::max_len(&inputs) <= MAX_JSON_BYTES;
         if fits || detail.ramps < 2 && detail.categories <= FEW_TEXTS / 4 {
-            return Ok((inputs, remark));
+            return Ok((inputs, unused));
         }
         let categories = (detail.categories * 3 / 4).max(FEW_TEXTS / 4);
         detail = Detail { ramps: detail.ramps * 3 / 4, categories };
@@ -108,12 +109,12 @@ pub(super) fn fit(
 fn each_column<T: Send + Sync>(
     sheet: &Sheet,
     label: usize,
-    unused: &BTreeMap<usize, &'static str>,
+    unused: &Unused,
     fit: impl Fn(usize) -> Fitted<T> + Sync,
     watch: &mut dyn FnMut(usize),
-) -> Result<(Vec<T>, Option<String>), DataError> {
+) -> Result<(Vec<T>, Unused), DataError> {
     let mut inputs = Vec::new();
-    let mut left = BTreeMap::<&str, Vec<String>>::new();
+    let mut left = Unused::new();
     let of_column = |column: usize| match unused.get(&column) {
         _ if column == label => Ok(Vec::new()),
         Some(reason) => Err(*reason),
@@ -127,26 +128,18 @@ fn each_column<T: Send + Sync>(
             // A trailing separator does not start a column.
             Err(EMPTY) if sheet.header().is_none_or(|header| header[column].is_empty()) => {}
             Ok(found) => inputs.extend(found),
-            Err(reason) => {
-                left.entry(reason).or_default().push(shown(&sheet.names()[column]).into_owned());
-            }
+            Err(reason) => drop(left.insert(column, reason)),
         }
     }
-    let count = left.values().map(Vec::len).sum();
-    let reasons = left.iter().map(|(reason, names)| {
-        let more = names.len().saturating_sub(MAX_LISTED);
-        let more = if more > 0 { format!(" and {more} more") } else { String::new() };
-        format!("{}{more} ({reason})", names[..names.len().min(MAX_LISTED)].join(", "))
-    });
-    let reasons: Vec<_> = reasons.collect();
-    let remark = format!("{} left out: {}", counted(count, "column"), reasons.join(", "));
     if inputs.is_empty() {
+        let remark =
+            roles::left_out(sheet, &left).unwrap_or_else(|| "the texts are not read".to_owned());
         let reason = format!(
             "nothing to learn from ({remark}); add a column of numbers or categories, or name one with --text"
         );
         return Err(sheet.error_at(None, None, reason));
     }
-    Ok((inputs, Some(remark).filter(|_| count > 0)))
+    Ok((inputs, left))
 }
 
 /// The numbers in these rows; `None` for a column of texts.
@@ -197,7 +190,14 @@ fn profiles(sheet: &Sheet, column: usize, rows: &Sample<'_>, hints: &Hints) -> F
         rows.by_hash.iter().map(|&row| sheet.text(row, column)).filter(|text| !text.is_empty());
     let first: Vec<&str> = first.take(MAX_DATES).collect();
     let Some(parts) = DatePart::all_of(&first, hints.date_order) else {
-        return Profile::of_texts(name, texts).map(|profile| vec![profile]);
+        let are_phrases = || {
+            free_text::Wording::new(first.iter().copied()).is_some_and(|wording| wording.is_varied)
+        };
+        return match Profile::of_texts(name, texts) {
+            Ok(profile) => Ok(vec![profile]),
+            Err(_) if are_phrases() => Err(PHRASES),
+            Err(reason) => Err(reason),
+        };
     };
     let profile = |part: DatePart| {
         let numbers = texts.clone().filter_map(|text| part.read(text).flatten());

@@ -12,7 +12,7 @@ pub(super) const FEW_TEXTS: usize = 64;
 const MIN_ROWS: usize = 5;
 
 /// Longer texts are no categories.
-const MAX_TEXT_BYTES: usize = 200;
+pub(super) const MAX_TEXT_BYTES: usize = 200;
 
 /// How many inputs a column may have.
 #[derive(Clone, Copy, Debug)]

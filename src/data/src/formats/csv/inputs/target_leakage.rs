@@ -14,6 +14,9 @@ const MAX_ROWS: usize = 5000;
 /// One row in this many of those outside the largest class may disagree.
 const TOLERANCE: usize = 50;
 
+/// Texts with so many rows each do not agree with the label by chance.
+const ROWS_PER_TEXT: usize = 5;
+
 const MAX_NAMED: usize = 3;
 
 /// A remark on the columns that give the label of nearly every row by themselves.
@@ -85,7 +88,7 @@ impl Majority {
     }
 }
 
-/// Whether a few texts, or a few ranges of numbers, each have one label.
+/// Whether texts that recur, or a few ranges of numbers, each have one label.
 fn gives_label(mut rows: Vec<Labelled<'_>>) -> bool {
     let overall = Majority::of(&rows);
     rows.sort_by(|a, b| a.cell.partial_cmp(&b.cell).unwrap_or(std::cmp::Ordering::Equal));
@@ -101,5 +104,11 @@ fn gives_label(mut rows: Vec<Labelled<'_>>) -> bool {
         label_of_range = label;
     }
     let others = rows.len() - overall.rows;
-    others >= MIN_ROWS / 3 && ranges <= 2 * overall.classes && wrong * TOLERANCE <= others
+    let recurring = rows
+        .chunk_by(|a, b| a.cell == b.cell)
+        .filter(|equal| matches!(equal[0].cell, Cell::Text(_)) && equal.len() >= ROWS_PER_TEXT);
+    let rare = rows.len() - recurring.map(<[_]>::len).sum::<usize>();
+    others >= MIN_ROWS / 3
+        && (ranges <= 2 * overall.classes || rare * 2 <= others)
+        && wrong * TOLERANCE <= others
 }

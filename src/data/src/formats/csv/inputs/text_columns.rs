@@ -2,7 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use super::free_text::mean_words;
+use super::{
+    free_text::{Wording, announces_text, recurs},
+    profile::MAX_TEXT_BYTES,
+};
 use crate::{
     column::{
         Column,
@@ -10,8 +13,17 @@ use crate::{
     },
     error::DataError,
     formats::csv::rows::LabelledRows,
-    source::hints::{Hints, TextColumns},
+    label::word_vote::agreement,
+    source::{
+        choices::GroupBy,
+        hints::{Hints, TextColumns},
+        remark::Remark,
+    },
+    text::shown,
 };
+
+/// Phrases that predict the label so well are text, even if they look like names.
+const TELLING: f64 = 0.7;
 
 /// The names of the columns that are read as free text: those of a model's `inputs`, or else as the hints say.
 pub(in crate::formats::csv) fn choose(
@@ -19,6 +31,7 @@ pub(in crate::formats::csv) fn choose(
     group: Option<usize>,
     inputs: &[Column],
     hints: &Hints,
+    remarks: &mut Vec<Remark>,
 ) -> Result<Vec<String>, DataError> {
     if !inputs.is_empty() {
         return Ok(Column::text_names(inputs));
@@ -26,6 +39,7 @@ pub(in crate::formats::csv) fn choose(
     let sheet = &table.sheet;
     let is_free = |column: &usize| {
         ![Some(table.column), group].contains(&Some(*column))
+            && !table.unused.contains_key(column)
             && hints.ignored.iter().all(|name| sheet.find(name) != Some(*column))
     };
     let columns: BTreeSet<usize> = match &hints.text {
@@ -33,15 +47,8 @@ pub(in crate::formats::csv) fn choose(
         TextColumns::Named(names) => {
             names.iter().map(|name| sheet.column(name)).collect::<Result<_, _>>()?
         }
-        TextColumns::Detected => {
-            let with_words = |column: usize| {
-                let name =
-                    Some(&sheet.names()[column]).filter(|name| name.len() <= MAX_NAME_BYTES)?;
-                Some((
-                    mean_words(name, table.by_hash().map(|row| sheet.text(row, column)))?,
-                    column,
-                ))
-            };
+        TextColumns::Detected | TextColumns::Required => {
+            let with_words = |column: usize| Some((detect(table, column, hints, remarks)?, column));
             let mut found =
                 Vec::from_iter((0..sheet.names().len()).filter(is_free).filter_map(with_words));
             found.sort_by(|(one, _), (other, _)| other.total_cmp(one));
@@ -66,4 +73,54 @@ pub(in crate::formats::csv) fn choose(
         Err(sheet.error_at(None, Some(column), reason.to_owned()))
     };
     columns.into_iter().map(name_of).collect()
+}
+
+/// The mean number of words in a column, if it is free text.
+fn detect(
+    table: &LabelledRows,
+    column: usize,
+    hints: &Hints,
+    remarks: &mut Vec<Remark>,
+) -> Option<f64> {
+    let sheet = &table.sheet;
+    let name = Some(&sheet.names()[column]).filter(|name| name.len() <= MAX_NAME_BYTES)?;
+    if sheet.has_documents() {
+        return announces_text(name).then_some(0.0);
+    }
+    let cells = || table.by_hash().map(|row| sheet.text(row, column));
+    let wording = Wording::new(cells())?;
+    // A question of a survey may end in any word.
+    if !wording.is_text(if name.ends_with('?') { "answer" } else { name }) {
+        let labels = table.by_hash().map(|row| sheet.cell(row, table.column));
+        return (wording.is_varied && agreement(cells().zip(labels)) >= TELLING)
+            .then_some(wording.mean);
+    }
+    let are_categories = hints.text == TextColumns::Detected
+        && !announces_text(name)
+        && has_fixed_sentences(table, column)
+        && cells().all(|cell| cell.len() <= MAX_TEXT_BYTES);
+    remarks.extend(are_categories.then(|| Remark::Other(format!("the sentences in `{}` recur, so they are categories (--text COLUMN reads them as text)", shown(name)))));
+    (!are_categories).then_some(wording.mean)
+}
+
+/// Without other columns, equal sentences are equal rows, which no reading can test on after it has trained on them.
+fn has_fixed_sentences(LabelledRows { sheet, .. }: &LabelledRows, column: usize) -> bool {
+    sheet.names().len() > 2 && !sheet.has_documents() && recurs(sheet.cells(column))
+}
+
+/// Those of the `texts` whose near copies stay on one side. Fixed sentences that were held out would never be learnt.
+pub(in crate::formats::csv) fn compared(
+    table: &LabelledRows,
+    texts: &[String],
+    hints: &Hints,
+) -> Vec<String> {
+    let is_fixed = |name: &str| {
+        hints.is_current()
+            && table.sheet.find(name).is_some_and(|column| has_fixed_sentences(table, column))
+    };
+    texts
+        .iter()
+        .filter(|name| hints.group_by != Some(GroupBy::None) && !is_fixed(name))
+        .cloned()
+        .collect()
 }

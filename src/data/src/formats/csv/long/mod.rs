@@ -10,20 +10,16 @@ mod tests;
 use std::mem::take;
 
 use super::{
-    Encoded, Job, classes::Classes, division::capacity, row_identity::RowIdentities,
+    Encoded, Inputs, Job, classes::Classes, division::capacity, row_identity::RowIdentities,
     rows::LabelledRows,
 };
 use crate::{
     column::Column,
-    conventions::Details,
     error::{DataError, unreadable},
-    label::names::twin_remark,
+    label::names::class_remarks,
     limits::memory,
     set::Split,
-    source::{
-        reading::Watch,
-        remark::{Remark, others},
-    },
+    source::{reading::Watch, remark::Remark},
     split::{
         division::{Splitter, identity::threshold, similar_texts},
         order::{Sample, fingerprint, interleave},
@@ -56,7 +52,7 @@ pub(super) fn encode(
     let count: usize = tables.all().map(|table| table.sheet.all_rows()).sum();
     memory::require(count as u64 * row_bytes(job)).map_err(unreadable(file))?;
     let mut of_sample = RowIdentities::of(&tables.first, tables.test.as_ref(), job.subject());
-    let (inputs, mut details) = fit(job, &of_sample, remarks)?;
+    let Inputs { inputs, mut details, unused } = fit(job, &of_sample, remarks)?;
     of_sample.adapt_to(&inputs, hints);
     let hints = &hints.clone().with_details(&details);
 
@@ -65,12 +61,11 @@ pub(super) fn encode(
     let texts = Texts::new(&workspace.folder, Column::texts(&inputs).count());
     let mut scan = Scan::new(rows, texts, count, &of_sample, &inputs, hints);
     let (classes, first_count) = scan_all(job, &mut scan, remarks, watch)?;
-    let Scanned { rows, mut identities, labels, lines, texts, sketches } = scan.finish(remarks);
-    let compares_texts = !job.compared_texts().is_empty();
-    if compares_texts {
-        similar_texts::join_similar(&mut identities.by_row, &sketches);
-    }
-    remarks.extend(others(twin_remark(&classes.names)));
+    let Scanned { rows, mut identities, labels, lines, are_tests, texts, sketches } =
+        scan.finish(remarks);
+    let grouped = similar_texts::join_similar(&mut identities.by_row, &sketches);
+    remarks.extend(grouped.filter(|_| !tables.has_own_split()));
+    remarks.extend(class_remarks(&classes.names));
 
     let by_row = &identities.by_row;
     let samples = labels.into_iter().enumerate().map(|(row, label)| Sample {
@@ -81,13 +76,13 @@ pub(super) fn encode(
     let samples = Vec::from_iter(samples);
     job.check_not_quantity(&classes, &samples[..first_count], remarks)?;
     let groups = Vec::from_iter(by_row.iter().map(|identity| identity.group as usize));
-    let is_test = |row| tables.is_test || row >= first_count;
+    let is_test = |row: usize| tables.is_test || row >= first_count || are_tests[row];
     let capacity = capacity(&classes, &inputs);
     let splitter = Splitter {
         identities: &identities,
         ranked_groups: job.subject().map(|_| &groups[..]),
         related: &groups,
-        is_test: (tables.test.is_some() || tables.is_test).then_some(&is_test),
+        is_test: tables.has_own_split().then_some(&is_test),
         capacity,
         noun: "row",
         reading,
@@ -99,7 +94,7 @@ pub(super) fn encode(
         return Err(super::too_few_rows(&tables.first, &classes, job.subject()));
     }
     remarks.extend(take(&mut division.remarks));
-    if compares_texts {
+    if !sketches.is_empty() {
         remarks.extend(similar_texts::leak_warning(&division.splits, by_row));
     }
     details.split = division.record(&identities, capacity);
@@ -108,8 +103,7 @@ pub(super) fn encode(
     let trained = splits.iter().take(if reading.share() == 0.0 { 2 } else { 1 }).flatten();
     Ok(Encoded {
         classes,
-        inputs,
-        details,
+        inputs: Inputs { inputs, details, unused },
         splits: splits.each_ref().map(|samples| Split::from_samples(&rows, samples)),
         groups: train.iter().map(|sample| by_row[sample.row].group as u32).collect(),
         fingerprints: trained.map(|sample| by_row[sample.row].fingerprint).collect(),
@@ -126,7 +120,7 @@ fn scan_all(
     watch: &mut Watch<'_>,
 ) -> Result<(Classes, usize), DataError> {
     let Job { tables, hints, .. } = job;
-    let label_cells = scan.add(&tables.first, job.subject(), remarks, watch)?;
+    let label_cells = scan.add(&tables.first, job.subject(), job.compared_texts, remarks, watch)?;
     let first_count = scan.count();
     let classes = Classes::of(
         &label_cells,
@@ -138,7 +132,7 @@ fn scan_all(
     )?;
     scan.label(&label_cells, &classes)?;
     if let Some(test) = &tables.test {
-        let label_cells = scan.add(test, None, remarks, watch)?;
+        let label_cells = scan.add(test, None, job.compared_texts, remarks, watch)?;
         scan.label(&label_cells, &classes)?;
     }
     Ok((classes, first_count))
@@ -156,12 +150,13 @@ fn fit(
     job: Job<'_>,
     of_sample: &RowIdentities<'_>,
     remarks: &mut Vec<Remark>,
-) -> Result<(Vec<Column>, Details), DataError> {
+) -> Result<Inputs, DataError> {
     let first @ LabelledRows { sheet, column, rows, .. } = &job.tables.first;
     let classes = Classes::of(sheet, *column, rows, sheet.all_rows(), 1, job.hints)?;
-    let held_out = if job.tables.test.is_some() { 0 } else { threshold(job.reading.share()) };
-    let is_trained =
-        |sample: &Sample<'_>| of_sample.identities.by_row[sample.row].group >= held_out;
+    let held_out = if job.tables.has_own_split() { 0 } else { threshold(job.reading.share()) };
+    let is_trained = |sample: &Sample<'_>| {
+        of_sample.identities.by_row[sample.row].group >= held_out && !first.is_test(sample.row)
+    };
     let (train, test): (Vec<_>, Vec<_>) =
         interleave(first.samples(&classes)?).into_iter().partition(is_trained);
     if job.reading.table.is_empty() && sheet.is_sample() {

@@ -7,11 +7,14 @@ use crate::{
     error::{DataError, unreadable},
     formats::csv::{
         classes::Classes,
-        dialect::parsed::{NUMBERS_READ, WHOLE},
+        dialect::{
+            account::LeftOut,
+            parsed::{NUMBERS_READ, WHOLE},
+        },
         encoder::Encoder,
         inputs::flaws::Flaws,
         row_identity::RowIdentities,
-        rows::{LabelledRows, LeftOut},
+        rows::{LabelledRows, sketches},
         sheet::Sheet,
     },
     label::{Label, MAX_CLASSES},
@@ -35,6 +38,8 @@ pub(super) struct Scanned {
     pub(super) identities: Identities,
     pub(super) labels: Vec<Label>,
     pub(super) lines: Vec<u32>,
+    /// As a column of splits says.
+    pub(super) are_tests: Vec<bool>,
     pub(super) texts: Texts,
     /// Empty without free text.
     pub(super) sketches: Vec<Option<Sketch>>,
@@ -58,7 +63,7 @@ impl Spellings {
         if self.cells.len() == MAX_SPELLINGS || self.bytes > MAX_LABEL_BYTES {
             let most = thousands(MAX_CLASSES as u64);
             let reason = format!(
-                "too many different labels, at most {most}; choose another label column (csv:FILE:COLUMN)"
+                "too many different labels, at most {most}; choose another label column (--target COLUMN)"
             );
             return Err(block.error_at(None, Some(column), reason));
         }
@@ -95,6 +100,7 @@ impl<'a> Scan<'a> {
             rows,
             identities,
             labels: Vec::new(),
+            are_tests: Vec::new(),
             lines: Vec::with_capacity(total),
             texts,
             sketches: Vec::new(),
@@ -117,8 +123,9 @@ impl<'a> Scan<'a> {
     /// Encodes a table, and returns the different cells of its label column for [`Scan::label`].
     pub(super) fn add(
         &mut self,
-        LabelledRows { sheet, column, .. }: &LabelledRows,
+        LabelledRows { sheet, column, filter, .. }: &LabelledRows,
         subject: Option<usize>,
+        compared_texts: &[String],
         remarks: &mut Vec<Remark>,
         watch: &mut Watch<'_>,
     ) -> Result<Sheet, DataError> {
@@ -130,29 +137,32 @@ impl<'a> Scan<'a> {
         sheet.each_block(|block| {
             let encoder = encoder.for_block(block);
             let identities = self.of_sample.of_block(block, subject);
-            for rows in left_out
-                .usable_rows(block, *column, self.hints)?
-                .chunks(Flaws::rows_at_a_time(width))
-            {
+            let sketches = sketches(block, compared_texts);
+            let used = filter.select(block, *column, self.hints)?;
+            left_out.add(&used);
+            for rows in used.chunks(Flaws::rows_at_a_time(width)) {
                 let bytes = self.flaws.encode(&encoder, rows, width);
                 self.done.rows.put_many(self.count(), &bytes).map_err(unreadable(sheet.file()))?;
                 for &row in rows {
                     self.unlabelled.push(spellings.number(block, row, *column)?);
                     self.done.identities.by_row.push(identities[row]);
                     self.done.lines.push(block.line(row) as u32);
+                    self.done.are_tests.push(filter.is_test(block, row));
                     if has_texts {
                         self.done
                             .texts
                             .push_row(encoder.texts(row))
                             .map_err(unreadable(sheet.file()))?;
-                        self.done.sketches.push(Sketch::from_row(encoder.texts(row)));
+                        self.done.sketches.extend(sketches.get(row));
                     }
                 }
             }
             watch(NUMBERS_READ + (WHOLE - NUMBERS_READ) * self.count() / (self.total + 1), WHOLE);
             Ok::<_, DataError>(())
         })?;
-        remarks.extend(others(left_out.remarks(sheet).into_iter().chain(encoder.remarks())));
+        remarks.extend(others(
+            sheet.remarks().into_iter().chain(left_out.remarks()).chain(encoder.remarks()),
+        ));
         Ok(sheet.with_cells(*column, &spellings.cells))
     }
 

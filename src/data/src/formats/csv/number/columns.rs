@@ -84,7 +84,7 @@ fn survey(table: &Parsed, columns: Range<usize>) -> Vec<(Notation, Vec<f64>)> {
         |column: usize| memory::reserved(rows).ok().filter(|_| (column + 1) * rows <= MAX_KEPT);
     let mut found: Vec<_> =
         columns.clone().map(|column| (Evidence::default(), room(column))).collect();
-    for &row in &table.samples {
+    for &row in table.samples.iter() {
         for (column, (seen, values)) in columns.clone().zip(&mut found) {
             let value = seen.see(table.records.cell(row, column));
             if let Some(values) = values {

@@ -25,7 +25,7 @@ struct Attribute<'a> {
 pub(super) fn parse(
     file: &Path,
     text: &str,
-    expected: &Expected<'_>,
+    expected: &Expected,
     watch: &mut Watch<'_>,
 ) -> Result<Parsed, DataError> {
     let end = if text.contains('\n') { '\n' } else { '\r' };

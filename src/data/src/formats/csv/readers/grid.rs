@@ -25,13 +25,13 @@ const CELL_BYTES: u64 = 4;
 pub(super) fn check_size(
     file: &Path,
     length: usize,
-    Size { rows, cells, text }: Size,
+    size @ Size { rows, cells, text }: Size,
 ) -> Result<(), DataError> {
     check_counts(file, rows, cells)?;
     if text as u64 > MAX_TEXT {
         return Err(too_much_text(file));
     }
-    if text as u64 + cells as u64 * CELL_BYTES > limits::max_unpacked(length as u64) {
+    if size.bytes() > limits::max_unpacked(length as u64) {
         let reason = "it stands for a table hundreds of times its size, of empty or repeated cells; \
                       remove stray cells, or save the table as CSV";
         return Err(refused(file, reason));
@@ -81,6 +81,12 @@ pub(super) struct Size {
     pub(super) cells: usize,
     /// In bytes.
     pub(super) text: usize,
+}
+
+impl Size {
+    pub(super) fn bytes(self) -> u64 {
+        self.text as u64 + self.cells as u64 * CELL_BYTES
+    }
 }
 
 impl<'a> Grid<'a> {

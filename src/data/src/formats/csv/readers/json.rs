@@ -18,13 +18,11 @@ use serde_json::value::RawValue;
 use super::grid::Grid;
 use crate::{
     error::{DataError, start_of},
-    formats::csv::{
-        dialect::parsed::{
-            Expected, MAX_ROWS, Parsed, REPORTED_ROWS, SPLIT, WHOLE, refused, refused_at,
-            too_many_columns,
-        },
-        vocabulary::label_rank,
+    formats::csv::dialect::parsed::{
+        Expected, MAX_ROWS, Parsed, REPORTED_ROWS, SPLIT, WHOLE, refused, refused_at,
+        too_many_columns,
     },
+    label::headers::{label_rank, may_name_label},
     limits::MAX_PIXELS,
     source::reading::Watch,
     summary::{counted, listed_names},
@@ -51,7 +49,7 @@ pub(super) fn is_json(text: &str) -> bool {
 pub(super) fn parse(
     file: &Path,
     text: &str,
-    expected: &Expected<'_>,
+    expected: &Expected,
     watch: &mut Watch<'_>,
 ) -> Result<Parsed, DataError> {
     let text = &*without_non_numbers(text);
@@ -59,7 +57,7 @@ pub(super) fn parse(
         let error = start_of(&error.to_string());
         refused(file, format!("it is not valid JSON ({error}); mend it there, or fetch it again"))
     };
-    let mut table = Objects::new(file, text.len(), expected.is_list);
+    let mut table = Objects::new(file, text.len(), expected);
     if expected.is_list
         && text.trim_start().starts_with('{')
         && let Ok(Parts(pairs)) = serde_json::from_str(text)
@@ -105,12 +103,14 @@ struct Objects<'a> {
     order: Vec<usize>,
     /// The keys that have a list or an object somewhere.
     nested: BTreeSet<usize>,
-    /// Whether a flat list stays a cell, as in `"labels": ["cat"]`.
-    keeps_lists: bool,
+    /// The keys that have a list which stays a cell, as in `"labels": ["cat"]`.
+    listed: BTreeSet<usize>,
+    /// Such a list is shorter than this.
+    item_limit: usize,
 }
 
 impl<'a> Objects<'a> {
-    fn new(file: &'a Path, length: usize, keeps_lists: bool) -> Self {
+    fn new(file: &'a Path, length: usize, expected: &Expected) -> Self {
         Self {
             file,
             grid: Grid::new(file, length),
@@ -119,7 +119,12 @@ impl<'a> Objects<'a> {
             numbers: HashMap::new(),
             order: Vec::new(),
             nested: BTreeSet::new(),
-            keeps_lists,
+            listed: BTreeSet::new(),
+            item_limit: match expected.is_list {
+                true => usize::MAX,
+                false if expected.is_current() => 2,
+                false => 0,
+            },
         }
     }
 
@@ -138,14 +143,21 @@ impl<'a> Objects<'a> {
     fn push(&mut self, column: usize, value: &RawValue) -> Result<(), DataError> {
         match value.get().as_bytes() {
             [b'[', items @ ..]
-                if self.keeps_lists && !items.contains(&b'{') && !items.contains(&b'[') =>
+                if !self.nested.contains(&column)
+                    && !items.contains(&b'{')
+                    && !items.contains(&b'[') =>
             {
                 let Parts(items) = serde_json::from_str(value.get()).unwrap_or(Parts(Vec::new()));
+                let keys =
+                    if items.len() < self.item_limit { &mut self.listed } else { &mut self.nested };
+                keys.insert(column);
                 let items = items.iter().map(|item| match item.get() {
                     quoted if quoted.starts_with('"') => unquoted(quoted),
                     bare => bare.into(),
                 });
-                self.grid.push(column, &items.collect::<Vec<_>>().join("|"), false)?;
+                if items.len() > 0 {
+                    self.grid.push(column, &items.collect::<Vec<_>>().join("|"), false)?;
+                }
             }
             [b'{' | b'[', ..] => drop(self.nested.insert(column)),
             b"null" => {}
@@ -159,7 +171,7 @@ impl<'a> Objects<'a> {
     fn of_pairs(
         mut self,
         pairs: &[&'a RawValue],
-        expected: &Expected<'_>,
+        expected: &Expected,
     ) -> Result<Parsed, DataError> {
         let name_column = self.column("file".into(), None)?;
         let label_column = self.column("label".into(), Some(name_column))?;
@@ -193,15 +205,30 @@ impl<'a> Objects<'a> {
         Ok(new)
     }
 
-    fn finish(mut self, expected: &Expected<'_>) -> Result<Parsed, DataError> {
+    fn finish(mut self, expected: &Expected) -> Result<Parsed, DataError> {
         let name = |column: &usize| self.keys[*column].trim().to_owned();
+        // Only a label is taken out of its list: in other rows, an input may have more items.
+        let is_label = |column: &usize| {
+            expected.is_list
+                || expected.needs(&name(column))
+                || label_rank(&name(column)).is_some()
+                || self.order.last() == Some(column) && may_name_label(&name(column))
+        };
+        let filled = self.grid.filled_columns();
+        self.nested.extend(
+            self.listed
+                .iter()
+                .filter(|column| !is_label(column) || filled.binary_search(column).is_err()),
+        );
         let nested: Vec<String> = self.nested.iter().map(name).collect();
         self.order.retain(|column| !self.nested.contains(column));
         // Without its label, another column would be learnt by mistake.
         let has_label = self.order.iter().any(|column| label_rank(&name(column)) == Some(0));
-        let is_guessed = expected.names.is_empty() && !has_label;
+        let is_guessed = expected.names.len() == expected.text_names.len()
+            && !expected.is_question
+            && !has_label;
         let needed = nested.iter().find(|name| {
-            expected.names.contains(&name.as_str()) || is_guessed && label_rank(name) == Some(0)
+            expected.names.contains(name) || is_guessed && label_rank(name) == Some(0)
         });
         let is_wrapped =
             self.order.is_empty() || self.rows == 1 && !expected.is_question && !expected.is_list;

@@ -1,18 +1,28 @@
-//! A CSV file that is too long for memory. A sample of its rows stands for it, and all of them come in blocks.
+//! A table of CSV or Parquet files that is too long for memory. A sample of its rows stands for it, and all of them come in blocks.
 //!
 //! Rule: only the file decides whether it is long, never the machine, because that has an effect on the set's id.
 
 use std::io::{self, BufRead};
 
-use super::{json::is_json, orange, table_file::TableFile};
+use super::{
+    json::is_json,
+    named_lines::is_fasttext,
+    orange, parquet_rows,
+    shards::Joiner,
+    table_file::{Table, TableFile},
+};
 use crate::{
     contents::names::is_arff,
     error::{DataError, unreadable},
     file_type,
-    formats::csv::dialect::{
-        MAX_CELLS, Records,
-        blocks::Blocks,
-        parsed::{Expected, MAX_ROWS, MAX_TEXT, Parsed, SPLIT, WHOLE, refused, too_many_rows},
+    formats::{
+        csv::dialect::{
+            MAX_CELLS, Records,
+            account::{LeftOut, Selection},
+            blocks::Blocks,
+            parsed::{Expected, MAX_ROWS, MAX_TEXT, Parsed, SPLIT, WHOLE, refused, too_many_rows},
+        },
+        parquet::ParquetFile,
     },
     limits::{MAX_SET_SAMPLES, memory},
     source::reading::Watch,
@@ -26,6 +36,9 @@ const SAMPLE_BYTES: u64 = 16 << 20;
 
 /// Rows are sampled in runs, which show counters and groups. The first run is always among them.
 const RUN: usize = 16;
+
+/// The rows of a Parquet file from which its length as text is estimated.
+const MEASURED_ROWS: usize = 1000;
 
 /// The memory of the sample and of a block.
 const WORKING_BYTES: u64 = 128 << 20;
@@ -54,6 +67,41 @@ struct Length {
 }
 
 impl Length {
+    /// `None` if the file cannot be streamed.
+    fn from_file(file: &TableFile) -> Result<Option<Self>, DataError> {
+        if let Some(parquet) = file.parquet()? {
+            return Ok(Some(Self::from_parquet(&parquet)));
+        }
+        Ok(file.max_unpacked().and_then(|most| {
+            file.stream(Self::of).ok()?.ok().filter(|length| length.bytes <= most)
+        }))
+    }
+
+    /// About that of the equal CSV file.
+    fn from_parquet(parquet: &ParquetFile) -> Self {
+        let rows = parquet.rows();
+        let mut bytes = 0_u64;
+        // The pass over all rows names any damage.
+        drop(parquet.each_row(&mut |_| true, &mut |row, cells| {
+            bytes += cells.iter().map(|cell| cell.len() as u64 + 1).sum::<u64>();
+            row + 1 < MEASURED_ROWS
+        }));
+        let lines = rows.saturating_add(1);
+        Self {
+            bytes: bytes.saturating_mul(rows as u64) / rows.clamp(1, MEASURED_ROWS) as u64,
+            lines,
+            certain_rows: lines,
+        }
+    }
+
+    fn plus(self, other: Self) -> Self {
+        Self {
+            bytes: self.bytes.saturating_add(other.bytes),
+            lines: self.lines.saturating_add(other.lines),
+            certain_rows: self.certain_rows.saturating_add(other.certain_rows),
+        }
+    }
+
     fn of(input: &mut dyn BufRead) -> io::Result<Self> {
         let mut length = Self::default();
         let mut line_start = 0;
@@ -84,90 +132,111 @@ impl Length {
 
 #[derive(Debug)]
 pub(crate) struct LongFile {
-    file: TableFile,
-    names: Vec<String>,
-    texts: Vec<String>,
+    table: Table,
+    expected: Expected,
     block_bytes: usize,
     rows: usize,
-}
-
-fn is_csv(blocks: &Blocks<'_>) -> bool {
-    let (text, records, separator) = blocks.start();
-    file_type::is_text(text.trim_start().as_bytes())
-        && !is_json(text)
-        && !is_arff(text)
-        && orange::Header::of(records, separator).is_none()
+    left_out: LeftOut,
 }
 
 impl LongFile {
-    /// The file and its sample; `None` if it is for the readers in memory, which also name its faults.
+    /// The table and its sample; `None` if it is for the readers in memory, which also name its faults.
     pub(crate) fn survey(
-        file: &TableFile,
-        expected: &Expected<'_>,
+        table: &Table,
+        expected: &Expected,
         threshold: Threshold,
         watch: &mut Watch<'_>,
     ) -> Result<Option<(Self, Parsed)>, DataError> {
-        let length = file.max_unpacked().and_then(|most| {
-            file.stream(Length::of).ok()?.ok().filter(|length| length.bytes <= most)
-        });
-        let may_be_long = |length: &Length| {
-            length.lines > threshold.rows || length.bytes > threshold.bytes.min(MAX_CELLS as u64)
-        };
-        let Some(length) = length.filter(may_be_long) else { return Ok(None) };
-        let path = file.path();
+        let lengths: Option<Vec<_>> =
+            table.shards().iter().map(Length::from_file).collect::<Result<_, _>>()?;
+        let length = lengths.into_iter().flatten().fold(Length::default(), Length::plus);
+        if length.lines <= threshold.rows && length.bytes <= threshold.bytes.min(MAX_CELLS as u64) {
+            return Ok(None);
+        }
+        let path = table.path();
         let max_rows = if expected.is_question { usize::MAX } else { MAX_SET_SAMPLES };
-        if length.certain_rows.saturating_sub(1) > max_rows {
+        if length.certain_rows.saturating_sub(table.shards().len()) > max_rows {
             return Err(too_many_rows(path));
         }
         memory::require(WORKING_BYTES).map_err(unreadable(path))?;
-        let survey = |input: &mut dyn BufRead| {
-            let mut blocks = Blocks::new(path, input, expected, threshold.block_bytes)?;
-            let columns = blocks.columns();
-            let is_long = |rows: usize| {
-                rows > threshold.rows
-                    || length.bytes > threshold.bytes
-                    || rows.saturating_mul(columns) > MAX_CELLS
-            };
-            if !is_long(length.lines) || !is_csv(&blocks) {
-                return Ok(None);
-            }
-            let wanted = SAMPLE_ROWS.min(SAMPLE_CELLS / columns.max(1));
-            let stride =
-                (length.lines.div_ceil(wanted) as u64).max(length.bytes.div_ceil(SAMPLE_BYTES));
-            let mut sample = Records::default();
-            let mut rows = 0_usize;
-            let mut all_records = 0;
-            let mut is_taken = true;
-            while let Some(Parsed { records, samples, .. }) = blocks.next_block()? {
-                for row in samples {
-                    if is_taken
-                        && (sample.text_length() + sample.cell_count()) as u64 <= 2 * SAMPLE_BYTES
-                    {
-                        sample.push_row(records.line(row), records.cells(row));
-                    }
-                    rows += 1;
-                    if rows.is_multiple_of(RUN) {
-                        is_taken = position_of(&(rows as u64).to_le_bytes()).is_multiple_of(stride);
-                    }
-                }
-                if rows > max_rows {
-                    return Err(too_many_rows(path));
-                }
-                all_records += records.count();
-                watch(SPLIT.min(rows / length.lines.div_ceil(SPLIT).max(1)), WHOLE);
-            }
-            let [names, texts] = [&expected.names, &expected.texts]
-                .map(|words| words.iter().copied().map(str::to_owned).collect());
-            let long =
-                Self { file: file.clone(), names, texts, block_bytes: threshold.block_bytes, rows };
-            let samples = (0..sample.count()).collect();
-            Ok(is_long(all_records).then(|| (long, blocks.table_of(sample, samples))))
+        let long = Self {
+            table: table.clone(),
+            expected: expected.clone(),
+            block_bytes: threshold.block_bytes,
+            rows: 0,
+            left_out: LeftOut::default(),
         };
-        file.stream(survey).map_err(unreadable(path))?
+        let Some(columns) = long.columns()? else { return Ok(None) };
+        let is_long = |rows: usize| {
+            rows > threshold.rows
+                || length.bytes > threshold.bytes
+                || rows.saturating_mul(columns) > MAX_CELLS
+        };
+        if !is_long(length.lines) {
+            return Ok(None);
+        }
+        let wanted = SAMPLE_ROWS.min(SAMPLE_CELLS / columns.max(1));
+        let stride =
+            (length.lines.div_ceil(wanted) as u64).max(length.bytes.div_ceil(SAMPLE_BYTES));
+        let mut sample = Records::default();
+        let mut left_out = LeftOut::default();
+        let mut rows = 0_usize;
+        let mut all_records = 0;
+        let mut empty_records = 0;
+        let mut is_taken = true;
+        let mut last = None;
+        long.read(&mut |block| {
+            let Parsed { records, samples, .. } = &block;
+            for &row in samples.iter() {
+                if is_taken
+                    && (sample.text_length() + sample.cell_count()) as u64 <= 2 * SAMPLE_BYTES
+                {
+                    sample.push_row(records.line(row), records.cells(row));
+                }
+                rows += 1;
+                if rows.is_multiple_of(RUN) {
+                    is_taken = position_of(&(rows as u64).to_le_bytes()).is_multiple_of(stride);
+                }
+            }
+            all_records += records.count();
+            empty_records += records.empty().len();
+            left_out.add(samples);
+            last = Some(block);
+            watch(SPLIT.min(rows / length.lines.div_ceil(SPLIT).max(1)), WHOLE);
+            if rows > max_rows { Err(too_many_rows(path)) } else { Ok(()) }
+        })?;
+        let samples = Selection::from_records(&sample, |_| None);
+        let last = last.filter(|_| is_long(all_records.max(rows + 1).max(empty_records)));
+        Ok(last.map(|last| {
+            (Self { rows, left_out, ..long }, Parsed { records: sample, samples, ..last })
+        }))
+    }
+
+    /// `None` if it is neither Parquet nor CSV.
+    fn columns(&self) -> Result<Option<usize>, DataError> {
+        let file = self.table.first();
+        if let Some(parquet) = file.parquet()? {
+            return Ok(Some(parquet.names().len()));
+        }
+        let count = |input: &mut dyn BufRead| {
+            let blocks = Blocks::new(file.path(), input, &self.expected, self.block_bytes)?;
+            let (text, records, separator) = blocks.start();
+            let is_csv = file_type::is_text(text.trim_start().as_bytes())
+                && !is_json(text)
+                && !is_arff(text)
+                && !is_fasttext(text)
+                && orange::Header::of(records, separator).is_none();
+            Ok(is_csv.then(|| blocks.columns()))
+        };
+        file.stream(count).map_err(unreadable(file.path()))?
     }
 
     pub(crate) fn rows(&self) -> usize {
         self.rows
+    }
+
+    pub(crate) fn left_out(&self) -> LeftOut {
+        self.left_out.clone()
     }
 
     /// Fails before it would pass on more rows than [`LongFile::rows`].
@@ -175,20 +244,40 @@ impl LongFile {
         &self,
         mut each: impl FnMut(Parsed) -> Result<(), E>,
     ) -> Result<(), E> {
-        let path = self.file.path();
-        let [names, texts] =
-            [&self.names, &self.texts].map(|words| words.iter().map(String::as_str).collect());
-        let expected = Expected { names, texts, ..Expected::default() };
-        let changed = || refused(path, "it changed while it was read; run the command again");
-        let read = |input: &mut dyn BufRead| {
-            let mut blocks = Blocks::new(path, input, &expected, self.block_bytes)?;
-            let mut left = self.rows;
-            while let Some(block) = blocks.next_block()? {
-                left = left.checked_sub(block.samples.len()).ok_or_else(changed)?;
-                each(block)?;
+        let changed =
+            || refused(self.table.path(), "it changed while it was read; run the command again");
+        let mut left = self.rows;
+        self.read(&mut |block| {
+            left = left.checked_sub(block.samples.len()).ok_or_else(changed)?;
+            each(block)
+        })?;
+        if left == 0 { Ok(()) } else { Err(changed().into()) }
+    }
+
+    fn read<E: From<DataError>>(
+        &self,
+        each: &mut dyn FnMut(Parsed) -> Result<(), E>,
+    ) -> Result<(), E> {
+        let mut joiner = None;
+        for file in self.table.shards() {
+            let path = file.path();
+            joiner.iter_mut().for_each(Joiner::begin_shard);
+            let mut each = |block: Parsed| {
+                each(joiner.get_or_insert_with(|| Joiner::new(&block)).adapt(block, path)?)
+            };
+            if let Some(parquet) = file.parquet()? {
+                parquet_rows::each_block(path, &parquet, self.block_bytes, &mut each)?;
+                continue;
             }
-            if left == 0 { Ok(()) } else { Err(changed().into()) }
-        };
-        self.file.stream(read).map_err(unreadable(path))?
+            let read = |input: &mut dyn BufRead| {
+                let mut blocks = Blocks::new(path, input, &self.expected, self.block_bytes)?;
+                while let Some(block) = blocks.next_block()? {
+                    each(block)?;
+                }
+                Ok::<_, E>(())
+            };
+            file.stream(read).map_err(unreadable(path))??;
+        }
+        Ok(())
     }
 }

@@ -8,6 +8,8 @@ mod json;
 pub(super) mod long_file;
 mod named_lines;
 mod orange;
+mod parquet_rows;
+mod shards;
 pub(super) mod table_file;
 mod workbook;
 
@@ -15,24 +17,46 @@ use std::{collections::BTreeSet, path::Path};
 
 use super::dialect::{
     self,
-    parsed::{Expected, Parsed},
+    parsed::{Expected, Parsed, check_counts},
 };
 use crate::{
     contents::names::is_arff,
     error::{DataError, unreadable},
+    formats::parquet::is_parquet,
     limits::memory,
     source::{hints::Rules, reading::Watch},
 };
-use table_file::Content;
+use shards::Joiner;
+use table_file::{Content, Table};
 
 /// How many times its size a file takes in memory while it is parsed.
 const WORKBOOK_GROWTH: u64 = 16;
 const TEXT_GROWTH: u64 = 3;
 
+/// All shards of a table, in memory.
+pub(super) fn parse_table(
+    table: &Table,
+    expected: &Expected,
+    watch: &mut Watch<'_>,
+) -> Result<Parsed, DataError> {
+    let first = table.first();
+    let mut all = parse(first.path(), first.content()?, expected, watch)?;
+    let mut joiner = Joiner::new(&all);
+    for file in &table.shards()[1..] {
+        joiner.begin_shard();
+        joiner.append(
+            &mut all,
+            parse(file.path(), file.content()?, expected, &mut |_, _| {})?,
+            file.path(),
+        )?;
+    }
+    Ok(all)
+}
+
 pub(super) fn parse(
     file: &Path,
     content: Content,
-    expected: &Expected<'_>,
+    expected: &Expected,
     watch: &mut Watch<'_>,
 ) -> Result<Parsed, DataError> {
     let require = |bytes: usize, factor: u64| {
@@ -42,6 +66,9 @@ pub(super) fn parse(
         Content::Workbook(bytes) => {
             require(bytes.len(), WORKBOOK_GROWTH)?;
             return workbook::parse(file, &bytes, expected, watch);
+        }
+        Content::Other(bytes) if is_parquet(&bytes) => {
+            return parquet_rows::parse(file, bytes, watch);
         }
         Content::Other(bytes) => bytes,
     };
@@ -54,6 +81,10 @@ pub(super) fn parse(
     } else if !is_only_csv && is_arff(&text) {
         require(text.len(), 2 * TEXT_GROWTH)?;
         arff::parse(file, &text, expected, watch)?
+    } else if expected.is_current() && named_lines::is_fasttext(&text) {
+        check_counts(file, text.lines().count(), 0)?;
+        require(text.len(), TEXT_GROWTH)?;
+        named_lines::parse_fasttext(&text)
     } else {
         let (records, syntax) = dialect::split(file, &text, expected, watch)?;
         match orange::Header::of(&records, syntax.separator).filter(|_| !is_only_csv) {

@@ -1,14 +1,45 @@
-//! Lines of a file's name and its label, with only spaces between them: `images/my cat.jpg tabby`.
+//! Lines of two cells with only spaces between them: `images/my cat.jpg tabby`, or fastText's `__label__spam win now`.
 
 use crate::{
     contents::image_names::is_image,
     formats::csv::dialect::{Records, parsed::Parsed},
 };
 
+const FASTTEXT_LABEL: &str = "__label__";
+
+fn filled_lines(text: &str) -> impl Iterator<Item = (usize, &str)> {
+    (1..).zip(text.lines()).filter(|(_, line)| !line.trim().is_empty())
+}
+
+/// With a separator after the label, it is CSV.
+pub(super) fn is_fasttext(text: &str) -> bool {
+    let first = text.trim_start().split(' ').next().unwrap_or_default();
+    first.starts_with(FASTTEXT_LABEL) && !first.contains([',', ';', '\t', '\n'])
+}
+
+/// The caller has bounded the number of lines.
+pub(super) fn parse_fasttext(text: &str) -> Parsed {
+    let mut records = Records::default();
+    for (number, mut line) in filled_lines(text) {
+        let mut labels = Vec::new();
+        while let Some(rest) = line.trim_start().strip_prefix(FASTTEXT_LABEL) {
+            let (label, after) = rest.split_once(char::is_whitespace).unwrap_or((rest, ""));
+            labels.push(label);
+            line = after;
+        }
+        records.push_row(number, [line, &labels.join("|")].into_iter());
+    }
+    let remarks = vec!["read as lines for fastText".to_owned()];
+    Parsed {
+        remarks,
+        ..Parsed::of_rows(vec!["text".to_owned(), "label".to_owned()], records, b',')
+    }
+}
+
 /// The caller has bounded the number of lines.
 pub(super) fn parse(text: &str) -> Parsed {
     let mut records = Records::default();
-    for (number, line) in (1..).zip(text.lines()) {
+    for (number, line) in filled_lines(text) {
         records.push_row(number, name_and_label(line.trim()).into_iter());
     }
     Parsed::of_rows(vec![String::new(); 2], records, b' ')

@@ -119,7 +119,7 @@ impl Header {
         self,
         records: &Records,
         numeric: &BTreeSet<usize>,
-        expected: &Expected<'_>,
+        expected: &Expected,
     ) -> Parsed {
         let is_kept: Vec<bool> = (self.columns.iter())
             .zip(0..)

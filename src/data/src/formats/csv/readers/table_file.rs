@@ -3,38 +3,62 @@
 //! Rule: however often it is packed, it unpacks to no more than the outermost file allows.
 
 use std::{
+    fs::File,
     io::{self, BufRead, BufReader, Cursor, Read},
-    ops::ControlFlow,
     path::{Path, PathBuf},
 };
 
 use crate::{
-    contents::{
-        names::{self, Confidence, TableName},
-        walk::{Member, walk_zip},
-    },
+    contents::names::{self, Confidence, TableName},
     error::{DataError, start_of, unreadable},
     file_type::{self, GZIP, XLSX, ZIP},
     formats::{
         csv::dialect::parsed::{MAX_TEXT, refused, too_much_text},
         gunzip::MaybeGzip,
         input::read_file,
+        parquet::{ParquetFile, is_parquet_file, refusal},
+        tree::{Address, tar_file},
         zip_archive::{self, Archive},
     },
     limits,
+    text::path_from_bytes,
 };
 
 /// Packings around one table, as in a zip of `train.csv.zip`.
 const MAX_PACKINGS: usize = 3;
 
+/// One file, or the shards of a table in their order.
+#[derive(Clone, Debug)]
+pub(crate) struct Table(Vec<TableFile>);
+
+impl Table {
+    pub(crate) fn new(first: TableFile) -> Self {
+        Self(vec![first])
+    }
+
+    pub(crate) fn push(&mut self, shard: TableFile) {
+        self.0.push(shard);
+    }
+
+    pub(crate) fn shards(&self) -> &[TableFile] {
+        &self.0
+    }
+
+    pub(crate) fn first(&self) -> &TableFile {
+        &self.0[0]
+    }
+
+    pub(crate) fn path(&self) -> &Path {
+        self.first().path()
+    }
+}
+
 #[derive(Clone, Debug)]
 pub(crate) struct TableFile {
     /// The path for messages; that of an archive goes on inside it.
     path: PathBuf,
-    /// The archive that it is in.
-    member: Option<(PathBuf, Member)>,
-    /// Its content, if it was put together from other files.
-    text: Option<String>,
+    /// The archive that it is in, and its position there.
+    member: Option<(PathBuf, usize)>,
 }
 
 pub(in crate::formats::csv) enum Content {
@@ -70,20 +94,22 @@ impl Content {
 
 impl TableFile {
     pub(crate) fn at(path: &Path) -> Self {
-        Self { path: path.to_owned(), member: None, text: None }
-    }
-
-    pub(crate) fn from_text(path: &Path, text: String) -> Self {
-        Self { text: Some(text), ..Self::at(path) }
+        Self { path: path.to_owned(), member: None }
     }
 
     /// A file in this folder or archive.
-    pub(crate) fn within(container: &Path, member: &Member) -> Self {
+    pub(crate) fn within(container: &Path, name: &[u8], location: &Address) -> Self {
         Self {
-            path: container.join(member.name.trim_start_matches('/')),
-            member: member.index.map(|_| (container.to_owned(), member.clone())),
-            text: None,
+            path: container.join(path_from_bytes(name)),
+            member: location.position().map(|position| (container.to_owned(), position)),
         }
+    }
+
+    /// `None` unless it is a Parquet file on its own, whose parts can be read in any order.
+    pub(super) fn parquet(&self) -> Result<Option<ParquetFile>, DataError> {
+        is_parquet_file(&self.path)
+            .then(|| ParquetFile::open(&self.path).map_err(refusal(&self.path)))
+            .transpose()
     }
 
     pub(crate) fn path(&self) -> &Path {
@@ -91,9 +117,6 @@ impl TableFile {
     }
 
     pub(in crate::formats::csv) fn content(&self) -> Result<Content, DataError> {
-        if let Some(text) = &self.text {
-            return Ok(Content::Other(text.clone().into()));
-        }
         let (bytes, length) = self.stored()?;
         Content::unpacked(&self.path, bytes, length)
     }
@@ -104,30 +127,40 @@ impl TableFile {
         stored
             .metadata()
             .ok()
-            .filter(|file| file.is_file() && self.text.is_none())
+            .filter(|file| file.is_file())
             .map(|file| limits::max_unpacked(file.len()))
     }
 
     /// What `read` makes of its content, up to one byte more than [`TableFile::max_unpacked`].
-    pub(super) fn stream<T>(&self, mut read: impl FnMut(&mut dyn BufRead) -> T) -> io::Result<T> {
+    pub(crate) fn stream<T>(&self, mut read: impl FnMut(&mut dyn BufRead) -> T) -> io::Result<T> {
         let most = self.max_unpacked().unwrap_or(0).saturating_add(1);
-        let mut unpacked = |input: &mut dyn Read| {
+        self.open(|input| {
             let content = MaybeGzip::new(BufReader::new(input))?.take(most);
             Ok(read(&mut BufReader::with_capacity(1 << 16, content)))
-        };
+        })
+    }
+
+    fn open<T>(&self, mut read: impl FnMut(&mut dyn Read) -> io::Result<T>) -> io::Result<T> {
         match &self.member {
-            Some((archive, member)) => member.open(archive, unpacked),
-            None => unpacked(&mut std::fs::File::open(&self.path)?),
+            None => read(&mut File::open(&self.path)?),
+            Some((archive, position)) if file_type::is_tar(archive) => {
+                tar_file::stream(archive, *position, read)
+            }
+            Some((archive, position)) => {
+                read(&mut zip_archive::open(File::open(archive)?)?.by_index(*position)?)
+            }
         }
     }
 
     /// Its bytes, and the length of the file on the disk.
     fn stored(&self) -> Result<(Vec<u8>, u64), DataError> {
         let file = &self.path;
-        if let Some((archive, member)) = &self.member {
+        if let Some((archive, _)) = &self.member {
             let length = archive.metadata().map_err(unreadable(archive))?.len();
             return Ok((
-                bounded(file, length, |most, bytes| member.read(archive, most, bytes))?,
+                bounded(file, length, |most, bytes| {
+                    self.open(|input| input.take(most).read_to_end(bytes).map(drop))
+                })?,
                 length,
             ));
         }
@@ -151,19 +184,22 @@ struct Best {
 fn only_table(file: &Path, zip: &Archive<Cursor<&[u8]>>) -> Result<Option<usize>, DataError> {
     let mut workbook = None;
     let mut best: Option<Best> = None;
-    walk_zip(zip, &mut |member| {
-        workbook = workbook.or_else(|| names::workbook(&member.name));
-        let by_name =
-            TableName::of(&member.name).map(|name| name.confidence.max(Confidence::Other));
+    for index in 0..zip.len() {
+        let Ok(entry) = zip.by_index_data(index) else { continue };
+        let name = String::from_utf8_lossy(entry.name_raw()).replace('\\', "/");
+        if name.split('/').any(|part| part != "." && names::is_ignored(part.as_bytes())) {
+            continue;
+        }
+        workbook = workbook.or_else(|| names::workbook(&name));
+        let by_name = TableName::of(&name).map(|name| name.confidence.max(Confidence::Other));
         if let Some(confidence) = by_name.or((zip.len() == 1).then_some(Confidence::Possible)) {
             match &mut best {
                 Some(best) if confidence > best.confidence => {}
                 Some(best) if confidence == best.confidence => best.index = None,
-                _ => best = Some(Best { confidence, index: member.index }),
+                _ => best = Some(Best { confidence, index: Some(index) }),
             }
         }
-        ControlFlow::Continue(())
-    });
+    }
     match (workbook, best) {
         (Some(XLSX), _) => Ok(None),
         (Some(form), _) => Err(DataError::Form { path: file.to_owned(), form }),

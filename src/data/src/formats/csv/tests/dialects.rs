@@ -103,9 +103,12 @@ fn flaws_cost_a_cell_or_a_row_and_are_named() {
         &plain().replace("\n7.5", "\n7,5").replace('\n', "\r\n"),
         "too many cells left out, the first in line 3",
     );
-    for (first, second) in
-        [("\"open", "\"closed\""), ("\"open", "5\""), ("\"two\nlines, \"\"ok\"\"\"", "ok")]
-    {
+    for (first, second, rows, remark) in [
+        ("\"open", "\"closed\"", 60, "unclosed quote in line 7"),
+        // This one is valid.
+        ("\"open", "5\"", 25, "the quote in line 7 makes one cell"),
+        ("\"two\nlines, \"\"ok\"\"\"", "ok", 60, ""),
+    ] {
         let note = |i| {
             [(5, first), (40, second)]
                 .iter()
@@ -113,8 +116,8 @@ fn flaws_cost_a_cell_or_a_row_and_are_named() {
                 .map_or("ok", |(_, note)| note)
         };
         let text = table("x,note,kind", |i| format!("{i}.5,{},{}", note(i), kind(i)));
-        let shape = open(&text, None).unwrap().shape();
-        assert_eq!(shape.train + shape.test, 60, "{first} {second}");
+        let shape = says(&text, remark).shape();
+        assert_eq!(shape.train + shape.test, rows, "{first} {second}");
     }
 }
 

@@ -1,6 +1,9 @@
 //! Small tables: as spreadsheets write them, and those that are refused.
 
+mod accounts;
 mod dialects;
+mod folders;
+mod labels;
 mod texts;
 
 use std::fs;
@@ -69,7 +72,7 @@ impl Asked {
         let mut text = table.answered_header(top);
         table
             .each_block(|block| {
-                text.extend(block.answered(&mut answers));
+                text.extend(block.answered(top, &mut answers));
                 Ok::<_, DataError>(())
             })
             .unwrap();

@@ -11,7 +11,10 @@ use std::{
 use crate::{
     error::DataError,
     file_type,
-    formats::tree::{Address, OnFile, directory::read_image, tar_file, zip_file},
+    formats::{
+        folder::embedded::Shards,
+        tree::{Address, OnFile, directory::read_image, tar_file, zip_file},
+    },
     limits::{
         memory,
         threads::{cores, map_on},
@@ -49,6 +52,7 @@ pub(super) trait Work: Sync {
 /// The image files of a folder or an archive, by row.
 pub(in crate::formats::folder) struct Files {
     root: PathBuf,
+    shards: Option<Shards>,
     addresses: Vec<Address>,
     /// Each changes with its file. They are taken before any file is read.
     states: Vec<Key>,
@@ -96,13 +100,19 @@ impl Files {
         let state = |path: &Path| {
             path.metadata().ok().as_ref().and_then(state_of).unwrap_or_else(|| unique.to_vec())
         };
-        let of_archive = state(root);
+        let shards = addresses.first().and_then(Address::position).and_then(|_| Shards::find(root));
+        let of_archive = shards.as_ref().map_or_else(
+            || state(root),
+            |shards| {
+                key_of(&[&Vec::from_iter(shards.paths().flat_map(state))]).to_le_bytes().to_vec()
+            },
+        );
         let key = |row: usize| match &addresses[row] {
             Address::Path(path) => key_of(&[path.as_os_str().as_encoded_bytes(), &state(path)]),
             Address::Entry(position) => key_of(&[&position.to_le_bytes(), &of_archive]),
         };
         let states = map_on(threads, addresses.len(), key, &mut |_| {});
-        Self { root: root.to_owned(), addresses, states, rules, threads }
+        Self { root: root.to_owned(), shards, addresses, states, rules, threads }
     }
 
     pub(in crate::formats::folder) fn root(&self) -> &Path {
@@ -208,7 +218,9 @@ impl Files {
             Vec::from_iter(rows.iter().filter_map(|row| self.addresses[*row].position()));
         if positions.is_empty() {
             Ok(())
-        } else if file_type::of_file(&self.root).is == file_type::ZIP {
+        } else if let Some(shards) = &self.shards {
+            shards.read(&positions, each)
+        } else if file_type::is_zip(&self.root) {
             zip_file::read_entries(&self.root, self.rules, &positions, each)
         } else {
             tar_file::read(&self.root, &positions, each)

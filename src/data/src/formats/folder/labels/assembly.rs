@@ -1,15 +1,15 @@
 //! Sorts labelled images into classes and splits.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-use super::words::{Path, Split, common_folder};
+use super::words::{Path, common_folder};
 use crate::{
     error::DataError,
     formats::{
-        folder::walk::{Image, Inventory, Survey},
+        folder::listing::{Image, Inventory, Survey},
         tree::FileTree,
     },
-    label::MAX_CLASSES,
+    label::{MAX_CLASSES, splits::Split},
     source::remark::{Remark, others},
     summary::{counted, listed},
     text::{NameIndex, composed, shown, shown_bytes},
@@ -41,6 +41,7 @@ pub(super) fn assemble(
     labels: Labels,
     test_only: bool,
 ) -> Result<Inventory, DataError> {
+    let noun = tree.noun();
     let present: BTreeSet<Split> =
         labels.of_images.iter().flatten().filter_map(|label| label.split).collect();
     let train = present.first().copied();
@@ -78,14 +79,14 @@ pub(super) fn assemble(
                 let class = class.or_else(|| by_name.position(&composed(label)));
                 let class = class.ok_or_else(|| {
                     let reason =
-                        format!("the class {} is only among the test images", shown(label));
+                        format!("the class {} is only among the test {noun}s", shown(label));
                     tree.choice_error(format!("{reason}; add some to train on, or remove it"))
                 })?;
                 splits[usize::from(*split == test)].push(Image { class, ..image });
             }
         }
     }
-    (labels.lists..lists.len()).for_each(|_| left.count("not images"));
+    (labels.lists..lists.len()).for_each(|_| left.count(&format!("not {noun}s")));
     let prefixes = splits.each_mut().map(|images| take_folder(images));
     let folders: Vec<_> =
         unlabelled.iter().flatten().map(|folder| format!("{}/", shown(folder))).collect();
@@ -95,24 +96,45 @@ pub(super) fn assemble(
     });
     let remarks = [
         Some(labels.remarks.join("; ")).filter(|remarks| !remarks.is_empty()),
-        tested.map(|those| format!("the test images are {those}")),
-        left.in_words(),
+        tested.map(|those| format!("the test {noun}s are {those}")),
         (!folders.is_empty())
-            .then(|| format!("images without a label are in {}", listed(folders.into_iter()))),
-        left.advice().map(str::to_owned),
+            .then(|| format!("{noun}s without a label are in {}", listed(folders.into_iter()))),
     ];
     let origin = Remark::NewerLayout(format!("the labels are taken from {}", labels.origin));
     let remarks = others(remarks.into_iter().flatten());
-    let remarks = [origin].into_iter().chain(remarks).chain(tree.remark()).collect();
+    let remarks = [origin].into_iter().chain(remarks).collect();
     Ok(Inventory {
         classes,
         splits,
         prefixes,
-        has_class_folders: false,
+        has_class_folders: [false; 2],
+        left,
+        has_variants: false,
+        is_listed: false,
         has_test_split: test.is_some(),
         columns: Vec::new(),
         remarks,
     })
+}
+
+/// Gives a set of class folders the test files that only a list labels. `tests` has their classes, by their indices.
+pub(super) fn add_tests(set: &mut Inventory, files: Vec<Image>, tests: &BTreeMap<usize, usize>) {
+    let trained = BTreeSet::from_iter(set.splits[0].iter().map(|file| &file.location));
+    let labelled = files
+        .into_iter()
+        .enumerate()
+        .filter_map(|(at, file)| Some(Image { class: *tests.get(&at)?, ..file }));
+    let mut tests = Vec::from_iter(labelled.filter(|file| !trained.contains(&file.location)));
+    let Some(first) = tests.first() else { return };
+    set.left.forget_folders_of(&first.name);
+    set.prefixes[1] = take_folder(&mut tests);
+    set.remarks.push(Remark::NewerLayout(format!(
+        "the test split is {}, with the labels of a list",
+        set.prefixes[1]
+    )));
+    set.splits[1] = tests;
+    set.has_class_folders[1] = false;
+    set.has_test_split = true;
 }
 
 /// The sorted labels of one split.
@@ -136,7 +158,7 @@ fn classes(
         let found = counted(names.len(), "class");
         let origin = &labels.origin;
         let reason = format!("{found} in {origin}, where {least} to {MAX_CLASSES} are needed");
-        return Err(tree.choice_error(format!("{reason}; change the labels, or use other images")));
+        return Err(tree.choice_error(format!("{reason}; change the labels, or use other files")));
     }
     Ok(names.into_iter().cloned().collect())
 }

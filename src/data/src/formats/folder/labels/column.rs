@@ -2,21 +2,18 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{split_column::bit, table::Table};
 use crate::{
     formats::csv::is_spreadsheet_error,
-    label::names::quantity_refusal,
+    label::{
+        columns::{Cells, OneHot},
+        headers::{list_rank, may_name_label},
+        names::{is_combination, quantity_refusal, unlabelled_marks},
+    },
+    source::hints::Hints,
     summary::listed,
-    text::{has_word, shown, words},
+    text::{has_word, position, shown, words},
 };
 
-/// The names of a label column, in order of preference. Words such as `id` and `name` may follow.
-const LABELS: [&str; 3] = [
-    "label",
-    "label labels class classes classname target",
-    "category categories species breed diagnosis dx level grade tag tags emotion disease defect \
-     choice choices",
-];
 /// Words in the names of columns that describe the file or its origin.
 const OTHERS: &str = "width height size xmin xmax ymin ymax fold kfold index unnamed url license licence \
                       author source date time age price score caption prompt description patient annotator";
@@ -27,16 +24,16 @@ pub(super) const MAX_LABEL: usize = 255;
 
 /// The rows of a list that name an image.
 pub(super) struct Rows<'a> {
-    pub(super) table: &'a Table,
-    pub(super) header: Vec<String>,
+    pub(super) table: Cells<'a>,
+    pub(super) header: &'a [String],
     /// The column with the names of the images.
     pub(super) names: usize,
     /// The column that names the split.
     pub(super) split_column: Option<usize>,
-    pub(super) rows: Vec<usize>,
+
     /// Whether the file's name says that it has a column for each class.
     pub(super) is_one_hot: bool,
-    pub(super) refuses_quantities: bool,
+    pub(super) hints: &'a Hints,
 }
 
 pub(super) struct Column {
@@ -58,31 +55,9 @@ pub(super) enum LabelError {
     Unusable(String),
 }
 
-fn rank(header: &str) -> Option<usize> {
-    let words = words(header);
-    // `class_0` and `class_1` are columns of single classes.
-    let (first, rest) = words.split_first().filter(|_| !header.contains(char::is_numeric))?;
-    match rest {
-        [] => LABELS.iter().position(|names| has_word(names, first)),
-        [last] if has_word("id name idx index", last) => {
-            LABELS.iter().position(|names| has_word(names, first)).map(|rank| rank.max(1))
-        }
-        [last] => has_word("label labels class", last).then_some(2),
-        _ => None,
-    }
-}
-
 impl Rows<'_> {
-    fn cells(&self, column: usize) -> impl Iterator<Item = &str> {
-        self.rows.iter().map(move |row| self.table.cell(*row, column))
-    }
-
-    fn values(&self, column: usize) -> BTreeSet<&str> {
-        self.cells(column).filter(|cell| !cell.is_empty()).collect()
-    }
-
     fn name_of(&self, row: usize) -> String {
-        format!("{:.100}", shown(self.table.cell(self.rows[row], self.names)))
+        format!("{:.100}", shown(self.table.cell(row, self.names)))
     }
 
     fn title(&self, column: usize) -> String {
@@ -93,38 +68,41 @@ impl Rows<'_> {
     }
 
     pub(super) fn labels(&self) -> Result<Column, LabelError> {
+        if let Some(name) = &self.hints.label {
+            let column = position(self.header, name).or_else(|| self.table.numbered(name));
+            return self.single(column.ok_or(LabelError::NoLabels)?, true);
+        }
         let is_used = |at: &usize| {
             *at != self.names
                 && Some(*at) != self.split_column
-                && self.cells(*at).any(|cell| !cell.is_empty())
+                && self.table.column(*at).any(|cell| !cell.is_empty())
         };
         let others: Vec<usize> = (0..self.header.len()).filter(is_used).collect();
-        let is_flag = |at: &usize| {
-            !self.header[*at].is_empty()
-                && self.cells(*at).all(|cell| cell.is_empty() || bit(cell).is_some())
-        };
-        let flags: Vec<usize> = others.iter().copied().filter(is_flag).collect();
-        let best = others.iter().filter_map(|at| rank(&self.header[*at])).min();
-        let has_one = |row: &&usize| self.set_flags(**row, &flags).count() == 1;
-        let with_one = self.rows.iter().filter(has_one).count();
+        let flags = Vec::from_iter(others.iter().copied().filter(|at| self.table.is_flag(*at)));
+        let best = others.iter().filter_map(|at| list_rank(&self.header[*at])).min();
+        let with_one = OneHot::new(self.header, &flags).rows_with(&self.table, 1);
         // A class may be called `label`. Among other columns, flags may as well describe the image.
         let are_classes = self.is_one_hot
-            || flags.len() > 2 && with_one == self.rows.len()
+            || flags.len() > 2 && with_one == self.table.rows()
             || flags.len() == others.len() && best.is_none_or(|best| best > 1)
-            || best.is_none() && with_one * 2 > self.rows.len();
+            || best.is_none() && with_one * 2 > self.table.rows();
         if flags.len() > 1 && are_classes {
             return self.one_hot(&flags);
         }
         let may_be = |at: &usize| match best {
-            Some(_) => rank(&self.header[*at]) == best,
+            Some(_) => list_rank(&self.header[*at]) == best,
             None => self.could_be_classes(*at, others.len() == 1),
         };
-        let candidates: Vec<usize> = others.iter().copied().filter(may_be).collect();
+        let mut candidates: Vec<usize> = others.iter().copied().filter(may_be).collect();
+        let is_named = |at: &usize| may_name_label(&self.header[*at]);
+        if self.hints.is_current() && candidates.iter().any(is_named) {
+            candidates.retain(is_named);
+        }
         let first = *candidates.first().ok_or(LabelError::NoLabels)?;
-        if !candidates[1..].iter().all(|at| self.are_alike(first, *at)) {
+        if !candidates[1..].iter().all(|at| self.table.are_alike(first, *at)) {
             let names = listed(candidates.iter().map(|at| self.title(*at)));
             let why = format!(
-                "has several columns that may be the class ({names}); name the right one `label`"
+                "has several columns that may be the class ({names}); name the right one `label`, or give --target COLUMN"
             );
             return Err(if best.is_some() {
                 LabelError::Unusable(why)
@@ -133,38 +111,30 @@ impl Rows<'_> {
             });
         }
         // Of a class's number and its name, the name tells more.
-        let named = others.iter().copied().filter(|at| rank(&self.header[*at]).is_some());
-        let is_text = |at: &usize| self.cells(*at).any(|cell| cell.contains(char::is_alphabetic));
+        let named = others.iter().copied().filter(|at| list_rank(&self.header[*at]).is_some());
+        let is_text =
+            |at: &usize| self.table.column(*at).any(|cell| cell.contains(char::is_alphabetic));
         let mut twins = candidates.iter().copied().chain(named).filter(is_text);
-        self.single(twins.find(|at| self.are_alike(first, *at)).unwrap_or(first), best.is_some())
-    }
-
-    /// Those of the `columns` that have a 1 in this row of the table.
-    fn set_flags(&self, row: usize, columns: &[usize]) -> impl Iterator<Item = usize> {
-        columns
-            .iter()
-            .copied()
-            .filter(move |column| bit(self.table.cell(row, *column)) == Some(true))
+        self.single(
+            twins.find(|at| self.table.are_alike(first, *at)).unwrap_or(first),
+            best.is_some(),
+        )
     }
 
     fn could_be_classes(&self, column: usize, is_alone: bool) -> bool {
-        let values = self.values(column);
-        let repeats = values.len() * 2 <= self.rows.len();
+        let values = self.table.values(column);
+        let repeats = values.len() * 2 <= self.table.rows();
         let fits = values.len() >= 2 && !values.iter().any(|value| is_quantity(value));
-        (repeats && (fits || is_alone) || is_alone && self.rows.len() < FEW_ROWS)
+        (repeats && (fits || is_alone) || is_alone && self.table.rows() < FEW_ROWS)
             && !words(&self.header[column]).iter().any(|word| has_word(OTHERS, word))
-    }
-
-    /// Whether two columns sort the rows in the same way.
-    fn are_alike(&self, one: usize, other: usize) -> bool {
-        let pairs: BTreeSet<_> = self.cells(one).zip(self.cells(other)).collect();
-        [one, other].iter().all(|at| self.cells(*at).collect::<BTreeSet<_>>().len() == pairs.len())
     }
 
     fn single(&self, column: usize, is_certain: bool) -> Result<Column, LabelError> {
         let name = format!("the column {}", self.title(column));
         let error = if is_certain { LabelError::Unusable } else { LabelError::Unclear };
-        let labels: Vec<String> = self.cells(column).map(plain).collect();
+        let marks = unlabelled_marks(&self.table.values(column), self.hints);
+        let label = |cell| if marks.contains(&cell) { String::new() } else { plain(cell) };
+        let labels: Vec<String> = self.table.column(column).map(label).collect();
         let values: BTreeSet<&str> = labels.iter().map(String::as_str).collect();
         if let Some(odd) = values.iter().find(|value| is_quantity(value) || value.len() > MAX_LABEL)
         {
@@ -174,7 +144,9 @@ impl Rows<'_> {
             )));
         }
         let mut counts = BTreeMap::new();
-        for label in labels.iter().filter(|label| self.refuses_quantities && !label.is_empty()) {
+        for label in
+            labels.iter().filter(|label| self.hints.refuses_quantities() && !label.is_empty())
+        {
             *counts.entry(label.clone()).or_default() += 1;
         }
         // Numbers without a header are the classes of a research set.
@@ -190,24 +162,25 @@ impl Rows<'_> {
     }
 
     fn one_hot(&self, flags: &[usize]) -> Result<Column, LabelError> {
-        // Roboflow has this column for images without a class.
-        let classes: Vec<usize> =
-            flags.iter().copied().filter(|at| self.header[*at] != "Unlabeled").collect();
-        let label = |(row, in_table): (usize, &usize)| {
-            let set = self.set_flags(*in_table, &classes).map(|at| self.header[at].as_str());
-            match &set.collect::<Vec<_>>()[..] {
+        let one_hot = OneHot::new(self.header, flags);
+        let label = |row: usize| {
+            // Roboflow has this column for images without a class.
+            let set = one_hot
+                .labels(|column| self.table.cell(row, column))
+                .filter(|name| *name != "Unlabeled");
+            match &Vec::from_iter(set)[..] {
                 [] => Ok(String::new()),
                 [one] => Ok((*one).to_owned()),
                 several => Err(LabelError::Unusable(self.several(row, &several.join(", ")))),
             }
         };
-        let labels = self.rows.iter().enumerate().map(label).collect::<Result<_, _>>()?;
+        let labels = (0..self.table.rows()).map(label).collect::<Result<_, _>>()?;
         Ok(Column { labels, name: "the columns of 0 and 1".to_owned(), is_certain: true })
     }
 
     fn several(&self, row: usize, labels: &str) -> String {
         format!(
-            "gives {} several labels ({:.100}), where an image has one class; keep one label for each",
+            "gives {} several labels ({:.100}), where a file has one class; keep one label for each",
             self.name_of(row),
             shown(labels)
         )
@@ -234,6 +207,5 @@ fn is_quantity(cell: &str) -> bool {
 fn is_several(label: &str, all: &BTreeSet<&str>, are_tags: bool) -> bool {
     label.contains(['|', ';'])
         || label.contains(',') && label.split(',').any(|part| all.contains(part.trim()))
-        || label.contains(' ')
-            && (are_tags || label.split_whitespace().all(|part| all.contains(part)))
+        || label.contains(' ') && (are_tags || is_combination(label, ' ', all))
 }

@@ -5,16 +5,19 @@ use std::{cmp::Reverse, collections::BTreeSet};
 use super::{
     column::{Column, LabelError, MAX_LABEL, Rows},
     matching::{Finder, Match},
-    split_column::SplitColumn,
     table::Table,
-    words::{Path, Split},
+    words::Path,
 };
 use crate::{
-    contents::image_names::is_image,
+    contents::image_names::has_sample_ending,
     formats::csv::{is_id, is_missing, is_subject},
+    label::{
+        columns::{Cells, settled_groups},
+        splits::{Split, SplitColumn},
+    },
     source::hints::{Hints, Rules},
     split::subjects::{ListColumn, is_subject_word},
-    text::{folded, has_word, shown, words},
+    text::{NameIndex, folded, has_word, shown, words},
 };
 
 /// Cells of a list that are looked up to find its column of names.
@@ -29,7 +32,7 @@ const BOXES: &str = "xmin x1 xcenter bbox bboxx box encodedpixels";
 /// Columns that are kept because they may name subjects.
 pub(super) const MAX_SUBJECT_COLUMNS: usize = 6;
 
-const UNRELATED: &str = "names none of these images";
+const UNRELATED: &str = "names none of these files";
 
 /// A row that names an image.
 pub(super) struct Entry {
@@ -52,6 +55,8 @@ pub(super) struct List<'a> {
     pub(super) missing: usize,
     /// Whether its cells have the names of the folders that their images are in.
     pub(super) names_folders: bool,
+    /// For each entry, the class folder that it names. Empty if no column names those.
+    pub(super) folder_labels: Vec<Option<usize>>,
     /// Whether several rows for one image may be opinions on its class.
     pub(super) may_have_votes: bool,
     /// With a cell for each entry.
@@ -65,20 +70,23 @@ impl<'a> List<'a> {
         table: &Table,
         path: &'a Path,
         finder: &Finder<'_>,
+        folders: &NameIndex,
         hints: &Hints,
     ) -> Result<Self, String> {
         let split = Split::of(path.file()).or(path.split());
         let names = names_column(table, path, split, finder).ok_or(UNRELATED)?;
         let first = table.cell(0, names);
-        let has_header =
-            !is_image(first.as_bytes()) && matches!(finder.find(first, path, split), Match::None);
+        let has_header = !has_sample_ending(first.as_bytes())
+            && matches!(finder.find(first, path, split), Match::None);
         let title = |column| if has_header { table.cell(0, column) } else { "" };
         let header: Vec<_> =
             (0..table.columns()).map(|column| format!("{:.MAX_LABEL$}", title(column))).collect();
         let body = usize::from(has_header)..table.rows();
-        let split_column = SplitColumn::find(table, &header, body.clone());
+        let split_column = SplitColumn::by_name(&Cells::new(&header, body.len(), |row, column| {
+            table.cell(body.start + row, column)
+        }));
         let entry = |row: usize| {
-            let in_cell = split_column.as_ref().map(|column| column.split(row));
+            let in_cell = split_column.map(|column| column.split(table.cell(row, column.index)));
             let split = in_cell.flatten().or(split);
             let (image, twin) = match finder.find(table.cell(row, names), path, split) {
                 Match::None => return None,
@@ -90,15 +98,17 @@ impl<'a> List<'a> {
         let mut entries: Vec<Entry> = body.clone().filter_map(entry).collect();
         keep_own_folder(&mut entries, path, finder, |row| table.cell(row, names));
         let rows = Rows {
-            table,
-            header,
+            table: Cells::new(&header, entries.len(), |row, column| {
+                table.cell(entries[row].row, column)
+            }),
+            header: &header,
             names,
             split_column: split_column.as_ref().map(|column| column.index),
-            rows: entries.iter().map(|entry| entry.row).collect(),
+
             is_one_hot: path.file() == "_classes.csv",
-            refuses_quantities: hints.refuses_quantities(),
+            hints,
         };
-        let has_endings = rows.rows.iter().any(|row| is_image(table.cell(*row, names).as_bytes()));
+        let has_endings = rows.table.column(names).any(|name| has_sample_ending(name.as_bytes()));
         let column = rows.labels();
         // Any table of numbers names a few images by chance.
         if !has_endings && !is_certain(&column) && entries.len() * ONE_IN < finder.paths.len() {
@@ -108,10 +118,19 @@ impl<'a> List<'a> {
             split.is_some_and(|split| split != Split::Train) || has_endings && is_certain(&column);
         let column = column.and_then(|column| {
             check_entries(&entries, &column, may_be_unique, finder)?;
-            check_split(split_column.as_ref(), &rows, &column).map(|()| column)
+            check_split(split_column, &rows, &column).map(|()| column)
         });
         let names_folders = names_folders(&rows, &entries, finder);
-        let subjects = subject_columns(&rows, hints);
+        let subjects = subject_columns(&rows, column.as_ref().map_or(&[], |column| &column.labels));
+        let of_folders = (0..header.len()).find(|at| {
+            *at != names && rows.table.has_classes(*at, folders) && rows.table.values(*at).len() > 1
+        });
+        let folder_labels = of_folders
+            .into_iter()
+            .flat_map(|at| rows.table.column(at))
+            .map(|cell| folders.position(cell))
+            .collect();
+        drop(rows);
         let missing = body.len() - entries.len();
         Ok(Self {
             path,
@@ -119,9 +138,10 @@ impl<'a> List<'a> {
             column,
             missing,
             names_folders,
-            may_have_votes: hints.rules > Rules::V03 && !has_boxes(&rows.header),
+            may_have_votes: hints.rules > Rules::V03 && !has_boxes(&header),
+            folder_labels,
             subjects,
-            remarks: table.remarks().to_vec(),
+            remarks: table.remarks(),
         })
     }
 
@@ -181,43 +201,55 @@ fn check_entries(
 }
 
 fn check_split(
-    split_column: Option<&SplitColumn<'_>>,
+    split_column: Option<SplitColumn>,
     rows: &Rows<'_>,
     column: &Column,
 ) -> Result<(), LabelError> {
     let Some(split_column) = split_column else { return Ok(()) };
-    let labelled = rows.rows.iter().zip(&column.labels).filter(|(_, label)| !label.is_empty());
-    let labelled: Vec<usize> = labelled.map(|(row, _)| *row).collect();
-    split_column.check(&rows.header[split_column.index], &labelled).map_err(LabelError::Unusable)
+    let labelled = column.labels.iter().enumerate().filter(|(_, label)| !label.is_empty());
+    let labelled: Vec<usize> = labelled.map(|(row, _)| row).collect();
+    split_column.check(&rows.table, &labelled).map_err(LabelError::Unusable)
 }
 
-/// The column that `--group-by` names, or else those that are named like a subject or an id.
-fn subject_columns(rows: &Rows<'_>, hints: &Hints) -> Vec<ListColumn> {
+/// The column that `--group-by` names, or else those that are named like a subject or an id, or that settle the `labels`.
+fn subject_columns(rows: &Rows<'_>, labels: &[String]) -> Vec<ListColumn> {
+    let classes = BTreeSet::from_iter(labels).len();
+    let settles = |at| {
+        let (groups, are_settled) =
+            settled_groups(rows.table.column(at).zip(labels.iter().map(String::as_str)));
+        are_settled && groups > classes && groups * 2 <= labels.len()
+    };
     let column = |(at, name): (usize, &String)| {
         let is_subject = is_subject(name)
             || words(name).first().is_some_and(|word| is_subject_word(word) && is_id(name));
-        let is_wanted = match &hints.group_by {
+        let is_id = is_id(name);
+        let is_wanted = match &rows.hints.group_by {
             Some(asked) => folded(&asked.to_string()) == folded(name),
-            None => at != rows.names && !name.is_empty() && (is_subject || is_id(name)),
+            None => at != rows.names && !name.is_empty() && (is_subject || is_id || settles(at)),
         };
-        let cell = |row: &usize| Some(rows.table.cell(*row, at)).filter(|cell| !is_missing(cell));
-        let cells = rows.rows.iter().map(|row| cell(row).map(str::to_owned));
-        is_wanted.then(|| ListColumn { name: name.clone(), is_subject, cells: cells.collect() })
+        let cells = rows.table.column(at).map(|cell| (!is_missing(cell)).then(|| cell.to_owned()));
+        is_wanted.then(|| ListColumn {
+            name: name.clone(),
+            is_subject,
+            is_id,
+            cells: cells.collect(),
+        })
     };
-    rows.header.iter().enumerate().filter_map(column).take(MAX_SUBJECT_COLUMNS).collect()
+    let (named, others): (Vec<_>, Vec<_>) =
+        rows.header.iter().enumerate().partition(|(_, name)| is_subject(name) || is_id(name));
+    named.into_iter().chain(others).filter_map(column).take(MAX_SUBJECT_COLUMNS).collect()
 }
 
 fn names_folders(rows: &Rows<'_>, entries: &[Entry], finder: &Finder<'_>) -> bool {
-    let names_folder = |entry: &&Entry| {
+    let names_folder = |&(row, entry): &(usize, &Entry)| {
         let images = [entry.image].into_iter().chain(entry.twin);
         let folders: Vec<&str> = images.flat_map(|image| finder.paths[image].folders()).collect();
         let others =
             (0..rows.header.len()).filter(|at| *at != rows.names && Some(*at) != rows.split_column);
-        let mut labels =
-            others.flat_map(|at| rows.table.cell(entry.row, at).split(['|', ';', ',']));
+        let mut labels = others.flat_map(|at| rows.table.cell(row, at).split(['|', ';', ',']));
         labels.any(|label| folders.contains(&folded(label.trim()).as_str()))
     };
-    entries.iter().filter(names_folder).count() * 4 > entries.len()
+    entries.iter().enumerate().filter(names_folder).count() * 4 > entries.len()
 }
 
 /// What speaks for a column as that of the images' names, the strongest first.
@@ -245,7 +277,7 @@ fn names_column(
         let found: Vec<&str> = cells.into_iter().filter(is_found).collect();
         let title = words(table.cell(0, column));
         Evidence {
-            has_endings: found.iter().any(|name| is_image(name.as_bytes())),
+            has_endings: found.iter().any(|name| has_sample_ending(name.as_bytes())),
             is_named_as_files: title.iter().any(|word| has_word(FILES, word)),
             is_named_as_id: title.iter().any(|word| word == "id"),
             matches: found.len(),

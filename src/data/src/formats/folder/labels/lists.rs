@@ -1,6 +1,6 @@
 //! Reads the lists beside the images, and joins what they say.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::{
     assembly::{Label, Labels},
@@ -9,16 +9,17 @@ use super::{
     matching::Finder,
     table::Table,
     votes::{self, Verdict},
-    words::{Path, Split},
+    words::Path,
 };
 use crate::{
     error::DataError,
-    formats::{folder::walk::Image, tree::FileTree},
+    formats::{folder::listing::Image, tree::FileTree},
+    label::splits::Split,
     limits::MAX_SAMPLES,
     source::hints::Hints,
     split::subjects::ListColumn,
     summary::{counted, listed},
-    text::{composed, shown},
+    text::{NameIndex, composed, shown},
 };
 
 /// Rows in all lists together.
@@ -46,6 +47,7 @@ impl<'a> Lists<'a> {
         files: &[Image],
         paths: &'a [Path],
         images: &'a [Path],
+        folders: &[String],
         hints: &Hints,
     ) -> Result<Self, DataError> {
         let mut all = Self { lists: Vec::new(), images, reasons: BTreeSet::new() };
@@ -54,12 +56,13 @@ impl<'a> Lists<'a> {
             return Ok(all);
         }
         let finder = Finder::new(images);
+        let folders = NameIndex::new(folders);
         let locations: Vec<_> = files.iter().map(|file| &file.location).collect();
         let mut entries = 0;
         tree.read(&locations, &mut |at, bytes| {
             let table =
                 bytes.map_err(|_| "is damaged or too large".to_owned()).and_then(Table::read);
-            match table.and_then(|table| List::of(&table, &paths[at], &finder, hints)) {
+            match table.and_then(|table| List::of(&table, &paths[at], &finder, &folders, hints)) {
                 Ok(list) => {
                     entries += list.entries.len();
                     all.lists.push(list);
@@ -92,12 +95,17 @@ impl<'a> Lists<'a> {
     pub(super) fn subject_columns(&self, images: &[Option<usize>]) -> Vec<ListColumn> {
         let mut joined: Vec<ListColumn> = Vec::new();
         for list in &self.lists {
-            for ListColumn { name, is_subject, cells } in &list.subjects {
+            for ListColumn { name, is_subject, is_id, cells } in &list.subjects {
                 if joined.len() < MAX_SUBJECT_COLUMNS
                     && joined.iter().all(|column| column.name != *name)
                 {
                     let cells = vec![None; self.images.len()];
-                    joined.push(ListColumn { name: name.clone(), is_subject: *is_subject, cells });
+                    joined.push(ListColumn {
+                        name: name.clone(),
+                        is_subject: *is_subject,
+                        is_id: *is_id,
+                        cells,
+                    });
                 }
                 let Some(column) = joined.iter_mut().find(|column| column.name == *name) else {
                     continue;
@@ -111,6 +119,25 @@ impl<'a> Lists<'a> {
             column.cells = images.iter().map(|image| column.cells[(*image)?].clone()).collect();
         }
         joined
+    }
+
+    /// Names the columns that give the labels.
+    pub(super) fn columns(&self) -> String {
+        column_names(&choose(&self.lists).unwrap_or_default())
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.lists.is_empty()
+    }
+
+    /// The files in a test folder, or else in one for validation, with the class folders that lists give them.
+    pub(super) fn tests_for_folders(&self) -> BTreeMap<usize, usize> {
+        let rows = self.lists.iter().flat_map(|list| list.entries.iter().zip(&list.folder_labels));
+        let labelled = rows.filter_map(|(entry, class)| Some((entry.image, (*class)?)));
+        let last = labelled.clone().filter_map(|(image, _)| self.images[image].split()).max();
+        labelled
+            .filter(|(image, _)| last > Some(Split::Train) && self.images[*image].split() == last)
+            .collect()
     }
 
     /// Whether one says that it has labels, and these are not the names of the folders.
@@ -150,6 +177,10 @@ fn choose<'a>(lists: &'a [List<'a>]) -> Result<Vec<(&'a List<'a>, &'a Column)>, 
         }
     }
     Ok(chosen)
+}
+
+fn column_names(lists: &[(&List<'_>, &Column)]) -> String {
+    listed(BTreeSet::from_iter(lists.iter().map(|(_, column)| column.name.clone())).into_iter())
 }
 
 /// What the lists say of one image.
@@ -201,17 +232,15 @@ fn join(lists: &[(&List<'_>, &Column)], images: &[Path]) -> Result<Labels, Strin
         let split = split.or(path.split()).or((!lacks_split).then_some(Split::Train));
         Some(Label { class: label, split })
     });
-    let columns: BTreeSet<String> = lists.iter().map(|(_, column)| column.name.clone()).collect();
     let names = lists.iter().map(|(list, _)| list.name());
     let missing: usize = lists.iter().map(|(list, _)| list.missing).sum();
-    let missing =
-        (missing > 0).then(|| format!("no image is here for {}", counted(missing, "row")));
+    let missing = (missing > 0).then(|| format!("no file is here for {}", counted(missing, "row")));
     let remarks = lists.iter().flat_map(|(list, _)| {
         list.remarks.iter().map(|remark| format!("{}: {remark}", list.name()))
     });
     Ok(Labels {
         of_images: of_images.collect(),
-        origin: format!("{} of {}", listed(columns.into_iter()), listed(names)),
+        origin: format!("{} of {}", column_names(lists), listed(names)),
         are_certain: lists.iter().all(|(_, column)| column.is_certain),
         lists: lists.len(),
         remarks: remarks.chain(missing).chain(disputes).collect(),

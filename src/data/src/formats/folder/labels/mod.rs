@@ -8,7 +8,7 @@ mod list;
 mod lists;
 mod matching;
 mod names;
-mod split_column;
+
 mod table;
 #[cfg(test)]
 mod tests;
@@ -17,10 +17,15 @@ mod words;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::walk::{self, Inventory, Seen};
+use super::{
+    listing::{Inventory, Seen},
+    walk,
+};
 use crate::{
+    contents::medium::Medium,
     error::{DataError, unreadable},
     formats::tree::FileTree,
+    label::splits::{Split, is_container},
     limits::memory,
     source::{
         choices::LabelSource,
@@ -30,11 +35,11 @@ use crate::{
     summary::listed,
     text::{folded, position, shown},
 };
-use assembly::{Labels, assemble};
+use assembly::{Labels, add_tests, assemble};
 use lists::{Lists, NoLabels};
-use words::{Path, Split, is_container};
+use words::Path;
 
-const ADVICE: &str = "add a labels.csv with the columns file and label, or sort the images";
+const ADVICE: &str = "add a labels.csv with the columns file and label, or sort the files";
 
 /// The memory that finding its label in a list takes for an image.
 const LABELLED_BYTES: u64 = 800;
@@ -69,15 +74,40 @@ enum Choice {
 }
 
 /// Lists a set. With `test_only` it may lack a training split.
-pub(super) fn inventory(
+pub(crate) fn inventory(
     tree: &FileTree,
     test_only: bool,
     hints: &Hints,
 ) -> Result<Inventory, DataError> {
+    let mut used_lists = 0;
+    let mut set = labelled(tree, test_only, hints, &mut used_lists)?;
+    walk::settle(tree, &mut set.left, set.splits.iter().map(Vec::len).sum::<usize>() + used_lists);
+    set.remarks.extend(tree.remarks());
+    Ok(set)
+}
+
+fn labelled(
+    tree: &FileTree,
+    test_only: bool,
+    hints: &Hints,
+    used_lists: &mut usize,
+) -> Result<Inventory, DataError> {
     let (by_folders, seen) = walk::by_folders(tree, test_only, hints);
     let folders = judge(&seen, hints);
-    let are_classes = hints.labels.map_or(folders.may_be_classes(), LabelSource::are_folders);
-    if hints.rules < Rules::V03 || are_classes && !seen.has_list {
+    let needs_list = tree.medium() == Medium::EmbeddedImages || hints.label.is_some();
+    let named = needs_list.then_some(LabelSource::List).or(hints.labels);
+    let are_classes = named.map_or(folders.may_be_classes(), LabelSource::are_folders);
+    let is_settled = are_classes && !seen.has_list;
+    // As where `val/` has all classes in one folder, and a list.
+    let lacks_tests = hints.is_current()
+        && by_folders.as_ref().is_ok_and(|set| {
+            !set.has_test_split
+                && set
+                    .left
+                    .folders()
+                    .any(|name| Split::of(&String::from_utf8_lossy(name)).is_some())
+        });
+    if hints.rules < Rules::V03 || is_settled && !lacks_tests {
         return by_folders;
     }
     let survey = match walk::survey(tree, hints) {
@@ -88,7 +118,8 @@ pub(super) fn inventory(
     memory::require(survey.images.len() as u64 * LABELLED_BYTES)
         .map_err(unreadable(tree.path()))?;
     let (paths, list_paths) = Path::below_common(&survey.images, &survey.lists);
-    let lists = match Lists::read(tree, &survey.lists, &list_paths, &paths, hints) {
+    let classes = by_folders.as_ref().map_or(&[][..], |set| &set.classes);
+    let lists = match Lists::read(tree, &survey.lists, &list_paths, &paths, classes, hints) {
         Err(_) if are_classes && by_folders.is_ok() => return by_folders,
         lists => lists?,
     };
@@ -101,16 +132,28 @@ pub(super) fn inventory(
         paths: &paths,
         known,
     };
-    let choice = match hints.labels {
-        Some(named) => sources.named(named),
+    let choice = match named {
+        _ if is_settled => Ok(Choice::Folders(None)),
+        Some(named) => sources.named(named, hints),
         None => sources.best(hints),
     };
     let index_of: BTreeMap<_, _> =
         survey.images.iter().map(|image| image.location.clone()).zip(0..).collect();
     let mut set = match (choice.map_err(|reason| tree.choice_error(reason))?, by_folders) {
-        (Choice::Other(labels), _) => assemble(tree, survey, &paths, labels, test_only),
+        (Choice::Other(mut labels), _) => {
+            // The user has never seen those lists.
+            if tree.medium() == Medium::EmbeddedImages {
+                labels.lists = survey.lists.len();
+                labels.origin = lists.columns();
+            }
+            *used_lists = labels.lists;
+            assemble(tree, survey, &paths, labels, test_only)
+        }
         (Choice::Folders(remark), set) => set.map(|mut set| {
             set.remarks.extend(others(remark));
+            if lacks_tests {
+                add_tests(&mut set, survey.images, &lists.tests_for_folders());
+            }
             set
         }),
         (Choice::Nothing(why), _) if folders == Folders::Splits => {
@@ -124,6 +167,7 @@ pub(super) fn inventory(
         (Choice::Nothing(_), set) => set,
     }?;
     let images = set.splits.iter().flatten().map(|image| index_of.get(&image.location).copied());
+    set.is_listed = !lists.is_empty();
     set.columns = lists.subject_columns(&images.collect::<Vec<_>>());
     Ok(set)
 }
@@ -141,7 +185,7 @@ struct Sources<'a> {
 }
 
 impl Sources<'_> {
-    fn named(&self, source: LabelSource) -> Result<Choice, String> {
+    fn named(&self, source: LabelSource, hints: &Hints) -> Result<Choice, String> {
         let labels = match source {
             LabelSource::Folders | LabelSource::InnerFolders => return Ok(Choice::Folders(None)),
             LabelSource::Names => names::read(self.paths, self.known),
@@ -149,7 +193,13 @@ impl Sources<'_> {
                 self.lists.labels().map_err(|(NoLabels::Absent(why) | NoLabels::Refused(why))| why)
             }
         };
-        labels.map(Choice::Other).map_err(|why| format!("{why}; choose other --labels"))
+        labels.map(Choice::Other).map_err(|why| match (&hints.label, hints.labels) {
+            (Some(column), _) => {
+                format!("--target {}: {why}; name a column of the list of labels", shown(column))
+            }
+            (None, Some(_)) => format!("{why}; choose other --labels"),
+            (None, None) => why,
+        })
     }
 
     fn best(&self, hints: &Hints) -> Result<Choice, String> {
@@ -195,7 +245,7 @@ impl Sources<'_> {
         }
         let names = listed(seen.classes.iter().map(|name| format!("{}/", shown(name))));
         Err(format!(
-            "the classes may be the folders ({names}) or {}; sort the photos into one folder for each class (or give --labels folders or --labels names)",
+            "the classes may be the folders ({names}) or {}; sort the files into one folder for each class (or give --labels folders or --labels names)",
             labels.origin
         ))
     }

@@ -4,10 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::{
     assembly::{Label, Labels},
-    words::{Path, Split},
+    words::Path,
 };
 use crate::{
     contents::image_names::without_ending,
+    label::splits::Split,
     text::{composed, folded, has_word, position, shown, words},
 };
 

@@ -42,7 +42,7 @@ impl Table {
         }
     }
 
-    pub(super) fn remarks(&self) -> &[String] {
+    pub(super) fn remarks(&self) -> Vec<String> {
         self.sheet.layout_remarks()
     }
 }

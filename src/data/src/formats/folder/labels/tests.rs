@@ -149,7 +149,7 @@ fn lists_are_read_as_tables_are() {
         (
             "#.png",
             &["labels.csv:My photos\n\nfile,label:#.png,@"],
-            "18 images .. labels.csv: skipped 1 row",
+            "18 images .. labels.csv: 1 row above the table",
         ),
         (
             "#.png",
@@ -226,7 +226,7 @@ fn a_deleted_photo_changes_no_label() {
         let mut files = files("card1/#.png card2/#.png", lists);
         files.remove("card1/3.png");
         let said = answer(&files);
-        assert!(said.contains("cat, dog") && said.contains("no image is here for 1 row"), "{said}");
+        assert!(said.contains("cat, dog") && said.contains("no file is here for 1 row"), "{said}");
     }
     check(&[
         (
@@ -408,7 +408,11 @@ fn the_majority_of_rows_decides_in_any_order() {
 fn ties_are_named_and_left_out() {
     let list = "a.csv:image,label\n3.png,cat\n4.png,dog\n5.png,cat\n5.png,dog:#.png,@";
     check(&[
-        ("#.png", &[list], "disagree: 5.png .. 2 images left out for a tie .. : 3.png, 4.png"),
+        (
+            "#.png",
+            &[list],
+            "disagree: 5.png .. 2 files without a label for a tie .. : 3.png, 4.png",
+        ),
         (
             "#.png",
             &["a.csv:image,x_min,label:#.png,2,@\n#.png,3,@\n#.png,4,~"],

@@ -59,7 +59,7 @@ impl<'a> Verdict<'a> {
             return Ok(verdict);
         };
         Err(format!(
-            "{} gives {} several labels ({}), where an image has one class; keep one label for each",
+            "{} gives {} several labels ({}), where a file has one class; keep one label for each",
             list.name(),
             shown(&images[image].text),
             listed(votes.keys().map(|label| shown(label).into_owned()))
@@ -78,16 +78,16 @@ pub(super) fn remarks(majorities: &[&Path], ties: &[&Path]) -> Vec<String> {
     let name = |image: &&Path| shown(&image.text).into_owned();
     let mut remarks = Vec::new();
     if !majorities.is_empty() {
-        let count = counted(majorities.len(), "image");
+        let count = counted(majorities.len(), "file");
         let names = listed(majorities.iter().map(name));
         remarks.push(format!("the majority decides for {count} whose rows disagree: {names}"));
     }
     if !ties.is_empty() {
-        let count = counted(ties.len(), "image");
+        let count = counted(ties.len(), "file");
         let names = ties.iter().take(MAX_NAMED).map(name).collect::<Vec<_>>().join(", ");
         let more = if ties.len() > MAX_NAMED { " and others" } else { "" };
         remarks.push(format!(
-            "{count} left out for a tie between labels (add a row to decide): {names}{more}"
+            "{count} without a label for a tie between labels (add a row to decide): {names}{more}"
         ));
     }
     remarks

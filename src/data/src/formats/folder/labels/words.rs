@@ -1,50 +1,6 @@
-//! What the words in a path say: which split it belongs to, and whether a folder only holds files.
+//! The paths of a set's files, and the splits that their folders name.
 
-use crate::{
-    formats::folder::walk::Image,
-    split::{TEST_NAMES, TRAIN_NAMES},
-    text::{folded, has_word, words},
-};
-
-/// The words of folders that hold images of any class.
-const CONTAINERS: &str = "images image imgs img photos pictures pics data dataset set files jpg jpeg png all \
-                          part batch masks annotations thumbnails extra \
-                          sample samples unlabeled unlabelled unsorted pred predict";
-
-/// The split that a name stands for. Where an image has several, the last one counts.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Split {
-    Train,
-    Validation,
-    Test,
-}
-
-impl Split {
-    pub(super) fn of(name: &str) -> Option<Self> {
-        let split = |word: &String| match without_container(word) {
-            word if word == "trainval" || TRAIN_NAMES.contains(&word) => Some(Self::Train),
-            word if word == "evaluation" || TEST_NAMES.contains(&word) => {
-                Some(if word.starts_with("test") { Self::Test } else { Self::Validation })
-            }
-            _ => None,
-        };
-        words(name).iter().filter_map(split).min()
-    }
-}
-
-/// `train` of `traindata` or `testimages`.
-fn without_container(word: &str) -> &str {
-    let is_followed =
-        |start: &&str| word.strip_prefix(start).is_some_and(|rest| has_word(CONTAINERS, rest));
-    TRAIN_NAMES.into_iter().chain(TEST_NAMES).find(is_followed).unwrap_or(word)
-}
-
-/// Whether a folder's name says nothing about the class of its images.
-pub(super) fn is_container(name: &str) -> bool {
-    let words = words(name);
-    Split::of(name).is_some()
-        || !words.is_empty() && words.iter().all(|word| has_word(CONTAINERS, word))
-}
+use crate::{formats::folder::listing::Image, label::splits::Split, text::folded};
 
 /// The path of a file, without the folders around the whole set.
 pub(super) struct Path {

@@ -8,11 +8,9 @@ use super::{
     plain, prefix, share_folders, variants, variants_remark, without,
 };
 use crate::{
+    contents::names::is_ignored,
     error::DataError,
-    formats::{
-        folder::file_names::is_ignored,
-        tree::{Entry, Kind},
-    },
+    formats::tree::{Entry, Kind},
     source::{choices::LabelSource, remark::Remark},
     summary::listed,
     text::folded,
@@ -86,7 +84,12 @@ impl Finder<'_> {
         let mut inner = Vec::new();
         for folder in outer {
             let entries = self.list(folder);
-            if variants::images(&entries).count() > folders(&entries).count() {
+            if entries
+                .iter()
+                .filter(|entry| entry.kind == Kind::File && self.tree.medium().takes(&entry.name))
+                .count()
+                > folders(&entries).count()
+            {
                 return Ok(false);
             }
             inner.extend(folders(&entries).cloned());
@@ -98,7 +101,7 @@ impl Finder<'_> {
             Outer::Unclear => {
                 let inner: BTreeSet<_> = inner.iter().map(prefix).collect();
                 Err(self.tree.choice_error(format!(
-                    "the classes may be the outer folders ({}) or the inner ones ({}); sort the photos into one folder for each class (or give --labels folders or --labels inner-folders)",
+                    "the classes may be the outer folders ({}) or the inner ones ({}); sort the files into one folder for each class (or give --labels folders or --labels inner-folders)",
                     listed(outer.iter().map(prefix)),
                     listed(inner.into_iter())
                 )))

@@ -10,10 +10,10 @@ pub(super) mod variants;
 
 use std::{cell::Cell, collections::BTreeSet};
 
-use super::file_names::{contents, is_ignored};
+use super::file_names::contents;
 use crate::{
     column::dates::MONTHS,
-    contents::image_names::{is_image, unsupported_image},
+    contents::names::is_ignored,
     error::DataError,
     formats::{
         cifar10,
@@ -89,7 +89,10 @@ pub(super) fn find(
         if let Some(advice) = entries.iter().find_map(|entry| cifar10::advice_for(&entry.name)) {
             there = format!("{there}; {advice}");
         }
-        tree.layout_error(format!("no folder train/, and too few folders with images; {there}"))
+        tree.layout_error(format!(
+            "no folder train/, and too few folders with {}s; {there}",
+            tree.noun()
+        ))
     })
 }
 
@@ -257,12 +260,11 @@ impl Finder<'_> {
         folders(&inner).next().is_none() || is_known(folder) && !folders(&inner).any(is_known)
     }
 
-    /// Unsupported formats also count, so that the user is told to convert them.
     fn has_images(&self, folder: &Entry, depth: usize) -> bool {
         let inner = self.list(folder);
         let mut files =
             inner.iter().filter(|entry| entry.kind == Kind::File && !is_ignored(&entry.name));
-        files.any(|file| is_image(&file.name) || unsupported_image(&file.name).is_some())
+        files.any(|file| self.tree.medium().includes(&file.name))
             || depth > 0 && folders(&inner).any(|entry| self.has_images(entry, depth - 1))
     }
 

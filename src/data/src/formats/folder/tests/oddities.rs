@@ -9,8 +9,7 @@ use std::{
 use tar::EntryType;
 
 use super::{gzip, png, put, tar};
-use crate::formats::folder::*;
-use crate::text::shown_path;
+use crate::{formats::folder::*, text::shown_path};
 
 fn open(path: &Path, test_only: bool) -> Result<Data, DataError> {
     crate::formats::folder::open(
@@ -130,7 +129,7 @@ fn stray_files_are_counted_and_hidden_ones_ignored() {
     }
     let (other, words) = same(dir.path()).unwrap();
     assert_eq!(other, id);
-    let left = "; 9 files left out: 3 .heic, 3 not images, 2 outside of the classes, 1 .psd";
+    let left = "; 11 files left out: 3 .heic, 3 not images, 2 in other folders, 2 outside of the classes, 1 .psd";
     assert_eq!(
         words,
         format!("{found}{left}; {}; not looked into: docs/, val/", file_type::HEIC.way)
@@ -153,7 +152,7 @@ fn a_folder_is_not_a_class_by_accident() {
     fs::create_dir(dir.path().join("train/c")).unwrap();
     put(dir.path(), "train/c/.gitkeep", b"");
     let (_, found) = same(dir.path()).unwrap();
-    assert!(found.ends_with("3 classes: a, b, c; classes without an image here: c"), "{found}");
+    assert!(found.ends_with("3 classes: a, b, c; classes without a sample here: c"), "{found}");
     put(dir.path(), "train/c/1.heic", b"?");
     put(dir.path(), "train/c/x.txt", b"?");
     let message = same(dir.path()).unwrap_err();
@@ -221,8 +220,8 @@ fn links_are_followed_but_in_archives_only_to_files() {
     link("self", "train/a/self");
     link("/nothing/there.png", "train/b/9.png");
     let (_, found) = answer(dir.path()).unwrap();
-    let says = "found 5 images to train on and 4 to test on, 3 x 2 grey, 3 classes: a, b, c; 4 files \
-                left out: 3 behind broken links, 1 behind links to a folder above; not \
+    let says = "found 5 images to train on and 4 to test on, 3 x 2 grey, 3 classes: a, b, c; 5 files \
+                left out: 3 behind broken links, 1 behind links to a folder above, 1 in other folders; not \
                 looked into: all/; 1 photo in two classes";
     assert!(found.starts_with(says), "{found}");
     let file = tempfile::NamedTempFile::new().unwrap();

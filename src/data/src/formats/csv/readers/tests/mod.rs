@@ -232,16 +232,13 @@ fn small_files_cannot_stand_for_huge_tables() {
 
 #[test]
 fn other_formats_are_refused_by_name() {
-    says(
-        b"PAR1\x15\x04",
-        "a Parquet file; save the table as CSV, for example with pandas.read_parquet",
-    );
+    says(b"PAR1\x15\x04", "it lacks the end of a Parquet file");
     says(b"\xd0\xcf\x11\xe0\xa1", "an old Excel workbook (.xls)");
     says(zip(&[("content.xml", b"")]), "OpenDocument spreadsheet");
     says(b"BZh91AY\0\0", "packed with bzip2; unpack it");
     says(zip(&[("a.csv", b"1"), ("b.csv", b"2")]), "several tables (a.csv, b.csv); unpack it");
     says(r#"{"x":{"0":1},"kind":{"0":"a"}}"#, "`x` holds JSON lists or objects");
-    says("{\"x\":1,\"y\":1,\"label\":[1]}\n".repeat(3), "`label` holds JSON lists");
+    says("{\"x\":1,\"y\":1,\"label\":[1,2]}\n".repeat(3), "`label` holds JSON lists");
     says("[1,\"a\"]\n[2,\"b\"]\n", "line 1: this JSON value is not an object");
     says(json_lines() + "{\"x\":1,,}", "at line 61");
     says(

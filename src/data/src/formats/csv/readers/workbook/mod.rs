@@ -56,7 +56,7 @@ impl Candidate<'_> {
 pub(super) fn parse(
     file: &Path,
     bytes: &[u8],
-    expected: &Expected<'_>,
+    expected: &Expected,
     watch: &mut Watch<'_>,
 ) -> Result<Parsed, DataError> {
     let extras = parts::check(file, bytes)?;
@@ -103,7 +103,7 @@ pub(super) fn parse(
     Ok(parsed)
 }
 
-fn arranged(grid: &Grid<'_>, expected: &Expected<'_>) -> Result<Parsed, DataError> {
+fn arranged(grid: &Grid<'_>, expected: &Expected) -> Result<Parsed, DataError> {
     let columns = grid.filled_columns();
     let records = grid.records(&columns)?;
     let numeric = grid.numeric(&columns);
@@ -161,14 +161,14 @@ fn check_formulas(
     grid: &Grid<'_>,
     uncomputed: &BTreeMap<usize, usize>,
     parsed: &Parsed,
-    expected: &Expected<'_>,
+    expected: &Expected,
 ) -> Result<(), DataError> {
     let columns = grid.filled_columns();
     for (column, line) in uncomputed {
         let name = columns.binary_search(column).ok().and_then(|at| parsed.header.get(at));
         let name = name.filter(|_| parsed.header.len() == columns.len());
         let is_unused = name.is_some_and(|name| {
-            position(expected.ignored, name).is_some()
+            position(&expected.ignored, name).is_some()
                 || expected.is_question && !expected.needs(name)
         });
         if !is_unused {

@@ -1,0 +1,137 @@
+//! What the cells of columns say about labels, in a table and in a list of files alike.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+
+use crate::text::NameIndex;
+
+/// The rows from which a column is judged where that is costly.
+const SOME_ROWS: usize = 1000;
+
+/// The rows of a table or of a list.
+pub(crate) struct Cells<'a> {
+    header: &'a [String],
+    rows: usize,
+    cell: Box<dyn Fn(usize, usize) -> &'a str + 'a>,
+}
+
+impl<'a> Cells<'a> {
+    /// `cell` takes a row and a column.
+    pub(crate) fn new(
+        header: &'a [String],
+        rows: usize,
+        cell: impl Fn(usize, usize) -> &'a str + 'a,
+    ) -> Self {
+        Self { header, rows, cell: Box::new(cell) }
+    }
+
+    pub(crate) fn header(&self) -> &'a [String] {
+        self.header
+    }
+
+    pub(crate) fn rows(&self) -> usize {
+        self.rows
+    }
+
+    /// Rows from all over the table. Their distances vary, so that they follow no period of its rows.
+    pub(crate) fn some_rows(&self) -> impl Iterator<Item = usize> {
+        let step = self.rows.div_ceil(SOME_ROWS).max(1);
+        (0..self.rows / step).map(move |at| at * step + at % step)
+    }
+
+    pub(crate) fn cell(&self, row: usize, column: usize) -> &'a str {
+        (self.cell)(row, column)
+    }
+
+    pub(crate) fn column(&self, column: usize) -> impl Iterator<Item = &'a str> {
+        (0..self.rows).map(move |row| self.cell(row, column))
+    }
+
+    /// Its different cells that are not empty.
+    pub(crate) fn values(&self, column: usize) -> BTreeSet<&'a str> {
+        let mut values = BTreeSet::new();
+        values.extend(self.column(column).filter(|cell| !cell.is_empty()));
+        values
+    }
+
+    /// The column with this number, from 1.
+    pub(crate) fn numbered(&self, number: &str) -> Option<usize> {
+        number.parse::<usize>().ok()?.checked_sub(1).filter(|column| *column < self.header.len())
+    }
+
+    /// Whether most of its cells are among these classes.
+    pub(crate) fn has_classes(&self, column: usize, classes: &NameIndex) -> bool {
+        let known = self.some_rows().filter_map(|row| classes.position(self.cell(row, column)));
+        known.count() * 2 > self.some_rows().count()
+    }
+
+    /// Whether it has a name, and only 0 and 1.
+    pub(crate) fn is_flag(&self, column: usize) -> bool {
+        !self.header[column].is_empty()
+            && self.column(column).all(|cell| cell.is_empty() || bit(cell).is_some())
+    }
+
+    /// Whether two columns sort the rows in the same way.
+    pub(crate) fn are_alike(&self, one: usize, other: usize) -> bool {
+        let mut forward = HashMap::new();
+        let mut backward = HashMap::new();
+        self.column(one).zip(self.column(other)).all(|(left, right)| {
+            *forward.entry(left).or_insert(right) == right
+                && *backward.entry(right).or_insert(left) == left
+        })
+    }
+}
+
+/// The number of groups, and whether nine in ten of them have a single label. A row is its group and its label.
+pub(crate) fn settled_groups<'a, 'b>(
+    rows: impl Iterator<Item = (&'a str, &'b str)>,
+) -> (usize, bool) {
+    let mut labels = HashMap::new();
+    for (group, label) in rows {
+        labels.entry(group).or_insert(Some(label)).take_if(|known| *known != label);
+    }
+    (labels.len(), labels.values().flatten().count() * 10 >= labels.len() * 9)
+}
+
+/// A column of 0 and 1 for each class, which is named after it.
+#[derive(Debug)]
+pub(crate) struct OneHot(BTreeMap<usize, String>);
+
+impl OneHot {
+    /// The name under which a model knows such labels.
+    pub(crate) const NAME: &str = "label";
+
+    pub(crate) fn new(header: &[String], columns: &[usize]) -> Self {
+        Self(columns.iter().map(|column| (*column, header[*column].clone())).collect())
+    }
+
+    pub(crate) fn classes(&self) -> Vec<String> {
+        self.0.values().cloned().collect()
+    }
+
+    pub(crate) fn contains(&self, column: usize) -> bool {
+        self.0.contains_key(&column)
+    }
+
+    /// The classes that have a 1 in a row.
+    pub(crate) fn labels<'a>(&self, cell: impl Fn(usize) -> &'a str) -> impl Iterator<Item = &str> {
+        self.0
+            .iter()
+            .filter(move |(column, _)| bit(cell(**column)) == Some(true))
+            .map(|(_, class)| class.as_str())
+    }
+
+    /// The number of rows with so many labels.
+    pub(crate) fn rows_with(&self, table: &Cells<'_>, labels: usize) -> usize {
+        (0..table.rows())
+            .filter(|row| self.labels(|column| table.cell(*row, column)).count() == labels)
+            .count()
+    }
+}
+
+pub(crate) fn bit(cell: &str) -> Option<bool> {
+    match cell {
+        "1" | "1.0" | "true" | "True" | "TRUE" => Some(true),
+        "0" | "0.0" | "false" | "False" | "FALSE" => Some(false),
+        _ => None,
+    }
+}
