@@ -143,6 +143,11 @@ impl Hints {
         self.rules == Rules::Current
     }
 
+    /// Whether rows may get another order than in version 0.6.0. Runs with the ranked split keep their ids.
+    pub(crate) fn may_reorder(&self) -> bool {
+        self.is_current() && self.split.rule == SplitRule::Stable
+    }
+
     /// Whether labels that look like a quantity are refused. A model's classes settle the question.
     pub(crate) fn refuses_quantities(&self) -> bool {
         self.is_since_v04() && !self.are_classes && self.classes.is_empty()

@@ -75,7 +75,7 @@ pub(crate) fn open(
 ) -> Result<Data, DataError> {
     let reading = &Reading { table: Column::with_placeholders(&reading.table), ..reading.clone() };
     into_set(
-        &tables(path, label, reading, hints, Threshold::TRAINING, watch)?,
+        &tables(path, label, reading, hints, Threshold::for_training(hints), watch)?,
         reading,
         hints,
         workspace,

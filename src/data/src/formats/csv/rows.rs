@@ -16,7 +16,7 @@ use crate::{
     error::DataError,
     label::splits::{Split, SplitColumn},
     limits::threads,
-    source::{choices::SplitRule, hints::Hints},
+    source::hints::Hints,
     split::{division::similar_texts::Sketch, order::Sample},
     summary::counted,
 };
@@ -107,9 +107,8 @@ impl LabelledRows {
     ) -> Result<Self, DataError> {
         let rows = filter.select(&sheet, column, hints)?;
         let remarks = sheet.remarks().into_iter().chain(LeftOut::from(&rows).remarks()).collect();
-        // Runs whose settings are all typed keep their ids: those with the ranked split, and those on a single text.
-        let has_new_order =
-            hints.is_current() && hints.split.rule == SplitRule::Stable && sheet.names().len() > 2;
+        // A run on a single text keeps its id if its settings are all typed.
+        let has_new_order = hints.may_reorder() && sheet.names().len() > 2;
         let is_by_value = |other| has_new_order && other != column;
         let hashes = hashes(&sheet, &rows, is_by_value);
         Ok(Self { sheet, column, rows, filter, unused, hashes, remarks })

@@ -7,7 +7,8 @@ use std::io::{self, BufRead};
 use super::{
     json::is_json,
     named_lines::is_fasttext,
-    orange, parquet_rows,
+    orange,
+    parquet_rows::{self, Rows},
     shards::Joiner,
     table_file::{Table, TableFile},
 };
@@ -25,9 +26,12 @@ use crate::{
         parquet::ParquetFile,
     },
     limits::{MAX_SET_SAMPLES, memory},
-    source::reading::Watch,
+    source::{hints::Hints, reading::Watch},
     split::division::identity::position_of,
 };
+
+/// A table of so many rows takes about 350 MB in memory.
+const LOADED_ROWS: usize = 500_000;
 
 /// The size of the sample, at most about.
 const SAMPLE_ROWS: usize = 150_000;
@@ -56,6 +60,14 @@ impl Threshold {
         Self { rows: MAX_ROWS, bytes: MAX_TEXT, block_bytes: 2 << 20 };
     pub(crate) const PREDICTION: Self =
         Self { rows: SAMPLE_ROWS, bytes: SAMPLE_BYTES, ..Self::TRAINING };
+
+    pub(crate) fn for_training(hints: &Hints) -> Self {
+        if hints.may_reorder() {
+            Self { rows: LOADED_ROWS, ..Self::TRAINING }
+        } else {
+            Self::TRAINING
+        }
+    }
 }
 
 #[derive(Clone, Copy, Default)]
@@ -139,6 +151,19 @@ pub(crate) struct LongFile {
     left_out: LeftOut,
 }
 
+/// Says for each row in turn whether it is in a sample of one run in `stride`.
+fn sampler(stride: u64) -> impl FnMut() -> bool {
+    let mut rows = 0_usize;
+    let mut is_taken = true;
+    move || {
+        if rows > 0 && rows.is_multiple_of(RUN) {
+            is_taken = position_of(&(rows as u64).to_le_bytes()).is_multiple_of(stride);
+        }
+        rows += 1;
+        is_taken
+    }
+}
+
 impl LongFile {
     /// The table and its sample; `None` if it is for the readers in memory, which also name its faults.
     pub(crate) fn survey(
@@ -176,27 +201,28 @@ impl LongFile {
             return Ok(None);
         }
         let wanted = SAMPLE_ROWS.min(SAMPLE_CELLS / columns.max(1));
-        let stride =
-            (length.lines.div_ceil(wanted) as u64).max(length.bytes.div_ceil(SAMPLE_BYTES));
+        let mut by_bytes = length.bytes.div_ceil(SAMPLE_BYTES);
+        if threshold.rows < MAX_ROWS {
+            // Then the format of a table seldom changes its sample.
+            by_bytes = by_bytes.next_power_of_two();
+        }
+        let stride = by_bytes.max(length.lines.div_ceil(wanted) as u64);
         let mut sample = Records::default();
         let mut left_out = LeftOut::default();
         let mut rows = 0_usize;
         let mut all_records = 0;
         let mut empty_records = 0;
-        let mut is_taken = true;
+        let mut is_taken = sampler(stride);
         let mut last = None;
-        long.read(&mut |block| {
+        long.read(&mut sampler(stride), &mut |block| {
             let Parsed { records, samples, .. } = &block;
             for &row in samples.iter() {
-                if is_taken
+                if is_taken()
                     && (sample.text_length() + sample.cell_count()) as u64 <= 2 * SAMPLE_BYTES
                 {
                     sample.push_row(records.line(row), records.cells(row));
                 }
                 rows += 1;
-                if rows.is_multiple_of(RUN) {
-                    is_taken = position_of(&(rows as u64).to_le_bytes()).is_multiple_of(stride);
-                }
             }
             all_records += records.count();
             empty_records += records.empty().len();
@@ -247,17 +273,21 @@ impl LongFile {
         let changed =
             || refused(self.table.path(), "it changed while it was read; run the command again");
         let mut left = self.rows;
-        self.read(&mut |block| {
+        self.read(&mut || true, &mut |block| {
             left = left.checked_sub(block.samples.len()).ok_or_else(changed)?;
             each(block)
         })?;
         if left == 0 { Ok(()) } else { Err(changed().into()) }
     }
 
+    /// Rows that are not wanted may come without their cells.
     fn read<E: From<DataError>>(
         &self,
+        is_wanted: &mut dyn FnMut() -> bool,
         each: &mut dyn FnMut(Parsed) -> Result<(), E>,
     ) -> Result<(), E> {
+        let mut rows =
+            if self.expected.is_question { Rows::Filled } else { Rows::Chosen(is_wanted) };
         let mut joiner = None;
         for file in self.table.shards() {
             let path = file.path();
@@ -266,7 +296,7 @@ impl LongFile {
                 each(joiner.get_or_insert_with(|| Joiner::new(&block)).adapt(block, path)?)
             };
             if let Some(parquet) = file.parquet()? {
-                parquet_rows::each_block(path, &parquet, self.block_bytes, &mut each)?;
+                parquet_rows::each_block(path, &parquet, &mut rows, self.block_bytes, &mut each)?;
                 continue;
             }
             let read = |input: &mut dyn BufRead| {

@@ -1,6 +1,6 @@
 //! The rows of a Parquet file as records, whole or in blocks. A row's line is its number.
 
-use std::{mem::take, path::Path};
+use std::{iter::empty, mem::take, path::Path};
 
 use super::grid::{Size, check_size};
 use crate::{
@@ -20,6 +20,14 @@ use crate::{
 /// The bytes by which a table grows between two checks of its size.
 const CHECKED_BYTES: u64 = 8 << 20;
 
+/// Which rows get their cells.
+pub(super) enum Rows<'a> {
+    /// All. Those without any value are empty records, as in CSV.
+    Filled,
+    /// Those for which this is true in their turn. Every row stays one, so that their number is the same for any choice.
+    Chosen(&'a mut dyn FnMut() -> bool),
+}
+
 fn size_of(records: &Records) -> Size {
     let rows = records.count() + records.empty().len();
     Size { rows, cells: records.cell_count().max(rows), text: records.text_length() }
@@ -33,7 +41,7 @@ pub(super) fn parse(
     let parquet = ParquetFile::from_bytes(bytes).map_err(refusal(file))?;
     check_counts(file, parquet.rows(), parquet.rows().saturating_mul(parquet.names().len()))?;
     let mut checked = 0;
-    let records = read(file, &parquet, &mut |_| true, &mut |records| {
+    let records = read(file, &parquet, &mut Rows::Filled, &mut |records| {
         let size = size_of(records);
         if size.bytes() > checked + CHECKED_BYTES {
             checked = size.bytes();
@@ -50,10 +58,11 @@ pub(super) fn parse(
 pub(super) fn each_block<E: From<DataError>>(
     file: &Path,
     parquet: &ParquetFile,
+    rows: &mut Rows<'_>,
     block_bytes: usize,
     each: &mut dyn FnMut(Parsed) -> Result<(), E>,
 ) -> Result<(), E> {
-    let rest = read(file, parquet, &mut |_| true, &mut |records| match size_of(records).bytes()
+    let rest = read(file, parquet, rows, &mut |records| match size_of(records).bytes()
         < block_bytes as u64
     {
         true => Ok(()),
@@ -62,22 +71,35 @@ pub(super) fn each_block<E: From<DataError>>(
     each(table_of(parquet, rest))
 }
 
-/// The wanted rows, except those that `after_row` takes.
-pub(super) fn read<E: From<DataError>>(
+/// The rows, except those that `after_row` takes.
+fn read<E: From<DataError>>(
     file: &Path,
     parquet: &ParquetFile,
-    is_wanted: &mut dyn FnMut(usize) -> bool,
+    rows: &mut Rows<'_>,
     after_row: &mut dyn FnMut(&mut Records) -> Result<(), E>,
 ) -> Result<Records, E> {
     let mut records = Records::default();
     let mut outcome = Ok(());
-    let read = parquet.each_row(is_wanted, &mut |row, cells| {
-        records.push_row(row + 1, cells.iter().copied());
+    let keeps_empty = matches!(rows, Rows::Chosen(_));
+    let mut is_wanted = |_| match rows {
+        Rows::Filled => true,
+        Rows::Chosen(is_wanted) => is_wanted(),
+    };
+    let mut line = 0;
+    let read = parquet.each_row(&mut is_wanted, &mut |row, cells| {
+        (line..row).for_each(|skipped| records.push_changed(skipped + 1, empty()));
+        line = row + 1;
+        match keeps_empty {
+            true => records.push_changed(line, cells.iter().copied()),
+            false => records.push_row(line, cells.iter().copied()),
+        }
         outcome = after_row(&mut records);
         outcome.is_ok()
     });
     read.map_err(refusal(file))?;
-    outcome.map(|()| records)
+    outcome?;
+    (line..parquet.rows()).for_each(|skipped| records.push_changed(skipped + 1, empty()));
+    Ok(records)
 }
 
 fn table_of(parquet: &ParquetFile, records: Records) -> Parsed {
