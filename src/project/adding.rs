@@ -103,7 +103,8 @@ impl Project {
             && class.is_none()
             && holds_documents(folder)
         {
-            let (table, remarks) = documents_as_csv(folder)?;
+            let (table, mut remarks) = documents_as_csv(folder)?;
+            remarks.extend(self.has_table().then(|| "they replace the earlier texts or table; to keep both, undo this and add all in one folder".to_owned()));
             let file = tempfile::NamedTempFile::new_in(self.path()).map_err(failed(self.path()))?;
             fs::write(&file, table).map_err(failed(self.path()))?;
             return self.set_table(file.path()).map(|()| Added { photos: 0, remarks });

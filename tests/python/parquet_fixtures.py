@@ -101,7 +101,6 @@ def types() -> None:
 
 def nested() -> None:
     columns = {
-        "__index_level_0__": [7, 8, 9],
         "tags": [["a", "b"], None, [None, "c"]],
         "classes": [[1, 0], [], [0]],
         "make": [b"BMW", b"P1", None],
@@ -113,6 +112,7 @@ def nested() -> None:
         "grid": [[[1]]] * 3,
         "vector": [[0.5]] * 3,
         "raw": [b"\x00\xff"] * 3,
+        "__index_level_0__": [7, 8, 9],
     }
     classes = {"_type": "List", "feature": {"_type": "ClassLabel", "names": ["cat", "dog"]}}
     write("nested", columns, {"audio": {"_type": "Audio"}, "classes": classes}, compression="none")

@@ -5,7 +5,7 @@ use crate::{
     backbone::{
         self, Fallback, FeaturesError, PixelCause, causes_in_settings, pixel_causes, pooled::Pooled,
     },
-    data::{BackboneId, Data, Hints, Turn, counted},
+    data::{BackboneId, Data, Hints, Rules, Turn, counted},
     events::{Stage, notes::note},
     spec::{
         Features, Problem, Run, SpecBuilder, SpecError, feature_count, nearest_side, pretrained_of,
@@ -158,11 +158,12 @@ impl Pipeline<'_> {
     /// Reads a table in detail, unless the settings were written for one input a number.
     pub(super) fn read_files(&self) -> Result<Data, SpecArgsError> {
         let settings = &self.config.settings;
-        let read = |is_detailed| {
+        let read_by = |rules, is_detailed| {
             let ignored = settings.ignore.clone().unwrap_or_default();
-            let hints = Hints { ignored, is_detailed, ..self.request.hints.clone() };
+            let hints = Hints { ignored, is_detailed, rules, ..self.request.hints.clone() };
             self.reader.read(&self.request.with_hints(hints))
         };
+        let read = |is_detailed| read_by(Rules::Current, is_detailed);
         // Federated machines publish the scales of their inputs, and quantiles are the cells of single rows.
         if !self.is_table() || settings.is_federated() {
             return Ok(read(false)?);
@@ -170,8 +171,17 @@ impl Pipeline<'_> {
         let Some(layers) = &settings.layers else {
             return Ok(read(!self.has_plain_recipe())?);
         };
-        let plain = read(false).ok().filter(|data| data.shape().values() == layers.map(0).values());
-        Ok(plain.map_or_else(|| read(true), Ok)?)
+        // The width may count columns that were inputs up to version 0.6.0.
+        let ways = [
+            (Rules::Current, false),
+            (Rules::Current, true),
+            (Rules::V06, false),
+            (Rules::V06, true),
+        ];
+        let mut sets =
+            ways.into_iter().filter_map(|(rules, is_detailed)| read_by(rules, is_detailed).ok());
+        let fitting = sets.find(|data| data.shape().values() == layers.map(0).values());
+        Ok(fitting.map_or_else(|| read(true), Ok)?)
     }
 
     /// `None` if the run trains on the samples as they are.

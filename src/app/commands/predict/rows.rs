@@ -104,6 +104,7 @@ fn answer_table(
 ) -> Result<(), TableError> {
     let name = if let [file] = files { shown_path(file) } else { "the texts".to_owned() };
     table.remarks().iter().for_each(|remark| view::remark(&format!("{name}: {remark}")));
+    table.failures().iter().for_each(|error| answers.fail(&name, &error.to_string()));
     if let Some(out) = &mut out {
         out.write_all(&table.answered_header(answers.top()))?;
     }

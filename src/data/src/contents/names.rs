@@ -13,9 +13,10 @@ pub const UNSURE_FOLDER: &str = "_unsure";
 pub const ORIGINS_FILE: &str = ".origins.csv";
 
 /// Endings of tables, in order of preference, with how much each says.
-const TABLES: [(&str, Confidence); 4] = [
+const TABLES: [(&str, Confidence); 5] = [
     ("csv tsv", Confidence::Plain),
-    ("xlsx xlsm jsonl ndjson arff tab parquet", Confidence::Other),
+    ("xlsx xlsm jsonl ndjson arff tab", Confidence::Other),
+    ("parquet", Confidence::Parquet),
     ("feather arrow xls xlsb ods sav dta sas7bdat", Confidence::Refused),
     ("json data txt dat", Confidence::Possible),
 ];
@@ -31,6 +32,8 @@ pub(crate) enum Confidence {
     Plain,
     /// Another format that is read.
     Other,
+    /// It comes after those, as it did before it was read.
+    Parquet,
     /// A format that has to be converted.
     Refused,
     /// Other files have this ending too.

@@ -52,6 +52,9 @@ pub(crate) fn is_container(name: &str) -> bool {
 const NAMES: &str = "split subset usage partition phase";
 const VAGUE_NAMES: &str = "set dataset data";
 
+/// Among inputs, `phase` and `usage` may be anything.
+const SURE_NAMES: &str = "split subset partition";
+
 /// Of this many cells, one may name no split.
 const ONE_IN: usize = 10;
 
@@ -80,20 +83,21 @@ impl SplitColumn {
         })
     }
 
-    /// This column, if nearly all its cells name splits. Unless it is named so too, most are for training.
+    /// This column, if nearly all its cells name splits. Unless it is called a split, most are for training.
     pub(crate) fn by_cells(table: &Cells<'_>, index: usize) -> Option<Self> {
         let column = Self::new(table, index);
         let split =
             |cell: &str| column.split(Some(cell).filter(|cell| cell.len() <= MAX_NAME_BYTES)?);
-        let mut odd = table.some_rows().filter(|row| split(table.cell(*row, index)).is_none());
+        let is_named = column.is_named(table, SURE_NAMES);
+        let is_odd = |cell: &&str| split(cell).is_none() && !(is_named && cell.is_empty());
+        let mut odd = table.some_rows().map(|row| table.cell(row, index)).filter(is_odd);
         if odd.nth(table.some_rows().count() / ONE_IN).is_some() {
             return None;
         }
         let splits =
             Vec::from_iter(table.some_rows().filter_map(|row| split(table.cell(row, index))));
         let trained = splits.iter().filter(|split| **split == Split::Train).count();
-        (column.is_named(table, NAMES) || trained * 2 >= splits.len() && trained < splits.len())
-            .then_some(column)
+        (is_named || trained * 2 >= splits.len() && trained < splits.len()).then_some(column)
     }
 
     fn new(table: &Cells<'_>, index: usize) -> Self {
@@ -108,9 +112,9 @@ impl SplitColumn {
         words(&table.header()[self.index]).iter().any(|word| has_word(names, word))
     }
 
-    /// Whether it has 0 and 1, as a label may.
-    pub(crate) fn is_flag(self) -> bool {
-        self.flagged.is_some()
+    /// The split for which it has a 1, if it has 0 and 1.
+    pub(crate) fn flagged(self) -> Option<Split> {
+        self.flagged
     }
 
     pub(crate) fn split(self, cell: &str) -> Option<Split> {

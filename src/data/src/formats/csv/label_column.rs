@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::{
     inputs::free_text::{mean_words, recurs},
     sheet::Sheet,
-    vocabulary::{is_missing, loose_name, most_frequent},
+    vocabulary::{is_id, is_missing, loose_name, most_frequent},
 };
 use crate::{
     column::Column,
@@ -15,11 +15,14 @@ use crate::{
     label::{
         columns::{OneHot, bit},
         headers::{label_rank, may_name_label},
-        names::quantity_refusal,
-        splits::SplitColumn,
+        names::{MANY_LABELS, quantity_refusal},
+        splits::{Split, SplitColumn},
         word_vote::agreement,
     },
-    source::hints::{Hints, TextColumns},
+    source::{
+        hints::{Hints, TextColumns},
+        remark::Remark,
+    },
     summary::listed_names,
     text::{NameIndex, has_word, shown, words},
 };
@@ -49,6 +52,7 @@ pub(super) type Unused = BTreeMap<usize, &'static str>;
 pub(super) struct Target {
     pub(super) column: usize,
     pub(super) remark: String,
+    pub(super) doubt: Option<Remark>,
     pub(super) split: Option<SplitColumn>,
     pub(super) unused: Unused,
 }
@@ -61,6 +65,7 @@ pub(super) struct Candidates<'a> {
     free: Vec<usize>,
     /// The label, if the user, a model or the header settles it.
     settled: Option<Choice>,
+    is_named: bool,
     split: Option<SplitColumn>,
     unused: Unused,
 }
@@ -89,7 +94,15 @@ impl<'a> Candidates<'a> {
             .or_else(|| of_model(sheet, &free, hints))
             .or(declared)
             .or_else(|| by_name(sheet, &free));
-        let mut all = Self { sheet, hints, free, settled, split: None, unused: Unused::new() };
+        let mut all = Self {
+            sheet,
+            hints,
+            free,
+            settled,
+            is_named: named.is_some(),
+            split: None,
+            unused: Unused::new(),
+        };
         if hints.is_current() && sheet.header().is_some() {
             all.narrow();
         }
@@ -114,26 +127,61 @@ impl<'a> Candidates<'a> {
             {
                 self.unused.insert(column, "stray cells without a header");
             } else if self.split.is_none() {
-                // `is_valid` may as well be the label.
-                self.split = SplitColumn::by_cells(&cells, column)
-                    .filter(|split| !split.is_flag() || settled.is_some());
+                // `is_valid` may as well be the label, or an input of a table without text.
+                self.split =
+                    SplitColumn::by_cells(&cells, column).filter(|split| match split.flagged() {
+                        Some(Split::Validation) => {
+                            settled.is_some_and(|(label, _)| main_text(sheet, label).is_some())
+                        }
+                        Some(Split::Test) => settled.is_some(),
+                        Some(Split::Train) | None => true,
+                    });
             }
         }
         self.unused.extend(self.split.map(|split| (split.index, "it names the split")));
         self.free.retain(|column| !self.unused.contains_key(column));
     }
 
-    /// The last columns apart from free text, if each row has a single 1 among them, or a few rows none.
+    /// The columns of a model's classes. Or else the last ones apart from texts and ids,
+    /// if each row has a single 1 among them, or a few rows none.
     pub(super) fn one_hot(&self) -> Option<OneHot> {
         let sheet = self.sheet;
-        if self.settled.is_some() || !self.hints.is_current() || sheet.find(OneHot::NAME).is_some()
-        {
+        if self.is_named || !self.hints.is_current() || sheet.find(OneHot::NAME).is_some() {
             return None;
         }
         let cells = sheet.as_cells();
+        let of_classes = Vec::from_iter(
+            self.hints
+                .classes
+                .iter()
+                .filter_map(|class| sheet.find(class))
+                .filter(|column| cells.is_flag(*column)),
+        );
+        if self.hints.label.as_deref() == Some(OneHot::NAME)
+            && of_classes.len() > 1
+            && self.settled.is_none_or(|(column, _)| cells.is_flag(column))
+        {
+            // For `--init` there may be new classes beside them.
+            let is_class = |column: &usize| {
+                of_classes.contains(column)
+                    || self.free.contains(column)
+                        && cells.is_flag(*column)
+                        && self.hints.has_inherited_inputs
+            };
+            return Some(OneHot::new(
+                cells.header(),
+                &Vec::from_iter((0..sheet.names().len()).filter(is_class)),
+            ));
+        }
+        if self.settled.is_some() {
+            return None;
+        }
         let mut is_labelled = vec![false; sheet.rows()];
         let mut columns = Vec::new();
-        for &column in self.free.iter().rev().skip_while(|column| is_text(sheet, **column)) {
+        for &column in self.free.iter().rev().skip_while(|column| {
+            is_text(sheet, **column)
+                || is_id(&sheet.names()[**column]) && !holds_classes(sheet, **column)
+        }) {
             let set = (0..sheet.rows()).filter(|row| bit(sheet.cell(*row, column)) == Some(true));
             if !cells.is_flag(column) || set.clone().any(|row| is_labelled[row]) {
                 break;
@@ -161,13 +209,14 @@ impl<'a> Candidates<'a> {
                 };
                 sheet.error_at(None, None, reason.to_owned())
             })?;
+        let mut doubt = None;
         if self.hints.is_current() {
             let cells = sheet.as_cells();
             self.free.retain(|other| *other != column);
             let twins =
                 Vec::from_iter(self.free.extract_if(.., |other| cells.are_alike(column, *other)));
             if self.settled.is_none() {
-                self.check_rivals(column)?;
+                doubt = self.check_rivals(column)?;
             }
             // Without a text, a twin with an unrelated name may be the true input, so it only gets a warning.
             let own_words = words(&sheet.names()[column]);
@@ -192,11 +241,12 @@ impl<'a> Candidates<'a> {
         if !reason.is_empty() {
             remark += &format!(", {reason} (--target chooses another)");
         }
-        Ok(Target { column, remark, split: self.split, unused: self.unused })
+        Ok(Target { column, remark, doubt, split: self.split, unused: self.unused })
     }
 
     /// Fails if another column fits better than the one that only its position suggests.
-    fn check_rivals(&self, chosen: usize) -> Result<(), DataError> {
+    /// It only warns if there are measurements, which may predict that one.
+    fn check_rivals(&self, chosen: usize) -> Result<Option<Remark>, DataError> {
         let sheet = self.sheet;
         let cells = sheet.as_cells();
         let others = self.free.iter().copied();
@@ -209,12 +259,12 @@ impl<'a> Candidates<'a> {
                 && sheet.number(0, chosen).is_none()
                 && main_text(sheet, chosen).is_some();
             if !is_unique && !is_text(sheet, chosen) {
-                return Ok(());
+                return Ok(None);
             }
             of_classes.collect()
         } else {
             let Some(text) = main_text(sheet, chosen) else {
-                return Ok(());
+                return Ok(None);
             };
             let follows_text = |column| {
                 agreement(
@@ -236,12 +286,24 @@ impl<'a> Candidates<'a> {
             if rivals.is_empty() { rivals } else { [rivals, vec![chosen]].concat() }
         };
         if rivals.is_empty() {
-            return Ok(());
+            return Ok(None);
         }
         let names = listed_names(&Vec::from_iter(
             rivals.iter().map(|column| sheet.names()[*column].clone()),
         ));
-        Err(sheet.error_at(None, None, format!("it is not clear which column is the label ({names}); name it with --target COLUMN, and --ignore those that new rows will lack")))
+        let doubt = format!("it is not clear which column is the label ({names})");
+        let is_measured = |column: usize| {
+            !is_id(&sheet.names()[column])
+                && cells.values(column).len() > MANY_LABELS
+                && cells.some_rows().any(|row| sheet.number(row, column).is_some())
+        };
+        if holds_classes(sheet, chosen) && self.free.iter().copied().any(is_measured) {
+            return Ok(Some(Remark::Doubt(format!(
+                "{doubt}; the last is taken (--target chooses)"
+            ))));
+        }
+        let advice = "name it with --target COLUMN, and --ignore those that new rows will lack";
+        Err(sheet.error_at(None, None, format!("{doubt}; {advice}")))
     }
 }
 

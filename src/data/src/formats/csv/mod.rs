@@ -27,6 +27,7 @@ use crate::{
     column::Column,
     conventions::{Conventions, Details},
     error::{DataError, unreadable},
+    formats::parquet::is_parquet_file,
     images::Images,
     label::names::{class_remarks, quantity_remark},
     limits::memory,
@@ -74,13 +75,27 @@ pub(crate) fn open(
     watch: &mut Watch<'_>,
 ) -> Result<Data, DataError> {
     let reading = &Reading { table: Column::with_placeholders(&reading.table), ..reading.clone() };
-    into_set(
-        &tables(path, label, reading, hints, Threshold::for_training(hints), watch)?,
-        reading,
-        hints,
-        workspace,
-        watch,
-    )
+    let mut found = tables(path, label, reading, hints, Threshold::for_training(hints), watch)?;
+    let data = into_set(&found, reading, hints, workspace, watch)?;
+    if !hints.may_reorder() || !matches!(data.table(), [only] if only.is_free_text()) {
+        return Ok(data);
+    }
+    // A run on a single text can have all its settings typed, and then has to keep its id.
+    let is_newly_long = found.all().any(|table| {
+        table.sheet.is_sample()
+            && table.sheet.all_rows() <= Threshold::TRAINING.rows
+            && !is_parquet_file(table.sheet.file())
+    });
+    if is_newly_long {
+        found = tables(path, label, reading, hints, Threshold::TRAINING, &mut |_, _| {})?;
+    }
+    let has_moved = found.first.order_by_spelling()
+        | found.test.as_mut().is_some_and(LabelledRows::order_by_spelling);
+    if is_newly_long || has_moved {
+        into_set(&found, reading, hints, workspace, &mut |_, _| {})
+    } else {
+        Ok(data)
+    }
 }
 
 /// What the rows of a set are read with.

@@ -31,6 +31,7 @@ pub struct PredictionInput<'a> {
     inputs: &'a [Column],
     hints: &'a Hints,
     remarks: Vec<String>,
+    failures: Vec<DataError>,
     has_decimal_commas: bool,
     /// Whether any record gets no answer. Only then is there a column `error`.
     has_errors: bool,
@@ -85,7 +86,8 @@ impl<'a> PredictionInput<'a> {
         inputs: &'a [Column],
         hints: &'a Hints,
     ) -> Result<Self, DataError> {
-        let (sheet, mut remarks) = questions::open(paths, out, inputs)?;
+        let (sheet, questions::Findings { mut remarks, failures }) =
+            questions::open(paths, out, inputs)?;
         sheet.require_memory(0)?;
         remarks.extend(sheet.remarks());
         remarks.extend(Encoder::new(&sheet, inputs, hints)?.remarks());
@@ -97,12 +99,17 @@ impl<'a> PredictionInput<'a> {
             .any(|numeral| {
                 numeral.value(Mark::Point).is_none() && numeral.value(Mark::Comma).is_some()
             });
-        Ok(Self { sheet, inputs, hints, remarks, has_decimal_commas, has_errors })
+        Ok(Self { sheet, inputs, hints, remarks, failures, has_decimal_commas, has_errors })
     }
 
     /// Remarks on guesses and skipped rows.
     pub fn remarks(&self) -> &[String] {
         &self.remarks
+    }
+
+    /// Why shards cannot be read. The rows of the others are answered.
+    pub fn failures(&self) -> &[DataError] {
+        &self.failures
     }
 
     /// Passes on all rows in their order.
@@ -158,13 +165,14 @@ impl<'a> PredictionInput<'a> {
     /// The start of the answered table, with two more columns for each of the `top` answers.
     pub fn answered_header(&self, top: usize) -> Vec<u8> {
         let mut table = Spreadsheet::new(self.separator());
+        let error = if self.sheet.find("error").is_some() { "prediction_error" } else { "error" };
         if let Some(header) = self.sheet.header() {
             table.row(
                 header
                     .iter()
                     .map(|name| Spreadsheet::cell(name))
                     .chain(Spreadsheet::answer_names(top).map(Cow::from))
-                    .chain(self.has_errors.then_some("error".into())),
+                    .chain(self.has_errors.then_some(error.into())),
             );
         }
         table.finish()

@@ -47,14 +47,19 @@ pub(super) struct LabelledRows {
 pub(super) struct RowFilter {
     /// Cells that stand for no label.
     pub(super) marks: Vec<&'static str>,
-    /// A column of splits, and the one of them that is tested on.
-    pub(super) split: Option<(SplitColumn, Split)>,
+    /// A column of splits, and the one of them that is tested on, if any has labels.
+    pub(super) split: Option<(SplitColumn, Option<Split>)>,
 }
 
 impl RowFilter {
+    pub(super) fn has_tests(&self) -> bool {
+        matches!(self.split, Some((_, Some(_))))
+    }
+
     pub(super) fn is_test(&self, sheet: &Sheet, row: usize) -> bool {
-        self.split
-            .is_some_and(|(column, test)| column.split(sheet.cell(row, column.index)) == Some(test))
+        self.split.is_some_and(|(column, test)| {
+            test.is_some() && column.split(sheet.cell(row, column.index)) == test
+        })
     }
 
     pub(super) fn select(
@@ -89,7 +94,7 @@ impl RowFilter {
             let (splits, test) = self.split?;
             match splits.split(sheet.cell(row, splits.index)) {
                 None => Some(Reason::NoSplit),
-                Some(split) if split == Split::Train || split == test => None,
+                Some(split) if split == Split::Train || Some(split) == test => None,
                 Some(Split::Validation) => Some(Reason::Validation),
                 Some(_) => Some(Reason::Unlabelled),
             }
@@ -107,11 +112,16 @@ impl LabelledRows {
     ) -> Result<Self, DataError> {
         let rows = filter.select(&sheet, column, hints)?;
         let remarks = sheet.remarks().into_iter().chain(LeftOut::from(&rows).remarks()).collect();
-        // A run on a single text keeps its id if its settings are all typed.
-        let has_new_order = hints.may_reorder() && sheet.names().len() > 2;
-        let is_by_value = |other| has_new_order && other != column;
+        let is_by_value = |other| hints.may_reorder() && other != column;
         let hashes = hashes(&sheet, &rows, is_by_value);
         Ok(Self { sheet, column, rows, filter, unused, hashes, remarks })
+    }
+
+    /// Orders the rows as version 0.6.0 did. Returns whether that changes anything.
+    pub(super) fn order_by_spelling(&mut self) -> bool {
+        let by_value =
+            std::mem::replace(&mut self.hashes, hashes(&self.sheet, &self.rows, |_| false));
+        by_value != self.hashes
     }
 
     pub(super) fn is_test(&self, row: usize) -> bool {

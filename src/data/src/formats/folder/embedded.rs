@@ -41,6 +41,9 @@ const MAX_LIST_BYTES: usize = 256 << 20;
 /// The memory that a photo takes in the index.
 const ENTRY_BYTES: u64 = 300;
 
+/// The folder of the photos whose files are named as no split.
+const NO_SPLIT: &str = "rows";
+
 /// The position of the first list, after all photos.
 const FIRST_LIST: usize = MAX_IMAGES;
 
@@ -111,8 +114,8 @@ impl Shards {
         })
     }
 
-    /// Passes on all photos in order, as `FILE/ROW NAME`, and returns a remark on the other files.
-    pub(super) fn visit(&self, each: &mut OnImage<'_>) -> Option<String> {
+    /// Passes on all photos in order, as `FILE/ROW NAME`.
+    pub(super) fn visit(&self, each: &mut OnImage<'_>) {
         for file in self.paths() {
             let visited = ParquetFile::open(file).and_then(|parquet| {
                 memory::require(parquet.rows() as u64 * ENTRY_BYTES)?;
@@ -133,7 +136,6 @@ impl Shards {
                 each(file.to_owned(), Err(ImageFlaw::Damaged(start_of(&error.to_string()))));
             }
         }
-        self.remark()
     }
 
     pub(super) fn read(&self, positions: &[usize], each: &mut OnFile<'_>) -> Result<(), DataError> {
@@ -164,20 +166,26 @@ impl Shards {
     fn split_of(&self, file: &Path) -> &'static str {
         let mut parts = file.strip_prefix(&self.root).unwrap_or(file).iter().rev();
         match parts.find_map(|part| Split::of(&part.to_string_lossy())) {
-            None => "rows",
+            None => NO_SPLIT,
             Some(Split::Train) => "train",
             Some(Split::Validation) => "validation",
             Some(Split::Test) => "test",
         }
     }
 
-    pub(super) fn into_tree(self) -> Result<FileTree, DataError> {
+    pub(super) fn into_tree(mut self) -> Result<FileTree, DataError> {
         let mut index = Index::new();
         let mut lists = BTreeMap::<&str, List>::new();
         let mut count = 0;
-        for file in self.paths() {
+        let has_train = self.paths().any(|file| self.split_of(file) == "train");
+        for file in &self.files {
             let parquet = open(file)?;
             let split = self.split_of(file);
+            if has_train && split == NO_SPLIT {
+                self.unused.push(shown_path(file));
+                count += parquet.rows();
+                continue;
+            }
             let list = lists.entry(split).or_insert_with(|| List::new(file, &parquet));
             let names = list.add(file, &parquet, count).map_err(refusal(file))?;
             for name in names {

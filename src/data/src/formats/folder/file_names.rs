@@ -17,6 +17,8 @@ use crate::{
 /// Reasons that a message lists.
 const MAX_KINDS: usize = 5;
 
+const NOT_IMAGES: &str = "not images";
+
 const LIST_WORDS: &str = "label train test val metadata annotation";
 
 /// Whether a file may be a list of labels. A competition's form for the answers only looks like one.
@@ -28,8 +30,8 @@ pub(super) fn is_list(name: &[u8]) -> bool {
         // Label Studio's exports.
         || lower.starts_with("project-");
     !["submi", "predict"].iter().any(|word| lower.contains(word))
-        && (ending(name, &["csv", "tsv", "tab", "jsonl", "ndjson", "xlsx", "parquet"]).is_some()
-            || is_named && ending(name, &["txt", "json"]).is_some())
+        && (ending(name, &["csv", "tsv", "tab", "jsonl", "ndjson", "xlsx"]).is_some()
+            || is_named && ending(name, &["txt", "json", "parquet"]).is_some())
 }
 
 /// Files that are left out, counted by the reason.
@@ -55,8 +57,16 @@ impl LeftOut {
             }),
             Some(known) => self.count(&format!(".{known}")),
             None if name.ends_with(b".features") => self.count("with only the features of a photo"),
-            None => self.count("not images"),
+            None => self.count(NOT_IMAGES),
         }
+    }
+
+    /// For files that are no images, but hold some.
+    pub(super) fn forget_containers(&mut self, count: usize) {
+        self.reasons
+            .entry(NOT_IMAGES.to_owned())
+            .and_modify(|all| *all = all.saturating_sub(count));
+        self.reasons.retain(|_, count| *count > 0);
     }
 
     pub(super) fn name_folder(&mut self, reason: &'static str, name: &[u8]) {

@@ -136,12 +136,14 @@ pub fn image_paths(folder: &Path) -> Option<Vec<PathBuf>> {
 }
 
 fn read_all(path: &Path, each: &mut OnImage<'_>) -> Result<Option<String>, DataError> {
-    if let Some(shards) = embedded::Shards::find(path) {
-        return Ok(shards.visit(each));
+    let shards = embedded::Shards::find(path).inspect(|shards| shards.visit(each));
+    if shards.is_some() && !path.is_dir() {
+        return Ok(None);
     }
     let tree = FileTree::open(path, Medium::Images, &Hints::default())?;
     // With the masks, which some runs have among their samples.
-    let (images, left) = walk::all_files(&tree, Rules::V03)?;
+    let (images, mut left) = walk::all_files(&tree, Rules::V03)?;
+    left.forget_containers(shards.map_or(0, |shards| shards.paths().count()));
     tree.read(&Vec::from_iter(images.iter().map(|image| &image.location)), &mut |at, bytes| {
         each(path.join(path_from_bytes(&images[at].name)), bytes);
         true

@@ -1,15 +1,16 @@
 //! Decides which columns become cells, which holds the photos, and which are not read.
 
-use std::io;
-use std::sync::Arc;
+use std::{io, sync::Arc};
 
 use serde_json::Value;
 
-use super::cursor::{self, Cursor};
-use super::footer::{Footer, Group};
-use super::schema::{Field, Leaf};
-use super::source::Pass;
-use super::spelling::Kind;
+use super::{
+    cursor::{self, Cursor},
+    footer::{Footer, Group},
+    schema::{Field, Leaf},
+    source::Pass,
+    spelling::Kind,
+};
 
 /// Rows that are looked at where the schema does not tell what a column holds.
 const MAX_PEEKED_ROWS: usize = 1000;
@@ -42,7 +43,11 @@ pub(super) fn choose(footer: &Footer, pass: Arc<Pass>) -> io::Result<Columns> {
     let features = footer.hub["info"]["features"].as_object();
     let mut described = std::collections::BTreeSet::new();
     let mut columns = Columns::default();
-    for field in &footer.fields {
+    let is_unnamed = |field: &Field| field.name.starts_with("__index_level_");
+    // pandas stores its index last, where it would pass for the label. In CSV it comes first.
+    let mut fields = Vec::from_iter(&footer.fields);
+    fields.sort_by_key(|field| !is_unnamed(field) && !footer.index.contains(&field.name));
+    for field in fields {
         // Columns of one name must not multiply a long list of classes.
         let feature =
             features.and_then(|all| all.get(&field.name)).filter(|_| described.insert(&field.name));
@@ -57,8 +62,7 @@ pub(super) fn choose(footer: &Footer, pass: Arc<Pass>) -> io::Result<Columns> {
                 continue;
             }
         };
-        let is_index = field.name.starts_with("__index_level_") && field.name.ends_with("__");
-        columns.names.push(if is_index { String::new() } else { field.name.clone() });
+        columns.names.push(if is_unnamed(field) { String::new() } else { field.name.clone() });
         columns.cells.push(cells);
     }
     Ok(columns)

@@ -4,10 +4,12 @@ use std::io;
 
 use serde_json::Value;
 
-use super::codec::Codec;
-use super::schema::{self, Field};
-use super::source::{Source, at_most, ensure, invalid};
-use super::thrift::Fields;
+use super::{
+    codec::Codec,
+    schema::{self, Field},
+    source::{Source, at_most, ensure, invalid},
+    thrift::Fields,
+};
 use crate::limits::MAX_SET_SAMPLES;
 
 pub(super) const MAGIC: &[u8] = b"PAR1";
@@ -19,7 +21,7 @@ const TAIL: usize = 8;
 /// Bytes of a footer: about half a million column chunks.
 const MAX_FOOTER: usize = 64 << 20;
 
-/// Bytes of Hugging Face's description of the columns.
+/// Bytes of Hugging Face's or pandas' description of the columns.
 const MAX_FEATURES: usize = 4 << 20;
 
 /// The pages of one column in one row group.
@@ -42,6 +44,8 @@ pub(super) struct Footer {
     pub(super) groups: Vec<Group>,
     /// What Hugging Face's library has recorded, or null.
     pub(super) hub: Value,
+    /// The names of the columns of pandas' index.
+    pub(super) index: std::collections::BTreeSet<String>,
 }
 
 pub(super) fn read(source: &Source) -> io::Result<Footer> {
@@ -82,7 +86,17 @@ pub(super) fn read(source: &Source) -> io::Result<Footer> {
     let pair = footer.children(5).find(|pair| pair.bytes(1) == b"huggingface");
     let json = pair.unwrap_or_default().bytes(2);
     at_most(json.len(), MAX_FEATURES, "bytes of Hugging Face metadata", "write it without them")?;
-    Ok(Footer { fields, groups, hub: serde_json::from_slice(json).unwrap_or_default() })
+    let pandas =
+        footer.children(5).find(|pair| pair.bytes(1) == b"pandas").unwrap_or_default().bytes(2);
+    let pandas: Value =
+        serde_json::from_slice(&pandas[..pandas.len().min(MAX_FEATURES)]).unwrap_or_default();
+    let index = pandas["index_columns"]
+        .as_array()
+        .into_iter()
+        .flatten()
+        .filter_map(|name| Some(name.as_str()?.to_owned()))
+        .collect();
+    Ok(Footer { index, fields, groups, hub: serde_json::from_slice(json).unwrap_or_default() })
 }
 
 fn chunk(chunk: Fields) -> io::Result<Chunk> {

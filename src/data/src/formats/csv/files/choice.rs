@@ -138,9 +138,9 @@ impl<'a> Contents<'a> {
         self.tables.iter().find(|table| table.is_sure()).map(|table| table.path.as_str())
     }
 
-    /// Whether such a table is named as a split.
-    pub(super) fn has_split_table(&self) -> bool {
-        self.tables.iter().any(|table| table.is_sure() && is_split(&table.name.stem))
+    /// Whether such a table has one of these names.
+    pub(super) fn has_table(&self, names: &[&str]) -> bool {
+        self.tables.iter().any(|table| table.is_sure() && names.contains(&table.name.stem.as_str()))
     }
 
     /// Remarks on the shards of the `used` tables, and on all other files.
@@ -149,7 +149,7 @@ impl<'a> Contents<'a> {
             .tables
             .iter()
             .map(|candidate| &candidate.table)
-            .filter(|table| used.contains(&table.path()));
+            .filter(|table| table.shards().iter().any(|shard| used.contains(&shard.path())));
         let read = BTreeSet::from_iter(
             tables.clone().flat_map(Table::shards).map(TableFile::path).chain(used.iter().copied()),
         );
@@ -224,6 +224,7 @@ fn candidates(root: &Path, files: &[Image], hints: &Hints) -> Vec<Candidate> {
     let mut sharded = BTreeMap::new();
     let mut files =
         Vec::from_iter(files.iter().filter_map(|file| Some((file, TableName::of(&file.path())?))));
+    files.retain(|(_, name)| hints.is_current() || name.confidence != Confidence::Parquet);
     files.sort_by_key(|(file, _)| &file.name);
     for (file, mut name) in files {
         let path = file.path().into_owned();

@@ -32,6 +32,7 @@ use crate::{
         hints::Hints,
         remark::Remark,
     },
+    split::{TEST_NAMES, TRAIN_NAMES},
     store::texts::Texts,
     summary::listed_names,
     text::{composed, shown},
@@ -79,10 +80,11 @@ pub(super) fn labelled(
         labels: if hints.is_current() { hints.labels } else { Some(LabelSource::Folders) },
         ..hints.clone()
     };
+    let has_split_table = contents.has_table(&TRAIN_NAMES) || contents.has_table(&TEST_NAMES);
     let set = match (inventory(&tree, test_only, hints), table) {
         (Ok(set), None) => set,
         (Ok(set), Some(_)) if set.is_listed => set,
-        (Ok(_), Some(table)) if !contents.has_split_table() => {
+        (Ok(_), Some(table)) if !has_split_table => {
             return Err(tree.choice_error(format!("the samples may be the rows of {} or the text files; name that table, or give --labels folders", shown(table))));
         }
         (Err(DataError::Layout { reason, .. }), None) if are_many => {
@@ -91,9 +93,7 @@ pub(super) fn labelled(
             )));
         }
         (Err(error), None) if are_many => return Err(error),
-        (Err(error @ DataError::Table { .. }), Some(_))
-            if label.is_none() && !contents.has_split_table() =>
-        {
+        (Err(error @ DataError::Table { .. }), Some(_)) if label.is_none() && !has_split_table => {
             return Err(error);
         }
         _ => return Ok(None),

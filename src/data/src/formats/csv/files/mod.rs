@@ -64,7 +64,7 @@ impl Tables {
     }
 
     pub(super) fn has_own_split(&self) -> bool {
-        self.test.is_some() || self.is_test || self.first.filter.split.is_some()
+        self.test.is_some() || self.is_test || self.first.filter.has_tests()
     }
 
     pub(super) fn all(&self) -> impl Iterator<Item = &LabelledRows> {
@@ -111,7 +111,7 @@ pub(super) fn tables(
         }
     }
     let (sheet, target) = with_target(sheet, &mut tests, named, reading, hints)?;
-    remarks.insert(0, Remark::Other(target.remark));
+    remarks.splice(..0, others([target.remark]).chain(target.doubt));
     let labels = sheet.as_cells().values(target.column);
     let mut filter = RowFilter { marks: unlabelled_marks(&labels, hints), split: None };
     let mut test = None;
@@ -129,9 +129,9 @@ pub(super) fn tables(
     }
     if let Some(splits) = target.split.filter(|_| test.is_none() && !choice.is_test) {
         filter = with_splits(&sheet, target.column, splits, hints).unwrap_or(filter);
-        remarks.extend(filter.split.map(|_| {
+        remarks.extend(filter.has_tests().then(|| {
             Remark::Other(format!(
-                "`{}` gives the test rows (--ignore it for another split)",
+                "`{}` gives the test rows (--ignore it to hold out a --test-share instead)",
                 shown(&sheet.names()[splits.index])
             ))
         }));
@@ -219,10 +219,7 @@ fn with_splits(
         .iter()
         .rfind(|(_, own)| !are_withheld(own, &trained, hints))
         .and_then(|(split, _)| *split);
-    Some(RowFilter {
-        marks: unlabelled_marks(&trained, hints),
-        split: test.map(|test| (splits, test)),
-    })
+    Some(RowFilter { marks: unlabelled_marks(&trained, hints), split: Some((splits, test)) })
 }
 
 /// The table to learn from, whatever its labels.

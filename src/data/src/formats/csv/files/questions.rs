@@ -23,7 +23,10 @@ use crate::{
                 account::{Reason, Selection},
                 parsed::{Expected, MAX_TEXT, Parsed, refused, too_much_text},
             },
-            readers::{long_file::Threshold, table_file::TableFile},
+            readers::{
+                long_file::Threshold,
+                table_file::{Table, TableFile},
+            },
             sheet::Sheet,
             spreadsheet::Spreadsheet,
         },
@@ -35,6 +38,7 @@ use crate::{
         hints::{Hints, Rules},
         remark::Remark,
     },
+    split::TEST_NAMES,
     text::{shown, shown_path},
 };
 
@@ -47,7 +51,14 @@ enum Question {
 struct Finder<'a> {
     inputs: &'a [Column],
     out: Option<PathBuf>,
-    remarks: Vec<String>,
+    findings: Findings,
+}
+
+#[derive(Debug, Default)]
+pub(in crate::formats::csv) struct Findings {
+    pub(in crate::formats::csv) remarks: Vec<String>,
+    /// The shards that cannot be read.
+    pub(in crate::formats::csv) failures: Vec<DataError>,
 }
 
 /// The rows for a model with these `inputs`, and remarks on the files. Several paths have to be texts.
@@ -55,23 +66,26 @@ pub(in crate::formats::csv) fn open(
     paths: &[PathBuf],
     out: Option<&Path>,
     inputs: &[Column],
-) -> Result<(Sheet, Vec<String>), DataError> {
-    let mut finder =
-        Finder { inputs, out: out.and_then(|out| out.canonicalize().ok()), remarks: Vec::new() };
+) -> Result<(Sheet, Findings), DataError> {
+    let mut finder = Finder {
+        inputs,
+        out: out.and_then(|out| out.canonicalize().ok()),
+        findings: Findings::default(),
+    };
     let column = Column::source(inputs);
     let mut root = PathBuf::new();
     let mut records = Records::default();
     let mut are_read = Vec::new();
     for path in paths {
         let (mut folder, files) = match finder.find(path) {
-            Ok(Question::Table(sheet)) if paths.len() == 1 => return Ok((*sheet, finder.remarks)),
+            Ok(Question::Table(sheet)) if paths.len() == 1 => return Ok((*sheet, finder.findings)),
             Ok(Question::Table(_)) => {
                 return Err(refused(path, "--out holds one table; run the command once for each"));
             }
             Ok(Question::Documents(folder, files)) => (folder, files),
             Err(error) if paths.len() == 1 || !finder.reads_one_text() => return Err(error),
             Err(error) => {
-                finder.remarks.push(error.to_string());
+                finder.findings.remarks.push(error.to_string());
                 (PathBuf::new(), vec![(shown_path(path), None)])
             }
         };
@@ -90,7 +104,7 @@ pub(in crate::formats::csv) fn open(
         }
     }
     if records.count() == 1 && records.cell(0, 1).contains('\n') {
-        finder.remarks.push(format!(
+        finder.findings.remarks.push(format!(
             "read as one text (for one on each line, begin with the line `{}`)",
             shown(column)
         ));
@@ -101,7 +115,7 @@ pub(in crate::formats::csv) fn open(
         samples,
         ..Parsed::of_rows(vec![PATH_COLUMN.to_owned(), column.to_owned()], records, b',')
     };
-    Ok((Sheet::from_documents(&root, parsed), finder.remarks))
+    Ok((Sheet::from_documents(&root, parsed), finder.findings))
 }
 
 impl Finder<'_> {
@@ -119,17 +133,30 @@ impl Finder<'_> {
     }
 
     /// A table to test on comes first.
-    fn table(&self, contents: &Contents<'_>) -> Result<Sheet, DataError> {
+    fn table(&mut self, contents: &Contents<'_>) -> Result<Sheet, DataError> {
         let choice = contents.choose(true)?;
         let expected =
             Expected { is_question: true, ..Expected::new(None, self.inputs, &Hints::default()) };
-        Sheet::read(
-            choice.tests.first().unwrap_or(&choice.first),
-            &expected,
-            self.inputs,
-            Threshold::PREDICTION,
-            &mut |_, _| {},
-        )
+        let read = |table: &Table| {
+            Sheet::read(table, &expected, self.inputs, Threshold::PREDICTION, &mut |_, _| {})
+        };
+        let table = choice.tests.first().unwrap_or(&choice.first);
+        read(table).or_else(|error| {
+            let mut sound = None::<Table>;
+            let mut failures = Vec::new();
+            for shard in table.shards().iter().filter(|_| table.shards().len() > 1) {
+                let alone = Table::new(shard.clone());
+                let checked =
+                    read(&alone).and_then(|sheet| sheet.column(Column::source(self.inputs)));
+                match (checked, &mut sound) {
+                    (Err(error), _) => failures.push(error),
+                    (Ok(_), Some(sound)) => sound.push(shard.clone()),
+                    (Ok(_), None) => sound = Some(alone),
+                }
+            }
+            self.findings.failures = failures;
+            read(&sound.ok_or(error)?)
+        })
     }
 
     fn find(&mut self, path: &Path) -> Result<Question, DataError> {
@@ -143,8 +170,10 @@ impl Finder<'_> {
         }
         let sheet = table?;
         if sheet.file() != path {
-            self.remarks.push(format!("read {}", shown_path(sheet.file())));
-            self.remarks.extend(contents.account(&[sheet.file()]).iter().map(Remark::to_string));
+            self.findings.remarks.push(format!("read {}", shown_path(sheet.file())));
+            self.findings
+                .remarks
+                .extend(contents.account(&[sheet.file()]).iter().map(Remark::to_string));
         }
         Ok(Question::Table(Box::new(sheet)))
     }
@@ -187,7 +216,7 @@ impl Finder<'_> {
         let has_texts = files.iter().any(|file| Medium::Texts.takes(file.file_name()));
         let has_table = contents.sure_table().is_some();
         if files.is_empty()
-            || has_table && (!has_texts || table.is_some() && contents.has_split_table())
+            || has_table && (!has_texts || table.is_some() && contents.has_table(&TEST_NAMES))
         {
             return Ok(None);
         }
@@ -200,7 +229,9 @@ impl Finder<'_> {
                 ),
             ));
         }
-        self.remarks.extend(tree.remarks().iter().map(Remark::to_string).chain(left.remark()));
+        self.findings
+            .remarks
+            .extend(tree.remarks().iter().map(Remark::to_string).chain(left.remark()));
         let texts = documents::read(&tree, &Vec::from_iter(&files))?;
         let names = files.iter().map(|file| file.path().into_owned());
         Ok(Some(Question::Documents(path.to_owned(), names.zip(texts).collect())))

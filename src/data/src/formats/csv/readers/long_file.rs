@@ -202,7 +202,7 @@ impl LongFile {
         }
         let wanted = SAMPLE_ROWS.min(SAMPLE_CELLS / columns.max(1));
         let mut by_bytes = length.bytes.div_ceil(SAMPLE_BYTES);
-        if threshold.rows < MAX_ROWS {
+        if threshold.rows == LOADED_ROWS {
             // Then the format of a table seldom changes its sample.
             by_bytes = by_bytes.next_power_of_two();
         }

@@ -250,3 +250,17 @@ fn parquet_gives_the_set_of_the_equal_csv_and_its_photos() {
         "{found}"
     );
 }
+
+#[test]
+fn a_damaged_shard_does_not_stop_a_prediction() {
+    let root = folder(&[]);
+    for (name, content) in [
+        ("part-1.csv", "\0\x01"),
+        ("part-2.csv", "text\none\n"),
+        ("part-3.csv", "text\ntwo\n"),
+        ("cache.parquet", ""),
+    ] {
+        put(&root, name, content);
+    }
+    assert_eq!(predict(root.path(), None).unwrap().0, ["one", "two"]);
+}

@@ -156,3 +156,45 @@ fn the_spelling_of_numbers_does_not_change_a_set() {
         .map(|pattern| open(&table("x,z,kind", pattern), Rules::Current).unwrap());
     assert_eq!(one.id(), other.id());
 }
+
+#[test]
+fn only_a_true_split_decides_which_rows_are_trained_on() {
+    for (header, pattern, samples, role) in [
+        (
+            "x,label,split",
+            "#.5,<a b c unknown ?>,<train train train test test>",
+            54,
+            "left out: it names the split",
+        ),
+        ("x,label,split", "#.5,@,<train train train test >", 72, "left out: it names the split"),
+        ("x,label,is_valid", "#.5,@,<0 0 0 1>", 90, "numbers"),
+        ("x,team,phase", "#.5,<a b>,<dev testing training>", 90, "the label"),
+    ] {
+        let data = open(&table(header, pattern), Rules::Current).unwrap();
+        assert_eq!(
+            (data.sample_count(), data.shape().classes, data.column_roles()[2].role.as_str()),
+            (samples, 3, role)
+        );
+    }
+}
+
+#[test]
+fn a_model_finds_its_one_hot_columns_anywhere() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    fs::write(&file, table("0,1,2,x,z,w,note", "<1 0 0>,<0 1 0>,<0 0 1>,#.5,#.2,#.1,<a b>"))
+        .unwrap();
+    let classes = ["0", "1", "2"].map(str::to_owned).to_vec();
+    let hints =
+        Hints { label: Some("label".to_owned()), classes: classes.clone(), ..Hints::default() };
+    assert_eq!(read(file.path(), hints).unwrap().names(), classes);
+}
+
+#[test]
+fn a_single_text_keeps_the_order_of_its_rows() {
+    let table = table("weight,text,label", "1.0,$,@");
+    let [now, earlier] = [Rules::Current, Rules::V06].map(|rules| {
+        let data = open(&table, rules).unwrap();
+        Vec::from_iter((0..90).map(|row| data.texts().unwrap().read(row).unwrap()))
+    });
+    assert_eq!(now, earlier);
+}

@@ -135,7 +135,7 @@ fn errors_name_the_line_and_the_column() {
         ("a,b\n1,x\n2,x\n", None, "column `b`: 2 classes or more are needed, and it has x"),
         (PLANTS, Some("size"), "there is no column `size`; the columns are length, colour, kind"),
         ("a,b\n", None, "a.csv"),
-        ("same,b\n1,x\n1,y\n1.0,x\n1.0,y\n", None, "nothing to learn from"),
+        ("same,note,b\n1,p,x\n1,q,y\n1.0,r,x\n1.0,s,y\n", None, "nothing to learn from"),
     ] {
         let found = message(text, label);
         assert!(found.contains(says), "{found}");

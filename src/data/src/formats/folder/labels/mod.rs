@@ -110,11 +110,12 @@ fn labelled(
     if hints.rules < Rules::V03 || is_settled && !lacks_tests {
         return by_folders;
     }
-    let survey = match walk::survey(tree, hints) {
+    let mut survey = match walk::survey(tree, hints) {
         Ok(survey) => survey,
         Err(error) if folders == Folders::Splits => return Err(error),
         Err(_) => return by_folders,
     };
+    survey.lists.retain(|list| hints.is_current() || !list.name.ends_with(b".parquet"));
     memory::require(survey.images.len() as u64 * LABELLED_BYTES)
         .map_err(unreadable(tree.path()))?;
     let (paths, list_paths) = Path::below_common(&survey.images, &survey.lists);
