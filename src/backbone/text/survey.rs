@@ -18,6 +18,9 @@ const TOLERATED: usize = 5;
 /// Most English texts have one of these, and few others do.
 const ENGLISH_WORDS: &str = "the and you your my it to for with this that what how why when where not can have has \
                              are be from please";
+/// The same for other languages in Latin letters. A list of English nouns has neither.
+const FOREIGN_WORDS: &str = "de la el los las un una que se le les et est il di che non da um der die das und ist \
+                             nicht het een niet yang dan tidak";
 /// So many short texts together show their language.
 const JOINED: usize = 8;
 
@@ -52,21 +55,27 @@ pub(super) fn are_english(texts: impl Iterator<Item = String>) -> bool {
         whatlang::detect(text).is_some_and(|found| found.is_reliable() && found.lang() != Lang::Eng)
     };
     // Short texts show their language only together, and only without the English ones between them.
-    let doubtful =
-        Vec::from_iter(starts.iter().map(String::as_str).filter(|text| !has_english_word(text)));
+    let doubtful = Vec::from_iter(
+        starts.iter().map(String::as_str).filter(|text| !has_any(text, ENGLISH_WORDS)),
+    );
     let groups = doubtful.chunks(JOINED).filter(|group| is_unlike_english(&group.join(" ")));
     let short: usize = groups.map(<[_]>::len).sum();
     let long = starts.iter().filter(|text| is_foreign(text)).count();
-    short.max(long) * TOLERATED <= starts.len()
+    !is_foreign(&starts.join(" ")) && short.max(long) * TOLERATED <= starts.len()
 }
 
-fn has_english_word(text: &str) -> bool {
+fn has_any(text: &str, list: &str) -> bool {
     let mut words = text.split(|letter: char| !letter.is_alphabetic());
-    words.any(|word| ENGLISH_WORDS.split(' ').any(|english| english.eq_ignore_ascii_case(word)))
+    words.any(|word| list.split(' ').any(|known| known.eq_ignore_ascii_case(word)))
 }
 
 /// A doubt between Spanish and Portuguese does not matter, so the likeliest language is compared only with English.
 fn is_unlike_english(text: &str) -> bool {
+    let has_other_letters =
+        text.contains(|letter: char| letter.is_alphabetic() && !letter.is_ascii());
+    if !has_other_letters && !has_any(text, FOREIGN_WORDS) {
+        return false;
+    }
     let other = whatlang::detect_lang(text).filter(|language| *language != Lang::Eng);
     let found =
         other.and_then(|other| Detector::with_allowlist(vec![other, Lang::Eng]).detect(text));

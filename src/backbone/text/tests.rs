@@ -113,9 +113,14 @@ fn short_foreign_texts_count_too() {
                    quiero cambiar mi clave";
     let german = "Datei nicht gefunden|Karte ist gesperrt|Fehler beim Lesen|Konto bitte schließen|Passwort geht nicht";
     let terse = "card stopped working|wrong exchange rate|ok see u later|transfer still pending|need another password";
-    for (others, tenths, expected) in
-        [(spanish, 5, false), (german, 3, false), (german, 1, true), (terse, 5, true)]
-    {
+    let nouns = "lemon tomato cream pasta grilled|cream spicy pasta soup vanilla|grilled rice salad pasta cake";
+    for (others, tenths, expected) in [
+        (spanish, 5, false),
+        (german, 3, false),
+        (german, 1, true),
+        (terse, 5, true),
+        (nouns, 5, true),
+    ] {
         let mut short = others.split('|').cycle();
         let texts = (0..60)
             .map(|at| if at % 10 < tenths { short.next().unwrap() } else { english }.to_owned());

@@ -42,7 +42,7 @@ pub(crate) fn resume_across_upgrade(
     earlier
 }
 
-/// The unfinished run that these very flags began, where they would lead to features today, or be refused.
+/// The unfinished run that these very flags began, where they would lead to other features today, or be refused.
 ///
 /// It is looked for first, because it needs neither the backbone nor a valid fresh run.
 pub(crate) fn begun_under_other_rules(
@@ -61,12 +61,19 @@ pub(crate) fn begun_under_other_rules(
     };
     // A fresh run makes a lost quick model again.
     let has_files = |spec: &Spec| spec.baseline().is_none() || baseline_file(spec).is_some();
-    let mut specs = unfinished_with_flags(config, store).into_iter().filter(has_files);
-    let spec = &specs.find(|spec| may_get_features && has_pixels(spec) || is_refused(spec))?;
+    // Another version may have chosen another encoder.
+    let has_old_texts = |run: &Origin| run.spec.form.has_texts() && is_of_other_version(run);
+    let mut runs =
+        unfinished_with_flags(config, store).into_iter().filter(|run| has_files(&run.spec));
+    let spec = &runs
+        .find(|run| {
+            may_get_features && has_pixels(&run.spec) || is_refused(&run.spec) || has_old_texts(run)
+        })?
+        .spec;
     let request = DataRequest::from_flags(config, None).ok()?;
     let reader = Reader::for_spec(spec, sink);
     // Small pictures take this path at every resume, so they are first read as a fresh run reads them, from the same cache.
-    let as_fresh = (!is_refused(spec)).then(|| reader.read(&request));
+    let as_fresh = (!is_refused(spec) && has_pixels(spec)).then(|| reader.read(&request));
     let data = match as_fresh {
         Some(Ok(data)) if data.has_id(&spec.data) => data,
         _ => reader.read_for(spec, &DataRequest { hints: spec.hints(), ..request }).ok()?,
@@ -81,22 +88,31 @@ pub(crate) fn begun_on_refused_files(
     sink: &mut dyn EventSink,
 ) -> Option<Run> {
     let source = config.source().ok()?;
-    let spec = unfinished_with_flags(config, store).into_iter().next()?;
+    let spec = unfinished_with_flags(config, store).into_iter().next()?.spec;
     let data = pipeline::read_for(&spec, &source, config.reading.clone(), sink);
     with_local_start_model(Run::of(spec, data.ok()?).ok()?, config.init.as_deref()).ok()
 }
 
 /// The unfinished runs that these very flags began, the latest first.
-fn unfinished_with_flags(config: &RunConfig, store: Option<&Path>) -> Vec<Spec> {
+fn unfinished_with_flags(config: &RunConfig, store: Option<&Path>) -> Vec<Origin> {
     let typed = flags(config);
     let mut kept = origins(store);
     kept.sort_by_key(|run| Reverse(run.opened));
-    let is_complete = |spec: &Spec| kept.iter().any(|run| run.spec == *spec && run.is_complete());
-    let runs = kept.iter().filter(|run| run.flags.as_ref() == Some(&typed));
-    let runs = runs.filter(|run| !is_complete(&run.spec));
-    runs.inspect(|run| quick_model::restore(&run.store, &run.spec))
-        .map(|run| run.spec.clone())
-        .collect()
+    let own = Vec::from_iter(
+        kept.iter().filter(|run| run.flags.as_ref() == Some(&typed)).map(|run| &run.spec),
+    );
+    let complete = Vec::from_iter(
+        kept.iter()
+            .filter(|run| own.contains(&&run.spec) && run.is_complete())
+            .map(|run| run.spec.clone()),
+    );
+    kept.retain(|run| run.flags.as_ref() == Some(&typed) && !complete.contains(&run.spec));
+    kept.iter().for_each(|run| quick_model::restore(&run.store, &run.spec));
+    kept
+}
+
+fn is_of_other_version(run: &Origin) -> bool {
+    run.version.as_deref() != Some(env!("CARGO_PKG_VERSION"))
 }
 
 /// For a node of `up`: the run that `up` chose. The node's store may be new, so the adjacent stores are searched.
@@ -180,7 +196,7 @@ fn by_typed_settings(
     // A spec records neither its recipe nor its private files.
     let kind = |spec: &Spec| (spec.network.layers.is_convolutional(), spec.network.objective);
     let is_candidate = |run: &Origin| {
-        run.version.as_deref() != Some(env!("CARGO_PKG_VERSION"))
+        is_of_other_version(run)
             && !typed.is_empty()
             && (run.spec.form.conventions.may_be_legacy()
                 || run.spec.hints().label == fresh.spec.hints().label)
@@ -208,7 +224,7 @@ fn is_related(old: &Spec, new: &Spec) -> bool {
         && old.hints().group_by == new.hints().group_by
         && old.hints().labels == new.hints().labels
         // An earlier version may have found other classes in the same table.
-&& (old.form.classes.is_empty() || kind_of(&old.data) == "csv" || old.form.classes == new.form.classes)
+        && (old.form.classes.is_empty() || kind_of(&old.data) == "csv" || old.form.classes == new.form.classes)
 }
 
 /// The run of `spec`, if `--data` names its data set.

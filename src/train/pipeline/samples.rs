@@ -5,7 +5,7 @@ use crate::{
     backbone::{
         self, Fallback, FeaturesError, PixelCause, causes_in_settings, pixel_causes, pooled::Pooled,
     },
-    data::{BackboneId, Data, Hints, Rules, Turn, counted},
+    data::{BackboneId, Data, Hints, Remark, Rules, Turn, counted},
     events::{Stage, notes::note},
     spec::{
         Features, Problem, Run, SpecBuilder, SpecError, feature_count, nearest_side, pretrained_of,
@@ -161,7 +161,9 @@ impl Pipeline<'_> {
         let read_by = |rules, is_detailed| {
             let ignored = settings.ignore.clone().unwrap_or_default();
             let hints = Hints { ignored, is_detailed, rules, ..self.request.hints.clone() };
-            self.reader.read(&self.request.with_hints(hints))
+            let remark = (rules != Rules::Current)
+                .then(|| Remark::Other("read as version 0.6.0 did, to fit --layers".to_owned()));
+            self.reader.read(&self.request.with_hints(hints)).map(|data| data.with_remark(remark))
         };
         let read = |is_detailed| read_by(Rules::Current, is_detailed);
         // Federated machines publish the scales of their inputs, and quantiles are the cells of single rows.

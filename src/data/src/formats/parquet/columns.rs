@@ -43,10 +43,9 @@ pub(super) fn choose(footer: &Footer, pass: Arc<Pass>) -> io::Result<Columns> {
     let features = footer.hub["info"]["features"].as_object();
     let mut described = std::collections::BTreeSet::new();
     let mut columns = Columns::default();
-    let is_unnamed = |field: &Field| field.name.starts_with("__index_level_");
     // pandas stores its index last, where it would pass for the label. In CSV it comes first.
     let mut fields = Vec::from_iter(&footer.fields);
-    fields.sort_by_key(|field| !is_unnamed(field) && !footer.index.contains(&field.name));
+    fields.sort_by_key(|field| !footer.index.contains(&field.name));
     for field in fields {
         // Columns of one name must not multiply a long list of classes.
         let feature =
@@ -62,13 +61,17 @@ pub(super) fn choose(footer: &Footer, pass: Arc<Pass>) -> io::Result<Columns> {
                 continue;
             }
         };
-        columns.names.push(if is_unnamed(field) { String::new() } else { field.name.clone() });
+        columns.names.push(field.name.clone());
         columns.cells.push(cells);
     }
     Ok(columns)
 }
 
 fn role(field: &Field, feature: &Value, start: &Start) -> io::Result<Role> {
+    // An index without a name is not among the columns that the user knows.
+    if field.name.starts_with("__index_level_") {
+        return Ok(Role::Unread);
+    }
     let member = |name| {
         let mut members = field.leaves.iter().filter(|leaf| leaf.depth == 1 && !leaf.is_list());
         members.find(|leaf| leaf.descriptor.name() == name).cloned()

@@ -58,11 +58,14 @@ fn cells_are_those_that_pandas_writes() {
 #[test]
 fn flat_lists_are_joined_and_other_nested_columns_are_named() {
     let file = open("nested");
-    let expected = [",tags,classes,make,photo", "7,a|b,dog|cat,BMW,", "8,,,P1,", "9,c,cat,,"];
+    let expected = ["tags,classes,make,photo", "a|b,dog|cat,BMW,", ",,P1,", "c,cat,,"];
     assert_eq!(lines(&file).unwrap(), expected);
-    assert_eq!(file.unread_columns(), ["audio", "second", "point", "map", "grid", "vector", "raw"]);
-    assert!(file.is_numeric(0) && !file.is_numeric(2));
-    assert_eq!(file.photo_column(), Some(4));
+    assert_eq!(
+        file.unread_columns(),
+        ["audio", "second", "point", "map", "grid", "vector", "raw", "__index_level_0__"]
+    );
+    assert!(open("plants").is_numeric(0) && !file.is_numeric(1));
+    assert_eq!(file.photo_column(), Some(3));
     assert_eq!(photos(&file, &[0]).unwrap(), [None]);
 }
 

@@ -106,7 +106,7 @@ fn table_of(parquet: &ParquetFile, records: Records) -> Parsed {
     let header = parquet.names().iter().map(|name| name.trim().to_owned()).collect();
     let unread = Some(parquet.unread_columns()).filter(|names| !names.is_empty()).map(|names| {
         format!(
-            "{} of nested or binary values left out: {}",
+            "{} of an index, or of nested or binary values, left out: {}",
             counted(names.len(), "column"),
             listed_names(names)
         )
