@@ -283,7 +283,7 @@ impl LongFile {
     /// Rows that are not wanted may come without their cells.
     fn read<E: From<DataError>>(
         &self,
-        is_wanted: &mut dyn FnMut() -> bool,
+        is_wanted: &mut (dyn FnMut() -> bool + Send),
         each: &mut dyn FnMut(Parsed) -> Result<(), E>,
     ) -> Result<(), E> {
         let mut rows =

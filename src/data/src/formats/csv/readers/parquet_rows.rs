@@ -1,6 +1,6 @@
 //! The rows of a Parquet file as records, whole or in blocks. A row's line is its number.
 
-use std::{iter::empty, mem::take, path::Path};
+use std::{iter::empty, mem::take, path::Path, sync::mpsc, thread};
 
 use super::grid::{Size, check_size};
 use crate::{
@@ -25,7 +25,7 @@ pub(super) enum Rows<'a> {
     /// All. Those without any value are empty records, as in CSV.
     Filled,
     /// Those for which this is true in their turn. Every row stays one, so that their number is the same for any choice.
-    Chosen(&'a mut dyn FnMut() -> bool),
+    Chosen(&'a mut (dyn FnMut() -> bool + Send)),
 }
 
 fn size_of(records: &Records) -> Size {
@@ -54,7 +54,7 @@ pub(super) fn parse(
     Ok(table_of(&parquet, records))
 }
 
-/// Passes on at least one block.
+/// Passes on at least one block. Another thread decodes the next one meanwhile.
 pub(super) fn each_block<E: From<DataError>>(
     file: &Path,
     parquet: &ParquetFile,
@@ -62,13 +62,21 @@ pub(super) fn each_block<E: From<DataError>>(
     block_bytes: usize,
     each: &mut dyn FnMut(Parsed) -> Result<(), E>,
 ) -> Result<(), E> {
-    let rest = read(file, parquet, rows, &mut |records| match size_of(records).bytes()
-        < block_bytes as u64
-    {
-        true => Ok(()),
-        false => each(table_of(parquet, take(records))),
-    })?;
-    each(table_of(parquet, rest))
+    thread::scope(|scope| {
+        let (sender, blocks) = mpsc::sync_channel(1);
+        // There is no error if `each` has failed, and takes no more.
+        let mut send_full =
+            move |records: &mut Records| match size_of(records).bytes() < block_bytes as u64 {
+                true => Ok(()),
+                false => sender.send(take(records)).map_err(|_| None::<DataError>),
+            };
+        let decoder = scope.spawn(move || read(file, parquet, rows, &mut send_full));
+        blocks.into_iter().try_for_each(|records| each(table_of(parquet, records)))?;
+        match decoder.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)) {
+            Ok(rest) => each(table_of(parquet, rest)),
+            Err(error) => error.map_or(Ok(()), |error| Err(error.into())),
+        }
+    })
 }
 
 /// The rows, except those that `after_row` takes.
