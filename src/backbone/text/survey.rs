@@ -61,7 +61,8 @@ pub(super) fn are_english(texts: impl Iterator<Item = String>) -> bool {
     let groups = doubtful.chunks(JOINED).filter(|group| is_unlike_english(&group.join(" ")));
     let short: usize = groups.map(<[_]>::len).sum();
     let long = starts.iter().filter(|text| is_foreign(text)).count();
-    !is_foreign(&starts.join(" ")) && short.max(long) * TOLERATED <= starts.len()
+    let are_all_foreign = doubtful.len() * 2 > starts.len() && is_foreign(&starts.join(" "));
+    !are_all_foreign && short.max(long) * TOLERATED <= starts.len()
 }
 
 fn has_any(text: &str, list: &str) -> bool {

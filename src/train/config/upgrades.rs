@@ -198,8 +198,7 @@ fn by_typed_settings(
     let is_candidate = |run: &Origin| {
         is_of_other_version(run)
             && !typed.is_empty()
-            && (run.spec.form.conventions.may_be_legacy()
-                || run.spec.hints().label == fresh.spec.hints().label)
+            && (run.spec.form.may_be_legacy() || run.spec.hints().label == fresh.spec.hints().label)
             && config.settings.split.is_none_or(|rule| rule == run.spec.split_plan().rule)
             && run.spec.test_share().is_none_or(|share| Some(share) == config.reading.test_share)
             && (config.settings.recipe.is_none() || kind(&run.spec) == kind(&fresh.spec))

@@ -357,6 +357,14 @@ impl<'a> Walk<'a> {
         Ok(SplitFiles { classes, images })
     }
 
+    fn note_unreadable(&mut self, mut folder: Image, images: &mut Vec<Image>) {
+        folder.name.pop_if(|byte| *byte == b'/');
+        match self.keeps_unreadable {
+            true => images.push(folder),
+            false => self.left.name_folder("folders that cannot be read", &folder.name),
+        }
+    }
+
     /// Adds the images below the last of `ancestors`, with `prefix` before their names.
     fn folder(
         &mut self,
@@ -375,13 +383,8 @@ impl<'a> Walk<'a> {
             Err(DataError::Unreadable { source, .. })
                 if ancestors.len() > 1 && !is_exceeded(&source) =>
             {
-                let name = prefix.strip_suffix(b"/").unwrap_or(prefix);
-                match self.keeps_unreadable {
-                    true => {
-                        images.push(Image { class, name: name.to_vec(), location: folder.clone() })
-                    }
-                    false => self.left.name_folder("folders that cannot be read", name),
-                }
+                let folder = Image { class, name: prefix.to_vec(), location: folder.clone() };
+                self.note_unreadable(folder, images);
                 return Ok(());
             }
             entries => entries?,
