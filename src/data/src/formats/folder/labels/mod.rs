@@ -98,15 +98,7 @@ fn labelled(
     let named = needs_list.then_some(LabelSource::List).or(hints.labels);
     let are_classes = named.map_or(folders.may_be_classes(), LabelSource::are_folders);
     let is_settled = are_classes && !seen.has_list;
-    // As where `val/` has all classes in one folder, and a list.
-    let lacks_tests = hints.is_current()
-        && by_folders.as_ref().is_ok_and(|set| {
-            !set.has_test_split
-                && set
-                    .left
-                    .folders()
-                    .any(|name| Split::of(&String::from_utf8_lossy(name)).is_some())
-        });
+    let lacks_tests = hints.is_current() && by_folders.as_ref().is_ok_and(has_unused_split);
     if hints.rules < Rules::V03 || is_settled && !lacks_tests {
         return by_folders;
     }
@@ -141,12 +133,8 @@ fn labelled(
     let index_of: BTreeMap<_, _> =
         survey.images.iter().map(|image| image.location.clone()).zip(0..).collect();
     let mut set = match (choice.map_err(|reason| tree.choice_error(reason))?, by_folders) {
-        (Choice::Other(mut labels), _) => {
-            // The user has never seen those lists.
-            if tree.medium() == Medium::EmbeddedImages {
-                labels.lists = survey.lists.len();
-                labels.origin = lists.columns();
-            }
+        (Choice::Other(labels), _) => {
+            let labels = without_inner_lists(labels, tree, &lists, survey.lists.len());
             *used_lists = labels.lists;
             assemble(tree, survey, &paths, labels, test_only)
         }
@@ -171,6 +159,20 @@ fn labelled(
     set.is_listed = !lists.is_empty();
     set.columns = lists.subject_columns(&images.collect::<Vec<_>>());
     Ok(set)
+}
+
+/// As where `val/` has all classes in one folder, and a list.
+fn has_unused_split(set: &Inventory) -> bool {
+    !set.has_test_split
+        && set.left.folders().any(|name| Split::of(&String::from_utf8_lossy(name)).is_some())
+}
+
+/// The user has never seen the `count` lists of photos within Parquet files, so no remark names or counts them.
+fn without_inner_lists(labels: Labels, tree: &FileTree, lists: &Lists<'_>, count: usize) -> Labels {
+    match tree.medium() == Medium::EmbeddedImages {
+        true => Labels { lists: count, origin: lists.columns(), ..labels },
+        false => labels,
+    }
 }
 
 /// All that could give the labels. An error is the reason for refusing the set.
