@@ -109,12 +109,9 @@ pub(crate) fn stronger_default(
     let Source::Folder { path } = source else { return None };
     // The model of a project has to keep up with a camera.
     let is_project = path.with_file_name(PROJECT_SETTINGS).is_file() && path.ends_with("photos");
-    // A typed resolution was meant for the patches of DINOv2.
-    let is_open =
-        settings.features.is_none() && settings.resolution.is_none() && settings.may_adapt();
     let photos = images.shape().train.saturating_add(images.shape().test);
     let suits = photos <= MAX_SIGLIP_PHOTOS && images.usual_side() >= MIN_SIGLIP_SIDE;
-    (is_open && !is_project && suits).then(siglip)
+    (settings.resolved_defaults().photos.siglip && !is_project && suits).then(siglip)
 }
 
 /// DINOv2 does better on ten patches a side than on fewer, even if the photos have to be enlarged.

@@ -40,6 +40,19 @@ impl Classifier {
     }
 }
 
+/// A version of ffp2p whose defaults a run can take.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum DefaultsVersion {
+    /// Version 0.6.
+    #[serde(rename = "0.6")]
+    V06,
+    /// Version 0.7.
+    #[default]
+    #[serde(rename = "0.7")]
+    V07,
+}
+
 /// A preset of settings for a kind of data.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]

@@ -6,9 +6,9 @@ use clap::Command;
 const COMMON: [(&str, &str); 11] = [
     ("invite", "add run port secret"),
     ("open", "dashboard no-browser peer"),
-    ("join", "data target dry-run tune epochs run wait name out dashboard peer secret"),
-    ("up", "nodes data target dry-run tune epochs layers name out dashboard threads secret"),
-    ("train", "data target dry-run tune features init epochs layers lr out dashboard threads"),
+    ("join", "data target dry-run tune time share-photos run wait out dashboard peer secret"),
+    ("up", "nodes data target dry-run tune time epochs name out dashboard threads secret"),
+    ("train", "data target text ignore dry-run tune time features init epochs out dashboard"),
     ("export", "out format run wait now peer secret"),
     ("status", "json run peer secret"),
     ("doctor", "json peer secret"),

@@ -64,11 +64,11 @@ macro_rules! builder {
 
         /// The defaults that are constants.
         #[expect(dead_code, reason = "most defaults reach their field through `write_to`")]
-        pub(super) struct Defaults {
+        pub(super) struct Constants {
             $($($(#[doc = stringify!($default)] pub(super) $name: $type,)?)*)*
         }
 
-        pub(super) const DEFAULT: Defaults = Defaults { $($($($name: $default,)?)*)* };
+        pub(super) const DEFAULT: Constants = Constants { $($($($name: $default,)?)*)* };
 
         impl SpecBuilder {
             $($(
@@ -139,6 +139,7 @@ macro_rules! builder {
                 let all = Self {
                     $($($($name: Some(*$spec_field),)? $($name: Some($network_field),)?)*)*
                     recipe: None,
+                    defaults: None,
                     tuned: network.layers.pretrained().filter(|pretrained| pretrained.described().is_some()),
                     target: None,
                     ignore: None,
@@ -208,21 +209,6 @@ impl SpecBuilder {
 
     pub(crate) fn is_federated(&self) -> bool {
         self.placement.unwrap_or(DEFAULT.placement) == Placement::Federated
-    }
-
-    /// Whether a recipe may adapt to the photos. Given layers may spell out an earlier run, whose bytes must not change,
-    /// and federated machines must choose alike.
-    pub(crate) fn may_adapt(&self) -> bool {
-        self.layers.is_none() && !self.is_federated()
-    }
-
-    /// Whether they may spell out a run of an earlier version, which must keep its id. Every run has these settings,
-    /// and only a full list names them all.
-    pub(crate) fn are_all_given(&self) -> bool {
-        const OF_EVERY_RUN: &str = "layers objective optimizer epochs batch-size seed lr head-lr weight-decay \
-                                    head-weight-decay placement chapter-steps branches delta wire";
-        let given = self.by_flag();
-        OF_EVERY_RUN.split(' ').all(|flag| given.contains_key(flag))
     }
 
     /// The given settings as flags for another process, in alphabetical order.

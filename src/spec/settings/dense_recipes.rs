@@ -193,7 +193,7 @@ pub(super) fn for_features(
     let from_random = own.unwrap_or_default().or(usual).or(tables(given, shape));
     let has_usual_layer = has_stages
         && is_adam
-        && given.may_adapt()
+        && given.resolved_defaults().photos.probe_init
         && given.classes.unwrap_or(shape.classes) <= LinearProbe::MAX_CLASSES
         && given.shards.is_none_or(|shards| shards == 1)
         && given.norm != Some(Norm::Rms)

@@ -11,3 +11,4 @@ pub(super) mod pinned;
 mod recipe;
 pub(super) mod table;
 pub(super) mod text_encoders;
+mod versions;

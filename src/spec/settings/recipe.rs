@@ -211,7 +211,7 @@ impl SpecBuilder {
 
     /// `Some(true)` if these photos get logit adjustment by default.
     pub(super) fn suits_adjustment(&self, data: &Data) -> Option<bool> {
-        (self.may_adapt()
+        (self.resolved_defaults().photos.adjust_logits
             && self.balance.is_none()
             && has_rare_classes(data.train_split().labels()))
         .then_some(true)

@@ -51,20 +51,12 @@ macro_rules! settings_table {
                 /// of the file names; or `none`.
                 group_by(SOURCE): spec::GroupBy, rule: "what is named like `patient_7`";
 
-                /// How the test samples are chosen.
-                /// With `stable`, a sample keeps its side when others change. `ranked` is the split of versions up to 0.5.0.
-                split(NAME): spec::SplitRule, rule: "stable; ranked if all other settings are given";
-
                 /// How to read dates such as `03/04/2024`, where no cell of their column decides.
                 date_order(NAME): spec::DateOrder, rule: "the month first with slashes, else the day";
 
                 /// Use the central square of each photo; `false` squeezes the whole photo into the square.
                 /// `false` needs features or `--tune`.
                 crop(BOOL): bool, rule: "true, unless many photos are oblong", inherited: true;
-
-                /// Decode JPEG photos of about 4 to 12 megapixels at an eighth of their size, as larger ones always are.
-                /// It concerns features and `--tune`, and the model keeps it.
-                fast_decode(BOOL): bool, rule: "true, unless the network, its layers or a size is given";
 
                 /// Resolution in pixels at which the transformer sees photos.
                 /// A multiple of its patch size, up to 448. `--tune` uses at least this resolution, unless `--image-size` is given.
@@ -82,14 +74,6 @@ macro_rules! settings_table {
                 /// Compare the tuned model with the quick one.
                 /// With `false`, there is no validation set, and the result is always the tuned model.
                 compare(BOOL): bool, rule: "true";
-
-                /// Let other machines tune while the quick model is fitted.
-                /// Both models come out the same, but the run has another id.
-                late_fit(BOOL): bool, rule: "true from 60 validation photos, unless the layers are given";
-
-                /// Store and send small square photos at their own size, and enlarge them in each step.
-                /// The weights come out the same, but the data set has another id.
-                compact_photos(BOOL): bool, rule: "true, unless the layers are given";
             }
             "Speed" {
                 /// Precision of the layers' matrix products in training; `i8` is int8 quantization.
@@ -107,6 +91,27 @@ macro_rules! settings_table {
                 /// Use adaptive negatives that are N chapters older, so that N more machines can train at once.
                 /// They always lag by one chapter for each layer. At most 32.
                 extra_lag(N): u16, rule: "0; 6 or 12 with `--recipe paper`";
+            }
+            "Earlier versions" {
+                /// Use the defaults of this version of ffp2p, and read files as it did.
+                /// A command with it keeps its run id and its model after an upgrade, unless it has `--time`.
+                defaults(NAME): spec::DefaultsVersion, rule: "this version";
+
+                /// How the test samples are chosen.
+                /// With `stable`, a sample keeps its side when others change. `ranked` is the split of versions up to 0.5.0.
+                split(NAME): spec::SplitRule, rule: "stable; ranked if all other settings are given";
+
+                /// Decode JPEG photos of about 4 to 12 megapixels at an eighth of their size, as larger ones always are.
+                /// It concerns features and `--tune`, and the model keeps it.
+                fast_decode(BOOL): bool, rule: "true, unless the network, its layers or a size is given";
+
+                /// Let other machines tune while the quick model is fitted.
+                /// Both models come out the same, but the run has another id.
+                late_fit(BOOL): bool, rule: "true from 60 validation photos, unless the layers are given";
+
+                /// Store and send small square photos at their own size, and enlarge them in each step.
+                /// The weights come out the same, but the data set has another id.
+                compact_photos(BOOL): bool, rule: "true, unless the layers are given";
             }
         }
     };

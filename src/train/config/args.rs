@@ -24,6 +24,9 @@ use crate::{
 /// The heading of the table's first group.
 const DATA: &str = "Data and length (part of the spec)";
 
+/// Switches that keep the ids of version 0.5.0. The help leaves them out.
+const HIDDEN: [&str; 4] = ["split", "fast_decode", "late_fit", "compact_photos"];
+
 macro_rules! parser {
     (NAME, $type:ty) => {
         choice::<$type>()
@@ -83,6 +86,7 @@ macro_rules! args {
                 #[doc = $help]
                 #[arg(
                     long,
+                    hide = HIDDEN.contains(&stringify!($name)),
                     help_heading = concat!($group, " (part of the spec)"),
                     value_parser = parser!($placeholder, $type),
                     placeholder = stringify!($placeholder),

@@ -88,7 +88,10 @@ impl Reader<'_> {
         let is_default_pair =
             given.features.as_ref().is_none_or(|features| *features == Features::for_photos());
         let is_described = weights.networks().any(|network| network.encoder().is_some());
-        if !given.may_adapt() || !(is_default_pair || is_described) || images.files().is_empty() {
+        if !given.resolved_defaults().photos.framing_trials
+            || !(is_default_pair || is_described)
+            || images.files().is_empty()
+        {
             return Ok(best);
         }
         let photos = images.shape().train;

@@ -158,14 +158,15 @@ impl Pipeline<'_> {
     /// Reads a table in detail, unless the settings were written for one input a number.
     pub(super) fn read_files(&self) -> Result<Data, SpecArgsError> {
         let settings = &self.config.settings;
+        let usual = self.request.hints.rules;
         let read_by = |rules, is_detailed| {
             let ignored = settings.ignore.clone().unwrap_or_default();
             let hints = Hints { ignored, is_detailed, rules, ..self.request.hints.clone() };
-            let remark = (rules != Rules::Current)
+            let remark = (rules != usual)
                 .then(|| Remark::Other("read as version 0.6.0 did, to fit --layers".to_owned()));
             self.reader.read(&self.request.with_hints(hints)).map(|data| data.with_remark(remark))
         };
-        let read = |is_detailed| read_by(Rules::Current, is_detailed);
+        let read = |is_detailed| read_by(usual, is_detailed);
         // Federated machines publish the scales of their inputs, and quantiles are the cells of single rows.
         if !self.is_table() || settings.is_federated() {
             return Ok(read(false)?);
@@ -174,12 +175,7 @@ impl Pipeline<'_> {
             return Ok(read(!self.has_plain_recipe())?);
         };
         // The width may count columns that were inputs up to version 0.6.0.
-        let ways = [
-            (Rules::Current, false),
-            (Rules::Current, true),
-            (Rules::V06, false),
-            (Rules::V06, true),
-        ];
+        let ways = [(usual, false), (usual, true), (Rules::V06, false), (Rules::V06, true)];
         let mut sets =
             ways.into_iter().filter_map(|(rules, is_detailed)| read_by(rules, is_detailed).ok());
         let fitting = sets.find(|data| data.shape().values() == layers.map(0).values());

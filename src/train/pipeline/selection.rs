@@ -157,8 +157,11 @@ impl Pipeline<'_> {
         let pool = Pool::new(Pool::default_threads(1));
         // How many such trials follow is not known, so they have no count.
         let watch = self.stage_watch();
-        let epochs = run.spec.epochs.div_ceil(BRIEF);
-        Ok(best_trial(&run, &[epochs], &pool, &|stage, _, _| watch(stage, 0, 0))
+        let epochs = match self.config.settings.resolved_defaults().brief_text_trials {
+            true => vec![run.spec.epochs.div_ceil(BRIEF)],
+            false => lengths(&run.spec, true),
+        };
+        Ok(best_trial(&run, &epochs, &pool, &|stage, _, _| watch(stage, 0, 0))
             .map(|(_, fit)| fit.loss))
     }
 

@@ -39,7 +39,7 @@ pub(crate) fn tuning_side(given: &SpecBuilder, side_of_files: usize, photos: u32
 
 fn method(pretrained: Pretrained, given: &SpecBuilder) -> Method {
     match pretrained.uses_lora() {
-        true if given.may_adapt() => SHORT_LORA,
+        true if given.resolved_defaults().photos.short_lora => SHORT_LORA,
         true => LORA,
         false => FULL,
     }

@@ -38,7 +38,9 @@ impl Pipeline<'_> {
         let bytes = features.sample_count() as u64 * features.shape().values() as u64;
         // The rest is left for the header.
         bytes <= MAX_FIT_BYTES / 8 * 7
-            && settings.late_fit.unwrap_or(settings.may_adapt() && !leaves_choice_open(held_out))
+            && settings.late_fit.unwrap_or(
+                settings.resolved_defaults().photos.late_fit && !leaves_choice_open(held_out),
+            )
     }
 
     /// Without helpers nothing could overlap, so the fit comes first. Otherwise it is left to the node.

@@ -79,9 +79,14 @@ impl RunConfig {
     /// What the quick model shares with the tuning.
     fn quick_settings(&self) -> SpecBuilder {
         let mut plain = Spec::builder();
+        plain.defaults = self.settings.defaults;
         plain.balance = self.settings.balance;
-        plain.adjust_logits =
-            self.settings.adjust_logits.or((!self.settings.may_adapt()).then_some(false));
+        plain.adjust_logits = self.settings.adjust_logits.or((!self
+            .settings
+            .resolved_defaults()
+            .photos
+            .adjust_logits)
+            .then_some(false));
         plain.crop = self.settings.crop;
         plain.probe_init = self.settings.probe_init;
         plain.classes = self.settings.classes;
@@ -195,7 +200,10 @@ impl Pipeline<'_> {
             &self.request.source,
             images,
             Frame::whole(side).squeezed(is_squeezed),
-            !settings.is_federated() && settings.compact_photos.unwrap_or(settings.may_adapt()),
+            !settings.is_federated()
+                && settings
+                    .compact_photos
+                    .unwrap_or(settings.resolved_defaults().photos.compact_photos),
         )?;
         let spec = settings.crop(!is_squeezed).build(&data).map_err(SpecArgsError::Spec)?;
         if spec.network.layers.pretrained() != Some(network.pretrained) {

@@ -1,0 +1,134 @@
+//! The defaults that have changed between versions, and which of them a command gets.
+//!
+//! Rule: a released row never changes. A better default is a new row, and gets no flag of its own.
+
+use super::builder::SpecBuilder;
+use crate::{
+    data::{Reading, Rules, SplitPlan, SplitRule},
+    spec::{DefaultsVersion, Preset},
+};
+
+/// One row of the table. A typed setting overrides it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Defaults {
+    /// How files become samples.
+    pub(crate) rules: Rules,
+    /// Texts are weighed by trials of one short length, not of all lengths.
+    pub(crate) brief_text_trials: bool,
+    pub(crate) photos: PhotoDefaults,
+}
+
+/// What a recipe does where it suits the photos.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct PhotoDefaults {
+    pub(crate) short_lora: bool,
+    pub(crate) adjust_logits: bool,
+    /// Trials choose the crop and the resolution.
+    pub(crate) framing_trials: bool,
+    /// A tuned model is granted a margin against the quick one.
+    pub(crate) tuning_margin: bool,
+    pub(crate) siglip: bool,
+    pub(crate) probe_init: bool,
+    pub(crate) fast_decode: bool,
+    pub(crate) late_fit: bool,
+    pub(crate) compact_photos: bool,
+}
+
+const V06: Defaults = Defaults {
+    rules: Rules::V06,
+    brief_text_trials: false,
+    photos: PhotoDefaults {
+        short_lora: true,
+        adjust_logits: true,
+        framing_trials: true,
+        tuning_margin: true,
+        siglip: true,
+        probe_init: true,
+        fast_decode: true,
+        late_fit: true,
+        compact_photos: true,
+    },
+};
+
+const V07: Defaults = Defaults { rules: Rules::Current, brief_text_trials: true, ..V06 };
+
+/// Every run has these settings, and only a command that spells out a run names them all.
+const OF_EVERY_RUN: &str = "layers objective optimizer epochs batch-size seed lr head-lr weight-decay \
+                            head-weight-decay placement chapter-steps branches delta wire";
+
+impl SpecBuilder {
+    /// The row of `--defaults`, without what the other settings rule out.
+    pub(crate) fn resolved_defaults(&self) -> Defaults {
+        let mut row = match self.defaults.unwrap_or_default() {
+            DefaultsVersion::V06 => V06,
+            DefaultsVersion::V07 => V07,
+        };
+        // Typed layers may spell out an earlier run, and federated machines must choose alike.
+        if self.layers.is_some() || self.is_federated() {
+            row.photos = PhotoDefaults::default();
+        }
+        // A typed network keeps its pixels, and a typed resolution was meant for DINOv2.
+        if self.features.is_some() || self.resolution.is_some() {
+            row.photos.siglip = false;
+            row.photos.fast_decode = false;
+        }
+        row.photos.fast_decode &= self.split != Some(SplitRule::Ranked);
+        row
+    }
+
+    /// Commands that leave nothing to the defaults keep their ids: that of the run, or only that of its data.
+    pub(crate) fn split_plan(&self, reading: &Reading) -> SplitPlan {
+        let typed = self.by_flag();
+        let spells_out_run = OF_EVERY_RUN.split(' ').all(|flag| typed.contains_key(flag));
+        let spells_out_data = reading.image_size.is_some()
+            && reading.test_share.is_some()
+            && self.features.is_some()
+            && self.layers.is_some()
+            && self.recipe == Some(Preset::Digits);
+        // Earlier versions refused this share, so there is no id to keep.
+        if self.split == Some(SplitRule::Stable) || reading.test_share == Some(0.0) {
+            SplitPlan::default()
+        } else if self.split.is_some() || spells_out_run {
+            SplitPlan::LEGACY
+        } else if spells_out_data {
+            SplitPlan::new(SplitRule::Ranked, None)
+        } else {
+            SplitPlan::default()
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{
+        data::Data,
+        spec::{Features, Spec},
+    };
+
+    #[test]
+    fn typed_layers_turn_off_only_the_defaults_for_photos() {
+        assert_eq!(Spec::builder().resolved_defaults(), V07);
+        let earlier = Spec::builder().defaults(DefaultsVersion::V06);
+        assert_eq!(earlier.to_flags(), ["--defaults", "0.6"]);
+        assert_eq!(earlier.resolved_defaults(), V06);
+        let plain = Defaults { photos: PhotoDefaults::default(), ..V06 };
+        assert_eq!(earlier.layers([64, 4]).resolved_defaults(), plain);
+    }
+
+    #[test]
+    fn only_commands_that_spell_out_a_run_or_its_data_keep_the_ranked_split() {
+        let plan = |settings: &SpecBuilder, test_share| {
+            let reading = Reading { image_size: Some(8), test_share, ..Reading::default() };
+            settings.split_plan(&reading)
+        };
+        let all =
+            SpecBuilder::of(&Spec::builder().build(&Data::open("digits:200+20").unwrap()).unwrap());
+        assert_eq!(plan(&all, None), SplitPlan::LEGACY);
+        assert_eq!(plan(&all, Some(0.0)), SplitPlan::default());
+        assert_eq!(plan(&all.split(SplitRule::Stable), None), SplitPlan::default());
+        let plain = Spec::builder().preset(Preset::Digits).features(Features::None).layers([64, 4]);
+        assert_eq!(plan(&plain, Some(0.25)), SplitPlan::new(SplitRule::Ranked, None));
+        assert_eq!(plan(&plain, None), SplitPlan::default());
+    }
+}
