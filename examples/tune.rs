@@ -4,20 +4,17 @@
 
 use std::{env, error::Error, path::Path};
 
-use ffp2p::spec::{Features, Spec};
-use ffp2p::{events::Event, node::Lan, train::config::RunConfig};
+use ffp2p::{Event, Job, Lan, Spec, spec::Features};
 
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn Error>> {
     let folder = env::args().nth(1).ok_or("name a folder with a subfolder for each class")?;
-    let mut settings = Spec::builder().tune(true);
+    let mut job = Job::new(folder).tune().allow_download();
     if let Some(weights) = env::args().nth(2) {
-        settings = settings.features(Features::File(weights.into()));
+        job = job.settings(Spec::builder().features(Features::File(weights.into())));
     }
-    let given =
-        RunConfig { data: Some(format!("folder:{folder}")), settings, ..RunConfig::default() };
-    let lan = Lan::new()?.secret(env::var("FFP2P_SECRET").ok().as_deref())?.allow_download();
-    let node = lan.start(&given, |event: &Event| println!("{}", event.to_json())).await?;
+    let lan = Lan::new()?.secret(env::var("FFP2P_SECRET").ok().as_deref())?;
+    let node = job.start(&lan, |event: &Event| println!("{}", event.to_json())).await?;
     node.finish().await?.save(Path::new("tuned.safetensors"))?;
     Ok(())
 }

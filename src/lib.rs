@@ -9,10 +9,10 @@
 //!
 //! # What a program needs
 //!
-//! - [`node::Lan`] finds, joins, starts and exports runs on the network, and [`train::train`] trains alone.
-//! - [`train::config::RunConfig`] names a data set and settings, as the command's flags do. [`spec::SpecBuilder`] has the
-//!   settings, and [`data::Data`] the samples.
-//! - [`events::Event`] is what happens meanwhile, and [`model::Model`] the result.
+//! - [`Job`] makes a model of files, alone or with other machines. [`Spec::builder`] has its settings.
+//! - [`Lan`] finds, joins and exports the runs on the network.
+//! - [`Event`] is what happens meanwhile, and [`Model`] the result.
+//! - For samples in memory, there are [`data::Data`] and [`train::train`].
 //!
 //! # The modules
 //!
@@ -30,7 +30,7 @@
 //! - [`node`] trains with other machines.
 //! - [`app`] is the command line and the pages.
 //!
-//! Without the default feature `cli`, the library trains alone and uses models. The feature `net` adds nodes,
+//! Without the default feature `cli`, the library trains alone and uses models. The feature `net` adds `Job`, nodes,
 //! `train::config` and `project`.
 //!
 //! ```
@@ -57,6 +57,8 @@ mod deprecated;
 pub mod events;
 #[cfg(any(test, fuzzing))]
 pub mod fuzz;
+#[cfg(feature = "net")]
+mod job;
 pub mod model;
 #[cfg(feature = "net")]
 pub mod node;
@@ -79,12 +81,19 @@ pub use deprecated::{cli, commands, dashboard, view};
 #[cfg(feature = "net")]
 #[expect(deprecated, reason = "the old names stay public")]
 pub use deprecated::{config, sharing};
+pub use events::Event;
 pub use ffp2p_data as data;
 use ffp2p_data::text;
 pub use ffp2p_ff as ff;
 #[cfg(feature = "net")]
 pub use ffp2p_net as net;
 pub use ffp2p_proto as proto;
+#[cfg(feature = "net")]
+pub use job::{Job, JobError};
+pub use model::Model;
 pub use ndarray;
+#[cfg(feature = "net")]
+pub use node::Lan;
+pub use spec::Spec;
 #[cfg(feature = "net")]
 pub use tokio;

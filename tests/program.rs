@@ -42,6 +42,7 @@ mod lan {
 mod library {
     mod examples;
     mod federated;
+    mod jobs;
     mod pinned;
     mod simulated_faults;
 }

@@ -272,9 +272,9 @@ fn links_lead_to_headings() {
 }
 
 /// The folders of the main package. Each uses only those before it.
-const LAYERS: [&str; 11] = [
+const LAYERS: [&str; 12] = [
     "system", "spec", "events", "cache", "backbone", "model", "store", "train", "project", "node",
-    "app",
+    "job", "app",
 ];
 
 #[test]

@@ -80,6 +80,11 @@ impl<F: FnMut(&Event) + Send> EventSink for F {
 
 /// Something that happened in a run, as `--json` prints it: one JSON object with its name, in
 /// kebab-case, under `event`.
+///
+/// ```
+/// let event = ffp2p::Event::Note { message: "hello".to_owned() };
+/// assert_eq!(event.to_json(), r#"{"event":"note","message":"hello"}"#);
+/// ```
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(tag = "event", rename_all = "kebab-case")]
 #[non_exhaustive]

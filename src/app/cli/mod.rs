@@ -14,7 +14,7 @@ use crate::train::config::SpecFlags;
 pub use machine::{ForgetArgs, InviteArgs};
 pub use model::{EvalArgs, ExportArgs, InspectArgs, PredictArgs, VerifyArgs};
 pub use project::{OpenArgs, ProjectsArgs, ProjectsCommand};
-pub(crate) use shared::TimeArgs;
+use shared::TimeArgs;
 pub use shared::{KeepArgs, NetworkArgs, NodeArgs, OutputArgs};
 
 /// The parsed command line.

@@ -2,21 +2,13 @@
 //!
 //! Flatten a group with a heading last: clap also puts all later flags under that heading.
 
-use std::{
-    ffi::OsString,
-    path::{Path, PathBuf},
-    time::{Duration, Instant},
-};
+use std::{ffi::OsString, path::PathBuf, time::Duration};
 
 use clap::Args;
 use ffp2p_net::{MAX_NODE_NAME, is_node_name};
 use ffp2p_proto::AUDIT_ALL;
 
-use crate::{
-    node::joining::lan::AUDIT_PERCENT,
-    store::kept::opening::NONE,
-    train::{config::SpecFlags, pipeline::budget::Budget},
-};
+use crate::{node::joining::lan::AUDIT_PERCENT, train::config::SpecFlags};
 
 /// The output of a command.
 #[derive(Args, Clone, Debug, Default)]
@@ -61,19 +53,6 @@ fn parse_time(text: &str) -> Result<Duration, &'static str> {
         .ok()
         .filter(|time| *time <= MAX_TIME)
         .ok_or("write a time with its unit, such as 90s, 20m or 1h30m, up to a year")
-}
-
-impl TimeArgs {
-    /// It begins now.
-    pub(crate) fn budget(
-        self,
-        threads: usize,
-        store: Option<&Path>,
-        may_tune: bool,
-    ) -> Option<Budget> {
-        let is_resumable = store != Some(Path::new(NONE));
-        Some(Budget { time: self.limit?, began: Instant::now(), threads, may_tune, is_resumable })
-    }
 }
 
 /// The network of a node.

@@ -8,10 +8,8 @@ use std::{
 use ffp2p_net::{Config as Network, DEFAULT_PORT, Listen, Secret};
 
 use super::{
-    backbone::{Supply, prepare_job},
     discovery::{FoundRun, add_details},
     error::JoinError,
-    federated_tables::find_federated_run,
     loading::load_run,
     model_fetching::IfUnfinished,
     network::{
@@ -22,7 +20,7 @@ use super::{
     search::{Joinable, await_run, discover_runs, find_joinable},
 };
 use crate::{
-    events::{EventSink, notes::note},
+    events::EventSink,
     model::{Model, Which},
     node::{
         NodeError,
@@ -36,19 +34,16 @@ use crate::{
     store::{
         Guard, StoreUser,
         kept::{
-            catalogue::{Catalogue, Entry, Role, Scope},
+            catalogue::{Catalogue, Entry, Role, Scope, Ticket},
             opening::{OpenStore, open_store},
         },
     },
     system::naming::host_name,
-    train::{
-        config::{
-            RunConfig,
-            repeated::entry_for,
-            run_inputs::{cache_start_model, record_data_path},
-            upgrades::record_start,
-        },
-        pipeline::fine_tuning::advice::exposure_note,
+    train::config::{
+        RunConfig,
+        repeated::entry_for,
+        run_inputs::{cache_start_model, record_data_path},
+        upgrades::record_start,
     },
 };
 
@@ -67,7 +62,7 @@ pub(crate) fn private_seed() -> u64 {
 ///
 /// ```no_run
 /// # async fn example() -> Result<(), Box<dyn std::error::Error>> {
-/// use ffp2p::{events::Event, node::Lan};
+/// use ffp2p::{Event, Lan};
 ///
 /// let show = |event: &Event| println!("{}", event.to_json());
 /// let model = Lan::new()?.run("pets").join(show).await?.finish().await?;
@@ -76,10 +71,17 @@ pub(crate) fn private_seed() -> u64 {
 /// ```
 #[derive(Clone, Debug)]
 pub struct Lan {
-    network: Network,
-    run: Option<String>,
-    threads: Option<usize>,
-    may_download: fn(&str) -> bool,
+    pub(crate) network: Network,
+    pub(crate) run: Option<String>,
+    pub(crate) threads: Option<usize>,
+    pub(crate) may_download: fn(&str) -> bool,
+}
+
+/// How this machine has asked for a run.
+pub(crate) struct OwnRun<'a> {
+    pub(crate) config: &'a RunConfig,
+    pub(crate) store: Option<&'a Path>,
+    pub(crate) ticket: Option<Ticket>,
 }
 
 impl Lan {
@@ -120,7 +122,7 @@ impl Lan {
         Self { run: Some(name.to_owned()), ..self }
     }
 
-    /// Trains with this many threads, instead of all cores. Reading photos uses all cores anyway.
+    /// Trains with this many threads, instead of all cores.
     #[must_use]
     pub fn threads(self, threads: usize) -> Self {
         Self { threads: Some(threads.max(1)), ..self }
@@ -187,33 +189,6 @@ impl Lan {
         self.node(run, Some(name), None, network, sink).await
     }
 
-    /// Reads the data, which blocks the calling thread, and starts a node for the run that `given` describes. Machines
-    /// that give the same settings share one run. Peers get the data set; with `tune`, that is the reduced photos.
-    ///
-    /// # Errors
-    /// If the data or a setting is wrong, or the pretrained network cannot be had.
-    pub async fn start(
-        &self,
-        given: &RunConfig,
-        mut sink: impl EventSink + 'static,
-    ) -> Result<Node, JoinError> {
-        let visitor = as_visitor(self.network.clone());
-        let supply = Supply::on(&visitor, self.may_download);
-        let (given, run) = prepare_job(given.clone(), None, None, None, supply, &mut sink)?;
-        let run = find_federated_run(&run, &given, &visitor).await?.map_or(run, |(_, run)| run);
-        if let Some(text) = exposure_note(&run.spec, &self.network) {
-            note(&mut sink, text);
-        }
-        self.node(
-            run,
-            self.run.clone().or_else(|| given.run_name()),
-            Some(&given),
-            self.network.clone(),
-            sink,
-        )
-        .await
-    }
-
     /// Waits for the end of the run, and fetches its model from any peer. This machine does no work for it.
     ///
     /// # Errors
@@ -246,23 +221,27 @@ impl Lan {
         export(&as_visitor(self.network.clone()), query, &mut sink).await
     }
 
-    async fn node(
+    pub(crate) async fn node(
         &self,
         run: Run,
         name: Option<String>,
-        given: Option<&RunConfig>,
+        own: Option<OwnRun<'_>>,
         network: Network,
         mut sink: impl EventSink + 'static,
     ) -> Result<Node, JoinError> {
+        let given = own.as_ref().map(|own| own.config);
+        let store = own.as_ref().and_then(|own| own.store);
         let OpenStore { disk, durability } =
-            open_store(None, &run.spec, StoreUser::Node, &mut sink)?;
+            open_store(store, &run.spec, StoreUser::Node, &mut sink)?;
         if let Some(given) = given.filter(|_| disk.is_some()) {
             record_start(disk.as_ref(), given, &run);
-            record_data_path(&run.spec, given.data.as_deref());
+            if store.is_none() {
+                record_data_path(&run.spec, given.data.as_deref());
+            }
         }
         cache_start_model(&run);
         let network_id = run_info(&run.spec, &network, None, None).id;
-        let scope = Scope::new(None, Some(&network));
+        let scope = Scope::new(store, Some(&network));
         let entry = match given {
             Some(given) => entry_for(given, &run, scope),
             None => Entry::new(&run.spec, Role::Asked, scope),
@@ -281,7 +260,7 @@ impl Lan {
             )
             .map_err(NodeError::from)?;
         }
-        let entry = catalogue.record(entry, None);
+        let entry = catalogue.record(entry, own.and_then(|own| own.ticket));
         if given.is_some() {
             requests().ask(network_id, &network.machine, entry.stamp, network.allowed.as_ref());
         }

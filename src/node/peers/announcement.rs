@@ -92,6 +92,10 @@ impl Announcement {
         self
     }
 
+    pub(crate) fn is_withdrawn(&self) -> bool {
+        requests().is_stopped(self.id)
+    }
+
     /// Ends it, and waits until it has.
     pub(crate) async fn end(self) {
         drop(self.stop);

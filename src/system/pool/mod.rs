@@ -4,7 +4,7 @@
 
 mod priority;
 
-use std::{num::NonZeroUsize, sync::OnceLock};
+use std::{cell::Cell, num::NonZeroUsize, sync::OnceLock};
 
 use rayon::iter::{IntoParallelRefIterator as _, ParallelIterator as _};
 
@@ -13,6 +13,11 @@ use crate::ff::{Mark, Task, Workers};
 
 /// The threads that the user allows this process.
 static LIMIT: OnceLock<usize> = OnceLock::new();
+
+thread_local! {
+    /// The same for the job that this thread prepares.
+    static JOB_LIMIT: Cell<usize> = const { Cell::new(usize::MAX) };
+}
 
 /// A pool of training threads.
 #[derive(Debug)]
@@ -88,12 +93,26 @@ impl Pool {
     #[must_use]
     pub fn default_threads(nodes: usize) -> usize {
         let cores = std::thread::available_parallelism().map_or(1, NonZeroUsize::get);
-        (cores.min(LIMIT.get().copied().unwrap_or(cores)) / nodes.max(1)).max(1)
+        (cores.min(LIMIT.get().copied().unwrap_or(cores)).min(JOB_LIMIT.get()) / nodes.max(1))
+            .max(1)
     }
 
     /// Caps [`Pool::default_threads`], and so the work before a run: features, reduced photos and trials.
     pub(crate) fn limit_default_threads(threads: usize) {
         LIMIT.get_or_init(|| threads);
+    }
+
+    /// The same only for `work`, and only on the calling thread.
+    pub(crate) fn with_default_threads<T>(threads: usize, work: impl FnOnce() -> T) -> T {
+        /// Also after a panic, because a runtime reuses its threads.
+        struct Restore(usize);
+        impl Drop for Restore {
+            fn drop(&mut self) {
+                JOB_LIMIT.set(self.0);
+            }
+        }
+        let _restore = Restore(JOB_LIMIT.replace(threads));
+        work()
     }
 }
 

@@ -28,9 +28,7 @@ fn run_dry(args: JoinArgs) -> Result<(), CommandError> {
         let text = "--dry-run does not look for runs on the network; name your data with --data";
         return Err(CommandError::Usage(text.to_owned()));
     }
-    run_selection::check_sharing(&args, &given)?;
-    let JoinArgs { node, share_photos, .. } = args;
-    let budget =
-        node.time.budget(thread_count(node.threads, 1)?, node.store.as_deref(), share_photos);
-    dry_run::run(node.spec, &node.output, budget)
+    let job = args.job(&given).threads(thread_count(args.node.threads, 1)?);
+    job.check_sharing()?;
+    dry_run::run(&job, &args.node.output, false)
 }

@@ -51,22 +51,6 @@ pub(super) fn helps_all_day(args: &JoinArgs, given: &RunConfig) -> bool {
     !names_a_run && args.node.output.out.is_none() && !args.exit_when_done && !args.leave_on_eof
 }
 
-pub(super) fn check_sharing(args: &JoinArgs, given: &RunConfig) -> Result<(), CommandError> {
-    if args.share_photos
-        && (given.data.is_none() || given.init.is_some() || given.settings.is_federated())
-    {
-        let text = "--share-photos is for a new model of the photos that --data names, without --init or --placement federated; on the machines that help, type only `ffp2p join`";
-        return Err(CommandError::Usage(text.to_owned()));
-    }
-    if args.share_texts
-        && (!given.has_table() || given.init.is_some() || given.settings.is_federated())
-    {
-        let text = "--share-texts is for a new model of the table that --data names, without --init or --placement federated; on the machines that help, type only `ffp2p join`";
-        return Err(CommandError::Usage(text.to_owned()));
-    }
-    Ok(())
-}
-
 /// If the run is locked, this prompts for its secret and stores it in `network`.
 pub(super) async fn choose(
     args: &JoinArgs,
@@ -75,7 +59,7 @@ pub(super) async fn choose(
     sink: &mut dyn EventSink,
 ) -> Result<Target, CommandError> {
     let JoinArgs { ref node, ref run, wait, new, .. } = *args;
-    check_sharing(args, given)?;
+    args.job(given).check_sharing()?;
     let reads_as_usual =
         given.reading == Reading::default() || given.data.is_some() || run.is_some();
     let is_plain = reads_as_usual

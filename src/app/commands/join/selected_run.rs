@@ -3,48 +3,33 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use ffp2p_proto::{AUDIT_ALL, Checkpoint, PieceLeases};
+use ffp2p_proto::{AUDIT_ALL, Checkpoint};
 
 use crate::{
     app::{
         cli::JoinArgs,
-        commands::shared::{
-            backbone::{may_download, supply},
-            checks::thread_count,
-            error::CommandError,
-            signals,
-        },
+        commands::shared::{backbone::may_download, error::CommandError},
     },
     cache::Cache,
     data::{PRIVATE, Reading, Source},
-    events::{EventSink, Note, NoteKind, Topic, notes::note},
+    events::EventSink,
+    job::{Mode, PreparedJob},
     node::{
         Announcement, Arrival, Inputs,
         description::{
             aim,
             invitation::Invitation,
-            preparation::{Preparation, announcement, sharing_announcement},
+            preparation::{Preparation, announcement},
         },
-        features::PhotoOwner,
         joining::{
-            backbone::{Supply, prepare_job},
             discovery::FoundRun,
-            federated_tables::find_federated_run,
-            lan::private_seed,
             loading::{load_for_model, load_run},
             unfinished_runs::as_found,
         },
         lifecycle::{lookout::Lookout, offers::Offer},
     },
-    store::{
-        Guard, KeptRun,
-        kept::catalogue::{Catalogue, Scope, Ticket},
-    },
-    system::activity::Working,
-    train::{
-        advice::recipe::report_recipe, config::RunConfig,
-        pipeline::fine_tuning::advice::sharing_note,
-    },
+    store::{Guard, KeptRun, kept::catalogue::Ticket},
+    train::config::RunConfig,
 };
 
 pub(super) struct SelectedRun {
@@ -149,9 +134,9 @@ pub(super) async fn load(
                 ..SelectedRun::joined(inputs, name.or(offer.summary().name))
             })
         }
-        Choice::Flags => prepare(false, args, given, &node, network, sink).await,
+        Choice::Flags => prepare(false, args, given, &node, sink).await,
         // A name means that somebody wants this run.
-        Choice::Demonstration => prepare(name.is_none(), args, given, &node, network, sink).await,
+        Choice::Demonstration => prepare(name.is_none(), args, given, &node, sink).await,
     }
 }
 
@@ -211,60 +196,19 @@ async fn prepare(
     args: &JoinArgs,
     given: &RunConfig,
     node: &ffp2p_net::Config,
-    network: &ffp2p_net::Config,
     sink: &mut dyn EventSink,
 ) -> Result<SelectedRun, CommandError> {
-    let _working = Working::new();
-    let name = args.node.name.clone().or_else(|| given.run_name());
-    let store = args.node.store.as_deref();
-    let ticket = (!is_demonstration)
-        .then(|| Catalogue::of_user().begin(name.clone(), Scope::new(store, Some(node))));
-    let shares = shares_features(args, given);
-    let owner = shares
-        .then(|| Arc::new(PhotoOwner::new(PieceLeases::new(args.node.keep.audit, private_seed()))));
-    let info = if shares {
-        let unlock = if node.secret.is_some() { " --secret" } else { "" };
-        let command = format!("`ffp2p join{unlock}`");
-        let invitation = Note::new(format!("on the other machines, type {command} now"));
-        note(sink, invitation.headline(Topic::Invite, format!("run {command} on other machines")));
-        note(sink, sharing_note(given, node).with_kind(NoteKind::Exposure));
-        sharing_announcement(name.clone(), args.share_texts)
-    } else {
-        announcement(name.clone(), given.data.as_deref())
-    };
-    let announcement = ticket.as_ref().map(|ticket| {
-        Announcement::start(node, info, Some(ticket), owner.clone()).on_withdrawal(signals::exit)
-    });
-    let supply = Supply { team: owner.as_deref().map(PhotoOwner::team), ..supply(Some(network)) };
-    let budget =
-        args.node.time.budget(thread_count(args.node.threads, 1)?, store, args.share_photos);
-    let (given, run) =
-        prepare_job(given.clone(), budget, store, args.chosen.as_deref(), supply, sink)?;
-    owner.iter().for_each(|owner| owner.report(sink));
-    report_recipe(sink, &given, &run);
-    let (run, name) = match find_federated_run(&run, &given, network).await? {
-        Some((found, run)) => {
-            found.report_joining(sink);
-            (run, name.or_else(|| found.name()))
-        }
-        None => (run, name),
-    };
+    let mode = if is_demonstration { Mode::Demonstration(node) } else { Mode::Node(node) };
+    // This blocks only the command's own thread, which is none of the runtime's workers.
+    let prepared = args.job(given).prepare(mode, sink)?;
+    let PreparedJob { config, run, name, ticket, announcement, .. } =
+        prepared.or_federated_run(node, sink).await?;
     Ok(SelectedRun {
         is_new: true,
-        flags: Some(given),
+        flags: Some(config),
         is_demonstration,
         announcement,
         ticket,
         ..SelectedRun::joined(run.into(), name)
     })
-}
-
-/// Whether other machines help with the features of a new run.
-pub(super) fn shares_features(args: &JoinArgs, given: &RunConfig) -> bool {
-    match given.settings.tune {
-        _ if given.has_table() => args.share_texts,
-        // Tuning shares its photos anyway. Nodes of `up` all have the files.
-        Some(true) => given.makes_quick_model_first() && args.chosen.is_none(),
-        Some(false) | None => args.share_photos,
-    }
 }

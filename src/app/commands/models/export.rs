@@ -9,7 +9,7 @@ use crate::{
         commands::shared::{
             access::unlocking,
             backbone::{require_backbone, require_backbone_of_file},
-            checks::{check_ending, check_out, check_writable, load_model},
+            checks::{check_ending, check_writable, load_model},
             error::CommandError,
         },
         view::{
@@ -18,9 +18,9 @@ use crate::{
         },
     },
     events::{Event, EventSink, Note, Topic, notes::note},
+    job::check_out,
     model::{FileKind, Model, Which, check_transformers_folder},
     node::{
-        JoinError,
         joining::{model_fetching::IfUnfinished, network::endpoint::Online},
         lifecycle::exporting::{Query, export},
     },
@@ -176,9 +176,7 @@ async fn from_anywhere(
         (false, true) => IfUnfinished::Wait,
         (false, false) => IfUnfinished::Fail,
     };
-    let check = |spec: &Spec| {
-        check_out(out_file(args), spec).map_err(|error| JoinError::Input(error.to_string()))
-    };
+    let check = |spec: &Spec| check_out(out_file(args), spec);
     let query = Query {
         asked: args.run.as_deref(),
         if_unfinished,

@@ -15,19 +15,13 @@ use std::{
 use crate::{
     app::{
         awake::Awake,
-        cli::{NetworkArgs, TimeArgs},
-        commands::shared::{
-            backbone::supply,
-            checks::{check_out, thread_count},
-            error::CommandError,
-        },
+        cli::NetworkArgs,
+        commands::shared::{error::CommandError, job::command_job},
         view,
     },
     events::progress::JobProgress,
-    node::joining::backbone::prepare_job,
+    job::{Job, Mode},
     project::Project,
-    store::{Disk, Durability},
-    train::{TrainOptions, advice::recipe::report_recipe, config::upgrades::record_start, train},
 };
 
 /// The time to finish a step and to save, after the page has gone.
@@ -35,33 +29,22 @@ const LEAVE_TIMEOUT: Duration = Duration::from_secs(3);
 
 pub(super) fn run(project: &Project, network: &NetworkArgs) -> Result<(), CommandError> {
     let changed = || CommandError::Usage("the project has changed; train again".to_owned());
-    let job = project.job().ok_or_else(changed)?;
+    let asked = project.job().ok_or_else(changed)?;
     let stop = Arc::new(AtomicBool::new(false));
     let has_begun = Arc::new(AtomicBool::new(false));
     exit_with_page(Arc::clone(&stop), Arc::clone(&has_begun));
 
-    let store = job.store();
+    let job = Job {
+        time: asked.time(),
+        store: Some(asked.store()),
+        ..command_job(asked.given()).with_out(Some(asked.out()))
+    };
     let _awake = Awake::new("training");
     let mut sink = JobProgress::new(view::for_stdout(true)).with_review(true);
-    sink.expect_within(job.time());
-    let threads = thread_count(None, 1)?;
-    let network = network.visitor()?;
-    let budget = TimeArgs { limit: job.time() }.budget(threads, Some(&store), false);
-    let (given, run) =
-        prepare_job(job.given(), budget, Some(&store), None, supply(Some(&network)), &mut sink)?;
-    check_out(Some(&job.out()), &run.spec)?;
-    report_recipe(&mut sink, &given, &run);
-    let disk = Disk::open(&store, &run.spec)?;
-    record_start(Some(&disk), &given, &run);
-    let options = TrainOptions {
-        threads,
-        out: Some(job.out()),
-        disk: Some(disk),
-        durability: Durability::BestEffort,
-        stop,
-    };
+    sink.expect_within(job.time);
+    let job = job.open(Mode::Project(&network.visitor()?), &mut sink)?;
     has_begun.store(true, Ordering::Relaxed);
-    Ok(train(&run, options, &mut sink).map(drop)?)
+    Ok(job.train(stop, &mut sink).map(drop)?)
 }
 
 /// Sets `stop` when standard input closes, and ends the process soon after.

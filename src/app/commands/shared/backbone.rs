@@ -18,9 +18,11 @@ use crate::{
     train::{advice::pixels::pixel_note, config::SpecFlags},
 };
 
+pub(super) fn usual_network() -> Option<Config> {
+    NetworkArgs { swarm: Config::default().swarm, ..NetworkArgs::default() }.visitor().ok()
+}
+
 pub(crate) fn supply(network: Option<&Config>) -> Supply<'_> {
-    let usual_network =
-        || NetworkArgs { swarm: Config::default().swarm, ..NetworkArgs::default() }.visitor().ok();
     Supply { network, usual_network, may_download, team: None, is_users_choice: false }
 }
 

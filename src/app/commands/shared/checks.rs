@@ -6,11 +6,9 @@ use ffp2p_files::output_file;
 
 use super::error::CommandError;
 use crate::{
-    model::{FileKind, Model, model_size},
-    spec::{Features, Spec},
+    model::{FileKind, Model},
     system::pool::Pool,
     text::shown_path,
-    train::config::RunConfig,
 };
 
 /// Stands for every run, or every data set, after `rm`.
@@ -30,29 +28,6 @@ pub(crate) fn thread_count(asked: Option<usize>, nodes: usize) -> Result<usize, 
             Err(CommandError::Usage(format!("--threads {threads}: choose 1 to {MAX_THREADS}")))
         }
     }
-}
-
-/// Refuses an `--out` that could not hold the model, before hours are spent on training.
-pub(crate) fn check_out(out: Option<&Path>, spec: &Spec) -> Result<(), CommandError> {
-    let Some(path) = out else { return Ok(()) };
-    let name = shown_path(path);
-    FileKind::of(path)
-        .check(spec)
-        .map_err(|error| CommandError::Usage(format!("--out {name}: {error}")))?;
-    output_file::check(path, model_size(spec)).map_err(|error| {
-        CommandError::Usage(format!(
-            "--out {name}: {error}; name a file in a folder that has room and can be written"
-        ))
-    })
-}
-
-/// A web page cannot read free text, so a table that is trained for one does without, unless the flags ask for it.
-pub(crate) fn suited_to_out(mut given: RunConfig, out: Option<&Path>) -> RunConfig {
-    let is_page = out.is_some_and(|out| FileKind::of(out) == FileKind::Html);
-    if is_page && given.has_table() && given.settings.text.is_none() && given.init.is_none() {
-        given.settings.features.get_or_insert(Features::None);
-    }
-    given
 }
 
 /// Refuses an `--out` whose ending names a format that is not written.

@@ -1,9 +1,6 @@
 //! `--dry-run` of `train`, `join` and `up`: prints how the data are read, and what the run would take.
 
-use super::{
-    checks::{check_ending, check_out, suited_to_out},
-    error::CommandError,
-};
+use super::{checks::check_ending, error::CommandError};
 use crate::{
     app::{
         cli::OutputArgs,
@@ -16,26 +13,23 @@ use crate::{
         report_parts::{ClassSize, ColumnUse, Download, DryRun},
         reports::Report,
     },
+    job::{Job, check_out},
     text::{duration, megabytes, shown, thousands},
-    train::{
-        config::SpecFlags,
-        pipeline::{budget::Budget, dry_run::dry_run},
-    },
+    train::pipeline::dry_run::dry_run,
 };
 
 /// That of the labels, in a pipe.
 const WIDTH: usize = 10;
 
-pub(crate) fn run(
-    spec: SpecFlags,
-    output: &OutputArgs,
-    budget: Option<Budget>,
-) -> Result<(), CommandError> {
+pub(crate) fn run(job: &Job, output: &OutputArgs, is_alone: bool) -> Result<(), CommandError> {
     let out = output.out.as_deref();
     out.map_or(Ok(()), check_ending)?;
-    let given = suited_to_out(spec.read()?, out);
     let view = if output.json { Box::new(|_: &Event| ()) } else { output.view() };
-    let (report, spec) = dry_run(given, budget, &mut JobProgress::new(view).after_a_second())?;
+    let (report, spec) = dry_run(
+        job.config.clone(),
+        job.budget(is_alone),
+        &mut JobProgress::new(view).after_a_second(),
+    )?;
     spec.map_or(Ok(()), |spec| check_out(out, &spec))?;
     if output.json {
         line(&Report::DryRun(report).to_json());

@@ -6,6 +6,7 @@ pub(super) mod checks;
 pub(crate) mod dry_run;
 pub(crate) mod error;
 pub(crate) mod event_sinks;
+pub(crate) mod job;
 pub(crate) mod kernel;
 pub(crate) mod network;
 pub(crate) mod protocol_config;

@@ -9,36 +9,29 @@ use std::path::{Path, PathBuf};
 use ffp2p_files::output_file;
 
 use super::shared::{
-    backbone::supply,
-    checks::{check_ending, check_out, suited_to_out, thread_count},
+    checks::{check_ending, thread_count},
     dry_run,
     error::CommandError,
     event_sinks::event_sinks,
     protocol_config::protocol_config,
     run_notes::RunNotes,
-    signals::{self, Signals},
+    signals::Signals,
 };
 use crate::{
     app::cli::UpArgs,
     events::{EventSink, notes::note},
+    job::{Mode, PreparedJob, check_out},
     model::Model,
     node::{
-        Announcement, Control,
-        description::preparation::announcement,
-        joining::{
-            backbone::prepare_job,
-            network::{defaults::machine_identity, runtime::runtime},
-        },
+        Control,
+        joining::network::{defaults::machine_identity, runtime::runtime},
     },
     spec::{Placement, Spec},
-    store::kept::catalogue::{Catalogue, Scope},
+    store::kept::catalogue::Catalogue,
     system::{naming::run_name, pool::Pool},
     train::{
         advice::recipe::report_duration,
-        config::{
-            SpecArgsError,
-            repeated::{entry_for, notes_on_earlier_run},
-        },
+        config::repeated::{entry_for, notes_on_earlier_run},
         pipeline::fine_tuning::advice::exposure_note,
     },
 };
@@ -58,9 +51,10 @@ pub(super) fn run(args: UpArgs) -> Result<(), CommandError> {
         return Err(CommandError::Usage(format!("--nodes {nodes}: choose 1 to {MAX_NODES}")));
     }
     args.threads = Some(thread_count(args.threads, nodes)?);
-    let budget = || args.time.budget(Pool::default_threads(1), args.store.as_deref(), false);
+    // A wrong spec is reported once, here, not by every node.
+    let job = args.job(args.spec.clone().read()?);
     if args.output.dry_run {
-        return dry_run::run(args.spec, &args.output, budget());
+        return dry_run::run(&job, &args.output, false);
     }
     let signals = Signals::listen()?;
     // Chosen once, so that a problem with it is reported once.
@@ -68,37 +62,25 @@ pub(super) fn run(args: UpArgs) -> Result<(), CommandError> {
     let secret = args.network.secret()?;
     protocol_config(&args.keep)?;
     args.output.out.as_deref().map_or(Ok(()), check_ending)?;
-    // A wrong spec is reported once, here, not by every node.
-    let given = suited_to_out(args.spec.clone().read()?, args.output.out.as_deref());
     let site = args.output.site(true)?;
     let mut sink =
         event_sinks(args.output.view(), &args.output, site.clone(), args.store.is_none())?;
     sink.expect_nodes();
     let runtime = runtime()?;
     let network = args.network.node_with(secret.as_deref())?;
-    let scope = Scope::new(args.store.as_deref(), Some(&network));
-    let catalogue = Catalogue::of_user();
-    // It holds the run's place until the nodes have recorded it.
-    let ticket = catalogue.begin(args.name.clone(), scope.clone());
-    let info = announcement(args.name.clone(), given.data.as_deref());
-    let announced = runtime.block_on(async {
-        Announcement::start(&network, info, Some(&ticket), None).on_withdrawal(signals::exit)
-    });
-    sink.expect_within(args.time.limit);
-    let budget = budget();
-    let (given, run) =
-        prepare_job(given, budget, args.store.as_deref(), None, supply(None), &mut *sink)?;
+    sink.expect_within(job.time);
+    // The ticket holds the run's place until the nodes have recorded it.
+    let PreparedJob { config: given, run, scope, announcement, ticket: _ticket, .. } =
+        runtime.block_on(async { job.prepare(Mode::Children(&network), &mut *sink) })?;
     let spec = run.spec.clone();
-    spec.check_fetchable(ffp2p_net::MAX_BLOB).map_err(SpecArgsError::Spec)?;
-    match &args.output.out {
-        Some(_) => check_out(args.output.out.as_deref(), &spec)?,
-        None => args.output.out = Some(default_out(&spec, &mut *sink)?),
+    if args.output.out.is_none() {
+        args.output.out = Some(default_out(&spec, &mut *sink)?);
     }
     report_duration(&mut *sink, &run, Pool::default_threads(1));
     if let Some(exposure) = exposure_note(&spec, &network) {
         note(&mut *sink, exposure);
     }
-    runtime.block_on(announced.end());
+    announcement.into_iter().for_each(|announced| runtime.block_on(announced.end()));
     // --peer and private data ask for other machines.
     let is_apart = args.network.peer.is_empty() && spec.placement != Placement::Federated;
     if is_apart {
@@ -107,7 +89,7 @@ pub(super) fn run(args: UpArgs) -> Result<(), CommandError> {
     args.name.iter().for_each(|name| sink.on_run_name(name));
     let mut notes = RunNotes::new(sink, &args.output);
     args.name.iter().for_each(|name| notes.invite(name));
-    notes.earlier_run(notes_on_earlier_run(&catalogue, &entry_for(&given, &run, scope)));
+    notes.earlier_run(notes_on_earlier_run(&Catalogue::of_user(), &entry_for(&given, &run, scope)));
     notes.machine_limit(&given, &run);
     notes.explain_score(&run);
     notes.judge_photos(&given, &run, Pool::default_threads(1));
@@ -129,8 +111,8 @@ pub(super) fn run(args: UpArgs) -> Result<(), CommandError> {
 
 /// The user did not name this file, so a failure is not a usage error.
 fn default_out(spec: &Spec, sink: &mut dyn EventSink) -> Result<PathBuf, CommandError> {
-    let refused = |error: CommandError| CommandError::Failed(error.to_string());
-    check_out(Some(Path::new(DEFAULT_OUT)), spec).map_err(refused)?;
+    check_out(Some(Path::new(DEFAULT_OUT)), spec)
+        .map_err(|error| CommandError::Failed(error.to_string()))?;
     back_up_other_model(spec, sink).map_err(|error| {
         CommandError::Failed(format!("{DEFAULT_OUT}: {error}; name another file with --out"))
     })?;

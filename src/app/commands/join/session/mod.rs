@@ -11,19 +11,15 @@ use ffp2p_proto::{Config, phases::Lifecycle};
 
 use super::{
     run_selection::{choose, helps_all_day},
-    selected_run::{Choice, SelectedRun, Target, load, shares_features},
+    selected_run::{Choice, SelectedRun, Target, load},
 };
 use crate::{
     app::{
         awake::stay_awake_while_busy,
         cli::{JoinArgs, NodeArgs},
         commands::shared::{
-            backbone::require_backbones_of_run,
-            checks::{check_out, suited_to_out, thread_count},
-            error::CommandError,
-            event_sinks::event_sinks,
-            protocol_config::protocol_config,
-            signals::Signals,
+            backbone::require_backbones_of_run, checks::thread_count, error::CommandError,
+            event_sinks::event_sinks, protocol_config::protocol_config, signals::Signals,
         },
         dashboard::Site,
         view,
@@ -32,6 +28,7 @@ use crate::{
         EventSink, NoteKind,
         notes::{note, report_data},
     },
+    job::check_out,
     model::FileKind,
     node::{
         Departure, Finished, Move, Network, NodeError,
@@ -97,7 +94,7 @@ impl Session {
         if stop_on_eof {
             signals.stop_on_eof();
         }
-        let given = suited_to_out(spec.read()?, args.node.output.out.as_deref());
+        let given = spec.read()?;
         let site = args.node.output.site(false)?;
         let runtime = Online::start(&network)?;
         let role = match (args.wait, helps_all_day(&args, &given)) {
@@ -334,7 +331,7 @@ impl Session {
         }
         // A newcomer that has fetched the photos needs no warning.
         let is_owner = selected.announcement.is_some() || self.given.data.is_some();
-        let was_warned = selected.is_new && shares_features(&self.args, &self.given);
+        let was_warned = selected.is_new && self.args.job(&self.given).shares_features();
         let exposure = exposure_note(spec, &self.network)
             .filter(|_| is_owner && !was_warned && !self.args.leave_on_eof);
         exposure

@@ -1,0 +1,124 @@
+//! A job that this process trains, without a node.
+
+use std::sync::{Arc, atomic::AtomicBool};
+
+use super::{
+    error::JobError,
+    options::Job,
+    preparation::{Mode, PreparedJob},
+};
+use crate::{
+    events::EventSink,
+    model::{Model, Which},
+    node::JoinError,
+    spec::Run,
+    store::{
+        Durability, StoreUser,
+        kept::{
+            catalogue::{Catalogue, Entry},
+            opening::{OpenStore, open_store},
+        },
+    },
+    train::{
+        TrainError, TrainOptions,
+        advice::recipe::report_duration,
+        config::{
+            RunConfig,
+            repeated::{entry_for, notes_on_earlier_run},
+            upgrades::record_start,
+        },
+        train_and_store,
+    },
+};
+
+/// A prepared job whose store is open.
+pub(crate) struct LocalJob {
+    pub(crate) config: RunConfig,
+    pub(crate) run: Run,
+    /// How it differs from the last run on the same files.
+    pub(crate) earlier_run: Vec<String>,
+    /// `None` unless it is kept and listed.
+    pub(crate) entry: Option<Entry>,
+    options: TrainOptions,
+}
+
+impl Job {
+    /// Trains on this machine, as `ffp2p train`, and blocks until there is a model. It contacts no peer.
+    ///
+    /// ```
+    /// use ffp2p::{Event, Job, Spec};
+    ///
+    /// let job = Job::new("digits:500+100").settings(Spec::builder().layers([784, 50]).epochs(1));
+    /// let model = job.in_memory().train(|_: &Event| ())?;
+    /// assert_eq!(model.spec.epochs, 1);
+    /// # Ok::<_, ffp2p::JobError>(())
+    /// ```
+    ///
+    /// # Errors
+    /// If the data or a setting is wrong, the pretrained network cannot be had, or the training diverges. A store that
+    /// fails during the training is only reported to `sink`.
+    pub fn train(&self, sink: impl EventSink) -> Result<Model, JobError> {
+        self.train_until(Arc::default(), sink)
+    }
+
+    /// As [`Job::train`], but takes no further training step once `stop` is set. The stages before the first step,
+    /// such as the features, are not interrupted.
+    ///
+    /// # Errors
+    /// As [`Job::train`], and [`TrainError::Interrupted`] if it was stopped.
+    pub fn train_until(
+        &self,
+        stop: Arc<AtomicBool>,
+        mut sink: impl EventSink,
+    ) -> Result<Model, JobError> {
+        let (model, _) = self.open(Mode::Alone, &mut sink)?.train(stop, &mut sink)?;
+        Ok(model)
+    }
+
+    /// Prepares the run, opens its store, and records what resuming needs.
+    pub(crate) fn open(
+        &self,
+        mode: Mode<'_>,
+        sink: &mut dyn EventSink,
+    ) -> Result<LocalJob, JoinError> {
+        let is_project = matches!(mode, Mode::Project(_));
+        if let Some(name) = self.config.run_name().filter(|_| !is_project) {
+            sink.on_run_name(&name);
+        }
+        let PreparedJob { config, run, scope, ticket, .. } = self.prepare(mode, sink)?;
+        let threads = self.thread_count();
+        let catalogue = Catalogue::of_user();
+        let entry = entry_for(&config, &run, scope);
+        let earlier_run = if is_project {
+            Vec::new()
+        } else {
+            report_duration(sink, &run, threads);
+            notes_on_earlier_run(&catalogue, &entry)
+        };
+        let OpenStore { disk, durability } =
+            open_store(self.store.as_deref(), &run.spec, StoreUser::Train, sink)?;
+        let entry = (disk.is_some() && !is_project).then(|| catalogue.record(entry, ticket));
+        record_start(disk.as_ref(), &config, &run);
+        // The user has not named a project's store.
+        let durability = if is_project { Durability::BestEffort } else { durability };
+        let options =
+            TrainOptions { threads, out: self.out.clone(), disk, durability, stop: Arc::default() };
+        Ok(LocalJob { config, run, earlier_run, entry, options })
+    }
+}
+
+impl LocalJob {
+    /// The model, and the failure to keep it, if any.
+    pub(crate) fn train(
+        self,
+        stop: Arc<AtomicBool>,
+        sink: &mut dyn EventSink,
+    ) -> Result<(Model, Option<TrainError>), TrainError> {
+        let options = TrainOptions { stop, ..self.options };
+        let trained = train_and_store(&self.run, options, Which::Best, sink)?;
+        if let Some(entry) = &self.entry {
+            Catalogue::of_user().amend(entry, |entry| entry.percent = 100);
+        }
+        Ok(trained)
+    }
+}

@@ -1,0 +1,42 @@
+//! What a job refuses before hours are spent on it.
+
+use std::path::Path;
+
+use ffp2p_files::output_file;
+
+use super::options::Job;
+use crate::{
+    model::{FileKind, model_size},
+    node::JoinError,
+    spec::Spec,
+    text::shown_path,
+};
+
+/// Refuses an `--out` that could not hold the model.
+pub(crate) fn check_out(out: Option<&Path>, spec: &Spec) -> Result<(), JoinError> {
+    let Some(path) = out else { return Ok(()) };
+    let name = shown_path(path);
+    FileKind::of(path)
+        .check(spec)
+        .map_err(|error| JoinError::Input(format!("--out {name}: {error}")))?;
+    output_file::check(path, model_size(spec)).map_err(|error| {
+        JoinError::Input(format!(
+            "--out {name}: {error}; name a file in a folder that has room and can be written"
+        ))
+    })
+}
+
+impl Job {
+    pub(crate) fn check_sharing(&self) -> Result<(), JoinError> {
+        let is_new_model = self.config.init.is_none() && !self.config.settings.is_federated();
+        if self.shares_photos && (self.config.data.is_none() || !is_new_model) {
+            let text = "--share-photos is for a new model of the photos that --data names, without --init or --placement federated; on the machines that help, type only `ffp2p join`";
+            return Err(JoinError::Input(text.to_owned()));
+        }
+        if self.shares_texts && (!self.config.has_table() || !is_new_model) {
+            let text = "--share-texts is for a new model of the table that --data names, without --init or --placement federated; on the machines that help, type only `ffp2p join`";
+            return Err(JoinError::Input(text.to_owned()));
+        }
+        Ok(())
+    }
+}

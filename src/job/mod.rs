@@ -1,0 +1,15 @@
+//! A job: the way from settings to a model. Start with `preparation.rs`.
+//!
+//! Rule: the commands, the page and programs all start their runs here, so equal settings give one model.
+
+mod alone;
+mod checks;
+mod error;
+mod options;
+mod preparation;
+mod shared;
+
+pub(crate) use checks::check_out;
+pub use error::JobError;
+pub use options::Job;
+pub(crate) use preparation::{Mode, PreparedJob};

@@ -1,0 +1,163 @@
+//! The steps of every job before its run: a place in the catalogue, the announcement, the pipeline, checks and notes.
+
+use std::{path::Path, sync::Arc, time::Instant};
+
+use ffp2p_proto::PieceLeases;
+
+use super::{checks::check_out, options::Job};
+use crate::{
+    events::{EventSink, Note, NoteKind, Topic, notes::note},
+    node::{
+        Announcement, JoinError, Network,
+        description::preparation::{announcement, sharing_announcement},
+        features::PhotoOwner,
+        joining::{
+            backbone::{Supply, prepare_job},
+            lan::private_seed,
+            network::defaults::as_visitor,
+        },
+    },
+    spec::Run,
+    store::kept::{
+        catalogue::{Catalogue, Scope, Ticket},
+        opening::NONE,
+    },
+    system::{activity::Working, pool::Pool},
+    train::{
+        advice::recipe::report_recipe,
+        config::{RunConfig, SpecArgsError},
+        pipeline::{budget::Budget, fine_tuning::advice::sharing_note},
+    },
+};
+
+/// Who trains a job.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Mode<'a> {
+    /// This process, without a node.
+    Alone,
+    /// The same for a project, whose runs no command lists. Peers are only asked for a pretrained network.
+    Project(&'a Network),
+    /// A node of this process.
+    Node(&'a Network),
+    /// The same for the default run, which nobody has asked for.
+    Demonstration(&'a Network),
+    /// The processes that `up` starts. Each prepares the job again, from the cache.
+    Children(&'a Network),
+}
+
+impl<'a> Mode<'a> {
+    /// The network on which the run is shared.
+    fn network(self) -> Option<&'a Network> {
+        match self {
+            Self::Alone | Self::Project(_) => None,
+            Self::Node(network) | Self::Demonstration(network) | Self::Children(network) => {
+                Some(network)
+            }
+        }
+    }
+
+    /// The network on which a pretrained network is looked for, if not the usual one.
+    fn visitor(self) -> Option<Network> {
+        match self {
+            Self::Alone | Self::Children(_) => None,
+            Self::Project(network) | Self::Node(network) | Self::Demonstration(network) => {
+                Some(as_visitor(network.clone()))
+            }
+        }
+    }
+}
+
+/// A job whose run is known.
+pub(crate) struct PreparedJob {
+    /// The settings, with those that `--time` has chosen.
+    pub(crate) config: RunConfig,
+    pub(crate) run: Run,
+    pub(crate) name: Option<String>,
+    pub(crate) scope: Scope,
+    /// Holds the run's place in the catalogue until it is recorded.
+    pub(crate) ticket: Option<Ticket>,
+    /// Stands in for the node until that starts.
+    pub(crate) announcement: Option<Announcement>,
+}
+
+impl Job {
+    /// Blocks, maybe for hours. A shared job needs a Tokio runtime that runs on another thread meanwhile.
+    pub(crate) fn prepare(
+        &self,
+        mode: Mode<'_>,
+        sink: &mut dyn EventSink,
+    ) -> Result<PreparedJob, JoinError> {
+        self.check_sharing()?;
+        let _working = Working::new();
+        let store = self.store.as_deref();
+        let has_children = matches!(mode, Mode::Children(_));
+        let name = self.name.clone().or_else(|| self.config.run_name().filter(|_| !has_children));
+        let scope = Scope::new(store, mode.network());
+        let is_listed = match mode {
+            Mode::Alone => store.is_none(),
+            Mode::Node(_) | Mode::Children(_) => true,
+            Mode::Project(_) | Mode::Demonstration(_) => false,
+        };
+        let ticket = is_listed.then(|| Catalogue::of_user().begin(name.clone(), scope.clone()));
+        let owner = self.invite_helpers(mode, sink);
+        let announcement = mode.network().filter(|_| is_listed).map(|network| {
+            let info = match owner {
+                Some(_) => sharing_announcement(name.clone(), self.shares_texts),
+                None => announcement(name.clone(), self.config.data.as_deref()),
+            };
+            let started = Announcement::start(network, info, ticket.as_ref(), owner.clone());
+            match self.on_withdrawal {
+                Some(exit) => started.on_withdrawal(exit),
+                None => started,
+            }
+        });
+
+        let visitor = mode.visitor();
+        let supply = Supply {
+            network: visitor.as_ref(),
+            usual_network: self.usual_network,
+            may_download: self.may_download.unwrap_or(|_| false),
+            team: owner.as_deref().map(PhotoOwner::team),
+            is_users_choice: false,
+        };
+        let budget = self.budget(matches!(mode, Mode::Alone));
+        let (config, run) = Pool::with_default_threads(self.thread_count(), || {
+            prepare_job(self.config.clone(), budget, store, self.chosen.as_deref(), supply, sink)
+        })?;
+        owner.iter().for_each(|owner| owner.report(sink));
+
+        if mode.network().is_some() {
+            run.spec.check_fetchable(ffp2p_net::MAX_BLOB).map_err(SpecArgsError::Spec)?;
+        }
+        check_out(self.out.as_deref(), &run.spec)?;
+        if !has_children {
+            report_recipe(sink, &config, &run);
+        }
+        Ok(PreparedJob { config, run, name, scope, ticket, announcement })
+    }
+
+    /// It begins now. A tuning sends photos to peers, so it is chosen only if there are none, or they may have them.
+    pub(crate) fn budget(&self, is_alone: bool) -> Option<Budget> {
+        Some(Budget {
+            time: self.time?,
+            began: Instant::now(),
+            threads: self.thread_count(),
+            may_tune: is_alone || self.shares_photos,
+            is_resumable: self.store.as_deref() != Some(Path::new(NONE)),
+        })
+    }
+
+    /// `None` if this machine computes all features.
+    fn invite_helpers(&self, mode: Mode<'_>, sink: &mut dyn EventSink) -> Option<Arc<PhotoOwner>> {
+        let Mode::Node(network) = mode else { return None };
+        if !self.shares_features() {
+            return None;
+        }
+        let unlock = if network.secret.is_some() { " --secret" } else { "" };
+        let command = format!("`ffp2p join{unlock}`");
+        let invitation = Note::new(format!("on the other machines, type {command} now"));
+        note(sink, invitation.headline(Topic::Invite, format!("run {command} on other machines")));
+        note(sink, sharing_note(&self.config, network).with_kind(NoteKind::Exposure));
+        Some(Arc::new(PhotoOwner::new(PieceLeases::new(self.audit_percent, private_seed()))))
+    }
+}

@@ -1,0 +1,111 @@
+//! A job that a node trains, with all machines that join.
+
+use std::panic::resume_unwind;
+
+use tokio::task::spawn_blocking;
+
+use super::{
+    error::JobError,
+    options::Job,
+    preparation::{Mode, PreparedJob},
+};
+use crate::{
+    events::{EventSink, notes::note},
+    node::{
+        JoinError, Lan, Network, Node,
+        joining::{
+            federated_tables::find_federated_run, lan::OwnRun, network::defaults::as_visitor,
+        },
+    },
+    train::{config::RunConfig, pipeline::fine_tuning::advice::exposure_note},
+};
+
+impl Job {
+    /// Announces the job, prepares it on another thread, and starts its node, as `ffp2p join --data`. Peers get the
+    /// data set. The run's name comes from `lan`, as do the threads and the permission to download if the job has none.
+    ///
+    /// Dropping the future starts no node, but the preparation runs to its end, with any sharing of photos.
+    ///
+    /// ```no_run
+    /// # async fn example() -> Result<(), Box<dyn std::error::Error>> {
+    /// use ffp2p::{Event, Job, Lan};
+    ///
+    /// let job = Job::new("pets").share_photos().allow_download();
+    /// let node = job.start(&Lan::new()?, |_: &Event| ()).await?;
+    /// node.finish().await?.save("pets.safetensors".as_ref())?;
+    /// # Ok(()) }
+    /// ```
+    ///
+    /// # Errors
+    /// If the data or a setting is wrong, the pretrained network cannot be had, or `ffp2p stop` has withdrawn the job.
+    pub async fn start(&self, lan: &Lan, sink: impl EventSink + 'static) -> Result<Node, JobError> {
+        Ok(self.clone().launch(lan, sink).await?)
+    }
+
+    async fn launch(
+        mut self,
+        lan: &Lan,
+        mut sink: impl EventSink + 'static,
+    ) -> Result<Node, JoinError> {
+        self.name.clone_from(&lan.run);
+        self.threads = self.threads.or(lan.threads);
+        self.may_download.get_or_insert(lan.may_download);
+        let job = self.clone();
+        let network = lan.network.clone();
+        let work = spawn_blocking(move || (job.prepare(Mode::Node(&network), &mut sink), sink));
+        let (prepared, mut sink) = match work.await {
+            Ok(ended) => ended,
+            Err(error) if error.is_panic() => resume_unwind(error.into_panic()),
+            Err(error) => return Err(JoinError::Runtime(error.into())),
+        };
+        let PreparedJob { config, run, name, ticket, announcement, .. } =
+            prepared?.or_federated_run(&lan.network, &mut sink).await?;
+        if let Some(announcement) = announcement {
+            let is_withdrawn = announcement.is_withdrawn();
+            announcement.end().await;
+            if is_withdrawn {
+                let text = "`ffp2p stop` has withdrawn the job; start it again to go on";
+                return Err(JoinError::NoRun(text.to_owned()));
+            }
+        }
+        if let Some(text) =
+            exposure_note(&run.spec, &lan.network).filter(|_| !self.shares_features())
+        {
+            note(&mut sink, text);
+        }
+        let lan = lan.clone().threads(self.thread_count());
+        let own = OwnRun { config: &config, store: self.store.as_deref(), ticket };
+        lan.node(run, name, Some(own), lan.network.clone(), sink).await
+    }
+}
+
+impl PreparedJob {
+    /// A federated table takes the run that another machine has begun with the same settings.
+    pub(crate) async fn or_federated_run(
+        mut self,
+        network: &Network,
+        sink: &mut dyn EventSink,
+    ) -> Result<Self, JoinError> {
+        let visitor = as_visitor(network.clone());
+        if let Some((found, run)) = find_federated_run(&self.run, &self.config, &visitor).await? {
+            found.report_joining(sink);
+            self.run = run;
+            self.name = self.name.or_else(|| found.name());
+        }
+        Ok(self)
+    }
+}
+
+impl Lan {
+    /// [`Job::start`] for the job that `given` describes. Machines that give the same settings share one run.
+    ///
+    /// # Errors
+    /// If the data or a setting is wrong, or the pretrained network cannot be had.
+    pub async fn start(
+        &self,
+        given: &RunConfig,
+        sink: impl EventSink + 'static,
+    ) -> Result<Node, JoinError> {
+        Job::from(given.clone()).launch(self, sink).await
+    }
+}

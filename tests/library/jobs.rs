@@ -1,0 +1,132 @@
+//! A program's job gives the command's model, alone and with a helper.
+
+use std::{
+    env,
+    path::Path,
+    process::Command,
+    sync::{
+        Arc, Barrier,
+        atomic::{AtomicBool, Ordering},
+    },
+    thread,
+    time::Duration,
+};
+
+use ffp2p::{
+    Event, Job, JobError, Lan, Spec,
+    events::Stage,
+    node::{Control, JoinError, Network},
+    spec::Features,
+    system::pool::Pool,
+    train::{TrainError, config::SpecArgsError},
+};
+
+use crate::{
+    commands::features::{backbone_and_photos, on},
+    support::{Node, Outcome, events, inside::local, said, says},
+};
+
+/// Runs the calling test in another process, beside some photos, because a job uses the user's folders.
+fn in_own_home(test: impl FnOnce(&Path)) {
+    const FOLDER: &str = "FFP2P_TEST_FOLDER";
+    if let Some(folder) = env::var_os(FOLDER) {
+        return test(folder.as_ref());
+    }
+    let folder = backbone_and_photos();
+    let mut child = Command::new(env::current_exe().unwrap());
+    child.args(["--exact", thread::current().name().unwrap()]).current_dir(&folder);
+    child.envs([FOLDER, "XDG_STATE_HOME", "XDG_CACHE_HOME"].map(|name| (name, folder.path())));
+    let Outcome { code, out, err } = said(child);
+    assert!(code == 0 && out.contains("1 passed"), "{out}{err}");
+}
+
+fn pets() -> Job {
+    Job::new("pets")
+        .settings(Spec::builder().features(Features::File("net.safetensors".into())).epochs(2))
+}
+
+fn model_of_command(folder: &Path) -> String {
+    let flags = ["train", "--json", "--data=pets", "--features=net.safetensors", "--epochs=2"];
+    let Outcome { code, out, err } = said(on(folder, "command", &flags));
+    assert_eq!(code, 0, "{err}");
+    let done = events(&out).into_iter().rfind(|event| event["event"] == "done").unwrap();
+    done["model"].as_str().unwrap().to_owned()
+}
+
+#[test]
+fn a_job_gives_the_model_of_the_command_and_keeps_its_threads_to_itself() {
+    in_own_home(|folder| {
+        let cores = Pool::default_threads(1);
+        let mut threads = None;
+        let model = pets().threads(1).train(|_: &Event| {
+            threads.get_or_insert(Pool::default_threads(1));
+        });
+        assert_eq!(model.unwrap().hash().to_string(), model_of_command(folder));
+        assert_eq!((threads, Pool::default_threads(1)), (Some(1), cores));
+
+        let hurried = Job::new("digits:500+50").within(Duration::ZERO).train(|_: &Event| ());
+        assert!(matches!(hurried, Err(JobError::Start(JoinError::Spec(SpecArgsError::Budget(_))))));
+    });
+}
+
+#[test]
+fn stopping_one_job_leaves_the_other_and_can_be_resumed() {
+    in_own_home(|_| {
+        let job = |store| {
+            Job::new("digits:500+50")
+                .settings(Spec::builder().layers([784, 20]).epochs(3))
+                .store(store)
+        };
+        let both_train = Barrier::new(2);
+        let train = |store, stops| {
+            let stop = Arc::<AtomicBool>::default();
+            job(store).train_until(Arc::clone(&stop), |event: &Event| {
+                if matches!(event, Event::Chapter { chapter: 0, .. }) {
+                    stop.store(stops, Ordering::Relaxed);
+                    both_train.wait();
+                }
+            })
+        };
+        let whole = thread::scope(|scope| {
+            let other = scope.spawn(|| train("other", false));
+            assert!(matches!(
+                train("stopped", true),
+                Err(JobError::Train(TrainError::Interrupted))
+            ));
+            other.join().unwrap().unwrap()
+        });
+        let mut is_restored = false;
+        let resumed = job("stopped")
+            .train(|event: &Event| is_restored |= matches!(event, Event::Restored { .. }));
+        assert_eq!((resumed.unwrap().hash(), is_restored), (whole.hash(), true));
+    });
+}
+
+#[test]
+fn a_helper_reaches_a_job_during_its_features_on_a_runtime_of_one_thread() {
+    in_own_home(|folder| {
+        let flags =
+            "join --json --wait --no-mdns --listen=127.0.0.1:0 --rendezvous=meeting --threads=1";
+        let mut helper = Node::start(on(folder, "helper", &Vec::from_iter(flags.split(' '))));
+        let network =
+            Network { rendezvous: Some(folder.join("meeting")), ..local("owner", Vec::new()) };
+        let lan = Lan::with_network(network).secret(folder.to_str()).unwrap();
+        let mut is_found = false;
+        let sink = move |event: &Event| {
+            if !is_found && matches!(event, Event::Stage(at) if at.stage == Stage::Features) {
+                helper.wait_for("announcement", says("sharing photos"));
+                is_found = true;
+            }
+            assert!(is_found || !matches!(event, Event::Ready { .. }));
+        };
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+        let model = runtime.block_on(async {
+            let node = pets().share_photos().in_memory().start(&lan, sink).await.unwrap();
+            // So the run ends only if the helper follows from the features into it.
+            let (control, controls) = tokio::sync::mpsc::channel(1);
+            control.send(Control::Pause).await.unwrap();
+            node.train(controls).await.unwrap().unwrap()
+        });
+        assert_eq!(model.hash().to_string(), model_of_command(folder));
+    });
+}
