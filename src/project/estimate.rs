@@ -14,6 +14,7 @@ use crate::{
         resnet_weights, sized,
     },
     data::{BackboneId, PHOTO_SIDE, Tones, photo, shorter_side},
+    spec::Spec,
     system::pool::Pool,
     text::shown,
     train::{
@@ -75,7 +76,7 @@ impl Project {
     /// If its table has free text, the encoder and its seconds on one core.
     pub(crate) fn text_encoding(&self) -> Option<(BackboneId, f64)> {
         let table = self.has_table().then(|| self.read_table())?.ok()?;
-        let encoder = default_text_encoder(table.texts()?);
+        let encoder = default_text_encoder(table.texts()?, &Spec::builder());
         let seconds = encoding_seconds(table.texts()?, &encoder);
         Some((encoder, seconds))
     }

@@ -5,7 +5,7 @@ use whatlang::{Detector, Lang, Script};
 use crate::{
     data::{BackboneId, Texts},
     ff::epoch_order,
-    spec::{english_encoder, multilingual_encoder, text_description},
+    spec::{SpecBuilder, english_encoder, multilingual_encoder, text_description},
 };
 
 /// Texts that are examined, and characters of each.
@@ -34,8 +34,13 @@ fn shuffled(texts: &Texts) -> impl Iterator<Item = String> {
     drawn.into_iter().filter_map(|number| texts.read(number as usize).ok())
 }
 
-pub(crate) fn default_text_encoder(texts: &Texts) -> BackboneId {
-    if are_english(shuffled(texts)) { english_encoder() } else { multilingual_encoder() }
+pub(crate) fn default_text_encoder(texts: &Texts, settings: &SpecBuilder) -> BackboneId {
+    let in_order = (0..texts.count()).filter_map(|number| texts.read(number).ok());
+    let is_english = match settings.resolved_defaults().wide_language_survey {
+        true => are_english(shuffled(texts)),
+        false => are_long_ones_english(&starts_of(in_order), true),
+    };
+    if is_english { english_encoder() } else { multilingual_encoder() }
 }
 
 /// On one core.
@@ -48,21 +53,28 @@ pub(crate) fn encoding_seconds(texts: &Texts, encoder: &BackboneId) -> f64 {
 }
 
 pub(super) fn are_english(texts: impl Iterator<Item = String>) -> bool {
-    let texts = texts.filter(|text| !text.is_empty()).take(MAX_TEXTS);
-    let starts =
-        Vec::from_iter(texts.map(|text| String::from_iter(text.chars().take(MAX_LETTERS))));
-    let is_foreign = |text: &String| {
-        whatlang::detect(text).is_some_and(|found| found.is_reliable() && found.lang() != Lang::Eng)
-    };
+    let starts = starts_of(texts);
     // Short texts show their language only together, and only without the English ones between them.
     let doubtful = Vec::from_iter(
         starts.iter().map(String::as_str).filter(|text| !has_any(text, ENGLISH_WORDS)),
     );
     let groups = doubtful.chunks(JOINED).filter(|group| is_unlike_english(&group.join(" ")));
     let short: usize = groups.map(<[_]>::len).sum();
+    let are_most_doubtful = doubtful.len() * 2 > starts.len();
+    short * TOLERATED <= starts.len() && are_long_ones_english(&starts, are_most_doubtful)
+}
+
+fn starts_of(texts: impl Iterator<Item = String>) -> Vec<String> {
+    let texts = texts.filter(|text| !text.is_empty()).take(MAX_TEXTS);
+    Vec::from_iter(texts.map(|text| String::from_iter(text.chars().take(MAX_LETTERS))))
+}
+
+fn are_long_ones_english(starts: &[String], also_together: bool) -> bool {
+    let is_foreign = |text: &String| {
+        whatlang::detect(text).is_some_and(|found| found.is_reliable() && found.lang() != Lang::Eng)
+    };
     let long = starts.iter().filter(|text| is_foreign(text)).count();
-    let are_all_foreign = doubtful.len() * 2 > starts.len() && is_foreign(&starts.join(" "));
-    !are_all_foreign && short.max(long) * TOLERATED <= starts.len()
+    !(also_together && is_foreign(&starts.join(" "))) && long * TOLERATED <= starts.len()
 }
 
 fn has_any(text: &str, list: &str) -> bool {

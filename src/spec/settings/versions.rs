@@ -15,6 +15,8 @@ pub(crate) struct Defaults {
     pub(crate) rules: Rules,
     /// Texts are weighed by trials of one short length, not of all lengths.
     pub(crate) brief_text_trials: bool,
+    /// The language is judged by texts from all over a table, and also by short ones.
+    pub(crate) wide_language_survey: bool,
     pub(crate) photos: PhotoDefaults,
 }
 
@@ -37,6 +39,7 @@ pub(crate) struct PhotoDefaults {
 const V06: Defaults = Defaults {
     rules: Rules::V06,
     brief_text_trials: false,
+    wide_language_survey: false,
     photos: PhotoDefaults {
         short_lora: true,
         adjust_logits: true,
@@ -50,7 +53,8 @@ const V06: Defaults = Defaults {
     },
 };
 
-const V07: Defaults = Defaults { rules: Rules::Current, brief_text_trials: true, ..V06 };
+const V07: Defaults =
+    Defaults { rules: Rules::Current, brief_text_trials: true, wide_language_survey: true, ..V06 };
 
 /// Every run has these settings, and only a command that spells out a run names them all.
 const OF_EVERY_RUN: &str = "layers objective optimizer epochs batch-size seed lr head-lr weight-decay \

@@ -132,7 +132,7 @@ impl Pipeline<'_> {
     }
 
     fn default_encoder(&self, texts: &Texts) -> BackboneId {
-        let encoder = default_text_encoder(texts);
+        let encoder = default_text_encoder(texts, &self.config.settings);
         if encoder == multilingual_encoder() {
             self.tell(format!("many texts are not in English, so the encoder is {MULTILINGUAL_ENCODER} (--features chooses another)"));
         }
