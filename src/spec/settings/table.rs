@@ -94,7 +94,7 @@ macro_rules! settings_table {
             }
             "Earlier versions" {
                 /// Use the defaults of this version of ffp2p, and read files as it did.
-                /// A command with it keeps its run id and its model after an upgrade, unless it has `--time`.
+                /// It reproduces the runs of that version. It covers neither what `--time` chooses, nor how the kind of `--data` is detected.
                 defaults(NAME): spec::DefaultsVersion, rule: "this version";
 
                 /// How the test samples are chosen.
