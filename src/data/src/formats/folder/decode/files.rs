@@ -61,25 +61,36 @@ pub(in crate::formats::folder) struct Files {
 }
 
 /// The size and the times of a file.
-fn state_of(file: &Metadata) -> Option<Vec<u8>> {
+fn state_of(path: &Path) -> Option<Vec<u8>> {
+    let file = path.metadata().ok()?;
     let modified = file.modified().ok()?;
     let time = modified.duration_since(UNIX_EPOCH).unwrap_or_else(|before| before.duration());
     // It may yet change again without getting another time.
     let is_unsettled =
         time.subsec_nanos() == 0 && modified.elapsed().is_ok_and(|age| age <= COARSE_TIME);
-    let numbers = [file.len().into(), time.as_nanos(), change_time(file)];
+    let numbers = [file.len().into(), time.as_nanos(), change_mark(path, &file)];
     (!is_unsettled).then(|| numbers.map(u128::to_le_bytes).concat())
 }
 
 /// Programs can restore a file's time of modification, but not this one.
 #[cfg(unix)]
-fn change_time(file: &Metadata) -> u128 {
+fn change_mark(_: &Path, file: &Metadata) -> u128 {
     use std::os::unix::fs::MetadataExt as _;
     (file.ctime() as u128) << u64::BITS | file.ctime_nsec() as u128
 }
 
-#[cfg(not(unix))]
-fn change_time(_: &Metadata) -> u128 {
+/// Files from a zip may share size and time. Their numbers on the volume tell when one takes another's name.
+#[cfg(windows)]
+fn change_mark(path: &Path, file: &Metadata) -> u128 {
+    use std::os::windows::fs::{MetadataExt as _, OpenOptionsExt as _};
+    // Its content is not needed, so no access is asked for.
+    let opened = std::fs::File::options().access_mode(0).open(path);
+    let number = opened.and_then(winapi_util::file::information).map_or(0, |it| it.file_index());
+    u128::from(file.creation_time()) << u64::BITS | u128::from(number)
+}
+
+#[cfg(not(any(unix, windows)))]
+fn change_mark(_: &Path, _: &Metadata) -> u128 {
     0
 }
 
@@ -97,9 +108,7 @@ impl Files {
             .map_or(threads, |room| threads.min((room / THREAD_BYTES) as usize))
             .max(1);
         let unique = UNIX_EPOCH.elapsed().unwrap_or_default().as_nanos().to_le_bytes();
-        let state = |path: &Path| {
-            path.metadata().ok().as_ref().and_then(state_of).unwrap_or_else(|| unique.to_vec())
-        };
+        let state = |path: &Path| state_of(path).unwrap_or_else(|| unique.to_vec());
         let shards = addresses.first().and_then(Address::position).and_then(|_| Shards::find(root));
         let of_archive = shards.as_ref().map_or_else(
             || state(root),
