@@ -107,6 +107,11 @@ impl PhotoCache {
         for second in backbone.networks().skip(1) {
             key += &format!(" {} {}", second.hash(), second.frame().resized());
         }
+        if kind.starts_with(ENCODER_PREFIX) {
+            // This prefix names no network, and `resnet18` has the file of `resnet18-i8`.
+            let named = backbone.networks().filter(|network| network.encoder().is_none());
+            key.extend(named.map(|network| pretrained_of(&network).name));
+        }
         let name = format!("{kind}{}", &blake3::hash(key.as_bytes()).to_hex()[..SHORT_HASH]);
         let folder = data_folder()?.join(name);
         claim_private_folder(&folder)?;

@@ -185,3 +185,19 @@ fn helpers_tune_with_weights_from_peers_and_survive_a_kill() {
     last(&room.run("fourth", "export --json --no-mdns --out=m.onnx"), "saved");
     assert_eq!(room.take_requests(), []);
 }
+
+#[test]
+#[ignore = "needs the published weights in FFP2P_WEIGHTS: run by .ci/run"]
+fn floats_and_int8_share_no_features_beside_an_encoder() {
+    let room = Room::new();
+    let weights = Path::new(&std::env::var("FFP2P_WEIGHTS").unwrap()).join("resnet18.tv_in1k");
+    let model = |machine: &str, network: &str| {
+        let models = room.folder.path().join(machine).join("ffp2p/models");
+        fs::create_dir_all(&models).unwrap();
+        fs::copy(&weights, models.join("resnet18.safetensors")).unwrap();
+        let train = format!("{TRAIN} --epochs=1 --features={network}+a/tiny-vit");
+        last(&room.run(machine, &train), "done")["model"].clone()
+    };
+    model("used", "resnet18");
+    assert_eq!(model("used", "resnet18-i8"), model("empty", "resnet18-i8"));
+}
