@@ -106,6 +106,9 @@ pub enum FeaturesError {
         "free text cannot be chosen together with {0}; leave that out, or --text and --features"
     )]
     TextConflict(&'static str),
+    /// The disk or the memory is too full to download or import the pretrained network.
+    #[error("this machine has no room for the pretrained network: {0}")]
+    Shortage(String),
 }
 
 impl FeaturesError {

@@ -51,6 +51,7 @@ fn response(request: &str, has_changed: bool) -> Vec<u8> {
         }
         ("pickled", "model.safetensors") => Err(404),
         ("mixed", "model.safetensors") => read("tiny-dinov2"),
+        ("sentence-transformers", _) => read("tiny-bert"),
         _ => read(name),
     };
     let mut body = match found {
@@ -105,6 +106,24 @@ impl Room {
 
     fn run(&self, machine: &str, line: &str) -> Outcome {
         said(self.command(machine, line))
+    }
+
+    /// Trains on a text beside a number, after the shell has run `limit`.
+    #[cfg(target_os = "linux")]
+    fn train_on_text(&self, limit: &str) -> Outcome {
+        let table = super::texts::tickets(60, 6);
+        let train = self.command("first", "train --json --store=none --data=tickets.csv");
+        let mut shell = Command::new("sh");
+        shell.args(["-c", &format!("{limit}; trap '' XFSZ; exec \"$@\""), "sh"]);
+        shell.arg(train.get_program()).args(train.get_args()).current_dir(&table);
+        for (name, value) in train.get_envs() {
+            match value {
+                Some(value) => shell.env(name, value),
+                None => shell.env_remove(name),
+            };
+        }
+        shell.env("HF_HUB_CACHE", self.folder.path()).stdin(std::process::Stdio::null());
+        said(shell)
     }
 
     fn take_requests(&self) -> Vec<(String, bool)> {
@@ -200,4 +219,56 @@ fn floats_and_int8_share_no_features_beside_an_encoder() {
     };
     model("used", "resnet18");
     assert_eq!(model("used", "resnet18-i8"), model("empty", "resnet18-i8"));
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+fn a_full_disk_gives_no_model_without_the_text() {
+    let room = Room::new();
+    let Outcome { code, err, .. } = room.train_on_text("ulimit -f 24");
+    assert!(code == 1 && err.contains("free some disk space"), "{code} {err}");
+    assert_eq!(fs::read_dir(room.folder.path().join("first/ffp2p/models")).unwrap().count(), 0);
+}
+
+/// Writes the tiny BERT with much wider layers, as a sparse file.
+#[cfg(target_os = "linux")]
+fn write_large_bert(folder: &Path) {
+    use serde_json::{Map, Value, json};
+    let tiny = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/encoders/tiny-bert");
+    let read = |name| fs::read(tiny.join(name)).unwrap();
+    let mut config: Value = serde_json::from_slice(&read("config.json")).unwrap();
+    let changes =
+        [("hidden_size", 1024), ("vocab_size", 250_000)].map(|(name, large): (_, usize)| {
+            (std::mem::replace(&mut config[name], large.into()), large)
+        });
+    config["num_attention_heads"] = 16.into();
+    let enlarged = |size: &usize| changes.iter().find(|it| it.0 == *size).map_or(*size, |it| it.1);
+    let mut header = Map::new();
+    let mut end = 0;
+    let weights = read("model.safetensors");
+    for (name, tensor) in safetensors::SafeTensors::deserialize(&weights).unwrap().tensors() {
+        let shape = Vec::from_iter(tensor.shape().iter().map(enlarged));
+        let start = end;
+        end += 4 * shape.iter().product::<usize>();
+        header.insert(name, json!({"dtype": "F32", "shape": shape, "data_offsets": [start, end]}));
+    }
+    let header = serde_json::to_vec(&header).unwrap();
+    let header = [&(header.len() as u64).to_le_bytes(), &header[..]].concat();
+    fs::create_dir_all(folder).unwrap();
+    fs::write(folder.join("config.json"), config.to_string()).unwrap();
+    fs::write(folder.join("tokenizer.json"), read("tokenizer.json")).unwrap();
+    let mut file = fs::File::create(folder.join("model.safetensors")).unwrap();
+    file.write_all(&header).unwrap();
+    file.set_len((header.len() + end) as u64).unwrap();
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+fn too_little_memory_is_not_blamed_on_the_hub() {
+    let room = Room::new();
+    let of_client = room.folder.path().join("models--sentence-transformers--all-MiniLM-L6-v2");
+    write_large_bert(&of_client.join("snapshots/1110a243fdf4706b3f48f1d95db1a4f5529b4d41"));
+    let Outcome { code, err, .. } = room.train_on_text("ulimit -d 1900000");
+    assert!(code == 1 && err.contains("of free memory"), "{code} {err}");
+    assert_eq!(room.take_requests(), []);
 }

@@ -75,6 +75,7 @@ fn without_its_encoder_a_table_trains_as_it_did() {
     let offline = train("");
     let warning = says("warning: the model will not understand the free text in message");
     assert!(events(&offline.out).iter().any(warning), "{}", offline.out);
+    assert!(offline.out.contains("HF_HUB_OFFLINE forbids"), "{}", offline.out);
     for flags in ["--features=none", "--out=m.html"] {
         assert_eq!(last(&train(flags), "done")["model"], last(&offline, "done")["model"]);
     }

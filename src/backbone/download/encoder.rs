@@ -1,6 +1,6 @@
 //! Downloads an encoder from the hub, and keeps only its quantized file.
 //!
-//! Rule: all that can be checked without the weights is checked before the user is asked.
+//! Rule: all that can be checked of the network without its weights is checked before the user is asked.
 
 use std::{
     fs::File,
@@ -11,7 +11,7 @@ use std::{
 use sha2::{Digest as _, Sha256};
 
 use super::{
-    failure::{DownloadError, Progress},
+    failure::{HubError, Progress},
     hub::Hub,
     partial_file::PartialFile,
     repository::Repository,
@@ -39,32 +39,6 @@ use crate::{
 /// The largest encoder in floats, with a text encoder of its size.
 const MAX_DOWNLOAD_BYTES: u64 = 8 << 30;
 
-#[derive(Debug, thiserror::Error)]
-pub(crate) enum HubError {
-    #[error(
-        "there is no such folder, and {0} has no such repository or revision with a config.json; check the name"
-    )]
-    NotFound(String),
-    #[error(
-        "{0} denies access, so the repository is gated, private or missing; check the name, or accept its terms there and set HF_TOKEN"
-    )]
-    Denied(String),
-    #[error("it cannot be downloaded ({0})")]
-    Download(DownloadError),
-    #[error(transparent)]
-    Import(#[from] ImportError),
-}
-
-impl From<DownloadError> for HubError {
-    fn from(error: DownloadError) -> Self {
-        if let DownloadError::Status { code: 401 | 403, host, .. } = error {
-            Self::Denied(host)
-        } else {
-            Self::Download(error)
-        }
-    }
-}
-
 /// A supported network whose weights are still on the hub.
 pub(crate) struct EncoderDownload<'a> {
     name: &'a HubName,
@@ -78,15 +52,22 @@ pub(crate) struct EncoderDownload<'a> {
 }
 
 impl<'a> EncoderDownload<'a> {
-    /// Takes the network from the cache of the hub's own clients. `None` unless that has all its files.
+    /// Takes the network from the cache of the hub's own clients. Returns whether that has it.
     pub(crate) fn import_from_client(
         hub: &Hub,
         name: &HubName,
         expected: Option<&BackboneId>,
-    ) -> Option<()> {
-        let (folder, origin) = hub.client_snapshot(name)?;
-        let file = ModelFolder::open(&folder).ok()?.quantize().ok()?;
-        is_expected(&file, expected).then(|| keep(&file, name, &origin).ok())?
+    ) -> Result<bool, HubError> {
+        let Some((folder, origin)) = hub.client_snapshot(name) else { return Ok(false) };
+        match ModelFolder::open(&folder).and_then(|folder| folder.quantize()) {
+            Ok(file) if is_expected(&file, expected) => {
+                keep(&file, name, &origin)?;
+                Ok(true)
+            }
+            Err(error) if error.is_shortage() => Err(error.into()),
+            // The hub may have what this copy lacks.
+            Ok(_) | Err(_) => Ok(false),
+        }
     }
 
     /// Reads the configuration and the header of the weights.
@@ -168,6 +149,7 @@ impl<'a> EncoderDownload<'a> {
         {
             return Ok(pin(&self.name.to_string(), &id)?);
         }
+        self.index.check_memory()?;
         let wanted = Wanted {
             repository: self.origin.repository(),
             revision: self.origin.revision(),
@@ -177,11 +159,11 @@ impl<'a> EncoderDownload<'a> {
         };
         let file = Transfer::new(&hub.environment, &wanted, &mut partial, watch)
             .run(hub.sleep, |partial| self.verify(partial.rewound()?))?;
-        if let Ok(file) = &file {
-            keep(file, self.name, &self.origin)?;
+        // The download makes room for its result. After a failure of this machine, it serves the next attempt.
+        if !file.as_ref().is_err_and(ImportError::is_local) {
+            partial.clear().map_err(ImportError::Cache)?;
         }
-        partial.clear().map_err(ImportError::Cache)?;
-        Ok(file.map(drop)?)
+        Ok(keep(&file?, self.name, &self.origin)?)
     }
 
     /// `None` if these are the wrong bytes. The right ones may still be unusable.
@@ -189,7 +171,10 @@ impl<'a> EncoderDownload<'a> {
         let convert =
             || QuantizedFile::convert(&self.config, &self.index, download, self.range().start);
         Ok(match (self.expected, &self.sha256) {
-            (Some(_), _) => convert().ok().filter(|file| is_expected(file, self.expected)).map(Ok),
+            (Some(_), _) => match convert() {
+                Ok(file) => is_expected(&file, self.expected).then_some(Ok(file)),
+                Err(error) => error.is_local().then_some(Err(error)),
+            },
             (None, Some(stated)) => (sha256_of(download)? == *stated).then(convert),
             (None, None) => Some(convert()),
         })

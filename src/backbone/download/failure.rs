@@ -4,7 +4,10 @@ use std::{io, time::Duration};
 
 use url::Url;
 
-use crate::text::{duration, shown};
+use crate::{
+    backbone::encoders::error::ImportError,
+    text::{duration, shown},
+};
 
 /// News of a download.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -82,6 +85,75 @@ impl DownloadError {
             true => "timeout: the server stopped sending".to_owned(),
             false => format!("the connection broke: {}", shown(&error.to_string())),
         })
+    }
+}
+
+/// Why a repository gave no network.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum HubError {
+    #[error(
+        "there is no such folder, and {0} has no such repository or revision with a config.json; check the name"
+    )]
+    NotFound(String),
+    #[error(
+        "{0} denies access, so the repository is gated, private or missing; check the name, or accept its terms there and set HF_TOKEN"
+    )]
+    Denied(String),
+    #[error("it cannot be downloaded ({0})")]
+    Download(DownloadError),
+    #[error(transparent)]
+    Import(#[from] ImportError),
+}
+
+impl From<DownloadError> for HubError {
+    fn from(error: DownloadError) -> Self {
+        if let DownloadError::Status { code: 401 | 403, host, .. } = error {
+            Self::Denied(host)
+        } else {
+            Self::of_public_file(error)
+        }
+    }
+}
+
+impl HubError {
+    fn of_public_file(error: DownloadError) -> Self {
+        if let DownloadError::Disk(error) = error {
+            ImportError::Cache(error).into()
+        } else {
+            Self::Download(error)
+        }
+    }
+}
+
+/// Why a network was not put into the cache, from any source.
+#[derive(Clone, Debug, thiserror::Error)]
+pub(crate) enum FetchError {
+    /// A run may do without it, and say why.
+    #[error("{0}")]
+    Unavailable(String),
+    /// This machine lacks disk space or memory, which is no reason for a weaker model.
+    #[error("{0}")]
+    Shortage(String),
+}
+
+impl From<String> for FetchError {
+    fn from(why: String) -> Self {
+        Self::Unavailable(why)
+    }
+}
+
+impl From<HubError> for FetchError {
+    fn from(error: HubError) -> Self {
+        match matches!(&error, HubError::Import(error) if error.is_shortage()) {
+            true => Self::Shortage(error.to_string()),
+            false => Self::Unavailable(error.to_string()),
+        }
+    }
+}
+
+impl From<DownloadError> for FetchError {
+    fn from(error: DownloadError) -> Self {
+        HubError::of_public_file(error).into()
     }
 }
 

@@ -126,10 +126,11 @@ impl Hub {
             let verify = |partial: &mut PartialFile| {
                 Ok(Some(partial.read(blob.size)?).filter(|bytes| Hash::of(bytes) == blob.hash))
             };
-            keep(
-                &Transfer::new(&self.environment, &wanted, &mut partial, watch)
-                    .run(self.sleep, verify)?,
-            )?;
+            let bytes = Transfer::new(&self.environment, &wanted, &mut partial, watch)
+                .run(self.sleep, verify)?;
+            // The disk may lack room for both files.
+            partial.clear()?;
+            keep(&bytes)?;
         }
         Ok(partial.clear()?)
     }

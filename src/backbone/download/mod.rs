@@ -16,7 +16,7 @@ mod tests;
 mod transfer;
 
 pub(crate) use self::{
-    encoder::{EncoderDownload, HubError},
-    failure::DownloadError,
+    encoder::EncoderDownload,
+    failure::{DownloadError, FetchError},
     hub::Hub,
 };

@@ -11,6 +11,11 @@ use std::{
 
 use ffp2p_files::{LockedFile, atomic_file::folder_of, create_private_folder, open_private_file};
 
+use crate::{
+    data::disk_room,
+    text::{megabytes, shown_path},
+};
+
 const POLL: Duration = Duration::from_millis(200);
 
 /// After a minute without a new byte, the other process may be suspended, and this one downloads for itself.
@@ -20,6 +25,7 @@ pub(super) struct PartialFile {
     file: File,
     /// `None` for a temporary file.
     path: Option<PathBuf>,
+    folder: PathBuf,
     len: u64,
     _lock: Option<LockedFile>,
 }
@@ -49,7 +55,15 @@ impl PartialFile {
             let locked = LockedFile::try_lock(file.try_clone()?);
             let len = file.metadata()?.len();
             match locked {
-                Ok(lock) => return Ok(Self { file, path: Some(path), len, _lock: Some(lock) }),
+                Ok(lock) => {
+                    return Ok(Self {
+                        file,
+                        path: Some(path),
+                        folder: folder.to_owned(),
+                        len,
+                        _lock: Some(lock),
+                    });
+                }
                 Err(TryLockError::WouldBlock) => {
                     waiting.take().into_iter().for_each(|notify| notify())
                 }
@@ -59,16 +73,30 @@ impl PartialFile {
             (longest, idle) = if len > longest { (len, 0) } else { (longest, idle + 1) };
             sleep(POLL);
         }
-        Ok(Self { file: tempfile::tempfile_in(folder)?, path: None, len: 0, _lock: None })
+        let file = tempfile::tempfile_in(folder)?;
+        Ok(Self { file, path: None, folder: folder.to_owned(), len: 0, _lock: None })
     }
 
     pub(super) fn len(&self) -> u64 {
         self.len
     }
 
+    /// Fails unless the disk has room for so many further bytes.
+    pub(super) fn check_room(&self, bytes: u64) -> io::Result<()> {
+        let room = disk_room(&self.folder);
+        if bytes <= room {
+            return Ok(());
+        }
+        let [needed, room] = [bytes, room].map(megabytes);
+        let folder = shown_path(&self.folder);
+        let text = format!("it needs {needed}, and the disk of {folder} can spare {room}");
+        Err(io::Error::new(io::ErrorKind::StorageFull, text))
+    }
+
+    /// A failure empties the file, which is hidden and must not leave the disk full.
     pub(super) fn append(&mut self, bytes: &[u8]) -> io::Result<()> {
         self.file.seek(SeekFrom::Start(self.len))?;
-        self.file.write_all(bytes)?;
+        self.file.write_all(bytes).inspect_err(|_| drop(self.clear()))?;
         self.len += bytes.len() as u64;
         Ok(())
     }

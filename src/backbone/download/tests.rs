@@ -297,3 +297,15 @@ fn the_clients_cache_counts_only_with_the_right_hash() {
         assert_eq!(hub.cached_by_client(&file()).is_some(), is_found);
     }
 }
+
+#[test]
+fn a_file_that_exceeds_the_disk_is_not_begun() {
+    let size = 1 << 60;
+    let (endpoint, _) = serve([status(&format!("206 Part\r\ncontent-range: bytes 0-9/{size}"))]);
+    let hub = Hub { environment: Environment::of(&[("HF_ENDPOINT", &endpoint)]), sleep: drop };
+    let huge = HubFile { blob: BlobRef { size, ..file().blob }, ..file() };
+    let machine = Machine::new();
+    let error = hub.download_to(&huge, &machine.target, |_| Ok(()), &mut drop).unwrap_err();
+    assert!(matches!(error.into(), FetchError::Shortage(why) if why.contains("can spare")));
+    assert!(!path_for(&machine.target).exists());
+}

@@ -172,6 +172,7 @@ impl<'a> Transfer<'a> {
             self.restart()?;
             return Err(DownloadError::Broken("it sent another part of the file".to_owned()));
         };
+        self.partial.check_room(wanted - kept)?;
         self.has_answered = true;
         if !std::mem::replace(&mut self.has_begun, true) {
             (self.watch)(Progress::Begun { kept });

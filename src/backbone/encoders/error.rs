@@ -1,6 +1,12 @@
 //! Why a network cannot be imported.
 
-use crate::{ff::NetworkError, spec::SIGLIP, text::shown};
+use std::io::{self, ErrorKind};
+
+use crate::{
+    ff::NetworkError,
+    spec::SIGLIP,
+    text::{megabytes, shown},
+};
 
 /// Characters shown of a name or a value from a file.
 const MAX_SHOWN: usize = 100;
@@ -34,12 +40,36 @@ pub(crate) enum ImportError {
     #[error("its weights are damaged: {0}; get model.safetensors again")]
     Weights(#[from] NetworkError),
     #[error("it cannot be read: {0}")]
-    Read(#[from] std::io::Error),
-    #[error("it cannot be cached ({0}); name a writable folder in XDG_CACHE_HOME")]
-    Cache(std::io::Error),
+    Read(#[from] io::Error),
+    #[error("it cannot be cached ({0}); {advice}", advice = way_out(.0).unwrap_or(OTHER_FOLDER))]
+    Cache(io::Error),
+    #[error("converting it needs about {} of free memory; {MORE_MEMORY}", megabytes(*.0))]
+    NoMemory(u64),
+}
+
+const OTHER_FOLDER: &str = "name a writable folder in XDG_CACHE_HOME";
+const MORE_SPACE: &str = "free some disk space, or name another folder in XDG_CACHE_HOME";
+const MORE_MEMORY: &str = "close other programs, or choose smaller --features";
+
+/// `None` unless the disk or the memory is full.
+fn way_out(error: &io::Error) -> Option<&'static str> {
+    let of_disk = [ErrorKind::StorageFull, ErrorKind::QuotaExceeded, ErrorKind::FileTooLarge];
+    let for_memory = (error.kind() == ErrorKind::OutOfMemory).then_some(MORE_MEMORY);
+    of_disk.contains(&error.kind()).then_some(MORE_SPACE).or(for_memory)
 }
 
 impl ImportError {
+    /// Whether this machine lacks disk space or memory.
+    pub(crate) fn is_shortage(&self) -> bool {
+        matches!(self, Self::NoMemory(_))
+            || matches!(self, Self::Read(error) | Self::Cache(error) if way_out(error).is_some())
+    }
+
+    /// Whether the cause lies in this machine, and says nothing about the network's files.
+    pub(crate) fn is_local(&self) -> bool {
+        matches!(self, Self::Read(_) | Self::Cache(_) | Self::NoMemory(_))
+    }
+
     pub(super) fn damaged(file: &'static str, reason: impl ToString) -> Self {
         Self::Damaged { file, reason: excerpt(reason) }
     }

@@ -12,7 +12,7 @@ use super::{
 use crate::{
     backbone::hub_file::blob_of,
     cache::models::keep_model,
-    data::{BackboneId, memory},
+    data::BackboneId,
     ff::{Encoder, Pretrained, TextDescription},
     spec::{HubName, encoder_weights, pinned_encoders, text_weights},
 };
@@ -39,23 +39,29 @@ impl QuantizedFile {
         mut file: impl Read + Seek,
         skipped: u64,
     ) -> Result<Self, ImportError> {
+        index.check_memory()?;
         let mut writer = TensorWriter::default();
-        let read = &mut |name: &str| index.tensor(name, &mut file, skipped);
-        let encoder = match config {
+        let mut failure = None;
+        let read = &mut |name: &str| {
+            index.tensor(name, &mut file, skipped).unwrap_or_else(|error| {
+                failure = Some(error);
+                None
+            })
+        };
+        let (encoder, quantized) = match config {
             Config::Image(image) => {
-                image.encoder.quantize(read, &mut |tensor| writer.push(tensor))?;
-                Description::Image(image.encoder)
+                let quantized = image.encoder.quantize(read, &mut |tensor| writer.push(tensor));
+                (Description::Image(image.encoder), quantized)
             }
             Config::Text(TextConfig { description, tokenizer }) => {
-                // The word embeddings are one tensor, which is read and then decoded.
-                memory::require(
-                    2 * (description.vocabulary * description.width * size_of::<f32>()) as u64,
-                )?;
-                description.quantize(read, &mut |tensor| writer.push(tensor))?;
+                let quantized = description.quantize(read, &mut |tensor| writer.push(tensor));
                 writer.push_file(TOKENIZER, tokenizer.as_bytes());
-                Description::Text(*description)
+                (Description::Text(*description), quantized)
             }
         };
+        // A tensor that could not be read looks like a missing one.
+        failure.map_or(Ok(()), Err)?;
+        quantized?;
         let bytes = serde_json::to_string(&encoder)
             .ok()
             .and_then(|description| writer.finish(Some((DESCRIPTION, description))));

@@ -12,7 +12,10 @@ use super::{
     config::Config,
     error::{ImportError, excerpt},
 };
-use crate::ff::{NumberFormat, Tensor};
+use crate::{
+    data::memory,
+    ff::{NumberFormat, Tensor},
+};
 
 pub(crate) const WEIGHTS: &str = "model.safetensors";
 
@@ -108,6 +111,16 @@ impl TensorIndex {
         Err(ImportError::damaged(WEIGHTS, format!("it has {found} bytes, not {}", self.file_len)))
     }
 
+    /// Fails unless there is memory to quantize these tensors.
+    pub(crate) fn check_memory(&self) -> Result<(), ImportError> {
+        let counts =
+            self.entries.values().map(|entry| entry.shape.iter().product::<usize>() as u64);
+        // A tensor is read and then decoded. In the end all are there twice, most of them as bytes.
+        let for_one = 2 * size_of::<f32>() as u64 * counts.clone().max().unwrap_or(0);
+        let needed = for_one.max(counts.sum::<u64>() * 9 / 4);
+        memory::require(needed).map_err(|_| ImportError::NoMemory(needed))
+    }
+
     /// The part of the file that holds all its tensors.
     pub(crate) fn span(&self) -> Range<u64> {
         let ranges = self.entries.values().filter_map(|entry| Some(entry.stored.clone()?.1));
@@ -122,15 +135,15 @@ impl TensorIndex {
         name: &str,
         file: &mut (impl Read + Seek),
         skipped: u64,
-    ) -> Option<Tensor> {
-        let Entry { shape, stored } = self.entries.get(name)?;
+    ) -> std::io::Result<Option<Tensor>> {
+        let Some(Entry { shape, stored }) = self.entries.get(name) else { return Ok(None) };
         let data = match stored {
             Some((format, range)) => {
-                format.decode(&read_range(file, range.start - skipped..range.end - skipped).ok()?)
+                format.decode(&read_range(file, range.start - skipped..range.end - skipped)?)
             }
             None => vec![0.0; shape[0]],
         };
-        Some(Tensor { name: name.to_owned(), shape: shape.clone(), data })
+        Ok(Some(Tensor { name: name.to_owned(), shape: shape.clone(), data }))
     }
 }
 

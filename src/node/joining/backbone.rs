@@ -12,9 +12,9 @@ use crate::{
     backbone::{
         Extractor, Fallback, FeaturesError, HubFile, Team, attach_frozen, blob_of, check_memory,
         default_weights,
-        download::{DownloadError, EncoderDownload, Hub, HubError, notes::download_notes},
-        initial_weights, manual_downloads, missing_networks, resnet_weights, resolve,
-        unpinned_names,
+        download::{DownloadError, EncoderDownload, FetchError, Hub, notes::download_notes},
+        initial_weights, manual_downloads, missing_networks, require_files, resnet_weights,
+        resolve, unpinned_names,
     },
     cache::models::keep_model,
     data::BackboneId,
@@ -137,21 +137,23 @@ fn fit_to_budget(
     let Some(budget) = budget else { return Ok(given) };
     let supply = Supply { is_users_choice: true, ..supply };
     let obtain = |features: &Features, sink: &mut dyn EventSink| {
-        unpinned_names(features).iter().try_for_each(|name| get_named(name, supply, sink))?;
+        unpinned_names(features)
+            .iter()
+            .try_for_each(|name| get_named(name, supply, sink))
+            .map_err(|why| why.to_string())?;
         let weights = resolve(features, Fallback::Refused).map_err(|error| error.to_string())?;
         weights.iter().try_for_each(|weights| {
             check_memory(weights).map_err(|error| error.to_string())?;
-            get(weights, supply, sink)
+            get(weights, supply, sink).map_err(|why| why.to_string())
         })
     };
     if given.has_table() {
         get_all_named(&given, supply, sink)?;
     }
-    // A table's encoder is no part of the choice. The stage that lacks it says so.
-    let fetch = |id: &BackboneId, sink: &mut dyn EventSink| {
-        if text_description(id).is_some() {
-            drop(get(id, supply, sink));
-        }
+    // A table's encoder is no part of the choice.
+    let fetch = |id: &BackboneId, sink: &mut dyn EventSink| match text_description(id) {
+        Some(_) => get(id, supply, sink).or_else(|why| pass_on(id, &why)),
+        None => Ok(()),
     };
     let pipeline = Pipeline::new(&given, Fallback::Refused, sink).map_err(SpecArgsError::Data)?;
     Ok(pipeline.with_help(&fetch, supply.team).with_notes(Some(notes)).plan(budget, &obtain)?)
@@ -192,13 +194,16 @@ pub(crate) fn prepare_with_best_weights(
         let is_optional =
             is_default && given.settings.text.is_none() && text_description(id).is_some();
         if is_default && *id == siglip() {
-            tried_stronger.get_or_init(|| get_if_possible(id, supply, sink));
-        } else if failure.get().is_none()
+            let tried = tried_stronger.get_or_init(|| get_if_possible(id, supply, sink));
+            return tried.clone().or_else(|why| pass_on(id, &why));
+        }
+        if failure.get().is_none()
             && let Err(why) =
                 get(id, if is_optional { supply.for_optional() } else { supply }, sink)
         {
             failure.get_or_init(|| why);
         }
+        failure.get().map_or(Ok(()), |why| pass_on(id, why))
     };
     let prepare = |fallback, sink: &mut dyn EventSink| {
         Pipeline::new(given, fallback, sink)?
@@ -212,8 +217,10 @@ pub(crate) fn prepare_with_best_weights(
     else {
         return Ok(best?);
     };
-    if text_description(id).is_some() {
-        return Err(JoinError::NoBackbone { why: why.clone(), advice: advice.clone() });
+    if text_description(id).is_some()
+        && let Err(FeaturesError::Missing { advice, .. }) = require_files(id)
+    {
+        return Err(JoinError::NoBackbone { why: why.to_string(), advice });
     }
     let has_stand_in = |weights: fn(Fallback) -> BackboneId| {
         *id == weights(Fallback::Refused) && *id != weights(Fallback::Allowed)
@@ -223,7 +230,7 @@ pub(crate) fn prepare_with_best_weights(
     if given.init.is_some() || !may_stand_in {
         sink.on_event(&Event::MissingWeights { files: manual_downloads(id) });
         let advice = format!("{advice}, or train on pixels with --features none");
-        return Err(JoinError::NoBackbone { why: why.clone(), advice });
+        return Err(JoinError::NoBackbone { why: why.to_string(), advice });
     }
     note(
         sink,
@@ -234,16 +241,36 @@ pub(crate) fn prepare_with_best_weights(
     Ok(prepare(Fallback::Allowed, sink)?)
 }
 
-/// For the stronger default, without which the run takes the usual pair.
-fn get_if_possible(id: &BackboneId, supply: Supply<'_>, sink: &mut dyn EventSink) {
-    if let Err(why) = get(id, supply.for_optional(), sink) {
-        let pair = Features::for_photos();
-        let message = format!(
-            "the more accurate {SIGLIP} is not on this machine, and {why}; --features {pair} skips it"
-        );
-        let headline = "the more accurate SigLIP is not available (-v says why)";
-        note(sink, Note::new(message).headline(Topic::Remark, headline));
+/// What the stages learn of a failed fetch. Those of photos find a missing network themselves, and may take another.
+fn pass_on(id: &BackboneId, why: &FetchError) -> Result<(), FeaturesError> {
+    if let FetchError::Shortage(why) = why {
+        return Err(FeaturesError::Shortage(why.clone()));
     }
+    match text_description(id).map(|_| require_files(id)) {
+        Some(Err(FeaturesError::Missing { id, advice })) => {
+            Err(FeaturesError::Missing { id, advice: format!("{why}; {advice}") })
+        }
+        _ => Ok(()),
+    }
+}
+
+/// For the stronger default, without which the run takes the usual pair.
+fn get_if_possible(
+    id: &BackboneId,
+    supply: Supply<'_>,
+    sink: &mut dyn EventSink,
+) -> Result<(), FetchError> {
+    let Err(why) = get(id, supply.for_optional(), sink) else { return Ok(()) };
+    let pair = Features::for_photos();
+    if matches!(why, FetchError::Shortage(_)) {
+        return Err(FetchError::Shortage(format!("{why}; --features {pair} needs less")));
+    }
+    let message = format!(
+        "the more accurate {SIGLIP} is not on this machine, and {why}; --features {pair} skips it"
+    );
+    let headline = "the more accurate SigLIP is not available (-v says why)";
+    note(sink, Note::new(message).headline(Topic::Remark, headline));
+    Ok(())
 }
 
 /// Runs `work`; if it lacks a backbone, gets that and runs it again.
@@ -254,7 +281,10 @@ pub(crate) fn with_backbone<T, E: Into<JoinError>>(
 ) -> Result<T, JoinError> {
     match work(sink).map_err(Into::into) {
         Err(JoinError::Features(FeaturesError::Missing { id, advice })) => {
-            get(&id, supply, sink).map_err(|why| JoinError::NoBackbone { why, advice })?;
+            get(&id, supply, sink).map_err(|why| match why {
+                FetchError::Unavailable(why) => JoinError::NoBackbone { why, advice },
+                FetchError::Shortage(why) => FeaturesError::Shortage(why).into(),
+            })?;
         }
         result => return result,
     }
@@ -262,7 +292,7 @@ pub(crate) fn with_backbone<T, E: Into<JoinError>>(
 }
 
 /// Puts the backbone into the cache. An error completes the sentence of [`JoinError::NoBackbone`].
-fn get(id: &BackboneId, supply: Supply<'_>, sink: &mut dyn EventSink) -> Result<(), String> {
+fn get(id: &BackboneId, supply: Supply<'_>, sink: &mut dyn EventSink) -> Result<(), FetchError> {
     let hub = Hub::of_user();
     let mut downloads = Vec::new();
     // Only searched once, because that takes seconds.
@@ -271,16 +301,15 @@ fn get(id: &BackboneId, supply: Supply<'_>, sink: &mut dyn EventSink) -> Result<
         Progress::new(sink).begin(Stage::Download);
         let on_hub = HubFile::of(&network);
         if let Some(file) = on_hub.and_then(|file| hub.cached_by_client(&file)) {
-            keep_model(blob_of(&network), &file)
-                .map_err(|error| format!("it cannot be cached ({error})"))?;
+            keep_model(blob_of(&network), &file).map_err(DownloadError::Disk)?;
             continue;
         }
         let origin = origin_of(&network).filter(|_| {
             supply.is_users_choice || pinned_encoders().any(|(_, pinned)| pinned == network)
         });
-        if origin.iter().any(|origin| {
-            EncoderDownload::import_from_client(&hub, origin, Some(&network)).is_some()
-        }) {
+        if let Some(origin) = &origin
+            && EncoderDownload::import_from_client(&hub, origin, Some(&network))?
+        {
             continue;
         }
         // The caller may be inside a runtime already.
@@ -294,7 +323,7 @@ fn get(id: &BackboneId, supply: Supply<'_>, sink: &mut dyn EventSink) -> Result<
             ),
             None => match origin {
                 Some(origin) => download_encoder(&hub, &origin, Some(&network), supply, sink)?,
-                None => downloads.push(on_hub.ok_or("no peer has it")?),
+                None => downloads.push(on_hub.ok_or("no peer has it".to_owned())?),
             },
         }
     }
@@ -307,19 +336,25 @@ fn get_all_named(
     sink: &mut dyn EventSink,
 ) -> Result<(), SpecArgsError> {
     for name in given.settings.features.iter().flat_map(unpinned_names) {
-        get_named(&name, supply, sink)
-            .map_err(|reason| FeaturesError::File { path: name.to_string().into(), reason })?;
+        get_named(&name, supply, sink).map_err(|why| FeaturesError::File {
+            path: name.to_string().into(),
+            reason: why.to_string(),
+        })?;
     }
     Ok(())
 }
 
 /// Puts a repository into the cache for the first time. No peer can help, because its hash is not known yet.
-fn get_named(name: &HubName, supply: Supply<'_>, sink: &mut dyn EventSink) -> Result<(), String> {
+fn get_named(
+    name: &HubName,
+    supply: Supply<'_>,
+    sink: &mut dyn EventSink,
+) -> Result<(), FetchError> {
     let hub = Hub::of_user();
     Progress::new(sink).begin(Stage::Download);
-    match EncoderDownload::import_from_client(&hub, name, None) {
-        Some(()) => Ok(()),
-        None => download_encoder(&hub, name, None, supply, sink),
+    match EncoderDownload::import_from_client(&hub, name, None)? {
+        true => Ok(()),
+        false => download_encoder(&hub, name, None, supply, sink),
     }
 }
 
@@ -329,26 +364,19 @@ fn download_encoder(
     expected: Option<&BackboneId>,
     supply: Supply<'_>,
     sink: &mut dyn EventSink,
-) -> Result<(), String> {
+) -> Result<(), FetchError> {
     let advice = if expected.is_some() { "" } else { "; name a folder with its files instead" };
     let host = allowed_host(hub).map_err(|why| why + advice)?;
-    let download =
-        EncoderDownload::prepare(hub, name, expected).map_err(|error| error.to_string())?;
+    let download = EncoderDownload::prepare(hub, name, expected)?;
     let what = format!("{} from {host}", download.describe());
     ask(supply, &what).map_err(|why| why + advice)?;
-    download
-        .run(hub, &mut download_notes(sink, &what, download.size()))
-        .map_err(|error| error.to_string())
-}
-
-fn failed(error: DownloadError) -> String {
-    HubError::Download(error).to_string()
+    Ok(download.run(hub, &mut download_notes(sink, &what, download.size()))?)
 }
 
 fn allowed_host(hub: &Hub) -> Result<String, String> {
     match hub.forbidden_by() {
         Some(variable) => Err(format!("{variable} forbids downloading it")),
-        None => hub.host().map_err(failed),
+        None => hub.host().map_err(|error| FetchError::from(error).to_string()),
     }
 }
 
@@ -388,12 +416,12 @@ fn from_hub(
     files: &[HubFile],
     supply: Supply<'_>,
     sink: &mut dyn EventSink,
-) -> Result<(), String> {
+) -> Result<(), FetchError> {
     let host = allowed_host(hub)?;
     let describe = |files: &[HubFile]| format!("{} from {host}", HubFile::describe(files));
     ask(supply, &describe(files))?;
     files.iter().try_for_each(|file| {
         hub.download(file, &mut download_notes(sink, &describe(&[*file]), file.blob.size))
-            .map_err(failed)
+            .map_err(FetchError::from)
     })
 }

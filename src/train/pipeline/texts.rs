@@ -1,6 +1,7 @@
 //! The stages of a table that may have free text.
 //!
 //! Rule: a table that can train without its text does so if the encoder cannot be had, unless a flag asks for the text.
+//! A lack of disk space or memory is always an error.
 
 use super::preparation::Pipeline;
 use crate::{
@@ -66,6 +67,9 @@ impl Pipeline<'_> {
         if let Err(error) =
             self.reader.fetch(&encoder).and_then(|()| self.reader.check_fetched(&encoder))
         {
+            if !matches!(error, FeaturesError::Missing { .. }) {
+                return Err(error.into());
+            }
             if let Some(Ok(without)) = (!self.requires_texts()).then(|| self.read_files()) {
                 let columns = listed_names(&Column::text_names(table.table()));
                 self.tell(format!(
@@ -75,7 +79,7 @@ impl Pipeline<'_> {
                 return Ok(without);
             }
             // A dry run lists the encoder among its downloads.
-            if !self.reader.is_dry() || !matches!(error, FeaturesError::Missing { .. }) {
+            if !self.reader.is_dry() {
                 return Err(error.into());
             }
         }

@@ -152,9 +152,11 @@ impl From<JoinError> for CommandError {
             JoinError::Several(_) | JoinError::Locked { .. } | JoinError::Input(_) => {
                 Self::Usage(error.to_string())
             }
-            JoinError::Peer(_) | JoinError::NoBackbone { .. } | JoinError::Runtime(_) => {
-                Self::Failed(error.to_string())
-            }
+            JoinError::Features(FeaturesError::Shortage(_))
+            | JoinError::Spec(SpecArgsError::Features(FeaturesError::Shortage(_)))
+            | JoinError::Peer(_)
+            | JoinError::NoBackbone { .. }
+            | JoinError::Runtime(_) => Self::Failed(error.to_string()),
             JoinError::NoMemory { .. } => Self::Declined(error.to_string()),
             JoinError::Spec(error) => error.into(),
             JoinError::Data(error) => error.into(),

@@ -34,8 +34,9 @@ const MAX_COPIED_BYTES: u64 = 6 << 30;
 
 const PREVIEW_SIDE: usize = 64;
 
-/// Tries to put a backbone into the cache.
-pub(crate) type Fetch<'a> = dyn Fn(&BackboneId, &mut dyn EventSink) + 'a;
+/// Tries to put a backbone into the cache. It succeeds without one if a later stage may choose another.
+pub(crate) type Fetch<'a> =
+    dyn Fn(&BackboneId, &mut dyn EventSink) -> Result<(), FeaturesError> + 'a;
 
 /// What the stages of one job share.
 pub(crate) struct Reader<'a> {
@@ -205,7 +206,7 @@ impl<'a> Reader<'a> {
     pub(super) fn fetch_only(&self, id: &BackboneId) -> Result<(), FeaturesError> {
         backbone::check_memory(id)?;
         if let Some(fetch) = self.fetch {
-            self.progress.with_sink(|sink| fetch(&id.weights(), sink));
+            self.progress.with_sink(|sink| fetch(&id.weights(), sink))?;
         }
         Ok(())
     }
