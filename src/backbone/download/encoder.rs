@@ -75,8 +75,9 @@ impl<'a> EncoderDownload<'a> {
         hub: &Hub,
         name: &'a HubName,
         expected: Option<&'a BackboneId>,
+        watch: &mut dyn FnMut(Progress),
     ) -> Result<Self, HubError> {
-        let mut repository = Repository::new(hub, name);
+        let mut repository = Repository::new(hub, name, watch);
         if expected.is_some() && repository.read(CONFIG, &Part::From(0))?.is_none() {
             repository.fall_back_to_main();
         }

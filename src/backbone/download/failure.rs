@@ -39,6 +39,10 @@ pub(crate) enum DownloadError {
     Broken(String),
     #[error("it sent another file")]
     OtherFile,
+    #[error(
+        "a web page came instead of the file; sign in to this network in a browser, or check HF_ENDPOINT"
+    )]
+    WebPage,
     #[error("its redirects lead nowhere")]
     Redirects,
     #[error("it cannot be cached: {0}")]

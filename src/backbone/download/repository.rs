@@ -8,7 +8,7 @@ use std::{
 use url::Url;
 
 use super::{
-    failure::DownloadError,
+    failure::{DownloadError, Progress},
     hub::Hub,
     request::{self, Part},
     transfer::{FALLBACK_REVISION, MAX_WAIT},
@@ -38,16 +38,18 @@ pub(super) struct Repository<'a> {
     /// The first commit that the server has named.
     commit: Option<HubName>,
     token: Option<String>,
+    watch: &'a mut dyn FnMut(Progress),
 }
 
 impl<'a> Repository<'a> {
-    pub(super) fn new(hub: &'a Hub, name: &HubName) -> Self {
+    pub(super) fn new(hub: &'a Hub, name: &HubName, watch: &'a mut dyn FnMut(Progress)) -> Self {
         Self {
             hub,
             name: name.clone(),
             asked_revision: name.revision().to_owned(),
             commit: None,
             token: hub.environment.token(),
+            watch,
         }
     }
 
@@ -65,22 +67,20 @@ impl<'a> Repository<'a> {
     pub(super) fn read(&mut self, file: &str, part: &Part) -> Result<Option<Reply>, DownloadError> {
         let mut retries = 0;
         loop {
-            let wait =
-                match self.request(file, part) {
-                    Err(DownloadError::Status { code: 404, .. }) => return Ok(None),
-                    // An expired token must not stand in the way of a public file.
-                    Err(DownloadError::Status { code: 401 | 403, .. })
-                        if self.token.take().is_some() =>
-                    {
-                        continue;
-                    }
-                    Err(DownloadError::Status {
-                        code: 408 | 429 | 500 | 502..=599, wait, ..
-                    }) if retries < MAX_RETRIES && wait <= Some(MAX_WAIT) => wait,
-                    Err(DownloadError::Broken(_)) if retries < MAX_RETRIES => None,
-                    result => return result.map(Some),
-                };
-            (self.hub.sleep)(wait.unwrap_or(Duration::from_secs(1 << retries)));
+            let error = match self.request(file, part) {
+                Ok(reply) => return Ok(Some(reply)),
+                Err(DownloadError::Status { code: 404, .. }) => return Ok(None),
+                // An expired token must not stand in the way of a public file.
+                Err(DownloadError::Status { code: 401 | 403, .. })
+                    if self.token.take().is_some() =>
+                {
+                    continue;
+                }
+                Err(error) => error,
+            };
+            let Some(wait) = pause_after(&error, retries) else { return Err(error) };
+            (self.watch)(Progress::Retry { why: error.to_string(), wait });
+            (self.hub.sleep)(wait);
             retries += 1;
         }
     }
@@ -112,6 +112,9 @@ impl<'a> Repository<'a> {
         io::copy(&mut answer.body.by_ref().take(surplus), &mut io::sink())
             .and_then(|_| answer.body.take(range.end - range.start).read_to_end(&mut bytes))
             .map_err(|error| DownloadError::of_body(&error))?;
+        if file.ends_with(".json") && bytes.trim_ascii_start().starts_with(b"<") {
+            return Err(DownloadError::WebPage);
+        }
         Ok(Reply { bytes, size: answer.size, sha256: answer.sha256 })
     }
 
@@ -123,6 +126,18 @@ impl<'a> Repository<'a> {
     pub(super) fn licence(&mut self) -> Option<String> {
         licence_in(&String::from_utf8_lossy(&self.read("README.md", &Part::From(0)).ok()??.bytes))
     }
+}
+
+/// `None` if the request is not repeated.
+fn pause_after(error: &DownloadError, retries: u32) -> Option<Duration> {
+    let usual = Duration::from_secs(1 << retries);
+    let wait = if let DownloadError::Status { code: 408 | 429 | 500 | 502..=599, wait, .. } = error
+    {
+        wait.or(Some(usual))
+    } else {
+        matches!(error, DownloadError::Broken(_)).then_some(usual)
+    };
+    wait.filter(|wait| retries < MAX_RETRIES && *wait <= MAX_WAIT)
 }
 
 fn licence_in(card: &str) -> Option<String> {

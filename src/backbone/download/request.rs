@@ -138,7 +138,7 @@ fn answer(response: Response<Body>) -> Result<Answer, DownloadError> {
     if response.body().mime_type() == Some("text/html")
         && response.body().content_length().is_none()
     {
-        return Err(DownloadError::OtherFile);
+        return Err(DownloadError::WebPage);
     }
     let (start, size) = match response.status().as_u16() {
         // A range that cannot be read counts as one that was not asked for.

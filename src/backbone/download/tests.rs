@@ -17,7 +17,7 @@ use super::{
     transfer::{MAX_REQUESTS, MAX_RETRIES},
     *,
 };
-use crate::backbone::HubFile;
+use crate::{backbone::HubFile, spec::HubName};
 
 const SIZE: usize = 1000;
 
@@ -147,6 +147,15 @@ impl Machine {
         let (endpoint, requests) = serve(replies);
         let result = self.download_with(&[("HF_ENDPOINT", &endpoint), ("HF_TOKEN", "key")]);
         (result, requests.try_iter().collect())
+    }
+
+    /// Why a repository with these replies is refused.
+    fn refusal(&mut self, replies: impl IntoIterator<Item = Reply>) -> String {
+        let (endpoint, _) = serve(replies);
+        let hub = Hub { environment: Environment::of(&[("HF_ENDPOINT", &endpoint)]), sleep: drop };
+        let name = HubName::parse("a/b").unwrap();
+        let watch = &mut |progress| self.progress.push(progress);
+        EncoderDownload::prepare(&hub, &name, None, watch).err().unwrap().to_string()
     }
 
     fn waits(&self) -> Vec<u64> {
@@ -308,4 +317,12 @@ fn a_file_that_exceeds_the_disk_is_not_begun() {
     let error = hub.download_to(&huge, &machine.target, |_| Ok(()), &mut drop).unwrap_err();
     assert!(matches!(error.into(), FetchError::Shortage(why) if why.contains("can spare")));
     assert!(!path_for(&machine.target).exists());
+}
+
+#[test]
+fn the_configuration_reports_its_waits_and_a_login_page() {
+    let mut machine = Machine::new();
+    let page = Reply::Other(b"\n<!DOCTYPE html>".to_vec());
+    assert!(machine.refusal([status("429 Busy\r\nretry-after: 25"), page]).contains("sign in"));
+    assert_eq!(machine.waits(), [25]);
 }

@@ -145,6 +145,7 @@ impl<'a> Transfer<'a> {
             | DownloadError::Variable(_)
             | DownloadError::Certificate { .. }
             | DownloadError::OtherFile
+            | DownloadError::WebPage
             | DownloadError::Redirects
             | DownloadError::Disk(_) => None,
         }

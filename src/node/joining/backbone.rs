@@ -367,7 +367,12 @@ fn download_encoder(
 ) -> Result<(), FetchError> {
     let advice = if expected.is_some() { "" } else { "; name a folder with its files instead" };
     let host = allowed_host(hub).map_err(|why| why + advice)?;
-    let download = EncoderDownload::prepare(hub, name, expected)?;
+    let download = EncoderDownload::prepare(
+        hub,
+        name,
+        expected,
+        &mut download_notes(sink, name.repository(), 0),
+    )?;
     let what = format!("{} from {host}", download.describe());
     ask(supply, &what).map_err(|why| why + advice)?;
     Ok(download.run(hub, &mut download_notes(sink, &what, download.size()))?)
