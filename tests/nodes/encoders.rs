@@ -15,7 +15,7 @@ use sha2::{Digest as _, Sha256};
 use super::adapters::last;
 use crate::{
     commands::features::{on, write_many_photos},
-    support::{Node, Outcome, said},
+    support::{Node, Outcome, at_home, said},
 };
 
 const TRAIN: &str = "train --json --data=folder:pets --store=none";
@@ -271,4 +271,24 @@ fn too_little_memory_is_not_blamed_on_the_hub() {
     let Outcome { code, err, .. } = room.train_on_text("ulimit -d 1900000");
     assert!(code == 1 && err.contains("of free memory"), "{code} {err}");
     assert_eq!(room.take_requests(), []);
+}
+
+#[test]
+fn a_removed_tuning_leaves_only_its_network() {
+    let room = Room::new();
+    let run = |line: &str| {
+        let folder = room.folder.path();
+        let mut command = at_home(&folder.join("state"), &Vec::from_iter(line.split(' ')));
+        command.current_dir(folder).env("XDG_CACHE_HOME", folder.join("first"));
+        let Outcome { code, err, .. } = said(command);
+        assert_eq!(code, 0, "{err}");
+        fs::read_dir(room.folder.path().join("first/ffp2p/models")).unwrap().count()
+    };
+    let train = "train --json --data=folder:pets --features=a/tiny-vit --epochs=1";
+    last(&room.run("first", train), "done");
+    let before = run(train);
+    for is_late in [false, true] {
+        assert!(run(&format!("{train} --tune --late-fit={is_late}")) > before);
+        assert_eq!(run("runs --no-mdns rm all"), before);
+    }
 }

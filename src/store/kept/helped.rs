@@ -1,6 +1,6 @@
 //! Bounds what a helper keeps of other people's runs: stores, data sets and the models that came with them.
 //!
-//! Rule: only what a disposable entry names is deleted, and never what another run needs.
+//! Rule: only what a disposable or removed entry names is deleted, and never what another run needs.
 
 use std::{
     fs,
@@ -80,12 +80,19 @@ impl HelpedRuns {
         }
     }
 
-    /// Deletes what the cache holds for this run alone.
+    /// Deletes what the cache holds for this run alone. The user's own data sets and initial models stay.
     pub(crate) fn erase_inputs(&self, entry: &Entry) {
         let index = self.catalogue.read();
         self.erase_data(entry, &index, |_| true);
         let needed: Vec<_> = others(&index, entry).flat_map(models).collect();
-        for path in models(entry).filter(|path| entry.is_disposable && !needed.contains(path)) {
+        // A run in another store may still be training.
+        let has_ended =
+            entry.scope.storage == Storage::Default || entry.is_finished(&self.catalogue.state());
+        let unused = entry
+            .models
+            .iter()
+            .filter(|name| entry.is_disposable || has_ended && entry.is_of_quick_model(name));
+        for path in unused.filter_map(|name| path_of(name)).filter(|path| !needed.contains(path)) {
             log_failure(remove_if_ours(&path));
         }
     }
@@ -137,8 +144,11 @@ impl HelpedRuns {
 }
 
 fn models(entry: &Entry) -> impl Iterator<Item = PathBuf> {
-    let hashes = entry.models.iter().filter(|digits| ffp2p_proto::Hash::from_hex(digits).is_some());
-    hashes.flat_map(|hash| model_path(hash))
+    entry.models.iter().filter_map(|name| path_of(name))
+}
+
+fn path_of(model: &str) -> Option<PathBuf> {
+    ffp2p_proto::Hash::from_hex(model).and_then(|_| model_path(model).ok())
 }
 
 fn others<'a>(index: &'a Index, entry: &Entry) -> impl Iterator<Item = &'a Entry> {

@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     backbone::initial_weights,
+    cache::quick_models,
     model::baseline_names,
     spec::Spec,
     store::{Disk, Origin, StateDir, files::RUNS, kept::opening::NONE},
@@ -157,6 +158,13 @@ impl Entry {
 
     pub(crate) fn is_same(&self, other: &Self) -> bool {
         self.run == other.run && self.scope.shares_store_with(&other.scope)
+    }
+
+    /// Whether this one of its `models` is surely not the initial one, which would be the last.
+    pub(crate) fn is_of_quick_model(&self, name: &str) -> bool {
+        self.models.last().is_some_and(|last| last != name)
+            || name == quick_models::name(self.run).to_string()
+            || self.command.as_ref().is_some_and(|command| command.start.as_deref() != Some(name))
     }
 
     pub(crate) fn label(&self) -> String {
