@@ -51,6 +51,7 @@ impl HubFile {
 }
 
 pub(super) fn address(endpoint: &str, repository: &str, revision: &str, name: &str) -> String {
+    let revision = revision.replace('/', "%2F");
     format!("{}/{repository}/resolve/{revision}/{name}", endpoint.trim_end_matches('/'))
 }
 

@@ -60,7 +60,7 @@ fn parts(features: &Features) -> Vec<&Path> {
 
 /// A local path wins over a repository of the same name, as in `transformers`.
 fn hub_name(part: &Path) -> Option<HubName> {
-    HubName::parse(part.to_str()?).filter(|_| !part.exists())
+    HubName::from_typed(part.to_str()?).filter(|_| !part.exists())
 }
 
 fn weights_of(name: &HubName) -> Option<BackboneId> {

@@ -181,10 +181,17 @@ fn import_file(path: &Path) -> Result<BackboneId, String> {
     }
     memory::require(3 * length).map_err(|error| error.to_string())?;
     let mut bytes = Vec::new();
-    let unreadable = |error| {
+    let unreadable = |error: std::io::Error| {
+        let error = match error.kind() == std::io::ErrorKind::NotFound {
+            true if path.to_string_lossy().contains('+') => {
+                "at most two networks go side by side".to_owned()
+            }
+            true => "no network, file or folder has this name".to_owned(),
+            false => error.to_string(),
+        };
         let names =
             Vec::from_iter(Pretrained::ALL.iter().map(|pretrained| pretrained.name)).join(", ");
-        let others = "none, a repository such as facebook/dinov2-base";
+        let others = "none, a repository with its owner such as facebook/dinov2-base";
         format!("{error}; write {names}, {others}, or the path of a folder or a safetensors file")
     };
     let file = File::open(path).map_err(unreadable)?;

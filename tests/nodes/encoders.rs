@@ -51,7 +51,9 @@ fn response(request: &str, has_changed: bool) -> Vec<u8> {
         }
         ("pickled", "model.safetensors") => Err(404),
         ("mixed", "model.safetensors") => read("tiny-dinov2"),
-        ("sentence-transformers", _) => read("tiny-bert"),
+        ("registers", _) => Ok(br#"{"model_type": "dinov2_with_registers"}"#.to_vec()),
+        ("large", "preprocessor_config.json") => Ok(br#"{"size": 512}"#.to_vec()),
+        ("sentence-transformers" | "intfloat", _) => read("tiny-bert"),
         _ => read(name),
     };
     let mut body = match found {
@@ -139,6 +141,8 @@ fn a_wrong_repository_is_refused_before_its_download() {
         ("a/missing", "no such repository"),
         ("pickled/tiny-vit", "pickle files"),
         ("mixed/tiny-vit", "contradicts"),
+        ("registers/tiny-dinov2", "without them"),
+        ("bert-base-uncased", "with its owner"),
     ] {
         let Outcome { code, err, .. } = room.run("first", &format!("{TRAIN} --features={name}"));
         assert!(code == 2 && err.contains(name) && err.contains(words), "{code} {err}");
@@ -290,5 +294,31 @@ fn a_removed_tuning_leaves_only_its_network() {
     for is_late in [false, true] {
         assert!(run(&format!("{train} --tune --late-fit={is_late}")) > before);
         assert_eq!(run("runs --no-mdns rm all"), before);
+    }
+}
+
+#[test]
+fn a_pasted_address_and_a_pull_request_name_a_repository() {
+    let room = Room::new();
+    for (name, path) in [
+        ("https://huggingface.co/a/tiny-vit/tree/main", "/a/tiny-vit/resolve/main/"),
+        ("b/tiny-vit@refs/pr/1", "/b/tiny-vit/resolve/refs%2Fpr%2F1/"),
+    ] {
+        last(&room.run("first", &format!("{TRAIN} --epochs=1 --features={name}")), "done");
+        assert!(room.take_requests()[0].0.contains(path), "{name}");
+    }
+}
+
+#[test]
+fn a_use_against_the_model_card_gets_a_note() {
+    let room = Room::new();
+    let table = super::texts::tickets(60, 6);
+    fs::copy(table.path().join("tickets.csv"), room.folder.path().join("t.csv")).unwrap();
+    for (flags, words) in [
+        ("--data=pets --features=large/tiny-vit --resolution=48", "made for 512 pixels"),
+        ("--data=t.csv --features=intfloat/e5-small --ignore=months", "`query: `"),
+    ] {
+        let trained = room.run("first", &format!("train --json --store=none --epochs=1 {flags}"));
+        assert_eq!(trained.out.matches(words).count(), 1, "{}{}", trained.out, trained.err);
     }
 }

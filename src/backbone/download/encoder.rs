@@ -82,7 +82,7 @@ impl<'a> EncoderDownload<'a> {
             repository.fall_back_to_main();
         }
         let config = Config::read(|file| match repository.read(file, &Part::From(0))? {
-            None if file == CONFIG => Err(HubError::NotFound(hub.host()?)),
+            None if file == CONFIG && !repository.is_known => Err(HubError::NotFound(hub.host()?)),
             reply => Ok(reply.map(|reply| reply.bytes)),
         })?;
         let mut size = None;

@@ -34,7 +34,13 @@ pub(crate) enum DownloadError {
     )]
     Certificate { host: String, why: String },
     #[error("{host} answered with status {code}{}", advice(*code, *wait))]
-    Status { host: String, code: u16, wait: Option<Duration> },
+    Status {
+        host: String,
+        code: u16,
+        wait: Option<Duration>,
+        /// Whether the hub says that it has the repository and the revision.
+        lacks_only_file: bool,
+    },
     #[error("{0}")]
     Broken(String),
     #[error("it sent another file")]

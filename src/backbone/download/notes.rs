@@ -1,10 +1,12 @@
-//! Notes on the progress of a download.
+//! Notes on a network from the hub: the progress of its download, and where its use differs from its model card.
 
 use std::time::{Duration, Instant};
 
 use super::failure::Progress;
 use crate::{
+    data::{BackboneId, MAX_PHOTO_SIDE},
     events::{EventSink, Note, NoteKind, Topic, notes::note},
+    spec::{origin_of, pretrained_of, text_description},
     text::{duration, megabytes},
 };
 
@@ -55,4 +57,23 @@ pub(crate) fn download_notes(
         };
         note(sink, Note::about(Topic::Task, message));
     }
+}
+
+/// How one network is used otherwise than it was trained, if that is known.
+pub(crate) fn caveat(network: &BackboneId) -> Option<String> {
+    if text_description(network).is_some() {
+        let origin = origin_of(network)?;
+        let name = origin.repository();
+        // Only its model card tells of the prefix.
+        let is_e5 = name.split(['/', '-', '_']).any(|word| word.eq_ignore_ascii_case("e5"));
+        return is_e5.then(|| {
+            format!("{name} expects `query: ` before each text, which ffp2p does not add; write it into your texts, or compare with the default encoder")
+        });
+    }
+    let side = usize::from(pretrained_of(network).described()?.side);
+    (side > MAX_PHOTO_SIDE).then(|| {
+        format!(
+            "this network was made for {side} pixels, and runs at no more than {MAX_PHOTO_SIDE}"
+        )
+    })
 }

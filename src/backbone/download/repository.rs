@@ -39,6 +39,8 @@ pub(super) struct Repository<'a> {
     commit: Option<HubName>,
     token: Option<String>,
     watch: &'a mut dyn FnMut(Progress),
+    /// Whether the hub has said that only a file is missing.
+    pub(super) is_known: bool,
 }
 
 impl<'a> Repository<'a> {
@@ -50,6 +52,7 @@ impl<'a> Repository<'a> {
             commit: None,
             token: hub.environment.token(),
             watch,
+            is_known: false,
         }
     }
 
@@ -69,7 +72,10 @@ impl<'a> Repository<'a> {
         loop {
             let error = match self.request(file, part) {
                 Ok(reply) => return Ok(Some(reply)),
-                Err(DownloadError::Status { code: 404, .. }) => return Ok(None),
+                Err(DownloadError::Status { code: 404, lacks_only_file, .. }) => {
+                    self.is_known |= lacks_only_file;
+                    return Ok(None);
+                }
                 // An expired token must not stand in the way of a public file.
                 Err(DownloadError::Status { code: 401 | 403, .. })
                     if self.token.take().is_some() =>

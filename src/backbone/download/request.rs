@@ -71,7 +71,9 @@ pub(super) fn get(
             }
             code => {
                 let wait = asked_wait(&response, SystemTime::now());
-                return Err(DownloadError::Status { host: host_of(&url), code, wait });
+                let lacks_only_file = header(&response, "x-error-code") == Some("EntryNotFound");
+                let host = host_of(&url);
+                return Err(DownloadError::Status { host, code, wait, lacks_only_file });
             }
         }
     }

@@ -326,3 +326,11 @@ fn the_configuration_reports_its_waits_and_a_login_page() {
     assert!(machine.refusal([status("429 Busy\r\nretry-after: 25"), page]).contains("sign in"));
     assert_eq!(machine.waits(), [25]);
 }
+
+#[test]
+fn a_missing_file_is_told_from_a_missing_repository() {
+    for (code, words) in [("EntryNotFound", "has no config.json"), ("RepoNotFound", "the name")] {
+        let refusal = Machine::new().refusal([status(&format!("404 No\r\nx-error-code: {code}"))]);
+        assert!(refusal.contains(words), "{refusal}");
+    }
+}

@@ -90,6 +90,7 @@ impl ImageConfig {
             Some("vit") => (Family::Vit, file),
             Some("siglip") => (Family::Siglip, &file["vision_config"]),
             Some("siglip_vision_model") => (Family::Siglip, file),
+            Some("dinov2_with_registers") => return Err(ImportError::Registers),
             Some(_) => return Err(unsupported(file, "model_type")),
             None => {
                 return Err(ImportError::Unsupported(format!(

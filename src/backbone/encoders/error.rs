@@ -35,6 +35,10 @@ pub(crate) enum ImportError {
         "this network is not supported: {0}; name a DINOv2, ViT or SigLIP, such as {SIGLIP}, or for text a BERT, DistilBERT, RoBERTa or XLM-R"
     )]
     Unsupported(String),
+    #[error(
+        "register tokens are not supported; name a DINOv2 without them, such as facebook/dinov2-base"
+    )]
+    Registers,
     #[error("its config.json contradicts its weights: {0}; take both from the same model")]
     Contradiction(String),
     #[error("its weights are damaged: {0}; get model.safetensors again")]

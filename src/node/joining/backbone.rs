@@ -12,7 +12,10 @@ use crate::{
     backbone::{
         Extractor, Fallback, FeaturesError, HubFile, Team, attach_frozen, blob_of, check_memory,
         default_weights,
-        download::{DownloadError, EncoderDownload, FetchError, Hub, notes::download_notes},
+        download::{
+            DownloadError, EncoderDownload, FetchError, Hub,
+            notes::{caveat, download_notes},
+        },
         initial_weights, manual_downloads, missing_networks, require_files, resnet_weights,
         resolve, unpinned_names,
     },
@@ -189,7 +192,11 @@ pub(crate) fn prepare_with_best_weights(
     get_all_named(given, supply, sink)?;
     let failure = OnceCell::new();
     let tried_stronger = OnceCell::new();
+    let told_caveats = OnceCell::new();
     let fetch = |id: &BackboneId, sink: &mut dyn EventSink| {
+        if told_caveats.set(()).is_ok() {
+            id.networks().filter_map(|it| caveat(&it)).for_each(|message| note(sink, message));
+        }
         let is_default = given.settings.features.is_none() && given.init.is_none();
         let is_optional =
             is_default && given.settings.text.is_none() && text_description(id).is_some();

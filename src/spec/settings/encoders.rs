@@ -31,12 +31,25 @@ impl HubName {
                     .chars()
                     .all(|letter| letter.is_ascii_alphanumeric() || "-_.".contains(letter))
         };
-        let is_valid = [owner, name].into_iter().chain(revision).all(is_word)
-            && !name.ends_with(".safetensors");
+        // The hub keeps its conversions of pickle files in pull requests.
+        let last = revision.map(|revision| revision.strip_prefix("refs/pr/").unwrap_or(revision));
+        let is_valid =
+            [owner, name].into_iter().chain(last).all(is_word) && !name.ends_with(".safetensors");
         is_valid.then(|| Self {
             repository: repository.to_owned(),
             revision: revision.map(str::to_owned),
         })
+    }
+
+    /// A name, or the address of a repository's page.
+    pub(crate) fn from_typed(text: &str) -> Option<Self> {
+        let hosts = ["https://huggingface.co/", "https://hf.co/"];
+        let Some(page) = hosts.iter().find_map(|host| text.strip_prefix(host)) else {
+            return Self::parse(text);
+        };
+        let page = page.split(['?', '#']).next()?.trim_end_matches('/');
+        let page = page.strip_suffix("/tree/main").unwrap_or(page);
+        Self::parse(&page.replacen("/tree/", "@", 1).replace("%2F", "/"))
     }
 
     pub(crate) fn repository(&self) -> &str {
@@ -111,7 +124,7 @@ mod tests {
 
     #[test]
     fn a_hub_name_cannot_leave_its_repository() {
-        for name in [SIGLIP, "a/b.c@v1.0"] {
+        for name in [SIGLIP, "a/b.c@v1.0", "a/b@refs/pr/1"] {
             assert_eq!(HubName::parse(name).unwrap().to_string(), name);
         }
         for wrong in [
@@ -124,6 +137,7 @@ mod tests {
             "a/b/c",
             "a/b@",
             "a/b@../c",
+            "a/b@refs/pr/../c",
             "a/b?c",
             "a/m.safetensors",
         ] {
