@@ -8,12 +8,13 @@ use std::{
     fs::{File, TryLockError},
     io::{self, BufReader, Read as _, Seek as _, SeekFrom, Write as _},
     path::{Path, PathBuf},
+    time::Duration,
 };
 
 use ffp2p_files::{LockedFile, claim_private_folder, open_private_file};
 
 use super::{
-    files::{CONTENT, JOB, SHORT_HASH, data_folder},
+    files::{CONTENT, JOB, SHORT_HASH, data_folder, read_at_most},
     owned_files::{OwnedFiles, layouts},
 };
 use crate::{
@@ -27,6 +28,14 @@ const VERSION: u32 = 1;
 const HASH: usize = size_of::<FileHash>();
 /// A larger file starts again empty.
 const MAX_RECORDS: u64 = 8_000_000;
+
+/// Another process that adds no record for 20 seconds may be suspended, and is no longer waited for.
+const JOB_POLL: Duration = Duration::from_millis(250);
+const MAX_IDLE_POLLS: u32 = 80;
+/// The same for one that is writing a record.
+const WRITE_POLL: Duration = Duration::from_millis(5);
+const MAX_WRITE_POLLS: u32 = 4000;
+const MAX_PID_DIGITS: u64 = 10;
 
 /// The number of features follows it, because an imported encoder's cannot be looked up by name.
 const ENCODER_PREFIX: &str = "features-encoder-";
@@ -79,6 +88,11 @@ pub(crate) struct PhotoCache {
 pub(crate) struct Job {
     path: PathBuf,
     _lock: Option<LockedFile>,
+}
+
+/// The id of the process that has a job. Windows does not let others read a locked file.
+fn holder_of(job: &Path) -> Option<u32> {
+    String::from_utf8(read_at_most(job, MAX_PID_DIGITS)?).ok()?.parse().ok()
 }
 
 impl Drop for Job {
@@ -135,13 +149,45 @@ impl PhotoCache {
         self.file.metadata().map_or(0, |file| file.len() / self.record_len as u64)
     }
 
-    /// `None` while another process has the job with these keys.
-    pub(crate) fn claim(&self, keys: &blake3::Hash) -> Option<Job> {
+    /// Waits while another process has the job with these keys, and `progress` changes. `None` if that process stalls.
+    pub(crate) fn claim(
+        &self,
+        keys: &blake3::Hash,
+        sleep: fn(Duration),
+        mut progress: impl FnMut() -> u64,
+    ) -> Option<Job> {
         let path = self.path.with_file_name(format!("{JOB}{keys}"));
-        match open_private_file(&path).map_err(TryLockError::Error).and_then(LockedFile::try_lock) {
-            Err(TryLockError::WouldBlock) => None,
-            lock => Some(Job { path, _lock: lock.ok() }),
+        let mut latest = 0;
+        let mut idle = 0;
+        while idle < MAX_IDLE_POLLS {
+            let file = open_private_file(&path).map_err(TryLockError::Error);
+            match file.and_then(LockedFile::try_lock) {
+                Ok(mut lock) => {
+                    // It only serves the warning below.
+                    drop(lock.set_len(0).and_then(|()| write!(lock, "{}", std::process::id())));
+                    return Some(Job { path, _lock: Some(lock) });
+                }
+                Err(TryLockError::Error(_)) => return Some(Job { path, _lock: None }),
+                Err(TryLockError::WouldBlock) => {}
+            }
+            let before = std::mem::replace(&mut latest, progress());
+            idle = if latest == before { idle + 1 } else { 0 };
+            sleep(JOB_POLL);
         }
+        let holder =
+            holder_of(&path).map_or("another process".into(), |id| format!("process {id}"));
+        tracing::warn!("{holder} has stalled on the same features, so this one computes them");
+        None
+    }
+
+    fn lock(&self) -> io::Result<LockedFile> {
+        for _ in 0..MAX_WRITE_POLLS {
+            match LockedFile::try_lock(self.file.try_clone()?) {
+                Err(TryLockError::WouldBlock) => std::thread::sleep(WRITE_POLL),
+                locked => return Ok(locked?),
+            }
+        }
+        Err(io::ErrorKind::TimedOut.into())
     }
 
     /// Visits the intact records.
@@ -168,7 +214,7 @@ impl PhotoCache {
     pub(crate) fn add(&mut self, photo: &FileHash, features: &[u8]) -> io::Result<()> {
         let mut record = [photo, features].concat();
         record.extend(*blake3::hash(&record).as_bytes());
-        let mut file = LockedFile::lock(self.file.try_clone()?)?;
+        let mut file = self.lock()?;
         // This overwrites a record that a kill has cut short.
         file.seek(SeekFrom::Start(self.records() * self.record_len as u64))?;
         file.write_all(&record)
@@ -208,6 +254,22 @@ mod tests {
     use super::*;
 
     const FEATURES: usize = 512;
+
+    #[test]
+    fn another_job_is_awaited_only_while_it_advances() {
+        let folder = tempfile::tempdir().unwrap();
+        let cache = PhotoCache::open(&folder.path().join(CONTENT), FEATURES).unwrap();
+        let keys = blake3::hash(b"photos");
+        let other = cache.claim(&keys, drop, || 0).unwrap();
+        assert!(cfg!(windows) || holder_of(&other.path) == Some(std::process::id()));
+        let mut polls = 0;
+        let progress = || {
+            polls += 1;
+            polls.min(1000)
+        };
+        assert!(cache.claim(&keys, drop, progress).is_none());
+        assert_eq!(polls, 1000 + u64::from(MAX_IDLE_POLLS));
+    }
 
     #[test]
     fn damaged_and_cut_records_are_skipped() {

@@ -274,7 +274,7 @@ impl<'a, 'w> Extraction<'a, 'w> {
         Ok(Self { total: work.missing.len(), ..work })
     }
 
-    /// If another command is at work on the same photos, this one shows that progress until it has ended.
+    /// If another command is at work on the same photos, this one shows that progress until it ends or stalls.
     fn take_cached(&mut self, cache: &PhotoCache, job: &blake3::Hash) {
         let before = cache.records();
         cache.read(|key, features| self.put(key, features));
@@ -282,14 +282,11 @@ impl<'a, 'w> Extraction<'a, 'w> {
         if wanted == 0 {
             return;
         }
-        loop {
-            self.job = cache.claim(job);
-            if self.job.is_some() {
-                break;
-            }
-            (self.watch)((cache.records().saturating_sub(before) as usize).min(wanted - 1), wanted);
-            std::thread::sleep(PAUSE_POLL);
-        }
+        self.job = cache.claim(job, std::thread::sleep, || {
+            let done = cache.records().saturating_sub(before);
+            (self.watch)((done as usize).min(wanted - 1), wanted);
+            done
+        });
         if cache.records() != before {
             cache.read(|key, features| self.put(key, features));
         }
