@@ -126,24 +126,30 @@ impl Backbone {
         fidelity: Fidelity,
     ) -> Vec<u8> {
         let mut rows = vec![Vec::new(); photos.len()];
-        for (at, (network, frozen)) in id.networks().zip(&self.networks).enumerate() {
-            let features = if at == 0 && network.frame() == id.frame() {
-                features_of(frozen, &network, photos, fidelity)
-            } else {
-                let resized: Vec<_> = photos
-                    .iter()
-                    .map(|photo| rescaled(photo, id.frame(), network.frame()))
-                    .collect();
-                features_of(
-                    frozen,
-                    &network,
-                    &resized.iter().map(Vec::as_slice).collect::<Vec<_>>(),
-                    fidelity,
-                )
-            };
+        for at in 0..self.networks.len() {
+            let features = self.features_of_network(id, at, photos, fidelity);
             rows.iter_mut().zip(features).for_each(|(row, features)| row.extend(features));
         }
         rows.concat()
+    }
+
+    /// The part of each photo's features that comes from the network with this number.
+    pub(super) fn features_of_network(
+        &self,
+        id: &BackboneId,
+        at: usize,
+        photos: &[&[u8]],
+        fidelity: Fidelity,
+    ) -> Vec<Vec<u8>> {
+        let Some((network, frozen)) = id.networks().zip(&self.networks).nth(at) else {
+            return Vec::new();
+        };
+        if at == 0 && network.frame() == id.frame() {
+            return features_of(frozen, &network, photos, fidelity);
+        }
+        let resized: Vec<_> =
+            photos.iter().map(|photo| rescaled(photo, id.frame(), network.frame())).collect();
+        features_of(frozen, &network, &Vec::from_iter(resized.iter().map(Vec::as_slice)), fidelity)
     }
 }
 

@@ -1,10 +1,12 @@
 //! The features of every photo seen so far, by the photo's hash.
 //!
-//! They are appended as they are computed, so an interrupted command loses nothing.
+//! They are appended as they are computed, so an interrupted command loses nothing. Readers keep an index of a large cache,
+//! with the end of each key, so that a job reads only its own records.
 //!
 //! Rule: each record has a checksum. A damaged record, like any other cache error, only costs time.
 
 use std::{
+    collections::{BTreeMap, HashMap},
     fs::{File, TryLockError},
     io::{self, BufReader, Read as _, Seek as _, SeekFrom, Write as _},
     path::{Path, PathBuf},
@@ -14,7 +16,7 @@ use std::{
 use ffp2p_files::{LockedFile, claim_private_folder, open_private_file};
 
 use super::{
-    files::{CONTENT, JOB, SHORT_HASH, data_folder, read_at_most},
+    files::{CONTENT, FEATURE_INDEX, JOB, SHORT_HASH, data_folder, read_at_most},
     owned_files::{OwnedFiles, layouts},
 };
 use crate::{
@@ -77,11 +79,24 @@ fn record_len(features: usize) -> usize {
     HASH + features + HASH
 }
 
+/// What the index has of a record.
+type Tag = [u8; TAG];
+const TAG: usize = 8;
+/// Fewer keys are quickly read from the records themselves.
+const MIN_INDEXED_RECORDS: u64 = 1000;
+
+/// The keys of one file may differ only at their end.
+fn tag_of(key: &FileHash) -> Tag {
+    key.last_chunk().copied().unwrap_or_default()
+}
+
 /// The open cache of one backbone. It is locked only while a record is written.
 pub(crate) struct PhotoCache {
     file: File,
     path: PathBuf,
     record_len: usize,
+    /// The number of the latest record of each key that was looked up.
+    places: HashMap<Tag, u64>,
 }
 
 /// The right to compute the features of some photos. Another command with the same ones waits, and finds them cached.
@@ -112,7 +127,32 @@ impl PhotoCache {
         Self::of_origin(backbone, " by helpers")
     }
 
+    /// One for each network. The first shares its cache with that network alone, if it sees the same pixels.
+    pub(crate) fn of_networks(backbone: &BackboneId) -> io::Result<Vec<Self>> {
+        let frame = backbone.frame();
+        let rescaled =
+            format!(" from {} {} {}", frame.side(), frame.resized(), frame.is_squeezed());
+        let open = |(at, network): (usize, BackboneId)| {
+            let is_as_alone = at == 0 && network.frame() == frame;
+            Self::of_origin(&network, if is_as_alone { "" } else { &rescaled })
+        };
+        backbone.networks().enumerate().map(open).collect()
+    }
+
+    /// The records of two networks together, if version 0.6.0 or an earlier one has left any.
+    pub(crate) fn of_earlier_pair(backbone: &BackboneId) -> Option<Self> {
+        backbone.networks().nth(1)?;
+        let path = Self::folder(backbone, "").ok()?.join(CONTENT);
+        path.exists().then(|| Self::of_user(backbone).ok())?
+    }
+
     fn of_origin(backbone: &BackboneId, origin: &str) -> io::Result<Self> {
+        let folder = Self::folder(backbone, origin)?;
+        claim_private_folder(&folder)?;
+        Self::open(&folder.join(CONTENT), feature_bytes(backbone))
+    }
+
+    fn folder(backbone: &BackboneId, origin: &str) -> io::Result<PathBuf> {
         let kind = folder_prefix(backbone);
         let side = backbone.side().map_or_else(String::new, |side| format!(" {side}"));
         let fit = if backbone.frame().is_squeezed() { " squeezed" } else { "" };
@@ -127,9 +167,7 @@ impl PhotoCache {
             key.extend(named.map(|network| pretrained_of(&network).name));
         }
         let name = format!("{kind}{}", &blake3::hash(key.as_bytes()).to_hex()[..SHORT_HASH]);
-        let folder = data_folder()?.join(name);
-        claim_private_folder(&folder)?;
-        Self::open(&folder.join(CONTENT), feature_bytes(backbone))
+        Ok(data_folder()?.join(name))
     }
 
     fn open(path: &Path, features: usize) -> io::Result<Self> {
@@ -137,6 +175,7 @@ impl PhotoCache {
             file: open_private_file(path)?,
             path: path.to_owned(),
             record_len: record_len(features),
+            places: HashMap::new(),
         };
         if cache.records() > MAX_RECORDS {
             cache.clear()?;
@@ -190,25 +229,78 @@ impl PhotoCache {
         Err(io::ErrorKind::TimedOut.into())
     }
 
-    /// Visits the intact records.
-    pub(crate) fn read(&self, mut each: impl FnMut(&FileHash, &[u8])) {
-        let mut file = BufReader::with_capacity(1 << 18, &self.file);
+    /// The bytes of a record's features.
+    pub(crate) fn width(&self) -> usize {
+        self.record_len - 2 * HASH
+    }
+
+    /// Prepares [`Self::get`] for these keys. Returns those that seem to have a record, in the order of the file.
+    pub(crate) fn look_up<T>(&mut self, wanted: &BTreeMap<FileHash, T>) -> Vec<FileHash> {
+        const NOWHERE: u64 = u64::MAX;
+        let mut places: HashMap<_, _> = wanted.keys().map(|key| (tag_of(key), NOWHERE)).collect();
+        let listed = self.each_tag(&mut |number, tag| {
+            places.entry(tag).and_modify(|place| *place = number);
+        });
+        listed.unwrap_or_else(|error| tracing::debug!(%error, "cached features are not read"));
+        places.retain(|_, place| *place != NOWHERE);
+        places.shrink_to_fit();
+        let found = wanted.keys().filter(|key| places.contains_key(&tag_of(key)));
+        let mut found = Vec::from_iter(found.copied());
+        found.sort_by_cached_key(|key| places[&tag_of(key)]);
+        self.places = places;
+        found
+    }
+
+    /// The features in the intact record of a key that was looked up.
+    pub(crate) fn get(&self, key: &FileHash) -> Option<Vec<u8>> {
+        let number = *self.places.get(&tag_of(key))?;
         let mut record = vec![0; self.record_len];
-        if file.rewind().is_err() {
-            return;
+        read_at(&self.file, number * self.record_len as u64, &mut record).ok()?;
+        let (body, checksum) = record.split_at(self.record_len - HASH);
+        body.strip_prefix(key).filter(|_| blake3::hash(body) == *checksum).map(<[u8]>::to_vec)
+    }
+
+    /// Visits the number and the tag of each record, and completes the index. All processes write the same bytes to
+    /// the same places, so that needs no lock.
+    fn each_tag(&self, each: &mut dyn FnMut(u64, Tag)) -> io::Result<()> {
+        let tag_at = |file: &File, at| {
+            let mut tag = Tag::default();
+            read_at(file, at, &mut tag).map(|()| tag)
+        };
+        let stored =
+            |number| tag_at(&self.file, number * self.record_len as u64 + (HASH - TAG) as u64);
+        if self.records() < MIN_INDEXED_RECORDS {
+            return (0..self.records()).try_for_each(|at| stored(at).map(|tag| each(at, tag)));
         }
-        while file.read_exact(&mut record).is_ok() {
-            let (body, checksum) = record.split_at(self.record_len - HASH);
-            if let Some((photo, features)) =
-                body.split_first_chunk().filter(|_| blake3::hash(body) == *checksum)
-            {
-                each(photo, features);
-            }
+        let mut index = open_private_file(&self.path.with_file_name(FEATURE_INDEX))?;
+        let agrees = |number| stored(number).ok() == tag_at(&index, number * TAG as u64).ok();
+        let mut indexed = index.metadata()?.len() / TAG as u64;
+        // Earlier versions empty the records without the index.
+        if indexed > 0 && !(agrees(0) && agrees(indexed - 1)) {
+            indexed = 0;
+            index.set_len(0)?;
         }
+        index.rewind()?;
+        let mut tags = BufReader::new(&index);
+        for number in 0..indexed {
+            let mut tag = Tag::default();
+            tags.read_exact(&mut tag)?;
+            each(number, tag);
+        }
+        index.seek(SeekFrom::Start(indexed * TAG as u64))?;
+        let mut writer = Some(io::BufWriter::new(index));
+        for number in indexed..self.records() {
+            let tag = stored(number)?;
+            each(number, tag);
+            // On a full disk the records still serve.
+            writer.take_if(|writer| writer.write_all(&tag).is_err());
+        }
+        Ok(())
     }
 
     pub(crate) fn clear(&mut self) -> io::Result<()> {
-        self.file.set_len(0)
+        self.file.set_len(0)?;
+        clear_index(&self.path)
     }
 
     pub(crate) fn add(&mut self, photo: &FileHash, features: &[u8]) -> io::Result<()> {
@@ -219,6 +311,16 @@ impl PhotoCache {
         file.seek(SeekFrom::Start(self.records() * self.record_len as u64))?;
         file.write_all(&record)
     }
+}
+
+fn read_at(mut file: &File, at: u64, bytes: &mut [u8]) -> io::Result<()> {
+    file.seek(SeekFrom::Start(at))?;
+    file.read_exact(bytes)
+}
+
+fn clear_index(records: &Path) -> io::Result<()> {
+    let index = records.with_file_name(FEATURE_INDEX);
+    if index.exists() { open_private_file(&index)?.set_len(0) } else { Ok(()) }
 }
 
 /// The bytes of a key that do not depend on unusual tones.
@@ -236,6 +338,8 @@ pub(crate) fn erase(keys: &std::collections::BTreeSet<[u8; KEY_START]>) {
             if record.first_chunk().is_some_and(|start| keys.contains(start)) {
                 file.seek(SeekFrom::Start(at))?;
                 file.write_all(&vec![0; len])?;
+                // The other records are erased even if this fails.
+                drop(clear_index(path));
             }
         }
         Ok(())
@@ -286,10 +390,31 @@ mod tests {
         bytes[100] ^= 1;
         std::fs::write(&path, &bytes[..3 * record_len(FEATURES) - 1]).unwrap();
         add(4);
-        let mut found = Vec::new();
-        PhotoCache::open(&path, FEATURES)
-            .unwrap()
-            .read(|photo, features| found.push((photo[0], features[511])));
-        assert_eq!(found, [(2, 2), (4, 4)]);
+        assert_eq!(found(&path), [(2, 2), (4, 4)]);
+
+        let pad = || {
+            let bytes = MIN_INDEXED_RECORDS * record_len(FEATURES) as u64;
+            open_private_file(&path).unwrap().set_len(bytes).unwrap();
+        };
+        pad();
+        assert_eq!(found(&path), [(2, 2), (4, 4)]);
+        add(1);
+        assert_eq!(found(&path), [(2, 2), (4, 4), (1, 1)]);
+        assert_eq!(
+            folder.path().join(FEATURE_INDEX).metadata().unwrap().len(),
+            (MIN_INDEXED_RECORDS + 1) * TAG as u64
+        );
+
+        // An earlier version starts again, and leaves the index.
+        std::fs::write(&path, []).unwrap();
+        pad();
+        (5..=8).for_each(add);
+        assert_eq!(found(&path), [(5, 5), (6, 6), (7, 7), (8, 8)]);
+    }
+
+    fn found(path: &Path) -> Vec<(u8, u8)> {
+        let mut cache = PhotoCache::open(path, FEATURES).unwrap();
+        let keys = cache.look_up(&(1..=9).map(|number| ([number; HASH], ())).collect());
+        keys.iter().filter_map(|key| Some((key[0], cache.get(key)?[511]))).collect()
     }
 }

@@ -3,7 +3,7 @@
 //! ```text
 //! models/HASH           with HASH.receipt if ffp2p wrote it
 //! data/KIND-DIGITS/     a set: manifest.json, content or content.part, files-STAMP
-//! data/features-DIGITS/ the features of photos: content, and job-HASH while they are computed
+//! data/features-DIGITS/ the features of photos: content, its index, and job-HASH while they are computed
 //! data/previews-DIGITS/ the small images of a folder: content and index; during a job, photos and photos.index
 //! data/model-DIGITS/    a model file that is being fetched: content.part
 //! data/read/HASH        an entry of the index of decoded sets
@@ -37,6 +37,7 @@ pub(super) const FILE_LIST: &str = "files-";
 
 /// How the name of a lock begins that commands with the same photos share.
 pub(super) const JOB: &str = "job-";
+pub(super) const FEATURE_INDEX: &str = PREVIEW_JOURNAL[0];
 /// The index and the records of each journal of a folder of images.
 pub(super) const PREVIEW_JOURNAL: [&str; 2] = ["index", CONTENT];
 pub(super) const PHOTO_JOURNAL: [&str; 2] = ["photos.index", "photos"];

@@ -322,3 +322,29 @@ fn a_use_against_the_model_card_gets_a_note() {
         assert_eq!(trained.out.matches(words).count(), 1, "{}{}", trained.out, trained.err);
     }
 }
+
+#[test]
+fn a_second_network_does_not_compute_the_first_again() {
+    let room = Room::new();
+    let model = |machine: &str, second: &str| {
+        let train = format!("{TRAIN} --epochs=1 --features=a/tiny-vit{second}");
+        last(&room.run(machine, &train), "done")["model"].clone()
+    };
+    let fresh = model("empty", "+a/tiny-siglip");
+    model("used", "");
+    assert_eq!([(); 2].map(|()| model("used", "+a/tiny-siglip") == fresh), [true; 2]);
+
+    // Wrong features show that the records are used.
+    model("planted", "");
+    let sets = fs::read_dir(room.folder.path().join("planted/ffp2p/data")).unwrap();
+    let cache = sets.flatten().find(|set| set.file_name().to_string_lossy().starts_with("feat"));
+    let file = cache.unwrap().path().join("content");
+    let mut records = fs::read(&file).unwrap();
+    for record in records.chunks_mut(32 + 64 + 32) {
+        let (body, checksum) = record.split_at_mut(32 + 64);
+        body[32..].reverse();
+        checksum.copy_from_slice(blake3::hash(body).as_bytes());
+    }
+    fs::write(file, records).unwrap();
+    assert_ne!(model("planted", "+a/tiny-siglip"), fresh);
+}

@@ -68,22 +68,22 @@ fn helpers_compute_features_and_a_kill_changes_nothing() {
     // Only the helpers' cache stays, as an unaudited liar would have left it.
     drop((owner, helper));
     const RECORD: usize = 32 + 2 * 960 + 32;
+    const OWN_RECORD: usize = 32 + 960 + 32;
     let sets =
         fs::read_dir(folder.join("owner/ffp2p/data")).unwrap().map(|set| set.unwrap().path());
     let mut caches: Vec<_> = sets
         .filter(|set| set.to_string_lossy().contains("features-"))
         .map(|set| set.join("content"))
         .collect();
-    caches.sort_by_key(|file| file.metadata().unwrap().len());
-    let [of_helpers, own] = &caches[..] else { panic!("{caches:?}") };
+    caches.sort_by_key(|file| !file.to_string_lossy().contains("resnet18-resnet18"));
+    let [of_helpers, first, second] = &caches[..] else { panic!("{caches:?}") };
     let mut records = fs::read(of_helpers).unwrap();
     records.truncate(RECORD);
-    let sound = fs::read(own).unwrap();
-    fs::write(
-        own,
-        Vec::from_iter(sound.chunks(RECORD).filter(|record| **record != records)).concat(),
-    )
-    .unwrap();
+    for own in [first, second] {
+        let sound = fs::read(own).unwrap();
+        let others = sound.chunks(OWN_RECORD).filter(|record| record[..32] != records[..32]);
+        fs::write(own, Vec::from_iter(others).concat()).unwrap();
+    }
     let (body, checksum) = records.split_at_mut(RECORD - 32);
     body[32..].reverse();
     checksum.copy_from_slice(blake3::hash(body).as_bytes());

@@ -3,6 +3,7 @@
 //! Labels, splits and order come from the set as it was read.
 
 pub(super) mod extractor;
+mod own_cache;
 mod shared;
 pub(super) mod speed;
 pub(super) mod team;
@@ -13,13 +14,14 @@ use std::{collections::BTreeMap, mem, rc::Rc};
 
 use self::{
     extractor::Extractor,
+    own_cache::OwnCache,
     shared::{SharedWork, keyed_rows},
     team::Team,
 };
 use super::{error::FeaturesError, loaded_networks::feature_threads, weights::Backbone};
 use crate::{
     cache::{
-        features::{Job, KEY_START, PhotoCache},
+        features::{Job, KEY_START},
         files::{scratch_folder, scratch_store},
     },
     data::{
@@ -35,7 +37,7 @@ use crate::{
 };
 
 /// The memory that keeping track of a photo takes.
-const PHOTO_BYTES: u64 = 250;
+const PHOTO_BYTES: u64 = 330;
 /// Replaces each image of a set with its features. `source` is where the set was read; without it, or for sets that
 /// are not image files, the set's own pixels are enlarged. `watch` receives the images done, and their total.
 ///
@@ -216,7 +218,7 @@ struct Extraction<'a, 'w> {
     prepare: &'a Prepare<'a>,
     watch: &'a mut Watch<'w>,
     pool: Rc<Pool>,
-    cache: Option<PhotoCache>,
+    cache: Option<OwnCache>,
     /// Set while a team helps.
     shared: Option<SharedWork<'a>>,
     /// The samples of each image that has no features yet; duplicates have several.
@@ -261,9 +263,12 @@ impl<'a, 'w> Extraction<'a, 'w> {
             failure: None,
             job: None,
         };
-        match PhotoCache::of_user(backbone.id) {
-            Ok(cache) => {
-                work.take_cached(&cache, &blake3::hash(keys.as_flattened()));
+        match OwnCache::open(backbone.id) {
+            Ok(mut cache) => {
+                // Pairs that share one network are different jobs.
+                let salt = blake3::hash(format!("{:?}", backbone.id).as_bytes());
+                let job = blake3::keyed_hash(salt.as_bytes(), keys.as_flattened());
+                work.take_cached(&mut cache, &job);
                 // The set itself comes first.
                 work.cache = (2 * work.missing.len() as u64 * width as u64
                     <= disk_room(&scratch_folder()).max(cache_size()))
@@ -275,20 +280,23 @@ impl<'a, 'w> Extraction<'a, 'w> {
     }
 
     /// If another command is at work on the same photos, this one shows that progress until it ends or stalls.
-    fn take_cached(&mut self, cache: &PhotoCache, job: &blake3::Hash) {
+    fn take_cached(&mut self, cache: &mut OwnCache, job: &blake3::Hash) {
         let before = cache.records();
-        cache.read(|key, features| self.put(key, features));
+        self.put_cached(cache);
         let wanted = self.missing.len();
         if wanted == 0 {
             return;
         }
-        self.job = cache.claim(job, std::thread::sleep, || {
-            let done = cache.records().saturating_sub(before);
-            (self.watch)((done as usize).min(wanted - 1), wanted);
-            done
-        });
+        let watch = |done| (self.watch)((done as usize).min(wanted - 1), wanted);
+        self.job = cache.claim(job, &before, watch);
         if cache.records() != before {
-            cache.read(|key, features| self.put(key, features));
+            self.put_cached(cache);
+        }
+    }
+
+    fn put_cached(&mut self, cache: &mut OwnCache) {
+        for key in cache.look_up(&self.missing) {
+            cache.get(&key).iter().for_each(|features| self.put(&key, features));
         }
     }
 
@@ -310,10 +318,10 @@ impl<'a, 'w> Extraction<'a, 'w> {
 
     /// Takes the features that are cached under other keys. `twins` gives the own key for each.
     fn adopt_twins(&mut self, twins: BTreeMap<FileHash, FileHash>) {
-        let Some(cache) = self.cache.take() else { return };
-        cache.read(|key, features| {
-            twins.get(key).into_iter().for_each(|own| self.put(own, features))
-        });
+        let Some(mut cache) = self.cache.take() else { return };
+        for key in cache.look_up(&twins) {
+            cache.get(&key).iter().for_each(|features| self.put(&twins[&key], features));
+        }
         self.cache = Some(cache);
         self.total = self.missing.len();
     }
@@ -358,13 +366,17 @@ impl<'a, 'w> Extraction<'a, 'w> {
     /// Computes the features of reduced photos, or hands them to a helper.
     fn compute(&mut self, photos: &[(FileHash, Vec<u8>)]) {
         let Loaded { id, network, .. } = self.backbone;
-        let (keys, photos): (Vec<_>, Vec<_>) =
+        let (keys, inputs): (Vec<_>, Vec<_>) =
             photos.iter().map(|(key, photo)| (*key, &photo[..])).unzip();
         let rows = if let Some(shared) = &mut self.shared {
-            keys.into_iter().zip(photos).for_each(|(key, photo)| shared.add(key, photo));
+            keys.into_iter().zip(inputs).for_each(|(key, photo)| shared.add(key, photo));
             shared.take_own()
+        } else if let (Some(cache), Extractor::Photos(backbone)) = (&self.cache, network)
+            && let Some(features) = cache.complete(backbone, id, &self.pool, photos)
+        {
+            keyed_rows(&keys, &features)
         } else {
-            keyed_rows(&keys, &network.features_on(&self.pool, id, &photos))
+            keyed_rows(&keys, &network.features_on(&self.pool, id, &inputs))
         };
         rows.iter().for_each(|(key, features)| self.put_and_cache(key, features));
         self.report();

@@ -11,14 +11,14 @@ impl<'a> Extraction<'a, '_> {
     /// Takes what helpers computed earlier, perhaps without any audit, if it passes the audits of this run.
     fn adopt_if_sound(
         &mut self,
-        cache: &PhotoCache,
+        cache: &mut PhotoCache,
         team: &Team,
         offer_all: impl Fn(&mut Self),
     ) -> bool {
-        let mut claimed = BTreeMap::new();
-        cache.read(|key, features| {
-            claimed.extend(self.missing.contains_key(key).then(|| (*key, blake3::hash(features))))
-        });
+        let found = cache.look_up(&self.missing);
+        let records = || found.iter().filter_map(|key| Some((key, cache.get(key)?)));
+        let claimed: BTreeMap<_, _> =
+            records().map(|(key, features)| (*key, blake3::hash(&features))).collect();
         let keys: Vec<&FileHash> = claimed.keys().collect();
         let audited: BTreeMap<_, _> = team
             .draw_audits(keys.len())
@@ -42,11 +42,11 @@ impl<'a> Extraction<'a, '_> {
             team.on_cache_audited(is_sound);
         }
         if is_sound {
-            cache.read(|key, features| {
-                if claimed.get(key) == Some(&blake3::hash(features)) {
-                    self.put(key, features);
+            for (key, features) in records() {
+                if claimed.get(key) == Some(&blake3::hash(&features)) {
+                    self.put(key, &features);
                 }
-            });
+            }
         }
         is_sound
     }
