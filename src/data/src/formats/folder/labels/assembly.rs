@@ -50,17 +50,7 @@ pub(super) fn assemble(
     let is_tested_only = test_only && train != Some(Split::Train);
     let train = train.filter(|_| !is_tested_only);
     let test = test.filter(|test| Some(*test) != train);
-    let mut names = classes(tree, &labels, train.or(test), test_only)?;
-    if test_only && test.is_some() {
-        // An evaluation names the classes that its model lacks.
-        let mut new = classes(tree, &labels, test, test_only)?;
-        let known = NameIndex::new(&names);
-        new.retain(|name| known.position(name).is_none());
-        new.truncate(MAX_CLASSES - names.len());
-        names.extend(new);
-        names.sort();
-    }
-    let classes = names;
+    let classes = all_classes(tree, &labels, [train, test], test_only)?;
     let by_name = NameIndex::new(&Vec::from_iter(classes.iter().map(|name| composed(name))));
     let mut splits = [Vec::new(), Vec::new()];
     let mut unlabelled = BTreeSet::new();
@@ -135,6 +125,25 @@ pub(super) fn add_tests(set: &mut Inventory, files: Vec<Image>, tests: &BTreeMap
     set.splits[1] = tests;
     set.has_class_folders[1] = false;
     set.has_test_split = true;
+}
+
+fn all_classes(
+    tree: &FileTree,
+    labels: &Labels,
+    [train, test]: [Option<Split>; 2],
+    test_only: bool,
+) -> Result<Vec<String>, DataError> {
+    let mut names = classes(tree, labels, train.or(test), test_only)?;
+    if test_only && test.is_some() {
+        // An evaluation names the classes that its model lacks.
+        let mut new = classes(tree, labels, test, test_only)?;
+        let known = NameIndex::new(&names);
+        new.retain(|name| known.position(name).is_none());
+        new.truncate(MAX_CLASSES - names.len());
+        names.extend(new);
+        names.sort();
+    }
+    Ok(names)
 }
 
 /// The sorted labels of one split.
