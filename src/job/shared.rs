@@ -98,6 +98,7 @@ impl PreparedJob {
 
 impl Lan {
     /// [`Job::start`] for the job that `given` describes. Machines that give the same settings share one run.
+    /// A tuning shares its photos during the preparation, which goes on if the future is dropped.
     ///
     /// # Errors
     /// If the data or a setting is wrong, or the pretrained network cannot be had.

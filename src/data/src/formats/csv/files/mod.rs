@@ -136,12 +136,7 @@ pub(super) fn tables(
             ))
         }));
     }
-    remarks.extend(filter.marks.iter().find(|mark| labels.contains(*mark)).map(|mark| {
-        Remark::Doubt(format!(
-            "{mark} is taken for a missing label (if it is a class, give --classes {})",
-            labels.len()
-        ))
-    }));
+    remarks.extend(mark_warning(&filter.marks, &labels));
     remarks.extend(
         contents.account(&Vec::from_iter(
             test.iter().map(|test| test.sheet.file()).chain([sheet.file()]),
@@ -188,6 +183,14 @@ fn with_target(
         listed_names(&classes)
     );
     Ok((sheet, Target { remark, ..target }))
+}
+
+fn mark_warning(marks: &[&str], labels: &BTreeSet<&str>) -> Option<Remark> {
+    let mark = marks.iter().find(|mark| labels.contains(*mark))?;
+    Some(Remark::Doubt(format!(
+        "{mark} is taken for a missing label (if it is a class, give --classes {})",
+        labels.len()
+    )))
 }
 
 /// Whether the labels of a test split only stand in for the true ones.
