@@ -120,16 +120,21 @@ fn a_limit_never_changes_the_label_and_a_long_table_is_answered_like_a_short_one
 fn too_little_memory_is_refused_in_words() {
     let temp = tempfile::tempdir().unwrap();
     write_table(&temp.path().join("long.csv"), 800_000, 3);
-    for flag in ["--data=long.csv", "--layers=784,4000,4000"] {
-        for megabytes in [70, 110, 160, 250] {
+    let caps = [70, 110, 160, 250];
+    for (flag, caps) in [
+        // With that split, the table is read whole. Streamed, it fits the last cap.
+        ("--data=long.csv --split=ranked", &caps[..]),
+        ("--data=long.csv", &caps[..3]),
+        ("--layers=784,4000,4000", &caps[..]),
+    ] {
+        for megabytes in caps {
             let mut capped = Command::new("prlimit");
             capped.arg(format!("--data={megabytes}000000")).args([
                 env!("CARGO_BIN_EXE_ffp2p"),
                 "train",
                 "--store=none",
-                flag,
             ]);
-            capped.current_dir(&temp).env_clear().env("HOME", temp.path());
+            capped.args(flag.split(' ')).current_dir(&temp).env_clear().env("HOME", temp.path());
             let Outcome { code, err, .. } = said(capped);
             assert!(code == 2 && err.contains("memory"), "{flag}, {megabytes} MB: {err}");
         }
