@@ -102,8 +102,10 @@ fn a_cut_while_the_helper_lacks_photos_and_the_quick_model_changes_nothing() {
         command.current_dir(folder);
         Node::start(command)
     };
-    let mut helper = start(1, "helper", "--json --wait --limit-mbit=2");
     let mut owner = start(0, "owner", &flags());
+    // On a slow processor, an earlier helper would get all photos during the features.
+    owner.wait("ready");
+    let mut helper = start(1, "helper", "--json --wait --limit-mbit=2");
     helper.wait_for("an early start", says("the photos of each task come first"));
     helper.wait("peer");
     lan.cut(1);
