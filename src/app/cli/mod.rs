@@ -28,7 +28,7 @@ pub struct Cli {
 }
 
 const ABOUT: &str =
-    "Trains classifiers of photos and tables on the computers that you already have";
+    "Trains classifiers of photos, texts and tables on the computers that you already have";
 
 const EXIT_CODES: &str = "Exit codes: 0 done, 1 failed, 2 wrong usage or input, \
                           3 nothing to export yet, 130 interrupted before the run was done.";
