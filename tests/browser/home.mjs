@@ -139,8 +139,11 @@ async function cameraAndFiles(browser, page) {
   const hash = (file) => JSON.parse(ffp2p('inspect', file, '--json')).model;
   check(hash(model) !== undefined && hash('copy.safetensors') === hash(model), `"${line}" brings the model to a second machine`);
 
-  // Layers that learn from pixels have other operators than the pretrained network.
   const data = `--data=folder:${await download(page, 'Zip')}`;
+  ffp2p('train', data, '--features=resnet18-i8+dinov2', '--store=none', '--out=command.safetensors');
+  check(hash('command.safetensors') === hash(model), "the command makes the page's model of the same photos");
+
+  // Layers that learn from pixels have other operators than the pretrained network.
   for (const flags of [['--recipe=images', '--layers=3x16x16,8c3p2+8c3,8c3p2'], ['--layers=768,20,20'], ['--layers=768,20,20', '--objective=goodness']]) {
     ffp2p('train', data, '--features=none', '--image-size=16', ...flags, '--epochs=30', '--batch-size=4', '--branches=1', '--store=none', '--out=pixels.safetensors');
     ffp2p('export', 'pixels.safetensors', '--out=pixels.html');
