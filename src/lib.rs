@@ -9,7 +9,8 @@
 //!
 //! # What a program needs
 //!
-//! - [`Job`] makes a model of files, alone or with other machines. [`Spec::builder`] has its settings.
+//! - [`Job`] makes a model of files, alone or with other machines. [`Spec::builder`] has its settings, and a
+//!   [`JobControl`] pauses or cancels it.
 //! - [`Lan`] finds, joins and exports the runs on the network.
 //! - [`Event`] is what happens meanwhile, and [`Model`] the result.
 //! - For samples in memory, there are [`data::Data`] and [`train::train`].
@@ -95,5 +96,6 @@ pub use ndarray;
 #[cfg(feature = "net")]
 pub use node::Lan;
 pub use spec::Spec;
+pub use system::control::JobControl;
 #[cfg(feature = "net")]
 pub use tokio;

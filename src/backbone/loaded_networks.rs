@@ -1,4 +1,4 @@
-//! The pretrained networks that this process has loaded. Features, tuning and the compact file all start from them.
+//! The pretrained networks that have been loaded from a cache. Features, tuning and the compact file all start from them.
 
 use std::sync::Arc;
 
@@ -8,14 +8,20 @@ use super::error::FeaturesError;
 use crate::{
     data::{BackboneId, memory::room},
     ff::FrozenNetwork,
-    system::pool::Pool,
+    system::{context::Context, pool::Pool},
 };
 
 /// A backbone has two networks at most.
 const MAX_NETWORKS: usize = 2;
 
-/// The latest first. Locked during a load, so that two threads do not both do it.
-static LOADED: Mutex<Vec<(BackboneId, Arc<FrozenNetwork>)>> = Mutex::new(Vec::new());
+/// The values of one type that were used last, the latest first.
+struct Recent<K, V>(Mutex<Vec<(K, Arc<V>)>>);
+
+impl<K, V> Default for Recent<K, V> {
+    fn default() -> Self {
+        Self(Mutex::default())
+    }
+}
 
 /// The activations of a thread that computes features.
 const THREAD_BYTES: u64 = 24 << 20;
@@ -42,20 +48,33 @@ pub(crate) fn check_memory(id: &BackboneId) -> Result<(), FeaturesError> {
 
 pub(super) fn find(id: &BackboneId) -> Option<Arc<FrozenNetwork>> {
     let weights = id.weights();
-    LOADED.lock().iter().find(|(id, _)| *id == weights).map(|(_, network)| Arc::clone(network))
+    let recent = Context::current().state::<Recent<BackboneId, FrozenNetwork>>();
+    recent.0.lock().iter().find(|(id, _)| *id == weights).map(|(_, network)| Arc::clone(network))
 }
 
 pub(super) fn find_or_load<E>(
     id: &BackboneId,
     load: impl FnOnce() -> Result<FrozenNetwork, E>,
 ) -> Result<Arc<FrozenNetwork>, E> {
-    let weights = id.weights();
-    let mut loaded = LOADED.lock();
-    let network = match loaded.iter().position(|(id, _)| *id == weights) {
-        Some(at) => loaded.remove(at).1,
-        None => load()?.into(),
+    recent_or_load(id.weights(), MAX_NETWORKS, load)
+}
+
+/// Keeps the latest `capacity` values for each pair of types.
+pub(super) fn recent_or_load<K: PartialEq + Send + 'static, V: Send + Sync + 'static, E>(
+    key: K,
+    capacity: usize,
+    load: impl FnOnce() -> Result<V, E>,
+) -> Result<Arc<V>, E> {
+    let recent = Context::current().state::<Recent<K, V>>();
+    // Locked during a load, so that two threads do not both do it.
+    let mut values = recent.0.lock();
+    let found = values.iter().position(|(other, _)| *other == key).map(|at| values.remove(at).1);
+    // Frees the memory that the load needs.
+    values.truncate(capacity - 1);
+    let value = match found {
+        Some(value) => value,
+        None => Arc::new(load()?),
     };
-    loaded.insert(0, (weights, Arc::clone(&network)));
-    loaded.truncate(MAX_NETWORKS);
-    Ok(network)
+    values.insert(0, (key, Arc::clone(&value)));
+    Ok(value)
 }

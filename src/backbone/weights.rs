@@ -3,7 +3,7 @@
 use std::{fmt::Display, fs::File, io::Read as _, path::Path, sync::Arc};
 
 use bytes::Bytes;
-use parking_lot::Mutex;
+use ffp2p_proto::BlobRef;
 use safetensors::{Dtype, SafeTensors, tensor::TensorView};
 
 use super::{
@@ -42,9 +42,6 @@ pub struct Backbone {
     resnet: Option<ResNet>,
 }
 
-/// The backbone that was used last. Copying its [`ResNet`] takes longer than a photo.
-static LATEST: Mutex<Option<Arc<Backbone>>> = Mutex::new(None);
-
 impl Backbone {
     /// Reads a folder of `transformers` with a DINOv2, ViT or SigLIP, or the file of a ResNet-18 or of the small DINOv2.
     /// It caches the weights for models that need them.
@@ -60,10 +57,12 @@ impl Backbone {
     /// # Errors
     /// If it is not there.
     pub fn cached(id: &BackboneId) -> Result<Arc<Self>, FeaturesError> {
+        // Copying its `ResNet` takes longer than a photo.
+        loaded_networks::recent_or_load(id.weights(), 1, || Self::load(id))
+    }
+
+    fn load(id: &BackboneId) -> Result<Self, FeaturesError> {
         let weights = id.weights();
-        if let Some(latest) = LATEST.lock().clone().filter(|latest| latest.id == weights) {
-            return Ok(latest);
-        }
         let wrong = |reason| FeaturesError::File { path: id.hash().into(), reason };
         if text_description(id).is_some() {
             return Err(FeaturesError::NoTexts);
@@ -80,14 +79,8 @@ impl Backbone {
             let explain = |error| require_files(&weights).err().unwrap_or(error);
             networks.push(cached_network(&network).map_err(explain)?);
         }
-        Ok(Self::remembered(weights, networks))
-    }
-
-    fn remembered(id: BackboneId, networks: Vec<Arc<FrozenNetwork>>) -> Arc<Self> {
         let resnet = networks.iter().find_map(|network| ResNet::of(network));
-        let backbone = Arc::new(Self { id, networks, resnet });
-        *LATEST.lock() = Some(Arc::clone(&backbone));
-        backbone
+        Ok(Self { id: weights, networks, resnet })
     }
 
     /// The id of its file.
@@ -330,9 +323,14 @@ fn is_loadable(id: &BackboneId) -> bool {
     blobs.into_iter().flatten().any(models::is_known_intact) || loadable_file(id).is_some()
 }
 
-/// As [`loadable_file`], with advice if it is missing.
+/// As [`loadable_file`], with advice if it is missing. A model also finds it in the cache of its job.
 pub(crate) fn weights_file(id: &BackboneId) -> Result<Bytes, FeaturesError> {
-    loadable_file(id).ok_or_else(|| missing(&id.weights()))
+    let by_hash = |blob: BlobRef| models::kept_by_job(&blob.hash.to_string(), blob);
+    loadable_file(id)
+        .or_else(|| by_hash(blob_of(id)))
+        .or_else(|| models::kept_by_job(&copied_name(id), blob_of(id)))
+        .or_else(|| by_hash(compact_blob(id)?))
+        .ok_or_else(|| missing(&id.weights()))
 }
 
 /// Fails with advice if the cache lacks a network of this backbone.

@@ -20,7 +20,10 @@ use std::{
 
 use ffp2p_files::{claim_private_folder, host::lockable};
 
-use crate::{data::SampleStore, system::folders::home_cache};
+use crate::{
+    data::SampleStore,
+    system::{context::Context, folders::home_cache},
+};
 
 pub(super) const MODELS: &str = "models";
 pub(super) const DATA: &str = "data";
@@ -45,14 +48,19 @@ pub(super) const PHOTO_JOURNAL: [&str; 2] = ["photos.index", "photos"];
 /// Digits of a hash that name a folder.
 pub(crate) const SHORT_HASH: usize = 16;
 
+/// The job's own cache, or else the user's.
+fn root() -> io::Result<PathBuf> {
+    Context::current().cache().map_or_else(home_cache, |folder| Ok(folder.to_owned()))
+}
+
 /// The folder for model files. Hosts that share a home share it.
 pub(super) fn models_folder() -> io::Result<PathBuf> {
-    Ok(home_cache()?.join(MODELS))
+    Ok(root()?.join(MODELS))
 }
 
 /// This host's folder for data sets and features.
 pub(super) fn data_folder() -> io::Result<PathBuf> {
-    Ok(lockable(home_cache()?, "cache").join(DATA))
+    Ok(lockable(root()?, "cache").join(DATA))
 }
 
 /// Where samples lie that end with the process. The system's folder comes second, because it may be in memory.

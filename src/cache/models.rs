@@ -5,6 +5,7 @@
 use std::{
     io,
     path::{Path, PathBuf},
+    sync::Arc,
     time::SystemTime,
 };
 
@@ -14,18 +15,26 @@ use ffp2p_proto::{BlobRef, Hash};
 use parking_lot::Mutex;
 
 use super::{
-    files::{models_folder, read_at_most},
+    files::{MODELS, models_folder, read_at_most},
     owned_files::{OwnedFiles, layouts, receipts},
 };
+use crate::system::context::Context;
 
 /// A run needs at most two pretrained networks, a quick model and an initial one.
 const MAX_FILES: usize = 4;
 
-/// The files that the disk could not take, the latest first.
-static IN_MEMORY: Mutex<Vec<(Hash, Bytes)>> = Mutex::new(Vec::new());
+/// What is known of a cache. Both lists have the latest first.
+#[derive(Default)]
+struct KnownFiles {
+    /// Those that the disk could not take.
+    in_memory: Mutex<Vec<(Hash, Bytes)>>,
+    /// Those on disk whose hashes were right.
+    verified: Mutex<Vec<Verified>>,
+}
 
-/// The files on disk whose hashes were right, the latest first.
-static VERIFIED: Mutex<Vec<Verified>> = Mutex::new(Vec::new());
+fn known() -> Arc<KnownFiles> {
+    Context::current().state()
+}
 
 struct Verified {
     hash: Hash,
@@ -35,7 +44,8 @@ struct Verified {
 
 /// Keeps a verified file for this process only.
 pub(crate) fn keep_in_memory(hash: Hash, file: Bytes) {
-    let mut files = IN_MEMORY.lock();
+    let known = known();
+    let mut files = known.in_memory.lock();
     files.retain(|(other, _)| *other != hash);
     files.insert(0, (hash, file));
     files.truncate(MAX_FILES);
@@ -84,27 +94,38 @@ pub(crate) fn kept_model(blob: BlobRef) -> Option<Bytes> {
 }
 
 pub(super) fn in_memory(name: Hash) -> Option<Bytes> {
-    IN_MEMORY.lock().iter().find(|(hash, _)| *hash == name).map(|(_, file)| file.clone())
+    known().in_memory.lock().iter().find(|(hash, _)| *hash == name).map(|(_, file)| file.clone())
 }
 
 /// The content of a file, if it is this blob.
 pub(crate) fn read_verified(path: &Path, blob: BlobRef) -> Option<Bytes> {
     let modified = modified_at(path);
-    let bytes = read_at_most(path, blob.size + 1).filter(|bytes| Hash::of(bytes) == blob.hash);
-    let mut verified = VERIFIED.lock();
+    let bytes = read_blob(path, blob);
+    let known = known();
+    let mut verified = known.verified.lock();
     verified.retain(|file| file.path != path);
     if let Some(modified) = modified.filter(|_| bytes.is_some()) {
         verified.insert(0, Verified { hash: blob.hash, path: path.to_owned(), modified });
         verified.truncate(MAX_FILES);
     }
-    bytes.map(Bytes::from)
+    bytes
+}
+
+fn read_blob(path: &Path, blob: BlobRef) -> Option<Bytes> {
+    read_at_most(path, blob.size + 1).filter(|bytes| Hash::of(bytes) == blob.hash).map(Bytes::from)
+}
+
+/// The file of this name in one of the [`Context::job_caches`], if it is this blob.
+pub(crate) fn kept_by_job(name: &str, blob: BlobRef) -> Option<Bytes> {
+    let read = |cache: &PathBuf| read_blob(&cache.join(MODELS).join(name), blob);
+    Context::current().job_caches().iter().find_map(read)
 }
 
 /// Whether this process has verified a file of this blob, which has not changed since. That saves hashing it just to
 /// learn that it is there.
 pub(crate) fn is_known_intact(blob: BlobRef) -> bool {
     let is_unchanged = |file: &Verified| modified_at(&file.path) == Some(file.modified);
-    VERIFIED.lock().iter().any(|file| file.hash == blob.hash && is_unchanged(file))
+    known().verified.lock().iter().any(|file| file.hash == blob.hash && is_unchanged(file))
 }
 
 fn modified_at(path: &Path) -> Option<SystemTime> {

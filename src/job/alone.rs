@@ -19,6 +19,7 @@ use crate::{
             opening::{OpenStore, open_store},
         },
     },
+    system::context::Context,
     train::{
         TrainError, TrainOptions,
         advice::recipe::report_duration,
@@ -55,23 +56,14 @@ impl Job {
     /// ```
     ///
     /// # Errors
-    /// If the data or a setting is wrong, the pretrained network cannot be had, or the training diverges. A store that
-    /// fails during the training is only reported to `sink`.
-    pub fn train(&self, sink: impl EventSink) -> Result<Model, JobError> {
-        self.train_until(Arc::default(), sink)
-    }
-
-    /// As [`Job::train`], but takes no further training step once `stop` is set. The stages before the first step,
-    /// such as the features, are not interrupted.
-    ///
-    /// # Errors
-    /// As [`Job::train`], and [`TrainError::Interrupted`] if it was stopped.
-    pub fn train_until(
-        &self,
-        stop: Arc<AtomicBool>,
-        mut sink: impl EventSink,
-    ) -> Result<Model, JobError> {
-        let (model, _) = self.open(Mode::Alone, &mut sink)?.train(stop, &mut sink)?;
+    /// If the data or a setting is wrong, the pretrained network cannot be had, the training diverges, or the job is
+    /// cancelled. A store that fails during the training is only reported to `sink`.
+    pub fn train(&self, mut sink: impl EventSink) -> Result<Model, JobError> {
+        let context = self.context()?;
+        let job = context
+            .cancellable(|| self.open(Mode::Alone, &mut sink))
+            .map_err(JoinError::from)??;
+        let (model, _) = context.enter(|| job.train(Arc::default(), &mut sink))?;
         Ok(model)
     }
 
@@ -115,7 +107,8 @@ impl LocalJob {
         sink: &mut dyn EventSink,
     ) -> Result<(Model, Option<TrainError>), TrainError> {
         let options = TrainOptions { stop, ..self.options };
-        let trained = train_and_store(&self.run, options, Which::Best, sink)?;
+        let trained =
+            train_and_store(&self.run, options, Which::Best, Context::current().control(), sink)?;
         if let Some(entry) = &self.entry {
             Catalogue::of_user().amend(entry, |entry| entry.percent = 100);
         }

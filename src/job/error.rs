@@ -1,6 +1,9 @@
 //! Why a job gave no model.
 
-use crate::{node::JoinError, train::TrainError};
+use crate::{
+    node::{JoinError, NodeError},
+    train::TrainError,
+};
 
 /// Why a [`Job`](crate::Job) gave no model. Messages name the flags of the program.
 ///
@@ -15,8 +18,24 @@ use crate::{node::JoinError, train::TrainError};
 pub enum JobError {
     /// The data, a setting, the pretrained network, the store or the network cannot be used.
     #[error(transparent)]
-    Start(#[from] JoinError),
-    /// The training failed or was stopped.
+    Start(JoinError),
+    /// The training failed.
     #[error(transparent)]
-    Train(#[from] TrainError),
+    Train(TrainError),
+    /// Its [`JobControl`](crate::JobControl) or `ffp2p stop` has ended it.
+    #[error("{}", NodeError::Cancelled)]
+    Cancelled,
+}
+
+impl From<JoinError> for JobError {
+    fn from(error: JoinError) -> Self {
+        let is_cancelled = matches!(error, JoinError::Node(NodeError::Cancelled));
+        if is_cancelled { Self::Cancelled } else { Self::Start(error) }
+    }
+}
+
+impl From<TrainError> for JobError {
+    fn from(error: TrainError) -> Self {
+        if matches!(error, TrainError::Interrupted) { Self::Cancelled } else { Self::Train(error) }
+    }
 }

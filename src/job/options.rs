@@ -1,16 +1,19 @@
 //! What a job is asked to do, and what it may use.
 
 use std::{
-    path::{Path, PathBuf},
+    path::{Path, PathBuf, absolute},
     time::Duration,
 };
 
+use ffp2p_files::create_private_folder;
+
 use crate::{
     model::FileKind,
-    node::{Network, joining::lan::AUDIT_PERCENT},
+    node::{JoinError, Network, joining::lan::AUDIT_PERCENT},
     spec::{Features, SpecBuilder},
     store::kept::opening::NONE,
-    system::pool::Pool,
+    system::{context::Context, control::JobControl, pool::Pool},
+    text::shown_path,
     train::config::RunConfig,
 };
 
@@ -36,6 +39,8 @@ pub struct Job {
     pub(crate) name: Option<String>,
     pub(crate) time: Option<Duration>,
     pub(crate) threads: Option<usize>,
+    pub(crate) cache: Option<PathBuf>,
+    pub(crate) control: JobControl,
     /// As `--store` takes it.
     pub(crate) store: Option<PathBuf>,
     pub(crate) out: Option<PathBuf>,
@@ -60,6 +65,8 @@ impl From<RunConfig> for Job {
             name: None,
             time: None,
             threads: None,
+            cache: None,
+            control: JobControl::new(),
             store: None,
             out: None,
             shares_photos: false,
@@ -116,6 +123,16 @@ impl Job {
         Self { threads: Some(threads.max(1)), ..self }
     }
 
+    /// Keeps pretrained networks, features and decoded photos in this folder, instead of the user's cache.
+    pub fn cache(self, folder: impl AsRef<Path>) -> Self {
+        Self { cache: Some(folder.as_ref().to_owned()), ..self }
+    }
+
+    /// Lets `control` pause or cancel the job in any phase.
+    pub fn controlled_by(self, control: &JobControl) -> Self {
+        Self { control: control.clone(), ..self }
+    }
+
     /// Keeps the checkpoints in this folder.
     pub fn store(self, folder: impl AsRef<Path>) -> Self {
         // Joined, so that a folder may be called `none`.
@@ -136,6 +153,18 @@ impl Job {
             config.settings.features.get_or_insert(Features::None);
         }
         Self { out, ..self }
+    }
+
+    /// The context of one start by a program.
+    pub(super) fn context(&self) -> Result<Context, JoinError> {
+        let create = |folder: &Path| {
+            create_private_folder(folder).and_then(|()| absolute(folder)).map_err(|error| {
+                let name = shown_path(folder);
+                JoinError::Input(format!("the cache {name}: {error}; name another folder"))
+            })
+        };
+        let cache = self.cache.as_deref().map(create).transpose()?;
+        Ok(Context::for_job(self.threads, cache.as_deref(), &self.control))
     }
 
     pub(crate) fn thread_count(&self) -> usize {

@@ -22,7 +22,7 @@ use crate::{
         catalogue::{Catalogue, Scope, Ticket},
         opening::NONE,
     },
-    system::{activity::Working, pool::Pool},
+    system::{activity::Working, context::Context},
     train::{
         advice::recipe::report_recipe,
         config::{RunConfig, SpecArgsError},
@@ -106,10 +106,12 @@ impl Job {
                 None => announcement(name.clone(), self.config.data.as_deref()),
             };
             let started = Announcement::start(network, info, ticket.as_ref(), owner.clone());
-            match self.on_withdrawal {
-                Some(exit) => started.on_withdrawal(exit),
-                None => started,
-            }
+            let exit = self.on_withdrawal;
+            let control = Context::current().control().clone();
+            started.on_withdrawal(move || match exit {
+                Some(exit) => exit(),
+                None => control.cancel(),
+            })
         });
 
         let visitor = mode.visitor();
@@ -121,9 +123,8 @@ impl Job {
             is_users_choice: false,
         };
         let budget = self.budget(matches!(mode, Mode::Alone));
-        let (config, run) = Pool::with_default_threads(self.thread_count(), || {
-            prepare_job(self.config.clone(), budget, store, self.chosen.as_deref(), supply, sink)
-        })?;
+        let (config, run) =
+            prepare_job(self.config.clone(), budget, store, self.chosen.as_deref(), supply, sink)?;
         owner.iter().for_each(|owner| owner.report(sink));
 
         if mode.network().is_some() {

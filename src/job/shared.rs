@@ -1,9 +1,5 @@
 //! A job that a node trains, with all machines that join.
 
-use std::panic::resume_unwind;
-
-use tokio::task::spawn_blocking;
-
 use super::{
     error::JobError,
     options::Job,
@@ -17,6 +13,7 @@ use crate::{
             federated_tables::find_federated_run, lan::OwnRun, network::defaults::as_visitor,
         },
     },
+    system::context::Cancelled,
     train::{config::RunConfig, pipeline::fine_tuning::advice::exposure_note},
 };
 
@@ -24,7 +21,7 @@ impl Job {
     /// Announces the job, prepares it on another thread, and starts its node, as `ffp2p join --data`. Peers get the
     /// data set. The run's name comes from `lan`, as do the threads and the permission to download if the job has none.
     ///
-    /// Dropping the future starts no node, but the preparation runs to its end, with any sharing of photos.
+    /// Dropping the future cancels the job.
     ///
     /// ```no_run
     /// # async fn example() -> Result<(), Box<dyn std::error::Error>> {
@@ -37,7 +34,7 @@ impl Job {
     /// ```
     ///
     /// # Errors
-    /// If the data or a setting is wrong, the pretrained network cannot be had, or `ffp2p stop` has withdrawn the job.
+    /// If the data or a setting is wrong, the pretrained network cannot be had, or the job is cancelled.
     pub async fn start(&self, lan: &Lan, sink: impl EventSink + 'static) -> Result<Node, JobError> {
         Ok(self.clone().launch(lan, sink).await?)
     }
@@ -45,27 +42,28 @@ impl Job {
     async fn launch(
         mut self,
         lan: &Lan,
-        mut sink: impl EventSink + 'static,
+        sink: impl EventSink + 'static,
     ) -> Result<Node, JoinError> {
         self.name.clone_from(&lan.run);
         self.threads = self.threads.or(lan.threads);
         self.may_download.get_or_insert(lan.may_download);
-        let job = self.clone();
-        let network = lan.network.clone();
-        let work = spawn_blocking(move || (job.prepare(Mode::Node(&network), &mut sink), sink));
-        let (prepared, mut sink) = match work.await {
-            Ok(ended) => ended,
-            Err(error) if error.is_panic() => resume_unwind(error.into_panic()),
-            Err(error) => return Err(JoinError::Runtime(error.into())),
-        };
+        let lan = Lan { threads: self.threads, ..lan.clone() };
+        Node::on_own_threads(self.context()?, self.prepare_node(lan, sink)).await
+    }
+
+    async fn prepare_node(
+        self,
+        lan: Lan,
+        mut sink: impl EventSink + 'static,
+    ) -> Result<Node, JoinError> {
+        let prepared = self.prepare(Mode::Node(&lan.network), &mut sink)?;
         let PreparedJob { config, run, name, ticket, announcement, .. } =
-            prepared?.or_federated_run(&lan.network, &mut sink).await?;
+            prepared.or_federated_run(&lan.network, &mut sink).await?;
         if let Some(announcement) = announcement {
             let is_withdrawn = announcement.is_withdrawn();
             announcement.end().await;
             if is_withdrawn {
-                let text = "`ffp2p stop` has withdrawn the job; start it again to go on";
-                return Err(JoinError::NoRun(text.to_owned()));
+                return Err(Cancelled.into());
             }
         }
         if let Some(text) =
@@ -73,7 +71,6 @@ impl Job {
         {
             note(&mut sink, text);
         }
-        let lan = lan.clone().threads(self.thread_count());
         let own = OwnRun { config: &config, store: self.store.as_deref(), ticket };
         lan.node(run, name, Some(own), lan.network.clone(), sink).await
     }
@@ -98,7 +95,7 @@ impl PreparedJob {
 
 impl Lan {
     /// [`Job::start`] for the job that `given` describes. Machines that give the same settings share one run.
-    /// A tuning shares its photos during the preparation, which goes on if the future is dropped.
+    /// A tuning shares its photos during the preparation.
     ///
     /// # Errors
     /// If the data or a setting is wrong, or the pretrained network cannot be had.

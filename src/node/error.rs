@@ -54,4 +54,7 @@ pub enum NodeError {
     /// Peers cannot share a run of this spec.
     #[error(transparent)]
     Spec(crate::spec::SpecError),
+    /// The job was cancelled before it had a model.
+    #[error("the job was cancelled; start it again to resume it")]
+    Cancelled,
 }

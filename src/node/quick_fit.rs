@@ -1,13 +1,6 @@
 //! Fits a tuning's quick model beside the training, or keeps that of a peer, as the state machine says.
 
-use std::{
-    path::PathBuf,
-    sync::{
-        Arc,
-        atomic::{AtomicBool, Ordering},
-    },
-    time::Duration,
-};
+use std::{path::PathBuf, sync::Arc};
 
 use bytes::Bytes;
 use ffp2p_net::BlobSource as _;
@@ -26,11 +19,9 @@ use crate::{
     model::{ModelError, adopt_baseline, baseline_file, computed_baseline},
     spec::Spec,
     store::{StoreError, quick_model},
-    system::{activity::is_paused, pool::Pool},
+    system::{context::Context, control::JobControl, pool::Pool},
     train::pipeline::fine_tuning::{advice::baseline_note, late_fit::fit},
 };
-
-const PAUSE_POLL: Duration = Duration::from_millis(250);
 
 pub(super) const MISSING: &str = "the tuning is complete, but no machine here has its quick model; start the machine with the photos again, or take the tuned model with `ffp2p export --which tuned`";
 
@@ -67,7 +58,7 @@ pub(super) struct Outcome {
 }
 
 /// What its tasks need.
-pub(super) struct Context {
+pub(super) struct FitContext {
     pub(super) inputs: Inputs,
     pub(super) blobs: Arc<BlobStore>,
     pub(super) gate: Arc<ComputeGate>,
@@ -78,13 +69,13 @@ pub(super) struct Context {
 }
 
 pub(super) struct Fitter {
-    context: Arc<Context>,
-    is_cancelled: Arc<AtomicBool>,
+    context: Arc<FitContext>,
+    control: JobControl,
     tasks: JoinSet<Result<Outcome, ModelError>>,
 }
 
 impl Fitter {
-    pub(super) fn new(context: Context, state: &mut State) -> Self {
+    pub(super) fn new(context: FitContext, state: &mut State) -> Self {
         let spec = context.inputs.spec();
         expect(state, spec, &context.blobs);
         // It may have come from an archive since the store was opened. A failing store shows at the next checkpoint.
@@ -99,17 +90,13 @@ impl Fitter {
             insert(&context.blobs, file);
             state.on_fit(FitNews::Inputs { are_own: !run.data.files().is_empty() });
         }
-        Self { context: Arc::new(context), is_cancelled: Arc::default(), tasks: JoinSet::new() }
+        let control = Context::current().control().child();
+        Self { context: Arc::new(context), control, tasks: JoinSet::new() }
     }
 
     pub(super) fn compute(&mut self) {
-        let is_cancelled = Arc::clone(&self.is_cancelled);
-        let watch = move |_, _, _| {
-            while is_paused() && !is_cancelled.load(Ordering::Relaxed) {
-                std::thread::sleep(PAUSE_POLL);
-            }
-            !is_cancelled.load(Ordering::Relaxed)
-        };
+        let control = self.control.clone();
+        let watch = move |_, _, _| control.wait_to_continue();
         self.spawn(move |context| {
             let run = context.inputs.run()?;
             let inputs = context.blobs.get(&blob_of(run.spec.late_fit_inputs()?).hash)?;
@@ -124,7 +111,7 @@ impl Fitter {
         self.spawn(move |context| Some(adopt(context.inputs.spec(), &context.blobs, blob)));
     }
 
-    fn spawn(&mut self, work: impl FnOnce(&Context) -> Option<FitNews> + Send + 'static) {
+    fn spawn(&mut self, work: impl FnOnce(&FitContext) -> Option<FitNews> + Send + 'static) {
         let context = Arc::clone(&self.context);
         self.tasks.spawn_blocking(move || {
             let spec = context.inputs.spec();
@@ -145,12 +132,13 @@ impl Fitter {
 
     /// `None` if no task is running.
     pub(super) async fn next(&mut self) -> Option<Result<Result<Outcome, ModelError>, JoinError>> {
-        self.tasks.join_next().await
+        // A cancelled fit has not failed.
+        self.tasks.join_next().await.filter(|_| !self.control.is_cancelled())
     }
 }
 
 impl Drop for Fitter {
     fn drop(&mut self) {
-        self.is_cancelled.store(true, Ordering::Relaxed);
+        self.control.cancel();
     }
 }

@@ -1,18 +1,22 @@
 //! Whether this process is paused, whether it is at work, and how far. That holds for all its threads and runs.
 
-use std::sync::atomic::{AtomicBool, AtomicU16, AtomicUsize, Ordering::Relaxed};
+use std::sync::{
+    Arc,
+    atomic::{AtomicBool, AtomicU16, AtomicUsize, Ordering::Relaxed},
+};
 
-static IS_PAUSED: AtomicBool = AtomicBool::new(false);
-static WORKING: AtomicUsize = AtomicUsize::new(0);
+use super::context::{Context, is_paused};
+
 static PREPARED: AtomicU16 = AtomicU16::new(0);
-static HAS_TRANSFERRED: AtomicBool = AtomicBool::new(false);
 
-pub(crate) fn set_paused(is_paused: bool) {
-    IS_PAUSED.store(is_paused, Relaxed);
+#[derive(Debug, Default)]
+struct Activity {
+    workers: AtomicUsize,
+    has_transferred: AtomicBool,
 }
 
-pub(crate) fn is_paused() -> bool {
-    IS_PAUSED.load(Relaxed)
+fn activity() -> Arc<Activity> {
+    Context::current().state()
 }
 
 /// The part of a job's bar that the stages before its run have filled. The run's steps fill the rest.
@@ -57,27 +61,30 @@ pub(crate) fn raise_prepared(prepared: Prepared) {
 
 /// Records that a part of a large file was sent or received.
 pub(crate) fn note_transfer() {
-    HAS_TRANSFERRED.store(true, Relaxed);
+    activity().has_transferred.store(true, Relaxed);
 }
 
 /// Whether the process computes, or has transferred something since the last call.
 pub(crate) fn take_is_busy() -> bool {
-    HAS_TRANSFERRED.swap(false, Relaxed) || WORKING.load(Relaxed) > 0 && !is_paused()
+    let activity = activity();
+    activity.has_transferred.swap(false, Relaxed)
+        || activity.workers.load(Relaxed) > 0 && !is_paused()
 }
 
 /// The process computes while one of these exists, unless it is paused.
 #[derive(Debug)]
-pub(crate) struct Working(());
+pub(crate) struct Working(Arc<Activity>);
 
 impl Working {
     pub(crate) fn new() -> Self {
-        WORKING.fetch_add(1, Relaxed);
-        Self(())
+        let activity = activity();
+        activity.workers.fetch_add(1, Relaxed);
+        Self(activity)
     }
 }
 
 impl Drop for Working {
     fn drop(&mut self) {
-        WORKING.fetch_sub(1, Relaxed);
+        self.0.workers.fetch_sub(1, Relaxed);
     }
 }

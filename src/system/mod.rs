@@ -3,6 +3,8 @@
 pub(crate) mod activity;
 #[cfg(feature = "net")]
 pub(crate) mod clock;
+pub(crate) mod context;
+pub(crate) mod control;
 pub(crate) mod file_names;
 pub(crate) mod folders;
 #[cfg(feature = "net")]

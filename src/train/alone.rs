@@ -17,7 +17,7 @@ use crate::{
     model::{Model, ModelError, Which, eval_event, how_to_export, score},
     spec::Run,
     store::{Disk, Durability, StoreError},
-    system::pool::Pool,
+    system::{control::JobControl, pool::Pool},
     train::{
         checkpointer::Checkpointer, diverged::Diverged, schedule::Schedule, sequential::Sequential,
     },
@@ -104,7 +104,7 @@ pub fn train(
     options: TrainOptions,
     sink: &mut dyn EventSink,
 ) -> Result<Model, TrainError> {
-    train_and_store(run, options, Which::Best, sink).map(|(model, _)| model)
+    train_and_store(run, options, Which::Best, &JobControl::new(), sink).map(|(model, _)| model)
 }
 
 /// As [`train`], with the failure of the store, for a caller that does not hold on to the model.
@@ -112,6 +112,7 @@ pub(crate) fn train_and_store(
     run: &Run,
     options: TrainOptions,
     which: Which,
+    control: &JobControl,
     sink: &mut dyn EventSink,
 ) -> Result<(Model, Option<TrainError>), TrainError> {
     let started = Instant::now();
@@ -126,8 +127,9 @@ pub(crate) fn train_and_store(
     let checkpointing = Checkpointing { writer, step: kept_step, durability, failure: None };
     let pool = Pool::new(threads);
     let rate = StepRate::start();
+    let may_continue = &|| control.wait_to_continue() && !stop.load(Ordering::Relaxed);
     let mut training =
-        Training { run, sequential, pool, sink, rate, chapters: 0, checkpointing, stop };
+        Training { run, sequential, pool, sink, rate, chapters: 0, checkpointing, may_continue };
     training.report_resumed();
     let trained = training.run();
     run.data.check()?;
@@ -221,7 +223,8 @@ struct Training<'a> {
     /// Chapters trained by this process.
     chapters: u64,
     checkpointing: Checkpointing,
-    stop: Arc<AtomicBool>,
+    /// Blocks during a pause.
+    may_continue: &'a (dyn Fn() -> bool + Sync),
 }
 
 impl Training<'_> {
@@ -232,7 +235,7 @@ impl Training<'_> {
         self.report_progress(&done);
         while let Some(from) = self.sequential.step().filter(|step| *step < plan.steps) {
             let chapter = plan.chapter_of(from);
-            let is_stopped = self.stop.load(Ordering::Relaxed);
+            let is_stopped = !(self.may_continue)();
             let losses = if is_stopped { None } else { self.chapter(chapter, &mut done)? };
             self.checkpointing.keep(&self.sequential, self.sink);
             let Some(losses) = losses else { return Err(self.interrupted(done)) };
@@ -248,13 +251,13 @@ impl Training<'_> {
 
     /// Trains a chapter, or what is left of it, until it is stopped; `done` follows the shards' steps.
     fn chapter(&mut self, chapter: u64, done: &mut [u64]) -> Result<Option<Vec<f64>>, Diverged> {
-        let Self { sequential, pool, sink, rate, stop, .. } = self;
+        let Self { sequential, pool, sink, rate, may_continue, .. } = self;
         let mut go_on = |steps: &[u64]| {
             done.copy_from_slice(steps);
             if rate.elapsed() >= PROGRESS {
                 sink.on_event(&progress(steps, rate));
             }
-            !stop.load(Ordering::Relaxed)
+            may_continue()
         };
         pool.inside(|| sequential.chapter_while(chapter, pool, &mut go_on))
     }

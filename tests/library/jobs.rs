@@ -1,24 +1,14 @@
 //! A program's job gives the command's model, alone and with a helper.
 
-use std::{
-    env,
-    path::Path,
-    process::Command,
-    sync::{
-        Arc, Barrier,
-        atomic::{AtomicBool, Ordering},
-    },
-    thread,
-    time::Duration,
-};
+use std::{env, path::Path, process::Command, sync::Barrier, thread, time::Duration};
 
 use ffp2p::{
-    Event, Job, JobError, Lan, Spec,
+    Event, Job, JobControl, JobError, Lan, Spec,
     events::Stage,
-    node::{Control, JoinError, Network},
+    node::{Control, JoinError, Network, NodeError},
     spec::{DefaultsVersion, Features},
     system::pool::Pool,
-    train::{TrainError, config::SpecArgsError},
+    train::config::SpecArgsError,
 };
 
 use crate::{
@@ -79,26 +69,127 @@ fn stopping_one_job_leaves_the_other_and_can_be_resumed() {
         };
         let both_train = Barrier::new(2);
         let train = |store, stops| {
-            let stop = Arc::<AtomicBool>::default();
-            job(store).train_until(Arc::clone(&stop), |event: &Event| {
+            let control = JobControl::new();
+            job(store).controlled_by(&control).train(|event: &Event| {
                 if matches!(event, Event::Chapter { chapter: 0, .. }) {
-                    stop.store(stops, Ordering::Relaxed);
+                    if stops {
+                        control.cancel();
+                    }
                     both_train.wait();
                 }
             })
         };
         let whole = thread::scope(|scope| {
             let other = scope.spawn(|| train("other", false));
-            assert!(matches!(
-                train("stopped", true),
-                Err(JobError::Train(TrainError::Interrupted))
-            ));
+            assert!(matches!(train("stopped", true), Err(JobError::Cancelled)));
             other.join().unwrap().unwrap()
         });
         let mut is_restored = false;
         let resumed = job("stopped")
             .train(|event: &Event| is_restored |= matches!(event, Event::Restored { .. }));
         assert_eq!((resumed.unwrap().hash(), is_restored), (whole.hash(), true));
+    });
+}
+
+fn is_in(stage: Stage, event: &Event) -> bool {
+    matches!(event, Event::Stage(at) if at.stage == stage)
+}
+
+fn assert_users_cache_is_unused() {
+    assert!(!Path::new("ffp2p/models").exists() && !Path::new("ffp2p/data").exists());
+}
+
+fn feature_bytes(cache: &str) -> u64 {
+    let sets = Path::new(cache).join("data").read_dir().unwrap().flatten();
+    let features = sets.filter(|set| set.file_name().to_string_lossy().starts_with("features-"));
+    features.map(|set| set.path().join("content").metadata().unwrap().len()).sum()
+}
+
+#[test]
+fn jobs_have_their_own_caches_and_cancelling_the_features_of_one_leaves_the_other() {
+    in_own_home(|folder| {
+        let both_compute = Barrier::new(2);
+        let train = |cache, is_cancelled| {
+            let control = JobControl::new();
+            let mut has_met = false;
+            let job = pets().cache(cache).threads(1).in_memory().controlled_by(&control);
+            job.train(|event: &Event| {
+                if is_in(Stage::Features, event) && !has_met {
+                    has_met = true;
+                    if is_cancelled {
+                        control.pause();
+                        control.cancel();
+                    }
+                    both_compute.wait();
+                }
+            })
+        };
+        let model = thread::scope(|scope| {
+            let other = scope.spawn(|| train("whole", false));
+            assert!(matches!(train("cancelled", true), Err(JobError::Cancelled)));
+            other.join().unwrap().unwrap()
+        });
+        assert!(feature_bytes("cancelled") < feature_bytes("whole"));
+        assert_eq!(model.hash().to_string(), model_of_command(folder));
+        // This needs the pretrained network, which only the jobs' caches have.
+        model.save(Path::new("pets.onnx")).unwrap();
+        assert_users_cache_is_unused();
+    });
+}
+
+#[test]
+fn a_job_that_was_cancelled_in_any_stage_still_gives_the_same_model() {
+    in_own_home(|folder| {
+        let job = pets().cache("own");
+        for stage in [Stage::Scan, Stage::Decode, Stage::Load, Stage::Features, Stage::Train] {
+            let control = JobControl::new();
+            let result = job.clone().controlled_by(&control).train(|event: &Event| {
+                if is_in(stage, event) {
+                    control.cancel();
+                }
+            });
+            assert!(matches!(result, Err(JobError::Cancelled)), "{stage:?}");
+        }
+        assert_eq!(job.train(|_: &Event| ()).unwrap().hash().to_string(), model_of_command(folder));
+    });
+}
+
+#[test]
+fn a_shared_job_ends_with_its_future_and_its_node_follows_its_control() {
+    in_own_home(|_| {
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+        let lan = Lan::with_network(local("owner", Vec::new()));
+        let control = JobControl::new();
+        let job = pets().controlled_by(&control);
+        let (sender, mut stages) = tokio::sync::mpsc::channel(1);
+        let sink = move |event: &Event| {
+            if is_in(Stage::Features, event) {
+                control.pause();
+                sender.try_send(()).unwrap();
+            }
+        };
+        runtime.block_on(async {
+            tokio::select! {
+                _ = job.start(&lan, sink) => panic!("the paused job went on"),
+                _ = stages.recv() => {}
+            }
+            // The sink is dropped with the job.
+            assert_eq!(stages.recv().await, None);
+
+            let control = JobControl::new();
+            let endless = Job::new("digits:500+50")
+                .settings(Spec::builder().layers([784, 20]).epochs(10_000));
+            let job = endless.controlled_by(&control);
+            let sink = move |event: &Event| {
+                if matches!(event, Event::Chapter { .. }) {
+                    control.pause();
+                } else if matches!(event, Event::Peer { state, .. } if *state == "paused") {
+                    control.cancel();
+                }
+            };
+            let node = job.start(&lan, sink).await.unwrap();
+            assert!(matches!(node.finish().await, Err(NodeError::Cancelled)));
+        });
     });
 }
 
@@ -121,12 +212,14 @@ fn a_helper_reaches_a_job_during_its_features_on_a_runtime_of_one_thread() {
         };
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
         let model = runtime.block_on(async {
-            let node = pets().share_photos().in_memory().start(&lan, sink).await.unwrap();
+            let node =
+                pets().cache("own").share_photos().in_memory().start(&lan, sink).await.unwrap();
             // So the run ends only if the helper follows from the features into it.
             let (control, controls) = tokio::sync::mpsc::channel(1);
             control.send(Control::Pause).await.unwrap();
             node.train(controls).await.unwrap().unwrap()
         });
+        assert_users_cache_is_unused();
         assert_eq!(model.hash().to_string(), model_of_command(folder));
     });
 }

@@ -21,6 +21,7 @@ use crate::{
     data::BackboneId,
     events::report_parts::Download,
     spec::{HubName, origin_of},
+    system::context,
 };
 
 /// The megabytes that are downloaded of the documented encoders. Those of others are known only to the hub.
@@ -42,7 +43,7 @@ pub(crate) struct Hub {
 
 impl Hub {
     pub(crate) fn of_user() -> Self {
-        Self { environment: Environment::of_process(), sleep: std::thread::sleep }
+        Self { environment: Environment::of_process(), sleep: context::sleep }
     }
 
     /// The endpoint's host and port, without any password.

@@ -7,6 +7,7 @@ use crate::{
     data::{BackboneId, MAX_PHOTO_SIDE},
     events::{EventSink, Note, NoteKind, Topic, notes::note},
     spec::{origin_of, pretrained_of, text_description},
+    system::context::Context,
     text::{duration, megabytes},
 };
 
@@ -22,7 +23,9 @@ pub(crate) fn download_notes(
     let mut began = Instant::now();
     let mut before = 0;
     let mut next = Duration::from_secs(1);
+    let context = Context::current();
     move |progress| {
+        context.pause_or_cancel();
         let message = match progress {
             Progress::OtherProcess => format!("waiting for another process that downloads {what}"),
             Progress::Begun { kept } => {

@@ -31,7 +31,9 @@ use crate::{
     ff::Workers as _,
     spec::feature_bytes,
     system::{
-        activity::{Working, is_paused},
+        activity::Working,
+        context::{is_paused, sleep},
+        control::CONTROL_POLL,
         pool::Pool,
     },
 };
@@ -59,7 +61,6 @@ pub(crate) fn extract_with(
     backbone: &BackboneId,
     turn: Turn,
     help: Option<&Team>,
-
     watch: &mut Watch<'_>,
 ) -> Result<Data, FeaturesError> {
     if !images.are_images() {
@@ -141,7 +142,6 @@ pub(crate) fn extract_some(
     source: &Source,
     id: &BackboneId,
     help: Option<&Team>,
-
     watch: &mut Watch<'_>,
 ) -> Result<Vec<u8>, FeaturesError> {
     let backbone = Loaded { id, network: &Extractor::Photos(Backbone::cached(id)?), help };
@@ -199,9 +199,6 @@ fn of_samples(
     work.complete(offer_all)
 }
 
-/// How often a paused extraction looks whether it may go on.
-const PAUSE_POLL: std::time::Duration = std::time::Duration::from_millis(250);
-
 /// The kind of features, the network that computes them, and the machines that help.
 #[derive(Clone, Copy)]
 struct Loaded<'a> {
@@ -258,7 +255,6 @@ impl<'a, 'w> Extraction<'a, 'w> {
             missing,
             total: 0,
             batch: BTreeMap::new(),
-
             features,
             failure: None,
             job: None,
@@ -348,7 +344,7 @@ impl<'a, 'w> Extraction<'a, 'w> {
     fn wait_while_paused(&mut self) {
         while is_paused() {
             self.report();
-            std::thread::sleep(PAUSE_POLL);
+            sleep(CONTROL_POLL);
         }
     }
 

@@ -7,7 +7,6 @@ mod tests;
 
 use std::sync::{Arc, OnceLock};
 
-use parking_lot::Mutex;
 use safetensors::SafeTensors;
 
 use super::{
@@ -16,7 +15,7 @@ use super::{
         tokenizer::{self, TOKENIZER, Tokenizer},
     },
     error::FeaturesError,
-    loaded_networks::check_memory,
+    loaded_networks::{check_memory, recent_or_load},
     weights::{OTHER_NETWORK, decode, in_parts, weights_file},
 };
 use crate::{
@@ -25,8 +24,6 @@ use crate::{
     spec::text_description,
     system::pool::Pool,
 };
-
-static LATEST: Mutex<Option<Arc<TextEncoder>>> = Mutex::new(None);
 
 #[derive(Debug)]
 pub(crate) struct TextEncoder {
@@ -50,13 +47,10 @@ fn damaged(id: &BackboneId, reason: impl ToString) -> FeaturesError {
 impl TextEncoder {
     /// From memory, or else from the user's cache.
     pub(crate) fn cached(id: &BackboneId) -> Result<Arc<Self>, FeaturesError> {
-        let mut latest = LATEST.lock();
-        latest.take_if(|latest| latest.id != *id);
-        if let Some(latest) = &*latest {
-            return Ok(Arc::clone(latest));
-        }
-        check_memory(id)?;
-        Ok(Arc::clone(latest.insert(Self::from_file(id, &weights_file(id)?)?.into())))
+        recent_or_load(id.clone(), 1, || {
+            check_memory(id)?;
+            Self::from_file(id, &weights_file(id)?)
+        })
     }
 
     fn from_file(id: &BackboneId, bytes: &[u8]) -> Result<Self, FeaturesError> {

@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 
 use super::{Event, EventSink, Stage, StageProgress};
+use crate::system::context::Context;
 pub(crate) use job::JobProgress;
 
 const MIN_INTERVAL: Duration = Duration::from_millis(100);
@@ -18,16 +19,19 @@ struct State<'a> {
     latest: Option<(Stage, Instant)>,
 }
 
-/// Where stages report, from any thread.
-pub(crate) struct Progress<'a>(Mutex<State<'a>>);
+/// Where stages report, from any thread. A report is also where a job pauses or is cancelled.
+pub(crate) struct Progress<'a> {
+    state: Mutex<State<'a>>,
+    context: Context,
+}
 
 impl<'a> Progress<'a> {
     pub(crate) fn new(sink: &'a mut dyn EventSink) -> Self {
-        Self(Mutex::new(State { sink, latest: None }))
+        Self { state: Mutex::new(State { sink, latest: None }), context: Context::current() }
     }
 
     pub(crate) fn has_begun(&self) -> bool {
-        self.0.lock().latest.is_some()
+        self.state.lock().latest.is_some()
     }
 
     pub(crate) fn begin(&self, stage: Stage) {
@@ -35,7 +39,8 @@ impl<'a> Progress<'a> {
     }
 
     pub(crate) fn report(&self, stage: Stage, done: usize, of: usize) {
-        let mut state = self.0.lock();
+        self.context.pause_or_cancel();
+        let mut state = self.state.lock();
         let is_recent =
             |(latest, at): (Stage, Instant)| latest == stage && at.elapsed() < MIN_INTERVAL;
         if done < of && state.latest.is_some_and(is_recent) {
@@ -58,19 +63,21 @@ impl<'a> Progress<'a> {
     }
 
     pub(crate) fn forecast(&self, stage: Stage, seconds: f64) {
-        self.0.lock().sink.on_forecast(stage, seconds);
+        self.state.lock().sink.on_forecast(stage, seconds);
     }
 
     pub(crate) fn with_sink<T>(&self, work: impl FnOnce(&mut dyn EventSink) -> T) -> T {
-        work(self.0.lock().sink)
+        work(self.state.lock().sink)
     }
 }
 
 impl Drop for Progress<'_> {
-    /// Ends the last stage, unless a run goes on with it.
+    /// Ends the last stage, unless it was cancelled or a run goes on with it.
     fn drop(&mut self) {
-        let latest = self.0.get_mut().latest.map(|(stage, _)| stage);
-        if let Some(stage) = latest.filter(|stage| !stage.is_run()) {
+        let latest = self.state.get_mut().latest.map(|(stage, _)| stage);
+        if let Some(stage) =
+            latest.filter(|stage| !stage.is_run() && !self.context.control().is_cancelled())
+        {
             self.report(stage, 1, 1);
         }
     }

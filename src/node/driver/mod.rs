@@ -3,11 +3,12 @@
 //! Rule: slow work (training, scoring, disk writes) runs off the loop. Shutdown waits for all writes.
 
 pub(super) mod launch;
+mod own_threads;
 mod start;
 #[cfg(test)]
 mod tests;
 
-use std::{collections::VecDeque, fmt, future::pending, ops::ControlFlow, time::Duration};
+use std::{collections::VecDeque, fmt, ops::ControlFlow, time::Duration};
 
 use ffp2p_proto::{
     Input, Message, Output, State, Time,
@@ -22,10 +23,12 @@ use tokio::{
 use super::{
     blobs::StoreEvent,
     error::NodeError,
-    peers::capacity::Capacity,
-    peers::departure::{Departure, Dismissal, Finished, Fits, JOIN_WINDOW, NodeStatus, OwnState},
-    peers::joiners::Joiners,
-    peers::other_runs::{Answer, Reaction},
+    peers::{
+        capacity::Capacity,
+        departure::{Departure, Dismissal, Finished, Fits, JOIN_WINDOW, NodeStatus, OwnState},
+        joiners::Joiners,
+        other_runs::{Answer, Reaction},
+    },
     reporting::is_alone,
     shell::Shell,
     trainer::Reply,
@@ -95,6 +98,8 @@ pub struct Node {
     /// Until the run is complete.
     working: Option<Working>,
     departure: Option<Departure>,
+    /// `None` if it runs on those of its caller. It is dropped last.
+    own_threads: Option<own_threads::OwnThreads>,
 }
 
 impl fmt::Debug for Node {
@@ -128,9 +133,8 @@ impl Node {
     ///
     /// # Errors
     /// If a part of the node stops working or panics, or the model cannot be written.
-    pub async fn run(mut self, controls: mpsc::Receiver<Control>) -> Result<Ending, NodeError> {
-        self.work_and_close(controls, pending()).await?;
-        self.shell.ending(&self.state)
+    pub async fn run(self, controls: mpsc::Receiver<Control>) -> Result<Ending, NodeError> {
+        self.complete(controls, |node| node.shell.ending(&node.state)).await
     }
 
     /// As [`Node::run`], but returns the model itself; `None` if the node was stopped before it had one.
@@ -138,21 +142,23 @@ impl Node {
     /// # Errors
     /// As [`Node::run`].
     pub async fn train(
-        mut self,
+        self,
         controls: mpsc::Receiver<Control>,
     ) -> Result<Option<Model>, NodeError> {
-        self.work_and_close(controls, pending()).await?;
-        self.shell.ending(&self.state)?;
-        Ok(self.shell.completion.read_model(self.state.snapshot().provenance).transpose()?)
+        let model = |node: &mut Self| {
+            node.shell.ending(&node.state)?;
+            Ok(node.shell.completion.read_model(node.state.snapshot().provenance).transpose()?)
+        };
+        self.complete(controls, model).await
     }
 
-    /// As [`Node::train`], for a node that nobody pauses or stops.
+    /// As [`Node::train`], without a channel for requests.
     ///
     /// # Errors
-    /// As [`Node::run`].
+    /// As [`Node::run`], and if its job is cancelled.
     pub async fn finish(self) -> Result<Model, NodeError> {
         let (_control, controls) = mpsc::channel(1);
-        self.train(controls).await?.ok_or(NodeError::Stopped("node"))
+        self.train(controls).await?.ok_or(NodeError::Cancelled)
     }
 
     /// As [`Node::run`], but the node ends early if it meets a run that `fits`, or when `recalled` completes.

@@ -148,7 +148,7 @@ impl Node {
         let trainer = Trainer::start(schedule, Arc::clone(&gate), sender, plan.is_by_chapter())
             .map_err(NodeError::NoThread)?;
         let mut state = first_state(net.id(), &inputs, config);
-        let context = quick_fit::Context {
+        let context = quick_fit::FitContext {
             inputs: inputs.clone(),
             blobs: Arc::clone(&store),
             gate: Arc::clone(&gate),
@@ -206,6 +206,7 @@ impl Node {
             own_state: watch::Sender::default(),
             working: Some(Working::new()),
             departure: None,
+            own_threads: None,
         }
     }
 

@@ -2,12 +2,16 @@
 //!
 //! Rule: the user is told what is downloaded, and may refuse. The hub is never asked for a name that a peer supplied.
 
-use std::{cell::OnceCell, path::Path};
+use std::{cell::OnceCell, panic::resume_unwind, path::Path};
 
 use bytes::Bytes;
 use ffp2p_net::Config;
 
-use super::{discovery::FoundRun, network::runtime::runtime, search::discover_runs};
+use super::{
+    discovery::FoundRun,
+    network::runtime::{runtime, until_cancelled},
+    search::discover_runs,
+};
 use crate::{
     backbone::{
         Extractor, Fallback, FeaturesError, HubFile, Team, attach_frozen, blob_of, check_memory,
@@ -34,15 +38,10 @@ use crate::{
     spec::{
         Features, HubName, Run, SIGLIP, Spec, origin_of, pinned_encoders, siglip, text_description,
     },
+    system::context::Context,
     text::megabytes,
     train::{
-        config::{
-            RunConfig, SpecArgsError,
-            upgrades::{
-                begun_on_refused_files, begun_under_other_rules, resume_across_upgrade,
-                resume_chosen_run,
-            },
-        },
+        config::{RunConfig, SpecArgsError, upgrades::resume_or_prepare},
         pipeline::{Pipeline, budget::Budget},
     },
 };
@@ -109,10 +108,9 @@ pub(crate) fn prepare_job(
     sink: &mut dyn EventSink,
 ) -> Result<(RunConfig, Run), JoinError> {
     let given = given.with_target_in_data()?;
-    if let Some(id) = chosen {
-        // `up` has told of the data. Its node may have a new store beside those that hold the run.
-        let run = prepare_or_resume(&given, store.and_then(Path::parent), None, supply, sink)?;
-        let run = resume_chosen_run(run, &given, store, id, sink);
+    if chosen.is_some() {
+        // `up` has told of the data.
+        let run = prepare_or_resume(&given, store, chosen, None, supply, sink)?;
         return Ok((given, run));
     }
     let notes = DataNotes::default();
@@ -123,8 +121,7 @@ pub(crate) fn prepare_job(
         pipeline.with_notes(Some(&notes)).read_and_show()?;
     }
     let given = fit_to_budget(given, &notes, budget, supply, sink)?;
-    let run = prepare_or_resume(&given, store, Some(&notes), supply, sink)?;
-    let run = resume_across_upgrade(run, &given, store, sink);
+    let run = prepare_or_resume(&given, store, None, Some(&notes), supply, sink)?;
     notes.end(sink, &run.data);
     Ok((given, run))
 }
@@ -166,19 +163,14 @@ fn fit_to_budget(
 fn prepare_or_resume(
     given: &RunConfig,
     store: Option<&Path>,
+    chosen: Option<&str>,
     notes: Option<&DataNotes>,
     supply: Supply<'_>,
     sink: &mut dyn EventSink,
 ) -> Result<Run, JoinError> {
-    if let Some(run) = begun_under_other_rules(given, store, sink) {
-        return Ok(run);
-    }
-    match prepare_with_best_weights(given, notes, supply, sink) {
-        Err(error @ JoinError::Spec(SpecArgsError::Data(_))) => {
-            begun_on_refused_files(given, store, sink).ok_or(error)
-        }
-        checked => checked,
-    }
+    let prepare = |sink: &mut dyn EventSink| prepare_with_best_weights(given, notes, supply, sink);
+    let refuses_files = |error: &_| matches!(error, JoinError::Spec(SpecArgsError::Data(_)));
+    resume_or_prepare(given, store, chosen, sink, prepare, refuses_files)
 }
 
 /// Falls back to the weights of an earlier version only after the default ones could not be had.
@@ -320,9 +312,11 @@ fn get(id: &BackboneId, supply: Supply<'_>, sink: &mut dyn EventSink) -> Result<
             continue;
         }
         // The caller may be inside a runtime already.
-        let fetched = std::thread::scope(|scope| {
-            scope.spawn(|| from_peers(&network, supply, &mut runs, sink)).join().ok()?
-        });
+        let context = Context::current();
+        let fetch = || context.enter(|| from_peers(&network, supply, &mut runs, sink));
+        let fetched = std::thread::scope(|scope| scope.spawn(fetch).join())
+            .unwrap_or_else(|panic| resume_unwind(panic));
+        context.pause_or_cancel();
         match fetched.map(|file| megabytes(file.len() as u64)) {
             Some(size) => note(
                 sink,
@@ -407,7 +401,7 @@ fn from_peers(
         let mut own = spec.networks_of_result().chain(initial_weights(spec));
         own.any(|network| network.hash() == id.hash())
     };
-    runtime().ok()?.block_on(async {
+    let search = async {
         if runs.is_none() {
             *runs = Some(discover_runs(&network).await.ok()?.runs);
         }
@@ -420,7 +414,8 @@ fn from_peers(
             }
         }
         None
-    })
+    };
+    runtime().ok()?.block_on(until_cancelled(search)).ok()?
 }
 
 fn from_hub(

@@ -9,6 +9,7 @@ use crate::{
     model::ModelError,
     node::error::NodeError,
     store::{StoreError, kept::KeptError},
+    system::context::Cancelled,
     text::megabytes,
     train::config::{InputError, SpecArgsError},
 };
@@ -120,5 +121,11 @@ impl From<InputError> for JoinError {
             InputError::Wrong(text) => Self::Input(text),
             InputError::Model(error) => error.into(),
         }
+    }
+}
+
+impl From<Cancelled> for JoinError {
+    fn from(_: Cancelled) -> Self {
+        NodeError::Cancelled.into()
     }
 }

@@ -2,7 +2,7 @@
 
 use std::{
     hash::{BuildHasher as _, RandomState},
-    path::Path,
+    path::{Path, PathBuf},
 };
 
 use ffp2p_net::{Config as Network, DEFAULT_PORT, Listen, Secret};
@@ -14,7 +14,7 @@ use super::{
     model_fetching::IfUnfinished,
     network::{
         defaults::{as_visitor, machine_identity},
-        endpoint::{is_restricted, requests},
+        endpoint::{is_restricted, record_run, requests},
         rendezvous::usual_folder,
     },
     search::{Joinable, await_run, discover_runs, find_joinable},
@@ -38,7 +38,7 @@ use crate::{
             opening::{OpenStore, open_store},
         },
     },
-    system::naming::host_name,
+    system::{context::Context, control::JobControl, naming::host_name},
     train::config::{
         RunConfig,
         repeated::entry_for,
@@ -149,7 +149,15 @@ impl Lan {
     ///
     /// # Errors
     /// If there is no run or more than one, it is locked, or its inputs cannot be had.
-    pub async fn join(&self, mut sink: impl EventSink + 'static) -> Result<Node, JoinError> {
+    pub async fn join(&self, sink: impl EventSink + 'static) -> Result<Node, JoinError> {
+        Node::on_own_threads(self.context(), self.clone().join_run(sink)).await
+    }
+
+    fn context(&self) -> Context {
+        Context::for_job(self.threads, None, &JobControl::new())
+    }
+
+    async fn join_run(self, mut sink: impl EventSink + 'static) -> Result<Node, JoinError> {
         let mut visitor = as_visitor(self.network.clone());
         let found = await_run(&mut visitor, self.run.as_deref(), &mut sink).await?;
         let name = found.name();
@@ -160,14 +168,23 @@ impl Lan {
         self.node(run, name, None, network, sink).await
     }
 
-    /// Finds an invitation, and hands over the features of the photos in `folder`, which blocks the calling thread. It
-    /// then waits for the host's next training with them, and starts a node for it. The photos stay on this machine.
+    /// Finds an invitation, and hands over the features of the photos in `folder`. It then waits for the host's next
+    /// training with them, and starts a node for it. The photos stay on this machine.
     ///
     /// # Errors
     /// If there is no invitation or more than one, the photos cannot be read, or the invitation ends first.
     pub async fn contribute(
         &self,
         folder: &Path,
+        sink: impl EventSink + 'static,
+    ) -> Result<Node, JoinError> {
+        Node::on_own_threads(self.context(), self.clone().join_invitation(folder.to_owned(), sink))
+            .await
+    }
+
+    async fn join_invitation(
+        self,
+        folder: PathBuf,
         mut sink: impl EventSink + 'static,
     ) -> Result<Node, JoinError> {
         let visitor = as_visitor(self.network.clone());
@@ -178,8 +195,8 @@ impl Lan {
             ));
         };
         let network = self.network.clone();
-        let folder = Some(folder.to_owned());
-        let mut member = Member::connect(invitation, network, folder, self.may_download).await?;
+        let mut member =
+            Member::connect(invitation, network, Some(folder), self.may_download).await?;
         let invited = member.next_training(&mut sink).await;
         member.leave().await;
         let ended = || {
@@ -260,11 +277,7 @@ impl Lan {
             )
             .map_err(NodeError::from)?;
         }
-        let entry = catalogue.record(entry, own.and_then(|own| own.ticket));
-        if given.is_some() {
-            requests().ask(network_id, &network.machine, entry.stamp, network.allowed.as_ref());
-        }
-        catalogue.sync_requests(&entry, requests());
+        record_run(&catalogue, entry, own.and_then(|own| own.ticket), &network, given.is_some());
 
         if let Some(name) = &name {
             sink.on_run_name(name);

@@ -34,7 +34,8 @@ use crate::{
     spec::Spec,
     store::kept::catalogue::Entry,
     system::{
-        activity::{Prepared, is_paused, raise_prepared, set_prepared},
+        activity::{Prepared, raise_prepared, set_prepared},
+        context::is_paused,
         pool::Pool,
     },
     train::sim::useful_machines,

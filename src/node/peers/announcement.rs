@@ -77,15 +77,15 @@ impl Announcement {
         Self { stop, task, id }
     }
 
-    /// Calls `end_command` if `ffp2p stop` withdraws the request before the run begins.
-    pub(crate) fn on_withdrawal(self, end_command: fn() -> !) -> Self {
+    /// Calls `end_job` if `ffp2p stop` withdraws the request before the run begins.
+    pub(crate) fn on_withdrawal(self, end_job: impl FnOnce() + Send + 'static) -> Self {
         let task = self.task.abort_handle();
         let id = self.id;
         tokio::spawn(async move {
             while !task.is_finished() {
                 sleep(UPDATE_INTERVAL).await;
                 if requests().is_stopped(id) {
-                    end_command();
+                    return end_job();
                 }
             }
         });

@@ -22,7 +22,7 @@ use ffp2p_proto::MAX_SHARDS;
 use tokio::sync::{mpsc, oneshot};
 
 use super::{completion::CLOSE_TIMEOUT, error::NodeError};
-use crate::train::schedule::Schedule;
+use crate::{system::context::Context, train::schedule::Schedule};
 pub(super) use commands::{BranchEnd, Command, Merged, Reply};
 pub(super) use compute_gate::{ComputeGate, Scorer};
 pub(super) use loaded_shard::hashed;
@@ -54,7 +54,9 @@ impl Trainer {
         let (commands, queue) = sync_channel(QUEUE);
         let (end, ended) = oneshot::channel();
         let shared = Arc::clone(&gate);
+        let context = Context::current();
         let work = move || {
+            context.adopt_thread();
             let gate = &shared;
             gate.pool().inside(move || {
                 let Some(schedule) = schedule else { return queue.iter().for_each(drop) };

@@ -4,20 +4,13 @@
 
 mod priority;
 
-use std::{cell::Cell, num::NonZeroUsize, sync::OnceLock};
+use std::num::NonZeroUsize;
 
 use rayon::iter::{IntoParallelRefIterator as _, ParallelIterator as _};
 
 use self::priority::{give_way, lower_priority};
+use super::context::Context;
 use crate::ff::{Mark, Task, Workers};
-
-/// The threads that the user allows this process.
-static LIMIT: OnceLock<usize> = OnceLock::new();
-
-thread_local! {
-    /// The same for the job that this thread prepares.
-    static JOB_LIMIT: Cell<usize> = const { Cell::new(usize::MAX) };
-}
 
 /// A pool of training threads.
 #[derive(Debug)]
@@ -42,9 +35,13 @@ impl Pool {
         if threads <= 1 {
             return Self { threads: None, nice };
         }
+        let context = Context::current();
         let builder = rayon::ThreadPoolBuilder::new()
             .num_threads(threads)
-            .start_handler(move |_| lower_priority(nice))
+            .start_handler(move |_| {
+                context.adopt_thread();
+                lower_priority(nice);
+            })
             .thread_name(|n| format!("train-{n}"));
         match builder.build() {
             Ok(pool) => Self { threads: Some(pool), nice },
@@ -60,10 +57,11 @@ impl Pool {
         if !self.nice {
             return work();
         }
+        let context = Context::current();
         // Use a new thread, because a lowered priority cannot be raised again.
         let work = || {
             lower_priority(true);
-            work()
+            context.enter(work)
         };
         let ended = std::thread::scope(|scope| scope.spawn(work).join());
         ended.unwrap_or_else(|panic| std::panic::resume_unwind(panic))
@@ -93,26 +91,8 @@ impl Pool {
     #[must_use]
     pub fn default_threads(nodes: usize) -> usize {
         let cores = std::thread::available_parallelism().map_or(1, NonZeroUsize::get);
-        (cores.min(LIMIT.get().copied().unwrap_or(cores)).min(JOB_LIMIT.get()) / nodes.max(1))
-            .max(1)
-    }
-
-    /// Caps [`Pool::default_threads`], and so the work before a run: features, reduced photos and trials.
-    pub(crate) fn limit_default_threads(threads: usize) {
-        LIMIT.get_or_init(|| threads);
-    }
-
-    /// The same only for `work`, and only on the calling thread.
-    pub(crate) fn with_default_threads<T>(threads: usize, work: impl FnOnce() -> T) -> T {
-        /// Also after a panic, because a runtime reuses its threads.
-        struct Restore(usize);
-        impl Drop for Restore {
-            fn drop(&mut self) {
-                JOB_LIMIT.set(self.0);
-            }
-        }
-        let _restore = Restore(JOB_LIMIT.replace(threads));
-        work()
+        let allowed = Context::current().max_threads().unwrap_or(cores);
+        (cores.min(allowed) / nodes.max(1)).max(1)
     }
 }
 

@@ -19,8 +19,33 @@ use crate::{
     },
 };
 
+/// The run in `store` that these flags have begun, or else the one that `prepare` makes of them today.
+///
+/// `chosen` is the run of `up`, for one of its nodes. `refuses_files` tells which errors an earlier version may not have had.
+pub(crate) fn resume_or_prepare<E>(
+    config: &RunConfig,
+    store: Option<&Path>,
+    chosen: Option<&str>,
+    sink: &mut dyn EventSink,
+    prepare: impl FnOnce(&mut dyn EventSink) -> Result<Run, E>,
+    refuses_files: fn(&E) -> bool,
+) -> Result<Run, E> {
+    // A node of `up` may have a new store beside those that hold the run.
+    let store = if chosen.is_some() { store.and_then(Path::parent) } else { store };
+    let run = match begun_under_other_rules(config, store, sink).map_or_else(|| prepare(sink), Ok) {
+        Err(error) if refuses_files(&error) => {
+            begun_on_refused_files(config, store, sink).ok_or(error)?
+        }
+        prepared => prepared?,
+    };
+    Ok(match chosen {
+        Some(id) => resume_chosen_run(run, config, store, id, sink),
+        None => resume_across_upgrade(run, config, store, sink),
+    })
+}
+
 /// The kept run that these flags started under other defaults, or else `fresh`.
-pub(crate) fn resume_across_upgrade(
+fn resume_across_upgrade(
     fresh: Run,
     config: &RunConfig,
     store: Option<&Path>,
@@ -45,7 +70,7 @@ pub(crate) fn resume_across_upgrade(
 /// The unfinished run that these very flags began, where they would lead to other features today, or be refused.
 ///
 /// It is looked for first, because it needs neither the backbone nor a valid fresh run.
-pub(crate) fn begun_under_other_rules(
+fn begun_under_other_rules(
     config: &RunConfig,
     store: Option<&Path>,
     sink: &mut dyn EventSink,
@@ -82,7 +107,7 @@ pub(crate) fn begun_under_other_rules(
 }
 
 /// The unfinished run that these very flags began, on files that are refused today.
-pub(crate) fn begun_on_refused_files(
+fn begun_on_refused_files(
     config: &RunConfig,
     store: Option<&Path>,
     sink: &mut dyn EventSink,
@@ -115,8 +140,8 @@ fn is_of_other_version(run: &Origin) -> bool {
     run.version.as_deref() != Some(env!("CARGO_PKG_VERSION"))
 }
 
-/// For a node of `up`: the run that `up` chose. The node's store may be new, so the adjacent stores are searched.
-pub(crate) fn resume_chosen_run(
+/// For a node of `up`: the run that `up` chose.
+fn resume_chosen_run(
     fresh: Run,
     config: &RunConfig,
     store: Option<&Path>,
@@ -126,7 +151,7 @@ pub(crate) fn resume_chosen_run(
     if fresh.spec.run_id().to_string() == id {
         return fresh;
     }
-    let mut kept = origins(store.and_then(Path::parent)).into_iter();
+    let mut kept = origins(store).into_iter();
     let chosen = kept.find(|run| run.spec.run_id().to_string() == id);
     chosen.and_then(|run| on_given_data(&run.spec, &fresh, config, sink)).unwrap_or(fresh)
 }

@@ -20,7 +20,7 @@ use crate::{
         own_program::GO,
     },
     node::{Control, Departure, Dismissal, Ending, Fits, Node, NodeError},
-    system::activity::is_paused,
+    system::context::is_paused,
 };
 
 /// Completes when the node is to leave its run.

@@ -19,6 +19,7 @@ use crate::{
     },
     model::{Model, Which},
     spec::{Run, SampleForm, Spec},
+    system::control::JobControl,
     text::shown_path,
     train::{
         TrainOptions,
@@ -57,7 +58,7 @@ pub(crate) fn run(args: VerifyArgs) -> Result<(), CommandError> {
     note(&mut sink, message);
     let options = TrainOptions { threads, stop: signals.flag(), ..TrainOptions::default() };
     // A quick model has a spec of its own.
-    let (again, _) = train_and_store(&run, options, Which::Tuned, &mut sink)?;
+    let (again, _) = train_and_store(&run, options, Which::Tuned, &JobControl::new(), &mut sink)?;
     if let Some(tensor) = difference(&model, &again) {
         return Err(CommandError::Failed(format!(
             "{} is not what its run gives: {tensor} is the first tensor that differs; somebody changed it, or a \

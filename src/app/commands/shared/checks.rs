@@ -7,7 +7,7 @@ use ffp2p_files::output_file;
 use super::error::CommandError;
 use crate::{
     model::{FileKind, Model},
-    system::pool::Pool,
+    system::{context::Context, pool::Pool},
     text::shown_path,
 };
 
@@ -21,7 +21,7 @@ pub(crate) fn thread_count(asked: Option<usize>, nodes: usize) -> Result<usize, 
     match asked {
         None => Ok(Pool::default_threads(nodes)),
         Some(threads) if (1..=MAX_THREADS).contains(&threads) => {
-            Pool::limit_default_threads(threads * nodes);
+            Context::limit_process_threads(threads * nodes);
             Ok(threads)
         }
         Some(threads) => {

@@ -5,10 +5,13 @@
 use std::sync::{Arc, LazyLock};
 
 use ffp2p_net::{BlobSource, Config, Endpoint, RunRequests, StartError, Started};
-use tokio::{runtime::Runtime, sync::Mutex};
+use tokio::sync::Mutex;
 
-use super::{defaults::on_any_port, runtime::runtime};
-use crate::node::{JoinError, NodeError};
+use super::{defaults::on_any_port, runtime::JobRuntime};
+use crate::{
+    node::{JoinError, NodeError},
+    store::kept::catalogue::{Catalogue, Entry, Ticket},
+};
 
 static REQUESTS: LazyLock<RunRequests> = LazyLock::new(RunRequests::default);
 
@@ -24,6 +27,22 @@ pub(crate) fn requests() -> &'static RunRequests {
     &REQUESTS
 }
 
+/// Lists the run. If this machine `asks` for it, helpers learn of that.
+pub(crate) fn record_run(
+    catalogue: &Catalogue,
+    entry: Entry,
+    ticket: Option<Ticket>,
+    network: &Config,
+    asks: bool,
+) -> Entry {
+    let entry = catalogue.record(entry, ticket);
+    if asks {
+        requests().ask(entry.network_id, &network.machine, entry.stamp, network.allowed.as_ref());
+    }
+    catalogue.sync_requests(&entry, requests());
+    entry
+}
+
 /// Whether this machine's own allow list, or that of the machine that asked for the run, limits who gets it.
 pub(crate) fn is_restricted(network: &Config, run: ffp2p_proto::Hash) -> bool {
     network.allowed.is_some() || requests().of(run).binds(&network.machine.id().key())
@@ -31,25 +50,22 @@ pub(crate) fn is_restricted(network: &Config, run: ffp2p_proto::Hash) -> bool {
 
 /// The runtime of a command. Until it is dropped, the process has its endpoint.
 #[derive(Debug)]
-pub(crate) struct Online {
-    handle: tokio::runtime::Handle,
-    runtime: Option<Runtime>,
-}
+pub(crate) struct Online(JobRuntime);
 
 impl Online {
     pub(crate) fn start(network: &Config) -> Result<Self, JoinError> {
-        let runtime = runtime()?;
-        let endpoint = runtime.block_on(open(network)).map_err(NodeError::from)?;
+        let runtime = JobRuntime::new()?;
+        let endpoint = runtime.handle().block_on(open(network)).map_err(NodeError::from)?;
         *SHARED.blocking_lock() = Some(Shared { config: network.clone(), endpoint });
-        Ok(Self { handle: runtime.handle().clone(), runtime: Some(runtime) })
+        Ok(Self(runtime))
     }
 
     pub(crate) fn block_on<T>(&self, work: impl Future<Output = T>) -> T {
-        self.handle.block_on(work)
+        self.0.handle().block_on(work)
     }
 
     pub(crate) fn spawn(&self, work: impl Future<Output = ()> + Send + 'static) {
-        self.handle.spawn(work);
+        self.0.handle().spawn(work);
     }
 }
 
@@ -57,8 +73,6 @@ impl Drop for Online {
     fn drop(&mut self) {
         let shared = SHARED.blocking_lock().take();
         shared.into_iter().for_each(|shared| self.block_on(shared.endpoint.close()));
-        // An audit that was given up may still be in the middle of a layer.
-        self.runtime.take().into_iter().for_each(Runtime::shutdown_background);
     }
 }
 

@@ -22,7 +22,7 @@ use super::{
 use crate::{
     backbone::blob_of,
     spec::{Run, Spec},
-    system::activity::{is_paused, note_transfer},
+    system::{activity::note_transfer, context::is_paused},
 };
 
 /// The kinds of blob requested since these flags were last cleared.

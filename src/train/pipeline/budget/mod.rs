@@ -5,10 +5,7 @@
 mod cost;
 mod recipes;
 
-use std::{
-    thread,
-    time::{Duration, Instant},
-};
+use std::time::{Duration, Instant};
 
 use ffp2p_proto::Hash;
 
@@ -27,7 +24,7 @@ use crate::{
     events::{EventSink, Stage, notes::note},
     spec::{Features, Spec},
     store::kept::catalogue::Catalogue,
-    system::pool::Pool,
+    system::{context, pool::Pool},
     text::duration,
     train::config::{RunConfig, SpecArgsError, upgrades::flags},
 };
@@ -220,7 +217,7 @@ impl Pipeline<'_> {
             "--time counts the machines that join within {}",
             duration(wait.as_secs_f64())
         ));
-        thread::sleep(wait);
+        context::sleep(wait);
         team.take_speeds()
     }
 

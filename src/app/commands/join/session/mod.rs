@@ -49,7 +49,7 @@ use crate::{
         },
     },
     store::kept::catalogue::{Catalogue, Entry, Role, Storage},
-    system::activity::is_paused,
+    system::context::is_paused,
     train::{
         advice::recipe::report_duration,
         config::{RunConfig, SpecArgsError},

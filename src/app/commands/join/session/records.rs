@@ -14,7 +14,11 @@ use crate::{
     app::commands::shared::error::CommandError,
     data::Source,
     events::{EventSink, notes::note},
-    node::{FoundRun, OwnState, description::run_info, joining::network::endpoint::requests},
+    node::{
+        FoundRun, OwnState,
+        description::run_info,
+        joining::network::endpoint::{record_run, requests},
+    },
     spec::{Spec, checkpoint::checkpoints_len},
     store::kept::{
         catalogue::{Catalogue, Entry, Role, Scope},
@@ -111,21 +115,13 @@ impl Session {
 
     /// Records the run, and asks for it if this machine starts it. A helper that merely resumes it does not.
     pub(super) fn record(&mut self, selected: &mut SelectedRun) -> Entry {
-        let entry = self.catalogue.record(self.entry_of(selected), selected.ticket.take());
+        let entry = self.entry_of(selected);
         let known = requests().of(entry.network_id);
         let asks_again =
             self.role == Role::Asked && known.get(&self.network.machine.id().key()).is_some();
-        if selected.is_new
-            || selected.is_resumed && (asks_again || known.requesters().next().is_none())
-        {
-            requests().ask(
-                entry.network_id,
-                &self.network.machine,
-                entry.stamp,
-                self.network.allowed.as_ref(),
-            );
-        }
-        self.catalogue.sync_requests(&entry, requests());
+        let asks = selected.is_new
+            || selected.is_resumed && (asks_again || known.requesters().next().is_none());
+        let entry = record_run(&self.catalogue, entry, selected.ticket.take(), &self.network, asks);
         self.entry.insert(entry).clone()
     }
 }

@@ -25,7 +25,7 @@ use super::error::CommandError;
 use crate::{
     app::view::{self, layout::StatusLine},
     node::Control,
-    system::activity::set_paused,
+    system::context::Context,
 };
 pub(crate) use node_locks::is_node_lock;
 pub(crate) use pause_file::ask_nodes;
@@ -147,7 +147,8 @@ impl Signals {
         let mut pauses = PauseFile::new(is_node);
         let starts_paused = is_node && pauses.is_paused();
         dispatcher.lock().pause(starts_paused);
-        set_paused(starts_paused);
+        let control = Context::current().control().clone();
+        control.set_paused(starts_paused);
         let thread = std::thread::spawn(move || {
             runtime.block_on(async {
                 while let Some(request) = tokio::select! {
@@ -158,7 +159,7 @@ impl Signals {
                     if !dispatcher.dispatch(request, Instant::now()) {
                         exit();
                     }
-                    set_paused(is_node && dispatcher.paused);
+                    control.set_paused(is_node && dispatcher.paused);
                 }
             });
         });

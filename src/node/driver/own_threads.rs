@@ -1,0 +1,131 @@
+//! The node of a program's job. It has threads of its own, so it blocks no task of the program, and keeps its context.
+
+use std::{future::pending, panic::resume_unwind, sync::Arc, thread};
+
+use tokio::{
+    runtime::Handle,
+    sync::{mpsc, oneshot},
+    time::sleep,
+};
+
+use super::Node;
+use crate::{
+    node::{
+        error::NodeError,
+        joining::{
+            JoinError,
+            network::runtime::{JobRuntime, until_cancelled},
+        },
+        types::Control,
+    },
+    system::{
+        context::Context,
+        control::{CONTROL_POLL, JobControl},
+    },
+};
+
+/// That of a main thread, on which the commands do the same work.
+const STACK_BYTES: usize = 8 << 20;
+
+/// Dropping it cancels the job.
+#[derive(Debug)]
+pub(super) struct OwnThreads {
+    context: Context,
+    runtime: Arc<JobRuntime>,
+}
+
+impl OwnThreads {
+    async fn run<T: Send + 'static>(
+        &self,
+        work: impl FnOnce(&Handle) -> T + Send + 'static,
+    ) -> Result<T, NodeError> {
+        let context = self.context.clone();
+        let runtime = Arc::clone(&self.runtime);
+        let (running, ended) = oneshot::channel::<()>();
+        let work = move || {
+            let _running = running;
+            context.enter(|| work(runtime.handle()))
+        };
+        let thread = thread::Builder::new()
+            .stack_size(STACK_BYTES)
+            .spawn(work)
+            .map_err(NodeError::NoThread)?;
+        // Nothing is sent: the channel closes when the work returns or panics.
+        let _ = ended.await;
+        Ok(thread.join().unwrap_or_else(|panic| resume_unwind(panic)))
+    }
+}
+
+impl Drop for OwnThreads {
+    fn drop(&mut self) {
+        self.context.control().cancel();
+    }
+}
+
+impl Node {
+    /// The node that `launch` makes, which may block.
+    pub(crate) async fn on_own_threads(
+        context: Context,
+        launch: impl Future<Output = Result<Self, JoinError>> + Send + 'static,
+    ) -> Result<Self, JoinError> {
+        let threads = OwnThreads { runtime: Arc::new(context.enter(JobRuntime::new)?), context };
+        let launch = Box::pin(launch);
+        let work = |runtime: &Handle| {
+            Context::current().cancellable(|| runtime.block_on(until_cancelled(launch))?)?
+        };
+        let node = threads.run(work).await??;
+        Ok(Self { own_threads: Some(threads), ..node })
+    }
+
+    /// Runs the node to its end, and returns what `result` makes of it.
+    pub(super) async fn complete<T: Send + 'static>(
+        mut self,
+        controls: mpsc::Receiver<Control>,
+        result: fn(&mut Self) -> Result<T, NodeError>,
+    ) -> Result<T, NodeError> {
+        let threads = self.own_threads.take();
+        let work = async move |controls| {
+            let mut node = self;
+            node.work_and_close(controls, pending()).await?;
+            result(&mut node)
+        };
+        let Some(threads) = threads else { return work(controls).await };
+        let job = threads.context.control().clone();
+        let (sender, merged) = mpsc::channel(1);
+        threads.runtime.handle().spawn(merge_controls(job, controls, sender));
+        // If the caller drops this future, the node ends at once, as it would on the caller's thread.
+        let (_waiting, dropped) = oneshot::channel::<()>();
+        let work = async {
+            tokio::select! {
+                result = Box::pin(work(merged)) => result,
+                _ = dropped => Err(NodeError::Cancelled),
+            }
+        };
+        threads.run(|runtime| runtime.block_on(work)).await?
+    }
+}
+
+/// Passes on the caller's requests, and the changes of the job's control, until the node ends.
+async fn merge_controls(
+    job: JobControl,
+    mut requests: mpsc::Receiver<Control>,
+    node: mpsc::Sender<Control>,
+) {
+    let mut sent = Control::Resume;
+    while !node.is_closed() {
+        let wanted = match (job.is_cancelled(), job.is_paused()) {
+            (true, _) => Control::Abandon,
+            (false, true) => Control::Pause,
+            (false, false) => Control::Resume,
+        };
+        // Sending fails only once the node has ended.
+        if wanted != sent {
+            sent = wanted;
+            let _ = node.send(wanted).await;
+        }
+        tokio::select! {
+            Some(request) = requests.recv() => drop(node.send(request).await),
+            () = sleep(CONTROL_POLL) => {}
+        }
+    }
+}
