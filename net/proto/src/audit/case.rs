@@ -5,12 +5,16 @@
 
 use std::collections::BTreeSet;
 
-use super::own_work::OwnWork;
-use super::receipts::{Receipt, Receipts};
-use super::starts::Starts;
-use crate::known::Known;
-use crate::outbox::{Outbox, Signal};
-use crate::{BlobRef, Checkpoint, Correction, Hash, NodeId, Notice, Output, Recomputed, Time};
+use super::{
+    own_work::OwnWork,
+    receipts::{Receipt, Receipts},
+    starts::Starts,
+};
+use crate::{
+    BlobRef, Checkpoint, Correction, Hash, NodeId, Notice, Output, Recomputed, Time,
+    known::Known,
+    outbox::{Outbox, Signal},
+};
 
 /// A suspect's chapter is recomputed after this long without news, finished or not, ms.
 const STALLED_MS: u64 = 10_000;
@@ -56,6 +60,10 @@ pub(super) struct Case {
     pub(super) is_disputed: bool,
     /// The own branches that the last job left out.
     pub(super) skipped: Vec<(u16, Vec<Hash>)>,
+    /// The later chapter whose lost starts this one helps to rebuild.
+    pub(super) leads_to: Option<u64>,
+    /// Whether rebuilding its own starts has begun. That is tried once.
+    pub(super) is_rebuilding: bool,
 }
 
 impl Case {
@@ -73,6 +81,8 @@ impl Case {
             own: OwnWork::default(),
             is_disputed: false,
             skipped: Vec::new(),
+            leads_to: None,
+            is_rebuilding: false,
         }
     }
 
@@ -147,6 +157,7 @@ impl Case {
         let is_missed = || known.checks_all() && self.is_past(known);
         let is_due = self.is_refuted
             || self.claim.is_some()
+            || self.leads_to.is_some()
             || self.announced.has_ends(self.shards(known))
             || (!self.suspects.is_empty() && is_stalled())
             || is_missed();
@@ -163,6 +174,14 @@ impl Case {
             && (waited >= FETCHING_MS || self.sources(known).is_empty())
     }
 
+    /// Whether it lacks starts, and giving it up could leave a forgery in the model.
+    pub(super) fn needs_rebuilding(&self, known: &Known) -> bool {
+        let needs_verdict = self.is_refuted
+            || self.suspects.iter().any(|peer| known.is_on_probation(*peer))
+            || self.claim.as_ref().is_some_and(|(peer, _)| known.is_verified(*peer));
+        needs_verdict && !self.has_starts(known)
+    }
+
     /// Whether a verdict on an unverified peer can be expected.
     pub(super) fn is_probing(&self, known: &Known) -> bool {
         let is_alive = || self.has_starts(known) || known.now().since(self.since) < FETCHING_MS;
@@ -177,6 +196,7 @@ impl Case {
     /// Whether all of it is this peer's own work.
     pub(super) fn is_own(&self, known: &Known) -> bool {
         self.claim.is_none()
+            && self.leads_to.is_none()
             && self.announced.has_ends(known.plan().shard_count())
             && self.announced.is_all_from(known.me())
     }

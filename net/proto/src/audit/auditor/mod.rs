@@ -9,14 +9,17 @@ mod tests;
 
 use std::collections::BTreeMap;
 
-use super::case::{Case, Verdict};
-use super::draw::is_drawn;
-use crate::known::Known;
-use crate::known::own::AuditsView;
-use crate::outbox::Outbox;
-use crate::recent::{Backoff, Recent};
-use crate::side_work::is_overdue;
-use crate::{Audits, BlobRef, Hash, NodeId, Notice, Output, Recomputed, ShardId, Time};
+use super::{
+    case::{Case, Verdict},
+    draw::is_drawn,
+};
+use crate::{
+    Audits, BlobRef, Hash, NodeId, Notice, Output, Recomputed, ShardId, Time,
+    known::{Known, own::AuditsView},
+    outbox::Outbox,
+    recent::{Backoff, Recent},
+    side_work::is_overdue,
+};
 
 /// Open cases beyond which no chapter is drawn.
 const MAX_DRAWN: usize = 64;
@@ -75,7 +78,9 @@ impl Auditor {
         };
         let lost = self.cases.values().enumerate().filter(is_lost);
         for chapter in lost.map(|(_, case)| case.chapter).collect::<Vec<u64>>() {
-            self.give_up(chapter, known, out);
+            if is_over || !self.rebuild_starts(chapter, known, out) {
+                self.give_up(chapter, known, out);
+            }
         }
         if let Some(trial) = self.trial.take_if(|trial| is_over || trial.is_lost(known)) {
             self.dismiss(trial, known, out);
@@ -85,6 +90,26 @@ impl Auditor {
             self.begin(known, out);
             self.tell(known, out);
         }
+    }
+
+    /// Recomputes the lost starts of `chapter` from the last checkpoints that are held here, if its
+    /// verdict is needed. Returns whether that is under way.
+    fn rebuild_starts(&mut self, chapter: u64, known: &Known, out: &mut Outbox) -> bool {
+        let is_under_way =
+            self.cases.range(..chapter).any(|(_, case)| case.leads_to >= Some(chapter));
+        let case = self.case(chapter, known);
+        if !case.needs_rebuilding(known) {
+            return false;
+        }
+        if std::mem::replace(&mut case.is_rebuilding, true) {
+            return is_under_way;
+        }
+        let is_held = |at: &u64| known.held_at(known.plan().chapter_start(*at)).is_some();
+        let first = self.case((0..chapter).rfind(is_held).unwrap_or(0), known);
+        first.is_whole = true;
+        first.leads_to = first.leads_to.max(Some(chapter));
+        first.gather(known, out);
+        true
     }
 
     fn case(&mut self, chapter: u64, known: &Known) -> &mut Case {
@@ -104,7 +129,9 @@ impl Auditor {
         known: &Known,
         out: &mut Outbox,
     ) {
-        if self.cases.range(..=chapter).any(|(_, case)| case.suspects.contains(&peer)) {
+        // A later result may verify an honest peer long before lost starts are rebuilt.
+        let covers = |case: &Case| case.suspects.contains(&peer) && !case.is_rebuilding;
+        if self.cases.range(..=chapter).any(|(_, case)| covers(case)) {
             return;
         }
         let case = self.case(chapter, known);
@@ -237,10 +264,15 @@ impl Auditor {
         if verdict == Verdict::Right && case.is_whole {
             let next = chapter + 1;
             let is_next = next == self.next && next < known.plan().chapters();
-            if known.checks_all() && (is_next || self.cases.contains_key(&next)) {
+            let is_awaited = case.leads_to.is_some_and(|last| {
+                self.cases.range(next..=last).any(|(_, later)| later.needs_rebuilding(known))
+            });
+            if is_awaited || known.checks_all() && (is_next || self.cases.contains_key(&next)) {
                 self.next += u64::from(is_next);
                 let following = self.case(next, known);
                 following.is_whole = true;
+                following.leads_to =
+                    following.leads_to.max(case.leads_to).filter(|last| *last > next);
                 following.start_from(&case.checkpoints(made, known), known.me(), out);
             }
         }

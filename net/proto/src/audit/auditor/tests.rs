@@ -1,10 +1,13 @@
 //! Tests of the auditor.
 
 use super::*;
-use crate::outbox::Signal;
-use crate::testing::{A, B, ME, Scene, by_chapter, chain, checkpoint};
-use crate::testing::{from_start, other_checkpoint};
-use crate::{AUDIT_ALL, Checkpoint, Config, Correction, Role};
+use crate::{
+    AUDIT_ALL, Checkpoint, Config, Correction, Role,
+    outbox::Signal,
+    testing::{
+        A, B, ME, Scene, by_chapter, chain, chapter_lease, checkpoint, from_start, other_checkpoint,
+    },
+};
 
 /// ME checks everything; A has made the first chapter of two shards since it was drawn.
 fn scene(role: Role) -> (Scene, Auditor) {
@@ -231,4 +234,96 @@ fn an_own_branch_is_left_out_until_something_is_wrong() {
     assert_eq!(auditor.own_branches(), []);
     auditor.audited(0, Some(false_end), &scene.known, &mut scene.out);
     assert!(scene.signals().iter().any(|signal| matches!(signal, Signal::Corrected(_))));
+}
+
+/// B forges chapter 2, and ME fetches the forgery. A, which alone held that chapter's starts, leaves.
+/// Returns an auditor that has not heard of any of this.
+fn without_starts() -> (Scene, Auditor) {
+    let config = Config { audit_percent: 1, ..Config::default() };
+    let mut scene = Scene::with(Role::Worker, by_chapter(chain(2, 40, 10)), config);
+    scene.meet_all(&[A, B]);
+    scene.known.note_verdict(A, true);
+    scene.learn(A, ends_of(20));
+    scene.update();
+    scene.lease(&[chapter_lease(scene.known.plan(), 2, 1, B)]);
+    let forged = [0, 1].map(|shard| other_checkpoint(shard, 30, B));
+    scene.learn(B, forged);
+    assert!(scene.signals().contains(&Signal::Unverified(B, ShardId(0), 2)));
+    forged.iter().for_each(|end| scene.known.fetched(end.blob.hash, &mut scene.out));
+    scene.known.depart(A);
+    scene.known.forget_peer(A);
+    scene.update();
+    (scene, Auditor::default())
+}
+
+/// Waits and answers audits until none is open. Returns the audited chapters and the corrected one.
+fn audit_to_the_end(
+    scene: &mut Scene,
+    auditor: &mut Auditor,
+    answer: impl Fn(&mut Scene, u64) -> Option<Recomputed>,
+) -> (Vec<u64>, Option<u64>) {
+    let mut audited = Vec::new();
+    let mut corrected = None;
+    for _ in 0..8 {
+        scene.wait(scene.known.config().silent_ms);
+        auditor.settle(&scene.known, &mut scene.out);
+        for output in scene.outputs() {
+            let Output::Audit { chapter, starts } = output else { continue };
+            let true_starts = ends_of(10 * chapter).map(|start| start.blob.hash);
+            assert!(chapter == 0 || starts == true_starts);
+            audited.push(chapter);
+            let made = answer(scene, chapter);
+            auditor.audited(chapter, made, &scene.known, &mut scene.out);
+        }
+        for signal in scene.signals() {
+            if let Signal::Corrected(found) = signal {
+                corrected = Some(found.chapter);
+            }
+        }
+        if !auditor.view(&scene.known).is_open {
+            return (audited, corrected);
+        }
+    }
+    panic!("the audits do not end: {audited:?}");
+}
+
+fn true_ends(_: &mut Scene, chapter: u64) -> Option<Recomputed> {
+    let ends = ends_of(10 * (chapter + 1)).map(|end| end.blob).into();
+    Some(Recomputed { ends, changes: Vec::new() })
+}
+
+#[test]
+fn a_forged_first_result_is_undone_when_its_starts_are_gone() {
+    for (held, audited) in [(None, vec![0, 1, 2]), (Some(10), vec![1, 2])] {
+        let (mut scene, mut auditor) = without_starts();
+        scene.hold(held.into_iter().flat_map(ends_of));
+        auditor.unverified(B, ShardId(0), 2, &scene.known, &mut scene.out);
+        assert_eq!(audit_to_the_end(&mut scene, &mut auditor, true_ends), (audited, Some(2)));
+    }
+}
+
+#[test]
+fn only_a_verified_peers_correction_is_checked_when_its_starts_are_gone() {
+    for (claimant, expected) in [(A, (vec![0, 1, 2], Some(2))), (B, (Vec::new(), None))] {
+        let (mut scene, mut auditor) = without_starts();
+        let starts = ends_of(20);
+        let ends = ends_of(30).into();
+        let claim = Correction { chapter: 2, starts: starts.into(), ends, against: None };
+        auditor.claimed(claimant, claim, &scene.known, &mut scene.out);
+        starts.iter().for_each(|start| auditor.not_delivered(start.blob.hash, claimant));
+        assert_eq!(audit_to_the_end(&mut scene, &mut auditor, true_ends), expected);
+    }
+}
+
+#[test]
+fn rebuilding_starts_ends_when_it_fails_or_the_peer_is_verified() {
+    let verify = |scene: &mut Scene, chapter| {
+        scene.known.note_verdict(B, true);
+        true_ends(scene, chapter)
+    };
+    for answer in [verify, |_: &mut Scene, _| None] {
+        let (mut scene, mut auditor) = without_starts();
+        auditor.unverified(B, ShardId(0), 2, &scene.known, &mut scene.out);
+        assert_eq!(audit_to_the_end(&mut scene, &mut auditor, answer), (vec![0], None));
+    }
 }

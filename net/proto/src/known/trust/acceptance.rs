@@ -4,10 +4,11 @@
 //! its lease, and if this peer can recompute and undo it. Where that is impossible, the lease has to
 //! do. With audits switched off, every result is accepted.
 
-use crate::known::Known;
-use crate::known::checkpoints::Entry;
-use crate::outbox::{Outbox, Signal};
-use crate::{Change, Checkpoint, Heartbeat, Lease, NodeId, ShardId, Task};
+use crate::{
+    Change, Checkpoint, Heartbeat, Lease, NodeId, ShardId, Task,
+    known::{Known, checkpoints::Entry},
+    outbox::{Outbox, Signal},
+};
 
 /// The evidence for and against a peer's results.
 #[derive(Clone, Copy, Debug, Default)]
@@ -32,6 +33,12 @@ impl Known {
 
     pub(crate) fn is_verified(&self, peer: NodeId) -> bool {
         self.record_of(peer).is_verified
+    }
+
+    /// Whether results of `peer` were accepted only because they can be recomputed here.
+    pub(crate) fn is_on_probation(&self, peer: NodeId) -> bool {
+        let record = self.record_of(peer);
+        peer != self.me && !record.is_verified && !record.is_senior
     }
 
     /// Work of `peer` was recomputed here.
@@ -233,8 +240,10 @@ impl Known {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::{A, B, Scene, by_chapter, chain, chapter_lease, checkpoint, heartbeat};
-    use crate::{Config, Role, Span};
+    use crate::{
+        Config, Role, Span,
+        testing::{A, B, Scene, by_chapter, chain, chapter_lease, checkpoint, heartbeat},
+    };
 
     fn scene() -> Scene {
         let config = Config { audit_percent: 5, ..Config::default() };
