@@ -51,12 +51,6 @@ pub trait EventSink: Send {
     /// Receives the run's name, if it has one, before the `ready` event.
     fn on_run_name(&mut self, _name: &str) {}
 
-    /// Short for [`Self::take_note`] with a kind.
-    #[doc(hidden)]
-    fn on_note(&mut self, kind: NoteKind, message: &str) {
-        self.take_note(Note::new(message).with_kind(kind));
-    }
-
     /// Receives a note with all that the released [`Event::Note`] has no room for.
     #[doc(hidden)]
     fn take_note(&mut self, note: Note) {
@@ -70,6 +64,13 @@ pub trait EventSink: Send {
     /// Receives the part of a fine-tuning whose steps have a backward pass, as shares of all steps.
     #[doc(hidden)]
     fn on_backward_steps(&mut self, _shares: std::ops::Range<f64>) {}
+}
+
+impl dyn EventSink + '_ {
+    /// Short for [`EventSink::take_note`] with a kind.
+    pub(crate) fn on_note(&mut self, kind: NoteKind, message: &str) {
+        self.take_note(Note::new(message).with_kind(kind));
+    }
 }
 
 impl<F: FnMut(&Event) + Send> EventSink for F {

@@ -21,17 +21,6 @@ pub enum NoteKind {
     Status,
 }
 
-impl NoteKind {
-    /// That of a line of `--json`.
-    pub(crate) fn from_line(line: &str) -> Option<Self> {
-        #[derive(Deserialize)]
-        struct Tagged {
-            kind: NoteKind,
-        }
-        serde_json::from_str(line).ok().map(|Tagged { kind }| kind)
-    }
-}
-
 /// What a headline is about. The view chooses its label and its place.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Topic {

@@ -21,7 +21,7 @@ use crate::{
         own_program::{self, SECRET_VARIABLE},
         view::error_in,
     },
-    events::{Event, EventSink as _, NoteKind},
+    events::{Event, EventSink as _, Note, NoteKind},
     project::{Project, Room},
 };
 
@@ -149,7 +149,7 @@ fn follow(stdout: ChildStdout, target: &JoinTarget, status: &Mutex<Status>) {
         {
             tracing::warn!(%error, "the classes do not follow those of the host");
         }
-        let kind = NoteKind::from_line(&line);
+        let kind = serde_json::from_str(&line).ok().and_then(|note: Note| note.kind);
         note_room(target, &event, &mut room);
         log.iter_mut().for_each(|log| log.on_event(&event));
         log.take_if(|_| matches!(event, Event::Done { .. } | Event::Stopped(_)));
