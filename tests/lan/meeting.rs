@@ -47,9 +47,7 @@ fn others_wait_for_a_machine_that_still_reads_its_data() {
     }
     // The second to arrive may get the data from the first.
     let fetched = first.wait_for("who fetched the data", |event| event["what"] == "data");
-    // A key follows the name if that machine has meanwhile joined, with another key.
-    let by = fetched["by"].as_str().unwrap().split(' ').next();
-    assert!(matches!(by, Some("pc-1" | "pc-2")), "{fetched}");
+    assert!(matches!(fetched["by"].as_str(), Some("pc-1" | "pc-2")), "{fetched}");
 }
 
 #[test]

@@ -172,7 +172,7 @@ impl Reporter {
     }
 
     pub(super) fn fetched(&mut self, peer: NodeId, what: Fetched) {
-        let by = self.names.of(peer);
+        let by = self.names.of_machine(peer);
         let what = what.name().to_owned();
         self.sink.on_event(&Event::Fetched { by, what });
     }

@@ -80,6 +80,11 @@ impl Names {
         node == self.me
     }
 
+    /// The name of a node's machine. It fetches with other keys than it trains with, so a key would mislead.
+    pub(crate) fn of_machine(&self, node: NodeId) -> String {
+        self.known.get(&node).cloned().unwrap_or_else(|| node.to_string())
+    }
+
     /// A node's name, plus its key prefix if the name is ambiguous. The prefix alone if the name is
     /// unknown.
     pub(crate) fn of(&self, node: NodeId) -> String {
@@ -116,6 +121,7 @@ mod tests {
         names.came(id(3));
         let all = [1, 2, 3].map(|number| names.of(id(number)));
         assert_eq!(all, ["attic (00010000)", "attic (00020000)", "kitchen"]);
+        assert_eq!(names.of_machine(id(2)), "attic");
         // A departed node stays distinguishable.
         assert!(names.left(id(2)) && !names.left(id(2)));
         assert_eq!([names.of(id(1)), names.of(id(2))], ["attic", "attic (00020000)"]);
