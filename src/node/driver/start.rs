@@ -123,6 +123,8 @@ impl Node {
         let is_open = network.secret.is_none() && !is_restricted(&network, info.id);
         let warning = inputs.run().and_then(|run| warning(run, is_open));
         let capacity = Capacity::new(info.id);
+        let is_helper = requests().of(info.id).get(&network.machine.id().key()).is_none();
+        let other_runs = OtherRuns::new(spec.clone(), about, is_helper.then_some(info.id));
         let name = network.name.clone();
         let folder = disk.as_ref().map(|disk| disk.store().to_owned());
         let remembered = folder.as_ref().map(|folder| folder.join("peers"));
@@ -163,7 +165,7 @@ impl Node {
             bundles: Bundles::default(),
             fitter: Fitter::new(context, &mut state),
             completion,
-            other_runs: OtherRuns::new(spec.clone(), about),
+            other_runs,
             reporter: Reporter::new(sink, spec.clone(), net.id(), name, warning),
             spec,
             out,

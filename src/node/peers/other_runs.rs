@@ -11,11 +11,14 @@ use tokio::task::{JoinError, JoinSet};
 
 use super::departure::{Departure, Fits, Move, NodeStatus};
 use crate::{
-    node::description::{
-        difference::{Side, difference},
-        invitation::is_invitation,
-        is_demonstration, is_id_of,
-        preparation::is_preparation,
+    node::{
+        description::{
+            difference::{Side, difference},
+            invitation::is_invitation,
+            is_demonstration, is_id_of,
+            preparation::is_preparation,
+        },
+        joining::network::endpoint::requests,
     },
     spec::{ForeignSpecError, Spec},
 };
@@ -48,6 +51,8 @@ pub(crate) enum Reaction {
 pub(crate) struct OtherRuns {
     spec: Spec,
     about: AboutData,
+    /// This run's id on the network, unless this machine has asked for it.
+    helped: Option<Hash>,
     known: BTreeSet<Hash>,
     requests: usize,
     asked: JoinSet<Answer>,
@@ -55,10 +60,10 @@ pub(crate) struct OtherRuns {
 
 impl OtherRuns {
     /// `spec` and `about` describe this node's run.
-    pub(crate) fn new(spec: Spec, about: AboutData) -> Self {
+    pub(crate) fn new(spec: Spec, about: AboutData, helped: Option<Hash>) -> Self {
         let known = BTreeSet::new();
         let asked = JoinSet::new();
-        Self { spec, about, known, requests: 0, asked }
+        Self { spec, about, helped, known, requests: 0, asked }
     }
 
     /// Requests another run's spec, once per run.
@@ -124,7 +129,10 @@ impl OtherRuns {
     /// disconnected; another may then be asked.
     pub(crate) fn describe(&mut self, answer: Answer) -> Option<(NodeId, String)> {
         let Answer { peer, run, version, described } = answer;
+        let is_replaced = |own| requests().of(own).is_superseded_by(&requests().of(run));
         let text = match described {
+            // Its owner has changed the settings on purpose.
+            _ if self.helped.is_some_and(is_replaced) => return None,
             // Nobody is advised to go back to a complete run.
             Ok(Described { about: Some(about), .. }) if about.progress.permille >= 1000 => {
                 return None;
@@ -179,7 +187,7 @@ mod tests {
     fn none() -> OtherRuns {
         let run = Spec::builder().check(Data::open("digits:200+20").unwrap()).unwrap();
         let about = about_data(&run);
-        OtherRuns::new(run.spec, about)
+        OtherRuns::new(run.spec, about, None)
     }
 
     fn run(number: usize) -> Hash {

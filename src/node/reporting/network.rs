@@ -9,12 +9,19 @@ use crate::events::{Note, Topic};
 pub(super) struct NetworkNotes {
     /// With a shared home folder every machine has this one's identity: one note is enough.
     has_named_copy: bool,
+    /// Whether the last worker to leave said goodbye, which explains a closed port and an empty run.
+    has_heard_goodbye: bool,
 }
 
 impl NetworkNotes {
+    pub(super) fn on_departure(&mut self, goodbye: bool) {
+        self.has_heard_goodbye = goodbye;
+    }
+
     #[expect(clippy::wildcard_enum_match_arm, reason = "other events need no note")]
     pub(super) fn of(&mut self, event: Event, needs_no_invitation: bool) -> Option<Note> {
         Some(Note::new(match event {
+            Event::NotReached { .. } | Event::Alone(_) if self.has_heard_goodbye => return None,
             Event::NotReached { address, why } => {
                 format!("{address} is not reached: {why}; still trying")
             }
@@ -76,4 +83,20 @@ fn has_fault(report: &Report) -> bool {
             .unreached
             .iter()
             .any(|peer| matches!(peer.via, Via::Mdns | Via::Peer) && !peer.has_left())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_closed_port_is_no_fault_after_a_goodbye() {
+        let refused = || Event::NotReached { address: "attic:4477".into(), why: "refused".into() };
+        let mut notes = NetworkNotes::default();
+        assert!(notes.of(refused(), true).is_some());
+        for goodbye in [true, false] {
+            notes.on_departure(goodbye);
+            assert_eq!(notes.of(refused(), true).is_none(), goodbye);
+        }
+    }
 }

@@ -23,6 +23,7 @@ impl Reporter {
                 self.peer_event(peer, "joined")
             }
             Notice::PeerLeft { peer, goodbye, .. } => {
+                self.network.on_departure(goodbye);
                 self.takeovers.left(peer, goodbye);
                 if !self.names.left(peer) {
                     return;
