@@ -14,6 +14,8 @@ pub(crate) mod ready;
 pub(crate) mod report_parts;
 pub(crate) mod reports;
 mod stage;
+#[cfg(test)]
+mod tests;
 
 use serde::{Deserialize, Serialize};
 
@@ -22,7 +24,7 @@ pub(crate) use note::{Headline, Topic};
 pub use note::{Note, NoteKind};
 use parts::is_false;
 pub use parts::{
-    ClassSummary, ConfusedPair, Former, LinkTraffic, MachinePace, StageProgress, Stopped,
+    ClassSummary, ConfusedPair, Former, JobState, LinkTraffic, MachinePace, StageProgress, Stopped,
 };
 pub(crate) use rate::{PROGRESS, StepRate, speed};
 pub use stage::Stage;
@@ -64,6 +66,12 @@ pub trait EventSink: Send {
     /// Receives the part of a fine-tuning whose steps have a backward pass, as shares of all steps.
     #[doc(hidden)]
     fn on_backward_steps(&mut self, _shares: std::ops::Range<f64>) {}
+
+    /// The progress of the job that reports here. A sink that does not track it gives a gauge that nobody reads.
+    #[doc(hidden)]
+    fn gauge(&self) -> progress::Gauge {
+        progress::Gauge::default()
+    }
 }
 
 impl dyn EventSink + '_ {
@@ -412,6 +420,16 @@ pub enum Event {
         /// This machine's misclassified photos: a short hash of each file, and the predicted label.
         missed: Vec<(u32, usize)>,
     },
+    /// How far the job has come that this machine trains, helps with or waits for, whenever that changes.
+    Job(JobState),
+    /// The quick model of a tuning has been scored on the test set.
+    #[non_exhaustive]
+    QuickModel {
+        /// Number of test samples.
+        samples: u32,
+        /// Its accuracy.
+        accuracy: f64,
+    },
 }
 
 impl Event {
@@ -419,56 +437,5 @@ impl Event {
     #[must_use]
     pub fn to_json(&self) -> String {
         serde_json::to_string(self).unwrap_or_default()
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_json_that_scripts_rely_on() {
-        let owner =
-            Event::Owner { shard: 1, peer: "ab".into(), name: "attic".into(), own: true, term: 2 };
-        let text = r#"{"event":"owner","shard":1,"peer":"ab","name":"attic","own":true,"term":2}"#;
-        assert_eq!(owner.to_json(), text);
-        let from = Former {
-            peer: "cd".into(),
-            name: "kitchen".into(),
-            own: true,
-            reason: Some("silent".into()),
-        };
-        let takeover = Event::Takeover {
-            shards: vec![1],
-            places: vec!["1".into()],
-            terms: vec![2],
-            peer: "ab".into(),
-            name: "attic".into(),
-            own: false,
-            from: Some(from),
-        };
-        let text = r#"{"event":"takeover","shards":[1],"places":["1"],"terms":[2],"peer":"ab","name":"attic","from":{"peer":"cd","name":"kitchen","own":true,"reason":"silent"}}"#;
-        assert_eq!(takeover.to_json(), text);
-        let eval = Event::Eval {
-            epoch: 1,
-            samples: 10,
-            softmax_accuracy: 0.98,
-            goodness_accuracy: Some(0.97),
-            last_layer_accuracy: None,
-        };
-        let text = r#"{"event":"eval","epoch":1,"samples":10,"softmax_accuracy":0.98,"goodness_accuracy":0.97}"#;
-        assert_eq!(eval.to_json(), text);
-        let done = Event::Done {
-            model: "00".into(),
-            seconds: 1.5,
-            bytes_in: 3,
-            bytes_out: 4,
-            gossip_in: 2,
-            trained: vec![5],
-            store: None,
-        };
-        let text = r#"{"event":"done","model":"00","seconds":1.5,"bytes_in":3,"bytes_out":4,"gossip_in":2,"trained":[5]}"#;
-        assert_eq!(done.to_json(), text);
-        assert_eq!(serde_json::from_str::<Event>(text).unwrap(), done);
     }
 }

@@ -74,7 +74,7 @@ pub struct StageProgress {
     pub done: u64,
     /// All of them; 0 if it counts nothing.
     pub of: u64,
-    /// The share of the whole job that is done. Only commands estimate it.
+    /// The share of the whole job that is done, by this machine's own estimate. Only commands have it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub fraction: Option<f64>,
     /// The estimate for the rest of the whole job, unless that has stalled.
@@ -132,4 +132,17 @@ pub struct ConfusedPair {
     pub taken_for: u16,
     /// Number of samples.
     pub count: u32,
+}
+
+/// How far a job has come.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct JobState {
+    /// The run's name, or null.
+    pub name: Option<String>,
+    /// The percentage that terminals and the dashboard show. It stays below 100.
+    pub percent: u64,
+    /// The stage under way before the training, such as `features`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stage: Option<Stage>,
 }

@@ -1,12 +1,12 @@
 //! What commands other than a training print with `--json`. The rule for events applies.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use ffp2p_proto::Audits;
 use serde::Serialize;
 
 use super::{
-    parts::ConfusedPair,
+    parts::{ConfusedPair, JobState},
     report_parts::{
         BatchCost, CachedData, DataStatus, DryRun, Finding, Interface, Met, Multicast,
         NewcomerSpeed, PeerStatus, PhaseCost, Remedy, RunFacts, ShardStatus, Stall, Trainer, Tried,
@@ -36,8 +36,10 @@ pub(crate) enum Report {
         layers: Option<Architecture>,
         /// Steps of the run.
         steps: Option<u64>,
-        /// The share that is done, from 0 to 1.
+        /// The share of its steps that is done, from 0 to 1.
         done: Option<f64>,
+        /// The percentage of the whole job, as terminals show it.
+        percent: Option<u64>,
         /// Its speed.
         steps_per_second: Option<f64>,
         /// Number of workers.
@@ -61,14 +63,23 @@ pub(crate) enum Report {
         /// Always true.
         locked: bool,
     },
-    /// Of `runs`: a run whose first machine is still reading its data.
+    /// Of `runs` and `status`: a job whose training has not begun, so that its run has no id yet.
     Preparing {
-        /// The run's name, or null.
-        name: Option<String>,
+        #[serde(flatten)]
+        job: JobState,
         /// The machine's name, or null.
         machine: Option<String>,
         /// What it is doing, in words.
         activity: &'static str,
+        /// The names of the machines that help with its features, each name once.
+        helpers: BTreeSet<String>,
+    },
+    /// Of `runs` and `status`: the job of a `train` on this machine.
+    Solo {
+        /// The run id, or null before the training.
+        run: Option<String>,
+        #[serde(flatten)]
+        job: JobState,
     },
     /// Of `runs`: a project whose host invites others to add photos.
     Invitation {
@@ -127,6 +138,8 @@ pub(crate) enum Report {
         run: String,
         /// Steps of the run.
         steps: u64,
+        /// The percentage of the whole job, as terminals show it.
+        percent: u64,
         /// Its data set.
         data: DataStatus,
         /// The input and the layers, as a list.

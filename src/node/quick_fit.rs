@@ -15,12 +15,15 @@ use super::{
 use crate::{
     backbone::blob_of,
     cache::{models::kept_model, quick_models},
-    events::Note,
+    events::{Event, Note},
     model::{ModelError, adopt_baseline, baseline_file, computed_baseline},
     spec::Spec,
     store::{StoreError, quick_model},
     system::{context::Context, control::JobControl, pool::Pool},
-    train::pipeline::fine_tuning::{advice::baseline_note, late_fit::fit},
+    train::pipeline::fine_tuning::{
+        advice::{baseline_note, baseline_score},
+        late_fit::fit,
+    },
 };
 
 pub(super) const MISSING: &str = "the tuning is complete, but no machine here has its quick model; start the machine with the photos again, or take the tuned model with `ffp2p export --which tuned`";
@@ -54,6 +57,7 @@ pub(super) struct Outcome {
     /// Whether it differs from a result that was here before.
     pub(super) replaces: bool,
     pub(super) note: Option<Note>,
+    pub(super) score: Option<Event>,
     pub(super) saved: Result<(), StoreError>,
 }
 
@@ -122,6 +126,7 @@ impl Fitter {
                 news,
                 replaces: is_new && before.is_some(),
                 note: context.inputs.run().filter(|_| is_new).and_then(baseline_note),
+                score: context.inputs.run().filter(|_| is_new).and_then(baseline_score),
                 saved: context
                     .folder
                     .as_ref()

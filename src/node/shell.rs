@@ -169,6 +169,7 @@ impl Shell {
             self.reporter.note("another machine sent a false quick model, which is now replaced");
         }
         outcome.note.into_iter().for_each(|message| self.reporter.note(message));
+        self.reporter.scores(outcome.score.as_slice());
         state.on_fit(outcome.news);
         Ok(outcome
             .saved
@@ -307,11 +308,11 @@ impl Shell {
     fn on_task_result(&mut self, result: TaskResult) -> Result<Option<Input>, NodeError> {
         Ok(match result {
             TaskResult::Score(score, confusion) => {
-                self.reporter.confusion(&confusion);
+                self.reporter.scores(&confusion);
                 Some(Input::Evaluated(score))
             }
             TaskResult::Confusion(events) => {
-                self.reporter.confusion(&events);
+                self.reporter.scores(&events);
                 None
             }
             TaskResult::Lost(hash) => self.on_lost(hash),

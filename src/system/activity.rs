@@ -1,13 +1,11 @@
-//! Whether this process is paused, whether it is at work, and how far. That holds for all its threads and runs.
+//! Whether a command is at work, so that it can keep the machine awake.
 
 use std::sync::{
     Arc,
-    atomic::{AtomicBool, AtomicU16, AtomicUsize, Ordering::Relaxed},
+    atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed},
 };
 
 use super::context::{Context, is_paused};
-
-static PREPARED: AtomicU16 = AtomicU16::new(0);
 
 #[derive(Debug, Default)]
 struct Activity {
@@ -17,46 +15,6 @@ struct Activity {
 
 fn activity() -> Arc<Activity> {
     Context::current().state()
-}
-
-/// The part of a job's bar that the stages before its run have filled. The run's steps fill the rest.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Prepared {
-    permille: u16,
-}
-
-impl Prepared {
-    pub(crate) fn from_permille(permille: u16) -> Self {
-        Self { permille: permille.min(999) }
-    }
-
-    pub(crate) fn from_fraction(fraction: f64) -> Self {
-        Self::from_permille((1000.0 * fraction) as u16)
-    }
-
-    pub(crate) fn permille(self) -> u16 {
-        self.permille
-    }
-
-    /// The percentage of the job that is done, given that of its steps.
-    pub(crate) fn job_percent(self, percent_of_steps: u64) -> u64 {
-        let before = u64::from(self.permille);
-        (100 * before + (1000 - before) * percent_of_steps.min(100)) / 1000
-    }
-}
-
-/// How far the preparation has come, for the job that this process works on or waits for.
-pub(crate) fn prepared() -> Prepared {
-    Prepared::from_permille(PREPARED.load(Relaxed))
-}
-
-pub(crate) fn set_prepared(prepared: Prepared) {
-    PREPARED.store(prepared.permille, Relaxed);
-}
-
-/// For reports of other machines, which may be out of date.
-pub(crate) fn raise_prepared(prepared: Prepared) {
-    PREPARED.fetch_max(prepared.permille, Relaxed);
 }
 
 /// Records that a part of a large file was sent or received.

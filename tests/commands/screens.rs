@@ -85,10 +85,7 @@ fn two_machines_tune_and_a_third_exports() {
     assert!(screen.lines().count() <= 9, "{screen}");
     compare("join-owner", &screen);
     compare("join-helper", &helper.wait_for("safe now"));
-    // The model may arrive before its last score.
-    let screen = export.end(0);
-    let lines = screen.lines().filter(|line| !line.contains("Accuracy"));
-    compare("export-wait", &Vec::from_iter(lines).join("\n"));
+    compare("export-wait", &export.end(0));
     compare("status", &start("pc3", "status").end(0));
 }
 

@@ -10,7 +10,7 @@ use std::{
 
 use serde_json::Value;
 
-use crate::support::{Node, Outcome, machines::Machines, said, says};
+use crate::support::{Node, Outcome, at_home, events, machines::Machines, said, says};
 
 const OWNER: usize = 0;
 const HELPER: usize = 1;
@@ -247,7 +247,7 @@ fn a_run_can_be_stopped_while_its_data_are_read() {
     let pipe = table_path(&machines, "cells");
     assert!(Command::new("mkfifo").arg(&pipe).status().unwrap().success());
     let owner = machines.join(OWNER, &[&format!("--data=csv:{}", pipe.display())]);
-    assert!(said(machines.command(OTHER, &["status"])).err.contains("% of the job is done"));
+    assert!(said(machines.command(OTHER, &["status"])).out.contains("% of the job is done"));
     assert!(said(machines.command(OWNER, &["stop"])).out.contains("before its training began"));
     assert_eq!(owner.end(), 130);
     assert!(refused_export(&machines, OWNER, &[]).contains("ended before its run began"));
@@ -269,4 +269,26 @@ fn a_helper_returns_to_a_run_that_it_has_put_off() {
     helper.wait("done");
     assert_eq!(helper.wait("ready")["run"], runs[0]);
     helper.wait("done");
+}
+
+#[test]
+#[ignore = "long: run by .ci/run"]
+fn a_training_without_a_node_is_listed_and_can_be_stopped() {
+    let machines = Machines::on_this_host();
+    let words = [
+        "train",
+        "--json",
+        "--data=digits:20000+50",
+        "--layers=784,200",
+        "--epochs=9000",
+        "--threads=1",
+    ];
+    let mut train = Node::start(at_home(&machines.folder(&format!("home-{OWNER}")), &words));
+    let run = train.wait("ready")["run"].clone();
+    for command in ["status", "runs"] {
+        let job = events(&said(machines.command(OWNER, &[command, "--json"])).out).remove(0);
+        assert!(job["event"] == "solo" && job["run"] == run, "{job}");
+    }
+    assert!(said(machines.command(OWNER, &["stop"])).out.contains("keeps its checkpoints"));
+    assert_eq!(train.end(), 130);
 }

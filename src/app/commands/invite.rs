@@ -7,7 +7,10 @@ use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 
 use ffp2p_net::{Config, DEFAULT_PORT, lan_address};
 
-use super::shared::{access::unlocking, error::CommandError, signals::Signals};
+use super::{
+    shared::{access::unlocking, error::CommandError, signals::Signals},
+    status::TAKES_NO_HELP,
+};
 use crate::{
     app::{
         cli::InviteArgs,
@@ -16,12 +19,13 @@ use crate::{
         view::line,
     },
     node::{
-        description::invitation::contributing_line,
+        description::{invitation::contributing_line, preparation::Preparation},
         joining::{
             network::runtime::runtime,
-            search::{Joinable, await_run, find_joinable},
+            search::{Joinable, find_joinable},
         },
     },
+    store::kept::catalogue::Catalogue,
     system::naming::random_text,
 };
 
@@ -43,14 +47,7 @@ pub(super) fn run(args: InviteArgs) -> Result<(), CommandError> {
     let at = or_loopback(at);
     let searching = runtime()?;
     let mut network = args.network.visitor()?;
-    let mut notes = crate::app::view::for_stdout(false);
-    let find =
-        async |network: &mut Config| match find_joinable(network, args.run.as_deref()).await? {
-            Joinable::Preparation(_) => Ok(Joinable::Run(
-                await_run(network, args.run.as_deref(), &mut *notes).await?.into(),
-            )),
-            found @ (Joinable::Run(_) | Joinable::Invitation(_)) => Ok(found),
-        };
+    let find = async |network: &mut Config| find_joinable(network, args.run.as_deref()).await;
     let run = match searching.block_on(unlocking(&mut network, find)) {
         Err(CommandError::NothingYet(_)) if args.run.is_none() => None,
         found => Some(found?),
@@ -70,9 +67,13 @@ pub(super) fn run(args: InviteArgs) -> Result<(), CommandError> {
             invitation.name,
             contributing_line(&invitation.name)
         ),
-        Some(Joinable::Preparation(_)) | None => {
-            "no run was found; machines that paste their line wait for the next one".to_owned()
+        Some(Joinable::Preparation(job)) => {
+            format!("to join {}, paste the line for each machine's system", job.label())
         }
+        None if !Catalogue::of_user().solo_jobs(None).is_empty() => {
+            format!("{TAKES_NO_HELP}. Machines that paste their line wait for that")
+        }
+        None => "no run was found; machines that paste their line wait for the next one".to_owned(),
     });
     let routes = server::routes(programs, at, &token, &join);
     if is_offline {
@@ -84,11 +85,25 @@ pub(super) fn run(args: InviteArgs) -> Result<(), CommandError> {
     serve(runtime()?, listener, routes, signals.controls()).map_err(failed)
 }
 
+/// Whether it was chosen on this machine, every shell passes it on as it is, and it cannot be taken for a flag.
+fn is_safe_in_line(name: &str) -> bool {
+    let own = Catalogue::of_user().read().pending;
+    own.iter().any(|job| job.name.as_deref() == Some(name))
+        && name.is_ascii()
+        && !name.starts_with('-')
+}
+
 /// `peer` is for networks that block multicast.
 fn join_arguments(run: Option<&Joinable>, peer: SocketAddr, network: &Config) -> String {
     let which = match run {
         Some(Joinable::Run(run)) => format!("--run {}", run.run_id().short()),
         Some(Joinable::Invitation(invitation)) => format!("--run {}", invitation.id.short()),
+        // Its run has no id yet.
+        Some(Joinable::Preparation(Preparation { name: Some(name), .. }))
+            if is_safe_in_line(name) =>
+        {
+            format!("--run {name}")
+        }
         Some(Joinable::Preparation(_)) | None => "--wait".to_owned(),
     };
     let mut text = format!("join {which} --peer {peer}");

@@ -13,10 +13,7 @@ use crate::{
     events::reports::Report,
     node::{
         joining::{
-            discovery::{
-                Discovery, LISTEN_TIME, add_details, invitation_as_json, locked_as_json,
-                preparation_as_json,
-            },
+            discovery::{Discovery, LISTEN_TIME, add_details, invitation_as_json, locked_as_json},
             network::endpoint::Online,
         },
         lifecycle::{
@@ -44,7 +41,8 @@ pub(super) fn run(args: RunsArgs) -> Result<(), CommandError> {
     let mut runs = state.runs();
     let mut rows = if args.kept { Vec::new() } else { list_live(&args)? };
     let unreadable = state.unreadable(&runs);
-    if runs.is_empty() && unreadable.is_empty() && !args.json {
+    let is_preparing = rows.iter().any(|row| row.id.is_none());
+    if runs.is_empty() && !is_preparing && unreadable.is_empty() && !args.json {
         line(&format!("no run is kept in {}", state.path().display()));
     }
     for folder in unreadable.iter().filter(|_| !args.json) {
@@ -60,7 +58,7 @@ pub(super) fn run(args: RunsArgs) -> Result<(), CommandError> {
     let is_table = layout::is_wanted(args.json, args.verbose);
     for run in &runs {
         if is_table {
-            if rows.iter().all(|row| row.id != run.id()) {
+            if rows.iter().all(|row| row.id != Some(run.id())) {
                 rows.push(RunRow::from_kept(run));
             }
             continue;
@@ -75,7 +73,9 @@ pub(super) fn run(args: RunsArgs) -> Result<(), CommandError> {
         };
         line(&if args.json { kept_as_json(run, role) } else { kept_as_text(run) + remark });
     }
-    run_table(rows).print();
+    if is_table {
+        run_table(rows).print();
+    }
     if runs.len() > 1 && !args.json {
         let size = megabytes(runs.iter().map(|run| run.bytes).sum());
         line(&format!(
@@ -85,7 +85,7 @@ pub(super) fn run(args: RunsArgs) -> Result<(), CommandError> {
     Ok(())
 }
 
-/// Returns the runs that go into the table of a terminal, and prints everything else.
+/// Returns the rows for the table of a terminal, and prints whatever no table shows.
 fn list_live(args: &RunsArgs) -> Result<Vec<RunRow>, CommandError> {
     let network = args.network.visitor()?;
     let online = Online::start(&network)?;
@@ -97,21 +97,28 @@ fn list_live(args: &RunsArgs) -> Result<Vec<RunRow>, CommandError> {
         !past.holders.is_empty() && runs.iter().all(|run| run.id != past.network_id)
     });
     online.block_on(add_details(&mut runs, &network));
-    if runs.len() + locked.len() + preparing.len() + invitations.len() == 0 && !args.json {
+    let solo = Catalogue::of_user().solo_jobs(None);
+    if runs.len() + solo.len() + locked.len() + preparing.len() + invitations.len() == 0
+        && !args.json
+    {
         line("no run is trained here now; start one with `ffp2p join`");
     }
     let mut rows = Vec::new();
+    let is_table = layout::is_wanted(args.json, args.verbose);
     for run in runs {
-        if layout::is_wanted(args.json, args.verbose)
-            && run.spec.as_ref().is_ok_and(Spec::is_trainable_here)
-        {
+        if is_table && run.spec.as_ref().is_ok_and(Spec::is_trainable_here) {
             rows.push(RunRow::from_live(&run));
         } else {
             line(&if args.json { run.as_json() } else { run.in_words() });
         }
     }
-    for run in preparing {
-        line(&if args.json { preparation_as_json(run) } else { run.to_string() });
+    rows.extend(preparing.iter().map(RunRow::from_preparation));
+    rows.extend(solo.iter().map(RunRow::from_solo));
+    if !is_table {
+        preparing
+            .iter()
+            .for_each(|job| line(&if args.json { job.as_json() } else { job.in_words() }));
+        solo.iter().for_each(|job| line(&if args.json { job.as_json() } else { job.in_words() }));
     }
     for invitation in invitations {
         line(&if args.json { invitation_as_json(invitation) } else { invitation.to_string() });

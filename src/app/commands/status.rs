@@ -1,4 +1,4 @@
-//! `ffp2p status`: shows a run's peers, their shards and its progress.
+//! `ffp2p status`: shows a job's progress and, once it is trained, its peers and their shards.
 //!
 //! Rule: it transfers a few kilobytes, whatever the model's size.
 
@@ -17,22 +17,29 @@ use crate::{
             line, sentence, time_spent, trained,
         },
     },
-    data::kind_of,
+    data::{kind_of, listed_names},
     events::{
-        Event,
+        Event, Stage,
         report_parts::{DataStatus, PeerStatus, ShardStatus},
         reports::Report,
     },
     model::{eval_event, report::accuracy::percent},
     node::{
-        description,
-        joining::{discovery::join_flags, network::endpoint::Online, observer::Observer},
-        lifecycle::overview::{Overview, overview},
+        description::{self, preparation::Preparation},
+        joining::{
+            discovery::{FoundRun, join_flags},
+            network::endpoint::Online,
+            observer::Observer,
+        },
+        lifecycle::overview::{Overview, Subject, overview},
         time_shares,
     },
     spec::{Setting, Spec, typed_settings},
+    store::kept::catalogue::SoloJob,
     text::duration,
 };
+
+pub(super) const TAKES_NO_HELP: &str = "no machine can join `ffp2p train`; to get help, stop it and type `ffp2p join` with the same flags";
 
 const HEARTBEATS: u64 = 3;
 
@@ -43,6 +50,7 @@ fn listen_time() -> Duration {
 
 /// The state of a run as its peers report it.
 struct Status<'a> {
+    run: &'a FoundRun,
     spec: &'a Spec,
     observer: &'a Observer,
     around: &'a Overview,
@@ -56,11 +64,23 @@ pub(super) fn run(args: StatusArgs) -> Result<(), CommandError> {
         let around =
             unlocking(&mut network, async |network| overview(network, args.run.as_deref()).await)
                 .await?;
-        description::aim(&mut network, around.run.id);
-        let spec = around.run.spec()?;
+        let run = match &around.subject {
+            Subject::Run(run) => run,
+            Subject::Preparation(job) => {
+                Outline::from_preparation(job).print(&around, &args);
+                return Ok(());
+            }
+            Subject::Solo(job) => {
+                Outline::from_solo(job).print(&around, &args);
+                return Ok(());
+            }
+        };
+        description::aim(&mut network, run.id);
+        let spec = run.spec()?;
         let observer = Observer::listen(spec, network, listen_time()).await?;
         let data = observer.descriptions().values().find_map(|about| about.data.as_ref());
         let status = Status {
+            run,
             spec,
             around: &around,
             observer: &observer,
@@ -77,7 +97,62 @@ pub(super) fn run(args: StatusArgs) -> Result<(), CommandError> {
     })
 }
 
+/// The status of a job that has no run on the network.
+struct Outline {
+    row: RunRow,
+    stage: Option<Stage>,
+    words: String,
+    json: String,
+    notes: Vec<String>,
+}
+
+impl Outline {
+    fn from_preparation(job: &Preparation) -> Self {
+        let helpers = Vec::from_iter(job.helpers.iter().cloned());
+        let help = (!helpers.is_empty())
+            .then(|| format!("the features are shared with {}", listed_names(&helpers)));
+        let advice =
+            job.machine.as_ref().map(|name| format!("{name} has to stay: it prepares the data"));
+        Self {
+            row: RunRow::from_preparation(job),
+            stage: job.stage,
+            words: job.in_words(),
+            json: job.as_json(),
+            notes: help.into_iter().chain(advice).collect(),
+        }
+    }
+
+    fn from_solo(job: &SoloJob) -> Self {
+        Self {
+            row: RunRow::from_solo(job),
+            stage: job.state.stage,
+            words: job.in_words(),
+            json: job.as_json(),
+            notes: vec![TAKES_NO_HELP.to_owned()],
+        }
+    }
+
+    fn print(self, around: &Overview, args: &StatusArgs) {
+        let notes = self.notes.iter().chain(&around.lines);
+        if args.json {
+            line(&self.json);
+        } else if layout::is_wanted(args.json, args.verbose) {
+            run_table([self.row]).print();
+            line("");
+            self.stage.iter().for_each(|stage| StatusLine::new("Stage", stage.to_string()).print());
+            notes.for_each(|note| StatusLine::note(note).print());
+        } else {
+            line(&self.words);
+            notes.for_each(|note| line(note));
+        }
+    }
+}
+
 impl Status<'_> {
+    fn percent(&self) -> u64 {
+        self.observer.percent_done(self.spec, &self.snapshot)
+    }
+
     /// The settings that differ from their defaults.
     fn typed(&self) -> Vec<Setting> {
         let classes = self.data.map(|data| data.classes as usize);
@@ -150,6 +225,7 @@ impl Status<'_> {
         Report::Status {
             run: spec.run_id().to_string(),
             steps: spec.network.steps,
+            percent: self.percent(),
             data: DataStatus {
                 id: spec.data.clone(),
                 kind: kind_of(&spec.data).to_owned(),
@@ -215,13 +291,10 @@ impl Status<'_> {
 
     fn print_tables(&self) {
         let run = RunRow {
-            percent_done: self
-                .observer
-                .prepared()
-                .job_percent(self.observer.percent_done(self.spec)),
+            percent_done: self.percent(),
             accuracy: self.accuracy(),
             machines: self.workers().count(),
-            ..RunRow::from_live(&self.around.run)
+            ..RunRow::from_live(self.run)
         };
         run_table([run]).print();
         line("");
@@ -307,7 +380,7 @@ impl Status<'_> {
         let Self { spec, data, .. } = self;
         let age =
             self.age().map_or_else(String::new, |age| format!(", up for {}", duration(age as f64)));
-        let percent = self.observer.percent_done(self.spec);
+        let percent = self.percent();
         let progress =
             if percent == 100 { "complete".to_owned() } else { format!("{percent} % done") };
         let data = data.map_or_else(|| kind_of(&spec.data).to_owned(), description::in_words);
@@ -316,8 +389,7 @@ impl Status<'_> {
         let typed = self.typed();
         let typed =
             if typed.is_empty() { "all at their defaults".to_owned() } else { join_flags(&typed) };
-        let name =
-            self.around.run.name().map_or_else(String::new, |name| format!(", named {name}"));
+        let name = self.run.name().map_or_else(String::new, |name| format!(", named {name}"));
         vec![
             format!("run {}, {progress}{age}{name}", spec.run_id().short()),
             format!("data {data}"),

@@ -16,10 +16,7 @@ use super::{
     sentences::sentence,
     terminal::Terminal,
 };
-use crate::{
-    events::{Event, Note, Topic},
-    system::activity::prepared,
-};
+use crate::events::{Event, Note, Topic};
 
 /// The minimum time between two redraws.
 const TICK: Duration = Duration::from_millis(200);
@@ -118,7 +115,7 @@ impl Printer {
     fn apply(&mut self, event: &Event, now: f64) {
         self.board.apply(event, now);
         if let Some(brief) = &mut self.brief {
-            self.compact.apply(event, &self.board);
+            self.compact.apply(event);
             return self
                 .pending
                 .extend(brief.apply(event).iter().map(|line| line.render(columns())));
@@ -166,7 +163,6 @@ impl Printer {
         let mut lines = Vec::from_iter(receivers.lines().take(1).map(str::to_owned));
         lines.extend(self.compact.render(
             &self.board,
-            prepared(),
             now,
             columns,
             rows.saturating_sub(lines.len()),

@@ -3,6 +3,8 @@
 //! The estimate of `indicatif` does not suit a shared run: steps arrive in bursts, a takeover rolls a shard back, and a
 //! joining node learns of many steps at once.
 
+use crate::events::progress::percent_of_steps;
+
 /// The time constant of the average, in seconds.
 const WINDOW: f64 = 60.0;
 
@@ -107,11 +109,10 @@ impl SpeedEstimator {
 
     /// The progress of all shards, rounded down.
     pub(super) fn percent(&self, steps: u64) -> u64 {
-        let all = u128::from(steps) * self.shards.len() as u128;
-        let done: u128 = self.shards.iter().map(|done| u128::from(*done.min(&steps))).sum();
-        // For a run without steps, or before the first observation.
-        let fallback = if self.is_complete(steps) { 100 } else { 0 };
-        (100 * done).checked_div(all).unwrap_or(fallback) as u64
+        if self.is_complete(steps) {
+            return 100;
+        }
+        percent_of_steps(self.shards.iter().copied(), steps)
     }
 }
 

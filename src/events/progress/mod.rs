@@ -1,8 +1,10 @@
-//! Progress of a whole job. Stages report to a [`Progress`], and a [`JobProgress`] makes one bar and one estimate of that.
+//! Progress of a whole job. Stages report to a [`Progress`], and a [`Tracker`] makes one bar and one estimate of that.
 
 mod deadline;
 mod estimator;
+mod gauge;
 mod job;
+mod tracker;
 
 use std::time::{Duration, Instant};
 
@@ -10,7 +12,9 @@ use parking_lot::Mutex;
 
 use super::{Event, EventSink, Stage, StageProgress};
 use crate::system::context::Context;
+pub(crate) use gauge::{Gauge, Prepared, percent_of_steps};
 pub(crate) use job::JobProgress;
+pub(crate) use tracker::Tracker;
 
 const MIN_INTERVAL: Duration = Duration::from_millis(100);
 

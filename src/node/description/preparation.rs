@@ -3,15 +3,19 @@
 //! Rule: the announcement reveals only the run's name, the machine's name, the kind of data and the progress.
 
 use std::{
+    collections::BTreeSet,
     fmt,
     hash::{BuildHasher as _, RandomState},
 };
 
-use ffp2p_net::{About, RunInfo};
+use ffp2p_net::{About, Progress, RunInfo};
 use ffp2p_proto::{Hash, NodeId};
 
 use super::COMMON;
-use crate::{data::Source, system::activity::Prepared};
+use crate::{
+    data::Source,
+    events::{JobState, Stage, progress::Gauge, reports::Report},
+};
 
 /// What the machine is doing. Peers send one of these texts in place of a spec.
 const ACTIVITIES: [&str; 5] =
@@ -20,6 +24,21 @@ const ACTIVITIES: [&str; 5] =
 /// The activity of a machine that takes help with the features of its photos, or of its texts.
 const SHARING: &str = "reading and sharing photos";
 const SHARING_TEXTS: &str = "reading and sharing texts";
+
+/// An announcement has no speed. In its place it sends the number of its stage in this list, from 1.
+const STAGES: [Stage; 11] = [
+    Stage::Scan,
+    Stage::Decode,
+    Stage::Split,
+    Stage::Download,
+    Stage::Load,
+    Stage::Probe,
+    Stage::Resize,
+    Stage::Features,
+    Stage::Select,
+    Stage::QuickModel,
+    Stage::Profile,
+];
 
 /// The beginning of every announcement's id; the rest is random.
 fn mark() -> Hash {
@@ -49,6 +68,20 @@ pub(crate) fn sharing_announcement(name: Option<String>, has_texts: bool) -> Run
     RunInfo { spec: activity.into(), ..announcement(name, None) }
 }
 
+pub(crate) fn announced_progress(gauge: &Gauge) -> Progress {
+    let stage = gauge.state().stage;
+    let number = (1..).zip(STAGES).find(|(_, known)| Some(*known) == stage);
+    Progress {
+        permille: gauge.prepared().permille(),
+        workers: 0,
+        millisteps: number.map_or(0, |(number, _)| number),
+    }
+}
+
+fn announced_stage(progress: Progress) -> Option<Stage> {
+    (1..).zip(STAGES).find(|(number, _)| progress.millisteps == *number).map(|(_, stage)| stage)
+}
+
 /// An announcement, as another machine sees it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Preparation {
@@ -59,6 +92,10 @@ pub(crate) struct Preparation {
     pub(crate) announcer: NodeId,
     /// Of its whole job.
     pub(crate) percent: u16,
+    pub(crate) stage: Option<Stage>,
+    pub(crate) age_seconds: Option<u64>,
+    /// The names of the machines that help with its features.
+    pub(crate) helpers: BTreeSet<String>,
 }
 
 impl Preparation {
@@ -77,11 +114,29 @@ impl Preparation {
             activity: known.unwrap_or(ACTIVITIES[2]),
             announcer,
             percent: about.map_or(0, |about| about.progress.permille.min(999) / 10),
+            stage: about.and_then(|about| announced_stage(about.progress)),
+            age_seconds: about.map(|about| about.age_seconds),
+            helpers: BTreeSet::new(),
         })
     }
 
-    pub(crate) fn prepared(&self) -> Prepared {
-        Prepared::from_permille(10 * self.percent)
+    pub(crate) fn state(&self) -> JobState {
+        JobState { name: self.name.clone(), percent: self.percent.into(), stage: self.stage }
+    }
+
+    pub(crate) fn label(&self) -> &str {
+        self.name.as_deref().unwrap_or("a new run")
+    }
+
+    /// With its progress.
+    pub(crate) fn in_words(&self) -> String {
+        let stage = self.stage.map(|stage| format!("; now {stage}")).unwrap_or_default();
+        format!("{self}, {} % of the job is done{stage}", self.percent)
+    }
+
+    pub(crate) fn as_json(&self) -> String {
+        let Self { machine, activity, helpers, .. } = self.clone();
+        Report::Preparing { job: self.state(), machine, activity, helpers }.to_json()
     }
 
     pub(crate) fn shares_photos(&self) -> bool {
@@ -96,15 +151,13 @@ impl Preparation {
 
 impl fmt::Display for Preparation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}: {}", self.name.as_deref().unwrap_or("a new run"), self.activity)?;
+        write!(f, "{}: {}", self.label(), self.activity)?;
         self.machine.iter().try_for_each(|machine| write!(f, " on {machine}"))
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use ffp2p_net::Progress;
-
     use super::*;
 
     #[test]

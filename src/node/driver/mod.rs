@@ -39,7 +39,7 @@ use crate::{
     model::{Model, eval_event},
     node::peers::job_share::JobShare,
     store::kept::summary::Summary,
-    system::activity::{Working, raise_prepared},
+    system::activity::Working,
 };
 
 /// Shown in the run that other machines move to.
@@ -382,7 +382,6 @@ impl Node {
 
     fn report_progress(&mut self) {
         self.job_share.update();
-        raise_prepared(self.job_share.prepared());
         let progress = self.shell.reporter.progress(&self.state.snapshot());
         // Peers must not take a node that fetches the model for one that has work to give.
         let permille = if self.has_data() { progress.permille } else { 1000 };

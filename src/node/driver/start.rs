@@ -40,11 +40,7 @@ use crate::{
         checkpoint::{change_len, checkpoints_len},
     },
     store::Guard,
-    system::{
-        activity::{Working, prepared},
-        clock::now_ms,
-        pool::Pool,
-    },
+    system::{activity::Working, clock::now_ms, pool::Pool},
     train::{random_starts::RandomStarts, schedule::Schedule},
 };
 
@@ -161,6 +157,7 @@ impl Node {
         let blobs = Arc::clone(&store);
         let completion =
             Completion::new(inputs, random_starts, out.clone(), durability, blobs, gate, exits);
+        let job_share = JobShare::new(net.clone(), sink.gauge());
         let shell = Shell {
             bundles: Bundles::default(),
             fitter: Fitter::new(context, &mut state),
@@ -179,8 +176,7 @@ impl Node {
             rescued: None,
         };
         let channels = Channels { events, answers, store_events };
-        let node = Self::from_parts(state, shell, joiners, capacity, channels);
-        Ok((node, restored))
+        Ok((Self::from_parts(state, shell, joiners, capacity, job_share, channels), restored))
     }
 
     fn from_parts(
@@ -188,13 +184,14 @@ impl Node {
         shell: Shell,
         joiners: Joiners,
         capacity: Capacity,
+        job_share: JobShare,
         Channels { events, answers, store_events }: Channels,
     ) -> Self {
         // Closed, until the caller asks for its sender.
         let (_, siblings) = mpsc::channel(1);
         Self {
             state,
-            job_share: JobShare::new(shell.net.clone(), prepared()),
+            job_share,
             shell,
             joiners,
             capacity,

@@ -25,6 +25,7 @@ use crate::{
     events::{
         EventSink, NoteKind,
         notes::{WaitReporter, note, remind_during},
+        progress::Gauge,
     },
     node::{
         description::preparation::Preparation,
@@ -33,10 +34,7 @@ use crate::{
         sharing::{Patience, fetch_weights, prefetch_set},
     },
     spec::is_usable_extractor,
-    system::{
-        activity::{Prepared, Working, set_prepared},
-        pool::Pool,
-    },
+    system::{activity::Working, pool::Pool},
 };
 
 /// An owner that does not answer for this long is gone.
@@ -117,7 +115,7 @@ pub(crate) async fn help(
     let (sender, states) = watch::channel(None);
     let mut tasks = JoinSet::new();
     let receiving = receive(events, owner, Arc::clone(&pieces));
-    let following = follow(net.clone(), owner, sender);
+    let following = follow(net.clone(), owner, sender, sink.gauge());
     tasks.spawn(async {
         tokio::select! {
             () = receiving => false,
@@ -243,12 +241,17 @@ async fn receive(mut events: mpsc::Receiver<Event>, owner: NodeId, pieces: Arc<P
 }
 
 /// Passes on the owner's states. Returns whether it saw the end.
-async fn follow(net: Handle, owner: NodeId, states: watch::Sender<Option<OwnerState>>) -> bool {
+async fn follow(
+    net: Handle,
+    owner: NodeId,
+    states: watch::Sender<Option<OwnerState>>,
+    gauge: Gauge,
+) -> bool {
     let mut last_answer = Instant::now();
     while last_answer.elapsed() < SILENCE {
         if let Some(state) = parse::<OwnerState>(read_bulletin(&net, owner).await) {
             last_answer = Instant::now();
-            set_prepared(Prepared::from_permille(state.permille));
+            gauge.raise_percent(u64::from(state.permille) / 10);
             if state.has_ended {
                 return true;
             }
@@ -302,15 +305,12 @@ impl Worker {
                 let worker = self.clone();
                 computing.spawn_blocking(move || worker.compute(piece, &inputs));
             }
-            notes.update(
-                sink,
-                has_begun.then(|| {
-                    format!(
-                        "computing the features of some of its {}s",
-                        PieceFormat::new(&self.id).noun()
-                    )
-                }),
-            );
+            let noun = PieceFormat::new(&self.id).noun();
+            let task = match has_begun {
+                true => format!("computing the features of some of its {noun}s"),
+                false => format!("ready to compute features; waiting for its {noun}s"),
+            };
+            notes.update(sink, Some(task));
             tokio::select! {
                 changed = states.changed() => if changed.is_err() {
                     return photos;

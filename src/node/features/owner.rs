@@ -18,13 +18,12 @@ use super::{
 use crate::{
     backbone::{PieceFormat, Team},
     data::{BackboneId, counted},
-    events::{self, EventSink, NoteKind, notes::note},
+    events::{self, EventSink, NoteKind, notes::note, progress::Gauge},
     ff::Rounding,
     node::{
         peers::bulletins::{BulletinReader, News},
         sharing::{Fetched, ServedSet, ServedWeights},
     },
-    system::activity::prepared,
     text::thousands,
 };
 
@@ -133,13 +132,18 @@ impl PhotoOwner {
     }
 
     /// Runs until the network ends.
-    pub(crate) async fn serve(&self, net: &Handle, events: &mut mpsc::Receiver<Event>) {
+    pub(crate) async fn serve(
+        &self,
+        net: &Handle,
+        events: &mut mpsc::Receiver<Event>,
+        gauge: &Gauge,
+    ) {
         let mut peers = Peers::new();
         let mut reader = BulletinReader::new(net.clone(), POLL_INTERVAL);
         while let Some(news) = reader.next(events).await {
             match news {
                 News::Event(event) => self.on_event(&mut peers, *event),
-                News::Round => self.post(net),
+                News::Round => self.post(net, gauge),
                 News::Bulletin(node, bytes) => {
                     let Some(peer) = peers.get_mut(&node) else { continue };
                     if let Some(state) = parse(bytes.clone()) {
@@ -153,8 +157,8 @@ impl PhotoOwner {
     }
 
     /// Each helper reads only its own leases, so the traffic grows no faster than the team.
-    fn post(&self, net: &Handle) {
-        let common = self.state();
+    fn post(&self, net: &Handle, gauge: &Gauge) {
+        let common = self.state(gauge);
         let mut states = BTreeMap::new();
         for (helper, piece) in self.team.leases() {
             states.entry(helper).or_insert_with(|| common.clone()).leases.push(piece);
@@ -165,7 +169,7 @@ impl PhotoOwner {
         );
     }
 
-    fn state(&self) -> OwnerState {
+    fn state(&self, gauge: &Gauge) -> OwnerState {
         static ROUNDING: OnceLock<Rounding> = OnceLock::new();
         OwnerState {
             weights: self.team.weights(),
@@ -175,7 +179,7 @@ impl PhotoOwner {
             timed: self.team.timed(),
             leases: Vec::new(),
             has_ended: self.team.tally().is_some(),
-            permille: prepared().permille(),
+            permille: gauge.prepared().permille(),
         }
     }
 

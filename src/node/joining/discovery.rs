@@ -11,7 +11,9 @@ use futures::future::join_all;
 use super::{network::endpoint::requests, observer::Observer};
 use crate::{
     data::{PRIVATE, kind_of},
-    events::{EventSink, Note, NoteKind, Topic, notes::note, reports::Report, speed},
+    events::{
+        EventSink, Note, NoteKind, Topic, notes::note, progress::Prepared, reports::Report, speed,
+    },
     model::eval_event,
     node::{
         JoinError, MAX_MACHINES,
@@ -23,7 +25,6 @@ use crate::{
     },
     spec::{Setting, Spec, typed_settings},
     store::kept::{choice::run_label, summary::Summary},
-    system::activity::Prepared,
 };
 
 /// For commands that can continue without a run.
@@ -90,11 +91,16 @@ impl Discovery {
         answers.sort_by_key(|found| (found.run, found.spec.clone()));
         for same in answers.chunk_by(|one, next| (one.run, &one.spec) == (next.run, &next.spec)) {
             let Found { run, peer, spec, about } = &same[0];
-            if let Some(new) = Preparation::of(*run, *peer, spec, about.as_ref()) {
+            if let Some(mut new) = Preparation::of(*run, *peer, spec, about.as_ref()) {
                 let is_helper = spec.is_empty();
                 all.has_visitors |= is_helper;
                 // Machines that type the same command prepare the same run.
                 if !is_helper && all.preparing.iter().all(|old| old.name != new.name) {
+                    let helpers =
+                        answers.iter().filter(|found| found.run == *run && found.spec.is_empty());
+                    new.helpers.extend(
+                        helpers.filter_map(|found| Some(found.about.as_ref()?.node.clone())),
+                    );
                     all.preparing.push(new);
                 }
             } else if let Some(run) = FoundRun::from_answers(same, is_locked) {
@@ -193,6 +199,11 @@ impl FoundRun {
             .as_ref()
             .map_or(0, |Spec { form, .. }| form.channels * form.height * form.width);
         (u64::from(train) + u64::from(test)).saturating_mul(sample as u64)
+    }
+
+    /// Of the whole job, once the run has been observed.
+    pub(crate) fn percent(&self) -> Option<u64> {
+        Some(self.prepared.job_percent(u64::from(self.about.as_ref()?.progress.permille) / 10))
     }
 
     pub(crate) fn is_complete(&self) -> bool {
@@ -305,13 +316,10 @@ impl FoundRun {
                 1 => "1 peer".to_owned(),
                 workers => format!("{workers} peers"),
             };
-            let state = match progress.permille {
-                1000.. => "complete".to_owned(),
-                permille if progress.millisteps == 0 => format!("{} % done", permille / 10),
-                permille => {
-                    let speed = speed(progress.millisteps as f64 / 1e3);
-                    format!("{} % done, {speed}", permille / 10)
-                }
+            let state = match self.percent().unwrap_or(0) {
+                100.. => "complete".to_owned(),
+                percent if progress.millisteps == 0 => format!("{percent} % done"),
+                percent => format!("{percent} % done, {}", speed(progress.millisteps as f64 / 1e3)),
             };
             let access = if self.is_locked { "locked, with your secret" } else { "open" };
             text.push_str(&format!("; {state}, {peers}; {access}"));
@@ -351,6 +359,7 @@ impl FoundRun {
             layers: spec.map(|spec| spec.network.layers.clone()),
             steps: spec.map(|spec| spec.network.steps),
             done: progress.map(|progress| f64::from(progress.permille) / 1e3),
+            percent: self.percent(),
             steps_per_second: progress.map(|progress| progress.millisteps as f64 / 1e3),
             peers: progress.map(|progress| progress.workers),
             locked: self.is_locked,
@@ -364,11 +373,6 @@ impl FoundRun {
 
 pub(crate) fn locked_as_json(at: &str) -> String {
     Report::Locked { run: (), at: at.to_owned(), locked: true }.to_json()
-}
-
-pub(crate) fn preparation_as_json(preparation: Preparation) -> String {
-    let Preparation { name, machine, activity, .. } = preparation;
-    Report::Preparing { name, machine, activity }.to_json()
 }
 
 pub(crate) fn invitation_as_json(invitation: Invitation) -> String {

@@ -20,7 +20,6 @@ use crate::{
     },
     spec::Spec,
     store::kept::assembly::unfinished_message,
-    system::activity::{Prepared, raise_prepared},
     text::thousands,
 };
 
@@ -35,6 +34,9 @@ const RETRY_TIME: Duration = Duration::from_secs(20);
 
 /// How long `--now` waits for a later step before it tries the same one again.
 const NEXT_STEP_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// How long an export that waits holds a model back for its score.
+const SCORE_TIMEOUT: Duration = Duration::from_secs(30);
 
 const GONE: &str = "no node delivered its checkpoints before discarding them. Export on a machine that \
     trains, or run `ffp2p pause` on those machines first; --wait waits for the end";
@@ -74,17 +76,21 @@ pub(crate) async fn from_lan(
         if let Some(complete) = observer.step().await? {
             break final_model(&observer, spec, which, &complete);
         }
-        show_progress(&observer, spec);
+        let snapshot = observer.snapshot();
+        let missing = missing(spec, &snapshot);
+        let is_trained = missing.is_none();
+        if wait {
+            sink.gauge().on_training(observer.percent_done(spec, &snapshot));
+        }
         // A download that has begun outlasts a gap.
         let is_fetching = observer.report_downloads(sink);
-        wait |= is_fetching && missing(spec, &observer.snapshot()).is_none();
+        wait |= is_fetching && is_trained;
         has_quick = has_quick || baseline_file(spec).is_some();
         if which == Which::Quick && has_quick {
             break Model::baseline_of(spec).map_err(JoinError::from);
         }
         if spec.baseline().is_some() && !has_quick && observer.elapsed() > ANNOUNCE_TIMEOUT {
             let is_coming = observer.is_quick_model_in_reach();
-            let is_trained = missing(spec, &observer.snapshot()).is_none();
             match which {
                 Which::Tuned if is_trained && !is_coming => {
                     break partial_model(&mut observer, spec, which, sink).await;
@@ -101,14 +107,12 @@ pub(crate) async fn from_lan(
             }
         }
         if observer.elapsed() > ANNOUNCE_TIMEOUT {
-            match reason_to_wait(&observer, run) {
+            match reason_to_wait(&snapshot, run) {
                 Ok(message) => notes.update(sink, wait.then_some(message)),
                 Err(error) => break Err(error),
             }
         }
-        let is_tuning = which == Which::Best
-            && spec.baseline().is_some()
-            && missing(spec, &observer.snapshot()).is_some();
+        let is_tuning = which == Which::Best && spec.baseline().is_some() && !is_trained;
         if takes_latest && is_tuning && observer.elapsed() > ANNOUNCE_TIMEOUT {
             note(sink, "the tuning is not complete, so this is its quick model");
             break Model::baseline_of(spec).map_err(JoinError::from);
@@ -121,25 +125,34 @@ pub(crate) async fn from_lan(
         {
             break partial_model(&mut observer, spec, which, sink).await;
         }
-        let missing = missing(spec, &observer.snapshot()).filter(|_| !wait);
-        if let Some(missing) = missing.filter(|_| observer.elapsed() > ANNOUNCE_TIMEOUT) {
+        if let Some(missing) = missing.filter(|_| !wait && observer.elapsed() > ANNOUNCE_TIMEOUT) {
             break Err(JoinError::Unfinished(missing));
         }
     };
-    observer.snapshot().scores.iter().for_each(|score| run.summary.apply(&eval_event(spec, score)));
+    add_scores(run, &mut observer, spec, wait && which == Which::Best && model.is_ok()).await;
     observer.leave().await;
     model
 }
 
-/// For an export, the whole job comes before its own work.
-fn show_progress(observer: &Observer, spec: &Spec) {
-    let percent = observer.prepared().job_percent(observer.percent_done(spec));
-    raise_prepared(Prepared::from_permille(10 * percent as u16));
+/// The last score is computed from the model, and so may come after it.
+async fn add_scores(run: &mut FoundRun, observer: &mut Observer, spec: &Spec, awaits_last: bool) {
+    let deadline = observer.elapsed() + SCORE_TIMEOUT;
+    let is_expected = awaits_last && run.samples().is_some_and(|(_, test)| test > 0);
+    loop {
+        let Snapshot { scores, peers, .. } = observer.snapshot();
+        scores.iter().for_each(|score| run.summary.apply(&eval_event(spec, score)));
+        let is_coming = is_expected
+            && run.summary.final_score(spec).is_none()
+            && peers.iter().any(|peer| peer.role == Role::Worker);
+        if !is_coming || observer.elapsed() >= deadline || observer.step().await.is_err() {
+            return;
+        }
+    }
 }
 
 /// Fails if the run was stopped.
-fn reason_to_wait(observer: &Observer, run: &FoundRun) -> Result<String, JoinError> {
-    let roles: Vec<Role> = observer.snapshot().peers.iter().map(|peer| peer.role).collect();
+fn reason_to_wait(snapshot: &Snapshot, run: &FoundRun) -> Result<String, JoinError> {
+    let roles: Vec<Role> = snapshot.peers.iter().map(|peer| peer.role).collect();
     let label = run.label();
     let message = if roles.contains(&Role::Worker) {
         format!("waiting for the model of run {label}")

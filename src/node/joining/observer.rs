@@ -16,7 +16,10 @@ use tokio::{sync::mpsc, task::JoinSet, time::Instant};
 
 use crate::{
     cache::sets::hash_in,
-    events::{EventSink, MachinePace},
+    events::{
+        EventSink, MachinePace,
+        progress::{Gauge, Prepared, percent_of_steps},
+    },
     node::{
         BlobStore, JoinError, Names, NodeError,
         description::run_info,
@@ -27,7 +30,6 @@ use crate::{
         sharing::{Downloads, Visit},
     },
     spec::Spec,
-    system::activity::Prepared,
 };
 
 /// What a peer has said about itself.
@@ -86,7 +88,7 @@ impl Observer {
             role,
             state: State::with_plan(net.id(), role, spec.run_plan(), config, Time(0)),
             names: Names::new(net.id(), name),
-            job_share: JobShare::new(net.clone(), Prepared::default()),
+            job_share: JobShare::new(net.clone(), Gauge::default()),
             downloads: Downloads::new(Visit::from_member(net.clone(), run)),
             net,
             events,
@@ -261,12 +263,10 @@ impl Observer {
         self.job_share.prepared()
     }
 
-    /// Of all shards' steps, rounded down.
-    pub(crate) fn percent_done(&self, spec: &Spec) -> u64 {
-        let shards = self.snapshot().shards;
-        let steps = spec.network.steps.max(1);
-        let done = shards.iter().map(|shard| shard.done.min(steps)).sum::<u64>();
-        done * 100 / (steps * shards.len().max(1) as u64)
+    /// Of the whole job, at the time of `snapshot`.
+    pub(crate) fn percent_done(&self, spec: &Spec, snapshot: &Snapshot) -> u64 {
+        let shards = snapshot.shards.iter().map(|shard| shard.done);
+        self.prepared().job_percent(percent_of_steps(shards, spec.network.steps))
     }
 
     pub(crate) fn elapsed(&self) -> Duration {

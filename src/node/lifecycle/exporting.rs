@@ -39,7 +39,6 @@ use crate::{
             summary::Summary,
         },
     },
-    system::activity::raise_prepared,
     text::shown_path,
 };
 
@@ -111,7 +110,8 @@ impl<'a> Export<'a> {
             let is_stored = is_stored_whole(&chosen);
             let is_finished = is_stored || chosen.is_offered();
             let live = chosen.live.clone().filter(|live| live.is_complete() || !is_finished);
-            let (model, summary) = match live {
+            // The scores belong to the spec of the run. A quick model has another.
+            let (model, spec, summary) = match live {
                 Some(mut live) => {
                     (self.query.check)(live.spec()?)?;
                     let mut network = self.network.clone();
@@ -119,7 +119,7 @@ impl<'a> Export<'a> {
                     let Query { if_unfinished, which, .. } = self.query;
                     let fetching = from_lan(&mut live, network, if_unfinished, which, sink);
                     tokio::select! {
-                        model = fetching => (model?, live.summary),
+                        model = fetching => (model?, live.spec()?.clone(), live.summary),
                         next = self.until_moved(&chosen) => {
                             report_replacement(&chosen, &next, sink);
                             chosen = next;
@@ -139,13 +139,14 @@ impl<'a> Export<'a> {
                     (self.query.check)(offer.spec())?;
                     (
                         offer.fetch_model(self.lookout.net(), self.query.which, sink).await?,
+                        offer.spec().clone(),
                         offer.summary(),
                     )
                 }
             };
             let run = chosen.in_words(found.elapsed());
             let message = format!("exporting run {run}: {}", summary.in_words(&model.spec));
-            note(sink, self.export_note(message, run, &summary, &model.spec));
+            note(sink, self.export_note(message, run, &summary, &spec));
             return Ok(model);
         }
     }
@@ -296,7 +297,9 @@ impl<'a> Export<'a> {
                     return Ok(run);
                 }
                 Some(run) if run.is_working() || kept(&run).is_some_and(|kept| kept.in_use) => {
-                    run.preparation.iter().for_each(|found| raise_prepared(found.prepared()));
+                    run.preparation
+                        .iter()
+                        .for_each(|found| sink.gauge().follow(found.id, found.state()));
                     last_news = Instant::now();
                 }
                 Some(_) | None => {}
@@ -394,6 +397,7 @@ impl<'a> Export<'a> {
 
 fn report_replacement(old: &Candidate, new: &Candidate, sink: &mut dyn EventSink) {
     if new.run != old.run {
+        sink.gauge().clear();
         note(sink, format!("run {} has been replaced by {}", old.label(), new.label()));
     }
 }

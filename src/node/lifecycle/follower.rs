@@ -21,6 +21,7 @@ use crate::{
     events::{
         EventSink,
         notes::{WaitReporter, note},
+        progress::Gauge,
     },
     node::{
         Dismissal, Finished, JoinError, OwnState,
@@ -33,11 +34,7 @@ use crate::{
     },
     spec::Spec,
     store::kept::catalogue::Entry,
-    system::{
-        activity::{Prepared, raise_prepared, set_prepared},
-        context::is_paused,
-        pool::Pool,
-    },
+    system::{context::is_paused, pool::Pool},
     train::sim::useful_machines,
 };
 
@@ -202,12 +199,9 @@ impl Follower {
         let lookout = self.stand_by(visitor).await?;
         let mut notes = WaitReporter::default();
         let mut has_named_lock = false;
+        let gauge = sink.gauge();
         loop {
-            let is_idle = matches!(self.lifecycle.phase(), Phase::Searching | Phase::Waiting);
-            match self.expected.as_ref().filter(|_| !is_idle) {
-                Some(expected) => raise_prepared(expected.prepared()),
-                None => set_prepared(Prepared::default()),
-            }
+            self.show_expected(&gauge);
             notes.update(sink, self.wait_in_words(visitor));
             sleep(TICK).await;
             self.observe(Some(&lookout), OwnState::default());
@@ -216,6 +210,9 @@ impl Follower {
                 self.compute_features(visitor, &lookout, sink).await;
             }
             if let Some(run) = self.take_chosen() {
+                if gauge.state().name.is_some_and(|name| Some(name) != run.name()) {
+                    gauge.clear();
+                }
                 lookout.close().await;
                 return Ok(run);
             }
@@ -244,7 +241,7 @@ impl Follower {
         let Ok(lookout) = self.stand_by(visitor).await else {
             return std::future::pending().await;
         };
-        self.until_next_phase(&lookout).await;
+        self.until_next_phase(&lookout, &Gauge::default()).await;
     }
 
     /// Returns when the node of `net` is to leave its run. While `state` gives nothing, the node must stay.
@@ -295,23 +292,34 @@ impl Follower {
             return self.lifecycle.succeeded(self.now());
         };
         let pool = Arc::new(Pool::with(threads.count, threads.nice));
+        let gauge = sink.gauge();
         let mut helping = Box::pin(help(visitor, &preparation, &pool, sink));
         tokio::select! {
             is_over = &mut helping => match is_over {
                 true => self.lifecycle.succeeded(self.now()),
                 false => self.failed(),
             },
-            () = self.until_next_phase(lookout) => if !is_paused() {
+            () = self.until_next_phase(lookout, &gauge) => if !is_paused() {
                 let _ = timeout(FEATURES_GRACE, helping).await;
             }
         }
     }
 
-    async fn until_next_phase(&mut self, lookout: &Lookout) {
+    async fn until_next_phase(&mut self, lookout: &Lookout, gauge: &Gauge) {
         let phase = self.lifecycle.phase();
         while self.lifecycle.phase() == phase {
+            self.show_expected(gauge);
             sleep(TICK).await;
             self.observe(Some(lookout), OwnState::default());
+        }
+    }
+
+    fn show_expected(&self, gauge: &Gauge) {
+        let is_idle =
+            [Phase::Searching, Phase::Waiting, Phase::Missing].contains(&self.lifecycle.phase());
+        match self.expected.as_ref().filter(|_| !is_idle) {
+            Some(expected) => gauge.follow(expected.id, expected.state()),
+            None => gauge.clear(),
         }
     }
 
@@ -342,7 +350,7 @@ impl Follower {
                 && (self.asked.is_some() || only_watches || run.takes_helpers())
         };
         let preparing =
-            self.latest.preparing.iter().filter(|preparation| is_asked(&preparation.name));
+            self.latest.preparing.iter().filter(|new| is_asked(&new.name) && !is_stopped(new.id));
         let runs = self
             .latest
             .runs
@@ -379,11 +387,18 @@ impl Follower {
 
     fn wait_in_words(&self, visitor: &Config) -> Option<String> {
         let expected = self.expected.as_ref();
+        let is_stopped = expected.is_some_and(|expected| requests().is_stopped(expected.id));
         Some(match self.lifecycle.phase() {
             Phase::Searching | Phase::Waiting => match visitor.peers.first() {
                 Some(peer) => format!("waiting until somebody trains here, or at {peer}"),
                 None => "waiting until somebody trains here".to_owned(),
             },
+            Phase::Expecting(_) | Phase::Missing if is_stopped => {
+                format!(
+                    "{} was stopped before its training began; waiting for the next run",
+                    expected?.label()
+                )
+            }
             Phase::Expecting(_) | Phase::ComputingFeatures(_) => {
                 format!("{}; waiting for it", expected?)
             }

@@ -7,28 +7,37 @@ use crate::{
     data::listed_names,
     node::{
         JoinError,
+        description::preparation::Preparation,
         joining::{
             candidates::{Candidate, Candidates},
             discovery::FoundRun,
             search::search,
         },
     },
-    store::kept::catalogue::Catalogue,
+    store::kept::catalogue::{Catalogue, SoloJob},
 };
 
 /// The latest runs that no machine is in.
 const MAX_PAST: usize = 4;
 
+/// The job that is meant.
+#[derive(Debug)]
+pub(crate) enum Subject {
+    Run(Box<FoundRun>),
+    Preparation(Preparation),
+    Solo(SoloJob),
+}
+
 #[derive(Debug)]
 pub(crate) struct Overview {
-    pub(crate) run: FoundRun,
+    pub(crate) subject: Subject,
     pub(crate) idle_helpers: Vec<String>,
     pub(crate) stopped_runs: Vec<String>,
     /// Both of these in words, with the other runs.
     pub(crate) lines: Vec<String>,
 }
 
-/// If no machine is in a run that is meant, the error has the lines.
+/// If no job is meant, the error has the lines.
 pub(crate) async fn overview(network: &Config, asked: Option<&str>) -> Result<Overview, JoinError> {
     let lookout = Lookout::open(network).await?;
     let around = search(&lookout).await;
@@ -55,27 +64,34 @@ pub(crate) async fn overview(network: &Config, asked: Option<&str>) -> Result<Ov
     }
     let chosen = all.select(asked)?;
     others.retain(|run| chosen.as_ref().is_none_or(|chosen| chosen.network_id != run.network_id));
+    let solo = Catalogue::of_user().solo_jobs(asked);
+    // The catalogue has these too, as runs without a node.
+    others.retain(|run| {
+        is_live(run) || !run.is_working() && solo.iter().all(|job| job.run() != run.run)
+    });
     let mut lines: Vec<String> = others.iter().map(in_words).collect();
-    match chosen {
-        Some(Candidate { live: Some(run), .. }) => {
-            lines.extend(around.idle_in_words().into_iter().chain(around.mismatch));
-            let stopped = others.iter().filter(|run| run.stopped_at().is_some());
-            let stopped_runs = stopped.filter_map(|run| Some(run.run?.to_string())).collect();
-            Ok(Overview { run, idle_helpers: around.idle, stopped_runs, lines })
-        }
-        Some(preparing) => Err(JoinError::Preparing(in_words(&preparing))),
-        None => {
-            let error = around.no_run(network, asked);
-            let JoinError::NoRun(search) = error else { return Err(error) };
-            lines.insert(0, search);
-            Err(JoinError::NoRun(lines.join("\n")))
-        }
-    }
+    let mut solo = solo.into_iter();
+    let shared = chosen.and_then(|Candidate { live, preparation, .. }| {
+        live.map(|run| Subject::Run(run.into())).or(preparation.map(Subject::Preparation))
+    });
+    let Some(subject) = shared.or_else(|| solo.next().map(Subject::Solo)) else {
+        let error = around.no_run(network, asked);
+        let JoinError::NoRun(search) = error else { return Err(error) };
+        lines.insert(0, search);
+        return Err(JoinError::NoRun(lines.join("\n")));
+    };
+    lines.extend(solo.map(|job| job.in_words()));
+    // Helpers look idle until the run begins.
+    let is_run = matches!(subject, Subject::Run(_));
+    lines.extend(around.idle_in_words().filter(|_| is_run).into_iter().chain(around.mismatch));
+    let stopped = others.iter().filter(|run| run.stopped_at().is_some());
+    let stopped_runs = stopped.filter_map(|run| Some(run.run?.to_string())).collect();
+    Ok(Overview { subject, idle_helpers: around.idle, stopped_runs, lines })
 }
 
 fn in_words(run: &Candidate) -> String {
     if let Some(preparation) = &run.preparation {
-        return format!("{preparation}, {} % of the job is done", preparation.percent);
+        return preparation.in_words();
     }
     let label = run.label();
     let is_finished =

@@ -22,7 +22,7 @@ use crate::{
             network::endpoint::requests,
         },
     },
-    store::kept::catalogue::{Catalogue, Entry},
+    store::kept::catalogue::{Catalogue, Entry, SoloJob},
 };
 
 /// The longest search for a run that this machine has asked for.
@@ -53,11 +53,18 @@ pub(crate) async fn stop_run(
     sink: &mut dyn EventSink,
 ) -> Result<(String, Outcome), JoinError> {
     let lookout = Lookout::open(visitor).await?;
-    let own = find_own(&lookout, visitor, asked).await?;
+    let own = find_own(&lookout, visitor, asked).await;
+    let catalogue = Catalogue::of_user();
+    if !own.iter().flat_map(Candidates::iter).any(Candidate::is_working)
+        && let Some(job) = catalogue.solo_jobs(asked).first()
+    {
+        lookout.close().await;
+        return Ok((job.label(), stop_solo(&catalogue, job).await));
+    }
+    let own = own?;
     let chosen = own.select(asked)?.and_then(|run| Some((run.network_id?, run)));
     let (id, run) = chosen.ok_or_else(|| nothing_to_stop(&lookout.discovery()))?;
     requests().withdraw(id, &visitor.machine);
-    let catalogue = Catalogue::of_user();
     for entry in catalogue.read().entries.iter().filter(|entry| entry.network_id == id) {
         catalogue.sync_requests(entry, requests());
     }
@@ -80,6 +87,18 @@ pub(crate) async fn stop_run(
     }
     lookout.close().await;
     Ok((run.label(), outcome))
+}
+
+async fn stop_solo(catalogue: &Catalogue, job: &SoloJob) -> Outcome {
+    catalogue.ask_to_stop(job);
+    let began = Instant::now();
+    while !catalogue.has_ended(job) {
+        if began.elapsed() >= LEAVE_TIMEOUT {
+            return Outcome::Unconfirmed;
+        }
+        sleep(TICK).await;
+    }
+    if job.run().is_some() { Outcome::Stopped } else { Outcome::Cancelled }
 }
 
 /// The runs that this machine can withdraw: those on the network, or else the recorded ones.

@@ -4,7 +4,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use ffp2p_net::{BlobSource, Config, Handle, NoBlobs, Progress, RunInfo};
+use ffp2p_net::{BlobSource, Config, Handle, NoBlobs, RunInfo};
 use tokio::{
     sync::oneshot,
     task::JoinHandle,
@@ -12,12 +12,13 @@ use tokio::{
 };
 
 use crate::{
+    events::progress::Gauge,
     node::{
+        description::preparation::announced_progress,
         features::PhotoOwner,
         joining::network::endpoint::{requests, start_node},
     },
     store::kept::catalogue::Ticket,
-    system::activity::prepared,
 };
 
 /// A run that is ready sooner is never announced.
@@ -41,8 +42,10 @@ impl Announcement {
         run: RunInfo,
         ticket: Option<&Ticket>,
         owner: Option<Arc<PhotoOwner>>,
+        gauge: Gauge,
     ) -> Self {
         let id = run.id;
+        gauge.set_name(run.name.clone());
         if let Some(ticket) = ticket {
             requests().ask(id, &network.machine, ticket.stamp() - 1, network.allowed.as_ref());
         }
@@ -60,14 +63,14 @@ impl Announcement {
                 Ok((net, mut events)) => {
                     let serve = async {
                         match owner {
-                            Some(owner) => owner.serve(&net, &mut events).await,
+                            Some(owner) => owner.serve(&net, &mut events, &gauge).await,
                             None => while events.recv().await.is_some() {},
                         }
                     };
                     tokio::select! {
                         _ = stopped => {}
                         () = serve => {}
-                        () = report_progress(&net) => {}
+                        () = report_progress(&net, &gauge) => {}
                     }
                     net.shutdown().await;
                 }
@@ -105,9 +108,9 @@ impl Announcement {
     }
 }
 
-async fn report_progress(net: &Handle) {
+async fn report_progress(net: &Handle, gauge: &Gauge) {
     loop {
-        net.describe(Progress { permille: prepared().permille(), ..Progress::default() });
+        net.describe(announced_progress(gauge));
         sleep(UPDATE_INTERVAL).await;
     }
 }

@@ -7,20 +7,21 @@ use ffp2p_proto::MAX_MEMBERS;
 use tokio::task::JoinSet;
 
 use super::bulletins::read_bulletin;
-use crate::system::activity::Prepared;
+use crate::events::progress::{Gauge, Prepared};
 
 /// The largest figure that this node has heard. Its bulletin has the thousandths, as a JSON number.
 #[derive(Debug)]
 pub(crate) struct JobShare {
     net: Handle,
+    gauge: Gauge,
     prepared: Prepared,
     answers: JoinSet<Option<u16>>,
 }
 
 impl JobShare {
-    pub(crate) fn new(net: Handle, own: Prepared) -> Self {
-        let mut this = Self { net, prepared: Prepared::default(), answers: JoinSet::new() };
-        this.raise(own);
+    pub(crate) fn new(net: Handle, gauge: Gauge) -> Self {
+        let mut this = Self { net, gauge, prepared: Prepared::default(), answers: JoinSet::new() };
+        this.raise(this.gauge.prepared());
         this
     }
 
@@ -51,6 +52,7 @@ impl JobShare {
     fn raise(&mut self, prepared: Prepared) {
         if prepared > self.prepared {
             self.prepared = prepared;
+            self.gauge.raise_prepared(prepared);
             self.net.post(prepared.permille().to_string().into());
         }
     }

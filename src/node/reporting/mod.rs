@@ -163,7 +163,7 @@ impl Reporter {
         }
     }
 
-    pub(super) fn confusion(&mut self, events: &[Event]) {
+    pub(super) fn scores(&mut self, events: &[Event]) {
         events.iter().for_each(|event| self.sink.on_event(event));
     }
 

@@ -168,7 +168,8 @@ async fn load_existing(
             && (node.allowed.is_some() || !Guard::AllowList.is_recorded_for(kept))
     };
     let announce = |kept: &KeptRun| {
-        Announcement::start(node, announcement(name.clone(), kept.data().as_deref()), None, None)
+        let run = announcement(name.clone(), kept.data().as_deref());
+        Announcement::start(node, run, None, None, sink.gauge())
     };
     let announcement = kept.as_ref().filter(is_guarded).map(announce);
     let is_resumed = kept.is_some();

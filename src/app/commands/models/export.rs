@@ -17,7 +17,7 @@ use crate::{
             layout::{self, StatusLine},
         },
     },
-    events::{Event, EventSink, Note, Topic, notes::note},
+    events::{Event, EventSink, Note, Topic, notes::note, progress::JobProgress},
     job::check_out,
     model::{FileKind, Model, Which, check_transformers_folder},
     node::{
@@ -35,7 +35,7 @@ use ffp2p_files::output_file;
 
 pub(crate) fn run(args: ExportArgs) -> Result<(), CommandError> {
     check_args(&args)?;
-    let mut sink = view::for_command(args.json, args.verbose);
+    let mut sink = Box::new(JobProgress::new(view::for_command(args.json, args.verbose)));
     let mut network = None;
     let online;
     let model = match (&args.model, &args.store) {

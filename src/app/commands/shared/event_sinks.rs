@@ -9,12 +9,18 @@ use crate::{
         dashboard::{Dashboard, Logged, Site},
         view,
     },
-    events::{EventSink, progress::JobProgress},
+    events::{
+        EventSink,
+        progress::{JobProgress, Prepared},
+    },
     store::{
         StateDir,
         kept::{opening::NONE, summary::SummaryWriter},
     },
 };
+
+/// In this environment variable, `up` tells its nodes the thousandths of the bar that it has filled.
+pub(crate) const PREPARED_VARIABLE: &str = "FFP2P_PREPARED";
 
 impl OutputArgs {
     pub(crate) fn view(&self) -> Box<dyn EventSink> {
@@ -50,10 +56,15 @@ pub(crate) fn event_sinks(
     if let Some(runs) = StateDir::of_user().ok().filter(|_| is_default_store) {
         sink = Box::new(SummaryWriter::new(sink, runs));
     }
-    let Some(site) = site else {
-        return Ok(Box::new(JobProgress::new(sink)));
-    };
-    let mut dashboard = Dashboard::new(sink);
-    dashboard.show_on(site);
-    Ok(Box::new(JobProgress::new(Box::new(dashboard))))
+    if let Some(site) = site {
+        let mut dashboard = Dashboard::new(sink);
+        dashboard.show_on(site);
+        sink = Box::new(dashboard);
+    }
+    let progress = JobProgress::new(sink);
+    if let Some(permille) = std::env::var(PREPARED_VARIABLE).ok().and_then(|text| text.parse().ok())
+    {
+        progress.continue_from(Prepared::from_permille(permille));
+    }
+    Ok(Box::new(progress))
 }

@@ -8,14 +8,14 @@ use crate::{
     app::{cli::OutputArgs, view},
     cache::Cache,
     data::{Remark, SplitRecord},
-    events::{Event, EventSink, Note, NoteKind, Topic},
+    events::{Event, EventSink, Note, NoteKind, Topic, progress::Gauge},
     model::report::classes::{ClassCounts, class_report},
     spec::{Run, Spec},
     text::{megabytes, shown_path},
     train::{
         advice::recipe::machine_limit,
         config::RunConfig,
-        pipeline::fine_tuning::advice::{Verdict, baseline_note},
+        pipeline::fine_tuning::advice::{Verdict, baseline_note, baseline_score},
     },
 };
 
@@ -35,6 +35,7 @@ pub(crate) struct RunNotes {
     is_json: bool,
     /// These follow `ready`, which scripts expect first.
     first: Vec<Note>,
+    quick_score: Option<Event>,
     last: Vec<Note>,
     stays: Option<Note>,
     is_done: bool,
@@ -64,6 +65,7 @@ impl RunNotes {
             sink,
             is_json: output.json,
             first: Vec::new(),
+            quick_score: None,
             last: Vec::new(),
             stays: None,
             is_done: false,
@@ -101,6 +103,7 @@ impl RunNotes {
     /// Suggests `--tune` at the end, or compares its result with the quick model.
     pub(crate) fn judge_photos(&mut self, given: &RunConfig, run: &Run, threads: usize) {
         self.first.extend(baseline_note(run));
+        self.quick_score = baseline_score(run);
         self.verdict = Verdict::of(given, run, threads).map(|verdict| PendingVerdict {
             verdict,
             last_epoch: run.spec.epochs,
@@ -190,6 +193,10 @@ impl RunNotes {
 }
 
 impl EventSink for RunNotes {
+    fn gauge(&self) -> Gauge {
+        self.sink.gauge()
+    }
+
     fn take_note(&mut self, note: Note) {
         self.sink.take_note(note);
     }
@@ -230,6 +237,7 @@ impl EventSink for RunNotes {
         self.is_done |= matches!(event, Event::Done { .. });
         if matches!(event, Event::Ready { .. }) {
             notes.append(&mut self.first);
+            self.quick_score.take().iter().for_each(|score| self.sink.on_event(score));
         }
         // With the next regular event, so that they follow the node's own notes and are the last lines on the screen.
         if self.is_done && self.stays.is_some() && matches!(event, Event::Traffic { .. }) {

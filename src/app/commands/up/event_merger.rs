@@ -176,6 +176,11 @@ impl EventMerger {
         }
     }
 
+    /// Whether any node has reported progress.
+    pub(super) fn has_begun(&self) -> bool {
+        !self.shards.is_empty()
+    }
+
     pub(super) fn note(&mut self, note: Note) {
         if self.seen.insert(format!("note {}", note.message)) {
             self.sink.take_note(note);

@@ -101,7 +101,7 @@ pub(super) fn run(args: UpArgs) -> Result<(), CommandError> {
     let mut flags = given.to_flags();
     flags.push(format!("--chosen={}", spec.run_id()));
     flags.extend(is_apart.then(|| "--apart".to_owned()));
-    let launch = Launch { args: &args, spec: flags, secret };
+    let launch = Launch { args: &args, spec: flags, secret, prepared: notes.gauge().prepared() };
     runtime.block_on(watch(&launch, nodes, &signals, Box::new(notes)))?;
     if let Some(site) = site.filter(|_| !args.output.json) {
         runtime.block_on(open_page::serve(&site, &signals));
@@ -179,6 +179,11 @@ async fn watch(
                 let code = end.and_then(|end| end.code());
                 if code == Some(CommandError::Interrupted.exit_code().into()) {
                     interrupted += 1;
+                    // Before the run, each node has its own announcement, and `ffp2p stop` withdraws only one.
+                    if !merged.has_begun() {
+                        stops += 1;
+                        nodes.kill();
+                    }
                 } else if let Some(end) = end.filter(|_| stops == 0) {
                     merged.note(format!("node {number} of this host ended early ({end})").into());
                 }

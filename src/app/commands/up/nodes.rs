@@ -14,11 +14,11 @@ use crate::{
         cli::{NetworkArgs, NodeArgs},
         commands::{
             join::{HAS_SIBLINGS, SIBLING},
-            shared::error::CommandError,
+            shared::{error::CommandError, event_sinks::PREPARED_VARIABLE},
         },
         own_program::{self, SECRET_VARIABLE},
     },
-    events::{Event, Note},
+    events::{Event, Note, progress::Prepared},
     store::kept::opening::NONE,
     system::naming::{host_name, numbered},
 };
@@ -40,6 +40,7 @@ pub(super) struct Launch<'a> {
     /// The flags that give the spec.
     pub(super) spec: Vec<String>,
     pub(super) secret: Option<String>,
+    pub(super) prepared: Prepared,
 }
 
 pub(super) struct Nodes {
@@ -115,10 +116,11 @@ fn cannot_start(error: std::io::Error) -> CommandError {
 }
 
 fn command(launch: &Launch<'_>, number: usize) -> Result<Command, CommandError> {
-    let Launch { args, spec, secret } = launch;
+    let Launch { args, spec, secret, prepared } = launch;
     let mut command = own_program::command(&["join"]).map_err(cannot_start)?;
     command.args(["--new", "--json", "--exit-when-done", "--leave-on-eof"]);
     command.env(HAS_SIBLINGS, "1");
+    command.env(PREPARED_VARIABLE, prepared.permille().to_string());
     // Nodes cannot prompt, and must not download what the user has declined.
     command.env("HF_HUB_OFFLINE", "1");
     command.args(args.name.iter().flat_map(|name| ["--name", name]));

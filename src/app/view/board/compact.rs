@@ -10,7 +10,6 @@ use crate::{
     data::counted,
     events::{Event, Stage},
     model::report::accuracy::percent,
-    system::activity::Prepared,
     text::duration,
 };
 
@@ -20,19 +19,15 @@ pub(crate) struct Compact {
     task: Option<String>,
     /// Where other machines reach this node.
     address: Option<String>,
-    /// The highest percentage of steps so far. A takeover repeats a few.
-    steps: u64,
 }
 
 impl Compact {
-    /// After `board` has applied the event.
     #[expect(clippy::wildcard_enum_match_arm, reason = "a view ignores other events")]
-    pub(in crate::app::view) fn apply(&mut self, event: &Event, board: &Board) {
+    pub(in crate::app::view) fn apply(&mut self, event: &Event) {
         match event {
             Event::Fetching { .. } | Event::Waiting { .. } => self.task = sentence(event),
             Event::Stage(_) => self.task = None,
             Event::Ready { listen, .. } => self.address = lan_address(listen).cloned(),
-            Event::Progress { .. } => self.steps = self.steps.max(board.speed.percent(board.steps)),
             _ => {}
         }
     }
@@ -44,33 +39,27 @@ impl Compact {
     pub(in crate::app::view) fn render(
         &self,
         board: &Board,
-        prepared: Prepared,
         now: f64,
         columns: usize,
         rows: usize,
     ) -> Vec<String> {
         let lines = match board.shards {
             _ if board.is_done => Vec::new(),
-            0 => self.before_run(board, prepared, now, columns),
-            _ => self.during_run(board, prepared, now, columns),
+            0 => self.before_run(board, now, columns),
+            _ => self.during_run(board, now, columns),
         };
         cut_to(rows, lines)
     }
 
-    fn before_run(
-        &self,
-        board: &Board,
-        prepared: Prepared,
-        now: f64,
-        columns: usize,
-    ) -> Vec<String> {
+    fn before_run(&self, board: &Board, now: f64, columns: usize) -> Vec<String> {
         let job = board.job(now);
         let Some(task) = self.task.clone().or(job.map(stage_in_words)) else { return Vec::new() };
-        let (label, percent) = match job {
-            Some(job) if job.stage >= Stage::Evaluate => ("Evaluating", board.percent(now)),
-            Some(_) => ("Preparing", prepared.job_percent(0)),
-            None if prepared == Prepared::default() => return wrapped("Status", task, columns),
-            None => ("Progress", prepared.job_percent(0)),
+        let percent = board.percent();
+        let label = match job {
+            Some(job) if job.stage >= Stage::Evaluate => "Evaluating",
+            Some(_) => "Preparing",
+            None if percent == 0 => return wrapped("Status", task, columns),
+            None => "Progress",
         };
         let figures = Vec::from_iter(job.and_then(|job| job.seconds_left).map(time_left));
         let mut lines = vec![progress_line(label, percent, &figures, columns)];
@@ -78,13 +67,7 @@ impl Compact {
         lines
     }
 
-    fn during_run(
-        &self,
-        board: &Board,
-        prepared: Prepared,
-        now: f64,
-        columns: usize,
-    ) -> Vec<String> {
+    fn during_run(&self, board: &Board, now: f64, columns: usize) -> Vec<String> {
         let of_job = board.job(now).and_then(|job| job.seconds_left);
         let estimate = board.speed.estimate(now, board.steps);
         let mut figures = Vec::from_iter(match estimate {
@@ -106,8 +89,7 @@ impl Compact {
             | Estimate::Running { .. }
             | Estimate::Stalled(_) => "Training",
         };
-        let percent = prepared.job_percent(self.steps).min(99);
-        let mut lines = vec![progress_line(label, percent, &figures, columns)];
+        let mut lines = vec![progress_line(label, board.percent(), &figures, columns)];
         let machines = board.machines.lines(columns.saturating_sub(MARGIN));
         lines.extend(machines.iter().map(|machine| format!("{:MARGIN$}{machine}", "")));
         if let Some(address) = self.address.as_ref().filter(|_| machines.is_empty()) {
@@ -135,19 +117,23 @@ mod tests {
         super::tests::{progress, ready},
         *,
     };
+    use crate::events::JobState;
 
     #[test]
-    fn the_steps_fill_what_the_preparation_has_left_and_never_go_back() {
+    fn the_bar_shows_the_job_and_not_its_steps() {
+        let job = |percent| Event::Job(JobState { percent, ..JobState::default() });
         let mut board = Board::default();
         let mut compact = Compact::default();
         let mut line_after = |event: Event, now| {
             board.apply(&event, now);
-            compact.apply(&event, &board);
-            let lines = compact.render(&board, Prepared::from_permille(240), now, 80, 24);
+            compact.apply(&event);
+            let lines = compact.render(&board, now, 80, 24);
             console::strip_ansi_codes(&lines.join("\n")).into_owned()
         };
+        line_after(job(24), 0.0);
         assert_eq!(line_after(ready("ab", 1, 100), 0.0), "   Training  ━━━━────────────────  24 %");
         line_after(progress(&[40], 3), 0.0);
+        line_after(job(62), 36.0);
         let expected = "   Training  ━━━━━━━━━━━━────────  62 %  3 min left  3 machines";
         assert_eq!(line_after(progress(&[50], 3), 36.0), expected);
         assert!(line_after(progress(&[45], 2), 37.0).contains(" 62 %"));

@@ -35,6 +35,7 @@ pub(super) struct Board {
     loss: Option<f64>,
     /// The latest report on the whole job, and its time.
     job: Option<(StageProgress, f64)>,
+    job_percent: Option<u64>,
 }
 
 impl Board {
@@ -49,6 +50,7 @@ impl Board {
 
         match event {
             Event::Stage(progress) => self.job = progress.fraction.map(|_| (*progress, now)),
+            Event::Job(state) => self.job_percent = Some(state.percent),
             Event::Ready { peer, shards, steps, .. } if self.shards == 0 => {
                 self.peer.clone_from(peer);
                 self.shards = shards.len();
@@ -88,16 +90,15 @@ impl Board {
     }
 
     /// Of the whole job if that is known, and otherwise of the run.
-    fn percent(&self, now: f64) -> u64 {
-        let of_job = self.job(now).and_then(|job| job.fraction);
-        of_job.map_or_else(|| self.speed.percent(self.steps), |share| (100.0 * share) as u64)
+    fn percent(&self) -> u64 {
+        self.job_percent.unwrap_or_else(|| self.speed.percent(self.steps))
     }
 
     /// `None` if the run has stalled or is paused, which its own summary explains.
     fn job_summary(&self, now: f64) -> Option<String> {
         let job = self.job(now)?;
         let seconds_left = job.seconds_left;
-        let mut text = format!("{} % done, {}", self.percent(now), stage_in_words(job));
+        let mut text = format!("{} % done, {}", self.percent(), stage_in_words(job));
         text.extend(seconds_left.map(|left| format!(", about {} left", duration(left))));
         text.extend((self.peers > 1).then(|| format!(", {} peers", self.peers)));
         (self.shards == 0 || seconds_left.is_some() && !self.is_paused).then_some(text)
@@ -134,7 +135,7 @@ impl Board {
     pub(super) fn render(&self, now: f64, columns: usize, rows: usize) -> Vec<String> {
         let mut lines = self.lines(now, columns, rows.saturating_sub(1));
         if !lines.is_empty() {
-            lines.insert(0, bar(self.percent(now), columns));
+            lines.insert(0, bar(self.percent(), columns));
         }
         lines
     }

@@ -5,10 +5,11 @@ use ffp2p_proto::Hash;
 use super::table::Table;
 use crate::{
     model::report::accuracy::percent,
-    node::joining::discovery::FoundRun,
+    node::{description::preparation::Preparation, joining::discovery::FoundRun},
     store::{
         KeptRun,
         kept::{
+            catalogue::{Catalogue, SoloJob},
             listing::{age, steps},
             requests::is_stopped,
             summary::Summary,
@@ -19,7 +20,8 @@ use crate::{
 
 #[derive(Debug)]
 pub(crate) struct RunRow {
-    pub(crate) id: Hash,
+    /// `None` before the training.
+    pub(crate) id: Option<Hash>,
     pub(crate) name: Option<String>,
     pub(crate) state: &'static str,
     pub(crate) percent_done: u64,
@@ -31,22 +33,45 @@ pub(crate) struct RunRow {
 impl RunRow {
     pub(crate) fn from_live(run: &FoundRun) -> Self {
         Self {
-            id: run.run_id(),
+            id: Some(run.run_id()),
             name: run.name(),
             state: if run.is_complete() { "complete" } else { "training" },
-            percent_done: run.about.as_ref().map_or(0, |about| {
-                run.prepared.job_percent(u64::from(about.progress.permille) / 10)
-            }),
+            percent_done: run.percent().unwrap_or(0),
             accuracy: run.summary.facts(None).accuracy,
             machines: run.workers().into(),
             age_seconds: Some(run.ages.oldest.as_secs()),
         }
     }
 
+    pub(crate) fn from_preparation(job: &Preparation) -> Self {
+        Self {
+            id: None,
+            name: job.name.clone(),
+            state: "preparing",
+            percent_done: job.percent.into(),
+            accuracy: None,
+            machines: 1 + job.helpers.len(),
+            age_seconds: job.age_seconds,
+        }
+    }
+
+    pub(crate) fn from_solo(job: &SoloJob) -> Self {
+        let kept = job.run().and_then(|id| Catalogue::of_user().state().run(id));
+        Self {
+            id: job.run(),
+            name: job.state.name.clone(),
+            state: if job.run().is_some() { "training" } else { "preparing" },
+            percent_done: job.state.percent,
+            accuracy: kept.and_then(|kept| Self::from_kept(&kept).accuracy),
+            machines: 1,
+            age_seconds: Some(job.age_seconds()),
+        }
+    }
+
     pub(crate) fn from_kept(run: &KeptRun) -> Self {
         let facts = Summary::of(run).facts(None);
         Self {
-            id: run.id(),
+            id: Some(run.id()),
             name: facts.name,
             state: match (run.is_complete(), is_stopped(run)) {
                 _ if run.in_use => "in use",
@@ -68,7 +93,7 @@ pub(crate) fn run_table(runs: impl IntoIterator<Item = RunRow>) -> Table<7> {
         Table::new(["ID", "NAME", "STATE", "PROGRESS", "ACCURACY", "MACHINES", "AGE"], "PROGRESS");
     for run in runs {
         table.push([
-            run.id.short(),
+            run.id.map_or_else(|| "-".to_owned(), |id| id.short()),
             run.name.unwrap_or_else(|| "-".to_owned()),
             run.state.to_owned(),
             format!("{} %", run.percent_done),

@@ -5,6 +5,7 @@
 
 mod entry;
 mod import;
+mod solo;
 #[cfg(test)]
 mod tests;
 
@@ -26,6 +27,7 @@ use crate::{
     system::clock::now_ms,
 };
 pub(crate) use entry::{Command, Entry, Role, Scope, Storage};
+pub(crate) use solo::SoloJob;
 
 const INDEX: &str = "index.json";
 const MAX_INDEX_BYTES: u64 = 64 << 20;
@@ -53,9 +55,19 @@ pub(crate) struct Index {
     /// What `--time` chose, by a hash of the command.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     choices: Vec<(String, serde_json::Value)>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    solo: Vec<SoloJob>,
 }
 
 impl Index {
+    /// The stamps that have a lock file.
+    fn tickets(&self) -> impl Iterator<Item = u64> {
+        self.pending
+            .iter()
+            .map(|pending| pending.stamp)
+            .chain(self.solo.iter().map(|job| job.stamp))
+    }
+
     fn next_stamp(&mut self) -> u64 {
         self.last_stamp = next_stamp(self.last_stamp, now_ms());
         self.last_stamp
@@ -139,6 +151,7 @@ impl Catalogue {
         let mut index: Index =
             bytes.and_then(|bytes| serde_json::from_slice(&bytes).ok()).unwrap_or_default();
         let names = index.entries.iter_mut().map(|entry| &mut entry.name);
+        let names = names.chain(index.solo.iter_mut().map(|job| &mut job.state.name));
         for name in names.chain(index.pending.iter_mut().map(|pending| &mut pending.name)) {
             name.take_if(|name| !is_node_name(name));
         }
@@ -190,13 +203,13 @@ impl Catalogue {
             owns_files || past <= MAX_PAST_ENTRIES
         });
         index.pending.truncate(MAX_PENDING);
+        index.solo.truncate(MAX_PENDING);
         index.choices.truncate(MAX_CHOICES);
         let ids = before.entries.iter().map(|entry| entry.network_id);
         let ids = ids.filter(|id| index.entries.iter().all(|entry| entry.network_id != *id));
-        let ended = before.pending.iter().filter(|pending| !index.pending.contains(pending));
-        let files = ids
-            .map(|id| self.requests_path(id))
-            .chain(ended.map(|pending| self.ticket_path(pending.stamp)));
+        let ended = before.tickets().filter(|stamp| index.tickets().all(|kept| kept != *stamp));
+        let files =
+            ids.map(|id| self.requests_path(id)).chain(ended.map(|stamp| self.ticket_path(stamp)));
         // What stays is harmless, and `ffp2p forget` deletes it.
         files.flatten().for_each(|file| drop(fs::remove_file(file)));
     }
@@ -215,7 +228,11 @@ impl Catalogue {
     }
 
     pub(crate) fn is_running(&self, pending: &Pending) -> bool {
-        let path = self.ticket_path(pending.stamp).ok().filter(|path| path.is_file());
+        self.is_locked(pending.stamp)
+    }
+
+    fn is_locked(&self, stamp: u64) -> bool {
+        let path = self.ticket_path(stamp).ok().filter(|path| path.is_file());
         path.and_then(|path| fs::File::open(path).ok())
             .is_some_and(|file| LockedFile::try_lock(file).is_err())
     }

@@ -43,27 +43,39 @@ fn times(seconds: f64, speedup: f64) -> String {
 }
 
 /// Says how good the quick model of a tuning is.
-pub(crate) fn baseline_note(Run { spec, data, .. }: &Run) -> Option<Note> {
+pub(crate) fn baseline_note(run: &Run) -> Option<Note> {
+    let (accuracy, samples) = baseline_accuracy(run)?;
+    let score =
+        (samples > 0).then(|| format!(", with {:.1} % on the test photos", 100.0 * accuracy));
+    let score = score.unwrap_or_default();
+    let message = format!(
+        "the quick model is ready{score}; `ffp2p export --now` gives it while the tuning lasts"
+    );
+    let state = match samples {
+        0 => "ready".to_owned(),
+        photos => short_accuracy(accuracy, photos),
+    };
+    Some(
+        Note::new(message)
+            .headline(Topic::QuickModel, format!("{state}; `ffp2p export --now` has it")),
+    )
+}
+
+/// The same as an event; `None` without test photos.
+pub(crate) fn baseline_score(run: &Run) -> Option<Event> {
+    let (accuracy, samples) = baseline_accuracy(run)?;
+    (samples > 0).then_some(Event::QuickModel { samples, accuracy })
+}
+
+/// With the number of test photos.
+fn baseline_accuracy(Run { spec, data, .. }: &Run) -> Option<(f64, u32)> {
     let answers = baseline_answers(spec)?;
     let correct = answers
         .iter()
         .zip(data.test_split().labels())
         .filter(|(answer, label)| answer == label)
         .count();
-    let percent = 100.0 * correct as f64 / answers.len().max(1) as f64;
-    let score = (!answers.is_empty()).then(|| format!(", with {percent:.1} % on the test photos"));
-    let score = score.unwrap_or_default();
-    let message = format!(
-        "the quick model is ready{score}; `ffp2p export --now` gives it while the tuning lasts"
-    );
-    let state = match answers.len() {
-        0 => "ready".to_owned(),
-        photos => short_accuracy(percent / 100.0, photos as u32),
-    };
-    Some(
-        Note::new(message)
-            .headline(Topic::QuickModel, format!("{state}; `ffp2p export --now` has it")),
-    )
+    Some((correct as f64 / answers.len().max(1) as f64, answers.len() as u32))
 }
 
 /// Says who can get the photos; `None` unless a node serves any.

@@ -183,16 +183,24 @@ impl Signals {
         self.dispatcher.lock().stops > 0
     }
 
-    /// Takes the end of standard input as a request to stop.
-    pub(crate) fn stop_on_eof(&self) {
+    /// A way for another thread to request a stop, as SIGHUP does.
+    pub(crate) fn stopper(&self) -> impl FnOnce() + Send + use<> {
         let dispatcher = Arc::clone(&self.dispatcher);
-        std::thread::spawn(move || {
-            // An error also means that the other side has gone.
-            let _ = std::io::copy(&mut std::io::stdin().lock(), &mut std::io::sink());
+        move || {
             let mut dispatcher = dispatcher.lock();
             if !dispatcher.dispatch(Request::Hangup, Instant::now()) {
                 exit();
             }
+        }
+    }
+
+    /// Takes the end of standard input as a request to stop.
+    pub(crate) fn stop_on_eof(&self) {
+        let stop = self.stopper();
+        std::thread::spawn(move || {
+            // An error also means that the other side has gone.
+            let _ = std::io::copy(&mut std::io::stdin().lock(), &mut std::io::sink());
+            stop();
         });
     }
 
