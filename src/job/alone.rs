@@ -8,7 +8,7 @@ use super::{
     preparation::{Mode, PreparedJob},
 };
 use crate::{
-    events::EventSink,
+    events::{EventSink, progress::Tracker},
     model::{Model, Which},
     node::JoinError,
     spec::Run,
@@ -58,7 +58,8 @@ impl Job {
     /// # Errors
     /// If the data or a setting is wrong, the pretrained network cannot be had, the training diverges, or the job is
     /// cancelled. A store that fails during the training is only reported to `sink`.
-    pub fn train(&self, mut sink: impl EventSink) -> Result<Model, JobError> {
+    pub fn train(&self, sink: impl EventSink) -> Result<Model, JobError> {
+        let mut sink = Tracker::new(Box::new(sink));
         let context = self.context()?;
         let job = context
             .cancellable(|| self.open(Mode::Alone, &mut sink))

@@ -6,7 +6,7 @@ use super::{
     preparation::{Mode, PreparedJob},
 };
 use crate::{
-    events::{EventSink, notes::note},
+    events::{EventSink, notes::note, progress::Tracker},
     node::{
         JoinError, Lan, Network, Node,
         joining::{
@@ -44,6 +44,7 @@ impl Job {
         lan: &Lan,
         sink: impl EventSink + 'static,
     ) -> Result<Node, JoinError> {
+        let sink = Tracker::new(Box::new(sink));
         self.name.clone_from(&lan.run);
         self.threads = self.threads.or(lan.threads);
         self.may_download.get_or_insert(lan.may_download);
