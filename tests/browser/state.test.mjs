@@ -5,7 +5,7 @@ import test from 'node:test';
 
 import './home_logic.test.mjs';
 import { History, read } from '../../src/app/dashboard/page/history.js';
-import { fraction, link, tally, UNKNOWN } from '../../src/app/dashboard/page/run_state.js';
+import { fraction, jobPercent, link, tally, UNKNOWN } from '../../src/app/dashboard/page/run_state.js';
 
 const READY = { at: 0, event: 'ready', peer: 'aa', name: 'attic', run: 'ab12', listen: [], shards: [[0, 0], [1, 0]], steps: 240, chapter_steps: 60 };
 const [ATTIC, KITCHEN] = [{ peer: 'aa', name: 'attic' }, { peer: 'bb', name: 'kitchen' }];
@@ -145,4 +145,15 @@ test('an old backup is not the takeover of a later loss', () => {
 test('the speed-up is over the fastest machine, and absent if the program gives none', () => {
   const pace = (speedup) => after({ at: 5, event: 'pace', speedup, machines: [{ peer: 'aa', gflops: 10 }, { peer: 'bb', gflops: 20 }] }).state.speedup;
   assert.deepEqual([3, null].map(pace), [1.5, null]);
+});
+
+test('the percentage is that of the job, before the run and in it', () => {
+  const history = new History();
+  const progress = { event: 'progress', shards: [120, 120] };
+  const shown = [{ event: 'job', percent: 20, stage: 'features' }, READY, { event: 'job', percent: 60 }, progress, { event: 'done' }].map((event) => {
+    assert.ok(history.add({ ...event }));
+    return jobPercent(history.state);
+  });
+  assert.deepEqual(shown, [20, 20, 60, 60, 100]);
+  assert.equal(jobPercent(after(progress).state), 50);
 });

@@ -6,6 +6,7 @@ import { percent, place } from './format.js';
 
 const HEIGHT = 195;
 const DASHES = [[], [7, 4], [2, 3]];
+const QUICK = 'quick model';
 const SCORES = [
   ['softmax_accuracy', 'all heads'],
   ['goodness_accuracy', 'goodness'],
@@ -74,11 +75,12 @@ let drawn = {};
 
 /** Draws both charts, if there is anything new in them. `isPlain` leaves out the terms of the trade. */
 export function curves(state, { theme, isPlain }) {
-  const now = { state, theme, evals: state.evals.length, done: state.done };
-  const other = drawn.state !== state || drawn.theme !== theme;
+  const now = { state, theme, evals: state.evals.length, quick: state.quick, done: state.done };
+  const other = drawn.state !== state || drawn.theme !== theme || drawn.quick !== now.quick;
   if (state.evals.length > 0 && (other || drawn.evals !== now.evals)) accuracy(state, theme, isPlain);
   if (state.done > 0 && (other || drawn.done !== now.done)) loss(state, theme, isPlain);
-  if (state.evals.length === 0) clear('accuracy', state.phase === 'done' ? 'This run has no score.' : state.run ? 'No test yet: one follows each epoch, if the run has test samples.' : '');
+  if (state.evals.length === 0 && state.quick && other) quickAccuracy(state.quick.accuracy, theme, isPlain);
+  if (state.evals.length === 0 && !state.quick) clear('accuracy', state.phase === 'done' ? 'This run has no score.' : state.run ? 'No test yet: one follows each epoch, if the run has test samples.' : '');
   if (state.done === 0) clear('loss', state.run ? 'No chapter is done yet.' : '');
   drawn = now;
 }
@@ -89,17 +91,33 @@ function clear(id, text) {
   charts.delete(id);
 }
 
+/**
+ * Before the first test of a tuning, the chart has only the line to beat.
+ * @param {number} share
+ * @param {boolean} theme
+ * @param {boolean} isPlain
+ */
+function quickAccuracy(share, theme, isPlain) {
+  setText(document.getElementById('accuracy-words'), `${percent(share, 1)} with the quick model; the tuned one has no test yet`);
+  plot('accuracy', { names: [QUICK], theme, data: [[0, 1], [share, share]], x: isPlain ? 'pass' : 'epoch', show: (value) => percent(value) });
+}
+
 function accuracy(state, theme, isPlain) {
   const { evals } = state;
   const scores = isPlain ? [['softmax_accuracy', 'right']] : SCORES.filter(([field]) => evals.some((one) => one[field] !== undefined));
   const data = [evals.map((one) => one.epoch), ...scores.map(([field]) => evals.map((one) => one[field] ?? null))];
+  const names = scores.map(([, name]) => name);
+  if (state.quick) {
+    names.push(QUICK);
+    data.push(evals.map(() => state.quick.accuracy));
+  }
   const last = evals.at(-1);
   const best = evals.reduce((top, one) => (one.softmax_accuracy > top.softmax_accuracy ? one : top));
   const more = best === last || best.softmax_accuracy === last.softmax_accuracy
     ? ', the best so far' : `; the best was ${percent(best.softmax_accuracy, 1)} after epoch ${best.epoch}`;
   setText(document.getElementById('accuracy-words'), `${percent(last.softmax_accuracy, 1)} after epoch ${last.epoch}${more}`);
   const digits = Math.min(...data.slice(1).flat().filter((one) => one !== null)) > 0.95 ? 1 : 0;
-  plot('accuracy', { names: scores.map(([, name]) => name), theme, data, x: isPlain ? 'pass' : 'epoch', show: (value) => percent(value, digits) });
+  plot('accuracy', { names, theme, data, x: isPlain ? 'pass' : 'epoch', show: (value) => percent(value, digits) });
 }
 
 function loss(state, theme, isPlain) {

@@ -1,11 +1,14 @@
 // The page header: the run, its progress and the connection state. Unknown figures are omitted.
 
-import { fraction } from './run_state.js';
+import { fraction, jobPercent } from './run_state.js';
 import { count, duration, percent, rate } from './format.js';
+import { stageName } from './stages.js';
 
 const $ = (id) => document.getElementById(id);
 
 const PHASES = { waiting: 'Waiting', training: 'Training', done: 'Done', stopped: 'Stopped' };
+
+const STAGE_TIMEOUT = 3000; // milliseconds for which the estimate of a `stage` event holds
 
 /** Sets text only if it differs, to spare screen readers and layout. */
 export function setText(element, text) {
@@ -14,6 +17,8 @@ export function setText(element, text) {
 
 /** Seconds left; null while the speed is unknown. */
 function left(state) {
+  const isUnderWay = state.phase === 'waiting' || state.phase === 'training';
+  if (isUnderWay && state.at - state.stage?.at < STAGE_TIMEOUT) return state.stage.seconds_left ?? null;
   return state.speed > 0 && state.phase === 'training' ? (state.steps * (1 - fraction(state))) / state.speed : null;
 }
 
@@ -21,6 +26,7 @@ function figures(state, live) {
   const all = [];
   const last = state.evals.at(-1);
   if (last) all.push([`test accuracy, epoch ${last.epoch}`, percent(last.softmax_accuracy, 1)]);
+  if (state.quick) all.push(['test accuracy, quick model', percent(state.quick.accuracy, 1)]);
   const here = state.machines.filter((machine) => machine.state === 'here').length;
   if (state.machines.length > 0 && state.phase !== 'done') all.push([here === 1 ? 'machine here' : 'machines here', `${here}`]);
   if (state.speedup) all.push(['the fastest machine alone (estimate)', `${state.speedup.toFixed(1)} ×`]);
@@ -42,14 +48,18 @@ function figures(state, live) {
 function title(state, link) {
   if (state.name) return state.name;
   if (state.run) return state.data || (state.phase === 'done' ? 'A trained network' : 'A network in training');
+  if (state.job?.stage) return state.job.name ?? 'A new run';
+  if (link === 'live') return 'No run yet';
   return link === 'none' ? 'Open a log to see a run' : 'Loading';
 }
 
 /** Draws the header. `link` is 'wait', 'live', 'lost' (retrying), 'gone', 'none' (never connected) or 'file'. */
 export function head(state, { link, live }) {
   const known = state.run !== '';
-  const done = fraction(state);
-  let phase = known ? PHASES[state.phase] : 'Connecting';
+  const done = jobPercent(state) / 100;
+  const isPreparing = !known && Boolean(state.job?.stage);
+  let phase = known || link === 'live' ? PHASES[state.phase] : 'Connecting';
+  if (isPreparing) phase = stageName(state.job);
   if (state.fetching) phase = `Fetching data, ${percent(state.fetching.bytes / Math.max(1, state.fetching.of))}`;
   const lost = (link === 'lost' || link === 'gone') && state.phase !== 'done';
   if (lost) phase = link === 'lost' ? 'Connection lost, trying again' : 'Connection lost';
@@ -59,6 +69,7 @@ export function head(state, { link, live }) {
   $('phase').dataset.phase = lost ? 'lost' : state.phase;
   setText($('title'), title(state, link));
   const about = [
+    isPreparing && 'Machines and charts appear when the training begins',
     state.name && state.data,
     state.layers && `layers ${state.layers}`,
     !state.layers && known && count(state.places.length, 'layer'),
@@ -68,11 +79,11 @@ export function head(state, { link, live }) {
     lost && known && 'if the program has ended, “ffp2p replay” shows the whole run',
   ];
   setText($('about'), about.filter(Boolean).join(' · '));
-  // Rounded down, so that 100 % means done.
-  const shown = percent(Math.floor(done * 100) / 100);
+  const shown = percent(done);
   setText($('percent'), shown);
   $('bar').value = done;
   document.title = known ? `${shown} ${state.name || state.data || `run ${state.run.slice(0, 8)}`} - ffp2p` : 'ffp2p';
+  if (isPreparing) document.title = `${shown} ${title(state, link)} - ffp2p`;
   const items = figures(state, live);
   while ($('figures').children.length > items.length) $('figures').lastChild.remove();
   items.forEach(([name, value], at) => {

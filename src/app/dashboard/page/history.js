@@ -4,7 +4,7 @@ import { apply, fresh, matters } from './run_state.js';
 
 // These events carry totals, so later ones supersede earlier ones. Beyond MANY events every second one is dropped, and
 // seeking skips those more than LONG milliseconds before its target.
-const FREQUENT = new Set(['progress', 'traffic', 'pace']);
+const FREQUENT = new Set(['progress', 'traffic', 'pace', 'stage']);
 const MANY = 150_000;
 const LONG = 60_000;
 

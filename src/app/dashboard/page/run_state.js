@@ -29,6 +29,7 @@ export function fresh() {
     losses: new Float32Array(0), // by shard and chapter
     front: [], // the first chapter of each shard that is not done
     done: 0,
+    job: null, stage: null, quick: null, // the latest `job`, `stage` and `quick-model` events
     evals: [], confusion: null, classSummary: null,
     audits: new Map(), // by node: its latest counts
     timeline: emptyTimeline(), speedup: null,
@@ -276,6 +277,15 @@ const HANDLERS = {
   fetching(state, event) {
     state.fetching = event;
   },
+  job(state, event) {
+    state.job = event;
+  },
+  stage(state, event) {
+    state.stage = event;
+  },
+  'quick-model'(state, event) {
+    state.quick = event;
+  },
   restored() {},
   note() {},
   saved() {},
@@ -318,4 +328,15 @@ export function tally(state) {
 export function fraction(state) {
   const steps = state.progress.reduce((sum, steps) => sum + steps, 0);
   return Math.min(1, steps / (state.steps * state.places.length) || 0);
+}
+
+/**
+ * The percentage of the whole job, as the terminal shows it. A log without `job` events has only that of the run.
+ * @param {ReturnType<typeof fresh>} state
+ * @returns {number}
+ */
+export function jobPercent(state) {
+  if (state.phase === 'done') return 100;
+  // Rounded down, so that 100 % means done.
+  return Number(state.job?.percent) || Math.floor(fraction(state) * 100);
 }

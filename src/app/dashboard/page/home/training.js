@@ -9,7 +9,7 @@ import { fill, reveal } from './parts.js';
 import { announce } from './projector.js';
 import { score } from './review.js';
 import { drawSharing } from './sharing.js';
-import { stageName, timeLeft } from './stages.js';
+import { stageName, timeLeft } from '../stages.js';
 import { drawTeam } from './team_picture.js';
 import { Teamwork } from './teamwork.js';
 import { uncertainty } from './uncertainty.js';

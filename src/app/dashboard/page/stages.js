@@ -1,6 +1,6 @@
 // The words for the progress of a job. The stages are those of src/events/stage.rs.
 
-import { duration } from '../format.js';
+import { duration } from './format.js';
 
 /** @type {Record<string, string>} */
 const NAMES = {
