@@ -9,7 +9,12 @@ use std::{
     process::{Child, Command, Stdio},
 };
 
-use crate::support::{Node, Outcome, ffp2p, lan::Lan, process, said};
+use serde_json::{Value, json};
+
+use crate::{
+    commands::features::{write_backbone, write_many_photos},
+    support::{Node, Outcome, events, ffp2p, lan::Lan, machines::Machines, process, said, says},
+};
 
 /// Its chapters are slow, because nobody reads the first node's events.
 const RUN: [&str; 6] = [
@@ -66,6 +71,75 @@ fn shell(lan: &Lan, home: &Path, line: &str) -> Command {
     command
 }
 
+fn paste(lan: &Lan, home: &Path, invitation: &Invitation) -> Node {
+    // Only events may go to standard output, and killing the shell must end the node.
+    let line = invitation.line.replace(")) && ./ffp2p", ")) >&2 && exec ./ffp2p");
+    let line = format!("export HF_HUB_OFFLINE=1; {line} --json --node-name=guest --threads=1");
+    Node::start(shell(lan, home, &line))
+}
+
+#[test]
+#[ignore = "long: run by .ci/run"]
+fn a_machine_that_is_invited_during_the_features_computes_some() {
+    const READY: &str = "ready to compute features";
+    let Some(machines) = Machines::in_a_lan(2) else { return };
+    let lan = machines.lan.as_ref().unwrap();
+    let files = machines.folder("files");
+    write_backbone(&files.join("net.safetensors"));
+    write_many_photos(&files, 400);
+    let data = format!("--data={}/pets", files.display());
+    let network = format!("--features={}/net.safetensors", files.display());
+    let flags = [&data, &network, "--share-photos", "--epochs=1", "--dashboard"];
+    let output = |command: Command| {
+        let Outcome { code, out, err } = said(command);
+        assert_eq!(code, 0, "{out}{err}");
+        events(&out)
+    };
+    let is_at_features = |event: &Value| {
+        event["event"] == "job" && event["stage"] == "features" && event["percent"] != 0
+    };
+
+    // A paused owner stays at its first photo, however slow the others are.
+    machines.local(0, &["pause"]);
+    let mut owner = machines.join(0, &flags);
+    owner.wait_for("features", is_at_features);
+    let invitation = start(machines.command(0, &["invite"]));
+    assert!(invitation.line.contains("join --run pets"), "{}", invitation.line);
+    let mut guest = paste(lan, &machines.folder("guest"), &invitation);
+    let mut shown = Vec::new();
+    let mut is_ready = false;
+    guest.wait_for("weights and a percentage", |event| {
+        shown.extend(is_at_features(event).then(|| event["percent"].clone()));
+        is_ready |= says(READY)(event);
+        is_ready && !shown.is_empty()
+    });
+
+    for (host, command) in [(0, "status"), (1, "status"), (0, "runs"), (1, "runs")] {
+        let job = output(machines.command(host, &[command, "--json"])).remove(0);
+        let facts = json!([job["event"], job["name"], job["stage"]]);
+        assert_eq!(facts, json!(["preparing", "pets", "features"]), "{command} on {host}");
+        shown.push(job["percent"].clone());
+    }
+    let mut page = lan.enter(0);
+    page.args(["curl", "-fsS", "--noproxy", "*", "127.0.0.1:4478/log.jsonl"]);
+    let on_page = output(page).into_iter().filter(is_at_features);
+    let on_page = Vec::from_iter(on_page.map(|event| event["percent"].clone()));
+    assert!(shown.iter().all(|percent| on_page.contains(percent)), "{shown:?} {on_page:?}");
+
+    let stopped = output(machines.command(0, &["stop", "--json"]));
+    assert!(stopped.iter().any(says("pets is stopped before its training")), "{stopped:?}");
+    assert_eq!(owner.end(), 130);
+    guest.wait_for("news of the stop", says("pets was stopped"));
+    guest.wait_for("empty bar", |event| event["event"] == "job" && event["percent"] == 0);
+
+    let mut owner = machines.join(0, &flags);
+    guest.wait_for("return", says(READY));
+    machines.local(0, &["resume"]);
+    let shares = owner.wait_for("tally", says("computed the features"));
+    assert!(says("guest those of")(&shares), "{shares}");
+    assert_eq!(guest.wait("done")["model"], owner.wait("done")["model"]);
+}
+
 #[test]
 #[ignore = "long: run by .ci/run"]
 fn a_pasted_line_fetches_checks_and_joins() {
@@ -77,9 +151,7 @@ fn a_pasted_line_fetches_checks_and_joins() {
     let script = said(shell(&lan, home.path(), "curl -fsS 10.77.0.1:4479")).out;
     assert!(script.contains(&invitation.line), "{script}");
 
-    // Only events may go to standard output, and killing the shell must end the node.
-    let line = invitation.line.replace(")) && ./ffp2p", ")) >&2 && exec ./ffp2p") + " --json";
-    Node::start(shell(&lan, home.path(), &line))
+    paste(&lan, home.path(), &invitation)
         .wait_for("work", |event| event["event"] == "peer" && event["state"] == "joined");
 }
 
