@@ -1,7 +1,7 @@
 //! Which files of a folder are its samples.
 
 use super::{
-    image_names::{ending, is_image, is_photo, may_be_text},
+    endings::{ending, is_image, is_photo, may_be_text},
     names::is_note,
 };
 

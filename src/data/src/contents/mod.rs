@@ -1,6 +1,6 @@
 //! What a file, a folder or an archive holds, as far as names and first bytes tell.
 
-pub(crate) mod image_names;
+pub(crate) mod endings;
 pub(crate) mod medium;
 pub(crate) mod names;
 
@@ -10,13 +10,13 @@ use crate::{
     file_type::{self, TABLE, ZIP, has_ending, is_tar, unpacked_start},
     formats::{
         csv::{Sheet, TableFile},
-        folder::{embedded::Shards, listing::Image, walk::all_files},
+        folder::{embedded::Shards, listing::ListedFile, walk::all_files},
         parquet::{ParquetFile, is_parquet, is_parquet_file},
         tree::{FileTree, directory::PREVIEW_PHOTOS},
     },
     source::hints::Rules,
 };
-use image_names::is_photo;
+use endings::is_photo;
 use medium::Medium;
 use names::{Confidence, TableName};
 
@@ -58,19 +58,19 @@ pub(crate) fn holds_arrays(path: &Path) -> bool {
     if file_type::of_file(path).is != ZIP {
         return false;
     }
-    let is_array = |file: &Image| file.name.ends_with(b".npy") && !file.name.contains(&b'/');
+    let is_array = |file: &ListedFile| file.name.ends_with(b".npy") && !file.name.contains(&b'/');
     has_ending(path, &[".npz"])
         || matches!(&first_files(path)[..], files @ [_, ..] if files.iter().all(is_array))
 }
 
 /// None unless it is a folder or an archive that can be listed. Its reader then says why.
-fn first_files(path: &Path) -> Vec<Image> {
+fn first_files(path: &Path) -> Vec<ListedFile> {
     let listed =
         file_type::has_files(path).then(|| all_files(&FileTree::preview(path)?, Rules::Current));
     listed.and_then(Result::ok).map(|(files, _)| files).unwrap_or_default()
 }
 
-fn start_of(path: &Path, file: &Image, count: u64) -> Vec<u8> {
+fn start_of(path: &Path, file: &ListedFile, count: u64) -> Vec<u8> {
     let mut bytes = Vec::new();
     // What was read before an error still tells something.
     drop(
@@ -85,7 +85,7 @@ pub fn holds_documents(path: &Path) -> bool {
     are_documents(path, &first_files(path))
 }
 
-fn are_documents(path: &Path, files: &[Image]) -> bool {
+fn are_documents(path: &Path, files: &[ListedFile]) -> bool {
     let photos = files.iter().filter(|file| is_photo(&file.name)).count();
     let texts = Vec::from_iter(files.iter().filter(|file| Medium::Texts.takes(file.file_name())));
     photos < PREVIEW_PHOTOS
@@ -101,7 +101,7 @@ fn holds_only_tables(path: &Path) -> bool {
     let photos = Vec::from_iter(
         files.iter().filter(|file| is_photo(&file.name)).map(|file| file.path().into_owned()),
     );
-    let confidence = |file: &Image| TableName::of(&file.path()).map(|name| name.confidence);
+    let confidence = |file: &ListedFile| TableName::of(&file.path()).map(|name| name.confidence);
     let mut tables = Vec::from_iter(files.iter().filter(|file| confidence(file).is_some()));
     tables.sort_by_cached_key(|file| confidence(file));
     tables.truncate(MAX_LISTS);
@@ -113,7 +113,7 @@ fn holds_only_tables(path: &Path) -> bool {
 }
 
 /// Whether the photos beside these tables are what is to be learnt.
-fn are_samples(path: &Path, photos: &[String], tables: &[&Image]) -> bool {
+fn are_samples(path: &Path, photos: &[String], tables: &[&ListedFile]) -> bool {
     let folders: BTreeSet<_> = photos.iter().map(|name| Path::new(name).parent()).collect();
     if photos.len() >= PREVIEW_PHOTOS || photos.len() >= FEW_PHOTOS && folders.len() > 1 {
         return true;
@@ -127,7 +127,7 @@ fn are_samples(path: &Path, photos: &[String], tables: &[&Image]) -> bool {
 }
 
 /// The text of a table's first rows, without the header: a chart may be named after a column or a class.
-fn first_rows(path: &Path, table: &Image) -> String {
+fn first_rows(path: &Path, table: &ListedFile) -> String {
     let bytes = start_of(path, table, LIST_BYTES);
     if let Ok(sheet) = Sheet::of_list(path, &bytes) {
         let columns = sheet.names().len();

@@ -11,7 +11,7 @@ use std::{
 use super::{listing::OnImage, walk::all_files};
 use crate::{
     contents::{
-        image_names::{ending, is_photo},
+        endings::{ending, is_photo},
         medium::Medium,
         names::missing_shards,
     },

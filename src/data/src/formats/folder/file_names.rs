@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::{
     contents::{
-        image_names::{ending, unsupported_image},
+        endings::{ending, unsupported_image},
         medium::Medium,
     },
     file_type::HEIC,
@@ -36,13 +36,13 @@ pub(super) fn is_list(name: &[u8]) -> bool {
 
 /// Files that are left out, counted by the reason.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub(crate) struct LeftOut {
+pub(crate) struct UnusedFiles {
     reasons: BTreeMap<String, usize>,
     /// The names of the folders that are not used, by the reason.
     folders: BTreeMap<&'static str, BTreeSet<Vec<u8>>>,
 }
 
-impl LeftOut {
+impl UnusedFiles {
     pub(crate) fn count(&mut self, reason: &str) {
         // Reasons never contain file names, so the map stays small.
         *self.reasons.entry(reason.to_owned()).or_default() += 1;
@@ -165,7 +165,7 @@ mod tests {
 
     #[test]
     fn unused_files_are_counted_by_reason() {
-        let mut left = LeftOut::default();
+        let mut left = UnusedFiles::default();
         assert_eq!(left.in_words(), None);
         for name in ["a.heic", "b.HEIC", "notes.txt", "x.psd", "heic", "c.heic"] {
             left.count_by_ending(name.as_bytes(), Medium::Images);

@@ -2,7 +2,7 @@
 
 use std::{borrow::Cow, path::PathBuf};
 
-use super::file_names::LeftOut;
+use super::file_names::UnusedFiles;
 use crate::{
     formats::tree::Address, picture::ImageFlaw, source::remark::Remark, split::subjects::ListColumn,
 };
@@ -11,13 +11,13 @@ use crate::{
 pub(super) type OnImage<'a> = dyn FnMut(PathBuf, Result<&[u8], ImageFlaw>) + 'a;
 
 /// A file; `name` is its path below the folder of its class.
-pub(crate) struct Image<S = Address> {
+pub(crate) struct ListedFile<S = Address> {
     pub(crate) class: usize,
     pub(crate) name: Vec<u8>,
     pub(crate) location: S,
 }
 
-impl Image {
+impl ListedFile {
     pub(crate) fn path(&self) -> Cow<'_, str> {
         String::from_utf8_lossy(&self.name)
     }
@@ -32,7 +32,7 @@ impl Image {
 pub(crate) struct Inventory {
     /// Sorted names; a label is an index into them.
     pub(crate) classes: Vec<String>,
-    pub(crate) splits: [Vec<Image>; 2],
+    pub(crate) splits: [Vec<ListedFile>; 2],
     /// The path prefix of each split.
     pub(crate) prefixes: [String; 2],
     /// If not, the names of the images follow the prefix at once.
@@ -43,7 +43,7 @@ pub(crate) struct Inventory {
     pub(crate) columns: Vec<ListColumn>,
     pub(crate) remarks: Vec<Remark>,
     /// The other files, which the remarks do not have yet.
-    pub(crate) left: LeftOut,
+    pub(crate) left: UnusedFiles,
     pub(crate) has_variants: bool,
     /// Whether a table names its samples, with their labels or not.
     pub(crate) is_listed: bool,
@@ -78,8 +78,8 @@ pub(super) struct Seen {
 
 /// All files, named by their whole paths.
 pub(super) struct Survey {
-    pub(super) images: Vec<Image>,
+    pub(super) images: Vec<ListedFile>,
     /// Files that may be lists of labels.
-    pub(super) lists: Vec<Image>,
-    pub(super) left: LeftOut,
+    pub(super) lists: Vec<ListedFile>,
+    pub(super) left: UnusedFiles,
 }

@@ -8,7 +8,7 @@ use std::{collections::BTreeSet, mem::take, path::Path, sync::Arc};
 use super::{
     decode::{Decoded, Files, Findings, Pass, PhotoFiles},
     labels::inventory,
-    listing::{Image, Inventory},
+    listing::{Inventory, ListedFile},
 };
 use crate::{
     conventions::Conventions,
@@ -47,7 +47,7 @@ const COMPARED_BYTES: usize = 850;
 pub(super) struct Listed {
     set: Inventory,
     /// The training images, then the test images.
-    images: Vec<Image<()>>,
+    images: Vec<ListedFile<()>>,
     train_count: usize,
     files: Files,
     max_bytes: u64,
@@ -65,8 +65,9 @@ pub(super) fn list(
     let max_bytes = tree.max_bytes();
     drop(tree);
     let train_count = train.len();
-    let apart =
-        |Image { class, name, location }: Image| (Image { class, name, location: () }, location);
+    let apart = |ListedFile { class, name, location }: ListedFile| {
+        (ListedFile { class, name, location: () }, location)
+    };
     let (images, addresses): (Vec<_>, _) = train.into_iter().chain(test).map(apart).unzip();
     let largest =
         class_sizes(images.iter().map(|image| image.class as Label)).into_iter().max().unwrap_or(0);
@@ -96,7 +97,7 @@ pub(super) fn load(
     let Decoded { findings, dims, tones } = pass.run(hints, &mut remarks, watch)?;
     let hashes = findings.hashes();
     let place = |row: usize| {
-        let Image { class, name, .. } = &images[row];
+        let ListedFile { class, name, .. } = &images[row];
         let key = if has_test_split { name.as_slice() } else { hashes[row].as_ref()?.as_slice() };
         hashes[row].map(|_| Sample { label: *class as Label, key, row })
     };
@@ -222,7 +223,7 @@ fn divide<'a>(
 }
 
 /// An image's path in the set, for a message.
-fn path_of(set: &Inventory, split: usize, image: &Image<()>) -> String {
+fn path_of(set: &Inventory, split: usize, image: &ListedFile<()>) -> String {
     let folder =
         set.has_class_folders[split].then(|| format!("{}/", shown(&set.classes[image.class])));
     format!("{}{}{}", set.prefixes[split], folder.unwrap_or_default(), shown_bytes(&image.name))

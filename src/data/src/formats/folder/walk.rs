@@ -5,13 +5,13 @@
 use std::{collections::BTreeSet, mem::take};
 
 use super::{
-    file_names::{LeftOut, is_list},
+    file_names::{UnusedFiles, is_list},
     layout::{self, Layout, Member, VARIANTS, variants},
-    listing::{Image, Inventory, Seen, Survey},
+    listing::{Inventory, ListedFile, Seen, Survey},
 };
 use crate::{
     contents::{
-        image_names::is_legacy_image,
+        endings::is_legacy_image,
         medium::Medium,
         names::{UNSURE_FOLDER, is_ignored},
     },
@@ -45,7 +45,7 @@ enum Fate {
     Sample,
     List,
     Entered,
-    LeftOut(&'static str),
+    UnusedFiles(&'static str),
     /// A file of another kind than the samples.
     Foreign,
     /// A folder. Its files are counted in the end.
@@ -57,20 +57,20 @@ struct Walk<'a> {
     rules: Rules,
     /// Whether the name of an image begins with the folders around its class.
     is_nested: bool,
-    left: LeftOut,
+    left: UnusedFiles,
     has_variants: bool,
     /// Whether a folder that cannot be listed stands among the files, where reading it fails in its turn.
     keeps_unreadable: bool,
     folders: usize,
     seen: Seen,
     /// Collects the lists of labels, if they are wanted.
-    lists: Option<Vec<Image>>,
+    lists: Option<Vec<ListedFile>>,
 }
 
 struct SplitFiles {
     /// Sorted names.
     classes: Vec<String>,
-    images: Vec<Image>,
+    images: Vec<ListedFile>,
 }
 
 /// Lists a set whose classes are folders. With `test_only` it may lack `train/`; then the classes are those
@@ -157,7 +157,10 @@ fn inventory(walk: &mut Walk<'_>, test_only: bool, hints: &Hints) -> Result<Inve
 }
 
 /// All samples by their whole paths, regardless of the layout.
-pub(crate) fn all_files(tree: &FileTree, rules: Rules) -> Result<(Vec<Image>, LeftOut), DataError> {
+pub(crate) fn all_files(
+    tree: &FileTree,
+    rules: Rules,
+) -> Result<(Vec<ListedFile>, UnusedFiles), DataError> {
     let mut walk = Walk { keeps_unreadable: true, ..Walk::new(tree, rules) };
     let mut images = Vec::new();
     walk.folder(&mut vec![tree.root()], &[], 0, &mut images)?;
@@ -168,7 +171,7 @@ pub(crate) fn all_files(tree: &FileTree, rules: Rules) -> Result<(Vec<Image>, Le
 }
 
 /// Counts the files that are neither `used` nor left out so far, so that the numbers add up to what the tree has.
-pub(super) fn settle(tree: &FileTree, left: &mut LeftOut, used: usize) {
+pub(super) fn settle(tree: &FileTree, left: &mut UnusedFiles, used: usize) {
     let tree = tree.with_medium(Medium::Nothing);
     let mut walk = Walk::new(&tree, Rules::Current);
     // Past the limit of folders, the unused ones are only named.
@@ -188,7 +191,7 @@ fn untested_class([train, test]: &[SplitFiles; 2]) -> Option<Remark> {
 }
 
 /// The classes without an image, in words.
-fn empty_classes(classes: &[String], images: &[Image]) -> Option<String> {
+fn empty_classes(classes: &[String], images: &[ListedFile]) -> Option<String> {
     let used: BTreeSet<usize> = images.iter().map(|image| image.class).collect();
     let empty = classes.iter().enumerate().filter(|(i, _)| !used.contains(i));
     let names: Vec<_> = empty.map(|(_, name)| shown(name).into_owned()).collect();
@@ -202,13 +205,13 @@ fn label(
     classes: &[String],
     SplitFiles { classes: names, images }: SplitFiles,
     test: &str,
-) -> Result<Vec<Image>, DataError> {
+) -> Result<Vec<ListedFile>, DataError> {
     let known = NameIndex::new(classes);
     let ranks: Vec<_> = names.iter().map(|name| known.position(name)).collect();
     images
         .into_iter()
-        .map(|Image { class, name, location }| match ranks[class] {
-            Some(class) => Ok(Image { class, name, location }),
+        .map(|ListedFile { class, name, location }| match ranks[class] {
+            Some(class) => Ok(ListedFile { class, name, location }),
             None => {
                 let class = shown(&names[class]);
                 Err(tree.layout_error(format!("the class {class} is only in {test}")))
@@ -223,7 +226,7 @@ impl<'a> Walk<'a> {
             tree,
             rules,
             is_nested: false,
-            left: LeftOut::default(),
+            left: UnusedFiles::default(),
             keeps_unreadable: false,
             has_variants: false,
 
@@ -279,9 +282,9 @@ impl<'a> Walk<'a> {
             Kind::File if self.wants_list(name) => Fate::List,
             Kind::File => Fate::Foreign,
             Kind::Folder => Fate::Entered,
-            Kind::Dangling => Fate::LeftOut("behind broken links"),
-            Kind::UnfollowedLink => Fate::LeftOut("behind links (pack them with tar -h)"),
-            Kind::Other => Fate::LeftOut("neither file nor folder"),
+            Kind::Dangling => Fate::UnusedFiles("behind broken links"),
+            Kind::UnfollowedLink => Fate::UnusedFiles("behind links (pack them with tar -h)"),
+            Kind::Other => Fate::UnusedFiles("neither file nor folder"),
         }
     }
 
@@ -298,7 +301,7 @@ impl<'a> Walk<'a> {
                 self.seen.has_list |= self.tree.medium() != Medium::Nothing && is_list(name);
                 self.left.count_by_ending(name, self.tree.medium());
             }
-            Fate::LeftOut(reason) => self.left.count(reason),
+            Fate::UnusedFiles(reason) => self.left.count(reason),
             Fate::Entered => self.left.name_folder(NOT_ENTERED, name),
             Fate::Skipped(reason) => self.left.name_folder(reason, name),
         }
@@ -357,7 +360,7 @@ impl<'a> Walk<'a> {
         Ok(SplitFiles { classes, images })
     }
 
-    fn note_unreadable(&mut self, mut folder: Image, images: &mut Vec<Image>) {
+    fn note_unreadable(&mut self, mut folder: ListedFile, images: &mut Vec<ListedFile>) {
         folder.name.pop_if(|byte| *byte == b'/');
         match self.keeps_unreadable {
             true => images.push(folder),
@@ -371,7 +374,7 @@ impl<'a> Walk<'a> {
         ancestors: &mut Vec<Address>,
         prefix: &[u8],
         class: usize,
-        images: &mut Vec<Image>,
+        images: &mut Vec<ListedFile>,
     ) -> Result<(), DataError> {
         // Links can make few folders look like many.
         self.folders += 1;
@@ -383,7 +386,7 @@ impl<'a> Walk<'a> {
             Err(DataError::Unreadable { source, .. })
                 if ancestors.len() > 1 && !is_exceeded(&source) =>
             {
-                let folder = Image { class, name: prefix.to_vec(), location: folder.clone() };
+                let folder = ListedFile { class, name: prefix.to_vec(), location: folder.clone() };
                 self.note_unreadable(folder, images);
                 return Ok(());
             }
@@ -399,7 +402,7 @@ impl<'a> Walk<'a> {
             let is_variant = variants.as_ref().is_some_and(|names| names.contains(&name));
             self.has_variants |= is_variant;
             let fate = match self.fate(&name, kind) {
-                Fate::Sample if is_variant => Fate::LeftOut(VARIANTS),
+                Fate::Sample if is_variant => Fate::UnusedFiles(VARIANTS),
                 Fate::Entered if has_masks && name.eq_ignore_ascii_case(b"masks") => {
                     Fate::Skipped(NOT_ENTERED)
                 }
@@ -407,20 +410,20 @@ impl<'a> Walk<'a> {
                     Fate::Skipped("masks or variants of the photos are left out")
                 }
                 Fate::Entered if ancestors.iter().any(|inner| location.contains(inner)) => {
-                    Fate::LeftOut("behind links to a folder above")
+                    Fate::UnusedFiles("behind links to a folder above")
                 }
                 Fate::Entered if ancestors.len() == MAX_DEPTH => {
-                    Fate::LeftOut("in folders too deep")
+                    Fate::UnusedFiles("in folders too deep")
                 }
                 fate @ (Fate::Hidden
                 | Fate::Sample
                 | Fate::List
                 | Fate::Entered
-                | Fate::LeftOut(_)
+                | Fate::UnusedFiles(_)
                 | Fate::Foreign
                 | Fate::Skipped(_)) => fate,
             };
-            let file = |location| Image { class, name: [prefix, &name].concat(), location };
+            let file = |location| ListedFile { class, name: [prefix, &name].concat(), location };
             match fate {
                 Fate::Sample if images.len() == MAX_IMAGES => {
                     return Err(self.tree.layout_error(format!(
@@ -435,7 +438,7 @@ impl<'a> Walk<'a> {
                     self.folder(ancestors, &[prefix, &name, b"/"].concat(), class, images)?;
                     ancestors.pop();
                 }
-                Fate::Hidden | Fate::LeftOut(_) | Fate::Foreign | Fate::Skipped(_) => {
+                Fate::Hidden | Fate::UnusedFiles(_) | Fate::Foreign | Fate::Skipped(_) => {
                     self.count_unused(&name, &fate)
                 }
             }

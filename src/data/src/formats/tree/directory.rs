@@ -9,7 +9,7 @@ use std::{
 
 use super::entry::{Address, Entry, Kind};
 use crate::{
-    contents::image_names::is_photo,
+    contents::endings::is_photo,
     error::{DataError, unreadable},
     formats::input::read_file,
     limits::{MAX_FILE, MAX_IMAGES, memory},

@@ -13,7 +13,7 @@ use super::{
     entry::OnFile,
 };
 use crate::{
-    contents::{image_names::is_photo, names::is_ignored},
+    contents::{endings::is_photo, names::is_ignored},
     error::{DataError, unreadable},
     formats::gunzip::{MaybeGzip, TRAILING_BYTES},
     limits::{self, MAX_FILE},

@@ -17,7 +17,7 @@ use crate::{
             dialect::parsed::refused,
             readers::table_file::{Table, TableFile, damaged},
         },
-        folder::{file_names::LeftOut, listing::Image, walk::all_files},
+        folder::{file_names::UnusedFiles, listing::ListedFile, walk::all_files},
         tree::FileTree,
     },
     source::{
@@ -34,9 +34,9 @@ pub(super) struct Contents<'a> {
     pub(super) path: &'a Path,
     /// `None` for a single table.
     pub(super) tree: Option<FileTree>,
-    pub(super) files: Vec<Image>,
+    pub(super) files: Vec<ListedFile>,
     /// What is not a file, such as a broken link.
-    left: LeftOut,
+    left: UnusedFiles,
     tables: Vec<Candidate>,
 }
 
@@ -109,7 +109,7 @@ impl<'a> Contents<'a> {
             path,
             tree: None,
             files: Vec::new(),
-            left: LeftOut::default(),
+            left: UnusedFiles::default(),
             tables: Vec::new(),
         };
         let tree = match file_type::has_files(path)
@@ -219,7 +219,7 @@ fn is_split(name: &str) -> bool {
 }
 
 /// The files that may be tables, sorted by path. Shards are one table.
-fn candidates(root: &Path, files: &[Image], hints: &Hints) -> Vec<Candidate> {
+fn candidates(root: &Path, files: &[ListedFile], hints: &Hints) -> Vec<Candidate> {
     let mut tables = Vec::<Candidate>::new();
     let mut sharded = BTreeMap::new();
     let mut files =

@@ -22,7 +22,7 @@ use crate::{
         },
         folder::{
             inventory,
-            listing::{Image, Inventory},
+            listing::{Inventory, ListedFile},
         },
         tree::FileTree,
     },
@@ -175,7 +175,10 @@ pub fn documents_as_csv(path: &Path) -> Result<(Vec<u8>, Vec<String>), DataError
 }
 
 /// The text of each file; `None` if it cannot be read, or is not text.
-pub(super) fn read(tree: &FileTree, files: &[&Image]) -> Result<Vec<Option<String>>, DataError> {
+pub(super) fn read(
+    tree: &FileTree,
+    files: &[&ListedFile],
+) -> Result<Vec<Option<String>>, DataError> {
     let mut texts = vec![None; files.len()];
     let mut total = 0_u64;
     let mut room = Ok(());

@@ -1,7 +1,7 @@
 //! Lines of two cells with only spaces between them: `images/my cat.jpg tabby`, or fastText's `__label__spam win now`.
 
 use crate::{
-    contents::image_names::is_image,
+    contents::endings::is_image,
     formats::csv::dialect::{Records, parsed::Parsed},
 };
 

@@ -6,7 +6,7 @@ use super::words::{Path, common_folder};
 use crate::{
     error::DataError,
     formats::{
-        folder::listing::{Image, Inventory, Survey},
+        folder::listing::{Inventory, ListedFile, Survey},
         tree::FileTree,
     },
     label::{MAX_CLASSES, splits::Split},
@@ -72,7 +72,7 @@ pub(super) fn assemble(
                         format!("the class {} is only among the test {noun}s", shown(label));
                     tree.choice_error(format!("{reason}; add some to train on, or remove it"))
                 })?;
-                splits[usize::from(*split == test)].push(Image { class, ..image });
+                splits[usize::from(*split == test)].push(ListedFile { class, ..image });
             }
         }
     }
@@ -108,12 +108,16 @@ pub(super) fn assemble(
 }
 
 /// Gives a set of class folders the test files that only a list labels. `tests` has their classes, by their indices.
-pub(super) fn add_tests(set: &mut Inventory, files: Vec<Image>, tests: &BTreeMap<usize, usize>) {
+pub(super) fn add_tests(
+    set: &mut Inventory,
+    files: Vec<ListedFile>,
+    tests: &BTreeMap<usize, usize>,
+) {
     let trained = BTreeSet::from_iter(set.splits[0].iter().map(|file| &file.location));
     let labelled = files
         .into_iter()
         .enumerate()
-        .filter_map(|(at, file)| Some(Image { class: *tests.get(&at)?, ..file }));
+        .filter_map(|(at, file)| Some(ListedFile { class: *tests.get(&at)?, ..file }));
     let mut tests = Vec::from_iter(labelled.filter(|file| !trained.contains(&file.location)));
     let Some(first) = tests.first() else { return };
     set.left.forget_folders_of(&first.name);
@@ -173,7 +177,7 @@ fn classes(
 }
 
 /// Takes the folder that the images share from their names, and returns it.
-fn take_folder(images: &mut [Image]) -> String {
+fn take_folder(images: &mut [ListedFile]) -> String {
     let folder = common_folder(images.iter().map(|image| &image.name[..])).to_vec();
     images.iter_mut().for_each(|image| drop(image.name.drain(..folder.len())));
     shown_bytes(&folder)

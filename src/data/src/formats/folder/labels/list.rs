@@ -9,7 +9,7 @@ use super::{
     words::Path,
 };
 use crate::{
-    contents::image_names::has_sample_ending,
+    contents::endings::has_sample_ending,
     formats::csv::{is_id, is_missing, is_subject},
     label::{
         columns::{Cells, settled_groups},

@@ -13,7 +13,7 @@ use super::{
 };
 use crate::{
     error::DataError,
-    formats::{folder::listing::Image, tree::FileTree},
+    formats::{folder::listing::ListedFile, tree::FileTree},
     label::splits::Split,
     limits::MAX_SAMPLES,
     source::hints::Hints,
@@ -44,7 +44,7 @@ pub(super) enum NoLabels {
 impl<'a> Lists<'a> {
     pub(super) fn read(
         tree: &FileTree,
-        files: &[Image],
+        files: &[ListedFile],
         paths: &'a [Path],
         images: &'a [Path],
         folders: &[String],

@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::words::Path;
-use crate::{contents::image_names::without_ending, label::splits::Split, text::percent_decoded};
+use crate::{contents::endings::without_ending, label::splits::Split, text::percent_decoded};
 
 /// Folders above a file that tell it from others of its name.
 const MAX_FOLDERS: usize = 3;

@@ -7,7 +7,7 @@ use super::{
     words::Path,
 };
 use crate::{
-    contents::image_names::without_ending,
+    contents::endings::without_ending,
     label::splits::Split,
     text::{composed, folded, has_word, position, shown, words},
 };

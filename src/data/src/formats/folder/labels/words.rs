@@ -1,6 +1,6 @@
 //! The paths of a set's files, and the splits that their folders name.
 
-use crate::{formats::folder::listing::Image, label::splits::Split, text::folded};
+use crate::{formats::folder::listing::ListedFile, label::splits::Split, text::folded};
 
 /// The path of a file, without the folders around the whole set.
 pub(super) struct Path {
@@ -19,9 +19,13 @@ impl Path {
     }
 
     /// The paths of images and lists. A folder and an archive that wraps it give the same.
-    pub(super) fn below_common(images: &[Image], lists: &[Image]) -> (Vec<Self>, Vec<Self>) {
+    pub(super) fn below_common(
+        images: &[ListedFile],
+        lists: &[ListedFile],
+    ) -> (Vec<Self>, Vec<Self>) {
         let start = common_folder(images.iter().chain(lists).map(|file| &file.name[..])).len();
-        let path = |file: &Image| Self::new(String::from_utf8_lossy(&file.name[start..]).into());
+        let path =
+            |file: &ListedFile| Self::new(String::from_utf8_lossy(&file.name[start..]).into());
         (images.iter().map(path).collect(), lists.iter().map(path).collect())
     }
 

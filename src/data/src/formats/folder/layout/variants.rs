@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::name;
 use crate::{
-    contents::image_names::{is_image, without_ending},
+    contents::endings::{is_image, without_ending},
     formats::tree::{Entry, Kind},
     text::{has_word, words},
 };
