@@ -6,7 +6,7 @@ use parking_lot::Mutex;
 
 use super::{Event, EventSink, Headline, Note, Topic};
 use crate::{
-    data::{Data, Remark, SampleKind, counted, listed_names},
+    data::{Data, Remark, SampleKind, counted, describe_set, listed_names},
     text::thousands,
 };
 
@@ -119,20 +119,6 @@ fn warnings(data: &Data) -> Event {
     }
 }
 
-/// As [`Data::found`], without the size of a sample: a network will see the photos at a size that is still open.
-fn found_photos(previews: &Data) -> String {
-    let shape = previews.shape();
-    let train = counted(shape.train as usize, "image");
-    let test = match shape.test {
-        0 => ", none".to_owned(),
-        test => format!(" and {}", thousands(test.into())),
-    };
-    let classes = counted(shape.classes, "class");
-    let names = listed_names(previews.names());
-    let remarks = String::from_iter(previews.remarks().iter().map(|remark| format!("; {remark}")));
-    format!("found {train} to train on{test} to test on, {classes}: {names}{remarks}")
-}
-
 pub(crate) fn report_data(sink: &mut dyn EventSink, data: &Data) {
     DataNotes::default().begin(sink, data, false);
 }
@@ -165,7 +151,8 @@ impl DataNotes {
     pub(crate) fn begin(&self, sink: &mut dyn EventSink, data: &Data, is_preview: bool) {
         let mut told = self.0.lock();
         let Some(found) = data.found().filter(|_| told.is_none()) else { return };
-        let found = Note::new(if is_preview { found_photos(data) } else { found });
+        let without_size = || describe_set(&data.shape(), &[], None, data.names(), data.remarks());
+        let found = Note::new(if is_preview { without_size() } else { found });
         let found = found.headline(Topic::Data, data_in_short(data, is_preview));
         note(sink, with_headlines(found, data.remarks()));
         sink.on_event(&told.insert(Told::of(data)).warnings);

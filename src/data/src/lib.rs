@@ -102,7 +102,7 @@ pub use crate::{
         texts::Texts,
         workspace::{FrameForecast, Outlook, Workspace},
     },
-    summary::{counted, listed_names},
+    summary::{counted, describe_set, listed_names},
 };
 #[doc(hidden)]
 pub use split::baseline::Baseline;

@@ -1,5 +1,7 @@
 //! The `found` line that summarises a set, and lists and counts for messages.
 
+use std::fmt::Display;
+
 use crate::{
     column::Column,
     set::sample_kind::SampleKind,
@@ -9,26 +11,29 @@ use crate::{
 
 const MAX_LISTED: usize = 10;
 
-pub(crate) fn describe(
+/// The `found` line. Without a `kind`, the samples are photos whose size is still open.
+pub fn describe_set(
     shape: &Shape,
     table: &[Column],
-    kind: SampleKind,
+    kind: Option<SampleKind>,
     names: &[String],
-    remarks: &[String],
+    remarks: &[impl Display],
 ) -> String {
     let each = |count, noun| format!("{} each", counted(count, noun));
     let texts = Column::texts(table).count();
     let others = Column::before_texts(table).len();
-    let (noun, form) = match kind {
-        SampleKind::Pixels | SampleKind::Photos => ("image", shape.dims().to_string()),
-        SampleKind::Features => ("image", each(shape.values(), "feature")),
-        SampleKind::Table if texts > 0 && others == 0 => ("row", each(texts, "text")),
+    let noun = if kind == Some(SampleKind::Table) { "row" } else { "image" };
+    let form = kind.map(|kind| match kind {
+        SampleKind::Pixels | SampleKind::Photos => shape.dims().to_string(),
+        SampleKind::Features => each(shape.values(), "feature"),
+        SampleKind::Table if texts > 0 && others == 0 => each(texts, "text"),
         SampleKind::Table if texts > 0 => {
-            ("row", format!("{} and {}", counted(texts, "text"), each(others, "other input")))
+            format!("{} and {}", counted(texts, "text"), each(others, "other input"))
         }
-        SampleKind::Table if Column::are_detailed(table) => ("row", each(table.len(), "input")),
-        SampleKind::Table => ("row", each(table.len(), "number")),
-    };
+        SampleKind::Table if Column::are_detailed(table) => each(table.len(), "input"),
+        SampleKind::Table => each(table.len(), "number"),
+    });
+    let form = form.map(|form| form + ", ").unwrap_or_default();
     let samples = match (shape.train, shape.test) {
         (0, test) => format!("{} to test on, none to train on", counted(test as usize, noun)),
         (train, 0) => format!("{} to train on, none to test on", counted(train as usize, noun)),
@@ -38,14 +43,11 @@ pub(crate) fn describe(
             thousands(test as u64)
         ),
     };
-    let mut text = format!("found {samples}, {form}, {}", counted(shape.classes, "class"));
-    if names.iter().enumerate().any(|(i, name)| *name != i.to_string()) {
+    let mut text = format!("found {samples}, {form}{}", counted(shape.classes, "class"));
+    if kind.is_none() || names.iter().enumerate().any(|(i, name)| *name != i.to_string()) {
         text.push_str(&format!(": {}", listed_names(names)));
     }
-    for remark in remarks {
-        text.push_str("; ");
-        text.push_str(remark);
-    }
+    text.extend(remarks.iter().map(|remark| format!("; {remark}")));
     text
 }
 
@@ -83,23 +85,23 @@ mod tests {
         let shape = |train, classes| Shape::new([3, 2, 2], classes, train, 1);
         let names = ["cat", "d\x1bog", "owl"].map(str::to_owned);
         assert_eq!(
-            describe(
+            describe_set(
                 &shape(1_234_567, 3),
                 &[],
-                SampleKind::Pixels,
+                Some(SampleKind::Pixels),
                 &names,
-                &["1 file left out: 1 .webp".to_owned()]
+                &["1 file left out: 1 .webp"]
             ),
             "found 1,234,567 images to train on and 1 to test on, 2 x 2 RGB, 3 classes: cat, \
              d\\u{1b}og, owl; 1 file left out: 1 .webp"
         );
         let numbers: Vec<_> = (0..12).map(|i| i.to_string()).collect();
         assert_eq!(
-            describe(&shape(0, 12), &[], SampleKind::Pixels, &numbers, &[]),
+            describe_set(&shape(0, 12), &[], Some(SampleKind::Pixels), &numbers, &[""; 0]),
             "found 1 image to test on, none to train on, 2 x 2 RGB, 12 classes"
         );
         let many: Vec<_> = (0..1200).map(|i| format!("c{i}")).collect();
-        let text = describe(&shape(1, 1200), &[], SampleKind::Pixels, &many, &[]);
+        let text = describe_set(&shape(1, 1200), &[], Some(SampleKind::Pixels), &many, &[""; 0]);
         assert!(
             text.ends_with("1,200 classes: c0, c1, c2, c3, c4, c5, c6, c7, c8, c9 and 1,190 more")
         );

@@ -247,8 +247,13 @@ impl Data {
     pub fn found(&self) -> Option<String> {
         let Content { names, shape, .. } = &*self.content;
         (!self.is_drawn()).then(|| {
-            let remarks: Vec<String> = self.remarks.iter().map(Remark::to_string).collect();
-            summary::describe(shape, self.table(), self.sample_kind(), names, &remarks)
+            summary::describe_set(
+                shape,
+                self.table(),
+                Some(self.sample_kind()),
+                names,
+                &self.remarks,
+            )
         })
     }
 
