@@ -194,12 +194,7 @@ impl Spec {
                 backbone.networks().all(|network| network.side().is_some())
             }) && self.placement != Placement::Federated
                 && self.network.can_hold_probe();
-        require(
-            fits || !self.extensions().settings.probe_init,
-            "probe_init",
-            "",
-            Problem::ProbeInit,
-        )
+        require(fits || !self.named_settings().probe_init, "probe_init", "", Problem::ProbeInit)
     }
 
     /// Checks that a federated run sends nothing about single samples (the paper, 4.3).

@@ -11,8 +11,8 @@ use super::{
     canonical::Spec, choices::Placement, form::SampleForm, settings::builder::SpecBuilder,
 };
 use crate::data::{
-    BackboneId, Background, Baseline, Conventions, Data, Hints, Source, SplitPlan, SplitRecord,
-    Tones, kind_of,
+    BackboneId, Background, Baseline, Conventions, Data, Details, Hints, Source, SplitPlan,
+    SplitRecord, Tones, kind_of,
 };
 
 /// Training images of MNIST and of its replacements, which are all on black.
@@ -21,28 +21,6 @@ const MNIST_IMAGES: u64 = 60_000;
 /// Whether the set with this id is one of image files or table rows, which have fingerprints.
 pub(crate) fn has_listed_samples(data_id: &str) -> bool {
     ["folder", "csv"].contains(&kind_of(data_id))
-}
-
-/// The settings and findings for which [`Spec`] has no field.
-#[derive(Debug)]
-pub(crate) struct Extensions {
-    /// The steps of the first chapter, if it is shorter than the others.
-    pub(crate) first_chapter_steps: Option<u64>,
-    /// Chapters by which adaptive negatives lag, besides one for each layer.
-    pub(crate) extra_lag: Option<u16>,
-    /// Whether training draws all classes equally often.
-    pub(crate) balanced: bool,
-    /// Whether the photos of a tuning are squeezed into their square.
-    pub(crate) squeezed: bool,
-    /// The weights beside the adapters.
-    pub(crate) frozen: Option<BackboneId>,
-    pub(crate) baseline: Option<Box<Baseline>>,
-    /// The last steps, which answer the photos that `baseline` holds out.
-    pub(crate) validation_steps: u16,
-    /// In hundredths.
-    pub(crate) temperature: Option<u16>,
-    pub(crate) ood_detector: Option<String>,
-    pub(crate) settings: NamedSettings,
 }
 
 /// A new setting is a field here. It is stored under its name, unless it has its default.
@@ -139,42 +117,31 @@ impl SampleForm {
 }
 
 impl Spec {
-    pub(crate) fn extensions(&self) -> Extensions {
-        let details = self.form.conventions.details();
-        Extensions {
-            first_chapter_steps: details.first_chapter_steps,
-            extra_lag: details.extra_lag,
-            balanced: details.balanced,
-            squeezed: details.squeezed,
-            frozen: details.frozen.clone(),
-            baseline: details.baseline.clone(),
-            validation_steps: self.network.layers.validation_steps(),
-            temperature: details.temperature,
-            ood_detector: details.ood_detector.clone(),
-            settings: serde_json::from_value(json!(details.settings)).unwrap_or_default(),
-        }
+    /// The settings and findings for which it has no field.
+    pub(crate) fn extensions(&self) -> &Details {
+        self.form.conventions.details()
     }
 
-    pub(crate) fn edit(&mut self, change: impl FnOnce(&mut Extensions)) {
-        let mut new = self.extensions();
-        change(&mut new);
-        self.network.layers.set_validation_steps(new.validation_steps);
-        self.form.conventions.edit(|details| {
-            details.first_chapter_steps = new.first_chapter_steps;
-            details.extra_lag = new.extra_lag;
-            details.balanced = new.balanced;
-            details.squeezed = new.squeezed;
-            details.frozen = new.frozen;
-            details.baseline = new.baseline;
-            details.temperature = new.temperature;
-            details.ood_detector = new.ood_detector;
-            details.settings = new.settings.stored();
-        });
+    pub(crate) fn edit(&mut self, change: impl FnOnce(&mut Details)) {
+        self.form.conventions.edit(change);
+    }
+
+    /// These last steps answer the photos that its baseline holds out.
+    pub(crate) fn end_with_validation(&mut self, steps: u16) {
+        self.network.layers.set_validation_steps(steps);
+    }
+
+    pub(crate) fn named_settings(&self) -> NamedSettings {
+        serde_json::from_value(json!(self.extensions().settings)).unwrap_or_default()
+    }
+
+    pub(super) fn set_named_settings(&mut self, settings: &NamedSettings) {
+        self.edit(|extensions| extensions.settings = settings.stored());
     }
 
     /// False if a later version, or a forger, has stored a setting that this one cannot read.
     pub(super) fn knows_all_settings(&self) -> bool {
-        self.extensions().settings.stored() == self.form.conventions.details().settings
+        self.named_settings().stored() == self.extensions().settings
     }
 
     /// Takes from `original` all that follows neither from settings nor from samples.
@@ -182,11 +149,8 @@ impl Spec {
         let chosen = self.form.clone();
         self.form.conventions = original.form.conventions.clone();
         self.form.copy_training_settings(&chosen);
-        let found = original.extensions();
-        self.edit(|extensions| {
-            extensions.squeezed = chosen.is_squeezed();
-            extensions.validation_steps = found.validation_steps;
-        });
+        self.edit(|extensions| extensions.squeezed = chosen.is_squeezed());
+        self.end_with_validation(original.network.layers.validation_steps());
     }
 
     /// The same spec with the conventions of its data.
@@ -208,11 +172,11 @@ impl Spec {
     }
 
     pub(crate) fn split_record(&self) -> Option<&SplitRecord> {
-        self.form.conventions.details().split.as_deref()
+        self.extensions().split.as_deref()
     }
 
     pub(crate) fn decodes_fast(&self) -> bool {
-        self.form.conventions.details().fast_decode
+        self.extensions().fast_decode
     }
 
     /// The plan that splits its files again.
@@ -256,7 +220,7 @@ impl Spec {
 
     /// The spec as its run began, if its model has since got the profile of a late fit.
     pub(super) fn without_late_findings(&self) -> Option<Self> {
-        self.late_fit_inputs().and(self.form.conventions.details().ood_detector.as_ref())?;
+        self.late_fit_inputs().and(self.extensions().ood_detector.as_ref())?;
         let mut spec = self.clone();
         spec.edit(|extensions| extensions.ood_detector = None);
         Some(spec)
@@ -269,7 +233,7 @@ impl Spec {
 
     /// Whether all classes count the same, however many samples they have.
     pub(crate) fn is_balanced(&self) -> bool {
-        self.form.conventions.details().balanced || self.network.adjusts_logits()
+        self.extensions().balanced || self.network.adjusts_logits()
     }
 
     /// The background of the training images.
@@ -293,7 +257,7 @@ impl Spec {
         let classes = self.form.names(self.network.classes);
         let tones = Some(self.form.conventions.tones());
         Hints { label, classes, tones, split: self.split_plan(), ..Hints::default() }
-            .with_details(self.form.conventions.details())
+            .with_details(self.extensions())
     }
 }
 

@@ -1,6 +1,9 @@
 //! A run: a spec with the data set that it was checked against.
 
-use super::{Problem, Spec, SpecBuilder, SpecError, Start, UnfitError, check::require};
+use super::{
+    Problem, Spec, SpecBuilder, SpecError, Start, UnfitError, check::require,
+    extensions::NamedSettings,
+};
 use crate::{
     data::{Data, SampleKind},
     ff::Objective,
@@ -52,11 +55,12 @@ impl SpecBuilder {
             extensions.first_chapter_steps =
                 settings.first_chapter_steps.filter(|steps| *steps != chapter_steps);
             extensions.extra_lag = settings.extra_lag.filter(|lag| *lag > 0);
-            extensions.settings.compact_photos =
-                data.has_compact_photos() && !settings.is_federated();
+        });
+        spec.set_named_settings(&NamedSettings {
+            compact_photos: data.has_compact_photos() && !settings.is_federated(),
             // In a tuning, it concerns only the quick model.
-            extensions.settings.probe_init =
-                settings.probe_init == Some(true) && data.sample_kind() != SampleKind::Photos;
+            probe_init: settings.probe_init == Some(true)
+                && data.sample_kind() != SampleKind::Photos,
         });
         let may_adjust = spec.network.objective == Objective::Softmax
             && !settings.is_federated()

@@ -77,7 +77,7 @@ pub(super) fn needed_alone(Run { spec, data, .. }: &Run, threads: usize, trainin
     let network = &spec.network;
     let kept_steps =
         if spec.activations == ActivationKind::Refreshed { spec.chapter_steps } else { 0 };
-    let probed = if spec.extensions().settings.probe_init {
+    let probed = if spec.named_settings().probe_init {
         data.train_split().count().min(LinearProbe::MAX_SAMPLES)
     } else {
         0

@@ -94,7 +94,7 @@ impl Schedule {
     /// The only shard of a run with `--probe-init`.
     fn probe_state(&self) -> Option<ShardState> {
         let backbone =
-            self.spec.form.backbone().filter(|_| self.spec.extensions().settings.probe_init)?;
+            self.spec.form.backbone().filter(|_| self.spec.named_settings().probe_init)?;
         let network = Some(self.network()).filter(|network| network.can_hold_probe())?;
         let blocks =
             Vec::from_iter(backbone.networks().flat_map(|id| pretrained_of(&id).feature_blocks()));

@@ -99,7 +99,7 @@ impl<'a> Reader<'a> {
         match (spec.form.backbone(), spec.form.frame()) {
             (Some(backbone), _) => self.features_for(spec, data, source, backbone),
             (None, Some(frame)) => {
-                self.resize(source, &data, frame, spec.extensions().settings.compact_photos)
+                self.resize(source, &data, frame, spec.named_settings().compact_photos)
             }
             (None, None) => match data.texts().and(spec.form.text_encoder()) {
                 Some(id) => self.text_features(data, id)?.with_inputs(spec.form.table.clone()),

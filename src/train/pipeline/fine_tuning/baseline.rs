@@ -183,7 +183,7 @@ pub(super) fn validation_fold(tuning: &Spec, features: &Data) -> Option<Fold> {
 
 fn with_validation(mut spec: Spec, photos: usize) -> Spec {
     let steps = photos.div_ceil(spec.network.batch_size) as u16;
-    spec.edit(|extensions| extensions.validation_steps = steps);
+    spec.end_with_validation(steps);
     spec
 }
 
