@@ -7,7 +7,7 @@ use super::{
     names::{Fallback, default_weights, resolve},
 };
 use crate::{
-    data::{BackboneId, Data, Frame, Outlook, PHOTO_SIDE, Reading, Source},
+    data::{BackboneId, Data, Frame, Outlook, PHOTO_SIDE, Reading, Remark, Source},
     ff::{Map, Pretrained},
     spec::{
         Features, Preset, SpecBuilder, default_feature_count, native_side, nearest_side,
@@ -204,5 +204,9 @@ pub(crate) fn likely_frames(
 
 /// Whether whole photos are squeezed into their square, rather than cropped to it.
 pub(crate) fn squeezes(settings: &SpecBuilder, images: &Data) -> bool {
-    settings.crop.map_or(images.has_narrow_files() && !settings.is_federated(), |crops| !crops)
+    settings
+        .crop
+        .map_or(images.remarks().contains(&Remark::Narrow) && !settings.is_federated(), |crops| {
+            !crops
+        })
 }

@@ -57,7 +57,7 @@ impl SampleForm {
 
     /// Whether the samples are photos, on which a pretrained network is trained further.
     pub(crate) fn is_fine_tuning(&self) -> bool {
-        self.conventions.is_fine_tuning()
+        self.conventions.details().is_fine_tuning
     }
 
     /// Whether such photos are squeezed into their square.
@@ -83,7 +83,7 @@ impl SampleForm {
 
     /// The divisor of the scores, if the model is calibrated.
     pub(crate) fn divisor(&self) -> Option<f32> {
-        self.conventions.divisor()
+        Some(f32::from(self.conventions.details().temperature?.max(1)) / 100.0)
     }
 
     /// Whether the names of the class folders were not recorded, as in format 2.
@@ -93,7 +93,7 @@ impl SampleForm {
 
     /// Whether a version before 0.2.0 may have written it.
     pub(crate) fn may_be_legacy(&self) -> bool {
-        self.conventions.may_be_legacy()
+        self.is_nameless() || self.conventions.is_empty()
     }
 
     pub(crate) fn has_conventions_of(&self, other: &Self) -> bool {
@@ -238,8 +238,7 @@ impl Spec {
 
     /// The background of the training images.
     pub(crate) fn background(&self) -> Background {
-        let recorded = self.form.conventions.recorded_background();
-        recorded.unwrap_or_else(|| self.implied_background())
+        self.extensions().background.unwrap_or_else(|| self.implied_background())
     }
 
     fn implied_background(&self) -> Background {

@@ -63,10 +63,10 @@ pub struct Conventions {
 pub struct Details {
     /// Recorded only where the kind of the set does not imply it, and never for fine-tuning.
     #[serde(skip)]
-    background: Option<Background>,
+    pub background: Option<Background>,
     /// Whether the samples are [`SampleKind::Photos`].
     #[serde(skip)]
-    is_fine_tuning: bool,
+    pub is_fine_tuning: bool,
     /// Whether photos for tuning are squeezed into their square. A backbone's id says that for itself.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub squeezed: bool,
@@ -225,7 +225,7 @@ impl Conventions {
         self.background.take_if(|details| *details == NO_DETAILS);
     }
 
-    #[doc(hidden)]
+    /// The network that turns the free text of a table into features.
     pub fn text_encoder(&self) -> Option<&BackboneId> {
         self.details().text_encoder.as_ref()
     }
@@ -254,30 +254,6 @@ impl Conventions {
             details.is_fine_tuning = kind == SampleKind::Photos;
             details.background = background.filter(|_| kind != SampleKind::Photos);
         });
-    }
-
-    /// Whether the samples are photos, on which a pretrained network is trained further.
-    #[doc(hidden)]
-    pub fn is_fine_tuning(&self) -> bool {
-        self.details().is_fine_tuning
-    }
-
-    /// The background of the training images, unless the kind of the set implies it.
-    #[doc(hidden)]
-    pub fn recorded_background(&self) -> Option<Background> {
-        self.details().background
-    }
-
-    /// The divisor of the scores, if the model is calibrated.
-    #[doc(hidden)]
-    pub fn divisor(&self) -> Option<f32> {
-        self.details().temperature.map(|hundredths| f32::from(hundredths.max(1)) / 100.0)
-    }
-
-    /// Whether a version before 0.2.0 may have written these.
-    #[doc(hidden)]
-    pub fn may_be_legacy(&self) -> bool {
-        self.nameless || self.is_empty()
     }
 
     #[doc(hidden)]

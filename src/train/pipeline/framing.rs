@@ -7,7 +7,7 @@ use std::sync::{Arc, OnceLock};
 use super::{forecast::sample_count, reader::Reader};
 use crate::{
     backbone::{self, Fallback, FeaturesError, UPSCALED_RESOLUTION, least_resolution},
-    data::{BackboneId, Data, Frame, FrameForecast, Outlook, Source},
+    data::{BackboneId, Data, Frame, FrameForecast, Outlook, Remark, Source},
     events::Stage,
     ff::{epoch_order, probe_score},
     spec::{Features, SpecBuilder, pretrained_of, resolution_of, tuning_side},
@@ -96,7 +96,10 @@ impl Reader<'_> {
         }
         let photos = images.shape().train;
         let mut trials = Vec::new();
-        if given.crop.is_none() && images.has_oblong_files() && !images.has_narrow_files() {
+        if given.crop.is_none()
+            && images.has_oblong_files()
+            && !images.remarks().contains(&Remark::Narrow)
+        {
             best.crop = Some(false);
             trials.extend((photos >= MIN_PROBED).then_some(Trial::Crop));
         }

@@ -189,7 +189,7 @@ impl Pretrained {
 
     /// The number of features of each stage.
     #[must_use]
-    pub fn features_by_stage(&self) -> Vec<usize> {
+    pub(crate) fn features_by_stage(&self) -> Vec<usize> {
         self.channels()
             .into_iter()
             .enumerate()

@@ -37,15 +37,8 @@ impl Data {
         self.file_side.unwrap_or_else(|| self.shape().height.min(self.shape().columns()))
     }
 
-    #[doc(hidden)]
-    pub fn with_files(self, files: Vec<FileHash>, usual_side: Option<usize>) -> Self {
+    pub(crate) fn with_files(self, files: Vec<FileHash>, usual_side: Option<usize>) -> Self {
         Self { files: files.into(), file_side: usual_side, ..self }
-    }
-
-    /// Whether its files were too large or of several sizes, and were resized without being asked.
-    #[doc(hidden)]
-    pub fn was_resized(&self) -> bool {
-        self.remarks.contains(&Remark::Resized)
     }
 
     /// Whether an earlier version may have made another set of the same image files.
@@ -66,12 +59,6 @@ impl Data {
         self.remarks
             .iter()
             .any(|remark| matches!(remark, Remark::Oblong | Remark::Narrow | Remark::SomeNarrow))
-    }
-
-    /// Whether the central square cuts off half of the image in most of its files.
-    #[doc(hidden)]
-    pub fn has_narrow_files(&self) -> bool {
-        self.remarks.contains(&Remark::Narrow)
     }
 
     /// The set with images that can be shown: itself, or the photos behind its features.

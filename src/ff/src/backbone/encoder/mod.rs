@@ -152,7 +152,7 @@ impl Encoder {
 
     /// The stages of features or, with LoRA, the frozen group and the tuned ones.
     #[must_use]
-    pub fn stage_count(&self, tuning: Tuning) -> usize {
+    pub(crate) fn stage_count(&self, tuning: Tuning) -> usize {
         let depth = usize::from(self.depth);
         self.frozen_blocks(tuning).map_or(depth.min(FEATURE_STAGES), |frozen| {
             1 + (depth - frozen).min(tuning.tuned_groups)

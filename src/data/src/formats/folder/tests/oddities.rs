@@ -398,6 +398,10 @@ fn a_minority_of_narrow_photos_makes_a_set_oblong() {
             put(dir.path(), &format!("{}/{number}.png", number % 2), &file);
         }
         let data = crate::Source::Folder { path: dir.path().to_owned() }.open().unwrap();
-        assert_eq!((data.has_oblong_files(), data.has_narrow_files()), expected, "{narrow}");
+        assert_eq!(
+            (data.has_oblong_files(), data.remarks().contains(&Remark::Narrow)),
+            expected,
+            "{narrow}"
+        );
     }
 }
