@@ -75,7 +75,6 @@ pub struct Report {
 
 impl Report {
     /// Addresses of nodes whose secret differs from ours.
-    #[doc(hidden)]
     pub fn locked(&self) -> Vec<String> {
         let locked = |why: &Refusal| {
             matches!(why, Refusal::Handshake(Rejection::Locked | Rejection::OtherSecret))

@@ -30,7 +30,6 @@ impl BackboneId {
     /// The largest file of a network that has a name, in bytes.
     pub const MAX_BYTES: u64 = 256 << 20;
     /// The same for the quantized file of any other.
-    #[doc(hidden)]
     pub const MAX_ENCODER_BYTES: u64 = 1 << 30;
     /// The smallest side, which the last stage sees as one position.
     pub const MIN_SIDE: usize = 32;
@@ -79,7 +78,6 @@ impl BackboneId {
     }
 
     /// The name of the network that the weights are for, unless it is the default one.
-    #[doc(hidden)]
     pub fn architecture(&self) -> Option<&str> {
         self.architecture.as_deref()
     }
@@ -103,7 +101,6 @@ impl BackboneId {
     }
 
     /// The id of each network alone, in the order of their features.
-    #[doc(hidden)]
     pub fn networks(&self) -> impl Iterator<Item = Self> {
         let all = std::iter::successors(Some(self), |id| id.beside.as_deref());
         all.map(|id| Self { beside: None, ..id.clone() })
@@ -122,8 +119,7 @@ impl BackboneId {
         self.with_side(side.min(PHOTO_SIDE))
     }
 
-    /// The same, up to the largest side of any network.
-    #[doc(hidden)]
+    /// As [`BackboneId::with_stages`], up to the largest side of any network.
     #[must_use]
     pub fn with_side(self, side: usize) -> Self {
         Self { side: Some(side.clamp(Self::MIN_SIDE, MAX_PHOTO_SIDE)), ..self }
@@ -176,8 +172,7 @@ impl BackboneId {
         *self == Self::resnet18()
     }
 
-    /// Whether an untrusted id is well formed. Its hash becomes a file name.
-    #[doc(hidden)]
+    /// Whether it is well formed. Check an untrusted id before its hash becomes a file name.
     pub fn is_sound(&self) -> bool {
         let max_bytes =
             if self.encoder.is_some() { Self::MAX_ENCODER_BYTES } else { Self::MAX_BYTES };

@@ -256,7 +256,7 @@ impl Conventions {
         });
     }
 
-    #[doc(hidden)]
+    /// Whether nothing is recorded.
     pub fn is_empty(&self) -> bool {
         *self == Self::default()
     }

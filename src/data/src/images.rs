@@ -13,7 +13,9 @@ pub struct Images {
 
 impl Images {
     /// Consecutive images of `width` values. An incomplete last one is dropped.
-    #[doc(hidden)]
+    ///
+    /// # Panics
+    /// If `width` is 0.
     pub fn new(width: usize, mut pixels: Vec<u8>) -> Self {
         pixels.truncate(pixels.len() / width * width);
         Self { width, pixels }
@@ -29,7 +31,7 @@ impl Images {
         self.width
     }
 
-    #[doc(hidden)]
+    /// Each image in turn, as [`Images::row`] gives it.
     pub fn rows(&self) -> impl ExactSizeIterator<Item = &[u8]> {
         self.pixels.chunks_exact(self.width)
     }

@@ -6,7 +6,6 @@ use crate::{BlobRef, Hash, NodeId, WholeChapter};
 
 impl State {
     /// Whether every peer that wants the model has it.
-    #[doc(hidden)]
     pub fn all_have_model(&self) -> bool {
         crate::lifecycle::shutdown::nobody_waits(&self.known)
     }
@@ -24,7 +23,6 @@ impl State {
     }
 
     /// For a peer without test samples: it scores no epoch, and waits for no score.
-    #[doc(hidden)]
     pub fn skip_scores(&mut self) {
         self.known.skip_scores();
     }

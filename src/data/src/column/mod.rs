@@ -98,7 +98,6 @@ impl Column {
     }
 
     /// A number as a byte, in steps of 1/32 deviation around 128; a missing one is the mean.
-    #[doc(hidden)]
     pub fn byte(&self, number: Option<f64>) -> u8 {
         let z_score = number.map_or(0.0, |number| (number - self.mean) / self.deviation);
         // The cast saturates.
@@ -106,7 +105,6 @@ impl Column {
     }
 
     /// Rows of numbers, one for each input, as bytes; NaN is a missing number.
-    #[doc(hidden)]
     pub fn scaled(inputs: &[Self], numbers: &[f64]) -> Vec<u8> {
         let cells = inputs.iter().cycle().zip(numbers);
         cells.map(|(input, &number)| input.byte((!number.is_nan()).then_some(number))).collect()
@@ -138,7 +136,6 @@ impl Column {
     }
 
     /// The inputs by their name: the one or the ramps of a number, or the categories of a column.
-    #[doc(hidden)]
     pub fn grouped(inputs: &[Self]) -> impl Iterator<Item = &[Self]> + Clone {
         inputs.chunk_by(|a, b| a.name == b.name && a.text.is_some() == b.text.is_some())
     }
@@ -156,7 +153,6 @@ impl Column {
     }
 
     /// The name of the table's column that the first of these inputs comes from.
-    #[doc(hidden)]
     pub fn source(inputs: &[Self]) -> &str {
         let first = Self::grouped(inputs).next().unwrap_or_default();
         let name = first.first().map_or("", |input| &input.name);
@@ -164,7 +160,6 @@ impl Column {
     }
 
     /// As [`Column::grouped`], with the parts of a date together.
-    #[doc(hidden)]
     pub fn by_source(mut inputs: &[Self]) -> impl Iterator<Item = &[Self]> + Clone {
         std::iter::from_fn(move || {
             let name = Self::source(inputs);
@@ -175,7 +170,6 @@ impl Column {
 
     /// The numbers that a program supplies for a row, each with its count of inputs: the middle ramp stands for
     /// its column. Texts have none.
-    #[doc(hidden)]
     pub fn fields(inputs: &[Self]) -> impl Iterator<Item = (&Self, usize)> {
         let parts = Self::grouped(Self::before_texts(inputs)).flat_map(|column| {
             column.chunks(if Self::are_ramps(column) { column.len() } else { 1 })
@@ -184,7 +178,6 @@ impl Column {
     }
 
     /// Whether the scale is valid. It may come from a peer or a model file.
-    #[doc(hidden)]
     pub fn is_sound(&self) -> bool {
         self.mean.is_finite() && self.deviation.is_finite() && self.deviation > 0.0
     }

@@ -42,8 +42,7 @@ impl Column {
         Self::grouped(&inputs[Self::before_texts(inputs).len()..])
     }
 
-    /// The names of those columns.
-    #[doc(hidden)]
+    /// The names of the columns of free text among these inputs.
     pub fn text_names(inputs: &[Self]) -> Vec<String> {
         Self::texts(inputs).map(|column| column[0].name.clone()).collect()
     }

@@ -26,7 +26,6 @@ use crate::{
 
 impl Source {
     /// The options that bring images to these dimensions, as far as the format allows.
-    #[doc(hidden)]
     pub fn fitting(&self, channels: usize, height: usize, columns: usize) -> Reading {
         let is_square = matches!(self, Self::Folder { .. }) && height == columns;
         let image_size = is_square.then_some(height);

@@ -14,8 +14,8 @@ use crate::{
 };
 
 impl Data {
-    /// The group of each training sample, then of each test photo. Empty unless the files were read here.
-    #[doc(hidden)]
+    /// A number for each training sample, then for each test photo, that related samples share. A
+    /// cross-validation should keep those together. Empty unless the files were read here.
     pub fn groups(&self) -> &[u32] {
         &self.groups
     }
@@ -41,8 +41,7 @@ impl Data {
         self.remarks.iter().find(|remark| matches!(remark, Remark::OneSeries(_)))
     }
 
-    /// Whether its test split was taken from its files by chance.
-    #[doc(hidden)]
+    /// Whether its test samples were held out at random, because its files have no test split.
     pub fn is_held_out(&self) -> bool {
         self.remarks
             .iter()
@@ -72,7 +71,6 @@ impl Data {
     }
 
     /// The file and the line of a test sample, if a table was read here.
-    #[doc(hidden)]
     pub fn test_row(&self, sample: usize) -> Option<(&Path, usize)> {
         let rows = self.test_rows.as_ref()?;
         Some((&rows.file, *rows.lines.get(sample)?))

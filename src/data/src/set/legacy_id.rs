@@ -7,8 +7,7 @@ use crate::{label::BYTE_CLASSES, limits::MAX_SAMPLES, source::kind_of};
 const BATCH: usize = 64;
 
 impl Data {
-    /// Whether this is the set's id, now or in format 2.
-    #[doc(hidden)]
+    /// Whether this is its [`Data::id`], or the one that an earlier version gave the same samples.
     pub fn has_id(&self, id: &str) -> bool {
         let may_be_legacy =
             self.manifest().is_some_and(|manifest| manifest.sample_kind() != SampleKind::Photos)

@@ -185,8 +185,7 @@ impl Data {
         self.content.outline.as_ref()
     }
 
-    /// The kind that its id begins with.
-    #[doc(hidden)]
+    /// The word that its id begins with, such as `folder` or `csv`.
     pub fn kind(&self) -> &'static str {
         kind_of(&self.content.kind)
     }
@@ -219,7 +218,6 @@ impl Data {
     }
 
     /// Whether the samples can be shown as images, unlike rows of a table and features.
-    #[doc(hidden)]
     pub fn are_images(&self) -> bool {
         matches!(self.sample_kind(), SampleKind::Pixels | SampleKind::Photos)
     }
@@ -289,7 +287,6 @@ impl Data {
     }
 
     /// How its files were understood; unknown for a set that was fetched.
-    #[doc(hidden)]
     pub fn conventions(&self) -> &Conventions {
         &self.conventions
     }

@@ -54,13 +54,14 @@ impl Data {
     }
 
     /// The number of all samples. Test samples are numbered after the training samples.
-    #[doc(hidden)]
     pub fn sample_count(&self) -> usize {
         self.train_split().count() + self.test_split().count()
     }
 
-    /// The bytes of one of all samples.
-    #[doc(hidden)]
+    /// The bytes of a sample, numbered as in [`Data::sample_count`].
+    ///
+    /// # Panics
+    /// If there is no such sample.
     pub fn sample(&self, number: usize) -> Vec<u8> {
         match number.checked_sub(self.train_split().count()) {
             Some(tested) => self.test_split().read([tested]).pixels,

@@ -103,7 +103,6 @@ impl Data {
 
     /// The same images with their labels in the order of `names`, which may have further classes. `None` if one of
     /// the images is in a class that `names` lacks.
-    #[doc(hidden)]
     pub fn with_classes(&self, names: &[String]) -> Option<Self> {
         let index = NameIndex::new(names);
         let labels: Vec<_> = self.names().iter().map(|name| index.position(name)).collect();

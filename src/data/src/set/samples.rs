@@ -156,7 +156,6 @@ impl Split {
     }
 
     /// The first samples, up to `most`.
-    #[doc(hidden)]
     pub fn first(&self, most: usize) -> Images {
         self.read(0..self.count().min(most))
     }

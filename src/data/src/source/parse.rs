@@ -10,7 +10,6 @@ use crate::{contents::holds_documents, digits::VERSION, error::DataError, file_t
 
 impl Source {
     /// The generated set with this id; `None` for sets of files and for other generator versions.
-    #[doc(hidden)]
     pub fn of_id(id: &str) -> Option<Self> {
         parse_digits(id.strip_prefix("digits:")?.strip_prefix(VERSION)?.strip_prefix(':')?, 0)
     }

@@ -23,7 +23,6 @@ impl Network {
     ///
     /// # Errors
     /// If the spec is invalid, or a tensor is missing, has the wrong shape or is not finite.
-    #[doc(hidden)]
     pub fn from_published(spec: NetworkSpec, tensors: &[Tensor]) -> Result<Self, NetworkError> {
         spec.check()?;
         let names = published_names(&spec);
@@ -34,7 +33,6 @@ impl Network {
 
     /// The tensors of the ordinary network that gives the same answers; `None` unless the layers are stages
     /// with all their weights. The last two are the weight and bias of its classifier.
-    #[doc(hidden)]
     #[must_use]
     pub fn to_published(&self) -> Option<Vec<Tensor>> {
         let pretrained = self.spec().layers.pretrained()?;

@@ -160,7 +160,6 @@ impl Tensor {
 
 impl TensorView<'_> {
     /// Passes the values to `each` as little-endian bytes, a block at a time.
-    #[doc(hidden)]
     pub fn for_each_block(&self, each: &mut dyn FnMut(&[u8])) {
         match &self.values {
             Values::OfShards(entry, shards) => {

@@ -12,7 +12,6 @@ const STRENGTH: f32 = 0.7;
 
 impl NetworkSpec {
     /// Turns logit adjustment on, for a training set with these labels.
-    #[doc(hidden)]
     pub fn adjust_logits_for(&mut self, labels: &[Label]) {
         let mut sizes = vec![0; self.classes];
         for label in labels {
@@ -23,7 +22,7 @@ impl NetworkSpec {
         self.layers.class_sizes = sizes;
     }
 
-    #[doc(hidden)]
+    /// Whether training adjusts the logits for the sizes of the classes.
     #[must_use]
     pub fn adjusts_logits(&self) -> bool {
         !self.layers.class_sizes.is_empty()

@@ -12,7 +12,6 @@ use crate::numerics::matrix::{flat, matrix};
 
 impl NetworkSpec {
     /// The steps before the validation.
-    #[doc(hidden)]
     #[must_use]
     pub fn learning_steps(&self) -> u64 {
         self.steps.saturating_sub(self.layers.validation_steps().into())

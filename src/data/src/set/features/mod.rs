@@ -31,8 +31,7 @@ impl Data {
         &self.files
     }
 
-    /// The median of the shorter sides of those files, or else the shorter side of its images.
-    #[doc(hidden)]
+    /// The median of the shorter sides of its image files, or else the shorter side of its images.
     pub fn usual_side(&self) -> usize {
         self.file_side.unwrap_or_else(|| self.shape().height.min(self.shape().columns()))
     }

@@ -19,8 +19,7 @@ impl Data {
         self.texts.as_deref()
     }
 
-    /// Those of a test sample, by their columns.
-    #[doc(hidden)]
+    /// The free texts of a test sample, by the names of their columns. Empty unless such a table was read here.
     pub fn test_texts(&self, sample: usize) -> BTreeMap<String, String> {
         let Some(texts) = self.texts() else { return BTreeMap::new() };
         let cells = texts

@@ -107,7 +107,6 @@ impl Architecture {
     }
 
     /// Whether the layers are all stages of a pretrained network, with their published channels.
-    #[doc(hidden)]
     #[must_use]
     pub fn is_whole_pretrained(&self) -> bool {
         self.pretrained().is_some_and(|pretrained| self.channels() == pretrained.channels())
@@ -227,7 +226,6 @@ impl Architecture {
     }
 
     /// The last steps of a run, which answer held-out samples instead of learning.
-    #[doc(hidden)]
     #[must_use]
     pub fn validation_steps(&self) -> u16 {
         self.validation_steps
@@ -239,7 +237,6 @@ impl Architecture {
     }
 
     /// Whether changes carry only a summary of Adam's moments.
-    #[doc(hidden)]
     #[must_use]
     pub fn has_factored_moments(&self) -> bool {
         self.factored_moments
