@@ -30,7 +30,6 @@ impl PieceIndex {
     }
 
     /// The same for the [blocks of one piece](block_index_of).
-    #[doc(hidden)]
     pub fn from_block_index(piece: BlobRef, bytes: &[u8]) -> Option<Self> {
         Self::with_unit(piece, bytes, BLOCK)
     }
@@ -76,7 +75,6 @@ pub fn index_of(size: u64, read: impl Fn(u64, u32) -> Option<Bytes>) -> Option<B
 }
 
 /// The index of a piece that has a hash of its own. It verifies each block.
-#[doc(hidden)]
 pub fn block_index_of(piece: &[u8]) -> Bytes {
     let blocks = (0..).step_by(BLOCK as usize).zip(piece.chunks(BLOCK as usize));
     blocks.filter_map(|(offset, block)| chaining_value(offset, block)).flatten().collect()

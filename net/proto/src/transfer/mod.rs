@@ -5,7 +5,6 @@
 //!
 //! Rule: a peer is banned only for a false piece that it sent alone. After the first false piece, each has one sender.
 
-#[doc(hidden)]
 pub mod pixel_compression;
 #[cfg(test)]
 mod tests;

@@ -115,7 +115,6 @@ impl Manifest {
     }
 
     /// The width of a sample; `None` unless the samples are images.
-    #[doc(hidden)]
     pub fn image_width(&self) -> Option<usize> {
         matches!(self.sample_kind(), SampleKind::Photos | SampleKind::Pixels)
             .then_some(self.stored_side.unwrap_or(self.columns))

@@ -10,7 +10,6 @@ use super::rows::LostSampleError;
 use crate::images::Images;
 
 /// The content of a set that is still being downloaded.
-#[doc(hidden)]
 pub trait ArrivingContent: Send + Sync + RefUnwindSafe {
     /// Asks for these bytes before all others.
     fn prioritize(&self, range: Range<u64>);

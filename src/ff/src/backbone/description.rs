@@ -59,7 +59,6 @@ pub(crate) struct ConvolutionalStages {
 }
 
 /// A file `model.safetensors` on the Hugging Face hub.
-#[doc(hidden)]
 #[derive(Debug)]
 #[non_exhaustive]
 pub struct PublishedWeights {
@@ -76,7 +75,6 @@ pub struct PublishedWeights {
 }
 
 /// A file of [`FrozenNetwork::compact`](super::FrozenNetwork::compact), which peers make and send in place of the published one.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug)]
 #[non_exhaustive]
 pub struct CompactWeights {

@@ -3,7 +3,6 @@
 use crate::ops::TokenOp;
 
 /// It makes no difference to a network of floats.
-#[doc(hidden)]
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Fidelity {
     /// They are rounded to seven bits. This defines the features of a data set.

@@ -1,7 +1,6 @@
 //! The ways to fine-tune a pretrained network. Other code asks for the one property that concerns it.
 
 /// What a way of fine-tuning implies.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Tuning {

@@ -13,7 +13,6 @@ use crate::numerics::workers::Workers;
 const PENALTY: f32 = 0.1;
 
 /// The last group's pooled outputs for some photos, and the network's logits for them.
-#[doc(hidden)]
 #[derive(Debug)]
 pub struct DistillationSet {
     features: Array2<f32>,

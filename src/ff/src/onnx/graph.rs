@@ -1,7 +1,6 @@
 //! What an export needs of an ONNX graph.
 
 /// The name of a value in a graph.
-#[doc(hidden)]
 pub type OnnxValue = String;
 
 /// An attribute of a node.
@@ -14,7 +13,6 @@ pub enum Attribute {
 }
 
 /// A graph that is being built. Every method returns the value that it adds.
-#[doc(hidden)]
 pub trait OnnxGraph {
     /// A node with attributes.
     fn op_with(

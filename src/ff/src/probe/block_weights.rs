@@ -27,7 +27,6 @@ const CAUTION: f32 = 0.05;
 const LAST_BLOCK_PRIOR: f32 = 4.0;
 
 /// Consecutive features that get one weight.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug)]
 pub struct FeatureBlock {
     pub(super) len: usize,

@@ -42,7 +42,6 @@ const MAX_BIAS: f32 = 10.0;
 const ROUNDING_VARIANCE: f32 = 0.001;
 
 /// A ridge classifier, with the samples that it was fitted to.
-#[doc(hidden)]
 #[derive(Debug)]
 pub struct LinearProbe {
     /// Features x classes, for centred inputs.

@@ -3,7 +3,6 @@
 use serde::{Deserialize, Serialize};
 
 /// Its serde name is the `model_type` of `config.json`.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Family {

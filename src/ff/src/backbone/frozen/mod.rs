@@ -27,7 +27,6 @@ const PATTERN_SIDE: usize = 96;
 const MAX_PATTERN_SIDE: usize = 224;
 
 /// A pretrained network without its classifier.
-#[doc(hidden)]
 #[derive(Debug, Clone)]
 pub struct FrozenNetwork {
     pretrained: Pretrained,
