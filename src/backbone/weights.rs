@@ -158,9 +158,7 @@ pub(super) fn in_parts(
 }
 
 pub(super) fn import(path: &Path) -> Result<BackboneId, FeaturesError> {
-    let of_folder = |folder: &Path| {
-        ModelFolder::open(folder).and_then(ModelFolder::import).map_err(|error| error.to_string())
-    };
+    let of_folder = |folder: &Path| ModelFolder::import(folder).map_err(|error| error.to_string());
     let own_folder =
         path.parent().filter(|folder| path.ends_with(WEIGHTS) && folder.join(CONFIG).is_file());
     let imported = match path.is_dir() {

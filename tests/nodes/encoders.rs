@@ -174,6 +174,26 @@ fn a_changed_repository_changes_no_run_and_no_answer() {
 }
 
 #[test]
+fn new_weights_in_a_folder_give_a_new_model() {
+    let room = Room::new();
+    let own = room.folder.path().join("own");
+    fs::create_dir(&own).unwrap();
+    let tiny = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/encoders/tiny-vit");
+    for name in ["config.json", "preprocessor_config.json", "model.safetensors"] {
+        fs::copy(tiny.join(name), own.join(name)).unwrap();
+    }
+    let train = format!("{TRAIN} --epochs=1 --features=./own");
+    let model = || last(&room.run("first", &train), "done")["model"].clone();
+    let first = model();
+    assert_eq!(model(), first);
+    let mut weights = fs::read(own.join("model.safetensors")).unwrap();
+    let middle = weights.len() / 2;
+    weights[middle..][..4000].fill(0);
+    fs::write(own.join("model.safetensors"), weights).unwrap();
+    assert_ne!(model(), first);
+}
+
+#[test]
 fn typed_groups_are_those_of_the_named_network_and_can_be_continued() {
     let room = Room::new();
     let tune = format!("{TRAIN} --compare=false --epochs=2");

@@ -9,7 +9,11 @@ use super::{
     quantized_file::QuantizedFile,
     tensor_index::{TensorIndex, WEIGHTS, read_range},
 };
-use crate::{backbone::hub_file::blob_of, cache::models::kept_model, data::BackboneId};
+use crate::{
+    backbone::hub_file::blob_of,
+    cache::models::{is_known_intact, kept_model},
+    data::{BackboneId, file_state},
+};
 
 pub(crate) struct ModelFolder {
     config: Config,
@@ -40,18 +44,26 @@ impl ModelFolder {
     }
 
     /// Puts it into the cache, unless the same content has been imported before.
-    pub(crate) fn import(mut self) -> Result<BackboneId, ImportError> {
-        self.weights.rewind()?;
-        let content = format!(
-            "{:?} {}",
-            self.config,
-            blake3::Hasher::new().update_reader(&self.weights)?.finalize()
-        );
-        if let Some(id) = pinned(&content).filter(|id| kept_model(blob_of(id)).is_some()) {
+    pub(crate) fn import(folder: &Path) -> Result<BackboneId, ImportError> {
+        let path = std::path::absolute(folder.join(WEIGHTS))?;
+        let state = file_state(&path);
+        let mut opened = Self::open(folder)?;
+        let is_intact = |blob| is_known_intact(blob) || kept_model(blob).is_some();
+        let cached = |key: &str| pinned(key).filter(|id| is_intact(blob_of(id)));
+        // A job asks several times, and hashing a large network takes seconds.
+        let state = state.map(|state| format!("{:?} {path:?} {state:?}", opened.config));
+        if let Some(id) = state.as_deref().and_then(cached) {
             return Ok(id);
         }
-        let id = self.quantize()?.keep(None)?;
-        pin(&content, &id)?;
+        opened.weights.rewind()?;
+        let hash = blake3::Hasher::new().update_reader(&opened.weights)?.finalize();
+        let content = format!("{:?} {hash}", opened.config);
+        let id = match cached(&content) {
+            Some(id) => id,
+            None => opened.quantize()?.keep(None).and_then(|id| pin(&content, &id).map(|()| id))?,
+        };
+        // This only saves time, and the cache may be read-only.
+        drop(state.map(|state| pin(&state, &id)));
         Ok(id)
     }
 }

@@ -69,8 +69,8 @@ pub use crate::{
             documents_as_csv, first_rows,
         },
         folder::{
-            FoundImage, count_images, holds_any_file, image_paths, images_below, is_container,
-            visit_images,
+            FoundImage, count_images, file_state, holds_any_file, image_paths, images_below,
+            is_container, visit_images,
         },
         png_writer::png_file,
     },

@@ -33,7 +33,7 @@ use crate::{
     store::workspace::Workspace,
     text::path_from_bytes,
 };
-pub use decode::holds_any_file;
+pub use decode::{files::file_state, holds_any_file};
 pub(crate) use labels::inventory;
 use listing::OnImage;
 

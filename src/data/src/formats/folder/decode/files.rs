@@ -60,8 +60,8 @@ pub(in crate::formats::folder) struct Files {
     threads: usize,
 }
 
-/// The size and the times of a file.
-fn state_of(path: &Path) -> Option<Vec<u8>> {
+/// The size and the times of a file, which change with its content. `None` if they cannot be relied on.
+pub fn file_state(path: &Path) -> Option<Vec<u8>> {
     let file = path.metadata().ok()?;
     let modified = file.modified().ok()?;
     let time = modified.duration_since(UNIX_EPOCH).unwrap_or_else(|before| before.duration());
@@ -108,7 +108,7 @@ impl Files {
             .map_or(threads, |room| threads.min((room / THREAD_BYTES) as usize))
             .max(1);
         let unique = UNIX_EPOCH.elapsed().unwrap_or_default().as_nanos().to_le_bytes();
-        let state = |path: &Path| state_of(path).unwrap_or_else(|| unique.to_vec());
+        let state = |path: &Path| file_state(path).unwrap_or_else(|| unique.to_vec());
         let shards = addresses.first().and_then(Address::position).and_then(|_| Shards::find(root));
         let of_archive = shards.as_ref().map_or_else(
             || state(root),

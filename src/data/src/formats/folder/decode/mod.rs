@@ -1,6 +1,6 @@
 //! The one pass over a set's files. It reads, hashes, decodes and downscales each, and resumes after a kill.
 
-mod files;
+pub(super) mod files;
 mod findings;
 mod originals;
 mod preview;
