@@ -76,7 +76,7 @@ fn what_cannot_be_tuned_is_refused_with_the_way_out() {
     );
     for (flags, message) in [
         ("--data=folder:pets --spec=tune.toml --features=none", "leave --features none out"),
-        ("--data=folder:pets --tune --image-size=300", "choose 32 to 224"),
+        ("--data=folder:pets --tune --features=resnet18 --image-size=300", "choose 32 to 224"),
         ("--data=csv:rows.csv --tune", "rows of numbers"),
         ("--data=folder:pets --tune --init=quick", "leave --tune or --init out"),
         ("--data=folder:pets --tune --features=net.safetensors --layers=3x96x96,8c3", "64r,128r"),

@@ -66,14 +66,11 @@ impl RunConfig {
     /// The flag because of which the default network is not tuned.
     fn rules_out_lora(&self) -> Option<&'static str> {
         let default = backbone::default_weights(Fallback::Refused);
-        let cannot_read = |side| {
-            default.networks().any(|network| !pretrained_of(&network).sides().contains(&side))
-        };
-        self.settings.rules_out_adapters().or(self
-            .reading
-            .image_size
-            .is_some_and(cannot_read)
-            .then_some("--image-size"))
+        let tuned = default.networks().last().map(|network| pretrained_of(&network));
+        let cannot_read = tuned
+            .zip(self.reading.image_size)
+            .is_some_and(|(tuned, side)| !tuned.sides().contains(&side));
+        self.settings.rules_out_adapters().or(cannot_read.then_some("--image-size"))
     }
 
     /// What the quick model shares with the tuning.
@@ -278,5 +275,19 @@ impl Pipeline<'_> {
             return Ok(run);
         }
         Ok(begin_with(run, Path::new(weights.hash()), backbone::weights_file(&weights)?)?)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_tuned_network_has_to_read_the_image_size() {
+        for (side, suits) in [(32, false), (224, true), (300, true), (449, false)] {
+            let mut config = RunConfig::default();
+            config.reading.image_size = Some(side);
+            assert_eq!(config.rules_out_lora().is_none(), suits, "{side}");
+        }
     }
 }
