@@ -46,6 +46,10 @@ fn response(request: &str, has_changed: bool) -> Vec<u8> {
     };
     let found = match (owner, file) {
         ("gated", _) => Err(401),
+        ("busy", "model.safetensors") => Err(404),
+        ("busy", "pytorch_model.bin") | ("plain", "README.md") => Err(503),
+        ("unsteady", _) if request.starts_with("HEAD") => Err(503),
+        ("plain", _) if request.starts_with("HEAD") => Err(501),
         (_, "README.md") | ("pickled", "pytorch_model.bin") => {
             Ok(b"---\nlicense: mit\n---\n".to_vec())
         }
@@ -59,10 +63,12 @@ fn response(request: &str, has_changed: bool) -> Vec<u8> {
     let mut body = match found {
         Ok(body) => body,
         Err(code) => {
-            return format!("HTTP/1.1 {code} No\r\ncontent-length: 0\r\n\r\n").into_bytes();
+            return format!("HTTP/1.1 {code} No\r\nretry-after: 0\r\ncontent-length: 0\r\n\r\n")
+                .into_bytes();
         }
     };
     let tag: String = Sha256::digest(&body).iter().map(|byte| format!("{byte:02x}")).collect();
+    let tag = if ["plain", "unsteady"].contains(&owner) { "" } else { &tag };
     if file == "model.safetensors" && (has_changed || owner == "damaged") {
         let middle = body.len() / 2;
         body[middle..].fill(0);
@@ -90,10 +96,10 @@ impl Room {
                     .map_while(Result::ok)
                     .take_while(|line| !line.is_empty())
                     .collect();
+                let is_whole = lines[0].starts_with("GET")
+                    && !lines.iter().any(|line| line.starts_with("range"));
                 let mut state = state.lock();
-                state
-                    .requests
-                    .push((lines[0].clone(), !lines.iter().any(|line| line.starts_with("range"))));
+                state.requests.push((lines[0].clone(), is_whole));
                 let _ = stream.write_all(&response(&lines[0], state.has_changed));
             }
         });
@@ -140,6 +146,8 @@ fn a_wrong_repository_is_refused_before_its_download() {
         ("gated/tiny-vit", "HF_TOKEN"),
         ("a/missing", "no such repository"),
         ("pickled/tiny-vit", "pickle files"),
+        ("busy/tiny-vit", "status 503"),
+        ("unsteady/tiny-vit", "status 503"),
         ("mixed/tiny-vit", "contradicts"),
         ("registers/tiny-dinov2", "without them"),
         ("bert-base-uncased", "with its owner"),
@@ -152,6 +160,13 @@ fn a_wrong_repository_is_refused_before_its_download() {
     );
     let Outcome { err, .. } = room.run("first", &format!("{TRAIN} --features=damaged/tiny-vit"));
     assert!(err.contains("another file"), "{err}");
+}
+
+#[test]
+fn a_mirror_needs_neither_hashes_nor_model_cards() {
+    let trained =
+        Room::new().run("first", &format!("{TRAIN} --epochs=1 --features=plain/tiny-vit"));
+    assert!(trained.code == 0 && trained.out.contains("licence unknown"), "{}", trained.err);
 }
 
 #[test]

@@ -48,7 +48,7 @@ pub(crate) struct EncoderDownload<'a> {
     config: Config,
     index: TensorIndex,
     sha256: Option<String>,
-    licence: Option<String>,
+    licence: String,
 }
 
 impl<'a> EncoderDownload<'a> {
@@ -88,9 +88,12 @@ impl<'a> EncoderDownload<'a> {
         let mut size = None;
         let mut sha256 = None;
         let index = TensorIndex::read::<HubError>(&config, |range| {
-            let reply = repository.read(WEIGHTS, &Part::Range(range))?;
-            let reply =
-                reply.ok_or_else(|| ImportError::without_weights(|file| repository.has(file)))?;
+            let Some(reply) = repository.read(WEIGHTS, &Part::Range(range))? else {
+                let has = |file: &str| {
+                    repository.read_optional(file, &Part::Range(0..1)).map(|reply| reply.is_some())
+                };
+                return Err(ImportError::without_weights(has)?.into());
+            };
             size = reply.size;
             sha256 = reply.sha256;
             Ok(reply.bytes)
@@ -104,7 +107,9 @@ impl<'a> EncoderDownload<'a> {
             .into());
         }
         // Some mirrors state no hash beside a part of a file.
-        let sha256 = sha256.or_else(|| repository.read(WEIGHTS, &Part::Head).ok()??.sha256);
+        if sha256.is_none() && expected.is_none() {
+            sha256 = repository.read_optional(WEIGHTS, &Part::Head)?.and_then(|reply| reply.sha256);
+        }
         let licence = repository.licence();
         Ok(Self {
             name,
@@ -128,13 +133,8 @@ impl<'a> EncoderDownload<'a> {
 
     /// What the user is told before the download.
     pub(crate) fn describe(&self) -> String {
-        let licence = self.licence.as_deref().unwrap_or("no stated");
-        format!(
-            "{} ({}, {}, {licence} licence)",
-            self.config.title(),
-            self.name.repository(),
-            megabytes(self.size())
-        )
+        let size = megabytes(self.size());
+        format!("{} ({}, {size}, {})", self.config.title(), self.name.repository(), self.licence)
     }
 
     pub(crate) fn run(&self, hub: &Hub, watch: &mut dyn FnMut(Progress)) -> Result<(), HubError> {

@@ -9,6 +9,9 @@ use crate::{
     text::{duration, shown},
 };
 
+/// The longest pause that a server may ask for. The hub counts requests over five minutes.
+const MAX_WAIT: Duration = Duration::from_secs(310);
+
 /// News of a download.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Progress {
@@ -66,6 +69,17 @@ fn advice(code: u16, wait: Option<Duration>) -> String {
 }
 
 impl DownloadError {
+    /// Whether the same request may succeed later.
+    pub(super) fn is_transient(&self) -> bool {
+        matches!(self, Self::Broken(_) | Self::Status { code: 408 | 429 | 500 | 502..=599, .. })
+    }
+
+    /// The pause before the request is repeated; `None` if it is not.
+    pub(super) fn pause(&self, usual: Duration) -> Option<Duration> {
+        let wait = if let Self::Status { wait: Some(asked), .. } = self { *asked } else { usual };
+        (self.is_transient() && wait <= MAX_WAIT).then_some(wait)
+    }
+
     /// The error of a request to `host` that got no answer.
     pub(super) fn of_request(error: &ureq::Error, host: String) -> Self {
         use ureq::{Error, Timeout};

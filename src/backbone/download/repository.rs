@@ -11,7 +11,7 @@ use super::{
     failure::{DownloadError, Progress},
     hub::Hub,
     request::{self, Part},
-    transfer::{FALLBACK_REVISION, MAX_WAIT},
+    transfer::FALLBACK_REVISION,
 };
 use crate::{
     backbone::{
@@ -84,7 +84,8 @@ impl<'a> Repository<'a> {
                 }
                 Err(error) => error,
             };
-            let Some(wait) = pause_after(&error, retries) else { return Err(error) };
+            let wait = error.pause(Duration::from_secs(1 << retries));
+            let Some(wait) = wait.filter(|_| retries < MAX_RETRIES) else { return Err(error) };
             (self.watch)(Progress::Retry { why: error.to_string(), wait });
             (self.hub.sleep)(wait);
             retries += 1;
@@ -124,26 +125,28 @@ impl<'a> Repository<'a> {
         Ok(Reply { bytes, size: answer.size, sha256: answer.sha256 })
     }
 
-    pub(super) fn has(&mut self, file: &str) -> bool {
-        self.read(file, &Part::Range(0..1)).is_ok_and(|reply| reply.is_some())
+    /// As [`Self::read`], and `None` also if a mirror does not allow such a request.
+    pub(super) fn read_optional(
+        &mut self,
+        file: &str,
+        part: &Part,
+    ) -> Result<Option<Reply>, DownloadError> {
+        match self.read(file, part) {
+            Err(error @ DownloadError::Status { .. }) if !error.is_transient() => Ok(None),
+            result => result,
+        }
     }
 
-    /// The licence that its model card states.
-    pub(super) fn licence(&mut self) -> Option<String> {
-        licence_in(&String::from_utf8_lossy(&self.read("README.md", &Part::From(0)).ok()??.bytes))
+    /// What its model card says of the licence. An unreadable card is no reason to do without the network.
+    pub(super) fn licence(&mut self) -> String {
+        match self.read("README.md", &Part::From(0)) {
+            Ok(card) => {
+                let name = card.and_then(|card| licence_in(&String::from_utf8_lossy(&card.bytes)));
+                format!("{} licence", name.as_deref().unwrap_or("no stated"))
+            }
+            Err(error) => format!("licence unknown: {error}"),
+        }
     }
-}
-
-/// `None` if the request is not repeated.
-fn pause_after(error: &DownloadError, retries: u32) -> Option<Duration> {
-    let usual = Duration::from_secs(1 << retries);
-    let wait = if let DownloadError::Status { code: 408 | 429 | 500 | 502..=599, wait, .. } = error
-    {
-        wait.or(Some(usual))
-    } else {
-        matches!(error, DownloadError::Broken(_)).then_some(usual)
-    };
-    wait.filter(|wait| retries < MAX_RETRIES && *wait <= MAX_WAIT)
 }
 
 fn licence_in(card: &str) -> Option<String> {

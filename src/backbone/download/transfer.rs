@@ -22,9 +22,6 @@ pub(super) const MAX_RETRIES: u32 = 5;
 /// Requests in all, for a server that hangs up after every few bytes.
 pub(super) const MAX_REQUESTS: u32 = 200;
 
-/// The longest pause that a server may ask for. The hub counts requests over five minutes.
-pub(super) const MAX_WAIT: Duration = Duration::from_secs(310);
-
 /// A mirror may know only this branch. The hash still decides whether its file is right.
 pub(super) const FALLBACK_REVISION: &str = "main";
 
@@ -133,22 +130,10 @@ impl<'a> Transfer<'a> {
     /// The pause before the next request; `None` if that would fail, too.
     fn pause_after(&mut self, error: &DownloadError, retries: u32) -> Option<Duration> {
         let usual = Duration::from_secs((1 << retries) / 2);
-        match *error {
-            DownloadError::Status { code: 408 | 429 | 500..=599, wait, .. } => {
-                self.has_answered = true;
-                Some(wait.unwrap_or(usual)).filter(|wait| *wait <= MAX_WAIT)
-            }
-            DownloadError::Broken(_) => Some(usual),
-            // A machine without the internet learns that at once.
-            DownloadError::Unreachable { .. } => self.has_answered.then_some(usual),
-            DownloadError::Status { .. }
-            | DownloadError::Variable(_)
-            | DownloadError::Certificate { .. }
-            | DownloadError::OtherFile
-            | DownloadError::WebPage
-            | DownloadError::Redirects
-            | DownloadError::Disk(_) => None,
-        }
+        self.has_answered |= matches!(error, DownloadError::Status { .. });
+        // A machine without the internet learns that at once.
+        let is_outage = self.has_answered && matches!(error, DownloadError::Unreachable { .. });
+        error.pause(usual).or(is_outage.then_some(usual))
     }
 
     /// Makes one request for the missing bytes, if any are missing.

@@ -79,14 +79,16 @@ impl ImportError {
     }
 
     /// The reason why there is no `model.safetensors`.
-    pub(crate) fn without_weights(mut has_file: impl FnMut(&str) -> bool) -> Self {
-        if has_file("model.safetensors.index.json") {
+    pub(crate) fn without_weights<E>(
+        mut has_file: impl FnMut(&str) -> Result<bool, E>,
+    ) -> Result<Self, E> {
+        Ok(if has_file("model.safetensors.index.json")? {
             Self::Sharded
-        } else if has_file("pytorch_model.bin") || has_file("pytorch_model.bin.index.json") {
+        } else if has_file("pytorch_model.bin")? || has_file("pytorch_model.bin.index.json")? {
             Self::Pickle
         } else {
             Self::NoFile("model.safetensors")
-        }
+        })
     }
 }
 

@@ -30,8 +30,9 @@ impl ModelFolder {
         let config = Config::read::<ImportError>(|name| {
             Ok(open(name)?.map(|mut file| read_range(&mut file, 0..MAX_JSON_BYTES)).transpose()?)
         })?;
-        let mut weights = open(WEIGHTS)?
-            .ok_or_else(|| ImportError::without_weights(|name| folder.join(name).exists()))?;
+        let Some(mut weights) = open(WEIGHTS)? else {
+            return Err(ImportError::without_weights(|name| folder.join(name).try_exists())?);
+        };
         let index = TensorIndex::read::<ImportError>(&config, |range| {
             Ok(read_range(&mut weights, range)?)
         })?;
