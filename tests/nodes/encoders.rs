@@ -120,10 +120,15 @@ impl Room {
     #[cfg(target_os = "linux")]
     fn train_on_text(&self, limit: &str) -> Outcome {
         let table = super::texts::tickets(60, 6);
-        let train = self.command("first", "train --json --store=none --data=tickets.csv");
+        self.run_limited(limit, table.path(), "train --json --store=none --data=tickets.csv")
+    }
+
+    #[cfg(target_os = "linux")]
+    fn run_limited(&self, limit: &str, folder: &Path, line: &str) -> Outcome {
+        let train = self.command("first", line);
         let mut shell = Command::new("sh");
         shell.args(["-c", &format!("{limit}; trap '' XFSZ; exec \"$@\""), "sh"]);
-        shell.arg(train.get_program()).args(train.get_args()).current_dir(&table);
+        shell.arg(train.get_program()).args(train.get_args()).current_dir(folder);
         for (name, value) in train.get_envs() {
             match value {
                 Some(value) => shell.env(name, value),
@@ -267,6 +272,15 @@ fn a_full_disk_gives_no_model_without_the_text() {
     let Outcome { code, err, .. } = room.train_on_text("ulimit -f 24");
     assert!(code == 1 && err.contains("free some disk space"), "{code} {err}");
     assert_eq!(fs::read_dir(room.folder.path().join("first/ffp2p/models")).unwrap().count(), 0);
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+fn a_full_disk_ends_the_choice_by_time() {
+    let room = Room::new();
+    let line = "train --json --store=none --data=digits:40+10 --time=1h --features=a/tiny-vit";
+    let Outcome { code, err, .. } = room.run_limited("ulimit -f 24", room.folder.path(), line);
+    assert!(code == 1 && err.contains("no room for the pretrained network"), "{code} {err}");
 }
 
 /// Writes the tiny BERT with much wider layers, as a sparse file.

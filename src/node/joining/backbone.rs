@@ -137,14 +137,11 @@ fn fit_to_budget(
     let Some(budget) = budget else { return Ok(given) };
     let supply = Supply { is_users_choice: true, ..supply };
     let obtain = |features: &Features, sink: &mut dyn EventSink| {
-        unpinned_names(features)
-            .iter()
-            .try_for_each(|name| get_named(name, supply, sink))
-            .map_err(|why| why.to_string())?;
+        unpinned_names(features).iter().try_for_each(|name| get_named(name, supply, sink))?;
         let weights = resolve(features, Fallback::Refused).map_err(|error| error.to_string())?;
         weights.iter().try_for_each(|weights| {
             check_memory(weights).map_err(|error| error.to_string())?;
-            get(weights, supply, sink).map_err(|why| why.to_string())
+            get(weights, supply, sink)
         })
     };
     if given.has_table() {

@@ -19,7 +19,7 @@ use super::{
     selection::{FitSeconds, chooses_epochs},
 };
 use crate::{
-    backbone::{self, FeaturesError, HelperSpeed, feature_threads},
+    backbone::{self, FeaturesError, HelperSpeed, download::FetchError, feature_threads},
     data::{Data, counted},
     events::{EventSink, Stage, notes::note},
     spec::{Features, Spec},
@@ -38,7 +38,7 @@ const MARGIN: f64 = 1.25;
 const MAX_LENGTHENING: u64 = 25;
 
 /// Puts the weights of some features into the cache, or says why it cannot.
-pub(crate) type Obtain<'a> = dyn Fn(&Features, &mut dyn EventSink) -> Result<(), String> + 'a;
+pub(crate) type Obtain<'a> = dyn Fn(&Features, &mut dyn EventSink) -> Result<(), FetchError> + 'a;
 
 /// The time for a job, and what it may use.
 #[derive(Clone, Copy, Debug)]
@@ -180,7 +180,7 @@ impl Pipeline<'_> {
         obtain: &Obtain<'_>,
     ) -> Result<Costs<'a>, SpecArgsError> {
         let features = self.config.settings.features.clone().unwrap_or_else(Features::for_photos);
-        self.reader.progress.with_sink(|sink| obtain(&features, sink)).map_err(|why| {
+        self.obtain(&features, obtain)?.map_err(|why| {
             SpecArgsError::Budget(format!(
                 "needs {features}, but {why}; name another network with --features"
             ))
@@ -208,6 +208,21 @@ impl Pipeline<'_> {
             helpers: self.await_helpers(budget),
             reference,
         })
+    }
+
+    /// The inner error says why the network is unavailable, in which case another may do.
+    fn obtain(
+        &self,
+        features: &Features,
+        obtain: &Obtain<'_>,
+    ) -> Result<Result<(), String>, FeaturesError> {
+        match self.reader.progress.with_sink(|sink| obtain(features, sink)) {
+            Ok(()) => Ok(Ok(())),
+            Err(FetchError::Unavailable(why)) => Ok(Err(why)),
+            Err(FetchError::Shortage(why)) => {
+                Err(FeaturesError::Shortage(format!("{features}: {why}")))
+            }
+        }
     }
 
     fn await_helpers(&self, budget: Budget) -> Vec<HelperSpeed> {
@@ -238,7 +253,7 @@ impl Pipeline<'_> {
             };
             let mut seconds = costs.estimate(&sized)?;
             if seconds <= budget.seconds_left() {
-                if let Err(why) = self.reader.progress.with_sink(|sink| obtain(&features, sink)) {
+                if let Err(why) = self.obtain(&features, obtain)? {
                     self.tell(format!("--time does without {features}: {why}"));
                     unavailable.push(features);
                     continue;

@@ -93,7 +93,7 @@ fn plan(
         let is_optional = given.settings.features.is_none() && *features != Features::for_photos();
         let is_new = needed.iter().any(|download| !listed.contains(download));
         if let Some(variable) = hub.forbidden_by().filter(|_| is_optional && is_new) {
-            return Err(format!("{variable} forbids downloading it"));
+            return Err(format!("{variable} forbids downloading it").into());
         }
         listed.extend(needed);
         Ok(())
