@@ -327,6 +327,14 @@ fn too_little_memory_is_not_blamed_on_the_hub() {
 }
 
 #[test]
+#[cfg(target_os = "linux")]
+fn an_encoder_that_cannot_be_had_needs_no_memory() {
+    let limit = "ulimit -d 100000; export HF_HUB_OFFLINE=1; set -- \"$@\" --threads=1";
+    let Outcome { code, out, err } = Room::new().train_on_text(limit);
+    assert!(code == 0 && out.contains("will not understand the free text"), "{code} {err}");
+}
+
+#[test]
 fn a_removed_tuning_leaves_only_its_network() {
     let room = Room::new();
     let run = |line: &str| {

@@ -64,9 +64,7 @@ impl Pipeline<'_> {
         let table = self.read_and_show()?;
         let Some(texts) = table.texts() else { return Ok(table) };
         let encoder = typed.unwrap_or_else(|| self.default_encoder(texts));
-        if let Err(error) =
-            self.reader.fetch(&encoder).and_then(|()| self.reader.check_fetched(&encoder))
-        {
+        if let Err(error) = self.reader.fetch_optional(&encoder) {
             if !matches!(error, FeaturesError::Missing { .. }) {
                 return Err(error.into());
             }

@@ -205,10 +205,19 @@ impl<'a> Reader<'a> {
     /// The same without telling helpers.
     pub(super) fn fetch_only(&self, id: &BackboneId) -> Result<(), FeaturesError> {
         backbone::check_memory(id)?;
-        if let Some(fetch) = self.fetch {
-            self.progress.with_sink(|sink| fetch(&id.weights(), sink))?;
-        }
-        Ok(())
+        self.try_to_get(id)
+    }
+
+    /// For a network that the run may do without. It needs no memory unless it can be had.
+    pub(super) fn fetch_optional(&self, id: &BackboneId) -> Result<(), FeaturesError> {
+        self.try_to_get(id)?;
+        self.check_fetched(id)?;
+        backbone::check_memory(id).map(|()| self.offer_weights(id))
+    }
+
+    fn try_to_get(&self, id: &BackboneId) -> Result<(), FeaturesError> {
+        self.fetch
+            .map_or(Ok(()), |fetch| self.progress.with_sink(|sink| fetch(&id.weights(), sink)))
     }
 
     /// Helpers then fetch these networks while this machine reads on.
