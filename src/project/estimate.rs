@@ -39,6 +39,11 @@ impl Project {
     /// # Errors
     /// If the project cannot be trained yet; the message says what it lacks.
     pub fn estimate(&self) -> Result<f64, ProjectError> {
+        self.estimate_with(self.text_encoding().map(|(_, seconds)| seconds))
+    }
+
+    /// The same for a caller that has the seconds of [`Project::text_encoding`], which reads the whole table.
+    pub(crate) fn estimate_with(&self, text_seconds: Option<f64>) -> Result<f64, ProjectError> {
         self.settings()?;
         let threads = Pool::default_threads(1);
         let start = self.given(false).init.and_then(|_| self.model().ok());
@@ -58,7 +63,7 @@ impl Project {
         {
             return Ok(OVERHEAD + REVIEW_SECONDS + seconds / threads as f64);
         }
-        if let Some((_, seconds)) = self.text_encoding() {
+        if let Some(seconds) = text_seconds {
             return Ok(OVERHEAD + seconds / threads as f64);
         }
         // Rows and small pictures are read in a moment, so their run itself is timed.

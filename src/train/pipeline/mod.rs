@@ -71,7 +71,7 @@ impl Pipeline<'_> {
     }
 
     fn fine_tuning(&self) -> Result<Run, SpecArgsError> {
-        self.refuse_tuning_on_text()?;
+        self.refuse_to_tune_a_table()?;
         let network = self.network_to_tune()?;
         self.warn_of_feature_only_photos(None);
         self.reader.offer_weights(&network.networks);

@@ -66,7 +66,7 @@ impl Pipeline<'_> {
     /// The files of a new model as they are before any network has seen them. The user is told what they hold.
     pub(crate) fn read_and_show(&self) -> Result<Data, SpecArgsError> {
         let data = if self.config.settings.tune == Some(true) {
-            self.refuse_tuning_on_text()?;
+            self.refuse_to_tune_a_table()?;
             self.reader.read_previews(&self.request)?
         } else if self.is_table() {
             self.read_rows()?
@@ -174,12 +174,18 @@ impl Pipeline<'_> {
         let Some(layers) = &settings.layers else {
             return Ok(read(!self.has_plain_recipe())?);
         };
+        let fits = |data: &Data| data.shape().values() == layers.map(0).values();
+        if let Some(plain) = read(false).ok().filter(fits) {
+            return Ok(plain);
+        }
+        let detailed = read(true);
+        if usual == Rules::V06 || detailed.as_ref().is_ok_and(fits) {
+            return Ok(detailed?);
+        }
         // The width may count columns that were inputs up to version 0.6.0.
-        let ways = [(usual, false), (usual, true), (Rules::V06, false), (Rules::V06, true)];
-        let mut sets =
-            ways.into_iter().filter_map(|(rules, is_detailed)| read_by(rules, is_detailed).ok());
-        let fitting = sets.find(|data| data.shape().values() == layers.map(0).values());
-        Ok(fitting.map_or_else(|| read(true), Ok)?)
+        let mut earlier =
+            [false, true].into_iter().flat_map(|is_detailed| read_by(Rules::V06, is_detailed));
+        Ok(earlier.find(fits).map_or(detailed, Ok)?)
     }
 
     /// `None` if the run trains on the samples as they are.

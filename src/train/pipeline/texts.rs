@@ -113,12 +113,14 @@ impl Pipeline<'_> {
         settings.recipe == Some(Preset::Digits) || settings.objective == Some(Objective::Goodness)
     }
 
-    pub(super) fn refuse_tuning_on_text(&self) -> Result<(), SpecArgsError> {
-        let tunes = self.config.settings.tune == Some(true);
-        if tunes && self.is_table() && self.read_with_texts()?.texts().is_some() {
-            return Err(FeaturesError::TextNotTunable.into());
+    /// Only its rows tell whether a table has free text, for which there is better advice.
+    pub(super) fn refuse_to_tune_a_table(&self) -> Result<(), SpecArgsError> {
+        if !self.is_table() {
+            return Ok(());
         }
-        Ok(())
+        let has_texts =
+            self.config.settings.text.is_some() || self.read_with_texts()?.texts().is_some();
+        Err(if has_texts { FeaturesError::TextNotTunable } else { FeaturesError::NotImages }.into())
     }
 
     fn read_with_texts(&self) -> Result<Data, DataError> {

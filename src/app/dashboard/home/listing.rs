@@ -162,12 +162,13 @@ fn qr_code(text: &str) -> Vec<String> {
 
 /// The seconds that training will take, and the download that it needs first.
 pub(super) fn estimate(project: &Project) -> Result<Value, PageError> {
-    let seconds = project.estimate()?;
+    let (encoder, text_seconds) = project.text_encoding().unzip();
+    let seconds = project.estimate_with(text_seconds)?;
     let weights = project.own_weights().unwrap_or_else(|| default_weights(Fallback::Refused));
     let missing = if project.needs_backbone() { missing_networks(&weights) } else { Vec::new() };
     let files: Vec<HubFile> = missing.iter().filter_map(HubFile::of).collect();
     let download = (!files.is_empty()).then(|| HubFile::describe(&files));
-    let encoder = project.text_encoding().and_then(|(id, _)| missing_networks(&id).pop());
+    let encoder = encoder.and_then(|id| missing_networks(&id).pop());
     let download = download.or(encoder.map(|id| Features::of(&id).to_string()));
     Ok(
         json!({ "seconds": seconds, "download": download, "tuning": tuning(project), "tuning_from": tuning_from(project) }),
