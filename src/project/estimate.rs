@@ -112,6 +112,11 @@ impl Project {
         (self.classes().iter().map(|class| class.photos.len()).sum::<usize>() * 9 / 10) as u32
     }
 
+    /// The fewest photos that give this [`Project::photo_count`].
+    pub(crate) fn photos_for(trained_on: u32) -> u32 {
+        (trained_on * 10).div_ceil(9)
+    }
+
     /// The shorter side of its photos, judged by a few.
     pub(crate) fn photo_side(&self) -> Result<usize, ProjectError> {
         Ok(self.side_of_photos()?.unwrap_or(PHOTO_SIDE))

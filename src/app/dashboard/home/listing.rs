@@ -178,7 +178,7 @@ pub(super) fn estimate(project: &Project) -> Result<Value, PageError> {
 /// The photos that tuning needs, if it would be offered but for their number.
 fn tuning_from(project: &Project) -> Option<u32> {
     let has_room = project.quick_accuracy().is_some_and(|accuracy| accuracy < GOOD_ENOUGH);
-    (has_room && project.photo_count() < MANY_PHOTOS).then_some(MANY_PHOTOS)
+    (has_room && project.photo_count() < MANY_PHOTOS).then_some(Project::photos_for(MANY_PHOTOS))
 }
 
 /// The words beside the button that tunes; `None` hides it.

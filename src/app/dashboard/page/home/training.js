@@ -183,7 +183,7 @@ async function drawEstimate(project) {
   if (problem) own.state = null;
   drawButtons(project);
   const first = download ? ` ${project.shown.table ? 'Texts' : 'Photos'} need a pretrained network, which is downloaded once from huggingface.co: ${download}.` : '';
-  const tuning = answer.tuning_from ? ` From ${answer.tuning_from} training photos on, tuning is offered too.` : '';
+  const tuning = answer.tuning_from ? ` From ${answer.tuning_from} photos on, tuning is offered too.` : '';
   $('estimate').textContent = problem ? plain(problem).text : `${model?.tuned ? 'The quick model takes' : 'Takes'} about ${duration(seconds)}.${first}${tuning}`;
   $('others-words').textContent = seconds >= WORTH_SHARING
     ? 'Type this line on other machines of this network. While it trains, they can take over a part.'
