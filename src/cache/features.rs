@@ -22,7 +22,7 @@ use super::{
 use crate::{
     data::{BackboneId, FileHash},
     ff::{Pretrained, Rounding},
-    spec::{feature_bytes, pretrained_of},
+    spec::{feature_bytes, has_imported_encoder, pretrained_of},
 };
 
 /// Raise this when preprocessing or quantisation changes for all photos.
@@ -44,7 +44,7 @@ const ENCODER_PREFIX: &str = "features-encoder-";
 
 /// How the name of a backbone's folder begins.
 fn folder_prefix(backbone: &BackboneId) -> String {
-    if backbone.networks().any(|network| network.encoder().is_some()) {
+    if has_imported_encoder(backbone) {
         return format!("{ENCODER_PREFIX}{}-", feature_bytes(backbone));
     }
     let names: Vec<&str> =

@@ -1,4 +1,4 @@
-//! Measures how fast a machine computes features, for `--time`.
+//! Measures how fast a machine computes features.
 
 use std::time::{Duration, Instant};
 
@@ -25,14 +25,24 @@ impl HelperSpeed {
 }
 
 impl Backbone {
+    /// Seconds for the features of each of many photos, from one round on all threads.
+    pub(crate) fn seconds_per_photo(&self, pool: &Pool, id: &BackboneId) -> f64 {
+        self.time_features(pool, id, Duration::ZERO)
+    }
+
+    /// The same from more rounds, for `--time`.
     pub(crate) fn steady_seconds_per_photo(&self, pool: &Pool, id: &BackboneId) -> f64 {
+        self.time_features(pool, id, TIMED)
+    }
+
+    fn time_features(&self, pool: &Pool, id: &BackboneId, at_least: Duration) -> f64 {
         let blank = vec![0; id.frame().values()];
         let photos = vec![&blank[..]; pool.count()];
         // The first round is slow, because it is the first to use its memory.
         drop(self.features_on(pool, id, &photos));
         let began = Instant::now();
         let mut done = 0;
-        while done == 0 || began.elapsed() < TIMED {
+        while done == 0 || began.elapsed() < at_least {
             drop(self.features_on(pool, id, &photos));
             done += photos.len();
         }

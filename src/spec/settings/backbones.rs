@@ -94,6 +94,11 @@ pub(crate) fn photo_macs(id: &BackboneId) -> u64 {
     id.networks().map(|network| pretrained_of(&network).macs(network.frame().side())).sum()
 }
 
+/// Whether one of its networks came from the hub or from a folder, rather than being built in.
+pub(crate) fn has_imported_encoder(id: &BackboneId) -> bool {
+    id.networks().any(|network| network.encoder().is_some())
+}
+
 /// The number of features that a backbone gives for a photo.
 pub(crate) fn feature_count(backbone: &BackboneId) -> usize {
     let count = |network: BackboneId| match network.is_last_stage_only() {

@@ -6,11 +6,10 @@ use std::{
 };
 
 use crate::{
-    backbone::{Backbone, feature_threads},
+    backbone::feature_threads,
     data::{BackboneId, Data, StoredRows},
     events::{Stage, progress::Progress},
-    ff::Workers as _,
-    spec::{Run, feature_count, pretrained_of, weights},
+    spec::{Run, feature_count, has_imported_encoder, photo_macs, weights},
     system::pool::Pool,
     train::bench,
 };
@@ -54,29 +53,11 @@ pub(super) fn while_decoding(progress: &Progress<'_>, job: Job, files: usize, se
     progress.forecast(run, USUAL_TRAINING + more);
 }
 
-/// Seconds for the features of each of many photos, with all threads at work.
-pub(super) fn seconds_per_photo(network: &Backbone, id: &BackboneId) -> f64 {
-    seconds_per_photo_on(&Pool::new(Pool::default_threads(1)), network, id)
-}
-
-pub(super) fn seconds_per_photo_on(pool: &Pool, network: &Backbone, id: &BackboneId) -> f64 {
-    let blank = vec![0; id.frame().values()];
-    let photos = vec![&blank[..]; pool.count()];
-    let timed = |_| {
-        let began = Instant::now();
-        drop(network.features_on(pool, id, &photos));
-        began.elapsed().as_secs_f64()
-    };
-    // The first round is slow, because it is the first to use its memory.
-    (0..2).map(timed).fold(f64::INFINITY, f64::min) / photos.len() as f64
-}
-
 /// The work for a photo's features.
 pub(super) fn macs(backbone: &BackboneId) -> f64 {
     let of_network = |network: BackboneId| {
-        let pretrained = pretrained_of(&network);
-        let cost = if pretrained.described().is_some() { WIDE_LAYER_COST } else { 1.0 };
-        cost * pretrained.macs(network.frame().side()) as f64
+        let cost = if has_imported_encoder(&network) { WIDE_LAYER_COST } else { 1.0 };
+        cost * photo_macs(&network) as f64
     };
     backbone.networks().map(of_network).sum()
 }

@@ -10,7 +10,9 @@ use crate::{
     data::{BackboneId, Data, Frame, FrameForecast, Outlook, Remark, Source},
     events::Stage,
     ff::{epoch_order, probe_score},
-    spec::{Features, SpecBuilder, pretrained_of, resolution_of, tuning_side},
+    spec::{
+        Features, SpecBuilder, has_imported_encoder, pretrained_of, resolution_of, tuning_side,
+    },
     train::config::RunConfig,
 };
 
@@ -87,7 +89,7 @@ impl Reader<'_> {
         };
         let is_default_pair =
             given.features.as_ref().is_none_or(|features| *features == Features::for_photos());
-        let is_described = weights.networks().any(|network| network.encoder().is_some());
+        let is_described = has_imported_encoder(weights);
         if !given.resolved_defaults().photos.framing_trials
             || !(is_default_pair || is_described)
             || images.files().is_empty()

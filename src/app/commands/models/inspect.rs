@@ -145,7 +145,7 @@ fn describe(model: &Model) {
         let steps = thousands(spec.network.steps);
         line(&format!("unfinished: taken out after step {step} of {steps}"));
     }
-    field("settings", &typed.collect::<Vec<_>>().join(" ").to_string());
+    field("settings", &typed.collect::<Vec<_>>().join(" "));
 }
 
 /// The name of a column, with its categories if it has any.

@@ -7,7 +7,7 @@ use crate::{
     events::{Event, Note, Topic},
     ff::{Encoder, Family, Pretrained},
     model::{baseline_answers, report::accuracy::short_accuracy},
-    spec::{Features, MANY_PHOTOS, Placement, Run, SIGLIP, Spec},
+    spec::{Features, MANY_PHOTOS, Placement, Run, SIGLIP, Spec, has_imported_encoder},
     text::duration,
     train::{
         TrainOptions,
@@ -139,7 +139,7 @@ fn stronger_run(
     all_photos: f64,
     side_of_files: usize,
 ) -> Option<(String, f64)> {
-    if backbone.networks().any(|network| network.encoder().is_some()) {
+    if has_imported_encoder(backbone) {
         let flags = format!("--tune --features {}", Features::of(backbone));
         return Some((flags, tuning_seconds(backbone, training_photos, side_of_files)?));
     }

@@ -10,10 +10,7 @@ use crate::{
     model::OodDetector,
     spec::{Run, Spec, native_side, photo_macs, tuning_effort},
     system::pool::Pool,
-    train::pipeline::{
-        forecast::{WIDE_LAYER_COST, seconds_per_photo_on},
-        reader::Reader,
-    },
+    train::pipeline::{forecast::WIDE_LAYER_COST, reader::Reader},
 };
 
 /// Tuning and scoring, in frozen forward passes per photo and epoch. Those of a ResNet use floats.
@@ -55,7 +52,7 @@ pub(crate) fn tuning_seconds(
 /// Seconds on one thread for a photo's features of `other`, from the speed of a backbone that is here.
 pub(super) fn feature_seconds(other: Pretrained, at_hand: &BackboneId) -> Option<f64> {
     let macs = photo_macs(at_hand);
-    let seconds = seconds_per_photo_on(&Pool::new(1), &*Backbone::cached(at_hand).ok()?, at_hand);
+    let seconds = Backbone::cached(at_hand).ok()?.seconds_per_photo(&Pool::new(1), at_hand);
     Some(WIDE_LAYER_COST * seconds * other.macs(native_side(other)?) as f64 / macs as f64)
 }
 
@@ -74,7 +71,7 @@ pub(crate) fn lora_seconds(Run { spec, data, .. }: &Run, pool: &Pool) -> Option<
     let network = Backbone::cached(weights).ok()?;
     let id = weights.clone().with_side(spec.form.height);
     let scoring = SCORING_PASSES * f64::from(data.shape().test);
-    let forward = seconds_per_photo_on(pool, &network, &id);
+    let forward = network.seconds_per_photo(pool, &id);
     Some(forward * (passes(pretrained) * photos_seen(spec) + scoring))
 }
 

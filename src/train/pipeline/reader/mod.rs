@@ -26,6 +26,7 @@ use crate::{
     },
     events::{EventSink, Stage, notes::DataNotes, progress::Progress},
     store::kept::listing::kept_runs,
+    system::pool::Pool,
 };
 
 /// A run on pixels gets a copy of its set if the reading took this long, up to this size.
@@ -256,7 +257,7 @@ impl<'a> Reader<'a> {
 
     pub(super) fn seconds_per_photo(&self, id: &BackboneId) -> Result<f64, FeaturesError> {
         Ok(match self.network(id)? {
-            Some(network) => forecast::seconds_per_photo(&network, id),
+            Some(network) => network.seconds_per_photo(&Pool::new(Pool::default_threads(1)), id),
             None => forecast::usual_seconds_per_photo(id),
         })
     }
