@@ -1,9 +1,6 @@
 //! A helper times its processor and its link, for an owner that plans by `--time`.
 
-use std::{
-    sync::{Arc, LazyLock},
-    time::Duration,
-};
+use std::{sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use ffp2p_net::Handle;
@@ -20,12 +17,12 @@ const BLOB_BYTES: u32 = 128 << 10;
 const MAX_ROUNDS: u32 = 64;
 const TIMED: Duration = Duration::from_secs(1);
 
-static BLOB: LazyLock<Bytes> = LazyLock::new(|| vec![1; BLOB_BYTES as usize].into());
-static HASH: LazyLock<Hash> = LazyLock::new(|| Hash::of(&BLOB));
+/// That of a blob of ones. Released owners serve no other, such as the zeros of a run's speed tests.
+const HASH: &str = "246283d298de53912c39d32bbf2e4d8025497ecc49deaeecc2b7d322cec09305";
 
 /// What the owner serves for it.
 pub(super) fn blob(hash: &Hash) -> Option<Bytes> {
-    (*hash == *HASH).then(|| BLOB.clone())
+    (Hash::from_hex(HASH)? == *hash).then(|| vec![1; BLOB_BYTES as usize].into())
 }
 
 pub(super) async fn measure(
@@ -39,9 +36,20 @@ pub(super) async fn measure(
     let began = Instant::now();
     let mut rounds = 0;
     while rounds < MAX_ROUNDS && began.elapsed() < TIMED {
-        net.fetch_part(owner, *HASH, 0, BLOB_BYTES).await.ok()?;
+        net.fetch_part(owner, Hash::from_hex(HASH)?, 0, BLOB_BYTES).await.ok()?;
         rounds += 1;
     }
     let bytes_per_second = f64::from(rounds * BLOB_BYTES) / began.elapsed().as_secs_f64();
     Some(HelperSpeed { seconds_per_photo, bytes_per_second })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_blob_has_its_hash() {
+        let hash = Hash::from_hex(HASH).unwrap();
+        assert_eq!(Hash::of(&blob(&hash).unwrap()), hash);
+    }
 }
