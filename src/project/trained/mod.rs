@@ -12,7 +12,6 @@ mod tests;
 use std::{collections::BTreeSet, fs};
 
 use ffp2p_files::atomic_file;
-use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
 pub(crate) use self::{
@@ -27,9 +26,6 @@ use super::{
 use crate::{data::Reading, model::Model, train::pipeline};
 
 const FILE: &str = "trained.json";
-
-/// Keeps a reader from writing an old model over a new one.
-static WRITING: Mutex<()> = Mutex::new(());
 
 /// What a model was trained on.
 #[derive(Debug, Deserialize, Serialize)]
@@ -143,7 +139,7 @@ impl Project {
     /// # Errors
     /// If it was never trained.
     pub fn trained(&self) -> Result<Trained, ProjectError> {
-        let _writing = WRITING.lock();
+        let _writing = self.lock_model();
         if !self.model_path().exists() {
             return refused("this project has no model yet; train it first");
         }
@@ -211,7 +207,7 @@ impl Project {
 
     /// Makes this the project's model.
     pub(super) fn adopt(&self, model: &Model, examples: Examples) -> Result<(), ProjectError> {
-        let writing = WRITING.lock();
+        let writing = self.lock_model();
         model.save(&self.model_path())?;
         let marks = examples.marks();
         self.write_record(&Record::new(model, examples, &marks))?;
