@@ -57,7 +57,10 @@ fn errors_have_a_hint() {
 fn the_example_is_a_data_set_and_overwrites_nothing() {
     let folder = tempfile::tempdir().unwrap();
     let start = |args| Screen::start(folder.path(), "pc1", args);
+    let of_killed = folder.path().join("cells/.ffp2p-example.part");
+    std::fs::create_dir_all(of_killed.join("train")).unwrap();
     compare("example", &start("example").end(0));
+    assert!(!of_killed.exists());
     assert!(start("example").end(2).contains("not empty"));
     let screen = start("train --data cells --image-size 8 --layers 192,16 --epochs 1").end(0);
     assert!(screen.contains("600 training and 200 test images, 4 classes"), "{screen}");

@@ -4,6 +4,8 @@ mod cells;
 
 use std::{fs, io, path::Path};
 
+use ffp2p_files::atomic_file;
+
 use super::shared::error::CommandError;
 use crate::{
     app::{cli::ExampleArgs, view::layout::field},
@@ -17,12 +19,15 @@ use cells::{CLASSES, SIDE, draw};
 /// The pictures of each class. With these, a validation set can choose between two models.
 const SPLITS: [(&str, usize); 2] = [("train", 150), ("test", 50)];
 
+/// Holds the pictures until all are drawn. The next command completes what a killed one has left there.
+const UNFINISHED: &str = ".ffp2p-example.part";
+
 const NAME_WIDTH: usize = 7;
 
 pub(super) fn run(ExampleArgs { folder }: &ExampleArgs) -> Result<(), CommandError> {
     let name = shown_path(folder);
     let refused = |why: String| CommandError::Usage(format!("{name}: {why}; name a new folder"));
-    if fs::read_dir(folder).is_ok_and(|mut entries| entries.next().is_some()) {
+    if fs::read_dir(folder).is_ok_and(|all| all.flatten().any(|it| it.file_name() != UNFINISHED)) {
         return Err(refused("it is not empty".to_owned()));
     }
     write(folder).map_err(|error| refused(error.to_string()))?;
@@ -37,10 +42,11 @@ pub(super) fn run(ExampleArgs { folder }: &ExampleArgs) -> Result<(), CommandErr
 }
 
 fn write(folder: &Path) -> io::Result<()> {
+    let unfinished = folder.join(UNFINISHED);
     let mut random = Key::new(1, Purpose::Data).stream();
     for (split, each) in SPLITS {
         for (class, lobes) in CLASSES {
-            let folder = folder.join(split).join(class);
+            let folder = unfinished.join(split).join(class);
             fs::create_dir_all(&folder)?;
             for number in 1..=each {
                 let file = png_file([3, SIDE, SIDE], &draw(lobes, &mut random))?;
@@ -48,5 +54,8 @@ fn write(folder: &Path) -> io::Result<()> {
             }
         }
     }
-    Ok(())
+    for (split, _) in SPLITS {
+        atomic_file::rename(unfinished.join(split), folder.join(split))?;
+    }
+    fs::remove_dir(unfinished)
 }
