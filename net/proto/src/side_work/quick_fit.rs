@@ -36,6 +36,7 @@ pub enum FitCommand {
 
 /// What the shell has put into the store, or has found.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
 pub enum FitNews {
     /// The inputs.
     Inputs {
