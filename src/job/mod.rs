@@ -7,9 +7,11 @@ mod checks;
 mod error;
 mod options;
 mod preparation;
+mod run;
 mod shared;
 
 pub(crate) use checks::check_out;
 pub use error::JobError;
 pub use options::Job;
 pub(crate) use preparation::{Mode, PreparedJob};
+pub(crate) use run::prepare_with_best_weights;

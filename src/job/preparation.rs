@@ -4,18 +4,14 @@ use std::{path::Path, sync::Arc, time::Instant};
 
 use ffp2p_proto::PieceLeases;
 
-use super::{checks::check_out, options::Job};
+use super::{checks::check_out, options::Job, run::prepare_run};
 use crate::{
     events::{EventSink, Note, NoteKind, Topic, notes::note},
     node::{
         Announcement, JoinError, Network,
         description::preparation::{announcement, sharing_announcement},
         features::PhotoOwner,
-        joining::{
-            backbone::{Supply, prepare_job},
-            lan::private_seed,
-            network::defaults::as_visitor,
-        },
+        joining::{backbone::Supply, lan::private_seed, network::defaults::as_visitor},
     },
     spec::Run,
     store::kept::{
@@ -125,7 +121,7 @@ impl Job {
         };
         let budget = self.budget(matches!(mode, Mode::Alone));
         let (config, run) =
-            prepare_job(self.config.clone(), budget, store, self.chosen.as_deref(), supply, sink)?;
+            prepare_run(self.config.clone(), budget, store, self.chosen.as_deref(), supply, sink)?;
         owner.iter().for_each(|owner| owner.report(sink));
 
         if mode.network().is_some() {

@@ -13,7 +13,8 @@ use crate::{
     },
     backbone::{Backbone, initial_weights, weights_file},
     events::{Event, EventSink, notes::note},
-    node::joining::backbone::{Supply, load_backbone, prepare_with_best_weights, with_backbone},
+    job::prepare_with_best_weights,
+    node::joining::backbone::{Supply, load_backbone, with_backbone},
     spec::{Run, Spec},
     train::{advice::pixels::pixel_note, config::SpecFlags},
 };
