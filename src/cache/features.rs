@@ -91,7 +91,7 @@ fn tag_of(key: &FileHash) -> Tag {
 }
 
 /// The open cache of one backbone. It is locked only while a record is written.
-pub(crate) struct PhotoCache {
+pub(crate) struct FeatureCache {
     file: File,
     path: PathBuf,
     record_len: usize,
@@ -100,7 +100,7 @@ pub(crate) struct PhotoCache {
 }
 
 /// The right to compute the features of some photos. Another command with the same ones waits, and finds them cached.
-pub(crate) struct Job {
+pub(crate) struct Claim {
     path: PathBuf,
     _lock: Option<LockedFile>,
 }
@@ -110,13 +110,13 @@ fn holder_of(job: &Path) -> Option<u32> {
     String::from_utf8(read_at_most(job, MAX_PID_DIGITS)?).ok()?.parse().ok()
 }
 
-impl Drop for Job {
+impl Drop for Claim {
     fn drop(&mut self) {
         drop(OwnedFiles::at(&self.path, layouts::data_set).delete());
     }
 }
 
-impl PhotoCache {
+impl FeatureCache {
     /// It lies among the data sets, so `ffp2p data` lists and removes it.
     pub(crate) fn of_user(backbone: &BackboneId) -> io::Result<Self> {
         Self::of_origin(backbone, "")
@@ -194,7 +194,7 @@ impl PhotoCache {
         keys: &blake3::Hash,
         sleep: fn(Duration),
         mut progress: impl FnMut() -> u64,
-    ) -> Option<Job> {
+    ) -> Option<Claim> {
         let path = self.path.with_file_name(format!("{JOB}{keys}"));
         let mut latest = 0;
         let mut idle = 0;
@@ -204,9 +204,9 @@ impl PhotoCache {
                 Ok(mut lock) => {
                     // It only serves the warning below.
                     drop(lock.set_len(0).and_then(|()| write!(lock, "{}", std::process::id())));
-                    return Some(Job { path, _lock: Some(lock) });
+                    return Some(Claim { path, _lock: Some(lock) });
                 }
-                Err(TryLockError::Error(_)) => return Some(Job { path, _lock: None }),
+                Err(TryLockError::Error(_)) => return Some(Claim { path, _lock: None }),
                 Err(TryLockError::WouldBlock) => {}
             }
             let before = std::mem::replace(&mut latest, progress());
@@ -362,7 +362,7 @@ mod tests {
     #[test]
     fn another_job_is_awaited_only_while_it_advances() {
         let folder = tempfile::tempdir().unwrap();
-        let cache = PhotoCache::open(&folder.path().join(CONTENT), FEATURES).unwrap();
+        let cache = FeatureCache::open(&folder.path().join(CONTENT), FEATURES).unwrap();
         let keys = blake3::hash(b"photos");
         let other = cache.claim(&keys, drop, || 0).unwrap();
         assert!(cfg!(windows) || holder_of(&other.path) == Some(std::process::id()));
@@ -380,7 +380,7 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("content");
         let add = |number: u8| {
-            PhotoCache::open(&path, FEATURES)
+            FeatureCache::open(&path, FEATURES)
                 .unwrap()
                 .add(&[number; HASH], &[number; FEATURES])
                 .unwrap();
@@ -413,7 +413,7 @@ mod tests {
     }
 
     fn found(path: &Path) -> Vec<(u8, u8)> {
-        let mut cache = PhotoCache::open(path, FEATURES).unwrap();
+        let mut cache = FeatureCache::open(path, FEATURES).unwrap();
         let keys = cache.look_up(&(1..=9).map(|number| ([number; HASH], ())).collect());
         keys.iter().filter_map(|key| Some((key[0], cache.get(key)?[511]))).collect()
     }

@@ -21,7 +21,7 @@ use self::{
 use super::{error::FeaturesError, loaded_networks::feature_threads, weights::Backbone};
 use crate::{
     cache::{
-        features::{Job, KEY_START},
+        features::{Claim, KEY_START},
         files::{scratch_folder, scratch_store},
     },
     data::{
@@ -226,7 +226,7 @@ struct Extraction<'a, 'w> {
     features: StoredRows,
     /// The first error, which ends the work.
     failure: Option<FeaturesError>,
-    job: Option<Job>,
+    claim: Option<Claim>,
 }
 
 impl<'a, 'w> Extraction<'a, 'w> {
@@ -257,7 +257,7 @@ impl<'a, 'w> Extraction<'a, 'w> {
             batch: BTreeMap::new(),
             features,
             failure: None,
-            job: None,
+            claim: None,
         };
         match OwnCache::open(backbone.id) {
             Ok(mut cache) => {
@@ -284,7 +284,7 @@ impl<'a, 'w> Extraction<'a, 'w> {
             return;
         }
         let watch = |done| (self.watch)((done as usize).min(wanted - 1), wanted);
-        self.job = cache.claim(job, &before, watch);
+        self.claim = cache.claim(job, &before, watch);
         if cache.records() != before {
             self.put_cached(cache);
         }

@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, io};
 
 use crate::{
     backbone::weights::{Backbone, in_parts},
-    cache::features::{Job, PhotoCache},
+    cache::features::{Claim, FeatureCache},
     data::{BackboneId, FileHash},
     ff::Fidelity,
     system::pool::Pool,
@@ -13,20 +13,20 @@ use crate::{
 
 pub(super) struct OwnCache {
     /// In the order of their features. There is at least one.
-    networks: Vec<PhotoCache>,
+    networks: Vec<FeatureCache>,
     /// It is only read.
-    earlier: Option<PhotoCache>,
+    earlier: Option<FeatureCache>,
 }
 
 impl OwnCache {
     pub(super) fn open(id: &BackboneId) -> io::Result<Self> {
         Ok(Self {
-            networks: PhotoCache::of_networks(id)?,
-            earlier: PhotoCache::of_earlier_pair(id),
+            networks: FeatureCache::of_networks(id)?,
+            earlier: FeatureCache::of_earlier_pair(id),
         })
     }
 
-    /// As [`PhotoCache::look_up`]. A key may come twice.
+    /// As [`FeatureCache::look_up`]. A key may come twice.
     pub(super) fn look_up<T>(&mut self, wanted: &BTreeMap<FileHash, T>) -> Vec<FileHash> {
         let found = self.networks.iter_mut().map(|cache| cache.look_up(wanted));
         let mut found = found.min_by_key(Vec::len).unwrap_or_default();
@@ -80,16 +80,16 @@ impl OwnCache {
 
     /// The number of records of each network.
     pub(super) fn records(&self) -> Vec<u64> {
-        self.networks.iter().map(PhotoCache::records).collect()
+        self.networks.iter().map(FeatureCache::records).collect()
     }
 
-    /// As [`PhotoCache::claim`]. `watch` gets the photos that have been added since [`Self::records`] gave `before`.
+    /// As [`FeatureCache::claim`]. `watch` gets the photos that have been added since [`Self::records`] gave `before`.
     pub(super) fn claim(
         &self,
         keys: &blake3::Hash,
         before: &[u64],
         mut watch: impl FnMut(u64),
-    ) -> Option<Job> {
+    ) -> Option<Claim> {
         self.networks.first()?.claim(keys, std::thread::sleep, || {
             let counts = self.records().into_iter().zip(before);
             let done = counts.map(|(now, before)| now.saturating_sub(*before)).max().unwrap_or(0);

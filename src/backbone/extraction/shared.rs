@@ -15,7 +15,7 @@ use super::{
     team::{Delivery, Piece, Tally, Team},
 };
 use crate::{
-    cache::{features::PhotoCache, files::scratch_store},
+    cache::{features::FeatureCache, files::scratch_store},
     data::{BackboneId, FileHash, Place, SampleStore},
     spec::feature_bytes,
 };
@@ -39,7 +39,7 @@ pub(super) struct SharedWork<'a> {
 
     /// Photos that this machine computes at a time. A helper that arrives meanwhile has to wait for them.
     own_photos: usize,
-    cache: Option<PhotoCache>,
+    cache: Option<FeatureCache>,
     /// A photo may be offered several times.
     seen: BTreeSet<FileHash>,
     /// The piece that is being filled.
@@ -56,7 +56,7 @@ impl<'a> SharedWork<'a> {
     pub(super) fn new(
         team: &'a Team,
         backbone: &BackboneId,
-        cache: Option<PhotoCache>,
+        cache: Option<FeatureCache>,
         own_photos: usize,
         compute: Compute<'a>,
     ) -> Self {

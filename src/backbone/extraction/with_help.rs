@@ -4,14 +4,14 @@ use std::{collections::BTreeMap, mem, rc::Rc};
 
 use super::{Extraction, Loaded, shared::SharedWork, team::Team};
 use crate::{
-    cache::features::PhotoCache, data::FileHash, ff::Workers as _, system::activity::Working,
+    cache::features::FeatureCache, data::FileHash, ff::Workers as _, system::activity::Working,
 };
 
 impl<'a> Extraction<'a, '_> {
     /// Takes what helpers computed earlier, perhaps without any audit, if it passes the audits of this run.
     fn adopt_if_sound(
         &mut self,
-        cache: &mut PhotoCache,
+        cache: &mut FeatureCache,
         team: &Team,
         offer_all: impl Fn(&mut Self),
     ) -> bool {
@@ -54,7 +54,7 @@ impl<'a> Extraction<'a, '_> {
     pub(super) fn share(&mut self, team: &'a Team, offer_all: impl Fn(&mut Self)) {
         let Loaded { id, network, .. } = self.backbone;
 
-        let mut cache = PhotoCache::of_helpers(id).ok();
+        let mut cache = FeatureCache::of_helpers(id).ok();
         cache.take_if(|cache| {
             !self.adopt_if_sound(cache, team, &offer_all) && cache.clear().is_err()
         });

@@ -13,7 +13,7 @@ use crate::{
     backbone,
     cache::{
         decoded::forget_sets,
-        features::PhotoCache,
+        features::FeatureCache,
         models::{model_path, remove_if_ours},
         previews::PreviewCache,
         seen,
@@ -126,7 +126,7 @@ impl Project {
         let current = self.text_encoding().map(|(encoder, _)| encoder);
         let used = specs.iter().filter_map(|spec| spec.form.text_encoder());
         for encoder in used.chain(&current) {
-            for cache in [PhotoCache::of_user(encoder), PhotoCache::of_helpers(encoder)] {
+            for cache in [FeatureCache::of_user(encoder), FeatureCache::of_helpers(encoder)] {
                 // `ffp2p forget` finds it too.
                 drop(cache.and_then(|mut cache| cache.clear()));
             }

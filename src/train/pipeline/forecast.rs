@@ -32,13 +32,18 @@ pub(super) const WIDE_LAYER_COST: f64 = 0.7;
 
 /// What follows the reading, as far as the settings tell.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Job {
+pub(super) struct JobKind {
     pub(super) has_network: bool,
     /// The stage of the run, if there is one.
     pub(super) run: Option<Stage>,
 }
 
-pub(super) fn while_decoding(progress: &Progress<'_>, job: Job, files: usize, seconds_each: f64) {
+pub(super) fn while_decoding(
+    progress: &Progress<'_>,
+    job: JobKind,
+    files: usize,
+    seconds_each: f64,
+) {
     let per_thread = files as f64 / Pool::default_threads(1) as f64;
     if job.has_network {
         progress.forecast(Stage::Load, USUAL_LOADING);

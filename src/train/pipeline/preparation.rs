@@ -3,7 +3,7 @@
 use std::{sync::mpsc, thread};
 
 use super::{
-    forecast::Job,
+    forecast::JobKind,
     reader::{Fetch, Reader},
     request::DataRequest,
 };
@@ -36,7 +36,7 @@ impl<'a> Pipeline<'a> {
         let tunes = config.settings.tune == Some(true);
         let may_be_photos = matches!(request.source, Source::Folder { .. })
             && causes_in_settings(&config.settings, &config.reading).is_empty();
-        let job = Job {
+        let job = JobKind {
             has_network: tunes || may_be_photos,
             run: Some(if tunes { Stage::FineTune } else { Stage::Train }),
         };

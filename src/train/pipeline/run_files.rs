@@ -2,7 +2,7 @@
 //!
 //! Rule: the run's own files get their original split, also if an earlier version read them in another way.
 
-use super::{forecast::Job, reader::Reader, request::DataRequest};
+use super::{forecast::JobKind, reader::Reader, request::DataRequest};
 use crate::{
     backbone::{FeaturesError, pooled::Pooled},
     data::{BackboneId, Data, Hints, PRIVATE, Reading, Rules, Source, SplitRule, Turn, kind_of},
@@ -22,7 +22,8 @@ pub(crate) fn read_for(
 
 impl<'a> Reader<'a> {
     pub(crate) fn for_spec(spec: &Spec, sink: &'a mut dyn EventSink) -> Self {
-        let reader = Self::new(Job { has_network: spec.form.frame().is_some(), run: None }, sink);
+        let reader =
+            Self::new(JobKind { has_network: spec.form.frame().is_some(), run: None }, sink);
         reader.expect_frame_of(spec);
         reader
     }

@@ -14,7 +14,7 @@ use parking_lot::Mutex;
 
 use self::{journals::Journals, rehearsal::Rehearsal};
 use super::{
-    forecast::{self, Job, SharedStages},
+    forecast::{self, JobKind, SharedStages},
     request::DataRequest,
 };
 use crate::{
@@ -42,7 +42,7 @@ pub(crate) type Fetch<'a> =
 /// What the stages of one job share.
 pub(crate) struct Reader<'a> {
     pub(super) progress: Progress<'a>,
-    pub(super) job: Job,
+    pub(super) job: JobKind,
     journals: RefCell<Journals>,
     was_slow: Cell<bool>,
     is_loaded: Cell<bool>,
@@ -58,7 +58,7 @@ pub(crate) struct Reader<'a> {
 }
 
 impl<'a> Reader<'a> {
-    pub(super) fn new(job: Job, sink: &'a mut dyn EventSink) -> Self {
+    pub(super) fn new(job: JobKind, sink: &'a mut dyn EventSink) -> Self {
         Self {
             progress: Progress::new(sink),
             job,
