@@ -15,8 +15,9 @@ use crate::{
     store::{
         Durability, StoreUser,
         kept::{
-            catalogue::{Catalogue, Entry},
-            opening::{OpenStore, open_store},
+            catalogue::{Catalogue, Entry, Role, Scope, SoloListing},
+            helped::HelpedRuns,
+            opening::{NONE, OpenStore, open_store},
         },
     },
     system::context::Context,
@@ -41,6 +42,7 @@ pub(crate) struct LocalJob {
     /// `None` unless it is kept and listed.
     pub(crate) entry: Option<Entry>,
     options: TrainOptions,
+    _listing: Option<SoloListing>,
 }
 
 impl Job {
@@ -61,26 +63,30 @@ impl Job {
     pub fn train(&self, sink: impl EventSink) -> Result<Model, JobError> {
         let mut sink = Tracker::new(Box::new(sink));
         let context = self.context()?;
+        let control = context.control().clone();
         let job = context
-            .cancellable(|| self.open(Mode::Alone, &mut sink))
+            .cancellable(|| self.open(Mode::Alone, move || control.cancel(), &mut sink))
             .map_err(JoinError::from)??;
         let (model, _) = context.enter(|| job.train(Arc::default(), &mut sink))?;
         Ok(model)
     }
 
-    /// Prepares the run, opens its store, and records what resuming needs.
+    /// Prepares the run, opens its store, and records what resuming needs. `ffp2p stop` calls `stop`, if the job has the usual store.
     pub(crate) fn open(
         &self,
         mode: Mode<'_>,
+        stop: impl FnOnce() + Send + 'static,
         sink: &mut dyn EventSink,
     ) -> Result<LocalJob, JoinError> {
         let is_project = matches!(mode, Mode::Project(_));
         if let Some(name) = self.config.run_name().filter(|_| !is_project) {
             sink.on_run_name(&name);
         }
+        let catalogue = Catalogue::of_user();
+        let listing = self.store.is_none().then(|| catalogue.list_solo(sink.gauge(), stop));
         let PreparedJob { config, run, scope, ticket, .. } = self.prepare(mode, sink)?;
         let threads = self.thread_count();
-        let catalogue = Catalogue::of_user();
+        listing.iter().for_each(|listing| listing.set_run(run.spec.run_id()));
         let entry = entry_for(&config, &run, scope);
         let earlier_run = if is_project {
             Vec::new()
@@ -96,7 +102,7 @@ impl Job {
         let durability = if is_project { Durability::BestEffort } else { durability };
         let options =
             TrainOptions { threads, out: self.out.clone(), disk, durability, stop: Arc::default() };
-        Ok(LocalJob { config, run, earlier_run, entry, options })
+        Ok(LocalJob { config, run, earlier_run, entry, options, _listing: listing })
     }
 }
 
@@ -107,9 +113,17 @@ impl LocalJob {
         stop: Arc<AtomicBool>,
         sink: &mut dyn EventSink,
     ) -> Result<(Model, Option<TrainError>), TrainError> {
+        let is_in_memory = self.options.disk.is_none();
         let options = TrainOptions { stop, ..self.options };
         let trained =
-            train_and_store(&self.run, options, Which::Best, Context::current().control(), sink)?;
+            train_and_store(&self.run, options, Which::Best, Context::current().control(), sink);
+        if is_in_memory && self.run.spec.late_fit_inputs().is_some() {
+            // They have the features of all photos, and `runs rm` would not find them.
+            let scope = Scope::new(Some(NONE.as_ref()), None);
+            let ended = Entry { percent: 100, ..Entry::new(&self.run.spec, Role::Asked, scope) };
+            HelpedRuns::of_user().iter().for_each(|runs| runs.erase_inputs(&ended));
+        }
+        let trained = trained?;
         if let Some(entry) = &self.entry {
             Catalogue::of_user().amend(entry, |entry| entry.percent = 100);
         }

@@ -17,7 +17,7 @@ use crate::{
         JoinError,
         joining::backbone::{Supply, get_backbone, get_named},
     },
-    spec::{Features, Run, SIGLIP, Spec, siglip, text_description},
+    spec::{Features, Run, SIGLIP, siglip, text_description},
     train::{
         config::{RunConfig, SpecArgsError, upgrades::resume_or_prepare},
         pipeline::{Pipeline, budget::Budget},

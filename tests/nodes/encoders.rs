@@ -352,6 +352,7 @@ fn a_removed_tuning_leaves_only_its_network() {
         assert!(run(&format!("{train} --tune --late-fit={is_late}")) > before);
         assert_eq!(run("runs --no-mdns rm all"), before);
     }
+    assert_eq!(run(&format!("{train} --tune --late-fit=true --store=none")), before);
 }
 
 #[test]

@@ -11,9 +11,7 @@ use super::shared::{
 };
 use crate::{
     app::{awake::Awake, cli::TrainArgs},
-    events::EventSink as _,
     job::{Job, Mode},
-    store::kept::catalogue::Catalogue,
 };
 
 pub(super) fn run(args: TrainArgs) -> Result<(), CommandError> {
@@ -36,12 +34,7 @@ pub(super) fn run(args: TrainArgs) -> Result<(), CommandError> {
     )?;
     let _awake = Awake::new("training");
     sink.expect_within(job.time);
-    let listing = args
-        .store
-        .is_none()
-        .then(|| Catalogue::of_user().list_solo(sink.gauge(), signals.stopper()));
-    let job = job.open(Mode::Alone, &mut *sink)?;
-    listing.iter().for_each(|listing| listing.set_run(job.run.spec.run_id()));
+    let job = job.open(Mode::Alone, signals.stopper(), &mut *sink)?;
     let mut sink = RunNotes::new(sink, &args.output);
     sink.earlier_run(job.earlier_run.clone());
     sink.explain_score(&job.run);

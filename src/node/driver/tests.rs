@@ -66,7 +66,7 @@ async fn model_of_a_lossy_node(run: Run) -> (Option<Hash>, usize) {
         lost
     });
     let (_control, controls) = mpsc::channel(1);
-    let worked = tokio::time::timeout(TIMEOUT, node.work(controls, pending())).await;
+    let worked = tokio::time::timeout(TIMEOUT, node.work(controls, std::future::pending())).await;
     is_over.store(true, Ordering::Relaxed);
     worked.expect("the run does not end").unwrap();
     // Repeating the same final checkpoints keeps the model; different ones retract it.

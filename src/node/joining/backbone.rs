@@ -26,7 +26,7 @@ use crate::{
         description::{aim, run_info},
         sharing::{Patience, fetch_network},
     },
-    spec::{Features, HubName, Spec, origin_of, pinned_encoders},
+    spec::{HubName, Spec, origin_of, pinned_encoders},
     system::context::Context,
     text::megabytes,
 };

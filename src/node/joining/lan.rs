@@ -20,7 +20,7 @@ use super::{
     search::{Joinable, await_run, discover_runs, find_joinable},
 };
 use crate::{
-    events::EventSink,
+    events::{EventSink, progress::Tracker},
     model::{Model, Which},
     node::{
         NodeError,
@@ -150,6 +150,7 @@ impl Lan {
     /// # Errors
     /// If there is no run or more than one, it is locked, or its inputs cannot be had.
     pub async fn join(&self, sink: impl EventSink + 'static) -> Result<Node, JoinError> {
+        let sink = Tracker::new(Box::new(sink));
         Node::on_own_threads(self.context(), self.clone().join_run(sink)).await
     }
 

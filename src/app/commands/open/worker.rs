@@ -42,7 +42,7 @@ pub(super) fn run(project: &Project, network: &NetworkArgs) -> Result<(), Comman
     let _awake = Awake::new("training");
     let mut sink = JobProgress::new(view::for_stdout(true)).with_review(true);
     sink.expect_within(job.time);
-    let job = job.open(Mode::Project(&network.visitor()?), &mut sink)?;
+    let job = job.open(Mode::Project(&network.visitor()?), || (), &mut sink)?;
     has_begun.store(true, Ordering::Relaxed);
     Ok(job.train(stop, &mut sink).map(drop)?)
 }

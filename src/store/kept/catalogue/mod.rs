@@ -27,7 +27,7 @@ use crate::{
     system::clock::now_ms,
 };
 pub(crate) use entry::{Command, Entry, Role, Scope, Storage};
-pub(crate) use solo::SoloJob;
+pub(crate) use solo::{SoloJob, SoloListing};
 
 const INDEX: &str = "index.json";
 const MAX_INDEX_BYTES: u64 = 64 << 20;
