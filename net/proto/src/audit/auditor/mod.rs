@@ -105,7 +105,9 @@ impl Auditor {
             return is_under_way;
         }
         let is_held = |at: &u64| known.held_at(known.plan().chapter_start(*at)).is_some();
-        let first = self.case((0..chapter).rfind(is_held).unwrap_or(0), known);
+        let is_reached = |at: &u64| self.cases.get(at).is_some_and(|case| case.leads_to.is_some());
+        let from = (0..chapter).rfind(|at| is_held(at) || is_reached(at)).unwrap_or(0);
+        let first = self.case(from, known);
         first.is_whole = true;
         first.leads_to = first.leads_to.max(Some(chapter));
         first.gather(known, out);

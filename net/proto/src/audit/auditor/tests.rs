@@ -327,3 +327,13 @@ fn rebuilding_starts_ends_when_it_fails_or_the_peer_is_verified() {
         assert_eq!(audit_to_the_end(&mut scene, &mut auditor, answer), (vec![0], None));
     }
 }
+
+#[test]
+fn another_lost_case_extends_the_rebuilding_that_is_under_way() {
+    let (mut scene, mut auditor) = without_starts();
+    auditor.case(1, &scene.known).leads_to = Some(2);
+    auditor.case(3, &scene.known).suspects.insert(B);
+    assert!(auditor.rebuild_starts(3, &scene.known, &mut scene.out));
+    let open = Vec::from_iter(auditor.cases.values().map(|case| (case.chapter, case.leads_to)));
+    assert_eq!(open, [(1, Some(3)), (3, None)]);
+}
