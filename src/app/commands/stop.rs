@@ -35,6 +35,10 @@ pub(super) fn run(args: StopArgs) -> Result<(), CommandError> {
         Outcome::NobodyAnswers => format!(
             "no machine of run {run} answers, so it is stopped only here; if one returns, type `ffp2p stop` again"
         ),
+        Outcome::Unresponsive => {
+            let text = format!("{run} has not ended yet; press Ctrl-C in its terminal");
+            return Err(CommandError::Failed(text));
+        }
         Outcome::Unconfirmed => {
             let text = format!("some machines are still in run {run}; `ffp2p status` names them");
             return Err(CommandError::Failed(text));

@@ -44,6 +44,8 @@ pub(crate) enum Outcome {
     NobodyAnswers,
     /// Some of its machines have not left.
     Unconfirmed,
+    /// A job on this machine alone has not ended.
+    Unresponsive,
 }
 
 /// Also returns the run's label.
@@ -52,16 +54,17 @@ pub(crate) async fn stop_run(
     asked: Option<&str>,
     sink: &mut dyn EventSink,
 ) -> Result<(String, Outcome), JoinError> {
-    let lookout = Lookout::open(visitor).await?;
-    let own = find_own(&lookout, visitor, asked).await;
     let catalogue = Catalogue::of_user();
-    if !own.iter().flat_map(Candidates::iter).any(Candidate::is_working)
-        && let Some(job) = catalogue.solo_jobs(asked).first()
-    {
+    let solo = catalogue.solo_jobs(asked);
+    if let Some(job) = solo.first().filter(|job| catalogue.is_latest(job)) {
+        return Ok((job.label(), stop_solo(&catalogue, job).await));
+    }
+    let lookout = Lookout::open(visitor).await?;
+    let own = find_own(&lookout, visitor, asked).await?;
+    if let Some(job) = solo.first().filter(|_| !own.iter().any(Candidate::is_on_network)) {
         lookout.close().await;
         return Ok((job.label(), stop_solo(&catalogue, job).await));
     }
-    let own = own?;
     let chosen = own.select(asked)?.and_then(|run| Some((run.network_id?, run)));
     let (id, run) = chosen.ok_or_else(|| nothing_to_stop(&lookout.discovery()))?;
     requests().withdraw(id, &visitor.machine);
@@ -94,7 +97,7 @@ async fn stop_solo(catalogue: &Catalogue, job: &SoloJob) -> Outcome {
     let began = Instant::now();
     while !catalogue.has_ended(job) {
         if began.elapsed() >= LEAVE_TIMEOUT {
-            return Outcome::Unconfirmed;
+            return Outcome::Unresponsive;
         }
         sleep(TICK).await;
     }

@@ -63,6 +63,10 @@ fn venue(network: &ffp2p_net::Config) -> String {
 }
 
 impl Scope {
+    pub(super) fn is_shared(&self) -> bool {
+        self.venue.is_some()
+    }
+
     pub(crate) fn new(store: Option<&Path>, network: Option<&ffp2p_net::Config>) -> Self {
         Self { storage: Storage::from_flag(store), venue: network.map(venue) }
     }

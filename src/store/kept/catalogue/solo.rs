@@ -9,7 +9,7 @@ use ffp2p_files::{LockedFile, open_private_file};
 use ffp2p_proto::Hash;
 use serde::{Deserialize, Serialize};
 
-use super::Catalogue;
+use super::{Catalogue, Role};
 use crate::{
     events::{JobState, PROGRESS, progress::Gauge, reports::Report},
     store::{
@@ -122,6 +122,15 @@ impl Catalogue {
             is_meant(id, job.state.name.as_deref(), asked) && !self.has_ended(job)
         });
         jobs
+    }
+
+    /// Whether this machine has started no shared job since this one.
+    pub(crate) fn is_latest(&self, job: &SoloJob) -> bool {
+        let index = self.read();
+        let asked = index.runs().filter(|entry| entry.role == Role::Asked);
+        let started = asked.map(|entry| (entry.stamp, &entry.scope));
+        let pending = index.pending.iter().map(|pending| (pending.stamp, &pending.scope));
+        started.chain(pending).all(|(stamp, scope)| stamp < job.stamp || !scope.is_shared())
     }
 
     pub(crate) fn ask_to_stop(&self, job: &SoloJob) {
