@@ -5,7 +5,6 @@ use std::{
     hash::{BuildHasher as _, RandomState},
     io,
     path::{Path, PathBuf},
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
     time::{SystemTime, UNIX_EPOCH},
 };
 
@@ -53,17 +52,13 @@ fn id_from(text: &str) -> String {
 
 /// The folder of projects.
 #[derive(Clone, Debug)]
-pub struct Projects {
-    folder: PathBuf,
-    model_lock: Arc<Mutex<()>>,
-}
+pub struct Projects(PathBuf);
 
 /// One project.
 #[derive(Clone, Debug)]
 pub struct Project {
     name: String,
     folder: PathBuf,
-    model_lock: Arc<Mutex<()>>,
 }
 
 /// The choices that are not files.
@@ -106,23 +101,23 @@ impl Projects {
     /// If it cannot be made.
     pub fn at(folder: PathBuf) -> Result<Self, ProjectError> {
         create_private_folder(&folder).map_err(failed(&folder))?;
-        Ok(Self { folder, model_lock: Arc::default() })
+        Ok(Self(folder))
     }
 
     /// The folder.
     #[must_use]
     pub fn path(&self) -> &Path {
-        &self.folder
+        &self.0
     }
 
     /// All projects, by name.
     #[must_use]
     pub fn list(&self) -> Vec<Project> {
-        listed(&self.folder, true).into_iter().map(|name| self.named(name)).collect()
+        listed(&self.0, true).into_iter().map(|name| self.named(name)).collect()
     }
 
     fn named(&self, name: String) -> Project {
-        Project { folder: self.folder.join(&name), name, model_lock: Arc::clone(&self.model_lock) }
+        Project { folder: self.0.join(&name), name }
     }
 
     /// An existing project.
@@ -130,7 +125,7 @@ impl Projects {
     /// # Errors
     /// If there is none of this name.
     pub fn open(&self, name: &str) -> Result<Project, ProjectError> {
-        known("project", name, &listed(&self.folder, true))?;
+        known("project", name, &listed(&self.0, true))?;
         Ok(self.named(name.to_owned()))
     }
 
@@ -149,12 +144,12 @@ impl Projects {
     /// Takes back [`Projects::create`]. A project that has anything in it stays.
     pub(crate) fn discard_empty(&self, project: &Project) {
         let _ = fs::remove_file(project.folder.join(ID))
-            .and_then(|()| fs::remove_dir(self.folder.join(&project.name)));
+            .and_then(|()| fs::remove_dir(self.0.join(&project.name)));
     }
 
     /// The place for a further project.
     pub(super) fn free(&self, name: &str) -> Result<Project, ProjectError> {
-        Ok(self.named(unused(name, listed(&self.folder, true).iter())?))
+        Ok(self.named(unused(name, listed(&self.0, true).iter())?))
     }
 
     /// An empty project. Characters that a file name cannot have are replaced.
@@ -162,7 +157,7 @@ impl Projects {
     /// # Errors
     /// If the name is empty or taken.
     pub fn create(&self, name: &str) -> Result<Project, ProjectError> {
-        let others = listed(&self.folder, true);
+        let others = listed(&self.0, true);
         if others.len() >= MAX_PROJECTS {
             return refused(format!("there are {MAX_PROJECTS} projects; remove one first"));
         }
@@ -191,7 +186,7 @@ impl Projects {
     /// # Errors
     /// If the name is empty or taken.
     pub fn rename(&self, project: &Project, name: &str) -> Result<Project, ProjectError> {
-        let others = listed(&self.folder, true);
+        let others = listed(&self.0, true);
         let renamed =
             self.named(unused(name, others.iter().filter(|other| **other != project.name))?);
         project.pin_id()?;
@@ -212,11 +207,6 @@ impl Project {
     #[must_use]
     pub fn path(&self) -> &Path {
         &self.folder
-    }
-
-    /// Keeps a reader from writing an old model over a new one. All that one [`Projects`] has opened share the lock.
-    pub(super) fn lock_model(&self) -> MutexGuard<'_, ()> {
-        self.model_lock.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// The folder of projects.

@@ -12,6 +12,7 @@ mod tests;
 use std::{collections::BTreeSet, fs};
 
 use ffp2p_files::atomic_file;
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
 pub(crate) use self::{
@@ -23,9 +24,13 @@ use super::{
     error::{ProjectError, failed, refused},
     folder::Project,
 };
-use crate::{data::Reading, model::Model, train::pipeline};
+use crate::{data::Reading, model::Model, system::context::Context, train::pipeline};
 
 const FILE: &str = "trained.json";
+
+/// Keeps a reader from writing an old model over a new one.
+#[derive(Default)]
+struct ModelLock(Mutex<()>);
 
 /// What a model was trained on.
 #[derive(Debug, Deserialize, Serialize)]
@@ -139,7 +144,8 @@ impl Project {
     /// # Errors
     /// If it was never trained.
     pub fn trained(&self) -> Result<Trained, ProjectError> {
-        let _writing = self.lock_model();
+        let model_lock = Context::current().state::<ModelLock>();
+        let _writing = model_lock.0.lock();
         if !self.model_path().exists() {
             return refused("this project has no model yet; train it first");
         }
@@ -207,7 +213,8 @@ impl Project {
 
     /// Makes this the project's model.
     pub(super) fn adopt(&self, model: &Model, examples: Examples) -> Result<(), ProjectError> {
-        let writing = self.lock_model();
+        let model_lock = Context::current().state::<ModelLock>();
+        let writing = model_lock.0.lock();
         model.save(&self.model_path())?;
         let marks = examples.marks();
         self.write_record(&Record::new(model, examples, &marks))?;
