@@ -12,7 +12,7 @@ use ffp2p::{
 };
 
 use crate::{
-    commands::features::{backbone_and_photos, on},
+    commands::features::{backbone_and_photos, on, write_many_photos},
     support::{Node, Outcome, events, inside::local, said, says},
 };
 
@@ -140,8 +140,23 @@ fn jobs_have_their_own_caches_and_cancelling_the_features_of_one_leaves_the_othe
 #[test]
 fn a_job_that_was_cancelled_in_any_stage_still_gives_the_same_model() {
     in_own_home(|folder| {
-        let job = pets().cache("own");
-        for stage in [Stage::Scan, Stage::Decode, Stage::Load, Stage::Features, Stage::Train] {
+        write_many_photos(folder, 120);
+        let network = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/encoders/tiny-vit");
+        let settings = Spec::builder().features(Features::File(network)).epochs(1).late_fit(true);
+        let job = Job::new("pets").settings(settings).tune();
+        let mut stages = Vec::new();
+        let whole = job.clone().cache("other").in_memory().train(|event: &Event| {
+            if let Event::Stage(at) = event
+                && !stages.contains(&at.stage)
+            {
+                stages.push(at.stage);
+            }
+        });
+        assert!(
+            stages.contains(&Stage::Select) && stages.contains(&Stage::QuickModel),
+            "{stages:?}"
+        );
+        for stage in stages {
             let control = JobControl::new();
             let result = job.clone().controlled_by(&control).train(|event: &Event| {
                 if is_in(stage, event) {
@@ -150,7 +165,9 @@ fn a_job_that_was_cancelled_in_any_stage_still_gives_the_same_model() {
             });
             assert!(matches!(result, Err(JobError::Cancelled)), "{stage:?}");
         }
-        assert_eq!(job.train(|_: &Event| ()).unwrap().hash().to_string(), model_of_command(folder));
+        let whole = whole.unwrap();
+        let resumed = job.train(|_: &Event| ()).unwrap();
+        assert_eq!((resumed.hash(), resumed.spec), (whole.hash(), whole.spec));
     });
 }
 

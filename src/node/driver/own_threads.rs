@@ -27,6 +27,9 @@ use crate::{
 /// That of a main thread, on which the commands do the same work.
 const STACK_BYTES: usize = 8 << 20;
 
+/// How often a failed start waits for its tasks.
+const MAX_CLOSING_POLLS: usize = 20;
+
 /// Dropping it cancels the job.
 #[derive(Debug)]
 pub(super) struct OwnThreads {
@@ -71,7 +74,9 @@ impl Node {
         let threads = OwnThreads { runtime: Arc::new(context.enter(JobRuntime::new)?), context };
         let launch = Box::pin(launch);
         let work = |runtime: &Handle| {
-            Context::current().cancellable(|| runtime.block_on(until_cancelled(launch))?)?
+            let launched =
+                Context::current().cancellable(|| runtime.block_on(until_cancelled(launch))?);
+            launched.map_err(JoinError::from).flatten().inspect_err(|_| let_tasks_end(runtime))
         };
         let node = threads.run(work).await??;
         Ok(Self { own_threads: Some(threads), ..node })
@@ -93,7 +98,7 @@ impl Node {
         let job = threads.context.control().clone();
         let (sender, merged) = mpsc::channel(1);
         threads.runtime.handle().spawn(merge_controls(job, controls, sender));
-        // If the caller drops this future, the node ends at once, as it would on the caller's thread.
+        // If the caller drops this future, the node is dropped too, without handing its work over.
         let (_waiting, dropped) = oneshot::channel::<()>();
         let work = async {
             tokio::select! {
@@ -102,6 +107,16 @@ impl Node {
             }
         };
         threads.run(|runtime| runtime.block_on(work)).await?
+    }
+}
+
+/// An announcement that has been dropped still has to tell its helpers.
+fn let_tasks_end(runtime: &Handle) {
+    for _ in 0..MAX_CLOSING_POLLS {
+        if runtime.metrics().num_alive_tasks() == 0 {
+            return;
+        }
+        thread::sleep(CONTROL_POLL);
     }
 }
 

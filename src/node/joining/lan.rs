@@ -14,7 +14,7 @@ use super::{
     model_fetching::IfUnfinished,
     network::{
         defaults::{as_visitor, machine_identity},
-        endpoint::{is_restricted, record_run, requests},
+        endpoint::{is_restricted, record_run, requests, until_stopped},
         rendezvous::usual_folder,
     },
     search::{Joinable, await_run, discover_runs, find_joinable},
@@ -279,6 +279,13 @@ impl Lan {
             .map_err(NodeError::from)?;
         }
         record_run(&catalogue, entry, own.and_then(|own| own.ticket), &network, given.is_some());
+        if given.is_some() {
+            // The task ends with the job's runtime.
+            tokio::spawn(async move {
+                until_stopped(network_id).await;
+                Context::current().control().cancel();
+            });
+        }
 
         if let Some(name) = &name {
             sink.on_run_name(name);

@@ -9,13 +9,17 @@ use crate::events::{Note, Topic};
 pub(super) struct NetworkNotes {
     /// With a shared home folder every machine has this one's identity: one note is enough.
     has_named_copy: bool,
-    /// Whether the last worker to leave said goodbye, which explains a closed port and an empty run.
+    /// Whether the last change of the workers was a goodbye, which explains a closed port and an empty run.
     has_heard_goodbye: bool,
 }
 
 impl NetworkNotes {
     pub(super) fn on_departure(&mut self, goodbye: bool) {
         self.has_heard_goodbye = goodbye;
+    }
+
+    pub(super) fn on_arrival(&mut self) {
+        self.has_heard_goodbye = false;
     }
 
     #[expect(clippy::wildcard_enum_match_arm, reason = "other events need no note")]

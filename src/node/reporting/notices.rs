@@ -14,6 +14,7 @@ impl Reporter {
             | Notice::PeerLeft { role: Role::Observer | Role::Onlooker, .. }
             | Notice::Complete(_) => return,
             Notice::PeerJoined { peer, .. } => {
+                self.network.on_arrival();
                 self.had_peers = true;
                 self.effort.is_shared = true;
                 self.takeovers.joined(peer);

@@ -35,7 +35,8 @@ use ffp2p_files::output_file;
 
 pub(crate) fn run(args: ExportArgs) -> Result<(), CommandError> {
     check_args(&args)?;
-    let mut sink = Box::new(JobProgress::new(view::for_command(args.json, args.verbose)));
+    let mut sink =
+        Box::new(JobProgress::new(view::for_command(args.json, args.verbose)).after_a_second());
     let mut network = None;
     let online;
     let model = match (&args.model, &args.store) {

@@ -2,7 +2,10 @@
 //!
 //! A program that has not gone [`Online`] gets an endpoint for each node, so that it can run several networks.
 
-use std::sync::{Arc, LazyLock};
+use std::{
+    sync::{Arc, LazyLock},
+    time::Duration,
+};
 
 use ffp2p_net::{BlobSource, Config, Endpoint, RunRequests, StartError, Started};
 use tokio::sync::Mutex;
@@ -12,6 +15,8 @@ use crate::{
     node::{JoinError, NodeError},
     store::kept::catalogue::{Catalogue, Entry, Ticket},
 };
+
+const STOP_POLL: Duration = Duration::from_millis(500);
 
 static REQUESTS: LazyLock<RunRequests> = LazyLock::new(RunRequests::default);
 
@@ -25,6 +30,13 @@ struct Shared {
 /// The requests for runs that this process knows. Its endpoints pass them on, and enforce their allow lists.
 pub(crate) fn requests() -> &'static RunRequests {
     &REQUESTS
+}
+
+/// Completes when `ffp2p stop` has withdrawn the last request for the run.
+pub(crate) async fn until_stopped(run: ffp2p_proto::Hash) {
+    while !requests().is_stopped(run) {
+        tokio::time::sleep(STOP_POLL).await;
+    }
 }
 
 /// Lists the run. If this machine `asks` for it, helpers learn of that.

@@ -45,7 +45,7 @@ enum Fate {
     Sample,
     List,
     Entered,
-    UnusedFiles(&'static str),
+    LeftOut(&'static str),
     /// A file of another kind than the samples.
     Foreign,
     /// A folder. Its files are counted in the end.
@@ -282,9 +282,9 @@ impl<'a> Walk<'a> {
             Kind::File if self.wants_list(name) => Fate::List,
             Kind::File => Fate::Foreign,
             Kind::Folder => Fate::Entered,
-            Kind::Dangling => Fate::UnusedFiles("behind broken links"),
-            Kind::UnfollowedLink => Fate::UnusedFiles("behind links (pack them with tar -h)"),
-            Kind::Other => Fate::UnusedFiles("neither file nor folder"),
+            Kind::Dangling => Fate::LeftOut("behind broken links"),
+            Kind::UnfollowedLink => Fate::LeftOut("behind links (pack them with tar -h)"),
+            Kind::Other => Fate::LeftOut("neither file nor folder"),
         }
     }
 
@@ -301,7 +301,7 @@ impl<'a> Walk<'a> {
                 self.seen.has_list |= self.tree.medium() != Medium::Nothing && is_list(name);
                 self.left.count_by_ending(name, self.tree.medium());
             }
-            Fate::UnusedFiles(reason) => self.left.count(reason),
+            Fate::LeftOut(reason) => self.left.count(reason),
             Fate::Entered => self.left.name_folder(NOT_ENTERED, name),
             Fate::Skipped(reason) => self.left.name_folder(reason, name),
         }
@@ -402,7 +402,7 @@ impl<'a> Walk<'a> {
             let is_variant = variants.as_ref().is_some_and(|names| names.contains(&name));
             self.has_variants |= is_variant;
             let fate = match self.fate(&name, kind) {
-                Fate::Sample if is_variant => Fate::UnusedFiles(VARIANTS),
+                Fate::Sample if is_variant => Fate::LeftOut(VARIANTS),
                 Fate::Entered if has_masks && name.eq_ignore_ascii_case(b"masks") => {
                     Fate::Skipped(NOT_ENTERED)
                 }
@@ -410,16 +410,16 @@ impl<'a> Walk<'a> {
                     Fate::Skipped("masks or variants of the photos are left out")
                 }
                 Fate::Entered if ancestors.iter().any(|inner| location.contains(inner)) => {
-                    Fate::UnusedFiles("behind links to a folder above")
+                    Fate::LeftOut("behind links to a folder above")
                 }
                 Fate::Entered if ancestors.len() == MAX_DEPTH => {
-                    Fate::UnusedFiles("in folders too deep")
+                    Fate::LeftOut("in folders too deep")
                 }
                 fate @ (Fate::Hidden
                 | Fate::Sample
                 | Fate::List
                 | Fate::Entered
-                | Fate::UnusedFiles(_)
+                | Fate::LeftOut(_)
                 | Fate::Foreign
                 | Fate::Skipped(_)) => fate,
             };
@@ -438,7 +438,7 @@ impl<'a> Walk<'a> {
                     self.folder(ancestors, &[prefix, &name, b"/"].concat(), class, images)?;
                     ancestors.pop();
                 }
-                Fate::Hidden | Fate::UnusedFiles(_) | Fate::Foreign | Fate::Skipped(_) => {
+                Fate::Hidden | Fate::LeftOut(_) | Fate::Foreign | Fate::Skipped(_) => {
                     self.count_unused(&name, &fate)
                 }
             }
