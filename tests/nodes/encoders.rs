@@ -375,6 +375,7 @@ fn a_use_against_the_model_card_gets_a_note() {
     for (flags, words) in [
         ("--data=pets --features=large/tiny-vit --resolution=48", "made for 512 pixels"),
         ("--data=t.csv --features=intfloat/e5-small --ignore=months", "`query: `"),
+        ("--data=t.csv --features=a/tiny-bert --ignore=months", "ignores any pooling"),
     ] {
         let trained = room.run("first", &format!("train --json --store=none --epochs=1 {flags}"));
         assert_eq!(trained.out.matches(words).count(), 1, "{}{}", trained.out, trained.err);

@@ -6,7 +6,7 @@ use super::failure::Progress;
 use crate::{
     data::{BackboneId, MAX_PHOTO_SIDE},
     events::{EventSink, Note, NoteKind, Topic, notes::note},
-    spec::{origin_of, pretrained_of, text_description},
+    spec::{origin_of, pinned_encoders, pretrained_of, text_description},
     system::context::Context,
     text::{duration, megabytes},
 };
@@ -65,13 +65,18 @@ pub(crate) fn download_notes(
 /// How one network is used otherwise than it was trained, if that is known.
 pub(crate) fn caveat(network: &BackboneId) -> Option<String> {
     if text_description(network).is_some() {
-        let origin = origin_of(network)?;
-        let name = origin.repository();
+        let origin = origin_of(network);
+        let name = origin.as_ref().map_or("this encoder", |origin| origin.repository());
         // Only its model card tells of the prefix.
-        let is_e5 = name.split(['/', '-', '_']).any(|word| word.eq_ignore_ascii_case("e5"));
-        return is_e5.then(|| {
-            format!("{name} expects `query: ` before each text, which ffp2p does not add; write it into your texts, or compare with the default encoder")
-        });
+        if name.split(['/', '-', '_']).any(|word| word.eq_ignore_ascii_case("e5")) {
+            return Some(format!(
+                "{name} expects `query: ` before each text, which ffp2p does not add; write it into your texts, or compare with the default encoder"
+            ));
+        }
+        let is_measured = pinned_encoders().any(|(_, pinned)| pinned.hash() == network.hash());
+        return (!is_measured).then(|| {
+format!("ffp2p takes the mean of the tokens, and ignores any pooling, prompt or length that {name} states; compare it with the default encoder")
+});
     }
     let side = usize::from(pretrained_of(network).described()?.side);
     (side > MAX_PHOTO_SIDE).then(|| {

@@ -89,7 +89,9 @@ impl PartialFile {
         }
         let [needed, room] = [bytes, room].map(megabytes);
         let folder = shown_path(&self.folder);
-        let text = format!("it needs {needed}, and the disk of {folder} can spare {room}");
+        let text = format!(
+            "it needs {needed}, and the disk of {folder} can spare {room}, because 128 MiB stay free"
+        );
         Err(io::Error::new(io::ErrorKind::StorageFull, text))
     }
 
