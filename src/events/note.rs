@@ -29,6 +29,8 @@ pub(crate) enum Topic {
     Invite,
     Joining,
     QuickModel,
+    /// Shown in place, until the quick model is there.
+    Fitting,
     /// Which model of a tuning is the result. Shown with that result.
     Chosen,
     Exporting,

@@ -30,8 +30,8 @@ use super::{
     types::Ending,
 };
 use crate::{
-    events::Note,
-    model::{ModelError, how_to_export},
+    events::{Note, Topic},
+    model::{ModelError, baseline_file, how_to_export},
     node::sharing::{Arrival, FetchLog},
     spec::Spec,
     train::diverged::Diverged,
@@ -150,7 +150,13 @@ impl Shell {
     fn on_fit_command(&mut self, command: FitCommand) {
         match command {
             FitCommand::Compute => {
-                self.reporter.note(Note::detail("fitting the quick model on this machine"));
+                let text = "fitting the quick model on this machine";
+                let is_audit = baseline_file(&self.spec).is_some();
+                self.reporter.note(if is_audit {
+                    Note::detail(text)
+                } else {
+                    Note::about(Topic::Fitting, text)
+                });
                 self.fitter.compute();
             }
             FitCommand::Adopt(blob) => self.fitter.adopt(blob),

@@ -54,6 +54,8 @@ pub(super) struct Brief {
     is_helper: bool,
     has_shown_sharing: bool,
     has_invited: bool,
+    /// Whether a note has said why the run stops.
+    has_explained_stop: bool,
 }
 
 /// A note without headlines is shown whole, or not at all.
@@ -141,6 +143,7 @@ impl Brief {
                 let step = thousands(*shards.iter().min()?);
                 return Some(StatusLine::new("Resuming", format!("from step {step}")));
             }
+            Event::Stopped(_) if take(&mut self.has_explained_stop) => {}
             Event::Stopped(stopped) => return Some(stop_line(stopped)),
             _ => return sentence(event).map(StatusLine::note),
         }
@@ -149,6 +152,7 @@ impl Brief {
 
     pub(super) fn line_of(&mut self, Headline { topic, text }: Headline) -> Option<StatusLine> {
         self.is_helper |= topic == Topic::Joining;
+        self.has_explained_stop |= topic == Topic::Stopped;
         let label = match topic {
             Topic::IfPoor => {
                 self.advice.push(text);
@@ -160,7 +164,7 @@ impl Brief {
             }
             Topic::Sharing if replace(&mut self.has_shown_sharing, true) => return None,
             Topic::Invite if replace(&mut self.has_invited, true) => return None,
-            Topic::Task => return None,
+            Topic::Task | Topic::Fitting => return None,
             Topic::Sharing => return Some(StatusLine::warning("Sharing", text)),
             Topic::Warning => return Some(StatusLine::warning("Warning", text)),
             Topic::Remark => return Some(StatusLine::note(text)),
@@ -168,7 +172,6 @@ impl Brief {
             Topic::Invite => "Invite",
             Topic::Joining => "Joining",
             Topic::QuickModel => "Quick model",
-
             Topic::Exporting => "Exporting",
             Topic::Accuracy => "Accuracy",
             Topic::Next => "Next",

@@ -16,7 +16,7 @@ use super::{
     sentences::sentence,
     terminal::Terminal,
 };
-use crate::events::{Event, Note, Topic};
+use crate::events::{Event, Note};
 
 /// The minimum time between two redraws.
 const TICK: Duration = Duration::from_millis(200);
@@ -148,7 +148,7 @@ impl Printer {
             return self.apply(&Event::Note { message: note.message }, now);
         };
         for headline in headlines(note) {
-            self.compact.set_task((headline.topic == Topic::Task).then(|| headline.text.clone()));
+            self.compact.on_headline(&headline);
             self.pending.extend(brief.line_of(headline).map(|line| line.render(columns())));
         }
     }

@@ -35,7 +35,7 @@ use super::{
     types::{Control, Ending},
 };
 use crate::{
-    events::PROGRESS,
+    events::{Note, PROGRESS, Topic},
     model::{Model, eval_event},
     node::peers::job_share::JobShare,
     store::kept::summary::Summary,
@@ -192,11 +192,8 @@ impl Node {
 
     fn on_dismissal(&mut self, Dismissal { is_stopped, is_last }: Dismissal) {
         if is_stopped {
-            self.shell.reporter.note(if self.shell.completion.model().is_some() {
-                WITHDRAWN
-            } else {
-                STOPPED
-            });
+            let text = if self.shell.completion.model().is_some() { WITHDRAWN } else { STOPPED };
+            self.shell.reporter.note(Note::about(Topic::Stopped, text));
         }
         self.depart((!is_last).then_some(Departure::Recalled(None)));
     }
@@ -393,7 +390,9 @@ impl Node {
             self.shell.net.set_link(link);
         }
         let seat = Seat::among(&paces, self.shell.net.id());
-        self.own_state.send_modify(|state| *state = OwnState { progress, seat, ..*state });
+        let prepared = self.job_share.prepared();
+        self.own_state
+            .send_modify(|state| *state = OwnState { progress, prepared, seat, ..*state });
         self.shell.reporter.set_spans_hosts(self.shell.net.has_met_other_host());
         self.shell.reporter.paces(&paces);
         self.shell.reporter.time(self.shell.trainer.spent());

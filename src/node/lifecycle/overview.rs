@@ -10,7 +10,7 @@ use crate::{
         description::preparation::Preparation,
         joining::{
             candidates::{Candidate, Candidates},
-            discovery::FoundRun,
+            discovery::{FoundRun, LISTEN_TIME},
             search::search,
         },
     },
@@ -40,7 +40,12 @@ pub(crate) struct Overview {
 /// If no job is meant, the error has the lines.
 pub(crate) async fn overview(network: &Config, asked: Option<&str>) -> Result<Overview, JoinError> {
     let lookout = Lookout::open(network).await?;
-    let around = search(&lookout).await;
+    let solo = Catalogue::of_user().solo_jobs(asked);
+    let around = if solo.is_empty() {
+        search(&lookout).await
+    } else {
+        lookout.listen(LISTEN_TIME, LISTEN_TIME).await
+    };
     let mut all = Candidates::live(network, &around);
     all.add_past(past_runs(lookout.net()).await);
     lookout.close().await;
@@ -64,7 +69,6 @@ pub(crate) async fn overview(network: &Config, asked: Option<&str>) -> Result<Ov
     }
     let chosen = all.select(asked)?;
     others.retain(|run| chosen.as_ref().is_none_or(|chosen| chosen.network_id != run.network_id));
-    let solo = Catalogue::of_user().solo_jobs(asked);
     // The catalogue has these too, as runs without a node.
     others.retain(|run| {
         is_live(run) || !run.is_working() && solo.iter().all(|job| job.run() != run.run)
@@ -107,6 +111,9 @@ fn in_words(run: &Candidate) -> String {
             past.run.short(),
             listed_names(&past.holders)
         ),
+        _ if run.run.is_none() && !run.is_working() => {
+            format!("{label} ended before its training began; type its command again")
+        }
         _ if is_finished() => format!("run {label} is complete, and no node is in it"),
         _ => format!("run {label} is unfinished, and no node of it answers"),
     }

@@ -164,7 +164,7 @@ async fn until_left(run: &Candidate, lookout: &Lookout, sink: &mut dyn EventSink
     let began = Instant::now();
     let mut notes = WaitReporter::default();
     while began.elapsed() < LEAVE_TIMEOUT {
-        notes.update(sink, Some(format!("stopping run {}", run.label())));
+        notes.update(sink, Some(format!("stopping {}", run.label())));
         sleep(2 * TICK).await;
         let offered =
             past_runs(lookout.net()).await.into_iter().filter(|past| !past.holders.is_empty());

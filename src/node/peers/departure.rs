@@ -10,7 +10,7 @@ use ffp2p_proto::{
     phases::{Seat, Standing},
 };
 
-use crate::{spec::Spec, store::kept::summary::Summary};
+use crate::{events::progress::Prepared, spec::Spec, store::kept::summary::Summary};
 
 /// How long a node counts as new: enough to find its peers, and too short to lose much work.
 pub(crate) const JOIN_WINDOW: Duration = Duration::from_secs(30);
@@ -58,6 +58,7 @@ pub(crate) struct OwnState {
     pub(crate) is_durable: bool,
     pub(crate) is_leaving: bool,
     pub(crate) progress: ffp2p_net::Progress,
+    pub(crate) prepared: Prepared,
     pub(crate) seat: Option<Seat>,
 }
 

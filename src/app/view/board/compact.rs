@@ -8,7 +8,7 @@ use crate::{
         speed::Estimate,
     },
     data::counted,
-    events::{Event, Stage},
+    events::{Event, Headline, Stage, Topic},
     model::report::accuracy::percent,
     text::duration,
 };
@@ -17,6 +17,8 @@ use crate::{
 pub(crate) struct Compact {
     /// What is waited for or fetched, before the run.
     task: Option<String>,
+    /// What this machine does beside the training.
+    side_task: Option<String>,
     /// Where other machines reach this node.
     address: Option<String>,
 }
@@ -32,8 +34,11 @@ impl Compact {
         }
     }
 
-    pub(crate) fn set_task(&mut self, task: Option<String>) {
-        self.task = task;
+    pub(crate) fn on_headline(&mut self, Headline { topic, text }: &Headline) {
+        self.task = (*topic == Topic::Task).then(|| text.clone());
+        if matches!(topic, Topic::Fitting | Topic::QuickModel) {
+            self.side_task = (*topic == Topic::Fitting).then(|| text.clone());
+        }
     }
 
     pub(in crate::app::view) fn render(
@@ -92,6 +97,7 @@ impl Compact {
         let mut lines = vec![progress_line(label, board.percent(), &figures, columns)];
         let machines = board.machines.lines(columns.saturating_sub(MARGIN));
         lines.extend(machines.iter().map(|machine| format!("{:MARGIN$}{machine}", "")));
+        lines.extend(self.side_task.iter().flat_map(|task| wrapped("", task.clone(), columns)));
         if let Some(address) = self.address.as_ref().filter(|_| machines.is_empty()) {
             lines.extend(wrapped(
                 "",

@@ -130,7 +130,7 @@ pub(super) fn percent(state: &OwnState) -> u8 {
     match state.standing {
         Standing::Needed | Standing::Complete => 100,
         Standing::Unfinished | Standing::Stopped | Standing::Stranded => {
-            (state.progress.permille / 10).min(99) as u8
+            state.prepared.job_percent((state.progress.permille / 10).into()).min(99) as u8
         }
     }
 }
