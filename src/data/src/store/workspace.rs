@@ -20,7 +20,7 @@ pub struct Outlook {
     pub usual_side: usize,
     /// As [`crate::Data::has_oblong_files`].
     pub are_oblong: bool,
-    /// As [`crate::Data::has_narrow_files`].
+    /// Whether the central square cuts off half of the image in most of its files.
     pub are_narrow: bool,
 }
 
