@@ -144,6 +144,7 @@ impl Projects {
     /// Takes back [`Projects::create`]. A project that has anything in it stays.
     pub(crate) fn discard_empty(&self, project: &Project) {
         let _ = fs::remove_file(project.folder.join(ID))
+            .and_then(|()| fs::remove_file(project.folder.join(SETTINGS)))
             .and_then(|()| fs::remove_dir(self.0.join(&project.name)));
     }
 
@@ -164,6 +165,8 @@ impl Projects {
         let project = self.named(unused(name, others.iter())?);
         fs::create_dir(&project.folder).map_err(failed(&project.folder))?;
         project.write_id(&id_from(&format!("{}/{name}", now())))?;
+        // A training recognises the photos of a project by this file.
+        project.save_settings(&Settings::default())?;
         Ok(project)
     }
 

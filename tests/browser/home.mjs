@@ -6,7 +6,7 @@
 
 import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdirSync, mkdtempSync, readFileSync, readdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { cpSync, mkdirSync, mkdtempSync, readFileSync, readdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { request } from 'node:http';
 import { tmpdir } from 'node:os';
 import { basename, join, resolve } from 'node:path';
@@ -139,11 +139,15 @@ async function cameraAndFiles(browser, page) {
   const hash = (file) => JSON.parse(ffp2p('inspect', file, '--json')).model;
   check(hash(model) !== undefined && hash('copy.safetensors') === hash(model), `"${line}" brings the model to a second machine`);
 
-  const data = `--data=folder:${await download(page, 'Zip')}`;
-  ffp2p('train', data, '--features=resnet18-i8+dinov2', '--store=none', '--out=command.safetensors');
+  // Offline, the command has only the networks that the page has named and downloaded.
+  cpSync(join(home, '.local/share/ffp2p/projects/Things/photos'), join(home, 'things'), { recursive: true });
+  const offline = { ...options, env: { ...options.env, HF_HUB_OFFLINE: '1' } };
+  execFileSync(program, ['train', '--data=things', '--store=none', '--out=command.safetensors'], offline);
+  check(readFileSync(model).includes('resnet18-i8'), 'a new project gets the networks that its page names');
   check(hash('command.safetensors') === hash(model), "the command makes the page's model of the same photos");
 
   // Layers that learn from pixels have other operators than the pretrained network.
+  const data = `--data=folder:${await download(page, 'Zip')}`;
   for (const flags of [['--recipe=images', '--layers=3x16x16,8c3p2+8c3,8c3p2'], ['--layers=768,20,20'], ['--layers=768,20,20', '--objective=goodness']]) {
     ffp2p('train', data, '--features=none', '--image-size=16', ...flags, '--epochs=30', '--batch-size=4', '--branches=1', '--store=none', '--out=pixels.safetensors');
     ffp2p('export', 'pixels.safetensors', '--out=pixels.html');
