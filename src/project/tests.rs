@@ -105,7 +105,7 @@ fn refused_files_leave_no_trace() {
     ] {
         let error = project.add(&zip(folder.path(), files), None).unwrap_err().to_string();
         assert!(error.contains(message) && !error.contains('\n'), "{error}");
-        assert_eq!(fs::read_dir(project.path()).unwrap().count(), 1, "only its id");
+        assert_eq!(fs::read_dir(project.path()).unwrap().count(), 2, "its id and settings");
     }
 }
 
