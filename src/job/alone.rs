@@ -118,7 +118,7 @@ impl LocalJob {
         let trained =
             train_and_store(&self.run, options, Which::Best, Context::current().control(), sink);
         if is_in_memory && self.run.spec.late_fit_inputs().is_some() {
-            // They have the features of all photos, and `runs rm` would not find them.
+            // The fit's cached inputs hold every photo's features, and `runs rm` cannot find a run without a store.
             let scope = Scope::new(Some(NONE.as_ref()), None);
             let ended = Entry { percent: 100, ..Entry::new(&self.run.spec, Role::Asked, scope) };
             HelpedRuns::of_user().iter().for_each(|runs| runs.erase_inputs(&ended));

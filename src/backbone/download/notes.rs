@@ -73,8 +73,8 @@ pub(crate) fn caveat(network: &BackboneId) -> Option<String> {
                 "{name} expects `query: ` before each text, which ffp2p does not add; write it into your texts, or compare with the default encoder"
             ));
         }
-        let is_measured = pinned_encoders().any(|(_, pinned)| pinned.hash() == network.hash());
-        return (!is_measured).then(|| {
+        let is_default = pinned_encoders().any(|(_, pinned)| pinned.hash() == network.hash());
+        return (!is_default).then(|| {
 format!("ffp2p takes the mean of the tokens, and ignores any pooling, prompt or length that {name} states; compare it with the default encoder")
 });
     }

@@ -98,7 +98,7 @@ pub struct Node {
     /// Until the run is complete.
     working: Option<Working>,
     departure: Option<Departure>,
-    /// `None` if it runs on those of its caller. It is dropped last.
+    /// `None` if the node runs on its caller's runtime. The last field, so that it outlives the others.
     own_threads: Option<own_threads::OwnThreads>,
 }
 
@@ -134,7 +134,7 @@ impl Node {
     /// # Errors
     /// If a part of the node stops working or panics, or the model cannot be written.
     pub async fn run(self, controls: mpsc::Receiver<Control>) -> Result<Ending, NodeError> {
-        self.complete(controls, |node| node.shell.ending(&node.state)).await
+        self.run_to_end(controls, |node| node.shell.ending(&node.state)).await
     }
 
     /// As [`Node::run`], but returns the model itself; `None` if the node was stopped before it had one.
@@ -149,7 +149,7 @@ impl Node {
             node.shell.ending(&node.state)?;
             Ok(node.shell.completion.read_model(node.state.snapshot().provenance).transpose()?)
         };
-        self.complete(controls, model).await
+        self.run_to_end(controls, model).await
     }
 
     /// As [`Node::train`], without a channel for requests.

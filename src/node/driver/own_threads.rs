@@ -14,7 +14,7 @@ use crate::{
         error::NodeError,
         joining::{
             JoinError,
-            network::runtime::{JobRuntime, until_cancelled},
+            network::runtime::{JobRuntime, run_until_cancelled},
         },
         types::Control,
     },
@@ -24,10 +24,10 @@ use crate::{
     },
 };
 
-/// That of a main thread, on which the commands do the same work.
+/// As large as a main thread's stack, because the commands do the same work there.
 const STACK_BYTES: usize = 8 << 20;
 
-/// How often a failed start waits for its tasks.
+/// Bounds the wait for background tasks after a failed start.
 const MAX_CLOSING_POLLS: usize = 20;
 
 /// Dropping it cancels the job.
@@ -75,15 +75,15 @@ impl Node {
         let launch = Box::pin(launch);
         let work = |runtime: &Handle| {
             let launched =
-                Context::current().cancellable(|| runtime.block_on(until_cancelled(launch))?);
-            launched.map_err(JoinError::from).flatten().inspect_err(|_| let_tasks_end(runtime))
+                Context::current().cancellable(|| runtime.block_on(run_until_cancelled(launch))?);
+            launched.map_err(JoinError::from).flatten().inspect_err(|_| wait_for_tasks(runtime))
         };
         let node = threads.run(work).await??;
         Ok(Self { own_threads: Some(threads), ..node })
     }
 
     /// Runs the node to its end, and returns what `result` makes of it.
-    pub(super) async fn complete<T: Send + 'static>(
+    pub(super) async fn run_to_end<T: Send + 'static>(
         mut self,
         controls: mpsc::Receiver<Control>,
         result: fn(&mut Self) -> Result<T, NodeError>,
@@ -111,7 +111,7 @@ impl Node {
 }
 
 /// An announcement that has been dropped still has to tell its helpers.
-fn let_tasks_end(runtime: &Handle) {
+fn wait_for_tasks(runtime: &Handle) {
     for _ in 0..MAX_CLOSING_POLLS {
         if runtime.metrics().num_alive_tasks() == 0 {
             return;

@@ -17,7 +17,7 @@ const BLOB_BYTES: u32 = 128 << 10;
 const MAX_ROUNDS: u32 = 64;
 const TIMED: Duration = Duration::from_secs(1);
 
-/// That of a blob of ones. Released owners serve no other, such as the zeros of a run's speed tests.
+/// The hash of a blob of ones. Released owners serve no other, such as the zeros of a run's speed tests.
 const HASH: &str = "246283d298de53912c39d32bbf2e4d8025497ecc49deaeecc2b7d322cec09305";
 
 /// What the owner serves for it.

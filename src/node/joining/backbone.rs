@@ -9,7 +9,7 @@ use ffp2p_net::Config;
 
 use super::{
     discovery::FoundRun,
-    network::runtime::{runtime, until_cancelled},
+    network::runtime::{run_until_cancelled, runtime},
     search::discover_runs,
 };
 use crate::{
@@ -215,7 +215,7 @@ fn from_peers(
         }
         None
     };
-    runtime().ok()?.block_on(until_cancelled(search)).ok()?
+    runtime().ok()?.block_on(run_until_cancelled(search)).ok()?
 }
 
 fn from_hub(

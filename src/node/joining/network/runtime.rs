@@ -25,7 +25,7 @@ pub(crate) fn runtime() -> Result<Runtime, JoinError> {
 }
 
 /// Drops `work` if this thread's job is cancelled.
-pub(crate) async fn until_cancelled<T>(work: impl Future<Output = T>) -> Result<T, Cancelled> {
+pub(crate) async fn run_until_cancelled<T>(work: impl Future<Output = T>) -> Result<T, Cancelled> {
     let context = Context::current();
     let cancellation = async {
         while !context.control().is_cancelled() {
