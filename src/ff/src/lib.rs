@@ -90,7 +90,7 @@ pub use network::{
     hash_layers, model_hash,
 };
 #[doc(hidden)]
-pub use network::{Fit, HeldOut};
+pub use network::{Fit, HeldOut, Member};
 #[doc(hidden)]
 pub use numerics::bytes::{NumberFormat, byte_dot, floats_from_bytes, signed_bytes};
 #[doc(hidden)]

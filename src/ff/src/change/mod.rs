@@ -27,16 +27,24 @@ pub struct Change {
 }
 
 impl Change {
-    /// The change of a shard from `start` to `end`.
+    /// The change of a shard from `start` to `end`, times the run's outer step if it has one.
     #[must_use]
     pub fn between(spec: &NetworkSpec, shard: Shard, start: &ShardState, end: ShardState) -> Self {
         let (mut parameters, statistics) = end.into_parts();
+        let outer_step = spec.outer_step();
         let all = parameters.iter_mut().zip(start.iter()).zip(spec.parameters(shard));
         for ((parameter, start), declared) in all {
-            if !spec.sends_moments() {
+            if !spec.sends_moments() || spec.is_stateless() {
                 (parameter.first, parameter.second) = (Vec::new(), Vec::new());
             } else {
                 parameter.allocate_moments(spec.optimizer.for_group(declared.group));
+            }
+
+            if outer_step != 1.0 {
+                let values = flat_mut(&mut parameter.value).iter_mut();
+                for (x, start) in values.zip(flat(&start.value)) {
+                    *x = start + outer_step * (*x - start);
+                }
             }
             if spec.delta != Delta::F32 {
                 let values = flat_mut(&mut parameter.value).iter_mut();

@@ -80,6 +80,9 @@ impl NetworkSpec {
     }
 
     fn moment_count(&self, parameter: &ParameterSpec) -> usize {
+        if self.is_stateless() {
+            return 0;
+        }
         1 + self.optimizer.for_group(parameter.group).second_len(1)
     }
 }

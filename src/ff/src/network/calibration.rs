@@ -32,14 +32,21 @@ impl HeldOut {
         answers.iter().zip(&self.labels).filter(|(answer, label)| answer == label).count()
     }
 
+    /// The probabilities at a temperature, which is given in hundredths.
+    pub fn calibrated(&self, hundredths: u16) -> Array2<f64> {
+        let mut all = self.logits.mapv(|logit| libm::exp(logit * 100.0 / f64::from(hundredths)));
+        for mut shares in all.rows_mut() {
+            shares /= shares.iter().sum::<f64>();
+        }
+        all
+    }
+
     /// The Brier score of each calibrated answer, from 0 to 255. It says more than right or wrong, and unlike the
     /// cross-entropy it is not ruled by one wrong label.
     pub fn errors(&self, fit: Fit) -> Vec<u8> {
         let mut errors = Vec::new();
-        for (logits, label) in self.logits.rows().into_iter().zip(&self.labels) {
-            let mut shares =
-                logits.mapv(|logit| libm::exp(logit * 100.0 / f64::from(fit.hundredths)));
-            shares /= shares.iter().sum::<f64>();
+        let mut all = self.calibrated(fit.hundredths);
+        for (mut shares, label) in all.rows_mut().into_iter().zip(&self.labels) {
             shares[usize::from(*label)] -= 1.0;
             errors.push((127.5 * shares.iter().map(|x| x * x).sum::<f64>()).round() as u8);
         }

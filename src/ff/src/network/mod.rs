@@ -6,6 +6,7 @@
 mod answers;
 mod calibration;
 mod distillation;
+mod ensemble;
 mod error;
 mod evaluate;
 mod hash;
@@ -17,6 +18,7 @@ mod tensors;
 pub use answers::{Answers, answer};
 pub use calibration::{Fit, HeldOut};
 pub use distillation::DistillationSet;
+pub use ensemble::Member;
 pub use error::NetworkError;
 pub use evaluate::{Evaluation, evaluate};
 pub use hash::{hash_layers, model_hash};
@@ -41,6 +43,7 @@ pub struct Network {
     spec: NetworkSpec,
     shards: Vec<ShardState>,
     buffers: Buffers,
+    second_member: Option<Box<Member>>,
 }
 
 impl Network {
@@ -49,7 +52,7 @@ impl Network {
     pub fn init(spec: NetworkSpec) -> Self {
         let shards =
             spec.shards().into_iter().map(|shard| ShardState::init(&spec, shard)).collect();
-        Self { spec, shards, buffers: Buffers::default() }
+        Self { spec, shards, buffers: Buffers::default(), second_member: None }
     }
 
     /// A network of shards trained elsewhere, in the order of [`NetworkSpec::shards`].
@@ -64,7 +67,7 @@ impl Network {
         }
         match expected.iter().zip(&shards).find(|(shard, state)| !state.fits(&spec, **shard)) {
             Some((shard, _)) => Err(NetworkError::Shape(*shard)),
-            None => Ok(Self { spec, shards, buffers: Buffers::default() }),
+            None => Ok(Self { spec, shards, buffers: Buffers::default(), second_member: None }),
         }
     }
 
@@ -139,7 +142,7 @@ impl Network {
         workers: &dyn Workers,
     ) -> (Vec<Activations>, Vec<StepReport>) {
         workers.mark(Mark::Layer(layer));
-        let Self { spec, shards, buffers } = self;
+        let Self { spec, shards, buffers, .. } = self;
         let train = |(index, state): (usize, &mut ShardState)| {
             let shard = Shard { layer, index };
             state.learn(spec, shard, input, buffers, workers)
@@ -160,7 +163,7 @@ impl Network {
         input: &LayerInput<'_>,
         workers: &dyn Workers,
     ) -> Vec<Activations> {
-        let Self { spec, shards, buffers } = self;
+        let Self { spec, shards, buffers, .. } = self;
         let forward = |(index, state): (usize, &mut ShardState)| {
             let shard = Shard { layer, index };
             state.outputs(spec, shard, step, input, buffers, workers)

@@ -11,8 +11,9 @@ use serde::{Deserialize, Serialize};
 
 use self::parameter::Part;
 pub use self::parameter::{Group, Parameter, ParameterSpec};
-use crate::numerics::matrix::{flat_mut, matrix};
+use crate::numerics::matrix::{flat, flat_mut, matrix};
 use crate::numerics::orthogonal::orthogonal;
+use crate::numerics::reductions::sum_squares;
 use crate::numerics::simd::vectorized;
 use crate::numerics::workers::Workers;
 
@@ -31,7 +32,7 @@ pub enum Optimizer {
     /// Adam with decoupled weight decay (Kingma and Ba 2015; Loshchilov and Hutter 2019).
     Adam,
     /// Orthogonalised momentum for filters: w += lr (O - wd w) (Jordan et al. 2024, "Muon"). All
-    /// other parameters use Adam at the heads' rate.
+    /// other parameters use Adam at the heads' rate. With LoRA adapters, it keeps no state at all.
     Muon,
 }
 
@@ -108,6 +109,8 @@ pub(crate) struct Rule {
     scale: f32,
     /// Adam's bias corrections: 1 / (1 - beta^t), t from 1.
     corrections: [f32; 2],
+    /// Whether each step follows from its gradient alone.
+    is_stateless: bool,
 }
 
 impl Rule {
@@ -124,7 +127,19 @@ impl Rule {
             (1.0 / (1.0 - power)) as f32
         });
         let scale = 1.0 / batch as f32;
-        Self { optimizer, group: Group::Weights, layer, head, scale, corrections }
+        Self {
+            optimizer,
+            group: Group::Weights,
+            layer,
+            head,
+            scale,
+            corrections,
+            is_stateless: false,
+        }
+    }
+
+    pub(crate) fn stateless(self, is_stateless: bool) -> Self {
+        Self { is_stateless, ..self }
     }
 
     pub(crate) fn for_group(&self, group: Group) -> Self {
@@ -132,7 +147,7 @@ impl Rule {
     }
 
     fn rates(&self) -> Rates {
-        let uses_layer_rates = if self.optimizer == Optimizer::Muon {
+        let uses_layer_rates = if self.optimizer == Optimizer::Muon && !self.is_stateless {
             self.group.is_filters()
         } else {
             matches!(self.group, Group::Weights | Group::Filters | Group::Bias)
@@ -164,6 +179,10 @@ impl Rule {
 
     /// Applies the matching rows of a gradient.
     pub(crate) fn apply(&self, part: Part<'_>, gradient: &[f32]) {
+        if self.is_stateless {
+            // The first moments hold it until `finish`.
+            return part.first.copy_from_slice(gradient);
+        }
         vectorized!(match self.optimizer.for_group(self.group) {
             Optimizer::Sgd => self.sgd(part, gradient),
             Optimizer::Adam => self.adam(part, gradient),
@@ -174,6 +193,9 @@ impl Rule {
     /// Completes the update after [`Rule::apply`] has seen every part. Muon moves each filter by
     /// about the learning rate, even if there are more filters than values per filter.
     pub(crate) fn finish(&self, filters: &mut Parameter, workers: &dyn Workers) {
+        if self.is_stateless {
+            return self.stateless_step(filters, workers);
+        }
         if self.optimizer.for_group(self.group) != Optimizer::Muon {
             return;
         }
@@ -182,6 +204,20 @@ impl Rule {
         let length = (columns as f32 / rows as f32).max(1.0).sqrt();
         let step = orthogonal(matrix(&filters.first, columns), workers);
         filters.value.zip_mut_with(&step, |w, step| *w += lr * (length * step - decay * *w));
+    }
+
+    /// A step of root mean square `lr` along the gradient, which is orthogonalised for an adapter's factors.
+    fn stateless_step(&self, parameter: &mut Parameter, workers: &dyn Workers) {
+        let mut step = std::mem::take(&mut parameter.first);
+        parameter.second = Vec::new();
+        if self.group == Group::Weights {
+            step = flat(&orthogonal(matrix(&step, parameter.value.ncols()), workers)).to_vec();
+        }
+        let size = (sum_squares(&step) / step.len() as f32).sqrt() + EPSILON;
+        let Rates { lr, decay } = self.rates();
+        for (w, step) in flat_mut(&mut parameter.value).iter_mut().zip(step) {
+            *w += lr * (step / size - decay * *w);
+        }
     }
 
     /// g <- 0.9 g + 0.1 gradient / batch
@@ -259,6 +295,21 @@ mod tests {
         let lengths = filters.value.columns().into_iter().map(|filter| filter.dot(&filter).sqrt());
         assert!(lengths.into_iter().all(|length| (0.3..0.65).contains(&length)), "{filters:?}");
         assert!(filters.second.is_empty() && (filters.first[0] - 0.2).abs() < 1e-6);
+    }
+
+    #[test]
+    fn a_stateless_step_has_the_size_of_the_rate_and_leaves_no_moments() {
+        let step = |group, gradient: [f32; 4]| {
+            let mut parameter = Parameter::new(Array2::zeros((2, 2)));
+            let rule = rule(Optimizer::Muon, 0.0).stateless(true).for_group(group);
+            rule.update(&mut parameter, &gradient, &Inline);
+            assert!(parameter.is_untouched());
+            parameter.value
+        };
+        let factor = step(Group::Weights, [8.0, 0.0, 0.0, 0.4]);
+        assert!(factor.diag().iter().all(|x| (0.5..0.9).contains(x)), "{factor}");
+        assert_eq!(step(Group::Output, [8.0, 0.0, 0.0, -6.0]), array![[0.8, 0.0], [0.0, -0.6]]);
+        assert_eq!(step(Group::Weights, [0.0; 4]).sum(), 0.0);
     }
 
     #[test]

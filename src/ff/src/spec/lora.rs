@@ -24,6 +24,22 @@ impl NetworkSpec {
         learns.then(|| self.rule_since(steps.start, layer, step, batch))
     }
 
+    /// Whether the optimiser keeps nothing between steps, so that changes and checkpoints have only weights.
+    pub(crate) fn is_stateless(&self) -> bool {
+        self.layers.has_adapters() && self.optimizer == Optimizer::Muon
+    }
+
+    /// The factor on the mean of a chapter's changes (the outer learning rate of DiLoCo; Douillard et al. 2023).
+    /// It makes up for the few consecutive steps of each branch.
+    pub(crate) fn outer_step(&self) -> f32 {
+        match self.branches {
+            _ if !self.is_stateless() => 1.0,
+            ..4 => 1.0,
+            4..8 => 1.5,
+            8.. => 2.0,
+        }
+    }
+
     /// The steps in which LoRA adapters learn. Before and after them, only heads do.
     #[doc(hidden)]
     #[must_use]
@@ -74,8 +90,8 @@ impl NetworkSpec {
             ),
             (
                 "optimizer",
-                "adapters learn with adam; leave it out",
-                self.optimizer != Optimizer::Adam,
+                "adapters learn with muon or adam; leave it out",
+                self.optimizer == Optimizer::Sgd,
             ),
             ("head", "a transformer has linear heads; leave it out", !self.head.is_linear()),
             ("dropout", "a transformer has none; leave it out", self.dropout != 0.0),

@@ -12,7 +12,7 @@ use crate::numerics::reductions::dot;
 use crate::ops::Pooling;
 use crate::tests::Scoped;
 use crate::{
-    Activations, Answers, Architecture, Buffers, Change, Encoding, Fidelity, FirstInput,
+    Activations, Answers, Architecture, Buffers, Change, Delta, Encoding, Fidelity, FirstInput,
     FrozenNetwork, Inline, Mean, Network, NetworkSpec, Objective, Optimizer, Precision, Rounding,
     Shard, ShardState, Workers, decode, encode,
 };
@@ -136,6 +136,34 @@ fn tuning_learns_and_its_bytes_are_pinned_on_any_threads() {
     assert_eq!(Answers::labels(&network.answer(&photos(), false, &Inline).softmax), labels());
     if Rounding::measured().is_usual() {
         assert_eq!(&network.model_hash().to_hex()[..16], "65950b966448c9ad");
+    }
+}
+
+#[test]
+fn stateless_steps_learn_and_their_bytes_are_pinned_on_any_threads() {
+    let spec = NetworkSpec { optimizer: Optimizer::Muon, ..spec() };
+    let network = trained(&spec, spec.steps, &Inline);
+    assert!(network == trained(&spec, spec.steps, &Scoped(3)));
+    let input = FirstInput::new(&spec, photos(), labels(), Vec::new());
+    let loss = network.clone().train_step(&input, &Inline).0[1].loss;
+    assert!(loss < 0.9, "chance is 1.1: {loss}");
+    if Rounding::measured().is_usual() {
+        assert_eq!(&network.model_hash().to_hex()[..16], "6097145cc2d5cd4f");
+    }
+}
+
+#[test]
+fn a_stateless_change_has_no_moments_and_eight_branches_double_it() {
+    let start = ShardState::init(&spec(), TUNED);
+    let mut end = start.clone();
+    end.head.value += 0.25;
+    for delta in [Delta::F32, Delta::U4] {
+        let spec = NetworkSpec { optimizer: Optimizer::Muon, branches: 8, delta, ..spec() };
+        let after =
+            Change::between(&spec, TUNED, &start, end.clone()).applied(&spec, &start, 0..8, 8);
+        assert!(after.head.value.iter().all(|x| *x == 0.5));
+        assert!(after.iter().all(|parameter| parameter.first.is_empty()));
+        assert!(spec.parameters(TUNED).all(|declared| spec.change_moments(&declared).is_empty()));
     }
 }
 
