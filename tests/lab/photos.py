@@ -1,77 +1,164 @@
-"""How long a folder of phone photos takes until the first training step, and in how much memory.
+"""The benchmark that decides the recipes for photos: accuracy against CPU time.
 
-Makes 2,000 JPEGs of 3000 x 4000 and 4000 x 3000 pixels in 5 classes, with Exif orientations (from a hundred different ones, since
-drawing takes longer than reading), and trains on them with `--recipe images`. Needs `pillow` and `numpy`; the files take 6 GB.
+usage: photos.py PROGRAM SOURCES WORK [--sets NAME...] [--recipes NAME...] [--try NAME=FLAGS]
 
-    python3 tests/lab/photos.py target/release/ffp2p FOLDER [--count 2000]
+SOURCES has a folder for each set, with train/CLASS/ and test/CLASS/. docs/reference/RESULTS.md names their origins.
+WORK keeps samples, features, checkpoints and results, so an interrupted benchmark continues where it stopped.
+Several processes may share it, each with its own sets. Delete a folder in WORK/runs to measure that again.
 """
 
 import argparse
+import hashlib
+import itertools
 import json
 import os
+import resource
+import shutil
 import subprocess
-import time
 from pathlib import Path
-
-import numpy
-from PIL import Image
-
-CLASSES = ["bike", "cat", "dog", "house", "tree"]
-DIFFERENT = 100
-COMMENT = b"\xff\xfe\x00\x06%04d"
+from statistics import mean
+from typing import NamedTuple
 
 
-def photo(number, path):
-    """A landscape of soft colours with the grain of a sensor."""
-    random = numpy.random.default_rng(number)
-    size = (4000, 3000) if number % 2 else (3000, 4000)
-    soft = Image.fromarray(random.integers(0, 256, (24, 32, 3), dtype=numpy.uint8)).resize(size, Image.BICUBIC)
-    grain = random.normal(0, 6, (size[1], size[0], 1))
-    pixels = numpy.clip(numpy.asarray(soft) + grain, 0, 255).astype(numpy.uint8)
-    exif = Image.Exif()
-    exif[0x0112] = [1, 3, 6, 8][number % 4]
-    Image.fromarray(pixels).save(path, quality=85, exif=exif)
+class PhotoSet(NamedTuple):
+    name: str
+    train: int
+    test: int
+    chooses: bool
+    is_small: bool = False
 
 
-def make(folder, count):
-    """The files; each has a comment of its own, so that no two are equal."""
-    bases = []
-    for number in range(min(DIFFERENT, count)):
-        path = folder / "base.jpg"
-        photo(number, path)
-        bases.append(path.read_bytes())
-        path.unlink()
-    for number in range(count):
-        place = folder / CLASSES[number % len(CLASSES)]
-        place.mkdir(exist_ok=True)
-        base = bases[number % len(bases)]
-        (place / f"IMG_{number:04}.jpg").write_bytes(base[:2] + COMMENT % number + base[2:])
+class Recipe(NamedTuple):
+    flags: str
+    # Those for pictures that are too small for SigLIP, if they differ.
+    if_small: str | None = None
+    # The recipe whose cached features this one uses. Its time is added.
+    after: str | None = None
 
 
-def main():
-    parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
-    parser.add_argument("program")
-    parser.add_argument("folder", type=Path)
-    parser.add_argument("--count", type=int, default=2000)
-    args, flags = parser.parse_known_args()
-    if not args.folder.exists():
-        args.folder.mkdir(parents=True)
-        make(args.folder, args.count)
-    sizes = [file.stat().st_size for file in args.folder.rglob("*.jpg")]
-    command = [args.program, "train", "--json", "--store=none", f"--data=folder:{args.folder}", "--recipe=images", *flags]
-    # Nothing that was kept from an earlier run.
-    cache = {**os.environ, "XDG_CACHE_HOME": str(args.folder / ".cache")}
-    began = time.perf_counter()
-    process = subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, text=True, env=cache)
-    for line in process.stdout:
-        event = json.loads(line)
-        if event["event"] == "progress" and any(event["shards"]):
-            break
-    seconds = time.perf_counter() - began
-    status = Path(f"/proc/{process.pid}/status").read_text()
-    peak = next(int(line.split()[1]) for line in status.splitlines() if line.startswith("VmHWM"))
-    process.kill()
-    print(json.dumps({"photos": len(sizes), "megabytes": round(sum(sizes) / 1e6), "seconds": round(seconds, 1), "peak_mb": round(peak / 1000)}))
+class Result(NamedTuple):
+    accuracy: float
+    seconds: float
+
+
+SETS = [
+    PhotoSet("groceries", train=324, test=324, chooses=True),
+    PhotoSet("cifar10", train=400, test=500, chooses=True, is_small=True),
+    PhotoSet("blood-cells", train=2000, test=400, chooses=True),
+    PhotoSet("hand-signs", train=150, test=300, chooses=False),
+    PhotoSet("solar-cells", train=240, test=300, chooses=False),
+    PhotoSet("eurosat", train=2000, test=800, chooses=False, is_small=True),
+]
+SIGLIP = "google/siglip-base-patch16-224"
+BASE = "facebook/dinov2-base"
+TUNE_BASE = "--tune --resolution 140 --epochs 3 --features"
+RECIPES = {
+    "fastest": Recipe("--features resnet18-i8"),
+    "fast": Recipe("--features resnet18-i8+dinov2", after="fastest"),
+    "default": Recipe(""),
+    "tune-0.6": Recipe("--tune --defaults 0.6", after="default"),
+    "tune": Recipe("--tune", after="default"),
+    "tune-base": Recipe(f"{TUNE_BASE} {SIGLIP}+{BASE}", if_small=f"{TUNE_BASE} {BASE}", after="default"),
+}
+
+
+def sample(source: Path, target: Path, count: int) -> None:
+    """Copies photos from each class in turn, in the order of their names' hashes."""
+    if target.exists():
+        return
+    classes = [
+        sorted(folder.iterdir(), key=lambda file: hashlib.sha256(file.name.encode()).digest())
+        for folder in sorted(source.iterdir())
+    ]
+    files = [file for row in itertools.zip_longest(*classes) for file in row if file]
+    partial = target.with_suffix(".part")
+    for file in files[:count]:
+        folder = partial / file.parent.name
+        folder.mkdir(parents=True, exist_ok=True)
+        shutil.copy(file, folder)
+    partial.rename(target)
+
+
+def cpu_seconds() -> float:
+    usage = resource.getrusage(resource.RUSAGE_CHILDREN)
+    return usage.ru_utime + usage.ru_stime
+
+
+class Benchmark:
+    def __init__(self, program: Path, sources: Path, work: Path) -> None:
+        self.program = program.resolve()
+        self.sources = sources
+        self.work = work.resolve()
+
+    def folder(self, photos: PhotoSet, name: str) -> Path:
+        return self.work / "runs" / photos.name / name
+
+    def result(self, photos: PhotoSet, name: str) -> Result | None:
+        folder = self.folder(photos, name)
+        if not (folder / "accuracy").exists():
+            return None
+        seconds = sum(map(float, (folder / "seconds").read_text().split()))
+        after = RECIPES[name].after
+        if after and (earlier := self.result(photos, after)):
+            seconds += earlier.seconds
+        return Result(float((folder / "accuracy").read_text()), seconds)
+
+    def run(self, photos: PhotoSet, name: str) -> None:
+        if self.result(photos, name):
+            return
+        data = self.work / "data" / photos.name
+        for split, count in ("train", photos.train), ("test", photos.test):
+            sample(self.sources / photos.name / split, data / split, count)
+        folder = self.folder(photos, name)
+        folder.mkdir(parents=True, exist_ok=True)
+        command = [str(self.program), "train", "--data", str(data), "--threads", "1", "--json", "--store", "store"]
+        home = self.work / "home"
+        env = os.environ | {"XDG_CACHE_HOME": str(home / "cache"), "XDG_STATE_HOME": str(home / "state")}
+        recipe = RECIPES[name]
+        flags = (recipe.if_small if photos.is_small else None) or recipe.flags
+        before = cpu_seconds()
+        try:
+            with (folder / "events").open("a") as log:
+                subprocess.run(command + flags.split(), cwd=folder, env=env, stdout=log, check=True)
+        finally:
+            with (folder / "seconds").open("a") as times:
+                print(cpu_seconds() - before, file=times)
+        events = [json.loads(line) for line in (folder / "events").read_text().splitlines()]
+        last = [event for event in events if event["event"] == "eval"][-1]
+        (folder / "accuracy").write_text(str(100 * last["softmax_accuracy"]))
+
+    def print_table(self) -> None:
+        names = [photos.name + ("" if photos.chooses else "\\*") for photos in SETS]
+        print("| recipe |", " | ".join(names), "| mean | CPU minutes |")
+        print("|---" * (len(SETS) + 3) + "|")
+        for name in RECIPES:
+            results = [self.result(photos, name) for photos in SETS]
+            cells = [f"{result.accuracy:.1f}" if result else "" for result in results]
+            done = [result for result in results if result]
+            if len(done) == len(SETS):
+                cells.append(f"{mean(result.accuracy for result in done):.1f}")
+                cells.append(f"{mean(result.seconds for result in done) / 60:.1f}")
+            print(f"| {name} |", " | ".join(cells), "|")
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    for name in "program", "sources", "work":
+        parser.add_argument(name, type=Path)
+    parser.add_argument("--sets", nargs="*", choices=[photos.name for photos in SETS])
+    parser.add_argument("--recipes", nargs="*", choices=list(RECIPES))
+    parser.add_argument("--try", dest="trial", metavar="NAME=FLAGS", help="run other flags instead")
+    args = parser.parse_args()
+    names = list(RECIPES) if args.recipes is None else args.recipes
+    if args.trial:
+        name, flags = args.trial.split("=", 1)
+        RECIPES[name] = Recipe(flags)
+        names = [name]
+    benchmark = Benchmark(args.program, args.sources, args.work)
+    for name, photos in itertools.product(names, SETS):
+        if args.sets is None or photos.name in args.sets:
+            benchmark.run(photos, name)
+    benchmark.print_table()
 
 
 if __name__ == "__main__":
