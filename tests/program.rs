@@ -42,7 +42,7 @@ mod lan {
 mod library {
     mod examples;
     mod federated;
-    mod jobs;
+    pub(crate) mod jobs;
     mod pinned;
     mod simulated_faults;
 }
@@ -51,6 +51,7 @@ mod nodes {
     mod access;
     pub(crate) mod adapters;
     mod encoders;
+    pub(crate) mod ensemble;
     mod kills;
     mod late_fit;
     mod pausing;

@@ -2,6 +2,14 @@
 //!
 //! Rule: images get features unless there is a cause for pixels, so that the user can be told the cause.
 
+use std::{
+    fs::File,
+    io::{BufReader, Read as _},
+    path::Path,
+};
+
+use serde::{Deserialize, Serialize};
+
 use super::{
     error::FeaturesError,
     names::{Fallback, default_weights, resolve},
@@ -92,13 +100,41 @@ pub(crate) fn pixel_causes(
     causes_in_settings(settings, reading).into_iter().chain(in_images).collect()
 }
 
-/// SigLIP takes a fifth of a second for a photo on one core, so a laptop finishes these in a few minutes.
+/// The limit of version 0.6.
 const MAX_SIGLIP_PHOTOS: u32 = 2000;
 /// On smaller pictures it is no better than the usual pair.
 pub(crate) const MIN_SIGLIP_SIDE: usize = 96;
 
 /// The file beside the photos of a project.
 pub(crate) const PROJECT_SETTINGS: &str = "settings.json";
+/// Another program's file of that name may have any size.
+const MAX_SETTINGS_BYTES: u64 = 1 << 20;
+
+/// The `network` in the settings of a project.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum NetworkChoice {
+    /// The usual pair, which keeps up with a camera.
+    Fast,
+    /// What a plain folder gets.
+    Accurate,
+}
+
+impl NetworkChoice {
+    /// Settings that name no network mean the fast one.
+    pub(crate) fn for_folder(photos: &Path) -> Self {
+        let path = photos.with_file_name(PROJECT_SETTINGS);
+        if !photos.ends_with("photos") || !path.is_file() {
+            return Self::Accurate;
+        }
+        let read = || -> Option<Self> {
+            let file = BufReader::new(File::open(&path).ok()?.take(MAX_SETTINGS_BYTES));
+            let settings: serde_json::Value = serde_json::from_reader(file).ok()?;
+            Self::deserialize(settings.get("network")?).ok()
+        };
+        read().unwrap_or(Self::Fast)
+    }
+}
 
 /// The network that the quick model of these photos gets instead of the usual pair, if it can be had.
 pub(crate) fn stronger_default(
@@ -107,11 +143,14 @@ pub(crate) fn stronger_default(
     images: &Data,
 ) -> Option<BackboneId> {
     let Source::Folder { path } = source else { return None };
-    // The model of a project has to keep up with a camera.
-    let is_project = path.with_file_name(PROJECT_SETTINGS).is_file() && path.ends_with("photos");
     let photos = images.shape().train.saturating_add(images.shape().test);
-    let suits = photos <= MAX_SIGLIP_PHOTOS && images.usual_side() >= MIN_SIGLIP_SIDE;
-    (settings.resolved_defaults().photos.siglip && !is_project && suits).then(siglip)
+    let suits = allows_siglip(settings, photos) && images.usual_side() >= MIN_SIGLIP_SIDE;
+    (suits && NetworkChoice::for_folder(path) == NetworkChoice::Accurate).then(siglip)
+}
+
+fn allows_siglip(settings: &SpecBuilder, photos: u32) -> bool {
+    let defaults = settings.resolved_defaults().photos;
+    defaults.siglip && (defaults.any_set_size || photos <= MAX_SIGLIP_PHOTOS)
 }
 
 /// DINOv2 does better on ten patches a side than on fewer, even if the photos have to be enlarged.
@@ -194,7 +233,8 @@ pub(crate) fn likely_frames(
         return vec![Frame::TIMM];
     }
     let of_files = if settings.is_federated() { PHOTO_SIDE } else { photos.usual_side };
-    let stronger = (settings.features.is_none() && photos.photos <= MAX_SIGLIP_PHOTOS).then(siglip);
+    let stronger =
+        (allows_siglip(settings, photos.photos) && of_files >= MIN_SIGLIP_SIDE).then(siglip);
     [weights]
         .into_iter()
         .chain(&stronger)

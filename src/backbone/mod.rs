@@ -39,16 +39,16 @@ pub(crate) use self::{default_choice::likely_frames, loaded_networks::check_memo
 #[cfg(feature = "net")]
 pub(crate) use compact_file::compact_file;
 pub(crate) use default_choice::{
-    MIN_PHOTO_SIDE, MIN_SIGLIP_SIDE, PROJECT_SETTINGS, PixelCause, UPSCALED_RESOLUTION,
-    backbone_for, causes_in_settings, framed, least_resolution, pixel_causes, sized, squeezes,
-    stronger_default,
+    MIN_PHOTO_SIDE, MIN_SIGLIP_SIDE, NetworkChoice, PROJECT_SETTINGS, PixelCause,
+    UPSCALED_RESOLUTION, backbone_for, causes_in_settings, framed, least_resolution, pixel_causes,
+    sized, squeezes, stronger_default,
 };
 pub use error::FeaturesError;
 pub use extraction::extract;
 #[cfg(feature = "net")]
 pub(crate) use extraction::forget_photos;
 pub(crate) use extraction::{
-    extract_some, extract_with,
+    extract_some, extract_test, extract_with,
     extractor::{Extractor, PieceFormat},
     speed::HelperSpeed,
     team::Team,

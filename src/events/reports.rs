@@ -228,6 +228,9 @@ pub(crate) enum Report {
         /// Only for models on features: the hash of the pretrained network.
         #[serde(skip_serializing_if = "Option::is_none")]
         backbone: Option<String>,
+        /// Only for an ensemble: how much its quick model counts.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        quick_percent: Option<u8>,
         /// Only for drawings: `light on dark` or `dark on light`.
         #[serde(skip_serializing_if = "Option::is_none")]
         drawn: Option<&'static str>,

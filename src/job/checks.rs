@@ -6,18 +6,18 @@ use ffp2p_files::output_file;
 
 use super::options::Job;
 use crate::{
-    model::{FileKind, model_size},
+    model::{FileKind, Which, model_size},
     node::JoinError,
     spec::Spec,
     text::shown_path,
 };
 
 /// Refuses an `--out` that could not hold the model.
-pub(crate) fn check_out(out: Option<&Path>, spec: &Spec) -> Result<(), JoinError> {
+pub(crate) fn check_out(out: Option<&Path>, spec: &Spec, which: Which) -> Result<(), JoinError> {
     let Some(path) = out else { return Ok(()) };
     let name = shown_path(path);
     FileKind::of(path)
-        .check(spec)
+        .check_with(spec, which == Which::Best && spec.is_averaged())
         .map_err(|error| JoinError::Input(format!("--out {name}: {error}")))?;
     output_file::check(path, model_size(spec)).map_err(|error| {
         JoinError::Input(format!(

@@ -7,6 +7,7 @@ use ffp2p_proto::PieceLeases;
 use super::{checks::check_out, options::Job, run::prepare_run};
 use crate::{
     events::{EventSink, Note, NoteKind, Topic, notes::note},
+    model::Which,
     node::{
         Announcement, JoinError, Network,
         description::preparation::{announcement, sharing_announcement},
@@ -127,7 +128,7 @@ impl Job {
         if mode.network().is_some() {
             run.spec.check_fetchable(ffp2p_net::MAX_BLOB).map_err(SpecArgsError::Spec)?;
         }
-        check_out(self.out.as_deref(), &run.spec)?;
+        check_out(self.out.as_deref(), &run.spec, Which::Best)?;
         if !has_children {
             report_recipe(sink, &config, &run);
         }

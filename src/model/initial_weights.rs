@@ -52,7 +52,7 @@ fn has_weights_for(pretrained: Pretrained, file: &[u8]) -> bool {
 }
 
 fn of_model(spec: &Spec, name: &Path, file: &[u8]) -> Result<Network, ModelError> {
-    let model = Model::read(name, file)?;
+    let model = Model::read(name, file)?.into_start(Some(spec.form.is_fine_tuning()));
     let names = |of: &Spec| of.form.names(of.network.classes);
     let same_classes = names(spec) == names(&model.spec);
     let known = model.network.tensors();

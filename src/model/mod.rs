@@ -26,8 +26,8 @@ pub(crate) use judgement::MAX_MISTAKES;
 pub use judgement::{Judgement, Mistake};
 pub use labels::MismatchError;
 pub(crate) use labels::known_labels_in;
+pub(crate) use prediction::{DecodedImage, ImageClassifier, OodDetector, RowAnswers, UNLIKE};
 pub use prediction::{Explanation, PredictError, Prediction, Sorter};
-pub(crate) use prediction::{ImageReader, OodDetector, RowAnswers, UNLIKE};
 pub(crate) use provenance::{Trainers, trainers};
 pub(crate) use results::{LISTED_PAIRS, Results, WrongAnswer};
 pub use scoring::other_correct;
@@ -40,4 +40,5 @@ pub(crate) use tuning::{
         LateFindings, QuickTrial, adopt_baseline, baseline_answers, baseline_file, baseline_names,
         computed_baseline,
     },
+    recorded::RecordedProbabilities,
 };

@@ -12,7 +12,11 @@ use ndarray::Array2;
 
 use super::{
     results::Results,
-    tuning::{comparison::Comparison, quick_file::baseline_answers},
+    tuning::{
+        comparison::Comparison,
+        ensemble::mix_into,
+        quick_file::{baseline_answers, recorded_for_test},
+    },
 };
 use crate::{
     data::{Data, Label},
@@ -60,7 +64,14 @@ pub(crate) fn score<L: Layers>(
     let mut layers =
         Scored { layers, spec: NetworkSpec { views, ..spec.network.clone() }, is_last, kept };
     let pixels = |samples: &[u32]| data.test_batch(samples, workers.count());
-    let quick = if is_last { answers_of_quick_result(&mut layers, spec)? } else { None };
+    // The last score is that of the run's result, which may include its quick model.
+    let quick = is_last.then(|| baseline_answers(spec)).flatten();
+    let comparison = match quick {
+        Some(_) => Comparison::of(spec, &layers.layer(spec.network.depth() - 1)?[0]),
+        None => None,
+    };
+    let quick = quick.filter(|_| comparison.is_none_or(|found| found.quick_percent() == 100));
+    let ensemble = comparison.and_then(|found| Some((found, recorded_for_test(spec)?)));
     let are_ranked = quick.is_none();
     match quick {
         Some(all) => {
@@ -69,6 +80,10 @@ pub(crate) fn score<L: Layers>(
             }
         }
         None => each_block(&mut layers, pixels, &samples, workers, |samples, answers| {
+            if let Some((comparison, quick)) = &ensemble {
+                answers.softmax /= comparison.temperature();
+                mix_into(answers, &spec.network, &quick.rows(&samples), comparison.quick_percent());
+            }
             judged.add(spec, &samples, labels, answers);
         })?,
     }
@@ -80,19 +95,6 @@ pub(crate) fn score<L: Layers>(
         other_correct: other_correct(spec, found),
     };
     Ok((score, judged.events(epoch, is_last, are_ranked)))
-}
-
-/// The last score is that of the run's result. If that is its quick model, these are its answers.
-fn answers_of_quick_result<L: Layers>(
-    layers: &mut L,
-    spec: &Spec,
-) -> Result<Option<Vec<Label>>, L::Error> {
-    let Some(all) = baseline_answers(spec) else { return Ok(None) };
-    let comparison = Comparison::of(spec, &layers.layer(spec.network.depth() - 1)?[0]);
-    if comparison.is_some_and(|comparison| comparison.tuned_wins) {
-        return Ok(None);
-    }
-    Ok(Some(all))
 }
 
 fn one_hot(spec: &Spec, all: &[Label], samples: &[u32]) -> Answers {
@@ -210,14 +212,14 @@ pub(super) fn each_block<L: Layers>(
     pixels: impl Fn(&[u32]) -> Array2<f32>,
     all: &[u32],
     workers: &dyn Workers,
-    mut done: impl FnMut(Vec<u32>, &Answers),
+    mut done: impl FnMut(Vec<u32>, &mut Answers),
 ) -> Result<(), L::Error> {
     for mut samples in blocks(layers.spec(), all.len()) {
         for sample in &mut samples {
             *sample = all[*sample as usize];
         }
-        let answers = ff::answer(layers, &pixels(&samples), true, workers)?;
-        done(samples, &answers);
+        let mut answers = ff::answer(layers, &pixels(&samples), true, workers)?;
+        done(samples, &mut answers);
     }
     Ok(())
 }

@@ -8,13 +8,13 @@ use super::{
 };
 use crate::{
     backbone::{
-        Backbone, Fallback, FeaturesError, MIN_PHOTO_SIDE, default_text_encoder, default_weights,
-        encoding_seconds,
+        Backbone, Fallback, FeaturesError, MIN_PHOTO_SIDE, NetworkChoice, default_text_encoder,
+        default_weights, encoding_seconds, missing_networks,
         pooled::{Pooled, is_features},
         resnet_weights, sized,
     },
     data::{BackboneId, PHOTO_SIDE, Tones, photo, shorter_side},
-    spec::Spec,
+    spec::{Spec, siglip},
     system::pool::Pool,
     text::shown,
     train::{
@@ -32,6 +32,8 @@ const TIMED: usize = 3;
 const OVERHEAD: f64 = 4.0;
 /// Seconds for the cross-validation that follows on features.
 const REVIEW_SECONDS: f64 = 3.0;
+/// SigLIP takes this many times as long as the usual pair.
+const SIGLIP_COST: f64 = 3.0;
 
 impl Project {
     /// The seconds that training will take.
@@ -46,7 +48,9 @@ impl Project {
     pub(crate) fn estimate_with(&self, text_seconds: Option<f64>) -> Result<f64, ProjectError> {
         self.settings()?;
         let threads = Pool::default_threads(1);
-        let start = self.given(false).init.and_then(|_| self.model().ok());
+        let given = self.given(false);
+        let start =
+            self.model().ok().filter(|_| given.init.is_some() || given.settings.tune.is_some());
         if let Some(tuned) = start.filter(|model| model.spec.form.is_fine_tuning()) {
             let photos = self.photo_count();
             let weights = tuned
@@ -94,17 +98,28 @@ impl Project {
                 || Pooled::find(&self.source()).is_some())
     }
 
-    /// The weights behind its contributed features, or else behind its model. A project keeps them.
-    pub(crate) fn own_weights(&self) -> Option<BackboneId> {
+    /// The weights behind its contributed features, or else behind its model. A project keeps them until the user chooses others.
+    fn own_weights(&self) -> Option<BackboneId> {
         match Pooled::find(&self.source()) {
             Some(pooled) => Some(pooled.backbone().weights()),
-            None => self.model().ok()?.spec.form.backbone().map(BackboneId::weights),
+            None if self.is_changing_network() => None,
+            None => self.quick_backbone().as_ref().map(BackboneId::weights),
         }
     }
 
-    /// Those, or else the best ones that are at hand.
+    /// Those, or else the chosen ones.
+    pub(crate) fn next_weights(&self, fallback: Fallback) -> BackboneId {
+        let is_usable = |weights: &BackboneId| {
+            fallback == Fallback::Refused || missing_networks(weights).is_empty()
+        };
+        let accurate =
+            || (self.network() == Some(NetworkChoice::Accurate)).then(siglip).filter(is_usable);
+        self.own_weights().or_else(accurate).unwrap_or_else(|| default_weights(fallback))
+    }
+
+    /// The same without a download, if possible.
     pub(crate) fn weights(&self) -> BackboneId {
-        self.own_weights().unwrap_or_else(|| default_weights(Fallback::Allowed))
+        self.next_weights(Fallback::Allowed)
     }
 
     /// About as many as it trains on.
@@ -156,7 +171,7 @@ impl Project {
         let id = match Pooled::find(&self.source()) {
             Some(pooled) => pooled.backbone().clone(),
             None if !self.needs_backbone() => return Ok(None),
-            None => sized(&self.weights(), side, self.photo_count()),
+            None => sized(&self.next_weights(Fallback::Refused), side, self.photo_count()),
         };
         let began = Instant::now();
         let pixels: Vec<_> = timed
@@ -165,13 +180,14 @@ impl Project {
             .collect();
         let reading = began.elapsed().as_secs_f64() / timed.len().max(1) as f64;
         let backbone = Backbone::cached(&id).ok();
-        let features = backbone.zip(pixels.first()).map_or(USUAL_FEATURES, |(backbone, pixels)| {
+        let usual = USUAL_FEATURES * if id.weights() == siglip() { SIGLIP_COST } else { 1.0 };
+        let features = backbone.zip(pixels.first()).map_or(usual, |(backbone, pixels)| {
             let began = Instant::now();
             drop(backbone.features(&id, &[pixels]));
             began.elapsed().as_secs_f64()
         });
         let modified = |file: &PathBuf| fs::metadata(file).and_then(|found| found.modified()).ok();
-        let trained = modified(&self.model_path());
+        let trained = modified(&self.model_path()).filter(|_| !self.is_changing_network());
         let new = files.iter().filter(|file| modified(file) > trained).count();
         Ok(Some(files.len() as f64 * reading + new as f64 * (reading + features)))
     }

@@ -20,7 +20,10 @@ use super::{
     names::{known, listed, numbered, unused},
 };
 use crate::{
-    backbone::pooled::Pooled, data::Source, spec::Features, text::shown_path,
+    backbone::{NetworkChoice, pooled::Pooled},
+    data::Source,
+    spec::Features,
+    text::shown_path,
     train::config::RunConfig,
 };
 
@@ -62,7 +65,7 @@ pub struct Project {
 }
 
 /// The choices that are not files.
-#[derive(Default, Deserialize, Serialize)]
+#[derive(Clone, Default, Deserialize, Serialize)]
 #[serde(default, deny_unknown_fields)]
 pub(super) struct Settings {
     /// The label column of a table, if the user chose it.
@@ -71,6 +74,8 @@ pub(super) struct Settings {
     pub(super) secret: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) inputs: Option<Inputs>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) network: Option<NetworkChoice>,
 }
 
 /// What a model of pictures learns from.
@@ -165,8 +170,8 @@ impl Projects {
         let project = self.named(unused(name, others.iter())?);
         fs::create_dir(&project.folder).map_err(failed(&project.folder))?;
         project.write_id(&id_from(&format!("{}/{name}", now())))?;
-        // A training recognises the photos of a project by this file.
-        project.save_settings(&Settings::default())?;
+        // Without this file, its photos would get the accurate network.
+        project.write_settings(&Settings::default())?;
         Ok(project)
     }
 
@@ -307,18 +312,26 @@ impl Project {
     /// except in a project that others have contributed to.
     #[must_use]
     pub fn given(&self, afresh: bool) -> RunConfig {
+        let keeps_network = !self.is_changing_network();
         // A table trains in seconds, and its columns may have changed. A contributor who was taken out must leave no trace.
-        let continues = !afresh && !self.has_table() && !self.contributors_path().exists();
+        let continues =
+            !afresh && keeps_network && !self.has_table() && !self.contributors_path().exists();
         let init = Some(self.model_path()).filter(|model| continues && model.exists());
         let mut given =
             RunConfig { data: Some(self.source().to_string()), init, ..RunConfig::default() };
-        if self.contributors_path().exists() && Pooled::find(&self.source()).is_none() {
+        if keeps_network
+            && self.contributors_path().exists()
+            && Pooled::find(&self.source()).is_none()
+        {
             // It never continues its model, but keeps that model's network.
-            let own =
-                self.model().ok().and_then(|model| model.spec.form.backbone().map(Features::of));
+            let own = self.quick_backbone().as_ref().map(Features::of);
             given.settings.features = own.filter(|own| *own != Features::for_photos());
         }
         self.apply_inputs(&mut given);
+        // Only one member of an ensemble could be continued, which would be a weaker model.
+        if given.init.take_if(|_| self.model().is_ok_and(|model| model.is_ensemble())).is_some() {
+            given.settings.tune = Some(true);
+        }
         let example = fs::read_to_string(self.folder.join(EXAMPLE));
         if example.is_ok_and(|count| count == self.example_count().to_string()) {
             given.settings.epochs = Some(EXAMPLE_EPOCHS);
@@ -387,6 +400,15 @@ impl Project {
     }
 
     pub(super) fn save_settings(&self, settings: &Settings) -> Result<(), ProjectError> {
+        let mut settings = settings.clone();
+        // Creating the file must not change the network.
+        if !self.folder.join(SETTINGS).exists() && !self.has_table() {
+            settings.network = settings.network.or_else(|| Some(self.chosen_network()));
+        }
+        self.write_settings(&settings)
+    }
+
+    fn write_settings(&self, settings: &Settings) -> Result<(), ProjectError> {
         let path = self.folder.join(SETTINGS);
         let bytes = serde_json::to_vec(settings).map_err(io::Error::other);
         bytes.and_then(|bytes| replace_private(&path, &bytes)).map_err(failed(&path))

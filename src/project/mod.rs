@@ -5,7 +5,7 @@
 //! ```text
 //! photos/train/CLASS/NAME   photos/test/CLASS/NAME   thumbnails/NAME.png   table.csv
 //! settings.json   model.safetensors   trained.json   events.jsonl   review.json   fetched.json   .id   .undo/
-//! contributors/ID.json   photos/train/CLASS/from-ID-NAME.features   .waiting/   .joined   .example
+//! contributors/ID.json   photos/train/CLASS/from-ID-NAME.features   .waiting/   .joined   .example   .superseded
 //! ```
 //!
 //! Rule: the folder is the only state, and every change is an atomic write or a rename.

@@ -202,15 +202,20 @@ impl Spec {
         self.frozen_weights().or(self.form.backbone()).or(self.form.text_encoder())
     }
 
-    /// The pretrained networks that its result may need, which is its own model or its quick one. Some may come twice.
+    /// The pretrained networks that its result may need, which is its own model, its quick one or both. Some may come twice.
     pub(crate) fn networks_of_result(&self) -> impl Iterator<Item = BackboneId> {
         let of_quick = self.baseline().map(|baseline| &baseline.backbone);
         self.pretrained_weights().into_iter().chain(of_quick).flat_map(BackboneId::networks)
     }
 
-    /// The quick model that it has to beat.
+    /// The quick model that it is weighed against.
     pub(crate) fn baseline(&self) -> Option<&Baseline> {
         self.form.baseline()
+    }
+
+    /// Whether its result may be a mean of its own model and that one.
+    pub(crate) fn is_averaged(&self) -> bool {
+        self.baseline().is_some_and(|baseline| baseline.is_averaged)
     }
 
     /// The file from which that model is fitted, if the run need not wait for it.
@@ -226,7 +231,7 @@ impl Spec {
         Some(spec)
     }
 
-    /// Its own backbone, or that of the quick model that it has to beat.
+    /// Its own backbone, or that of its quick model.
     pub(crate) fn quick_backbone(&self) -> Option<&BackboneId> {
         self.form.backbone().or(self.baseline().map(|baseline| &baseline.backbone))
     }

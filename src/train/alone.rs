@@ -138,9 +138,7 @@ pub(crate) fn train_and_store(
     checkpointing.close(sink);
     let store = checkpointing.folder();
     let trained = vec![chapters; run.spec.network.shards().len()];
-    let spec = run.spec.clone();
-    let step = run.spec.network.steps;
-    let model = Model { spec, network: sequential.into_network(), provenance: Vec::new(), step };
+    let model = Model::finished(run.spec.clone(), sequential.into_network());
     if let Some(comparison) = model.comparison() {
         sink.take_note(comparison.note());
     }

@@ -5,14 +5,15 @@ use std::sync::{Arc, Mutex};
 use ffp2p::{
     data::Data,
     events::Event,
+    ff::Optimizer,
     node::{Control, Ending, Node},
-    spec::{Run, Spec},
-    train::{TrainOptions, train},
+    spec::{Features, Run, Spec},
+    train::{TrainOptions, config::RunConfig, train},
 };
 use ffp2p_proto::{AUDIT_ALL, Config};
 use tokio::sync::mpsc;
 
-use crate::support::inside;
+use crate::{library::jobs::in_own_home, nodes::ensemble::write_hard_photos, support::inside};
 
 /// The name of the node that trains falsely.
 const LIAR: &str = "liar";
@@ -54,11 +55,39 @@ async fn start(
 
 #[tokio::test(flavor = "multi_thread")]
 async fn false_work_is_found_out_and_done_again() {
-    let limit = std::time::Duration::from_secs(300);
-    tokio::time::timeout(limit, train_with_a_liar()).await.expect("the nodes do not end");
+    let other = Data::open("digits:2000+200:9").unwrap();
+    tokio::time::timeout(super::BOUND, train_with_a_liar(run(), other))
+        .await
+        .expect("the nodes do not end");
 }
 
-async fn train_with_a_liar() {
+#[test]
+fn a_forged_branch_of_a_tuning_is_found_out() {
+    in_own_home(|folder| {
+        let [honest, other] = [("true", 1), ("false", 2)].map(|(set, seed)| {
+            write_hard_photos(folder, set, seed);
+            let settings = Spec::builder()
+                .features(Features::File("tiny".into()))
+                .tune(true)
+                .resolution(32)
+                .epochs(40);
+            RunConfig { data: Some(format!("folder:{set}")), settings, ..RunConfig::default() }
+                .check()
+                .unwrap()
+        });
+        let network = &honest.spec.network;
+        assert_eq!((network.optimizer, network.branches), (Optimizer::Muon, 8));
+        let training = async {
+            tokio::time::timeout(super::BOUND, train_with_a_liar(honest, other.data)).await
+        };
+        let is_caught = tokio::runtime::Runtime::new().unwrap().block_on(training);
+        assert_eq!(is_caught, Ok(true));
+    });
+}
+
+/// The liar says that it trains this run, and has other `data`. Returns whether an audit has named it.
+async fn train_with_a_liar(honest: Run, data: Data) -> bool {
+    let run = || honest.clone();
     let alone = train(&run(), TrainOptions::default(), &mut |_: &Event| ()).unwrap().hash();
     let notes: [Notes; 3] = Default::default();
     let (tell, mut told) = mpsc::channel(1);
@@ -66,8 +95,6 @@ async fn train_with_a_liar() {
     let first = tokio::spawn(first.run(mpsc::channel(1).1));
     let listen = told.recv().await.unwrap();
     let second = start("second", run(), listen.clone(), &notes[1], tell.clone()).await;
-    // It says that it trains this run, and has other images.
-    let data = Data::open("digits:2000+200:9").unwrap();
     let liar = start(LIAR, Run { data, ..run() }, listen, &notes[2], tell).await;
     let (stop, controls) = mpsc::channel(2);
     let lies = tokio::spawn(liar.run(controls));
@@ -84,6 +111,7 @@ async fn train_with_a_liar() {
         let _ = stop.send(Control::Stop).await;
     }
     let _ = lies.await.unwrap();
+    said.iter().any(names)
 }
 
 #[test]

@@ -214,6 +214,8 @@ async function pictures(browser) {
   ]);
   const adapters = ['--tune', '--compare=false', '--image-size=42', '--batch-size=7', '--epochs=4'];
   await askAbout(browser, train('adapters', 'folder:features', ...adapters), [['oblong.png', png(90, 70, waves(40)), 0.5]]);
+  const ensemble = ['--tune', '--features=dinov2', '--resolution=56', '--image-size=42', '--batch-size=7', '--epochs=4'];
+  await askAbout(browser, train('ensemble', 'folder:features', ...ensemble), [['oblong.png', png(90, 70, waves(40)), LOSSY]]);
 }
 
 async function table(browser) {

@@ -98,6 +98,22 @@ async function discs(page, number) {
   return paths;
 }
 
+/** Chooses the accurate network and then the fast one again, without training. */
+async function networkByKeyboard(page) {
+  const stored = () => JSON.parse(readFileSync(join(home, '.local/share/ffp2p/projects/Things/settings.json'), 'utf8')).network;
+  const select = page.getByRole('combobox', { name: 'Pretrained network' });
+  check(await select.inputValue() === 'fast', 'a new project is fast');
+  await select.press('ArrowDown');
+  await shows(page, 'estimate', 'SigLIP (372 MB', 'the download follows the choice');
+  await shows(page, 'network-state', 'starts afresh', 'the fast model will not be continued');
+  check(stored() === 'accurate', 'the choice is stored');
+  await accessible(page, 'light');
+  await picture(page, join(out, 'home-network.png'), DESKTOP);
+  await page.keyboard.press('ArrowUp');
+  await until(page, 'going back keeps the model', () => document.getElementById('network-state').textContent === '');
+  check(stored() === 'fast', 'the control has kept the focus');
+}
+
 async function cameraAndFiles(browser, page) {
   const [unseen, ...files] = await discs(page, 13);
   const [marked, named] = ['<img src=x>', 'Name of the class'];
@@ -145,6 +161,7 @@ async function cameraAndFiles(browser, page) {
   execFileSync(program, ['train', '--data=things', '--store=none', '--out=command.safetensors'], offline);
   check(readFileSync(model).includes('resnet18-i8'), 'a new project gets the networks that its page names');
   check(hash('command.safetensors') === hash(model), "the command makes the page's model of the same photos");
+  await networkByKeyboard(page);
 
   // Layers that learn from pixels have other operators than the pretrained network.
   const data = `--data=folder:${await download(page, 'Zip')}`;

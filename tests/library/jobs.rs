@@ -17,7 +17,7 @@ use crate::{
 };
 
 /// Runs the calling test in another process, beside some photos, because a job uses the user's folders.
-fn in_own_home(test: impl FnOnce(&Path)) {
+pub(crate) fn in_own_home(test: impl FnOnce(&Path)) {
     const FOLDER: &str = "FFP2P_TEST_FOLDER";
     if let Some(folder) = env::var_os(FOLDER) {
         return test(folder.as_ref());

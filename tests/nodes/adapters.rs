@@ -114,7 +114,7 @@ fn a_tuning_that_does_not_win_ends_with_the_quick_model_everywhere() {
     let mut first = join(
         folder,
         "first",
-        &format!("{SMALL} --epochs=1 --branches=2 --name=pets --store=store"),
+        &format!("{SMALL} --defaults=0.6 --epochs=1 --branches=2 --name=pets --store=store"),
     );
     assert_eq!(first.wait("eval")["softmax_accuracy"], last(&quick, "eval")["softmax_accuracy"]);
     assert_eq!(first.wait("done")["model"], *model);

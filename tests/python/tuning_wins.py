@@ -70,7 +70,7 @@ def main(program, resnet, dinov2, photos, pooled=None):
             said = run("ffp2p train --data folder:all --tune --out pooled.safetensors", program, folder, "home")
             tuned = accuracy("pooled")
             print(f"pooled {tuned:.1f} %")
-            assert "the result is the tuned model" in said and tuned > quick
+            assert "the result is the mean of both models" in said and tuned > quick
 
 
 if __name__ == "__main__":

@@ -108,7 +108,7 @@ pub struct ExportArgs {
     #[arg(long, conflicts_with = "wait")]
     pub(crate) now: bool,
     /// Which model of a run with --tune to export
-    #[arg(long, value_name = "NAME", default_value = "best", conflicts_with = "model", value_parser = choice::<Which>())]
+    #[arg(long, value_name = "NAME", default_value = "best", value_parser = choice::<Which>())]
     pub(crate) which: Which,
     #[command(flatten)]
     pub(crate) network: NetworkArgs,

@@ -149,6 +149,17 @@ pub(crate) fn extract_some(
     Ok(features.read(0..samples.len()).rows().flatten().copied().collect())
 }
 
+/// The features of a set's test samples.
+pub(crate) fn extract_test(
+    images: &Data,
+    id: &BackboneId,
+    watch: &mut Watch<'_>,
+) -> Result<StoredRows, FeaturesError> {
+    let backbone = Loaded { id, network: &Extractor::Photos(Backbone::cached(id)?), help: None };
+    let samples = Vec::from_iter(images.train_split().count()..images.sample_count());
+    of_samples(images, &samples, None, backbone, Turn::First, watch)
+}
+
 fn of_samples(
     images: &Data,
     samples: &[usize],

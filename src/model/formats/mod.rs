@@ -13,7 +13,7 @@ use std::path::Path;
 pub(crate) use self::transformers::check_transformers_folder;
 pub(super) use self::{
     npz::write_npz,
-    onnx::to_onnx,
+    onnx::{OnnxModel, to_onnx},
     published::write_published,
     safetensors::{from_safetensors, write_safetensors},
     transformers::write_transformers,
@@ -100,6 +100,11 @@ impl FileKind {
 
     /// Checks that the model of a run fits into such a file.
     pub(crate) fn check(self, spec: &Spec) -> std::io::Result<()> {
+        self.check_with(spec, false)
+    }
+
+    /// The same for a model that may be an ensemble.
+    pub(crate) fn check_with(self, spec: &Spec, has_quick_member: bool) -> std::io::Result<()> {
         let layers = &spec.network.layers;
         if self == Self::Transformers && !layers.tuning().has_tokens {
             return Err(std::io::Error::other(
@@ -116,7 +121,9 @@ impl FileKind {
                 "a web page has no tokenizer for free text; name an .onnx or .safetensors file, or train with --features none",
             ));
         }
-        let networks = spec.pretrained_weights().into_iter().flat_map(BackboneId::networks);
+        let of_quick = spec.quick_backbone().filter(|_| has_quick_member);
+        let networks =
+            spec.pretrained_weights().into_iter().chain(of_quick).flat_map(BackboneId::networks);
         let of_encoders: u64 = networks
             .filter(|network| network.encoder().is_some())
             .map(|network| network.size())

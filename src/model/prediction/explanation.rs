@@ -5,7 +5,7 @@
 
 use ndarray::ArrayView1;
 
-use super::{PredictError, Prediction};
+use super::{PredictError, Prediction, image_classifier::Answered};
 use crate::{
     data::{Data, png_file},
     model::trained_network::Model,
@@ -38,7 +38,7 @@ pub struct Explanation {
     measures: [usize; 3],
     /// The photo as the model sees it.
     pixels: Vec<u8>,
-    /// The model's input for it.
+    /// The model's input for it; of an ensemble, that of the quick member.
     sample: Vec<u8>,
     weights: [[f32; CELLS]; CELLS],
 }
@@ -88,23 +88,27 @@ impl Model {
         file: &[u8],
         pool: &Pool,
     ) -> Result<Explanation, PredictError> {
-        let reader = self.image_reader()?;
-        let (pixels, _) =
-            reader.decode(file).map_err(|flaw| PredictError::Image(name.to_owned(), flaw))?;
-        let measures = reader.image_measures();
-        let variants =
-            (0..PLACES * PLACES).map(|at| hidden(&pixels, measures, at / PLACES, at % PLACES));
-        let images: Vec<Vec<u8>> = [pixels.clone()].into_iter().chain(variants).collect();
-        let samples = reader.samples(&images, pool);
-        let answers = self.probabilities(&samples, pool);
-        let sample = samples.row(0).to_vec();
-        let prediction = Prediction {
-            is_out_of_distribution: reader.is_out_of_distribution(&sample),
-            ..self.prediction(answers.row(0).to_vec())
-        };
+        let classifier = self.image_classifier()?;
+        let image = classifier.decode_named(name, file)?;
+        let variants = (0..PLACES * PLACES).map(|at| {
+            classifier.edited(&image, |pixels, measures| {
+                hidden(pixels, measures, at / PLACES, at % PLACES)
+            })
+        });
+        let images = [image.clone()].into_iter().chain(variants).collect();
+        let Answered { samples, quick_samples, probabilities: answers } =
+            classifier.answer(images, pool);
+        let prediction = classifier.prediction(samples.row(0), answers.row(0).to_vec());
+        let sample = quick_samples.unwrap_or(samples).row(0).to_vec();
         let odds = |at: usize| log_odds(answers.row(at), prediction.label);
-        let losses: Vec<f32> = (1..images.len()).map(|at| odds(0) - odds(at)).collect();
-        Ok(Explanation { prediction, measures, pixels, sample, weights: cell_weights(&losses) })
+        let losses: Vec<f32> = (1..answers.nrows()).map(|at| odds(0) - odds(at)).collect();
+        Ok(Explanation {
+            prediction,
+            measures: classifier.measures(),
+            pixels: image.into_pixels(),
+            sample,
+            weights: cell_weights(&losses),
+        })
     }
 }
 

@@ -12,7 +12,7 @@ use crate::{
 };
 
 #[derive(Debug)]
-pub(crate) struct ImageReader {
+pub(super) struct ImageReader {
     /// Channels, height and width of a sample.
     measures: [usize; 3],
     tones: Tones,
@@ -28,7 +28,7 @@ pub(crate) struct ImageReader {
 impl ImageReader {
     /// # Errors
     /// If the model's backbone is not in the cache.
-    pub(crate) fn new(spec: &Spec) -> Result<Self, FeaturesError> {
+    pub(super) fn new(spec: &Spec) -> Result<Self, FeaturesError> {
         attach_frozen(spec)?;
         let load = |id: &BackboneId| Backbone::cached(id).map(|backbone| (id.clone(), backbone));
         let detector = OodDetector::in_spec(spec);
@@ -43,12 +43,12 @@ impl ImageReader {
         })
     }
 
-    pub(crate) fn has_detector(&self) -> bool {
+    pub(super) fn has_detector(&self) -> bool {
         self.detector.is_some()
     }
 
     /// Whether a sample is unlike those of the training. A model without a detector cannot tell.
-    pub(crate) fn is_out_of_distribution(&self, sample: &[u8]) -> bool {
+    pub(super) fn is_out_of_distribution(&self, sample: &[u8]) -> bool {
         let features = self.for_detector.as_ref().zip(self.frame).map(|((id, backbone), frame)| {
             backbone.features(id, &[&rescaled(sample, Frame::whole(frame.side()), id.frame())])
         });
@@ -62,13 +62,8 @@ impl ImageReader {
         self.frame.map_or(self.measures, |frame| [3, frame.side(), frame.side()])
     }
 
-    /// The number of values in a decoded image.
-    pub(crate) fn image_len(&self) -> usize {
-        self.image_measures().iter().product()
-    }
-
     /// The cropped and resized pixels, and whether they were inverted to match the training images.
-    pub(crate) fn decode(&self, file: &[u8]) -> Result<(Vec<u8>, bool), ImageFlaw> {
+    pub(super) fn decode(&self, file: &[u8]) -> Result<(Vec<u8>, bool), ImageFlaw> {
         if let Some(frame) = self.frame {
             return Ok((photo(file, self.tones, frame)?, false));
         }
@@ -78,7 +73,7 @@ impl ImageReader {
     }
 
     /// The samples for decoded images.
-    pub(crate) fn samples(&self, images: &[Vec<u8>], pool: &Pool) -> Images {
+    pub(super) fn samples(&self, images: &[Vec<u8>], pool: &Pool) -> Images {
         let values = match &self.backbone {
             Some((id, backbone)) => {
                 // Photos that pass together share the packing of the float weights.

@@ -3,6 +3,7 @@
 //! Rule: a file gets the same answer as from `ffp2p predict`.
 
 mod explanation;
+mod image_classifier;
 mod image_reader;
 mod ood_detector;
 mod sorter;
@@ -15,13 +16,16 @@ use std::{
 };
 
 pub use self::{explanation::Explanation, sorter::Sorter};
-pub(crate) use self::{image_reader::ImageReader, ood_detector::OodDetector, texts::RowAnswers};
+pub(crate) use self::{
+    image_classifier::{DecodedImage, ImageClassifier},
+    ood_detector::OodDetector,
+    texts::RowAnswers,
+};
 use super::trained_network::Model;
 use crate::{
     backbone::FeaturesError,
-    data::{Column, Frame, ImageFlaw, Images, MAX_FILE, listed_names, reframed},
+    data::{Column, ImageFlaw, Images, MAX_FILE, listed_names},
     ff::Inline,
-    system::pool::Pool,
     text::shown_path,
 };
 
@@ -92,25 +96,8 @@ impl Model {
     /// # Errors
     /// If it has another size, or the model was trained on a table.
     pub fn predict(&self, pixels: &[u8]) -> Result<Prediction, PredictError> {
-        self.predict_pixels(&self.image_reader()?, pixels)
-    }
-
-    fn predict_pixels(
-        &self,
-        reader: &ImageReader,
-        pixels: &[u8],
-    ) -> Result<Prediction, PredictError> {
-        let pixels = match self.spec.form.frame().filter(|frame| frame.side() != Frame::TIMM.side())
-        {
-            Some(frame) if pixels.len() == Frame::TIMM.values() => reframed(pixels, frame),
-            _ => pixels.to_vec(),
-        };
-        if pixels.len() != reader.image_len() {
-            return Err(PredictError::Length { found: pixels.len(), wanted: reader.image_len() });
-        }
-        let sample = reader.samples(&[pixels], &Pool::new(1)).row(0).to_vec();
-        let is_out_of_distribution = reader.is_out_of_distribution(&sample);
-        Ok(Prediction { is_out_of_distribution, ..self.classify(sample)? })
+        let classifier = self.image_classifier()?;
+        Ok(classifier.predict_one(classifier.resize(pixels)?))
     }
 
     /// Classifies an image file, which is cropped and resized as the training images were.
@@ -118,13 +105,13 @@ impl Model {
     /// # Errors
     /// If it is no readable image, or the model was trained on a table.
     pub fn predict_file(&self, path: impl AsRef<Path>) -> Result<Prediction, PredictError> {
-        let reader = self.image_reader()?;
+        let classifier = self.image_classifier()?;
         let path = path.as_ref();
         let mut bytes = Vec::new();
         let read =
             File::open(path).and_then(|file| file.take(MAX_FILE + 1).read_to_end(&mut bytes));
         read.map_err(|error| PredictError::Io(shown_path(path), error))?;
-        self.decode_and_predict(&reader, &shown_path(path), &bytes)
+        Ok(classifier.predict_one(classifier.decode_named(&shown_path(path), &bytes)?))
     }
 
     /// As [`Model::predict_file`], for the bytes of a file that errors call `name`.
@@ -132,18 +119,8 @@ impl Model {
     /// # Errors
     /// If it is no usable image, or the model was trained on a table.
     pub fn predict_encoded(&self, name: &str, file: &[u8]) -> Result<Prediction, PredictError> {
-        self.decode_and_predict(&self.image_reader()?, name, file)
-    }
-
-    fn decode_and_predict(
-        &self,
-        reader: &ImageReader,
-        name: &str,
-        file: &[u8],
-    ) -> Result<Prediction, PredictError> {
-        let (pixels, _) =
-            reader.decode(file).map_err(|flaw| PredictError::Image(name.to_owned(), flaw))?;
-        self.predict_pixels(reader, &pixels)
+        let classifier = self.image_classifier()?;
+        Ok(classifier.predict_one(classifier.decode_named(name, file)?))
     }
 
     /// Classifies a row with one number for each numeric column and each category of `spec.form.table`: NaN for a
@@ -162,9 +139,9 @@ impl Model {
         self.classify(scaled_row(inputs, numbers)?)
     }
 
-    fn image_reader(&self) -> Result<ImageReader, PredictError> {
+    fn image_classifier(&self) -> Result<ImageClassifier<'_>, PredictError> {
         if self.spec.form.table.is_empty() {
-            Ok(ImageReader::new(&self.spec)?)
+            Ok(ImageClassifier::new(self)?)
         } else {
             Err(PredictError::NeedsRow)
         }

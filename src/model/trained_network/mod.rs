@@ -2,6 +2,9 @@
 //!
 //! Rule: a model is complete or it is an error; its hash is that of its tensors, wherever it is computed.
 
+mod members;
+mod tuning_result;
+
 use std::{
     collections::BTreeMap,
     fs,
@@ -9,7 +12,6 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use base64::{Engine as _, engine::general_purpose::STANDARD};
 use bytes::Bytes;
 use ffp2p_files::output_file;
 use ffp2p_proto::{Hash, ShardId, Span};
@@ -17,11 +19,12 @@ use ndarray::{Array2, Axis};
 use safetensors::SafeTensors;
 use serde_json::json;
 
+pub(crate) use self::members::QuickMember;
 use super::{
     error::ModelError,
     formats::{
-        FileKind, Format, from_safetensors, only_written, to_onnx, write_npz, write_published,
-        write_safetensors, write_transformers, write_web_page,
+        FileKind, Format, OnnxModel, from_safetensors, only_written, to_onnx, write_npz,
+        write_published, write_safetensors, write_transformers, write_web_page,
     },
     from_checkpoints::Stored,
     judgement::{Judgement, probabilities},
@@ -30,14 +33,14 @@ use super::{
     results::Results,
     scoring::{blocks, each_block},
     tuning::{
-        comparison::{Comparison, Which, tuned_trial},
-        quick_file::{FINDINGS, LateFindings, TEST_ANSWERS, baseline_file, late_findings},
+        comparison::Which,
+        ensemble::{mix_into, weighted_mean},
     },
 };
 use crate::{
-    backbone::{Extractor, attach_frozen},
-    data::{Background, Column, Data, Frame, Images, Label, gather, label, lfs_pointer},
-    ff::{Answers, Evaluation, Inline, Layers as _, Network, Workers, model_hash},
+    backbone::{Extractor, FeaturesError, attach_frozen},
+    data::{Background, Column, Data, Frame, Images, Label, gather, lfs_pointer},
+    ff::{Evaluation, Layers as _, Network, Workers, model_hash},
     spec::{Classifier, Spec, checkpoint::encoded_len},
 };
 
@@ -46,6 +49,8 @@ const MAX_MODEL_BYTES: u64 = 8 << 30;
 
 /// The least that is reserved for the metadata, which have the spec and the names of the classes.
 const HEADER_BYTES: u64 = 64 << 10;
+
+const ONLY_TUNED: &str = "this format holds one network, so it has the tuned model without the quick one, and may be less accurate";
 
 /// Length of the file of a run's model, bytes; it may be a little shorter.
 pub(crate) fn model_size(spec: &Spec) -> u64 {
@@ -77,7 +82,7 @@ pub(crate) fn model_size(spec: &Spec) -> u64 {
 pub struct Model {
     /// The spec of its run.
     pub spec: Spec,
-    /// The network.
+    /// The network. If the model is a mean of a tuned and a quick one, its methods are those of the tuned one.
     pub network: Network,
     /// The trainers of the chapters, as far as they are known.
     pub provenance: Vec<Span>,
@@ -106,76 +111,22 @@ impl Model {
         Self { spec: spec.clone(), network, provenance, step }.into_result(which)
     }
 
-    /// Only a tuning with a baseline has more than this model.
-    pub(crate) fn into_result(mut self, which: Which) -> Result<Self, ModelError> {
-        let is_own = match which {
-            Which::Best => self.comparison().is_some_and(|comparison| comparison.tuned_wins),
-            Which::Quick => false,
-            Which::Tuned => true,
-        };
-        if self.spec.baseline().is_some() && !is_own {
-            return Self::baseline_of(&self.spec);
-        }
-        // The spec was fixed before the temperature was known, so that goes into the weights.
-        if let Some((_, fit)) =
-            self.network.shards().last().and_then(|top| tuned_trial(&self.spec, top))
-        {
-            self.network.calibrate(f32::from(fit.hundredths) / 100.0);
-        }
-        if let Some(findings) = late_findings(&self.spec) {
-            self.spec.edit(|extensions| extensions.ood_detector = findings.ood_detector);
-            if self.spec.is_too_long() {
-                self.spec.edit(|extensions| extensions.ood_detector = None);
-            }
-        }
-        Ok(self)
-    }
-
-    pub(crate) fn comparison(&self) -> Option<Comparison> {
-        Comparison::of(&self.spec, self.network.shards().last()?)
-    }
-
-    /// The quick model of a tuning, from the cache.
-    pub(crate) fn baseline_of(spec: &Spec) -> Result<Self, ModelError> {
-        Self::read(
-            Path::new("the run's quick model"),
-            &baseline_file(spec).ok_or(ModelError::NoQuickModel)?,
-        )
-    }
-
     pub(crate) fn to_file(&self) -> std::io::Result<Vec<u8>> {
         let mut file = Vec::new();
         let metadata = self.metadata(&self.hash().to_string());
-        write_safetensors(&mut file, self.network.tensor_views(), &metadata).map(|()| file)
-    }
-
-    /// Its file, with its answers for the test samples of its data.
-    pub(crate) fn to_baseline_file(
-        &self,
-        data: &Data,
-        findings: Option<&LateFindings>,
-    ) -> std::io::Result<Vec<u8>> {
-        let test = data.test_split();
-        let of_block = |block: Vec<u32>| {
-            Answers::classes(
-                &self.probabilities(&test.read(block.iter().map(|at| *at as usize)), &Inline),
-            )
-        };
-        let answers = Vec::from_iter(blocks(&self.spec.network, test.count()).flat_map(of_block));
-        let answers = label::to_bytes(&answers, self.spec.network.classes);
-        let mut metadata = self.metadata(&self.hash().to_string());
-        metadata.insert(TEST_ANSWERS.to_owned(), STANDARD.encode(answers));
-        metadata
-            .extend(findings.map(|findings| (FINDINGS.to_owned(), json!(findings).to_string())));
-        let mut file = Vec::new();
-        write_safetensors(&mut file, self.network.tensor_views(), &metadata)?;
-        Ok(file)
+        write_safetensors(&mut file, self.tensor_views(&self.member_tensors()), &metadata)
+            .map(|()| file)
     }
 
     /// BLAKE3 of the tensors.
     #[must_use]
     pub fn hash(&self) -> Hash {
-        Hash(*self.network.model_hash().as_bytes())
+        let hash = if self.is_ensemble() {
+            model_hash(&self.tensors())
+        } else {
+            self.network.model_hash()
+        };
+        Hash(*hash.as_bytes())
     }
 
     /// Its training set, if `data` was opened from the same files but has another test split. That happens with
@@ -234,7 +185,8 @@ impl Model {
         workers: &dyn Workers,
         progress: &mut dyn FnMut(usize, usize),
     ) -> Result<Results, MismatchError> {
-        attach_frozen(&self.spec).map_err(|error| MismatchError::Weights(error.to_string()))?;
+        let lacking = |error: FeaturesError| MismatchError::Weights(error.to_string());
+        attach_frozen(&self.spec).map_err(lacking)?;
         let mut found = Results::new(self.spec.network.classes);
         let threads = workers.count();
         let background = Some(self.spec.background())
@@ -246,11 +198,24 @@ impl Model {
         let all: Vec<u32> =
             (0..labels.len() as u32).filter(|at| labels[*at as usize].is_some()).collect();
         let labels: Vec<Label> = labels.iter().map(|label| label.unwrap_or(0)).collect();
+        // Each member is a part of the work.
+        let before = if self.is_ensemble() { all.len() } else { 0 };
+        let total = before + all.len();
+        let mut watch = |done, of: usize| progress(done * before / of.max(1), total);
+        let quick = match self.quick_member() {
+            Some(quick) => Some((
+                quick.answer_test_photos(&self.spec, data, &mut watch).map_err(lacking)?,
+                quick.percent(),
+            )),
+            None => None,
+        };
         let Ok(()) = each_block(&mut &self.network, pixels, &all, workers, |samples, answers| {
+            if let Some((recorded, percent)) = &quick {
+                mix_into(answers, &self.spec.network, &recorded.rows(&samples), *percent);
+            }
             found.add(&self.spec, &samples, &labels, answers);
-            progress(found.evaluation().samples as usize, all.len());
+            progress(before + found.evaluation().samples as usize, total);
         });
-
         Ok(found)
     }
 
@@ -266,8 +231,20 @@ impl Model {
 
     /// The probability of each class for images that are like those of the training: N x classes, by the
     /// classifier of the run. They are NaN if the frozen weights of a tuned model are not in the cache.
+    ///
+    /// The quick member of an ensemble gets these images resized. [`Model::predict_file`] gives it all their detail.
     #[must_use]
     pub fn probabilities(&self, images: &Images, workers: &dyn Workers) -> Array2<f32> {
+        let own = self.own_probabilities(images, workers);
+        let Some(quick) = self.quick_member() else { return own };
+        match quick.answer_resized(images, self.spec.form.height) {
+            Ok(found) => weighted_mean(own, &found, quick.percent()),
+            Err(_) => own * f32::NAN,
+        }
+    }
+
+    /// The same without any quick member.
+    pub(super) fn own_probabilities(&self, images: &Images, workers: &dyn Workers) -> Array2<f32> {
         drop(attach_frozen(&self.spec));
         let by_goodness = self.spec.classifier == Classifier::Goodness;
         let mut all = Array2::zeros((0, self.spec.network.classes));
@@ -311,7 +288,13 @@ impl Model {
         order: &[String],
     ) -> Result<Option<String>, ModelError> {
         let io = |source| ModelError::Io { path: path.display().to_string(), source };
-        format.check(&self.spec).map_err(io)?;
+        if format == FileKind::Transformers && self.is_ensemble() {
+            let alone = self.tuned_member().write_ordered(path, format, order)?;
+            let notes = [ONLY_TUNED.to_owned()].into_iter().chain(alone);
+            return Ok(Some(Vec::from_iter(notes).join("; ")));
+        }
+        let quick = self.quick_member();
+        format.check_with(&self.spec, self.is_ensemble()).map_err(io)?;
         let network = &self.network;
         let mut metadata = self.metadata(&self.hash().to_string());
         if format.is_complete() {
@@ -320,23 +303,31 @@ impl Model {
         if format == FileKind::Transformers {
             return write_transformers(path, &self.spec, network, &metadata).map_err(io);
         }
-        let extractor = self.spec.form.backbone().or(self.spec.form.text_encoder());
+        let form = &quick.as_ref().map_or(self, QuickMember::model).spec.form;
+        let extractor = form.backbone().or(form.text_encoder());
         let extractor =
             extractor.filter(|_| format.is_complete()).map(Extractor::cached).transpose()?;
         if let Some(Extractor::Texts(encoder)) = &extractor {
             metadata.insert("ffp2p.tokenizer".to_owned(), encoder.exported_tokenizer()?);
         }
-        let onnx = || to_onnx(&self.spec, extractor.as_ref(), network, &metadata);
+        let quick = quick.as_ref().map(|quick| (quick.model().for_onnx(), quick.percent()));
+        let onnx = || to_onnx(self.for_onnx(), quick, extractor.as_ref(), &metadata);
         let fill = |file: &mut fs::File| match format {
-            FileKind::Safetensors => write_safetensors(file, network.tensor_views(), &metadata),
+            FileKind::Safetensors => {
+                write_safetensors(file, self.tensor_views(&self.member_tensors()), &metadata)
+            }
             FileKind::Onnx => file.write_all(&onnx()?),
-            FileKind::Npz => write_npz(file, &network.tensor_views(), &metadata),
+            FileKind::Npz => write_npz(file, &self.tensor_views(&self.member_tensors()), &metadata),
             FileKind::Html => write_web_page(file, &onnx()?, path, order),
             FileKind::Timm | FileKind::Transformers => {
                 write_published(file, &network.to_published().unwrap_or_default(), &metadata)
             }
         };
         output_file::replace_with(path, fill).map(|()| None).map_err(io)
+    }
+
+    fn for_onnx(&self) -> OnnxModel<'_> {
+        OnnxModel { spec: &self.spec, network: &self.network }
     }
 
     /// Writes a model that has no other place into the current folder. Its hash is in the name, so that no other
@@ -363,7 +354,8 @@ impl Model {
             ("ffp2p.image", format!("{}x{}x{}", form.channels, form.height, form.width)),
             ("ffp2p.classes", serde_json::to_string(&names).unwrap_or_default()),
         ];
-        if let Some(frame) = form.frame().filter(|frame| *frame != Frame::TIMM) {
+        entries.extend(self.member_metadata());
+        if let Some(frame) = self.largest_frame().filter(|frame| *frame != Frame::TIMM) {
             let mut photo = json!({"side": frame.side(), "resized": frame.resized()});
             if frame.is_squeezed() {
                 photo["squeezed"] = true.into();
@@ -455,6 +447,9 @@ impl Model {
         let network = Network::from_tensors(spec.network.clone(), &tensors)?;
         let step = metadata.get("ffp2p.step").and_then(|step| step.parse().ok());
         let step = step.unwrap_or(spec.network.steps);
-        Ok(Self { spec, network, provenance: Vec::new(), step })
+        let model = Self { spec, network, provenance: Vec::new(), step };
+        model
+            .with_member_of_file(&metadata, tensors)
+            .ok_or_else(|| wrong("its quick model does not fit its tuned one".to_owned()))
     }
 }

@@ -1,12 +1,16 @@
-//! The choice between a tuned model and the quick one.
+//! How much the tuned model and the quick one each count in a run's result.
 //!
-//! Rule: it follows from the quick model's trial and the top shard's last checkpoint, so all peers choose alike. No test photo takes part.
+//! Rule: it follows from the quick model's trial and the top shard's last checkpoint, so all peers agree. No test photo takes part.
 
 use std::fmt;
 
-use ndarray::{Axis, Slice};
+use ndarray::{Array2, Axis, Slice};
 
-use super::quick_file::quick_trial;
+use super::{
+    choice::{MANY_HELD_OUT, tuned_wins},
+    quick_file::{quick_trial, recorded_for_validation},
+    weight::{Evidence, tuned_percent},
+};
 use crate::{
     data::{Label, counted, label},
     events::{Note, Topic},
@@ -14,15 +18,11 @@ use crate::{
     spec::Spec,
 };
 
-/// With this many held-out photos the quick model has to lead by a standard error, because a smaller lead is mostly chance.
-/// With fewer, the tuned one has to, unless the baseline grants it a margin.
-const MANY_HELD_OUT: usize = 60;
-
-/// One of the two models of a tuning.
+/// A model of a tuning.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum Which {
-    /// The one that the comparison favours, and until then the quick one.
+    /// The run's result, and until then the quick model.
     Best,
     Quick,
     Tuned,
@@ -34,7 +34,11 @@ pub(crate) struct Comparison {
     photos: usize,
     quick_correct: usize,
     tuned_correct: usize,
-    pub(in crate::model) tuned_wins: bool,
+    is_averaged: bool,
+    /// The quick model has the rest.
+    tuned_percent: u8,
+    /// That of the tuned model.
+    temperature: f32,
 }
 
 /// The tuned model's answers for the held-out photos, and their calibration. `None` until `top` has answered them all.
@@ -55,26 +59,66 @@ impl Comparison {
         let photos = baseline.labels.len();
         let (tuned, fit) = tuned_trial(spec, top)?;
         let quick = quick_trial(spec)?;
-        let is_balanced = spec.is_balanced();
-        let sizes = label::class_sizes(baseline.labels.iter().copied());
-        let weight = |label: &Label| match is_balanced {
-            true => 1.0 / sizes[usize::from(*label)] as f64,
-            false => 1.0,
+        let tuned_percent = match baseline.is_averaged {
+            true => weigh_tuned(spec, &tuned.calibrated(fit.hundredths))?,
+            false => {
+                100 * u8::from(tuned_wins(
+                    &quick,
+                    &tuned,
+                    fit,
+                    &photo_weights(spec, &baseline.labels),
+                ))
+            }
         };
-        let pairs = quick.errors.iter().zip(tuned.errors(fit)).zip(&baseline.labels);
-        let gains: Vec<f64> = pairs
-            .map(|((quick, tuned), label)| weight(label) * (f64::from(*quick) - f64::from(tuned)))
-            .collect();
-        let tuned_correct = tuned.correct();
-        // On so few photos, better probabilities alone prove little.
-        let may_win = photos >= MANY_HELD_OUT || tuned_correct > quick.correct;
-        let is_close = quick
-            .margin
-            .is_some_and(|margin| quick.correct.saturating_sub(tuned_correct) <= margin);
-        let tuned_wins = is_close || may_win && favours_tuned(&gains);
-
-        Some(Self { photos, quick_correct: quick.correct, tuned_correct, tuned_wins })
+        Some(Self {
+            photos,
+            quick_correct: quick.correct,
+            tuned_correct: tuned.correct(),
+            is_averaged: baseline.is_averaged,
+            tuned_percent,
+            temperature: f32::from(fit.hundredths) / 100.0,
+        })
     }
+
+    pub(in crate::model) fn quick_percent(self) -> u8 {
+        100 - self.tuned_percent
+    }
+
+    pub(in crate::model) fn temperature(self) -> f32 {
+        self.temperature
+    }
+
+    pub(crate) fn note(self) -> Note {
+        let result = match self.tuned_percent {
+            0 => "quick model",
+            100 => "tuned model",
+            _ => "both models",
+        };
+        Note::new(self.to_string()).headline(Topic::Chosen, result)
+    }
+}
+
+/// The tuned model's percentage of the mean, given its probabilities for the held-out photos.
+fn weigh_tuned(spec: &Spec, tuned: &Array2<f64>) -> Option<u8> {
+    let labels = &spec.baseline()?.labels;
+    let quick = recorded_for_validation(spec)?.rows(&Vec::from_iter(0..labels.len() as u32));
+    let weights = photo_weights(spec, labels);
+    let mean_weight = weights.iter().sum::<f64>() / weights.len() as f64;
+    let evidence = |(photo, label): (usize, &Label)| Evidence {
+        quick: quick[[photo, usize::from(*label)]].into(),
+        tuned: tuned[[photo, usize::from(*label)]],
+        importance: weights[photo] / mean_weight,
+    };
+    Some(tuned_percent(&Vec::from_iter(labels.iter().enumerate().map(evidence))))
+}
+
+fn photo_weights(spec: &Spec, labels: &[Label]) -> Vec<f64> {
+    let sizes = label::class_sizes(labels.iter().copied());
+    let weight = |label: &Label| match spec.is_balanced() {
+        true => 1.0 / sizes[usize::from(*label)] as f64,
+        false => 1.0,
+    };
+    labels.iter().map(weight).collect()
 }
 
 /// Whether so many validation photos are too few to tell which model is better.
@@ -82,52 +126,26 @@ pub(crate) fn leaves_choice_open(photos: usize) -> bool {
     photos < MANY_HELD_OUT
 }
 
-/// `gains` has, for each photo, how much smaller the tuned model's error is.
-fn favours_tuned(gains: &[f64]) -> bool {
-    let sum: f64 = gains.iter().sum();
-    // Without a difference between the models, each sign is as likely as the other, and this is the sum's deviation.
-    let deviation = gains.iter().map(|gain| gain * gain).sum::<f64>().sqrt();
-    sum > if gains.len() < MANY_HELD_OUT { deviation } else { -deviation }
-}
-
-impl Comparison {
-    pub(crate) fn note(self) -> Note {
-        let winner = if self.tuned_wins { "tuned model" } else { "quick model" };
-        Note::new(self.to_string()).headline(Topic::Chosen, winner)
-    }
-}
-
 impl fmt::Display for Comparison {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { quick_correct, tuned_correct, .. } = self;
-        let result = match self.tuned_wins {
-            true => "the result is the tuned model",
-            false if leaves_choice_open(self.photos) => "the result is the quick model",
-            false => "the result is the quick model, because tuning was not clearly better",
+        let result = match self.tuned_percent {
+            100 => "the result is the tuned model",
+            0 if leaves_choice_open(self.photos) => "the result is the quick model",
+            0 => "the result is the quick model, because tuning was not clearly better",
+            percent => &format!(
+                "the result is the mean of both models, in which the tuned one counts {percent} %"
+            ),
         };
         let photos = counted(self.photos, "validation photo");
         write!(
             f,
             "{result}: of {photos}, tuned got {tuned_correct} right and quick {quick_correct}"
         )?;
-        if leaves_choice_open(self.photos) {
+        if leaves_choice_open(self.photos) && !self.is_averaged {
             return f.write_str(". So few cannot decide, and the choice is open: write both with `ffp2p export --which tuned --out FILE` and `--which quick`, and compare them with `ffp2p eval FILE --data MORE_PHOTOS`");
         }
-        let is_behind = self.tuned_wins && tuned_correct < quick_correct;
+        let is_behind = self.tuned_percent == 100 && tuned_correct < quick_correct;
         f.write_str(if is_behind { ", which is within chance" } else { "" })
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_less_likely_winner_needs_a_clear_lead() {
-        let tuned_wins = |won, lost, tied| {
-            favours_tuned(&[vec![1.0; won], vec![-1.0; lost], vec![0.0; tied]].concat())
-        };
-        assert!(tuned_wins(13, 7, 10) && tuned_wins(1, 0, 100) && tuned_wins(8, 12, 100));
-        assert!(!tuned_wins(12, 8, 10) && !tuned_wins(7, 13, 100) && !tuned_wins(0, 0, 100));
     }
 }

@@ -1,4 +1,8 @@
 //! The two models of a tuning.
 
+mod choice;
 pub(super) mod comparison;
+pub(super) mod ensemble;
 pub(super) mod quick_file;
+pub(super) mod recorded;
+mod weight;

@@ -6,6 +6,7 @@ use ffp2p_proto::Hash;
 use safetensors::SafeTensors;
 use serde::{Deserialize, Serialize};
 
+use super::recorded::RecordedProbabilities;
 use crate::{
     backbone::blob_of,
     cache::{
@@ -20,6 +21,9 @@ use crate::{
 
 /// The entry with its answer for each test photo, in Base64.
 pub(in crate::model) const TEST_ANSWERS: &str = "ffp2p.test_answers";
+/// The entries with its [`RecordedProbabilities`], if the run's result is a mean of both models.
+pub(in crate::model) const TEST_PROBABILITIES: &str = "ffp2p.test_probabilities";
+pub(in crate::model) const VALIDATION_PROBABILITIES: &str = "ffp2p.validation_probabilities";
 /// The entry with its [`LateFindings`].
 pub(in crate::model) const FINDINGS: &str = "ffp2p.findings";
 
@@ -59,6 +63,8 @@ fn is_well_formed(spec: &Spec, file: &[u8]) -> bool {
         Some(
             findings.run == spec.run_id()
                 && findings.trial.errors.len() == baseline.held_out.len()
+                && (!baseline.is_averaged
+                    || validation_in(spec, file).and(test_in(spec, file)).is_some())
                 && own.form.backbone() == Some(&baseline.backbone)
                 && own.form.names(own.network.classes) == spec.form.names(spec.network.classes)
                 && entry(file, "ffp2p.model")? == model_hash(&tensors).to_string()
@@ -102,8 +108,39 @@ pub(crate) fn baseline_names(spec: &Spec) -> impl Iterator<Item = Hash> + use<> 
 
 /// That model's answers for the run's test photos.
 pub(crate) fn baseline_answers(spec: &Spec) -> Option<Vec<Label>> {
-    let bytes = STANDARD.decode(entry(&baseline_file(spec)?, TEST_ANSWERS)?).ok()?;
+    answers_in(spec, &baseline_file(spec)?)
+}
+
+fn answers_in(spec: &Spec, file: &[u8]) -> Option<Vec<Label>> {
+    let bytes = STANDARD.decode(entry(file, TEST_ANSWERS)?).ok()?;
     Some(label::from_bytes(&bytes, spec.network.classes))
+}
+
+pub(in crate::model) fn recorded_for_test(spec: &Spec) -> Option<RecordedProbabilities> {
+    test_in(spec, &baseline_file(spec)?)
+}
+
+fn test_in(spec: &Spec, file: &[u8]) -> Option<RecordedProbabilities> {
+    let photos = answers_in(spec, file)?.len();
+    RecordedProbabilities::from_text(
+        &entry(file, TEST_PROBABILITIES)?,
+        photos,
+        spec.network.classes,
+    )
+}
+
+/// Those of a quick model that was trained without the held-out photos.
+pub(super) fn recorded_for_validation(spec: &Spec) -> Option<RecordedProbabilities> {
+    validation_in(spec, &baseline_file(spec)?)
+}
+
+fn validation_in(spec: &Spec, file: &[u8]) -> Option<RecordedProbabilities> {
+    let photos = spec.baseline()?.held_out.len();
+    RecordedProbabilities::from_text(
+        &entry(file, VALIDATION_PROBABILITIES)?,
+        photos,
+        spec.network.classes,
+    )
 }
 
 pub(in crate::model) fn late_findings(spec: &Spec) -> Option<LateFindings> {

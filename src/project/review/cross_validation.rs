@@ -51,8 +51,7 @@ pub(super) fn cross_validate(
     if !SampleForm::of(data).has_samples_of(&model.spec.form) {
         return refused("the photos have another size than the model's; train again");
     }
-    let (test_samples, _) = data.test(1);
-    let answers = model.probabilities(test_samples, &pool);
+    let answers = model.test_probabilities(data, &pool)?;
     let mut all: BTreeMap<_, _> = test_files
         .iter()
         .zip(answers.rows())

@@ -167,10 +167,9 @@ impl Project {
 
     /// The training photos that are most like the explained one, as far as they can be read. Only a quick model can tell.
     pub(crate) fn nearest_photos(&self, model: &Model, explanation: &Explanation) -> Vec<String> {
-        let read = |_| {
-            pipeline::read_for(&model.spec, &self.source(), Reading::default(), &mut |_: &_| ())
-        };
-        let Some(Ok(data)) = model.spec.form.backbone().map(read) else { return Vec::new() };
+        let read =
+            |spec| pipeline::read_for(&spec, &self.source(), Reading::default(), &mut |_: &_| ());
+        let Some(Ok(data)) = model.quick_spec().map(read) else { return Vec::new() };
         let photos = self.hashed_photos();
         let name = |sample: usize| {
             let file = data.files().get(sample)?;

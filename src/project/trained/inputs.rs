@@ -1,12 +1,12 @@
 //! Whether a project of pictures trains on features or on pixels.
 
 use crate::{
-    backbone::{Fallback, default_weights, pooled::Pooled},
+    backbone::{Fallback, NetworkChoice, default_weights, pooled::Pooled},
     project::{
         error::ProjectError,
         folder::{Inputs, Project, Settings},
     },
-    spec::Features,
+    spec::{Features, siglip},
     train::config::RunConfig,
 };
 
@@ -32,6 +32,9 @@ impl Project {
         given.settings.features = match inputs {
             _ if given.init.is_some() => None,
             Inputs::Pixels => Some(Features::None),
+            Inputs::Features if self.network() == Some(NetworkChoice::Accurate) => {
+                Some(Features::of(&siglip()))
+            }
             Inputs::Features => given.settings.features.take().or_else(|| Some(features_at_hand())),
         };
     }

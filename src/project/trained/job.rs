@@ -127,7 +127,7 @@ impl Project {
         let (tunes, federation) = match beginning {
             Init::Tune(federation) => (true, federation),
             Init::TuneWithin { .. } => (true, None),
-            Init::Continue | Init::Afresh => (false, None),
+            Init::Continue | Init::Afresh => (self.given(afresh).settings.tune.is_some(), None),
         };
         let is_alike = |job: &TrainingJob| {
             job.given().init.is_none()
@@ -141,6 +141,7 @@ impl Project {
         }
         let folder = self.job_path();
         let model = model_hash(self);
+        self.pin_network()?;
         self.restart_log()?;
         if let Some(start) = self.given(afresh).init {
             fs::copy(&start, folder.join(START)).map_err(failed(&folder))?;

@@ -6,6 +6,7 @@ mod examples;
 mod federation;
 mod inputs;
 mod job;
+mod network;
 #[cfg(test)]
 mod tests;
 
@@ -220,6 +221,7 @@ impl Project {
         self.write_record(&Record::new(model, examples, &marks))?;
         self.forget_review();
         drop(writing);
+        self.end_network_change()?;
         self.trained().map(drop)
     }
 }

@@ -3,6 +3,7 @@
 use std::fs;
 
 use crate::{
+    backbone::{NetworkChoice, PROJECT_SETTINGS},
     model::Model,
     project::{
         Project,
@@ -66,6 +67,39 @@ fn a_rename_carries_over_and_any_other_change_shows() {
     project.remove_class("b").unwrap();
     project.rename_class("..", "b").unwrap();
     assert_eq!(in_file(), ["b (deleted)", "b"]);
+}
+
+#[test]
+fn another_network_starts_one_training_afresh() {
+    let (_folder, _, project) = empty();
+    fill(&project, &["a", "b"]);
+    train_to(&project, project.model_path());
+    assert_eq!(project.network(), None, "small pictures have no choice");
+    assert!(project.given(false).init.is_some());
+
+    project.set_network(NetworkChoice::Accurate).unwrap();
+    let mut job = project.begin_job(super::Init::Continue).unwrap();
+    assert!(job.given().init.is_none());
+    // The same model again, as after a failed download.
+    fs::copy(project.model_path(), job.out()).unwrap();
+    job.finish(None).unwrap();
+    assert!(project.given(false).init.is_some());
+}
+
+#[test]
+fn a_command_reads_the_network_of_a_project() {
+    let (_folder, _, project) = empty();
+    let of_command = || NetworkChoice::for_folder(&project.photos_path());
+    assert_eq!(of_command(), NetworkChoice::Fast);
+    for network in [NetworkChoice::Accurate, NetworkChoice::Fast] {
+        project.set_network(network).unwrap();
+        assert_eq!((project.chosen_network(), of_command()), (network, network));
+    }
+
+    fs::remove_file(project.path().join(PROJECT_SETTINGS)).unwrap();
+    assert_eq!(of_command(), NetworkChoice::Accurate);
+    project.set_secret(Some("secret".to_owned())).unwrap();
+    assert_eq!(of_command(), NetworkChoice::Accurate, "another setting keeps the network");
 }
 
 #[test]

@@ -64,14 +64,14 @@ macro_rules! settings_table {
 
                 /// Start the layer on features from a linear probe, whose blocks are weighed by cross-validation.
                 /// With `false` it starts from random weights. The weights of `--init` take precedence.
-                probe_init(BOOL): bool, rule: "true for up to 3,000 training photos, unless the layer or its optimiser is given";
+                probe_init(BOOL): bool, rule: "true, unless the layer or its optimiser is given";
             }
             "Fine-tuning" {
                 /// Fine-tune a pretrained network on the photos, with LoRA.
                 /// It takes minutes, and several machines share the work. They receive downscaled photos.
                 tune(BOOL): bool, rule: "false", inherited: true;
 
-                /// Compare the tuned model with the quick one.
+                /// Weigh the tuned model against the quick one, and take their mean.
                 /// With `false`, there is no validation set, and the result is always the tuned model.
                 compare(BOOL): bool, rule: "true";
             }
@@ -133,7 +133,7 @@ macro_rules! first_settings {
                 /// with a `+` between them, or `none`. Other machines receive only the features.
                 /// With `--tune` it names the initial weights. For text, it names a BERT, DistilBERT, RoBERTa or XLM-R.
                 features(NETWORK): spec::Features,
-                    rule: "google/siglip-base-patch16-224 for up to 2,000 photos of 96 pixels or more, else resnet18-i8+dinov2; --tune tunes dinov2; a MiniLM for text", inherited: true;
+                    rule: "google/siglip-base-patch16-224 for photos of 96 pixels or more, else resnet18-i8+dinov2; --tune tunes dinov2; a MiniLM for text", inherited: true;
                 /// Number of classes, if the data have no samples of the last ones.
                 /// At most 10,000.
                 classes(N): usize => network.classes, rule: "as in the data";
@@ -208,7 +208,7 @@ macro_rules! first_settings {
 
             "Optimiser" {
                 /// Rule for updating the weights.
-                /// `sgd` uses momentum. `muon` needs convolutions.
+                /// `sgd` uses momentum. `muon` needs convolutions or LoRA.
                 optimizer(NAME): ff::Optimizer = ff::Optimizer::Sgd => network.optimizer,
                     inherited: true, pixels: |optimizer| *optimizer == ff::Optimizer::Muon;
 
@@ -322,4 +322,5 @@ macro_rules! first_settings {
     };
 }
 
-pub(crate) use {first_settings, settings_table};
+pub(crate) use first_settings;
+pub(crate) use settings_table;

@@ -34,6 +34,12 @@ pub(crate) struct PhotoDefaults {
     pub(crate) fast_decode: bool,
     pub(crate) late_fit: bool,
     pub(crate) compact_photos: bool,
+    /// LoRA keeps no optimiser state, and has up to eight branches.
+    pub(crate) stateless_lora: bool,
+    /// The result of a tuning is a weighted mean of the quick and the tuned model.
+    pub(crate) ensemble: bool,
+    /// Large sets get SigLIP and the probe's start too.
+    pub(crate) any_set_size: bool,
 }
 
 const V06: Defaults = Defaults {
@@ -50,11 +56,24 @@ const V06: Defaults = Defaults {
         fast_decode: true,
         late_fit: true,
         compact_photos: true,
+        stateless_lora: false,
+        ensemble: false,
+        any_set_size: false,
     },
 };
 
-const V07: Defaults =
-    Defaults { rules: Rules::Current, brief_text_trials: true, wide_language_survey: true, ..V06 };
+const V07: Defaults = Defaults {
+    rules: Rules::Current,
+    brief_text_trials: true,
+    wide_language_survey: true,
+    photos: PhotoDefaults {
+        tuning_margin: false,
+        stateless_lora: true,
+        ensemble: true,
+        any_set_size: true,
+        ..V06.photos
+    },
+};
 
 /// Every run has these settings, and only a command that spells out a run names them all.
 const OF_EVERY_RUN: &str = "layers objective optimizer epochs batch-size seed lr head-lr weight-decay \

@@ -154,7 +154,8 @@ fn the_stronger_default_follows_from_the_photos_and_the_flags() {
     assert!(!is_chosen("", &pictures(&path, 64, |_, _, tone| tone)));
     let photos = pictures(&path, 96, |_, _, tone| tone);
     assert!(is_chosen("", &photos) && is_chosen("epochs=3 crop=false", &photos));
-    assert!(!is_chosen("", &photos.part(&[0; 2001], 1)));
+    let many = photos.part(&[0; 2001], 1);
+    assert!(is_chosen("", &many) && !is_chosen("defaults=0.6", &many));
     for flag in ["features=dinov2", "resolution=140", "layers=4032,256", "placement=federated"] {
         assert!(!is_chosen(flag, &photos), "{flag}");
     }

@@ -23,6 +23,13 @@ impl Pipeline<'_> {
         let file = std::fs::read(path).map_err(unreadable)?;
         memory::require(MODEL_COPIES * file.len() as u64).map_err(unreadable)?;
         let model = Model::read(path, &file)?;
+        let is_ensemble = model.is_ensemble();
+        let model = model.into_start(self.config.settings.tune);
+        if is_ensemble {
+            let tunes = model.spec.form.is_fine_tuning();
+            let member = if tunes { "tuned" } else { "quick" };
+            self.tell(format!("--init continues only the {member} model of this ensemble; --tune {} takes the other, and --tune without --init trains both anew", !tunes));
+        }
         self.warn_of_feature_only_photos(model.spec.form.backbone());
         self.check_inherited(&model.spec)?;
         self.reader.awaited.set(model.spec.pretrained_weights().cloned());
@@ -82,7 +89,11 @@ impl Pipeline<'_> {
                 .contains(&weights)
             }),
             Some(asked) if *asked == Features::for_photos() && own == Some(siglip()) => true,
-            Some(asked) => backbone::resolve(asked, Fallback::Allowed)? == own,
+            Some(asked) => {
+                let named = backbone::resolve(asked, Fallback::Allowed)?;
+                named == own
+                    || named.is_some() && named == spec.quick_backbone().map(BackboneId::weights)
+            }
         };
         if is_same { Ok(()) } else { Err(FeaturesError::Inherited) }
     }

@@ -28,7 +28,7 @@ const USUAL_CHECKPOINT: f64 = 8e-9;
 /// The multiply-accumulates of a thread in a second, for a network that is not here to be timed.
 const USUAL_MACS: f64 = 6e10;
 /// Wide layers spend less of their time outside the integer products.
-pub(super) const WIDE_LAYER_COST: f64 = 0.7;
+const WIDE_LAYER_COST: f64 = 0.7;
 
 /// What follows the reading, as far as the settings tell.
 #[derive(Clone, Copy, Debug)]

@@ -1,6 +1,6 @@
 //! From files to a run, in named stages. Every command, the page and the library take this way.
 //!
-//! The run itself then trains, chooses between a tuned model and the quick one, and evaluates.
+//! The run itself then trains, weighs a tuned model against the quick one, and evaluates.
 
 pub(crate) mod budget;
 mod continuing;

@@ -100,7 +100,9 @@ impl<'a> Reader<'a> {
         match (spec.form.backbone(), spec.form.frame()) {
             (Some(backbone), _) => self.features_for(spec, data, source, backbone),
             (None, Some(frame)) => {
-                self.resize(source, &data, frame, spec.named_settings().compact_photos)
+                let photos =
+                    self.resize(source, &data, frame, spec.named_settings().compact_photos)?;
+                Ok(photos.with_unresized(spec.is_averaged().then_some(data)))
             }
             (None, None) => match data.texts().and(spec.form.text_encoder()) {
                 Some(id) => self.text_features(data, id)?.with_inputs(spec.form.table.clone()),

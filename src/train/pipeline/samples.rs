@@ -6,16 +6,20 @@ use crate::{
         self, Fallback, FeaturesError, PixelCause, causes_in_settings, pixel_causes, pooled::Pooled,
     },
     data::{BackboneId, Data, Hints, Remark, Rules, Turn, counted},
-    events::{Stage, notes::note},
+    events::{Note, Stage, Topic, notes::note},
     spec::{
         Features, Problem, Run, SpecBuilder, SpecError, feature_count, nearest_side, pretrained_of,
-        resolution_of,
+        resolution_of, siglip,
     },
+    text::duration,
     train::config::{RunConfig, SpecArgsError},
 };
 
 /// The features of more photos take so long that the rest hardly counts.
 const MAX_FORECAST_PHOTOS: f64 = 20_000.0;
+
+/// From here on, the user is told of a faster network.
+const LONG_FEATURE_SECONDS: f64 = 300.0;
 
 impl Pipeline<'_> {
     pub(super) fn check_resolution(&self) -> Result<(), SpecArgsError> {
@@ -236,6 +240,7 @@ impl Pipeline<'_> {
         let photos = forecast::sample_count(images);
         let each = self.reader.seconds_per_photo(id)?;
         self.reader.progress.forecast(Stage::Features, photos * each);
+        self.offer_faster_network(id, photos * each);
         self.reader.shared_stages.set_seconds_per_photo(id, each);
         if let Ok(blank) = settings.check(forecast::with_blank_features(images, id)) {
             self.check_memory(&blank)?;
@@ -244,6 +249,21 @@ impl Pipeline<'_> {
             }
         }
         Ok(())
+    }
+
+    fn offer_faster_network(&self, id: &BackboneId, seconds: f64) {
+        if self.config.settings.features.is_some()
+            || id.weights() != siglip()
+            || seconds < LONG_FEATURE_SECONDS
+        {
+            return;
+        }
+        let message = format!(
+            "unless they are cached, the features take about {} on this machine; `--features {}` takes under half of that, and is less accurate",
+            duration(seconds),
+            Features::for_photos()
+        );
+        self.reader.progress.with_sink(|sink| note(sink, Note::about(Topic::Remark, message)));
     }
 
     pub(super) fn features(&self, images: &Data, id: &BackboneId) -> Result<Data, FeaturesError> {

@@ -57,7 +57,7 @@ pub(crate) fn run(args: EvalArgs) -> Result<(), CommandError> {
     let source: Source = args.data.parse()?;
     let model = load_model(&args.model)?;
     let request = request(&args, &model.spec, source).with_target(args.target.as_deref())?;
-    require_backbone_of_file(&model.spec)?;
+    require_backbone_of_file(&model)?;
     let mut sink = JobProgress::new(view::for_command(args.json, false)).after_a_second();
     let data = {
         let reader = Reader::for_spec(&model.spec, &mut sink);

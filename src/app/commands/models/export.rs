@@ -40,7 +40,7 @@ pub(crate) fn run(args: ExportArgs) -> Result<(), CommandError> {
     let mut network = None;
     let online;
     let model = match (&args.model, &args.store) {
-        (Some(file), _) => load_model(file)?,
+        (Some(file), _) => load_model(file)?.into_member(args.which),
         (None, Some(dir)) => from_store(dir, &args, &mut *sink)?,
         (None, None) => {
             let network = network.insert(args.network.visitor()?);
@@ -57,8 +57,8 @@ pub(crate) fn run(args: ExportArgs) -> Result<(), CommandError> {
     }
     if format.is_complete() {
         match args.model {
-            Some(_) => require_backbone_of_file(&model.spec)?,
-            None => require_backbone(&model.spec, network.as_ref())?,
+            Some(_) => require_backbone_of_file(&model)?,
+            None => require_backbone(&model, network.as_ref())?,
         }
     }
     if format == FileKind::Transformers && !args.json {
@@ -146,7 +146,7 @@ fn from_store(
     sink: &mut dyn EventSink,
 ) -> Result<Model, CommandError> {
     let (spec, stores) = run_in_store(dir, args.run.as_deref())?;
-    check_out(out_file(args), &spec)?;
+    check_out(out_file(args), &spec, args.which)?;
     let model = assemble(&spec, &stores, args.now, args.which)?;
     // Scripts read a single object here.
     if !args.json {
@@ -177,7 +177,7 @@ async fn from_anywhere(
         (false, true) => IfUnfinished::Wait,
         (false, false) => IfUnfinished::Fail,
     };
-    let check = |spec: &Spec| check_out(out_file(args), spec);
+    let check = |spec: &Spec| check_out(out_file(args), spec, args.which);
     let query = Query {
         asked: args.run.as_deref(),
         if_unfinished,

@@ -43,7 +43,7 @@ fn field(name: &str, text: &str) {
 }
 
 fn weights(model: &Model) -> u64 {
-    model.network.tensors().iter().map(|tensor| tensor.data.len() as u64).sum()
+    model.tensors().iter().map(|tensor| tensor.data.len() as u64).sum()
 }
 
 fn report(model: &Model, trained: Option<&[Trainers]>) -> Report {
@@ -68,6 +68,7 @@ fn report(model: &Model, trained: Option<&[Trainers]>) -> Report {
             .map(|inputs| Column::source(inputs).to_owned())
             .collect(),
         backbone: spec.pretrained_weights().map(|backbone| backbone.hash().to_owned()),
+        quick_percent: model.quick_member().map(|quick| quick.percent()),
         drawn: spec.background().in_words().map(|[learnt, _]| learnt),
         trained_by: trained
             .map(|all| all.iter().map(|layer| layer.iter().map(trainer).collect()).collect()),
@@ -105,6 +106,11 @@ fn describe(model: &Model) {
         let name = source_of(frozen);
         let title = crate::spec::pretrained_of(frozen).title;
         field("backbone", &format!("{title} ({name}), for which this file has the adapters"));
+    }
+    if let Some(quick) = model.quick_member() {
+        let networks = spec.quick_backbone().into_iter().flat_map(BackboneId::networks);
+        let names = Vec::from_iter(networks.map(|network| source_of(&network))).join(" and ");
+        field("ensemble", &format!("a quick model on {names} counts {} %", quick.percent()));
     }
     if let Some([learnt, opposite]) = spec.background().in_words() {
         field("drawn", &format!("{learnt}; images that are {opposite} are inverted"));

@@ -17,17 +17,19 @@ use crate::{
         notes::{note, report_data},
         progress::JobProgress,
     },
-    model::{Model, Which},
+    model::{Model, Which, baseline_file},
     spec::{Run, SampleForm, Spec},
     system::control::JobControl,
     text::shown_path,
     train::{
         TrainOptions,
         config::run_inputs::{local_data, with_local_start_model},
-        pipeline::{DataRequest, Reader},
+        pipeline::{DataRequest, Reader, fine_tuning::late_fit::refit_quick_model},
         train_and_store,
     },
 };
+
+const CAUSES: &str = "somebody changed it, or a machine that trained it computes falsely";
 
 pub(crate) fn run(args: VerifyArgs) -> Result<(), CommandError> {
     let signals = Signals::listen()?;
@@ -39,8 +41,33 @@ pub(crate) fn run(args: VerifyArgs) -> Result<(), CommandError> {
         return Err(CommandError::Usage(format!("{}: {text}", shown_path(&args.model))));
     }
     let mut sink = JobProgress::new(view::for_command(args.json, args.verbose)).after_a_second();
-    let data = data_of(&model.spec, &args, &mut sink)?;
-    report_data(&mut sink, &data);
+    let run = run_of(&model, &args, &mut sink)?;
+    let message = "training the run again, to compare; this takes as long as on one machine";
+    note(&mut sink, message);
+    let which = match model.quick_member() {
+        Some(quick) => {
+            restore_quick_model(quick.model(), &run, &args, &mut sink)?;
+            Which::Best
+        }
+        // A quick model has a spec of its own.
+        None => Which::Tuned,
+    };
+    let options = TrainOptions { threads, stop: signals.flag(), ..TrainOptions::default() };
+    let (again, _) = train_and_store(&run, options, which, &JobControl::new(), &mut sink)?;
+    if let Some(difference) = difference(&model, &again) {
+        return Err(CommandError::Failed(format!(
+            "{} is not what its run gives: {difference}; {CAUSES}",
+            shown_path(&args.model)
+        )));
+    }
+    let result = "the run gives this model, byte by byte";
+    note(&mut sink, Note::new(format!("verified: {result}")).headline(Topic::Verified, result));
+    Ok(())
+}
+
+fn run_of(model: &Model, args: &VerifyArgs, sink: &mut dyn EventSink) -> Result<Run, CommandError> {
+    let data = data_of(model, args, sink)?;
+    report_data(sink, &data);
     let mut spec = model.spec.clone();
     if data.id() == spec.data && !spec.form.is_nameless() {
         // A project gives the classes of its model other names than their folders have. No tensor depends on them.
@@ -49,26 +76,34 @@ pub(crate) fn run(args: VerifyArgs) -> Result<(), CommandError> {
     let run = Run::of(spec, data)
         .map_err(|error| CommandError::Usage(format!("{}: {error}", shown_path(&args.model))))?;
     if model.spec.frozen_weights().is_some() {
-        require_backbone_of_file(&model.spec)?;
+        require_backbone_of_file(model)?;
     } else if args.init.is_none() {
         require_initial_weights(&model.spec)?;
     }
-    let run = with_local_start_model(run, args.init.as_deref())?;
-    let message = "training the run again, to compare; this takes as long as on one machine";
-    note(&mut sink, message);
-    let options = TrainOptions { threads, stop: signals.flag(), ..TrainOptions::default() };
-    // A quick model has a spec of its own.
-    let (again, _) = train_and_store(&run, options, Which::Tuned, &JobControl::new(), &mut sink)?;
-    if let Some(tensor) = difference(&model, &again) {
-        return Err(CommandError::Failed(format!(
-            "{} is not what its run gives: {tensor} is the first tensor that differs; somebody changed it, or a \
-             machine that trained it computes falsely",
-            shown_path(&args.model)
-        )));
+    Ok(with_local_start_model(run, args.init.as_deref())?)
+}
+
+/// Makes the quick model of an ensemble's run again. Without the photos, the run's own copy has to do.
+fn restore_quick_model(
+    quick: &Model,
+    tuning: &Run,
+    args: &VerifyArgs,
+    sink: &mut dyn EventSink,
+) -> Result<(), CommandError> {
+    if args.data.is_none() && baseline_file(&tuning.spec).is_some() {
+        note(
+            sink,
+            "the quick model is compared with the run's copy; with --data, it is trained again too",
+        );
+        return Ok(());
     }
-    let result = "the run gives this model, byte by byte";
-    note(&mut sink, Note::new(format!("verified: {result}")).headline(Topic::Verified, result));
-    Ok(())
+    if refit_quick_model(tuning, &run_of(quick, args, sink)?) {
+        return Ok(());
+    }
+    Err(CommandError::Failed(format!(
+        "{} is not what its run gives: its quick model differs; {CAUSES}",
+        shown_path(&args.model)
+    )))
 }
 
 /// Refuses runs that cannot be trained again here.
@@ -84,13 +119,18 @@ fn check_spec(spec: &Spec) -> Result<(), CommandError> {
 }
 
 /// Reads `--data`, or else uses a generated or cached data set.
-fn data_of(spec: &Spec, args: &VerifyArgs, sink: &mut dyn EventSink) -> Result<Data, CommandError> {
+fn data_of(
+    model: &Model,
+    args: &VerifyArgs,
+    sink: &mut dyn EventSink,
+) -> Result<Data, CommandError> {
+    let spec = &model.spec;
     if let Some(named) = &args.data {
         let source: Source = named.parse()?;
         let reading = Reading { test_share: args.test_share, ..Reading::default() };
         let request =
             DataRequest::from_spec(spec, source, reading).with_target(args.target.as_deref())?;
-        require_backbone_of_file(spec)?;
+        require_backbone_of_file(model)?;
         let reader = Reader::for_spec(spec, sink).without_index();
         return Ok(reader.surviving_changes(&request.source, || reader.read_for(spec, &request))?);
     }
@@ -103,10 +143,13 @@ fn data_of(spec: &Spec, args: &VerifyArgs, sink: &mut dyn EventSink) -> Result<D
     })
 }
 
-/// The name of the first tensor in which two models of one run differ.
+/// How two models of one run differ.
 fn difference(one: &Model, other: &Model) -> Option<String> {
-    let one = one.network.tensors();
-    let other = other.network.tensors();
-    let mut pairs = one.iter().zip(&other);
-    pairs.find(|(one, other)| one != other).map(|(tensor, _)| tensor.name.clone())
+    let temperature = |model: &Model| model.quick_spec().map(|spec| spec.form.divisor());
+    if temperature(one) != temperature(other) {
+        return Some("its quick model counts differently".to_owned());
+    }
+    let mut pairs = one.tensors().into_iter().zip(other.tensors());
+    let (tensor, _) = pairs.find(|(one, other)| one != other)?;
+    Some(format!("{} is the first tensor that differs", tensor.name))
 }

@@ -15,7 +15,7 @@ use crate::{
     },
     data::{self, ImageFlaw},
     ff::Workers as _,
-    model::{ImageReader, Model, Prediction},
+    model::{DecodedImage, ImageClassifier, Model},
     system::pool::Pool,
     text::shown_path,
 };
@@ -33,13 +33,13 @@ const MAX_BYTES: u64 = data::MAX_FILE + 1;
 /// The batch being collected.
 struct Queue<'a> {
     model: &'a Model,
-    reader: &'a ImageReader,
+    classifier: &'a ImageClassifier<'a>,
     pool: &'a Pool,
     answers: &'a mut Answers,
     sorting: Option<&'a mut Sorting>,
     /// The path of each image, and its bytes if it is to be sorted.
     files: Vec<(PathBuf, Vec<u8>)>,
-    pixels: Vec<Vec<u8>>,
+    images: Vec<DecodedImage>,
     has_inverted: bool,
     table: Option<PhotoTable>,
 }
@@ -47,7 +47,7 @@ struct Queue<'a> {
 /// Prints each prediction, and returns the table for `--out` if there is any.
 pub(super) fn answer(
     model: &Model,
-    reader: &ImageReader,
+    classifier: &ImageClassifier<'_>,
     args: &PredictArgs,
     pool: &Pool,
     answers: &mut Answers,
@@ -57,12 +57,12 @@ pub(super) fn answer(
         args.out.as_ref().map(|out| PhotoTable::new(out, answers.top(), args.top.is_some()));
     let mut queue = Queue {
         model,
-        reader,
+        classifier,
         pool,
         answers,
         sorting,
         files: Vec::new(),
-        pixels: Vec::new(),
+        images: Vec::new(),
         has_inverted: false,
         table,
     };
@@ -95,7 +95,7 @@ impl Queue<'_> {
             }
             file = bytes.to_vec();
         }
-        let (image, is_inverted) = match bytes.and_then(|bytes| self.reader.decode(bytes)) {
+        let (image, is_inverted) = match bytes.and_then(|bytes| self.classifier.decode(bytes)) {
             Ok(decoded) => decoded,
             Err(flaw) => return self.fail(&name, &format!("{name} {flaw}")),
         };
@@ -107,7 +107,7 @@ impl Queue<'_> {
             self.report(|_| complain(&note));
         }
         self.files.push((path, file));
-        self.pixels.push(image);
+        self.images.push(image);
         if self.is_full() {
             self.flush();
         }
@@ -136,20 +136,19 @@ impl Queue<'_> {
     }
 
     fn flush(&mut self) {
-        let samples = self.reader.samples(&mem::take(&mut self.pixels), self.pool);
-        let found = self.model.probabilities(&samples, self.pool);
-        for (at, ((path, file), row)) in self.files.drain(..).zip(found.rows()).enumerate() {
-            let prediction = Prediction {
-                is_out_of_distribution: self.reader.is_out_of_distribution(samples.row(at)),
-                ..self.model.prediction(row.to_vec())
-            };
+        let found = self.classifier.predict(mem::take(&mut self.images), self.pool);
+        for ((path, file), prediction) in self.files.drain(..).zip(found) {
             let name = shown_path(&path);
             self.answers.print_photo(&name, &prediction);
             self.sorting.iter_mut().for_each(|sorting| sorting.place(&path, &file, &prediction));
             let Some(table) = &mut self.table else { continue };
             let is_unfamiliar =
-                self.reader.has_detector().then_some(prediction.is_out_of_distribution);
-            table.add(&name, &self.answers.ranked(row), is_unfamiliar);
+                self.classifier.has_detector().then_some(prediction.is_out_of_distribution);
+            table.add(
+                &name,
+                &self.answers.ranked((&prediction.probabilities).into()),
+                is_unfamiliar,
+            );
         }
     }
 }

@@ -16,7 +16,7 @@ use super::shared::{
 };
 use crate::{
     app::{cli::PredictArgs, view},
-    model::ImageReader,
+    model::ImageClassifier,
     system::pool::Pool,
     text::{shown_path, thousands},
 };
@@ -33,8 +33,8 @@ pub(super) fn run(args: PredictArgs) -> Result<(), CommandError> {
             |reason| CommandError::Usage(format!("--out {}: {reason}", shown_path(out))),
         )?;
     }
-    require_backbone_of_file(&model.spec)?;
-    let reader = ImageReader::new(&model.spec)?;
+    require_backbone_of_file(&model)?;
+    let classifier = ImageClassifier::new(&model)?;
     let mut answers = Answers::new(&model, &args);
     if !args.text.is_empty() {
         return rows::answer_texts(&model, &args.text, &answers);
@@ -49,7 +49,8 @@ pub(super) fn run(args: PredictArgs) -> Result<(), CommandError> {
     let written = if is_table {
         rows::answer(&model, &args, &pool, &mut answers)
     } else {
-        let table = images::answer(&model, &reader, &args, &pool, &mut answers, sorting.as_mut());
+        let table =
+            images::answer(&model, &classifier, &args, &pool, &mut answers, sorting.as_mut());
         has_sorted = sorting.map_or(Ok(false), Sorting::finish)?;
         table.filter(|_| answers.has_photos()).zip(out).map(|(table, out)| table.finish(out))
     };

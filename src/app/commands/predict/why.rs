@@ -61,11 +61,11 @@ fn name_nearest(
     explanation: &Explanation,
     source: &Source,
 ) -> Result<(), CommandError> {
-    if model.spec.form.backbone().is_none() {
+    let Some(spec) = model.quick_spec() else {
         view::remark("only a quick model can name similar photos; --data is not used");
         return Ok(());
-    }
-    let data = pipeline::read_for(&model.spec, source, Reading::default(), &mut |_: &_| ())?;
+    };
+    let data = pipeline::read_for(&spec, source, Reading::default(), &mut |_: &_| ())?;
     let paths = PhotoPaths::of(source);
     for sample in explanation.nearest(&data, Explanation::NEAREST) {
         let class = &data.names()[usize::from(data.train_split().labels()[sample])];

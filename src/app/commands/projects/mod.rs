@@ -190,7 +190,7 @@ fn show(project: &Project) {
 
 fn review(project: &Project) -> Result<(), CommandError> {
     let trained = project.trained()?;
-    require_backbone(&trained.model().spec, None)?;
+    require_backbone(trained.model(), None)?;
     let guesses = project.review()?;
     let classes = project.classes();
     let ids = trained.class_ids();

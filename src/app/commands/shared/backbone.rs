@@ -14,6 +14,7 @@ use crate::{
     backbone::{Backbone, initial_weights, weights_file},
     events::{Event, EventSink, notes::note},
     job::prepare_with_best_weights,
+    model::Model,
     node::joining::backbone::{Supply, load_backbone, with_backbone},
     spec::{Run, Spec},
     train::{advice::pixels::pixel_note, config::SpecFlags},
@@ -35,19 +36,23 @@ pub(crate) fn prepare_to_measure(args: SpecFlags) -> Result<Run, CommandError> {
     Ok(run)
 }
 
-/// Makes sure that the backbone of a model is here, if it has one. Notes go to standard error.
-pub(crate) fn require_backbone(spec: &Spec, network: Option<&Config>) -> Result<(), CommandError> {
-    Ok(load_backbone(spec, supply(network), &mut to_stderr)?)
+/// Makes sure that the pretrained networks of a model are here. Notes go to standard error.
+pub(crate) fn require_backbone(
+    model: &Model,
+    network: Option<&Config>,
+) -> Result<(), CommandError> {
+    Ok(model.specs().try_for_each(|spec| load_backbone(&spec, supply(network), &mut to_stderr))?)
 }
 
 /// The same for a model file that the user has named.
-pub(crate) fn require_backbone_of_file(spec: &Spec) -> Result<(), CommandError> {
-    Ok(load_backbone(spec, Supply { is_users_choice: true, ..supply(None) }, &mut to_stderr)?)
+pub(crate) fn require_backbone_of_file(model: &Model) -> Result<(), CommandError> {
+    let supply = Supply { is_users_choice: true, ..supply(None) };
+    Ok(model.specs().try_for_each(|spec| load_backbone(&spec, supply, &mut to_stderr))?)
 }
 
-/// The same for whichever model a run ends with: its own, or its quick one.
+/// The same for whichever model a run ends with: its own, its quick one, or both.
 pub(crate) fn require_backbones_of_run(spec: &Spec, network: &Config) -> Result<(), CommandError> {
-    require_backbone(spec, Some(network))?;
+    load_backbone(spec, supply(Some(network)), &mut to_stderr)?;
     let of_quick = spec.baseline().map(|baseline| &baseline.backbone);
     let load = |_: &mut dyn EventSink| of_quick.map(Backbone::cached).transpose();
     Ok(with_backbone(supply(Some(network)), &mut to_stderr, load).map(drop)?)

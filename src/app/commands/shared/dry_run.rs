@@ -14,6 +14,7 @@ use crate::{
         reports::Report,
     },
     job::{Job, check_out},
+    model::Which,
     text::{duration, megabytes, shown, thousands},
     train::pipeline::dry_run::dry_run,
 };
@@ -30,7 +31,7 @@ pub(crate) fn run(job: &Job, output: &OutputArgs, is_alone: bool) -> Result<(), 
         job.budget(is_alone),
         &mut JobProgress::new(view).after_a_second(),
     )?;
-    spec.map_or(Ok(()), |spec| check_out(out, &spec))?;
+    spec.map_or(Ok(()), |spec| check_out(out, &spec, Which::Best))?;
     if output.json {
         line(&Report::DryRun(report).to_json());
     } else {

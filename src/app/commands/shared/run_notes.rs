@@ -132,7 +132,7 @@ impl RunNotes {
             return;
         };
         match verdict {
-            Verdict::Offer(offer) => self.last.extend(offer(accuracy).into_iter().map(Note::new)),
+            Verdict::Offer(offer) => self.last.extend(offer(accuracy).map(Note::new)),
             Verdict::Comparison(compare) => {
                 self.last.push(Note::new(
                     "the tuned model is complete; comparing it with the quick one",

@@ -21,7 +21,7 @@ use crate::{
     app::cli::UpArgs,
     events::{EventSink, notes::note},
     job::{Mode, PreparedJob, check_out},
-    model::Model,
+    model::{Model, Which},
     node::{
         Control,
         joining::network::{defaults::machine_identity, runtime::runtime},
@@ -111,7 +111,7 @@ pub(super) fn run(args: UpArgs) -> Result<(), CommandError> {
 
 /// The user did not name this file, so a failure is not a usage error.
 fn default_out(spec: &Spec, sink: &mut dyn EventSink) -> Result<PathBuf, CommandError> {
-    check_out(Some(Path::new(DEFAULT_OUT)), spec)
+    check_out(Some(Path::new(DEFAULT_OUT)), spec, Which::Best)
         .map_err(|error| CommandError::Failed(error.to_string()))?;
     back_up_other_model(spec, sink).map_err(|error| {
         CommandError::Failed(format!("{DEFAULT_OUT}: {error}; name another file with --out"))

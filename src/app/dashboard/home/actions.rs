@@ -14,6 +14,7 @@ use super::{
     together::{inviting, joining},
 };
 use crate::{
+    backbone::NetworkChoice,
     project::{Init, Inputs, Project, Step},
     system::naming::random_text,
 };
@@ -70,6 +71,7 @@ enum Change {
     RemovePhoto { photo: String },
     SetLabel { column: String },
     SetInputs { inputs: Option<Inputs> },
+    SetNetwork { network: NetworkChoice },
     Lock { locked: bool },
     Train { afresh: bool },
     Tune { minutes: Option<u16> },
@@ -216,6 +218,10 @@ fn apply(
         Change::SetInputs { inputs } => {
             session.trainer().release(project, "the project's settings were changed");
             json!(project.set_inputs(inputs)?)
+        }
+        Change::SetNetwork { network } => {
+            session.trainer().release(project, "the project's settings were changed");
+            json!(project.set_network(network)?)
         }
         Change::Lock { locked } => json!(lock(session, project, locked)?),
         Change::Train { afresh } => {

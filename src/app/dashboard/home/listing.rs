@@ -16,10 +16,10 @@ use super::{
     training::run_name,
 };
 use crate::{
-    backbone::{Fallback, HubFile, default_weights, missing_networks},
+    backbone::{Fallback, HubFile, missing_networks},
     data::{Column, listed_names},
     project::{MAX_UNDO_STEPS, Project, Step, Trained, TrainingJob},
-    spec::{Features, MANY_PHOTOS},
+    spec::{Features, MANY_PHOTOS, siglip},
     store::{
         KeptRun,
         kept::{listing::kept_runs, summary::Summary},
@@ -27,6 +27,8 @@ use crate::{
     system::pool::Pool,
     train::pipeline::fine_tuning::advice::{GOOD_ENOUGH, offer},
 };
+
+const SIGLIP_DOWNLOAD: &str = "SigLIP (372 MB, Apache 2.0)";
 
 /// A text that differs whenever the page must show these projects anew.
 pub(super) fn pulse(session: &Session, projects: &[Project]) -> String {
@@ -109,7 +111,7 @@ fn model(project: &Project, trained: &Trained) -> Value {
     json!({
         "hash": trained.model().hash().to_string(), "inputs": Column::by_source(&form.table).map(column).collect::<Vec<_>>(),
         "classes": trained.names(), "ids": trained.class_ids(), "changed": trained.is_changed(),
-        "features": form.backbone().is_some(), "tuned": form.is_fine_tuning(),
+        "features": form.backbone().is_some(), "tuned": form.is_fine_tuning(), "ensemble": trained.model().is_ensemble(),
         "warning": project.review_warning(trained.model()), "room": project.room_of(trained.model()),
     })
 }
@@ -140,6 +142,9 @@ pub(super) fn project(session: &Session, project: &Project) -> Value {
         })
     });
     let joined = session.helper().as_ref().and_then(|helper| helper.joined(project));
+    let network = project.network().map(|chosen| {
+        json!({ "chosen": chosen, "of_model": project.network_of_model(), "is_changing": project.is_changing_network() })
+    });
     json!({
         "invitation": invitation, "contributors": inviting::contributors(session, project), "joined": joined,
         "name": project.name(), "id": project.id(), "pulse": pulse, "folder": project.path().display().to_string(),
@@ -149,7 +154,7 @@ pub(super) fn project(session: &Session, project: &Project) -> Value {
         "secret": secret, "inherits_secret": inherits_secret, "problem": problem, "qr": qr_code(&join), "join": join,
         "federated": job.as_ref().is_some_and(|job| job.federation().is_some()),
         "quick": job.as_ref().and_then(TrainingJob::quick_accuracy), "tunes": job.is_some_and(|job| job.given().settings.tune.is_some()),
-        "history": project.history(), "undo": undo, "log": project.job_id(),
+        "history": project.history(), "undo": undo, "log": project.job_id(), "network": network,
     })
 }
 
@@ -164,10 +169,12 @@ fn qr_code(text: &str) -> Vec<String> {
 pub(super) fn estimate(project: &Project) -> Result<Value, PageError> {
     let (encoder, text_seconds) = project.text_encoding().unzip();
     let seconds = project.estimate_with(text_seconds)?;
-    let weights = project.own_weights().unwrap_or_else(|| default_weights(Fallback::Refused));
+    let weights = project.next_weights(Fallback::Refused);
     let missing = if project.needs_backbone() { missing_networks(&weights) } else { Vec::new() };
     let files: Vec<HubFile> = missing.iter().filter_map(HubFile::of).collect();
     let download = (!files.is_empty()).then(|| HubFile::describe(&files));
+    let lacks_siglip = weights == siglip() && !missing.is_empty();
+    let download = lacks_siglip.then(|| SIGLIP_DOWNLOAD.to_owned()).or(download);
     let encoder = encoder.and_then(|id| missing_networks(&id).pop());
     let download = download.or(encoder.map(|id| Features::of(&id).to_string()));
     Ok(
@@ -183,14 +190,15 @@ fn tuning_from(project: &Project) -> Option<u32> {
 
 /// The words beside the button that tunes; `None` hides it.
 fn tuning(project: &Project) -> Option<String> {
-    // These photos have been tuned on, and the quick model has stayed.
+    // These photos have been tuned on already.
     if project.job().is_some_and(|job| job.is_finished() && job.given().settings.tune.is_some()) {
         return None;
     }
-    let accuracy = project.quick_accuracy()?;
+    // The score of one network says little about the other.
+    let accuracy = project.quick_accuracy().filter(|_| !project.is_changing_network())?;
     let side = project.photo_side().ok()?;
     let threads = Pool::default_threads(1);
-    let words = offer(accuracy, project.photo_count(), side, threads)?;
+    let words = offer(&project.quick_backbone()?, accuracy, project.photo_count(), side, threads)?;
     let federated = " Photos that stayed on other machines are trained on there, so those machines must be present (a federated run).";
     Some(format!("Tuning {words}.{}", if project.has_remote_photos() { federated } else { "" }))
 }

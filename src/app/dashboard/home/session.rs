@@ -194,11 +194,13 @@ impl Session {
             return Ok(Arc::clone(&loaded.model));
         }
         let model = Arc::new(project.model()?);
-        load_backbone(
-            &model.spec,
-            Supply::on(&self.host.visitor, self.host.may_download),
-            &mut |_: &_| (),
-        )?;
+        for spec in model.specs() {
+            load_backbone(
+                &spec,
+                Supply::on(&self.host.visitor, self.host.may_download),
+                &mut |_: &_| (),
+            )?;
+        }
         Ok(Arc::clone(&loaded.insert(LoadedModel { state, model }).model))
     }
 }

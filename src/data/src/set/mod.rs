@@ -62,6 +62,8 @@ pub struct Data {
     file_side: Option<usize>,
     /// The small images behind a set of features, if those were computed here.
     previews: Option<Arc<Self>>,
+    /// The images from which its photos were resized.
+    unresized: Option<Arc<Self>>,
     /// How a program has opened it.
     origin: Option<Arc<(Source, Reading)>>,
 }
@@ -118,6 +120,7 @@ impl Data {
             texts: None,
             file_side: None,
             previews: None,
+            unresized: None,
             origin: None,
         }
     }

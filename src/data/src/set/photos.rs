@@ -38,7 +38,18 @@ impl Data {
     /// The same set, whose photos are enlarged from its own pixels.
     #[doc(hidden)]
     pub fn without_originals(self) -> Self {
-        Self { originals: None, ..self }
+        Self { originals: None, unresized: None, ..self }
+    }
+
+    /// The same photos, with the images from which they were resized, for a network that reads another size.
+    #[doc(hidden)]
+    pub fn with_unresized(self, images: Option<Self>) -> Self {
+        Self { unresized: images.map(Arc::new), ..self }
+    }
+
+    #[doc(hidden)]
+    pub fn unresized(&self) -> Option<&Self> {
+        self.unresized.as_deref()
     }
 
     /// Whether its photos come from files.

@@ -26,6 +26,9 @@ pub struct Baseline {
     /// If set, `file` has the inputs of its fit. The three fields above are then empty, and come with the model.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_late: bool,
+    /// If set, the result is a weighted mean of both models, and not one of them.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_averaged: bool,
 }
 
 impl Baseline {

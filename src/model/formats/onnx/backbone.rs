@@ -10,14 +10,13 @@ use crate::{
     ff::{Attribute, FrozenNetwork, OnnxGraph as _, OnnxValue},
 };
 
-/// Adds the input `image`, and returns its square as whole numbers from 0 to 255.
-pub(super) fn photo(graph: &mut Graph, frame: Frame) -> OnnxValue {
+/// Adds the input `image`, and returns it as floats.
+pub(super) fn photo(graph: &mut Graph) -> OnnxValue {
     let image = graph.photo_input("image");
-    let pixels = graph.cast(&image, Number::F32);
-    square(graph, &pixels, frame)
+    graph.cast(&image, Number::F32)
 }
 
-/// The features of such a square, as whole numbers from 0 to 255.
+/// The features of a [`square`], as whole numbers from 0 to 255.
 pub(super) fn features(
     graph: &mut Graph,
     id: &BackboneId,
@@ -57,7 +56,7 @@ fn clipped(graph: &mut Graph, values: &OnnxValue, [low, high]: [f32; 2]) -> Onnx
 }
 
 /// The resized central square, as in `picture/bicubic.rs` of the data package.
-fn square(graph: &mut Graph, pixels: &OnnxValue, frame: Frame) -> OnnxValue {
+pub(super) fn square(graph: &mut Graph, pixels: &OnnxValue, frame: Frame) -> OnnxValue {
     let shape = graph.op("Shape", &[pixels]);
     let [height, width] = [2, 3].map(|axis| {
         let axis = graph.ints(&[axis]);

@@ -28,30 +28,56 @@ const STEPS: f32 = 32.0;
 /// Added to a mean square before its root is taken.
 const TINY: f32 = 1e-12;
 
+#[derive(Clone, Copy)]
+pub(crate) struct OnnxModel<'a> {
+    pub(crate) spec: &'a Spec,
+    pub(crate) network: &'a Network,
+}
+
+/// An ensemble has a `quick` member, with its percentage of the mean. The `extractor` is then that member's.
 pub(crate) fn to_onnx(
-    spec: &Spec,
+    model: OnnxModel<'_>,
+    quick: Option<(OnnxModel<'_>, u8)>,
     extractor: Option<&Extractor>,
-    network: &Network,
     metadata: &BTreeMap<String, String>,
 ) -> io::Result<Vec<u8>> {
     let mut graph = Graph::default();
-    let bytes = input(&mut graph, spec, extractor);
-    let scores = if spec.network.layers.has_stages() {
-        network
-            .write_stages(&mut graph, &bytes)
-            .ok_or_else(|| io::Error::other("its weights are not all finite; train it again"))?
-    } else {
-        by_layers(&mut graph, spec, &network.tensors(), &bytes)
-    };
-    let divisor = spec.form.divisor();
-    let scores =
-        divisor.map(|divisor| graph.scalar_op("Mul", &scores, 1.0 / divisor)).unwrap_or(scores);
+    let photo = model.spec.form.frame().map(|_| backbone::photo(&mut graph));
     let axis = || ("axis", Attribute::Int(1));
-    let probabilities = graph.op_with("Softmax", &[&scores], [axis()]);
+    let mut scores = logits(&mut graph, model, photo.as_ref(), extractor)?;
+    let mut probabilities = graph.op_with("Softmax", &[&scores], [axis()]);
+    if let Some((quick, percent)) = quick {
+        let share = f32::from(percent) / 100.0;
+        let of_quick = logits(&mut graph, quick, photo.as_ref(), extractor)?;
+        let of_quick = graph.op_with("Softmax", &[&of_quick], [axis()]);
+        let of_quick = graph.scalar_op("Mul", &of_quick, share);
+        let of_tuned = graph.scalar_op("Mul", &probabilities, 1.0 - share);
+        probabilities = graph.op("Add", &[&of_tuned, &of_quick]);
+        scores = probabilities.clone();
+    }
     let label = graph.op_with("ArgMax", &[&scores], [axis(), ("keepdims", Attribute::Int(0))]);
     graph.output("label", &label, Number::I64, &[]);
-    graph.output("probabilities", &probabilities, Number::F32, &[spec.network.classes]);
+    graph.output("probabilities", &probabilities, Number::F32, &[model.spec.network.classes]);
     Ok(graph.finish(metadata))
+}
+
+/// They are calibrated.
+fn logits(
+    graph: &mut Graph,
+    OnnxModel { spec, network }: OnnxModel<'_>,
+    photo: Option<&OnnxValue>,
+    extractor: Option<&Extractor>,
+) -> io::Result<OnnxValue> {
+    let bytes = input(graph, spec, photo, extractor);
+    let scores = if spec.network.layers.has_stages() {
+        network
+            .write_stages(graph, &bytes)
+            .ok_or_else(|| io::Error::other("its weights are not all finite; train it again"))?
+    } else {
+        by_layers(graph, spec, &network.tensors(), &bytes)
+    };
+    let divisor = spec.form.divisor();
+    Ok(divisor.map(|divisor| graph.scalar_op("Mul", &scores, 1.0 / divisor)).unwrap_or(scores))
 }
 
 fn by_layers(graph: &mut Graph, spec: &Spec, owned: &[Tensor], bytes: &OnnxValue) -> OnnxValue {
@@ -85,11 +111,16 @@ fn by_layers(graph: &mut Graph, spec: &Spec, owned: &[Tensor], bytes: &OnnxValue
 
 /// The input as whole numbers from 0 to 255. `image` takes bytes; `row` takes raw numbers, with categories
 /// one-hot.
-fn input(graph: &mut Graph, spec: &Spec, extractor: Option<&Extractor>) -> OnnxValue {
+fn input(
+    graph: &mut Graph,
+    spec: &Spec,
+    photo: Option<&OnnxValue>,
+    extractor: Option<&Extractor>,
+) -> OnnxValue {
     let form = &spec.form;
     let float = |graph: &mut Graph, value: &OnnxValue| graph.cast(value, Number::F32);
-    if let Some(frame) = form.frame() {
-        let pixels = backbone::photo(graph, frame);
+    if let Some((frame, photo)) = form.frame().zip(photo) {
+        let pixels = backbone::square(graph, photo, frame);
         match form.backbone().zip(extractor) {
             Some((id, Extractor::Photos(network))) => {
                 backbone::features(graph, id, network.frozen(), &pixels)

@@ -5,6 +5,7 @@ use crate::{ff::Pretrained, spec::SpecBuilder};
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Length {
     pub(super) photos: u32,
+    pub(super) classes: usize,
     pub(super) side: usize,
     pub(super) steps_per_epoch: u64,
     pub(super) epochs: u64,

@@ -4,6 +4,7 @@ mod full;
 pub(in crate::spec) mod lora;
 mod method;
 mod short_lora;
+mod stateless_lora;
 
 pub(crate) use self::full::MANY_PHOTOS;
 use self::{
@@ -11,11 +12,12 @@ use self::{
     lora::LORA,
     method::{Length, Method},
     short_lora::SHORT_LORA,
+    stateless_lora::STATELESS_LORA,
 };
 use super::{backbones::native_side, builder::SpecBuilder};
 use crate::{
     data::{Cues, Data},
-    ff::{Architecture, LrSchedule, Objective, Pretrained},
+    ff::{Architecture, LrSchedule, Objective, Optimizer, Pretrained},
     spec::{ActivationKind, Placement},
 };
 
@@ -38,8 +40,14 @@ pub(crate) fn tuning_side(given: &SpecBuilder, side_of_files: usize, photos: u32
 }
 
 fn method(pretrained: Pretrained, given: &SpecBuilder) -> Method {
+    let defaults = given.resolved_defaults().photos;
+    let is_stateless = match given.optimizer {
+        Some(optimizer) => optimizer == Optimizer::Muon && !given.is_federated(),
+        None => defaults.stateless_lora && given.factored_moments != Some(true),
+    };
     match pretrained.uses_lora() {
-        true if given.resolved_defaults().photos.short_lora => SHORT_LORA,
+        true if is_stateless => STATELESS_LORA,
+        true if defaults.short_lora => SHORT_LORA,
         true => LORA,
         false => FULL,
     }
@@ -56,12 +64,21 @@ pub(crate) fn tuning_effort(
     side_of_files: usize,
     photos: u32,
 ) -> (usize, u64) {
-    let Method { side, epochs, .. } = method(pretrained, given);
+    let Method { side, .. } = method(pretrained, given);
     let side = match native_side(pretrained) {
         Some(native) => given.resolution.unwrap_or(native),
         None => side(pretrained, side_of_files, photos).max(given.resolution.unwrap_or(0)),
     };
-    (side, epochs(u64::from(photos), side))
+    (side, tuning_epochs(given, pretrained, photos, side))
+}
+
+pub(crate) fn tuning_epochs(
+    given: &SpecBuilder,
+    pretrained: Pretrained,
+    photos: u32,
+    side: usize,
+) -> u64 {
+    (method(pretrained, given).epochs)(photos.into(), side)
 }
 
 pub(super) fn tuning(given: &SpecBuilder, data: &Data) -> SpecBuilder {
@@ -83,8 +100,11 @@ pub(super) fn tuning(given: &SpecBuilder, data: &Data) -> SpecBuilder {
     let stays = cues.position && given.reflect != Some(true);
     let shift = given.shift.unwrap_or(if stays { 0 } else { side / 12 });
     let sharing = sharing(given, batch_size, steps, epochs);
-    let of_network =
-        (method.settings)(given, Length { photos, side, steps_per_epoch: steps, epochs }, sharing);
+    let of_network = (method.settings)(
+        given,
+        Length { photos, classes: data.shape().classes, side, steps_per_epoch: steps, epochs },
+        sharing,
+    );
     SpecBuilder {
         tune: Some(true),
         layers: layers((method.groups)(pretrained), side, (method.max_slowdown)(photos, side)),
@@ -120,6 +140,14 @@ const CHAPTER_PHOTOS: u64 = 512;
 /// Shorter runs lose accuracy with branches.
 const LONG_RUN_STEPS: u64 = 250;
 
+impl SpecBuilder {
+    fn allows_branches(&self) -> bool {
+        self.placement.is_none_or(|placement| placement == Placement::AllLayers)
+            && self.branches != Some(1)
+            && self.activations != Some(ActivationKind::Refreshed)
+    }
+}
+
 /// With one branch the largest layer would limit any number of machines to 3 or 4 times.
 fn sharing(
     given: &SpecBuilder,
@@ -129,9 +157,7 @@ fn sharing(
 ) -> SpecBuilder {
     let most = (CHAPTER_PHOTOS / batch_size.max(1) as u64).max(1);
     let chapter_steps = steps_per_epoch.div_ceil(steps_per_epoch.div_ceil(most).max(1));
-    let splits = given.placement.is_none_or(|placement| placement == Placement::AllLayers)
-        && given.branches != Some(1)
-        && given.activations != Some(ActivationKind::Refreshed)
+    let splits = given.allows_branches()
         && given.chapter_steps.unwrap_or(chapter_steps) > 1
         && steps_per_epoch.saturating_mul(epochs) >= LONG_RUN_STEPS;
     SpecBuilder {

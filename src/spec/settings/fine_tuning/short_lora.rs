@@ -1,4 +1,4 @@
-//! The default recipe of LoRA: few epochs of small batches.
+//! LoRA with Adam: few epochs of small batches.
 
 use super::{
     lora::{self, LORA},
@@ -68,7 +68,8 @@ mod tests {
     #[test]
     fn only_long_runs_get_four_branches() {
         let branches = |epochs| {
-            let length = Length { photos: 8000, side: 84, steps_per_epoch: 1000, epochs };
+            let length =
+                Length { photos: 8000, classes: 10, side: 84, steps_per_epoch: 1000, epochs };
             settings(&SpecBuilder::default(), length, SpecBuilder::default().branches(2)).branches
         };
         assert_eq!([1, 2].map(branches), [Some(2), Some(4)]);

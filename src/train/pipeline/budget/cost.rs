@@ -1,6 +1,6 @@
 //! The time of a recipe for photos, alone and with helpers.
 
-use super::recipes::Candidate;
+use super::recipes::{Candidate, Tuning};
 use crate::{
     backbone::{Backbone, FeaturesError, HelperSpeed},
     data::{BackboneId, Data, Frame},
@@ -18,10 +18,10 @@ use crate::{
 const HELPER_EFFICIENCY: f64 = 0.6;
 /// Helpers report their own speed. All of them together count for no more than this.
 const MAX_SPEED_UP: f64 = 8.0;
-/// The same for a tuning, whose two branches keep only five machines busy.
+/// The same for a tuning, for which no more has been measured.
 const MAX_TUNING_SPEED_UP: f64 = 4.0;
 /// The changes that a helper exchanges in a tuning, in bytes for each photo that is seen.
-const CHANGE_BYTES: f64 = 5000.0;
+const CHANGE_BYTES: f64 = 1000.0;
 
 /// What this machine has measured with one backbone, from which it estimates the others.
 pub(super) struct Costs<'a> {
@@ -81,7 +81,7 @@ impl Costs<'_> {
 
     fn seconds(
         &self,
-        Candidate { choice, backbone }: &Candidate,
+        Candidate { backbone, tuning, .. }: &Candidate,
         forward: impl Fn(&Pool, &BackboneId) -> Result<f64, FeaturesError>,
     ) -> Result<f64, FeaturesError> {
         let shape = self.images.shape();
@@ -101,15 +101,15 @@ impl Costs<'_> {
             weights: backbone.networks().filter(is_new).map(|network| network.size() as f64).sum(),
             traffic: photos * backbone.frame().values() as f64 / (self.helpers.len() + 1) as f64,
         };
-        if let (Some(side), Some(epochs), Some(network)) =
-            (choice.tuned_side, choice.epochs, backbone.networks().last())
-            && let Some(tuned) = pretrained_of(&network).for_tuning()
+        if let Some(Tuning { network, epochs }) = tuning
+            && let Some(tuned) = pretrained_of(network).for_tuning()
         {
-            let seen = train * epochs as f64;
+            let side = network.frame().side();
+            let seen = train * *epochs as f64;
             let profiled = train.min(OodDetector::MAX_COMPUTED_PHOTOS as f64)
                 * (OodDetector::SIDE as f64 / side as f64).powi(2);
             let all = passes(tuned) * seen + SCORING_PASSES * f64::from(shape.test) + profiled;
-            work.shared += all * forward(&self.for_tuning, &network.weights().with_side(side))?;
+            work.shared += all * forward(&self.for_tuning, network)?;
             work.max_speed_up = MAX_TUNING_SPEED_UP;
             // One more trial compares the two models.
             work.serial += self.reading_seconds + fit / 2.0;

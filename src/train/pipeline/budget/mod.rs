@@ -11,7 +11,7 @@ use ffp2p_proto::Hash;
 
 use self::{
     cost::Costs,
-    recipes::{Choice, Recipe},
+    recipes::{Candidate, Choice, DefaultNetwork, Recipe},
 };
 use super::{
     forecast::{usual_seconds_per_photo, with_blank_features},
@@ -236,6 +236,14 @@ impl Pipeline<'_> {
         team.take_speeds()
     }
 
+    /// A dry run has not fetched them.
+    fn has_networks_of(&self, candidate: &Candidate) -> Result<bool, FeaturesError> {
+        let tuned = candidate.tuning.as_ref().map_or(&candidate.backbone, |tuning| &tuning.network);
+        Ok(backbone::unpinned_names(&candidate.features).is_empty()
+            && self.reader.network(&candidate.backbone)?.is_some()
+            && self.reader.network(tuned)?.is_some())
+    }
+
     /// Only a network that is likely to end in time is downloaded, and then timed.
     fn strongest_recipe(
         &self,
@@ -244,30 +252,31 @@ impl Pipeline<'_> {
         obtain: &Obtain<'_>,
     ) -> Result<Plan, SpecArgsError> {
         let mut least = None::<f64>;
-        let mut unavailable: Vec<Features> = Vec::new();
+        let stronger =
+            backbone::stronger_default(&self.config.settings, &self.request.source, costs.images);
+        let mut default = stronger.map_or(DefaultNetwork::Pair, |_| DefaultNetwork::Siglip);
         for recipe in Recipe::allowed(self.config, budget.may_tune) {
-            let features = recipe.features(self.config, costs.images);
-            let candidate = || recipe.candidate(self.config, costs.images);
-            let Some(sized) = candidate().filter(|_| !unavailable.contains(&features)) else {
-                continue;
-            };
+            let candidate = |default| recipe.candidate(self.config, costs.images, default);
+            let Some(sized) = candidate(default) else { continue };
             let mut seconds = costs.estimate(&sized)?;
             if seconds <= budget.seconds_left() {
-                if let Err(why) = self.obtain(&features, obtain)? {
-                    self.tell(format!("--time does without {features}: {why}"));
-                    unavailable.push(features);
-                    continue;
+                if let Err(why) = self.obtain(&sized.features, obtain)? {
+                    self.tell(format!("--time does without {}: {why}", sized.features));
+                    // Only the default has a fallback.
+                    if sized.choice.features.is_some() {
+                        continue;
+                    }
+                    default = DefaultNetwork::Unavailable;
                 }
-                let Some(candidate) = candidate() else { continue };
-                // A dry run has not fetched it.
-                if backbone::unpinned_names(&features).is_empty()
-                    && self.reader.network(&candidate.backbone)?.is_some()
-                {
+                let Some(candidate) = candidate(default) else { continue };
+                if self.has_networks_of(&candidate)? {
                     seconds = costs.measure(&candidate)?;
                 }
                 if seconds <= budget.seconds_left() {
-                    let choice =
-                        Choice { fast_decode: self.request.hints.fast_decode, ..candidate.choice };
+                    // Naming a network would turn it off.
+                    let fast_decode =
+                        self.request.hints.fast_decode && candidate.choice.features.is_some();
+                    let choice = Choice { fast_decode, ..candidate.choice };
                     return Ok(Plan { choice, seconds, helpers: costs.helpers.len() });
                 }
             }

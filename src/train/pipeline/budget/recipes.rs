@@ -1,34 +1,34 @@
 //! The short list from which `--time` chooses for photos.
 //!
-//! Rule: what the user has typed stays.
+//! Rule: each step is a row of the benchmark in docs/reference/RESULTS.md. What the user has typed stays.
 
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    backbone::{Fallback, FeaturesError, MIN_SIGLIP_SIDE, UPSCALED_RESOLUTION, framed, resolve},
+    backbone::{
+        Fallback, FeaturesError, MIN_SIGLIP_SIDE, UPSCALED_RESOLUTION, framed, least_resolution,
+        resolve,
+    },
     data::{BackboneId, Data},
     ff::{Encoder, Family},
     spec::{
-        Features, SIGLIP, encoder_weights, nearest_side, pretrained_of, resolution_of, siglip,
-        tuning_effort,
+        Features, SIGLIP, encoder_weights, has_imported_encoder, nearest_side, pretrained_of,
+        resolution_of, siglip, tuning_epochs, tuning_side,
     },
     train::config::RunConfig,
 };
 
 const DINOV2_BASE: &str = "facebook/dinov2-base";
-const DINOV2_LARGE: &str = "facebook/dinov2-large";
-
-/// A reduced side, as a share of the usual one. It takes about a third of the time.
-const REDUCED_PERCENT: usize = 60;
-const SHORT_EPOCHS: u64 = 3;
-const LONG_FACTOR: u64 = 2;
+const BASE_EPOCHS: u64 = 3;
 
 /// The settings that `--time` adds to the typed ones.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(super) struct Choice {
     pub(super) features: Option<String>,
     pub(super) resolution: Option<usize>,
-    /// Set if the network is tuned.
+    #[serde(default)]
+    pub(super) tunes: bool,
+    /// Version 0.6 recorded this instead.
     pub(super) tuned_side: Option<usize>,
     pub(super) epochs: Option<u64>,
     pub(super) fast_decode: bool,
@@ -44,7 +44,8 @@ impl Choice {
         settings.features =
             self.features.clone().filter(|_| typed.features.is_none()).map(Features::from);
         settings.resolution = self.resolution.filter(|_| typed.resolution.is_none());
-        settings.tune = (self.tuned_side.is_some() && typed.tune.is_none()).then_some(true);
+        let tunes = self.tunes || self.tuned_side.is_some();
+        settings.tune = (tunes && typed.tune.is_none()).then_some(true);
         settings.epochs = self.epochs.filter(|_| typed.epochs.is_none());
         settings.fast_decode = (self.fast_decode && typed.fast_decode.is_none()).then_some(true);
         chosen
@@ -55,129 +56,127 @@ impl Choice {
 enum Networks {
     Fastest,
     Pair,
-    Base,
-    /// The quick model has both, and the small one is tuned.
-    BaseAndSmall,
-    Large,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Effort {
-    ReducedFeatures,
-    Features,
-    ShortTuning,
-    Tuning,
-    LongTuning,
+    /// The typed ones, or else those that the photos get without a flag.
+    Usual,
+    Strongest,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Recipe(Networks, Effort);
+pub(super) struct Recipe {
+    networks: Networks,
+    tunes: bool,
+}
 
-/// The weakest first.
-const RECIPES: [Recipe; 14] = [
-    Recipe(Networks::Fastest, Effort::Features),
-    Recipe(Networks::Pair, Effort::ReducedFeatures),
-    Recipe(Networks::Pair, Effort::Features),
-    Recipe(Networks::Pair, Effort::ShortTuning),
-    Recipe(Networks::Base, Effort::ReducedFeatures),
-    Recipe(Networks::Pair, Effort::Tuning),
-    Recipe(Networks::Base, Effort::Features),
-    Recipe(Networks::Large, Effort::Features),
-    Recipe(Networks::BaseAndSmall, Effort::Tuning),
-    Recipe(Networks::Base, Effort::ShortTuning),
-    Recipe(Networks::Base, Effort::Tuning),
-    Recipe(Networks::Base, Effort::LongTuning),
-    Recipe(Networks::Large, Effort::Tuning),
-    Recipe(Networks::Large, Effort::LongTuning),
+/// The strongest first.
+const RECIPES: [Recipe; 5] = [
+    Recipe { networks: Networks::Strongest, tunes: true },
+    Recipe { networks: Networks::Usual, tunes: true },
+    Recipe { networks: Networks::Usual, tunes: false },
+    Recipe { networks: Networks::Pair, tunes: false },
+    Recipe { networks: Networks::Fastest, tunes: false },
 ];
 
 /// A recipe for certain photos.
 pub(super) struct Candidate {
     pub(super) choice: Choice,
-    /// That of the quick model. Its last network is the one that is tuned.
+    /// The networks of the quick model, by name and with their sides.
+    pub(super) features: Features,
     pub(super) backbone: BackboneId,
+    pub(super) tuning: Option<Tuning>,
+}
+
+pub(super) struct Tuning {
+    /// With the side at which it is tuned.
+    pub(super) network: BackboneId,
+    pub(super) epochs: u64,
 }
 
 impl Recipe {
-    /// Those that the flags allow, the strongest first. Typed networks take the place of the base-size one.
+    /// Those that the flags allow, the strongest first.
     pub(super) fn allowed(given: &RunConfig, may_tune: bool) -> impl Iterator<Item = Self> {
         let tune = given.settings.tune.or((!may_tune).then_some(false));
-        RECIPES.into_iter().rev().filter(move |recipe| {
-            tune.is_none_or(|tune| tune == recipe.tunes())
-                && (given.settings.features.is_none() || recipe.0 == Networks::Base)
+        RECIPES.into_iter().filter(move |recipe| {
+            tune.is_none_or(|tune| tune == recipe.tunes)
+                && (given.settings.features.is_none() || recipe.networks == Networks::Usual)
         })
     }
 
-    fn tunes(self) -> bool {
-        self.1 >= Effort::ShortTuning
-    }
-
-    pub(super) fn features(self, given: &RunConfig, images: &Data) -> Features {
-        let suits_siglip = images.usual_side() >= MIN_SIGLIP_SIDE;
-        let base = if suits_siglip { SIGLIP } else { DINOV2_BASE };
-        let names = match self.0 {
-            Networks::Fastest => "resnet18-i8".to_owned(),
-            Networks::Pair => Features::for_photos().to_string(),
-            Networks::Base => base.to_owned(),
-            Networks::BaseAndSmall => format!("{base}+dinov2"),
-            Networks::Large if suits_siglip => format!("{base}+{DINOV2_LARGE}"),
-            Networks::Large => DINOV2_LARGE.to_owned(),
+    fn choice(self, images: &Data, default: DefaultNetwork) -> Choice {
+        let features = match self.networks {
+            Networks::Fastest => Some("resnet18-i8".to_owned()),
+            Networks::Usual if default != DefaultNetwork::Unavailable => None,
+            Networks::Usual | Networks::Pair => Some(Features::for_photos().to_string()),
+            Networks::Strongest if images.usual_side() < MIN_SIGLIP_SIDE => {
+                Some(DINOV2_BASE.to_owned())
+            }
+            Networks::Strongest => Some(format!("{SIGLIP}+{DINOV2_BASE}")),
         };
-        given.settings.features.clone().unwrap_or(names.into())
+        let is_strongest = self.networks == Networks::Strongest;
+        Choice {
+            features,
+            resolution: is_strongest.then_some(UPSCALED_RESOLUTION),
+            epochs: is_strongest.then_some(BASE_EPOCHS),
+            tunes: self.tunes,
+            ..Choice::default()
+        }
     }
 
     /// `None` if its networks cannot have the typed settings.
-    pub(super) fn candidate(self, given: &RunConfig, images: &Data) -> Option<Candidate> {
-        let features = self.features(given, images);
+    pub(super) fn candidate(
+        self,
+        given: &RunConfig,
+        images: &Data,
+        default: DefaultNetwork,
+    ) -> Option<Candidate> {
+        let choice = self.choice(images, default);
+        let mut settings = given.settings.clone().or(choice.beyond(given).settings);
+        let mut features = settings.features.clone().unwrap_or_else(Features::for_photos);
         let weights = weights_or_sizes(&features).ok()??;
-        let last = pretrained_of(&weights.networks().last()?);
-        let reduced = |side| nearest_side(last, side * REDUCED_PERCENT / 100);
-        let mut settings = given.settings.clone();
+        let network = weights.networks().last()?;
+        let last = pretrained_of(&network);
         let mut typed_sides = settings.resolution.into_iter().chain(given.reading.image_size);
         if last.encoder().is_some() && typed_sides.any(|side| nearest_side(last, side) != side) {
             return None;
         }
-        let usual = resolution_of(&framed(&weights, &settings, images)).map(|side| {
-            if last.described().is_some() { side } else { side.max(UPSCALED_RESOLUTION) }
-        });
-        let resolution = if self.1 == Effort::ReducedFeatures { usual.map(reduced) } else { usual };
-        settings.resolution = settings.resolution.or(resolution);
-        let mut choice = Choice {
-            features: Some(features.to_string()),
-            resolution: settings.resolution,
-            ..Choice::default()
-        };
-        if self.tunes() {
+        let photos = images.shape().train;
+        if settings.resolution.is_none() && !has_imported_encoder(&weights) {
+            let usual = resolution_of(&framed(&weights, &settings, images));
+            settings.resolution = usual.and(usual.max(least_resolution(photos)));
+        }
+        let mut backbone = framed(&weights, &settings, images);
+        if settings.features.is_none() && default == DefaultNetwork::Siglip {
+            features = SIGLIP.to_owned().into();
+            backbone = framed(&siglip(), &given.settings, images);
+        }
+        let mut tuning = None;
+        if self.tunes {
             let tuned = last
                 .for_tuning()
                 .filter(|tuned| !tuned.uses_lora() || settings.rules_out_adapters().is_none())?;
-            let (side, epochs) =
-                tuning_effort(&settings, tuned, images.usual_side(), images.shape().train);
-            let (side, epochs) = match self.1 {
-                Effort::ShortTuning => (reduced(side), epochs.min(SHORT_EPOCHS)),
-                Effort::LongTuning => (side, LONG_FACTOR * epochs),
-                Effort::Tuning | Effort::Features | Effort::ReducedFeatures => (side, epochs),
-            };
-            choice.tuned_side = given.reading.image_size.or(Some(side));
-            choice.epochs = settings.epochs.or(Some(epochs));
+            let side = given.reading.image_size.unwrap_or_else(|| {
+                tuning_side(&settings.for_network(tuned), images.usual_side(), photos)
+            });
+            let epochs = settings.epochs.unwrap_or(tuning_epochs(&settings, tuned, photos, side));
+            tuning = Some(Tuning { network: network.weights().with_side(side), epochs });
         }
-        Some(Candidate { choice, backbone: framed(&weights, &settings, images) })
+        Some(Candidate { choice, features, backbone, tuning })
     }
+}
+
+/// What the quick model of some photos gets without a flag.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum DefaultNetwork {
+    Pair,
+    Siglip,
+    /// It would be SigLIP, which cannot be had.
+    Unavailable,
 }
 
 /// A network that was never downloaded has no id yet. One of the same size stands in, to estimate its time.
 fn weights_or_sizes(features: &Features) -> Result<Option<BackboneId>, FeaturesError> {
-    let of_name = |name: &str| {
-        let mut encoder = Encoder::new(Family::Dinov2);
-        if name == DINOV2_LARGE {
-            encoder.width = 1024;
-            encoder.mlp_width = 4096;
-            encoder.depth = 24;
-            encoder.heads = 16;
-        } else if name != DINOV2_BASE {
-            return resolve(&name.to_owned().into(), Fallback::Refused);
-        }
-        Ok(Some(encoder_weights(siglip(), encoder, None)))
+    let of_name = |name: &str| match name {
+        DINOV2_BASE => Ok(Some(encoder_weights(siglip(), Encoder::new(Family::Dinov2), None))),
+        _ => resolve(&name.to_owned().into(), Fallback::Refused),
     };
     resolve(features, Fallback::Refused).or_else(|_| {
         let networks: Result<Vec<_>, _> = features.to_string().split('+').map(of_name).collect();
@@ -194,7 +193,9 @@ mod tests {
         let given = RunConfig { settings, ..RunConfig::default() };
         let images = Data::open("digits:800+200").unwrap();
         Recipe::allowed(&given, may_tune)
-            .filter_map(|recipe| Some(recipe.candidate(&given, &images)?.choice))
+            .filter_map(|recipe| {
+                Some(recipe.candidate(&given, &images, DefaultNetwork::Siglip)?.choice)
+            })
             .collect()
     }
 
@@ -208,18 +209,21 @@ mod tests {
     #[test]
     fn photos_that_may_not_leave_are_never_tuned_on() {
         let private = choices(Spec::builder(), false);
-        assert!(private.len() > 3 && private.iter().all(|choice| choice.tuned_side.is_none()));
+        assert!(private.len() == 3 && private.iter().all(|choice| !choice.tunes));
     }
 
     #[test]
     fn typed_settings_stay() {
         let typed =
             Spec::builder().tune(true).epochs(7).features(Features::from("dinov2".to_owned()));
-        let all = choices(typed, false);
-        assert_eq!(all.len(), 3);
-        for Choice { features, tuned_side, epochs, .. } in all {
-            assert_eq!((features.as_deref(), epochs), (Some("dinov2"), Some(7)));
-            assert!(tuned_side.is_some());
-        }
+        assert_eq!(choices(typed, false), [Choice { tunes: true, ..Choice::default() }]);
+    }
+
+    #[test]
+    fn a_choice_of_an_earlier_version_gives_its_flags() {
+        let recorded = r#"{"features":"dinov2","resolution":null,"tuned_side":84,"epochs":3,"fast_decode":false}"#;
+        let chosen =
+            serde_json::from_str::<Choice>(recorded).unwrap().beyond(&RunConfig::default());
+        assert_eq!((chosen.settings.tune, chosen.reading.image_size), (Some(true), Some(84)));
     }
 }

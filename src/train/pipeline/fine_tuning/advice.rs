@@ -1,13 +1,12 @@
 //! What the user is told about `--tune`: its time, where the photos go, and how it compares with the quick model.
 
-use super::cost::{feature_seconds, tuning_seconds};
+use super::cost::{default_tuning_seconds, feature_seconds};
 use crate::{
     backbone::{Fallback, MIN_SIGLIP_SIDE, default_weights},
     data::{BackboneId, MAX_PHOTO_SIDE, PHOTO_SIDE},
     events::{Event, Note, Topic},
-    ff::{Encoder, Family, Pretrained},
     model::{baseline_answers, report::accuracy::short_accuracy},
-    spec::{Features, MANY_PHOTOS, Placement, Run, SIGLIP, Spec, has_imported_encoder},
+    spec::{Features, MANY_PHOTOS, Placement, Run, SIGLIP, Spec, has_imported_encoder, siglip},
     text::duration,
     train::{
         TrainOptions,
@@ -24,7 +23,7 @@ const EFFICIENCY: f64 = 0.75;
 /// A quick model with this accuracy leaves no room.
 pub(crate) const GOOD_ENOUGH: f64 = 0.98;
 
-/// Below this accuracy, a stronger network is worth its time.
+/// Below this accuracy, the next step of the benchmark is worth its time, however few the photos are.
 const WEAK: f64 = 0.9;
 
 /// The time of a tuned run that takes `seconds` on this machine.
@@ -115,6 +114,7 @@ fn leaving_note(samples: &str, form: &str, network: &ffp2p_net::Config) -> Note 
 /// Suggests tuning after a quick model with this accuracy, if that leaves room and there are enough photos.
 /// The caller adds the subject of the sentence.
 pub(crate) fn offer(
+    backbone: &BackboneId,
     accuracy: f64,
     photos: u32,
     side_of_files: usize,
@@ -123,8 +123,7 @@ pub(crate) fn offer(
     if accuracy >= GOOD_ENOUGH || photos < MANY_PHOTOS {
         return None;
     }
-    let seconds = tuning_seconds(&default_weights(Fallback::Allowed), photos, side_of_files)?
-        / threads as f64;
+    let seconds = default_tuning_seconds(backbone, photos, side_of_files)? / threads as f64;
     Some(format!(
         "is likely to do better, with {MANY_PHOTOS} photos or more and a score below {:.0} %. It takes {}",
         100.0 * GOOD_ENOUGH,
@@ -132,29 +131,49 @@ pub(crate) fn offer(
     ))
 }
 
-/// The flags for the next step after a quick model on this backbone, and its seconds on one thread.
-fn stronger_run(
-    backbone: &BackboneId,
+/// A quick model, as the advice after it sees it.
+struct QuickRun {
+    backbone: BackboneId,
     training_photos: u32,
     all_photos: f64,
     side_of_files: usize,
-) -> Option<(String, f64)> {
-    if has_imported_encoder(backbone) {
-        let flags = format!("--tune --features {}", Features::of(backbone));
-        return Some((flags, tuning_seconds(backbone, training_photos, side_of_files)?));
+    threads: usize,
+    /// Whether `--features` was typed.
+    names_network: bool,
+    is_continued: bool,
+}
+
+impl QuickRun {
+    /// The next step of the benchmark. Nothing is known about a step from any other network.
+    fn advice(&self, accuracy: f64) -> Option<String> {
+        let Self { ref backbone, training_photos, side_of_files, threads, .. } = *self;
+        let is_imported = has_imported_encoder(backbone);
+        if is_imported && backbone.weights() != siglip() {
+            return None;
+        }
+        let afresh = if self.is_continued { " without --init" } else { "" };
+        let tune = if self.names_network { "--tune in place of --features" } else { "--tune" };
+        if accuracy >= WEAK {
+            return offer(backbone, accuracy, training_photos, side_of_files, threads)
+                .map(|offer| format!("{tune}{afresh} {offer}"));
+        }
+        let (flags, seconds) = if is_imported || side_of_files < MIN_SIGLIP_SIDE {
+            (tune.to_owned(), default_tuning_seconds(backbone, training_photos, side_of_files)?)
+        } else {
+            let each = feature_seconds(&siglip().with_side(PHOTO_SIDE), backbone)?;
+            (format!("--features {SIGLIP}"), self.all_photos * each)
+        };
+        let time = duration(seconds / threads as f64);
+        Some(format!(
+            "for a stronger model, try {flags}{afresh}; that takes about {time} on this machine alone"
+        ))
     }
-    let (name, family) = match side_of_files >= MIN_SIGLIP_SIDE {
-        true => (SIGLIP, Family::Siglip),
-        false => ("facebook/dinov2-base", Family::Dinov2),
-    };
-    let base_size = Pretrained::from_encoder(Encoder::new(family)).ok()?;
-    Some((format!("--features {name}"), all_photos * feature_seconds(base_size, backbone)?))
 }
 
 /// The last words about a run of photos, given its accuracy.
 pub(crate) enum Verdict {
     /// Takes a moment.
-    Offer(Box<dyn FnOnce(f64) -> Vec<String> + Send>),
+    Offer(Box<dyn FnOnce(f64) -> Option<String> + Send>),
     /// For a tuning without a baseline. Takes as long as the quick model does.
     Comparison(Box<dyn FnOnce(f64) -> String + Send>),
 }
@@ -171,26 +190,16 @@ impl Verdict {
             return None;
         }
         if let Some(backbone) = spec.form.backbone().cloned() {
-            let all_photos = sample_count(data);
-            let photos = data.shape().train;
-            let side = data.usual_side();
-            let afresh = if config.init.is_some() { " without --init" } else { "" };
-            return Some(Self::Offer(Box::new(move |accuracy| {
-                let stronger = (accuracy < WEAK)
-                    .then(|| stronger_run(&backbone, photos, all_photos, side))
-                    .flatten();
-                let stronger = stronger.map(|(flags, seconds)| format!("for a stronger model, try {flags}{afresh}; that takes about {} on this machine alone", duration(seconds / threads as f64)));
-                let tuning = backbone
-                    .encoder()
-                    .is_none()
-                    .then(|| offer(accuracy, photos, side, threads))
-                    .flatten();
-                tuning
-                    .map(|offer| format!("--tune{afresh} {offer}"))
-                    .into_iter()
-                    .chain(stronger)
-                    .collect()
-            })));
+            let quick = QuickRun {
+                backbone,
+                training_photos: data.shape().train,
+                all_photos: sample_count(data),
+                side_of_files: data.usual_side(),
+                threads,
+                names_network: config.settings.features.is_some(),
+                is_continued: config.init.is_some(),
+            };
+            return Some(Self::Offer(Box::new(move |accuracy| quick.advice(accuracy))));
         }
         // A federated model has learnt from other photos too, so it has no quick counterpart here.
         let is_comparable = spec.form.is_fine_tuning()
@@ -254,7 +263,7 @@ mod tests {
 
     #[test]
     fn tuning_is_not_offered_without_room_or_with_few_photos() {
-        let offered = |accuracy, photos| offer(accuracy, photos, 99, 1);
+        let offered = |accuracy, photos| offer(&siglip(), accuracy, photos, 99, 1);
         assert_eq!([offered(0.99, 5000), offered(0.6, MANY_PHOTOS - 1)], [None, None]);
     }
 }

@@ -1,4 +1,4 @@
-//! The quick model that a tuning has to beat, and the photos that are held out to compare the two.
+//! The quick model of a tuning, and the photos that are held out to compare the two.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 
@@ -8,7 +8,7 @@ use crate::{
     data::{BYTE_CLASSES, BackboneId, Baseline, Data, Fold, counted, folds, label::class_sizes},
     events::{Note, Stage, Topic, notes::note},
     ff::Inline,
-    model::{Fit, Model, QuickTrial, leaves_choice_open},
+    model::{Fit, Model, QuickTrial, RecordedProbabilities, leaves_choice_open},
     spec::{Run, Spec},
     system::pool::Pool,
     train::{
@@ -29,6 +29,10 @@ const ENOUGH_PHOTOS: usize = 300;
 /// More than 256 classes get more in proportion, up to this many: a checkpoint holds their scores for every class.
 const MAX_PHOTOS: usize = 2000;
 
+/// For the weight of a mean, a large set holds out one photo in this many, as far as the scores add little to a change.
+const LARGE_SET_FOLDS: usize = 20;
+const MAX_EXTRA_SCORES: usize = 20_000;
+
 /// The folds that are tried.
 const MAX_CANDIDATES: usize = 320;
 
@@ -45,7 +49,8 @@ impl Pipeline<'_> {
         let quick = self.quick_run(features)?;
         let pool = Pool::new(Pool::default_threads(1));
         let watch = self.stage_watch();
-        let trial = validate(&quick, &fold, self.epochs_for_margin(&tuning, &quick), &pool, &watch);
+        let (trial, validation) =
+            validate(&quick, &fold, self.epochs_for_margin(&tuning, &quick), &pool, &watch).unzip();
         let progress = &self.reader.progress;
         if leaves_choice_open(photos)
             && trial.as_ref().is_some_and(|trial| trial.correct == photos)
@@ -62,7 +67,9 @@ impl Pipeline<'_> {
         let Some(model) = trial.as_ref().and_then(|_| train(&quick, &pool, &watch)) else {
             return self.without_quick_model(tuning, weights);
         };
-        let file = model.to_baseline_file(&quick.data, None).map_err(not_kept)?;
+        let validation = validation.filter(|_| self.averages());
+        let file =
+            model.to_baseline_file(&quick.data, None, validation.as_ref()).map_err(not_kept)?;
         self.with_profile(self.with_baseline(tuning, &quick, fold, &file, trial)?, weights)
     }
 
@@ -74,6 +81,10 @@ impl Pipeline<'_> {
         let message = "the quick model could not be trained, so the result is the tuned one";
         self.reader.progress.with_sink(|sink| note(sink, message));
         self.with_profile(tuning, weights)
+    }
+
+    pub(super) fn averages(&self) -> bool {
+        self.config.settings.resolved_defaults().photos.ensemble
     }
 
     /// Those of the tuning, if it is granted a [`margin`].
@@ -93,7 +104,8 @@ impl Pipeline<'_> {
     ) -> Result<Run, FeaturesError> {
         let Some(backbone) = quick.data.backbone().cloned() else { return Ok(tuning) };
         record_seen(quick);
-        if leaves_choice_open(held_out.len()) {
+        let is_averaged = self.averages();
+        if leaves_choice_open(held_out.len()) && !is_averaged {
             let photos = counted(held_out.len(), "validation photo");
             let message = format!(
                 "{photos} cannot tell whether tuning helps; both models are kept, so that you can compare them on more photos"
@@ -109,8 +121,17 @@ impl Pipeline<'_> {
         let labels =
             held_out.iter().map(|at| quick.data.train_split().labels()[*at as usize]).collect();
         tuning.spec = with_validation(tuning.spec, held_out.len());
-        let baseline =
-            Baseline { file: id, backbone, held_out, labels, errors, correct, margin, is_late };
+        let baseline = Baseline {
+            file: id,
+            backbone,
+            held_out,
+            labels,
+            errors,
+            correct,
+            margin,
+            is_late,
+            is_averaged,
+        };
         tuning.spec.edit(|extensions| extensions.baseline = Some(Box::new(baseline)));
         Ok(tuning)
     }
@@ -127,27 +148,26 @@ pub(super) fn validate(
     epochs_for_margin: Option<u64>,
     pool: &Pool,
     watch: &StageWatch<'_>,
-) -> Option<QuickTrial> {
+) -> Option<(QuickTrial, RecordedProbabilities)> {
     let after_epoch = count_epochs(quick, 0, watch);
     let training = TrainingFold::new(&quick.data, fold);
     let answers = pool.inside(|| training.run(quick, quick.spec.epochs, pool, &after_epoch))?;
     let correct = answers.correct();
-    Some(QuickTrial {
+    let trial = QuickTrial {
         errors: answers.errors(Fit::of(std::slice::from_ref(&answers), quick.spec.is_balanced())),
         correct,
         margin: epochs_for_margin.and_then(|epochs| margin(fold.held_out.len(), correct, epochs)),
-    })
+    };
+    let calibrated = answers.calibrated(quick.spec.extensions().temperature.unwrap_or(100));
+    let mut recorded = RecordedProbabilities::new(calibrated.nrows(), calibrated.ncols());
+    recorded.extend(&calibrated.mapv(|probability| probability as f32));
+    Some((trial, recorded))
 }
 
 pub(super) fn train(quick: &Run, pool: &Pool, watch: &StageWatch<'_>) -> Option<Model> {
     let after_epoch = count_epochs(quick, 1, watch);
     let network = pool.inside(|| fit_network(quick, pool, &after_epoch))?;
-    Some(Model {
-        spec: quick.spec.clone(),
-        network,
-        provenance: Vec::new(),
-        step: quick.spec.network.steps,
-    })
+    Some(Model::finished(quick.spec.clone(), network))
 }
 
 /// The stage has two trainings: the trial, and the model.
@@ -174,8 +194,8 @@ fn flawless_photos(quick: &Run, pool: &Pool) -> Option<usize> {
 }
 
 /// `None` if the tuning is too small to hold photos out.
-pub(super) fn validation_fold(tuning: &Spec, features: &Data) -> Option<Fold> {
-    held_out_fold(features).filter(|fold| {
+pub(super) fn validation_fold(tuning: &Spec, features: &Data, is_averaged: bool) -> Option<Fold> {
+    held_out_fold(features, is_averaged).filter(|fold| {
         let network = with_validation(tuning.clone(), fold.held_out.len()).network;
         fold.learnt.len() >= network.batch_size && network.check().is_ok()
     })
@@ -201,11 +221,19 @@ fn margin(photos: usize, correct: usize, epochs: u64) -> Option<usize> {
     (photos >= MANY_PHOTOS).then(|| (2 * mistakes).isqrt() + 1)
 }
 
+fn enough_photos(photos: usize, classes: usize, is_averaged: bool) -> usize {
+    let for_weight = if is_averaged {
+        (photos / LARGE_SET_FOLDS).min(MAX_EXTRA_SCORES / classes.max(1))
+    } else {
+        0
+    };
+    (ENOUGH_PHOTOS * classes / BYTE_CLASSES).max(for_weight).clamp(ENOUGH_PHOTOS, MAX_PHOTOS)
+}
+
 /// Photos that belong together stay on one side, unless such groups are too large or too few for that.
-pub(super) fn held_out_fold(data: &Data) -> Option<Fold> {
+pub(super) fn held_out_fold(data: &Data, is_averaged: bool) -> Option<Fold> {
     let labels = data.train_split().labels();
-    let enough =
-        (ENOUGH_PHOTOS * data.shape().classes / BYTE_CLASSES).clamp(ENOUGH_PHOTOS, MAX_PHOTOS);
+    let enough = enough_photos(labels.len(), data.shape().classes, is_averaged);
     let count = FOLDS.max(labels.len() / enough);
     let wanted = labels.len().div_ceil(count);
     let sizes = class_sizes(labels.iter().copied());
@@ -227,6 +255,16 @@ pub(super) fn held_out_fold(data: &Data) -> Option<Fold> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_a_mean_gets_more_validation_photos_from_a_large_set() {
+        let sets = [(2000, 10), (20_000, 10), (500_000, 2), (20_000, 100)];
+        assert_eq!(
+            sets.map(|(photos, classes)| enough_photos(photos, classes, true)),
+            [300, 1000, 2000, 300]
+        );
+        assert_eq!(enough_photos(20_000, 10, false), 300);
+    }
 
     #[test]
     fn a_tie_on_few_photos_goes_to_a_whole_tuning_unless_the_quick_model_is_flawless() {

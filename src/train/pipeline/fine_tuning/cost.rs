@@ -3,14 +3,14 @@
 use std::time::Instant;
 
 use crate::{
-    backbone::{Backbone, least_resolution},
+    backbone::{Backbone, Fallback, default_weights, least_resolution},
     data::{BackboneId, Frame},
     events::Stage,
     ff::{Kernel, Pretrained},
     model::OodDetector,
-    spec::{Run, Spec, native_side, photo_macs, tuning_effort},
+    spec::{Run, Spec, pretrained_of, tuning_effort},
     system::pool::Pool,
-    train::pipeline::{forecast::WIDE_LAYER_COST, reader::Reader},
+    train::pipeline::{forecast::macs, reader::Reader},
 };
 
 /// Tuning and scoring, in frozen forward passes per photo and epoch. Those of a ResNet use floats.
@@ -35,10 +35,7 @@ pub(crate) fn tuning_seconds(
     let backbone = Backbone::cached(weights).ok()?;
     let network = backbone.frozen().last()?;
     let pretrained = network.pretrained().for_tuning()?;
-    let mut given = Spec::builder();
-    given.resolution = least_resolution(photos)
-        .filter(|_| pretrained.uses_lora() && pretrained.described().is_none());
-    let (side, epochs) = tuning_effort(&given, pretrained, side_of_files, photos);
+    let (side, epochs) = usual_effort(pretrained, photos, side_of_files);
     let blank = vec![0; Frame::whole(side).values()];
     let timed = |_| {
         let began = Instant::now();
@@ -49,11 +46,31 @@ pub(crate) fn tuning_seconds(
     Some(passes(pretrained) * forward * f64::from(photos) * epochs as f64)
 }
 
+/// The side and the epochs without flags.
+fn usual_effort(pretrained: Pretrained, photos: u32, side_of_files: usize) -> (usize, u64) {
+    let mut given = Spec::builder();
+    given.resolution = least_resolution(photos)
+        .filter(|_| pretrained.uses_lora() && pretrained.described().is_none());
+    tuning_effort(&given, pretrained, side_of_files, photos)
+}
+
 /// Seconds on one thread for a photo's features of `other`, from the speed of a backbone that is here.
-pub(super) fn feature_seconds(other: Pretrained, at_hand: &BackboneId) -> Option<f64> {
-    let macs = photo_macs(at_hand);
+pub(super) fn feature_seconds(other: &BackboneId, at_hand: &BackboneId) -> Option<f64> {
     let seconds = Backbone::cached(at_hand).ok()?.seconds_per_photo(&Pool::new(1), at_hand);
-    Some(WIDE_LAYER_COST * seconds * other.macs(native_side(other)?) as f64 / macs as f64)
+    Some(seconds * macs(other) / macs(at_hand))
+}
+
+/// The same for a whole tuning of the default network.
+pub(super) fn default_tuning_seconds(
+    at_hand: &BackboneId,
+    photos: u32,
+    side_of_files: usize,
+) -> Option<f64> {
+    let network = default_weights(Fallback::Refused).networks().last()?;
+    let pretrained = pretrained_of(&network).for_tuning()?;
+    let (side, epochs) = usual_effort(pretrained, photos, side_of_files);
+    let forward = feature_seconds(&network.with_side(side), at_hand)?;
+    Some(passes(pretrained) * forward * f64::from(photos) * epochs as f64)
 }
 
 /// The last score uses floats.

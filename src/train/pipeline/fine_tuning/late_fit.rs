@@ -12,7 +12,10 @@ use crate::{
     cache::quick_models,
     data::{BackboneId, Data, Fold, StoredRows, memory},
     events::Stage,
-    model::{LateFindings, OodDetector, computed_baseline, leaves_choice_open},
+    model::{
+        LateFindings, OodDetector, QuickTrial, adopt_baseline, computed_baseline,
+        leaves_choice_open,
+    },
     spec::{Run, Spec, feature_count},
     system::pool::Pool,
     train::{
@@ -112,11 +115,43 @@ pub(crate) fn fit(
 ) -> Option<Bytes> {
     let (mut quick, epochs_for_margin) = decode(tuning, inputs)?;
     memory::require(needed_alone(&quick, 1, 1)).ok()?;
-    let held_out = &tuning.spec.baseline()?.held_out;
-    let fold = held_out_fold(&quick.data).filter(|fold| fold.held_out == *held_out)?;
     calibrate(&mut quick, pool, watch);
-    let trial = validate(&quick, &fold, epochs_for_margin, pool, watch)?;
-    let model = train(&quick, pool, watch)?;
+    let file = quick_file(tuning, &quick, epochs_for_margin, pool, watch)?;
+    quick_models::keep_computed(tuning.spec.run_id(), file.clone());
+    Some(file)
+}
+
+/// Trains the quick member of an ensemble again, for this process. Returns false if the tuning names another one.
+pub(crate) fn refit_quick_model(tuning: &Run, quick: &Run) -> bool {
+    let pool = Pool::new(Pool::default_threads(1));
+    quick_file(tuning, quick, None, &pool, &|_, _, _| true)
+        .is_some_and(|file| adopt_baseline(&tuning.spec, file))
+}
+
+fn quick_file(
+    tuning: &Run,
+    quick: &Run,
+    epochs_for_margin: Option<u64>,
+    pool: &Pool,
+    watch: &StageWatch<'_>,
+) -> Option<Bytes> {
+    let baseline = tuning.spec.baseline()?;
+    let fold = held_out_fold(&quick.data, baseline.is_averaged)
+        .filter(|fold| fold.held_out == baseline.held_out)?;
+    let (trial, validation) = validate(quick, &fold, epochs_for_margin, pool, watch)?;
+    let model = train(quick, pool, watch)?;
+    let findings =
+        if baseline.is_late { Some(findings(tuning, trial, pool, watch)?) } else { None };
+    let validation = baseline.is_averaged.then_some(&validation);
+    model.to_baseline_file(&quick.data, findings.as_ref(), validation).ok().map(Bytes::from)
+}
+
+fn findings(
+    tuning: &Run,
+    trial: QuickTrial,
+    pool: &Pool,
+    watch: &StageWatch<'_>,
+) -> Option<LateFindings> {
     let frozen = tuning.spec.frozen_weights()?;
     let report = |done, of| _ = watch(Stage::Profile, done, of);
     let detector = OodDetector::of_photos(
@@ -128,9 +163,5 @@ pub(crate) fn fit(
     );
     tuning.data.check().ok()?;
     let run = tuning.spec.run_id();
-    let findings =
-        LateFindings { run, trial, ood_detector: detector.map(|detector| detector.to_text()) };
-    let file = Bytes::from(model.to_baseline_file(&quick.data, Some(&findings)).ok()?);
-    quick_models::keep_computed(run, file.clone());
-    Some(file)
+    Some(LateFindings { run, trial, ood_detector: detector.map(|detector| detector.to_text()) })
 }

@@ -1,4 +1,4 @@
-//! The stages of `--tune`: its network, its photos, and the quick model that it has to beat.
+//! The stages of `--tune`: its network, its photos, and its quick model.
 
 pub(crate) mod advice;
 mod baseline;
@@ -19,8 +19,8 @@ use crate::{
     ff::Pretrained,
     model::begin_with,
     spec::{
-        Features, Problem, Run, Spec, SpecBuilder, SpecError, pretrained_of, resolution_of,
-        tuning_side,
+        DefaultsVersion, Features, Problem, Run, Spec, SpecBuilder, SpecError, pretrained_of,
+        resolution_of, tuning_side,
     },
     train::config::{RunConfig, SpecArgsError},
 };
@@ -76,7 +76,9 @@ impl RunConfig {
     /// What the quick model shares with the tuning.
     fn quick_settings(&self) -> SpecBuilder {
         let mut plain = Spec::builder();
-        plain.defaults = self.settings.defaults;
+        // Typed layers may spell out an earlier run, whose id depends on its quick model.
+        plain.defaults =
+            self.settings.layers.as_ref().map(|_| DefaultsVersion::V06).or(self.settings.defaults);
         plain.balance = self.settings.balance;
         plain.adjust_logits = self.settings.adjust_logits.or((!self
             .settings
@@ -217,14 +219,14 @@ impl Pipeline<'_> {
         Ok(run)
     }
 
-    /// The tuning, which ends with the quick model of these features unless it beats that.
+    /// The tuning, whose result may include the quick model of these features.
     pub(super) fn with_quick_model(
         &self,
         tuning: Run,
         features: Data,
         weights: &BackboneId,
     ) -> Result<Run, SpecArgsError> {
-        match baseline::validation_fold(&tuning.spec, &features) {
+        match baseline::validation_fold(&tuning.spec, &features, self.averages()) {
             _ if self.reader.is_dry() => Ok(tuning),
             None => self.with_profile(tuning, weights),
             Some(fold) if self.fits_late(&features, fold.held_out.len()) => {
@@ -266,7 +268,7 @@ impl Pipeline<'_> {
         }
         if let (None, Some(flag)) = (&self.config.settings.features, self.config.rules_out_lora()) {
             let message = format!(
-                "this {flag} does not suit DINOv2 with LoRA, so {} is tuned instead, and is the result even if the quick model is better",
+                "with this {flag} and no --features, {} is tuned instead of DINOv2 with LoRA, and is the result even if the quick model is better",
                 pretrained.title
             );
             self.reader.progress.with_sink(|sink| note(sink, message));

@@ -29,7 +29,7 @@ use crate::{
         notes::{note, report_data},
     },
     job::check_out,
-    model::FileKind,
+    model::{FileKind, Which},
     node::{
         Departure, Finished, Move, Network, NodeError,
         description::{aim, group_id},
@@ -322,7 +322,7 @@ impl Session {
         if let Some(name) = selected.name.as_ref().filter(|_| self.args.apart) {
             aim(&mut self.network, group_id(spec, name));
         }
-        check_out(out, spec)?;
+        check_out(out, spec, Which::Best)?;
         let Some(run) = selected.inputs.run() else { return Ok(()) };
         if !selected.is_new {
             report_data(sink, &run.data);

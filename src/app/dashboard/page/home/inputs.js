@@ -1,10 +1,12 @@
-// Says whether a model of pictures learns from features or from pixels, and offers the other way.
+// Says whether a model of pictures learns from features or from pixels, and offers the other way and the other network.
 
 import { element, say } from './parts.js';
 
+/** @typedef {{ chosen: string, of_model: string | null, is_changing: boolean }} Network */
+
 /**
  * @typedef {object} Project
- * @property {{ table: object | null, classes: { photos: string[] }[], model: { features: boolean, tuned: boolean } | null }} shown
+ * @property {{ table: object | null, classes: { photos: string[] }[], model: { features: boolean, tuned: boolean } | null, network: Network | null, invitation: object | null }} shown
  * @property {boolean} isTraining
  * @property {(action: string, fields: object) => Promise<unknown>} change
  */
@@ -26,4 +28,23 @@ export function drawInputs(project, layers) {
     await project.change('set-inputs', { inputs: usesPixels ? 'features' : 'pixels' });
     await project.change('train', { afresh: true });
   };
+}
+
+/** @param {Network} network */
+function networkState(network) {
+  if (network.is_changing) return 'The next training starts afresh.';
+  const isOther = network.of_model && network.of_model !== network.chosen;
+  return isOther ? `This model still has the ${network.of_model} network. Train from the start tries the ${network.chosen} one.` : '';
+}
+
+/** @param {Project} project */
+export function drawNetwork(project) {
+  // An open invitation has told its machines which network to use.
+  const network = project.isTraining || project.shown.invitation ? null : project.shown.network;
+  element('network-choice').hidden = !network;
+  say('network-state', network ? networkState(network) : '');
+  if (!network) return;
+  const select = /** @type {HTMLSelectElement} */ (element('network-select'));
+  select.value = network.chosen;
+  select.onchange = () => project.change('set-network', { network: select.value });
 }

@@ -3,7 +3,7 @@
 import { ask } from './api.js';
 import { labelColours, tagHeadings } from './class_colours.js';
 import { $, make } from './dom.js';
-import { drawInputs } from './inputs.js';
+import { drawInputs, drawNetwork } from './inputs.js';
 import { drawOutcome } from './outcome.js';
 import { fill, reveal } from './parts.js';
 import { announce } from './projector.js';
@@ -96,9 +96,10 @@ function sentence(project, state) {
     const of = model.features ? `${count(photos.all, 'photo')}, each tested by a model that had not seen it` : `${count(photos.all, 'test picture')} that it was not trained on`;
     const { quick, tunes } = project.shown;
     const advice = quick > photos.right / photos.all ? ', which is better; Train from the start brings it back' : '';
-    const before = model.tuned && quick ? `. On the same pictures the quick model had ${percent(quick, 1)}${advice}.` : '';
-    const stays = tunes && !model.tuned && log.model === model.hash ? '. Tuning was not clearly better, so the quick model stays.' : '';
-    return { headline: `${model.tuned ? 'Tuned' : 'Trained'}: ${percent(photos.right / photos.all, 1)} right`, detail: `${photos.right} of ${of}`, end: uncertainty(photos.right / photos.all, photos.all) + before + stays };
+    const both = model.ensemble ? '. It combines the quick and the tuned model' : '';
+    const before = model.tuned && quick ? `. On the same pictures the quick model alone had ${percent(quick, 1)}${advice}.` : both && '.';
+    const stays = tunes && !model.tuned && log.model === model.hash ? '. Tuning did not help, so the quick model stays.' : '';
+    return { headline: `${model.tuned ? 'Tuned' : 'Trained'}: ${percent(photos.right / photos.all, 1)} right`, detail: `${photos.right} of ${of}`, end: uncertainty(photos.right / photos.all, photos.all) + both + before + stays };
   }
   if (model?.inputs.length > 0 && last && log.model === model.hash) {
     return { headline: `Trained: ${percent(last.softmax_accuracy, 1)} right`, detail: `of ${count(last.samples, 'test row')} that it was not trained on`, end: uncertainty(last.softmax_accuracy, last.samples) };
@@ -168,8 +169,8 @@ function drawButtons(project) {
 }
 
 async function drawEstimate(project) {
-  const { classes, table, model, problem: unreadable } = project.shown;
-  const state = JSON.stringify([classes.map((it) => [it.name, it.photos.length]), table, model?.hash, unreadable]);
+  const { classes, table, model, network, problem: unreadable } = project.shown;
+  const state = JSON.stringify([classes.map((it) => [it.name, it.photos.length]), table, model?.hash, network, unreadable]);
   if (estimate.project === project && estimate.state === state) return;
   if (estimate.problem && estimate.asked !== state) $('estimate').textContent = 'Looking at the examples…';
   const own = (estimate = { project, state, asked: state, isReady: estimate.project === project && estimate.isReady });
@@ -184,7 +185,7 @@ async function drawEstimate(project) {
   drawButtons(project);
   const first = download ? ` ${project.shown.table ? 'Texts' : 'Photos'} need a pretrained network, which is downloaded once from huggingface.co: ${download}.` : '';
   const tuning = answer.tuning_from ? ` From ${answer.tuning_from} photos on, tuning is offered too.` : '';
-  $('estimate').textContent = problem ? plain(problem).text : `${model?.tuned ? 'The quick model takes' : 'Takes'} about ${duration(seconds)}.${first}${tuning}`;
+  $('estimate').textContent = problem ? plain(problem).text : `Takes about ${duration(seconds)}.${first}${tuning}`;
   $('others-words').textContent = seconds >= WORTH_SHARING
     ? 'Type this line on other machines of this network. While it trains, they can take over a part.'
     : 'Another machine of this network that types this line gets a copy of the model and the data.';
@@ -211,6 +212,7 @@ export function drawTraining(project) {
   Object.assign($('stop'), { hidden: !project.isTraining, onclick: () => ask(project, 'stop').then(() => project.refresh()) });
   for (const note of document.querySelectorAll('.changed')) note.hidden = !model?.changed || Boolean(project.shown.joined) || (project.isTraining && note.id === 'changed');
   drawButtons(project);
+  drawNetwork(project);
   drawRun(project);
   if (!project.isTraining && !project.shown.joined) drawEstimate(project);
 }

@@ -1,0 +1,147 @@
+//! Answers images with a model. Each member of an ensemble sees them at its own size.
+
+use ndarray::Array2;
+
+use super::{PredictError, Prediction, image_reader::ImageReader};
+use crate::{
+    backbone::FeaturesError,
+    data::{Frame, ImageFlaw, Images, rescaled},
+    model::{
+        trained_network::{Model, QuickMember},
+        tuning::ensemble::weighted_mean,
+    },
+    system::pool::Pool,
+};
+
+pub(crate) struct ImageClassifier<'a> {
+    model: &'a Model,
+    reader: ImageReader,
+    quick: Option<(QuickMember, ImageReader)>,
+}
+
+/// An image as a model sees it.
+#[derive(Clone)]
+pub(crate) struct DecodedImage {
+    pixels: Vec<u8>,
+    /// Empty unless the model is an ensemble.
+    for_quick: Vec<u8>,
+}
+
+impl DecodedImage {
+    pub(super) fn into_pixels(self) -> Vec<u8> {
+        self.pixels
+    }
+}
+
+/// Each field has a row for each image.
+pub(super) struct Answered {
+    pub(super) samples: Images,
+    pub(super) quick_samples: Option<Images>,
+    pub(super) probabilities: Array2<f32>,
+}
+
+impl<'a> ImageClassifier<'a> {
+    /// Fails if a pretrained network is not in the cache.
+    pub(crate) fn new(model: &'a Model) -> Result<Self, FeaturesError> {
+        let with_reader = |quick: QuickMember| {
+            ImageReader::new(&quick.model().spec).map(|reader| (quick, reader))
+        };
+        let quick = model.quick_member().map(with_reader).transpose()?;
+        Ok(Self { model, reader: ImageReader::new(&model.spec)?, quick })
+    }
+
+    pub(crate) fn has_detector(&self) -> bool {
+        self.reader.has_detector()
+    }
+
+    /// Channels, height and width of [`DecodedImage::into_pixels`].
+    pub(super) fn measures(&self) -> [usize; 3] {
+        self.reader.image_measures()
+    }
+
+    /// Also tells whether the image was inverted to match the training images.
+    pub(crate) fn decode(&self, file: &[u8]) -> Result<(DecodedImage, bool), ImageFlaw> {
+        let (pixels, is_inverted) = self.reader.decode(file)?;
+        let quick = self.quick.as_ref().map(|(_, reader)| reader.decode(file));
+        let (for_quick, _) = quick.transpose()?.unwrap_or_default();
+        Ok((DecodedImage { pixels, for_quick }, is_inverted))
+    }
+
+    /// The pixels that [`Model::predict`] takes.
+    pub(super) fn resize(&self, pixels: &[u8]) -> Result<DecodedImage, PredictError> {
+        let wanted = self.measures().iter().product();
+        let given = match self.model.spec.form.frame() {
+            Some(_) if pixels.len() == Frame::TIMM.values() => Some(Frame::TIMM),
+            own if pixels.len() == wanted => own,
+            _ => return Err(PredictError::Length { found: pixels.len(), wanted }),
+        };
+        let for_model = |model: &Model| match given.zip(model.spec.form.frame()) {
+            Some((from, to)) if from.side() != to.side() => rescaled(pixels, from, to),
+            _ => pixels.to_vec(),
+        };
+        let for_quick = self.quick.as_ref().map(|(quick, _)| for_model(quick.model()));
+        Ok(DecodedImage { pixels: for_model(self.model), for_quick: for_quick.unwrap_or_default() })
+    }
+
+    /// `edit` gets the pixels of each member, with their channels, height and width.
+    pub(super) fn edited(
+        &self,
+        image: &DecodedImage,
+        edit: impl Fn(&[u8], [usize; 3]) -> Vec<u8>,
+    ) -> DecodedImage {
+        let for_quick =
+            self.quick.as_ref().map(|(_, reader)| edit(&image.for_quick, reader.image_measures()));
+        DecodedImage {
+            pixels: edit(&image.pixels, self.measures()),
+            for_quick: for_quick.unwrap_or_default(),
+        }
+    }
+
+    pub(super) fn answer(&self, images: Vec<DecodedImage>, pool: &Pool) -> Answered {
+        let (own, for_quick): (Vec<_>, Vec<_>) =
+            images.into_iter().map(|image| (image.pixels, image.for_quick)).unzip();
+        let samples = self.reader.samples(&own, pool);
+        let own = self.model.own_probabilities(&samples, pool);
+        let Some((quick, reader)) = &self.quick else {
+            return Answered { samples, quick_samples: None, probabilities: own };
+        };
+        let features = reader.samples(&for_quick, pool);
+        let of_quick = quick.model().probabilities(&features, pool);
+        Answered {
+            samples,
+            quick_samples: Some(features),
+            probabilities: weighted_mean(own, &of_quick, quick.percent()),
+        }
+    }
+
+    pub(super) fn prediction(&self, sample: &[u8], probabilities: Vec<f32>) -> Prediction {
+        Prediction {
+            is_out_of_distribution: self.reader.is_out_of_distribution(sample),
+            ..self.model.prediction(probabilities)
+        }
+    }
+
+    pub(crate) fn predict(&self, images: Vec<DecodedImage>, pool: &Pool) -> Vec<Prediction> {
+        let Answered { samples, probabilities, .. } = self.answer(images, pool);
+        samples
+            .rows()
+            .zip(probabilities.rows())
+            .map(|(sample, row)| self.prediction(sample, row.to_vec()))
+            .collect()
+    }
+
+    pub(super) fn predict_one(&self, image: DecodedImage) -> Prediction {
+        self.predict(vec![image], &Pool::new(1)).swap_remove(0)
+    }
+
+    /// Errors call the file `name`.
+    pub(super) fn decode_named(
+        &self,
+        name: &str,
+        file: &[u8],
+    ) -> Result<DecodedImage, PredictError> {
+        self.decode(file)
+            .map(|(image, _)| image)
+            .map_err(|flaw| PredictError::Image(name.to_owned(), flaw))
+    }
+}

@@ -1,0 +1,222 @@
+//! A model that is an ensemble: a tuned model, which carries a quick one.
+//!
+//! Rule: its spec is that of the tuning. Its file and its hash have the tensors of both.
+
+use std::collections::HashMap;
+
+use ndarray::Array2;
+
+use super::Model;
+use crate::{
+    backbone::{Backbone, FeaturesError, extract_test},
+    data::{BackboneId, Data, Frame, Images, Watch, rescaled},
+    ff::{Inline, Member, Network, Tensor, TensorView, Workers},
+    model::{
+        scoring::blocks,
+        tuning::{
+            comparison::Which, ensemble::weighted_mean, quick_file::recorded_for_test,
+            recorded::RecordedProbabilities,
+        },
+    },
+    spec::Spec,
+};
+
+/// Before the names of the quick member's tensors.
+const PREFIX: &str = "quick.";
+const SPEC: &str = "ffp2p.quick.spec";
+/// A tensor, so that the hash covers it.
+const PERCENT: &str = "percent";
+
+#[derive(Debug)]
+pub(crate) struct QuickMember {
+    model: Model,
+    backbone: BackboneId,
+    percent: u8,
+}
+
+impl QuickMember {
+    pub(crate) fn model(&self) -> &Model {
+        &self.model
+    }
+
+    /// Its share of the mean.
+    pub(crate) fn percent(&self) -> u8 {
+        self.percent
+    }
+
+    /// For the test photos of a set that was read for the tuned member.
+    pub(super) fn answer_test_photos(
+        &self,
+        tuned: &Spec,
+        photos: &Data,
+        watch: &mut Watch<'_>,
+    ) -> Result<RecordedProbabilities, FeaturesError> {
+        // The set of a run has only small photos, but the run has recorded these answers.
+        if photos.unresized().is_none()
+            && photos.has_id(&tuned.data)
+            && let Some(recorded) = recorded_for_test(tuned)
+        {
+            return Ok(recorded);
+        }
+        let features = extract_test(photos.unresized().unwrap_or(photos), &self.backbone, watch)?;
+        let network = &self.model.spec.network;
+        let count = photos.test_split().count();
+        let mut all = RecordedProbabilities::new(count, network.classes);
+        for block in blocks(network, count) {
+            let rows = features.read(block.iter().map(|at| *at as usize));
+            all.extend(&self.model.probabilities(&rows, &Inline));
+        }
+        Ok(all)
+    }
+
+    /// For square photos of another `side` than its own.
+    pub(super) fn answer_resized(
+        &self,
+        photos: &Images,
+        side: usize,
+    ) -> Result<Array2<f32>, FeaturesError> {
+        let id = &self.backbone;
+        let backbone = Backbone::cached(id)?;
+        let features = photos.rows().flat_map(|photo| {
+            backbone.features(id, &[&rescaled(photo, Frame::whole(side), id.frame())])
+        });
+        let features = Images::new(self.model.spec.form.width, features.collect());
+        Ok(self.model.probabilities(&features, &Inline))
+    }
+}
+
+impl Model {
+    pub(crate) fn is_ensemble(&self) -> bool {
+        self.network.second_member().is_some()
+    }
+
+    /// `None` if the two do not belong together. Either may come from an untrusted file.
+    pub(crate) fn with_quick_member(mut self, quick: Self, percent: u8) -> Option<Self> {
+        let fits = quick.spec.form.backbone() == Some(&self.spec.baseline()?.backbone)
+            && self.spec.frozen_weights().is_some()
+            && quick.spec.network.classes == self.spec.network.classes
+            && (1..100).contains(&percent);
+        let member = Member::new(quick.network, percent, quick.spec.canonical());
+        self.network.set_second_member(Some(member));
+        fits.then_some(self)
+    }
+
+    /// Adds the quick member that a file has, if any. `None` if that is invalid.
+    pub(super) fn with_member_of_file(
+        self,
+        metadata: &HashMap<String, String>,
+        tensors: Vec<Tensor>,
+    ) -> Option<Self> {
+        let of_member = |tensor: Tensor| {
+            Some(Tensor { name: tensor.name.strip_prefix(PREFIX)?.to_owned(), ..tensor })
+        };
+        let tensors = Vec::from_iter(tensors.into_iter().filter_map(of_member));
+        if tensors.is_empty() {
+            return Some(self);
+        }
+        let spec = Spec::from_file(metadata.get(SPEC)?.as_bytes()).ok()?;
+        let network = Network::from_tensors(spec.network.clone(), &tensors).ok()?;
+        let [percent] = tensors.iter().find(|tensor| tensor.name == PERCENT)?.data[..] else {
+            return None;
+        };
+        self.with_quick_member(Self::finished(spec, network), percent as u8)
+    }
+
+    pub(crate) fn finished(spec: Spec, network: Network) -> Self {
+        Self { step: spec.network.steps, spec, network, provenance: Vec::new() }
+    }
+
+    pub(crate) fn quick_member(&self) -> Option<QuickMember> {
+        let Member { network, percent, spec, .. } = self.network.second_member()?;
+        let mut spec = Spec::from_file(spec).ok()?;
+        // A project may have renamed them.
+        spec.form.classes.clone_from(&self.spec.form.classes);
+        let backbone = spec.form.backbone()?.clone();
+        Some(QuickMember {
+            model: Self::finished(spec, network.clone()),
+            backbone,
+            percent: *percent,
+        })
+    }
+
+    pub(super) fn tuned_member(&self) -> Self {
+        let mut network = self.network.clone();
+        network.set_second_member(None);
+        Self {
+            spec: self.spec.clone(),
+            network,
+            provenance: self.provenance.clone(),
+            step: self.step,
+        }
+    }
+
+    /// Any other model than an ensemble stays as it is.
+    pub(crate) fn into_member(self, which: Which) -> Self {
+        match (which, self.quick_member()) {
+            (Which::Quick, Some(quick)) => quick.model,
+            (Which::Tuned, Some(_)) => self.tuned_member(),
+            (Which::Best, _) | (_, None) => self,
+        }
+    }
+
+    /// The member from which a run starts: the one that `--tune` names, or else the one that counts more.
+    pub(crate) fn into_start(self, tunes: Option<bool>) -> Self {
+        let is_mostly_tuned = self.network.second_member().is_none_or(|quick| quick.percent < 50);
+        self.into_member(if tunes.unwrap_or(is_mostly_tuned) { Which::Tuned } else { Which::Quick })
+    }
+
+    /// Test samples x classes.
+    pub(crate) fn test_probabilities(
+        &self,
+        data: &Data,
+        workers: &dyn Workers,
+    ) -> Result<Array2<f32>, FeaturesError> {
+        let (samples, _) = data.test(1);
+        let own = self.own_probabilities(samples, workers);
+        let Some(quick) = self.quick_member() else { return Ok(own) };
+        let recorded = quick.answer_test_photos(&self.spec, data, &mut |_, _| ())?;
+        Ok(weighted_mean(own, &recorded.rows(&Vec::from_iter(0..data.shape().test)), quick.percent))
+    }
+
+    /// Its own and that of any quick member. They name the pretrained networks that it needs.
+    pub(crate) fn specs(&self) -> impl Iterator<Item = Spec> {
+        [self.spec.clone()].into_iter().chain(self.quick_member().map(|quick| quick.model.spec))
+    }
+
+    /// A photo in this frame has all that any member sees.
+    pub(super) fn largest_frame(&self) -> Option<Frame> {
+        self.specs().filter_map(|spec| spec.form.frame()).max_by_key(|frame| frame.side())
+    }
+
+    pub(super) fn member_metadata(&self) -> Option<(&'static str, String)> {
+        Some((SPEC, String::from_utf8_lossy(&self.network.second_member()?.spec).into_owned()))
+    }
+
+    /// Those of any quick member, as a file names them.
+    pub(super) fn member_tensors(&self) -> Vec<Tensor> {
+        let Some(quick) = self.network.second_member() else { return Vec::new() };
+        let mut tensors = quick.network.tensors();
+        tensors.push(Tensor {
+            name: PERCENT.to_owned(),
+            shape: vec![1],
+            data: vec![quick.percent.into()],
+        });
+        tensors.iter_mut().for_each(|tensor| tensor.name.insert_str(0, PREFIX));
+        tensors
+    }
+
+    /// All those of its file.
+    pub(crate) fn tensors(&self) -> Vec<Tensor> {
+        self.network.tensors().into_iter().chain(self.member_tensors()).collect()
+    }
+
+    /// The same without a copy of its own, which may be large.
+    pub(super) fn tensor_views<'a>(&'a self, of_member: &'a [Tensor]) -> Vec<TensorView<'a>> {
+        self.network.tensor_views().into_iter().chain(of_member.iter().map(Tensor::view)).collect()
+    }
+
+    /// That of its quick member, or its own if it reads features.
+    pub(crate) fn quick_spec(&self) -> Option<Spec> {
+        self.specs().find(|spec| spec.form.backbone().is_some())
+    }
+}

@@ -1,0 +1,100 @@
+//! The result of a tuning, from its own network and the file of its quick model.
+
+use std::path::Path;
+
+use base64::{Engine as _, engine::general_purpose::STANDARD};
+use serde_json::json;
+
+use super::Model;
+use crate::{
+    data::{Data, label},
+    ff::{Answers, Inline},
+    model::{
+        error::ModelError,
+        formats::write_safetensors,
+        scoring::blocks,
+        tuning::{
+            comparison::{Comparison, Which, tuned_trial},
+            quick_file::{
+                FINDINGS, LateFindings, TEST_ANSWERS, TEST_PROBABILITIES, VALIDATION_PROBABILITIES,
+                baseline_file, late_findings,
+            },
+            recorded::RecordedProbabilities,
+        },
+    },
+    spec::Spec,
+};
+
+impl Model {
+    /// Only a tuning with a baseline has more than this model.
+    pub(crate) fn into_result(mut self, which: Which) -> Result<Self, ModelError> {
+        let quick_percent = match which {
+            _ if self.spec.baseline().is_none() => 0,
+            Which::Best => self.comparison().map_or(100, Comparison::quick_percent),
+            Which::Quick => 100,
+            Which::Tuned => 0,
+        };
+        if quick_percent == 100 {
+            return Self::baseline_of(&self.spec);
+        }
+        // The spec was fixed before the temperature was known, so that goes into the weights.
+        if let Some((_, fit)) =
+            self.network.shards().last().and_then(|top| tuned_trial(&self.spec, top))
+        {
+            self.network.calibrate(f32::from(fit.hundredths) / 100.0);
+        }
+        if let Some(findings) = late_findings(&self.spec) {
+            self.spec.edit(|extensions| extensions.ood_detector = findings.ood_detector);
+            if self.spec.is_too_long() {
+                self.spec.edit(|extensions| extensions.ood_detector = None);
+            }
+        }
+        if quick_percent == 0 {
+            return Ok(self);
+        }
+        let quick = Self::baseline_of(&self.spec)?;
+        self.with_quick_member(quick, quick_percent).ok_or(ModelError::NoQuickModel)
+    }
+
+    pub(crate) fn comparison(&self) -> Option<Comparison> {
+        Comparison::of(&self.spec, self.network.shards().last()?)
+    }
+
+    /// The quick model of a tuning, from the cache.
+    pub(crate) fn baseline_of(spec: &Spec) -> Result<Self, ModelError> {
+        Self::read(
+            Path::new("the run's quick model"),
+            &baseline_file(spec).ok_or(ModelError::NoQuickModel)?,
+        )
+    }
+
+    /// Its file, with its answers for the test samples of its data. The member of an ensemble has a `validation` too.
+    pub(crate) fn to_baseline_file(
+        &self,
+        data: &Data,
+        findings: Option<&LateFindings>,
+        validation: Option<&RecordedProbabilities>,
+    ) -> std::io::Result<Vec<u8>> {
+        let test = data.test_split();
+        let mut answers = Vec::new();
+        let mut recorded = RecordedProbabilities::new(test.count(), self.spec.network.classes);
+        for block in blocks(&self.spec.network, test.count()) {
+            let found =
+                self.probabilities(&test.read(block.iter().map(|at| *at as usize)), &Inline);
+            answers.extend(Answers::classes(&found));
+            recorded.extend(&found);
+        }
+        let answers = label::to_bytes(&answers, self.spec.network.classes);
+        let mut metadata = self.metadata(&self.hash().to_string());
+        metadata.insert(TEST_ANSWERS.to_owned(), STANDARD.encode(answers));
+        if let Some(validation) = validation {
+            metadata.insert(TEST_PROBABILITIES.to_owned(), recorded.to_text());
+            metadata.insert(VALIDATION_PROBABILITIES.to_owned(), validation.to_text());
+        }
+        metadata
+            .extend(findings.map(|findings| (FINDINGS.to_owned(), json!(findings).to_string())));
+        let mut file = Vec::new();
+        write_safetensors(&mut file, self.network.tensor_views(), &metadata)?;
+        Ok(file)
+    }
+}

@@ -1,0 +1,65 @@
+//! The weight of the tuned model in a mean with the quick one.
+
+/// A validation photo.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Evidence {
+    /// The probability that each model gives to its label.
+    pub(super) quick: f64,
+    pub(super) tuned: f64,
+    /// How much it counts; 1 on average.
+    pub(super) importance: f64,
+}
+
+/// For each model, the prior counts as one photo that only it gets right, plus this share of all photos. It grows with
+/// them because validation photos often have near copies in the training set, a bias that more photos do not remove.
+const PRIOR_SHARE: f64 = 0.1;
+/// Added to each probability, so that a wrong label cannot decide.
+const LABEL_NOISE: f64 = 0.01;
+/// A member with less is not worth its time in every prediction.
+const NEGLIGIBLE_PERCENT: u8 = 15;
+
+/// The weight that explains the validation labels best, under a prior around a half.
+pub(super) fn tuned_percent(photos: &[Evidence]) -> u8 {
+    let prior = 1.0 + PRIOR_SHARE * photos.len() as f64;
+    let log_posterior = |percent: u8| {
+        let weight = f64::from(percent) / 100.0;
+        let of_photo = |photo: &Evidence| {
+            let mean = weight * photo.tuned + (1.0 - weight) * photo.quick;
+            photo.importance * libm::log(mean + LABEL_NOISE)
+        };
+        prior * libm::log(weight * (1.0 - weight)) + photos.iter().map(of_photo).sum::<f64>()
+    };
+    let best = (1..100).max_by(|one, other| log_posterior(*one).total_cmp(&log_posterior(*other)));
+    match best.unwrap_or(0) {
+        ..NEGLIGIBLE_PERCENT => 0,
+        percent if 100 - percent < NEGLIGIBLE_PERCENT => 100,
+        percent => percent,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// For so many photos that only the tuned model, only the quick one, and both get right.
+    fn percent(only_tuned: usize, only_quick: usize, both: usize) -> u8 {
+        let photos = |tuned, quick, count| vec![Evidence { quick, tuned, importance: 1.0 }; count];
+        tuned_percent(
+            &[photos(1.0, 0.0, only_tuned), photos(0.0, 1.0, only_quick), photos(1.0, 1.0, both)]
+                .concat(),
+        )
+    }
+
+    #[test]
+    fn the_weight_starts_at_a_half_and_follows_the_evidence() {
+        assert_eq!([percent(0, 0, 0), percent(3, 3, 30)], [50, 50]);
+        let growing = [percent(1, 0, 39), percent(1, 0, 3), percent(75, 0, 225)];
+        assert!(growing.is_sorted_by(|a, b| 50 < *a && a < b && *b < 80), "{growing:?}");
+        assert_eq!(percent(2, 9, 29), 100 - percent(9, 2, 29));
+    }
+
+    #[test]
+    fn a_member_that_adds_nothing_is_dropped() {
+        assert_eq!([percent(30, 0, 10), percent(0, 30, 10)], [100, 0]);
+    }
+}

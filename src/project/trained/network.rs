@@ -1,0 +1,92 @@
+//! Whether a project of photos uses the fast or the accurate pretrained network.
+//!
+//! Rule: a change starts one training afresh. Later ones continue, even if that one fell back to the fast network.
+
+use std::{fs, io};
+
+use ffp2p_files::atomic_file::replace_private;
+
+use crate::{
+    backbone::{MIN_SIGLIP_SIDE, NetworkChoice, pooled::Pooled},
+    data::BackboneId,
+    project::{
+        error::{ProjectError, failed},
+        folder::{Inputs, Project, Settings},
+    },
+    spec::siglip,
+};
+
+/// Has the hash of a model that must not be continued, because the user has chosen the other network.
+const SUPERSEDED: &str = ".superseded";
+
+impl Project {
+    /// `None` where the choice has no effect.
+    pub(crate) fn network(&self) -> Option<NetworkChoice> {
+        let uses_features = || match self.inputs() {
+            Some(inputs) => inputs == Inputs::Features,
+            None => self.model().ok().is_none_or(|model| model.spec.form.frame().is_some()),
+        };
+        let has_effect = !self.has_table()
+            && Pooled::find(&self.source()).is_none()
+            && self.side_of_photos().ok()?? >= MIN_SIGLIP_SIDE
+            && uses_features();
+        has_effect.then(|| self.chosen_network())
+    }
+
+    /// Until the user chooses, a project keeps the network of its model.
+    pub(in crate::project) fn chosen_network(&self) -> NetworkChoice {
+        let stored = self.settings().ok().and_then(|settings| settings.network);
+        stored
+            .or_else(|| self.network_of_model())
+            .unwrap_or_else(|| NetworkChoice::for_folder(&self.photos_path()))
+    }
+
+    pub(crate) fn network_of_model(&self) -> Option<NetworkChoice> {
+        let is_siglip = self.quick_backbone()?.weights() == siglip();
+        Some(if is_siglip { NetworkChoice::Accurate } else { NetworkChoice::Fast })
+    }
+
+    /// The backbone of its model, or of the quick model of its tuning.
+    pub(crate) fn quick_backbone(&self) -> Option<BackboneId> {
+        self.model().ok()?.spec.quick_backbone().cloned()
+    }
+
+    pub(crate) fn set_network(&self, network: NetworkChoice) -> Result<(), ProjectError> {
+        self.save_network(network)?;
+        match self.model() {
+            Ok(model) if self.network_of_model() != Some(network) => {
+                let path = self.path().join(SUPERSEDED);
+                let hash = model.hash().to_string();
+                replace_private(&path, hash.as_bytes()).map_err(failed(&path))?;
+            }
+            _ => self.end_network_change()?,
+        }
+        self.forget_job()
+    }
+
+    /// A training reads only the settings, so they must name the network that the page shows.
+    pub(super) fn pin_network(&self) -> Result<(), ProjectError> {
+        let stored = NetworkChoice::for_folder(&self.photos_path());
+        let other = self.network().filter(|shown| *shown != stored);
+        other.map_or(Ok(()), |shown| self.save_network(shown))
+    }
+
+    fn save_network(&self, network: NetworkChoice) -> Result<(), ProjectError> {
+        self.save_settings(&Settings { network: Some(network), ..self.settings()? })
+    }
+
+    /// Whether the user has chosen the other network since its model was trained.
+    pub(crate) fn is_changing_network(&self) -> bool {
+        fs::read_to_string(self.path().join(SUPERSEDED))
+            .is_ok_and(|hash| self.model().is_ok_and(|model| model.hash().to_string() == hash))
+    }
+
+    /// A training that falls back may give the same model again, so the hash alone cannot tell.
+    pub(super) fn end_network_change(&self) -> Result<(), ProjectError> {
+        let path = self.path().join(SUPERSEDED);
+        match fs::remove_file(&path) {
+            Err(error) if error.kind() != io::ErrorKind::NotFound => Err(failed(&path)(error)),
+            _ => Ok(()),
+        }
+    }
+}
