@@ -92,7 +92,9 @@ fn prepare_or_resume(
     supply: Supply<'_>,
     sink: &mut dyn EventSink,
 ) -> Result<Run, JoinError> {
-    let prepare = |sink: &mut dyn EventSink| prepare_with_best_weights(given, notes, supply, sink);
+    let prepare = |given: &RunConfig, sink: &mut dyn EventSink| {
+        prepare_with_best_weights(given, notes, supply, sink)
+    };
     let refuses_files = |error: &_| matches!(error, JoinError::Spec(SpecArgsError::Data(_)));
     resume_or_prepare(given, store, chosen, sink, prepare, refuses_files)
 }

@@ -11,7 +11,7 @@ use crate::{
     events::{EventSink, notes::note},
     ff::Delta,
     model::baseline_file,
-    spec::{Placement, Run, Spec, shape_of},
+    spec::{DefaultsVersion, Placement, Run, Spec, shape_of},
     store::{Disk, Origin, StateDir, is_earlier_format, kept::opening::NONE, quick_model},
     train::{
         pipeline,
@@ -27,12 +27,14 @@ pub(crate) fn resume_or_prepare<E>(
     store: Option<&Path>,
     chosen: Option<&str>,
     sink: &mut dyn EventSink,
-    prepare: impl FnOnce(&mut dyn EventSink) -> Result<Run, E>,
+    prepare: impl Fn(&RunConfig, &mut dyn EventSink) -> Result<Run, E>,
     refuses_files: fn(&E) -> bool,
 ) -> Result<Run, E> {
     // A node of `up` may have a new store beside those that hold the run.
     let store = if chosen.is_some() { store.and_then(Path::parent) } else { store };
-    let run = match begun_under_other_rules(config, store, sink).map_or_else(|| prepare(sink), Ok) {
+    let begun = begun_under_other_rules(config, store, sink)
+        .or_else(|| begun_with_earlier_defaults(config, store, sink, &prepare));
+    let run = match begun.map_or_else(|| prepare(config, sink), Ok) {
         Err(error) if refuses_files(&error) => {
             begun_on_refused_files(config, store, sink).ok_or(error)?
         }
@@ -55,6 +57,11 @@ fn resume_across_upgrade(
     let earlier = by_known_defaults(&kept, &fresh, config, sink)
         .or_else(|| by_typed_settings(&kept, &fresh, config, sink));
     let Some(earlier) = earlier.filter(|earlier| earlier.spec != fresh.spec) else { return fresh };
+    note_continuing(&earlier, store, sink);
+    earlier
+}
+
+fn note_continuing(earlier: &Run, store: Option<&Path>, sink: &mut dyn EventSink) {
     let id = earlier.spec.run_id().short();
     let way = store.map_or(format!("`ffp2p runs rm {id}`"), |_| "another --store".to_owned());
     let why = match earlier.spec.data.starts_with(PRIVATE) {
@@ -64,7 +71,35 @@ fn resume_across_upgrade(
     let message =
         format!("continuing run {id}, {why}; to start again with today's defaults, use {way}");
     note(sink, message);
-    earlier
+}
+
+/// The unfinished run on photos that these very flags began with the defaults of version 0.6.
+///
+/// Today's would first compute other features, maybe for hours, and would not make a missing quick model again.
+fn begun_with_earlier_defaults<E>(
+    config: &RunConfig,
+    store: Option<&Path>,
+    sink: &mut dyn EventSink,
+    prepare: impl Fn(&RunConfig, &mut dyn EventSink) -> Result<Run, E>,
+) -> Option<Run> {
+    let earlier = RunConfig {
+        settings: config.settings.clone().defaults(DefaultsVersion::V06),
+        ..config.clone()
+    };
+    if earlier.settings.resolved_defaults().photos == config.settings.resolved_defaults().photos {
+        return None;
+    }
+    let mut kept = unfinished_with_flags(config, store);
+    kept.retain(|run| {
+        run.spec.quick_backbone().is_some() && run.version.as_deref() == Some("0.6.0")
+    });
+    if kept.is_empty() {
+        return None;
+    }
+    let run =
+        prepare(&earlier, sink).ok().filter(|run| kept.iter().any(|kept| kept.spec == run.spec))?;
+    note_continuing(&run, store, sink);
+    Some(run)
 }
 
 /// The unfinished run that these very flags began, where they would lead to other features today, or be refused.
