@@ -150,7 +150,7 @@ pub(crate) fn stronger_default(
 
 fn allows_siglip(settings: &SpecBuilder, photos: u32) -> bool {
     let defaults = settings.resolved_defaults().photos;
-    defaults.siglip && (defaults.any_set_size || photos <= MAX_SIGLIP_PHOTOS)
+    defaults.siglip && (defaults.siglip_for_large_sets || photos <= MAX_SIGLIP_PHOTOS)
 }
 
 /// DINOv2 does better on ten patches a side than on fewer, even if the photos have to be enlarged.

@@ -91,6 +91,9 @@ class Benchmark:
         self.work = work.resolve()
 
     def folder(self, photos: PhotoSet, name: str) -> Path:
+        if photos.is_small and name == "fast":
+            # It is the same run.
+            name = "default"
         return self.work / "runs" / photos.name / name
 
     def result(self, photos: PhotoSet, name: str) -> Result | None:

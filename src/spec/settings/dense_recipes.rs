@@ -198,9 +198,10 @@ pub(super) fn for_features(
         && given.shards.is_none_or(|shards| shards == 1)
         && given.norm != Some(Norm::Rms)
         && given.head.is_none_or(|head| head == Head::Linear);
-    let is_too_large = shape.train as usize > LinearProbe::MAX_SAMPLES
-        && !given.resolved_defaults().photos.any_set_size;
-    match given.probe_init.unwrap_or(has_usual_layer && !is_too_large) {
+    match given
+        .probe_init
+        .unwrap_or(has_usual_layer && shape.train as usize <= LinearProbe::MAX_SAMPLES)
+    {
         true => from_probe(given, shape, from_random),
         false => from_random,
     }

@@ -64,7 +64,7 @@ macro_rules! settings_table {
 
                 /// Start the layer on features from a linear probe, whose blocks are weighed by cross-validation.
                 /// With `false` it starts from random weights. The weights of `--init` take precedence.
-                probe_init(BOOL): bool, rule: "true, unless the layer or its optimiser is given";
+                probe_init(BOOL): bool, rule: "true for up to 3,000 training photos, unless the layer or its optimiser is given";
             }
             "Fine-tuning" {
                 /// Fine-tune a pretrained network on the photos, with LoRA.

@@ -38,8 +38,7 @@ pub(crate) struct PhotoDefaults {
     pub(crate) stateless_lora: bool,
     /// The result of a tuning is a weighted mean of the quick and the tuned model.
     pub(crate) ensemble: bool,
-    /// Large sets get SigLIP and the probe's start too.
-    pub(crate) any_set_size: bool,
+    pub(crate) siglip_for_large_sets: bool,
 }
 
 const V06: Defaults = Defaults {
@@ -58,7 +57,7 @@ const V06: Defaults = Defaults {
         compact_photos: true,
         stateless_lora: false,
         ensemble: false,
-        any_set_size: false,
+        siglip_for_large_sets: false,
     },
 };
 
@@ -70,7 +69,7 @@ const V07: Defaults = Defaults {
         tuning_margin: false,
         stateless_lora: true,
         ensemble: true,
-        any_set_size: true,
+        siglip_for_large_sets: true,
         ..V06.photos
     },
 };

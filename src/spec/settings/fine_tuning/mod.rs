@@ -1,4 +1,4 @@
-//! The recipe of `--tune`. It is measured in docs/reference/RESULTS.md, "Tuning".
+//! The recipe of `--tune`. It is measured in docs/reference/RESULTS.md, "The benchmark for photos".
 
 mod full;
 pub(in crate::spec) mod lora;

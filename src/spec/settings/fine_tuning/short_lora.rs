@@ -25,7 +25,7 @@ const MAX_EPOCHS: u64 = 6;
 const MANY_PHOTOS: u64 = 2500;
 /// Short chapters let more machines share a short run.
 const CHAPTERS: u64 = 32;
-/// From this many steps on, four branches cost under half a point (docs/reference/RESULTS.md, "What sharing the work costs").
+/// From this many steps on, four branches cost under half a point on CIFAR-10.
 const FOUR_BRANCH_STEPS: u64 = 2000;
 
 /// Many photos at a low resolution gain from higher rates. On others, these distort good features.

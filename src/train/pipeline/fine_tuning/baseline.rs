@@ -87,7 +87,7 @@ impl Pipeline<'_> {
         self.config.settings.resolved_defaults().photos.ensemble
     }
 
-    /// Those of the tuning, if it is granted a [`margin`].
+    /// The epochs of the tuning, if it is granted a [`margin`].
     pub(super) fn epochs_for_margin(&self, tuning: &Run, quick: &Run) -> Option<u64> {
         (self.config.settings.resolved_defaults().photos.tuning_margin && !quick.spec.is_balanced())
             .then_some(tuning.spec.epochs)

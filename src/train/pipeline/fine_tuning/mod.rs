@@ -19,8 +19,8 @@ use crate::{
     ff::Pretrained,
     model::begin_with,
     spec::{
-        DefaultsVersion, Features, Problem, Run, Spec, SpecBuilder, SpecError, pretrained_of,
-        resolution_of, tuning_side,
+        Features, Problem, Run, Spec, SpecBuilder, SpecError, pretrained_of, resolution_of,
+        tuning_side,
     },
     train::config::{RunConfig, SpecArgsError},
 };
@@ -76,9 +76,7 @@ impl RunConfig {
     /// What the quick model shares with the tuning.
     fn quick_settings(&self) -> SpecBuilder {
         let mut plain = Spec::builder();
-        // Typed layers may spell out an earlier run, whose id depends on its quick model.
-        plain.defaults =
-            self.settings.layers.as_ref().map(|_| DefaultsVersion::V06).or(self.settings.defaults);
+        plain.defaults = self.settings.defaults;
         plain.balance = self.settings.balance;
         plain.adjust_logits = self.settings.adjust_logits.or((!self
             .settings
