@@ -126,11 +126,16 @@ impl Model {
         Self { step: spec.network.steps, spec, network, provenance: Vec::new() }
     }
 
-    pub(crate) fn quick_member(&self) -> Option<QuickMember> {
-        let Member { network, percent, spec, .. } = self.network.second_member()?;
-        let mut spec = Spec::from_file(spec).ok()?;
-        // A project may have renamed them.
+    fn member_spec(&self) -> Option<Spec> {
+        let mut spec = Spec::from_file(&self.network.second_member()?.spec).ok()?;
+        // A project may have renamed the classes.
         spec.form.classes.clone_from(&self.spec.form.classes);
+        Some(spec)
+    }
+
+    pub(crate) fn quick_member(&self) -> Option<QuickMember> {
+        let Member { network, percent, .. } = self.network.second_member()?;
+        let spec = self.member_spec()?;
         let backbone = spec.form.backbone()?.clone();
         Some(QuickMember {
             model: Self::finished(spec, network.clone()),
@@ -150,7 +155,7 @@ impl Model {
         }
     }
 
-    /// Any other model than an ensemble stays as it is.
+    /// A model that is not an ensemble is returned unchanged.
     pub(crate) fn into_member(self, which: Which) -> Self {
         match (which, self.quick_member()) {
             (Which::Quick, Some(quick)) => quick.model,
@@ -180,7 +185,7 @@ impl Model {
 
     /// Its own and that of any quick member. They name the pretrained networks that it needs.
     pub(crate) fn specs(&self) -> impl Iterator<Item = Spec> {
-        [self.spec.clone()].into_iter().chain(self.quick_member().map(|quick| quick.model.spec))
+        [self.spec.clone()].into_iter().chain(self.member_spec())
     }
 
     /// A photo in this frame has all that any member sees.
@@ -210,7 +215,7 @@ impl Model {
         self.network.tensors().into_iter().chain(self.member_tensors()).collect()
     }
 
-    /// The same without a copy of its own, which may be large.
+    /// The same as views, because the main network may be too large to copy.
     pub(super) fn tensor_views<'a>(&'a self, of_member: &'a [Tensor]) -> Vec<TensorView<'a>> {
         self.network.tensor_views().into_iter().chain(of_member.iter().map(Tensor::view)).collect()
     }

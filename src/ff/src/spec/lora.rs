@@ -29,7 +29,7 @@ impl NetworkSpec {
         self.layers.has_adapters() && self.optimizer == Optimizer::Muon
     }
 
-    /// The factor on the mean of a chapter's changes (the outer learning rate of DiLoCo; Douillard et al. 2023).
+    /// The factor on the mean of a chapter's changes: the outer learning rate.
     /// It makes up for the few consecutive steps of each branch.
     pub(crate) fn outer_step(&self) -> f32 {
         match self.branches {

@@ -44,11 +44,11 @@ pub(crate) fn to_onnx(
     let mut graph = Graph::default();
     let photo = model.spec.form.frame().map(|_| backbone::photo(&mut graph));
     let axis = || ("axis", Attribute::Int(1));
-    let mut scores = logits(&mut graph, model, photo.as_ref(), extractor)?;
+    let mut scores = calibrated_logits(&mut graph, model, photo.as_ref(), extractor)?;
     let mut probabilities = graph.op_with("Softmax", &[&scores], [axis()]);
     if let Some((quick, percent)) = quick {
         let share = f32::from(percent) / 100.0;
-        let of_quick = logits(&mut graph, quick, photo.as_ref(), extractor)?;
+        let of_quick = calibrated_logits(&mut graph, quick, photo.as_ref(), extractor)?;
         let of_quick = graph.op_with("Softmax", &[&of_quick], [axis()]);
         let of_quick = graph.scalar_op("Mul", &of_quick, share);
         let of_tuned = graph.scalar_op("Mul", &probabilities, 1.0 - share);
@@ -61,8 +61,7 @@ pub(crate) fn to_onnx(
     Ok(graph.finish(metadata))
 }
 
-/// They are calibrated.
-fn logits(
+fn calibrated_logits(
     graph: &mut Graph,
     OnnxModel { spec, network }: OnnxModel<'_>,
     photo: Option<&OnnxValue>,

@@ -18,7 +18,7 @@ use crate::{
 const HELPER_EFFICIENCY: f64 = 0.6;
 /// Helpers report their own speed. All of them together count for no more than this.
 const MAX_SPEED_UP: f64 = 8.0;
-/// The same for a tuning, for which no more has been measured.
+/// The same for a tuning, which has been timed on four machines only.
 const MAX_TUNING_SPEED_UP: f64 = 4.0;
 /// The changes that a helper exchanges in a tuning, in bytes for each photo that is seen.
 const CHANGE_BYTES: f64 = 1000.0;

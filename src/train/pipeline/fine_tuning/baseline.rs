@@ -29,8 +29,9 @@ const ENOUGH_PHOTOS: usize = 300;
 /// More than 256 classes get more in proportion, up to this many: a checkpoint holds their scores for every class.
 const MAX_PHOTOS: usize = 2000;
 
-/// For the weight of a mean, a large set holds out one photo in this many, as far as the scores add little to a change.
+/// To weigh an ensemble, a large set holds out one photo in this many.
 const LARGE_SET_FOLDS: usize = 20;
+/// Limits those photos times the classes, because their logits travel with every change.
 const MAX_EXTRA_SCORES: usize = 20_000;
 
 /// The folds that are tried.
