@@ -9,7 +9,7 @@ use super::{
 };
 use crate::{
     data::{Column, Data, MAX_CLASSES, Shape},
-    ff::{self, Negatives},
+    ff::{self, LinearProbe, Negatives},
 };
 
 impl SpecBuilder {
@@ -189,6 +189,13 @@ impl Spec {
     }
 
     pub(super) fn check_probe(&self) -> Result<(), SpecError> {
+        let count = self.named_settings().probe_fits.unwrap_or(1);
+        require(
+            (1..=LinearProbe::MAX_FITS).contains(&count),
+            "probe_fits",
+            count,
+            Problem::ProbeFits,
+        )?;
         let fits =
             self.form.backbone().is_some_and(|backbone| {
                 backbone.networks().all(|network| network.side().is_some())

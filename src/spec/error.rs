@@ -6,7 +6,7 @@ use super::{
     canonical::{MAX_EPOCH_STEPS, MAX_EPOCHS, MAX_EXTRA_LAG, MAX_WEIGHTS, SPEC_FORMAT},
     choices::default_feature_count,
 };
-use crate::{data::MAX_CLASSES, ff, text::megabytes};
+use crate::{data::MAX_CLASSES, ff, ff::LinearProbe, text::megabytes};
 
 /// An invalid setting.
 #[derive(Clone, Debug, PartialEq, thiserror::Error)]
@@ -243,6 +243,9 @@ pub enum Problem {
         "it needs one unsharded layer on features, with three units a class and at most 4096, --norm batch and a linear head, and cannot be federated; leave it out"
     )]
     ProbeInit,
+    /// No fit for the probe, or too many.
+    #[error("choose 1 to {}", LinearProbe::MAX_FITS)]
+    ProbeFits,
 }
 
 /// Why bytes are not a spec that this program can run.

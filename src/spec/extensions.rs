@@ -29,6 +29,8 @@ pub(crate) fn has_listed_samples(data_id: &str) -> bool {
 pub(crate) struct NamedSettings {
     /// Whether the layer starts from a linear probe.
     pub(crate) probe_init: bool,
+    /// The fits of which that probe is the mean, if there are several.
+    pub(crate) probe_fits: Option<usize>,
     /// Whether small photos are stored at their own size.
     pub(crate) compact_photos: bool,
 }

@@ -56,11 +56,13 @@ impl SpecBuilder {
                 settings.first_chapter_steps.filter(|steps| *steps != chapter_steps);
             extensions.extra_lag = settings.extra_lag.filter(|lag| *lag > 0);
         });
+        // In a tuning, it concerns only the quick model.
+        let probe_init =
+            settings.probe_init == Some(true) && data.sample_kind() != SampleKind::Photos;
         spec.set_named_settings(&NamedSettings {
             compact_photos: data.has_compact_photos() && !settings.is_federated(),
-            // In a tuning, it concerns only the quick model.
-            probe_init: settings.probe_init == Some(true)
-                && data.sample_kind() != SampleKind::Photos,
+            probe_init,
+            probe_fits: settings.probe_fits.filter(|fits| probe_init && *fits != 1),
         });
         let may_adjust = spec.network.objective == Objective::Softmax
             && !settings.is_federated()

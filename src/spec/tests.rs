@@ -204,7 +204,7 @@ fn a_named_setting_must_be_known_and_fit() {
     let data = Data::open("digits:200+10").unwrap();
     assert_eq!(Spec::builder().probe_init(true).build(&data).unwrap_err().setting, "probe_init");
     let mut spec = Spec::builder().build(&data).unwrap();
-    spec.set_named_settings(&extensions::NamedSettings { probe_init: true, compact_photos: false });
+    spec.set_named_settings(&extensions::NamedSettings { probe_init: true, ..Default::default() });
     let text = String::from_utf8(spec.canonical()).unwrap();
     assert!(matches!(Spec::from_canonical(text.as_bytes()), Err(ForeignSpecError::Range)));
     for other in [r#""of_tomorrow":true"#, r#""probe_init":7"#, r#""probe_init":false"#] {

@@ -99,21 +99,18 @@ impl Schedule {
         let blocks =
             Vec::from_iter(backbone.networks().flat_map(|id| pretrained_of(&id).feature_blocks()));
         let mut samples = epoch_order(network.seed, 0, self.data.shape().train);
-        samples.truncate(LinearProbe::MAX_SAMPLES);
-        let labels = samples
-            .iter()
-            .map(|sample| self.data.train_split().labels()[*sample as usize])
-            .collect();
-        let input = Batch::new(
-            network,
-            self.data.train_batch(&samples, 1, Array2::default((0, 0))),
-            labels,
-            Vec::new(),
-        );
-        Some(
+        let fits =
+            self.spec.named_settings().probe_fits.unwrap_or(1).clamp(1, LinearProbe::MAX_FITS);
+        samples.truncate(fits * LinearProbe::MAX_SAMPLES);
+        let fit = |part: &[u32]| {
+            let labels = self.data.train_split().labels();
+            let labels = part.iter().map(|sample| labels[*sample as usize]).collect();
+            let features = self.data.train_batch(part, 1, Array2::default((0, 0)));
+            let input = Batch::new(network, features, labels, Vec::new());
             LinearProbe::fit(input, network.classes, &blocks, self.spec.is_balanced())
-                .first_state(network),
-        )
+        };
+        let parts = samples.chunks(samples.len().div_ceil(fits).max(1));
+        Some(LinearProbe::mean(parts.map(fit))?.first_state(network))
     }
 
     /// The same as a checkpoint.

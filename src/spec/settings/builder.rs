@@ -158,6 +158,7 @@ macro_rules! builder {
                     compact_photos: spec.named_settings().compact_photos.then_some(true),
                     factored_moments: network.layers.has_factored_moments().then_some(true),
                     probe_init: spec.named_settings().probe_init.then_some(true),
+                    probe_fits: spec.named_settings().probe_fits,
                     crop: spec.form.frame().is_some_and(|frame| frame.is_squeezed()).then_some(false),
                     tune: spec.form.is_fine_tuning().then_some(true),
                     compare: (spec.frozen_weights().is_some() && spec.baseline().is_none()).then_some(false),

@@ -198,11 +198,20 @@ pub(super) fn for_features(
         && given.shards.is_none_or(|shards| shards == 1)
         && given.norm != Some(Norm::Rms)
         && given.head.is_none_or(|head| head == Head::Linear);
-    match given
-        .probe_init
-        .unwrap_or(has_usual_layer && shape.train as usize <= LinearProbe::MAX_SAMPLES)
-    {
-        true => from_probe(given, shape, from_random),
+    let needed = (shape.train as usize).div_ceil(LinearProbe::MAX_SAMPLES);
+    let may_have_several =
+        given.resolved_defaults().photos.several_probe_fits && given.probe_init.is_none();
+    let fits = given.probe_fits.unwrap_or(if may_have_several {
+        needed.min(LinearProbe::MAX_FITS)
+    } else {
+        1
+    });
+    // A probe that misses samples is a worse start than none.
+    match given.probe_init.unwrap_or(has_usual_layer && fits >= needed) {
+        true => SpecBuilder {
+            probe_fits: (fits > 1).then_some(fits),
+            ..from_probe(given, shape, from_random)
+        },
         false => from_random,
     }
 }

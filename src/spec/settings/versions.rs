@@ -39,6 +39,7 @@ pub(crate) struct PhotoDefaults {
     /// The result of a tuning is a weighted mean of the quick and the tuned model.
     pub(crate) ensemble: bool,
     pub(crate) siglip_for_large_sets: bool,
+    pub(crate) several_probe_fits: bool,
 }
 
 const V06: Defaults = Defaults {
@@ -58,6 +59,7 @@ const V06: Defaults = Defaults {
         stateless_lora: false,
         ensemble: false,
         siglip_for_large_sets: false,
+        several_probe_fits: false,
     },
 };
 
@@ -70,9 +72,18 @@ const V07: Defaults = Defaults {
         stateless_lora: true,
         ensemble: true,
         siglip_for_large_sets: true,
+        several_probe_fits: true,
         ..V06.photos
     },
 };
+
+impl DefaultsVersion {
+    /// The row that a version of the program, such as 0.6.0, used without the flag.
+    pub(crate) fn of_program(version: &str) -> Option<Self> {
+        let (series, _patch) = version.rsplit_once('.')?;
+        serde_json::from_value(series.into()).ok()
+    }
+}
 
 /// Every run has these settings, and only a command that spells out a run names them all.
 const OF_EVERY_RUN: &str = "layers objective optimizer epochs batch-size seed lr head-lr weight-decay \

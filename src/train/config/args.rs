@@ -25,7 +25,7 @@ use crate::{
 const DATA: &str = "Data and length (part of the spec)";
 
 /// Switches that keep the ids of version 0.5.0. The help leaves them out.
-const HIDDEN: [&str; 4] = ["split", "fast_decode", "late_fit", "compact_photos"];
+const HIDDEN: [&str; 5] = ["probe_fits", "split", "fast_decode", "late_fit", "compact_photos"];
 
 macro_rules! parser {
     (NAME, $type:ty) => {

@@ -72,8 +72,11 @@ impl NetworkSpec {
 }
 
 impl LinearProbe {
-    /// Its time grows with the cube of the samples.
+    /// For one fit, whose time grows with the cube of the samples.
     pub const MAX_SAMPLES: usize = 3000;
+
+    /// For a [mean](Self::mean). Every machine of a run computes them all.
+    pub const MAX_FITS: usize = 8;
 
     /// The classes that the widest layer can hold a probe for.
     pub const MAX_CLASSES: usize = 3 * MAX_UNITS / 8;
@@ -113,6 +116,19 @@ impl LinearProbe {
         scale_columns(&mut scaled, &gains);
         scale_columns(&mut scaled, &inverse_deviations);
         Self { weights: times(scaled.t(), solution.view(), &Inline), offsets, inputs }
+    }
+
+    /// The mean of fits to disjoint samples is nearly as good as one fit to all (Zhang, Duchi and Wainwright 2015).
+    #[must_use]
+    pub fn mean(mut fits: impl ExactSizeIterator<Item = Self>) -> Option<Self> {
+        let count = fits.len() as f32;
+        let mut mean = fits.next()?;
+        for fit in fits {
+            mean.weights += &fit.weights;
+            add(&mut mean.offsets, &fit.offsets);
+        }
+        mean.weights.iter_mut().chain(&mut mean.offsets).for_each(|sum| *sum /= count);
+        Some(mean)
     }
 
     /// A layer and a head that answer as the probe does. [`NetworkSpec::can_hold_probe`] must hold.

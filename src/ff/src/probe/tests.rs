@@ -60,6 +60,25 @@ fn the_layer_answers_before_its_first_step() {
 }
 
 #[test]
+fn a_mean_of_fits_beats_each_of_them() {
+    let fit = |seed: usize| {
+        let (features, labels) = samples(seed as u64, CLASSES, 1);
+        LinearProbe::fit(Batch::new(&spec(), features, labels, Vec::new()), CLASSES, &BLOCKS, false)
+    };
+    let state = |seeds: std::ops::Range<usize>| {
+        LinearProbe::mean(seeds.map(fit)).unwrap().first_state(&spec())
+    };
+    let (features, labels) = samples(9, 400, 1);
+    let correct = |seeds| {
+        let network = Network::from_shards(spec(), vec![state(seeds)]).unwrap();
+        crate::Evaluation::from_answers(&network.answer(&features, true, &Inline), &labels)
+            .softmax_correct
+    };
+    assert!((1..4).all(|seed| correct(1..4) > correct(seed..seed + 1)));
+    assert!(state(1..2) == fit(1).first_state(&spec()));
+}
+
+#[test]
 fn equal_samples_and_missing_classes_give_a_sound_start() {
     for (count, is_balanced) in [(1, true), (2, false), (7, true), (50, false)] {
         let (features, labels) = samples(3, count, 0);

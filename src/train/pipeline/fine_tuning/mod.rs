@@ -78,12 +78,10 @@ impl RunConfig {
         let mut plain = Spec::builder();
         plain.defaults = self.settings.defaults;
         plain.balance = self.settings.balance;
-        plain.adjust_logits = self.settings.adjust_logits.or((!self
-            .settings
-            .resolved_defaults()
-            .photos
-            .adjust_logits)
-            .then_some(false));
+        let defaults = self.settings.resolved_defaults().photos;
+        plain.adjust_logits =
+            self.settings.adjust_logits.or((!defaults.adjust_logits).then_some(false));
+        plain.probe_fits = self.settings.probe_fits.or((!defaults.several_probe_fits).then_some(1));
         plain.crop = self.settings.crop;
         plain.probe_init = self.settings.probe_init;
         plain.classes = self.settings.classes;
