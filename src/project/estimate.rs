@@ -58,7 +58,8 @@ impl Project {
                 .frozen_weights()
                 .cloned()
                 .unwrap_or_else(|| resnet_weights(Fallback::Allowed));
-            if let Some(seconds) = tuning_seconds(&weights, photos, self.photo_side()?) {
+            let timed = weights.clone().with_side(tuned.spec.form.height);
+            if let Some(seconds) = tuning_seconds(&weights, &timed, photos, self.photo_side()?) {
                 return Ok(OVERHEAD + seconds / threads as f64);
             }
         }

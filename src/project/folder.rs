@@ -403,7 +403,8 @@ impl Project {
         let mut settings = settings.clone();
         // Creating the file must not change the network.
         if !self.folder.join(SETTINGS).exists() && !self.has_table() {
-            settings.network = settings.network.or_else(|| Some(self.chosen_network()));
+            settings.network =
+                settings.network.or_else(|| Some(self.chosen_network(self.model().ok().as_ref())));
         }
         self.write_settings(&settings)
     }

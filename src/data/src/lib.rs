@@ -78,7 +78,7 @@ pub use crate::{
     label::BYTE_CLASSES,
     limits::{MAX_FILE, memory},
     picture::{
-        photo, picture, preview, reframed, rescaled, shorter_side,
+        photo, photo_pair, picture, preview, rescaled, shorter_side,
         tones::{Tones, Window},
     },
     probes::Cues,

@@ -61,10 +61,12 @@ impl<'a> ImageClassifier<'a> {
 
     /// Also tells whether the image was inverted to match the training images.
     pub(crate) fn decode(&self, file: &[u8]) -> Result<(DecodedImage, bool), ImageFlaw> {
+        if let Some((_, of_quick)) = &self.quick {
+            let [pixels, for_quick] = self.reader.decode_with(of_quick, file)?;
+            return Ok((DecodedImage { pixels, for_quick }, false));
+        }
         let (pixels, is_inverted) = self.reader.decode(file)?;
-        let quick = self.quick.as_ref().map(|(_, reader)| reader.decode(file));
-        let (for_quick, _) = quick.transpose()?.unwrap_or_default();
-        Ok((DecodedImage { pixels, for_quick }, is_inverted))
+        Ok((DecodedImage { pixels, for_quick: Vec::new() }, is_inverted))
     }
 
     /// The pixels that [`Model::predict`] takes.

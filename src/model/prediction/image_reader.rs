@@ -5,7 +5,10 @@ use std::sync::Arc;
 use super::ood_detector::OodDetector;
 use crate::{
     backbone::{Backbone, FeaturesError, attach_frozen},
-    data::{BackboneId, Background, Frame, ImageFlaw, Images, Tones, photo, picture, rescaled},
+    data::{
+        BackboneId, Background, Frame, ImageFlaw, Images, Tones, photo, photo_pair, picture,
+        rescaled,
+    },
     ff::{Fidelity, Workers as _},
     spec::Spec,
     system::pool::Pool,
@@ -70,6 +73,14 @@ impl ImageReader {
         let mut pixels = picture(file, self.measures, self.tones)?;
         let is_inverted = self.background.adapt(&mut pixels, self.measures);
         Ok((pixels, is_inverted))
+    }
+
+    /// The photo of a file for this reader and for `other`.
+    pub(super) fn decode_with(&self, other: &Self, file: &[u8]) -> Result<[Vec<u8>; 2], ImageFlaw> {
+        match self.frame.zip(other.frame).filter(|_| self.tones == other.tones) {
+            Some(frames) => photo_pair(file, self.tones, frames.into()),
+            None => Ok([self.decode(file)?.0, other.decode(file)?.0]),
+        }
     }
 
     /// The samples for decoded images.

@@ -41,7 +41,7 @@ use crate::{
     backbone::{Extractor, FeaturesError, attach_frozen},
     data::{Background, Column, Data, Frame, Images, Label, gather, lfs_pointer},
     ff::{Evaluation, Layers as _, Network, Workers, model_hash},
-    spec::{Classifier, Spec, checkpoint::encoded_len},
+    spec::{Classifier, Spec, checkpoint::encoded_len, feature_count},
 };
 
 /// Length of a model file that is read, at most, bytes.
@@ -52,12 +52,18 @@ const HEADER_BYTES: u64 = 64 << 10;
 
 const ONLY_TUNED: &str = "this format holds one network, so it has the tuned model without the quick one, and may be less accurate";
 
+/// In the usual layer of a quick member, whose spec may not be known yet.
+const QUICK_BYTES_PER_FEATURE: u64 = 1024;
+
 /// Length of the file of a run's model, bytes; it may be a little shorter.
 pub(crate) fn model_size(spec: &Spec) -> u64 {
     let network = &spec.network;
     let shards = network.shards();
     let tensors = shards.iter().map(|shard| encoded_len(network, *shard, network.steps) as u64);
-    tensors.sum::<u64>() + HEADER_BYTES.max(3 * spec.canonical().len() as u64)
+    let quick = spec.baseline().filter(|baseline| baseline.is_averaged);
+    let quick =
+        quick.map_or(0, |quick| feature_count(&quick.backbone) as u64 * QUICK_BYTES_PER_FEATURE);
+    tensors.sum::<u64>() + quick + HEADER_BYTES.max(3 * spec.canonical().len() as u64)
 }
 
 /// A trained network with its spec.

@@ -9,6 +9,7 @@ use ffp2p_files::atomic_file::replace_private;
 use crate::{
     backbone::{MIN_SIGLIP_SIDE, NetworkChoice, pooled::Pooled},
     data::BackboneId,
+    model::Model,
     project::{
         error::{ProjectError, failed},
         folder::{Inputs, Project, Settings},
@@ -19,31 +20,38 @@ use crate::{
 /// Has the hash of a model that must not be continued, because the user has chosen the other network.
 const SUPERSEDED: &str = ".superseded";
 
+impl NetworkChoice {
+    pub(crate) fn of_model(model: &Model) -> Option<Self> {
+        let is_siglip = model.spec.quick_backbone()?.weights() == siglip();
+        Some(if is_siglip { Self::Accurate } else { Self::Fast })
+    }
+}
+
 impl Project {
     /// `None` where the choice has no effect.
     pub(crate) fn network(&self) -> Option<NetworkChoice> {
-        let uses_features = || match self.inputs() {
+        self.network_with(self.model().ok().as_ref())
+    }
+
+    /// The same for a caller that has loaded its model.
+    pub(crate) fn network_with(&self, model: Option<&Model>) -> Option<NetworkChoice> {
+        let uses_features = match self.inputs() {
             Some(inputs) => inputs == Inputs::Features,
-            None => self.model().ok().is_none_or(|model| model.spec.form.frame().is_some()),
+            None => model.is_none_or(|model| model.spec.form.frame().is_some()),
         };
-        let has_effect = !self.has_table()
+        let has_effect = uses_features
+            && !self.has_table()
             && Pooled::find(&self.source()).is_none()
-            && self.side_of_photos().ok()?? >= MIN_SIGLIP_SIDE
-            && uses_features();
-        has_effect.then(|| self.chosen_network())
+            && self.side_of_photos().ok()?? >= MIN_SIGLIP_SIDE;
+        has_effect.then(|| self.chosen_network(model))
     }
 
     /// Until the user chooses, a project keeps the network of its model.
-    pub(in crate::project) fn chosen_network(&self) -> NetworkChoice {
+    pub(in crate::project) fn chosen_network(&self, model: Option<&Model>) -> NetworkChoice {
         let stored = self.settings().ok().and_then(|settings| settings.network);
         stored
-            .or_else(|| self.network_of_model())
+            .or_else(|| NetworkChoice::of_model(model?))
             .unwrap_or_else(|| NetworkChoice::for_folder(&self.photos_path()))
-    }
-
-    pub(crate) fn network_of_model(&self) -> Option<NetworkChoice> {
-        let is_siglip = self.quick_backbone()?.weights() == siglip();
-        Some(if is_siglip { NetworkChoice::Accurate } else { NetworkChoice::Fast })
     }
 
     /// The backbone of its model, or of the quick model of its tuning.
@@ -54,7 +62,7 @@ impl Project {
     pub(crate) fn set_network(&self, network: NetworkChoice) -> Result<(), ProjectError> {
         self.save_network(network)?;
         match self.model() {
-            Ok(model) if self.network_of_model() != Some(network) => {
+            Ok(model) if NetworkChoice::of_model(&model) != Some(network) => {
                 let path = self.path().join(SUPERSEDED);
                 let hash = model.hash().to_string();
                 replace_private(&path, hash.as_bytes()).map_err(failed(&path))?;

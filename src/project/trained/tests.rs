@@ -93,7 +93,10 @@ fn a_command_reads_the_network_of_a_project() {
     assert_eq!(of_command(), NetworkChoice::Fast);
     for network in [NetworkChoice::Accurate, NetworkChoice::Fast] {
         project.set_network(network).unwrap();
-        assert_eq!((project.chosen_network(), of_command()), (network, network));
+        assert_eq!(
+            (project.chosen_network(project.model().ok().as_ref()), of_command()),
+            (network, network)
+        );
     }
 
     fs::remove_file(project.path().join(PROJECT_SETTINGS)).unwrap();

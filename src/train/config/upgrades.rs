@@ -32,11 +32,14 @@ pub(crate) fn resume_or_prepare<E>(
 ) -> Result<Run, E> {
     // A node of `up` may have a new store beside those that hold the run.
     let store = if chosen.is_some() { store.and_then(Path::parent) } else { store };
-    let begun = begun_under_other_rules(config, store, sink)
-        .or_else(|| begun_with_earlier_defaults(config, store, sink, &prepare));
+    let unfinished = unfinished_with_flags(config, store);
+    let begun = begun_under_other_rules(config, &unfinished, sink).or_else(|| {
+        begun_with_earlier_defaults(config, &unfinished, sink, &prepare)
+            .inspect(|run| note_continuing(run, store, sink))
+    });
     let run = match begun.map_or_else(|| prepare(config, sink), Ok) {
         Err(error) if refuses_files(&error) => {
-            begun_on_refused_files(config, store, sink).ok_or(error)?
+            begun_on_refused_files(config, &unfinished, sink).ok_or(error)?
         }
         prepared => prepared?,
     };
@@ -73,33 +76,24 @@ fn note_continuing(earlier: &Run, store: Option<&Path>, sink: &mut dyn EventSink
     note(sink, message);
 }
 
-/// The unfinished run on photos that these very flags began with the defaults of version 0.6.
+/// The unfinished run on photos that these very flags began with the defaults of an earlier version.
 ///
 /// Today's would first compute other features, maybe for hours, and would not make a missing quick model again.
 fn begun_with_earlier_defaults<E>(
     config: &RunConfig,
-    store: Option<&Path>,
+    unfinished: &[Origin],
     sink: &mut dyn EventSink,
     prepare: impl Fn(&RunConfig, &mut dyn EventSink) -> Result<Run, E>,
 ) -> Option<Run> {
-    let earlier = RunConfig {
-        settings: config.settings.clone().defaults(DefaultsVersion::V06),
-        ..config.clone()
-    };
-    if earlier.settings.resolved_defaults().photos == config.settings.resolved_defaults().photos {
-        return None;
-    }
-    let mut kept = unfinished_with_flags(config, store);
-    kept.retain(|run| {
-        run.spec.quick_backbone().is_some() && run.version.as_deref() == Some("0.6.0")
-    });
-    if kept.is_empty() {
-        return None;
-    }
-    let run =
-        prepare(&earlier, sink).ok().filter(|run| kept.iter().any(|kept| kept.spec == run.spec))?;
-    note_continuing(&run, store, sink);
-    Some(run)
+    let on_photos = unfinished.iter().filter(|run| run.spec.quick_backbone().is_some());
+    let settings = on_photos
+        .filter_map(|run| DefaultsVersion::of_program(run.version.as_deref()?))
+        .map(|version| config.settings.clone().or(Spec::builder().defaults(version)))
+        .find(|then| {
+            then.resolved_defaults().photos != config.settings.resolved_defaults().photos
+        })?;
+    let run = prepare(&RunConfig { settings, ..config.clone() }, sink).ok()?;
+    unfinished.iter().any(|kept| kept.spec == run.spec).then_some(run)
 }
 
 /// The unfinished run that these very flags began, where they would lead to other features today, or be refused.
@@ -107,7 +101,7 @@ fn begun_with_earlier_defaults<E>(
 /// It is looked for first, because it needs neither the backbone nor a valid fresh run.
 fn begun_under_other_rules(
     config: &RunConfig,
-    store: Option<&Path>,
+    unfinished: &[Origin],
     sink: &mut dyn EventSink,
 ) -> Option<Run> {
     let may_get_features = config.init.is_none()
@@ -123,11 +117,18 @@ fn begun_under_other_rules(
     let has_files = |spec: &Spec| spec.baseline().is_none() || baseline_file(spec).is_some();
     // Another version may have chosen another encoder.
     let has_old_texts = |run: &Origin| run.spec.form.has_texts() && is_of_other_version(run);
-    let mut runs =
-        unfinished_with_flags(config, store).into_iter().filter(|run| has_files(&run.spec));
+    // No row of defaults leads to its features, and today's may take hours.
+    let has_old_photos = |run: &Origin| {
+        let defaults = run.version.as_deref().and_then(DefaultsVersion::of_program);
+        run.spec.quick_backbone().is_some() && defaults.is_none()
+    };
+    let mut runs = unfinished.iter().filter(|run| has_files(&run.spec));
     let spec = &runs
         .find(|run| {
-            may_get_features && has_pixels(&run.spec) || is_refused(&run.spec) || has_old_texts(run)
+            may_get_features && has_pixels(&run.spec)
+                || is_refused(&run.spec)
+                || has_old_texts(run)
+                || has_old_photos(run)
         })?
         .spec;
     let request = DataRequest::from_flags(config, None).ok()?;
@@ -144,11 +145,11 @@ fn begun_under_other_rules(
 /// The unfinished run that these very flags began, on files that are refused today.
 fn begun_on_refused_files(
     config: &RunConfig,
-    store: Option<&Path>,
+    unfinished: &[Origin],
     sink: &mut dyn EventSink,
 ) -> Option<Run> {
     let source = config.source().ok()?;
-    let spec = unfinished_with_flags(config, store).into_iter().next()?.spec;
+    let spec = unfinished.first()?.spec.clone();
     let data = pipeline::read_for(&spec, &source, config.reading.clone(), sink);
     with_local_start_model(Run::of(spec, data.ok()?).ok()?, config.init.as_deref()).ok()
 }

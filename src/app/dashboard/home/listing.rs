@@ -16,7 +16,7 @@ use super::{
     training::run_name,
 };
 use crate::{
-    backbone::{Fallback, HubFile, missing_networks},
+    backbone::{Fallback, HubFile, NetworkChoice, missing_networks},
     data::{Column, listed_names},
     project::{MAX_UNDO_STEPS, Project, Step, Trained, TrainingJob},
     spec::{Features, MANY_PHOTOS, siglip},
@@ -142,14 +142,16 @@ pub(super) fn project(session: &Session, project: &Project) -> Value {
         })
     });
     let joined = session.helper().as_ref().and_then(|helper| helper.joined(project));
-    let network = project.network().map(|chosen| {
-        json!({ "chosen": chosen, "of_model": project.network_of_model(), "is_changing": project.is_changing_network() })
+    let trained = project.trained().ok();
+    let loaded = trained.as_ref().map(Trained::model);
+    let network = project.network_with(loaded).map(|chosen| {
+        json!({ "chosen": chosen, "of_model": loaded.and_then(NetworkChoice::of_model), "is_changing": project.is_changing_network() })
     });
     json!({
         "invitation": invitation, "contributors": inviting::contributors(session, project), "joined": joined,
         "name": project.name(), "id": project.id(), "pulse": pulse, "folder": project.path().display().to_string(),
         "classes": project.classes(), "table": project.table(),
-        "inputs": project.inputs(), "model": project.trained().ok().map(|trained| model(project, &trained)),
+        "inputs": project.inputs(), "model": trained.map(|trained| model(project, &trained)),
         "process": state.process, "sharing": state, "shareable": is_shareable, "fetched": fetches(project),
         "secret": secret, "inherits_secret": inherits_secret, "problem": problem, "qr": qr_code(&join), "join": join,
         "federated": job.as_ref().is_some_and(|job| job.federation().is_some()),

@@ -149,7 +149,7 @@ impl Picture {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::picture::{decode_for, photo};
+    use crate::picture::{decode_for, photo, photo_pair};
 
     #[test]
     fn whatever_is_kept_gives_the_bytes_of_the_file() {
@@ -168,6 +168,8 @@ mod tests {
             image.keep(b"hash", &frames, allowance, &journal).unwrap();
             let kept = |frame| kept_photo(b"hash", original, frame, tones, &journal);
             assert!(frames.iter().all(|frame| kept(*frame) == photo(file, tones, *frame).ok()));
+            let pair = [frames[0], frames[2]];
+            assert_eq!(photo_pair(file, tones, pair).unwrap().map(Some), pair.map(kept));
             assert_eq!(
                 kept(Frame::TIMM),
                 photo(file, tones, Frame::TIMM).ok().filter(|_| allowance > 0)

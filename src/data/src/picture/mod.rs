@@ -32,7 +32,7 @@ use tones::{Converter, Seen, Tones};
 
 pub use flaw::ImageFlaw;
 pub(crate) use model_input::enlarged;
-pub use model_input::{photo, picture, preview, reframed, rescaled, shorter_side};
+pub use model_input::{photo, photo_pair, picture, preview, rescaled, shorter_side};
 pub(crate) use raster::Target;
 use raster::{Raster, damaged};
 

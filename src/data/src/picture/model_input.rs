@@ -2,6 +2,7 @@
 
 use super::{
     ImageFlaw, bicubic, decode, decode_for,
+    kept::OpenImage,
     raster::{Raster, Target},
     tones::Tones,
 };
@@ -55,15 +56,24 @@ pub fn photo(bytes: &[u8], tones: Tones, frame: Frame) -> Result<Vec<u8>, ImageF
     Ok(found.pixels.repeat(3 / found.dims.channels))
 }
 
+/// As [`photo`] for each frame, with one decoding.
+///
+/// # Errors
+/// If it is not an image.
+pub fn photo_pair(
+    bytes: &[u8],
+    tones: Tones,
+    frames: [Frame; 2],
+) -> Result<[Vec<u8>; 2], ImageFlaw> {
+    check_length(bytes)?;
+    let mut image = OpenImage::new(bytes, tones);
+    let [first, second] = frames.map(|frame| image.picture(Target::Photo(frame)));
+    Ok([first?, second?].map(|found| found.pixels.repeat(3 / found.dims.channels)))
+}
+
 /// The shorter side of an image file, in pixels.
 pub fn shorter_side(bytes: &[u8]) -> Option<usize> {
     decode(bytes, Some(1), Tones::default()).ok().map(|found| found.original.shorter_side())
-}
-
-/// Three planes of [`Frame::TIMM`] in another frame.
-pub fn reframed(planes: &[u8], frame: Frame) -> Vec<u8> {
-    let side = Frame::TIMM.side();
-    enlarged(Dims { height: side, columns: side, channels: 3 }, planes, frame)
 }
 
 /// As [`photo`], for the planes of an image in memory.

@@ -1,6 +1,6 @@
 //! What the user is told about `--tune`: its time, where the photos go, and how it compares with the quick model.
 
-use super::cost::{default_tuning_seconds, feature_seconds};
+use super::cost::{feature_seconds, tuning_seconds};
 use crate::{
     backbone::{Fallback, MIN_SIGLIP_SIDE, default_weights},
     data::{BackboneId, MAX_PHOTO_SIDE, PHOTO_SIDE},
@@ -123,7 +123,9 @@ pub(crate) fn offer(
     if accuracy >= GOOD_ENOUGH || photos < MANY_PHOTOS {
         return None;
     }
-    let seconds = default_tuning_seconds(backbone, photos, side_of_files)? / threads as f64;
+    let seconds =
+        tuning_seconds(&default_weights(Fallback::Refused), backbone, photos, side_of_files)?
+            / threads as f64;
     Some(format!(
         "is likely to do better, with {MANY_PHOTOS} photos or more and a score below {:.0} %. It takes {}",
         100.0 * GOOD_ENOUGH,
@@ -158,7 +160,15 @@ impl QuickRun {
                 .map(|offer| format!("{tune}{afresh} {offer}"));
         }
         let (flags, seconds) = if is_imported || side_of_files < MIN_SIGLIP_SIDE {
-            (tune.to_owned(), default_tuning_seconds(backbone, training_photos, side_of_files)?)
+            (
+                tune.to_owned(),
+                tuning_seconds(
+                    &default_weights(Fallback::Refused),
+                    backbone,
+                    training_photos,
+                    side_of_files,
+                )?,
+            )
         } else {
             let each = feature_seconds(&siglip().with_side(PHOTO_SIDE), backbone)?;
             (format!("--features {SIGLIP}"), self.all_photos * each)

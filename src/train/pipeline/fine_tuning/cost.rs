@@ -1,10 +1,8 @@
 //! The time that tuning would take, before its photos are read.
 
-use std::time::Instant;
-
 use crate::{
-    backbone::{Backbone, Fallback, default_weights, least_resolution},
-    data::{BackboneId, Frame},
+    backbone::{Backbone, least_resolution},
+    data::BackboneId,
     events::Stage,
     ff::{Kernel, Pretrained},
     model::OodDetector,
@@ -23,29 +21,6 @@ pub(crate) fn passes(pretrained: Pretrained) -> f64 {
     }
 }
 
-/// The fastest of these rounds counts.
-const ROUNDS: usize = 3;
-
-/// Seconds on one thread for the last of these networks; `None` if they are not in the cache.
-pub(crate) fn tuning_seconds(
-    weights: &BackboneId,
-    photos: u32,
-    side_of_files: usize,
-) -> Option<f64> {
-    let backbone = Backbone::cached(weights).ok()?;
-    let network = backbone.frozen().last()?;
-    let pretrained = network.pretrained().for_tuning()?;
-    let (side, epochs) = usual_effort(pretrained, photos, side_of_files);
-    let blank = vec![0; Frame::whole(side).values()];
-    let timed = |_| {
-        let began = Instant::now();
-        drop(network.features(&[&blank[..]; 2], side));
-        began.elapsed().as_secs_f64() / 2.0
-    };
-    let forward = (0..ROUNDS).map(timed).fold(f64::INFINITY, f64::min);
-    Some(passes(pretrained) * forward * f64::from(photos) * epochs as f64)
-}
-
 /// The side and the epochs without flags.
 fn usual_effort(pretrained: Pretrained, photos: u32, side_of_files: usize) -> (usize, u64) {
     let mut given = Spec::builder();
@@ -60,16 +35,17 @@ pub(super) fn feature_seconds(other: &BackboneId, at_hand: &BackboneId) -> Optio
     Some(seconds * macs(other) / macs(at_hand))
 }
 
-/// The same for a whole tuning of the default network.
-pub(super) fn default_tuning_seconds(
+/// The same for a whole tuning of the last network of `weights`.
+pub(crate) fn tuning_seconds(
+    weights: &BackboneId,
     at_hand: &BackboneId,
     photos: u32,
     side_of_files: usize,
 ) -> Option<f64> {
-    let network = default_weights(Fallback::Refused).networks().last()?;
+    let network = weights.networks().last()?;
     let pretrained = pretrained_of(&network).for_tuning()?;
     let (side, epochs) = usual_effort(pretrained, photos, side_of_files);
-    let forward = feature_seconds(&network.with_side(side), at_hand)?;
+    let forward = feature_seconds(&network.weights().with_side(side), at_hand)?;
     Some(passes(pretrained) * forward * f64::from(photos) * epochs as f64)
 }
 
