@@ -32,6 +32,7 @@ impl SpecBuilder {
     /// Like [`SpecBuilder::build`], and takes the settings that are not given from `inherited`.
     pub(crate) fn build_over(&self, inherited: Self, data: &Data) -> Result<Spec, SpecError> {
         self.check_for_samples(data)?;
+        require(self.probe_fits != Some(0), "probe_fits", 0, Problem::ProbeFits)?;
         let spec = self.clone().or(inherited).build_valid(data)?;
         require(
             self.adjust_logits != Some(true) || spec.network.adjusts_logits(),

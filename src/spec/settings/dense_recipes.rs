@@ -2,7 +2,7 @@
 
 use super::builder::{DEFAULT, SpecBuilder};
 use crate::{
-    data::{BackboneId, Column, Data, MAX_CLASSES, Shape},
+    data::{BackboneId, Column, Data, MAX_CLASSES, Shape, label::class_sizes},
     ff::{
         Head, LabelEmbedding, LinearProbe, LrSchedule, Negatives, Norm, Objective, Optimizer,
         Precision,
@@ -39,6 +39,9 @@ const MANY_FEATURES_RATE: f32 = 0.0005;
 const PROBE_STEPS: u64 = 200;
 const PROBE_RATE: f32 = 0.00005;
 const PROBE_HEAD_RATE: f32 = 0.0005;
+
+/// A fit that hardly sees a class would weaken it in the mean of several.
+const MIN_CLASS_SAMPLES_PER_FIT: usize = 8;
 
 /// A weaker label drowns among the normalised features.
 const FEATURE_LABEL_STRENGTH: f32 = 5.0;
@@ -155,11 +158,8 @@ pub(super) fn paper(given: &SpecBuilder, shape: &Shape) -> SpecBuilder {
 }
 
 /// One small layer and one branch: the features need little, and the run takes seconds.
-pub(super) fn for_features(
-    given: &SpecBuilder,
-    shape: &Shape,
-    backbone: &BackboneId,
-) -> SpecBuilder {
+pub(super) fn for_features(given: &SpecBuilder, data: &Data, backbone: &BackboneId) -> SpecBuilder {
+    let shape = &data.shape();
     let batch_size = given.batch_size_or(FEATURE_BATCH, shape.train);
     let units = given.shards.and_then(|shards| FEATURE_UNITS.checked_next_multiple_of(shards));
     let common = SpecBuilder {
@@ -199,8 +199,9 @@ pub(super) fn for_features(
         && given.norm != Some(Norm::Rms)
         && given.head.is_none_or(|head| head == Head::Linear);
     let needed = (shape.train as usize).div_ceil(LinearProbe::MAX_SAMPLES);
-    let may_have_several =
-        given.resolved_defaults().photos.several_probe_fits && given.probe_init.is_none();
+    let may_have_several = given.resolved_defaults().photos.several_probe_fits
+        && given.probe_init.is_none()
+        && rarest_class_size(data) >= needed * MIN_CLASS_SAMPLES_PER_FIT;
     let fits = given.probe_fits.unwrap_or(if may_have_several {
         needed.min(LinearProbe::MAX_FITS)
     } else {
@@ -214,6 +215,11 @@ pub(super) fn for_features(
         },
         false => from_random,
     }
+}
+
+fn rarest_class_size(data: &Data) -> usize {
+    let sizes = class_sizes(data.train_split().labels().iter().copied());
+    sizes.into_iter().filter(|size| *size > 0).min().unwrap_or(0)
 }
 
 /// A layer that starts near its goal needs few and small steps.

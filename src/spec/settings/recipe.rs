@@ -181,7 +181,7 @@ impl SpecBuilder {
             return of(recipe);
         }
         if let Some(backbone) = data.backbone() {
-            let chosen = for_features(self, &data.shape(), backbone);
+            let chosen = for_features(self, data, backbone);
             let is_default =
                 self.features.is_none() && chosen.objective == Some(Objective::Softmax);
             return Self {

@@ -91,7 +91,10 @@ impl Pipeline<'_> {
             Some(asked) if *asked == Features::for_photos() && own == Some(siglip()) => true,
             Some(asked) => {
                 let named = backbone::resolve(asked, Fallback::Allowed)?;
+                let tuned =
+                    named.iter().flat_map(BackboneId::networks).last().map(|last| last.weights());
                 named == own
+                    || spec.frozen_weights().is_some() && tuned == own
                     || named.is_some() && named == spec.quick_backbone().map(BackboneId::weights)
             }
         };

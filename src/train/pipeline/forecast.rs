@@ -9,6 +9,7 @@ use crate::{
     backbone::feature_threads,
     data::{BackboneId, Data, StoredRows},
     events::{Stage, progress::Progress},
+    ff::LinearProbe,
     spec::{Run, feature_count, has_imported_encoder, photo_macs, weights},
     system::pool::Pool,
     train::bench,
@@ -27,6 +28,8 @@ const USUAL_CHECKPOINT: f64 = 8e-9;
 
 /// The multiply-accumulates of a thread in a second, for a network that is not here to be timed.
 const USUAL_MACS: f64 = 6e10;
+/// The same for a linear probe, which uses floats.
+const USUAL_PROBE_MACS: f64 = 1.5e10;
 /// Wide layers spend less of their time outside the integer products.
 const WIDE_LAYER_COST: f64 = 0.7;
 
@@ -85,7 +88,18 @@ pub(super) fn sample_count(data: &Data) -> f64 {
 pub(super) fn training_seconds(run: &Run, threads: usize) -> f64 {
     let pool = Pool::new(threads);
     let steps = pool.inside(|| bench::whole_run(run, threads, &pool)).unwrap_or(USUAL_TRAINING);
-    steps + weights_of_all_chapters(run) * USUAL_CHAPTER_END
+    steps + weights_of_all_chapters(run) * USUAL_CHAPTER_END + probe_seconds(run)
+}
+
+fn probe_seconds(Run { spec, data, start }: &Run) -> f64 {
+    let settings = spec.named_settings();
+    if !settings.probe_init || start.is_some() {
+        return 0.0;
+    }
+    let fits = settings.probe_fits.unwrap_or(1) as f64;
+    let samples = (f64::from(data.shape().train) / fits).min(LinearProbe::MAX_SAMPLES as f64);
+    let gram = samples.powi(2) * data.shape().values() as f64 / 2.0;
+    fits * (gram + samples.powi(3) / 3.0) / USUAL_PROBE_MACS
 }
 
 pub(super) fn checkpoint_seconds(run: &Run) -> f64 {
