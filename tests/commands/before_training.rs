@@ -87,7 +87,7 @@ fn a_dry_run_lists_its_downloads_and_leaves_no_trace() {
         ("train --data=tickets.csv", "MiniLM", true),
         ("join --data=pets --share-photos", "resnet18", true),
         ("up --data=pets --tune", "dinov2-small", true),
-        ("train --data=pets --time=100h", "dinov2-base", true),
+        ("train --data=pets --time=100h", "dinov2-small", true),
         ("train --data=pets --features=some/network", "some/network", false),
     ] {
         let line = format!("{line} --dry-run --json --store=store --out=m.safetensors --log=log");

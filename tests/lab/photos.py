@@ -25,13 +25,13 @@ class PhotoSet(NamedTuple):
     train: int
     test: int
     chooses: bool
+    # Those of --tune without further flags.
+    epochs: int
     is_small: bool = False
 
 
 class Recipe(NamedTuple):
     flags: str
-    # Those for pictures that are too small for SigLIP, if they differ.
-    if_small: str | None = None
     # The recipe whose cached features this one uses. Its time is added.
     after: str | None = None
 
@@ -42,23 +42,20 @@ class Result(NamedTuple):
 
 
 SETS = [
-    PhotoSet("groceries", train=324, test=324, chooses=True),
-    PhotoSet("cifar10", train=400, test=500, chooses=True, is_small=True),
-    PhotoSet("blood-cells", train=2000, test=400, chooses=True),
-    PhotoSet("hand-signs", train=150, test=300, chooses=False),
-    PhotoSet("solar-cells", train=240, test=300, chooses=False),
-    PhotoSet("eurosat", train=2000, test=800, chooses=False, is_small=True),
+    PhotoSet("groceries", train=324, test=324, chooses=True, epochs=6),
+    PhotoSet("cifar10", train=400, test=500, chooses=True, epochs=6, is_small=True),
+    PhotoSet("blood-cells", train=2000, test=400, chooses=True, epochs=3),
+    PhotoSet("hand-signs", train=150, test=300, chooses=False, epochs=6),
+    PhotoSet("solar-cells", train=240, test=300, chooses=False, epochs=6),
+    PhotoSet("eurosat", train=2000, test=800, chooses=False, epochs=4, is_small=True),
 ]
-SIGLIP = "google/siglip-base-patch16-224"
-BASE = "facebook/dinov2-base"
-TUNE_BASE = "--tune --resolution 140 --epochs 3 --features"
 RECIPES = {
     "fastest": Recipe("--features resnet18-i8"),
     "fast": Recipe("--features resnet18-i8+dinov2", after="fastest"),
     "default": Recipe(""),
     "tune-0.6": Recipe("--tune --defaults 0.6", after="default"),
     "tune": Recipe("--tune", after="default"),
-    "tune-base": Recipe(f"{TUNE_BASE} {SIGLIP}+{BASE}", if_small=f"{TUNE_BASE} {BASE}", after="default"),
+    "tune-long": Recipe("--tune --epochs {tripled}", after="default"),
 }
 
 
@@ -117,8 +114,7 @@ class Benchmark:
         command = [str(self.program), "train", "--data", str(data), "--threads", "1", "--json", "--store", "store"]
         home = self.work / "home"
         env = os.environ | {"XDG_CACHE_HOME": str(home / "cache"), "XDG_STATE_HOME": str(home / "state")}
-        recipe = RECIPES[name]
-        flags = (recipe.if_small if photos.is_small else None) or recipe.flags
+        flags = RECIPES[name].flags.format(tripled=3 * photos.epochs)
         before = cpu_seconds()
         try:
             with (folder / "events").open("a") as log:

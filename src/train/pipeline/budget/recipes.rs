@@ -5,21 +5,17 @@
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    backbone::{
-        Fallback, FeaturesError, MIN_SIGLIP_SIDE, UPSCALED_RESOLUTION, framed, least_resolution,
-        resolve,
-    },
+    backbone::{Fallback, framed, least_resolution, resolve},
     data::{BackboneId, Data},
-    ff::{Encoder, Family},
     spec::{
-        Features, SIGLIP, encoder_weights, has_imported_encoder, nearest_side, pretrained_of,
-        resolution_of, siglip, tuning_epochs, tuning_side,
+        Features, SIGLIP, has_imported_encoder, nearest_side, pretrained_of, resolution_of, siglip,
+        tuning_epochs, tuning_side,
     },
     train::config::RunConfig,
 };
 
-const DINOV2_BASE: &str = "facebook/dinov2-base";
-const BASE_EPOCHS: u64 = 3;
+/// A long tuning has this many times the usual epochs.
+const LONG: u64 = 3;
 
 /// The settings that `--time` adds to the typed ones.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -58,22 +54,22 @@ enum Networks {
     Pair,
     /// The typed ones, or else those that the photos get without a flag.
     Usual,
-    Strongest,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Recipe {
     networks: Networks,
-    tunes: bool,
+    /// As a multiple of the usual epochs; `None` for no tuning.
+    tuning: Option<u64>,
 }
 
 /// The strongest first.
 const RECIPES: [Recipe; 5] = [
-    Recipe { networks: Networks::Strongest, tunes: true },
-    Recipe { networks: Networks::Usual, tunes: true },
-    Recipe { networks: Networks::Usual, tunes: false },
-    Recipe { networks: Networks::Pair, tunes: false },
-    Recipe { networks: Networks::Fastest, tunes: false },
+    Recipe { networks: Networks::Usual, tuning: Some(LONG) },
+    Recipe { networks: Networks::Usual, tuning: Some(1) },
+    Recipe { networks: Networks::Usual, tuning: None },
+    Recipe { networks: Networks::Pair, tuning: None },
+    Recipe { networks: Networks::Fastest, tuning: None },
 ];
 
 /// A recipe for certain photos.
@@ -96,29 +92,18 @@ impl Recipe {
     pub(super) fn allowed(given: &RunConfig, may_tune: bool) -> impl Iterator<Item = Self> {
         let tune = given.settings.tune.or((!may_tune).then_some(false));
         RECIPES.into_iter().filter(move |recipe| {
-            tune.is_none_or(|tune| tune == recipe.tunes)
+            tune.is_none_or(|tune| tune == recipe.tuning.is_some())
                 && (given.settings.features.is_none() || recipe.networks == Networks::Usual)
         })
     }
 
-    fn choice(self, images: &Data, default: DefaultNetwork) -> Choice {
+    fn choice(self, default: DefaultNetwork) -> Choice {
         let features = match self.networks {
             Networks::Fastest => Some("resnet18-i8".to_owned()),
             Networks::Usual if default != DefaultNetwork::Unavailable => None,
             Networks::Usual | Networks::Pair => Some(Features::for_photos().to_string()),
-            Networks::Strongest if images.usual_side() < MIN_SIGLIP_SIDE => {
-                Some(DINOV2_BASE.to_owned())
-            }
-            Networks::Strongest => Some(format!("{SIGLIP}+{DINOV2_BASE}")),
         };
-        let is_strongest = self.networks == Networks::Strongest;
-        Choice {
-            features,
-            resolution: is_strongest.then_some(UPSCALED_RESOLUTION),
-            epochs: is_strongest.then_some(BASE_EPOCHS),
-            tunes: self.tunes,
-            ..Choice::default()
-        }
+        Choice { features, tunes: self.tuning.is_some(), ..Choice::default() }
     }
 
     /// `None` if its networks cannot have the typed settings.
@@ -128,10 +113,10 @@ impl Recipe {
         images: &Data,
         default: DefaultNetwork,
     ) -> Option<Candidate> {
-        let choice = self.choice(images, default);
+        let mut choice = self.choice(default);
         let mut settings = given.settings.clone().or(choice.beyond(given).settings);
         let mut features = settings.features.clone().unwrap_or_else(Features::for_photos);
-        let weights = weights_or_sizes(&features).ok()??;
+        let weights = resolve(&features, Fallback::Refused).ok()??;
         let network = weights.networks().last()?;
         let last = pretrained_of(&network);
         let mut typed_sides = settings.resolution.into_iter().chain(given.reading.image_size);
@@ -149,14 +134,22 @@ impl Recipe {
             backbone = framed(&siglip(), &given.settings, images);
         }
         let mut tuning = None;
-        if self.tunes {
+        if let Some(multiple) = self.tuning {
             let tuned = last
                 .for_tuning()
                 .filter(|tuned| !tuned.uses_lora() || settings.rules_out_adapters().is_none())?;
             let side = given.reading.image_size.unwrap_or_else(|| {
                 tuning_side(&settings.for_network(tuned), images.usual_side(), photos)
             });
-            let epochs = settings.epochs.unwrap_or(tuning_epochs(&settings, tuned, photos, side));
+            let usual = tuning_epochs(&settings, tuned, photos, side);
+            if multiple > 1 {
+                // Only LoRA is measured.
+                if !tuned.uses_lora() || settings.epochs.is_some() {
+                    return None;
+                }
+                choice.epochs = Some(multiple * usual);
+            }
+            let epochs = settings.epochs.unwrap_or(multiple * usual);
             tuning = Some(Tuning { network: network.weights().with_side(side), epochs });
         }
         Some(Candidate { choice, features, backbone, tuning })
@@ -170,18 +163,6 @@ pub(super) enum DefaultNetwork {
     Siglip,
     /// It would be SigLIP, which cannot be had.
     Unavailable,
-}
-
-/// A network that was never downloaded has no id yet. One of the same size stands in, to estimate its time.
-fn weights_or_sizes(features: &Features) -> Result<Option<BackboneId>, FeaturesError> {
-    let of_name = |name: &str| match name {
-        DINOV2_BASE => Ok(Some(encoder_weights(siglip(), Encoder::new(Family::Dinov2), None))),
-        _ => resolve(&name.to_owned().into(), Fallback::Refused),
-    };
-    resolve(features, Fallback::Refused).or_else(|_| {
-        let networks: Result<Vec<_>, _> = features.to_string().split('+').map(of_name).collect();
-        Ok(networks?.into_iter().flatten().reduce(BackboneId::beside))
-    })
 }
 
 #[cfg(test)]
