@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
-use ffp2p_proto::{BlobRef, Hash, Message, NodeId};
+use ffp2p_proto::{BlobRef, Hash, Message, NodeId, requests::MachineKey};
 use parking_lot::Mutex;
 use tokio::sync::{Notify, mpsc, oneshot};
 use tokio::task::JoinHandle;
@@ -259,6 +259,11 @@ impl Handle {
         let (reply, answer) = oneshot::channel();
         self.commands.send(Command::ListPeers(reply)).await.ok()?;
         answer.await.ok()
+    }
+
+    /// The machine that each connected peer has proved to be on.
+    pub fn machines(&self) -> BTreeMap<NodeId, MachineKey> {
+        self.shared.counters.machines()
     }
 
     /// The connected processes; `None` once the node is shut down.

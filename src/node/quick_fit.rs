@@ -14,7 +14,10 @@ use super::{
 };
 use crate::{
     backbone::blob_of,
-    cache::{models::kept_model, quick_models},
+    cache::{
+        models::{keep_model, kept_model},
+        quick_models,
+    },
     events::{Event, Note},
     model::{ModelError, adopt_baseline, baseline_file, computed_baseline},
     spec::Spec,
@@ -96,6 +99,22 @@ impl Fitter {
         }
         let control = Context::current().control().child();
         Self { context: Arc::new(context), control, tasks: JoinSet::new() }
+    }
+
+    /// Caches the inputs when they arrive, because all machines that have them may restart before the fit ends.
+    pub(super) fn on_network(&self, event: &ffp2p_net::Event) {
+        if let ffp2p_net::Event::Fetched { blob, bytes } = event
+            && self.context.folder.is_some()
+            && let Some(inputs) = self.context.inputs.spec().late_fit_inputs().map(blob_of)
+            && inputs == *blob
+        {
+            let bytes = bytes.clone();
+            tokio::task::spawn_blocking(move || {
+                if let Err(error) = keep_model(inputs, &bytes) {
+                    tracing::warn!(%error, "the inputs of the quick model are not stored");
+                }
+            });
+        }
     }
 
     pub(super) fn compute(&mut self) {

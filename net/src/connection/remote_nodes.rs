@@ -173,6 +173,7 @@ impl RemoteNodes {
 fn greet(io: &mut NodeIo<'_>, id: NodeId, peer: &Peer, other_run: Option<Hash>) {
     let Some(greeting) = peer.greeting() else { return };
     io.counters.note_host(peer.is_local());
+    io.counters.note_machine(id, peer.machine().key());
     peer.round_trip().into_iter().for_each(|round_trip| io.counters.answered(id, round_trip));
     io.emit(Event::Greeted { peer: id, name: greeting.name.clone() });
     if let Some(run) = other_run {

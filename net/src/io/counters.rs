@@ -1,10 +1,10 @@
-//! Thread-safe traffic counters, for reporting only.
+//! What a node's handles can read without waiting: its traffic, and the links and machines of its peers.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
-use ffp2p_proto::NodeId;
+use ffp2p_proto::{NodeId, requests::MachineKey};
 use parking_lot::Mutex;
 
 /// Payload bytes since the start, without transport overhead.
@@ -36,6 +36,8 @@ pub struct Link {
 pub(crate) struct Counters {
     /// Peers that are connected and have answered a ping.
     links: Mutex<BTreeMap<NodeId, Link>>,
+    /// Of the connected peers.
+    machines: Mutex<BTreeMap<NodeId, MachineKey>>,
     /// Whether any peer so far was on another host.
     has_met_other_host: AtomicBool,
     bytes_in: AtomicU64,
@@ -82,7 +84,16 @@ impl Counters {
         self.has_met_other_host.load(Ordering::Relaxed)
     }
 
+    pub(crate) fn note_machine(&self, peer: NodeId, machine: MachineKey) {
+        self.machines.lock().insert(peer, machine);
+    }
+
+    pub(crate) fn machines(&self) -> BTreeMap<NodeId, MachineKey> {
+        self.machines.lock().clone()
+    }
+
     pub(crate) fn gone(&self, peer: NodeId) {
+        self.machines.lock().remove(&peer);
         self.links.lock().remove(&peer);
     }
 

@@ -306,6 +306,7 @@ impl Node {
         self.capacity.on_network(&event);
         self.joiners.on_network(&event);
         self.job_share.on_network(&event);
+        self.shell.fitter.on_network(&event);
         let input = self.shell.on_network(event);
         self.handle(input)
     }
@@ -361,6 +362,7 @@ impl Node {
     fn on_tick(&mut self) -> Result<(), NodeError> {
         self.report_progress();
         self.publish_state();
+        self.state.note_machines(&self.shell.net.machines());
         self.shell.bundles.enable(self.state.trains_alone());
         self.state.set_downloading(
             self.shell.arrival.upgrade().is_some_and(|arrival| arrival.unfinished().is_some()),

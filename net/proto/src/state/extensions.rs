@@ -1,6 +1,9 @@
 //! What a shell may tell or ask besides inputs and outputs. A shell that uses none of it still works.
 
+use std::collections::BTreeMap;
+
 use super::State;
+use crate::requests::MachineKey;
 use crate::side_work::quick_fit::{FitCommand, FitNews, QuickFit};
 use crate::{BlobRef, Hash, NodeId, WholeChapter};
 
@@ -53,6 +56,12 @@ impl State {
     /// Spares `peer` the check of its first result, because it is a process that the same command started.
     pub fn vouch_for(&mut self, peer: NodeId) {
         self.known.note_verdict(peer, true);
+    }
+
+    /// The machines of all connected peers, so that one that restarts stays verified.
+    #[doc(hidden)]
+    pub fn note_machines(&mut self, connected: &BTreeMap<NodeId, MachineKey>) {
+        self.known.note_machines(connected);
     }
 
     /// The branches that the current audit or probe need not train again, because this peer trained them. Each has

@@ -4,10 +4,13 @@
 //! its lease, and if this peer can recompute and undo it. Where that is impossible, the lease has to
 //! do. With audits switched off, every result is accepted.
 
+use std::collections::BTreeMap;
+
 use crate::{
     Change, Checkpoint, Heartbeat, Lease, NodeId, ShardId, Task,
     known::{Known, checkpoints::Entry},
     outbox::{Outbox, Signal},
+    requests::MachineKey,
 };
 
 /// The evidence for and against a peer's results.
@@ -23,6 +26,10 @@ pub(super) struct Record {
     is_senior: bool,
     /// It was met before: falling silent and returning does not make it senior.
     was_met: bool,
+    /// The machine that it has proved to be on.
+    machine: Option<MachineKey>,
+    /// An earlier node of that machine was verified, and is gone.
+    is_heir: bool,
 }
 
 impl Known {
@@ -46,6 +53,36 @@ impl Known {
         let record = self.trust.records.entry(peer);
         record.is_verified = is_right;
         record.has_failed = !is_right;
+        record.is_heir = false;
+        let machine = record.machine;
+        let records = &mut self.trust.records;
+        let heirs = records
+            .iter()
+            .filter(|(_, other)| !is_right && other.is_heir && other.machine == machine);
+        for heir in Vec::from_iter(heirs.map(|(id, _)| *id)) {
+            records.entry(heir).is_verified = false;
+        }
+    }
+
+    /// A restarted worker inherits the verification of its machine's earlier node, until any node of that machine fails.
+    pub(crate) fn note_machines(&mut self, connected: &BTreeMap<NodeId, MachineKey>) {
+        let workers = self.workers().filter_map(|(id, _)| Some((id, *connected.get(&id)?)));
+        for (worker, machine) in Vec::from_iter(workers) {
+            let records = &mut self.trust.records;
+            records.entry(worker).machine = Some(machine);
+            let of_machine =
+                || records.iter().filter(|(_, record)| record.machine == Some(machine));
+            if of_machine()
+                .any(|(id, record)| record.has_failed || *id == worker && record.is_verified)
+            {
+                continue;
+            }
+            if of_machine().any(|(id, record)| record.is_verified && !connected.contains_key(id)) {
+                let record = records.entry(worker);
+                record.is_verified = true;
+                record.is_heir = true;
+            }
+        }
     }
 
     fn record_of(&self, peer: NodeId) -> Record {
@@ -279,6 +316,27 @@ mod tests {
         scene.meet(B, training());
         scene.hear(A, boast);
         assert_eq!(latest(&scene), None);
+    }
+
+    #[test]
+    fn a_restarted_machine_stays_verified_unless_it_has_failed() {
+        let takes_model = |was_right, connected: &[(NodeId, MachineKey)]| {
+            let mut scene = scene();
+            scene.meet(A, training());
+            scene.known.note_machines(&[(A, [1; 32])].into());
+            scene.known.note_verdict(A, was_right);
+            let finished = Heartbeat { held: vec![checkpoint(0, 400)], ..heartbeat() };
+            scene.meet(B, finished.clone());
+            scene.known.note_machines(&connected.iter().copied().collect());
+            scene.hear(B, finished);
+            scene.known.note_verdict(A, false);
+            assert!(!scene.known.is_verified(B), "a late verdict reaches the heir");
+            latest(&scene) == Some(400)
+        };
+        assert!(takes_model(true, &[(B, [1; 32])]));
+        assert!(!takes_model(false, &[(B, [1; 32])]));
+        assert!(!takes_model(true, &[(B, [2; 32])]), "another machine");
+        assert!(!takes_model(true, &[(A, [1; 32]), (B, [1; 32])]), "a second node");
     }
 
     #[test]
