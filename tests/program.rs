@@ -36,6 +36,7 @@ mod lan {
     mod joining;
     mod meeting;
     mod next_day;
+    mod overnight;
     mod transfers;
 }
 

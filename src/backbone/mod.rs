@@ -53,6 +53,7 @@ pub(crate) use extraction::{
     speed::HelperSpeed,
     team::Team,
     texts::{EncodedTable, encode_texts},
+    uncached_share,
 };
 pub(crate) use frozen_weights::attach_frozen;
 pub(crate) use hub_file::{HubFile, blob_of, compact_blob, initial_weights};

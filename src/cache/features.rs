@@ -129,21 +129,38 @@ impl FeatureCache {
 
     /// One for each network. The first shares its cache with that network alone, if it sees the same pixels.
     pub(crate) fn of_networks(backbone: &BackboneId) -> io::Result<Vec<Self>> {
+        Self::origins(backbone)
+            .map(|(network, origin)| Self::of_origin(&network, &origin))
+            .collect()
+    }
+
+    /// How many of these photos have the features of all networks. It creates no cache.
+    pub(crate) fn count_cached<T>(backbone: &BackboneId, keys: &BTreeMap<FileHash, T>) -> usize {
+        let count = |(network, origin): (BackboneId, String)| {
+            Some(Self::if_present(&network, &origin)?.look_up(keys).len())
+        };
+        Self::origins(backbone).map(count).min().flatten().unwrap_or(0)
+    }
+
+    fn origins(backbone: &BackboneId) -> impl Iterator<Item = (BackboneId, String)> {
         let frame = backbone.frame();
         let rescaled =
             format!(" from {} {} {}", frame.side(), frame.resized(), frame.is_squeezed());
-        let open = |(at, network): (usize, BackboneId)| {
+        backbone.networks().enumerate().map(move |(at, network)| {
             let is_as_alone = at == 0 && network.frame() == frame;
-            Self::of_origin(&network, if is_as_alone { "" } else { &rescaled })
-        };
-        backbone.networks().enumerate().map(open).collect()
+            (network, if is_as_alone { String::new() } else { rescaled.clone() })
+        })
     }
 
     /// The records of two networks together, if version 0.6.0 or an earlier one has left any.
     pub(crate) fn of_earlier_pair(backbone: &BackboneId) -> Option<Self> {
         backbone.networks().nth(1)?;
-        let path = Self::folder(backbone, "").ok()?.join(CONTENT);
-        path.exists().then(|| Self::of_user(backbone).ok())?
+        Self::if_present(backbone, "")
+    }
+
+    fn if_present(backbone: &BackboneId, origin: &str) -> Option<Self> {
+        let path = Self::folder(backbone, origin).ok()?.join(CONTENT);
+        path.exists().then(|| Self::of_origin(backbone, origin).ok())?
     }
 
     fn of_origin(backbone: &BackboneId, origin: &str) -> io::Result<Self> {

@@ -158,6 +158,8 @@ pub(crate) enum Report {
         first_can_leave: bool,
         /// The names of the helpers that wait for a run.
         idle_helpers: Vec<String>,
+        /// The helpers that lack the disk space or the memory for this run, by name, each with its reason.
+        declined: BTreeMap<String, String>,
         /// The ids of the latest runs that were stopped.
         stopped_runs: Vec<String>,
         /// Bottom first.

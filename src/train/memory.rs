@@ -1,6 +1,7 @@
 //! The memory that a run needs, estimated before it begins.
 
 use crate::{
+    data::BackboneId,
     ff::{Encoding, LinearProbe, NetworkSpec, encoded_len},
     spec::{ActivationKind, Run, Spec, checkpoint::checkpoints_len},
 };
@@ -70,6 +71,11 @@ pub(crate) fn needed_by_node(spec: &Spec) -> u64 {
         (step_bytes(&spec.network), 1),
         (frozen, FROZEN_COPIES),
     ])
+}
+
+/// A lower bound on that, for a tuning that has no spec yet.
+pub(super) fn least_for_tuning(network: &BackboneId) -> u64 {
+    sum(&[(BASE_BYTES, 1), (network.size(), FROZEN_COPIES)])
 }
 
 /// What training alone adds to a process that has read the data and loaded the pretrained network.

@@ -242,6 +242,7 @@ impl Status<'_> {
             peers,
             first_can_leave: self.first_can_leave(),
             idle_helpers: self.around.idle_helpers.clone(),
+            declined: self.around.declined.clone(),
             stopped_runs: self.around.stopped_runs.clone(),
             shards: shards.clone(),
             rows: shards,

@@ -21,7 +21,7 @@ use self::{
 use super::{error::FeaturesError, loaded_networks::feature_threads, weights::Backbone};
 use crate::{
     cache::{
-        features::{Claim, KEY_START},
+        features::{Claim, FeatureCache, KEY_START},
         files::{scratch_folder, scratch_store},
     },
     data::{
@@ -160,6 +160,24 @@ pub(crate) fn extract_test(
     of_samples(images, &samples, None, backbone, Turn::First, watch)
 }
 
+fn sample_key(images: &Data, sample: usize, turn: Turn) -> FileHash {
+    if images.has_originals() {
+        return file_key(&images.files()[sample], images.conventions().tones(), turn);
+    }
+    let shape = images.shape();
+    let salt = blake3::hash(format!("{} {}", shape.channels, shape.height).as_bytes());
+    blake3::keyed_hash(salt.as_bytes(), &images.sample(sample)).into()
+}
+
+/// The share of a set's photos whose features this machine has yet to compute.
+pub(crate) fn uncached_share(images: &Data, id: &BackboneId) -> f64 {
+    let keys =
+        (0..images.sample_count()).map(|sample| (sample_key(images, sample, Turn::First), ()));
+    let keys = BTreeMap::from_iter(keys);
+    keys.len().saturating_sub(FeatureCache::count_cached(id, &keys)) as f64
+        / keys.len().max(1) as f64
+}
+
 fn of_samples(
     images: &Data,
     samples: &[usize],
@@ -168,7 +186,6 @@ fn of_samples(
     turn: Turn,
     watch: &mut Watch<'_>,
 ) -> Result<StoredRows, FeaturesError> {
-    let tones = images.conventions().tones();
     // Without turned files both orders give the same features, and older caches serve as they are.
     let [own, other] =
         match backbone.id.side().is_some() || turn == Turn::First && images.has_turned_files() {
@@ -177,12 +194,7 @@ fn of_samples(
         };
     let frame =
         backbone.id.frame().turned(if images.has_turned_files() { own } else { Turn::First });
-    let shape = images.shape();
-    let salt = blake3::hash(format!("{} {}", shape.channels, shape.height).as_bytes());
-    let key = |sample: usize, turn| match images.has_originals() {
-        true => file_key(&images.files()[sample], tones, turn),
-        false => blake3::keyed_hash(salt.as_bytes(), &images.sample(sample)).into(),
-    };
+    let key = |sample, turn| sample_key(images, sample, turn);
     let keys = Vec::from_iter(samples.iter().map(|sample| key(*sample, own)));
     let mut work = Extraction::new(&keys, backbone, &|photo| Some(photo.to_vec()), watch)?;
     if images.has_originals() && backbone.id.side().is_none() && !work.missing.is_empty() {

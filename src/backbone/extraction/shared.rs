@@ -167,14 +167,23 @@ impl<'a> SharedWork<'a> {
         self.tally.own += photos.len();
     }
 
+    /// A delivery has about one audited photo, so only all together keep the threads busy.
     fn audit_deliveries(&mut self) {
-        for delivery in self.team.take_deliveries() {
+        let deliveries = self.team.take_deliveries();
+        let photos = deliveries.iter().flat_map(|Delivery { piece, audited, .. }| {
+            let all = self.format.split(&piece.inputs);
+            audited.iter().map(move |at| all[*at])
+        });
+        let computed = (self.compute)(&Vec::from_iter(photos));
+        let mut rows = computed.chunks_exact(self.row_len);
+        for delivery in deliveries {
+            let expected = Vec::from_iter(rows.by_ref().take(delivery.audited.len()));
             let helper = delivery.helper;
             if self.tally.expelled.contains(&helper) {
                 continue;
             }
             self.tally.audited += delivery.audited.len();
-            if self.passes(&delivery) {
+            if self.passes(&delivery, &expected) {
                 let rows = keyed_rows(&delivery.piece.keys, &delivery.features);
                 self.cache
                     .take_if(|cache| rows.iter().any(|(key, row)| cache.add(key, row).is_err()));
@@ -191,11 +200,13 @@ impl<'a> SharedWork<'a> {
         }
     }
 
-    fn passes(&self, Delivery { piece, features, audited, .. }: &Delivery) -> bool {
-        let all = self.format.split(&piece.inputs);
-        let photos: Vec<&[u8]> = audited.iter().map(|at| all[*at]).collect();
-        let claimed = audited.iter().flat_map(|at| &features[at * self.row_len..][..self.row_len]);
-        features.len() == piece.keys.len() * self.row_len && claimed.eq(&(self.compute)(&photos))
+    fn passes(
+        &self,
+        Delivery { piece, features, audited, .. }: &Delivery,
+        expected: &[&[u8]],
+    ) -> bool {
+        let claimed = audited.iter().map(|at| &features[at * self.row_len..][..self.row_len]);
+        features.len() == piece.keys.len() * self.row_len && claimed.eq(expected.iter().copied())
     }
 }
 

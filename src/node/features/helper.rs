@@ -1,14 +1,12 @@
 //! The side of a helper: it fetches the pieces that are leased to it, and serves their features.
 //! Meanwhile it fetches what the run will need.
 //!
-//! Rule: pieces stay in memory, and only as long as their lease. Helping is a courtesy, so no failure of it is an error.
+//! Rule: helping is a courtesy, so no failure of it is an error.
 
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{sync::Arc, time::Duration};
 
-use bytes::Bytes;
-use ffp2p_net::{BlobSource, Config, Event, Handle};
-use ffp2p_proto::{BlobRef, Hash, NodeId};
-use parking_lot::Mutex;
+use ffp2p_net::{Config, Event, Handle};
+use ffp2p_proto::{Hash, NodeId};
 use tokio::{
     sync::{mpsc, watch},
     task::{JoinSet, spawn_blocking},
@@ -16,12 +14,14 @@ use tokio::{
 };
 
 use super::{
-    bulletins::{HelperState, OwnerState, POLL_INTERVAL, PieceResult, parse, post},
+    bulletins::{OwnerState, POLL_INTERVAL, parse, post},
+    pieces::Pieces,
     speed_test,
 };
 use crate::{
     backbone::{Extractor, PieceFormat, missing_networks},
-    data::{BackboneId, counted},
+    cache::files::scratch_folder,
+    data::{BackboneId, counted, disk_room},
     events::{
         EventSink, NoteKind,
         notes::{WaitReporter, note, remind_during},
@@ -37,73 +37,15 @@ use crate::{
     system::{activity::Working, pool::Pool},
 };
 
-/// An owner that does not answer for this long is gone.
+/// An owner from which nothing arrives for this long is gone.
 const SILENCE: Duration = Duration::from_secs(10);
-
-#[derive(Debug)]
-enum Progress {
-    Fetching,
-    Fetched(Bytes),
-    Computing,
-    Done { hash: Hash, features: Bytes },
-}
-
-/// The pieces that are leased to this machine.
-#[derive(Debug, Default)]
-struct Pieces(Mutex<BTreeMap<Hash, Progress>>);
-
-impl BlobSource for Pieces {
-    fn get(&self, wanted: &Hash) -> Option<Bytes> {
-        self.0.lock().values().find_map(|progress| {
-            let Progress::Done { hash, features } = progress else { return None };
-            (hash == wanted).then(|| features.clone())
-        })
-    }
-}
-
-impl Pieces {
-    /// Forgets the pieces whose lease has ended, and returns those that are to be fetched.
-    fn renew(&self, leased: &[BlobRef]) -> Vec<BlobRef> {
-        let mut pieces = self.0.lock();
-        pieces.retain(|hash, _| leased.iter().any(|piece| piece.hash == *hash));
-        let new: Vec<_> =
-            leased.iter().copied().filter(|piece| !pieces.contains_key(&piece.hash)).collect();
-        pieces.extend(new.iter().map(|piece| (piece.hash, Progress::Fetching)));
-        new
-    }
-
-    fn advance(&self, piece: Hash, progress: Progress) {
-        self.0.lock().entry(piece).and_modify(|before| *before = progress);
-    }
-
-    /// The first of these pieces that has arrived. It then counts as begun.
-    fn begin(&self, leased: &[BlobRef]) -> Option<(Hash, Bytes)> {
-        let mut pieces = self.0.lock();
-        let (hash, inputs) = leased.iter().find_map(|piece| {
-            let Progress::Fetched(inputs) = pieces.get(&piece.hash)? else { return None };
-            Some((piece.hash, inputs.clone()))
-        })?;
-        pieces.insert(hash, Progress::Computing);
-        Some((hash, inputs))
-    }
-
-    fn state(&self, backbone: &BackboneId) -> HelperState {
-        let result = |(piece, progress): (&Hash, &Progress)| {
-            let Progress::Done { hash, .. } = progress else { return None };
-            Some(PieceResult { piece: *piece, features: *hash })
-        };
-        HelperState {
-            backbone: backbone.clone(),
-            results: self.0.lock().iter().filter_map(result).collect(),
-        }
-    }
-}
 
 /// Computes features for a run in preparation until it has them all. Returns false if the connection was lost first.
 pub(crate) async fn help(
     network: &Config,
     preparation: &Preparation,
     pool: &Arc<Pool>,
+    space: u64,
     sink: &mut dyn EventSink,
 ) -> bool {
     let owner = preparation.announcer;
@@ -114,15 +56,18 @@ pub(crate) async fn help(
     };
     let (sender, states) = watch::channel(None);
     let mut tasks = JoinSet::new();
-    let receiving = receive(events, owner, Arc::clone(&pieces));
-    let following = follow(net.clone(), owner, sender, sink.gauge());
+    let leaving = until_gone(events, owner);
+    let fetching = Arc::clone(&pieces).keep_fetching(net.clone(), owner);
+    let following = follow(net.clone(), owner, Arc::clone(&pieces), sender, sink.gauge());
     tasks.spawn(async {
         tokio::select! {
-            () = receiving => false,
+            () = leaving => false,
+            () = fetching => false,
             has_ended = following => has_ended,
         }
     });
-    let mut helper = Helper { preparation, network: &network, states };
+    let space = space.min(disk_room(&scratch_folder()));
+    let mut helper = Helper { preparation, network: &network, space, states };
     let loaded = helper.load_backbone(&net, pool, sink).await;
     let is_unable = loaded.is_err();
     match loaded {
@@ -131,7 +76,7 @@ pub(crate) async fn help(
             let noun = PieceFormat::new(&id).noun();
             let worker = Worker { id, backbone, pool: Arc::clone(pool), pieces };
             let computing = async {
-                let photos = worker.run(&net, owner, helper.states.clone(), sink).await;
+                let photos = worker.run(&net, helper.states.clone(), sink).await;
                 let photos = counted(photos, noun);
                 sink.on_note(
                     NoteKind::Routine,
@@ -150,6 +95,8 @@ pub(crate) async fn help(
 struct Helper<'a> {
     preparation: &'a Preparation,
     network: &'a Config,
+    /// The bytes that the run may take on the disk.
+    space: u64,
     states: watch::Receiver<Option<OwnerState>>,
 }
 
@@ -174,8 +121,14 @@ impl Helper<'_> {
         if let Some(timed) = next.filter(|_| is_timed) {
             post(
                 net,
-                &speed_test::measure(net, self.preparation.announcer, timed, Arc::clone(pool))
-                    .await,
+                &speed_test::measure(
+                    net,
+                    self.preparation.announcer,
+                    timed,
+                    Arc::clone(pool),
+                    self.space,
+                )
+                .await,
             );
         }
         let Some(id) = self.fetch_named(|state| state.backbone.as_ref(), sink).await? else {
@@ -219,36 +172,27 @@ impl Helper<'_> {
             let is_replaced =
                 async { states.wait_for(|state| named(state) != fetched).await.is_ok() };
             tokio::select! {
-                () = prefetch_set(&id, self.preparation.as_helper(), self.network) => return,
+                () = prefetch_set(&id, self.space, self.preparation.as_helper(), self.network) => return,
                 true = is_replaced => {}
             }
         }
     }
 }
 
-/// Takes the pieces that arrive, until the owner leaves.
-async fn receive(mut events: mpsc::Receiver<Event>, owner: NodeId, pieces: Arc<Pieces>) {
-    while let Some(event) = events.recv().await
-        && event != Event::Disconnected(owner)
-    {
-        if let Event::Fetched { blob, bytes } = event {
-            pieces.advance(blob.hash, Progress::Fetched(bytes));
-        } else if let Event::FetchFailed { hash, .. } = event {
-            // It is asked for again as long as it is leased.
-            pieces.0.lock().remove(&hash);
-        }
-    }
+async fn until_gone(mut events: mpsc::Receiver<Event>, owner: NodeId) {
+    while events.recv().await.is_some_and(|event| event != Event::Disconnected(owner)) {}
 }
 
 /// Passes on the owner's states. Returns whether it saw the end.
 async fn follow(
     net: Handle,
     owner: NodeId,
+    pieces: Arc<Pieces>,
     states: watch::Sender<Option<OwnerState>>,
     gauge: Gauge,
 ) -> bool {
     let mut last_answer = Instant::now();
-    while last_answer.elapsed() < SILENCE {
+    while last_answer.elapsed() < SILENCE || pieces.has_received_within(SILENCE) {
         if let Some(state) = parse::<OwnerState>(read_bulletin(&net, owner).await) {
             last_answer = Instant::now();
             gauge.raise_percent(u64::from(state.permille) / 10);
@@ -275,7 +219,6 @@ impl Worker {
     async fn run(
         mut self,
         net: &Handle,
-        owner: NodeId,
         mut states: watch::Receiver<Option<OwnerState>>,
         sink: &mut dyn EventSink,
     ) -> usize {
@@ -296,10 +239,10 @@ impl Worker {
                 .filter(|state| state.backbone.as_ref() == Some(&self.id))
                 .map(|state| state.pieces(&self.id))
                 .unwrap_or_default();
-            self.pieces.renew(&leased).into_iter().for_each(|piece| net.fetch(piece, owner));
+            self.pieces.renew(&leased);
             post(net, &self.pieces.state(&self.id));
             if computing.is_empty()
-                && let Some((piece, inputs)) = self.pieces.begin(&leased)
+                && let Some((piece, inputs)) = self.pieces.begin()
             {
                 has_begun = true;
                 let worker = self.clone();
@@ -316,6 +259,7 @@ impl Worker {
                     return photos;
                 },
                 Some(Ok(count)) = computing.join_next() => photos += count,
+                () = self.pieces.next_arrival() => {}
             }
         }
     }
@@ -337,10 +281,7 @@ impl Worker {
         let photos = PieceFormat::new(&self.id).split(inputs);
         let features =
             self.pool.inside(|| self.backbone.features_on(&self.pool, &self.id, &photos));
-        self.pieces.advance(
-            piece,
-            Progress::Done { hash: Hash::of(&features), features: features.into() },
-        );
+        self.pieces.finish(piece, features.into());
         photos.len()
     }
 }

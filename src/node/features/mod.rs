@@ -5,6 +5,7 @@
 mod bulletins;
 mod helper;
 mod owner;
+mod pieces;
 mod speed_test;
 
 pub(crate) use helper::help;

@@ -1,4 +1,4 @@
-//! A helper times its processor and its link, for an owner that plans by `--time`.
+//! A helper times its processor and its link, and states its room, for an owner that plans by `--time`.
 
 use std::{sync::Arc, time::Duration};
 
@@ -9,7 +9,7 @@ use tokio::{task::spawn_blocking, time::Instant};
 
 use crate::{
     backbone::{Backbone, HelperSpeed},
-    data::BackboneId,
+    data::{BackboneId, memory},
     system::pool::Pool,
 };
 
@@ -30,6 +30,7 @@ pub(super) async fn measure(
     owner: NodeId,
     id: BackboneId,
     pool: Arc<Pool>,
+    space: u64,
 ) -> Option<HelperSpeed> {
     let timed = move || Some(Backbone::cached(&id).ok()?.steady_seconds_per_photo(&pool, &id));
     let seconds_per_photo = spawn_blocking(timed).await.ok()??;
@@ -40,7 +41,12 @@ pub(super) async fn measure(
         rounds += 1;
     }
     let bytes_per_second = f64::from(rounds * BLOB_BYTES) / began.elapsed().as_secs_f64();
-    Some(HelperSpeed { seconds_per_photo, bytes_per_second })
+    Some(HelperSpeed {
+        seconds_per_photo,
+        bytes_per_second,
+        disk_bytes: Some(space),
+        memory_bytes: memory::room(),
+    })
 }
 
 #[cfg(test)]

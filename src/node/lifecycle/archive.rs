@@ -12,25 +12,20 @@ use std::{
 
 use bytes::Bytes;
 use ffp2p_net::{ArchiveSource, BlobSource, Config, MachineId, index_of};
-use ffp2p_proto::{BlobRef, Checkpoint, Hash, Span};
+use ffp2p_proto::{BlobRef, Checkpoint, Hash, Span, delivery::Delivery};
 use parking_lot::Mutex;
 
 use super::{
     bookkeeper::Bookkeeper,
-    offers::{LISTING, MAX_LISTED, Manifest, PastRun},
+    offers::{LISTING, MAX_LISTED, Manifest, PastRun, Topic},
 };
 use crate::{
     cache::quick_models,
     model::baseline_file,
-    node::{
-        Finished,
-        joining::network::endpoint::{is_restricted, requests},
-        sharing::Spool,
-        trainer::hashed,
-    },
+    node::{Finished, joining::network::endpoint::requests, sharing::Spool, trainer::hashed},
     spec::Spec,
     store::{
-        Disk, Guard, Origin,
+        Disk, Origin,
         kept::{
             catalogue::{Catalogue, Entry},
             helped::MAX_RUNS,
@@ -143,27 +138,16 @@ pub(crate) struct Archive {
     books: Arc<Bookkeeper>,
     /// The latest first.
     models: Mutex<Vec<Archived>>,
+    /// The latest runs that it has declined, by their ids on the network, and why.
+    refusals: Mutex<Vec<(Hash, String)>>,
 }
 
 impl Archive {
     /// Has the models of the runs that this machine has helped with on such a `network`.
     pub(crate) fn open(network: &Config, books: Arc<Bookkeeper>) -> Self {
         books.sync();
-        let state = Catalogue::of_user().state();
-        let is_guarded = |entry: &Entry| {
-            let needs = |guard: Guard| {
-                entry
-                    .stores(&state)
-                    .iter()
-                    .any(|store| guard.is_recorded_in(&entry.folder_in(store)))
-            };
-            (network.secret.is_some() || !needs(Guard::Secret))
-                && (is_restricted(network, entry.network_id) || !needs(Guard::AllowList))
-        };
-        let followed = books.followed();
-        let helped = followed.runs().filter(|entry| entry.has_helped && is_guarded(entry));
-        let models = Mutex::new(helped.filter_map(Archived::from_stores).collect());
-        Self { machine: network.machine.id(), books, models }
+        let models = Mutex::new(books.helped().iter().filter_map(Archived::from_stores).collect());
+        Self { machine: network.machine.id(), books, models, refusals: Mutex::default() }
     }
 
     pub(super) fn add(&self, entry: &Entry, spec: &Spec, finished: Finished, head_start_ms: u64) {
@@ -193,6 +177,18 @@ impl Archive {
         });
         models.insert(0, new);
         models.truncate(MAX_RUNS);
+    }
+
+    pub(super) fn books(&self) -> &Bookkeeper {
+        &self.books
+    }
+
+    /// `None` if it takes part after all.
+    pub(super) fn set_refusal(&self, network_id: Hash, why: Option<String>) {
+        let mut refusals = self.refusals.lock();
+        refusals.retain(|(id, _)| *id != network_id);
+        refusals.splice(..0, why.map(|why| (network_id, why)));
+        refusals.truncate(MAX_RUNS);
     }
 
     /// Whether `ffp2p runs rm` has been typed for this run.
@@ -230,6 +226,23 @@ impl Shelf {
             .any(|entry| entry.is_same(&model.entry) && entry.network_id == model.entry.network_id)
             && self.admits(&model.entry)
             && !requests().is_stopped(model.entry.network_id)
+    }
+
+    fn refusal(&self, asked: Hash) -> Option<Bytes> {
+        let refusals = self.archive.refusals.lock();
+        let (id, why) = refusals.iter().find(|(id, _)| Topic::Refusal.hash(*id) == asked)?;
+        requests().admits(*id, self.archive.machine, self.peer).then(|| why.clone().into())
+    }
+
+    /// Only that of a machine that has asked for the run counts.
+    fn take_receipt(&self, sent: Hash) {
+        let books = &self.archive.books;
+        for entry in books.followed().runs().filter(|entry| Topic::Receipt.hash(entry.run) == sent)
+        {
+            if requests().of(entry.network_id).get(&self.peer.key()).is_some() {
+                books.record_delivery(entry.network_id, Delivery::Done);
+            }
+        }
     }
 
     fn listing(&self) -> Vec<PastRun> {
@@ -278,6 +291,10 @@ impl BlobSource for Shelf {
             return index_of(file.size, |offset, len| self.part(&file.hash, offset, len));
         }
         self.archive.books.sync();
+        self.take_receipt(file.hash);
+        if let Some(why) = self.refusal(file.hash) {
+            return Some(why);
+        }
         if file.hash == LISTING {
             return serde_json::to_vec(&self.listing()).ok().map(Bytes::from);
         }

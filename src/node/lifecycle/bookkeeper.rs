@@ -8,14 +8,22 @@ use std::{
 };
 
 use ffp2p_net::Config;
+use ffp2p_proto::{
+    Hash,
+    delivery::{Delivery, MAX_WAIT_MS},
+};
 use parking_lot::Mutex;
 
 use crate::{
-    node::joining::network::endpoint::requests,
-    store::kept::{
-        catalogue::{Catalogue, Entry, Index},
-        helped::HelpedRuns,
+    node::joining::network::endpoint::{is_restricted, requests},
+    store::{
+        Guard,
+        kept::{
+            catalogue::{Catalogue, Entry, Index, Role},
+            helped::HelpedRuns,
+        },
     },
+    system::{activity::Working, clock::now_ms},
 };
 
 const INTERVAL: Duration = Duration::from_millis(500);
@@ -44,8 +52,10 @@ impl Bookkeeper {
         }
     }
 
-    pub(crate) async fn keep_syncing(self: Arc<Self>) {
+    /// A helper also stays awake while a model is awaited.
+    pub(crate) async fn keep_syncing(self: Arc<Self>, is_helper: bool) {
         loop {
+            let _awake = (is_helper && self.is_awaited()).then(Working::new);
             tokio::time::sleep(INTERVAL).await;
             let this = Arc::clone(&self);
             if tokio::task::spawn_blocking(move || this.sync()).await.is_err() {
@@ -54,9 +64,52 @@ impl Bookkeeper {
         }
     }
 
+    /// Whether another machine is expected to come for a model.
+    fn is_awaited(&self) -> bool {
+        let now = now_ms();
+        self.followed().runs().any(|entry| {
+            entry.awaited_until.is_some_and(|until| (now..=now + MAX_WAIT_MS).contains(&until))
+                && entry.role != Role::Asked
+                && !requests().is_stopped(entry.network_id)
+        })
+    }
+
+    pub(super) fn record_delivery(&self, network_id: Hash, delivery: Delivery) {
+        let followed = self.followed();
+        let is_open =
+            |entry: &&Entry| entry.network_id == network_id && entry.awaited_until != Some(0);
+        for entry in followed.runs().filter(is_open) {
+            self.catalogue.amend(entry, |entry| match delivery {
+                Delivery::Awaited => _ = entry.awaited_until.get_or_insert(now_ms() + MAX_WAIT_MS),
+                Delivery::Done => entry.awaited_until = Some(0),
+            });
+        }
+    }
+
     /// The latest runs that were shared in this swarm and with this secret, as of the last [`Bookkeeper::sync`].
     pub(crate) fn followed(&self) -> Arc<Index> {
         Arc::clone(&self.followed.lock())
+    }
+
+    /// Those of them that this machine has helped with, if it still has the secret and the allow list that guarded them.
+    pub(super) fn helped(&self) -> Vec<Entry> {
+        let network = &self.network;
+        let state = self.catalogue.state();
+        let is_guarded = |entry: &Entry| {
+            let needs = |guard: Guard| {
+                entry
+                    .stores(&state)
+                    .iter()
+                    .any(|store| guard.is_recorded_in(&entry.folder_in(store)))
+            };
+            (network.secret.is_some() || !needs(Guard::Secret))
+                && (is_restricted(network, entry.network_id) || !needs(Guard::AllowList))
+        };
+        self.followed()
+            .runs()
+            .filter(|entry| entry.has_helped && is_guarded(entry))
+            .cloned()
+            .collect()
     }
 
     pub(crate) fn sync(&self) {

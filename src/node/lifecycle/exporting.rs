@@ -10,7 +10,7 @@ use tokio::time::sleep;
 use super::{
     follower::MISSING,
     lookout::{Lookout, TICK},
-    offers::{find_offer, past_runs},
+    offers::{find_offer, past_runs, send_receipt},
 };
 use crate::{
     events::{
@@ -144,6 +144,12 @@ impl<'a> Export<'a> {
                     )
                 }
             };
+            if self.query.which == Which::Best
+                && (self.query.if_unfinished != IfUnfinished::TakeLatest
+                    || summary.final_score(&spec).is_some())
+            {
+                send_receipt(self.lookout.net(), run).await;
+            }
             let run = chosen.in_words(found.elapsed());
             let message = format!("exporting run {run}: {}", summary.in_words(&model.spec));
             note(sink, self.export_note(message, run, &summary, &spec));

@@ -9,13 +9,18 @@ use std::{
 use ffp2p_net::{Config, Handle};
 use ffp2p_proto::{
     Hash, Time,
-    phases::{Demand, Lifecycle, Phase, Sighting, Stage, Standing, View},
+    delivery::DeliveryWatch,
+    phases::{Demand, Lifecycle, Phase, Stage, Standing, View},
 };
 use tokio::time::{sleep, timeout};
 
 use super::{
     archive::Archive,
     lookout::{Lookout, TICK},
+    sightings::{
+        empty_sighting, interrupted_runs, is_corrected, preparation_sighting, run_sighting,
+        useful_workers,
+    },
 };
 use crate::{
     events::{
@@ -33,9 +38,8 @@ use crate::{
         },
     },
     spec::Spec,
-    store::kept::catalogue::Entry,
+    store::kept::catalogue::{Entry, Scope},
     system::{context::is_paused, pool::Pool},
-    train::sim::useful_machines,
 };
 
 /// Loading that takes less is not watched.
@@ -51,20 +55,23 @@ pub(crate) const MISSING: &str =
     "that machine has stopped before its run began, or is asleep; waiting for it to return";
 
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Threads {
-    pub(crate) count: usize,
+pub(crate) struct Resources {
+    pub(crate) threads: usize,
     pub(crate) nice: bool,
+    /// The bytes that a run may take on the disk.
+    pub(crate) space: u64,
 }
 
 /// The way of one machine from run to run.
 #[derive(Debug)]
 pub(crate) struct Follower {
     lifecycle: Lifecycle,
+    delivery: DeliveryWatch,
     began: Instant,
     /// The only name that counts, if the user gave one.
     asked: Option<String>,
-    /// The threads for features; without them, this machine only waits.
-    threads: Option<Threads>,
+    /// Without them, this machine only waits.
+    resources: Option<Resources>,
     /// Only a helper has one.
     archive: Option<Arc<Archive>>,
     latest: Discovery,
@@ -83,13 +90,14 @@ impl Follower {
     pub(crate) fn new(
         lifecycle: fn(Time) -> Lifecycle,
         asked: Option<&str>,
-        threads: Option<Threads>,
+        resources: Option<Resources>,
     ) -> Self {
         Self {
             lifecycle: lifecycle(Time(0)),
+            delivery: DeliveryWatch::default(),
             began: Instant::now(),
             asked: asked.map(str::to_owned),
-            threads,
+            resources,
             archive: None,
             latest: Discovery::default(),
             expected: None,
@@ -102,6 +110,13 @@ impl Follower {
 
     pub(crate) fn serve(&mut self, archive: Archive) {
         self.archive = Some(Arc::new(archive));
+    }
+
+    /// Takes up the runs that a restart has interrupted, when the network has no other work.
+    pub(crate) fn resume_from(&mut self, scope: &Scope) {
+        let Some(archive) = &self.archive else { return };
+        self.postponed = interrupted_runs(archive.books(), scope);
+        self.postponed.truncate(MAX_POSTPONED);
     }
 
     /// The run that it has turned to, or is in.
@@ -127,7 +142,7 @@ impl Follower {
             false => Stage::Unfinished,
         };
         self.lifecycle.choose(run.id, stage, self.now());
-        self.postponed.retain(|other| other.id != run.id);
+
         self.present = Some(run.clone());
         requests().pin(run.id);
     }
@@ -139,12 +154,18 @@ impl Follower {
             self.lifecycle.choose(id, stage, self.now());
         }
         self.present.take_if(|run| run.id != id);
+        self.postponed.retain(|run| run.id != id);
+        self.delivery = DeliveryWatch::default();
+        self.archive.iter().for_each(|archive| archive.set_refusal(id, None));
         self.useful_workers.insert(id, useful_workers(spec));
         self.lifecycle.succeeded(self.now());
     }
 
-    /// Learns that this machine cannot take part in its run now.
-    pub(crate) fn failed(&mut self) {
+    /// Learns that this machine cannot take part in its run now. Other machines may read the `refusal`.
+    pub(crate) fn failed(&mut self, refusal: Option<String>) {
+        if let Some((archive, run)) = self.archive.as_ref().zip(self.run()) {
+            archive.set_refusal(run, refusal);
+        }
         self.lifecycle.failed(self.now());
     }
 
@@ -288,16 +309,16 @@ impl Follower {
         lookout: &Lookout,
         sink: &mut dyn EventSink,
     ) {
-        let (Some(preparation), Some(threads)) = (self.expected.clone(), self.threads) else {
+        let (Some(preparation), Some(resources)) = (self.expected.clone(), self.resources) else {
             return self.lifecycle.succeeded(self.now());
         };
-        let pool = Arc::new(Pool::with(threads.count, threads.nice));
+        let pool = Arc::new(Pool::with(resources.threads, resources.nice));
         let gauge = sink.gauge();
-        let mut helping = Box::pin(help(visitor, &preparation, &pool, sink));
+        let mut helping = Box::pin(help(visitor, &preparation, &pool, resources.space, sink));
         tokio::select! {
             is_over = &mut helping => match is_over {
                 true => self.lifecycle.succeeded(self.now()),
-                false => self.failed(),
+                false => self.failed(None),
             },
             () = self.until_next_phase(lookout, &gauge) => if !is_paused() {
                 let _ = timeout(FEATURES_GRACE, helping).await;
@@ -334,8 +355,15 @@ impl Follower {
         };
         let live = |id: Hash| self.latest.runs.iter().find(|run| run.id == id);
         self.useful_workers.retain(|id, _| Some(*id) == own_run || live(*id).is_some());
-        self.postponed
-            .retain(|run| !is_stopped(run.id) && !live(run.id).is_some_and(FoundRun::is_complete));
+        self.postponed.retain(|run| {
+            let ends_it = |live: &FoundRun| {
+                live.id == run.id && live.is_complete()
+                    || is_corrected(run, live.id, live.summary.name.as_deref())
+            };
+            let is_removed =
+                self.archive.as_ref().is_some_and(|archive| archive.is_removed(run.id));
+            !is_stopped(run.id) && !is_removed && !self.latest.runs.iter().any(ends_it)
+        });
         let demand = own_run.map(|id| Demand {
             requests: requests().of(id),
             is_attended: lookout.is_some_and(|lookout| lookout.is_attended(id)),
@@ -344,7 +372,7 @@ impl Follower {
         });
         let is_asked = |name: &Option<String>| self.asked.is_none() || *name == self.asked;
         let is_wanted = |run: &&FoundRun| {
-            let only_watches = self.threads.is_none();
+            let only_watches = self.resources.is_none();
             is_asked(&run.summary.name)
                 && !is_stopped(run.id)
                 && (self.asked.is_some() || only_watches || run.takes_helpers())
@@ -357,7 +385,8 @@ impl Follower {
             .iter()
             .filter(is_wanted)
             .filter_map(|run| run_sighting(run, &mut self.useful_workers));
-        let postponed = self.postponed.iter().filter(|run| live(run.id).is_none());
+        let postponed =
+            self.postponed.iter().filter(|run| live(run.id).is_none() && Some(run.id) != own_run);
         let runs = runs.chain(postponed.map(|run| empty_sighting(run.id, Stage::Postponed)));
         let runs = runs.chain(preparing.clone().map(preparation_sighting)).collect();
         let view = View {
@@ -367,6 +396,12 @@ impl Follower {
             demand: demand.unwrap_or_default(),
             seat: own.seat,
         };
+        if let Some((archive, run)) = self.archive.as_ref().zip(own_run)
+            && lookout.is_some()
+            && let Some(delivery) = self.delivery.observe(&view, self.now())
+        {
+            archive.books().record_delivery(run, delivery);
+        }
         self.lifecycle.observe(&view, self.now());
         if let Phase::Expecting(id) | Phase::ComputingFeatures(id) | Phase::Paused(id) =
             self.lifecycle.phase()
@@ -419,45 +454,4 @@ impl Follower {
     fn now(&self) -> Time {
         Time(self.began.elapsed().as_millis() as u64)
     }
-}
-
-fn useful_workers(spec: &Spec) -> u16 {
-    useful_machines(&spec.run_plan()) as u16
-}
-
-fn run_sighting(run: &FoundRun, useful: &mut BTreeMap<Hash, u16>) -> Option<Sighting> {
-    let spec = run.spec.as_ref().ok()?;
-    let stage = match (run.is_unfinished(), run.is_demonstration()) {
-        (true, true) => Stage::Demonstration,
-        (true, false) => Stage::Unfinished,
-        (false, false) => Stage::Complete,
-        (false, true) => return None,
-    };
-    Some(Sighting {
-        id: run.id,
-        stage,
-        demand: Demand {
-            requests: requests().of(run.id),
-            is_attended: run.is_attended,
-            workers: run.workers(),
-            useful_workers: *useful.entry(run.id).or_insert_with(|| useful_workers(spec)),
-        },
-        age_ms: run.ages.oldest.as_millis() as u64,
-        newcomer_ms: run.ages.newest.as_millis() as u64,
-    })
-}
-
-fn preparation_sighting(preparation: &Preparation) -> Sighting {
-    let stage = if preparation.shares_photos() { Stage::SharingPhotos } else { Stage::Reading };
-    empty_sighting(preparation.id, stage)
-}
-
-/// Of a run without workers.
-fn empty_sighting(id: Hash, stage: Stage) -> Sighting {
-    let demand = Demand {
-        requests: requests().of(id),
-        is_attended: stage != Stage::Postponed,
-        ..Demand::default()
-    };
-    Sighting { id, stage, demand, age_ms: 0, newcomer_ms: 0 }
 }

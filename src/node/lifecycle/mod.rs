@@ -8,4 +8,5 @@ pub(crate) mod lookout;
 pub(crate) mod memory;
 pub(crate) mod offers;
 pub(crate) mod overview;
+mod sightings;
 pub(crate) mod stopping;

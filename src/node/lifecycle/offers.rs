@@ -31,6 +31,23 @@ const ANSWER_TIMEOUT: Duration = Duration::from_secs(3);
 /// A listing is served as the index of an empty file with this hash, and an offer as that of one with its run's id.
 pub(super) const LISTING: Hash = Hash([0; 32]);
 
+/// What else an archive is asked or told of a run, as the index of an empty file with a derived hash.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Topic {
+    /// The asking machine has the model.
+    Receipt = 1,
+    /// Why the helper has declined the run.
+    Refusal = 2,
+}
+
+impl Topic {
+    pub(super) fn hash(self, run: Hash) -> Hash {
+        Hash::of(&[&run.0[..], &[self as u8]].concat())
+    }
+}
+
+const MAX_REFUSAL_BYTES: usize = 240;
+
 /// A run that a helper has finished, or that was stopped.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct PastRun {
@@ -183,6 +200,21 @@ async fn ask_archives(net: &Handle, hash: Hash) -> impl Iterator<Item = (PeerInf
         Some((peer, tokio::time::timeout(ANSWER_TIMEOUT, answer).await.ok()?.ok()?))
     };
     join_all(net.endpoints().await.into_iter().flatten().map(ask)).await.into_iter().flatten()
+}
+
+/// Lets the helpers that stay awake with this run's model sleep.
+pub(crate) async fn send_receipt(net: &Handle, run: Hash) {
+    drop(ask_archives(net, Topic::Receipt.hash(run)).await);
+}
+
+/// The helpers that have declined a run, by name, with their reasons.
+pub(super) async fn refusals(net: &Handle, network_id: Hash) -> BTreeMap<String, String> {
+    let printable = |why: Bytes| {
+        let characters = why.into_iter().take(MAX_REFUSAL_BYTES).map(char::from);
+        characters.filter(|character| (' '..='~').contains(character)).collect()
+    };
+    let answers = ask_archives(net, Topic::Refusal.hash(network_id)).await;
+    answers.map(|(peer, why)| (peer.name, printable(why))).collect()
 }
 
 /// What the connected helpers have finished or stopped, the latest first.

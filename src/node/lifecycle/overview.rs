@@ -1,8 +1,14 @@
 //! What `status` finds: the run that is meant, and what else goes on around it.
 
-use ffp2p_net::Config;
+use std::collections::BTreeMap;
 
-use super::{lookout::Lookout, offers::past_runs};
+use ffp2p_net::Config;
+use futures::future::join_all;
+
+use super::{
+    lookout::Lookout,
+    offers::{past_runs, refusals},
+};
 use crate::{
     data::listed_names,
     node::{
@@ -32,8 +38,10 @@ pub(crate) enum Subject {
 pub(crate) struct Overview {
     pub(crate) subject: Subject,
     pub(crate) idle_helpers: Vec<String>,
+    /// The reasons, by the helpers' names.
+    pub(crate) declined: BTreeMap<String, String>,
     pub(crate) stopped_runs: Vec<String>,
-    /// Both of these in words, with the other runs.
+    /// All of these in words, with the other runs.
     pub(crate) lines: Vec<String>,
 }
 
@@ -41,13 +49,15 @@ pub(crate) struct Overview {
 pub(crate) async fn overview(network: &Config, asked: Option<&str>) -> Result<Overview, JoinError> {
     let lookout = Lookout::open(network).await?;
     let solo = Catalogue::of_user().solo_jobs(asked);
-    let around = if solo.is_empty() {
+    let mut around = if solo.is_empty() {
         search(&lookout).await
     } else {
         lookout.listen(LISTEN_TIME, LISTEN_TIME).await
     };
     let mut all = Candidates::live(network, &around);
     all.add_past(past_runs(lookout.net()).await);
+    let ask = async |run: &FoundRun| (run.id, refusals(lookout.net(), run.id).await);
+    let mut by_run = BTreeMap::from_iter(join_all(around.runs.iter().map(ask)).await);
     lookout.close().await;
     all.add_recorded();
     all.narrow(asked);
@@ -85,12 +95,19 @@ pub(crate) async fn overview(network: &Config, asked: Option<&str>) -> Result<Ov
         return Err(JoinError::NoRun(lines.join("\n")));
     };
     lines.extend(solo.map(|job| job.in_words()));
+    let idle_helpers = around.idle.clone();
+    let mut declined = BTreeMap::new();
     // Helpers look idle until the run begins.
-    let is_run = matches!(subject, Subject::Run(_));
-    lines.extend(around.idle_in_words().filter(|_| is_run).into_iter().chain(around.mismatch));
+    if let Subject::Run(run) = &subject {
+        declined = by_run.remove(&run.id).unwrap_or_default();
+        around.idle.retain(|name| !declined.contains_key(name));
+        lines.extend(declined.iter().map(|(name, why)| format!("{name} has declined: {why}")));
+        lines.extend(around.idle_in_words());
+    }
+    lines.extend(around.mismatch);
     let stopped = others.iter().filter(|run| run.stopped_at().is_some());
     let stopped_runs = stopped.filter_map(|run| Some(run.run?.to_string())).collect();
-    Ok(Overview { subject, idle_helpers: around.idle, stopped_runs, lines })
+    Ok(Overview { subject, idle_helpers, declined, stopped_runs, lines })
 }
 
 fn in_words(run: &Candidate) -> String {

@@ -49,7 +49,7 @@ pub(super) async fn fetch_set_into(
         ControlFlow::Break(data) => return Ok(data),
         ControlFlow::Continue(spool) => spool,
     };
-    let (spool, manifest) = download_set(incoming, id, spool, run, network, sink).await?;
+    let (spool, manifest) = download_set(incoming, id, spool, u64::MAX, run, network, sink).await?;
     match spool {
         Spool::Disk { file, path } => {
             // Verifying a large set takes long, and a node may be running already.
@@ -67,11 +67,11 @@ pub(super) async fn fetch_set_into(
 }
 
 /// Fetches the set of a run that has not begun. It stays an unfinished download, which [`fetch_set`] completes. So the
-/// bound on those also removes it if the run never begins.
-pub(crate) async fn prefetch_set(id: &str, run: RunInfo, network: &Config) {
+/// bound on those also removes it if the run never begins. A set of more than `space` bytes is not fetched.
+pub(crate) async fn prefetch_set(id: &str, space: u64, run: RunInfo, network: &Config) {
     let sink = &mut |_: &Event| ();
     if let ControlFlow::Continue(spool @ Spool::Disk { .. }) = open_spool(id, sink).await
-        && let Err(error) = download_set(Arc::default(), id, spool, run, network, sink).await
+        && let Err(error) = download_set(Arc::default(), id, spool, space, run, network, sink).await
     {
         tracing::debug!(%error, "a set is not fetched in advance");
     }
@@ -89,6 +89,7 @@ async fn download_set(
     incoming: Arc<Incoming>,
     id: &str,
     spool: Spool,
+    space: u64,
     run: RunInfo,
     network: &Config,
     sink: &mut dyn EventSink,
@@ -103,6 +104,9 @@ async fn download_set(
     let hashes: Vec<Hash> = manifest.hashes().map(Hash).collect();
     let verifies = |number: usize, piece: &[u8]| hashes.get(number) == Some(&Hash::of(piece));
     let len = manifest.content_len();
+    if len > space {
+        return Err(SharingError::NoRoom(std::io::ErrorKind::QuotaExceeded.into()));
+    }
     let spool = download.pieces(spool, len, Some(&manifest), &verifies).await;
     visit.end().await;
     Ok((spool?, manifest))

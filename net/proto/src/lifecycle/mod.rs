@@ -1,6 +1,8 @@
 //! A machine's way from run to run, and the end of each: completion and shutdown.
 
 pub(crate) mod completion;
+#[doc(hidden)]
+pub mod delivery;
 #[cfg(test)]
 mod office_tests;
 #[doc(hidden)]

@@ -132,13 +132,16 @@ impl Office {
             9..12 => {
                 self.machines[helper].cut_off_until = Time(self.now.0 + self.rng.below(40_000))
             }
-            12..16 => {
-                let Machine { lifecycle, known, stored, .. } = &mut self.machines[helper];
-                *lifecycle = Lifecycle::for_all_day(self.now);
-                known.retain(|run, _| stored.contains(run));
-            }
+            12..16 => self.restart(helper),
+            16 => (USERS..MACHINES).for_each(|helper| self.restart(helper)),
             _ => {}
         }
+    }
+
+    fn restart(&mut self, helper: usize) {
+        let Machine { lifecycle, known, stored, .. } = &mut self.machines[helper];
+        *lifecycle = Lifecycle::for_all_day(self.now);
+        known.retain(|run, _| stored.contains(run));
     }
 
     /// Whether `holder` tells `peer` anything of the run.
@@ -182,13 +185,20 @@ impl Office {
         let machine = &self.machines[helper];
         let sighting = |(at, run): (usize, &Run)| Sighting {
             id: Hash([at as u8; 32]),
-            stage: if run.work_left == 0 { Stage::Complete } else { Stage::Unfinished },
+            stage: match run.work_left {
+                0 => Stage::Complete,
+                _ if machine.stored.contains(&at) && self.members(at, helper).is_empty() => {
+                    Stage::Postponed
+                }
+                _ => Stage::Unfinished,
+            },
             demand: self.demand(at, helper),
             age_ms: self.now.since(run.began),
             newcomer_ms: 0,
         };
         let runs = self.runs.iter().enumerate().map(sighting);
-        let runs = runs.filter(|run| run.demand.workers > 0 && !run.demand.requests.is_stopped());
+        let runs = runs.filter(|run| run.demand.workers > 0 || run.stage == Stage::Postponed);
+        let runs = runs.filter(|run| !run.demand.requests.is_stopped());
         let view = View { runs: runs.collect(), ..View::default() };
         let Some(own) = machine.lifecycle.run().map(|id| id.0[0].into()) else { return view };
         let standing = match (machine.requests(own).is_stopped(), self.runs[own].work_left) {
@@ -292,6 +302,32 @@ fn an_export_gives_the_run_that_is_meant_and_no_refused_machine_is_served() {
         refusals += office.refusals_by_helpers;
     }
     assert!(refusals > 1000 && exports_by_others > 1000, "{refusals}, {exports_by_others}");
+}
+
+#[test]
+fn a_standing_request_whose_data_survive_is_finished() {
+    let mut resumed = 0;
+    for seed in 0..40 {
+        let mut office = Office::new(seed);
+        for _ in 0..400 {
+            office.disturb();
+            office.tick();
+        }
+        office.machines.iter_mut().for_each(|machine| machine.attends = None);
+        (USERS..MACHINES).for_each(|helper| office.restart(helper));
+        let is_owed = |office: &Office, at: usize| {
+            let survives =
+                office.machines[USERS..].iter().any(|helper| helper.stored.contains(&at));
+            survives && !office.runs[at].is_stopped && office.runs[at].work_left > 0
+        };
+        let owed =
+            |office: &Office| (0..office.runs.len()).filter(|at| is_owed(office, *at)).count();
+        resumed += owed(&office);
+        // One machine finishes a run within three such rounds.
+        (0..3 * owed(&office)).for_each(|_| _ = office.settle());
+        assert_eq!(owed(&office), 0, "seed {seed}");
+    }
+    assert!(resumed > 20, "{resumed}");
 }
 
 #[test]

@@ -53,7 +53,7 @@ pub enum Stage {
     Demonstration,
     Unfinished,
     Complete,
-    /// This machine has left it unfinished for a newer run, and nobody is in it.
+    /// This machine has left it unfinished, for a newer run or by a restart, and nobody is in it.
     Postponed,
 }
 
@@ -137,6 +137,10 @@ pub struct View {
 }
 
 impl View {
+    fn coming(&self) -> Option<&Sighting> {
+        self.runs.iter().find(|run| matches!(run.stage, Stage::Reading | Stage::SharingPhotos))
+    }
+
     fn is_superseded(&self, run: &Sighting) -> bool {
         let real = self.runs.iter().filter(|other| other.stage != Stage::Demonstration);
         let mut all = real.map(|other| &other.demand).chain([&self.demand]);
@@ -387,8 +391,7 @@ impl Lifecycle {
 
     /// Takes work, or else expects a run that is about to begin, or else stays `idle`.
     fn wait(&mut self, idle: Phase, view: &View, now: Time) {
-        let coming =
-            view.runs.iter().find(|run| matches!(run.stage, Stage::Reading | Stage::SharingPhotos));
+        let coming = view.coming();
         self.has_seen_real_run |= coming.is_some();
         if self.take_work(view, now) {
             return;
@@ -442,7 +445,7 @@ impl Lifecycle {
                 let age_ms = if self.is_expecting { run.newcomer_ms } else { run.age_ms };
                 (!is_done && age_ms <= now.since(self.last_choice)).then_some(2)
             }
-            Stage::Postponed => Some(3),
+            Stage::Postponed => view.coming().is_none().then_some(3),
             Stage::Demonstration => (!self.has_seen_real_run && self.run().is_none()).then_some(4),
             Stage::Reading => None,
         }

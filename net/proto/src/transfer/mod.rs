@@ -12,7 +12,8 @@ mod window;
 
 use std::collections::BTreeMap;
 
-use self::window::{BaseDelay, Window};
+use self::window::BaseDelay;
+pub use self::window::Window;
 use crate::{Hash, NodeId, Time};
 
 /// Bytes of a piece. The last one may be shorter.
@@ -135,7 +136,7 @@ impl Schedule {
             holders: BTreeMap::new(),
             banned: Vec::new(),
             in_flight: Vec::new(),
-            window: Window::new(),
+            window: Window::default(),
             has_seen_false_piece: false,
         }
     }

@@ -43,25 +43,27 @@ impl BaseDelay {
 }
 
 #[derive(Debug)]
-pub(super) struct Window {
+pub struct Window {
     bytes: u64,
 }
 
-impl Window {
-    pub(super) fn new() -> Self {
+impl Default for Window {
+    fn default() -> Self {
         Self { bytes: MIN_BYTES }
     }
+}
 
-    pub(super) fn bytes(&self) -> u64 {
+impl Window {
+    pub fn bytes(&self) -> u64 {
         self.bytes
     }
 
     /// Several requests share the window, so that the link stays busy between them.
-    pub(super) fn blocks_per_request(&self) -> u32 {
+    pub fn blocks_per_request(&self) -> u32 {
         (self.bytes / 4 / BLOCK).max(1) as u32
     }
 
-    pub(super) fn answered(&mut self, len: u64, queued_ms: u64) {
+    pub fn answered(&mut self, len: u64, queued_ms: u64) {
         let bytes = match queued_ms <= TARGET_MS {
             true => self.bytes + len / 2,
             false => self.bytes.saturating_sub(len / 2),
@@ -69,7 +71,7 @@ impl Window {
         self.bytes = bytes.clamp(MIN_BYTES, MAX_BYTES);
     }
 
-    pub(super) fn failed(&mut self) {
+    pub fn failed(&mut self) {
         self.bytes = (self.bytes / 2).max(MIN_BYTES);
     }
 }

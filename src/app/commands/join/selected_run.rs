@@ -39,6 +39,8 @@ pub(super) struct SelectedRun {
     pub(super) is_new: bool,
     /// Whether it was found only on disk.
     pub(super) is_resumed: bool,
+    /// Whether another machine was training it.
+    pub(super) had_workers: bool,
     /// Whether it is the default run, which nobody asked for.
     pub(super) is_demonstration: bool,
     /// Stands in for the node until that starts.
@@ -61,6 +63,7 @@ impl SelectedRun {
             name,
             is_new: false,
             is_resumed: false,
+            had_workers: true,
             is_demonstration: false,
             announcement: None,
             ticket: None,
@@ -173,6 +176,7 @@ async fn load_existing(
     };
     let announcement = kept.as_ref().filter(is_guarded).map(announce);
     let is_resumed = kept.is_some();
+    let had_workers = found.is_complete() || found.workers() > 0;
     let is_complete = found.is_complete()
         || kept.as_ref().is_some_and(|kept| kept.is_complete() && kept.data().is_none());
     let mut arrival = None;
@@ -184,6 +188,7 @@ async fn load_existing(
     };
     Ok(SelectedRun {
         is_resumed,
+        had_workers,
         arrival,
         is_demonstration,
         announcement,
@@ -206,6 +211,7 @@ async fn prepare(
         prepared.or_federated_run(node, sink).await?;
     Ok(SelectedRun {
         is_new: true,
+        had_workers: false,
         flags: Some(config),
         is_demonstration,
         announcement,

@@ -134,6 +134,9 @@ pub(crate) struct Entry {
     pub(crate) data: String,
     /// The hashes of its quick model and its initial model.
     pub(crate) models: Vec<String>,
+    /// Until this time, in ms since 1970, a helper stays awake for the machine that asked for the model. 0 once that has it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) awaited_until: Option<u64>,
 }
 
 impl Entry {
@@ -155,6 +158,7 @@ impl Entry {
             is_disposable: false,
             is_removed: false,
             members: BTreeSet::new(),
+            awaited_until: None,
             data: spec.data.clone(),
             models: models.map(|name| name.to_string()).collect(),
         }
@@ -219,6 +223,7 @@ impl Entry {
         self.has_helped |= earlier.has_helped;
         self.is_disposable &= earlier.is_disposable;
         self.members = earlier.members;
+        self.awaited_until = earlier.awaited_until;
     }
 }
 

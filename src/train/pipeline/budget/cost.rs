@@ -2,15 +2,18 @@
 
 use super::recipes::{Candidate, Tuning};
 use crate::{
-    backbone::{Backbone, FeaturesError, HelperSpeed},
+    backbone::{Backbone, FeaturesError, HelperSpeed, uncached_share},
     data::{BackboneId, Data, Frame},
     model::OodDetector,
     spec::{feature_count, pretrained_of},
     system::pool::Pool,
-    train::pipeline::{
-        fine_tuning::cost::{SCORING_PASSES, passes},
-        forecast::{macs, sample_count},
-        framing::PROBED_PHOTOS,
+    train::{
+        memory::least_for_tuning,
+        pipeline::{
+            fine_tuning::cost::{SCORING_PASSES, passes},
+            forecast::{macs, sample_count},
+            framing::PROBED_PHOTOS,
+        },
     },
 };
 
@@ -28,8 +31,9 @@ pub(super) struct Costs<'a> {
     pub(super) images: &'a Data,
     pub(super) reference: BackboneId,
     pub(super) seconds_per_photo: f64,
-    /// The trials and the training on its features.
+    /// The trials and the training on its features: with the typed settings, and as the quick model of a tuning.
     pub(super) fit_seconds: f64,
+    pub(super) quick_fit_seconds: f64,
     /// The files may have to be decoded again, at another size.
     pub(super) reading_seconds: f64,
     pub(super) for_features: Pool,
@@ -46,26 +50,45 @@ struct Work {
     /// Bytes for each helper: before it can begin, and while it works.
     weights: f64,
     traffic: f64,
+    /// Bytes of which each machine needs only its share.
+    divided: f64,
     max_speed_up: f64,
 }
 
 impl Work {
-    /// `own` is this machine's time for the photo that the helpers have timed.
-    fn seconds(self, own: f64, helpers: &[HelperSpeed]) -> f64 {
-        let Some(link) = helpers.iter().map(|helper| helper.bytes_per_second).reduce(f64::max)
-        else {
-            return self.serial + self.shared;
-        };
+    /// `own` is this machine's time for the photo that the helpers have timed. Those that would only fill the link do not count.
+    fn seconds(self, own: f64, mut helpers: Vec<HelperSpeed>) -> f64 {
+        helpers.sort_by(|a, b| a.seconds_per_photo.total_cmp(&b.seconds_per_photo));
+        let link = helpers.iter().map(|helper| helper.bytes_per_second).fold(0.0, f64::max);
+        let teams =
+            (1..=helpers.len()).map(|count| self.shared_seconds(own, &helpers[..count], link));
+        self.serial + teams.fold(self.shared, f64::min)
+    }
+
+    fn shared_seconds(self, own: f64, helpers: &[HelperSpeed], link: f64) -> f64 {
         let sending = |bytes: f64| bytes * helpers.len() as f64 / link;
         let power: f64 = helpers.iter().map(|helper| own / helper.seconds_per_photo).sum();
         let speed_up = (1.0 + HELPER_EFFICIENCY * power).min(self.max_speed_up);
         let unaided = sending(self.weights);
-        let aided = ((self.shared - unaided) / speed_up).max(sending(self.traffic));
-        self.serial + self.shared.min(unaided + aided)
+        let traffic = self.traffic + self.divided / (helpers.len() + 1) as f64;
+        let aided = ((self.shared - unaided) / speed_up).max(sending(traffic));
+        unaided + aided
     }
 }
 
 impl Costs<'_> {
+    /// Those that have room for its photos and its network.
+    pub(super) fn helpers_for(&self, candidate: &Candidate) -> Vec<HelperSpeed> {
+        let has_room = |helper: &HelperSpeed| {
+            candidate.tuning.as_ref().is_none_or(|Tuning { network, .. }| {
+                let photos = self.images.sample_count() as u64 * network.frame().values() as u64;
+                helper.disk_bytes.is_none_or(|room| photos < room)
+                    && helper.memory_bytes.is_none_or(|room| least_for_tuning(network) < room)
+            })
+        };
+        self.helpers.iter().copied().filter(has_room).collect()
+    }
+
     /// From the sizes of its networks, which need not be here.
     pub(super) fn estimate(&self, candidate: &Candidate) -> Result<f64, FeaturesError> {
         self.seconds(candidate, |_, id| {
@@ -81,7 +104,7 @@ impl Costs<'_> {
 
     fn seconds(
         &self,
-        Candidate { backbone, tuning, .. }: &Candidate,
+        candidate @ Candidate { backbone, tuning, .. }: &Candidate,
         forward: impl Fn(&Pool, &BackboneId) -> Result<f64, FeaturesError>,
     ) -> Result<f64, FeaturesError> {
         let shape = self.images.shape();
@@ -89,17 +112,19 @@ impl Costs<'_> {
         let photos = sample_count(self.images);
         let probed =
             if self.images.has_oblong_files() { train.min(PROBED_PHOTOS as f64) } else { 0.0 };
-        let fit = self.fit_seconds * feature_count(backbone) as f64
-            / feature_count(&self.reference) as f64;
+        let uncached = uncached_share(self.images, backbone);
+        let fit = if tuning.is_some() { self.quick_fit_seconds } else { self.fit_seconds };
+        let fit = fit * feature_count(backbone) as f64 / feature_count(&self.reference) as f64;
         let is_new = |network: &BackboneId| {
             self.reference.networks().all(|known| known.hash() != network.hash())
         };
         let mut work = Work {
             max_speed_up: MAX_SPEED_UP,
             serial: self.reading_seconds + fit,
-            shared: (photos + probed) * forward(&self.for_features, backbone)?,
+            shared: uncached * (photos + probed) * forward(&self.for_features, backbone)?,
             weights: backbone.networks().filter(is_new).map(|network| network.size() as f64).sum(),
-            traffic: photos * backbone.frame().values() as f64 / (self.helpers.len() + 1) as f64,
+            traffic: 0.0,
+            divided: uncached * photos * backbone.frame().values() as f64,
         };
         if let Some(Tuning { network, epochs }) = tuning
             && let Some(tuned) = pretrained_of(network).for_tuning()
@@ -116,23 +141,45 @@ impl Costs<'_> {
             let sent = Frame::whole(side.min(self.images.usual_side()));
             work.traffic += photos * sent.values() as f64 + seen * CHANGE_BYTES;
         }
-        Ok(work.seconds(self.seconds_per_photo, &self.helpers))
+        Ok(work.seconds(self.seconds_per_photo, self.helpers_for(candidate)))
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::ff::{Key, Purpose};
+
+    const WORK: Work = Work {
+        serial: 10.0,
+        shared: 800.0,
+        weights: 1e6,
+        traffic: 1e7,
+        divided: 0.0,
+        max_speed_up: 8.0,
+    };
+
+    fn helper(seconds_per_photo: f64, bytes_per_second: f64) -> HelperSpeed {
+        HelperSpeed { seconds_per_photo, bytes_per_second, disk_bytes: None, memory_bytes: None }
+    }
+
+    #[test]
+    fn a_further_helper_never_makes_a_recipe_slower() {
+        let work = Work { divided: 1e8, ..WORK };
+        for seed in 0..20 {
+            let mut stream = Key::new(seed, Purpose::Data).stream();
+            let mut draw = || f64::from(1 + stream.below(100));
+            let room = Vec::from_iter((0..40).map(|_| helper(draw() / 20.0, draw() * 1e4)));
+            let times = (0..=room.len()).map(|count| work.seconds(1.0, room[..count].to_vec()));
+            assert!(times.rev().is_sorted(), "seed {seed}");
+        }
+    }
 
     #[test]
     fn helpers_count_as_far_as_their_link_allows_and_never_cost_time() {
-        let work =
-            Work { serial: 10.0, shared: 800.0, weights: 1e6, traffic: 1e7, max_speed_up: 8.0 };
-        let with = |seconds_per_photo, bytes_per_second| {
-            work.seconds(1.0, &[HelperSpeed { seconds_per_photo, bytes_per_second }; 5]).round()
-        };
-        assert_eq!(work.seconds(1.0, &[]), 810.0);
-        assert_eq!([1e9, 1e5, 1.0].map(|link| with(1.0, link)), [210.0, 560.0, 810.0]);
+        let with = |seconds, link| WORK.seconds(1.0, vec![helper(seconds, link); 5]).round();
+        assert_eq!(WORK.seconds(1.0, Vec::new()), 810.0);
+        assert_eq!([1e9, 1e5, 1.0].map(|link| with(1.0, link)), [210.0, 340.0, 810.0]);
         assert_eq!(with(1e-9, 1e9), 110.0, "a boast is bounded");
     }
 }

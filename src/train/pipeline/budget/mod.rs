@@ -22,7 +22,7 @@ use crate::{
     backbone::{self, FeaturesError, HelperSpeed, download::FetchError, feature_threads},
     data::{Data, counted},
     events::{EventSink, Stage, notes::note},
-    spec::{Features, Spec},
+    spec::{Features, SpecBuilder},
     store::kept::catalogue::Catalogue,
     system::{context, pool::Pool},
     text::duration,
@@ -190,10 +190,16 @@ impl Pipeline<'_> {
             backbone::resolve(&features, self.fallback)?.ok_or(FeaturesError::NothingToTune)?;
         let reference = backbone::framed(&weights, &self.config.settings, images);
         self.reader.team.iter().for_each(|team| team.ask_speeds(&reference));
-        let quick = Spec::builder()
-            .check(with_blank_features(images, &reference))
-            .map_err(SpecArgsError::Spec)?;
-        self.check_memory(&quick)?;
+        let fit_seconds = |settings: &SpecBuilder| {
+            let run = settings
+                .clone()
+                .check(with_blank_features(images, &reference))
+                .map_err(SpecArgsError::Spec)?;
+            self.check_memory(&run).map(|()| FitSeconds::new(&run, budget.threads).total())
+        };
+        let quick_fit_seconds = fit_seconds(&self.config.quick_settings())?;
+        // Some settings suit only a tuning.
+        let typed = Some(&self.config.settings).filter(|settings| settings.tune != Some(true));
         let for_features = Pool::new(feature_threads());
         Ok(Costs {
             images,
@@ -202,7 +208,10 @@ impl Pipeline<'_> {
                 Some(network) => network.steady_seconds_per_photo(&for_features, &reference),
                 None => usual_seconds_per_photo(&reference),
             },
-            fit_seconds: FitSeconds::new(&quick, budget.threads).total(),
+            fit_seconds: typed
+                .and_then(|typed| fit_seconds(typed).ok())
+                .unwrap_or(quick_fit_seconds),
+            quick_fit_seconds,
             for_features,
             for_tuning: Pool::new(budget.threads),
             helpers: self.await_helpers(budget),
@@ -234,6 +243,15 @@ impl Pipeline<'_> {
         ));
         context::sleep(wait);
         team.take_speeds()
+    }
+
+    /// Says how many are left out.
+    fn count_helpers(&self, costs: &Costs<'_>, candidate: &Candidate) -> usize {
+        let able = costs.helpers_for(candidate).len();
+        if able < costs.helpers.len() {
+            self.tell(format!("--time leaves out {} without the disk space or the memory for this tuning; `ffp2p status` names them once it trains", counted(costs.helpers.len() - able, "helper")));
+        }
+        able
     }
 
     /// A dry run has not fetched them.
@@ -273,11 +291,12 @@ impl Pipeline<'_> {
                     seconds = costs.measure(&candidate)?;
                 }
                 if seconds <= budget.seconds_left() {
+                    let helpers = self.count_helpers(costs, &candidate);
                     // Naming a network would turn it off.
                     let fast_decode =
                         self.request.hints.fast_decode && candidate.choice.features.is_some();
                     let choice = Choice { fast_decode, ..candidate.choice };
-                    return Ok(Plan { choice, seconds, helpers: costs.helpers.len() });
+                    return Ok(Plan { choice, seconds, helpers });
                 }
             }
             least = Some(least.map_or(seconds, |least| least.min(seconds)));

@@ -74,7 +74,7 @@ impl RunConfig {
     }
 
     /// What the quick model shares with the tuning.
-    fn quick_settings(&self) -> SpecBuilder {
+    pub(super) fn quick_settings(&self) -> SpecBuilder {
         let mut plain = Spec::builder();
         plain.defaults = self.settings.defaults;
         plain.balance = self.settings.balance;

@@ -17,7 +17,7 @@ use crate::{
         joining::discovery::LISTEN_TIME,
         lifecycle::{
             lookout::{Lookout, TICK},
-            offers::find_offer,
+            offers::{find_offer, send_receipt},
         },
     },
     store::kept::catalogue::Entry,
@@ -39,7 +39,7 @@ impl Session {
         sink: &mut dyn EventSink,
     ) -> Result<bool, CommandError> {
         let has_model = entry.percent == 100 && !entry.stores(&self.catalogue.state()).is_empty();
-        if has_model || entry.members.is_empty() || !(selected.is_new || selected.is_resumed) {
+        if has_model || entry.members.is_empty() || selected.had_workers {
             return Ok(false);
         }
         let takes_offers = self.config.audit_percent < AUDIT_ALL;
@@ -54,7 +54,10 @@ impl Session {
                     let label = entry.label();
                     note(sink, format!("{holder} has finished run {label}; fetching its model"));
                     match offer.fetch_checkpoints(lookout.net(), sink).await {
-                        Ok(checkpoints) => selected.fetched = checkpoints,
+                        Ok(checkpoints) => {
+                            selected.fetched = checkpoints;
+                            send_receipt(lookout.net(), entry.run).await;
+                        }
                         Err(error) => note(sink, format!("{error}; training goes on here")),
                     }
                     return Ok(false);

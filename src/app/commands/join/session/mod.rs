@@ -44,7 +44,7 @@ use crate::{
         lifecycle::{
             archive::Archive,
             bookkeeper::Bookkeeper,
-            follower::{Follower, Threads},
+            follower::{Follower, Resources},
             memory::check_memory,
         },
     },
@@ -104,8 +104,9 @@ impl Session {
         };
         let helps_all_day = helps_all_day(&args, &given);
         let lifecycle = if helps_all_day { Lifecycle::for_all_day } else { Lifecycle::for_one_run };
+        let space = if role == Role::Asked { u64::MAX } else { u64::from(args.helper_space) << 20 };
         let follower =
-            Follower::new(lifecycle, args.run.as_deref(), Some(Threads { count: threads, nice }));
+            Follower::new(lifecycle, args.run.as_deref(), Some(Resources { threads, nice, space }));
         Ok(Self {
             args,
             given,
@@ -142,9 +143,12 @@ impl Session {
             self.runtime.block_on(choose(&self.args, &self.given, &mut visitor, &mut *sink))?;
         self.network.secret = visitor.secret;
         let books = Arc::new(Bookkeeper::new(&self.network));
-        self.runtime.spawn(Arc::clone(&books).keep_syncing());
+        self.runtime.spawn(Arc::clone(&books).keep_syncing(self.is_helper()));
         if self.is_helper() {
             self.follower.serve(Archive::open(&self.network, books));
+        }
+        if self.helps_all_day {
+            self.follower.resume_from(&self.scope());
         }
         let mut first = match target {
             Target::Invitation(invitation) => return self.contribute(invitation, sink),
@@ -163,7 +167,9 @@ impl Session {
                 Ok(ControlFlow::Continue(sink)) => sink,
                 Err(error) if self.outlives(&error, is_first) => {
                     self.signals.unwatch();
-                    self.follower.failed();
+                    // Other errors may name this machine's files.
+                    let is_declined = matches!(error, CommandError::Declined(_));
+                    self.follower.failed(is_declined.then(|| error.to_string()));
                     let mut sink = self.sink()?;
                     note(&mut *sink, format!("this machine cannot help with this run: {error}"));
                     sink

@@ -39,7 +39,7 @@ impl Session {
         self.helps_all_day || self.args.wait && self.args.node.output.out.is_none()
     }
 
-    fn scope(&self) -> Scope {
+    pub(super) fn scope(&self) -> Scope {
         Scope::new(self.args.node.store.as_deref(), Some(&self.network))
     }
 

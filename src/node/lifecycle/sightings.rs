@@ -1,0 +1,108 @@
+//! The runs on the network and on a helper's disk, as the lifecycle sees them.
+
+use std::collections::BTreeMap;
+
+use ffp2p_proto::{
+    Hash,
+    phases::{Demand, Sighting, Stage},
+};
+
+use super::bookkeeper::Bookkeeper;
+use crate::{
+    cache::sets::Cache,
+    data::Source,
+    node::{
+        description::preparation::Preparation,
+        joining::{discovery::FoundRun, network::endpoint::requests},
+    },
+    spec::Spec,
+    store::{
+        Origin,
+        kept::{
+            catalogue::{Catalogue, Entry, Scope},
+            summary::Summary,
+        },
+        quick_model,
+    },
+    system::clock::now_ms,
+    train::sim::useful_machines,
+};
+
+/// It covers a long weekend. An older run was probably finished without this machine.
+const MAX_RESUMED_AGE_MS: u64 = 4 * 24 * 3_600_000;
+
+/// The unfinished runs that a helper can resume by itself, the latest first.
+pub(super) fn interrupted_runs(books: &Bookkeeper, scope: &Scope) -> Vec<FoundRun> {
+    let followed = books.followed();
+    let helped = books.helped();
+    let state = Catalogue::of_user().state();
+    let is_wanted = |entry: &&Entry| {
+        entry.scope.shares_store_with(scope)
+            && followed.age_ms(entry.stamp, now_ms()) < MAX_RESUMED_AGE_MS
+            && requests().of(entry.network_id).requesters().next().is_some()
+            && !entry.is_finished(&state)
+    };
+    let has_data = |entry: &&Entry| {
+        Source::of_id(&entry.data).is_some()
+            || Cache::of_user().is_ok_and(|cache| cache.has(&entry.data))
+    };
+    let load = |entry: &Entry| {
+        let Origin { spec, store, .. } = entry.origins(&state).pop()?;
+        quick_model::restore(&store, &spec);
+        let mut summary = Summary::default();
+        summary.name.clone_from(&entry.name);
+        Some(FoundRun::from_spec(spec, entry.network_id, summary))
+    };
+    let is_current = |run: &FoundRun| {
+        !followed.runs().any(|new| is_corrected(run, new.network_id, new.name.as_deref()))
+    };
+    let runs = helped.iter().filter(is_wanted).filter(has_data).filter_map(load);
+    runs.filter(FoundRun::takes_helpers).filter(is_current).collect()
+}
+
+/// Whether its machines have since asked for this other run, under the same name.
+pub(super) fn is_corrected(run: &FoundRun, other: Hash, name: Option<&str>) -> bool {
+    run.summary.name.as_deref() == name
+        && requests().of(run.id).is_superseded_by(&requests().of(other))
+}
+
+pub(super) fn useful_workers(spec: &Spec) -> u16 {
+    useful_machines(&spec.run_plan()) as u16
+}
+
+pub(super) fn run_sighting(run: &FoundRun, useful: &mut BTreeMap<Hash, u16>) -> Option<Sighting> {
+    let spec = run.spec.as_ref().ok()?;
+    let stage = match (run.is_unfinished(), run.is_demonstration()) {
+        (true, true) => Stage::Demonstration,
+        (true, false) => Stage::Unfinished,
+        (false, false) => Stage::Complete,
+        (false, true) => return None,
+    };
+    Some(Sighting {
+        id: run.id,
+        stage,
+        demand: Demand {
+            requests: requests().of(run.id),
+            is_attended: run.is_attended,
+            workers: run.workers(),
+            useful_workers: *useful.entry(run.id).or_insert_with(|| useful_workers(spec)),
+        },
+        age_ms: run.ages.oldest.as_millis() as u64,
+        newcomer_ms: run.ages.newest.as_millis() as u64,
+    })
+}
+
+pub(super) fn preparation_sighting(preparation: &Preparation) -> Sighting {
+    let stage = if preparation.shares_photos() { Stage::SharingPhotos } else { Stage::Reading };
+    empty_sighting(preparation.id, stage)
+}
+
+/// Of a run without workers.
+pub(super) fn empty_sighting(id: Hash, stage: Stage) -> Sighting {
+    let demand = Demand {
+        requests: requests().of(id),
+        is_attended: stage != Stage::Postponed,
+        ..Demand::default()
+    };
+    Sighting { id, stage, demand, age_ms: 0, newcomer_ms: 0 }
+}
