@@ -32,15 +32,17 @@ impl Change {
     pub fn between(spec: &NetworkSpec, shard: Shard, start: &ShardState, end: ShardState) -> Self {
         let (mut parameters, statistics) = end.into_parts();
         let outer_step = spec.outer_step();
+        // Each branch fits the joint head almost exactly, so a longer step would overshoot.
+        let joint = spec.wiring(shard).joint.map(|place| [place.weights, place.bias]);
         let all = parameters.iter_mut().zip(start.iter()).zip(spec.parameters(shard));
-        for ((parameter, start), declared) in all {
+        for (at, ((parameter, start), declared)) in all.enumerate() {
             if !spec.sends_moments() || spec.is_stateless() {
                 (parameter.first, parameter.second) = (Vec::new(), Vec::new());
             } else {
                 parameter.allocate_moments(spec.optimizer.for_group(declared.group));
             }
 
-            if outer_step != 1.0 {
+            if outer_step != 1.0 && joint.is_none_or(|joint| !joint.contains(&at)) {
                 let values = flat_mut(&mut parameter.value).iter_mut();
                 for (x, start) in values.zip(flat(&start.value)) {
                     *x = start + outer_step * (*x - start);

@@ -153,6 +153,18 @@ fn stateless_steps_learn_and_their_bytes_are_pinned_on_any_threads() {
 }
 
 #[test]
+fn the_joint_head_takes_no_outer_step() {
+    let spec = NetworkSpec { optimizer: Optimizer::Muon, branches: 8, ..spec() };
+    let top = spec.top_shard();
+    let joint = spec.wiring(top).joint.unwrap();
+    let start = ShardState::init(&spec, top);
+    let mut end = start.clone();
+    end.parameter_mut(joint.weights).value += 0.25;
+    let after = Change::between(&spec, top, &start, end).applied(&spec, &start, 0..8, 8);
+    assert!(after.parameter(joint.weights).value.iter().all(|x| *x == 0.25));
+}
+
+#[test]
 fn a_stateless_change_has_no_moments_and_eight_branches_double_it() {
     let start = ShardState::init(&spec(), TUNED);
     let mut end = start.clone();
