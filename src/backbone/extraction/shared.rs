@@ -167,7 +167,7 @@ impl<'a> SharedWork<'a> {
         self.tally.own += photos.len();
     }
 
-    /// A delivery has about one audited photo, so only all together keep the threads busy.
+    /// A delivery has about one audited photo, so they are batched to keep all threads busy.
     fn audit_deliveries(&mut self) {
         let deliveries = self.team.take_deliveries();
         let photos = deliveries.iter().flat_map(|Delivery { piece, audited, .. }| {

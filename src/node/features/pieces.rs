@@ -25,7 +25,7 @@ use crate::data::BackboneId;
 const MAX_READY: usize = 1;
 
 /// An answer may take this much longer than one for a large file, so the download of a data set gives way.
-const PRIORITY: Duration = Duration::from_millis(300);
+const EXTRA_QUEUE_DELAY: Duration = Duration::from_millis(300);
 
 #[derive(Debug)]
 enum Progress {
@@ -159,7 +159,10 @@ impl Pieces {
             };
             let part = part.ok()?;
             *self.last_received.lock() = Some(Instant::now());
-            window.answered(part.len() as u64, took.saturating_sub(PRIORITY).as_millis() as u64);
+            window.answered(
+                part.len() as u64,
+                took.saturating_sub(EXTRA_QUEUE_DELAY).as_millis() as u64,
+            );
             inputs.extend_from_slice(&part);
         }
         None

@@ -17,7 +17,7 @@ use parking_lot::Mutex;
 
 use super::{
     bookkeeper::Bookkeeper,
-    offers::{LISTING, MAX_LISTED, Manifest, PastRun, Topic},
+    offers::{ArchiveRequest, LISTING, MAX_LISTED, Manifest, PastRun},
 };
 use crate::{
     cache::quick_models,
@@ -230,14 +230,16 @@ impl Shelf {
 
     fn refusal(&self, asked: Hash) -> Option<Bytes> {
         let refusals = self.archive.refusals.lock();
-        let (id, why) = refusals.iter().find(|(id, _)| Topic::Refusal.hash(*id) == asked)?;
+        let (id, why) =
+            refusals.iter().find(|(id, _)| ArchiveRequest::Refusal.hash(*id) == asked)?;
         requests().admits(*id, self.archive.machine, self.peer).then(|| why.clone().into())
     }
 
     /// Only that of a machine that has asked for the run counts.
     fn take_receipt(&self, sent: Hash) {
         let books = &self.archive.books;
-        for entry in books.followed().runs().filter(|entry| Topic::Receipt.hash(entry.run) == sent)
+        for entry in
+            books.followed().runs().filter(|entry| ArchiveRequest::Receipt.hash(entry.run) == sent)
         {
             if requests().of(entry.network_id).get(&self.peer.key()).is_some() {
                 books.record_delivery(entry.network_id, Delivery::Done);

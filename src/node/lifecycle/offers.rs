@@ -33,14 +33,14 @@ pub(super) const LISTING: Hash = Hash([0; 32]);
 
 /// What else an archive is asked or told of a run, as the index of an empty file with a derived hash.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Topic {
+pub(super) enum ArchiveRequest {
     /// The asking machine has the model.
     Receipt = 1,
     /// Why the helper has declined the run.
     Refusal = 2,
 }
 
-impl Topic {
+impl ArchiveRequest {
     pub(super) fn hash(self, run: Hash) -> Hash {
         Hash::of(&[&run.0[..], &[self as u8]].concat())
     }
@@ -204,7 +204,7 @@ async fn ask_archives(net: &Handle, hash: Hash) -> impl Iterator<Item = (PeerInf
 
 /// Lets the helpers that stay awake with this run's model sleep.
 pub(crate) async fn send_receipt(net: &Handle, run: Hash) {
-    drop(ask_archives(net, Topic::Receipt.hash(run)).await);
+    drop(ask_archives(net, ArchiveRequest::Receipt.hash(run)).await);
 }
 
 /// The helpers that have declined a run, by name, with their reasons.
@@ -213,7 +213,7 @@ pub(super) async fn refusals(net: &Handle, network_id: Hash) -> BTreeMap<String,
         let characters = why.into_iter().take(MAX_REFUSAL_BYTES).map(char::from);
         characters.filter(|character| (' '..='~').contains(character)).collect()
     };
-    let answers = ask_archives(net, Topic::Refusal.hash(network_id)).await;
+    let answers = ask_archives(net, ArchiveRequest::Refusal.hash(network_id)).await;
     answers.map(|(peer, why)| (peer.name, printable(why))).collect()
 }
 

@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 
 use ffp2p_net::Config;
-use futures::future::join_all;
 
 use super::{
     lookout::Lookout,
@@ -56,9 +55,6 @@ pub(crate) async fn overview(network: &Config, asked: Option<&str>) -> Result<Ov
     };
     let mut all = Candidates::live(network, &around);
     all.add_past(past_runs(lookout.net()).await);
-    let ask = async |run: &FoundRun| (run.id, refusals(lookout.net(), run.id).await);
-    let mut by_run = BTreeMap::from_iter(join_all(around.runs.iter().map(ask)).await);
-    lookout.close().await;
     all.add_recorded();
     all.narrow(asked);
     let latest = all.iter().filter_map(|run| run.facts.asked).max();
@@ -77,7 +73,13 @@ pub(crate) async fn overview(network: &Config, asked: Option<&str>) -> Result<Ov
     if all.iter().any(|run| run.is_working() && !run.facts.is_demonstration) {
         all.retain(|run| run.is_working() || run.is_own());
     }
-    let chosen = all.select(asked)?;
+    let chosen = all.select(asked);
+    let declined = match &chosen {
+        Ok(Some(Candidate { live: Some(run), .. })) => refusals(lookout.net(), run.id).await,
+        _ => BTreeMap::new(),
+    };
+    lookout.close().await;
+    let chosen = chosen?;
     others.retain(|run| chosen.as_ref().is_none_or(|chosen| chosen.network_id != run.network_id));
     // The catalogue has these too, as runs without a node.
     others.retain(|run| {
@@ -96,10 +98,9 @@ pub(crate) async fn overview(network: &Config, asked: Option<&str>) -> Result<Ov
     };
     lines.extend(solo.map(|job| job.in_words()));
     let idle_helpers = around.idle.clone();
-    let mut declined = BTreeMap::new();
+
     // Helpers look idle until the run begins.
-    if let Subject::Run(run) = &subject {
-        declined = by_run.remove(&run.id).unwrap_or_default();
+    if matches!(subject, Subject::Run(_)) {
         around.idle.retain(|name| !declined.contains_key(name));
         lines.extend(declined.iter().map(|(name, why)| format!("{name} has declined: {why}")));
         lines.extend(around.idle_in_words());

@@ -24,7 +24,7 @@ use crate::{
 /// The heading of the table's first group.
 const DATA: &str = "Data and length (part of the spec)";
 
-/// Switches that keep the ids of version 0.5.0. The help leaves them out.
+/// Switches that keep the ids of earlier versions. The help leaves them out.
 const HIDDEN: [&str; 5] = ["probe_fits", "split", "fast_decode", "late_fit", "compact_photos"];
 
 macro_rules! parser {

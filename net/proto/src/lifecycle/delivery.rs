@@ -6,10 +6,10 @@ use crate::Time;
 /// The longest time for which a holder stays awake.
 pub const MAX_WAIT_MS: u64 = 24 * 3_600_000;
 
-/// The second is for the case that somebody turns the first off.
+/// Two, in case somebody turns one off.
 const HOLDERS: u16 = 2;
 
-/// A requester that leaves this shortly before the model is here has got it first.
+/// A requester that was in the run this recently is assumed to have the model.
 const HEAD_START_MS: u64 = 5000;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

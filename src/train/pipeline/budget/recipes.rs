@@ -15,7 +15,7 @@ use crate::{
 };
 
 /// A long tuning has this many times the usual epochs.
-const LONG: u64 = 3;
+const LONG_TUNING_FACTOR: u64 = 3;
 
 /// The settings that `--time` adds to the typed ones.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -65,7 +65,7 @@ pub(super) struct Recipe {
 
 /// The strongest first.
 const RECIPES: [Recipe; 5] = [
-    Recipe { networks: Networks::Usual, tuning: Some(LONG) },
+    Recipe { networks: Networks::Usual, tuning: Some(LONG_TUNING_FACTOR) },
     Recipe { networks: Networks::Usual, tuning: Some(1) },
     Recipe { networks: Networks::Usual, tuning: None },
     Recipe { networks: Networks::Pair, tuning: None },

@@ -28,8 +28,8 @@ pub(super) struct Record {
     was_met: bool,
     /// The machine that it has proved to be on.
     machine: Option<MachineKey>,
-    /// An earlier node of that machine was verified, and is gone.
-    is_heir: bool,
+    /// Its verification comes from an earlier node of that machine.
+    is_inherited: bool,
 }
 
 impl Known {
@@ -53,12 +53,12 @@ impl Known {
         let record = self.trust.records.entry(peer);
         record.is_verified = is_right;
         record.has_failed = !is_right;
-        record.is_heir = false;
+        record.is_inherited = false;
         let machine = record.machine;
         let records = &mut self.trust.records;
         let heirs = records
             .iter()
-            .filter(|(_, other)| !is_right && other.is_heir && other.machine == machine);
+            .filter(|(_, other)| !is_right && other.is_inherited && other.machine == machine);
         for heir in Vec::from_iter(heirs.map(|(id, _)| *id)) {
             records.entry(heir).is_verified = false;
         }
@@ -80,7 +80,7 @@ impl Known {
             if of_machine().any(|(id, record)| record.is_verified && !connected.contains_key(id)) {
                 let record = records.entry(worker);
                 record.is_verified = true;
-                record.is_heir = true;
+                record.is_inherited = true;
             }
         }
     }
