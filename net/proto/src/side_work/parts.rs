@@ -34,10 +34,12 @@ pub(super) fn next_part(known: &Known) -> Option<u64> {
         claimants.map(|(_, worker)| worker.speed).max()
     };
     let free: Vec<u64> = missing.clone().filter(|epoch| claimed_speed(epoch).is_none()).collect();
-    // Peers that choose at the same moment spread out. Unlike speeds, keys give all of them the same order.
+    // Unlike speeds, keys give all peers the same order.
     let place = turn::place(known.me(), known.workers().map(|(id, _)| id));
-    let own = free.get((place * free.len() as u64 / peers) as usize);
-    own.copied().or_else(|| missing.min_by_key(claimed_speed))
+    // Equal peers choose at the same moment, before they hear of each other's choice, so each has a fixed share.
+    let own = free.iter().find(|epoch| (*epoch - last - 1) * peers / SCORE_PARTS == place);
+    let spare = free.get((place * free.len() as u64 / peers) as usize);
+    own.or(spare).copied().or_else(|| missing.min_by_key(claimed_speed))
 }
 
 /// The score of `epoch` that these parts add up to.
