@@ -57,7 +57,13 @@ pub(super) fn chapter_times(plan: &RunPlan, peers: &[Times]) -> Vec<u64> {
         let training = time(work, speed);
         let latency = percent(percent(peer.latency(), largest_percent), latency_percent);
         let is_alone = times.is_empty();
-        times.push(if is_alone { training } else { norm([training, latency, longest_transfer]) });
+        let mut together = norm([training, latency, longest_transfer]);
+        if plan.shard_count() == 1 && times.len() + 1 == usize::from(plan.branches) {
+            // Each trains one cell, all at once. The norm would count that time twice.
+            let transfers = longest_transfer.saturating_mul(plan.branches.into());
+            together = together.min(peer.latency().saturating_add(transfers));
+        }
+        times.push(if is_alone { training } else { together });
     }
     times
 }
