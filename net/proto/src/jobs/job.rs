@@ -19,6 +19,8 @@ pub(super) struct Job {
     pub(super) work: Work,
     /// The digest of the checkpoints from which it has trained its shards so far.
     parents: u64,
+    /// Whether its last load failed, and gets a second try.
+    retries_load: bool,
 }
 
 /// A checkpoint of the feedback shard.
@@ -60,7 +62,7 @@ impl Job {
             emitted: start,
             next_refresh: start,
         };
-        Self { status, table: None, work, parents: 0 }
+        Self { status, table: None, work, parents: 0, retries_load: false }
     }
 
     /// The digest that its results carry.
@@ -109,10 +111,15 @@ impl Job {
         out.push(Output::Load { shard, load, step: at, begin, checkpoint });
     }
 
-    pub(super) fn loaded(&mut self, ok: bool, out: &mut Outbox) {
+    pub(super) fn loaded(&mut self, ok: bool, known: &Known, out: &mut Outbox) {
         let Phase::Loading(step) = self.status.phase else { return };
         self.status.phase = if ok { Phase::Ready } else { Phase::NeedsCheckpoint };
-        if !ok && let Some(step) = step {
+        // A federated checkpoint cannot be recomputed, so one failed read must not discard all its copies.
+        self.retries_load = !ok && !self.retries_load && known.plan().is_private();
+        if !ok
+            && !self.retries_load
+            && let Some(step) = step
+        {
             out.signal(Signal::Unreadable(self.status.shard, step));
         }
     }

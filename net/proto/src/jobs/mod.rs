@@ -205,11 +205,11 @@ impl Jobs {
         }
     }
 
-    pub(crate) fn loaded(&mut self, load: u64, ok: bool, out: &mut Outbox) {
+    pub(crate) fn loaded(&mut self, load: u64, ok: bool, known: &Known, out: &mut Outbox) {
         self.trainer.loaded(load, out);
         self.changed = true;
         if let Some(job) = self.jobs.values_mut().find(|job| job.status.load == load) {
-            job.loaded(ok, out);
+            job.loaded(ok, known, out);
         }
     }
 

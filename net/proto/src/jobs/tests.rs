@@ -78,7 +78,7 @@ impl Bench {
     fn say(&mut self, input: Input) -> Vec<Output> {
         let Self { scene: Scene { known, out, .. }, jobs, .. } = self;
         if let Input::Loaded { load, ok, .. } = input {
-            jobs.loaded(load, ok, out);
+            jobs.loaded(load, ok, known, out);
         } else if let Input::Trained { load, step, batch, checkpoint, .. } = input {
             jobs.trained(Answered { load, step }, batch, checkpoint, known, out);
         } else if let Input::Refreshed { load, step, batch, .. } = input {

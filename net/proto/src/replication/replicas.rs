@@ -60,15 +60,22 @@ impl Shortages {
     }
 }
 
-/// The changes that this peer saves from leaving peers, each with its holder.
+/// The results that this peer saves from leaving peers, each with its holder.
 pub(crate) fn rescues(known: &Known) -> Vec<(BlobRef, NodeId)> {
     let mine = place(known.me(), known.keepers().map(|(id, _)| id));
     if known.role() != Role::Worker || known.is_leaving() || mine >= RESCUERS {
         return Vec::new();
     }
-    let lost =
-        known.changes_lost_with(|id| known.members().get(id).is_some_and(|member| member.leaving));
-    lost.filter_map(|entry| known.source(entry.change.blob, &entry.holders)).collect()
+    let leaves = |id| known.members().get(id).is_some_and(|member| member.leaving);
+    let changes = known.changes_lost_with(leaves).map(|entry| (entry.change.blob, &entry.holders));
+    // Open chapters read checkpoints before the latest, and other data would not give the same ones again.
+    let private = known.plan().shards().filter(|_| known.plan().is_private());
+    let checkpoints = private
+        .flat_map(|shard| known.checkpoints().of(shard))
+        .filter(|entry| entry.checkpoint.step >= known.start(entry.checkpoint.shard))
+        .filter(|entry| entry.holders.iter().copied().all(leaves))
+        .map(|entry| (entry.checkpoint.blob, &entry.holders));
+    changes.chain(checkpoints).filter_map(|(blob, holders)| known.source(blob, holders)).collect()
 }
 
 /// The checkpoints that it is this peer's turn to replicate. Shards with the most work at risk come first.

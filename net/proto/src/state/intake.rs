@@ -29,7 +29,7 @@ impl State {
                 self.abandon_fetches(peer);
             }
             Input::Received { from, message } => self.on_message(from, message),
-            Input::Loaded { load, ok, .. } => jobs.loaded(load, ok, out),
+            Input::Loaded { load, ok, .. } => jobs.loaded(load, ok, known, out),
             Input::Trained { load, step, batch, checkpoint, .. } => {
                 jobs.trained(Answered { load, step }, batch, checkpoint, known, out);
             }
