@@ -5,6 +5,7 @@ use ffp2p_proto::{
     sim::{Fault, Scenario, When},
 };
 
+use crate::support::seeds::drawn;
 use crate::support::{again, all_return, any_fault, draws, each, each_uneven};
 
 /// Time that a chapter takes where work is stolen, ms.
@@ -15,7 +16,7 @@ fn a_liar_changes_nothing() {
     each("a_liar_changes_nothing", 100, |seed| {
         let rng = &mut draws(seed);
         let workers = rng.between(2, 5);
-        let mut scenario = Scenario::drawn(seed, workers as usize);
+        let mut scenario = drawn(seed, workers as usize);
         scenario.machines[rng.below(workers) as usize].lies = true;
         scenario.then(When::Done(rng.between(200, 1_000)), Fault::Heal)
     });
@@ -27,7 +28,7 @@ fn a_forged_checkpoint_is_found_out() {
     each("a_forged_checkpoint_is_found_out", 100, |seed| {
         let rng = &mut draws(seed);
         let workers = rng.between(2, 5);
-        let mut scenario = Scenario::drawn(seed, workers as usize);
+        let mut scenario = drawn(seed, workers as usize);
         scenario.machines[rng.below(workers) as usize].lies = true;
         scenario.forgeries = rng.between(1, 4);
         scenario.then(When::Done(rng.between(200, 1_000)), Fault::Heal)
@@ -40,7 +41,7 @@ fn lost_blobs_are_fetched_or_made_again() {
     let runs = each("lost_blobs_are_fetched_or_made_again", 100, |seed| {
         let rng = &mut draws(seed);
         let workers = rng.between(1, 5) as usize;
-        let mut scenario = Scenario::drawn(seed, workers);
+        let mut scenario = drawn(seed, workers);
         scenario.lost = rng.between(1, 6);
         scenario.then(When::Done(rng.between(300, 1_000)), Fault::Heal)
     });
@@ -52,7 +53,7 @@ fn lost_blobs_are_fetched_or_made_again() {
 fn stolen_leases_do_not_stop_the_run() {
     each("stolen_leases_do_not_stop_the_run", 60, |seed| {
         let rng = &mut draws(seed);
-        let mut plan = Scenario::drawn(seed, 1).plan;
+        let mut plan = drawn(seed, 1).plan;
         plan.placement = Placement::AllLayers;
         let workers = rng.between(2, 5);
         let chapter = plan.shards().map(|shard| plan.cost(shard)).sum::<u64>() * plan.chapter_steps;
@@ -72,7 +73,7 @@ fn stolen_leases_do_not_stop_the_run() {
 /// `percent` of others' chapters again.
 fn cheated(seed: u64, percent: u64) -> Scenario {
     let rng = &mut draws(seed);
-    let plan = Scenario::drawn(seed, 1).plan;
+    let plan = drawn(seed, 1).plan;
     let plan = Plan { placement: Placement::AllLayers, feedback: false, refreshed: false, ..plan };
     let merged = plan.merged || plan.branches > 1;
     let workers = rng.between(3, 6);
@@ -102,7 +103,7 @@ fn no_audit_accuses_an_honest_peer() {
     each("no_audit_accuses_an_honest_peer", 100, |seed| {
         let rng = &mut draws(seed);
         let workers = rng.between(2, 5) as usize;
-        let mut scenario = Scenario::drawn(seed, workers);
+        let mut scenario = drawn(seed, workers);
         scenario.plan.placement = Placement::AllLayers;
         for _ in 0..rng.between(0, 4) {
             scenario = any_fault(scenario, rng);
@@ -118,7 +119,7 @@ fn no_audit_accuses_an_honest_peer() {
 fn a_peer_that_trains_nothing_cannot_end_the_run() {
     each("a_peer_that_trains_nothing_cannot_end_the_run", 60, |seed| {
         let rng = &mut draws(seed);
-        let plan = Scenario::drawn(seed, 1).plan;
+        let plan = drawn(seed, 1).plan;
         let plan = Plan { placement: Placement::AllLayers, feedback: false, ..plan };
         let plan = Plan { steps: 400, epoch_steps: 400, refreshed: false, ..plan };
         let mut scenario = Scenario::quiet(seed, plan, rng.between(2, 5) as usize);
@@ -154,11 +155,7 @@ fn bluffed(seed: u64, plan: Plan, audit_percent: u64) -> Scenario {
 fn peers_that_train_nothing_spoil_nothing() {
     each("peers_that_train_nothing_spoil_nothing", 36, |seed| {
         let branches = [1, 1, 4][seed as usize % 3];
-        let plan = Plan {
-            placement: Placement::AllLayers,
-            feedback: false,
-            ..Scenario::drawn(seed, 1).plan
-        };
+        let plan = Plan { placement: Placement::AllLayers, feedback: false, ..drawn(seed, 1).plan };
         let plan = Plan { branches, merged: seed % 3 > 0, ..plan };
         bluffed(seed, plan, if seed % 4 == 0 { AUDIT_ALL } else { 5 })
     });
@@ -167,7 +164,7 @@ fn peers_that_train_nothing_spoil_nothing() {
 #[test]
 fn results_without_a_lease_are_ignored_in_every_placement() {
     each("results_without_a_lease_are_ignored_in_every_placement", 40, |seed| {
-        bluffed(seed, Scenario::drawn(seed, 1).plan, 5)
+        bluffed(seed, drawn(seed, 1).plan, 5)
     });
 }
 
@@ -180,7 +177,7 @@ fn a_short_first_chapter_catches_peers_that_train_nothing() {
             chapter_steps: 16,
             branches: [1, 4][seed as usize % 2],
             merged: true,
-            ..Scenario::drawn(seed, 1).plan
+            ..drawn(seed, 1).plan
         };
         bluffed(seed, plan, 5)
     });

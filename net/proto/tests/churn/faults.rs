@@ -3,7 +3,8 @@
 use ffp2p_proto::Role;
 use ffp2p_proto::sim::{Fault, Scenario, When, World};
 
-use crate::support::{all_return, any_fault, chosen, draws, each, late};
+use crate::support::seeds::{chosen, drawn};
+use crate::support::{all_return, any_fault, draws, each, late};
 
 /// The simulated cost of scoring an epoch, in training steps.
 const SCORING_STEPS: u64 = 10;
@@ -14,7 +15,7 @@ const KEPT_EPOCHS: u64 = 8;
 #[test]
 fn one_node_alone_finishes() {
     let alone = |seed| {
-        let mut scenario = Scenario::drawn(seed, 1);
+        let mut scenario = drawn(seed, 1);
         if scenario.plan.is_by_chapter() {
             // Every chapter begins with reading, and is done again where that fails.
             scenario.unreadable = 0;
@@ -33,7 +34,7 @@ fn one_node_alone_finishes() {
 #[test]
 fn four_start_together() {
     let quiet = |seed| {
-        let mut plan = Scenario::drawn(seed, 1).plan;
+        let mut plan = drawn(seed, 1).plan;
         // Chapters of a step or two make checkpoints faster than any peer asks to score them.
         plan.chapter_steps = plan.chapter_steps.max(3).min(plan.epoch_steps);
         Scenario::quiet(seed, plan, 4)
@@ -49,7 +50,7 @@ fn four_start_together() {
 #[test]
 fn all_stop_when_done() {
     each("all_stop_when_done", 100, |seed| {
-        let mut scenario = Scenario::drawn(seed, 1 + (seed % 4) as usize);
+        let mut scenario = drawn(seed, 1 + (seed % 4) as usize);
         scenario.config.exit_when_done = true;
         scenario
     });
@@ -60,7 +61,7 @@ fn late_joins() {
     each("late_joins", 100, |seed| {
         let rng = &mut draws(seed);
         let first = rng.between(1, 2) as usize;
-        let scenario = Scenario::drawn(seed, first);
+        let scenario = drawn(seed, first);
         let shares = (0..rng.between(1, 4)).map(|part| part * 200 + rng.below(200));
         let shares: Vec<u64> = shares.collect();
         shares.into_iter().fold(scenario, |scenario, share| {
@@ -76,7 +77,7 @@ fn one_joins_and_one_leaves() {
         let rng = &mut draws(seed);
         let workers = rng.between(2, 5);
         let leaver = rng.below(workers) as usize;
-        let scenario = Scenario::drawn(seed, workers as usize);
+        let scenario = drawn(seed, workers as usize);
         let join = rng.between(50, 600);
         let leave = rng.between(50, 600);
         if join < leave {
@@ -92,7 +93,7 @@ fn a_cut_network_heals() {
     each("a_cut_network_heals", 100, |seed| {
         let rng = &mut draws(seed);
         let workers = rng.between(2, 6) as usize;
-        let mut scenario = Scenario::drawn(seed, workers);
+        let mut scenario = drawn(seed, workers);
         for _ in 0..rng.between(1, 3) {
             let cut = rng.between(1, workers as u64 - 1) as usize;
             let (one, other): (Vec<_>, Vec<_>) = ((0..cut).collect(), (cut..workers).collect());
@@ -112,7 +113,7 @@ fn a_stalled_node_comes_back() {
     each("a_stalled_node_comes_back", 100, |seed| {
         let rng = &mut draws(seed);
         let workers = rng.between(2, 5);
-        let mut scenario = Scenario::drawn(seed, workers as usize);
+        let mut scenario = drawn(seed, workers as usize);
         for _ in 0..rng.between(1, 3) {
             let victim = rng.below(workers) as usize;
             let stall = Fault::Stall(victim, rng.between(100, 9_000));
@@ -127,7 +128,7 @@ fn crashes() {
     each("crashes", 100, |seed| {
         let rng = &mut draws(seed);
         let workers = rng.between(1, 6);
-        let mut scenario = Scenario::drawn(seed, workers as usize);
+        let mut scenario = drawn(seed, workers as usize);
         for _ in 0..rng.between(1, 3) {
             let machine = rng.below(workers) as usize;
             let at = rng.between(20, 900);
@@ -144,7 +145,7 @@ fn crashes() {
 fn observers_get_the_model() {
     each("observers_get_the_model", 100, |seed| {
         let rng = &mut draws(seed);
-        let mut scenario = Scenario::drawn(seed, rng.between(1, 3) as usize);
+        let mut scenario = drawn(seed, rng.between(1, 3) as usize);
         for share in [rng.below(900), 1_000] {
             let machine = scenario.add(Role::Observer, 100);
             let start = Fault::Start { machine, disk: false };
@@ -157,7 +158,7 @@ fn observers_get_the_model() {
 #[test]
 fn heavy_loss_delays_but_does_not_stop() {
     each("heavy_loss_delays_but_does_not_stop", 30, |seed| {
-        let mut scenario = Scenario::drawn(seed, 4);
+        let mut scenario = drawn(seed, 4);
         scenario.weather.loss = 300;
         scenario.calm = scenario.weather.clone();
         scenario
@@ -173,7 +174,7 @@ fn a_broken_link_stops_nothing() {
 fn broken_link(seed: u64) -> Scenario {
     let rng = &mut draws(seed);
     let workers = rng.between(3, 6);
-    let mut scenario = Scenario::drawn(seed, workers as usize);
+    let mut scenario = drawn(seed, workers as usize);
     let one = rng.below(workers) as usize;
     let other = (one + 1 + rng.below(workers - 1) as usize) % workers as usize;
     let begin = When::Done(rng.between(0, 500));
@@ -200,7 +201,7 @@ fn anything_goes() {
     each("anything_goes", 200, |seed| {
         let rng = &mut draws(seed);
         let workers = rng.between(1, 5) as usize;
-        let mut scenario = Scenario::drawn(seed, workers);
+        let mut scenario = drawn(seed, workers);
         if rng.hit(300) {
             scenario.calm = scenario.weather.clone();
         }
@@ -219,9 +220,9 @@ fn anything_goes() {
 
 #[test]
 fn the_same_seed_is_the_same_run() {
-    for seed in chosen(10) {
+    for seed in chosen("the_same_seed_is_the_same_run", 10) {
         let rng = &mut draws(seed);
-        let mut scenario = Scenario::drawn(seed, 3);
+        let mut scenario = drawn(seed, 3);
         for _ in 0..3 {
             scenario = any_fault(scenario, rng);
         }

@@ -9,6 +9,7 @@ use ffp2p_proto::sim::{
 };
 use ffp2p_proto::{Hash, Placement, Plan, ShardId};
 
+use crate::support::seeds::drawn;
 use crate::support::{all_return, any_fault, draws, each, late};
 
 /// Chapters that may pass before the machines have found each other.
@@ -19,7 +20,7 @@ const MACHINES: u64 = 16;
 
 /// A drawn scenario of `workers` that are federated.
 fn federated(seed: u64, workers: usize) -> Scenario {
-    let mut scenario = Scenario::drawn(seed, workers);
+    let mut scenario = drawn(seed, workers);
     let plan = &mut scenario.plan;
     plan.placement = Placement::Federated;
     plan.branches = [1, 1, 2, 4][seed as usize % 4];

@@ -2,14 +2,15 @@
 
 use ffp2p_proto::sim::{Fault, Scenario, When};
 
-use crate::support::{again, all_return, any_fault, draws, each};
+use crate::support::seeds::drawn;
+use crate::support::{all_return, any_fault, draws, each};
 
 #[test]
 fn paused_nodes_resume() {
     each("paused_nodes_resume", 200, |seed| {
         let rng = &mut draws(seed);
         let workers = rng.between(1, 5);
-        let mut scenario = Scenario::drawn(seed, workers as usize);
+        let mut scenario = drawn(seed, workers as usize);
         for _ in 0..rng.between(1, 4) {
             let machine = rng.below(workers) as usize;
             let begin = rng.between(20, 900);
@@ -29,7 +30,7 @@ fn one_pauses_for_ever() {
     each("one_pauses_for_ever", 100, |seed| {
         let rng = &mut draws(seed);
         let workers = rng.between(2, 5);
-        let scenario = Scenario::drawn(seed, workers as usize);
+        let scenario = drawn(seed, workers as usize);
         let machine = rng.below(workers) as usize;
         scenario.then(When::Done(rng.below(900)), Fault::Pause(machine))
     });
@@ -41,7 +42,7 @@ fn all_pause_at_once() {
     let runs = each("all_pause_at_once", 100, |seed| {
         let rng = &mut draws(seed);
         let workers = rng.between(1, 5) as usize;
-        let mut plan = Scenario::drawn(seed, 1).plan;
+        let mut plan = drawn(seed, 1).plan;
         plan.chapter_steps = plan.chapter_steps.max(3).min(plan.epoch_steps);
         let mut scenario = Scenario::quiet(seed, plan, workers);
         scenario = scenario.then(When::Done(rng.between(100, 800)), Fault::Pause(0));
@@ -54,9 +55,7 @@ fn all_pause_at_once() {
         }
         scenario
     });
-    runs.check("no more is trained again than was in work", |_, report| {
-        again(report) <= report.steps / 2
-    });
+    runs.repeat_at_most(|report| report.steps / 2);
 }
 
 /// Among everything else that can happen.
@@ -65,7 +64,7 @@ fn pauses_and_other_faults() {
     each("pauses_and_other_faults", 100, |seed| {
         let rng = &mut draws(seed);
         let workers = rng.between(2, 5);
-        let mut scenario = Scenario::drawn(seed, workers as usize);
+        let mut scenario = drawn(seed, workers as usize);
         for _ in 0..rng.between(1, 4) {
             let machine = rng.below(workers) as usize;
             let pause = When::After(rng.below(4_000));

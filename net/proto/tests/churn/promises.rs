@@ -7,7 +7,8 @@ use std::rc::Rc;
 use ffp2p_proto::sim::{Fault, Scenario, Shapes, Tap, When, World};
 use ffp2p_proto::{AUDIT_ALL, LayerPlan, Placement, Plan};
 
-use crate::support::{again, each};
+use crate::support::each;
+use crate::support::seeds::drawn;
 
 const CHAPTER_STEPS: u64 = 8;
 
@@ -24,7 +25,7 @@ fn run(seed: u64, workers: usize, (chapters, seconds): (u64, u64), branches: u16
         placement: Placement::AllLayers,
         feedback: false,
         refreshed: false,
-        ..Scenario::drawn(seed, 1).plan
+        ..drawn(seed, 1).plan
     };
     let mut scenario = Scenario::quiet(seed, plan, workers);
     scenario.config.audit_percent = 5;
@@ -69,7 +70,7 @@ fn eight_machines_check_their_share() {
     runs.check("about 5 % are checked", |_, report| {
         (8..=30).contains(&report.checked) && report.unchecked == 0
     });
-    runs.check("wariness wastes no training", |_, report| again(report) * 10 < report.steps);
+    runs.repeat_at_most(|report| (report.steps - 1) / 10);
 }
 
 #[test]
@@ -80,7 +81,7 @@ fn groups_that_never_met_adopt_the_further_state() {
         scenario.schedule[4].0 = When::Done(400);
         scenario.then(When::After(4_000), Fault::Heal)
     });
-    runs.check("the latecomer catches up", |_, report| again(report) * 6 < report.steps);
+    runs.repeat_at_most(|report| (report.steps - 1) / 6);
 }
 
 #[test]
@@ -92,7 +93,7 @@ fn a_finished_branch_outlives_its_maker() {
         scenario.machines[0].speed = 150;
         scenario.then(When::At(26_000), Fault::Leave(0))
     });
-    runs.check("nothing is trained again", |_, report| again(report) == 0);
+    runs.repeat_at_most(|_| 0);
 }
 
 #[test]
@@ -108,7 +109,7 @@ fn another_peer_copies_when_the_first_cannot() {
             .then(When::At(20_000), Fault::Cut(vec![0], vec![2, 3, 4]))
             .then(When::Done(900), Fault::Crash(0))
     });
-    runs.check("the first chapter is kept", |_, report| again(report) * 2 <= report.steps);
+    runs.repeat_at_most(|report| report.steps / 2);
 }
 
 #[test]
@@ -137,8 +138,9 @@ fn sixteen_machines_on_a_narrow_link_beat_one() {
         scenario.calm.bytes_per_ms = 2_500;
         scenario
     });
-    runs.check("it pays", |_, report| report.done_ms < 8 * 60_000 && report.unchecked == 0);
-    runs.check("little is trained again", |_, report| again(report) * 4 < report.steps);
+    runs.check("no audit is left out", |_, report| report.unchecked == 0);
+    runs.at_most("milliseconds", |report| report.done_ms, |_| 8 * 60_000 - 1);
+    runs.repeat_at_most(|report| (report.steps - 1) / 4);
 }
 
 #[test]

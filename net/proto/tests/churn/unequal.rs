@@ -4,17 +4,20 @@ use ffp2p_proto::Message;
 use ffp2p_proto::sim::{Costs, Fault, Scenario, Sent, Tap, When, World};
 
 use crate::room::{PAPER, Recipe, SMALL, Seat, TUNING, forecast, random_room, wired};
-use crate::support::chosen;
+use crate::support::seeds::{Cost, bound, chosen};
 
 #[test]
 fn a_helper_on_a_weak_link_costs_nothing() {
-    for seed in chosen(3) {
+    const TEST: &str = "a_helper_on_a_weak_link_costs_nothing";
+    let mut costs = Vec::new();
+    for seed in chosen(TEST, 3) {
         for recipe in [TUNING, PAPER, SMALL] {
             let speed_up = recipe
                 .speed_up(&forecast(recipe.world(seed, &wired(&[10.0; 2])).with_link(1, 375)));
-            assert!(speed_up >= 0.95, "seed {seed}, {recipe:?}: {speed_up}");
+            costs.push(Cost { seed, value: 1.0 / speed_up, is_within: speed_up >= 0.95 });
         }
     }
+    bound(TEST, "time over that of one machine", costs);
 }
 
 #[test]
@@ -114,7 +117,7 @@ fn a_crash_or_a_cut_during_the_speed_tests_costs_only_that_machine() {
 fn random_rooms_are_faster_than_their_fastest_machine() {
     let mut gains = Vec::new();
     let mut hurt = 0;
-    for seed in chosen(9) {
+    for seed in chosen("random_rooms_are_faster_than_their_fastest_machine", 9) {
         let recipe = [TUNING, PAPER, SMALL][seed as usize % 3];
         let room = random_room(seed);
         let [without_last, all] = [&room[..room.len() - 1], &room]
@@ -150,8 +153,11 @@ fn replicas_that_never_arrive_leave_no_growing_backlog() {
 fn unequal_machines_share_the_last_score_without_doing_it_twice() {
     // A minute at speed 10.
     const SCORE_COST: u64 = 6_000_000_000;
+    const TEST: &str = "unequal_machines_share_the_last_score_without_doing_it_twice";
+    let seeds = chosen(TEST, 2);
+    let mut costs = Vec::new();
     for speeds in [&[10.0, 7.5, 5.0, 2.5][..], &[10.0, 10.0, 10.0, 1.0], &[10.0; 6]] {
-        for seed in chosen(2) {
+        for &seed in &seeds {
             let [without, with] = [0, SCORE_COST].map(|evaluate| {
                 let scored = |scenario: Scenario| Scenario {
                     costs: scenario.costs.map(|costs| Costs { evaluate, ..costs }),
@@ -160,10 +166,8 @@ fn unequal_machines_share_the_last_score_without_doing_it_twice() {
                 forecast(TUNING.world_with(seed, &wired(speeds), scored)).took_us as f64 / 1e6
             });
             let ratio = (with - without) / (600.0 / speeds.iter().sum::<f64>());
-            assert!(
-                (0.9..1.3).contains(&ratio),
-                "seed {seed}, {speeds:?}: {ratio} of the ideal time"
-            );
+            costs.push(Cost { seed, value: ratio, is_within: (0.9..1.3).contains(&ratio) });
         }
     }
+    bound(TEST, "time of the score over the ideal one", costs);
 }

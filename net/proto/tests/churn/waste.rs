@@ -1,8 +1,9 @@
 //! The work and the time that churn costs.
 
-use ffp2p_proto::sim::{Fault, Report, Scenario, When};
+use ffp2p_proto::sim::{Fault, Scenario, When};
 use ffp2p_proto::{Config, LayerPlan, Placement, Plan};
 
+use crate::support::seeds::drawn;
 use crate::support::{again, draws, each, late};
 
 /// One machine that comes and goes all the time costs its own work and little else.
@@ -11,7 +12,7 @@ fn a_flapping_node_moves_few_shards() {
     const FLAPS: u64 = 12;
     let flapping = |seed| {
         let rng = &mut draws(seed);
-        let mut plan = Scenario::drawn(seed, 1).plan;
+        let mut plan = drawn(seed, 1).plan;
         plan.steps = 1_500;
         plan.epoch_steps = 1_500;
         let mut scenario = Scenario::quiet(seed, plan, 4);
@@ -24,9 +25,8 @@ fn a_flapping_node_moves_few_shards() {
         scenario
     };
     let runs = each("a_flapping_node_moves_few_shards", 8, flapping);
-    let moves_few = |_, report: &Report| report.terms <= 6 * report.shards + 4 * FLAPS;
-    runs.check("few shards move", moves_few);
-    runs.check("little is trained twice", |_, report| again(report) * 4 <= report.steps);
+    runs.at_most("leases", |report| report.terms, |report| 6 * report.shards + 4 * FLAPS);
+    runs.repeat_at_most(|report| report.steps / 4);
 }
 
 /// Shards go to machines that come later, and hardly a chapter is trained twice for that.
@@ -35,7 +35,7 @@ fn a_moved_shard_keeps_its_progress() {
     const CHAPTER: u64 = 100;
     let joined = |seed| {
         let rng = &mut draws(seed);
-        let plan = Scenario::drawn(seed, 1).plan;
+        let plan = drawn(seed, 1).plan;
         let steps = 20 * CHAPTER;
         let plan = Plan { steps, epoch_steps: steps, chapter_steps: CHAPTER, ..plan };
         let plan = Plan { placement: Placement::SingleLayer, branches: 1, merged: false, ..plan };
@@ -58,7 +58,7 @@ fn a_moved_shard_keeps_its_progress() {
 fn any_two_of_four_resume_from_the_last_chapters() {
     const CHAPTER: u64 = 200;
     let layer = LayerPlan { shards: 1, step_cost: 250 };
-    let plan = Plan { layers: vec![layer; 4], ..Scenario::drawn(0, 1).plan };
+    let plan = Plan { layers: vec![layer; 4], ..drawn(0, 1).plan };
     let plan =
         Plan { steps: 8 * CHAPTER, epoch_steps: 8 * CHAPTER, chapter_steps: CHAPTER, ..plan };
     let placement = Placement::SingleLayer;
@@ -85,7 +85,7 @@ fn any_two_of_four_resume_from_the_last_chapters() {
     let lead: u64 =
         (0..plan.layers.len() as u64).map(|layers| layers * Config::default().window).sum();
     let most = CHAPTER * 3 / 2 * plan.shard_count() as u64 + lead;
-    runs.check("little is trained again", |_, report| again(report) <= most);
+    runs.repeat_at_most(|_| most);
     let count = runs.measure(|_| ()).len() as u64;
     let again = runs.sum(again);
     let is_less = again <= count * CHAPTER * plan.shard_count() as u64;
@@ -97,8 +97,7 @@ fn any_two_of_four_resume_from_the_last_chapters() {
 #[ignore = "long: run by .ci/run"]
 fn a_newcomer_soon_makes_a_run_faster() {
     let layer = LayerPlan { shards: 8, step_cost: 3_000 };
-    let plan =
-        Plan { layers: vec![layer; 4], steps: 480, epoch_steps: 480, ..Scenario::drawn(0, 1).plan };
+    let plan = Plan { layers: vec![layer; 4], steps: 480, epoch_steps: 480, ..drawn(0, 1).plan };
     let plan = Plan { chapter_steps: 40, placement: Placement::SingleLayer, ..plan };
     let plan = Plan { feedback: false, refreshed: false, branches: 1, merged: false, ..plan };
     let run = |seed| Scenario::quiet(seed, plan.clone(), 4);

@@ -1,7 +1,13 @@
-//! Seeds, and faults to draw from: shared by all tests of churn.
+//! Runs, and faults to draw from: shared by all tests of churn.
+
+#![expect(clippy::print_stdout, reason = "the seeds and their results are reported")]
+
+pub(crate) mod seeds;
 
 use ffp2p_proto::sim::{Fault, Report, Rng, Scenario, When, World};
 use ffp2p_proto::{Role, RunPlan};
+
+use seeds::{Cost, bound, chosen, fail, number, with_typical_audits};
 
 /// Lines of the trace of a failed run to show.
 const LINES: usize = 100;
@@ -12,38 +18,15 @@ const WIDTH: usize = 240;
 /// Fewer runs than this say nothing about a sum.
 const SAMPLE: usize = 16;
 
-/// Without `FFP2P_LONG_TESTS=1`, a test runs one in this many of its seeds.
-const SHORT_PART: u64 = 10;
-
 /// The runs of a test, by seed.
 pub(crate) struct Runs {
     name: &'static str,
     runs: Vec<(u64, Report)>,
 }
 
-#[expect(clippy::disallowed_methods, reason = "the environment names the seeds")]
-fn number(name: &str) -> Option<u64> {
-    std::env::var(name).ok()?.parse().ok()
-}
-
-/// Fails with the seeds for which a test does not hold, the first one's reason, and how to replay it.
-fn fail(name: &str, first: &str, seeds: &[u64]) -> ! {
-    panic!(
-        "{first}\n{} failed: {seeds:?}\nreplay: SEED={} cargo test -p ffp2p-proto --test churn {name} -- --include-ignored",
-        seeds.len(),
-        seeds[0],
-    )
-}
-
-/// The seeds to run, of a test that has `all`.
-pub(crate) fn chosen(all: u64) -> std::ops::Range<u64> {
-    let count = if number("FFP2P_LONG_TESTS") == Some(1) { all } else { all.div_ceil(SHORT_PART) };
-    number("SEED").map_or(0..number("SEEDS").unwrap_or(count), |seed| seed..seed + 1)
-}
-
 /// Runs a scenario for each chosen seed.
 pub(crate) fn each(name: &'static str, seeds: u64, scenario: impl Fn(u64) -> Scenario) -> Runs {
-    each_world(name, seeds, |seed, lines| World::new(scenario(seed), lines))
+    each_world(name, seeds, |seed, lines| World::new(with_typical_audits(scenario(seed)), lines))
 }
 
 /// The same with a drawn short first chapter and extra lag.
@@ -54,7 +37,7 @@ pub(crate) fn each_uneven(
 ) -> Runs {
     each_world(name, seeds, |seed, lines| {
         let rng = &mut Rng::new(seed, "chapters");
-        let scenario = scenario(seed);
+        let scenario = with_typical_audits(scenario(seed));
         let mut plan = RunPlan::from(scenario.plan.clone());
         plan.first_chapter_steps = Some(rng.between(1, 2) * u64::from(plan.branches));
         plan.extra_lag = if plan.feedback { rng.below(5) as u16 } else { 0 };
@@ -66,10 +49,13 @@ fn each_world(name: &'static str, seeds: u64, world: impl Fn(u64, Option<usize>)
     let lines = number("SEED").map(|_| number("LINES").map_or(LINES, |lines| lines as usize));
     let mut runs = Vec::new();
     let mut bad = Vec::new();
-    for seed in chosen(seeds) {
+    for seed in chosen(name, seeds) {
         match world(seed, lines).run() {
             Ok(report) => runs.push((seed, report)),
-            Err(failure) => bad.push(failure),
+            Err(failure) => {
+                println!("{name}: {failure}");
+                bad.push(failure);
+            }
         }
     }
     if let Some(first) = bad.first() {
@@ -90,6 +76,25 @@ impl Runs {
             let seeds: Vec<u64> = bad.iter().map(|(seed, _)| *seed).collect();
             fail(self.name, &format!("seed {seed}: not so that {rule}: {report:?}"), &seeds);
         }
+    }
+
+    /// Checks a [`bound`] on time or repeated work: `what`, in words, is at `most` so much.
+    pub(crate) fn at_most(
+        &self,
+        what: &str,
+        value: impl Fn(&Report) -> u64,
+        most: impl Fn(&Report) -> u64,
+    ) {
+        let cost = |(seed, report): &(u64, Report)| Cost {
+            seed: *seed,
+            value: value(report) as f64,
+            is_within: value(report) <= most(report),
+        };
+        bound(self.name, what, self.runs.iter().map(cost).collect());
+    }
+
+    pub(crate) fn repeat_at_most(&self, steps: impl Fn(&Report) -> u64) {
+        self.at_most("steps trained again", again, steps);
     }
 
     pub(crate) fn measure<T>(&self, of: impl Fn(&Report) -> T) -> Vec<T> {
