@@ -15,6 +15,14 @@ pub(crate) fn end_of_cover(runs: &[Range<u64>], from: u64) -> u64 {
 }
 
 impl Known {
+    /// The checkpoints that open chapters of a federated run read. Other data would not give the same ones again.
+    pub(crate) fn irreplaceable_checkpoints(&self) -> impl Iterator<Item = &Entry> {
+        let private = self.plan.shards().filter(|_| self.plan.is_private());
+        private
+            .flat_map(|shard| self.checkpoints.of(shard))
+            .filter(|entry| entry.checkpoint.step >= self.start(entry.checkpoint.shard))
+    }
+
     pub(crate) fn is_suspect(&self, shard: ShardId, peer: NodeId) -> bool {
         self.trust.is_suspect(shard, peer)
     }

@@ -48,7 +48,9 @@ fn may_leave(known: &Known) -> bool {
         return true;
     }
     let latest = known.plan().shards().filter_map(|shard| known.checkpoints().latest(shard));
-    let mut missed = latest.chain(known.tables_at_least(known.first_table()));
+    let mut missed = latest
+        .chain(known.irreplaceable_checkpoints())
+        .chain(known.tables_at_least(known.first_table()));
     let copied = missed.all(|entry| entry.holders.iter().any(|holder| *holder != known.me()))
         && known.changes_lost_with(|id| id == known.me()).next().is_none()
         && (!known.own().fit.files.suffice()

@@ -68,11 +68,8 @@ pub(crate) fn rescues(known: &Known) -> Vec<(BlobRef, NodeId)> {
     }
     let leaves = |id| known.members().get(id).is_some_and(|member| member.leaving);
     let changes = known.changes_lost_with(leaves).map(|entry| (entry.change.blob, &entry.holders));
-    // Open chapters read checkpoints before the latest, and other data would not give the same ones again.
-    let private = known.plan().shards().filter(|_| known.plan().is_private());
-    let checkpoints = private
-        .flat_map(|shard| known.checkpoints().of(shard))
-        .filter(|entry| entry.checkpoint.step >= known.start(entry.checkpoint.shard))
+    let checkpoints = known
+        .irreplaceable_checkpoints()
         .filter(|entry| entry.holders.iter().copied().all(leaves))
         .map(|entry| (entry.checkpoint.blob, &entry.holders));
     changes.chain(checkpoints).filter_map(|(blob, holders)| known.source(blob, holders)).collect()

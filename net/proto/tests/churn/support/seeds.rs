@@ -15,7 +15,7 @@ const FIRST_FRESH: u64 = 1 << 32;
 const REGRESSIONS: &[(&str, &[u64])] = &[
     ("a_finished_branch_outlives_its_maker", &[910_003]),
     ("unequal_machines_share_the_last_score_without_doing_it_twice", &[910_004]),
-    ("the_record_replays", &[183, 320, 584, 663, 695, 763, 779]),
+    ("the_record_replays", &[183, 320, 584, 663, 695, 763, 779, 8_576_069_808]),
 ];
 
 #[expect(clippy::disallowed_methods, reason = "the environment names the seeds")]
