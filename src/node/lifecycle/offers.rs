@@ -214,7 +214,9 @@ pub(super) async fn refusals(net: &Handle, network_id: Hash) -> BTreeMap<String,
         characters.filter(|character| (' '..='~').contains(character)).collect()
     };
     let answers = ask_archives(net, ArchiveRequest::Refusal.hash(network_id)).await;
-    answers.map(|(peer, why)| (peer.name, printable(why))).collect()
+    // A peer without an archive answers with the index of an empty file.
+    let refusals = answers.filter(|(_, why)| !why.is_empty());
+    refusals.map(|(peer, why)| (peer.name, printable(why))).collect()
 }
 
 /// What the connected helpers have finished or stopped, the latest first.
