@@ -5,6 +5,7 @@ usage: photos.py PROGRAM SOURCES WORK [--sets NAME...] [--recipes NAME...] [--tr
 SOURCES has a folder for each set, with train/CLASS/ and test/CLASS/. docs/reference/RESULTS.md names their origins.
 WORK keeps samples, features, checkpoints and results, so an interrupted benchmark continues where it stopped.
 Several processes may share it, each with its own sets. Delete a folder in WORK/runs to measure that again.
+It fails if --tune is over 1.5 points below the default on a set, or below that of version 0.6 on average.
 """
 
 import argparse
@@ -41,6 +42,7 @@ class Result(NamedTuple):
     seconds: float
 
 
+MAX_LOSS = 1.5
 SETS = [
     PhotoSet("groceries", train=324, test=324, chooses=True, epochs=6),
     PhotoSet("cifar10", train=400, test=500, chooses=True, epochs=6, is_small=True),
@@ -139,6 +141,19 @@ class Benchmark:
                 cells.append(f"{mean(result.seconds for result in done) / 60:.1f}")
             print(f"| {name} |", " | ".join(cells), "|")
 
+    def gains_of_tuning(self, over: str) -> dict[str, float]:
+        """Points, for each set on which both recipes have run."""
+        pairs = {photos.name: (self.result(photos, "tune"), self.result(photos, over)) for photos in SETS}
+        return {name: tuned.accuracy - other.accuracy for name, (tuned, other) in pairs.items() if tuned and other}
+
+    def check(self) -> None:
+        for name, gain in self.gains_of_tuning(over="default").items():
+            if gain < -MAX_LOSS:
+                raise SystemExit(f"--tune loses {-gain:.1f} points on {name}")
+        gains = self.gains_of_tuning(over="tune-0.6")
+        if len(gains) == len(SETS) and mean(gains.values()) < 0:
+            raise SystemExit("--tune is less accurate than with --defaults 0.6")
+
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
@@ -158,6 +173,7 @@ def main() -> None:
         if args.sets is None or photos.name in args.sets:
             benchmark.run(photos, name)
     benchmark.print_table()
+    benchmark.check()
 
 
 if __name__ == "__main__":

@@ -104,7 +104,7 @@ fn a_cut_while_the_helper_lacks_photos_and_the_quick_model_changes_nothing() {
     };
     let mut owner = start(0, "owner", &flags());
     // On a slow processor, an earlier helper would get all photos during the features.
-    owner.wait("ready");
+    owner.wait_across_stages(|event| event["event"] == "ready");
     let mut helper = start(1, "helper", "--json --wait --limit-mbit=2");
     helper.wait_for("an early start", says("the photos of each task come first"));
     helper.wait("peer");

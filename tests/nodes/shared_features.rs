@@ -16,17 +16,6 @@ fn wait_for_note(node: &mut Node, words: &str) -> String {
     node.wait_for(words, has_words)["message"].to_string()
 }
 
-/// Each stage gets the time limit of a wait, which all together could exceed on a busy machine.
-fn wait_across_stages(node: &mut Node, is_it: impl Fn(&Value) -> bool) -> Value {
-    let mut last = Value::Null;
-    while !is_it(&last) {
-        let is_new_stage =
-            |event: &Value| event["event"] == "stage" && event["stage"] != last["stage"];
-        last = node.wait_for("next stage", |event| is_it(event) || is_new_stage(event));
-    }
-    last
-}
-
 #[test]
 #[ignore = "long: run by .ci/run"]
 fn helpers_compute_features_and_a_kill_changes_nothing() {
@@ -126,10 +115,10 @@ fn helpers_share_the_probes_of_a_tuning_and_a_kill_during_the_fit_changes_nothin
     let is_tally = |event: &Value| event["message"].to_string().contains("computed the features");
     // Stages are sampled, so a very fast machine may be past the fit before it reports it.
     let event =
-        wait_across_stages(&mut owner, |event| event["stage"] == "quick-model" || is_tally(event));
+        owner.wait_across_stages(|event| event["stage"] == "quick-model" || is_tally(event));
     doomed.signal("-KILL");
 
-    let tally = if is_tally(&event) { event } else { wait_across_stages(&mut owner, is_tally) };
+    let tally = if is_tally(&event) { event } else { owner.wait_across_stages(is_tally) };
     let shares = tally["message"].to_string();
     let counts = shares.split(';').next().unwrap().split([' ', ',']);
     let computed: usize = counts.filter_map(|word| word.parse::<usize>().ok()).sum();
@@ -139,5 +128,5 @@ fn helpers_share_the_probes_of_a_tuning_and_a_kill_during_the_fit_changes_nothin
     let run = owner.wait("ready")["run"].clone();
     drop((owner, helper));
     let mut alone = start("owner", &["train"], &tune);
-    assert_eq!(wait_across_stages(&mut alone, |event| event["event"] == "ready")["run"], run);
+    assert_eq!(alone.wait_across_stages(|event| event["event"] == "ready")["run"], run);
 }

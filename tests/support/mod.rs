@@ -173,6 +173,17 @@ impl Node {
         self.wait_for(name, |event| event["event"] == name)
     }
 
+    /// Each stage gets the time limit of a wait, which all together could exceed on a busy machine.
+    pub(crate) fn wait_across_stages(&mut self, is_it: impl Fn(&Value) -> bool) -> Value {
+        let mut last = Value::Null;
+        while !is_it(&last) {
+            let is_new_stage =
+                |event: &Value| event["event"] == "stage" && event["stage"] != last["stage"];
+            last = self.wait_for("next stage", |event| is_it(event) || is_new_stage(event));
+        }
+        last
+    }
+
     /// Sends a signal, as `kill` does.
     pub(crate) fn signal(&self, signal: &str) {
         let pid = self.child.id().to_string();

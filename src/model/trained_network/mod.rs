@@ -40,6 +40,7 @@ use super::{
 use crate::{
     backbone::{Extractor, FeaturesError, attach_frozen},
     data::{Background, Column, Data, Frame, Images, Label, gather, lfs_pointer},
+    ff::LinearProbe,
     ff::{Evaluation, Layers as _, Network, Workers, model_hash},
     spec::{Classifier, Spec, checkpoint::encoded_len, feature_count},
 };
@@ -52,8 +53,8 @@ const HEADER_BYTES: u64 = 64 << 10;
 
 const ONLY_TUNED: &str = "this format holds one network, so it has the tuned model without the quick one, and may be less accurate";
 
-/// In the usual layer of a quick member, whose spec may not be known yet.
-const QUICK_BYTES_PER_FEATURE: u64 = 1024;
+/// A quick member, whose spec may not be known yet, has at most this many units beyond those of its probe.
+const QUICK_EXTRA_UNITS: usize = 256;
 
 /// Length of the file of a run's model, bytes; it may be a little shorter.
 pub(crate) fn model_size(spec: &Spec) -> u64 {
@@ -61,8 +62,11 @@ pub(crate) fn model_size(spec: &Spec) -> u64 {
     let shards = network.shards();
     let tensors = shards.iter().map(|shard| encoded_len(network, *shard, network.steps) as u64);
     let quick = spec.baseline().filter(|baseline| baseline.is_averaged);
-    let quick =
-        quick.map_or(0, |quick| feature_count(&quick.backbone) as u64 * QUICK_BYTES_PER_FEATURE);
+    let units =
+        LinearProbe::min_units(network.classes.min(LinearProbe::MAX_CLASSES)) + QUICK_EXTRA_UNITS;
+    let weights =
+        quick.map_or(0, |quick| (feature_count(&quick.backbone) + network.classes) * units);
+    let quick = (weights * size_of::<f32>()) as u64;
     tensors.sum::<u64>() + quick + HEADER_BYTES.max(3 * spec.canonical().len() as u64)
 }
 

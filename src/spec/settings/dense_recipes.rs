@@ -200,7 +200,6 @@ pub(super) fn for_features(given: &SpecBuilder, data: &Data, backbone: &Backbone
         && given.head.is_none_or(|head| head == Head::Linear);
     let needed = (shape.train as usize).div_ceil(LinearProbe::MAX_SAMPLES);
     let may_have_several = given.resolved_defaults().photos.several_probe_fits
-        && given.probe_init.is_none()
         && rarest_class_size(data) >= needed * MIN_CLASS_SAMPLES_PER_FIT;
     let fits = given.probe_fits.unwrap_or(if may_have_several {
         needed.min(LinearProbe::MAX_FITS)

@@ -64,10 +64,10 @@ macro_rules! settings_table {
 
                 /// Start the layer on features from a linear probe, whose blocks are weighed by cross-validation.
                 /// With `false` it starts from random weights. The weights of `--init` take precedence.
-                probe_init(BOOL): bool, rule: "true for up to 24,000 training photos, unless the layer or its optimiser is given";
+                probe_init(BOOL): bool, rule: "true for up to 24,000 training photos (3,000 with rare classes), unless the layer or its optimiser is given";
 
                 /// Make that probe the mean of this many fits, from 1 to 8. Each has up to 3,000 samples of its own.
-                probe_fits(N): usize, rule: "enough for all training photos; 1 if --probe-init is given";
+                probe_fits(N): usize, rule: "enough for all training photos; 1 with rare classes or --layers";
             }
             "Fine-tuning" {
                 /// Fine-tune a pretrained network on the photos, with LoRA.

@@ -33,10 +33,12 @@ pub(crate) fn resume_or_prepare<E>(
     // A node of `up` may have a new store beside those that hold the run.
     let store = if chosen.is_some() { store.and_then(Path::parent) } else { store };
     let unfinished = unfinished_with_flags(config, store);
-    let begun = begun_under_other_rules(config, &unfinished, sink).or_else(|| {
-        begun_with_earlier_defaults(config, &unfinished, sink, &prepare)
-            .inspect(|run| note_continuing(run, store, sink))
-    });
+    let begun = begun_under_other_rules(config, &unfinished, sink)
+        .or_else(|| begun_with_earlier_defaults(config, &unfinished, store, sink, &prepare));
+    // Runs on pixels are also found in this way within one version.
+    if let Some(run) = begun.as_ref().filter(|run| run.spec.quick_backbone().is_some()) {
+        note_continuing(run, store, sink);
+    }
     let run = match begun.map_or_else(|| prepare(config, sink), Ok) {
         Err(error) if refuses_files(&error) => {
             begun_on_refused_files(config, &unfinished, sink).ok_or(error)?
@@ -64,9 +66,15 @@ fn resume_across_upgrade(
     earlier
 }
 
+fn way_to_drop(spec: &Spec, store: Option<&Path>) -> String {
+    store.map_or(format!("`ffp2p runs rm {}`", spec.run_id().short()), |_| {
+        "another --store".to_owned()
+    })
+}
+
 fn note_continuing(earlier: &Run, store: Option<&Path>, sink: &mut dyn EventSink) {
     let id = earlier.spec.run_id().short();
-    let way = store.map_or(format!("`ffp2p runs rm {id}`"), |_| "another --store".to_owned());
+    let way = way_to_drop(&earlier.spec, store);
     let why = match earlier.spec.data.starts_with(PRIVATE) {
         true => "which this command left unfinished",
         false => "which an earlier version began with every setting that was typed",
@@ -82,18 +90,30 @@ fn note_continuing(earlier: &Run, store: Option<&Path>, sink: &mut dyn EventSink
 fn begun_with_earlier_defaults<E>(
     config: &RunConfig,
     unfinished: &[Origin],
+    store: Option<&Path>,
     sink: &mut dyn EventSink,
     prepare: impl Fn(&RunConfig, &mut dyn EventSink) -> Result<Run, E>,
 ) -> Option<Run> {
-    let on_photos = unfinished.iter().filter(|run| run.spec.quick_backbone().is_some());
-    let settings = on_photos
-        .filter_map(|run| DefaultsVersion::of_program(run.version.as_deref()?))
-        .map(|version| config.settings.clone().or(Spec::builder().defaults(version)))
-        .find(|then| {
-            then.resolved_defaults().photos != config.settings.resolved_defaults().photos
-        })?;
+    let mut on_photos = unfinished.iter().filter(|run| run.spec.quick_backbone().is_some());
+    let (begun, settings) = on_photos.find_map(|run| {
+        let version = DefaultsVersion::of_program(run.version.as_deref()?)?;
+        let then = config.settings.clone().or(Spec::builder().defaults(version));
+        let differs = then.resolved_defaults().photos != config.settings.resolved_defaults().photos;
+        differs.then_some((&run.spec, then))
+    })?;
     let run = prepare(&RunConfig { settings, ..config.clone() }, sink).ok()?;
-    unfinished.iter().any(|kept| kept.spec == run.spec).then_some(run)
+    if unfinished.iter().any(|kept| kept.spec == run.spec) {
+        return Some(run);
+    }
+    let id = begun.run_id().short();
+    let way = way_to_drop(begun, store);
+    note(
+        sink,
+        format!(
+            "run {id} of an earlier version has other inputs, so today's defaults apply; to skip this check next time, use {way}"
+        ),
+    );
+    None
 }
 
 /// The unfinished run that these very flags began, where they would lead to other features today, or be refused.
@@ -120,7 +140,8 @@ fn begun_under_other_rules(
     // No row of defaults leads to its features, and today's may take hours.
     let has_old_photos = |run: &Origin| {
         let defaults = run.version.as_deref().and_then(DefaultsVersion::of_program);
-        run.spec.quick_backbone().is_some() && defaults.is_none()
+        let is_from_scratch = run.spec.start.is_none() && config.init.is_none();
+        run.spec.quick_backbone().is_some() && defaults.is_none() && is_from_scratch
     };
     let mut runs = unfinished.iter().filter(|run| has_files(&run.spec));
     let spec = &runs

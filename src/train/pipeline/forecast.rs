@@ -153,3 +153,28 @@ impl SharedStages {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{
+        backbone::siglip,
+        spec::{DefaultsVersion, Spec, SpecBuilder},
+    };
+
+    #[test]
+    fn a_probe_has_enough_fits_for_all_photos_or_is_left_out() {
+        let fits = |photos: u32, settings: SpecBuilder| {
+            let images = Data::open(&format!("digits:{photos}+10")).unwrap();
+            let features = with_blank_features(&images, &siglip().with_side(224));
+            let named = settings.build(&features).unwrap().named_settings();
+            named.probe_init.then_some(named.probe_fits.unwrap_or(1))
+        };
+        let by_default = [3000, 3001, 24_000, 24_001].map(|photos| fits(photos, Spec::builder()));
+        assert_eq!(by_default, [Some(1), Some(2), Some(8), None]);
+        let typed = Spec::builder().probe_init(true);
+        assert_eq!(fits(6000, typed.clone()), Some(2));
+        let earlier = DefaultsVersion::of_program("0.6.0").unwrap();
+        assert_eq!(fits(6000, typed.defaults(earlier)), Some(1));
+    }
+}

@@ -188,6 +188,15 @@ mod tests {
     }
 
     #[test]
+    fn the_top_step_tunes_three_times_as_long() {
+        let images = Data::open("digits:800+200").unwrap();
+        let [long, usual, ..] = RECIPES.map(|recipe| {
+            recipe.candidate(&RunConfig::default(), &images, DefaultNetwork::Pair).unwrap()
+        });
+        assert_eq!(long.choice.epochs, Some(3 * usual.tuning.unwrap().epochs));
+    }
+
+    #[test]
     fn photos_that_may_not_leave_are_never_tuned_on() {
         let private = choices(Spec::builder(), false);
         assert!(private.len() == 3 && private.iter().all(|choice| !choice.tunes));
