@@ -4,6 +4,7 @@
 //!
 //! Rule: a peer has one backup at a time. Further peers join in only after the first has had its time.
 
+use super::branch_pace::share;
 use super::candidates::{Candidate, Candidates};
 use super::finish_time::branch_work;
 use super::team::Team;
@@ -26,7 +27,7 @@ const MAX_STRIKES: u32 = 2;
 struct Awaited {
     task: Task,
     owner: NodeId,
-    /// Its lowest shard without a result, and since when that is so.
+    /// Its lowest shard without a result, and the time of the owner's last result.
     shard: ShardId,
     since: Time,
     was_late: bool,
@@ -121,6 +122,7 @@ impl Backups {
 
     fn track(&mut self, known: &Known) {
         let mut before = std::mem::take(&mut self.awaited);
+        let advanced = owners_with_progress(&before, known);
         for task in known
             .plan()
             .tasks_of(known.open_chapters().start)
@@ -136,7 +138,7 @@ impl Backups {
                 .next();
             let was_late = earlier.as_ref().is_some_and(|earlier| earlier.was_late);
             let since = earlier
-                .filter(|earlier| earlier.shard == shard)
+                .filter(|earlier| earlier.shard == shard && !advanced.contains(&owner))
                 .map_or(known.now(), |earlier| earlier.since);
             self.awaited.push(Awaited { task, owner, shard, since, was_late });
         }
@@ -145,6 +147,20 @@ impl Backups {
             *self.strikes.entry(punctual.owner) = 0;
         }
     }
+}
+
+/// An owner trains its branches one after another, so a result of any of them shows that it keeps its pace. That does not
+/// excuse one that has leased far more than its share.
+fn owners_with_progress(awaited: &[Awaited], known: &Known) -> Vec<NodeId> {
+    let has_advanced = |branch: &&Awaited| {
+        known.first_missing(branch.task).is_none_or(|shard| shard > branch.shard)
+            && !branch.was_overtaken(known)
+    };
+    let is_modest = |owner: &NodeId| {
+        let leased = awaited.iter().filter(|branch| branch.owner == *owner).count() as u64;
+        leased <= share(known, &Candidates::of(known).list, *owner) + 1
+    };
+    awaited.iter().filter(has_advanced).map(|branch| branch.owner).filter(is_modest).collect()
 }
 
 fn is_open(known: &Known, task: Task) -> bool {
@@ -188,7 +204,9 @@ impl Awaited {
     }
 
     fn is_late(&self, known: &Known, owner: &Candidate) -> bool {
-        known.now().since(self.since).saturating_sub(LATENCY_MS) / TOLERANCE
+        // Side work may take every second turn.
+        let tolerance = if known.has_side_task(owner.id) { 2 * TOLERANCE } else { TOLERANCE };
+        known.now().since(self.since).saturating_sub(LATENCY_MS) / tolerance
             > self.announced_ms(known, owner)
     }
 

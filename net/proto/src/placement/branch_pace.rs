@@ -73,7 +73,7 @@ pub(super) fn extra_branch(
     let is_first = |task: &Task| matches!(task, Task::Branch { chapter, .. } if *chapter == start);
     let first: Vec<Task> = takeable.iter().copied().filter(is_first).collect();
     let goes_ahead = || {
-        jobs < share(known, candidates)
+        jobs < share(known, candidates, known.me())
             && waits_for_slower(known, candidates)
             && is_in_time(known, jobs + 1, candidates)
     };
@@ -105,12 +105,12 @@ pub(super) fn max_open_branches(plan: &RunPlan) -> u64 {
     chapters.saturating_mul(u64::from(plan.branches))
 }
 
-/// This peer's share of those, at least 1.
-fn share(known: &Known, candidates: &[Candidate]) -> u64 {
+/// A peer's share of those, at least 1.
+pub(super) fn share(known: &Known, candidates: &[Candidate], id: NodeId) -> u64 {
     let all: u64 = candidates.iter().fold(0, |sum, candidate| sum.saturating_add(candidate.speed));
     let branches = max_open_branches(known.plan());
-    let mine = speed_of(candidates, known.me()).unwrap_or(0);
-    branches.saturating_mul(mine).checked_div(all).unwrap_or(0).max(1)
+    let speed = speed_of(candidates, id).unwrap_or(0);
+    branches.saturating_mul(speed).checked_div(all).unwrap_or(0).max(1)
 }
 
 fn speed_of(candidates: &[Candidate], id: NodeId) -> Option<u64> {

@@ -26,6 +26,9 @@ pub(crate) const TUNING: Recipe = Recipe {
     extra_lag: None,
     change: 300_000,
 };
+/// DINOv2-base on 18,000 photos, where speed 10 is 3,200 GFLOP/s.
+pub(crate) const LORA: Recipe =
+    Recipe { layers: &[940, 1_790, 1_790], branches: 8, chapters: 24, change: 180_000, ..TUNING };
 pub(crate) const PAPER: Recipe = Recipe {
     layers: &[240, 600, 600, 600],
     shards: 2,
@@ -126,9 +129,10 @@ impl Recipe {
         for (machine, seat) in scenario.machines.iter_mut().zip(room) {
             machine.speed = (10_000.0 * seat.speed) as u64;
         }
-        let mut plan = RunPlan::from(plan);
+        let scenario = change(scenario);
+        let mut plan = RunPlan::from(scenario.plan.clone());
         plan.extra_lag = self.extra_lag.unwrap_or(0);
-        let world = World::with_plan(change(scenario), plan, None);
+        let world = World::with_plan(scenario, plan, None);
         room.iter()
             .enumerate()
             .fold(world, |world, (machine, seat)| world.with_link(machine, 125 * seat.mbit))

@@ -3,7 +3,7 @@
 use ffp2p_proto::Message;
 use ffp2p_proto::sim::{Costs, Fault, Scenario, Sent, Tap, When, World};
 
-use crate::room::{PAPER, Recipe, SMALL, Seat, TUNING, forecast, random_room, wired};
+use crate::room::{LORA, PAPER, Recipe, SMALL, Seat, TUNING, forecast, random_room, wired};
 use crate::support::seeds::{Cost, bound, chosen};
 
 #[test]
@@ -170,4 +170,27 @@ fn unequal_machines_share_the_last_score_without_doing_it_twice() {
         }
     }
     bound(TEST, "time of the score over the ideal one", costs);
+}
+
+#[test]
+fn owners_of_several_branches_and_of_side_work_are_not_taken_for_late() {
+    const TEST: &str = "owners_of_several_branches_and_of_side_work_are_not_taken_for_late";
+    let with_side_work = |mut scenario: Scenario| {
+        scenario.config.audit_percent = 5;
+        scenario.plan.epoch_steps /= 2;
+        // A score takes as long as six branches.
+        scenario.costs = scenario.costs.map(|costs| Costs { evaluate: 2_600_000_000, ..costs });
+        scenario
+    };
+    let mut costs = Vec::new();
+    for seed in chosen(TEST, 2) {
+        let run = forecast(LORA.world_with(seed, &wired(&[10.0, 7.5, 5.0, 2.5]), with_side_work));
+        let repeated = run.trained as f64 / run.steps as f64 - 1.0;
+        costs.push(Cost {
+            seed,
+            value: repeated,
+            is_within: repeated < 0.05 && LORA.speed_up(&run) > 1.95,
+        });
+    }
+    bound(TEST, "share of the steps that were repeated", costs);
 }
