@@ -141,6 +141,7 @@ impl Job {
             time: self.time?,
             began: Instant::now(),
             threads: self.thread_count(),
+            audit_percent: self.audit_percent,
             may_tune: is_alone || self.shares_photos,
             is_resumable: self.store.as_deref() != Some(Path::new(NONE)),
         })

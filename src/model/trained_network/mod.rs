@@ -40,8 +40,7 @@ use super::{
 use crate::{
     backbone::{Extractor, FeaturesError, attach_frozen},
     data::{Background, Column, Data, Frame, Images, Label, gather, lfs_pointer},
-    ff::LinearProbe,
-    ff::{Evaluation, Layers as _, Network, Workers, model_hash},
+    ff::{Evaluation, Layers as _, LinearProbe, Network, Workers, model_hash},
     spec::{Classifier, Spec, checkpoint::encoded_len, feature_count},
 };
 

@@ -7,7 +7,7 @@ use std::{
 
 use crate::{
     backbone::feature_threads,
-    data::{BackboneId, Data, StoredRows},
+    data::{BackboneId, Data, Frame, StoredRows},
     events::{Stage, progress::Progress},
     ff::LinearProbe,
     spec::{Run, feature_count, has_imported_encoder, photo_macs, weights},
@@ -78,6 +78,14 @@ pub(super) fn usual_seconds_per_photo(id: &BackboneId) -> f64 {
 pub(super) fn with_blank_features(images: &Data, id: &BackboneId) -> Data {
     let blank = StoredRows::repeated(vec![1; feature_count(id)], images.sample_count());
     images.clone().with_features(id.clone(), &blank)
+}
+
+/// The same for a tuning. They are stored small, because the id of a set is a hash of all its bytes.
+pub(super) fn with_blank_photos(images: &Data, frame: Frame) -> Data {
+    let blank = vec![0; Frame::whole(BackboneId::MIN_SIDE.min(frame.side())).values()];
+    images
+        .with_photos(frame, &StoredRows::repeated(blank, images.sample_count()))
+        .with_cues_of(images)
 }
 
 pub(super) fn sample_count(data: &Data) -> f64 {
@@ -157,10 +165,7 @@ impl SharedStages {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{
-        backbone::siglip,
-        spec::{DefaultsVersion, Spec, SpecBuilder},
-    };
+    use crate::spec::{DefaultsVersion, Spec, SpecBuilder, siglip};
 
     #[test]
     fn a_probe_has_enough_fits_for_all_photos_or_is_left_out() {

@@ -9,6 +9,9 @@ use super::MAX_SIMULATED;
 /// Once this fraction of the best speed-up is reached, more machines do not count as useful.
 const SATURATION: f64 = 0.99;
 
+/// The part of the ceiling that tunings reach (docs/reference/PERFORMANCE.md).
+pub(crate) const EFFICIENCY: f64 = 0.75;
+
 /// The largest speed-up of machines of these speeds over the first of them alone.
 #[must_use]
 pub fn ceiling(plan: &Plan, speeds: &[f64]) -> f64 {
@@ -41,6 +44,14 @@ pub(crate) fn run_ceiling(plan: &RunPlan, speeds: &[f64]) -> f64 {
         }
     };
     all / first / together
+}
+
+/// An estimate for a good link, where a simulation would take too long.
+pub(crate) fn likely_speed_up(plan: &RunPlan, speeds: &[f64]) -> f64 {
+    // One fast machine does not shorten the wait for the other branches.
+    let mean = speeds.iter().sum::<f64>() / speeds.len() as f64;
+    let of_equals = run_ceiling(plan, &vec![1.0; speeds.len()]);
+    (EFFICIENCY * of_equals * mean / speeds[0]).max(1.0)
 }
 
 /// The number of equal machines beyond which more cannot speed a run up, on any network.

@@ -6,6 +6,7 @@
 mod ceiling;
 mod churn;
 mod cost_model;
+pub(super) mod job_time;
 mod link;
 mod newcomer;
 mod remedy;
@@ -30,14 +31,14 @@ use crate::{
 };
 pub use ceiling::ceiling;
 use ceiling::run_ceiling;
-pub(crate) use ceiling::useful_machines;
+pub(crate) use ceiling::{EFFICIENCY, likely_speed_up, useful_machines};
 pub use churn::{Churn, MAX_PER_HOUR};
 pub use cost_model::CostModel;
+pub(crate) use job_time::{Start, WholeJob};
 pub(crate) use link::Medium;
 pub use link::{Link, LinkError};
 pub use newcomer::Newcomer;
 pub(crate) use remedy::{Change, helpful_changes};
-pub(crate) use whole_job::{Start, WholeJob};
 
 /// The largest number of nodes in a prediction: the size of a node's member table.
 pub const MAX_NODES: usize = ffp2p_proto::MAX_MEMBERS;

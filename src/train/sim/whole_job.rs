@@ -1,12 +1,13 @@
-//! Adds to the forecast of a run what comes with it: the features of photos, the quick model of a tuning, and the helpers' downloads.
-//!
-//! This part is arithmetic, not simulated. It leaves out the time to decode large files.
+//! Describes a simulated run's whole job, in GFLOP. It leaves out the time to decode large files.
 
 use std::num::NonZeroU16;
 
 use ffp2p_proto::{WholeChapter, transfer::pixel_compression::compress};
 
-use super::{Prediction, Simulation};
+use super::{
+    Prediction, Simulation,
+    job_time::{Room, Start, Training, WholeJob, feature_traffic},
+};
 use crate::{
     backbone::{blob_of, compact_blob},
     data::{BackboneId, Data, SampleKind},
@@ -19,49 +20,8 @@ const FIT_GFLOP: f64 = 1.8e-4;
 /// Loading a byte of the pretrained networks, and reading and resizing a small photo, in GFLOP.
 const LOAD_GFLOP: f64 = 4e-6;
 const READ_GFLOP: f64 = 0.2;
-/// Until a helper has found the run, and has listened to its peers.
-const JOIN_SECONDS: f64 = 3.0;
 /// Pieces of a set that are compressed, to estimate the rest.
 const SAMPLED_PIECES: usize = 4;
-
-/// What is left of a photo after compression, if it cannot be sampled.
-const USUAL_COMPRESSION: f64 = 0.5;
-/// Heartbeats, polling and their packets, in bytes per second and helper. A full link slows them down too.
-const CHATTER: f64 = 20e3;
-const MAX_CHATTER_SHARE: f64 = 0.5;
-
-/// The work besides a run in GFLOP, and the bytes that helpers fetch.
-#[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Start {
-    /// Before anything can be shared.
-    reading: f64,
-    /// Helpers share them once they have the weights.
-    features: f64,
-    /// The traffic if helpers computed all of them.
-    feature_bytes: f64,
-    /// The quick model's fit and the profile, on the first machine.
-    fit: f64,
-    is_fit_late: bool,
-    /// Each helper fetches these three.
-    weights: f64,
-    data: f64,
-    quick_model: f64,
-    /// Whether helpers train while the data arrive.
-    is_streamed: bool,
-}
-
-/// Seconds from the command to the model.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct WholeJob {
-    pub(crate) alone: f64,
-    pub(crate) together: f64,
-}
-
-impl WholeJob {
-    pub(crate) fn speed_up(self) -> f64 {
-        self.alone / self.together
-    }
-}
 
 /// The bytes of a set as they are sent.
 fn sent_bytes(data: &Data) -> f64 {
@@ -102,6 +62,7 @@ impl Start {
         let plain = Self {
             weights: spec.frozen_weights().cloned().map_or(initial, size),
             data: sent_bytes(&run.data),
+            checkpoints: checkpoints_len(&spec.network) as f64,
             is_streamed: run.data.sample_kind() == SampleKind::Photos,
             ..Self::default()
         };
@@ -114,7 +75,7 @@ impl Start {
         let weights = backbone.networks().map(size).sum();
         Self {
             features: photos * gflop(backbone),
-            feature_bytes: photos * (USUAL_COMPRESSION * backbone.frame().values() as f64 + width),
+            feature_bytes: photos * feature_traffic(backbone),
             fit: spec
                 .frozen_weights()
                 .map_or(0.0, |frozen| FIT_GFLOP * width * learnt + profiled * gflop(frozen)),
@@ -131,40 +92,18 @@ impl Start {
     }
 
     pub(crate) fn before(self, run: &Prediction, simulation: &Simulation) -> WholeJob {
-        let first = simulation.gflops[0];
-        let all: f64 = simulation.gflops.iter().cycle().take(run.nodes).sum();
-        let helpers = (run.nodes - 1) as f64;
-        let link = 1e3 * simulation.link.bytes_per_ms();
-        let free_link = link - (CHATTER * helpers).min(MAX_CHATTER_SHARE * link);
-        // They all leave the first machine, or take turns on the medium.
-        let sending = |bytes: f64| bytes * helpers / free_link;
-
-        let unaided = sending(self.weights).min(self.features / first);
-        // Computing and fetching overlap only in part.
-        let help = 1.0
-            / (1.0 / (all - first)).hypot(self.feature_bytes / free_link / self.features.max(1.0));
-        let audited = simulation.config.audit_percent.min(100) as f64 / 100.0;
-        let features =
-            unaided + (self.features - unaided * first) / (first + help * (1.0 - audited));
-        let late_fit = if self.is_fit_late { self.fit } else { 0.0 };
-        let begins = features + (self.reading + self.fit - late_fit) / first;
-
-        // Downloads hold the helpers up as far as training needs the same link. Meanwhile the first machine works alone.
-        let run_bytes = 1e6 * run.megabytes * simulation.spec.epochs as f64 * run.busy as f64 / 2.0;
-        let contended =
-            if self.is_streamed { (run_bytes / link / run.together_seconds).min(1.0) } else { 1.0 };
-        let downloads =
-            sending(self.weights) - unaided + contended * sending(self.data + self.quick_model);
-        let rest_alone = late_fit / first + run.alone_seconds;
-        // A helper that starts late also needs the model as it is by then.
-        let catching_up = JOIN_SECONDS + sending(checkpoints_len(&simulation.spec.network) as f64);
-        let solo_seconds =
-            if self.data > 0.0 { downloads + catching_up } else { downloads }.min(rest_alone);
-        let rest = solo_seconds + (rest_alone - solo_seconds) / speed_up(run, simulation);
-        WholeJob {
-            alone: (self.reading + self.features + self.fit) / first + run.alone_seconds,
-            together: begins + rest.max(sending(self.data).min(rest_alone)),
-        }
+        let room = Room {
+            speeds: simulation.gflops.iter().copied().cycle().take(run.nodes).collect(),
+            link: 1e3 * simulation.link.bytes_per_ms(),
+            audit_percent: simulation.config.audit_percent,
+        };
+        let bytes = 1e6 * run.megabytes * simulation.spec.epochs as f64 * run.busy as f64 / 2.0;
+        let training = Training {
+            alone_seconds: run.alone_seconds,
+            speed_up: speed_up(run, simulation),
+            link_share: (bytes / room.link / run.together_seconds).min(1.0),
+        };
+        self.whole_job(&room, training)
     }
 }
 

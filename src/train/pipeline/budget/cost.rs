@@ -1,30 +1,35 @@
 //! The time of a recipe for photos, alone and with helpers.
 
+use ffp2p_proto::{AUDIT_ALL, RunPlan};
+
 use super::recipes::{Candidate, Tuning};
 use crate::{
     backbone::{Backbone, FeaturesError, HelperSpeed, uncached_share},
     data::{BackboneId, Data, Frame},
     model::OodDetector,
-    spec::{feature_count, pretrained_of},
+    spec::{
+        checkpoint::{change_len, checkpoints_len},
+        feature_count, pretrained_of,
+    },
     system::pool::Pool,
     train::{
         memory::least_for_tuning,
         pipeline::{
             fine_tuning::cost::{SCORING_PASSES, passes},
-            forecast::{macs, sample_count},
+            forecast::{macs, sample_count, with_blank_photos},
             framing::PROBED_PHOTOS,
+        },
+        sim::{
+            job_time::{Room, Start, Training, WholeJob, feature_traffic},
+            likely_speed_up,
         },
     },
 };
 
-/// The share of a helper's speed that a job gains (docs/reference/PERFORMANCE.md).
-const HELPER_EFFICIENCY: f64 = 0.6;
-/// Helpers report their own speed. All of them together count for no more than this.
-const MAX_SPEED_UP: f64 = 8.0;
-/// The same for a tuning, which has been timed on four machines only.
-const MAX_TUNING_SPEED_UP: f64 = 4.0;
-/// The changes that a helper exchanges in a tuning, in bytes for each photo that is seen.
-const CHANGE_BYTES: f64 = 1000.0;
+/// The share of a helper's speed that a plan relies on.
+const RELIABLE_SHARE: f64 = 0.8;
+/// Helpers report their own speed. Each counts for no more than this many of this machine.
+const MAX_RELATIVE_SPEED: f64 = 4.0;
 
 /// What this machine has measured with one backbone, from which it estimates the others.
 pub(super) struct Costs<'a> {
@@ -39,40 +44,59 @@ pub(super) struct Costs<'a> {
     pub(super) for_features: Pool,
     pub(super) for_tuning: Pool,
     pub(super) helpers: Vec<HelperSpeed>,
+    pub(super) audit_percent: u64,
 }
 
-/// The parts of a job.
-#[derive(Clone, Copy, Debug)]
+/// The parts of a job, in seconds on this machine alone.
+#[derive(Debug)]
 struct Work {
-    /// Seconds on this machine alone.
-    serial: f64,
-    shared: f64,
-    /// Bytes for each helper: before it can begin, and while it works.
-    weights: f64,
-    traffic: f64,
-    /// Bytes of which each machine needs only its share.
-    divided: f64,
-    max_speed_up: f64,
+    start: Start,
+    tuning: f64,
+    /// That of the tuning, if helpers can share it.
+    plan: Option<RunPlan>,
+    /// The bytes of the changes of one branch.
+    change: f64,
+    audit_percent: u64,
 }
 
 impl Work {
     /// `own` is this machine's time for the photo that the helpers have timed. Those that would only fill the link do not count.
-    fn seconds(self, own: f64, mut helpers: Vec<HelperSpeed>) -> f64 {
+    fn forecast(&self, own: f64, helpers: &[HelperSpeed]) -> WholeJob {
+        let mut helpers = helpers.to_vec();
         helpers.sort_by(|a, b| a.seconds_per_photo.total_cmp(&b.seconds_per_photo));
-        let link = helpers.iter().map(|helper| helper.bytes_per_second).fold(0.0, f64::max);
-        let teams =
-            (1..=helpers.len()).map(|count| self.shared_seconds(own, &helpers[..count], link));
-        self.serial + teams.fold(self.shared, f64::min)
+        let speed = |helper: &HelperSpeed| {
+            RELIABLE_SHARE * (own / helper.seconds_per_photo).min(MAX_RELATIVE_SPEED)
+        };
+        let with = |team: &[HelperSpeed], link: f64| {
+            let speeds = [1.0].into_iter().chain(team.iter().map(speed)).collect();
+            let room = Room { speeds, link, audit_percent: self.audit_percent };
+            self.start.whole_job(&room, self.training(&room))
+        };
+        let links = helpers.iter().map(|helper| helper.bytes_per_second);
+        let best_link = links.clone().fold(1.0, f64::max);
+        let mut together = with(&[], 1.0).together;
+        for link in links {
+            let able = Vec::from_iter(
+                helpers.iter().copied().filter(|helper| helper.bytes_per_second >= link),
+            );
+            together = (1..=able.len())
+                .map(|count| with(&able[..count], link).together)
+                .fold(together, f64::min);
+        }
+        // All of them download, whether they are of use or not.
+        WholeJob { together, ..with(&helpers, best_link) }
     }
 
-    fn shared_seconds(self, own: f64, helpers: &[HelperSpeed], link: f64) -> f64 {
-        let sending = |bytes: f64| bytes * helpers.len() as f64 / link;
-        let power: f64 = helpers.iter().map(|helper| own / helper.seconds_per_photo).sum();
-        let speed_up = (1.0 + HELPER_EFFICIENCY * power).min(self.max_speed_up);
-        let unaided = sending(self.weights);
-        let traffic = self.traffic + self.divided / (helpers.len() + 1) as f64;
-        let aided = ((self.shared - unaided) / speed_up).max(sending(traffic));
-        unaided + aided
+    fn training(&self, room: &Room) -> Training {
+        let shared = self.plan.as_ref().filter(|_| self.audit_percent < AUDIT_ALL);
+        let speed_up = shared.map_or(1.0, |plan| {
+            // Each branch goes to the merge, and the mean to each machine.
+            let copies = usize::from(plan.branches) + room.speeds.len();
+            let sending = plan.chapters() as f64 * copies as f64 * self.change / room.link;
+            likely_speed_up(plan, &room.speeds).min(self.tuning / sending).max(1.0)
+        });
+        // A plan does not rely on helpers that are still downloading.
+        Training { alone_seconds: self.tuning, speed_up, link_share: 1.0 }
     }
 }
 
@@ -90,23 +114,23 @@ impl Costs<'_> {
     }
 
     /// From the sizes of its networks, which need not be here.
-    pub(super) fn estimate(&self, candidate: &Candidate) -> Result<f64, FeaturesError> {
-        self.seconds(candidate, |_, id| {
+    pub(super) fn estimate(&self, candidate: &Candidate) -> Result<WholeJob, FeaturesError> {
+        self.forecast(candidate, |_, id| {
             Ok(self.seconds_per_photo * macs(id) / macs(&self.reference))
         })
     }
 
-    pub(super) fn measure(&self, candidate: &Candidate) -> Result<f64, FeaturesError> {
-        self.seconds(candidate, |pool, id| {
+    pub(super) fn measure(&self, candidate: &Candidate) -> Result<WholeJob, FeaturesError> {
+        self.forecast(candidate, |pool, id| {
             Ok(Backbone::cached(id)?.steady_seconds_per_photo(pool, id))
         })
     }
 
-    fn seconds(
+    fn forecast(
         &self,
         candidate @ Candidate { backbone, tuning, .. }: &Candidate,
         forward: impl Fn(&Pool, &BackboneId) -> Result<f64, FeaturesError>,
-    ) -> Result<f64, FeaturesError> {
+    ) -> Result<WholeJob, FeaturesError> {
         let shape = self.images.shape();
         let train = f64::from(shape.train);
         let photos = sample_count(self.images);
@@ -118,46 +142,83 @@ impl Costs<'_> {
         let is_new = |network: &BackboneId| {
             self.reference.networks().all(|known| known.hash() != network.hash())
         };
-        let mut work = Work {
-            max_speed_up: MAX_SPEED_UP,
-            serial: self.reading_seconds + fit,
-            shared: uncached * (photos + probed) * forward(&self.for_features, backbone)?,
+        let start = Start {
+            reading: self.reading_seconds,
+            features: uncached * (photos + probed) * forward(&self.for_features, backbone)?,
+            feature_bytes: uncached * photos * feature_traffic(backbone),
+            fit,
             weights: backbone.networks().filter(is_new).map(|network| network.size() as f64).sum(),
-            traffic: 0.0,
-            divided: uncached * photos * backbone.frame().values() as f64,
+            ..Start::default()
         };
-        if let Some(Tuning { network, epochs }) = tuning
+        let mut work =
+            Work { start, tuning: 0.0, plan: None, change: 0.0, audit_percent: self.audit_percent };
+        if let Some(Tuning { network, epochs, settings }) = tuning
             && let Some(tuned) = pretrained_of(network).for_tuning()
         {
             let side = network.frame().side();
             let seen = train * *epochs as f64;
             let profiled = train.min(OodDetector::MAX_COMPUTED_PHOTOS as f64)
                 * (OodDetector::SIDE as f64 / side as f64).powi(2);
-            let all = passes(tuned) * seen + SCORING_PASSES * f64::from(shape.test) + profiled;
-            work.shared += all * forward(&self.for_tuning, network)?;
-            work.max_speed_up = MAX_TUNING_SPEED_UP;
+            let forward = forward(&self.for_tuning, network)?;
+            work.tuning = forward * (passes(tuned) * seen + SCORING_PASSES * f64::from(shape.test));
+            work.start.reading += self.reading_seconds;
             // One more trial compares the two models.
-            work.serial += self.reading_seconds + fit / 2.0;
-            let sent = Frame::whole(side.min(self.images.usual_side()));
-            work.traffic += photos * sent.values() as f64 + seen * CHANGE_BYTES;
+            work.start.fit += fit / 2.0 + profiled * forward;
+            work.start.data =
+                photos * Frame::whole(side.min(self.images.usual_side())).values() as f64;
+            if !self.helpers.is_empty()
+                && let Ok(spec) =
+                    settings.build(&with_blank_photos(self.images, Frame::whole(side)))
+            {
+                work.start.checkpoints = checkpoints_len(&spec.network) as f64;
+                let shards = spec.network.shards().into_iter();
+                work.change = shards.map(|shard| change_len(&spec.network, shard) as f64).sum();
+                work.plan = Some(spec.run_plan());
+            }
         }
-        Ok(work.seconds(self.seconds_per_photo, self.helpers_for(candidate)))
+        Ok(work.forecast(self.seconds_per_photo, &self.helpers_for(candidate)))
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::ff::{Key, Purpose};
-
-    const WORK: Work = Work {
-        serial: 10.0,
-        shared: 800.0,
-        weights: 1e6,
-        traffic: 1e7,
-        divided: 0.0,
-        max_speed_up: 8.0,
+    use crate::{
+        ff::{Key, Purpose},
+        spec::{Spec, SpecBuilder},
+        train::{
+            config::RunConfig,
+            pipeline::budget::recipes::{DefaultNetwork, Recipe},
+        },
     };
+
+    /// The time of the strongest recipe in each room.
+    fn forecasts(
+        settings: SpecBuilder,
+        rooms: impl IntoIterator<Item = Vec<HelperSpeed>>,
+    ) -> Vec<WholeJob> {
+        let images = Data::open("digits:2000+20").unwrap();
+        let given = RunConfig { settings, ..RunConfig::default() };
+        let recipe = Recipe::allowed(&given, true).next().unwrap();
+        let candidate = recipe.candidate(&given, &images, DefaultNetwork::Pair).unwrap();
+        let mut costs = Costs {
+            images: &images,
+            reference: candidate.backbone.clone(),
+            seconds_per_photo: 1.0,
+            fit_seconds: 10.0,
+            quick_fit_seconds: 10.0,
+            reading_seconds: 1.0,
+            for_features: Pool::new(1),
+            for_tuning: Pool::new(1),
+            helpers: Vec::new(),
+            audit_percent: 5,
+        };
+        let forecast = |helpers| {
+            costs.helpers = helpers;
+            costs.estimate(&candidate).unwrap()
+        };
+        rooms.into_iter().map(forecast).collect()
+    }
 
     fn helper(seconds_per_photo: f64, bytes_per_second: f64) -> HelperSpeed {
         HelperSpeed { seconds_per_photo, bytes_per_second, disk_bytes: None, memory_bytes: None }
@@ -165,21 +226,62 @@ mod tests {
 
     #[test]
     fn a_further_helper_never_makes_a_recipe_slower() {
-        let work = Work { divided: 1e8, ..WORK };
+        let spec = Spec::builder().build(&Data::open("digits:2000+20").unwrap()).unwrap();
+        let start = Start {
+            features: 800.0,
+            feature_bytes: 1e8,
+            weights: 1e6,
+            data: 1e7,
+            ..Start::default()
+        };
+        let work = Work {
+            start,
+            tuning: 8000.0,
+            plan: Some(spec.run_plan()),
+            change: 1e5,
+            audit_percent: 5,
+        };
         for seed in 0..20 {
             let mut stream = Key::new(seed, Purpose::Data).stream();
             let mut draw = || f64::from(1 + stream.below(100));
             let room = Vec::from_iter((0..40).map(|_| helper(draw() / 20.0, draw() * 1e4)));
-            let times = (0..=room.len()).map(|count| work.seconds(1.0, room[..count].to_vec()));
+            let times = (0..=room.len()).map(|count| work.forecast(1.0, &room[..count]).together);
             assert!(times.rev().is_sorted(), "seed {seed}");
         }
     }
 
     #[test]
     fn helpers_count_as_far_as_their_link_allows_and_never_cost_time() {
-        let with = |seconds, link| WORK.seconds(1.0, vec![helper(seconds, link); 5]).round();
-        assert_eq!(WORK.seconds(1.0, Vec::new()), 810.0);
-        assert_eq!([1e9, 1e5, 1.0].map(|link| with(1.0, link)), [210.0, 340.0, 810.0]);
-        assert_eq!(with(1e-9, 1e9), 110.0, "a boast is bounded");
+        let rooms = [
+            helper(1.0, 1e9),
+            helper(1.0, 1e4),
+            helper(1.0, 1.0),
+            helper(1e-9, 1e9),
+            helper(0.25, 1e9),
+        ];
+        let jobs = forecasts(Spec::builder(), rooms.map(|helper| vec![helper; 5]));
+        let [wired, weak, cut, boasting, fast] = jobs[..] else { panic!("{jobs:?}") };
+        assert!(
+            (3.0..5.0).contains(&wired.speed_up()) && weak.together > wired.together,
+            "{jobs:?}"
+        );
+        assert!((0.999..1.001).contains(&cut.speed_up()), "{cut:?}");
+        assert_eq!(boasting.together, fast.together);
+        assert!(wired.handover < wired.together / 4.0, "{wired:?}");
+    }
+
+    #[test]
+    fn a_large_room_counts_as_far_as_the_branches_reach() {
+        let rooms = || [4, 15, 39].map(|helpers| vec![helper(1.0, 1e8); helpers]);
+        let usual = forecasts(Spec::builder(), rooms());
+        let [five, sixteen, forty] = usual[..] else { panic!("{usual:?}") };
+        assert!(
+            sixteen.together < five.together / 2.0 && forty.together < sixteen.together,
+            "{usual:?}"
+        );
+        // Each branch keeps 2.5 machines busy.
+        assert!(forty.speed_up() < 8.0 * 2.5, "{forty:?}");
+        let narrow = forecasts(Spec::builder().branches(1), rooms());
+        assert!(narrow.iter().all(|job| job.speed_up() < 3.0), "{narrow:?}");
     }
 }

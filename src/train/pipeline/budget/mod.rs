@@ -46,6 +46,7 @@ pub(crate) struct Budget {
     pub(crate) time: Duration,
     pub(crate) began: Instant,
     pub(crate) threads: usize,
+    pub(crate) audit_percent: u64,
     /// Without `--tune`. A node that tunes shares its photos.
     pub(crate) may_tune: bool,
     /// Whether the run has a store.
@@ -76,6 +77,8 @@ struct Plan {
     choice: Choice,
     seconds: f64,
     helpers: usize,
+    /// Seconds until they can go on without this machine.
+    handover: Option<f64>,
 }
 
 fn conflict(flag: &str) -> SpecArgsError {
@@ -106,7 +109,7 @@ impl Pipeline<'_> {
         if let Some(choice) = catalogue.as_ref().and_then(|catalogue| catalogue.choice(key)) {
             return Ok(self.announce(&choice, "as before; a different --time chooses again"));
         }
-        let Plan { choice, seconds, helpers } = match self.needs_photo_network(&data) {
+        let Plan { choice, seconds, helpers, handover } = match self.needs_photo_network(&data) {
             true if settings.layers.is_some() => return Err(conflict("--layers")),
             true if !data.are_images() => return Err(FeaturesError::NotImages.into()),
             true => self.strongest_recipe(
@@ -121,8 +124,13 @@ impl Pipeline<'_> {
             catalogue.record_choice(key, &choice);
         }
         let machines = counted(helpers + 1, "machine");
-        Ok(self
-            .announce(&choice, &format!("which takes about {} on {machines}", duration(seconds))))
+        let leaving = handover.map(|seconds| format!(", or longer if this one leaves. It can do so in about {}, once `ffp2p status` says so", duration(seconds)));
+        let remark = format!(
+            "which takes about {} on {machines}{}",
+            duration(seconds),
+            leaving.unwrap_or_default()
+        );
+        Ok(self.announce(&choice, &remark))
     }
 
     /// Refuses texts that cannot be encoded in time, unless other machines may help.
@@ -169,7 +177,7 @@ impl Pipeline<'_> {
             return Err(budget.too_short(seconds));
         }
         let choice = Choice { epochs: (epochs != usual).then_some(epochs), ..Choice::default() };
-        Ok(Plan { choice, seconds, helpers: 0 })
+        Ok(Plan { choice, seconds, helpers: 0, handover: None })
     }
 
     fn costs<'a>(
@@ -215,6 +223,7 @@ impl Pipeline<'_> {
             for_features,
             for_tuning: Pool::new(budget.threads),
             helpers: self.await_helpers(budget),
+            audit_percent: budget.audit_percent,
             reference,
         })
     }
@@ -276,8 +285,8 @@ impl Pipeline<'_> {
         for recipe in Recipe::allowed(self.config, budget.may_tune) {
             let candidate = |default| recipe.candidate(self.config, costs.images, default);
             let Some(sized) = candidate(default) else { continue };
-            let mut seconds = costs.estimate(&sized)?;
-            if seconds <= budget.seconds_left() {
+            let mut job = costs.estimate(&sized)?;
+            if job.together <= budget.seconds_left() {
                 if let Err(why) = self.obtain(&sized.features, obtain)? {
                     self.tell(format!("--time does without {}: {why}", sized.features));
                     // Only the default has a fallback.
@@ -288,18 +297,21 @@ impl Pipeline<'_> {
                 }
                 let Some(candidate) = candidate(default) else { continue };
                 if self.has_networks_of(&candidate)? {
-                    seconds = costs.measure(&candidate)?;
+                    job = costs.measure(&candidate)?;
                 }
-                if seconds <= budget.seconds_left() {
+                if job.together <= budget.seconds_left() {
                     let helpers = self.count_helpers(costs, &candidate);
                     // Naming a network would turn it off.
                     let fast_decode =
                         self.request.hints.fast_decode && candidate.choice.features.is_some();
                     let choice = Choice { fast_decode, ..candidate.choice };
-                    return Ok(Plan { choice, seconds, helpers });
+                    let is_handed_over =
+                        candidate.tuning.is_some() && helpers > 0 && job.handover < job.together;
+                    let handover = is_handed_over.then_some(job.handover);
+                    return Ok(Plan { choice, seconds: job.together, helpers, handover });
                 }
             }
-            least = Some(least.map_or(seconds, |least| least.min(seconds)));
+            least = Some(least.map_or(job.together, |least| least.min(job.together)));
         }
         Err(least.map_or_else(|| conflict("these settings"), |least| budget.too_short(least)))
     }

@@ -8,8 +8,8 @@ use crate::{
     backbone::{Fallback, framed, least_resolution, resolve},
     data::{BackboneId, Data},
     spec::{
-        Features, SIGLIP, has_imported_encoder, nearest_side, pretrained_of, resolution_of, siglip,
-        tuning_epochs, tuning_side,
+        Features, SIGLIP, SpecBuilder, has_imported_encoder, nearest_side, pretrained_of,
+        resolution_of, siglip, tuning_epochs, tuning_side,
     },
     train::config::RunConfig,
 };
@@ -85,6 +85,7 @@ pub(super) struct Tuning {
     /// With the side at which it is tuned.
     pub(super) network: BackboneId,
     pub(super) epochs: u64,
+    pub(super) settings: SpecBuilder,
 }
 
 impl Recipe {
@@ -150,7 +151,8 @@ impl Recipe {
                 choice.epochs = Some(multiple * usual);
             }
             let epochs = settings.epochs.unwrap_or(multiple * usual);
-            tuning = Some(Tuning { network: network.weights().with_side(side), epochs });
+            let settings = settings.for_network(tuned).epochs(epochs);
+            tuning = Some(Tuning { network: network.weights().with_side(side), epochs, settings });
         }
         Some(Candidate { choice, features, backbone, tuning })
     }
@@ -168,7 +170,7 @@ pub(super) enum DefaultNetwork {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::spec::{Spec, SpecBuilder};
+    use crate::spec::Spec;
 
     fn choices(settings: SpecBuilder, may_tune: bool) -> Vec<Choice> {
         let given = RunConfig { settings, ..RunConfig::default() };

@@ -12,13 +12,10 @@ use crate::{
         TrainOptions,
         config::RunConfig,
         pipeline::{forecast::sample_count, preparation::Pipeline},
-        sim::ceiling,
+        sim::{EFFICIENCY, likely_speed_up},
         train,
     },
 };
-
-/// The part of the largest possible speed-up that four machines have reached (docs/reference/PERFORMANCE.md).
-const EFFICIENCY: f64 = 0.75;
 
 /// A quick model with this accuracy leaves no room.
 pub(crate) const GOOD_ENOUGH: f64 = 0.98;
@@ -30,7 +27,7 @@ const WEAK: f64 = 0.9;
 pub(crate) fn duration_note(spec: &Spec, seconds: f64) -> String {
     let photos = &spec.form;
     let epochs = spec.epochs;
-    let speedup = (EFFICIENCY * ceiling(&spec.plan(), &[1.0; 4])).max(1.0);
+    let speedup = likely_speed_up(&spec.run_plan(), &[1.0; 4]);
     let network = spec.network.layers.pretrained().map_or("", |pretrained| pretrained.title);
     format!("tuning {network} for {epochs} epochs at {photos} takes {}", times(seconds, speedup))
 }

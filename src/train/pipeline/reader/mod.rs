@@ -21,8 +21,8 @@ use crate::{
     backbone::{self, Backbone, EncodedTable, FeaturesError, Team, download::Hub, pooled::Pooled},
     cache::{Cache, decoded::DecodedSet},
     data::{
-        BackboneId, Data, DataError, Frame, FrameForecast, Reading, Source, StoredRows, Turn,
-        label, memory::room,
+        BackboneId, Data, DataError, Frame, FrameForecast, Reading, Source, Turn, label,
+        memory::room,
     },
     events::{EventSink, Stage, notes::DataNotes, progress::Progress},
     store::kept::listing::kept_runs,
@@ -279,10 +279,7 @@ impl<'a> Reader<'a> {
     ) -> Result<Data, FeaturesError> {
         self.before_network(images)?;
         if self.is_dry() {
-            // Small ones, because the id of a set is a hash of all its bytes.
-            let blank = vec![0; Frame::whole(PREVIEW_SIDE.min(frame.side())).values()];
-            let blank = StoredRows::repeated(blank, images.sample_count());
-            return Ok(images.with_photos(frame, &blank).with_cues_of(images));
+            return Ok(forecast::with_blank_photos(images, frame));
         }
         let mut watch = self.progress.watch(Stage::Resize);
         let kind = if may_compact { "compact photos" } else { "photos" };

@@ -1,0 +1,111 @@
+//! The time of a whole job: the features of photos, the quick model of a tuning, the helpers' downloads, and the run.
+//!
+//! Rule: `sim` and `--time` both use this arithmetic. They differ only in where its inputs come from.
+
+use crate::{data::BackboneId, spec::feature_count};
+
+/// Until a helper has found the run, and has listened to its peers.
+const JOIN_SECONDS: f64 = 3.0;
+/// What is left of a photo after compression, if it cannot be sampled.
+const USUAL_COMPRESSION: f64 = 0.5;
+/// Heartbeats, polling and their packets, in bytes per second and helper. A full link slows them down too.
+const CHATTER: f64 = 20e3;
+const MAX_CHATTER_SHARE: f64 = 0.5;
+
+/// The work besides a run in the unit of a [`Room`]'s speeds, and the bytes that helpers fetch.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Start {
+    /// Before anything can be shared.
+    pub(in crate::train) reading: f64,
+    /// Helpers share them once they have the weights.
+    pub(in crate::train) features: f64,
+    /// The traffic if helpers computed all of them.
+    pub(in crate::train) feature_bytes: f64,
+    /// The quick model's fit and the profile, on the first machine.
+    pub(in crate::train) fit: f64,
+    pub(in crate::train) is_fit_late: bool,
+    /// Each helper fetches these three.
+    pub(in crate::train) weights: f64,
+    pub(in crate::train) data: f64,
+    pub(in crate::train) quick_model: f64,
+    /// A helper that starts late also needs the model as it is by then.
+    pub(in crate::train) checkpoints: f64,
+    /// Whether helpers train while the data arrive.
+    pub(in crate::train) is_streamed: bool,
+}
+
+/// Seconds from the command to the model.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct WholeJob {
+    pub(crate) alone: f64,
+    pub(crate) together: f64,
+    /// Until the helpers have all that they need from the first machine.
+    pub(in crate::train) handover: f64,
+}
+
+impl WholeJob {
+    pub(crate) fn speed_up(self) -> f64 {
+        self.alone / self.together
+    }
+}
+
+#[derive(Clone, Debug)]
+pub(in crate::train) struct Room {
+    /// Work per second. The first machine has the data.
+    pub(in crate::train) speeds: Vec<f64>,
+    /// Bytes per second.
+    pub(in crate::train) link: f64,
+    pub(in crate::train) audit_percent: u64,
+}
+
+/// The run, once all machines have what it needs.
+#[derive(Clone, Copy, Debug)]
+pub(in crate::train) struct Training {
+    pub(in crate::train) alone_seconds: f64,
+    pub(in crate::train) speed_up: f64,
+    /// How much of the link it takes, from 0 to 1.
+    pub(in crate::train) link_share: f64,
+}
+
+/// The bytes for one photo whose features a helper computes.
+pub(in crate::train) fn feature_traffic(backbone: &BackboneId) -> f64 {
+    USUAL_COMPRESSION * backbone.frame().values() as f64 + feature_count(backbone) as f64
+}
+
+impl Start {
+    pub(in crate::train) fn whole_job(self, room: &Room, training: Training) -> WholeJob {
+        let first = room.speeds[0];
+        let others: f64 = room.speeds[1..].iter().sum();
+        let helpers = (room.speeds.len() - 1) as f64;
+        let free_link = room.link - (CHATTER * helpers).min(MAX_CHATTER_SHARE * room.link);
+        // They all leave the first machine, or take turns on the medium.
+        let sending = |bytes: f64| bytes * helpers / free_link;
+
+        let unaided = sending(self.weights).min(self.features / first);
+        // Computing and fetching overlap only in part.
+        let help =
+            1.0 / (1.0 / others).hypot(self.feature_bytes / free_link / self.features.max(1.0));
+        // The first machine does all audits of features, however many helpers there are.
+        let audited = room.audit_percent.min(100) as f64 / 100.0;
+        let feature_speed = (first + help * (1.0 - audited)).min(first / audited);
+        let features = unaided + (self.features - unaided * first) / feature_speed;
+        let late_fit = if self.is_fit_late { self.fit } else { 0.0 };
+        let begins = features + (self.reading + self.fit - late_fit) / first;
+
+        // Downloads hold the helpers up as far as training needs the same link. Meanwhile the first machine works alone.
+        let contended = if self.is_streamed { training.link_share } else { 1.0 };
+        let downloads =
+            sending(self.weights) - unaided + contended * sending(self.data + self.quick_model);
+        let rest_alone = late_fit / first + training.alone_seconds;
+        let catching_up = JOIN_SECONDS + sending(self.checkpoints);
+        let solo_seconds =
+            if self.data > 0.0 { downloads + catching_up } else { downloads }.min(rest_alone);
+        let rest = solo_seconds + (rest_alone - solo_seconds) / training.speed_up;
+        let delivery = sending(self.data).min(rest_alone);
+        WholeJob {
+            alone: (self.reading + self.features + self.fit) / first + training.alone_seconds,
+            together: begins + rest.max(delivery),
+            handover: begins + solo_seconds.max(delivery),
+        }
+    }
+}
