@@ -17,7 +17,7 @@ use self::{
 use super::{backbones::native_side, builder::SpecBuilder};
 use crate::{
     data::{Cues, Data},
-    ff::{Architecture, LrSchedule, Objective, Optimizer, Pretrained},
+    ff::{Architecture, Family, LrSchedule, Objective, Optimizer, Pretrained},
     spec::{ActivationKind, Placement},
 };
 
@@ -41,9 +41,11 @@ pub(crate) fn tuning_side(given: &SpecBuilder, side_of_files: usize, photos: u32
 
 fn method(pretrained: Pretrained, given: &SpecBuilder) -> Method {
     let defaults = given.resolved_defaults().photos;
+    // SigLIP is more accurate with Adam, and ViT has not been measured.
+    let is_dinov2 = pretrained.encoder().is_some_and(|encoder| encoder.family == Family::Dinov2);
     let is_stateless = match given.optimizer {
         Some(optimizer) => optimizer == Optimizer::Muon && !given.is_federated(),
-        None => defaults.stateless_lora && given.factored_moments != Some(true),
+        None => defaults.stateless_lora && is_dinov2 && given.factored_moments != Some(true),
     };
     match pretrained.uses_lora() {
         true if is_stateless => STATELESS_LORA,
@@ -170,6 +172,25 @@ fn sharing(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::spec::{pretrained_of, siglip};
+
+    #[test]
+    fn only_dinov2_does_without_optimiser_state_by_default() {
+        let length = Length { photos: 800, classes: 4, side: 224, steps_per_epoch: 100, epochs: 3 };
+        let optimizer = |pretrained, given: SpecBuilder| {
+            (method(pretrained, &given).settings)(&given, length, SpecBuilder::default())
+                .optimizer
+                .unwrap()
+        };
+        let dinov2 = Pretrained::named("dinov2").unwrap().for_tuning().unwrap();
+        let siglip = pretrained_of(&siglip()).for_tuning().unwrap();
+        assert_eq!(optimizer(dinov2, SpecBuilder::default()), Optimizer::Muon);
+        assert_eq!(optimizer(siglip, SpecBuilder::default()), Optimizer::Adam);
+        assert_eq!(
+            optimizer(siglip, SpecBuilder::default().optimizer(Optimizer::Muon)),
+            Optimizer::Muon
+        );
+    }
 
     #[test]
     fn few_large_photos_keep_more_pixels() {

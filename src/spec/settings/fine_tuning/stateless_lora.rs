@@ -1,4 +1,4 @@
-//! The default recipe of LoRA: steps without optimiser state, so that many branches can train at once and send little.
+//! The default recipe for DINOv2: steps without optimiser state, so that many branches can train at once and send little.
 
 use super::{
     lora,
