@@ -1,6 +1,6 @@
 //! `--tune`, from a backbone with random weights and at the smallest size. `tests/python/tuning.py` has real weights.
 
-use std::{io::Write, path::Path, process::Stdio};
+use std::path::Path;
 
 use super::features::{backbone_and_photos, on};
 use crate::support::{Node, Outcome, events, said};
@@ -31,18 +31,17 @@ fn machines_that_own_stages_give_the_model_of_one_and_it_can_be_tuned_further() 
     assert!(err.contains("on these test photos"), "the quick model is compared: {err}");
     let model = &alone.last().unwrap()["model"];
 
-    // Held, because a newcomer fetches no photos once the two steps are done.
-    let held = ["join", "--no-mdns", "--name=pets", "--hold", "--leave-on-eof"];
-    let mut command = on(folder, "first", &[&held, &spec[..]].concat());
-    command.stdin(Stdio::piped());
-    let mut first = Node::start(command);
+    let mut first = Node::start(on(
+        folder,
+        "first",
+        &[&["join", "--no-mdns", "--name=pets"], &spec[..]].concat(),
+    ));
     first.wait_for("the warning", |event| {
         event["message"].as_str().is_some_and(|text| text.contains("leave this machine"))
     });
     let flags = ["join", "--json", "--no-mdns", "--run=pets", "--exit-when-done"];
     let mut second = Node::start(on(folder, "second", &flags));
     assert_eq!(second.wait("fetching")["of"], 12 * (3 * 32 * 32 + 1), "the reduced photos");
-    writeln!(first.child.stdin.as_mut().unwrap(), "go").unwrap();
     assert!(second.wait("contribution")["share"].is_number());
     assert_eq!(second.wait("done")["model"], *model);
     drop((first, second));
