@@ -4,7 +4,7 @@
 //!
 //! Rule: a piece stays in memory until its features are there, and the leases bound the number of pieces.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, time::Instant};
 
 use bytes::Bytes;
 use ffp2p_proto::{BlobRef, Hash, NodeId, PieceLeases};
@@ -51,6 +51,8 @@ struct State {
     /// The backbone that helpers are asked to time, and their answers.
     timed: Option<BackboneId>,
     speeds: BTreeMap<NodeId, HelperSpeed>,
+    /// When a helper last fetched a part of that backbone.
+    last_download: Option<Instant>,
     /// That of the latest round.
     backbone: Option<BackboneId>,
     leases: PieceLeases,
@@ -76,6 +78,7 @@ impl Team {
             photos: None,
             timed: None,
             speeds: BTreeMap::new(),
+            last_download: None,
             backbone: None,
             leases,
             pieces: BTreeMap::new(),
@@ -111,6 +114,10 @@ impl Team {
 
     pub(crate) fn timed(&self) -> Option<BackboneId> {
         self.0.lock().timed.clone()
+    }
+
+    pub(crate) fn note_download(&self) {
+        self.0.lock().last_download = Some(Instant::now());
     }
 
     pub(crate) fn note_speed(&self, helper: NodeId, speed: HelperSpeed) {
@@ -174,6 +181,10 @@ impl Team {
     pub(crate) fn ask_speeds(&self, backbone: &BackboneId) {
         self.offer_weights(backbone);
         self.0.lock().timed = Some(backbone.clone());
+    }
+
+    pub(crate) fn last_download(&self) -> Option<Instant> {
+        self.0.lock().last_download
     }
 
     pub(crate) fn take_speeds(&self) -> Vec<HelperSpeed> {

@@ -84,6 +84,9 @@ impl BlobSource for PhotoOwner {
     }
 
     fn on_served(&self, hash: &Hash, to: NodeId) {
+        if self.team.timed().is_some() && speed_test::blob(hash).is_none() {
+            self.team.note_download();
+        }
         let mut fetchers = self.fetchers.lock();
         if self.served_photos(hash).is_some() && fetchers.len() < MAX_NAMES {
             fetchers.insert(to);

@@ -29,8 +29,9 @@ use crate::{
     train::config::{RunConfig, SpecArgsError, upgrades::flags},
 };
 
-/// Helpers have this share of the budget to arrive, up to [`MAX_WAIT`].
+/// Helpers have at most this share of the budget to state their speeds.
 const WAIT_SHARE: f64 = 0.05;
+/// Their time to arrive, and to time the network after its download.
 const MAX_WAIT: Duration = Duration::from_secs(60);
 /// The least budget is stated with this margin, since the next measurement will differ.
 const MARGIN: f64 = 1.25;
@@ -56,6 +57,11 @@ pub(crate) struct Budget {
 impl Budget {
     fn seconds_left(&self) -> f64 {
         self.time.saturating_sub(self.began.elapsed()).as_secs_f64()
+    }
+
+    /// For how long helpers are awaited. Those that lack the network can only be timed after its `last_download`.
+    fn helper_wait(&self, last_download: Duration) -> Duration {
+        (last_download + MAX_WAIT).min(self.time.mul_f64(WAIT_SHARE))
     }
 
     /// The refusal if the cheapest job takes `seconds` from now.
@@ -245,12 +251,23 @@ impl Pipeline<'_> {
 
     fn await_helpers(&self, budget: Budget) -> Vec<HelperSpeed> {
         let Some(team) = self.reader.team else { return Vec::new() };
-        let wait = budget.time.mul_f64(WAIT_SHARE).min(MAX_WAIT);
+        let began = Instant::now();
+        let wait = budget.helper_wait(Duration::ZERO);
         self.tell(format!(
             "--time counts the machines that join within {}",
             duration(wait.as_secs_f64())
         ));
         context::sleep(wait);
+        let time_left = || {
+            let wait = budget.helper_wait(team.last_download()?.saturating_duration_since(began));
+            wait.checked_sub(began.elapsed())
+        };
+        if time_left().is_some_and(|left| left > MAX_WAIT / 2) {
+            self.tell("--time waits for helpers that still fetch the network".to_owned());
+        }
+        while let Some(left) = time_left() {
+            context::sleep(left);
+        }
         team.take_speeds()
     }
 
@@ -314,5 +331,27 @@ impl Pipeline<'_> {
             least = Some(least.map_or(job.together, |least| least.min(job.together)));
         }
         Err(least.map_or_else(|| conflict("these settings"), |least| budget.too_short(least)))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_download_extends_the_wait_for_helpers_to_a_twentieth_of_the_budget() {
+        let wait = |minutes: u64, last_download| {
+            let budget = Budget {
+                time: Duration::from_secs(60 * minutes),
+                began: Instant::now(),
+                threads: 1,
+                audit_percent: 5,
+                may_tune: true,
+                is_resumable: false,
+            };
+            budget.helper_wait(Duration::from_secs(last_download)).as_secs()
+        };
+        assert_eq!([wait(10, 0), wait(10, 20)], [30, 30]);
+        assert_eq!([wait(720, 0), wait(720, 300), wait(720, 9_000)], [60, 360, 2_160]);
     }
 }
