@@ -49,7 +49,7 @@ class Machine:
         self.reader.start()
 
     def read(self):
-        with open(self.folder.with_suffix(".log"), "w", buffering=1) as log:
+        with open(self.folder.with_suffix(".log"), "a", buffering=1) as log:
             for line in self.process.stdout:
                 at = round(time.monotonic() - self.began, 1)
                 log.write(f"{at} {line}")
