@@ -53,6 +53,7 @@ mod nodes {
     pub(crate) mod adapters;
     mod encoders;
     pub(crate) mod ensemble;
+    mod jpeg_photos;
     mod kills;
     mod late_fit;
     mod pausing;

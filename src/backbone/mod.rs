@@ -62,7 +62,7 @@ pub(crate) use names::{
     Fallback, default_weights, known_networks, resnet_weights, resolve, resolve_for_text,
     unpinned_names,
 };
-pub(crate) use reduction::{compact, reduce};
+pub(crate) use reduction::{PhotoStorage, reduce};
 pub(crate) use text::{
     TextEncoder,
     survey::{default_text_encoder, encoding_seconds, is_unreadable},

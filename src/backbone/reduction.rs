@@ -1,22 +1,97 @@
 //! Puts the photos of a set into the sample store, at the size at which they are tuned.
 
-use super::error::FeaturesError;
+use std::io;
+
+use super::{default_choice::MIN_SIGLIP_SIDE, error::FeaturesError};
 use crate::{
     cache::files::scratch_store,
-    data::{Data, Frame, Source, StoredRows, Watch, rescaled},
+    data::{Data, Frame, JpegWriter, Source, StoredRows, Watch, rescaled},
+    spec::{Spec, SpecBuilder},
     system::pool::Pool,
 };
+
+/// In smaller pictures every pixel counts, and they take little room anyway.
+const MIN_JPEG_SIDE: usize = MIN_SIGLIP_SIDE;
+
+/// How a tuning keeps and sends its photos.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum PhotoStorage {
+    Pixels,
+    /// As pixels, at the size of their files where that loses nothing.
+    Compact,
+    Jpeg,
+}
+
+impl PhotoStorage {
+    /// For a new run that tunes on these images at this side.
+    pub(crate) fn choose(settings: &SpecBuilder, images: &Data, side: usize) -> Self {
+        let defaults = settings.resolved_defaults().photos;
+        let suits_jpeg =
+            || images.usual_side().min(side) >= MIN_JPEG_SIDE && !images.are_drawings();
+        if settings.is_federated() {
+            Self::Pixels
+        } else if settings.jpeg_photos.unwrap_or_else(|| defaults.jpeg_photos && suits_jpeg()) {
+            Self::Jpeg
+        } else if settings.compact_photos.unwrap_or(defaults.compact_photos) {
+            Self::Compact
+        } else {
+            Self::Pixels
+        }
+    }
+
+    pub(crate) fn of_run(spec: &Spec) -> Self {
+        let named = spec.named_settings();
+        if named.jpeg_bytes.is_some() {
+            Self::Jpeg
+        } else if named.compact_photos {
+            Self::Compact
+        } else {
+            Self::Pixels
+        }
+    }
+
+    /// The bytes of all photos, as far as they can be told before they are stored.
+    pub(crate) fn expected_bytes(self, images: &Data, side: usize) -> u64 {
+        let photo = match self {
+            Self::Pixels => Frame::whole(side).values(),
+            Self::Compact => Frame::whole(side.min(images.usual_side())).values(),
+            Self::Jpeg => JpegWriter::usual_len(Frame::whole(side)),
+        };
+        images.sample_count() as u64 * photo as u64
+    }
+}
 
 /// Sets that are not image files are resized from their own pixels.
 pub(crate) fn reduce(
     images: &Data,
     source: &Source,
     frame: Frame,
+    storage: PhotoStorage,
     watch: &mut Watch<'_>,
 ) -> Result<Data, FeaturesError> {
     let count = images.sample_count();
-    let mut photos =
+    if storage == PhotoStorage::Jpeg {
+        let mut files =
+            JpegWriter::new(scratch_store(), count, frame).map_err(FeaturesError::disk)?;
+        store_each(images, source, frame, watch, |sample, photo| files.put(sample, photo))?;
+        return Ok(images.with_jpeg_photos(&files));
+    }
+    let mut rows =
         StoredRows::new(scratch_store(), count, frame.values()).map_err(FeaturesError::disk)?;
+    store_each(images, source, frame, watch, |sample, photo| rows.put(&[sample], photo))?;
+    let photos = images.with_photos(frame, &rows);
+    let compact = (storage == PhotoStorage::Compact).then(|| compact(images, &photos, frame));
+    Ok(compact.flatten().unwrap_or(photos))
+}
+
+fn store_each(
+    images: &Data,
+    source: &Source,
+    frame: Frame,
+    watch: &mut Watch<'_>,
+    mut store: impl FnMut(usize, &[u8]) -> io::Result<()>,
+) -> Result<(), FeaturesError> {
+    let count = images.sample_count();
     let mut done = 0;
     let mut written = Ok(());
     images.each_photo(
@@ -24,21 +99,18 @@ pub(crate) fn reduce(
         frame,
         Pool::default_threads(1),
         &mut |sample, photo| {
-            written = photos.put(&[sample], &photo);
+            written = store(sample, &photo);
             done += 1;
             watch(done, count);
             written.is_ok()
         },
     )?;
     written.map_err(FeaturesError::disk)?;
-    if done < count {
-        return Err(FeaturesError::changed(Some(source)));
-    }
-    Ok(images.with_photos(frame, &photos))
+    if done < count { Err(FeaturesError::changed(Some(source))) } else { Ok(()) }
 }
 
 /// The same set, with its photos stored at the size of their files. `None` unless enlarging those gives every pixel back.
-pub(crate) fn compact(images: &Data, photos: &Data, frame: Frame) -> Option<Data> {
+fn compact(images: &Data, photos: &Data, frame: Frame) -> Option<Data> {
     let small = Frame::whole(images.usual_side());
     if small.side() >= frame.side() || images.has_oblong_files() {
         return None;

@@ -33,6 +33,8 @@ pub(crate) struct NamedSettings {
     pub(crate) probe_fits: Option<usize>,
     /// Whether small photos are stored at their own size.
     pub(crate) compact_photos: bool,
+    /// The bytes of all photos, if they are stored as JPEG. Helpers check their room by it.
+    pub(crate) jpeg_bytes: Option<u64>,
 }
 
 impl NamedSettings {
@@ -139,6 +141,13 @@ impl Spec {
 
     pub(super) fn set_named_settings(&mut self, settings: &NamedSettings) {
         self.edit(|extensions| extensions.settings = settings.stored());
+    }
+
+    /// A spec that reads the same files, and keeps their photos lossless.
+    pub(crate) fn without_jpeg_photos(&self) -> Self {
+        let mut spec = self.clone();
+        spec.set_named_settings(&NamedSettings { jpeg_bytes: None, ..self.named_settings() });
+        spec
     }
 
     /// False if a later version, or a forger, has stored a setting that this one cannot read.

@@ -62,6 +62,7 @@ impl SpecBuilder {
             settings.probe_init == Some(true) && data.sample_kind() != SampleKind::Photos;
         spec.set_named_settings(&NamedSettings {
             compact_photos: data.has_compact_photos() && !settings.is_federated(),
+            jpeg_bytes: data.jpeg_bytes(),
             probe_init,
             probe_fits: settings.probe_fits.filter(|fits| probe_init && *fits != 1),
         });

@@ -12,8 +12,12 @@ use crate::support::{Outcome, events, grey_png};
 /// The members see 48 and 32 pixels.
 const TUNE: &str = "--json --data=folder:pets --features=tiny --tune --image-size=32";
 
-/// Writes the network `tiny`, and photos whose classes overlap, so that no model gets them all right.
 pub(crate) fn write_hard_photos(folder: &Path, set: &str, seed: u64) {
+    write_hard_photos_of_side(folder, set, seed, 64);
+}
+
+/// Writes the network `tiny`, and photos whose classes overlap, so that no model gets them all right.
+pub(super) fn write_hard_photos_of_side(folder: &Path, set: &str, seed: u64, side: u32) {
     fs::create_dir_all(folder.join("tiny")).unwrap();
     let network = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/encoders/tiny-dinov2");
     for file in fs::read_dir(network).unwrap().flatten() {
@@ -24,9 +28,9 @@ pub(crate) fn write_hard_photos(folder: &Path, set: &str, seed: u64) {
         let split = if number < 160 { "train" } else { "test" };
         let class = folder.join(set).join(split).join(["cat", "dog"][number % 2]);
         let tone = 50 * (number as u32 % 2) + stream.below(100);
-        let pixels = [(); 64 * 64].map(|()| (tone + stream.below(100)) as u8);
+        let pixels = Vec::from_iter((0..side * side).map(|_| (tone + stream.below(100)) as u8));
         fs::create_dir_all(&class).unwrap();
-        fs::write(class.join(format!("{number}.png")), grey_png(64, &pixels)).unwrap();
+        fs::write(class.join(format!("{number}.png")), grey_png(side, &pixels)).unwrap();
     }
 }
 

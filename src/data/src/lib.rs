@@ -97,6 +97,7 @@ pub use crate::{
     split::order::Fingerprint,
     store::{
         journal::Journal,
+        jpeg_rows::JpegWriter,
         records::{Place, SampleStore, cache_size, disk_room},
         rows::StoredRows,
         texts::Texts,

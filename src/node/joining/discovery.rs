@@ -194,11 +194,10 @@ impl FoundRun {
     /// The size of its data set, by the same.
     pub(crate) fn data_bytes(&self) -> u64 {
         let (train, test) = self.samples().unwrap_or_default();
-        let sample = self
-            .spec
-            .as_ref()
-            .map_or(0, |Spec { form, .. }| form.channels * form.height * form.width);
-        (u64::from(train) + u64::from(test)).saturating_mul(sample as u64)
+        let Ok(spec @ Spec { form, .. }) = &self.spec else { return 0 };
+        let sample = form.channels * form.height * form.width;
+        let pixels = (u64::from(train) + u64::from(test)).saturating_mul(sample as u64);
+        spec.named_settings().jpeg_bytes.unwrap_or(pixels)
     }
 
     /// Of the whole job, once the run has been observed.

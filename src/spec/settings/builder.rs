@@ -156,6 +156,7 @@ macro_rules! builder {
                     extra_lag: extensions.extra_lag,
                     late_fit: spec.late_fit_inputs().map(|_| true),
                     compact_photos: spec.named_settings().compact_photos.then_some(true),
+                    jpeg_photos: spec.named_settings().jpeg_bytes.map(|_| true),
                     factored_moments: network.layers.has_factored_moments().then_some(true),
                     probe_init: spec.named_settings().probe_init.then_some(true),
                     probe_fits: spec.named_settings().probe_fits,

@@ -77,6 +77,10 @@ macro_rules! settings_table {
                 /// Weigh the tuned model against the quick one, and take their mean.
                 /// With `false`, there is no validation set, and the result is always the tuned model.
                 compare(BOOL): bool, rule: "true";
+
+                /// Store and send the photos of a tuning as JPEG, in about a sixth of the bytes.
+                /// Federated runs never do, and runs with `--init` only if their model did.
+                jpeg_photos(BOOL): bool, rule: "true from 96 pixels, except for drawings or if the layers are given";
             }
             "Speed" {
                 /// Precision of the layers' matrix products in training; `i8` is int8 quantization.
@@ -112,7 +116,7 @@ macro_rules! settings_table {
                 /// Both models come out the same, but the run has another id.
                 late_fit(BOOL): bool, rule: "true from 60 validation photos, unless the layers are given";
 
-                /// Store and send small square photos at their own size, and enlarge them in each step.
+                /// Store and send small square photos that are not kept as JPEG at their own size, and enlarge them in each step.
                 /// The weights come out the same, but the data set has another id.
                 compact_photos(BOOL): bool, rule: "true, unless the layers are given";
             }

@@ -40,6 +40,7 @@ pub(crate) struct PhotoDefaults {
     pub(crate) ensemble: bool,
     pub(crate) siglip_for_large_sets: bool,
     pub(crate) several_probe_fits: bool,
+    pub(crate) jpeg_photos: bool,
 }
 
 const V06: Defaults = Defaults {
@@ -60,6 +61,7 @@ const V06: Defaults = Defaults {
         ensemble: false,
         siglip_for_large_sets: false,
         several_probe_fits: false,
+        jpeg_photos: false,
     },
 };
 
@@ -73,6 +75,7 @@ const V07: Defaults = Defaults {
         ensemble: true,
         siglip_for_large_sets: true,
         several_probe_fits: true,
+        jpeg_photos: true,
         ..V06.photos
     },
 };

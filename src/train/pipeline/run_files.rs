@@ -4,7 +4,7 @@
 
 use super::{forecast::JobKind, reader::Reader, request::DataRequest};
 use crate::{
-    backbone::{FeaturesError, pooled::Pooled},
+    backbone::{FeaturesError, PhotoStorage, pooled::Pooled},
     data::{BackboneId, Data, Hints, PRIVATE, Reading, Rules, Source, SplitRule, Turn, kind_of},
     events::EventSink,
     spec::Spec,
@@ -100,8 +100,7 @@ impl<'a> Reader<'a> {
         match (spec.form.backbone(), spec.form.frame()) {
             (Some(backbone), _) => self.features_for(spec, data, source, backbone),
             (None, Some(frame)) => {
-                let photos =
-                    self.resize(source, &data, frame, spec.named_settings().compact_photos)?;
+                let photos = self.resize(source, &data, frame, PhotoStorage::of_run(spec))?;
                 Ok(photos.with_unresized(spec.is_averaged().then_some(data)))
             }
             (None, None) => match data.texts().and(spec.form.text_encoder()) {

@@ -24,6 +24,7 @@ use zune_jpeg::JpegDecoder;
 
 use crate::{
     file_type,
+    frame::Frame,
     limits::{MAX_JPEG_AREA, MAX_PIXELS},
     shape::Dims,
 };
@@ -202,6 +203,20 @@ fn takes_block_means(shorter_side: usize, target: Target, tones: Tones) -> bool 
         Target::Photo(frame) if is_fast => shorter_side >= frame.resized() * MIN_FAST_REDUCTION,
         Target::Photo(frame) => shorter_side >= frame.resized() * MIN_PHOTO_REDUCTION,
     }
+}
+
+/// The planes of a colour JPEG of this side. Any other file is refused before its pixels are allocated.
+pub(crate) fn photo_of_side(bytes: &[u8], side: usize) -> Option<Vec<u8>> {
+    let Stripped { image, .. } = bytes.starts_with(JPEG).then(|| container::jpeg(bytes))?.ok()?;
+    let options = DecoderOptions::new_safe().set_max_width(side).set_max_height(side);
+    JpegDecoder::new_with_options(Cursor::new(&image), options).decode_headers().ok()?;
+    let Raster { dims, pixels, .. } =
+        decode_jpeg(&image, Target::Photo(Frame::whole(side)), Tones::default()).ok()?;
+    (dims == Dims { height: side, columns: side, channels: 3 }).then(|| {
+        let mut planes = Vec::with_capacity(dims.values());
+        dims.planes(&pixels, &mut planes);
+        planes
+    })
 }
 
 fn decode_jpeg(bytes: &[u8], target: Target, tones: Tones) -> Result<Raster, ImageFlaw> {

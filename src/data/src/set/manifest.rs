@@ -24,6 +24,9 @@ pub const MAX_MANIFEST: usize = 16 << 20;
 
 const FORMAT: u32 = 1;
 
+/// Bytes in which the content states the length of a JPEG file.
+pub(super) const LENGTH_BYTES: usize = size_of::<u32>();
+
 /// The hash of a piece.
 pub type PieceHash = [u8; 32];
 
@@ -52,6 +55,9 @@ pub struct Manifest {
     /// The side at which the content has these photos, if they are enlarged when they are read.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     stored_side: Option<usize>,
+    /// The bytes of all files, if the content has these photos as JPEG.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    jpeg_bytes: Option<u64>,
     /// BLAKE3 of each piece, in hexadecimal digits.
     pieces: Vec<String>,
 }
@@ -72,6 +78,7 @@ impl Manifest {
             backbone: None,
             photos: false,
             stored_side: None,
+            jpeg_bytes: None,
             pieces: Vec::new(),
         }
     }
@@ -100,23 +107,46 @@ impl Manifest {
         self.stored_side
     }
 
-    /// The bytes of a sample in the content.
+    pub(crate) fn with_jpeg_bytes(self, jpeg_bytes: Option<u64>) -> Self {
+        Self { jpeg_bytes, ..self }
+    }
+
+    pub(crate) fn jpeg_bytes(&self) -> Option<u64> {
+        self.jpeg_bytes
+    }
+
+    /// The bound on a JPEG file. Even noise, or the tables of a tiny photo, take less.
+    pub(crate) fn max_jpeg_len(&self) -> usize {
+        2 * self.shape().values()
+    }
+
+    pub(crate) fn sample_count(&self) -> u64 {
+        u64::from(self.train) + u64::from(self.test)
+    }
+
+    /// The bytes of a sample in the content, unless it is a JPEG file.
     pub(crate) fn stored_values(&self) -> usize {
         self.stored_side.map_or(self.shape().values(), |side| 3 * side * side)
     }
 
     /// The bytes of all labels, with which the content begins.
     pub(crate) fn labels_len(&self) -> u64 {
-        (u64::from(self.train) + u64::from(self.test)) * label::width(self.classes) as u64
+        self.sample_count() * label::width(self.classes) as u64
+    }
+
+    /// The bytes before the samples: the labels, and the lengths of any JPEG files.
+    pub(crate) fn header_len(&self) -> u64 {
+        self.labels_len() + self.jpeg_bytes.map_or(0, |_| self.sample_count() * LENGTH_BYTES as u64)
     }
 
     pub(crate) fn with_pieces(self, pieces: Vec<String>) -> Self {
         Self { pieces, ..self }
     }
 
-    /// The width of a sample; `None` unless the samples are images.
+    /// The width of a sample; `None` unless the content has the pixels of images.
     pub fn image_width(&self) -> Option<usize> {
-        matches!(self.sample_kind(), SampleKind::Photos | SampleKind::Pixels)
+        let are_images = matches!(self.sample_kind(), SampleKind::Photos | SampleKind::Pixels);
+        (are_images && self.jpeg_bytes.is_none())
             .then_some(self.stored_side.unwrap_or(self.columns))
     }
 
@@ -167,6 +197,10 @@ impl Manifest {
             && read.table.iter().all(Column::is_sound)
             && read.backbone.iter().all(BackboneId::is_sound)
             && set_bytes(read.train.saturating_add(read.test) as usize, dims.values()).is_ok()
+            && read.jpeg_bytes.is_none_or(|bytes| {
+                let most = read.sample_count() * read.max_jpeg_len() as u64;
+                read.photos && read.stored_side.is_none() && bytes <= most
+            })
             && read.pieces.len() == read.piece_count()
             && read.hashes().count() == read.pieces.len();
         sound.then_some(read)
@@ -192,8 +226,8 @@ impl Manifest {
 
     /// Bytes of the content.
     pub fn content_len(&self) -> u64 {
-        (u64::from(self.train) + u64::from(self.test))
-            * (label::width(self.classes) + self.stored_values()) as u64
+        let samples = self.jpeg_bytes.unwrap_or(self.sample_count() * self.stored_values() as u64);
+        self.header_len() + samples
     }
 
     pub(crate) fn piece_count(&self) -> usize {
@@ -242,6 +276,8 @@ mod tests {
         );
         assert_eq!(changed(|manifest| manifest.height = 0), None);
         assert_eq!(changed(|manifest| manifest.photos = true), None);
+        assert_eq!(changed(|manifest| manifest.jpeg_bytes = Some(1 << 20)), None);
+        assert_eq!(changed(|manifest| manifest.jpeg_bytes = Some(u64::MAX)), None);
         assert_eq!(changed(|manifest| manifest.classes = 0), None);
         assert_eq!(
             changed(|manifest| (manifest.classes, manifest.names) = (10_001, Vec::new())),

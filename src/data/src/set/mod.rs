@@ -158,8 +158,10 @@ impl Data {
 
     fn of_manifest(kind: &str, outline: Manifest, splits: [Split; 2]) -> Self {
         let stored_side = splits[0].stored_side().and(splits[1].stored_side());
+        let jpeg_files = splits[0].as_jpeg().zip(splits[1].as_jpeg());
         let outline = outline
             .with_stored_side(stored_side)
+            .with_jpeg_bytes(jpeg_files.map(|(train, test)| train.bytes() + test.bytes()))
             .with_counts(splits.each_ref().map(|split| split.count() as u32));
         Self::new(kind, outline.shape(), Some(outline), splits)
     }

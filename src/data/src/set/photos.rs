@@ -6,10 +6,15 @@ use super::{Data, Split, manifest::Manifest, pieces};
 use crate::{
     error::DataError,
     frame::Frame,
+    label::Label,
     limits::threads,
     picture::enlarged,
     shape::Dims,
-    store::{arriving::ArrivingContent, rows::StoredRows},
+    store::{
+        arriving::ArrivingContent,
+        jpeg_rows::{JpegRows, JpegWriter},
+        rows::StoredRows,
+    },
 };
 
 /// Images that are enlarged at a time.
@@ -107,11 +112,26 @@ impl Data {
     /// The same labels and splits, with a photo for fine-tuning as each sample. Smaller ones are enlarged when they are read.
     #[doc(hidden)]
     pub fn with_photos(&self, frame: Frame, photos: &StoredRows) -> Self {
+        self.with_rows(self.photo_outline(frame), photos)
+    }
+
+    /// The same with JPEG files, which are decoded when they are read.
+    #[doc(hidden)]
+    pub fn with_jpeg_photos(&self, JpegWriter { files, frame }: &JpegWriter) -> Self {
+        self.with_samples(self.photo_outline(*frame), files, |files, labels| {
+            Split::jpeg(JpegRows::stored(files, frame.side()), labels)
+        })
+    }
+
+    fn photo_outline(&self, frame: Frame) -> Manifest {
         let dims = Dims { height: frame.side(), columns: frame.side(), channels: 3 };
-        self.with_rows(
-            Manifest::of(dims, self.names(), self.shape().classes).with_photos(true),
-            photos,
-        )
+        Manifest::of(dims, self.names(), self.shape().classes).with_photos(true)
+    }
+
+    /// The bytes of its photos, if they are kept as JPEG files.
+    #[doc(hidden)]
+    pub fn jpeg_bytes(&self) -> Option<u64> {
+        self.outline()?.jpeg_bytes()
     }
 
     /// Whether its photos are stored at less than their size.
@@ -131,15 +151,23 @@ impl Data {
     }
 
     pub(super) fn with_rows(&self, outline: Manifest, rows: &StoredRows) -> Self {
+        let shape = outline.shape();
+        let is_compact = rows.width() < shape.values();
+        self.with_samples(outline, rows, |rows, labels| {
+            let stored = Split::stored(rows, labels);
+            if is_compact { stored.enlarged(shape.height) } else { stored }
+        })
+    }
+
+    fn with_samples(
+        &self,
+        outline: Manifest,
+        rows: &StoredRows,
+        to_split: impl Fn(StoredRows, Vec<Label>) -> Split,
+    ) -> Self {
         let parts = [(0, self.train_split()), (self.train_split().count(), self.test_split())];
         let splits = parts.map(|(first, split)| {
-            let stored =
-                Split::stored(rows.select(first..first + split.count()), split.labels().to_vec());
-            if rows.width() < outline.shape().values() {
-                stored.enlarged(outline.shape().height)
-            } else {
-                stored
-            }
+            to_split(rows.select(first..first + split.count()), split.labels().to_vec())
         });
         // Generated digits then count as plain arrays.
         let kind = if self.is_drawn() { "npz" } else { self.kind() };

@@ -1,16 +1,19 @@
 //! A set's content in verified pieces: the training labels, the test labels, the training samples and the test samples.
+//!
+//! JPEG files differ in length, so their lengths follow the labels.
 
 use std::{io, ops::Range, sync::Arc};
 
 use super::{
-    manifest::{Manifest, PIECE},
+    manifest::{LENGTH_BYTES, Manifest, PIECE},
     samples::Split,
 };
 use crate::{
-    label,
+    label::{self, Label},
     limits::{memory, threads},
     store::{
         arriving::{ArrivingContent, ArrivingRows},
+        jpeg_rows::{JpegRows, bounds},
         records::{Place, SampleStore},
         rows::StoredRows,
     },
@@ -20,7 +23,42 @@ use crate::{
 const MAX_READERS: usize = 16;
 const PIECES_PER_READER: usize = 64;
 
-/// The bytes of `range` that lie in a part with `count` items of `width` bytes. Moves `range` on to the next part.
+/// What precedes the samples.
+struct Header {
+    labels: Vec<Label>,
+    /// Empty unless the samples are JPEG files.
+    jpeg_lens: Vec<u32>,
+    width: usize,
+}
+
+impl Header {
+    /// `None` if it contradicts the manifest.
+    fn parse(manifest: &Manifest, bytes: &[u8]) -> Option<Self> {
+        let classes = manifest.shape().classes;
+        let (labels, lens) = bytes.split_at_checked(manifest.labels_len() as usize)?;
+        let labels = label::from_bytes(labels, classes);
+        let (lens, _) = lens.as_chunks::<LENGTH_BYTES>();
+        let jpeg_lens = Vec::from_iter(lens.iter().copied().map(u32::from_le_bytes));
+        let total: u64 = jpeg_lens.iter().copied().map(u64::from).sum();
+        let is_sound = labels.iter().all(|label| usize::from(*label) < classes)
+            && jpeg_lens.iter().all(|len| (1..=manifest.max_jpeg_len()).contains(&(*len as usize)))
+            && total == manifest.jpeg_bytes().unwrap_or(0);
+        is_sound.then_some(Self { labels, jpeg_lens, width: manifest.stored_values() })
+    }
+
+    fn sample_len(&self, sample: usize) -> usize {
+        self.jpeg_lens.get(sample).map_or(self.width, |len| *len as usize)
+    }
+}
+
+/// What lies of `range` in a part of `len` bytes. Moves `range` on to the next part.
+fn take_part(range: &mut Range<u64>, len: u64) -> Option<Range<u64>> {
+    let Range { start, end } = *range;
+    *range = start.saturating_sub(len)..end.saturating_sub(len);
+    Some(start..end.min(len)).filter(|part| !part.is_empty())
+}
+
+/// Appends that for a part with `count` items of `width` bytes.
 fn read_part(
     range: &mut Range<u64>,
     count: usize,
@@ -29,11 +67,7 @@ fn read_part(
     bytes: &mut Vec<u8>,
 ) {
     let width = width as u64;
-    let len = count as u64 * width;
-    let Range { start, end } = *range;
-    *range = start.saturating_sub(len)..end.saturating_sub(len);
-    let end = end.min(len);
-    if start < end {
+    if let Some(Range { start, end }) = take_part(range, count as u64 * width) {
         let items = read((start / width) as usize..end.div_ceil(width) as usize);
         bytes.extend_from_slice(&items[(start % width) as usize..][..(end - start) as usize]);
     }
@@ -46,6 +80,20 @@ pub(super) fn read(splits: &[Split; 2], manifest: &Manifest, mut range: Range<u6
     for split in splits {
         let labels = |samples| label::to_bytes(&split.labels()[samples], classes);
         read_part(&mut range, split.count(), label::width(classes), labels, &mut bytes);
+    }
+    if let [Some(train), Some(test)] = splits.each_ref().map(Split::as_jpeg) {
+        for (split, files) in splits.iter().zip([train, test]) {
+            let lens = |samples: Range<usize>| {
+                samples.flat_map(|sample| (files.file_len(sample) as u32).to_le_bytes()).collect()
+            };
+            read_part(&mut range, split.count(), LENGTH_BYTES, lens, &mut bytes);
+        }
+        for files in [train, test] {
+            if let Some(part) = take_part(&mut range, files.bytes()) {
+                bytes.append(&mut files.content(part));
+            }
+        }
+        return bytes;
     }
     for split in splits {
         let split = split.as_stored(manifest.stored_side());
@@ -76,11 +124,11 @@ pub(super) fn hashed(manifest: &Manifest, splits: &[Split; 2]) -> Manifest {
 pub(super) fn verified(manifest: &Manifest, store: SampleStore) -> io::Result<Option<[Split; 2]>> {
     let shape = manifest.shape();
     let count = shape.train as usize + shape.test as usize;
-    let label_bytes = manifest.labels_len() as usize;
+    let header_len = manifest.header_len() as usize;
     memory::require((count * 3 * size_of::<Place>()) as u64)?;
-    let mut labels = Vec::new();
+    let mut header = None;
     let mut places = Vec::with_capacity(count);
-    let mut offset = store.start() + label_bytes as u64;
+    let mut offset = store.start() + header_len as u64;
     let mut unplaced = Vec::new();
     for (number, hash) in manifest.hashes().enumerate() {
         let carried = unplaced.len();
@@ -92,46 +140,56 @@ pub(super) fn verified(manifest: &Manifest, store: SampleStore) -> io::Result<Op
         if blake3::hash(&unplaced[carried..]) != hash {
             return Ok(None);
         }
-        labels.extend(unplaced.drain(..unplaced.len().min(label_bytes - labels.len())));
-        for sample in unplaced.chunks_exact(manifest.stored_values()) {
+        if header.is_none() && unplaced.len() >= header_len {
+            header = Header::parse(manifest, unplaced.drain(..header_len).as_slice());
+            if header.is_none() {
+                return Ok(None);
+            }
+        }
+        let Some(header) = &header else { continue };
+        let mut rest = &unplaced[..];
+        while let Some((sample, after)) = rest.split_at_checked(header.sample_len(places.len())) {
             places.push(Place::of(offset, sample));
             offset += sample.len() as u64;
+            rest = after;
         }
-        unplaced.drain(..unplaced.len() / manifest.stored_values() * manifest.stored_values());
+        unplaced.drain(..unplaced.len() - rest.len());
     }
-    let labels = label::from_bytes(&labels, shape.classes);
-    if places.len() != count || labels.iter().any(|label| usize::from(*label) >= shape.classes) {
+    let Some(Header { labels, width, .. }) = header.filter(|_| places.len() == count) else {
         return Ok(None);
-    }
-    let all = Split::stored(
-        StoredRows::from_places(Arc::new(store), places, manifest.stored_values()),
-        labels,
-    );
+    };
+    let rows = StoredRows::from_places(Arc::new(store), places, width);
+    let all = match manifest.jpeg_bytes() {
+        Some(_) => Split::jpeg(JpegRows::stored(rows, shape.height), labels),
+        None => Split::stored(rows, labels),
+    };
     Ok(Some([all.select(0..shape.train as usize), all.select(shape.train as usize..count)]))
 }
 
-/// The samples of content that is on its way. Waits for the labels.
+/// The samples of content that is on its way. Waits for the header.
 pub(super) fn arriving(
     manifest: &Manifest,
     content: &Arc<dyn ArrivingContent>,
 ) -> Option<[Split; 2]> {
     let shape = manifest.shape();
-    let mut train = label::from_bytes(&content.read(0..manifest.labels_len()).ok()?, shape.classes);
-    if train.iter().any(|label| usize::from(*label) >= shape.classes) {
-        return None;
-    }
-    let test = train.split_off(shape.train as usize);
-    let width = manifest.stored_values();
-    Some([(0, train), (u64::from(shape.train), test)].map(|(before, labels)| {
-        let start = manifest.labels_len() + before * width as u64;
-        Split::arriving(ArrivingRows::new(Arc::clone(content), start, width), labels)
+    let header = Header::parse(manifest, &content.read(0..manifest.header_len()).ok()?)?;
+    let count = header.labels.len();
+    let bounds = bounds(manifest.header_len(), (0..count).map(|sample| header.sample_len(sample)));
+    Some([0..shape.train as usize, shape.train as usize..count].map(|samples| {
+        let bounds = bounds[samples.start..=samples.end].to_vec();
+        let rows = ArrivingRows::new(Arc::clone(content), bounds, header.width);
+        let labels = header.labels[samples].to_vec();
+        match manifest.jpeg_bytes() {
+            Some(_) => Split::jpeg(JpegRows::arriving(rows, shape.height), labels),
+            None => Split::arriving(rows, labels),
+        }
     }))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{Data, Images, Label, shape::Dims};
+    use crate::{Data, Frame, Images, JpegWriter, shape::Dims};
 
     fn set(classes: usize, labelled: usize, sizes: [usize; 2]) -> (Data, Vec<u8>) {
         let labels =
@@ -181,6 +239,83 @@ mod tests {
         for classes in [2, 300] {
             let (data, content) = set(classes, 1000, [100, 1]);
             assert!(reopened(&data, content).is_none());
+        }
+    }
+
+    /// Noise of varying strength, so that the files differ in length, and fill several pieces.
+    fn jpeg_set(sizes: [usize; 2]) -> (Data, Vec<u8>) {
+        let (images, _) = set(300, 300, sizes);
+        let frame = Frame::whole(64);
+        let count = images.sample_count();
+        let mut writer =
+            JpegWriter::new(SampleStore::from_bytes(Vec::new()), count, frame).unwrap();
+        for sample in (0..count).rev() {
+            let mut photo = vec![0; frame.values()];
+            blake3::Hasher::new().update(&sample.to_le_bytes()).finalize_xof().fill(&mut photo);
+            photo.iter_mut().for_each(|value| *value >>= sample % 4);
+            writer.put(sample, &photo).unwrap();
+        }
+        let data = images.with_jpeg_photos(&writer);
+        let manifest = data.manifest().unwrap();
+        let piece = |number| data.piece(number, 0, manifest.piece_len(number)).unwrap();
+        let content = (0..manifest.piece_count()).flat_map(piece).collect();
+        (data, content)
+    }
+
+    struct Arrived(Vec<u8>);
+
+    impl ArrivingContent for Arrived {
+        fn prioritize(&self, _: Range<u64>) {}
+
+        fn read(&self, Range { start, end }: Range<u64>) -> Result<Vec<u8>, String> {
+            Ok(self.0[start as usize..end as usize].to_vec())
+        }
+    }
+
+    /// The set as a peer gets it whose manifest vouches for `content`: whole, and while it arrives.
+    fn received(data: &Data, content: Vec<u8>) -> [Option<Data>; 2] {
+        let hashes = content.chunks(PIECE).map(|piece| blake3::hash(piece).to_hex().to_string());
+        let manifest = data.manifest().unwrap().clone().with_pieces(hashes.collect());
+        let manifest = Manifest::read(&manifest.to_bytes()).unwrap();
+        let arriving: Arc<dyn ArrivingContent> = Arc::new(Arrived(content.clone()));
+        [
+            Data::from_content("npz", manifest.clone(), SampleStore::from_bytes(content)).unwrap(),
+            Data::from_arriving("npz", manifest, &arriving),
+        ]
+    }
+
+    #[test]
+    fn jpeg_photos_give_a_peer_the_same_pixels() {
+        for sizes in [[1, 0], [300, 100]] {
+            let (data, content) = jpeg_set(sizes);
+            assert_eq!(content.len() > PIECE, sizes[0] > 1);
+            for again in received(&data, content.clone()).map(Option::unwrap) {
+                assert_eq!(again.id(), data.id());
+                assert!(again.train_split() == data.train_split());
+                assert!(again.test_split() == data.test_split());
+                assert_eq!(again.piece(0, 3, 2500).unwrap(), content[3..2503]);
+                assert!(again.check().is_ok());
+            }
+            let part = data.part(&[sizes[0] as u32 - 1], 1);
+            assert!(part.jpeg_bytes().is_some() && part.sample(0) == data.sample(sizes[0] - 1));
+        }
+    }
+
+    #[test]
+    fn false_lengths_are_refused_and_a_damaged_photo_fails_the_check() {
+        let (data, content) = jpeg_set([3, 1]);
+        let manifest = data.manifest().unwrap();
+        let changed = |at: u64| {
+            let mut content = content.clone();
+            content[at as usize] ^= 1;
+            received(&data, content)
+        };
+        for at in manifest.labels_len()..manifest.header_len() {
+            assert!(changed(at).iter().all(Option::is_none), "{at}");
+        }
+        for damaged in changed(manifest.header_len()).map(Option::unwrap) {
+            assert!(damaged.sample(1) == data.sample(1) && damaged.check().is_ok());
+            assert!(damaged.sample(0).iter().all(|value| *value == 0) && damaged.check().is_err());
         }
     }
 }

@@ -19,6 +19,7 @@ use crate::{
     split::order::Sample,
     store::{
         arriving::ArrivingRows,
+        jpeg_rows::JpegRows,
         records::cache_size,
         rows::{LostSampleError, StoredRows},
     },
@@ -44,6 +45,10 @@ enum Rows {
         small: Split,
         from: Frame,
         to: Frame,
+        images: OnceLock<Images>,
+    },
+    Jpeg {
+        rows: JpegRows,
         images: OnceLock<Images>,
     },
     Generated {
@@ -76,6 +81,14 @@ impl Split {
         Self::of(Rows::Arriving { rows, images: OnceLock::new() }, labels)
     }
 
+    pub(super) fn jpeg(rows: JpegRows, labels: Vec<Label>) -> Self {
+        Self::of(Rows::Jpeg { rows, images: OnceLock::new() }, labels)
+    }
+
+    pub(super) fn as_jpeg(&self) -> Option<&JpegRows> {
+        if let Rows::Jpeg { rows, .. } = &*self.rows { Some(rows) } else { None }
+    }
+
     /// The same photos at this side.
     pub(super) fn enlarged(self, side: usize) -> Self {
         let from = Frame::whole((self.width() / 3).isqrt());
@@ -103,8 +116,11 @@ impl Split {
     /// If the set is still being downloaded, these samples come first.
     #[doc(hidden)]
     pub fn prioritize(&self, samples: &[usize]) {
-        if let Rows::Arriving { rows, .. } = &*self.as_stored(self.stored_side()).rows {
-            rows.prioritize(samples);
+        match &*self.rows {
+            Rows::Arriving { rows, .. } => rows.prioritize(samples),
+            Rows::Jpeg { rows, .. } => rows.prioritize(samples),
+            Rows::Enlarged { small, .. } => small.prioritize(samples),
+            Rows::Loaded(_) | Rows::Stored(_) | Rows::Generated { .. } => {}
         }
     }
 
@@ -140,6 +156,7 @@ impl Split {
         match &*self.rows {
             Rows::Stored(rows) if !rows.is_cached() => return rows.read(samples.into_iter()),
             Rows::Arriving { rows, .. } => return rows.read(&Vec::from_iter(samples)),
+            Rows::Jpeg { rows, .. } => return rows.read(&Vec::from_iter(samples)),
             Rows::Enlarged { small, from, to, .. } => {
                 let photos = Vec::from_iter(
                     small.read(samples).rows().map(|photo| rescaled(photo, *from, *to)),
@@ -186,6 +203,7 @@ impl Split {
         match &*self.rows {
             Rows::Stored(rows) => rows.width(),
             Rows::Arriving { rows, .. } => rows.width(),
+            Rows::Jpeg { rows, .. } => rows.width(),
             Rows::Enlarged { to, .. } => to.values(),
             Rows::Loaded(_) | Rows::Generated { .. } => self.images(1).width,
         }
@@ -196,9 +214,9 @@ impl Split {
         match &*self.rows {
             Rows::Loaded(images) => images,
             Rows::Stored(rows) => rows.all(),
-            Rows::Arriving { images, .. } | Rows::Enlarged { images, .. } => {
-                images.get_or_init(|| self.read(0..self.count()))
-            }
+            Rows::Arriving { images, .. }
+            | Rows::Enlarged { images, .. }
+            | Rows::Jpeg { images, .. } => images.get_or_init(|| self.read(0..self.count())),
             Rows::Generated { digits, images } => {
                 images.get_or_init(|| digits.images(self.count() as u32, threads))
             }
@@ -214,7 +232,7 @@ impl Split {
     ) -> Array2<f32> {
         let is_in_memory = match &*self.rows {
             Rows::Stored(rows) => may_cache && rows.cached().is_some(),
-            Rows::Arriving { .. } | Rows::Enlarged { .. } => false,
+            Rows::Arriving { .. } | Rows::Enlarged { .. } | Rows::Jpeg { .. } => false,
             Rows::Loaded(_) | Rows::Generated { .. } => true,
         };
         if is_in_memory {
@@ -226,6 +244,9 @@ impl Split {
 
     pub(super) fn select(&self, samples: impl ExactSizeIterator<Item = usize> + Clone) -> Self {
         let labels = samples.clone().map(|sample| self.labels[sample]).collect();
+        if let Some(rows) = self.as_jpeg().and_then(|rows| rows.select(samples.clone())) {
+            return Self::jpeg(rows, labels);
+        }
         match self.on_disk() {
             Some(rows) => Self::stored(rows.select(samples), labels),
             None => Self::new(self.read(samples), labels),
@@ -252,7 +273,8 @@ impl Split {
             Rows::Loaded(images) => Some(images),
             Rows::Generated { images, .. }
             | Rows::Arriving { images, .. }
-            | Rows::Enlarged { images, .. } => images.get(),
+            | Rows::Enlarged { images, .. }
+            | Rows::Jpeg { images, .. } => images.get(),
             Rows::Stored(_) => None,
         };
         loaded.map_or(0, |images| images.pixels.len() as u64)
@@ -262,6 +284,7 @@ impl Split {
         match &*self.rows {
             Rows::Stored(rows) => rows.check(),
             Rows::Arriving { rows, .. } => rows.check(),
+            Rows::Jpeg { rows, .. } => rows.check(),
             Rows::Enlarged { small, .. } => small.check(),
             Rows::Loaded(_) | Rows::Generated { .. } => Ok(()),
         }

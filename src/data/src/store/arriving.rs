@@ -21,14 +21,15 @@ pub trait ArrivingContent: Send + Sync + RefUnwindSafe {
 /// Consecutive samples of such content. As in a store, one that cannot be read is black, and `check` then fails.
 pub(crate) struct ArrivingRows {
     content: Arc<dyn ArrivingContent>,
-    start: u64,
+    /// Where each sample begins, and where the last ends.
+    bounds: Vec<u64>,
     width: usize,
     failure: OnceLock<String>,
 }
 
 impl ArrivingRows {
-    pub(crate) fn new(content: Arc<dyn ArrivingContent>, start: u64, width: usize) -> Self {
-        Self { content, start, width, failure: OnceLock::new() }
+    pub(crate) fn new(content: Arc<dyn ArrivingContent>, bounds: Vec<u64>, width: usize) -> Self {
+        Self { content, bounds, width, failure: OnceLock::new() }
     }
 
     pub(crate) fn width(&self) -> usize {
@@ -36,26 +37,33 @@ impl ArrivingRows {
     }
 
     fn range(&self, sample: usize) -> Range<u64> {
-        let start = self.start + sample as u64 * self.width as u64;
-        start..start + self.width as u64
+        self.bounds[sample]..self.bounds[sample + 1]
     }
 
     pub(crate) fn prioritize(&self, samples: &[usize]) {
         samples.iter().for_each(|sample| self.content.prioritize(self.range(*sample)));
     }
 
+    /// A sample as the content has it, whatever its length.
+    pub(super) fn record(&self, sample: usize) -> Vec<u8> {
+        let Range { start, end } = self.range(sample);
+        self.content.read(start..end).unwrap_or_else(|reason| {
+            self.failure.get_or_init(|| reason);
+            vec![0; (end - start) as usize]
+        })
+    }
+
+    pub(super) fn record_lens(&self) -> impl Iterator<Item = usize> {
+        self.bounds.windows(2).map(|pair| (pair[1] - pair[0]) as usize)
+    }
+
     pub(crate) fn read(&self, samples: &[usize]) -> Images {
         self.prioritize(samples);
-        let row = |sample: &usize| {
-            self.content.read(self.range(*sample)).unwrap_or_else(|reason| {
-                self.failure.get_or_init(|| reason);
-                vec![0; self.width]
-            })
-        };
-        Images { width: self.width, pixels: samples.iter().flat_map(row).collect() }
+        let pixels = samples.iter().flat_map(|sample| self.record(*sample)).collect();
+        Images { width: self.width, pixels }
     }
 
     pub(crate) fn check(&self) -> Result<(), LostSampleError> {
-        self.failure.get().map_or(Ok(()), |reason| Err(LostSampleError(reason.clone())))
+        LostSampleError::check(&self.failure)
     }
 }

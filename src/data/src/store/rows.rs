@@ -19,7 +19,14 @@ use crate::{
 /// A sample of a set on disk could not be read.
 #[derive(Clone, Debug, thiserror::Error)]
 #[error("the samples in the cache cannot be read any more ({0}); run the command again")]
-pub struct LostSampleError(pub(super) String);
+pub struct LostSampleError(String);
+
+impl LostSampleError {
+    /// Fails if a failure has been noted.
+    pub(super) fn check(failure: &OnceLock<String>) -> Result<(), Self> {
+        failure.get().map_or(Ok(()), |reason| Err(Self(reason.clone())))
+    }
+}
 
 /// The bytes that are read at a time to fill the cache.
 const WINDOW: u64 = 1 << 20;
@@ -164,13 +171,29 @@ impl StoredRows {
             if record.is_empty() {
                 continue;
             }
-            if let Err(error) = self.store.read_into(place, record) {
-                self.failure.get_or_init(|| error.to_string());
-                record.fill(0);
-            }
+            self.read_into(place, record);
             rest.chunks_exact_mut(record.len()).for_each(|plane| plane.copy_from_slice(record));
         }
         Images { width: self.width, pixels }
+    }
+
+    fn read_into(&self, place: Place, record: &mut [u8]) {
+        if let Err(error) = self.store.read_into(place, record) {
+            self.failure.get_or_init(|| error.to_string());
+            record.fill(0);
+        }
+    }
+
+    /// A sample as it was stored, whatever its length.
+    pub(super) fn record(&self, sample: usize) -> Vec<u8> {
+        let place = self.places[sample];
+        let mut record = vec![0; place.len()];
+        self.read_into(place, &mut record);
+        record
+    }
+
+    pub(super) fn record_lens(&self) -> impl Iterator<Item = usize> {
+        self.places.iter().map(|place| place.len())
     }
 
     /// All samples. They are read in the order of the file, and many at a time.
@@ -231,6 +254,6 @@ impl StoredRows {
     }
 
     pub(crate) fn check(&self) -> Result<(), LostSampleError> {
-        self.failure.get().map_or(Ok(()), |reason| Err(LostSampleError(reason.clone())))
+        LostSampleError::check(&self.failure)
     }
 }

@@ -104,9 +104,8 @@ impl Costs<'_> {
     /// Those that have room for its photos and its network.
     pub(super) fn helpers_for(&self, candidate: &Candidate) -> Vec<HelperSpeed> {
         let has_room = |helper: &HelperSpeed| {
-            candidate.tuning.as_ref().is_none_or(|Tuning { network, .. }| {
-                let photos = self.images.sample_count() as u64 * network.frame().values() as u64;
-                helper.disk_bytes.is_none_or(|room| photos < room)
+            candidate.tuning.as_ref().is_none_or(|Tuning { network, photo_bytes, .. }| {
+                helper.disk_bytes.is_none_or(|room| *photo_bytes < room)
                     && helper.memory_bytes.is_none_or(|room| least_for_tuning(network) < room)
             })
         };
@@ -152,7 +151,7 @@ impl Costs<'_> {
         };
         let mut work =
             Work { start, tuning: 0.0, plan: None, change: 0.0, audit_percent: self.audit_percent };
-        if let Some(Tuning { network, epochs, settings }) = tuning
+        if let Some(Tuning { network, epochs, settings, photo_bytes }) = tuning
             && let Some(tuned) = pretrained_of(network).for_tuning()
         {
             let side = network.frame().side();
@@ -164,8 +163,7 @@ impl Costs<'_> {
             work.start.reading += self.reading_seconds;
             // One more trial compares the two models.
             work.start.fit += fit / 2.0 + profiled * forward;
-            work.start.data =
-                photos * Frame::whole(side.min(self.images.usual_side())).values() as f64;
+            work.start.data = *photo_bytes as f64;
             if !self.helpers.is_empty()
                 && let Ok(spec) =
                     settings.build(&with_blank_photos(self.images, Frame::whole(side)))

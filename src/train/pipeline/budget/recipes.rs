@@ -5,7 +5,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    backbone::{Fallback, framed, least_resolution, resolve},
+    backbone::{Fallback, PhotoStorage, framed, least_resolution, resolve},
     data::{BackboneId, Data},
     spec::{
         Features, SIGLIP, SpecBuilder, has_imported_encoder, nearest_side, pretrained_of,
@@ -86,6 +86,8 @@ pub(super) struct Tuning {
     pub(super) network: BackboneId,
     pub(super) epochs: u64,
     pub(super) settings: SpecBuilder,
+    /// What its photos are expected to take on each machine.
+    pub(super) photo_bytes: u64,
 }
 
 impl Recipe {
@@ -152,7 +154,10 @@ impl Recipe {
             }
             let epochs = settings.epochs.unwrap_or(multiple * usual);
             let settings = settings.for_network(tuned).epochs(epochs);
-            tuning = Some(Tuning { network: network.weights().with_side(side), epochs, settings });
+            let photo_bytes =
+                PhotoStorage::choose(&settings, images, side).expected_bytes(images, side);
+            let network = network.weights().with_side(side);
+            tuning = Some(Tuning { network, epochs, settings, photo_bytes });
         }
         Some(Candidate { choice, features, backbone, tuning })
     }

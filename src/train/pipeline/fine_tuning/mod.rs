@@ -13,7 +13,7 @@ use super::{
     run_files::without_recorded_choices,
 };
 use crate::{
-    backbone::{self, Fallback, FeaturesError},
+    backbone::{self, Fallback, FeaturesError, PhotoStorage},
     data::{BackboneId, Data, Frame, Turn},
     events::{Stage, notes::note},
     ff::Pretrained,
@@ -195,10 +195,7 @@ impl Pipeline<'_> {
             &self.request.source,
             images,
             Frame::whole(side).squeezed(is_squeezed),
-            !settings.is_federated()
-                && settings
-                    .compact_photos
-                    .unwrap_or(settings.resolved_defaults().photos.compact_photos),
+            PhotoStorage::choose(&settings, images, side),
         )?;
         let spec = settings.crop(!is_squeezed).build(&data).map_err(SpecArgsError::Spec)?;
         if spec.network.layers.pretrained() != Some(network.pretrained) {

@@ -18,7 +18,10 @@ use super::{
     request::DataRequest,
 };
 use crate::{
-    backbone::{self, Backbone, EncodedTable, FeaturesError, Team, download::Hub, pooled::Pooled},
+    backbone::{
+        self, Backbone, EncodedTable, FeaturesError, PhotoStorage, Team, download::Hub,
+        pooled::Pooled,
+    },
     cache::{Cache, decoded::DecodedSet},
     data::{
         BackboneId, Data, DataError, Frame, FrameForecast, Reading, Source, Turn, label,
@@ -275,25 +278,25 @@ impl<'a> Reader<'a> {
         source: &Source,
         images: &Data,
         frame: Frame,
-        may_compact: bool,
+        storage: PhotoStorage,
     ) -> Result<Data, FeaturesError> {
         self.before_network(images)?;
         if self.is_dry() {
             return Ok(forecast::with_blank_photos(images, frame));
         }
         let mut watch = self.progress.watch(Stage::Resize);
-        let kind = if may_compact { "compact photos" } else { "photos" };
+        let kind = match storage {
+            PhotoStorage::Pixels => "photos",
+            PhotoStorage::Compact => "compact photos",
+            PhotoStorage::Jpeg => "JPEG photos",
+        };
         let key = format!("{:?} {kind} {frame:?}", source.clone().anywhere());
         let cache = Cache::of_user().ok();
         let cached = cache.as_ref().map(|cache| DecodedSet::new(cache, &key, stamp_of(images)));
         let photos = match cached.as_ref().and_then(DecodedSet::samples) {
             Some(photos) => photos,
             None => {
-                let reduced = backbone::reduce(images, source, frame, &mut watch)?;
-                let reduced = may_compact
-                    .then(|| backbone::compact(images, &reduced, frame))
-                    .flatten()
-                    .unwrap_or(reduced);
+                let reduced = backbone::reduce(images, source, frame, storage, &mut watch)?;
                 cached
                     .and_then(|cached| cached.save(&reduced, has_unfinished_run))
                     .unwrap_or(reduced)

@@ -16,6 +16,9 @@ impl Pipeline<'_> {
         initial: &Spec,
     ) -> Result<Data, FeaturesError> {
         let settings = &self.config.settings;
+        let is_lossless = settings.is_federated() || settings.jpeg_photos == Some(false);
+        let lossless = is_lossless.then(|| initial.without_jpeg_photos());
+        let initial = lossless.as_ref().unwrap_or(initial);
         let mut request = DataRequest::from_flags(self.config, Some(initial))?;
         request.hints.has_inherited_inputs = true;
         request.hints.ignored = settings.ignore.clone().unwrap_or_default();

@@ -1,0 +1,60 @@
+//! Tunings that keep and send their photos as JPEG.
+
+use std::{fs, path::Path};
+
+use serde_json::Value;
+
+use super::{
+    adapters::{join, last, run},
+    ensemble::write_hard_photos_of_side,
+};
+
+const TUNE: &str = "--json --data=folder:pets --features=tiny --tune --image-size=96";
+
+fn uses_jpeg(folder: &Path, flags: &str) -> bool {
+    let line = format!("train {TUNE} --epochs=1 --compare=false --store=none --out=model{flags}");
+    last(&run(folder, "first", &line), "done");
+    last(&run(folder, "first", "inspect --json model"), "inspect")["settings"]["jpeg-photos"]
+        == "true"
+}
+
+#[test]
+#[ignore = "long: run by .ci/run"]
+fn only_new_tunings_on_large_photos_use_jpeg() {
+    let folder = tempfile::tempdir().unwrap();
+    let folder = folder.path();
+    write_hard_photos_of_side(folder, "pets", 1, 96);
+    assert!(uses_jpeg(folder, ""));
+    fs::rename(folder.join("model"), folder.join("start")).unwrap();
+    assert!(uses_jpeg(folder, " --init=start"));
+    for flags in [" --jpeg-photos=false", " --defaults=0.6", " --init=start --jpeg-photos=false"] {
+        assert!(!uses_jpeg(folder, flags), "{flags}");
+    }
+    write_hard_photos_of_side(folder, "pets", 1, 95);
+    assert!(!uses_jpeg(folder, ""), "small pictures");
+}
+
+#[test]
+#[ignore = "long: run by .ci/run"]
+fn a_helper_without_room_for_the_pixels_gets_the_same_model_from_jpeg() {
+    let folder = tempfile::tempdir().unwrap();
+    let folder = folder.path();
+    write_hard_photos_of_side(folder, "pets", 1, 96);
+    let flags = format!("{TUNE} --epochs=4 --store=none");
+    let trained = run(folder, "alone", &format!("train {flags} --out=model"));
+    let model: Value = last(&trained, "done")["model"].clone();
+    // The pixels take 5.5 MB.
+    let mut helper = join(folder, "helper", "--json --wait --store=none --helper-space=4");
+    let mut first = join(folder, "first", &flags);
+    for node in [&mut first, &mut helper] {
+        assert_eq!(node.wait("done")["model"], model);
+    }
+    let report = |command: &str, event| {
+        last(&run(folder, "first", &format!("{command} --json model --data=folder:pets")), event)
+    };
+    assert_eq!(report("verify", "done")["model"], model);
+    assert_eq!(
+        report("eval", "eval")["softmax_accuracy"],
+        last(&trained, "eval")["softmax_accuracy"]
+    );
+}
