@@ -6,7 +6,7 @@ use crate::known::Known;
 use crate::known::own::ScoringView;
 use crate::outbox::{Outbox, Signal};
 
-use super::{parts, piece::Piece, queue::Queue};
+use super::{is_overdue, parts, queue::Queue};
 use crate::{Checkpoint, Hash, Message, Output, Score, Time};
 
 #[derive(Debug, Default)]
@@ -17,7 +17,8 @@ pub(crate) struct Scorer {
     claimed: Time,
     /// The checkpoints being scored, which are held.
     under_way: Option<Vec<Hash>>,
-    piece: Piece,
+    /// The first open chapter when the score began.
+    begun_in: u64,
     is_hurried: bool,
     /// Whether a correction has invalidated them.
     is_void: bool,
@@ -35,8 +36,8 @@ impl Scorer {
         }
         self.note_scorable(known);
         if self.under_way.is_some() {
-            self.piece.update(self.waiting(known) > 0, known);
-            if !self.is_hurried && self.piece.takes_turns(known) {
+            if !self.is_hurried && (self.waiting(known) > 0 || is_overdue(self.begun_in, 1, known))
+            {
                 self.is_hurried = true;
                 out.push(Output::HurryScore);
             }
@@ -84,7 +85,7 @@ impl Scorer {
         let checkpoints: Vec<Hash> = held.iter().map(|held| held.blob.hash).collect();
         checkpoints.iter().for_each(|hash| out.hold(*hash));
         self.under_way = Some(checkpoints.clone());
-        self.piece = Piece::begin(known);
+        self.begun_in = known.open_chapters().start;
         self.is_hurried = false;
         self.is_void = false;
         out.push(Output::Evaluate { epoch, checkpoints });
@@ -171,7 +172,6 @@ impl Scorer {
         ScoringView {
             evaluating: self.evaluating,
             under_way: self.under_way.is_some(),
-            is_long: self.under_way.is_some() && self.piece.is_long(),
             waiting: self.waiting(known),
         }
     }

@@ -18,7 +18,7 @@ use crate::{
     known::{Known, own::AuditsView},
     outbox::Outbox,
     recent::{Backoff, Recent},
-    side_work::piece::Piece,
+    side_work::is_overdue,
 };
 
 /// Open cases beyond which no chapter is drawn.
@@ -34,7 +34,9 @@ const MAX_HELD_BYTES: u64 = 256 << 20;
 /// peers wait for that check, so a short run cannot afford it.
 const LAST_CHECK_CHAPTERS: u64 = 2;
 
-/// With more open cases, the pauses of the training are too short for them.
+/// A random audit is long, and beside a branch it holds up every later chapter. So it waits for idle time for this many rounds
+/// of the pipeline, unless more than [`MAX_IDLE_CASES`] are open.
+const IDLE_ROUNDS: u64 = 6;
 const MAX_IDLE_CASES: usize = 4;
 
 #[derive(Debug, Default)]
@@ -47,7 +49,8 @@ pub(crate) struct Auditor {
     next: u64,
     /// The job that the shell has not answered.
     under_way: Option<Output>,
-    piece: Piece,
+    /// The first open chapter when it began.
+    begun_in: u64,
     /// Chapters that were checked because they had two results.
     disputed: Recent<u64>,
     disputers: Backoff,
@@ -87,7 +90,6 @@ impl Auditor {
             self.begin(known, out);
             self.tell(known, out);
         }
-        self.piece.update(self.cases.len() > MAX_IDLE_CASES, known);
     }
 
     /// Recomputes the lost starts of `chapter` from the last checkpoints that are held here, if its
@@ -195,14 +197,17 @@ impl Auditor {
         let first = ready.min_by_key(|case| case.suspects.is_empty() && case.claim.is_none());
         let Some(case) = first else { return };
         let job = case.begin(known);
-        self.piece = Piece::begin(known);
+        self.begun_in = known.open_chapters().start;
         self.under_way = Some(job.clone());
         out.push(job);
     }
 
     /// Whether the current job should take only idle time. Not if an urgent audit waits behind it.
     pub(crate) fn yields_to_training(&self, known: &Known) -> bool {
-        self.under_way.is_some() && self.are_all_random(known) && !self.piece.takes_turns(known)
+        self.under_way.is_some()
+            && self.are_all_random(known)
+            && self.cases.len() <= MAX_IDLE_CASES
+            && !is_overdue(self.begun_in, IDLE_ROUNDS, known)
     }
 
     fn are_all_random(&self, known: &Known) -> bool {
@@ -350,12 +355,10 @@ impl Auditor {
     }
 
     pub(crate) fn view(&self, known: &Known) -> AuditsView {
-        let is_urgent = self.under_way.is_some() && !self.are_all_random(known);
         AuditsView {
             sources: self.sources(known),
             is_open: !self.cases.is_empty(),
-            is_long: self.under_way.is_some() && !is_urgent && self.piece.is_long(),
-            is_urgent,
+            is_sampling: self.under_way.is_some() && self.are_all_random(known),
             is_full: self.is_full(),
             counts: self.counts,
         }

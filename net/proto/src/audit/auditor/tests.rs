@@ -174,17 +174,13 @@ fn drawn(chapters: u64) -> (Scene, Auditor) {
 }
 
 #[test]
-fn a_long_drawn_audit_yields_to_training_unless_its_peer_takes_a_new_branch() {
-    let (mut scene, mut auditor) = drawn(16);
-    let mut state = |scene: &mut Scene| {
-        auditor.settle(&scene.known, &mut scene.out);
-        (auditor.view(&scene.known).is_long, auditor.yields_to_training(&scene.known))
-    };
-    assert_eq!(state(&mut scene), (false, true));
-    scene.wait(crate::side_work::piece::LONG_MS);
-    assert_eq!(state(&mut scene), (true, true));
-    scene.lease(&[chapter_lease(scene.known.plan(), 1, 1, scene.known.me())]);
-    assert_eq!(state(&mut scene), (true, false));
+fn a_drawn_audit_yields_to_training_until_it_is_overdue() {
+    let (mut scene, auditor) = drawn(16);
+    for (step, yields) in [(20, true), (130, true), (140, false)] {
+        scene.hold(ends_of(step));
+        scene.update();
+        assert_eq!(auditor.yields_to_training(&scene.known), yields, "{step}");
+    }
 }
 
 #[test]
