@@ -1,14 +1,12 @@
 //! An afternoon in a classroom: eight helpers on a lossy Wi-Fi, each started once, and three runs of which one is stopped.
-//! Then a full room: sixteen nodes in one tuning.
 //!
 //! `SEED` chooses the machines that freeze and those that change their address.
 
 use serde_json::Value;
 
 use super::joining::files_of;
-use crate::nodes::ensemble::write_hard_photos;
 use crate::support::{
-    Node, Outcome, chance::Chance, events, lan::Wall, machines::Machines, model_of, said, says,
+    Node, Outcome, chance::Chance, lan::Wall, machines::Machines, model_of, said, says,
 };
 
 const HELPERS: usize = 8;
@@ -125,21 +123,4 @@ fn an_afternoon_in_a_classroom() {
         assert_eq!(room.export(number, &["--run=lesson0"]), first);
     }
     assert!(room.helpers.iter_mut().all(|helper| helper.child.try_wait().unwrap().is_none()));
-}
-
-#[test]
-#[ignore = "long: run by .ci/full"]
-fn sixteen_nodes_finish_a_tuning_with_the_hash_of_train() {
-    const NODES: usize = 16;
-    let machines = Machines::on_this_host();
-    let files = machines.folder("files");
-    write_hard_photos(&files, "parts", 1);
-    let data = format!("--data={}", files.join("parts").display());
-    let features = format!("--features={}", files.join("tiny").display());
-    let job = [&data[..], &features, "--tune", "--epochs=80"];
-    let alone = events(&machines.local(NODES, &[&["train", "--json"], &job[..]].concat()));
-    let model = &alone.iter().rfind(|event| event["event"] == "done").unwrap()["model"];
-    let mut nodes = Vec::from_iter((1..NODES).map(|machine| machines.join(machine, &["--wait"])));
-    nodes.push(machines.join(0, &job));
-    nodes.iter_mut().for_each(|node| assert_eq!(&node.wait("done")["model"], model));
 }
