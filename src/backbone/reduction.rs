@@ -59,6 +59,12 @@ impl PhotoStorage {
         };
         images.sample_count() as u64 * photo as u64
     }
+
+    /// The space that a helper requires for them. A spec does not tell the size of compact photos.
+    pub(crate) fn reserved_bytes(self, images: &Data, side: usize) -> u64 {
+        let storage = if self == Self::Compact { Self::Pixels } else { self };
+        storage.expected_bytes(images, side)
+    }
 }
 
 /// Sets that are not image files are resized from their own pixels.

@@ -104,8 +104,9 @@ impl Costs<'_> {
     /// Those that have room for its photos and its network.
     pub(super) fn helpers_for(&self, candidate: &Candidate) -> Vec<HelperSpeed> {
         let has_room = |helper: &HelperSpeed| {
-            candidate.tuning.as_ref().is_none_or(|Tuning { network, photo_bytes, .. }| {
-                helper.disk_bytes.is_none_or(|room| *photo_bytes < room)
+            candidate.tuning.as_ref().is_none_or(|Tuning { network, storage, .. }| {
+                let photos = storage.reserved_bytes(self.images, network.frame().side());
+                helper.disk_bytes.is_none_or(|room| photos < room)
                     && helper.memory_bytes.is_none_or(|room| least_for_tuning(network) < room)
             })
         };
@@ -151,7 +152,7 @@ impl Costs<'_> {
         };
         let mut work =
             Work { start, tuning: 0.0, plan: None, change: 0.0, audit_percent: self.audit_percent };
-        if let Some(Tuning { network, epochs, settings, photo_bytes }) = tuning
+        if let Some(Tuning { network, epochs, settings, storage }) = tuning
             && let Some(tuned) = pretrained_of(network).for_tuning()
         {
             let side = network.frame().side();
@@ -163,7 +164,7 @@ impl Costs<'_> {
             work.start.reading += self.reading_seconds;
             // One more trial compares the two models.
             work.start.fit += fit / 2.0 + profiled * forward;
-            work.start.data = *photo_bytes as f64;
+            work.start.data = storage.expected_bytes(self.images, side) as f64;
             if !self.helpers.is_empty()
                 && let Ok(spec) =
                     settings.build(&with_blank_photos(self.images, Frame::whole(side)))

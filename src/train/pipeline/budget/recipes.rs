@@ -86,8 +86,7 @@ pub(super) struct Tuning {
     pub(super) network: BackboneId,
     pub(super) epochs: u64,
     pub(super) settings: SpecBuilder,
-    /// What its photos are expected to take on each machine.
-    pub(super) photo_bytes: u64,
+    pub(super) storage: PhotoStorage,
 }
 
 impl Recipe {
@@ -154,10 +153,9 @@ impl Recipe {
             }
             let epochs = settings.epochs.unwrap_or(multiple * usual);
             let settings = settings.for_network(tuned).epochs(epochs);
-            let photo_bytes =
-                PhotoStorage::choose(&settings, images, side).expected_bytes(images, side);
+            let storage = PhotoStorage::choose(&settings, images, side);
             let network = network.weights().with_side(side);
-            tuning = Some(Tuning { network, epochs, settings, photo_bytes });
+            tuning = Some(Tuning { network, epochs, settings, storage });
         }
         Some(Candidate { choice, features, backbone, tuning })
     }
