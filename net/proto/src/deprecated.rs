@@ -3,7 +3,7 @@
 use crate::{id::ShardId, plan::uniform::Plan};
 
 /// A ratio of training time to the time for scores and audits.
-#[deprecated(note = "side work gets idle time, and equal time once it is overdue")]
+#[deprecated(note = "side work gets idle time, and a peer steps aside for a long piece")]
 pub const TRAINING_PARTS: u64 = 8;
 
 impl Plan {

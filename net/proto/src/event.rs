@@ -288,7 +288,7 @@ pub enum Output {
         /// The checkpoints of the first layer's shards at its start; none for the first chapter.
         starts: Vec<Hash>,
     },
-    /// Scores are falling behind: give the current one the same priority as training.
+    /// The current score is long, and this peer cannot step aside for it: give it the same priority as training.
     HurryScore,
     /// Tell the user.
     Notify(Notice),

@@ -215,8 +215,8 @@ pub struct Heartbeat {
     /// The latest scores it knows of.
     pub scores: Vec<Score>,
     /// The epoch that it is scoring, from 1; 0 for none. After
-    /// [`State::share_last_score`](crate::State::share_last_score), it may be a part of the last score, or `u64::MAX` for a random audit.
-    /// One less stands for the fit of a tuning's quick model.
+    /// [`State::share_last_score`](crate::State::share_last_score), it may be a part of the last score. Bit 62 marks a score that has
+    /// proved long. `u64::MAX` stands for a long random audit, and one less for the fit of a tuning's quick model.
     pub evaluating: u64,
     /// How much it keeps, and whether it has room for more.
     pub kept: Kept,
@@ -235,6 +235,21 @@ impl Heartbeat {
     pub(crate) const FITTING: u64 = u64::MAX - 1;
     /// Its entries in `held` are the files of the quick model's fit.
     pub(crate) const FIT_SHARD: ShardId = ShardId(u16::MAX - 1);
+
+    /// Both of the pieces above have this bit already.
+    const LONG_SIDE_WORK: u64 = 1 << 62;
+
+    pub(crate) fn pack_side_work(piece: u64, is_long: bool) -> u64 {
+        if is_long { piece | Self::LONG_SIDE_WORK } else { piece }
+    }
+
+    /// Its piece of side work, or 0, and whether that is long.
+    pub(crate) fn side_work(&self) -> (u64, bool) {
+        let is_score = self.evaluating < Self::FITTING;
+        let piece =
+            if is_score { self.evaluating & !Self::LONG_SIDE_WORK } else { self.evaluating };
+        (piece, self.evaluating & Self::LONG_SIDE_WORK != 0)
+    }
 
     pub(crate) fn pack_speeds(compute: u64, link: Option<u64>) -> u64 {
         compute.min(MAX_SPEED) | link.unwrap_or(0).min(u64::MAX >> SPEED_BITS) << SPEED_BITS

@@ -56,13 +56,12 @@ impl Known {
         })
     }
 
-    /// Whether `id` is busy with a score or a random audit, in a run where those take long.
-    pub(crate) fn has_side_task(&self, id: NodeId) -> bool {
-        let is_busy = match id == self.me {
-            true => self.evaluating() > 0,
-            false => self.members.get(id).is_some_and(|member| member.evaluating > 0),
-        };
-        is_busy && self.score_parts().is_some()
+    /// Whether `id` has a score or a random audit that needs more than the pauses of its training.
+    pub(crate) fn has_long_side_work(&self, id: NodeId) -> bool {
+        match id == self.me {
+            true => self.own.scoring.is_long || self.own.audits.is_long,
+            false => self.members.get(id).is_some_and(|member| member.has_long_side_work),
+        }
     }
 
     /// The cost of one step of a peer's shards; by chapter, 1 if it has an `open` branch.

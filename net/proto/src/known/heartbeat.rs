@@ -98,29 +98,31 @@ impl Known {
             changes: self.listed_changes(),
             batches: runs.collect(),
             scores: self.scores.values().rev().take(MAX_SCORES).copied().collect(),
-            evaluating: self.evaluating(),
+            evaluating: Heartbeat::pack_side_work(
+                self.evaluating(),
+                self.has_long_side_work(self.me),
+            ),
             kept: self.kept(),
             avoids: self.avoids(),
             audits: self.own.audits.counts,
         }
     }
 
-    /// This peer's [`Heartbeat::evaluating`].
+    /// This peer's piece of side work, or 0.
     pub(crate) fn evaluating(&self) -> u64 {
         self.own
             .scoring
             .evaluating
             .filter(|_| !self.own.fit.is_computing)
-            .unwrap_or(self.long_side_task())
+            .unwrap_or(self.other_side_work())
     }
 
     /// The same without scores: the fit, a long random audit, or 0.
-    pub(crate) fn long_side_task(&self) -> u64 {
+    pub(crate) fn other_side_work(&self) -> u64 {
         if self.own.fit.is_computing {
             return Heartbeat::FITTING;
         }
-        let is_long = self.own.audits.is_sampling && self.score_parts().is_some();
-        if is_long { Heartbeat::AUDITING } else { 0 }
+        if self.own.audits.is_long { Heartbeat::AUDITING } else { 0 }
     }
 
     /// A heartbeat without the counts that change with every step.

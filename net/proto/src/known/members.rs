@@ -35,6 +35,7 @@ pub(crate) struct Member {
     pub(crate) batches: Vec<BatchRun>,
     /// The epoch that it is scoring, 0 for none.
     pub(crate) evaluating: u64,
+    pub(crate) has_long_side_work: bool,
     pub(crate) fit: FitFiles,
     pub(crate) kept: Kept,
     pub(crate) audits: Audits,
@@ -118,7 +119,7 @@ impl Members {
             || member.speed != beat.compute_speed();
         let is_update = member.complete != beat.complete
             || member.batches != beat.batches
-            || member.evaluating != beat.evaluating
+            || (member.evaluating, member.has_long_side_work) != beat.side_work()
             || member.kept.full != beat.kept.full;
         member.heartbeat_seq = beat.seq;
         member.last_heartbeat = now;
@@ -134,7 +135,7 @@ impl Members {
         member.queue_ms =
             queue_ms.max(decayed).min(config.silent_ms.saturating_mul(MAX_QUEUE_TIMEOUTS));
         member.batches.clone_from(&beat.batches);
-        member.evaluating = beat.evaluating;
+        (member.evaluating, member.has_long_side_work) = beat.side_work();
         member.fit = FitFiles::from_heartbeat(beat);
         member.kept = beat.kept;
         member.audits = beat.audits;
@@ -160,6 +161,7 @@ impl Members {
     pub(crate) fn scored(&mut self, epoch: u64) {
         for member in self.map.values_mut().filter(|member| member.evaluating == epoch) {
             member.evaluating = 0;
+            member.has_long_side_work = false;
         }
     }
 

@@ -75,8 +75,17 @@ pub(crate) struct ScoringView {
     pub(crate) evaluating: Option<u64>,
     /// Whether the scorer has its checkpoints.
     pub(crate) under_way: bool,
+    /// Whether that score needs more than the pauses of the training.
+    pub(crate) is_long: bool,
     /// Epochs that could be scored and that nobody scores.
     pub(crate) waiting: usize,
+}
+
+impl ScoringView {
+    /// One epoch waits whenever its scorer's lease is still on the way.
+    pub(crate) fn is_behind(&self) -> bool {
+        self.waiting > 1
+    }
 }
 
 #[derive(Clone, Debug, Default)]
@@ -85,8 +94,10 @@ pub(crate) struct AuditsView {
     pub(crate) sources: Vec<(BlobRef, NodeId)>,
     /// Whether a chapter is still to be checked.
     pub(crate) is_open: bool,
-    /// Whether a random audit is being computed.
-    pub(crate) is_sampling: bool,
+    /// Whether a random audit is being computed, and needs more than the pauses of the training.
+    pub(crate) is_long: bool,
+    /// Whether a verdict is awaited, so that the current audit takes turns with the training.
+    pub(crate) is_urgent: bool,
     /// Whether there is no room for another case.
     pub(crate) is_full: bool,
     pub(crate) counts: Audits,

@@ -80,6 +80,7 @@ impl Backups {
     /// Those of the slowest owners come first. Each is a strike against its owner.
     fn find_due(&mut self, known: &Known, team: &Team, out: &mut Outbox) -> Vec<Due> {
         let work = branch_work(known.plan());
+        let available = team.available(known);
         let mut due = Vec::new();
         for awaited in &mut self.awaited {
             let Some(owner) = team.candidate(awaited.owner) else { continue };
@@ -89,7 +90,8 @@ impl Backups {
                 awaited.since = known.now();
             }
             let is_late = awaited.is_late(known, &owner);
-            let is_as_planned = team.has(owner.id) && !is_late;
+            let is_chosen = team.has(owner.id) || available.iter().any(|peer| peer.id == owner.id);
+            let is_as_planned = is_chosen && !is_late;
             // A backup keeps a peer from other work, so a punctual owner has to be much slower.
             let backup_ms = (work / best.speed).saturating_mul(if is_late { 1 } else { TOLERANCE });
             let owner_ms = awaited.ms_left(known, &owner).saturating_sub(LATENCY_MS);
@@ -111,9 +113,10 @@ impl Backups {
 
     /// The branch that falls to this peer, once the peers before it have had their time.
     fn own_turn(&self, known: &Known, team: &Team, due: &[Due]) -> Option<Task> {
-        let mut helpers =
-            team.ranking().filter(|helper| due.iter().all(|due| due.owner.id != helper.id));
-        let place = helpers.position(|helper| helper.id == known.me())?;
+        let is_free = |helper: &&Candidate| due.iter().all(|due| due.owner.id != helper.id);
+        let mut helpers = Vec::from_iter(team.ranking().filter(is_free));
+        helpers.sort_by_key(|helper| known.has_long_side_work(helper.id));
+        let place = helpers.iter().position(|helper| helper.id == known.me())?;
         let task = due[place.checked_rem(due.len())?].task;
         let patience = TOLERANCE * (branch_work(known.plan()) / known.own().speed + LATENCY_MS);
         let turn = self.turns.turn(task, known.now(), patience);
@@ -204,8 +207,9 @@ impl Awaited {
     }
 
     fn is_late(&self, known: &Known, owner: &Candidate) -> bool {
-        // Side work may take every second turn.
-        let tolerance = if known.has_side_task(owner.id) { 2 * TOLERANCE } else { TOLERANCE };
+        // Side work may take every second turn. All peers check a first result at the same time.
+        let takes_turns = known.has_long_side_work(owner.id) || known.own().audits.is_urgent;
+        let tolerance = if takes_turns { 2 * TOLERANCE } else { TOLERANCE };
         known.now().since(self.since).saturating_sub(LATENCY_MS) / tolerance
             > self.announced_ms(known, owner)
     }

@@ -1,7 +1,7 @@
 //! Claims leases on the branches of chapters.
 //!
 //! - A branch that can begin goes to the fastest free peer. Peers that would delay the others get none.
-//! - A peer with a long score or audit finishes that first.
+//! - A peer with a long score or audit finishes that first, and a spare peer takes its place.
 //! - A peer whose branches are all blocked takes another that no free peer is about to take.
 //! - Without merging, if all are busy, the peer furthest ahead takes an orphaned lowest chapter.
 //! - Federated branches rotate instead, so that all data count equally.

@@ -117,11 +117,15 @@ fn speed_of(candidates: &[Candidate], id: NodeId) -> Option<u64> {
     candidates.iter().find(|candidate| candidate.id == id).map(|candidate| candidate.speed)
 }
 
+pub(super) fn is_much_slower(speed: u64, than: u64) -> bool {
+    speed.saturating_mul(4) < than.saturating_mul(EQUAL_QUARTERS)
+}
+
 /// Whether a peer much slower than this one owns a branch that is not done and below all of this peer's.
 fn waits_for_slower(known: &Known, candidates: &[Candidate]) -> bool {
     let lowest = known.own().jobs().filter_map(|job| job.task.in_chapter()).min().unwrap_or(0);
     let mine = speed_of(candidates, known.me()).unwrap_or(0);
-    let is_slower = |speed: u64| speed.saturating_mul(4) < mine.saturating_mul(EQUAL_QUARTERS);
+    let is_slower = |speed| is_much_slower(speed, mine);
     let mut below =
         (known.open_chapters().start..lowest).flat_map(|chapter| known.plan().tasks_of(chapter));
     below.any(|task| {

@@ -185,19 +185,23 @@ impl Team {
         self.members.iter().chain(self.all.iter().filter(|other| !self.has(other.id)))
     }
 
-    /// The members without a side task, or all if each has one. Beside a branch, such a task would slow down every
-    /// chapter that follows. The fit rules a branch out.
+    /// The peers that take branches now. Members with long side work step aside unless all have some, and spare peers
+    /// that are about as fast take their places. The fit rules a branch out.
     pub(super) fn available(&self, known: &Known) -> Vec<Candidate> {
-        let mut free = self.members.clone();
-        // Members that fill half of the pipeline often wait for each other, and do their side tasks meanwhile.
-        if branch_pace::max_open_branches(known.plan()) > 2 * free.len() as u64 {
-            free.retain(|member| !known.has_side_task(member.id));
-        }
+        let mut free = self.without_side_work(known);
         if free.is_empty() {
             free.clone_from(&self.members);
         }
         free.retain(|member| !known.is_fitting(member.id));
         free
+    }
+
+    /// A lone trainer is not replaced, because moving its run costs more than that saves.
+    fn without_side_work(&self, known: &Known) -> Vec<Candidate> {
+        let [_, .., slowest] = self.members[..] else { return Vec::new() };
+        let keeps_up = |peer: &&Candidate| !branch_pace::is_much_slower(peer.speed, slowest.speed);
+        let present = self.ranking().filter(|peer| !known.has_long_side_work(peer.id));
+        present.filter(keeps_up).take(self.members.len()).copied().collect()
     }
 }
 

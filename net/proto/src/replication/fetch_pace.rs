@@ -131,7 +131,7 @@ impl Pacing {
         let others = known.workers().count() as u64;
         self.is_due(known.now(), others.max(1))
             || known.members().iter().any(|(_, member)| member.leaving)
-            || known.own().scoring.waiting > 1
+            || known.own().scoring.is_behind()
             || known.plan().model_shards().all(is_trained)
     }
 }

@@ -6,7 +6,7 @@
 use std::cmp::Reverse;
 
 use crate::known::Known;
-use crate::placement::assignment::time;
+use crate::placement::{assignment::time, team::is_training};
 use crate::turn::{Turns, place};
 use crate::{Hash, Heartbeat, NodeId, ShardId, Task};
 
@@ -50,6 +50,8 @@ pub(super) fn is_leased(piece: u64, known: &Known) -> bool {
 struct Rank {
     /// 0 if it works on this piece, 1 if on none, and 2 if on another.
     readiness: u8,
+    /// A spare peer holds up nobody, which is worth a fetch if scores are costly.
+    would_delay_training: bool,
     lacks_inputs: bool,
     /// How long its share of a step takes.
     load: u64,
@@ -72,8 +74,10 @@ fn rank(known: &Known, piece: u64, id: NodeId, speed: u64, leased: u64) -> Rank 
             == Some(id)
     };
     let work = if piece < plan.epochs() { known.work_of(id, &known.open_chapters()) } else { 0 };
+    let is_costly = piece < plan.epochs() && plan.is_by_chapter() && known.score_parts().is_some();
     Rank {
         readiness: if leased == piece { 0 } else { 1 + u8::from(leased > 0) },
+        would_delay_training: is_costly && is_training(known, id),
         lacks_inputs: !has_inputs,
         load: time(work, speed),
         speed: Reverse(speed),
@@ -88,7 +92,7 @@ fn other_ranks(known: &Known, piece: u64) -> impl Iterator<Item = (Rank, NodeId)
 }
 
 fn own_place(known: &Known, piece: u64) -> u64 {
-    let mine = rank(known, piece, known.me(), known.own().speed, known.long_side_task());
+    let mine = rank(known, piece, known.me(), known.own().speed, known.other_side_work());
     place((mine, known.me()), other_ranks(known, piece))
 }
 
@@ -157,7 +161,7 @@ mod tests {
         let mut scene = owners(0, 2);
         scene.hear(B, Heartbeat { evaluating: 1, ..heartbeat() });
         assert_eq!(order(&scene, 1), (1, Some(B)));
-        let scoring = ScoringView { evaluating: Some(2), under_way: false, waiting: 0 };
+        let scoring = ScoringView { evaluating: Some(2), ..ScoringView::default() };
         scene.known.publish_scoring(scoring);
         scene.hear(B, heartbeat());
         assert!(matches!(order(&scene, 1).1, Some(A | B)), "this peer scores the second");
@@ -174,6 +178,16 @@ mod tests {
         assert_eq!(order(&scene, 1).1, Some(B), "though it has another chapter to do");
         scene.lease(&[chapter_lease(&plan, 0, 2, A)]);
         assert_eq!(order(&scene, 1).1, Some(A));
+    }
+
+    #[test]
+    fn a_costly_score_goes_to_a_spare_peer() {
+        let plan = by_chapter(RunPlan { epoch_steps: 10, ..chain(2, 100, 10) });
+        let mut scene = Scene::new(plan.clone());
+        scene.known.share_last_score();
+        scene.meet_all(&[A]);
+        scene.lease(&[chapter_lease(&plan, 0, 1, A), chapter_lease(&plan, 1, 1, A)]);
+        assert_eq!(order(&scene, 1), (0, Some(ME)));
     }
 
     #[test]

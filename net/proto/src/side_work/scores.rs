@@ -6,7 +6,11 @@ use crate::known::Known;
 use crate::known::own::ScoringView;
 use crate::outbox::{Outbox, Signal};
 
-use super::{is_overdue, parts, queue::Queue};
+use super::{
+    parts,
+    piece::{Piece, SCORE_ROUNDS},
+    queue::Queue,
+};
 use crate::{Checkpoint, Hash, Message, Output, Score, Time};
 
 #[derive(Debug, Default)]
@@ -17,8 +21,7 @@ pub(crate) struct Scorer {
     claimed: Time,
     /// The checkpoints being scored, which are held.
     under_way: Option<Vec<Hash>>,
-    /// The first open chapter when the score began.
-    begun_in: u64,
+    piece: Piece,
     is_hurried: bool,
     /// Whether a correction has invalidated them.
     is_void: bool,
@@ -36,8 +39,8 @@ impl Scorer {
         }
         self.note_scorable(known);
         if self.under_way.is_some() {
-            if !self.is_hurried && (self.waiting(known) > 0 || is_overdue(self.begun_in, 1, known))
-            {
+            self.piece.update(self.view(known).is_behind(), known);
+            if !self.is_hurried && self.piece.takes_turns(known) {
                 self.is_hurried = true;
                 out.push(Output::HurryScore);
             }
@@ -85,7 +88,7 @@ impl Scorer {
         let checkpoints: Vec<Hash> = held.iter().map(|held| held.blob.hash).collect();
         checkpoints.iter().for_each(|hash| out.hold(*hash));
         self.under_way = Some(checkpoints.clone());
-        self.begun_in = known.open_chapters().start;
+        self.piece = Piece::begin(SCORE_ROUNDS, known);
         self.is_hurried = false;
         self.is_void = false;
         out.push(Output::Evaluate { epoch, checkpoints });
@@ -172,6 +175,7 @@ impl Scorer {
         ScoringView {
             evaluating: self.evaluating,
             under_way: self.under_way.is_some(),
+            is_long: self.under_way.is_some() && self.piece.is_long(),
             waiting: self.waiting(known),
         }
     }
@@ -347,7 +351,7 @@ mod tests {
     }
 
     #[test]
-    fn a_score_is_hurried_once_when_another_waits() {
+    fn a_score_is_hurried_once_when_scores_fall_behind() {
         let (mut scene, mut scoring) = scene();
         let hurries = |scene: &mut Scene, scoring: &mut Scorer| {
             scoring.settle(&scene.known, &mut scene.out);
@@ -360,6 +364,8 @@ mod tests {
         assert!(!hurries(&mut scene, &mut scoring), "A scores the second");
         assert_eq!(scoring.view(&scene.known).waiting, 0);
         scene.hold(model(3));
+        assert!(!hurries(&mut scene, &mut scoring), "somebody may have taken the third");
+        scene.hold(model(4));
         assert!(hurries(&mut scene, &mut scoring));
         assert!(!hurries(&mut scene, &mut scoring));
         scoring.scored(score(1), &scene.known, &mut scene.out);

@@ -159,6 +159,7 @@ impl State {
         self.flow_control.settle(&self.known, &mut self.out);
         self.known.publish_lacking(self.flow_control.view());
         self.absorb();
+        let had_long_side_work = self.known.has_long_side_work(self.known.me());
         self.auditor.settle(&self.known, &mut self.out);
         self.known.publish_audits(self.auditor.view(&self.known));
         self.absorb();
@@ -174,6 +175,11 @@ impl State {
         self.absorb();
         self.scoring.settle(&self.known, &mut self.out);
         self.known.publish_scoring(self.scoring.view(&self.known));
+        let has_long_side_work = self.known.has_long_side_work(self.known.me());
+        // Until the others know, they leave branches to this peer, or take its own.
+        if has_long_side_work != had_long_side_work && self.known.plan().is_by_chapter() {
+            self.timers.beat_now(self.known.now());
+        }
         self.absorb();
         self.completion.settle(&self.known, &mut self.out);
         self.absorb();

@@ -172,16 +172,25 @@ fn unequal_machines_share_the_last_score_without_doing_it_twice() {
     bound(TEST, "time of the score over the ideal one", costs);
 }
 
+/// The default audits, and a score halfway that takes as long as six branches of [`LORA`].
+fn with_side_work(mut scenario: Scenario) -> Scenario {
+    scenario.config.audit_percent = 5;
+    scenario.plan.epoch_steps /= 2;
+    scenario.costs = scenario.costs.map(|costs| Costs { evaluate: 2_600_000_000, ..costs });
+    scenario
+}
+
+#[test]
+#[ignore = "long: run by .ci/run"]
+fn no_merge_of_sixteen_machines_waits_for_side_work() {
+    let run = forecast(LORA.world_with(1, &wired(&[10.0; 16]), with_side_work));
+    // If scores and audits take turns with branches, it is below 9.
+    assert!(LORA.speed_up(&run) > 9.2, "{}", LORA.speed_up(&run));
+}
+
 #[test]
 fn owners_of_several_branches_and_of_side_work_are_not_taken_for_late() {
     const TEST: &str = "owners_of_several_branches_and_of_side_work_are_not_taken_for_late";
-    let with_side_work = |mut scenario: Scenario| {
-        scenario.config.audit_percent = 5;
-        scenario.plan.epoch_steps /= 2;
-        // A score takes as long as six branches.
-        scenario.costs = scenario.costs.map(|costs| Costs { evaluate: 2_600_000_000, ..costs });
-        scenario
-    };
     let mut costs = Vec::new();
     for seed in chosen(TEST, 2) {
         let run = forecast(LORA.world_with(seed, &wired(&[10.0, 7.5, 5.0, 2.5]), with_side_work));

@@ -18,7 +18,7 @@ use crate::{
     known::{Known, own::AuditsView},
     outbox::Outbox,
     recent::{Backoff, Recent},
-    side_work::is_overdue,
+    side_work::piece::{AUDIT_ROUNDS, Piece},
 };
 
 /// Open cases beyond which no chapter is drawn.
@@ -34,9 +34,7 @@ const MAX_HELD_BYTES: u64 = 256 << 20;
 /// peers wait for that check, so a short run cannot afford it.
 const LAST_CHECK_CHAPTERS: u64 = 2;
 
-/// A random audit is long, and beside a branch it holds up every later chapter. So it waits for idle time for this many rounds
-/// of the pipeline, unless more than [`MAX_IDLE_CASES`] are open.
-const IDLE_ROUNDS: u64 = 6;
+/// With more open cases, the pauses of the training are too short for them.
 const MAX_IDLE_CASES: usize = 4;
 
 #[derive(Debug, Default)]
@@ -49,8 +47,7 @@ pub(crate) struct Auditor {
     next: u64,
     /// The job that the shell has not answered.
     under_way: Option<Output>,
-    /// The first open chapter when it began.
-    begun_in: u64,
+    piece: Piece,
     /// Chapters that were checked because they had two results.
     disputed: Recent<u64>,
     disputers: Backoff,
@@ -90,6 +87,7 @@ impl Auditor {
             self.begin(known, out);
             self.tell(known, out);
         }
+        self.piece.update(self.cases.len() > MAX_IDLE_CASES, known);
     }
 
     /// Recomputes the lost starts of `chapter` from the last checkpoints that are held here, if its
@@ -197,17 +195,14 @@ impl Auditor {
         let first = ready.min_by_key(|case| case.suspects.is_empty() && case.claim.is_none());
         let Some(case) = first else { return };
         let job = case.begin(known);
-        self.begun_in = known.open_chapters().start;
+        self.piece = Piece::begin(AUDIT_ROUNDS, known);
         self.under_way = Some(job.clone());
         out.push(job);
     }
 
     /// Whether the current job should take only idle time. Not if an urgent audit waits behind it.
     pub(crate) fn yields_to_training(&self, known: &Known) -> bool {
-        self.under_way.is_some()
-            && self.are_all_random(known)
-            && self.cases.len() <= MAX_IDLE_CASES
-            && !is_overdue(self.begun_in, IDLE_ROUNDS, known)
+        self.under_way.is_some() && self.are_all_random(known) && !self.piece.takes_turns(known)
     }
 
     fn are_all_random(&self, known: &Known) -> bool {
@@ -355,10 +350,12 @@ impl Auditor {
     }
 
     pub(crate) fn view(&self, known: &Known) -> AuditsView {
+        let is_urgent = self.under_way.is_some() && !self.are_all_random(known);
         AuditsView {
             sources: self.sources(known),
             is_open: !self.cases.is_empty(),
-            is_sampling: self.under_way.is_some() && self.are_all_random(known),
+            is_long: self.under_way.is_some() && !is_urgent && self.piece.is_long(),
+            is_urgent,
             is_full: self.is_full(),
             counts: self.counts,
         }

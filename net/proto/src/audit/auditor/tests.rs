@@ -174,13 +174,19 @@ fn drawn(chapters: u64) -> (Scene, Auditor) {
 }
 
 #[test]
-fn a_drawn_audit_yields_to_training_until_it_is_overdue() {
-    let (mut scene, auditor) = drawn(16);
-    for (step, yields) in [(20, true), (130, true), (140, false)] {
+fn a_long_drawn_audit_yields_to_training_unless_its_peer_takes_a_new_branch() {
+    let (mut scene, mut auditor) = drawn(16);
+    let mut state = |scene: &mut Scene| {
+        auditor.settle(&scene.known, &mut scene.out);
+        (auditor.view(&scene.known).is_long, auditor.yields_to_training(&scene.known))
+    };
+    for (step, is_long) in [(20, false), (130, false), (140, true)] {
         scene.hold(ends_of(step));
         scene.update();
-        assert_eq!(auditor.yields_to_training(&scene.known), yields, "{step}");
+        assert_eq!(state(&mut scene), (is_long, true), "{step}");
     }
+    scene.lease(&[chapter_lease(scene.known.plan(), 14, 1, scene.known.me())]);
+    assert_eq!(state(&mut scene), (true, false));
 }
 
 #[test]

@@ -285,15 +285,29 @@ fn a_blocked_peer_leaves_a_free_peer_its_branch() {
 
 #[test]
 fn a_peer_with_a_long_side_task_takes_no_branch_unless_all_have_one() {
-    let taken_beside = |evaluating, is_sampling| {
+    let taken_beside = |evaluating, is_long| {
         let mut scene = Scene::new(by_chapter(chain(5, 40, 10)));
-        scene.known.share_last_score();
         scene.meet(A, Heartbeat { evaluating, ..of_speed(SPEED + 1) });
-        scene.known.publish_audits(AuditsView { is_sampling, ..AuditsView::default() });
+        scene.known.publish_audits(AuditsView { is_long, ..AuditsView::default() });
         taken(&mut scene)
     };
     assert_eq!(taken_beside(0, false), [], "A is faster");
-    assert_eq!(taken_beside(1, false), [Task::chapter(0)]);
+    assert_eq!(taken_beside(1, false), [], "a short score fits its pauses");
+    let long_score = Heartbeat::pack_side_work(1, true);
+    assert_eq!(taken_beside(long_score, false), [Task::chapter(0)]);
     assert_eq!(taken_beside(Heartbeat::AUDITING, false), [Task::chapter(0)]);
-    assert_eq!(taken_beside(1, true), []);
+    assert_eq!(taken_beside(long_score, true), []);
+}
+
+#[test]
+fn a_spare_peer_replaces_a_member_with_long_side_work_if_it_keeps_up() {
+    let taken_beside = |evaluating, speed| {
+        let mut scene = Scene::new(merged(by_chapter(chain(1, 400, 10)), 2));
+        scene.meet(A, Heartbeat { evaluating, ..of_speed(speed) });
+        scene.meet(B, of_speed(speed));
+        taken(&mut scene)
+    };
+    assert_eq!(taken_beside(0, SPEED + 1), [], "two branches keep two peers busy");
+    assert_eq!(taken_beside(Heartbeat::AUDITING, SPEED + 1), [branch(0, 1)]);
+    assert_eq!(taken_beside(Heartbeat::AUDITING, 2 * SPEED), []);
 }

@@ -173,7 +173,7 @@ fn checkpoints_are_fetched_for_a_waiting_scorer() {
         let (mut scene, mut fetcher) = scene(plan.clone());
         scene.learn(A, [checkpoint(0, 20), checkpoint(0, 30)]);
         scene.known.learn_score(crate::testing::score(1), &mut scene.out);
-        let scoring = ScoringView { evaluating: Some(1), under_way, waiting: 0 };
+        let scoring = ScoringView { evaluating: Some(1), under_way, ..ScoringView::default() };
         scene.known.publish_scoring(scoring);
         let asked = asked(&mut scene, &mut fetcher);
         assert_eq!(asked.contains(&(checkpoint(0, 20).blob, A)), fetches, "{asked:?}");
@@ -185,7 +185,7 @@ fn scores_that_fall_behind_are_not_paced() {
     let (mut scene, mut fetcher) = scene(RunPlan::example(&[4], 100, 10));
     scene.learn(A, (0..4).map(|shard| checkpoint(shard, 10)));
     assert_eq!(asked(&mut scene, &mut fetcher).len(), 1);
-    let waiting = |waiting| ScoringView { evaluating: None, under_way: false, waiting };
+    let waiting = |waiting| ScoringView { waiting, ..ScoringView::default() };
     scene.known.publish_scoring(waiting(1));
     assert_eq!(asked(&mut scene, &mut fetcher).len(), 0);
     scene.known.publish_scoring(waiting(2));

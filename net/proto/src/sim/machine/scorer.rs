@@ -25,7 +25,7 @@ struct Job {
 pub(crate) struct Scorer {
     /// The last one had the latest slice.
     jobs: Vec<Job>,
-    /// Whether the score is overdue.
+    /// Whether the score takes turns with the training.
     hurries: bool,
     /// The time by which it has delayed the current training job, microseconds.
     delay: u64,

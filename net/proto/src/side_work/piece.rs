@@ -1,0 +1,87 @@
+//! How much time a running score or random audit gets beside the training.
+//!
+//! Rule: a long piece waits only for the branches that its peer already has. So no other peer can starve it.
+
+use crate::{Task, known::Known};
+
+/// The rounds of the pipeline for which a piece is left to the pauses of the training. The user waits for a score. An audit
+/// can wait longer, and pauses cost nothing.
+pub(crate) const SCORE_ROUNDS: u64 = 1;
+pub(crate) const AUDIT_ROUNDS: u64 = 6;
+
+#[derive(Debug, Default)]
+pub(crate) struct Piece {
+    /// The last chapter in which it counts as short.
+    deadline: u64,
+    is_long: bool,
+    /// The latest task that this peer had before the piece proved long.
+    latest_task: Option<Task>,
+}
+
+impl Piece {
+    pub(crate) fn begin(rounds: u64, known: &Known) -> Self {
+        let plan = known.plan();
+        let round = if plan.is_by_chapter() { plan.shard_count() as u64 } else { 0 };
+        let deadline = known.open_chapters().start + rounds * round;
+        Self { deadline, is_long: false, latest_task: None }
+    }
+
+    /// A backlog shows at once that the pauses are too short.
+    pub(crate) fn update(&mut self, has_backlog: bool, known: &Known) {
+        if !self.is_long {
+            self.is_long = has_backlog || known.open_chapters().start > self.deadline;
+            self.latest_task = latest_task(known);
+        }
+    }
+
+    /// Whether it needs more than those pauses, so that its peer should take no new branch.
+    pub(crate) fn is_long(&self) -> bool {
+        self.is_long
+    }
+
+    /// Whether its peer trains on regardless. A lone peer has no pauses at all.
+    pub(crate) fn takes_turns(&self, known: &Known) -> bool {
+        let trains_on = || !known.plan().is_by_chapter() || latest_task(known) > self.latest_task;
+        known.workers().next().is_none() || self.is_long && trains_on()
+    }
+}
+
+/// Backups have no lease, and whole chapters no job.
+fn latest_task(known: &Known) -> Option<Task> {
+    let leased = known.leases().of(known.me()).map(|lease| lease.task);
+    leased.chain(known.own().jobs().map(|job| job.task)).max()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing::{A, ME, Scene, by_chapter, chain, chapter_lease};
+
+    fn long_piece(scene: &mut Scene) -> Piece {
+        scene.meet_all(&[A]);
+        let mut piece = Piece::begin(SCORE_ROUNDS, &scene.known);
+        piece.update(false, &scene.known);
+        assert!(!piece.is_long() && !piece.takes_turns(&scene.known));
+        piece.update(true, &scene.known);
+        assert!(piece.is_long());
+        piece
+    }
+
+    #[test]
+    fn a_long_piece_takes_turns_only_with_a_new_branch() {
+        let plan = by_chapter(chain(2, 100, 10));
+        let mut scene = Scene::new(plan.clone());
+        scene.lease(&[chapter_lease(&plan, 0, 1, ME)]);
+        let mut piece = long_piece(&mut scene);
+        assert!(!piece.takes_turns(&scene.known));
+        scene.lease(&[chapter_lease(&plan, 1, 1, ME)]);
+        piece.update(false, &scene.known);
+        assert!(piece.takes_turns(&scene.known));
+    }
+
+    #[test]
+    fn the_owner_of_a_shard_cannot_step_aside() {
+        let mut scene = Scene::new(chain(2, 100, 10));
+        assert!(long_piece(&mut scene).takes_turns(&scene.known));
+    }
+}
