@@ -23,9 +23,14 @@ const MIN_TASKS: u64 = 32;
 /// A machine keeps the activations of its task in memory, and a kill loses them.
 const MAX_TASK_STEPS: u64 = 24;
 
+/// The most branches whose mean costs a run of so many steps little accuracy.
+pub(crate) fn affordable_branches(steps: u64, classes: usize) -> u64 {
+    steps / MIN_STEPS.max(MIN_STEPS_PER_CLASS * classes as u64)
+}
+
 fn settings(given: &SpecBuilder, length: Length, sharing: SpecBuilder) -> SpecBuilder {
     let steps = length.steps_per_epoch.saturating_mul(length.epochs);
-    let affordable = steps / MIN_STEPS.max(MIN_STEPS_PER_CLASS * length.classes as u64);
+    let affordable = affordable_branches(steps, length.classes);
     let shortest_chapter =
         given.first_chapter_steps.or(given.chapter_steps).unwrap_or(length.steps_per_epoch);
     let most = if given.allows_branches() { affordable.min(shortest_chapter) } else { 1 };

@@ -5,7 +5,7 @@ use ffp2p_proto::{AUDIT_ALL, RunPlan};
 use super::recipes::{Candidate, Tuning};
 use crate::{
     backbone::{Backbone, FeaturesError, HelperSpeed, uncached_share},
-    data::{BackboneId, Data, Frame},
+    data::{BackboneId, Data},
     model::OodDetector,
     spec::{
         checkpoint::{change_len, checkpoints_len},
@@ -16,7 +16,7 @@ use crate::{
         memory::least_for_tuning,
         pipeline::{
             fine_tuning::cost::{SCORING_PASSES, passes},
-            forecast::{macs, sample_count, with_blank_photos},
+            forecast::{macs, sample_count},
             framing::PROBED_PHOTOS,
         },
         sim::{
@@ -152,7 +152,7 @@ impl Costs<'_> {
         };
         let mut work =
             Work { start, tuning: 0.0, plan: None, change: 0.0, audit_percent: self.audit_percent };
-        if let Some(Tuning { network, epochs, settings, storage }) = tuning
+        if let Some(tuning @ Tuning { network, epochs, storage, .. }) = tuning
             && let Some(tuned) = pretrained_of(network).for_tuning()
         {
             let side = network.frame().side();
@@ -166,8 +166,7 @@ impl Costs<'_> {
             work.start.fit += fit / 2.0 + profiled * forward;
             work.start.data = storage.expected_bytes(self.images, side) as f64;
             if !self.helpers.is_empty()
-                && let Ok(spec) =
-                    settings.build(&with_blank_photos(self.images, Frame::whole(side)))
+                && let Some(spec) = tuning.spec(self.images)
             {
                 work.start.checkpoints = checkpoints_len(&spec.network) as f64;
                 let shards = spec.network.shards().into_iter();

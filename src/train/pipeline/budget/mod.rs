@@ -4,6 +4,7 @@
 
 mod cost;
 mod recipes;
+mod sharing;
 
 use std::time::{Duration, Instant};
 
@@ -12,6 +13,7 @@ use ffp2p_proto::Hash;
 use self::{
     cost::Costs,
     recipes::{Candidate, Choice, DefaultNetwork, Recipe},
+    sharing::Branches,
 };
 use super::{
     forecast::{usual_seconds_per_photo, with_blank_features},
@@ -299,8 +301,14 @@ impl Pipeline<'_> {
         let stronger =
             backbone::stronger_default(&self.config.settings, &self.request.source, costs.images);
         let mut default = stronger.map_or(DefaultNetwork::Pair, |_| DefaultNetwork::Siglip);
-        for recipe in Recipe::allowed(self.config, budget.may_tune) {
-            let candidate = |default| recipe.candidate(self.config, costs.images, default);
+        let options = Recipe::allowed(self.config, budget.may_tune)
+            .flat_map(|recipe| [(recipe, Branches::Usual), (recipe, Branches::Doubled)]);
+        for (recipe, branches) in options {
+            let candidate = |default| {
+                let usual = recipe.candidate(self.config, costs.images, default)?;
+                let machines = costs.helpers_for(&usual).len() + 1;
+                usual.with_branches(branches, machines, costs.images)
+            };
             let Some(sized) = candidate(default) else { continue };
             let mut job = costs.estimate(&sized)?;
             if job.together <= budget.seconds_left() {
@@ -312,12 +320,17 @@ impl Pipeline<'_> {
                     }
                     default = DefaultNetwork::Unavailable;
                 }
-                let Some(candidate) = candidate(default) else { continue };
+                let Some(mut candidate) = candidate(default) else { continue };
                 if self.has_networks_of(&candidate)? {
                     job = costs.measure(&candidate)?;
                 }
                 if job.together <= budget.seconds_left() {
                     let helpers = self.count_helpers(costs, &candidate);
+                    candidate.shorten_first_chapter(
+                        helpers + 1,
+                        budget.audit_percent,
+                        costs.images,
+                    );
                     // Naming a network would turn it off.
                     let fast_decode =
                         self.request.hints.fast_decode && candidate.choice.features.is_some();

@@ -6,12 +6,12 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     backbone::{Fallback, PhotoStorage, framed, least_resolution, resolve},
-    data::{BackboneId, Data},
+    data::{BackboneId, Data, Frame},
     spec::{
-        Features, SIGLIP, SpecBuilder, has_imported_encoder, nearest_side, pretrained_of,
+        Features, SIGLIP, Spec, SpecBuilder, has_imported_encoder, nearest_side, pretrained_of,
         resolution_of, siglip, tuning_epochs, tuning_side,
     },
-    train::config::RunConfig,
+    train::{config::RunConfig, pipeline::forecast::with_blank_photos},
 };
 
 /// A long tuning has this many times the usual epochs.
@@ -28,6 +28,8 @@ pub(super) struct Choice {
     pub(super) tuned_side: Option<usize>,
     pub(super) epochs: Option<u64>,
     pub(super) fast_decode: bool,
+    pub(super) branches: Option<u16>,
+    pub(super) first_chapter_steps: Option<u64>,
 }
 
 impl Choice {
@@ -44,6 +46,9 @@ impl Choice {
         settings.tune = (tunes && typed.tune.is_none()).then_some(true);
         settings.epochs = self.epochs.filter(|_| typed.epochs.is_none());
         settings.fast_decode = (self.fast_decode && typed.fast_decode.is_none()).then_some(true);
+        settings.branches = self.branches.filter(|_| typed.branches.is_none());
+        settings.first_chapter_steps =
+            self.first_chapter_steps.filter(|_| typed.first_chapter_steps.is_none());
         chosen
     }
 }
@@ -87,6 +92,14 @@ pub(super) struct Tuning {
     pub(super) epochs: u64,
     pub(super) settings: SpecBuilder,
     pub(super) storage: PhotoStorage,
+}
+
+impl Tuning {
+    /// Its spec, as far as the photos' number decides it.
+    pub(super) fn spec(&self, images: &Data) -> Option<Spec> {
+        let frame = Frame::whole(self.network.frame().side());
+        self.settings.build(&with_blank_photos(images, frame)).ok()
+    }
 }
 
 impl Recipe {
@@ -173,7 +186,6 @@ pub(super) enum DefaultNetwork {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::spec::Spec;
 
     fn choices(settings: SpecBuilder, may_tune: bool) -> Vec<Choice> {
         let given = RunConfig { settings, ..RunConfig::default() };
