@@ -236,7 +236,7 @@ impl Heartbeat {
     /// Its entries in `held` are the files of the quick model's fit.
     pub(crate) const FIT_SHARD: ShardId = ShardId(u16::MAX - 1);
 
-    /// Both of the pieces above have this bit already.
+    /// [`Self::AUDITING`] and [`Self::FITTING`] have this bit already.
     const LONG_SIDE_WORK: u64 = 1 << 62;
 
     pub(crate) fn pack_side_work(piece: u64, is_long: bool) -> u64 {

@@ -56,10 +56,14 @@ impl Known {
         })
     }
 
-    /// Whether `id` has a score or a random audit that needs more than the pauses of its training.
+    /// Whether `id` steps aside: for the fit, or for a score or random audit that needs more than the pauses of its training.
     pub(crate) fn has_long_side_work(&self, id: NodeId) -> bool {
         match id == self.me {
-            true => self.own.scoring.is_long || self.own.audits.is_long,
+            true => {
+                let is_long = self.own.scoring.is_long || self.own.audits.is_long;
+                let can_step_aside = self.plan.is_by_chapter() && !self.plan.is_private();
+                can_step_aside && is_long || self.own.fit.is_computing
+            }
             false => self.members.get(id).is_some_and(|member| member.has_long_side_work),
         }
     }

@@ -31,6 +31,8 @@ struct Awaited {
     shard: ShardId,
     since: Time,
     was_late: bool,
+    /// Whether its owner took it for a member with side work, which may be over by now.
+    is_stand_in: bool,
 }
 
 /// A branch that is worth a backup.
@@ -80,17 +82,19 @@ impl Backups {
     /// Those of the slowest owners come first. Each is a strike against its owner.
     fn find_due(&mut self, known: &Known, team: &Team, out: &mut Outbox) -> Vec<Due> {
         let work = branch_work(known.plan());
-        let available = team.available(known);
+        let trainers = team.with_stand_ins(known);
         let mut due = Vec::new();
         for awaited in &mut self.awaited {
             let Some(owner) = team.candidate(awaited.owner) else { continue };
             let Some(best) = team.ranking().find(|other| other.id != owner.id) else { continue };
+            awaited.is_stand_in |=
+                !team.has(owner.id) && trainers.iter().any(|peer| peer.id == owner.id);
+            let is_chosen = team.has(owner.id) || awaited.is_stand_in;
             // A backup behind the slow link would keep the run there, and the team would never catch up.
-            if team.has(owner.id) && awaited.is_behind_slow_links(known, team) {
+            if is_chosen && awaited.is_behind_slow_links(known, team) {
                 awaited.since = known.now();
             }
             let is_late = awaited.is_late(known, &owner);
-            let is_chosen = team.has(owner.id) || available.iter().any(|peer| peer.id == owner.id);
             let is_as_planned = is_chosen && !is_late;
             // A backup keeps a peer from other work, so a punctual owner has to be much slower.
             let backup_ms = (work / best.speed).saturating_mul(if is_late { 1 } else { TOLERANCE });
@@ -140,10 +144,11 @@ impl Backups {
                 .extract_if(.., |earlier| (earlier.task, earlier.owner) == (task, owner))
                 .next();
             let was_late = earlier.as_ref().is_some_and(|earlier| earlier.was_late);
+            let is_stand_in = earlier.as_ref().is_some_and(|earlier| earlier.is_stand_in);
             let since = earlier
                 .filter(|earlier| earlier.shard == shard && !advanced.contains(&owner))
                 .map_or(known.now(), |earlier| earlier.since);
-            self.awaited.push(Awaited { task, owner, shard, since, was_late });
+            self.awaited.push(Awaited { task, owner, shard, since, was_late, is_stand_in });
         }
         for punctual in before.iter().filter(|ended| !ended.was_late && !ended.was_overtaken(known))
         {

@@ -49,7 +49,7 @@ impl BranchClaims {
             spare.retain(|task| self.turns.waiting().all(|(named, _)| named != *task));
             let team = Team::new(known, &Candidates::of(known).list);
             if team.available(known).iter().any(|member| member.id == known.me()) {
-                let extra = branch_pace::extra_branch(known, &spare, team.members());
+                let extra = branch_pace::extra_branch(known, &spare, &team.with_stand_ins(known));
                 mine.extend(extra.map(|task| lease(known, task)));
             }
         }

@@ -196,6 +196,12 @@ impl Team {
         free
     }
 
+    /// The members, and the spare peers that stand in for some of them.
+    pub(super) fn with_stand_ins(&self, known: &Known) -> Vec<Candidate> {
+        let stand_ins = self.without_side_work(known).into_iter().filter(|peer| !self.has(peer.id));
+        self.members.iter().copied().chain(stand_ins).collect()
+    }
+
     /// A lone trainer is not replaced, because moving its run costs more than that saves.
     fn without_side_work(&self, known: &Known) -> Vec<Candidate> {
         let [_, .., slowest] = self.members[..] else { return Vec::new() };

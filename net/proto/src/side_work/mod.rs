@@ -5,7 +5,7 @@
 //! aside takes turns. The fit comes first, and its peer takes no branch meanwhile.
 
 pub(crate) mod parts;
-pub(crate) mod piece;
 pub(crate) mod queue;
 pub(crate) mod quick_fit;
 pub(crate) mod scores;
+pub(crate) mod time_share;

@@ -1,16 +1,17 @@
 //! Who takes which piece of side work.
 //!
 //! A peer's lease is the number of the piece in its heartbeats: an epoch, or [`Heartbeat::FITTING`]. It ends when that peer
-//! falls silent. With each turn for which a piece has no valid lease, one more peer takes it as a backup.
+//! falls silent. With each turn, one more peer takes the piece as a backup. A lease makes the turns much longer.
 
 use std::cmp::Reverse;
 
+use super::time_share;
 use crate::known::Known;
 use crate::placement::{assignment::time, team::is_training};
 use crate::turn::{Turns, place};
 use crate::{Hash, Heartbeat, NodeId, ShardId, Task};
 
-/// Turns for which another peer's lease on a score is respected.
+/// Usual turns for which another peer's lease on a score is respected.
 pub(super) const LEASE_TURNS: u64 = 10;
 
 /// Pieces whose inputs exist, and whose result does not.
@@ -22,13 +23,9 @@ impl Queue {
         self.0.track(pieces, known.now());
     }
 
-    /// The pieces without another peer's valid lease. None is valid on those that the user waits for at the end.
+    /// The pieces without another peer's lease, or whose lease has expired.
     pub(super) fn unleased(&self, known: &Known) -> impl Iterator<Item = u64> {
-        self.0.waiting().filter(|&piece| {
-            piece >= known.plan().epochs()
-                || self.turn(piece, known) >= LEASE_TURNS
-                || !is_leased(piece, known)
-        })
+        self.0.waiting().filter(|&piece| !is_respected(piece, known) || self.turn(piece, known) > 0)
     }
 
     /// Those that it is this peer's turn to take.
@@ -37,8 +34,21 @@ impl Queue {
     }
 
     fn turn(&self, piece: u64, known: &Known) -> u64 {
-        self.0.turn(piece, known.now(), known.config().score_ms)
+        let is_respected = is_respected(piece, known);
+        let turn_ms = if is_respected { lease_ms(known) } else { known.config().score_ms };
+        self.0.turn(piece, known.now(), turn_ms)
     }
+}
+
+/// No lease counts on the pieces that the user waits for at the end.
+fn is_respected(piece: u64, known: &Known) -> bool {
+    piece < known.plan().epochs() && is_leased(piece, known)
+}
+
+/// Beside branches, a score may first wait for pauses for a round of the pipeline.
+fn lease_ms(known: &Known) -> u64 {
+    let round_ms = known.chapter_ms().unwrap_or(0).saturating_mul(time_share::round(known));
+    known.config().score_ms.saturating_mul(LEASE_TURNS).saturating_add(round_ms)
 }
 
 pub(super) fn is_leased(piece: u64, known: &Known) -> bool {
@@ -50,8 +60,8 @@ pub(super) fn is_leased(piece: u64, known: &Known) -> bool {
 struct Rank {
     /// 0 if it works on this piece, 1 if on none, and 2 if on another.
     readiness: u8,
-    /// A spare peer holds up nobody, which is worth a fetch if scores are costly.
-    would_delay_training: bool,
+    /// A spare peer holds up nobody, which is worth a short fetch if scores are costly.
+    lacks_time: bool,
     lacks_inputs: bool,
     /// How long its share of a step takes.
     load: u64,
@@ -75,9 +85,10 @@ fn rank(known: &Known, piece: u64, id: NodeId, speed: u64, leased: u64) -> Rank 
     };
     let work = if piece < plan.epochs() { known.work_of(id, &known.open_chapters()) } else { 0 };
     let is_costly = piece < plan.epochs() && plan.is_by_chapter() && known.score_parts().is_some();
+    let is_spare = || !is_training(known, id) && known.catch_up_ms(id) <= known.config().score_ms;
     Rank {
         readiness: if leased == piece { 0 } else { 1 + u8::from(leased > 0) },
-        would_delay_training: is_costly && is_training(known, id),
+        lacks_time: is_costly && !is_spare(),
         lacks_inputs: !has_inputs,
         load: time(work, speed),
         speed: Reverse(speed),

@@ -8,8 +8,8 @@ use crate::outbox::{Outbox, Signal};
 
 use super::{
     parts,
-    piece::{Piece, SCORE_ROUNDS},
     queue::Queue,
+    time_share::{SCORE_ROUNDS, TimeShare},
 };
 use crate::{Checkpoint, Hash, Message, Output, Score, Time};
 
@@ -21,7 +21,7 @@ pub(crate) struct Scorer {
     claimed: Time,
     /// The checkpoints being scored, which are held.
     under_way: Option<Vec<Hash>>,
-    piece: Piece,
+    time_share: TimeShare,
     is_hurried: bool,
     /// Whether a correction has invalidated them.
     is_void: bool,
@@ -39,8 +39,8 @@ impl Scorer {
         }
         self.note_scorable(known);
         if self.under_way.is_some() {
-            self.piece.update(self.view(known).is_behind(), known);
-            if !self.is_hurried && self.piece.takes_turns(known) {
+            self.time_share.update(self.view(known).is_behind(), known);
+            if !self.is_hurried && self.time_share.takes_turns(known) {
                 self.is_hurried = true;
                 out.push(Output::HurryScore);
             }
@@ -88,7 +88,8 @@ impl Scorer {
         let checkpoints: Vec<Hash> = held.iter().map(|held| held.blob.hash).collect();
         checkpoints.iter().for_each(|hash| out.hold(*hash));
         self.under_way = Some(checkpoints.clone());
-        self.piece = Piece::begin(SCORE_ROUNDS, known);
+        self.time_share = TimeShare::begin(SCORE_ROUNDS, known);
+        self.time_share.update(self.view(known).is_behind(), known);
         self.is_hurried = false;
         self.is_void = false;
         out.push(Output::Evaluate { epoch, checkpoints });
@@ -175,7 +176,7 @@ impl Scorer {
         ScoringView {
             evaluating: self.evaluating,
             under_way: self.under_way.is_some(),
-            is_long: self.under_way.is_some() && self.piece.is_long(),
+            is_long: self.under_way.is_some() && self.time_share.is_long(),
             waiting: self.waiting(known),
         }
     }
@@ -268,6 +269,19 @@ mod tests {
         scene.wait(SCORE_MS - 1);
         assert_eq!(asked(&mut scene, &mut scoring), None);
         scene.wait(1);
+        assert_eq!(asked(&mut scene, &mut scoring), Some(1));
+    }
+
+    #[test]
+    fn a_slow_score_gets_one_backup_at_a_time() {
+        let (mut scene, mut scoring) = scene();
+        scene.meet(B, Heartbeat { speed: 2 * SPEED, ..heartbeat() });
+        scene.hold(model(1));
+        scene.hear(A, Heartbeat { evaluating: 1, ..slow() });
+        assert_eq!(asked(&mut scene, &mut scoring), None);
+        scene.wait(LEASE_TURNS * SCORE_MS);
+        assert_eq!(asked(&mut scene, &mut scoring), None, "it is B's turn");
+        scene.wait(LEASE_TURNS * SCORE_MS);
         assert_eq!(asked(&mut scene, &mut scoring), Some(1));
     }
 

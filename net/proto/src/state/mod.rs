@@ -177,7 +177,7 @@ impl State {
         self.known.publish_scoring(self.scoring.view(&self.known));
         let has_long_side_work = self.known.has_long_side_work(self.known.me());
         // Until the others know, they leave branches to this peer, or take its own.
-        if has_long_side_work != had_long_side_work && self.known.plan().is_by_chapter() {
+        if has_long_side_work != had_long_side_work {
             self.timers.beat_now(self.known.now());
         }
         self.absorb();

@@ -6,7 +6,10 @@ mod method;
 mod short_lora;
 mod stateless_lora;
 
-pub(crate) use self::{full::MANY_PHOTOS, stateless_lora::affordable_branches};
+pub(crate) use self::{
+    full::MANY_PHOTOS,
+    stateless_lora::{MAX_DEFAULT_BRANCHES, affordable_branches},
+};
 use self::{
     full::{CAMERA_SIDE, FULL},
     lora::LORA,

@@ -12,7 +12,7 @@ use crate::{
 
 pub(super) const STATELESS_LORA: Method = Method { settings, ..SHORT_LORA };
 
-const MAX_BRANCHES: u64 = 8;
+pub(crate) const MAX_DEFAULT_BRANCHES: u64 = 8;
 /// The steps that each branch needs over a run, in all and for each class. With fewer, averaging costs several points.
 const MIN_STEPS: u64 = 50;
 const MIN_STEPS_PER_CLASS: u64 = 2;
@@ -34,7 +34,8 @@ fn settings(given: &SpecBuilder, length: Length, sharing: SpecBuilder) -> SpecBu
     let shortest_chapter =
         given.first_chapter_steps.or(given.chapter_steps).unwrap_or(length.steps_per_epoch);
     let most = if given.allows_branches() { affordable.min(shortest_chapter) } else { 1 };
-    let branches = given.branches.unwrap_or(1 << most.clamp(1, MAX_BRANCHES).ilog2()).max(1);
+    let branches =
+        given.branches.unwrap_or(1 << most.clamp(1, MAX_DEFAULT_BRANCHES).ilog2()).max(1);
     let tasks = MIN_TASKS.max(MIN_CHAPTERS * u64::from(branches));
     let task_steps = steps.div_ceil(tasks).min(MAX_TASK_STEPS);
     let after_first = given.first_chapter_steps.map_or(0, |first| first.saturating_mul(2));

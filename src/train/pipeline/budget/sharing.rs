@@ -7,8 +7,7 @@ use ffp2p_proto::{AUDIT_ALL, LayerPlan, RunPlan};
 use super::recipes::Candidate;
 use crate::{
     data::Data,
-    ff::Optimizer,
-    spec::{Spec, affordable_branches},
+    spec::{MAX_DEFAULT_BRANCHES, Spec, affordable_branches},
     train::sim::useful_machines,
 };
 
@@ -38,8 +37,8 @@ impl Candidate {
         let usual = tuning.spec(images)?;
         let doubled = 2 * usual.network.branches;
         let affordable = affordable_branches(usual.network.steps, images.shape().classes);
-        // Only steps without optimiser state are measured with so many.
-        let may_double = usual.network.optimizer == Optimizer::Muon
+        // Fewer branches are the default only where more would cost accuracy.
+        let may_double = u64::from(usual.network.branches) == MAX_DEFAULT_BRANCHES
             && u64::from(doubled) <= affordable
             && machines > useful_machines(&usual.run_plan());
         tuning.settings.branches = Some(doubled);
@@ -84,6 +83,7 @@ fn checking_share(plan: &RunPlan, machines: usize) -> f64 {
 mod tests {
     use super::*;
     use crate::{
+        ff::Optimizer,
         spec::SpecBuilder,
         train::{
             config::RunConfig,

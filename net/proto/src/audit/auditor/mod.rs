@@ -18,7 +18,7 @@ use crate::{
     known::{Known, own::AuditsView},
     outbox::Outbox,
     recent::{Backoff, Recent},
-    side_work::piece::{AUDIT_ROUNDS, Piece},
+    side_work::time_share::{AUDIT_ROUNDS, TimeShare},
 };
 
 /// Open cases beyond which no chapter is drawn.
@@ -47,7 +47,7 @@ pub(crate) struct Auditor {
     next: u64,
     /// The job that the shell has not answered.
     under_way: Option<Output>,
-    piece: Piece,
+    time_share: TimeShare,
     /// Chapters that were checked because they had two results.
     disputed: Recent<u64>,
     disputers: Backoff,
@@ -87,7 +87,7 @@ impl Auditor {
             self.begin(known, out);
             self.tell(known, out);
         }
-        self.piece.update(self.cases.len() > MAX_IDLE_CASES, known);
+        self.time_share.update(self.cases.len() > MAX_IDLE_CASES, known);
     }
 
     /// Recomputes the lost starts of `chapter` from the last checkpoints that are held here, if its
@@ -195,14 +195,16 @@ impl Auditor {
         let first = ready.min_by_key(|case| case.suspects.is_empty() && case.claim.is_none());
         let Some(case) = first else { return };
         let job = case.begin(known);
-        self.piece = Piece::begin(AUDIT_ROUNDS, known);
+        self.time_share = TimeShare::begin(AUDIT_ROUNDS, known);
         self.under_way = Some(job.clone());
         out.push(job);
     }
 
     /// Whether the current job should take only idle time. Not if an urgent audit waits behind it.
     pub(crate) fn yields_to_training(&self, known: &Known) -> bool {
-        self.under_way.is_some() && self.are_all_random(known) && !self.piece.takes_turns(known)
+        self.under_way.is_some()
+            && self.are_all_random(known)
+            && !self.time_share.takes_turns(known)
     }
 
     fn are_all_random(&self, known: &Known) -> bool {
@@ -354,7 +356,7 @@ impl Auditor {
         AuditsView {
             sources: self.sources(known),
             is_open: !self.cases.is_empty(),
-            is_long: self.under_way.is_some() && !is_urgent && self.piece.is_long(),
+            is_long: self.under_way.is_some() && !is_urgent && self.time_share.is_long(),
             is_urgent,
             is_full: self.is_full(),
             counts: self.counts,

@@ -10,7 +10,7 @@ pub(crate) const SCORE_ROUNDS: u64 = 1;
 pub(crate) const AUDIT_ROUNDS: u64 = 6;
 
 #[derive(Debug, Default)]
-pub(crate) struct Piece {
+pub(crate) struct TimeShare {
     /// The last chapter in which it counts as short.
     deadline: u64,
     is_long: bool,
@@ -18,11 +18,9 @@ pub(crate) struct Piece {
     latest_task: Option<Task>,
 }
 
-impl Piece {
+impl TimeShare {
     pub(crate) fn begin(rounds: u64, known: &Known) -> Self {
-        let plan = known.plan();
-        let round = if plan.is_by_chapter() { plan.shard_count() as u64 } else { 0 };
-        let deadline = known.open_chapters().start + rounds * round;
+        let deadline = known.open_chapters().start + rounds * round(known);
         Self { deadline, is_long: false, latest_task: None }
     }
 
@@ -46,6 +44,11 @@ impl Piece {
     }
 }
 
+/// The chapters in one round of the pipeline.
+pub(super) fn round(known: &Known) -> u64 {
+    if known.plan().is_by_chapter() { known.plan().shard_count() as u64 } else { 0 }
+}
+
 /// Backups have no lease, and whole chapters no job.
 fn latest_task(known: &Known) -> Option<Task> {
     let leased = known.leases().of(known.me()).map(|lease| lease.task);
@@ -57,14 +60,14 @@ mod tests {
     use super::*;
     use crate::testing::{A, ME, Scene, by_chapter, chain, chapter_lease};
 
-    fn long_piece(scene: &mut Scene) -> Piece {
+    fn long_share(scene: &mut Scene) -> TimeShare {
         scene.meet_all(&[A]);
-        let mut piece = Piece::begin(SCORE_ROUNDS, &scene.known);
-        piece.update(false, &scene.known);
-        assert!(!piece.is_long() && !piece.takes_turns(&scene.known));
-        piece.update(true, &scene.known);
-        assert!(piece.is_long());
-        piece
+        let mut share = TimeShare::begin(SCORE_ROUNDS, &scene.known);
+        share.update(false, &scene.known);
+        assert!(!share.is_long() && !share.takes_turns(&scene.known));
+        share.update(true, &scene.known);
+        assert!(share.is_long());
+        share
     }
 
     #[test]
@@ -72,16 +75,16 @@ mod tests {
         let plan = by_chapter(chain(2, 100, 10));
         let mut scene = Scene::new(plan.clone());
         scene.lease(&[chapter_lease(&plan, 0, 1, ME)]);
-        let mut piece = long_piece(&mut scene);
-        assert!(!piece.takes_turns(&scene.known));
+        let mut share = long_share(&mut scene);
+        assert!(!share.takes_turns(&scene.known));
         scene.lease(&[chapter_lease(&plan, 1, 1, ME)]);
-        piece.update(false, &scene.known);
-        assert!(piece.takes_turns(&scene.known));
+        share.update(false, &scene.known);
+        assert!(share.takes_turns(&scene.known));
     }
 
     #[test]
     fn the_owner_of_a_shard_cannot_step_aside() {
         let mut scene = Scene::new(chain(2, 100, 10));
-        assert!(long_piece(&mut scene).takes_turns(&scene.known));
+        assert!(long_share(&mut scene).takes_turns(&scene.known));
     }
 }
