@@ -111,6 +111,21 @@ fn a_dry_run_lists_its_downloads_and_leaves_no_trace() {
 }
 
 #[test]
+fn a_dry_run_previews_what_a_room_would_choose() {
+    let folder = tickets(60, 6);
+    write_many_photos(folder.path(), 40);
+    let previews = |name: &str| {
+        let line = format!("{name} --data=pets --tune --time=100h --dry-run --json");
+        let mut command = on(folder.path(), "home", &Vec::from_iter(line.split(' ')));
+        command.env_remove("HF_HUB_OFFLINE");
+        let Outcome { code, out, err } = said(command);
+        assert_eq!(code, 0, "{err}");
+        out.matches("such machines on a wired network").count()
+    };
+    assert_eq!(["train", "join"].map(previews), [0, 3]);
+}
+
+#[test]
 fn a_dry_run_decides_as_the_run_does() {
     let folder = tickets(60, 6);
     for (flags, has_encoder) in [

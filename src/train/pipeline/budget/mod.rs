@@ -3,6 +3,7 @@
 //! Rule: the choice is recorded, so that the same command resumes its run although the speeds have changed.
 
 mod cost;
+mod preview;
 mod recipes;
 mod sharing;
 
@@ -52,6 +53,7 @@ pub(crate) struct Budget {
     pub(crate) audit_percent: u64,
     /// Without `--tune`. A node that tunes shares its photos.
     pub(crate) may_tune: bool,
+    pub(crate) may_have_helpers: bool,
     /// Whether the run has a store.
     pub(crate) is_resumable: bool,
 }
@@ -120,11 +122,14 @@ impl Pipeline<'_> {
         let Plan { choice, seconds, helpers, handover } = match self.needs_photo_network(&data) {
             true if settings.layers.is_some() => return Err(conflict("--layers")),
             true if !data.are_images() => return Err(FeaturesError::NotImages.into()),
-            true => self.strongest_recipe(
-                &self.costs(&data, reading_seconds, budget, obtain)?,
-                budget,
-                obtain,
-            )?,
+            true => {
+                let costs = self.costs(&data, reading_seconds, budget, obtain)?;
+                if self.reader.is_dry() && budget.may_have_helpers {
+                    self.preview_rooms(costs, budget, obtain)?
+                } else {
+                    self.strongest_recipe(&costs, budget, obtain)?
+                }
+            }
             false => self.most_epochs(data, reading_seconds, budget)?,
         };
         self.reader.record(|dry| dry.planned_seconds = Some(seconds));
@@ -156,12 +161,8 @@ impl Pipeline<'_> {
     }
 
     fn announce(&self, choice: &Choice, remark: &str) -> RunConfig {
-        let chosen = choice.beyond(self.config);
-        let flags = chosen.to_flags().join(" ");
-        let flags =
-            if flags.is_empty() { "the usual recipe".to_owned() } else { format!("`{flags}`") };
-        self.tell(format!("--time chose {flags}, {remark}"));
-        self.config.clone().or(chosen)
+        self.tell(format!("--time chose {}, {remark}", choice.describe(self.config)));
+        self.config.clone().or(choice.beyond(self.config))
     }
 
     /// Without a pretrained network, only the length is open.
@@ -359,6 +360,7 @@ mod tests {
                 began: Instant::now(),
                 threads: 1,
                 audit_percent: 5,
+                may_have_helpers: true,
                 may_tune: true,
                 is_resumable: false,
             };

@@ -51,6 +51,12 @@ impl Choice {
             self.first_chapter_steps.filter(|_| typed.first_chapter_steps.is_none());
         chosen
     }
+
+    /// Those settings as flags, for a message.
+    pub(super) fn describe(&self, given: &RunConfig) -> String {
+        let flags = self.beyond(given).to_flags().join(" ");
+        if flags.is_empty() { "the usual recipe".to_owned() } else { format!("`{flags}`") }
+    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
