@@ -95,13 +95,14 @@ fn takers_of(
         return in_round(known, &roster, takeable);
     }
     let candidates = Team::new(known, &candidates).available(known);
-    let open = known.open_chapters();
+    // A lease far ahead cannot be worked on. If it made its owner busy, that peer would never miss a turn.
+    let near = known.near_chapters();
     let (busy, free): (Vec<Candidate>, Vec<Candidate>) =
-        candidates.into_iter().partition(|candidate| known.has_branch(candidate.id, &open));
+        candidates.into_iter().partition(|candidate| known.has_branch(candidate.id, &near));
     let mut free = free.into_iter().map(|candidate| candidate.id);
     let last = |id: NodeId| known.leases().of(id).next_back().map(|lease| lease.task);
     let furthest = busy.iter().max_by_key(|candidate| last(candidate.id));
-    let is_lowest = |task: Task| task.in_chapter() == Some(open.start);
+    let is_lowest = |task: Task| task.in_chapter() == Some(near.start);
     let stuck = |task: Task| {
         furthest.filter(|_| is_lowest(task) && !known.plan().merged).map(|candidate| candidate.id)
     };

@@ -12,7 +12,7 @@ pub enum When {
     At(u64),
     /// This many milliseconds after the previous fault of the schedule.
     After(u64),
-    /// As soon as this part of all cells' steps was done by any node, per mille.
+    /// As soon as this part of all cells' steps was done by any node, per mille, or all nodes are paused.
     Done(u64),
 }
 

@@ -10,6 +10,7 @@ use crate::sim::events::Event;
 use crate::sim::faults::Fault;
 use crate::sim::forecast::outcome::Forecast;
 use crate::sim::forecast::progress::Progress;
+use crate::sim::machine::node::Node;
 use crate::sim::machine::shell::Shells;
 use crate::sim::machine::training;
 use crate::sim::mathematics::digest::model_hash;
@@ -269,7 +270,10 @@ impl World {
             nodes[node].trainer.slow_down(slowdown.factor, slowdown.admits);
         }
         let all = self.steps;
-        let is_done = |share| done * 1_000 >= share * all;
+        // While all are paused, no more work gets done before the next fault.
+        let are_all_paused =
+            || nodes.living().next().is_some() && nodes.living().all(Node::is_paused);
+        let is_done = |share| done * 1_000 >= share * all || are_all_paused();
         self.schedule.arm(&mut self.shells.stage.events, is_done);
     }
 

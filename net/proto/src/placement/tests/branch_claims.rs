@@ -133,6 +133,19 @@ fn a_peer_that_misses_its_turn_is_skipped_until_it_takes_a_chapter() {
 }
 
 #[test]
+fn a_lease_far_ahead_does_not_excuse_a_peer_from_its_turn() {
+    let plan = merged(chain(2, 400, 10), 2);
+    let mut scene = Scene::new(plan.clone());
+    let mut order = BranchClaims::default();
+    scene.meet(A, of_speed(100 * SPEED));
+    scene.lease(&[chapter_lease(&plan, 39, 1, A)]);
+    assert_eq!(takes(&mut order, &mut scene), []);
+    scene.wait(scene.known.config().silent_ms);
+    scene.hear(A, of_speed(100 * SPEED));
+    assert_eq!(takes(&mut order, &mut scene).len(), 1);
+}
+
+#[test]
 fn federated_chapters_rotate_regardless_of_speed() {
     let private = || private(plan());
     let mut scene = scene(private());

@@ -52,6 +52,10 @@ impl Watch {
         }
     }
 
+    pub(crate) fn is_paused(&self) -> bool {
+        self.paused
+    }
+
     /// Notes an input before the decisions are given it.
     pub(crate) fn input(&mut self, input: &Input) {
         match input {

@@ -64,6 +64,11 @@ pub(crate) struct Node {
 }
 
 impl Node {
+    /// Known only in a run that is checked.
+    pub(crate) fn is_paused(&self) -> bool {
+        self.watch.as_ref().is_some_and(Watch::is_paused)
+    }
+
     pub(crate) fn new(
         scenario: &Scenario,
         plan: RunPlan,
