@@ -1,6 +1,6 @@
 //! How `--time` divides a tuning among the machines of a room.
 //!
-//! Rule: branches can cost accuracy, so a recipe gets more than its usual ones only if it would be too slow otherwise.
+//! Rule: branches can cost accuracy, so only the long tuning gets more than its usual ones, if it would be too slow otherwise.
 
 use ffp2p_proto::{AUDIT_ALL, LayerPlan, RunPlan};
 
@@ -11,6 +11,8 @@ use crate::{
     train::sim::useful_machines,
 };
 
+/// Doubled branches each need this many times the least steps. With just those, 16 lose 4 points against 8.
+const STEP_MARGIN: u64 = 3;
 /// A short first chapter is chosen if the checks of first results would take this share of the run.
 const MAX_CHECKING_SHARE: f64 = 0.05;
 /// It must be this many times shorter than the others, or it saves too little.
@@ -33,13 +35,15 @@ impl Candidate {
         if branches == Branches::Usual {
             return Some(self);
         }
+        // Only `--time`'s long tuning sets the epochs. Its branches then still get more steps than those of the next recipe.
+        self.choice.epochs?;
         let tuning = self.tuning.as_mut().filter(|tuning| tuning.settings.branches.is_none())?;
         let usual = tuning.spec(images)?;
         let doubled = 2 * usual.network.branches;
         let affordable = affordable_branches(usual.network.steps, images.shape().classes);
         // Fewer branches are the default only where more would cost accuracy.
         let may_double = u64::from(usual.network.branches) == MAX_DEFAULT_BRANCHES
-            && u64::from(doubled) <= affordable
+            && STEP_MARGIN * u64::from(doubled) <= affordable
             && machines > useful_machines(&usual.run_plan());
         tuning.settings.branches = Some(doubled);
         self.choice.branches = Some(doubled);
@@ -92,7 +96,7 @@ mod tests {
     };
 
     fn candidate(settings: SpecBuilder, images: &Data) -> Candidate {
-        let given = RunConfig { settings: settings.epochs(3), ..RunConfig::default() };
+        let given = RunConfig { settings, ..RunConfig::default() };
         let mut recipes = Recipe::allowed(&given, true);
         recipes.find_map(|recipe| recipe.candidate(&given, images, DefaultNetwork::Pair)).unwrap()
     }
@@ -107,7 +111,8 @@ mod tests {
         };
         assert_eq!(doubled(Spec::builder(), "digits:4000+20", 40), Some(16));
         assert_eq!(doubled(Spec::builder(), "digits:4000+20", 16), None);
-        assert_eq!(doubled(Spec::builder(), "digits:1200+20", 40), None);
+        assert_eq!(doubled(Spec::builder(), "digits:600+20", 40), None);
+        assert_eq!(doubled(Spec::builder().epochs(50), "digits:4000+20", 40), None);
         assert_eq!(doubled(Spec::builder().branches(8), "digits:4000+20", 40), None);
         assert_eq!(doubled(Spec::builder().optimizer(Optimizer::Adam), "digits:4000+20", 40), None);
     }
@@ -123,8 +128,8 @@ mod tests {
             tuning.settings = tuning.settings.or(candidate.choice.beyond(&given).settings);
             tuning.spec(&images).unwrap().run_plan().first_chapter_steps
         };
-        assert_eq!(first_steps(Spec::builder(), 16, 5), Some(8));
-        assert_eq!(first_steps(Spec::builder().branches(16), 16, 5), Some(16));
+        assert_eq!(first_steps(Spec::builder().epochs(3), 16, 5), Some(8));
+        assert_eq!(first_steps(Spec::builder().branches(16).epochs(3), 16, 5), Some(16));
         assert_eq!(first_steps(Spec::builder().first_chapter_steps(20), 16, 5), Some(20));
         assert_eq!(first_steps(Spec::builder().chapter_steps(16), 40, 5), None);
         assert_eq!(first_steps(Spec::builder(), 1, 5), None);
