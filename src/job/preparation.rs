@@ -143,7 +143,7 @@ impl Job {
             threads: self.thread_count(),
             audit_percent: self.audit_percent,
             may_tune: is_alone || self.shares_photos,
-            may_have_helpers: !is_alone && self.shares_photos,
+            previews_rooms: false,
             is_resumable: self.store.as_deref() != Some(Path::new(NONE)),
         })
     }

@@ -23,7 +23,7 @@ pub(super) fn run(args: TrainArgs) -> Result<(), CommandError> {
         ..command_job(args.spec.read()?).threads(threads).with_out(args.output.out.clone())
     };
     if args.output.dry_run {
-        return dry_run::run(&job, &args.output, true);
+        return dry_run::run(&job, &args.output, job.budget(true));
     }
     let signals = Signals::listen()?;
     let mut sink = event_sinks(

@@ -12,7 +12,7 @@ use super::shared::{
     dry_run,
     error::CommandError,
 };
-use crate::app::cli::JoinArgs;
+use crate::{app::cli::JoinArgs, train::pipeline::budget::Budget};
 
 pub(super) fn run(args: JoinArgs) -> Result<(), CommandError> {
     if args.node.output.dry_run {
@@ -30,5 +30,7 @@ fn run_dry(args: JoinArgs) -> Result<(), CommandError> {
     }
     let job = args.job(&given).threads(thread_count(args.node.threads, 1)?);
     job.check_sharing()?;
-    dry_run::run(&job, &args.node.output, false)
+    let previews_rooms = job.shares_features();
+    let budget = job.budget(false).map(|budget| Budget { previews_rooms, ..budget });
+    dry_run::run(&job, &args.node.output, budget)
 }

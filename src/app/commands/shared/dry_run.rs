@@ -16,21 +16,22 @@ use crate::{
     job::{Job, check_out},
     model::Which,
     text::{duration, megabytes, shown, thousands},
-    train::pipeline::dry_run::dry_run,
+    train::pipeline::{budget::Budget, dry_run::dry_run},
 };
 
 /// That of the labels, in a pipe.
 const WIDTH: usize = 10;
 
-pub(crate) fn run(job: &Job, output: &OutputArgs, is_alone: bool) -> Result<(), CommandError> {
+pub(crate) fn run(
+    job: &Job,
+    output: &OutputArgs,
+    budget: Option<Budget>,
+) -> Result<(), CommandError> {
     let out = output.out.as_deref();
     out.map_or(Ok(()), check_ending)?;
     let view = if output.json { Box::new(|_: &Event| ()) } else { output.view() };
-    let (report, spec) = dry_run(
-        job.config.clone(),
-        job.budget(is_alone),
-        &mut JobProgress::new(view).after_a_second(),
-    )?;
+    let (report, spec) =
+        dry_run(job.config.clone(), budget, &mut JobProgress::new(view).after_a_second())?;
     spec.map_or(Ok(()), |spec| check_out(out, &spec, Which::Best))?;
     if output.json {
         line(&Report::DryRun(report).to_json());

@@ -54,7 +54,7 @@ pub(super) fn run(args: UpArgs) -> Result<(), CommandError> {
     // A wrong spec is reported once, here, not by every node.
     let job = args.job(args.spec.clone().read()?);
     if args.output.dry_run {
-        return dry_run::run(&job, &args.output, false);
+        return dry_run::run(&job, &args.output, job.budget(false));
     }
     let signals = Signals::listen()?;
     // Chosen once, so that a problem with it is reported once.

@@ -53,7 +53,8 @@ pub(crate) struct Budget {
     pub(crate) audit_percent: u64,
     /// Without `--tune`. A node that tunes shares its photos.
     pub(crate) may_tune: bool,
-    pub(crate) may_have_helpers: bool,
+    /// For the dry run of a job that would count helpers.
+    pub(crate) previews_rooms: bool,
     /// Whether the run has a store.
     pub(crate) is_resumable: bool,
 }
@@ -124,7 +125,7 @@ impl Pipeline<'_> {
             true if !data.are_images() => return Err(FeaturesError::NotImages.into()),
             true => {
                 let costs = self.costs(&data, reading_seconds, budget, obtain)?;
-                if self.reader.is_dry() && budget.may_have_helpers {
+                if budget.previews_rooms {
                     self.preview_rooms(costs, budget, obtain)?
                 } else {
                     self.strongest_recipe(&costs, budget, obtain)?
@@ -132,7 +133,8 @@ impl Pipeline<'_> {
             }
             false => self.most_epochs(data, reading_seconds, budget)?,
         };
-        self.reader.record(|dry| dry.planned_seconds = Some(seconds));
+        // A dry run reports the time of this machine alone.
+        self.reader.record(|dry| dry.planned_seconds = (helpers == 0).then_some(seconds));
         if let Some(catalogue) = catalogue.filter(|_| !self.reader.is_dry()) {
             catalogue.record_choice(key, &choice);
         }
@@ -360,7 +362,7 @@ mod tests {
                 began: Instant::now(),
                 threads: 1,
                 audit_percent: 5,
-                may_have_helpers: true,
+                previews_rooms: false,
                 may_tune: true,
                 is_resumable: false,
             };
