@@ -11,7 +11,7 @@ use crate::placement::{assignment::time, team::is_training};
 use crate::turn::{Turns, place};
 use crate::{Hash, Heartbeat, NodeId, ShardId, Task};
 
-/// Usual turns for which another peer's lease on a score is respected.
+/// Another peer's lease on a score lasts at least this many times `score_ms`.
 pub(super) const LEASE_TURNS: u64 = 10;
 
 /// Pieces whose inputs exist, and whose result does not.
@@ -47,7 +47,8 @@ fn is_respected(piece: u64, known: &Known) -> bool {
 
 /// Beside branches, a score may first wait for pauses for a round of the pipeline.
 fn lease_ms(known: &Known) -> u64 {
-    let round_ms = known.chapter_ms().unwrap_or(0).saturating_mul(time_share::round(known));
+    let round_ms =
+        known.chapter_ms().unwrap_or(0).saturating_mul(time_share::round_chapters(known));
     known.config().score_ms.saturating_mul(LEASE_TURNS).saturating_add(round_ms)
 }
 
@@ -61,7 +62,7 @@ struct Rank {
     /// 0 if it works on this piece, 1 if on none, and 2 if on another.
     readiness: u8,
     /// A spare peer holds up nobody, which is worth a short fetch if scores are costly.
-    lacks_time: bool,
+    delays_training: bool,
     lacks_inputs: bool,
     /// How long its share of a step takes.
     load: u64,
@@ -88,7 +89,7 @@ fn rank(known: &Known, piece: u64, id: NodeId, speed: u64, leased: u64) -> Rank 
     let is_spare = || !is_training(known, id) && known.catch_up_ms(id) <= known.config().score_ms;
     Rank {
         readiness: if leased == piece { 0 } else { 1 + u8::from(leased > 0) },
-        lacks_time: is_costly && !is_spare(),
+        delays_training: is_costly && !is_spare(),
         lacks_inputs: !has_inputs,
         load: time(work, speed),
         speed: Reverse(speed),

@@ -20,7 +20,7 @@ pub(crate) struct TimeShare {
 
 impl TimeShare {
     pub(crate) fn begin(rounds: u64, known: &Known) -> Self {
-        let deadline = known.open_chapters().start + rounds * round(known);
+        let deadline = known.open_chapters().start + rounds * round_chapters(known);
         Self { deadline, is_long: false, latest_task: None }
     }
 
@@ -45,7 +45,7 @@ impl TimeShare {
 }
 
 /// The chapters in one round of the pipeline.
-pub(super) fn round(known: &Known) -> u64 {
+pub(super) fn round_chapters(known: &Known) -> u64 {
     if known.plan().is_by_chapter() { known.plan().shard_count() as u64 } else { 0 }
 }
 
