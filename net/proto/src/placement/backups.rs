@@ -82,13 +82,11 @@ impl Backups {
     /// Those of the slowest owners come first. Each is a strike against its owner.
     fn find_due(&mut self, known: &Known, team: &Team, out: &mut Outbox) -> Vec<Due> {
         let work = branch_work(known.plan());
-        let trainers = team.with_stand_ins(known);
         let mut due = Vec::new();
         for awaited in &mut self.awaited {
             let Some(owner) = team.candidate(awaited.owner) else { continue };
             let Some(best) = team.ranking().find(|other| other.id != owner.id) else { continue };
-            awaited.is_stand_in |=
-                !team.has(owner.id) && trainers.iter().any(|peer| peer.id == owner.id);
+            awaited.is_stand_in |= team.is_stand_in(owner.id, known);
             let is_chosen = team.has(owner.id) || awaited.is_stand_in;
             // A backup behind the slow link would keep the run there, and the team would never catch up.
             if is_chosen && awaited.is_behind_slow_links(known, team) {

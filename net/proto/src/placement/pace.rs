@@ -40,9 +40,8 @@ pub(crate) fn paces(known: &Known) -> Vec<Pace> {
         && !known.open_chapters().is_empty();
     // In a full team, a faster link would not get a peer any work either.
     let has_room = (team.members().len() as u64) < max_open_branches(known.plan());
-    let trainers = team.with_stand_ins(known);
     let pace = |(peer, speed)| {
-        let trains = trainers.iter().any(|trainer| trainer.id == peer);
+        let trains = team.has(peer) || team.is_stand_in(peer, known);
         let idle = match team.candidate(peer) {
             _ if !is_chosen || trains || known.is_fitting(peer) => None,
             None => Some(Idle::Late),

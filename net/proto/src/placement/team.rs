@@ -202,6 +202,10 @@ impl Team {
         self.members.iter().copied().chain(stand_ins).collect()
     }
 
+    pub(super) fn is_stand_in(&self, peer: NodeId, known: &Known) -> bool {
+        !self.has(peer) && self.without_side_work(known).iter().any(|free| free.id == peer)
+    }
+
     /// A lone trainer is not replaced, because moving its run costs more than that saves.
     fn without_side_work(&self, known: &Known) -> Vec<Candidate> {
         let [_, .., slowest] = self.members[..] else { return Vec::new() };

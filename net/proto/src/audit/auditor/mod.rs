@@ -87,7 +87,9 @@ impl Auditor {
             self.begin(known, out);
             self.tell(known, out);
         }
-        self.time_share.update(self.cases.len() > MAX_IDLE_CASES, known);
+        if self.under_way.is_some() {
+            self.time_share.update(self.cases.len() > MAX_IDLE_CASES, known);
+        }
     }
 
     /// Recomputes the lost starts of `chapter` from the last checkpoints that are held here, if its
