@@ -1,11 +1,14 @@
 //! The time of a recipe for photos, alone and with helpers.
 
+use std::cell::RefCell;
+
 use ffp2p_proto::{AUDIT_ALL, RunPlan};
 
 use super::recipes::{Candidate, Tuning};
 use crate::{
     backbone::{Backbone, FeaturesError, HelperSpeed, uncached_share},
     data::{BackboneId, Data},
+    ff::Workers as _,
     model::OodDetector,
     spec::{
         checkpoint::{change_len, checkpoints_len},
@@ -45,6 +48,14 @@ pub(super) struct Costs<'a> {
     pub(super) for_tuning: Pool,
     pub(super) helpers: Vec<HelperSpeed>,
     pub(super) audit_percent: u64,
+    /// Recipes and previewed rooms share their networks.
+    pub(super) timings: RefCell<Vec<Timing>>,
+}
+
+pub(super) struct Timing {
+    network: BackboneId,
+    threads: usize,
+    seconds_per_photo: f64,
 }
 
 /// The parts of a job, in seconds on this machine alone.
@@ -122,7 +133,16 @@ impl Costs<'_> {
 
     pub(super) fn measure(&self, candidate: &Candidate) -> Result<WholeJob, FeaturesError> {
         self.forecast(candidate, |pool, id| {
-            Ok(Backbone::cached(id)?.steady_seconds_per_photo(pool, id))
+            let threads = pool.count();
+            let mut timings = self.timings.borrow_mut();
+            if let Some(known) =
+                timings.iter().find(|known| known.network == *id && known.threads == threads)
+            {
+                return Ok(known.seconds_per_photo);
+            }
+            let seconds_per_photo = Backbone::cached(id)?.steady_seconds_per_photo(pool, id);
+            timings.push(Timing { network: id.clone(), threads, seconds_per_photo });
+            Ok(seconds_per_photo)
         })
     }
 
@@ -209,6 +229,7 @@ mod tests {
             for_features: Pool::new(1),
             for_tuning: Pool::new(1),
             helpers: Vec::new(),
+            timings: RefCell::default(),
             audit_percent: 5,
         };
         let forecast = |helpers| {

@@ -7,14 +7,16 @@ mod preview;
 mod recipes;
 mod sharing;
 
-use std::time::{Duration, Instant};
+use std::{
+    cell::RefCell,
+    time::{Duration, Instant},
+};
 
 use ffp2p_proto::Hash;
 
 use self::{
     cost::Costs,
     recipes::{Candidate, Choice, DefaultNetwork, Recipe},
-    sharing::Branches,
 };
 use super::{
     forecast::{usual_seconds_per_photo, with_blank_features},
@@ -232,6 +234,7 @@ impl Pipeline<'_> {
                 .unwrap_or(quick_fit_seconds),
             quick_fit_seconds,
             for_features,
+            timings: RefCell::default(),
             for_tuning: Pool::new(budget.threads),
             helpers: self.await_helpers(budget),
             audit_percent: budget.audit_percent,
@@ -304,13 +307,14 @@ impl Pipeline<'_> {
         let stronger =
             backbone::stronger_default(&self.config.settings, &self.request.source, costs.images);
         let mut default = stronger.map_or(DefaultNetwork::Pair, |_| DefaultNetwork::Siglip);
-        let options = Recipe::allowed(self.config, budget.may_tune)
-            .flat_map(|recipe| [(recipe, Branches::Usual), (recipe, Branches::Doubled)]);
-        for (recipe, branches) in options {
+        for recipe in Recipe::allowed(self.config, budget.may_tune) {
             let candidate = |default| {
                 let usual = recipe.candidate(self.config, costs.images, default)?;
+                if !recipe.is_wide() {
+                    return Some(usual);
+                }
                 let machines = costs.helpers_for(&usual).len() + 1;
-                usual.with_branches(branches, machines, costs.images)
+                usual.with_doubled_branches(machines, costs.images)
             };
             let Some(sized) = candidate(default) else { continue };
             let mut job = costs.estimate(&sized)?;

@@ -72,15 +72,16 @@ pub(super) struct Recipe {
     networks: Networks,
     /// As a multiple of the usual epochs; `None` for no tuning.
     tuning: Option<u64>,
+    is_wide: bool,
 }
 
 /// The strongest first.
 const RECIPES: [Recipe; 5] = [
-    Recipe { networks: Networks::Usual, tuning: Some(LONG_TUNING_FACTOR) },
-    Recipe { networks: Networks::Usual, tuning: Some(1) },
-    Recipe { networks: Networks::Usual, tuning: None },
-    Recipe { networks: Networks::Pair, tuning: None },
-    Recipe { networks: Networks::Fastest, tuning: None },
+    Recipe { networks: Networks::Usual, tuning: Some(LONG_TUNING_FACTOR), is_wide: false },
+    Recipe { networks: Networks::Usual, tuning: Some(1), is_wide: false },
+    Recipe { networks: Networks::Usual, tuning: None, is_wide: false },
+    Recipe { networks: Networks::Pair, tuning: None, is_wide: false },
+    Recipe { networks: Networks::Fastest, tuning: None, is_wide: false },
 ];
 
 /// A recipe for certain photos.
@@ -112,10 +113,17 @@ impl Recipe {
     /// Those that the flags allow, the strongest first.
     pub(super) fn allowed(given: &RunConfig, may_tune: bool) -> impl Iterator<Item = Self> {
         let tune = given.settings.tune.or((!may_tune).then_some(false));
-        RECIPES.into_iter().filter(move |recipe| {
+        // Only the long tuning leaves doubled branches more steps than those of the next recipe.
+        let [long, shorter @ ..] = RECIPES;
+        [long, Self { is_wide: true, ..long }].into_iter().chain(shorter).filter(move |recipe| {
             tune.is_none_or(|tune| tune == recipe.tuning.is_some())
                 && (given.settings.features.is_none() || recipe.networks == Networks::Usual)
         })
+    }
+
+    /// Whether its candidate is to get twice the branches.
+    pub(super) fn is_wide(self) -> bool {
+        self.is_wide
     }
 
     fn choice(self, default: DefaultNetwork) -> Choice {
@@ -197,6 +205,7 @@ mod tests {
         let given = RunConfig { settings, ..RunConfig::default() };
         let images = Data::open("digits:800+200").unwrap();
         Recipe::allowed(&given, may_tune)
+            .filter(|recipe| !recipe.is_wide())
             .filter_map(|recipe| {
                 Some(recipe.candidate(&given, &images, DefaultNetwork::Siglip)?.choice)
             })

@@ -18,25 +18,9 @@ const MAX_CHECKING_SHARE: f64 = 0.05;
 /// It must be this many times shorter than the others, or it saves too little.
 const MIN_SHORTENING: u64 = 4;
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Branches {
-    Usual,
-    Doubled,
-}
-
 impl Candidate {
     /// `None` if that would keep no further machine busy, or if the run cannot afford it.
-    pub(super) fn with_branches(
-        mut self,
-        branches: Branches,
-        machines: usize,
-        images: &Data,
-    ) -> Option<Self> {
-        if branches == Branches::Usual {
-            return Some(self);
-        }
-        // Only `--time`'s long tuning sets the epochs. Its branches then still get more steps than those of the next recipe.
-        self.choice.epochs?;
+    pub(super) fn with_doubled_branches(mut self, machines: usize, images: &Data) -> Option<Self> {
         let tuning = self.tuning.as_mut().filter(|tuning| tuning.settings.branches.is_none())?;
         let usual = tuning.spec(images)?;
         let doubled = 2 * usual.network.branches;
@@ -105,8 +89,11 @@ mod tests {
     fn branches_are_doubled_only_for_a_long_run_in_a_room_that_they_leave_idle() {
         let doubled = |settings, data, machines| {
             let images = Data::open(data).unwrap();
-            let wide =
-                candidate(settings, &images).with_branches(Branches::Doubled, machines, &images);
+            let given = RunConfig { settings, ..RunConfig::default() };
+            let recipe = Recipe::allowed(&given, true).find(|recipe| recipe.is_wide()).unwrap();
+            let wide = recipe
+                .candidate(&given, &images, DefaultNetwork::Pair)?
+                .with_doubled_branches(machines, &images);
             wide.map(|wide| wide.choice.branches.unwrap())
         };
         assert_eq!(doubled(Spec::builder(), "digits:4000+20", 40), Some(16));
