@@ -75,7 +75,7 @@ fn folder(dir: &Path) -> String {
             fs::write(class_folder.join(name), bytes).unwrap();
         }
     }
-    fs::write(dir.join("train/cat/3.heic"), b"?").unwrap();
+    fs::write(dir.join("train/cat/3.avif"), b"?").unwrap();
     format!("--data=folder:{}", dir.display())
 }
 
@@ -85,8 +85,7 @@ fn what_was_found_is_told_before_training() {
     let data = folder(dir.path());
     let spec = [&data, "--layers=16,8", "--epochs=1", "--batch-size=2"];
     let says = "found 4 images to train on and 4 to test on, 4 x 4 grey, 2 classes: cat, dog; 1 \
-                file left out: 1 .heic; export HEIC and AVIF photos as JPEG (for example with `heif-convert` or \
-                `magick mogrify -format jpg`); an iPhone takes JPEGs with Settings > Camera > Formats > Most Compatible";
+                file left out: 1 .avif; convert such images to JPEG or PNG";
     let Outcome { code, out, err } = run(&[&["train"], &spec[..]].concat());
     assert_eq!(code, 0, "{err}");
     assert_eq!(out.lines().next().unwrap(), says);

@@ -52,10 +52,16 @@ pub struct Form {
 pub(crate) const LFS: Form =
     Form { is: "only a Git LFS pointer", way: "fetch the real files with `git lfs pull`" };
 
+/// For builds and rules without HEIC.
 pub(crate) const HEIC: Form = Form {
     is: "a HEIC or AVIF image or a film",
     way: "export HEIC and AVIF photos as JPEG (for example with `heif-convert` or `magick mogrify -format jpg`); \
           an iPhone takes JPEGs with Settings > Camera > Formats > Most Compatible",
+};
+
+pub(crate) const AVIF: Form = Form {
+    is: "an AVIF image or a film",
+    way: "export AVIF photos as JPEG (for example with `magick mogrify -format jpg`)",
 };
 
 const NAME_TABLE: &str = "write csv:FILE, or csv:FILE:COLUMN with that of the labels";
@@ -170,11 +176,22 @@ pub(crate) fn of(start: &[u8]) -> Option<Form> {
         [b'R', b'I', b'F', b'F', _, _, _, _, b'W', b'E', b'B', b'P', ..] => {
             form("a WebP image", IMAGE)
         }
-        [_, _, _, _, b'f', b't', b'y', b'p', ..] => Some(HEIC),
+        [_, _, _, _, b'f', b't', b'y', b'p', ..] if !cfg!(feature = "heic") => Some(HEIC),
+        _ if is_heic(start) => form("a HEIC image", IMAGE),
+        [_, _, _, _, b'f', b't', b'y', b'p', ..] => Some(AVIF),
         _ if start.get(257..262) == Some(b"ustar") => form(TAR, ARCHIVE),
         _ if start.trim_ascii_start().starts_with(b"<") => form("a text such as a web page", ANY),
         _ => lfs_pointer(start),
     }
+}
+
+/// AVIF and films begin with the same box, but list other brands in it.
+pub(crate) fn is_heic(start: &[u8]) -> bool {
+    let ([size, [b'f', b't', b'y', b'p'], brands @ ..], _) = start.as_chunks() else {
+        return false;
+    };
+    let count = (u32::from_be_bytes(*size) as usize / 4).saturating_sub(2);
+    brands.iter().take(count).any(|brand| matches!(brand, b"heic" | b"heix"))
 }
 
 pub(crate) fn of_file(path: &Path) -> Form {

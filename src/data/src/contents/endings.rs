@@ -8,9 +8,12 @@ const IMAGES: [&str; 15] = [
 
 const LEGACY_IMAGES: usize = 8;
 
-const UNSUPPORTED_IMAGES: [&str; 23] = [
-    "apng", "arw", "avif", "cr2", "cr3", "dcm", "dng", "exr", "hdr", "heic", "heif", "hif", "ico",
-    "j2k", "jp2", "jxl", "nef", "orf", "psd", "raf", "rw2", "svg", "tga",
+/// Read since version 0.7.0, by builds with the feature.
+const HEIC: [&str; 3] = ["heic", "heif", "hif"];
+
+const UNSUPPORTED_IMAGES: [&str; 20] = [
+    "apng", "arw", "avif", "cr2", "cr3", "dcm", "dng", "exr", "hdr", "ico", "j2k", "jp2", "jxl",
+    "nef", "orf", "psd", "raf", "rw2", "svg", "tga",
 ];
 
 const TEXTS: [&str; 10] =
@@ -37,7 +40,11 @@ pub(crate) fn has_sample_ending(name: &[u8]) -> bool {
 }
 
 pub(crate) fn is_image(name: &[u8]) -> bool {
-    ending(name, &IMAGES).is_some()
+    ending(name, &IMAGES).is_some() || cfg!(feature = "heic") && is_heic(name)
+}
+
+pub(crate) fn is_heic(name: &[u8]) -> bool {
+    ending(name, &HEIC).is_some()
 }
 
 /// Whether version 0.1.0 read it.
@@ -45,9 +52,9 @@ pub(crate) fn is_legacy_image(name: &[u8]) -> bool {
     ending(name, &IMAGES[..LEGACY_IMAGES]).is_some()
 }
 
-/// The ending of an image that is not read; `None` for other files.
+/// The ending of an image that is not read, or not always; `None` for other files.
 pub(crate) fn unsupported_image(name: &[u8]) -> Option<&'static str> {
-    ending(name, &UNSUPPORTED_IMAGES)
+    ending(name, &UNSUPPORTED_IMAGES).or_else(|| ending(name, &HEIC))
 }
 
 /// A name without the ending of a text or an image, whether that is read or not.

@@ -1,7 +1,7 @@
 //! The reasons why an image cannot be used.
 
 use crate::{
-    file_type::{HEIC, LFS},
+    file_type::{AVIF, HEIC, LFS},
     limits::{MAX_AREA, MAX_FILE, MAX_JPEG_AREA},
 };
 
@@ -44,6 +44,7 @@ const TOO_LARGE_HERE: &str =
     "too large for the free memory; close other programs, or scale it down";
 const GONE: &str = "no longer there";
 const LOCKED: &str = "not readable; check its permissions and its disk";
+const UNUSUAL: &str = "a kind of HEIC that is not read, such as monochrome, transparent or 4:2:2; export it as JPEG or PNG";
 
 impl ImageFlaw {
     /// The file was deleted after it had been listed. The released enum cannot get a variant for that.
@@ -51,15 +52,21 @@ impl ImageFlaw {
 
     pub(crate) const UNREADABLE: Self = Self::Format(LOCKED);
 
+    /// Under the rules of an earlier version.
+    pub(crate) const HEIC: Self = Self::Format(HEIC.is);
+
+    #[cfg(feature = "heic")]
+    pub(super) const UNUSUAL_HEIC: Self = Self::Format(UNUSUAL);
+
     /// This ends a reading, because a set must not depend on the machine.
     pub(crate) const NO_MEMORY: Self = Self::Format(TOO_LARGE_HERE);
 }
 
 /// The rest of the sentence about a file of this kind.
 fn advice_for(kind: &str) -> String {
-    match [HEIC, LFS].iter().find(|form| form.is == kind) {
+    match [AVIF, HEIC, LFS].iter().find(|form| form.is == kind) {
         Some(form) => format!("; {}", form.way),
-        None if [GONE, LOCKED, TOO_LARGE_HERE].contains(&kind) => String::new(),
+        None if [GONE, LOCKED, TOO_LARGE_HERE, UNUSUAL].contains(&kind) => String::new(),
         None => ", no PNG, JPEG, WebP, GIF or BMP; convert it to one of these".to_owned(),
     }
 }

@@ -1,12 +1,14 @@
 //! Decodes image files into planes of bytes, upright and opaque.
 //!
 //! Rule: pixels determine a set's id, so decoders use integers and no processor-specific instructions. A
-//! damaged image is refused, never filled in.
+//! damaged image is refused, never filled in. Only changed bits within a HEIC tile can escape that.
 
 mod bicubic;
 mod container;
 mod exif;
 mod flaw;
+#[cfg(feature = "heic")]
+mod heic;
 pub(crate) mod kept;
 mod model_input;
 mod other_formats;
@@ -64,6 +66,8 @@ pub(crate) struct Original {
     pub(crate) orientation: Option<u8>,
     pub(crate) seen: Seen,
     is_jpeg: bool,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_heic: bool,
 }
 
 impl Original {
@@ -108,6 +112,7 @@ struct Decoded {
 impl Decoded {
     fn new(bytes: &[u8], target: Target, tones: Tones) -> Result<Self, ImageFlaw> {
         let mut converter = Converter::new(tones);
+        let is_heic = file_type::is_heic(bytes);
         let (image, exif) = if bytes.starts_with(PNG) {
             let Stripped { image, exif } = container::png(bytes)?;
             (decode_png(&image, target, &mut converter)?, exif)
@@ -120,9 +125,13 @@ impl Decoded {
         } else if let Some(format) = other_formats::format(bytes) {
             other_formats::decode(bytes, format, target, &mut converter)?
         } else {
-            return Err(ImageFlaw::Format(
-                file_type::of(bytes).map_or("of another kind", |form| form.is),
-            ));
+            let image = match file_type::of(bytes) {
+                #[cfg(feature = "heic")]
+                _ if is_heic => heic::decode(bytes, target),
+                Some(form) => Err(ImageFlaw::Format(form.is)),
+                None => Err(ImageFlaw::Format("of another kind")),
+            };
+            (image?, Vec::new())
         };
         let orientation = exif::orientation(container::exif(&exif)).map(Orientation::to_exif);
         let original = Original {
@@ -130,6 +139,7 @@ impl Decoded {
             orientation,
             seen: converter.seen,
             is_jpeg: bytes.starts_with(JPEG),
+            is_heic,
         };
         Ok(Self { image, original })
     }

@@ -72,11 +72,17 @@ pub enum Rules {
     V02,
     /// Those of version 0.3.0.
     V03,
-    /// Those of versions 0.4.0 to 0.6.0, which also repaired valid tables.
+    /// Those of versions 0.4.0 to 0.6.0, which also repaired valid tables, and left out HEIC.
     V06,
     /// Those of this version.
     #[default]
     Current,
+}
+
+impl Rules {
+    pub(crate) fn take_heic(self) -> bool {
+        cfg!(feature = "heic") && self == Self::Current
+    }
 }
 
 impl Details {

@@ -119,9 +119,8 @@ impl UnusedFiles {
 
     /// What to do about such images, if there are any.
     pub(super) fn advice(&self) -> Option<&'static str> {
-        let has_heic = [".heic", ".heif", ".hif", ".avif"]
-            .iter()
-            .any(|ending| self.reasons.contains_key(*ending));
+        let has_heic =
+            [".heic", ".heif", ".hif"].iter().any(|ending| self.reasons.contains_key(*ending));
         (self.images() > 0).then_some(if has_heic {
             HEIC.way
         } else {

@@ -129,7 +129,7 @@ pub(super) fn load(
         .ok_or_else(|| DataError::Layout { set: root, reason: TOO_FEW.to_owned() })?;
     remarks.extend(class_remarks(classes));
     remarks.extend(others(quantity_remark(classes).filter(|_| hints.refuses_quantities())));
-    remarks.extend(findings.remarks(path));
+    remarks.extend(findings.remarks(path).chain(heic_remark(&findings)));
     if !has_test_split && !splits.iter().any(Vec::is_empty) {
         remarks.push(Remark::HeldOutImages);
     }
@@ -157,6 +157,12 @@ pub(super) fn load(
         .with_groups(groups)
         .with_conventions(conventions)
         .with_originals(PhotoFiles::new(files, workspace, findings, tones, rows)))
+}
+
+/// Earlier versions left these images out, so their runs have another set.
+fn heic_remark(findings: &Findings) -> Option<Remark> {
+    let count = findings.originals().filter(|file| file.is_heic).count();
+    (count > 0).then(|| Remark::NewerLayout(format!("{} in HEIC", counted(count, "image"))))
 }
 
 /// A remark on the images that cannot be used. They are an error only if they have emptied a class or the test split.

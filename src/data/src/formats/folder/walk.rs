@@ -11,7 +11,7 @@ use super::{
 };
 use crate::{
     contents::{
-        endings::is_legacy_image,
+        endings::{is_heic, is_legacy_image},
         medium::Medium,
         names::{UNSURE_FOLDER, is_ignored},
     },
@@ -61,6 +61,7 @@ struct Walk<'a> {
     has_variants: bool,
     /// Whether a folder that cannot be listed stands among the files, where reading it fails in its turn.
     keeps_unreadable: bool,
+    takes_heic: bool,
     folders: usize,
     seen: Seen,
     /// Collects the lists of labels, if they are wanted.
@@ -161,7 +162,7 @@ pub(crate) fn all_files(
     tree: &FileTree,
     rules: Rules,
 ) -> Result<(Vec<ListedFile>, UnusedFiles), DataError> {
-    let mut walk = Walk { keeps_unreadable: true, ..Walk::new(tree, rules) };
+    let mut walk = Walk { keeps_unreadable: true, takes_heic: true, ..Walk::new(tree, rules) };
     let mut images = Vec::new();
     walk.folder(&mut vec![tree.root()], &[], 0, &mut images)?;
     if walk.left.folders().next().is_some() {
@@ -228,6 +229,7 @@ impl<'a> Walk<'a> {
             is_nested: false,
             left: UnusedFiles::default(),
             keeps_unreadable: false,
+            takes_heic: rules.take_heic(),
             has_variants: false,
 
             folders: 0,
@@ -274,8 +276,11 @@ impl<'a> Walk<'a> {
     /// That of an entry within a class, as far as its name and kind tell.
     fn fate(&self, name: &[u8], kind: Kind) -> Fate {
         let medium = self.tree.medium();
-        let is_new =
-            || medium == Medium::Images && self.rules == Rules::V01 && !is_legacy_image(name);
+        let is_new = || {
+            medium == Medium::Images
+                && (self.rules == Rules::V01 && !is_legacy_image(name)
+                    || !self.takes_heic && is_heic(name))
+        };
         match kind {
             _ if is_ignored(name) => Fate::Hidden,
             Kind::File if medium.takes(name) && !is_new() => Fate::Sample,
@@ -397,7 +402,8 @@ impl<'a> Walk<'a> {
         let has_masks = has_photos
             && self.rules > Rules::V01
             && entries.iter().any(|entry| entry.name.eq_ignore_ascii_case(b"images"));
-        let variants = (has_photos && self.rules > Rules::V03).then(|| variants::among(&entries));
+        let variants = (has_photos && self.rules > Rules::V03)
+            .then(|| variants::among(&entries, self.takes_heic));
         for Entry { name, location, kind } in entries {
             let is_variant = variants.as_ref().is_some_and(|names| names.contains(&name));
             self.has_variants |= is_variant;

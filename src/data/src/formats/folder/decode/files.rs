@@ -56,7 +56,7 @@ pub(in crate::formats::folder) struct Files {
     addresses: Vec<Address>,
     /// Each changes with its file. They are taken before any file is read.
     states: Vec<Key>,
-    rules: Rules,
+    pub(super) rules: Rules,
     threads: usize,
 }
 

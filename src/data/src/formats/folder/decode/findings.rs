@@ -54,7 +54,7 @@ impl Findings {
         self.previews[row] = preview.map_err(|flaw| self.flaws.insert(row, flaw)).ok();
     }
 
-    pub(super) fn originals(&self) -> impl Iterator<Item = &Original> + Clone {
+    pub(in crate::formats::folder) fn originals(&self) -> impl Iterator<Item = &Original> + Clone {
         self.previews.iter().flatten().map(|preview| &preview.original)
     }
 

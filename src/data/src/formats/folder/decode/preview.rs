@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use super::files::{FileBytes, Files, Work};
 use crate::{
+    file_type::is_heic,
     frame::Frame,
     picture::{
         ImageFlaw, Original, Picture, Target,
@@ -183,6 +184,7 @@ impl Work for Previewer<'_> {
     fn without_file(&self, row: usize) -> Option<Self::Output> {
         let find = |target| {
             Stored::find(&self.workspace.previews, &self.files.state(row), target, self.tones)
+                .filter(|stored| self.files.rules.take_heic() || !stored.picture.original.is_heic)
         };
         let target = self.target();
         if let Some(stored) = find(target) {
@@ -202,6 +204,9 @@ impl Work for Previewer<'_> {
 
     fn with_file(&self, row: usize, bytes: &FileBytes) -> Self::Output {
         let bytes = match bytes {
+            Ok(bytes) if !self.files.rules.take_heic() && is_heic(bytes) => {
+                return Ok(Err(ImageFlaw::HEIC));
+            }
             Ok(bytes) => bytes,
             Err(flaw) => return Ok(Err(flaw.clone())),
         };

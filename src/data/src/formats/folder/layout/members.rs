@@ -8,7 +8,7 @@ use super::{
     plain, prefix, share_folders, variants, variants_remark, without,
 };
 use crate::{
-    contents::names::is_ignored,
+    contents::{endings::is_heic, names::is_ignored},
     error::DataError,
     formats::tree::{Entry, Kind},
     source::{choices::LabelSource, remark::Remark},
@@ -24,11 +24,12 @@ impl Finder<'_> {
             return Vec::new();
         };
         let own = self.list(original);
+        let with_heic = self.hints.rules.take_heic();
         let photos: BTreeSet<_> =
-            variants::images(&own).map(|file| variants::photo_of(file).name).collect();
+            variants::images(&own, with_heic).map(|file| variants::photo_of(file).name).collect();
         let repeats = |folder: &&Entry| {
             let inner = self.list(folder);
-            let known = variants::images(&inner)
+            let known = variants::images(&inner, with_heic)
                 .filter(|file| photos.contains(&variants::photo_of(file).name));
             share_folders(&inner, &own) || known.count() * 2 > inner.len()
         };
@@ -87,6 +88,7 @@ impl Finder<'_> {
             if entries
                 .iter()
                 .filter(|entry| entry.kind == Kind::File && self.tree.medium().takes(&entry.name))
+                .filter(|entry| self.hints.rules.take_heic() || !is_heic(&entry.name))
                 .count()
                 > folders(&entries).count()
             {

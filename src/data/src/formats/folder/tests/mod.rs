@@ -1,6 +1,7 @@
 //! Sets of tiny images, in a folder and packed, whole and broken.
 
 mod groups;
+mod heic;
 mod layouts;
 mod oddities;
 mod resuming;

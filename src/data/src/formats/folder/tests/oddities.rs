@@ -116,23 +116,23 @@ fn stray_files_are_counted_and_hidden_ones_ignored() {
         "README.md",
         "cover.png",
         "train/list.csv",
-        "train/a/1.heic",
-        "train/a/2.heic",
+        "train/a/1.avif",
+        "train/a/2.avif",
         "train/x.jpg",
         "train/a/labels.txt",
         "test/b/clip.psd",
         "val/a/1.png",
         "docs/x.md",
-        "test/c/1.heic",
+        "test/c/1.avif",
     ] {
         put(dir.path(), name, junk);
     }
     let (other, words) = same(dir.path()).unwrap();
     assert_eq!(other, id);
-    let left = "; 11 files left out: 3 .heic, 3 not images, 2 in other folders, 2 outside of the classes, 1 .psd";
+    let left = "; 11 files left out: 3 .avif, 3 not images, 2 in other folders, 2 outside of the classes, 1 .psd";
     assert_eq!(
         words,
-        format!("{found}{left}; {}; not looked into: docs/, val/", file_type::HEIC.way)
+        format!("{found}{left}; convert such images to JPEG or PNG; not looked into: docs/, val/")
     );
 }
 
@@ -153,16 +153,16 @@ fn a_folder_is_not_a_class_by_accident() {
     put(dir.path(), "train/c/.gitkeep", b"");
     let (_, found) = same(dir.path()).unwrap();
     assert!(found.ends_with("3 classes: a, b, c; classes without a sample here: c"), "{found}");
-    put(dir.path(), "train/c/1.heic", b"?");
+    put(dir.path(), "train/c/1.avif", b"?");
     put(dir.path(), "train/c/x.txt", b"?");
     let message = same(dir.path()).unwrap_err();
-    let says = "train/c/ has no image (2 files left out: 1 .heic, 1 not images)";
+    let says = "train/c/ has no image (2 files left out: 1 .avif, 1 not images)";
     assert!(message.contains(says), "{message}");
     let dir = tempfile::tempdir().unwrap();
     put(dir.path(), "cat/1.png", &png(3, 2, &[1]));
-    put(dir.path(), "dog/1.HEIC", b"?");
+    put(dir.path(), "dog/1.AVIF", b"?");
     let message = same(dir.path()).unwrap_err();
-    assert!(message.contains("dog/ has no image (1 file left out: 1 .heic)"), "{message}");
+    assert!(message.contains("dog/ has no image (1 file left out: 1 .avif)"), "{message}");
 }
 
 #[test]
@@ -182,9 +182,9 @@ fn a_folder_without_a_set_is_described() {
     let dir = small();
     fs::rename(dir.path().join("test"), dir.path().join("val")).unwrap();
     assert!(same(dir.path()).unwrap().1.ends_with("the test images are those in val/"));
-    put(dir.path(), "test/a/1.heic", b"?");
+    put(dir.path(), "test/a/1.avif", b"?");
     let message = same(dir.path()).unwrap_err();
-    assert!(message.contains("in test/<class>/; 1 file left out: 1 .heic; export"), "{message}");
+    assert!(message.contains("in test/<class>/; 1 file left out: 1 .avif; convert"), "{message}");
 }
 
 #[test]
