@@ -52,7 +52,7 @@ function card(project, id) {
   };
   const photo = (it) => keyed(it, make('li', {}, thumbnail(project, it), mark(it), button('×', `Delete ${it}`, () => project.change('remove-photo', { photo: it, within: id }))));
   const field = make('input', { type: 'text', maxLength: 100, onchange: rename, onfocus: (event) => event.target.select() });
-  const files = make('input', { type: 'file', multiple: true, accept: 'image/*,.zip', onchange: () => project.add(id, chosen(files)) });
+  const files = make('input', { type: 'file', multiple: true, accept: 'image/*,.heic,.heif,.zip', onchange: () => project.add(id, chosen(files)) });
   const [number, empty, list] = [hint(''), make('p', { className: 'hint empty' }, 'Drop photos here'), make('ul', { className: 'photos' })];
   const [camera, deletion] = [button('Camera', '', () => record(name, save)), button('Delete', '', remove)];
   const more = button('Show more', '', () => {

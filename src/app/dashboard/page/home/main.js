@@ -118,7 +118,8 @@ addEventListener('drop', async (event) => {
   const [target, hadFiles] = [project, event.dataTransfer.files.length > 0];
   const files = await guarded({}, () => dropped(event.dataTransfer));
   if (files.length === 0) return hadFiles && trouble('Nothing was added: there are only hidden files, or none.');
-  const isLoose = ({ path = '', file }) => !path.includes('/') && file.type?.startsWith('image/');
+  // Not every system knows the type of HEIC.
+  const isLoose = ({ path = '', file }) => !path.includes('/') && (file.type?.startsWith('image/') || /\.hei[cf]$/i.test(file.name));
   const hasClass = zone.dataset.class !== undefined;
   if (!target) await openNew(files.every(isLoose) ? '' : nameOf(files));
   if (!hasClass && files.every(isLoose)) return trouble('Drop single photos on the class that they belong to.');

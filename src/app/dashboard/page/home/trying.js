@@ -92,7 +92,9 @@ async function tryPhoto(project, file) {
   stopTrying();
   trouble('');
   await answer(project, file);
-  Object.assign($('try-image'), { src: URL.createObjectURL(file), hidden: false });
+  // Most browsers cannot show HEIC or TIFF.
+  const onerror = () => { $('try-image').hidden = true; };
+  Object.assign($('try-image'), { src: URL.createObjectURL(file), hidden: false, onerror });
 }
 
 /** Tries one of the project's photos, from each class in turn. */
