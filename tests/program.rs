@@ -45,6 +45,7 @@ mod library {
     mod federated;
     pub(crate) mod jobs;
     mod pinned;
+    mod predictor;
     mod simulated_faults;
 }
 
@@ -60,5 +61,6 @@ mod nodes {
     mod peers;
     mod same_bytes;
     mod shared_features;
+    mod shared_predict;
     pub(crate) mod texts;
 }

@@ -49,7 +49,9 @@ pub use extraction::extract;
 pub(crate) use extraction::forget_photos;
 pub(crate) use extraction::{
     extract_some, extract_test, extract_with,
-    extractor::{Extractor, PieceFormat},
+    extractor::{Extractor, PHOTO_BATCH, PieceFormat, TEXT_BATCH},
+    round::{Round, Task},
+    shared::{HelperCache, SharedWork},
     speed::HelperSpeed,
     team::Team,
     texts::{EncodedTable, encode_texts},
@@ -64,7 +66,7 @@ pub(crate) use names::{
 };
 pub(crate) use reduction::{PhotoStorage, reduce};
 pub(crate) use text::{
-    TextEncoder,
+    TextEncoder, record as text_record,
     survey::{default_text_encoder, encoding_seconds, is_unreadable},
 };
 pub use weights::Backbone;

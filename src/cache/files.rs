@@ -5,6 +5,7 @@
 //! data/KIND-DIGITS/     a set: manifest.json, content or content.part, files-STAMP
 //! data/features-DIGITS/ the features of photos: content, its index, and job-HASH while they are computed
 //! data/previews-DIGITS/ the small images of a folder: content and index; during a job, photos and photos.index
+//! data/answers-DIGITS/  a model's answers: content and index; those of other machines in helpers and helpers.index
 //! data/model-DIGITS/    a model file that is being fetched: content.part
 //! data/read/HASH        an entry of the index of decoded sets
 //! data/seen/HASH        the samples that models of one set have seen
@@ -44,6 +45,11 @@ pub(super) const FEATURE_INDEX: &str = PREVIEW_JOURNAL[0];
 /// The index and the records of each journal of a folder of images.
 pub(super) const PREVIEW_JOURNAL: [&str; 2] = ["index", CONTENT];
 pub(super) const PHOTO_JOURNAL: [&str; 2] = ["photos.index", "photos"];
+/// The same for a model's answers.
+pub(super) const ANSWER_JOURNAL: [&str; 2] = PREVIEW_JOURNAL;
+pub(super) const HELPER_JOURNAL: [&str; 2] = ["helpers.index", "helpers"];
+pub(super) const JOURNALS: &[&str] =
+    [PREVIEW_JOURNAL, PHOTO_JOURNAL, HELPER_JOURNAL].as_flattened();
 
 /// Digits of a hash that name a folder.
 pub(crate) const SHORT_HASH: usize = 16;

@@ -2,12 +2,14 @@
 //!
 //! `files` says where each of them lies, and only `owned_files` deletes one that has been kept.
 
+pub(crate) mod answers;
 #[cfg(feature = "net")]
 pub(crate) mod decoded;
 #[cfg(feature = "net")]
 mod error;
 pub(crate) mod features;
 pub(crate) mod files;
+mod journal_folder;
 pub(crate) mod models;
 pub(crate) mod owned_files;
 #[cfg(feature = "net")]

@@ -18,10 +18,7 @@ use ffp2p_proto::Hash;
 
 use super::{
     error::SharingError,
-    files::{
-        CONTENT, MANIFEST, PARTIAL, PHOTO_JOURNAL, PREVIEW_JOURNAL, SHORT_HASH, data_folder,
-        read_at_most,
-    },
+    files::{CONTENT, JOURNALS, MANIFEST, PARTIAL, SHORT_HASH, data_folder, read_at_most},
     owned_files::{OwnedFiles, layouts},
 };
 use crate::data::{
@@ -132,11 +129,7 @@ impl Cache {
             let name = entry.file_name().into_string().ok()?;
             let len = |file: &str| fs::metadata(folder.join(file)).map_or(0, |meta| meta.len());
             let is_complete = folder.join(CONTENT).is_file();
-            let bytes = [[MANIFEST, PARTIAL], PREVIEW_JOURNAL, PHOTO_JOURNAL]
-                .concat()
-                .into_iter()
-                .map(len)
-                .sum();
+            let bytes = [MANIFEST, PARTIAL].iter().chain(JOURNALS).copied().map(len).sum();
             (bytes > 0 && layouts::is_data_set(&name)).then_some(CachedSet {
                 name,
                 folder,

@@ -39,6 +39,8 @@ pub enum Stage {
     Evaluate,
     /// Judges each training photo by a model that has not seen it.
     Review,
+    /// Applies a model to new samples, as a job of its own.
+    Predict,
 }
 
 impl Stage {
@@ -65,6 +67,7 @@ impl fmt::Display for Stage {
             Self::FineTune => "fine-tuning",
             Self::Evaluate => "evaluating",
             Self::Review => "checking the labels",
+            Self::Predict => "predicting",
         })
     }
 }

@@ -13,5 +13,5 @@ mod shared;
 pub(crate) use checks::check_out;
 pub use error::JobError;
 pub use options::Job;
-pub(crate) use preparation::{Mode, PreparedJob};
+pub(crate) use preparation::{Mode, PreparedJob, invite_helpers};
 pub(crate) use run::prepare_with_best_weights;

@@ -154,11 +154,26 @@ impl Job {
         if !self.shares_features() {
             return None;
         }
-        let unlock = if network.secret.is_some() { " --secret" } else { "" };
-        let command = format!("`ffp2p join{unlock}`");
-        let invitation = Note::new(format!("on the other machines, type {command} now"));
-        note(sink, invitation.headline(Topic::Invite, format!("run {command} on other machines")));
-        note(sink, sharing_note(&self.config, network).with_kind(NoteKind::Exposure));
-        Some(Arc::new(PhotoOwner::new(PieceLeases::new(self.audit_percent, private_seed()))))
+        Some(Arc::new(invite_helpers(
+            network,
+            sharing_note(&self.config, network),
+            self.audit_percent,
+            sink,
+        )))
     }
+}
+
+/// Tells the user how other machines can help, and of the `exposure` of the samples.
+pub(crate) fn invite_helpers(
+    network: &Network,
+    exposure: Note,
+    audit_percent: u64,
+    sink: &mut dyn EventSink,
+) -> PhotoOwner {
+    let unlock = if network.secret.is_some() { " --secret" } else { "" };
+    let command = format!("`ffp2p join{unlock}`");
+    let invitation = Note::new(format!("on the other machines, type {command} now"));
+    note(sink, invitation.headline(Topic::Invite, format!("run {command} on other machines")));
+    note(sink, exposure.with_kind(NoteKind::Exposure));
+    PhotoOwner::new(PieceLeases::new(audit_percent, private_seed()))
 }

@@ -29,6 +29,7 @@ fn answers_outlive_a_kill_and_a_sorted_folder_can_be_trained_on() {
     assert_eq!(lines_of(folder, "plain.csv")[0], "\u{feff}file,prediction,confidence");
     assert!(!folder.join("plain.unfinished.csv").exists());
 
+    output(folder, "data rm answers");
     let mut waiting = on(
         folder,
         "desk",
@@ -41,6 +42,13 @@ fn answers_outlive_a_kill_and_a_sorted_folder_can_be_trained_on() {
     let kept = lines_of(folder, "plain.unfinished.csv");
     assert!(kept.len() >= 50 && kept[0].ends_with(",prediction_2,confidence_2,unfamiliar"));
     assert_eq!(lines_of(folder, "plain.csv").len(), 71);
+    let before = lines_of(folder, "plain.csv");
+    let resumed = output(folder, "predict model pets --out=plain.csv");
+    assert!(
+        resumed.contains("70 answers: cat (35), dog (35)") && resumed.contains("from the journal"),
+        "{resumed}"
+    );
+    assert_eq!(lines_of(folder, "plain.csv"), before);
 
     let odd = "\u{200e}odd.png";
     fs::copy(folder.join("pets/cat/0.png"), folder.join(odd)).unwrap();

@@ -123,11 +123,18 @@ def measure(options, flags, folder, started):
     }
 
 
+def isolate(mbit):
+    """Starts this script again in a network namespace of its own, whose one link has this rate."""
+    if "STOPWATCH_INSIDE" not in os.environ:
+        os.execvpe("unshare", ["unshare", "-n", sys.executable, *sys.argv], {**os.environ, "STOPWATCH_INSIDE": "1"})
+    subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
+    if mbit:
+        subprocess.run(f"tc qdisc add dev lo root tbf rate {mbit}mbit burst 128kb latency 200ms".split(), check=True)
+
+
 def main():
     if "--" not in sys.argv:
         sys.exit(__doc__)
-    if "STOPWATCH_INSIDE" not in os.environ:
-        os.execvpe("unshare", ["unshare", "-n", sys.executable, *sys.argv], {**os.environ, "STOPWATCH_INSIDE": "1"})
     parser = argparse.ArgumentParser(usage=__doc__)
     parser.add_argument("program")
     parser.add_argument("shares")
@@ -139,9 +146,7 @@ def main():
     parser.add_argument("--logs", help="a folder for each machine's events")
     cut = sys.argv.index("--")
     options = parser.parse_args(sys.argv[1:cut])
-    subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
-    if options.mbit:
-        subprocess.run(f"tc qdisc add dev lo root tbf rate {options.mbit}mbit burst 128kb latency 200ms".split(), check=True)
+    isolate(options.mbit)
     started = []
     with tempfile.TemporaryDirectory() as name:
         try:

@@ -3,12 +3,13 @@
 use clap::Command;
 
 /// The flags that most people need, for each command that has many.
-const COMMON: [(&str, &str); 11] = [
+const COMMON: [(&str, &str); 12] = [
     ("invite", "add run port secret"),
     ("open", "dashboard no-browser peer"),
     ("join", "data target dry-run tune time share-photos run wait out dashboard peer secret"),
     ("up", "nodes data target dry-run tune time epochs name out dashboard threads secret"),
     ("train", "data target text ignore dry-run tune time features init epochs out dashboard"),
+    ("predict", "text out sort min-confidence why top json fast share-photos share-texts secret"),
     ("export", "out format run wait now peer secret"),
     ("status", "json run peer secret"),
     ("doctor", "json peer secret"),

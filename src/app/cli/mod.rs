@@ -58,7 +58,7 @@ pub enum Command {
     Export(ExportArgs),
     /// Classify images, or the rows of a table
     #[command(
-        after_help = "Examples:\n  ffp2p predict model.safetensors photo.jpg --top 3\n  ffp2p predict model.safetensors photos --sort sorted"
+        after_help = "Examples:\n  ffp2p predict model.safetensors photo.jpg --top 3\n  ffp2p predict model.safetensors photos --sort sorted\n  ffp2p predict model.safetensors archive --out answers.csv --share-photos"
     )]
     Predict(PredictArgs),
     /// Show what a model was trained on, its classes and its settings

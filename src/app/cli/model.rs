@@ -4,10 +4,14 @@ use std::path::PathBuf;
 
 use clap::Args;
 
-use super::NetworkArgs;
+use super::{
+    NetworkArgs,
+    shared::{parse_audit, parse_name},
+};
 use crate::{
     data::{DateOrder, LabelSource},
     model::{FileKind, Sorter, Which},
+    node::joining::lan::AUDIT_PERCENT,
     train::config::choice,
 };
 
@@ -24,6 +28,8 @@ pub struct PredictArgs {
     #[arg(long, value_name = "TEXT", allow_hyphen_values = true, conflicts_with_all = ["files", "out", "sort", "why"])]
     pub(crate) text: Vec<String>,
     /// Write a CSV file: the input rows or image names, plus the columns prediction and confidence
+    ///
+    /// Answers for photos and texts are cached, so the same command resumes after an interruption.
     #[arg(long, value_name = "FILE")]
     pub(crate) out: Option<PathBuf>,
     /// Copy each photo into a folder of its class below DIR; the same command resumes after an interruption
@@ -53,6 +59,32 @@ pub struct PredictArgs {
     /// Threads to compute with [default: all cores]
     #[arg(long, value_name = "N")]
     pub(crate) threads: Option<usize>,
+    /// Use int8 activations in the pretrained network, as training does; a close answer may change
+    #[arg(long, conflicts_with_all = ["text", "why"])]
+    pub(crate) fast: bool,
+    /// Let the machines that run `ffp2p join` help; they get the model and the downscaled photos
+    #[arg(long, conflicts_with_all = ["text", "why", "share_texts"])]
+    pub(crate) share_photos: bool,
+    /// The same for a model of free text; they get the model, and the columns that it reads
+    #[arg(long, conflicts_with_all = ["text", "why"])]
+    pub(crate) share_texts: bool,
+    /// Percent of the helpers' answers to compute again here; cached ones that had fewer audits are not used
+    #[arg(long, value_name = "PERCENT|all", default_value_t = AUDIT_PERCENT, value_parser = parse_audit)]
+    pub(crate) audit: u64,
+    /// Name the shared job [default: `predict-` and the name of the first FILE]
+    #[arg(long, value_name = "NAME", value_parser = parse_name)]
+    pub(crate) name: Option<String>,
+    /// Name this node [default: the host name]
+    #[arg(long, value_name = "NAME", value_parser = parse_name)]
+    pub(crate) node_name: Option<String>,
+    #[command(flatten)]
+    pub(crate) network: NetworkArgs,
+}
+
+impl PredictArgs {
+    pub(crate) fn is_shared(&self) -> bool {
+        self.share_photos || self.share_texts
+    }
 }
 
 fn probability(text: &str) -> Result<f32, String> {

@@ -126,7 +126,7 @@ pub struct KeepArgs {
     pub(crate) audit: u64,
 }
 
-fn parse_audit(text: &str) -> Result<u64, String> {
+pub(super) fn parse_audit(text: &str) -> Result<u64, String> {
     match text.parse() {
         _ if text == "all" => Ok(AUDIT_ALL),
         Ok(percent @ 0..=1000) => Ok(percent),

@@ -109,10 +109,12 @@ struct Outline {
 impl Outline {
     fn from_preparation(job: &Preparation) -> Self {
         let helpers = Vec::from_iter(job.helpers.iter().cloned());
-        let help = (!helpers.is_empty())
-            .then(|| format!("the features are shared with {}", listed_names(&helpers)));
-        let advice =
-            job.machine.as_ref().map(|name| format!("{name} has to stay: it prepares the data"));
+        let help = (!helpers.is_empty()).then(|| {
+            format!("the {} are shared with {}", job.results_noun(), listed_names(&helpers))
+        });
+        let why =
+            if job.is_prediction() { "it collects the answers" } else { "it prepares the data" };
+        let advice = job.machine.as_ref().map(|name| format!("{name} has to stay: {why}"));
         Self {
             row: RunRow::from_preparation(job),
             stage: job.stage,

@@ -28,6 +28,9 @@ pub(super) fn run(args: StopArgs) -> Result<(), CommandError> {
             "run {run} is complete, and is stopped: its data and its model are no longer served. The command that started it shares them again"
         ),
         Outcome::Cancelled => format!("{run} is stopped before its training began"),
+        Outcome::PredictionStopped => format!(
+            "{run} is stopped, and keeps its answers; the command that started it resumes it"
+        ),
         Outcome::StillWanted(others) => format!(
             "this machine no longer asks for run {run}, but it goes on for {} that started it too; type `ffp2p stop` there",
             counted(others, "machine")

@@ -2,6 +2,7 @@
 
 mod board;
 mod brief;
+mod counter;
 mod epochs;
 mod errors;
 pub(crate) mod layout;
@@ -15,6 +16,7 @@ mod speed;
 mod terminal;
 
 pub(crate) use brief::saved_lines;
+pub(crate) use counter::Counter;
 pub use errors::complain;
 pub(crate) use errors::{error_in, is_complaint, remark, report};
 pub(crate) use output::line;

@@ -4,7 +4,8 @@
 
 pub(super) mod extractor;
 mod own_cache;
-mod shared;
+pub(super) mod round;
+pub(super) mod shared;
 pub(super) mod speed;
 pub(super) mod team;
 pub(super) mod texts;

@@ -5,19 +5,19 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    mem,
+    io, mem,
 };
 
 use ffp2p_proto::{Hash, NodeId, PieceLeases};
 
 use super::{
     extractor::PieceFormat,
+    round::Round,
     team::{Delivery, Piece, Tally, Team},
 };
 use crate::{
     cache::{features::FeatureCache, files::scratch_store},
-    data::{BackboneId, FileHash, Place, SampleStore},
-    spec::feature_bytes,
+    data::{FileHash, Place, SampleStore},
 };
 
 /// Computes the features of reduced photos on this machine.
@@ -31,7 +31,24 @@ pub(super) fn keyed_rows(keys: &[FileHash], features: &[u8]) -> Rows {
     keys.iter().copied().zip(features.chunks_exact(row_len).map(<[u8]>::to_vec)).collect()
 }
 
-pub(super) struct SharedWork<'a> {
+/// Keeps the results of helpers for later commands.
+pub(crate) trait HelperCache {
+    fn add(&mut self, key: &FileHash, row: &[u8]) -> io::Result<()>;
+
+    fn clear(&mut self) -> io::Result<()>;
+}
+
+impl HelperCache for FeatureCache {
+    fn add(&mut self, key: &FileHash, row: &[u8]) -> io::Result<()> {
+        Self::add(self, key, row)
+    }
+
+    fn clear(&mut self) -> io::Result<()> {
+        Self::clear(self)
+    }
+}
+
+pub(crate) struct SharedWork<'a> {
     team: &'a Team,
     compute: Compute<'a>,
     format: PieceFormat,
@@ -39,7 +56,7 @@ pub(super) struct SharedWork<'a> {
 
     /// Photos that this machine computes at a time. A helper that arrives meanwhile has to wait for them.
     own_photos: usize,
-    cache: Option<FeatureCache>,
+    cache: Option<Box<dyn HelperCache + 'a>>,
     /// A photo may be offered several times.
     seen: BTreeSet<FileHash>,
     /// The piece that is being filled.
@@ -53,19 +70,19 @@ pub(super) struct SharedWork<'a> {
 }
 
 impl<'a> SharedWork<'a> {
-    pub(super) fn new(
+    pub(crate) fn new(
         team: &'a Team,
-        backbone: &BackboneId,
-        cache: Option<FeatureCache>,
+        round: &Round,
+        cache: Option<Box<dyn HelperCache + 'a>>,
         own_photos: usize,
         compute: Compute<'a>,
     ) -> Self {
-        team.begin_round(backbone);
+        team.begin_round(round);
         Self {
             team,
             compute,
-            format: PieceFormat::new(backbone),
-            row_len: feature_bytes(backbone),
+            format: round.format,
+            row_len: round.row_len,
             own_photos,
             cache,
             seen: BTreeSet::new(),
@@ -78,7 +95,7 @@ impl<'a> SharedWork<'a> {
         }
     }
 
-    pub(super) fn add(&mut self, key: FileHash, photo: &[u8]) {
+    pub(crate) fn add(&mut self, key: FileHash, photo: &[u8]) {
         if !self.seen.insert(key) {
             return;
         }
@@ -107,17 +124,30 @@ impl<'a> SharedWork<'a> {
     }
 
     /// What this machine has computed since the last call.
-    pub(super) fn take_own(&mut self) -> Rows {
+    pub(crate) fn take_own(&mut self) -> Rows {
         mem::take(&mut self.own)
     }
 
     /// The number of photos that helpers have done.
-    pub(super) fn delivered(&self) -> usize {
+    pub(crate) fn delivered(&self) -> usize {
         self.by_helper.values().map(Vec::len).sum()
     }
 
+    /// The number of different photos that were added, and are not done.
+    pub(crate) fn open(&self) -> usize {
+        self.seen.len() - self.done()
+    }
+
+    pub(crate) fn done(&self) -> usize {
+        self.tally.own + self.delivered()
+    }
+
+    pub(crate) fn has_expelled(&self) -> bool {
+        !self.tally.expelled.is_empty()
+    }
+
     /// Computes a piece that is still open. Returns false once all are done and audited.
-    pub(super) fn drain_piece(&mut self) -> bool {
+    pub(crate) fn drain_piece(&mut self) -> bool {
         let rest = self.take_photos(self.keys.len());
         self.compute_here(&rest);
         // Asked before the audits, so that they see the last delivery.
@@ -144,7 +174,7 @@ impl<'a> SharedWork<'a> {
     }
 
     /// Computes what is still open, and returns the helpers' features. Those of an expelled helper are left out.
-    pub(super) fn finish(&mut self) -> impl Iterator<Item = (FileHash, Vec<u8>)> {
+    pub(crate) fn finish(&mut self) -> impl Iterator<Item = (FileHash, Vec<u8>)> {
         while self.drain_piece() {}
         let helpers = self.by_helper.iter().map(|(helper, rows)| (*helper, rows.len())).collect();
         self.team.end_round(Tally { helpers, ..self.tally.clone() });
@@ -185,18 +215,28 @@ impl<'a> SharedWork<'a> {
             self.tally.audited += delivery.audited.len();
             if self.passes(&delivery, &expected) {
                 let rows = keyed_rows(&delivery.piece.keys, &delivery.features);
-                self.cache
-                    .take_if(|cache| rows.iter().any(|(key, row)| cache.add(key, row).is_err()));
+                if let Some(cache) = &mut self.cache {
+                    // It stays open after an error, because a lie may yet have to clear it.
+                    drop(rows.iter().try_for_each(|(key, row)| cache.add(key, row)));
+                }
                 let places =
                     rows.iter().filter_map(|(key, row)| Some((*key, self.store.append(row).ok()?)));
                 self.by_helper.entry(helper).or_default().extend(places);
             } else {
-                self.team.expel(helper);
-                self.tally.expelled.push(helper);
-                self.by_helper.remove(&helper);
-                // Its records do not say who computed them.
-                self.cache.take_if(|cache| cache.clear().is_err());
+                self.expel(helper);
             }
+        }
+    }
+
+    /// Cached rows do not say who computed them, so only those of this round's other helpers stay.
+    fn expel(&mut self, helper: NodeId) {
+        self.team.expel(helper);
+        self.tally.expelled.push(helper);
+        self.by_helper.remove(&helper);
+        self.cache.take_if(|cache| cache.clear().is_err());
+        if let Some(cache) = &mut self.cache {
+            let mut sound = self.by_helper.values().flatten();
+            drop(sound.try_for_each(|(key, place)| cache.add(key, &self.store.read(*place)?)));
         }
     }
 
@@ -213,6 +253,7 @@ impl<'a> SharedWork<'a> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::{backbone::Task, data::BackboneId};
 
     #[test]
     fn helpers_that_lie_stall_or_vanish_change_no_feature() {
@@ -226,7 +267,8 @@ mod tests {
         let [honest, late_liar, truncating, _stalled, vanishing] = helpers;
         let team = Team::new(PieceLeases::new(50, 1));
         helpers.into_iter().for_each(|helper| team.admit(helper));
-        let mut work = SharedWork::new(&team, &backbone, None, 4, Box::new(compute));
+        let mut work =
+            SharedWork::new(&team, &Round::for_features(&backbone), None, 4, Box::new(compute));
         let mut voided = Vec::new();
         for number in 1..=PHOTOS {
             work.add([number; 32], &vec![number; photo_len]);
@@ -251,7 +293,12 @@ mod tests {
                 } else if helper == late_liar && number > 60 {
                     features.fill(0);
                 }
-                team.deliver(helper, &backbone, piece.hash, features.into());
+                team.deliver(
+                    helper,
+                    &Task::Features(backbone.clone()),
+                    piece.hash,
+                    features.into(),
+                );
             }
         }
         let rows = [work.finish().collect::<Rows>(), work.take_own()].concat();
@@ -277,7 +324,8 @@ mod tests {
     /// A round in which the helper holds one piece.
     fn round<'a>(team: &'a Team, backbone: &BackboneId) -> (SharedWork<'a>, Hash) {
         team.admit(HELPER);
-        let mut work = SharedWork::new(team, backbone, None, 2, Box::new(ones));
+        let mut work =
+            SharedWork::new(team, &Round::for_features(backbone), None, 2, Box::new(ones));
         for number in 0..PHOTOS as u8 {
             work.add([number; 32], &vec![number; backbone.frame().values()]);
         }
@@ -295,7 +343,12 @@ mod tests {
             computed.set(computed.get() + photos.len());
             if !photos.is_empty() {
                 let piece = team.leases()[0].1.hash;
-                team.deliver(HELPER, &backbone, piece, vec![1; 960 * PHOTOS].into());
+                team.deliver(
+                    HELPER,
+                    &Task::Features(backbone.clone()),
+                    piece,
+                    vec![1; 960 * PHOTOS].into(),
+                );
             }
             ones(photos)
         });
@@ -307,9 +360,14 @@ mod tests {
     fn a_lie_taints_earlier_rounds_but_a_late_result_does_not() {
         let [first, second] = [32, 64].map(|side| BackboneId::torchvision().with_stages(side));
         let team = Team::new(PieceLeases::new(100, 1));
-        let accepted = |backbone, claimed, value| {
+        let accepted = |backbone, claimed: &BackboneId, value| {
             let (mut work, piece) = round(&team, backbone);
-            team.deliver(HELPER, claimed, piece, vec![value; 960 * PHOTOS].into());
+            team.deliver(
+                HELPER,
+                &Task::Features(claimed.clone()),
+                piece,
+                vec![value; 960 * PHOTOS].into(),
+            );
             (work.finish().collect::<Rows>().len(), team.is_tainted())
         };
         assert_eq!(accepted(&first, &first, 1), (PHOTOS, false));

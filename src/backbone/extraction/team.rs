@@ -1,6 +1,6 @@
 //! Where the extraction of features meets the node that talks to its helpers.
 //!
-//! The work comes in rounds, each with its own backbone: the probes of resolution and crop, and the whole set.
+//! The work comes in rounds, each with its own task: the probes of resolution and crop, the whole set, or a model's answers.
 //!
 //! Rule: a piece stays in memory until its features are there, and the leases bound the number of pieces.
 
@@ -10,7 +10,10 @@ use bytes::Bytes;
 use ffp2p_proto::{BlobRef, Hash, NodeId, PieceLeases};
 use parking_lot::Mutex;
 
-use super::speed::HelperSpeed;
+use super::{
+    round::{Round, Task},
+    speed::HelperSpeed,
+};
 use crate::{
     backbone::missing_networks,
     data::{BackboneId, Data, FileHash},
@@ -53,8 +56,8 @@ struct State {
     speeds: BTreeMap<NodeId, HelperSpeed>,
     /// When a helper last fetched a part of that backbone.
     last_download: Option<Instant>,
-    /// That of the latest round.
-    backbone: Option<BackboneId>,
+    /// The latest one.
+    round: Option<Round>,
     leases: PieceLeases,
     pieces: BTreeMap<Hash, Piece>,
     deliveries: Vec<Delivery>,
@@ -66,7 +69,7 @@ struct State {
     has_ended: bool,
 }
 
-/// The machines that compute features for this one.
+/// The machines that compute features or answers for this one.
 #[derive(Debug)]
 pub(crate) struct Team(Mutex<State>);
 
@@ -79,7 +82,7 @@ impl Team {
             timed: None,
             speeds: BTreeMap::new(),
             last_download: None,
-            backbone: None,
+            round: None,
             leases,
             pieces: BTreeMap::new(),
             deliveries: Vec::new(),
@@ -90,8 +93,8 @@ impl Team {
         }))
     }
 
-    pub(crate) fn backbone(&self) -> Option<BackboneId> {
-        self.0.lock().backbone.clone()
+    pub(crate) fn round(&self) -> Option<Round> {
+        self.0.lock().round.clone()
     }
 
     pub(crate) fn weights(&self) -> Option<BackboneId> {
@@ -143,15 +146,9 @@ impl Team {
     }
 
     /// A result without a lease is ignored. So is one of an earlier round, which may have had the same pixels.
-    pub(crate) fn deliver(
-        &self,
-        helper: NodeId,
-        backbone: &BackboneId,
-        hash: Hash,
-        features: Bytes,
-    ) {
+    pub(crate) fn deliver(&self, helper: NodeId, task: &Task, hash: Hash, features: Bytes) {
         let mut state = self.0.lock();
-        if state.backbone.as_ref() != Some(backbone) {
+        if state.round.as_ref().is_none_or(|round| round.task != *task) {
             return;
         }
         let Some(piece) = state.pieces.get(&hash).cloned() else { return };
@@ -164,7 +161,7 @@ impl Team {
     /// Set when all features are there.
     pub(crate) fn tally(&self) -> Option<Tally> {
         let state = self.0.lock();
-        (state.has_ended && state.backbone.is_some()).then(|| state.tally.clone())
+        (state.has_ended && state.round.is_some()).then(|| state.tally.clone())
     }
 }
 
@@ -197,12 +194,12 @@ impl Team {
         self.0.lock().photos = Some(photos.clone());
     }
 
-    pub(super) fn begin_round(&self, backbone: &BackboneId) {
+    pub(super) fn begin_round(&self, round: &Round) {
         let mut state = self.0.lock();
-        if state.backbone.is_none() {
-            state.weights = Some(backbone.weights());
+        if state.round.is_none() {
+            state.weights = round.task.backbone().map(BackboneId::weights);
         }
-        state.backbone = Some(backbone.clone());
+        state.round = Some(round.clone());
     }
 
     pub(crate) fn has_room(&self) -> bool {

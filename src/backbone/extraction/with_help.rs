@@ -2,7 +2,12 @@
 
 use std::{collections::BTreeMap, mem, rc::Rc};
 
-use super::{Extraction, Loaded, shared::SharedWork, team::Team};
+use super::{
+    Extraction, Loaded,
+    round::Round,
+    shared::{HelperCache, SharedWork},
+    team::Team,
+};
 use crate::{
     cache::features::FeatureCache, data::FileHash, ff::Workers as _, system::activity::Working,
 };
@@ -64,8 +69,15 @@ impl<'a> Extraction<'a, '_> {
         }
         let pool = Rc::clone(&self.pool);
         let compute = Box::new(move |photos: &[&[u8]]| network.features_on(&pool, id, photos));
-        self.shared =
-            Some(SharedWork::new(team, id, cache, network.batch() * self.pool.count(), compute));
+        let cache = cache.map(|cache| Box::new(cache) as Box<dyn HelperCache>);
+        let round = Round::for_features(id);
+        self.shared = Some(SharedWork::new(
+            team,
+            &round,
+            cache,
+            network.batch() * self.pool.count(),
+            compute,
+        ));
         offer_all(self);
         self.flush();
         self.drain();

@@ -1,6 +1,6 @@
 //! Text encoders: loading one, and the way from a text to its features.
 
-pub(super) mod record;
+pub(crate) mod record;
 pub(super) mod survey;
 #[cfg(test)]
 mod tests;
@@ -69,6 +69,10 @@ impl TextEncoder {
             tokenizer_file: raw(TOKENIZER),
             tokenizer: OnceLock::new(),
         })
+    }
+
+    pub(crate) fn id(&self) -> &BackboneId {
+        &self.id
     }
 
     pub(crate) fn network(&self) -> &TextNetwork {

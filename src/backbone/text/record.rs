@@ -6,6 +6,18 @@ pub(super) fn from_ids(ids: &[u32]) -> Vec<u8> {
     [ids.len() as u32].iter().chain(ids).flat_map(|number| number.to_le_bytes()).collect()
 }
 
+/// Frames other bytes in the same way, padded with zeros.
+pub(crate) fn from_bytes(bytes: &[u8]) -> Vec<u8> {
+    let words = bytes.len().div_ceil(TOKEN_BYTES);
+    let mut record = [&(words as u32).to_le_bytes(), bytes].concat();
+    record.resize((1 + words) * TOKEN_BYTES, 0);
+    record
+}
+
+pub(crate) fn body(record: &[u8]) -> &[u8] {
+    record.get(TOKEN_BYTES..).unwrap_or_default()
+}
+
 pub(super) fn ids(record: &[u8]) -> Vec<u32> {
     record.as_chunks().0.iter().skip(1).copied().map(u32::from_le_bytes).collect()
 }

@@ -8,8 +8,7 @@ use ffp2p_files::host::is_record;
 
 use super::{Kind, receipts};
 use crate::cache::files::{
-    CONTENT, DATA, FILE_LIST, INDEX, JOB, MANIFEST, MODELS, PARTIAL, PHOTO_JOURNAL,
-    PREVIEW_JOURNAL, SEEN, SHORT_HASH,
+    CONTENT, DATA, FILE_LIST, INDEX, JOB, JOURNALS, MANIFEST, MODELS, PARTIAL, SEEN, SHORT_HASH,
 };
 
 /// Digits of a hash.
@@ -101,7 +100,7 @@ pub(crate) fn is_data_set(name: &str) -> bool {
 /// The folder of one data set.
 pub(crate) fn data_set(name: &str, _: &Path) -> Option<Kind> {
     let is_ours = matches!(name, MANIFEST | CONTENT | PARTIAL)
-        || [PREVIEW_JOURNAL, PHOTO_JOURNAL].as_flattened().contains(&name)
+        || JOURNALS.contains(&name)
         || name
             .strip_prefix(FILE_LIST)
             .or(name.strip_prefix(JOB))

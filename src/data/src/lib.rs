@@ -69,14 +69,17 @@ pub use crate::{
             documents_as_csv, first_rows,
         },
         folder::{
-            FoundImage, count_images, file_state, holds_any_file, image_paths, images_below,
+            FoundImage, ImageList, file_state, holds_any_file, image_paths, images_below,
             is_container, visit_images,
         },
         png_writer::png_file,
     },
     frame::{Frame, MAX_PHOTO_SIDE, PHOTO_SIDE, Turn},
     label::BYTE_CLASSES,
-    limits::{MAX_FILE, memory},
+    limits::{
+        MAX_FILE, memory,
+        parallel_pass::{ParallelPass, decoding_threads},
+    },
     picture::{
         photo, photo_pair, picture, preview, rescaled, shorter_side,
         tones::{Tones, Window},

@@ -69,7 +69,7 @@ impl Gauge {
         self.0.lock().state.name = name;
     }
 
-    pub(super) fn set_stage(&self, stage: Option<Stage>) {
+    pub(crate) fn set_stage(&self, stage: Option<Stage>) {
         self.0.lock().state.stage = stage;
     }
 

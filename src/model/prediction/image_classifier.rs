@@ -1,11 +1,14 @@
 //! Answers images with a model. Each member of an ensemble sees them at its own size.
 
+use std::ops::Deref;
+
 use ndarray::Array2;
 
 use super::{PredictError, Prediction, image_reader::ImageReader};
 use crate::{
-    backbone::FeaturesError,
+    backbone::{FeaturesError, PieceFormat},
     data::{Frame, ImageFlaw, Images, rescaled},
+    ff::Fidelity,
     model::{
         trained_network::{Model, QuickMember},
         tuning::ensemble::weighted_mean,
@@ -13,15 +16,17 @@ use crate::{
     system::pool::Pool,
 };
 
-pub(crate) struct ImageClassifier<'a> {
-    model: &'a Model,
+/// It borrows or shares its model.
+pub(super) struct ImageClassifier<M> {
+    model: M,
+    fidelity: Fidelity,
     reader: ImageReader,
     quick: Option<(QuickMember, ImageReader)>,
 }
 
 /// An image as a model sees it.
 #[derive(Clone)]
-pub(crate) struct DecodedImage {
+pub(super) struct DecodedImage {
     pixels: Vec<u8>,
     /// Empty unless the model is an ensemble.
     for_quick: Vec<u8>,
@@ -40,17 +45,17 @@ pub(super) struct Answered {
     pub(super) probabilities: Array2<f32>,
 }
 
-impl<'a> ImageClassifier<'a> {
+impl<M: Deref<Target = Model> + Sync> ImageClassifier<M> {
     /// Fails if a pretrained network is not in the cache.
-    pub(crate) fn new(model: &'a Model) -> Result<Self, FeaturesError> {
+    pub(super) fn new(model: M, fidelity: Fidelity) -> Result<Self, FeaturesError> {
         let with_reader = |quick: QuickMember| {
             ImageReader::new(&quick.model().spec).map(|reader| (quick, reader))
         };
         let quick = model.quick_member().map(with_reader).transpose()?;
-        Ok(Self { model, reader: ImageReader::new(&model.spec)?, quick })
+        Ok(Self { reader: ImageReader::new(&model.spec)?, model, fidelity, quick })
     }
 
-    pub(crate) fn has_detector(&self) -> bool {
+    pub(super) fn has_detector(&self) -> bool {
         self.reader.has_detector()
     }
 
@@ -60,13 +65,37 @@ impl<'a> ImageClassifier<'a> {
     }
 
     /// Also tells whether the image was inverted to match the training images.
-    pub(crate) fn decode(&self, file: &[u8]) -> Result<(DecodedImage, bool), ImageFlaw> {
+    pub(super) fn decode(&self, file: &[u8]) -> Result<(DecodedImage, bool), ImageFlaw> {
         if let Some((_, of_quick)) = &self.quick {
             let [pixels, for_quick] = self.reader.decode_with(of_quick, file)?;
             return Ok((DecodedImage { pixels, for_quick }, false));
         }
         let (pixels, is_inverted) = self.reader.decode(file)?;
         Ok((DecodedImage { pixels, for_quick: Vec::new() }, is_inverted))
+    }
+
+    /// A decoded file as helpers get it: the pixels of each member, and a byte that says whether they are inverted.
+    pub(super) fn input(&self, file: &[u8]) -> Result<Vec<u8>, ImageFlaw> {
+        let (image, is_inverted) = self.decode(file)?;
+        Ok([image.pixels, image.for_quick, vec![is_inverted.into()]].concat())
+    }
+
+    /// The reverse, for bytes of the right length.
+    pub(super) fn split_input(&self, input: &[u8]) -> (DecodedImage, bool) {
+        let (both, inverted) = input.split_at(input.len() - 1);
+        let (own, for_quick) = both.split_at(self.measures().iter().product());
+        (DecodedImage { pixels: own.to_vec(), for_quick: for_quick.to_vec() }, inverted != [0])
+    }
+
+    pub(super) fn piece_format(&self) -> PieceFormat {
+        let of_quick = self.quick.as_ref().map(|(_, reader)| reader.image_measures());
+        let members = [self.measures()].into_iter().chain(of_quick);
+        let pixels = members.map(|measures| measures.iter().product::<usize>()).sum();
+        // A second network may see the photos enlarged.
+        let networks = self.model.pretrained_networks().into_iter();
+        let largest = networks.map(|network| network.frame().values()).fold(pixels, usize::max);
+        let [.., width] = of_quick.unwrap_or(self.measures());
+        PieceFormat::for_images(pixels + 1, largest, width)
     }
 
     /// The pixels that [`Model::predict`] takes.
@@ -82,7 +111,10 @@ impl<'a> ImageClassifier<'a> {
             _ => pixels.to_vec(),
         };
         let for_quick = self.quick.as_ref().map(|(quick, _)| for_model(quick.model()));
-        Ok(DecodedImage { pixels: for_model(self.model), for_quick: for_quick.unwrap_or_default() })
+        Ok(DecodedImage {
+            pixels: for_model(&self.model),
+            for_quick: for_quick.unwrap_or_default(),
+        })
     }
 
     /// `edit` gets the pixels of each member, with their channels, height and width.
@@ -102,12 +134,12 @@ impl<'a> ImageClassifier<'a> {
     pub(super) fn answer(&self, images: Vec<DecodedImage>, pool: &Pool) -> Answered {
         let (own, for_quick): (Vec<_>, Vec<_>) =
             images.into_iter().map(|image| (image.pixels, image.for_quick)).unzip();
-        let samples = self.reader.samples(&own, pool);
-        let own = self.model.own_probabilities(&samples, pool);
+        let samples = self.reader.samples(&own, self.fidelity, pool);
+        let own = self.model.own_probabilities(&samples, self.fidelity, pool);
         let Some((quick, reader)) = &self.quick else {
             return Answered { samples, quick_samples: None, probabilities: own };
         };
-        let features = reader.samples(&for_quick, pool);
+        let features = reader.samples(&for_quick, self.fidelity, pool);
         let of_quick = quick.model().probabilities(&features, pool);
         Answered {
             samples,
@@ -123,13 +155,11 @@ impl<'a> ImageClassifier<'a> {
         }
     }
 
-    pub(crate) fn predict(&self, images: Vec<DecodedImage>, pool: &Pool) -> Vec<Prediction> {
+    pub(super) fn predict(&self, images: Vec<DecodedImage>, pool: &Pool) -> Vec<Prediction> {
         let Answered { samples, probabilities, .. } = self.answer(images, pool);
-        samples
-            .rows()
-            .zip(probabilities.rows())
-            .map(|(sample, row)| self.prediction(sample, row.to_vec()))
-            .collect()
+        let rows = Vec::from_iter(samples.rows().zip(probabilities.rows()));
+        // The detector of a tuned model runs a network.
+        pool.map(&rows, |(sample, row)| self.prediction(sample, row.to_vec()))
     }
 
     pub(super) fn predict_one(&self, image: DecodedImage) -> Prediction {

@@ -1,4 +1,4 @@
-//! Turns image files into a model's samples, as its training did. Features are precise, as those of its exports are.
+//! Turns image files into a model's samples, as its training did.
 
 use std::sync::Arc;
 
@@ -84,15 +84,14 @@ impl ImageReader {
     }
 
     /// The samples for decoded images.
-    pub(super) fn samples(&self, images: &[Vec<u8>], pool: &Pool) -> Images {
+    pub(super) fn samples(&self, images: &[Vec<u8>], fidelity: Fidelity, pool: &Pool) -> Images {
         let values = match &self.backbone {
             Some((id, backbone)) => {
                 // Photos that pass together share the packing of the float weights.
                 let photos: Vec<&[u8]> = images.iter().map(Vec::as_slice).collect();
                 let parts: Vec<_> =
                     photos.chunks(photos.len().div_ceil(pool.count()).max(1)).collect();
-                pool.map(&parts, |part| backbone.features_with(id, part, Fidelity::Precise))
-                    .concat()
+                pool.map(&parts, |part| backbone.features_with(id, part, fidelity)).concat()
             }
             None => images.concat(),
         };

@@ -2,30 +2,29 @@
 //!
 //! Rule: a file gets the same answer as from `ffp2p predict`.
 
+pub(crate) mod bulk;
 mod explanation;
 mod image_classifier;
 mod image_reader;
 mod ood_detector;
+mod predictor;
 mod sorter;
 mod texts;
 
 use std::{
     fs::File,
-    io::{self, Read as _},
+    io::{self, Read},
     path::Path,
 };
 
-pub use self::{explanation::Explanation, sorter::Sorter};
-pub(crate) use self::{
-    image_classifier::{DecodedImage, ImageClassifier},
-    ood_detector::OodDetector,
-    texts::RowAnswers,
-};
+use self::image_classifier::ImageClassifier;
+pub use self::{explanation::Explanation, predictor::Predictor, sorter::Sorter};
+pub(crate) use self::{ood_detector::OodDetector, texts::RowAnswers};
 use super::trained_network::Model;
 use crate::{
     backbone::FeaturesError,
-    data::{Column, ImageFlaw, Images, MAX_FILE, listed_names},
-    ff::Inline,
+    data::{Column, DataError, ImageFlaw, Images, MAX_FILE, listed_names},
+    ff::{Fidelity, Inline},
     text::shown_path,
 };
 
@@ -87,6 +86,9 @@ pub enum PredictError {
     /// A text was given to a model without a column of free text.
     #[error("this model reads no free text; give it what it was trained on")]
     NoText,
+    /// A folder, an archive or a table cannot be read.
+    #[error(transparent)]
+    Data(#[from] DataError),
 }
 
 impl Model {
@@ -107,10 +109,9 @@ impl Model {
     pub fn predict_file(&self, path: impl AsRef<Path>) -> Result<Prediction, PredictError> {
         let classifier = self.image_classifier()?;
         let path = path.as_ref();
-        let mut bytes = Vec::new();
-        let read =
-            File::open(path).and_then(|file| file.take(MAX_FILE + 1).read_to_end(&mut bytes));
-        read.map_err(|error| PredictError::Io(shown_path(path), error))?;
+        let bytes = File::open(path)
+            .and_then(read_bounded)
+            .map_err(|error| PredictError::Io(shown_path(path), error))?;
         Ok(classifier.predict_one(classifier.decode_named(&shown_path(path), &bytes)?))
     }
 
@@ -139,9 +140,9 @@ impl Model {
         self.classify(scaled_row(inputs, numbers)?)
     }
 
-    fn image_classifier(&self) -> Result<ImageClassifier<'_>, PredictError> {
+    fn image_classifier(&self) -> Result<ImageClassifier<&Self>, PredictError> {
         if self.spec.form.table.is_empty() {
-            Ok(ImageClassifier::new(self)?)
+            Ok(ImageClassifier::new(self, Fidelity::Precise)?)
         } else {
             Err(PredictError::NeedsRow)
         }
@@ -163,6 +164,12 @@ impl Model {
         let class = self.spec.form.names(label + 1).swap_remove(label);
         Prediction { label, class, probabilities, is_out_of_distribution: false }
     }
+}
+
+/// It reads one byte over the limit, so that an oversized file is detected.
+fn read_bounded(file: impl Read) -> io::Result<Vec<u8>> {
+    let mut bytes = Vec::new();
+    file.take(MAX_FILE + 1).read_to_end(&mut bytes).map(|_| bytes)
 }
 
 /// The bytes of the numbers that [`Model::predict_row`] takes.

@@ -4,7 +4,7 @@ use ndarray::Array2;
 
 use super::{PredictError, Prediction};
 use crate::{
-    backbone::{FeaturesError, TextEncoder, is_unreadable},
+    backbone::{FeaturesError, TextEncoder, is_unreadable, text_record},
     data::{BackboneId, Column, Images, PredictionBlock},
     ff::Fidelity,
     model::trained_network::Model,
@@ -65,8 +65,7 @@ impl Model {
         if block.samples().count() == 0 {
             return Ok(RowAnswers::default());
         }
-        let notes = (0..block.samples().count()).map(|row| block.note(row).map(str::to_owned));
-        self.answer_rows(block.samples(), block.texts(), notes.collect(), pool)
+        self.answer_rows(block.samples(), block.texts(), block.notes().to_vec(), pool)
     }
 
     fn answer_rows(
@@ -80,14 +79,34 @@ impl Model {
             return Ok(RowAnswers { probabilities: self.probabilities(rows, pool), notes });
         };
         let encoder = TextEncoder::cached(id)?;
+        let inputs = self.text_inputs(&encoder, rows, texts, &mut notes, pool)?;
+        let inputs = Vec::from_iter(inputs.iter().map(Vec::as_slice));
+        Ok(RowAnswers {
+            probabilities: self.text_probabilities(&encoder, &inputs, Fidelity::Precise, pool),
+            notes,
+        })
+    }
+
+    /// Each row as helpers get it: a record that holds one for its other columns, and one for each text. Adds to the `notes`.
+    pub(super) fn text_inputs(
+        &self,
+        encoder: &TextEncoder,
+        rows: &Images,
+        texts: &[&str],
+        notes: &mut [Option<String>],
+        pool: &Pool,
+    ) -> Result<Vec<Vec<u8>>, FeaturesError> {
         let tokenized: Vec<_> =
             pool.map(texts, |text| encoder.tokenize(text)).into_iter().collect::<Result<_, _>>()?;
         let columns = Column::text_names(&self.spec.form.table);
         let by_row = texts.chunks(columns.len()).zip(tokenized.chunks(columns.len()));
-        for ((texts, tokenized), note) in by_row.zip(&mut notes) {
+        for ((texts, tokenized), note) in by_row.zip(notes) {
             let mut all = Vec::from_iter(note.take());
             all.extend(
-                texts.iter().zip(&columns).filter_map(|(text, column)| flaw(text, column, id)),
+                texts
+                    .iter()
+                    .zip(&columns)
+                    .filter_map(|(text, column)| flaw(text, column, encoder.id())),
             );
             if tokenized.iter().any(|text| text.is_cut) {
                 let limit = thousands(encoder.max_tokens() as u64);
@@ -95,16 +114,40 @@ impl Model {
             }
             *note = (!all.is_empty()).then(|| all.join("; "));
         }
-        let records = Vec::from_iter(tokenized.iter().map(|text| &text.record[..]));
-        let features = encoder.features_on(pool, &records, Fidelity::Precise);
-        let mut samples = Vec::new();
-        for (row, features) in rows.rows().zip(features.chunks(features.len() / rows.count())) {
-            Column::push_with_features(&self.spec.form.table, row, features, &mut samples);
+        let others = Column::before_texts(&self.spec.form.table).len();
+        let inputs = rows.rows().zip(tokenized.chunks(columns.len())).map(|(row, texts)| {
+            let mut records = text_record::from_bytes(&row[..others]);
+            texts.iter().for_each(|text| records.extend(&text.record));
+            text_record::from_bytes(&records)
+        });
+        Ok(inputs.collect())
+    }
+
+    /// For at least one such input. They may come from a peer, so a missing part counts as empty.
+    pub(super) fn text_probabilities(
+        &self,
+        encoder: &TextEncoder,
+        inputs: &[&[u8]],
+        fidelity: Fidelity,
+        pool: &Pool,
+    ) -> Array2<f32> {
+        let table = &self.spec.form.table;
+        let columns = Column::text_names(table).len();
+        let mut rows = Vec::new();
+        let mut texts = Vec::new();
+        for input in inputs {
+            let mut records = text_record::split(text_record::body(input));
+            let mut row = text_record::body(records.next().unwrap_or_default()).to_vec();
+            row.resize(table.len(), 0);
+            rows.push(row);
+            texts.extend((0..columns).map(|_| records.next().unwrap_or_default()));
         }
-        Ok(RowAnswers {
-            probabilities: self.probabilities(&Images::new(rows.width(), samples), pool),
-            notes,
-        })
+        let features = encoder.features_on(pool, &texts, fidelity);
+        let mut samples = Vec::new();
+        for (row, features) in rows.iter().zip(features.chunks(features.len() / rows.len())) {
+            Column::push_with_features(table, row, features, &mut samples);
+        }
+        self.probabilities(&Images::new(table.len(), samples), pool)
     }
 }
 

@@ -10,7 +10,7 @@ use super::Model;
 use crate::{
     backbone::{Backbone, FeaturesError, extract_test},
     data::{BackboneId, Data, Frame, Images, Watch, rescaled},
-    ff::{Inline, Member, Network, Tensor, TensorView, Workers},
+    ff::{Fidelity, Inline, Member, Network, Tensor, TensorView, Workers},
     model::{
         scoring::blocks,
         tuning::{
@@ -177,7 +177,7 @@ impl Model {
         workers: &dyn Workers,
     ) -> Result<Array2<f32>, FeaturesError> {
         let (samples, _) = data.test(1);
-        let own = self.own_probabilities(samples, workers);
+        let own = self.own_probabilities(samples, Fidelity::Precise, workers);
         let Some(quick) = self.quick_member() else { return Ok(own) };
         let recorded = quick.answer_test_photos(&self.spec, data, &mut |_, _| ())?;
         Ok(weighted_mean(own, &recorded.rows(&Vec::from_iter(0..data.shape().test)), quick.percent))
@@ -186,6 +186,13 @@ impl Model {
     /// Its own and that of any quick member. They name the pretrained networks that it needs.
     pub(crate) fn specs(&self) -> impl Iterator<Item = Spec> {
         [self.spec.clone()].into_iter().chain(self.member_spec())
+    }
+
+    /// Those networks. Some may come twice.
+    pub(crate) fn pretrained_networks(&self) -> Vec<BackboneId> {
+        let weights =
+            Vec::from_iter(self.specs().filter_map(|spec| spec.pretrained_weights().cloned()));
+        weights.iter().flat_map(BackboneId::networks).collect()
     }
 
     /// A photo in this frame has all that any member sees.

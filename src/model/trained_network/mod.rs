@@ -2,6 +2,7 @@
 //!
 //! Rule: a model is complete or it is an error; its hash is that of its tensors, wherever it is computed.
 
+mod fidelity;
 mod members;
 mod tuning_result;
 
@@ -19,6 +20,7 @@ use ndarray::{Array2, Axis};
 use safetensors::SafeTensors;
 use serde_json::json;
 
+use self::fidelity::InferenceLayers;
 pub(crate) use self::members::QuickMember;
 use super::{
     error::ModelError,
@@ -40,7 +42,7 @@ use super::{
 use crate::{
     backbone::{Extractor, FeaturesError, attach_frozen},
     data::{Background, Column, Data, Frame, Images, Label, gather, lfs_pointer},
-    ff::{Evaluation, Layers as _, LinearProbe, Network, Workers, model_hash},
+    ff::{Evaluation, Fidelity, Layers as _, LinearProbe, Network, Workers, answer, model_hash},
     spec::{Classifier, Spec, checkpoint::encoded_len, feature_count},
 };
 
@@ -244,7 +246,7 @@ impl Model {
     /// The quick member of an ensemble gets these images resized. [`Model::predict_file`] gives it all their detail.
     #[must_use]
     pub fn probabilities(&self, images: &Images, workers: &dyn Workers) -> Array2<f32> {
-        let own = self.own_probabilities(images, workers);
+        let own = self.own_probabilities(images, Fidelity::Precise, workers);
         let Some(quick) = self.quick_member() else { return own };
         match quick.answer_resized(images, self.spec.form.height) {
             Ok(found) => weighted_mean(own, &found, quick.percent()),
@@ -253,13 +255,19 @@ impl Model {
     }
 
     /// The same without any quick member.
-    pub(super) fn own_probabilities(&self, images: &Images, workers: &dyn Workers) -> Array2<f32> {
+    pub(super) fn own_probabilities(
+        &self,
+        images: &Images,
+        fidelity: Fidelity,
+        workers: &dyn Workers,
+    ) -> Array2<f32> {
         drop(attach_frozen(&self.spec));
         let by_goodness = self.spec.classifier == Classifier::Goodness;
+        let mut layers = InferenceLayers::new(&self.spec, &self.network, fidelity);
         let mut all = Array2::zeros((0, self.spec.network.classes));
         for block in blocks(&self.spec.network, images.count()) {
             let pixels = gather(images, &block);
-            let found = self.network.answer(&pixels, by_goodness, workers);
+            let Ok(found) = answer(&mut layers, &pixels, by_goodness, workers);
             let scores = if by_goodness { &found.goodness } else { &found.softmax };
             let more = probabilities(&self.spec, scores);
             all.append(Axis(0), more.view()).expect("both have a column for each class");

@@ -1,4 +1,5 @@
 //! A run whose first machine still reads its data. It has no id yet, because that depends on the data.
+//! A shared `predict` is announced in the same way, and no run follows it.
 //!
 //! Rule: the announcement reveals only the run's name, the machine's name, the kind of data and the progress.
 
@@ -18,15 +19,16 @@ use crate::{
 };
 
 /// What the machine is doing. Peers send one of these texts in place of a spec.
-const ACTIVITIES: [&str; 5] =
-    ["reading photos", "reading a table", "reading its data", SHARING, SHARING_TEXTS];
+const ACTIVITIES: [&str; 6] =
+    ["reading photos", "reading a table", "reading its data", SHARING, SHARING_TEXTS, PREDICTING];
 
 /// The activity of a machine that takes help with the features of its photos, or of its texts.
 const SHARING: &str = "reading and sharing photos";
 const SHARING_TEXTS: &str = "reading and sharing texts";
+const PREDICTING: &str = "applying a model";
 
 /// An announcement has no speed. In its place it sends the number of its stage in this list, from 1.
-const STAGES: [Stage; 11] = [
+const STAGES: [Stage; 12] = [
     Stage::Scan,
     Stage::Decode,
     Stage::Split,
@@ -38,6 +40,7 @@ const STAGES: [Stage; 11] = [
     Stage::Select,
     Stage::QuickModel,
     Stage::Profile,
+    Stage::Predict,
 ];
 
 /// The beginning of every announcement's id; the rest is random.
@@ -66,6 +69,11 @@ pub(crate) fn announcement(name: Option<String>, data: Option<&str>) -> RunInfo 
 pub(crate) fn sharing_announcement(name: Option<String>, has_texts: bool) -> RunInfo {
     let activity = if has_texts { SHARING_TEXTS } else { SHARING };
     RunInfo { spec: activity.into(), ..announcement(name, None) }
+}
+
+/// The announcement of a model whose answers others may compute.
+pub(crate) fn prediction_announcement(name: String) -> RunInfo {
+    RunInfo { spec: PREDICTING.into(), ..announcement(Some(name), None) }
 }
 
 pub(crate) fn announced_progress(gauge: &Gauge) -> Progress {
@@ -140,7 +148,16 @@ impl Preparation {
     }
 
     pub(crate) fn shares_photos(&self) -> bool {
-        [SHARING, SHARING_TEXTS].contains(&self.activity)
+        [SHARING, SHARING_TEXTS, PREDICTING].contains(&self.activity)
+    }
+
+    pub(crate) fn is_prediction(&self) -> bool {
+        self.activity == PREDICTING
+    }
+
+    /// What its helpers compute.
+    pub(crate) fn results_noun(&self) -> &'static str {
+        if self.is_prediction() { "answers" } else { "features" }
     }
 
     /// What a helper announces. It has no activity, so nobody takes it for the announcer.

@@ -10,10 +10,10 @@ use ffp2p_proto::{BlobRef, Hash, PieceLeases};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
 use crate::{
-    backbone::PieceFormat,
+    backbone::{PieceFormat, Round, Task},
     data::BackboneId,
     ff::Rounding,
-    spec::{feature_bytes, is_usable_extractor},
+    spec::is_usable_extractor,
 };
 
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(200);
@@ -25,7 +25,8 @@ pub(super) struct OwnerState {
     /// The id of the data set that its run will have, if that is known already.
     pub(super) photos: Option<String>,
     /// `None` until the owner has read its files. It changes from round to round, within the same networks.
-    pub(super) backbone: Option<BackboneId>,
+    #[serde(rename = "backbone")]
+    pub(super) task: Option<Task>,
     pub(super) rounding: Rounding,
     /// The backbone with which helpers are to measure their speed, and post it.
     pub(super) timed: Option<BackboneId>,
@@ -38,16 +39,19 @@ pub(super) struct OwnerState {
 }
 
 impl OwnerState {
+    pub(super) fn backbone(&self) -> Option<&BackboneId> {
+        self.task.as_ref()?.backbone()
+    }
+
     /// The well-formed pieces among the leases.
-    pub(super) fn pieces(&self, backbone: &BackboneId) -> Vec<BlobRef> {
-        let format = PieceFormat::new(backbone);
+    pub(super) fn pieces(&self, format: PieceFormat) -> Vec<BlobRef> {
         let is_sound = |piece: &BlobRef| format.allows(piece.size);
         self.leases.iter().copied().filter(is_sound).take(PieceLeases::MAX_LEASES).collect()
     }
 
     /// Whether this machine would compute the same features.
     pub(super) fn is_compatible(&self) -> bool {
-        self.backbone.iter().chain(&self.weights).chain(&self.timed).all(is_usable_extractor)
+        self.backbone().into_iter().chain(&self.weights).chain(&self.timed).all(is_usable_extractor)
             && self.rounding == Rounding::measured()
     }
 }
@@ -55,8 +59,9 @@ impl OwnerState {
 /// A helper posts it once it is ready.
 #[derive(Debug, Deserialize, Serialize)]
 pub(super) struct HelperState {
-    /// The backbone that computed the results.
-    pub(super) backbone: BackboneId,
+    /// That of the results.
+    #[serde(rename = "backbone")]
+    pub(super) task: Task,
     pub(super) results: Vec<PieceResult>,
 }
 
@@ -68,17 +73,12 @@ pub(super) struct PieceResult {
 
 impl HelperState {
     /// The features of a piece, if they are done. Their size follows from the piece, not from the helper's word.
-    pub(super) fn result_of(
-        &self,
-        piece: Hash,
-        inputs: usize,
-        backbone: &BackboneId,
-    ) -> Option<BlobRef> {
-        if self.backbone != *backbone {
+    pub(super) fn result_of(&self, piece: Hash, inputs: usize, round: &Round) -> Option<BlobRef> {
+        if self.task != round.task {
             return None;
         }
         let result = self.results.iter().find(|result| result.piece == piece)?;
-        Some(BlobRef { hash: result.features, size: (inputs * feature_bytes(backbone)) as u64 })
+        Some(BlobRef { hash: result.features, size: (inputs * round.row_len) as u64 })
     }
 }
 
@@ -109,14 +109,14 @@ mod tests {
                 weights: None,
                 photos: None,
                 timed: None,
-                backbone: None,
+                task: None,
                 rounding: Rounding::USUAL,
                 leases,
                 has_ended: false,
                 permille: 0,
             };
             assert!(serde_json::to_vec(&state).unwrap().len() < ffp2p_net::MAX_BULLETIN);
-            state.pieces(&backbone).len()
+            state.pieces(PieceFormat::new(&backbone)).len()
         };
         assert_eq!([3072, 0, 3073, 3072 << 20].map(taken), [PieceLeases::MAX_LEASES, 0, 0, 0]);
     }

@@ -6,7 +6,7 @@
 use std::{sync::Arc, time::Duration};
 
 use ffp2p_net::{Config, Event, Handle};
-use ffp2p_proto::{Hash, NodeId};
+use ffp2p_proto::NodeId;
 use tokio::{
     sync::{mpsc, watch},
     task::{JoinSet, spawn_blocking},
@@ -15,16 +15,18 @@ use tokio::{
 
 use super::{
     bulletins::{OwnerState, POLL_INTERVAL, parse, post},
+    model,
     pieces::Pieces,
     speed_test,
+    worker::{Work, Worker},
 };
 use crate::{
-    backbone::{Extractor, PieceFormat, missing_networks},
+    backbone::{Extractor, Task, missing_networks},
     cache::files::scratch_folder,
-    data::{BackboneId, counted, disk_room},
+    data::{BackboneId, disk_room},
     events::{
-        EventSink, NoteKind,
-        notes::{WaitReporter, note, remind_during},
+        EventSink,
+        notes::{note, remind_during},
         progress::Gauge,
     },
     node::{
@@ -33,14 +35,13 @@ use crate::{
         peers::bulletins::read_bulletin,
         sharing::{Patience, fetch_weights, prefetch_set},
     },
-    spec::is_usable_extractor,
-    system::{activity::Working, pool::Pool},
+    system::pool::Pool,
 };
 
 /// An owner from which nothing arrives for this long is gone.
 const SILENCE: Duration = Duration::from_secs(10);
 
-/// Computes features for a run in preparation until it has them all. Returns false if the connection was lost first.
+/// Computes features or answers for a job until it has them all. Returns false if the connection was lost first.
 pub(crate) async fn help(
     network: &Config,
     preparation: &Preparation,
@@ -68,24 +69,18 @@ pub(crate) async fn help(
     });
     let space = space.min(disk_room(&scratch_folder()));
     let mut helper = Helper { preparation, network: &network, space, states };
-    let loaded = helper.load_backbone(&net, pool, sink).await;
+    let loaded = helper.load(&net, pool, sink).await;
     let is_unable = loaded.is_err();
     match loaded {
         Ok(None) => {}
-        Ok(Some((id, backbone))) => {
-            let noun = PieceFormat::new(&id).noun();
-            let worker = Worker { id, backbone, pool: Arc::clone(pool), pieces };
-            let computing = async {
-                let photos = worker.run(&net, helper.states.clone(), sink).await;
-                let photos = counted(photos, noun);
-                sink.on_note(
-                    NoteKind::Routine,
-                    &format!("this machine computed the features of {photos}"),
-                );
-            };
-            tokio::join!(computing, helper.prefetch_photos());
+        Ok(Some(work)) => {
+            let worker = Worker::new(work, Arc::clone(pool), pieces);
+            tokio::join!(worker.run(&net, helper.states.clone(), sink), helper.prefetch_photos());
         }
-        Err(why) => note(sink, format!("this machine cannot help with the features: {why}")),
+        Err(why) => note(
+            sink,
+            format!("this machine cannot help with the {}: {why}", preparation.results_noun()),
+        ),
     }
     net.shutdown().await;
     is_unable || matches!(tasks.join_next().await, Some(Ok(true)))
@@ -102,21 +97,38 @@ struct Helper<'a> {
 
 impl Helper<'_> {
     /// `None` if the owner has no work after all. An error says why this machine cannot help.
+    async fn load(
+        &mut self,
+        net: &Handle,
+        pool: &Arc<Pool>,
+        sink: &mut dyn EventSink,
+    ) -> Result<Option<Work>, String> {
+        if !self.preparation.is_prediction() {
+            return self.load_backbone(net, pool, sink).await;
+        }
+        let state = self.wait_for(|state| state.task.is_some(), sink).await?;
+        let Some(Task::Answers { model, is_fast }) = state.and_then(|state| state.task) else {
+            return Ok(None);
+        };
+        let loaded =
+            model::load(&self.preparation.as_helper(), model, is_fast, self.network, sink).await;
+        Ok(Some(Work::for_answers(loaded.map_err(|error| error.to_string())?, model)))
+    }
+
     async fn load_backbone(
         &mut self,
         net: &Handle,
         pool: &Arc<Pool>,
         sink: &mut dyn EventSink,
-    ) -> Result<Option<(BackboneId, Extractor)>, String> {
+    ) -> Result<Option<Work>, String> {
         // The first is known while the owner still reads its files.
         let Some(weights) = self.fetch_named(|state| state.weights.as_ref(), sink).await? else {
             return Ok(None);
         };
         // Loading takes seconds, and the result is remembered.
         drop(spawn_blocking(move || Extractor::cached(&weights)).await);
-        let next = self
-            .fetch_named(|state| state.timed.as_ref().or(state.backbone.as_ref()), sink)
-            .await?;
+        let next =
+            self.fetch_named(|state| state.timed.as_ref().or(state.backbone()), sink).await?;
         let is_timed = self.states.borrow().as_ref().is_some_and(|state| state.timed.is_some());
         if let Some(timed) = next.filter(|_| is_timed) {
             post(
@@ -131,11 +143,26 @@ impl Helper<'_> {
                 .await,
             );
         }
-        let Some(id) = self.fetch_named(|state| state.backbone.as_ref(), sink).await? else {
+        let Some(id) = self.fetch_named(OwnerState::backbone, sink).await? else {
             return Ok(None);
         };
-        let backbone = Extractor::cached(&id).map_err(|error| error.to_string())?;
-        Ok(Some((id, backbone)))
+        Work::for_features(&id).map(Some).map_err(|error| error.to_string())
+    }
+
+    /// `None` if the owner has gone first.
+    async fn wait_for(
+        &mut self,
+        is_ready: impl Fn(&OwnerState) -> bool,
+        sink: &mut dyn EventSink,
+    ) -> Result<Option<OwnerState>, String> {
+        let is_ready = |state: &Option<OwnerState>| state.as_ref().is_some_and(&is_ready);
+        let waiting = async { self.states.wait_for(is_ready).await.ok()?.clone() };
+        let reminder = format!("{}; waiting for it", self.preparation);
+        let state = remind_during(waiting, reminder, sink).await;
+        if state.as_ref().is_some_and(|state| !state.is_compatible()) {
+            return Err("it rounds differently, or needs a newer ffp2p".to_owned());
+        }
+        Ok(state)
     }
 
     /// Waits until the owner names these networks, and fetches them.
@@ -144,13 +171,9 @@ impl Helper<'_> {
         named: fn(&OwnerState) -> Option<&BackboneId>,
         sink: &mut dyn EventSink,
     ) -> Result<Option<BackboneId>, String> {
-        let is_named = |state: &Option<OwnerState>| state.as_ref().and_then(named).is_some();
-        let waiting = async { self.states.wait_for(is_named).await.ok()?.clone() };
-        let reminder = format!("{}; waiting for it", self.preparation);
-        let Some(state) = remind_during(waiting, reminder, sink).await else { return Ok(None) };
-        if !state.is_compatible() {
-            return Err("it rounds differently, or needs a newer ffp2p".to_owned());
-        }
+        let Some(state) = self.wait_for(|state| named(state).is_some(), sink).await? else {
+            return Ok(None);
+        };
         let missing = named(&state).map(missing_networks).unwrap_or_default();
         let run = self.preparation.as_helper();
         fetch_weights(&run, &missing, self.network, Patience::WhileOffered, sink).await;
@@ -204,84 +227,4 @@ async fn follow(
         sleep(POLL_INTERVAL).await;
     }
     false
-}
-
-#[derive(Clone)]
-struct Worker {
-    id: BackboneId,
-    backbone: Extractor,
-    pool: Arc<Pool>,
-    pieces: Arc<Pieces>,
-}
-
-impl Worker {
-    /// Returns the number of photos that it has computed.
-    async fn run(
-        mut self,
-        net: &Handle,
-        mut states: watch::Receiver<Option<OwnerState>>,
-        sink: &mut dyn EventSink,
-    ) -> usize {
-        let mut computing = JoinSet::new();
-        let mut photos = 0;
-        let mut has_begun = false;
-        let mut notes = WaitReporter::default();
-        let _working = Working::new();
-        loop {
-            let state = states.borrow_and_update().clone();
-            // A result that is still being computed must not pass for one of the next round.
-            if computing.is_empty()
-                && let Some(id) = state.as_ref().and_then(|state| state.backbone.as_ref())
-            {
-                self.follow_round(id);
-            }
-            let leased = state
-                .filter(|state| state.backbone.as_ref() == Some(&self.id))
-                .map(|state| state.pieces(&self.id))
-                .unwrap_or_default();
-            self.pieces.renew(&leased);
-            post(net, &self.pieces.state(&self.id));
-            if computing.is_empty()
-                && let Some((piece, inputs)) = self.pieces.begin()
-            {
-                has_begun = true;
-                let worker = self.clone();
-                computing.spawn_blocking(move || worker.compute(piece, &inputs));
-            }
-            let noun = PieceFormat::new(&self.id).noun();
-            let task = match has_begun {
-                true => format!("computing the features of some of its {noun}s"),
-                false => format!("ready to compute features; waiting for its {noun}s"),
-            };
-            notes.update(sink, Some(task));
-            tokio::select! {
-                changed = states.changed() => if changed.is_err() {
-                    return photos;
-                },
-                Some(Ok(count)) = computing.join_next() => photos += count,
-                () = self.pieces.next_arrival() => {}
-            }
-        }
-    }
-
-    fn follow_round(&mut self, id: &BackboneId) {
-        let is_loaded = |network| self.id.weights().networks().any(|loaded| loaded == network);
-        if *id != self.id
-            && is_usable_extractor(id)
-            && id.weights().networks().all(is_loaded)
-            && let Ok(backbone) = Extractor::cached(id)
-        {
-            self.backbone = backbone;
-            self.id = id.clone();
-            self.pieces.renew(&[]);
-        }
-    }
-
-    fn compute(&self, piece: Hash, inputs: &[u8]) -> usize {
-        let photos = PieceFormat::new(&self.id).split(inputs);
-        let features =
-            self.pool.inside(|| self.backbone.features_on(&self.pool, &self.id, &photos));
-        self.pieces.finish(piece, features.into());
-        photos.len()
-    }
 }

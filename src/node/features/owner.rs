@@ -13,10 +13,11 @@ use tokio::sync::mpsc;
 
 use super::{
     bulletins::{HelperState, OwnerState, POLL_INTERVAL, encode, parse},
+    model::ServedModel,
     speed_test,
 };
 use crate::{
-    backbone::{PieceFormat, Team},
+    backbone::{Task, Team},
     data::{BackboneId, counted},
     events::{self, EventSink, NoteKind, notes::note, progress::Gauge},
     ff::Rounding,
@@ -33,6 +34,8 @@ const MAX_NAMES: usize = 1024;
 #[derive(Debug)]
 pub(crate) struct PhotoOwner {
     team: Team,
+    /// For a job that applies a model.
+    model: Option<ServedModel>,
     /// They change if the photos get other networks than expected.
     weights: Mutex<Option<(BackboneId, Arc<ServedWeights>)>>,
     /// With the id of their set, which changes if the folder is read again.
@@ -50,7 +53,7 @@ struct Peer {
 
 #[derive(Debug)]
 struct Incoming {
-    backbone: BackboneId,
+    task: Task,
     features: BlobRef,
 }
 
@@ -62,6 +65,7 @@ impl BlobSource for PhotoOwner {
         self.team
             .inputs(hash)
             .or_else(|| speed_test::blob(hash))
+            .or_else(|| self.model.as_ref()?.get(hash))
             .or_else(|| self.served_weights()?.get(hash))
     }
 
@@ -74,11 +78,7 @@ impl BlobSource for PhotoOwner {
 
     fn image_width(&self, hash: &Hash) -> Option<usize> {
         match self.team.inputs(hash) {
-            Some(_) => self
-                .team
-                .backbone()
-                .filter(|id| PieceFormat::new(id).has_photos())
-                .map(|id| id.frame().side()),
+            Some(_) => self.team.round()?.format.image_width(),
             None => self.served_photos(hash)?.image_width(),
         }
     }
@@ -105,11 +105,16 @@ impl PhotoOwner {
     pub(crate) fn new(leases: PieceLeases) -> Self {
         Self {
             team: Team::new(leases),
+            model: None,
             weights: Mutex::default(),
             photos: Mutex::default(),
             names: Mutex::default(),
             fetchers: Mutex::default(),
         }
+    }
+
+    pub(crate) fn with_model(self, model: ServedModel) -> Self {
+        Self { model: Some(model), ..self }
     }
 
     fn served_weights(&self) -> Option<Arc<ServedWeights>> {
@@ -177,7 +182,7 @@ impl PhotoOwner {
         OwnerState {
             weights: self.team.weights(),
             photos: self.team.photos().map(|photos| photos.id().to_owned()),
-            backbone: self.team.backbone(),
+            task: self.team.round().map(|round| round.task),
             rounding: *ROUNDING.get_or_init(Rounding::measured),
             timed: self.team.timed(),
             leases: Vec::new(),
@@ -187,14 +192,14 @@ impl PhotoOwner {
     }
 
     fn on_state(&self, net: &Handle, node: NodeId, peer: &mut Peer, state: &HelperState) {
-        let Some(backbone) = self.team.backbone() else { return };
+        let Some(round) = self.team.round() else { return };
         self.team.admit(node);
         for (_, piece) in self.team.leases().into_iter().filter(|(helper, _)| *helper == node) {
             if !peer.fetching.contains_key(&piece.hash)
                 && let Some(inputs) = self.team.count_in(&piece.hash)
-                && let Some(features) = state.result_of(piece.hash, inputs, &backbone)
+                && let Some(features) = state.result_of(piece.hash, inputs, &round)
             {
-                peer.fetching.insert(piece.hash, Incoming { backbone: backbone.clone(), features });
+                peer.fetching.insert(piece.hash, Incoming { task: round.task.clone(), features });
                 net.fetch(features, node);
             }
         }
@@ -219,7 +224,7 @@ impl PhotoOwner {
                     for (piece, incoming) in
                         peer.fetching.iter().filter(|(_, incoming)| incoming.features == blob)
                     {
-                        self.team.deliver(*node, &incoming.backbone, *piece, bytes.clone());
+                        self.team.deliver(*node, &incoming.task, *piece, bytes.clone());
                     }
                     peer.fetching.retain(|_, incoming| incoming.features != blob);
                 }
@@ -241,12 +246,13 @@ impl PhotoOwner {
         for by in fetchers {
             sink.on_event(&events::Event::Fetched { by, what: Fetched::Data.name().to_owned() });
         }
-        let Some((tally, id)) = self.team.tally().zip(self.team.backbone()) else {
+        let Some((tally, round)) = self.team.tally().zip(self.team.round()) else {
             return sink.on_note(NoteKind::Routine, "there were no features to compute");
         };
-        let noun = PieceFormat::new(&id).noun();
+        let noun = round.format.noun();
+        let results = round.task.results_noun();
         let mut shares =
-            format!("this machine computed the features of {}", counted(tally.own, noun));
+            format!("this machine computed the {results} of {}", counted(tally.own, noun));
         for (helper, photos) in &tally.helpers {
             shares += &format!(", {} those of {}", name(helper), thousands(*photos as u64));
         }
@@ -257,9 +263,7 @@ impl PhotoOwner {
         for helper in tally.expelled.iter().map(name) {
             note(
                 sink,
-                format!(
-                    "{helper} sent wrong features, so all its {noun}s were computed again here"
-                ),
+                format!("{helper} sent wrong {results}, so all its {noun}s were computed again"),
             );
         }
     }

@@ -19,7 +19,7 @@ use tokio::{
 };
 
 use super::bulletins::{HelperState, POLL_INTERVAL, PieceResult};
-use crate::data::BackboneId;
+use crate::backbone::Task;
 
 /// Fetched pieces that wait for the processor. Further ones would often be taken back unused.
 const MAX_READY: usize = 1;
@@ -89,13 +89,13 @@ impl Pieces {
         self.advance(piece, Progress::Done { hash: Hash::of(&features), features });
     }
 
-    pub(super) fn state(&self, backbone: &BackboneId) -> HelperState {
+    pub(super) fn state(&self, task: &Task) -> HelperState {
         let result = |(piece, progress): &(BlobRef, Progress)| {
             let Progress::Done { hash, .. } = progress else { return None };
             Some(PieceResult { piece: piece.hash, features: *hash })
         };
         HelperState {
-            backbone: backbone.clone(),
+            task: task.clone(),
             results: self.leased.lock().iter().filter_map(result).collect(),
         }
     }

@@ -43,6 +43,11 @@ pub(crate) struct Candidate {
 }
 
 impl Candidate {
+    /// Such a job leads to no model.
+    pub(crate) fn is_prediction(&self) -> bool {
+        self.preparation.as_ref().is_some_and(Preparation::is_prediction)
+    }
+
     pub(crate) fn is_own(&self) -> bool {
         self.facts.asked.is_some()
     }

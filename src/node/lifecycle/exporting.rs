@@ -89,6 +89,7 @@ impl<'a> Export<'a> {
     async fn candidates(&self, with_archives: bool) -> Candidates<'a> {
         let past = if with_archives { past_runs(self.lookout.net()).await } else { Vec::new() };
         let mut all = Candidates::live(self.network, &self.lookout.discovery());
+        all.retain(|job| !job.is_prediction());
         all.add_past(past);
         if self.query.takes_stored {
             all.add_recorded();

@@ -423,11 +423,18 @@ impl Follower {
     fn wait_in_words(&self, visitor: &Config) -> Option<String> {
         let expected = self.expected.as_ref();
         let is_stopped = expected.is_some_and(|expected| requests().is_stopped(expected.id));
+        let is_prediction_over = expected.is_some_and(|job| {
+            job.is_prediction()
+                && (is_stopped || self.latest.preparing.iter().all(|live| live.id != job.id))
+        });
         Some(match self.lifecycle.phase() {
             Phase::Searching | Phase::Waiting => match visitor.peers.first() {
                 Some(peer) => format!("waiting until somebody trains here, or at {peer}"),
                 None => "waiting until somebody trains here".to_owned(),
             },
+            Phase::Expecting(_) | Phase::Missing if is_prediction_over => {
+                format!("{} has ended; waiting for the next job", expected?.label())
+            }
             Phase::Expecting(_) | Phase::Missing if is_stopped => {
                 format!(
                     "{} was stopped before its training began; waiting for the next run",

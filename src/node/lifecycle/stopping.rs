@@ -38,6 +38,8 @@ pub(crate) enum Outcome {
     Withdrawn,
     /// Its data were still being read.
     Cancelled,
+    /// It was applying a model.
+    PredictionStopped,
     /// This many other machines have asked for it too.
     StillWanted(usize),
     /// None of its machines answers, so it is marked only on this one.
@@ -172,6 +174,7 @@ async fn until_left(run: &Candidate, lookout: &Lookout, sink: &mut dyn EventSink
         let live = runs.iter().map(|live| live.id).chain(preparing.iter().map(|new| new.id));
         if live.chain(offered.map(|past| past.network_id)).all(|id| Some(id) != run.network_id) {
             return match (run.run, run.is_working()) {
+                (None, _) if run.is_prediction() => Outcome::PredictionStopped,
                 (None, _) => Outcome::Cancelled,
                 (Some(_), true) => Outcome::Stopped,
                 (Some(_), false) => Outcome::Withdrawn,

@@ -22,7 +22,7 @@ mod weights;
 pub(crate) use arrival::Arrival;
 pub(crate) use fetch_log::{FetchLog, Fetched};
 pub(crate) use fetching::{fetch_set, prefetch_set};
-pub(crate) use model_file::{download_model, fetch_model};
+pub(crate) use model_file::{download_model, fetch_model, fetch_to_memory};
 pub(crate) use progress::Patience;
 pub(crate) use queue::Downloads;
 pub(crate) use serving::served_set::ServedSet;

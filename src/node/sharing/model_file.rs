@@ -59,6 +59,20 @@ pub(crate) async fn download_model(
     download(visit, blob, patience, |_, _| {}, sink).await
 }
 
+/// No part of it reaches the disk.
+pub(crate) async fn fetch_to_memory(
+    run: RunInfo,
+    blob: BlobRef,
+    network: &Config,
+    sink: &mut dyn EventSink,
+) -> Result<Bytes, SharingError> {
+    let visit = Visit::start(network, run).await?;
+    let spool = Spool::Memory(Vec::new());
+    let fetched = download_into(spool, &visit, blob, Patience::WhileOffered, |_, _| {}, sink).await;
+    visit.end().await;
+    fetched
+}
+
 /// `keep` gets the file before its pieces are removed, so that neither a restart nor a waiting node fetches it again.
 async fn download(
     visit: &Visit,
@@ -68,10 +82,22 @@ async fn download(
     sink: &mut dyn EventSink,
 ) -> Result<Bytes, SharingError> {
     let id = format!("{MODEL_KIND}:{}", blob.hash);
-    let spool = match Spool::open(&id, || kept_model(blob), sink).await {
-        ControlFlow::Break(file) => return Ok(file),
-        ControlFlow::Continue(spool) => spool,
-    };
+    match Spool::open(&id, || kept_model(blob), sink).await {
+        ControlFlow::Break(file) => Ok(file),
+        ControlFlow::Continue(spool) => {
+            download_into(spool, visit, blob, patience, keep, sink).await
+        }
+    }
+}
+
+async fn download_into(
+    spool: Spool,
+    visit: &Visit,
+    blob: BlobRef,
+    patience: Patience,
+    keep: impl FnOnce(&Bytes, &mut dyn EventSink),
+    sink: &mut dyn EventSink,
+) -> Result<Bytes, SharingError> {
     let mut download = Download::new(visit, blob.hash, Progress::new(MODEL_KIND, patience, sink));
     let index = download.index(blob.size, |bytes| PieceIndex::from_bytes(blob, bytes)).await?;
     let verifies = |number: usize, piece: &[u8]| index.verifies(number, piece);

@@ -38,7 +38,7 @@ impl ServedWeights {
         Self::from_networks(spec.networks_of_result().chain(quick))
     }
 
-    fn from_networks(networks: impl Iterator<Item = BackboneId>) -> Self {
+    pub(crate) fn from_networks(networks: impl Iterator<Item = BackboneId>) -> Self {
         let mut files = Vec::new();
         for network in networks {
             let mut add = |hash, read| {

@@ -1,18 +1,21 @@
 //! Prints predictions as text or JSON.
 
+use std::io::{self, IsTerminal as _};
+
 use ndarray::ArrayView1;
 use serde_json::{Value, json};
 
+use super::summary::Summary;
 use crate::{
     app::{
         cli::PredictArgs,
-        view::{self, complain, line},
+        view::{self, Counter, complain},
     },
-    model::{Model, Prediction, UNLIKE},
+    model::{Model, Prediction, UNLIKE, bulk::likeliest},
     text::shown,
 };
 
-/// The output format, and the number of unreadable files.
+/// The output format, and the counts so far.
 pub(super) struct Answers {
     names: Vec<String>,
     top: usize,
@@ -21,20 +24,24 @@ pub(super) struct Answers {
     is_quiet: bool,
     /// Whether the folders show the answers, and which photos are unfamiliar.
     is_sorted: bool,
-    has_photos: bool,
+    min_confidence: f32,
+    counter: Counter,
+    summary: Summary,
     failed: u64,
 }
 
 impl Answers {
-    pub(super) fn new(model: &Model, args: &PredictArgs) -> Self {
+    pub(super) fn new(model: &Model, args: &PredictArgs, counter: Counter) -> Self {
         let names = model.spec.form.names(model.spec.network.classes);
         Self {
+            summary: Summary::new(names.len()),
             names,
             top: args.top.map_or(1, usize::from),
             json: args.json,
             is_quiet: args.out.is_some(),
             is_sorted: args.sort.is_some(),
-            has_photos: false,
+            min_confidence: args.min_confidence,
+            counter,
             failed: 0,
         }
     }
@@ -46,19 +53,37 @@ impl Answers {
 
     /// The likeliest classes, at least one.
     pub(super) fn ranked(&self, row: ArrayView1<'_, f32>) -> Vec<(&str, f32)> {
-        let mut classes = Vec::from_iter(0..row.len());
-        let by_rank =
-            |one: &usize, other: &usize| row[*other].total_cmp(&row[*one]).then(one.cmp(other));
-        if self.top < classes.len() {
-            classes.select_nth_unstable_by(self.top, by_rank);
-            classes.truncate(self.top);
-        }
-        classes.sort_by(by_rank);
+        let classes = likeliest(row, self.top);
         classes.into_iter().map(|class| (self.names[class].as_str(), row[class])).collect()
     }
 
+    pub(super) fn count(&mut self, row: ArrayView1<'_, f32>, is_unfamiliar: bool) {
+        let label = likeliest(row, 1)[0];
+        self.summary.add(label, is_unfamiliar || row[label] < self.min_confidence);
+    }
+
+    /// A script that reads the answers gets none, and a sorting has its own.
+    pub(super) fn print_summary(&self, computed: usize) {
+        let is_wanted = self.is_quiet || !self.is_sorted && io::stderr().is_terminal();
+        if is_wanted && !self.json && self.summary.answered() > 1 {
+            self.remark(&self.summary.in_words(&self.names, self.failed, computed));
+        }
+    }
+
+    fn line(&self, text: &str) {
+        self.counter.above(|| view::line(text));
+    }
+
+    pub(super) fn remark(&self, text: &str) {
+        self.counter.above(|| view::remark(text));
+    }
+
+    pub(super) fn complain(&self, text: &str) {
+        self.counter.above(|| complain(text));
+    }
+
     pub(super) fn print_photo(&mut self, name: &str, prediction: &Prediction) {
-        self.has_photos = true;
+        self.count((&prediction.probabilities).into(), prediction.is_out_of_distribution);
         if self.json || !self.is_sorted {
             let note = prediction.is_out_of_distribution.then_some(UNLIKE);
             self.print(name, ArrayView1::from(&prediction.probabilities), None, note);
@@ -77,12 +102,12 @@ impl Answers {
         if !self.json {
             if let Some(note) = note {
                 let in_line = number.map(|number| format!(" (line {number})")).unwrap_or_default();
-                view::remark(&format!("{sample}{in_line}: {note}"));
+                self.remark(&format!("{sample}{in_line}: {note}"));
             }
             if !self.is_quiet {
                 let classes =
                     top.map(|(name, share)| format!("{} {:.1} %", shown(name), 100.0 * share));
-                line(&format!("{sample}: {}", classes.collect::<Vec<_>>().join(", ")));
+                self.line(&format!("{sample}: {}", classes.collect::<Vec<_>>().join(", ")));
             }
             return;
         }
@@ -100,29 +125,29 @@ impl Answers {
         if let Some(note) = note {
             answer["note"] = note.into();
         }
-        line(&answer.to_string());
+        self.line(&answer.to_string());
     }
 
     /// For a record that holds no sample, which is no failure.
     pub(super) fn print_unanswered(&self, row: &str, number: usize, reason: &str) {
         if self.json {
-            line(&json!({ "file": row, "line": number, "error": reason }).to_string());
+            self.line(&json!({ "file": row, "line": number, "error": reason }).to_string());
         } else if !self.is_quiet {
-            line(&format!("{row}: no answer: {reason}"));
+            self.line(&format!("{row}: no answer: {reason}"));
         }
     }
 
     pub(super) fn fail(&mut self, file: &str, reason: &str) {
         self.failed += 1;
         if self.json {
-            line(&json!({ "file": file, "error": reason }).to_string());
+            self.line(&json!({ "file": file, "error": reason }).to_string());
         } else {
-            complain(reason);
+            self.complain(reason);
         }
     }
 
     pub(super) fn has_photos(&self) -> bool {
-        self.has_photos
+        self.summary.answered() > 0
     }
 
     pub(super) fn failed(&self) -> u64 {

@@ -3,11 +3,17 @@
 mod answers;
 mod images;
 mod photo_table;
+mod progress;
 mod rows;
+mod sharing;
 mod sorting;
+mod summary;
 mod why;
 
-use std::path::{Path, PathBuf};
+use std::{
+    path::{Path, PathBuf},
+    sync::Arc,
+};
 
 use super::shared::{
     backbone::require_backbone_of_file,
@@ -16,26 +22,32 @@ use super::shared::{
 };
 use crate::{
     app::{cli::PredictArgs, view},
-    model::ImageClassifier,
+    data::is_container,
+    model::bulk::{Inference, Session},
     system::pool::Pool,
     text::{shown_path, thousands},
 };
 use answers::Answers;
 use ffp2p_files::output_file;
+use progress::Progress;
+use sharing::Sharing;
 use sorting::Sorting;
 
 pub(super) fn run(args: PredictArgs) -> Result<(), CommandError> {
     let pool = Pool::new(thread_count(args.threads, 1)?);
-    let model = load_model(&args.model)?;
+    let model = Arc::new(load_model(&args.model)?);
     let is_table = !model.spec.form.table.is_empty();
     if let Some(out) = &args.out {
         check_out(out, &args.files, is_table && !model.spec.form.has_texts()).map_err(
             |reason| CommandError::Usage(format!("--out {}: {reason}", shown_path(out))),
         )?;
     }
+    if args.is_shared() {
+        sharing::check(&model, &args)?;
+    }
     require_backbone_of_file(&model)?;
-    let classifier = ImageClassifier::new(&model)?;
-    let mut answers = Answers::new(&model, &args);
+    let progress = Progress::new(&model, &args);
+    let mut answers = Answers::new(&model, &args, progress.counter());
     if !args.text.is_empty() {
         return rows::answer_texts(&model, &args.text, &answers);
     }
@@ -44,16 +56,26 @@ pub(super) fn run(args: PredictArgs) -> Result<(), CommandError> {
     }
     let mut sorting =
         args.sort.as_deref().map(|out| Sorting::begin(&model, &args, out)).transpose()?;
-    let out = args.out.as_deref();
-    let mut has_sorted = false;
-    let written = if is_table {
-        rows::answer(&model, &args, &pool, &mut answers)
+    let inference = Inference::new(Arc::clone(&model), args.fast)?;
+    let sharing =
+        args.is_shared().then(|| Sharing::start(&model, &args, progress.gauge())).transpose()?;
+    let watch = |count| progress.update(count);
+    let mut session = Session::new(inference, pool, &watch);
+    open_journal(&mut session, &args);
+    sharing.iter().for_each(|sharing| sharing.attach(&mut session));
+    let (written, photo_table) = if is_table {
+        (rows::answer(&session, &args, &mut answers), None)
     } else {
-        let table =
-            images::answer(&model, &classifier, &args, &pool, &mut answers, sorting.as_mut());
-        has_sorted = sorting.map_or(Ok(false), Sorting::finish)?;
-        table.filter(|_| answers.has_photos()).zip(out).map(|(table, out)| table.finish(out))
+        (None, images::answer(&session, &args, &mut answers, sorting.as_mut()))
     };
+    let computed = session.computed();
+    progress.counter().clear();
+    sharing.into_iter().for_each(Sharing::end);
+    let has_sorted = sorting.map_or(Ok(false), Sorting::finish)?;
+    answers.print_summary(computed);
+    let out = args.out.as_deref();
+    let written =
+        written.or_else(|| Some(photo_table.filter(|_| answers.has_photos())?.finish(out?)));
     if let Some((written, out)) = written.zip(out) {
         written.map_err(|error| CommandError::Failed(format!("{}: {error}", shown_path(out))))?;
         view::remark(&format!("the answers are in {}", shown_path(out)));
@@ -64,6 +86,20 @@ pub(super) fn run(args: PredictArgs) -> Result<(), CommandError> {
         1 => "a file could not be read".to_owned(),
         more => format!("{} files could not be read", thousands(more)),
     }))
+}
+
+/// A single photo does not wait for a long journal to be read.
+fn open_journal(session: &mut Session<'_>, args: &PredictArgs) {
+    let is_table = !session.inference().model().spec.form.table.is_empty();
+    let is_one_photo = !is_table && matches!(&args.files[..], [path] if !is_container(path));
+    if !is_one_photo
+        && let Err(error) = session.open_journal(args.audit)
+        && args.out.is_some()
+    {
+        view::remark(&format!(
+            "an interruption would lose the answers, because the cache cannot keep them ({error}); XDG_CACHE_HOME names another folder"
+        ));
+    }
 }
 
 fn check_out(out: &Path, files: &[PathBuf], takes_one: bool) -> Result<(), String> {

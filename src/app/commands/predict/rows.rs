@@ -12,8 +12,7 @@ use crate::{
     app::{cli::PredictArgs, commands::shared::error::CommandError, view},
     backbone::FeaturesError,
     data::{Column, DataError, Hints, PredictionInput, PredictionRecord, listed_names},
-    model::{Model, RowAnswers},
-    system::pool::Pool,
+    model::{Model, RowAnswers, bulk::Session},
     text::shown_path,
 };
 
@@ -29,11 +28,11 @@ enum TableError {
 
 /// Returns how writing `--out` went, if there was anything to write.
 pub(super) fn answer(
-    model: &Model,
+    session: &Session<'_>,
     args: &PredictArgs,
-    pool: &Pool,
     answers: &mut Answers,
 ) -> Option<io::Result<()>> {
+    let model = session.inference().model();
     let hints = Hints { date_order: args.date_order, ..model.spec.hints() };
     let mut written = None;
     // Several text files make one table of answers.
@@ -47,7 +46,7 @@ pub(super) fn answer(
                 &model.spec.form.table,
                 &hints,
             )?;
-            answer_table(model, files, &table, pool, answers, out)
+            answer_table(session, files, &table, answers, out)
         };
         let outcome = match &args.out {
             Some(path) => {
@@ -95,22 +94,21 @@ pub(super) fn answer_texts(
 }
 
 fn answer_table(
-    model: &Model,
+    session: &Session<'_>,
     files: &[PathBuf],
     table: &PredictionInput<'_>,
-    pool: &Pool,
     answers: &mut Answers,
     mut out: Option<&mut dyn Write>,
 ) -> Result<(), TableError> {
     let name = if let [file] = files { shown_path(file) } else { "the texts".to_owned() };
-    table.remarks().iter().for_each(|remark| view::remark(&format!("{name}: {remark}")));
+    table.remarks().iter().for_each(|remark| answers.remark(&format!("{name}: {remark}")));
     table.failures().iter().for_each(|error| answers.fail(&name, &error.to_string()));
     if let Some(out) = &mut out {
         out.write_all(&table.answered_header(answers.top()))?;
     }
     let mut number = 0_u64;
-    table.each_block(|block| {
-        let RowAnswers { probabilities: found, notes } = model.answer_block(block, pool)?;
+    session.answer_table(table, |block, RowAnswers { probabilities: found, notes }| {
+        found.rows().into_iter().for_each(|row| answers.count(row, false));
         for PredictionRecord { line, document, sample, .. } in block.records() {
             number += 1;
             let line = document.is_none().then_some(line);

@@ -1,12 +1,10 @@
-//! `predict --sort`: its checks, its progress and its summary.
+//! `predict --sort`: its checks and its summary.
 
 use std::{collections::BTreeMap, io, path::Path};
 
-use indicatif::{ProgressBar, ProgressStyle};
-
 use crate::{
     app::{cli::PredictArgs, commands::shared::error::CommandError, view::complain},
-    data::{count_images, counted, listed_names},
+    data::{counted, listed_names},
     model::{Model, Prediction, Sorter},
     text::{shown_path, thousands},
 };
@@ -17,8 +15,6 @@ pub(super) struct Sorting {
     out: String,
     /// Whether photos that are there already need their answers all the same.
     answers_all: bool,
-    /// Hidden unless standard error is a terminal.
-    bar: ProgressBar,
     by_folder: BTreeMap<String, u64>,
     /// The same for the photos that an earlier command has sorted.
     earlier: BTreeMap<String, u64>,
@@ -55,35 +51,24 @@ impl Sorting {
         }
         let sorter = Sorter::open(model, out)
             .map_err(|error| refusal(&format!("{error}; name another folder")))?;
-        let total: usize = args.files.iter().map(|path| count_images(path).unwrap_or(1)).sum();
-        let style = ProgressStyle::with_template(
-            "{wide_bar:.cyan/8} {human_pos} of {human_len} photos, {eta} left",
-        );
-        let style = style.unwrap_or_else(|_| ProgressStyle::default_bar()).progress_chars("━─");
-        let bar = if args.json { ProgressBar::hidden() } else { ProgressBar::new(total as u64) };
-        bar.set_style(style);
-        bar.tick();
         Ok(Self {
             sorter: sorter.min_confidence(args.min_confidence).links(args.link),
             out: shown_path(out),
             answers_all: args.json || args.out.is_some(),
-            bar,
             by_folder: BTreeMap::new(),
             earlier: BTreeMap::new(),
             failure: None,
         })
     }
 
-    /// Whether a photo needs no answer, because an earlier run has sorted it or this one has failed.
+    /// Whether a photo needs no answer, because an earlier run has sorted it.
     pub(super) fn skips(&mut self, path: &Path, file: &[u8]) -> bool {
-        self.failure.is_some() || !self.answers_all && self.count_if_sorted(path, file)
+        !self.answers_all && self.count_if_sorted(path, file)
     }
 
     fn count_if_sorted(&mut self, path: &Path, file: &[u8]) -> bool {
         let Some(folder) = self.sorter.folder_of(path, file) else { return false };
         *self.earlier.entry(folder).or_default() += 1;
-        self.bar.inc(1);
-        self.bar.reset_eta();
         true
     }
 
@@ -93,17 +78,14 @@ impl Sorting {
         }
         self.failure = self.sorter.place(path, file, prediction).err();
         *self.by_folder.entry(self.sorter.folder_for(prediction).to_owned()).or_default() += 1;
-        self.bar.inc(1);
     }
 
-    /// Runs something that prints, without garbling the progress.
-    pub(super) fn above_progress(&self, print: impl FnOnce()) {
-        self.bar.suspend(print);
+    pub(super) fn has_failed(&self) -> bool {
+        self.failure.is_some()
     }
 
     /// Says what was done. Returns whether there was any photo.
     pub(super) fn finish(mut self) -> Result<bool, CommandError> {
-        self.bar.finish_and_clear();
         let out = &self.out;
         if let Some(error) = self.failure {
             let advice = "once that is fixed, the same command resumes from here";

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use ffp2p_files::output_file;
 
-use super::{answers::Answers, images::content};
+use super::answers::Answers;
 use crate::{
     app::{
         cli::PredictArgs,
@@ -12,7 +12,7 @@ use crate::{
         view,
     },
     data::{Reading, Source},
-    model::{Explanation, Model, report::mistakes::PhotoPaths},
+    model::{Explanation, Model, bulk::read_photo, report::mistakes::PhotoPaths},
     system::pool::Pool,
     text::shown_path,
     train::pipeline,
@@ -43,7 +43,8 @@ pub(super) fn explain(
     }
     check_writable("--why", picture)?;
     let name = shown_path(photo);
-    let file = content(photo).map_err(|error| CommandError::Usage(format!("{name}: {error}")))?;
+    let file =
+        read_photo(photo).map_err(|error| CommandError::Usage(format!("{name}: {error}")))?;
     let explanation = model
         .explain(&name, &file, pool)
         .map_err(|error| CommandError::Usage(error.to_string()))?;

@@ -3,7 +3,7 @@
 use super::{Board, cut_to, stage_in_words};
 use crate::{
     app::view::{
-        layout::{MARGIN, StatusLine, progress_line},
+        layout::{MARGIN, StatusLine, progress_line, time_left},
         sentences::{lan_address, sentence},
         speed::Estimate,
     },
@@ -107,10 +107,6 @@ impl Compact {
         }
         lines
     }
-}
-
-fn time_left(seconds: f64) -> String {
-    format!("{} left", duration(seconds))
 }
 
 fn wrapped(label: &str, text: String, columns: usize) -> Vec<String> {

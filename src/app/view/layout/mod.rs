@@ -12,7 +12,7 @@ use textwrap::{Options, WordSplitter};
 pub(crate) use super::output::is_terminal;
 use super::output::{escaped, line, print};
 
-pub(super) use bar::{bar, progress_line};
+pub(super) use bar::{bar, progress_line, time_left};
 pub(crate) use runs::{RunRow, run_table};
 pub(crate) use table::Table;
 

@@ -47,7 +47,7 @@ impl RunRow {
         Self {
             id: None,
             name: job.name.clone(),
-            state: "preparing",
+            state: if job.is_prediction() { "predicting" } else { "preparing" },
             percent_done: job.percent.into(),
             accuracy: None,
             machines: 1 + job.helpers.len(),

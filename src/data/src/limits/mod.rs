@@ -1,6 +1,7 @@
 //! The limits of a data set.
 
 pub mod memory;
+pub(crate) mod parallel_pass;
 pub(crate) mod threads;
 
 use std::io;

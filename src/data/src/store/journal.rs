@@ -56,7 +56,8 @@ fn parse(line: &[u8]) -> Option<(Key, &[u8])> {
 }
 
 impl Journal {
-    pub(crate) fn temporary(folder: &Path) -> Self {
+    /// One that ends with this value.
+    pub fn temporary(folder: &Path) -> Self {
         Self {
             records: SampleStore::temporary(folder).into(),
             index: SampleStore::temporary(folder),
@@ -90,7 +91,8 @@ impl Journal {
         &self.records
     }
 
-    pub(crate) fn count(&self) -> usize {
+    /// The number of keys.
+    pub fn count(&self) -> usize {
         self.lines.lock().len()
     }
 
@@ -112,6 +114,21 @@ impl Journal {
         let line = *self.lines.lock().get(&key)?;
         let (place, description) = self.describe(line)?;
         Some(Entry { description, place, bytes: self.records.read(place).ok()? })
+    }
+
+    /// The intact record of a key, if it was written with a number as its description.
+    pub fn read(&self, key: Key) -> Option<(u64, Vec<u8>)> {
+        self.get(key).map(|entry| (entry.description, entry.bytes))
+    }
+
+    /// Adds or replaces such a record. Fails if neither the disk nor the memory takes it.
+    pub fn write(&self, key: Key, description: u64, bytes: &[u8]) -> io::Result<()> {
+        self.put(key, &description, bytes).map(drop)
+    }
+
+    /// Makes all records count as missing for this value. The files stay as they are.
+    pub fn forget_keys(&self) {
+        self.lines.lock().clear();
     }
 
     pub(crate) fn put(

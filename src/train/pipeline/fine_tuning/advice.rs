@@ -92,7 +92,7 @@ pub(crate) fn sharing_note(config: &RunConfig, network: &ffp2p_net::Config) -> N
     leaving_note("photos", &format!(", downscaled to at most {side} x {side}"), network)
 }
 
-fn leaving_note(samples: &str, form: &str, network: &ffp2p_net::Config) -> Note {
+pub(crate) fn leaving_note(samples: &str, form: &str, network: &ffp2p_net::Config) -> Note {
     let leave = format!("the {samples} leave this machine{form}");
     if network.secret.is_some() || network.allowed.is_some() {
         return Note::new(format!("{leave}: the machines that this locked run admits get them"))

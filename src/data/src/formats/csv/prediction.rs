@@ -8,7 +8,11 @@ use std::{
 };
 
 use super::{
-    dialect::account::{Omission, Reason},
+    dialect::{
+        Records,
+        account::{Omission, Reason},
+        parsed::{MAX_TEXT, Parsed, too_much_text},
+    },
     encoder::Encoder,
     files::questions,
     number::{Mark, Numeral},
@@ -86,8 +90,40 @@ impl<'a> PredictionInput<'a> {
         inputs: &'a [Column],
         hints: &'a Hints,
     ) -> Result<Self, DataError> {
-        let (sheet, questions::Findings { mut remarks, failures }) =
-            questions::open(paths, out, inputs)?;
+        let (sheet, findings) = questions::open(paths, out, inputs)?;
+        Self::new(sheet, findings, inputs, hints)
+    }
+
+    /// The same for rows in memory, each of which gets an answer.
+    ///
+    /// # Errors
+    /// If a column is missing, or the rows hold too much text.
+    pub fn from_rows(
+        header: &[String],
+        rows: &[Vec<String>],
+        inputs: &'a [Column],
+        hints: &'a Hints,
+    ) -> Result<Self, DataError> {
+        let name = Path::new("the rows");
+        let mut records = Records::default();
+        for (line, row) in (1..).zip(rows) {
+            records.push_changed(line, row.iter().map(String::as_str));
+        }
+        if records.text_length() as u64 > MAX_TEXT {
+            return Err(too_much_text(name));
+        }
+        let sheet =
+            Sheet::for_inputs(name, Parsed::of_rows(header.to_vec(), records, b','), inputs);
+        Self::new(sheet, questions::Findings::default(), inputs, hints)
+    }
+
+    fn new(
+        sheet: Sheet,
+        findings: questions::Findings,
+        inputs: &'a [Column],
+        hints: &'a Hints,
+    ) -> Result<Self, DataError> {
+        let questions::Findings { mut remarks, failures } = findings;
         sheet.require_memory(0)?;
         remarks.extend(sheet.remarks());
         remarks.extend(Encoder::new(&sheet, inputs, hints)?.remarks());
@@ -100,6 +136,11 @@ impl<'a> PredictionInput<'a> {
                 numeral.value(Mark::Point).is_none() && numeral.value(Mark::Comma).is_some()
             });
         Ok(Self { sheet, inputs, hints, remarks, failures, has_decimal_commas, has_errors })
+    }
+
+    /// The number of rows that get an answer.
+    pub fn count(&self) -> usize {
+        self.sheet.all_rows()
     }
 
     /// Remarks on guesses and skipped rows.
@@ -219,9 +260,9 @@ impl PredictionBlock<'_> {
         })
     }
 
-    /// A note on the cells of a row that are unreadable, or unlike those of the training.
-    pub fn note(&self, row: usize) -> Option<&str> {
-        self.notes[row].as_deref()
+    /// For each row, a note on the cells that are unreadable, or unlike those of the training.
+    pub fn notes(&self) -> &[Option<String>] {
+        &self.notes
     }
 
     /// The records with the `top` answers of each sample, in the table's own separator and decimal mark.

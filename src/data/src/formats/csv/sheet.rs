@@ -73,13 +73,17 @@ impl Sheet {
     ) -> Result<Self, DataError> {
         let (long, sample) = LongFile::survey(table, expected, threshold, watch)?.unzip();
         let parsed = sample.map_or_else(|| readers::parse_table(table, expected, watch), Ok)?;
-        let sheet = Self::named(table.path(), parsed);
+        Ok(Self { long, ..Self::for_inputs(table.path(), parsed, inputs) })
+    }
+
+    /// Rows for a model with these `inputs`.
+    pub(super) fn for_inputs(file: &Path, parsed: Parsed, inputs: &[Column]) -> Self {
         let size = |input: &Column| {
             (input.name.trim_end().to_owned(), input.mean.abs().max(input.deviation))
         };
         let fields = Column::fields(inputs).map(|(input, _)| input);
         let sizes = fields.filter(|input| input.text.is_none()).map(size).collect();
-        Ok(Self { sizes, long, ..sheet })
+        Self { sizes, ..Self::named(file, parsed) }
     }
 
     /// Gives each column a name of its own.

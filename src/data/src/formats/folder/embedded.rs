@@ -8,7 +8,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use super::{listing::OnImage, walk::all_files};
+use super::{listing::OnListed, walk::all_files};
 use crate::{
     contents::{
         endings::{ending, is_photo},
@@ -115,8 +115,9 @@ impl Shards {
     }
 
     /// Passes on all photos in order, as `FILE/ROW NAME`.
-    pub(super) fn visit(&self, each: &mut OnImage<'_>) {
-        for file in self.paths() {
+    pub(super) fn visit(&self, each: &mut OnListed<'_>) -> bool {
+        self.paths().all(|file| {
+            let mut goes_on = true;
             let visited = ParquetFile::open(file).and_then(|parquet| {
                 memory::require(parquet.rows() as u64 * ENTRY_BYTES)?;
                 let mut names = Vec::new();
@@ -128,14 +129,18 @@ impl Shards {
                     true
                 })?;
                 parquet.each_photo(&Vec::from_iter(0..names.len()), &mut |row, bytes| {
-                    each(file.join(names[row].trim_end()), photo(bytes));
-                    true
+                    goes_on = each(file.join(names[row].trim_end()), photo(bytes));
+                    goes_on
                 })
             });
             if let Err(error) = visited {
-                each(file.to_owned(), Err(ImageFlaw::Damaged(start_of(&error.to_string()))));
+                return each(
+                    file.to_owned(),
+                    Err(ImageFlaw::Damaged(start_of(&error.to_string()))),
+                );
             }
-        }
+            goes_on
+        })
     }
 
     pub(super) fn read(&self, positions: &[usize], each: &mut OnFile<'_>) -> Result<(), DataError> {

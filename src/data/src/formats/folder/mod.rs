@@ -4,6 +4,7 @@
 mod decode;
 pub(crate) mod embedded;
 pub(crate) mod file_names;
+mod image_list;
 mod labels;
 mod layout;
 pub(crate) mod listing;
@@ -34,6 +35,7 @@ use crate::{
     text::path_from_bytes,
 };
 pub use decode::{files::file_state, holds_any_file};
+pub use image_list::ImageList;
 pub(crate) use labels::inventory;
 use listing::OnImage;
 
@@ -120,12 +122,15 @@ pub fn images_below(
     path: &Path,
     each: &mut OnImage<'_>,
 ) -> Option<Result<Option<String>, DataError>> {
-    is_container(path).then(|| read_all(path, each))
-}
-
-/// How many images [`images_below`] would visit, without reading them. `None` if `path` cannot be listed.
-pub fn count_images(path: &Path) -> Option<usize> {
-    image_paths(path).map(|paths| paths.len())
+    let mut go_on = |path, bytes: Result<&[u8], _>| {
+        each(path, bytes);
+        true
+    };
+    is_container(path).then(|| {
+        let images = ImageList::open(path)?;
+        images.read(&mut go_on)?;
+        Ok(images.remark())
+    })
 }
 
 /// The paths that [`images_below`] would visit, relative to the folder. `None` if that cannot be listed.
@@ -133,22 +138,6 @@ pub fn image_paths(folder: &Path) -> Option<Vec<PathBuf>> {
     let (images, _) =
         walk::all_files(&open_tree(folder, &Hints::default()).ok()?, Rules::V03).ok()?;
     Some(images.iter().map(|image| path_from_bytes(&image.name)).collect())
-}
-
-fn read_all(path: &Path, each: &mut OnImage<'_>) -> Result<Option<String>, DataError> {
-    let shards = embedded::Shards::find(path).inspect(|shards| shards.visit(each));
-    if shards.is_some() && !path.is_dir() {
-        return Ok(None);
-    }
-    let tree = FileTree::open(path, Medium::Images, &Hints::default())?;
-    // With the masks, which some runs have among their samples.
-    let (images, mut left) = walk::all_files(&tree, Rules::V03)?;
-    left.forget_containers(shards.map_or(0, |shards| shards.paths().count()));
-    tree.read(&Vec::from_iter(images.iter().map(|image| &image.location)), &mut |at, bytes| {
-        each(path.join(path_from_bytes(&images[at].name)), bytes);
-        true
-    })?;
-    Ok(left.remark())
 }
 
 /// A hash of the paths, sizes and modification times of the files, and of their labels.

@@ -2,7 +2,6 @@
 
 use std::{
     fs::Metadata,
-    mem::take,
     path::{Path, PathBuf},
     thread,
     time::{Duration, UNIX_EPOCH},
@@ -16,20 +15,13 @@ use crate::{
         tree::{Address, OnFile, directory::read_image, tar_file, zip_file},
     },
     limits::{
-        memory,
+        parallel_pass::{BATCH, ParallelPass, decoding_threads},
         threads::{cores, map_on},
     },
     picture::ImageFlaw,
     source::hints::Rules,
     store::journal::{Key, key_of},
 };
-
-/// The files and the bytes of an archive that a thread gets at a time.
-const BATCH: usize = 32;
-const BATCH_BYTES: usize = 8 << 20;
-
-/// A thread may hold a large photo.
-const THREAD_BYTES: u64 = 300 << 20;
 
 /// So many files are seldom in the system's cache. Further threads keep the cores busy while some wait for the disk.
 const MANY_FILES: usize = 20_000;
@@ -104,9 +96,7 @@ impl Files {
         let may_oversubscribe =
             addresses.len() >= MANY_FILES && root.is_dir() && threads >= cores();
         let threads = if may_oversubscribe { THREADS_PER_CORE * threads } else { threads };
-        let threads = memory::room()
-            .map_or(threads, |room| threads.min((room / THREAD_BYTES) as usize))
-            .max(1);
+        let threads = decoding_threads(threads);
         let unique = UNIX_EPOCH.elapsed().unwrap_or_default().as_nanos().to_le_bytes();
         let state = |path: &Path| file_state(path).unwrap_or_else(|| unique.to_vec());
         let shards = addresses.first().and_then(Address::position).and_then(|_| Shards::find(root));
@@ -179,44 +169,24 @@ impl Files {
         self.visit_packed(&packed_rows, work, &mut |at, output| each(packed[at], output))
     }
 
-    /// This thread unpacks a batch while the others work on the one before.
     fn visit_packed<W: Work>(
         &self,
         rows: &[usize],
         work: &W,
         each: &mut dyn FnMut(usize, W::Output) -> bool,
     ) -> Result<(), DataError> {
-        let results = |batch: Vec<(usize, FileBytes)>| {
-            let result = |number: usize| {
-                let (at, bytes) = &batch[number];
-                (*at, work.with_file(rows[*at], bytes))
-            };
-            map_on(self.threads, batch.len(), result, &mut |_| {})
-        };
+        let result = |(at, bytes): &(usize, FileBytes)| work.with_file(rows[*at], bytes);
+        let mut pass_on = |done: Vec<_>| done.into_iter().all(|((at, _), output)| each(at, output));
         thread::scope(|scope| {
-            let mut running = None::<thread::ScopedJoinHandle<'_, Vec<_>>>;
-            let mut submit = |batch: Vec<_>| {
-                let done = running.take().map(|thread| {
-                    thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
-                });
-                running = (!batch.is_empty()).then(|| scope.spawn(|| results(batch)));
-                done.into_iter().flatten().all(|(at, output)| each(at, output))
-            };
-            let mut batch = Vec::new();
-            let mut batch_bytes = 0;
+            let mut pass = ParallelPass::new(scope, self.threads, &result);
             let mut goes_on = true;
             self.unpack(rows, &mut |at, bytes| {
-                batch_bytes += bytes.as_ref().map_or(0, |bytes| bytes.len());
-                batch.push((at, bytes.map(<[u8]>::to_vec)));
-                if batch.len() >= BATCH * self.threads || batch_bytes >= BATCH_BYTES * self.threads
-                {
-                    batch_bytes = 0;
-                    goes_on = submit(take(&mut batch));
-                }
+                let len = bytes.as_ref().map_or(0, |bytes| bytes.len());
+                goes_on = pass_on(pass.push((at, bytes.map(<[u8]>::to_vec)), len));
                 goes_on
             })?;
-            if goes_on && submit(batch) {
-                submit(Vec::new());
+            if goes_on {
+                pass_on(pass.drain());
             }
             Ok(())
         })

@@ -34,5 +34,5 @@ fn earlier_runs_find_their_sets_without_heic() {
         assert_eq!(by(Rules::V06).id(), before.id(), "{name}");
     }
     // Predictions take it with any model.
-    assert_eq!(count_images(dir.path()), Some(9 + usize::from(IS_READ)));
+    assert_eq!(ImageList::open(dir.path()).unwrap().count(), 9 + usize::from(IS_READ));
 }

@@ -1,0 +1,119 @@
+//! `predict --share-photos` and `--share-texts`: announces the job, and serves its helpers.
+
+use std::{path::Path, sync::Arc};
+
+use ffp2p_net::to_node_name;
+use ffp2p_proto::BlobRef;
+
+use crate::{
+    app::{
+        cli::PredictArgs,
+        commands::shared::{
+            backbone::to_stderr,
+            error::CommandError,
+            signals::{self, Signals},
+        },
+    },
+    events::progress::Gauge,
+    job::invite_helpers,
+    model::{
+        Model,
+        bulk::{Session, is_repeatable},
+    },
+    node::{
+        Announcement, NodeError,
+        description::preparation::prediction_announcement,
+        features::{PhotoOwner, ServedModel},
+        joining::network::endpoint::Online,
+    },
+    store::kept::catalogue::{Catalogue, Scope},
+    text::shown_path,
+    train::pipeline::fine_tuning::advice::leaving_note,
+};
+
+const PHOTO_FLAG: &str = "--share-photos";
+const TEXT_FLAG: &str = "--share-texts";
+
+/// The flag that shares this model's work. Rows of numbers take longer to send than to answer.
+pub(super) fn flag_for(model: &Model) -> Option<&'static str> {
+    let form = &model.spec.form;
+    if form.table.is_empty() { Some(PHOTO_FLAG) } else { form.has_texts().then_some(TEXT_FLAG) }
+}
+
+pub(super) fn check(model: &Model, args: &PredictArgs) -> Result<(), CommandError> {
+    let typed = if args.share_photos { PHOTO_FLAG } else { TEXT_FLAG };
+    let pipe = args.files.iter().find(|path| !is_repeatable(path));
+    let reason = match (flag_for(model), pipe) {
+        (None, _) => "this model reads neither photos nor free text, so one machine is enough; leave the flag out".to_owned(),
+        (Some(flag), _) if flag != typed => format!("this model needs {flag} instead"),
+        (_, Some(pipe)) => format!("{} can be read only once; save it as a file", shown_path(pipe)),
+        (Some(_), None) => return Ok(()),
+    };
+    Err(CommandError::Usage(format!("{typed}: {reason}")))
+}
+
+/// It differs from the name of a training on the same files.
+fn job_name(first: &Path) -> String {
+    let path = std::path::absolute(first).unwrap_or_default();
+    to_node_name(&format!("predict-{}", path.file_stem().unwrap_or_default().display()))
+}
+
+pub(super) struct Sharing {
+    owner: Arc<PhotoOwner>,
+    model: BlobRef,
+    announcement: Announcement,
+    runtime: Online,
+    _signals: Signals,
+}
+
+impl Sharing {
+    pub(super) fn start(
+        model: &Model,
+        args: &PredictArgs,
+        gauge: Gauge,
+    ) -> Result<Self, CommandError> {
+        let signals = Signals::listen_as_node()?;
+        let served = ServedModel::new(model).map_err(|error| {
+            CommandError::Usage(format!("{error}, so it cannot be shared; leave that flag out"))
+        })?;
+        let mut network = args.network.node()?;
+        network.name = args.node_name.clone().unwrap_or(network.name);
+        network.check().map_err(NodeError::from)?;
+        let runtime = Online::start(&network)?;
+        let exposure = match args.share_photos {
+            true => leaving_note("model and the downscaled photos", "", &network),
+            false => leaving_note(
+                "model and the texts",
+                ", with any other columns that it reads",
+                &network,
+            ),
+        };
+        let model = served.blob();
+        let owner = Arc::new(
+            invite_helpers(&network, exposure, args.audit, &mut to_stderr).with_model(served),
+        );
+        let name = args.name.clone().unwrap_or_else(|| job_name(&args.files[0]));
+        // It only dates the request. One that stayed would make `export` wait for a model.
+        let ticket =
+            Catalogue::of_user().begin(Some(name.clone()), Scope::new(None, Some(&network)));
+        let job = prediction_announcement(name);
+        let announcement = runtime.block_on(async {
+            Announcement::start(&network, job, Some(&ticket), Some(Arc::clone(&owner)), gauge)
+                .on_withdrawal(|| signals::exit())
+        });
+        Ok(Self { owner, model, announcement, runtime, _signals: signals })
+    }
+
+    pub(super) fn attach<'a>(&'a self, session: &mut Session<'a>) {
+        session.set_team(self.owner.team(), self.model);
+    }
+
+    /// Lets the helpers go, and says who has computed what.
+    pub(super) fn end(self) {
+        self.owner.team().end();
+        if self.owner.team().tally().is_some() {
+            self.owner.report(&mut to_stderr);
+        }
+        self.runtime.block_on(self.announcement.end());
+    }
+}

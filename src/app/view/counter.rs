@@ -1,0 +1,81 @@
+//! The bar of a command whose results go to standard output. It is drawn on standard error, if that is a terminal.
+
+use std::{fmt::Write, time::Duration};
+
+use console::Term;
+use indicatif::{ProgressBar, ProgressDrawTarget, ProgressFinish, ProgressState, ProgressStyle};
+
+use super::{
+    layout::{progress_line, time_left},
+    output::is_capable,
+};
+use crate::{events::PROGRESS, text::thousands};
+
+/// Its clones share the bar.
+#[derive(Clone)]
+pub(crate) struct Counter {
+    bar: ProgressBar,
+    is_wanted: bool,
+}
+
+impl Counter {
+    /// `noun` is a plural.
+    pub(crate) fn new(label: &'static str, noun: &'static str, is_wanted: bool) -> Self {
+        let line = move |state: &ProgressState, out: &mut dyn Write| {
+            let left = Some(state.eta()).filter(|left| !left.is_zero());
+            let left = left.map(|left| time_left(left.as_secs_f64()));
+            let count = format!(
+                "{} of {} {noun}",
+                thousands(state.pos()),
+                thousands(state.len().unwrap_or(0))
+            );
+            let figures = Vec::from_iter(left.into_iter().chain([count]));
+            let percent = (100.0 * state.fraction()) as u64;
+            let _ = out.write_str(&progress_line(
+                label,
+                percent,
+                &figures,
+                Term::stderr().size().1.into(),
+            ));
+        };
+        let style =
+            ProgressStyle::with_template("{line}").unwrap_or_else(|_| ProgressStyle::default_bar());
+        let bar = ProgressBar::hidden()
+            .with_style(style.with_key("line", line))
+            .with_finish(ProgressFinish::AndClear);
+        Self { bar, is_wanted: is_wanted && is_capable(&Term::stderr()) }
+    }
+
+    /// A job of under a second shows nothing.
+    pub(crate) fn set(&self, done: u64, of: u64) {
+        if self.is_wanted && self.bar.is_hidden() && self.bar.elapsed() >= PROGRESS && done < of {
+            self.bar.set_draw_target(ProgressDrawTarget::stderr());
+        }
+        self.bar.update(|state| {
+            state.set_len(of);
+            state.set_pos(done);
+        });
+    }
+
+    /// The count so far was no work, and says nothing about the speed.
+    pub(crate) fn forget_speed(&self) {
+        self.bar.reset_eta();
+    }
+
+    pub(crate) fn elapsed(&self) -> Duration {
+        self.bar.elapsed()
+    }
+
+    pub(crate) fn time_left(&self) -> Duration {
+        self.bar.eta()
+    }
+
+    /// Runs something that prints, without garbling the bar.
+    pub(crate) fn above(&self, print: impl FnOnce()) {
+        self.bar.suspend(print);
+    }
+
+    pub(crate) fn clear(&self) {
+        self.bar.finish_and_clear();
+    }
+}

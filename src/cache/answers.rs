@@ -1,0 +1,95 @@
+//! The answers of one model, by the hash of each sample. With them `predict` resumes.
+//!
+//! Rule: a helper's answer counts only for a job that audits no more than the one that received it.
+
+use std::io;
+
+use ffp2p_files::open_private_file;
+use ffp2p_proto::Hash;
+
+use super::{
+    files::{ANSWER_JOURNAL, HELPER_JOURNAL, scratch_folder},
+    journal_folder::JournalFolder,
+};
+use crate::{
+    data::{FileHash, Journal},
+    ff::{Fidelity, Rounding},
+};
+
+const PREFIX: &str = "answers-";
+
+/// A larger journal starts again empty.
+const MAX_ANSWERS: usize = 8_000_000;
+
+/// The share of audits that an answer of this machine is worth.
+pub(crate) const VERIFIED_PERCENT: u64 = 100;
+
+pub(crate) struct AnswerJournal {
+    /// `None` if it ends with the process.
+    folder: Option<JournalFolder>,
+    own: Journal,
+    of_helpers: Journal,
+    audit_percent: u64,
+}
+
+fn key_of(sample: &FileHash) -> u128 {
+    u128::from_le_bytes(sample.first_chunk().copied().unwrap_or_default())
+}
+
+impl AnswerJournal {
+    /// `model` is the hash of its whole file.
+    pub(crate) fn open(model: Hash, fidelity: Fidelity, audit_percent: u64) -> io::Result<Self> {
+        // Another version may correct an answer.
+        let version = env!("CARGO_PKG_VERSION");
+        let key = format!("{version} {model} {fidelity:?} {}", Rounding::measured());
+        let folder = JournalFolder::new(PREFIX, key.as_bytes())?;
+        folder.claim()?;
+        let this = Self {
+            own: folder.journal(ANSWER_JOURNAL)?,
+            of_helpers: folder.journal(HELPER_JOURNAL)?,
+            folder: Some(folder),
+            audit_percent: audit_percent.min(VERIFIED_PERCENT),
+        };
+        if this.own.count() + this.of_helpers.count() > MAX_ANSWERS {
+            this.clear(&this.own, ANSWER_JOURNAL)?;
+            this.forget_helpers()?;
+        }
+        Ok(this)
+    }
+
+    pub(crate) fn temporary() -> Self {
+        let folder = scratch_folder();
+        Self {
+            folder: None,
+            own: Journal::temporary(&folder),
+            of_helpers: Journal::temporary(&folder),
+            audit_percent: 0,
+        }
+    }
+
+    pub(crate) fn get(&self, sample: &FileHash) -> Option<Vec<u8>> {
+        let key = key_of(sample);
+        let (audit_percent, answer) = self.own.read(key).or_else(|| self.of_helpers.read(key))?;
+        (audit_percent >= self.audit_percent).then_some(answer)
+    }
+
+    /// An answer that cannot be kept is computed again when it is needed.
+    pub(crate) fn add_own(&self, sample: &FileHash, answer: &[u8]) {
+        drop(self.own.write(key_of(sample), VERIFIED_PERCENT, answer));
+    }
+
+    pub(crate) fn add_of_helper(&self, sample: &FileHash, answer: &[u8]) -> io::Result<()> {
+        self.of_helpers.write(key_of(sample), self.audit_percent, answer)
+    }
+
+    pub(crate) fn forget_helpers(&self) -> io::Result<()> {
+        self.clear(&self.of_helpers, HELPER_JOURNAL)
+    }
+
+    /// Emptying its files works on a full disk, and also holds for other processes.
+    fn clear(&self, journal: &Journal, files: [&str; 2]) -> io::Result<()> {
+        journal.forget_keys();
+        let Some(folder) = &self.folder else { return Ok(()) };
+        files.iter().try_for_each(|name| open_private_file(&folder.file(name))?.set_len(0))
+    }
+}

@@ -1,0 +1,20 @@
+//! Answers many photos or rows, on this machine or with helpers, and resumes after an interruption.
+//!
+//! Rule: an answer depends only on the model and the sample: not on its batch, its machine or the journal.
+
+mod answer;
+mod inference;
+mod photos;
+mod rows;
+mod session;
+mod sources;
+#[cfg(test)]
+mod tests;
+
+pub(crate) use self::{
+    answer::{Answer, likeliest},
+    inference::Inference,
+    photos::PhotoSink,
+    session::{Count, Session},
+    sources::{PhotoSources, is_repeatable, read_photo},
+};
