@@ -2,7 +2,10 @@
 //!
 //! Rule: a helper's answer counts only for a job that audits no more than the one that received it.
 
-use std::io;
+use std::{
+    io,
+    sync::atomic::{AtomicBool, Ordering::Relaxed},
+};
 
 use ffp2p_files::open_private_file;
 use ffp2p_proto::Hash;
@@ -30,6 +33,7 @@ pub(crate) struct AnswerJournal {
     own: Journal,
     of_helpers: Journal,
     audit_percent: u64,
+    is_durable: AtomicBool,
 }
 
 fn key_of(sample: &FileHash) -> u128 {
@@ -48,6 +52,7 @@ impl AnswerJournal {
             own: folder.journal(ANSWER_JOURNAL)?,
             of_helpers: folder.journal(HELPER_JOURNAL)?,
             folder: Some(folder),
+            is_durable: true.into(),
             audit_percent: audit_percent.min(VERIFIED_PERCENT),
         };
         if this.own.count() + this.of_helpers.count() > MAX_ANSWERS {
@@ -61,6 +66,7 @@ impl AnswerJournal {
         let folder = scratch_folder();
         Self {
             folder: None,
+            is_durable: false.into(),
             own: Journal::temporary(&folder),
             of_helpers: Journal::temporary(&folder),
             audit_percent: 0,
@@ -75,11 +81,28 @@ impl AnswerJournal {
 
     /// An answer that cannot be kept is computed again when it is needed.
     pub(crate) fn add_own(&self, sample: &FileHash, answer: &[u8]) {
-        drop(self.own.write(key_of(sample), VERIFIED_PERCENT, answer));
+        drop(self.add(&self.own, sample, VERIFIED_PERCENT, answer));
     }
 
     pub(crate) fn add_of_helper(&self, sample: &FileHash, answer: &[u8]) -> io::Result<()> {
-        self.of_helpers.write(key_of(sample), self.audit_percent, answer)
+        self.add(&self.of_helpers, sample, self.audit_percent, answer)
+    }
+
+    fn add(
+        &self,
+        to: &Journal,
+        sample: &FileHash,
+        audit_percent: u64,
+        answer: &[u8],
+    ) -> io::Result<()> {
+        let is_on_disk = to.write(key_of(sample), audit_percent, answer);
+        self.is_durable.fetch_and(matches!(is_on_disk, Ok(true)), Relaxed);
+        is_on_disk.map(drop)
+    }
+
+    /// Whether all answers so far will outlast the process.
+    pub(crate) fn is_durable(&self) -> bool {
+        self.is_durable.load(Relaxed)
     }
 
     pub(crate) fn forget_helpers(&self) -> io::Result<()> {

@@ -102,8 +102,13 @@ impl Job {
                 Some(_) => sharing_announcement(name.clone(), self.shares_texts),
                 None => announcement(name.clone(), self.config.data.as_deref()),
             };
-            let started =
-                Announcement::start(network, info, ticket.as_ref(), owner.clone(), sink.gauge());
+            let started = Announcement::start(
+                network,
+                info,
+                ticket.as_ref().map(Ticket::stamp),
+                owner.clone(),
+                sink.gauge(),
+            );
             let exit = self.on_withdrawal;
             let control = Context::current().control().clone();
             started.on_withdrawal(move || match exit {

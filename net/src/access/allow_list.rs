@@ -49,6 +49,12 @@ impl Allowed {
         Ok(Self(all))
     }
 
+    /// Adds a machine.
+    #[doc(hidden)]
+    pub fn insert(&mut self, machine: MachineId) {
+        self.0.insert(machine);
+    }
+
     pub(crate) fn keys(&self) -> BTreeSet<MachineKey> {
         self.0.iter().map(|machine| machine.0).collect()
     }

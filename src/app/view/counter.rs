@@ -7,7 +7,7 @@ use indicatif::{ProgressBar, ProgressDrawTarget, ProgressFinish, ProgressState, 
 
 use super::{
     layout::{progress_line, time_left},
-    output::is_capable,
+    output::{is_capable, line},
 };
 use crate::{events::PROGRESS, text::thousands};
 
@@ -16,6 +16,7 @@ use crate::{events::PROGRESS, text::thousands};
 pub(crate) struct Counter {
     bar: ProgressBar,
     is_wanted: bool,
+    shares_terminal: bool,
 }
 
 impl Counter {
@@ -43,7 +44,11 @@ impl Counter {
         let bar = ProgressBar::hidden()
             .with_style(style.with_key("line", line))
             .with_finish(ProgressFinish::AndClear);
-        Self { bar, is_wanted: is_wanted && is_capable(&Term::stderr()) }
+        Self {
+            bar,
+            shares_terminal: Term::stdout().is_term(),
+            is_wanted: is_wanted && is_capable(&Term::stderr()),
+        }
     }
 
     /// A job of under a second shows nothing.
@@ -68,6 +73,11 @@ impl Counter {
 
     pub(crate) fn time_left(&self) -> Duration {
         self.bar.eta()
+    }
+
+    /// Prints a line on standard output. Drawing the bar again takes longer than that.
+    pub(crate) fn line(&self, text: &str) {
+        if self.shares_terminal { self.above(|| line(text)) } else { line(text) }
     }
 
     /// Runs something that prints, without garbling the bar.

@@ -14,7 +14,7 @@ use super::{
 };
 use crate::{
     cache::answers::VERIFIED_PERCENT,
-    data::PredictionInput,
+    data::{DateOrder, Hints, PredictionInput},
     model::trained_network::Model,
     system::{context::Context, pool::Pool},
 };
@@ -47,6 +47,7 @@ pub struct Predictor {
     threads: usize,
     is_fast: bool,
     is_resumable: bool,
+    date_order: Option<DateOrder>,
 }
 
 type FileAnswer = (PathBuf, Result<Prediction, PredictError>);
@@ -83,6 +84,7 @@ impl Predictor {
             threads: Pool::default_threads(1),
             is_fast: false,
             is_resumable: false,
+            date_order: None,
         }
     }
 
@@ -102,6 +104,12 @@ impl Predictor {
     #[must_use]
     pub fn resumable(self) -> Self {
         Self { is_resumable: true, ..self }
+    }
+
+    /// As `--date-order`.
+    #[must_use]
+    pub fn date_order(self, order: DateOrder) -> Self {
+        Self { date_order: Some(order), ..self }
     }
 
     /// The path and the answer of each image in these files, folders and archives. One that cannot be read has an
@@ -130,7 +138,8 @@ impl Predictor {
         Ok(answers.into_iter().chain(end.flatten()))
     }
 
-    /// The answer of each row. Its cells are read like those of a CSV file with these `columns`, which may have any order.
+    /// The answer of each row. Every 1,000 rows are read like one CSV file with these `columns`, which may have any order.
+    /// So name the [order of dates](Self::date_order) if it differs from the training's.
     /// If a column is missing or its dates are ambiguous, the stream ends with that error.
     ///
     /// # Errors
@@ -151,6 +160,7 @@ impl Predictor {
             return Err(PredictError::NeedsImage);
         }
         let session = self.session()?;
+        let hints = Hints { date_order: self.date_order, ..self.model.spec.hints() };
         let header = strings(columns);
         let mut rest = Some(rows.into_iter().map(strings).fuse());
         let blocks = iter::from_fn(move || {
@@ -158,7 +168,7 @@ impl Predictor {
             if block.is_empty() {
                 return None;
             }
-            Some(match answer_rows(&session, &header, &block) {
+            Some(match answer_rows(&session, &hints, &header, &block) {
                 Ok(answers) => answers.into_iter().map(Ok).collect(),
                 Err(error) => {
                     rest = None;
@@ -184,12 +194,12 @@ impl Predictor {
 
 fn answer_rows(
     session: &Session<'_>,
+    hints: &Hints,
     header: &[String],
     rows: &[Vec<String>],
 ) -> Result<Vec<Prediction>, PredictError> {
     let model = session.inference().model();
-    let hints = model.spec.hints();
-    let table = PredictionInput::from_rows(header, rows, &model.spec.form.table, &hints)?;
+    let table = PredictionInput::from_rows(header, rows, &model.spec.form.table, hints)?;
     let mut answers = Vec::new();
     session.answer_table(&table, |_, found| {
         answers.extend(

@@ -132,6 +132,7 @@ impl Follower {
     pub(crate) fn expect(&mut self, preparation: &Preparation) {
         self.lifecycle.choose(preparation.id, Stage::Reading, self.now());
         self.expected = Some(preparation.clone());
+        self.latest.preparing.push(preparation.clone());
     }
 
     /// Takes this run, whose inputs are to be fetched.

@@ -114,6 +114,7 @@ async fn find_own<'a>(
 ) -> Result<Candidates<'a>, JoinError> {
     let me = visitor.machine.id().key();
     let began = Instant::now();
+    let last_prediction = Catalogue::of_user().read().last_prediction;
     let locked = lookout.listen(LISTEN_TIME, LISTEN_TIME).await.locked;
     loop {
         let around = lookout.discovery();
@@ -126,7 +127,7 @@ async fn find_own<'a>(
         own.narrow(asked);
         own.retain(|run| run.facts.requests.get(&me).is_some());
         // Without its name, a second `stop` must not go on to withdraw earlier models.
-        let latest = own.iter().filter_map(|run| run.facts.asked).max();
+        let latest = own.iter().filter_map(|run| run.facts.asked).chain(last_prediction).max();
         own.retain(|run| asked.is_some() || run.is_working() || run.facts.asked == latest);
         own.retain(|run| {
             asked.is_some()

@@ -18,7 +18,6 @@ use crate::{
         features::PhotoOwner,
         joining::network::endpoint::{requests, start_node},
     },
-    store::kept::catalogue::Ticket,
 };
 
 /// A run that is ready sooner is never announced.
@@ -35,19 +34,19 @@ pub(crate) struct Announcement {
 }
 
 impl Announcement {
-    /// With an `owner`, the node also deals out its photos. The `ticket` is that of a command that describes the run.
+    /// With an `owner`, the node also deals out its photos. The `stamp` is that of a command that describes the run.
     /// Needs a Tokio runtime with a thread that the caller does not block.
     pub(crate) fn start(
         network: &Config,
         run: RunInfo,
-        ticket: Option<&Ticket>,
+        stamp: Option<u64>,
         owner: Option<Arc<PhotoOwner>>,
         gauge: Gauge,
     ) -> Self {
         let id = run.id;
         gauge.set_name(run.name.clone());
-        if let Some(ticket) = ticket {
-            requests().ask(id, &network.machine, ticket.stamp() - 1, network.allowed.as_ref());
+        if let Some(stamp) = stamp {
+            requests().ask(id, &network.machine, stamp - 1, network.allowed.as_ref());
         }
         let blobs: Arc<dyn BlobSource> = match owner.clone() {
             Some(owner) => owner,

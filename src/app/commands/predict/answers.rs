@@ -62,16 +62,12 @@ impl Answers {
         self.summary.add(label, is_unfamiliar || row[label] < self.min_confidence);
     }
 
-    /// A script that reads the answers gets none, and a sorting has its own.
+    /// A script that reads the answers gets none. Nor does a mere sorting, which counts its folders.
     pub(super) fn print_summary(&self, computed: usize) {
         let is_wanted = self.is_quiet || !self.is_sorted && io::stderr().is_terminal();
         if is_wanted && !self.json && self.summary.answered() > 1 {
             self.remark(&self.summary.in_words(&self.names, self.failed, computed));
         }
-    }
-
-    fn line(&self, text: &str) {
-        self.counter.above(|| view::line(text));
     }
 
     pub(super) fn remark(&self, text: &str) {
@@ -107,7 +103,7 @@ impl Answers {
             if !self.is_quiet {
                 let classes =
                     top.map(|(name, share)| format!("{} {:.1} %", shown(name), 100.0 * share));
-                self.line(&format!("{sample}: {}", classes.collect::<Vec<_>>().join(", ")));
+                self.counter.line(&format!("{sample}: {}", classes.collect::<Vec<_>>().join(", ")));
             }
             return;
         }
@@ -125,22 +121,22 @@ impl Answers {
         if let Some(note) = note {
             answer["note"] = note.into();
         }
-        self.line(&answer.to_string());
+        self.counter.line(&answer.to_string());
     }
 
     /// For a record that holds no sample, which is no failure.
     pub(super) fn print_unanswered(&self, row: &str, number: usize, reason: &str) {
         if self.json {
-            self.line(&json!({ "file": row, "line": number, "error": reason }).to_string());
+            self.counter.line(&json!({ "file": row, "line": number, "error": reason }).to_string());
         } else if !self.is_quiet {
-            self.line(&format!("{row}: no answer: {reason}"));
+            self.counter.line(&format!("{row}: no answer: {reason}"));
         }
     }
 
     pub(super) fn fail(&mut self, file: &str, reason: &str) {
         self.failed += 1;
         if self.json {
-            self.line(&json!({ "file": file, "error": reason }).to_string());
+            self.counter.line(&json!({ "file": file, "error": reason }).to_string());
         } else {
             self.complain(reason);
         }

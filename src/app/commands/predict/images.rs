@@ -76,8 +76,14 @@ impl PhotoSink for Outputs<'_> {
         self.sorting.is_some()
     }
 
-    fn skips(&mut self, path: &Path, file: &[u8]) -> bool {
-        self.sorting.as_mut().is_some_and(|sorting| sorting.skips(path, file))
+    fn skips(&self, path: &Path, file: &[u8]) -> bool {
+        self.sorting.as_ref().is_some_and(|sorting| sorting.skips(path, file))
+    }
+
+    fn on_skipped(&mut self, path: &Path, file: &[u8]) {
+        if let Some(sorting) = &mut self.sorting {
+            sorting.count_if_sorted(path, file);
+        }
     }
 
     fn is_closed(&self) -> bool {

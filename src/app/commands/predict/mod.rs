@@ -24,7 +24,7 @@ use crate::{
     app::{cli::PredictArgs, view},
     data::is_container,
     model::bulk::{Inference, Session},
-    system::pool::Pool,
+    system::{context::Context, pool::Pool},
     text::{shown_path, thousands},
 };
 use answers::Answers;
@@ -32,6 +32,8 @@ use ffp2p_files::output_file;
 use progress::Progress;
 use sharing::Sharing;
 use sorting::Sorting;
+
+const DISK_FULL: &str = "neither the cache nor --out can take more answers; free some disk space, and the same command resumes";
 
 pub(super) fn run(args: PredictArgs) -> Result<(), CommandError> {
     let pool = Pool::new(thread_count(args.threads, 1)?);
@@ -63,14 +65,17 @@ pub(super) fn run(args: PredictArgs) -> Result<(), CommandError> {
     let mut session = Session::new(inference, pool, &watch);
     open_journal(&mut session, &args);
     sharing.iter().for_each(|sharing| sharing.attach(&mut session));
-    let (written, photo_table) = if is_table {
-        (rows::answer(&session, &args, &mut answers), None)
-    } else {
-        (None, images::answer(&session, &args, &mut answers, sorting.as_mut()))
-    };
+    let outcome = Context::current().cancellable(|| {
+        if is_table {
+            (rows::answer(&session, &args, &mut answers), None)
+        } else {
+            (None, images::answer(&session, &args, &mut answers, sorting.as_mut()))
+        }
+    });
     let computed = session.computed();
     progress.counter().clear();
     sharing.into_iter().for_each(Sharing::end);
+    let (written, photo_table) = outcome.map_err(|_| CommandError::Failed(DISK_FULL.to_owned()))?;
     let has_sorted = sorting.map_or(Ok(false), Sorting::finish)?;
     answers.print_summary(computed);
     let out = args.out.as_deref();
@@ -92,13 +97,8 @@ pub(super) fn run(args: PredictArgs) -> Result<(), CommandError> {
 fn open_journal(session: &mut Session<'_>, args: &PredictArgs) {
     let is_table = !session.inference().model().spec.form.table.is_empty();
     let is_one_photo = !is_table && matches!(&args.files[..], [path] if !is_container(path));
-    if !is_one_photo
-        && let Err(error) = session.open_journal(args.audit)
-        && args.out.is_some()
-    {
-        view::remark(&format!(
-            "an interruption would lose the answers, because the cache cannot keep them ({error}); XDG_CACHE_HOME names another folder"
-        ));
+    if !is_one_photo && let Err(error) = session.open_journal(args.audit) {
+        tracing::debug!(%error, "the answers are not kept");
     }
 }
 

@@ -1,7 +1,8 @@
 //! How far `predict` has come: its bar, the figure for `ffp2p status`, and advice for a long job.
 
-use std::time::Duration;
+use std::{path::PathBuf, sync::Once, time::Duration};
 
+use ffp2p_files::output_file;
 use parking_lot::Mutex;
 
 use super::sharing::flag_for;
@@ -15,7 +16,7 @@ use crate::{
         progress::{Gauge, Prepared},
     },
     model::{Model, bulk::Count},
-    system::context::is_paused,
+    system::context::{Context, is_paused},
     text::duration,
 };
 
@@ -23,21 +24,31 @@ use crate::{
 const LONG_JOB: Duration = Duration::from_secs(120);
 const WARM_UP: Duration = Duration::from_secs(5);
 
+const DISK_BLOCK: u64 = 4096;
+const UNSAVED: &str = "the cache is full or read-only, so an interruption would lose the new answers; free some space, or name another disk in XDG_CACHE_HOME";
+
 pub(super) struct Progress {
     counter: Counter,
     gauge: Gauge,
     /// The flag that would share the work, until it has been mentioned.
     advice: Mutex<Option<&'static str>>,
+    out: Option<PathBuf>,
+    unsaved_warning: Once,
 }
 
 impl Progress {
     pub(super) fn new(model: &Model, args: &PredictArgs) -> Self {
         let noun = if model.spec.form.table.is_empty() { "photos" } else { "rows" };
+        // Drawing the bar between so many lines would slow them down.
+        let scrolls_fast =
+            flag_for(model).is_none() && args.out.is_none() && view::layout::is_terminal();
         let gauge = Gauge::default();
         gauge.set_stage(Some(Stage::Predict));
         Self {
-            counter: Counter::new("Predicting", noun, !args.json),
+            counter: Counter::new("Predicting", noun, !args.json && !scrolls_fast),
             gauge,
+            out: args.out.clone(),
+            unsaved_warning: Once::new(),
             advice: flag_for(model).filter(|_| !args.is_shared() && !args.json).into(),
         }
     }
@@ -50,12 +61,26 @@ impl Progress {
         self.gauge.clone()
     }
 
-    pub(super) fn update(&self, Count { done, of, computed }: Count) {
+    /// A job goes on without its journal, unless its result could not be saved either.
+    fn on_unsaved(&self) {
+        // The advice is to interrupt the job.
+        self.advice.lock().take();
+        if self.out.as_ref().is_some_and(|out| output_file::check(out, DISK_BLOCK).is_err()) {
+            Context::current().control().cancel();
+        } else if self.out.is_some() || self.counter.elapsed() >= WARM_UP {
+            self.unsaved_warning.call_once(|| self.counter.above(|| view::remark(UNSAVED)));
+        }
+    }
+
+    pub(super) fn update(&self, Count { done, of, computed, is_unsaved }: Count) {
         let counter = &self.counter;
         counter.set(done as u64, of as u64);
         self.gauge.raise_prepared(Prepared::from_fraction(done as f64 / of.max(1) as f64));
         if computed == 0 {
             counter.forget_speed();
+        }
+        if is_unsaved {
+            self.on_unsaved();
         }
         if is_paused() {
             counter.above(|| {

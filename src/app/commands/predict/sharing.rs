@@ -26,7 +26,7 @@ use crate::{
         features::{PhotoOwner, ServedModel},
         joining::network::endpoint::Online,
     },
-    store::kept::catalogue::{Catalogue, Scope},
+    store::kept::catalogue::Catalogue,
     text::shown_path,
     train::pipeline::fine_tuning::advice::leaving_note,
 };
@@ -47,6 +47,9 @@ pub(super) fn check(model: &Model, args: &PredictArgs) -> Result<(), CommandErro
         (None, _) => "this model reads neither photos nor free text, so one machine is enough; leave the flag out".to_owned(),
         (Some(flag), _) if flag != typed => format!("this model needs {flag} instead"),
         (_, Some(pipe)) => format!("{} can be read only once; save it as a file", shown_path(pipe)),
+_ if !args.files.iter().any(|path| path.exists()) => format!("{} does not exist; check its name", shown_path(&args.files[0])),
+// The answers of the first would be printed before the audits of the next.
+_ if args.share_texts && args.files.len() > 1 && args.out.is_none() => "name one table or folder; for several text files, add --out".to_owned(),
         (Some(_), None) => return Ok(()),
     };
     Err(CommandError::Usage(format!("{typed}: {reason}")))
@@ -78,6 +81,8 @@ impl Sharing {
         })?;
         let mut network = args.network.node()?;
         network.name = args.node_name.clone().unwrap_or(network.name);
+        // `status` and `stop` reach the job only through the network.
+        network.allowed.iter_mut().for_each(|allowed| allowed.insert(network.machine.id()));
         network.check().map_err(NodeError::from)?;
         let runtime = Online::start(&network)?;
         let exposure = match args.share_photos {
@@ -93,12 +98,10 @@ impl Sharing {
             invite_helpers(&network, exposure, args.audit, &mut to_stderr).with_model(served),
         );
         let name = args.name.clone().unwrap_or_else(|| job_name(&args.files[0]));
-        // It only dates the request. One that stayed would make `export` wait for a model.
-        let ticket =
-            Catalogue::of_user().begin(Some(name.clone()), Scope::new(None, Some(&network)));
+        let stamp = Catalogue::of_user().begin_prediction();
         let job = prediction_announcement(name);
         let announcement = runtime.block_on(async {
-            Announcement::start(&network, job, Some(&ticket), Some(Arc::clone(&owner)), gauge)
+            Announcement::start(&network, job, Some(stamp), Some(Arc::clone(&owner)), gauge)
                 .on_withdrawal(|| signals::exit())
         });
         Ok(Self { owner, model, announcement, runtime, _signals: signals })

@@ -62,11 +62,11 @@ impl Sorting {
     }
 
     /// Whether a photo needs no answer, because an earlier run has sorted it.
-    pub(super) fn skips(&mut self, path: &Path, file: &[u8]) -> bool {
-        !self.answers_all && self.count_if_sorted(path, file)
+    pub(super) fn skips(&self, path: &Path, file: &[u8]) -> bool {
+        !self.answers_all && self.sorter.has(path, file)
     }
 
-    fn count_if_sorted(&mut self, path: &Path, file: &[u8]) -> bool {
+    pub(super) fn count_if_sorted(&mut self, path: &Path, file: &[u8]) -> bool {
         let Some(folder) = self.sorter.folder_of(path, file) else { return false };
         *self.earlier.entry(folder).or_default() += 1;
         true

@@ -40,7 +40,7 @@ impl Summary {
         let rest = (classes.len() > MAX_LISTED)
             .then(|| counted(classes.len() - MAX_LISTED, "rarer class"));
         let mut text = format!(
-            "{}: {}; {} unsure, {} unreadable",
+            "{}: {}; {} of them unsure; {} unreadable",
             counted(self.answered(), "answer"),
             Vec::from_iter(listed.chain(rest)).join(", "),
             thousands(self.unsure),

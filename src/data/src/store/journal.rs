@@ -14,7 +14,7 @@ use std::{
 use parking_lot::Mutex;
 use serde::{Serialize, de::DeserializeOwned};
 
-use super::records::{Place, SampleStore};
+use super::records::{IN_MEMORY, Place, SampleStore};
 use crate::limits::{MAX_IMAGES, memory};
 
 const CHECKSUM_DIGITS: usize = 8;
@@ -121,9 +121,11 @@ impl Journal {
         self.get(key).map(|entry| (entry.description, entry.bytes))
     }
 
-    /// Adds or replaces such a record. Fails if neither the disk nor the memory takes it.
-    pub fn write(&self, key: Key, description: u64, bytes: &[u8]) -> io::Result<()> {
-        self.put(key, &description, bytes).map(drop)
+    /// Adds or replaces such a record. Returns whether it is on the disk, and fails if the memory does not take it either.
+    pub fn write(&self, key: Key, description: u64, bytes: &[u8]) -> io::Result<bool> {
+        let record = self.put(key, &description, bytes)?;
+        let line = self.lines.lock().get(&key).copied();
+        Ok(line.into_iter().chain([record]).all(|place| place.offset() < IN_MEMORY))
     }
 
     /// Makes all records count as missing for this value. The files stay as they are.

@@ -7,8 +7,11 @@ use ndarray::ArrayView1;
 use crate::model::{prediction::Prediction, trained_network::Model};
 
 /// As many as `--top` can show. The others get a probability of 0.
-const MAX_CLASSES: usize = 256;
+const KEPT_CLASSES: usize = 256;
 const CLASS_BYTES: usize = size_of::<u16>() + size_of::<f32>();
+
+/// A mean of two models may be rounded up.
+const MAX_PROBABILITY: f32 = 1.001;
 
 const UNFAMILIAR: u8 = 1;
 const INVERTED: u8 = 2;
@@ -35,7 +38,14 @@ pub(crate) struct Answer {
 
 impl Answer {
     pub(super) fn encoded_len(model: &Model) -> usize {
-        1 + model.spec.network.classes.min(MAX_CLASSES) * CLASS_BYTES
+        1 + model.spec.network.classes.min(KEPT_CLASSES) * CLASS_BYTES
+    }
+
+    pub(super) fn is_possible(&self) -> bool {
+        self.prediction
+            .probabilities
+            .iter()
+            .all(|probability| (0.0..=MAX_PROBABILITY).contains(probability))
     }
 
     pub(super) fn to_bytes(&self) -> Vec<u8> {
@@ -43,7 +53,7 @@ impl Answer {
         let flags =
             u8::from(*is_out_of_distribution) * UNFAMILIAR + u8::from(self.is_inverted) * INVERTED;
         let mut bytes = vec![flags];
-        for label in likeliest(probabilities.into(), MAX_CLASSES) {
+        for label in likeliest(probabilities.into(), KEPT_CLASSES) {
             bytes.extend((label as u16).to_le_bytes());
             bytes.extend(probabilities[label].to_le_bytes());
         }

@@ -35,9 +35,11 @@ pub(crate) trait PhotoSink {
     }
 
     /// Whether a photo needs no answer.
-    fn skips(&mut self, _path: &Path, _file: &[u8]) -> bool {
+    fn skips(&self, _path: &Path, _file: &[u8]) -> bool {
         false
     }
+
+    fn on_skipped(&mut self, _path: &Path, _file: &[u8]) {}
 
     fn is_closed(&self) -> bool {
         false
@@ -51,7 +53,7 @@ struct Scanned {
 
 impl Session<'_> {
     pub(crate) fn answer_photos(&self, sources: &PhotoSources, sink: &mut dyn PhotoSink) {
-        let outline = self.share(sources.count(), |offer| self.offer_photos(sources, offer));
+        let outline = self.share(sources.count(), |offer| self.offer_photos(sources, sink, offer));
         let outline = outline.filter(|_| !sink.needs_files());
         let mut queue = Queue {
             session: self,
@@ -80,11 +82,18 @@ impl Session<'_> {
     }
 
     /// Returns the photos' keys, so that a large archive need not be read twice.
-    fn offer_photos(&self, sources: &PhotoSources, offer: &mut Offer<'_>) -> Vec<Entry<FileHash>> {
+    fn offer_photos(
+        &self,
+        sources: &PhotoSources,
+        sink: &dyn PhotoSink,
+        offer: &mut Offer<'_>,
+    ) -> Vec<Entry<FileHash>> {
         let mut outline = Vec::new();
         self.scan(sources, &mut |entry| {
+            let is_skipped =
+                matches!(&entry, Entry::Photo(path, photo) if sink.skips(path, &photo.file));
             if !entry.is_end() {
-                offer(entry.photo().map(|photo| &photo.sample));
+                offer(entry.photo().filter(|_| !is_skipped).map(|photo| &photo.sample));
             }
             outline.extend(entry.convert(|path, photo| Some(Entry::Photo(path, photo.sample.key))));
             true
@@ -154,6 +163,7 @@ impl Queue<'_> {
         let waiting = &mut self.waiting;
         let entry = entry.convert(|path, Scanned { file, sample }| {
             if self.sink.skips(&path, &file) {
+                self.sink.on_skipped(&path, &file);
                 self.done += 1;
                 return None;
             }

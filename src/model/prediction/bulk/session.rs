@@ -47,6 +47,8 @@ pub(crate) struct Count {
     pub(crate) of: usize,
     /// The answers of the whole session that were not in the journal.
     pub(crate) computed: usize,
+    /// Whether the disk has failed to take a part of the journal.
+    pub(crate) is_unsaved: bool,
 }
 
 /// Takes each sample of a pass, or `None` for an unreadable one.
@@ -77,10 +79,12 @@ impl<'a> Session<'a> {
         Self { inference, pool, journal: None, team: None, watch, computed: AtomicUsize::new(0) }
     }
 
-    /// Rows of numbers get none, because they are answered as fast as they could be looked up.
+    /// Rows of numbers get none, because they are answered as fast as they could be looked up. After an error it has one
+    /// that ends with the process.
     pub(crate) fn open_journal(&mut self, audit_percent: u64) -> io::Result<()> {
         let model = self.inference.model();
         if model.spec.form.table.is_empty() || model.spec.form.has_texts() {
+            self.journal = Some(AnswerJournal::temporary());
             let file = Hash::of(&model.to_file()?);
             self.journal =
                 Some(AnswerJournal::open(file, self.inference.fidelity(), audit_percent)?);
@@ -114,14 +118,17 @@ impl<'a> Session<'a> {
         self.computed.fetch_add(answers, Relaxed);
     }
 
-    /// This is also where the job pauses.
+    /// This is also where the job pauses or is cancelled.
     pub(super) fn report(&self, done: usize, of: usize) {
-        (self.watch)(Count { done, of, computed: self.computed() });
-        Context::current().control().wait_to_continue();
+        let is_unsaved = self.journal.as_ref().is_some_and(|journal| !journal.is_durable());
+        (self.watch)(Count { done, of, computed: self.computed(), is_unsaved });
+        Context::current().pause_or_cancel();
     }
 
+    /// A helper's answer may have escaped the audits, so an impossible one counts as missing.
     pub(super) fn look_up(&self, key: &FileHash) -> Option<Answer> {
         Answer::from_bytes(self.inference.model(), &self.journal.as_ref()?.get(key)?)
+            .filter(Answer::is_possible)
     }
 
     /// The sample with this `content`. Its `input` is only made if the journal has no answer.

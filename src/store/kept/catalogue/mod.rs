@@ -57,6 +57,9 @@ pub(crate) struct Index {
     choices: Vec<(String, serde_json::Value)>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     solo: Vec<SoloJob>,
+    /// The stamp of the latest shared `predict`. It leads to no run, so it has no entry.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) last_prediction: Option<u64>,
 }
 
 impl Index {
@@ -224,6 +227,15 @@ impl Catalogue {
             index.pending.insert(0, Pending { stamp, name, scope });
             let lock = lock_patiently(|| open_private_file(&self.ticket_path(stamp)?));
             Ticket { catalogue: self.clone(), stamp, lock }
+        })
+    }
+
+    /// Returns its place in the order.
+    pub(crate) fn begin_prediction(&self) -> u64 {
+        self.update(|index| {
+            let stamp = index.next_stamp();
+            index.last_prediction = Some(stamp);
+            stamp
         })
     }
 

@@ -130,7 +130,8 @@ impl Catalogue {
         let asked = index.runs().filter(|entry| entry.role == Role::Asked);
         let started = asked.map(|entry| (entry.stamp, &entry.scope));
         let pending = index.pending.iter().map(|pending| (pending.stamp, &pending.scope));
-        started.chain(pending).all(|(stamp, scope)| stamp < job.stamp || !scope.is_shared())
+        index.last_prediction < Some(job.stamp)
+            && started.chain(pending).all(|(stamp, scope)| stamp < job.stamp || !scope.is_shared())
     }
 
     pub(crate) fn ask_to_stop(&self, job: &SoloJob) {
