@@ -86,7 +86,11 @@ impl Merger {
         };
         let parts = Parts::Branches(changes.iter().map(|change| change.blob.hash).collect());
         let from = known.plan().chapter_start(chapter);
+        let was_open = self.open.contains_key(&(chapter, shard));
         self.begin((chapter, shard), from, parts, credit, known, out);
+        if !was_open && self.open.contains_key(&(chapter, shard)) {
+            announce_unverified(changes, known, out);
+        }
     }
 
     /// Rebuilds a checkpoint from the last held one and the means since.
@@ -188,6 +192,14 @@ impl Merger {
         inputs.extend(upcoming(known).flat_map(|cell| changes(cell, known)));
         let lacking = inputs.into_iter().filter(|(_, holders)| !holders.contains(&known.me()));
         lacking.filter_map(|(blob, holders)| known.source(blob, holders)).collect()
+    }
+}
+
+/// Others take this peer's word for its merge, so they must learn of the branches that it cannot vouch for.
+fn announce_unverified(mut merged: Vec<Change>, known: &Known, out: &mut Outbox) {
+    merged.retain(|change| known.is_on_probation(change.by));
+    if known.checks_others() && !merged.is_empty() {
+        out.broadcast(Message::Changes(merged));
     }
 }
 

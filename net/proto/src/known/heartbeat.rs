@@ -65,7 +65,7 @@ impl Known {
             heartbeat.scores.into_iter().for_each(|score| self.learn_score(score, out));
             let training = heartbeat.progress.iter().map(|(_, done)| *done);
             if let Some(step) = training.filter(|done| *done < self.plan.steps).max() {
-                self.note_training(self.plan.chapter_of(step), out);
+                self.note_training(from, self.plan.chapter_of(step), out);
             }
         }
     }

@@ -2,7 +2,7 @@
 //!
 //! Rule: peers can lie about it, so no decision depends on it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::{NodeId, RunPlan, ShardId, Span};
 
@@ -13,6 +13,10 @@ pub(crate) struct Provenance {
     chapters: BTreeMap<(ShardId, u64), NodeId>,
     /// Replaces `chapters` in merged federated runs. Branches are numbered through the run.
     branches: BTreeMap<(ShardId, u64), NodeId>,
+    /// The branches that were only seen in announcements. Another result may yet be merged in their place.
+    unconfirmed: BTreeSet<(ShardId, u64)>,
+    /// Federated chapters that were trained again, by a fork that is still behind the record.
+    redone: BTreeMap<(ShardId, u64), NodeId>,
 }
 
 impl Provenance {
@@ -22,13 +26,20 @@ impl Provenance {
     }
 
     pub(crate) fn maker(&self, shard: ShardId, chapter: u64) -> Option<NodeId> {
-        self.chapters.get(&(shard, chapter)).copied()
+        let cell = (shard, chapter);
+        self.redone.get(&cell).or(self.chapters.get(&cell)).copied()
     }
 
-    /// Names the trainer of a federated checkpoint that replaced its rival.
+    /// Names the trainer of a federated checkpoint that replaced its rival. A fork counts once it has caught up.
     pub(crate) fn correct(&mut self, shard: ShardId, chapter: u64, by: NodeId) {
-        if let Some(trainer) = self.chapters.get_mut(&(shard, chapter)) {
-            *trainer = by;
+        if self.maker(shard, chapter).is_none() {
+            return;
+        }
+        self.redone.remove(&(shard, chapter));
+        learn(&mut self.redone, (shard, chapter), by);
+        if self.maker(shard, chapter + 1).is_none() {
+            let fork = (0..=chapter).rev().map_while(|at| self.redone.remove_entry(&(shard, at)));
+            self.chapters.extend(fork);
         }
     }
 
@@ -38,9 +49,21 @@ impl Provenance {
 
     /// `by` trained a branch; `is_merged` if that came too late for the chapter's checkpoint.
     pub(crate) fn learn_branch(&mut self, cell: (ShardId, u64), by: NodeId, is_merged: bool) {
-        if !learn(&mut self.branches, cell, by) && !is_merged {
+        if learn(&mut self.branches, cell, by) {
+            if self.unconfirmed.len() >= MAX_CELLS {
+                self.unconfirmed.pop_first();
+            }
+            self.unconfirmed.insert(cell);
+        } else if !is_merged && self.unconfirmed.contains(&cell) {
             self.branches.entry(cell).and_modify(|trainer| *trainer = by);
         }
+    }
+
+    /// The branch of `by` is the one that was merged.
+    pub(crate) fn confirm_branch(&mut self, cell: (ShardId, u64), by: NodeId) {
+        self.unconfirmed.remove(&cell);
+        self.branches.remove(&cell);
+        learn(&mut self.branches, cell, by);
     }
 
     /// Adds another peer's record, clipped to the run.
@@ -53,17 +76,28 @@ impl Provenance {
         }
         for part in (span.first..=last).take(MAX_CELLS) {
             self.learn(span.shard, part / parts, span.by);
-            if plan.records_branches() {
-                learn(&mut self.branches, (span.shard, part), span.by);
+            let cell = (span.shard, part);
+            let is_open = || !self.branches.contains_key(&cell) || self.unconfirmed.contains(&cell);
+            if plan.records_branches() && is_open() {
+                self.confirm_branch(cell, span.by);
             }
         }
     }
 
     /// The record, with consecutive parts of one trainer joined.
     pub(crate) fn spans(&self) -> Vec<Span> {
+        self.spans_of(|_, _| true)
+    }
+
+    /// The part of it that other peers can rely on.
+    pub(crate) fn merged_spans(&self, plan: &RunPlan) -> Vec<Span> {
+        self.spans_of(|shard, at| self.maker(shard, at / plan.recorded_parts()).is_some())
+    }
+
+    fn spans_of(&self, is_wanted: impl Fn(ShardId, u64) -> bool) -> Vec<Span> {
         let mut spans: Vec<Span> = Vec::new();
         let cells = if self.branches.is_empty() { &self.chapters } else { &self.branches };
-        for (&(shard, at), &by) in cells {
+        for (&(shard, at), &by) in cells.iter().filter(|((shard, at), _)| is_wanted(*shard, *at)) {
             match spans.last_mut() {
                 Some(span) if (span.shard, span.by, span.last + 1) == (shard, by, at) => {
                     span.last = at;

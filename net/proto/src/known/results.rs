@@ -74,7 +74,7 @@ impl Known {
             self.checkpoints.at(shard, step).filter(|entry| entry.holders.contains(&self.me));
         let before = held.map(|entry| entry.checkpoint.blob.hash);
         if !self.plan.merges(shard) || checkpoint.from != 0 && checkpoint.by == self.me {
-            self.note_training(self.plan.chapter_ending(step), out);
+            self.note_training(self.me, self.plan.chapter_ending(step), out);
         }
         let learned = self.checkpoints.learn_own(checkpoint, self.me);
         self.on_learned(learned, checkpoint, self.me, out);
@@ -340,7 +340,8 @@ impl Known {
         spans.retain(|span| {
             let chapter = span.first / self.plan.recorded_parts();
             let is_merger = match self.provenance.maker(span.shard, chapter) {
-                Some(maker) => maker == from,
+                // A lost merge is made again, perhaps by another peer.
+                Some(maker) => maker == from || !self.has_merge(span.shard, chapter),
                 None => {
                     !self.is_newcomer
                         && self.plan.has(span.shard)
@@ -349,7 +350,7 @@ impl Known {
             };
             let counts = is_merger && span.first == span.last;
             if counts {
-                self.provenance.learn_branch((span.shard, span.first), span.by, false);
+                self.provenance.confirm_branch((span.shard, span.first), span.by);
             }
             !counts
         });

@@ -16,7 +16,9 @@ pub(crate) fn may_stop(known: &Known, done: bool) -> bool {
     match (own.leaving, own.complete) {
         (Some(since), _) => lingered(since) || may_leave(known),
         (None, Some(since)) if known.config().exit_when_done && done => {
-            lingered(since) || nobody_waits(known)
+            // A late correction may yet replace the model.
+            let is_checking = own.audits.is_open && own.audits.is_urgent;
+            !is_checking && (lingered(since) || nobody_waits(known))
         }
         _ => false,
     }

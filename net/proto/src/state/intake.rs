@@ -155,7 +155,7 @@ impl State {
         self.known.connected(peer);
         let heartbeat = self.heartbeat();
         self.out.send(peer, heartbeat);
-        for spans in self.known.provenance().spans().chunks(MAX_LIST) {
+        for spans in self.known.provenance().merged_spans(self.known.plan()).chunks(MAX_LIST) {
             self.out.send(peer, Message::Provenance(spans.to_vec()));
         }
     }

@@ -4,7 +4,7 @@ use ffp2p_proto::sim::{Fault, Scenario, When};
 use ffp2p_proto::{Config, LayerPlan, Placement, Plan};
 
 use crate::support::seeds::drawn;
-use crate::support::{again, draws, each, late};
+use crate::support::{draws, each, late};
 
 /// One machine that comes and goes all the time costs its own work and little else.
 #[test]
@@ -46,9 +46,7 @@ fn a_moved_shard_keeps_its_progress() {
     };
     let runs = each("a_moved_shard_keeps_its_progress", 16, joined);
     let moves = runs.sum(|report| report.terms.saturating_sub(report.shards));
-    let again = runs.sum(again);
-    let is_little = again * 50 <= moves * CHAPTER;
-    assert!(!runs.is_sample() || is_little, "{again} steps again for {moves} moves");
+    runs.repeat_in_all_at_most(moves * CHAPTER / 50);
 }
 
 /// All crash at once, and two of four return. Any two have the newest checkpoint once the next chapter
@@ -87,9 +85,7 @@ fn any_two_of_four_resume_from_the_last_chapters() {
     let most = CHAPTER * 3 / 2 * plan.shard_count() as u64 + lead;
     runs.repeat_at_most(|_| most);
     let count = runs.measure(|_| ()).len() as u64;
-    let again = runs.sum(again);
-    let is_less = again <= count * CHAPTER * plan.shard_count() as u64;
-    assert!(!runs.is_sample() || is_less, "{again} steps again in {count} runs");
+    runs.repeat_in_all_at_most(count * CHAPTER * plan.shard_count() as u64);
 }
 
 /// A fifth machine gets all its shards at one chapter's end, and makes up for that interruption.

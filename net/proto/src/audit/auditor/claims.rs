@@ -28,7 +28,8 @@ impl Auditor {
         case.is_disputed = true;
     }
 
-    /// `from` holds these checkpoints. If it is ahead and unverified, its latest work is probed.
+    /// `from` holds these checkpoints. If it is unverified, and ahead or waiting to have a correction believed, its
+    /// latest work is probed.
     pub(crate) fn offered(
         &mut self,
         from: NodeId,
@@ -44,7 +45,14 @@ impl Auditor {
             return;
         }
         let plan = known.plan();
-        let is_ahead = |checkpoint: &&Checkpoint| {
+        let is_repeater = self.repeaters.contains(&from);
+        let on_own_basis = |checkpoint: &Checkpoint| Checkpoint {
+            basis: known.corrections().basis(checkpoint.step),
+            ..*checkpoint
+        };
+        let rebased = is_repeater.then(|| Vec::from_iter(held.iter().map(on_own_basis)));
+        let held = rebased.as_deref().unwrap_or(held);
+        let is_ahead = |checkpoint: &Checkpoint| {
             let latest = known.checkpoints().latest(checkpoint.shard);
             latest.is_none_or(|latest| latest.checkpoint.step < checkpoint.step)
         };
@@ -64,7 +72,10 @@ impl Auditor {
             let starts = plan.shards_of(0).filter(|_| start > 0).map(find);
             Some((*end, starts.collect::<Option<Vec<_>>>()?))
         };
-        let mut own = valid.clone().filter(|checkpoint| checkpoint.by == from).filter(is_ahead);
+        let mut own = valid
+            .clone()
+            .filter(|checkpoint| checkpoint.by == from)
+            .filter(|end| is_repeater || is_ahead(end));
         let Some((end, starts)) = own.find_map(with_starts) else { return };
         let case = self.trial.insert(Case::new(plan.chapter_ending(end.step), known.now()));
         case.start_from(&starts, from, out);
@@ -108,7 +119,13 @@ impl Auditor {
             }
             return;
         }
-        if is_replay || self.is_full() || self.claimants.is_paused(from, known.now()) {
+        if is_replay {
+            if chapter < self.restored {
+                self.repeaters.insert(from);
+            }
+            return;
+        }
+        if self.is_full() || self.claimants.is_paused(from, known.now()) {
             return;
         }
         let is_from = |case: &Case| case.claim.as_ref().is_some_and(|(peer, _)| *peer == from);

@@ -52,6 +52,10 @@ pub(crate) struct Auditor {
     disputed: Recent<u64>,
     disputers: Backoff,
     claimants: Backoff,
+    /// Unverified peers whose correction repeats a chapter from the store, which does not keep corrections.
+    repeaters: Recent<NodeId>,
+    /// The chapters that the store held at the start.
+    restored: u64,
     /// When we last sent our corrections to each peer that lacks them.
     told: BTreeMap<NodeId, Time>,
     counts: Audits,
@@ -145,6 +149,7 @@ impl Auditor {
     /// The store held the run up to `chapter` when this peer started.
     pub(crate) fn restored(&mut self, chapter: u64) {
         self.next = self.next.max(chapter);
+        self.restored = self.restored.max(chapter);
     }
 
     fn draw(&mut self, known: &Known) {

@@ -225,12 +225,19 @@ impl Known {
         if !self.standing(holder).is_reachable() || !self.accepts_change(&change, holder) {
             return;
         }
+        self.note_relayed_branch(&change, holder, out);
         let is_new = self.changes.at(chapter, shard, branch).is_none();
         self.changes.learn(change, holder);
         if is_new && branch.is_some() && self.changes.at(chapter, shard, branch).is_some() {
             self.note_result(change.by, holder, shard, chapter, out);
         }
         self.record(&change);
+    }
+
+    /// Whether the chapter's checkpoint is known, or a later one.
+    pub(super) fn has_merge(&self, shard: ShardId, chapter: u64) -> bool {
+        let end = self.plan.chapter_start(chapter + 1);
+        self.checkpoints.latest(shard).is_some_and(|latest| latest.checkpoint.step >= end)
     }
 
     /// Records the trainer of a federated branch.
@@ -240,9 +247,7 @@ impl Known {
         if !self.plan.records_branches() {
             return;
         }
-        let end = self.plan.chapter_start(chapter + 1);
-        let is_merged =
-            self.checkpoints.latest(shard).is_some_and(|latest| latest.checkpoint.step >= end);
+        let is_merged = self.has_merge(shard, chapter);
         let at = chapter * self.plan.recorded_parts() + u64::from(branch);
         self.provenance.learn_branch((shard, at), found.change.by, is_merged);
     }
@@ -266,7 +271,7 @@ impl Known {
     /// This peer has just made `change`; the store has it, held.
     pub(crate) fn made_change(&mut self, change: Change, out: &mut Outbox) {
         if change.branch.is_some() {
-            self.note_training(change.chapter, out);
+            self.note_training(self.me, change.chapter, out);
         }
         if self.has_change(change.chapter, change.shard, change.branch) {
             let known = self.changes.map.get(&cell(&change)).map(|entry| entry.change.blob.hash);

@@ -20,7 +20,7 @@ pub(super) struct Record {
     is_verified: bool,
     /// Some of its work was recomputed here, with another result.
     has_failed: bool,
-    /// It has announced a result under its own lease.
+    /// It has announced a result under its own lease, or this peer has dropped hearsay on its word.
     is_active: bool,
     /// It held checkpoints when this peer met it.
     is_senior: bool,
@@ -192,8 +192,8 @@ impl Known {
         has_room && !self.record_of(maker).has_failed && self.can_recompute(shard, chapter)
     }
 
-    /// Whether a verified peer passes on another's merge of branches that never came here. Nothing else would lead
-    /// to a check of them, and that peer's own verdict may come after this one has left.
+    /// Whether a verified peer passes on a stranger's merge, or one of branches that never came here. Nothing else
+    /// would lead to a check of it, and that peer's own verdict may come after this one has left.
     pub(in crate::known) fn is_relayed_merge(
         &self,
         checkpoint: &Checkpoint,
@@ -205,7 +205,26 @@ impl Known {
         by != holder
             && by != self.me
             && self.is_verified(holder)
-            && (0..self.plan.branches_of(chapter)).all(is_unseen)
+            && (self.is_on_probation(by) || (0..self.plan.branches_of(chapter)).all(is_unseen))
+    }
+
+    /// A verified peer may have merged a stranger's branch that this one has refused or missed. It is checked here too,
+    /// because that peer's verdict may come after this one has left.
+    pub(in crate::known) fn note_relayed_branch(
+        &self,
+        change: &Change,
+        holder: NodeId,
+        out: &mut Outbox,
+    ) {
+        let Change { shard, chapter, branch, by, blob, .. } = *change;
+        if branch.is_some()
+            && self.is_on_probation(by)
+            && self.is_verified(holder)
+            && self.changes.at(chapter, shard, branch).is_none_or(|known| known.change.blob != blob)
+            && self.can_audit()
+        {
+            out.signal(Signal::Unverified(by, shard, chapter));
+        }
     }
 
     /// A result that `maker` trained was accepted from `holder`.
@@ -251,9 +270,15 @@ impl Known {
         }
     }
 
-    /// Some peer trains `chapter`. A newcomer now sees where the run is, and forgets hearsay from far
-    /// ahead. If that hearsay was true, it catches up by verifying one of its makers.
-    pub(in crate::known) fn note_training(&mut self, chapter: u64, out: &mut Outbox) {
+    /// `trainer` trains `chapter`. A newcomer now sees where the run is, and forgets hearsay from far
+    /// ahead. If that hearsay was true, it catches up by verifying one of its makers. A peer that cannot
+    /// verify follows the trainer, which may catch up without announcing a result of its own.
+    pub(in crate::known) fn note_training(
+        &mut self,
+        trainer: NodeId,
+        chapter: u64,
+        out: &mut Outbox,
+    ) {
         if !self.is_newcomer {
             return;
         }
@@ -270,6 +295,7 @@ impl Known {
             return;
         }
         tellers.into_iter().for_each(|id| self.trust.records.entry(id).is_senior = false);
+        self.trust.records.entry(trainer).is_active = true;
         self.forget_from(far, out);
     }
 }
@@ -279,7 +305,7 @@ mod tests {
     use super::*;
     use crate::{
         Config, Role, Span,
-        testing::{A, B, Scene, by_chapter, chain, chapter_lease, checkpoint, heartbeat},
+        testing::{A, B, Scene, by_chapter, chain, chapter_lease, checkpoint, heartbeat, merged},
     };
 
     fn scene() -> Scene {
@@ -316,6 +342,48 @@ mod tests {
         scene.meet(B, training());
         scene.hear(A, boast);
         assert_eq!(latest(&scene), None);
+    }
+
+    #[test]
+    fn an_observer_follows_the_trainer_that_made_it_forget_the_model() {
+        let mut scene = Scene::with(
+            Role::Observer,
+            by_chapter(chain(1, 400, 10)),
+            scene().known.config().clone(),
+        );
+        let finished = Heartbeat { held: vec![checkpoint(0, 400)], ..heartbeat() };
+        scene.meet(A, finished.clone());
+        scene.meet(B, training());
+        scene.hear(A, finished.clone());
+        assert_eq!(latest(&scene), None);
+        scene.hear(B, finished);
+        assert_eq!(latest(&scene), Some(400));
+    }
+
+    #[test]
+    fn a_strangers_branch_is_checked_if_a_verified_peer_has_taken_it() {
+        let plan = merged(chain(1, 400, 10), 2);
+        let mut scene = Scene::with(Role::Worker, plan, scene().known.config().clone());
+        scene.meet_all(&[A, B]);
+        scene.known.note_verdict(A, true);
+        let mut announce = |holder, by, version| {
+            let blob = checkpoint(0, version).blob;
+            let change = Change {
+                shard: ShardId(0),
+                chapter: 0,
+                branch: Some(0),
+                blob,
+                by,
+                loss_micro: 0,
+                basis: 0,
+                from: 0,
+            };
+            scene.known.learn_change(change, holder, &mut scene.out);
+            scene.signals()
+        };
+        assert_eq!(announce(A, A, 1), []);
+        assert_eq!(announce(B, B, 2), []);
+        assert_eq!(announce(A, B, 2), [Signal::Unverified(B, ShardId(0), 0)]);
     }
 
     #[test]

@@ -26,7 +26,7 @@ impl Known {
     }
 
     /// Whether audits are both enabled and possible.
-    pub(in crate::known) fn checks_others(&self) -> bool {
+    pub(crate) fn checks_others(&self) -> bool {
         self.audits_enabled() && self.has_audits()
     }
 

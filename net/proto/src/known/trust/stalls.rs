@@ -62,20 +62,17 @@ impl Known {
                 self.trust.note_stall(owner);
             }
         }
-        if !self.plan.is_by_chapter() && at < self.plan.steps && self.is_overdue() {
-            self.mark_finished_owners_as_stalled();
+        let end = if self.plan.is_by_chapter() { self.plan.chapters() } else { self.plan.steps };
+        if at < end && self.own.complete.is_none() && self.is_overdue() {
+            self.mark_finished_peers_as_stalled();
         }
     }
 
-    /// A peer that has the model makes no batches or tables any more. One that cannot accept that model would wait
-    /// for them for ever, even if the slowest shard is its own.
-    fn mark_finished_owners_as_stalled(&mut self) {
-        for owner in self.leases.iter().map(|lease| lease.owner) {
-            if self.own.complete.is_none()
-                && self.members.get(owner).is_some_and(|member| member.complete)
-            {
-                self.trust.note_stall(owner);
-            }
+    /// A peer that has the model makes no batches, tables or branches any more. One that cannot accept that model would wait
+    /// for them again and again, even if the awaited work is its own or nobody's.
+    fn mark_finished_peers_as_stalled(&mut self) {
+        for (peer, _) in self.members.iter().filter(|(_, member)| member.complete) {
+            self.trust.note_stall(peer);
         }
     }
 

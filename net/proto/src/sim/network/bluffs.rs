@@ -109,7 +109,8 @@ pub(crate) fn bluff(stage: &mut Stage, node: usize, mut beat: Heartbeat) -> Vec<
             });
         }
         // It arrives empty-handed: a newcomer believes the peers that were there before it.
-        beat.held = if beat.seq > 20 {
+        let greetings = 2 * forger.stage.scenario.machines.len() as u64;
+        beat.held = if beat.seq > 20 + greetings {
             [forger.starts(chapter), ends.clone()].concat()
         } else {
             Vec::new()

@@ -97,6 +97,15 @@ impl Runs {
         self.at_most("steps trained again", again, steps);
     }
 
+    /// The same for all runs together, if they are a sample. A miss names the run that repeated most.
+    pub(crate) fn repeat_in_all_at_most(&self, steps: u64) {
+        let worst = self.runs.iter().max_by_key(|(_, report)| again(report));
+        let Some(&(seed, _)) = worst.filter(|_| self.is_sample()) else { return };
+        let sum = self.sum(again);
+        let cost = Cost { seed, value: sum as f64, is_within: sum <= steps };
+        bound(self.name, "steps trained again in all runs", vec![cost]);
+    }
+
     pub(crate) fn measure<T>(&self, of: impl Fn(&Report) -> T) -> Vec<T> {
         self.runs.iter().map(|(_, report)| of(report)).collect()
     }

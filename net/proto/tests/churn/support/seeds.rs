@@ -14,10 +14,33 @@ const FIRST_FRESH: u64 = 1 << 32;
 /// Seeds that once failed a test. They run with its fixed ones.
 const REGRESSIONS: &[(&str, &[u64])] = &[
     ("a_broken_link_stops_nothing_however_long_peers_listen", &[5_554_125_277]),
-    ("pauses_and_other_faults", &[7_147_623_646]),
+    ("pauses_and_other_faults", &[7_147_623_646, 8_195_954_675]),
     ("a_finished_branch_outlives_its_maker", &[910_003]),
     ("unequal_machines_share_the_last_score_without_doing_it_twice", &[910_004]),
-    ("the_record_replays", &[183, 320, 584, 663, 695, 763, 779, 8_576_069_808]),
+    (
+        "the_record_replays",
+        &[
+            183,
+            320,
+            584,
+            663,
+            695,
+            763,
+            779,
+            4_621_236_225,
+            6_858_253_968,
+            6_858_254_741,
+            6_858_255_050,
+            8_576_069_808,
+        ],
+    ),
+    ("anything_goes", &[8_366_546_981]),
+    ("crashes", &[5_364_720_543]),
+    ("a_forged_checkpoint_is_found_out", &[6_702_875_477, 6_702_875_493]),
+    ("results_without_a_lease_are_ignored_in_every_placement", &[8_057_068_886, 8_057_068_888]),
+    ("a_short_first_chapter_catches_peers_that_train_nothing", &[8_099_631_029]),
+    ("observers_get_the_model", &[7_094_427_642]),
+    ("peers_that_train_nothing_spoil_nothing", &[7_446_406_397]),
 ];
 
 #[expect(clippy::disallowed_methods, reason = "the environment names the seeds")]
