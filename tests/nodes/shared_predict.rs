@@ -55,8 +55,8 @@ fn with_helpers(folder: &Path, line: &str, helpers: &mut [Node]) -> Outcome {
 fn four_machines_give_the_answers_of_one_despite_two_kills() {
     let folder = backbone_and_photos();
     let folder = folder.path();
-    succeed(folder, "train --data=pets --features=net.safetensors --resolution=160 --out=model");
-    write_many_photos(folder, 400);
+    succeed(folder, "train --data=pets --features=net.safetensors --out=model");
+    write_many_photos(folder, 600);
     let predict = "predict model pets --json --top=2 --threads=1";
     let expected = alone(folder, &format!("{predict} --out=alone.csv"));
     let shared = format!("{predict} --out=shared.csv --share-photos --no-mdns");

@@ -2,7 +2,6 @@
 
 mod board;
 mod brief;
-mod counter;
 mod epochs;
 mod errors;
 pub(crate) mod layout;
@@ -16,9 +15,9 @@ mod speed;
 mod terminal;
 
 pub(crate) use brief::saved_lines;
-pub(crate) use counter::Counter;
 pub use errors::complain;
 pub(crate) use errors::{error_in, is_complaint, remark, report};
+pub(crate) use layout::Counter;
 pub(crate) use output::line;
 pub use queue::Log;
 pub(crate) use sentences::{sentence, time_spent, trained};

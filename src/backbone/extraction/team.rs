@@ -194,7 +194,7 @@ impl Team {
         self.0.lock().photos = Some(photos.clone());
     }
 
-    pub(super) fn begin_round(&self, round: &Round) {
+    pub(crate) fn begin_round(&self, round: &Round) {
         let mut state = self.0.lock();
         if state.round.is_none() {
             state.weights = round.task.backbone().map(BackboneId::weights);

@@ -65,6 +65,7 @@ pub(super) fn run(args: PredictArgs) -> Result<(), CommandError> {
     let mut session = Session::new(inference, pool, &watch);
     open_journal(&mut session, &args);
     sharing.iter().for_each(|sharing| sharing.attach(&mut session));
+    progress.mention_pause();
     let outcome = Context::current().cancellable(|| {
         if is_table {
             (rows::answer(&session, &args, &mut answers), None)

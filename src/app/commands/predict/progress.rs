@@ -1,6 +1,11 @@
 //! How far `predict` has come: its bar, the figure for `ffp2p status`, and advice for a long job.
 
-use std::{path::PathBuf, sync::Once, time::Duration};
+use std::{
+    io::ErrorKind,
+    path::PathBuf,
+    sync::Once,
+    time::{Duration, Instant},
+};
 
 use ffp2p_files::output_file;
 use parking_lot::Mutex;
@@ -25,6 +30,7 @@ const LONG_JOB: Duration = Duration::from_secs(120);
 const WARM_UP: Duration = Duration::from_secs(5);
 
 const DISK_BLOCK: u64 = 4096;
+const DISK_CHECK_INTERVAL: Duration = Duration::from_secs(2);
 const UNSAVED: &str = "the cache is full or read-only, so an interruption would lose the new answers; free some space, or name another disk in XDG_CACHE_HOME";
 
 pub(super) struct Progress {
@@ -34,6 +40,7 @@ pub(super) struct Progress {
     advice: Mutex<Option<&'static str>>,
     out: Option<PathBuf>,
     unsaved_warning: Once,
+    disk_checked: Mutex<Option<Instant>>,
 }
 
 impl Progress {
@@ -49,6 +56,7 @@ impl Progress {
             gauge,
             out: args.out.clone(),
             unsaved_warning: Once::new(),
+            disk_checked: Mutex::default(),
             advice: flag_for(model).filter(|_| !args.is_shared() && !args.json).into(),
         }
     }
@@ -65,11 +73,31 @@ impl Progress {
     fn on_unsaved(&self) {
         // The advice is to interrupt the job.
         self.advice.lock().take();
-        if self.out.as_ref().is_some_and(|out| output_file::check(out, DISK_BLOCK).is_err()) {
+        if self.is_out_full() {
             Context::current().control().cancel();
         } else if self.out.is_some() || self.counter.elapsed() >= WARM_UP {
             self.unsaved_warning.call_once(|| self.counter.above(|| view::remark(UNSAVED)));
         }
+    }
+
+    pub(super) fn mention_pause(&self) {
+        if is_paused() {
+            self.counter.above(|| {
+                view::remark("this machine is paused: the job waits until `ffp2p resume`")
+            });
+        }
+    }
+
+    fn is_out_full(&self) -> bool {
+        let mut checked = self.disk_checked.lock();
+        if checked.is_some_and(|at| at.elapsed() < DISK_CHECK_INTERVAL) {
+            return false;
+        }
+        *checked = Some(Instant::now());
+        let error = self.out.as_ref().and_then(|out| output_file::check(out, DISK_BLOCK).err());
+        error.is_some_and(|error| {
+            matches!(error.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded)
+        })
     }
 
     pub(super) fn update(&self, Count { done, of, computed, is_unsaved }: Count) {
@@ -82,11 +110,7 @@ impl Progress {
         if is_unsaved {
             self.on_unsaved();
         }
-        if is_paused() {
-            counter.above(|| {
-                view::remark("this machine is paused: the job waits until `ffp2p resume`")
-            });
-        }
+        self.mention_pause();
         let left = counter.time_left();
         if counter.elapsed() >= WARM_UP
             && left >= LONG_JOB

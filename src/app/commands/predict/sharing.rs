@@ -44,12 +44,16 @@ pub(super) fn check(model: &Model, args: &PredictArgs) -> Result<(), CommandErro
     let typed = if args.share_photos { PHOTO_FLAG } else { TEXT_FLAG };
     let pipe = args.files.iter().find(|path| !is_repeatable(path));
     let reason = match (flag_for(model), pipe) {
-        (None, _) => "this model reads neither photos nor free text, so one machine is enough; leave the flag out".to_owned(),
+        (None, _) => "one machine is enough for rows of numbers; leave the flag out".to_owned(),
         (Some(flag), _) if flag != typed => format!("this model needs {flag} instead"),
         (_, Some(pipe)) => format!("{} can be read only once; save it as a file", shown_path(pipe)),
-_ if !args.files.iter().any(|path| path.exists()) => format!("{} does not exist; check its name", shown_path(&args.files[0])),
-// The answers of the first would be printed before the audits of the next.
-_ if args.share_texts && args.files.len() > 1 && args.out.is_none() => "name one table or folder; for several text files, add --out".to_owned(),
+        _ if !args.files.iter().any(|path| path.exists()) => {
+            format!("{} does not exist; check its name", shown_path(&args.files[0]))
+        }
+        // The answers of the first would be printed before the audits of the next.
+        _ if args.share_texts && args.files.len() > 1 && args.out.is_none() => {
+            "name one table or folder; for several text files, add --out".to_owned()
+        }
         (Some(_), None) => return Ok(()),
     };
     Err(CommandError::Usage(format!("{typed}: {reason}")))
@@ -114,9 +118,7 @@ impl Sharing {
     /// Lets the helpers go, and says who has computed what.
     pub(super) fn end(self) {
         self.owner.team().end();
-        if self.owner.team().tally().is_some() {
-            self.owner.report(&mut to_stderr);
-        }
+        self.owner.report(&mut to_stderr);
         self.runtime.block_on(self.announcement.end());
     }
 }

@@ -3,6 +3,7 @@
 //! Rule: it escapes what it is given. Pipes never get its output, because scripts read theirs.
 
 mod bar;
+mod counter;
 mod runs;
 mod table;
 
@@ -13,6 +14,7 @@ pub(crate) use super::output::is_terminal;
 use super::output::{escaped, line, print};
 
 pub(super) use bar::{bar, progress_line, time_left};
+pub(crate) use counter::Counter;
 pub(crate) use runs::{RunRow, run_table};
 pub(crate) use table::Table;
 

@@ -94,6 +94,8 @@ impl<'a> Session<'a> {
 
     pub(crate) fn set_team(&mut self, team: &'a Team, model: BlobRef) {
         self.journal.get_or_insert_with(AnswerJournal::temporary);
+        // Helpers can load the model while this machine lists its files.
+        team.begin_round(&self.inference.round(model));
         self.team = Some((team, model));
     }
 

@@ -5,11 +5,12 @@ use std::{fmt::Write, time::Duration};
 use console::Term;
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressFinish, ProgressState, ProgressStyle};
 
-use super::{
-    layout::{progress_line, time_left},
-    output::{is_capable, line},
+use super::bar::{progress_line, time_left};
+use crate::{
+    app::view::output::{is_capable, line},
+    events::PROGRESS,
+    text::thousands,
 };
-use crate::{events::PROGRESS, text::thousands};
 
 /// Its clones share the bar.
 #[derive(Clone)]
