@@ -86,9 +86,7 @@ impl Merger {
         };
         let parts = Parts::Branches(changes.iter().map(|change| change.blob.hash).collect());
         let from = known.plan().chapter_start(chapter);
-        let was_open = self.open.contains_key(&(chapter, shard));
-        self.begin((chapter, shard), from, parts, credit, known, out);
-        if !was_open && self.open.contains_key(&(chapter, shard)) {
+        if self.begin((chapter, shard), from, parts, credit, known, out) {
             announce_unverified(changes, known, out);
         }
     }
@@ -105,6 +103,7 @@ impl Merger {
         self.begin((chapter, shard), from, parts, credit, known, out);
     }
 
+    /// Returns false if it is done or under way already.
     fn begin(
         &mut self,
         (chapter, shard): Cell,
@@ -113,10 +112,10 @@ impl Merger {
         credit: Credit,
         known: &Known,
         out: &mut Outbox,
-    ) {
+    ) -> bool {
         let step = known.plan().chapter_start(chapter + 1);
         if known.holds(shard, step) || self.open.contains_key(&(chapter, shard)) {
-            return;
+            return false;
         }
         let start = known.checkpoints().at(shard, from).filter(|_| from > 0);
         let start = start.map(|entry| entry.checkpoint.blob.hash);
@@ -125,6 +124,7 @@ impl Merger {
         let means = if let Parts::Means(means) = &parts { means.clone() } else { Vec::new() };
         self.open.insert((chapter, shard), Open { reads, from, means, credit, is_void: false });
         out.push(Output::Merge { shard, step, from, start, parts });
+        true
     }
 
     pub(super) fn merged(

@@ -1,11 +1,15 @@
 //! When a peer may stop.
 //!
 //! Rule: it waits, for at most `linger_ms`, until its shards have new owners, its readers have their
-//! batches, and its latest checkpoints and finished branches have another holder.
+//! batches, and its latest checkpoints and finished branches have another holder. One that is done also
+//! finishes checking a late correction.
 
 use crate::Role;
 use crate::known::Known;
 use crate::known::members::Member;
+
+/// False corrections from ever new peers keep a finished peer no longer than this.
+const MAX_CHECKING_MS: u64 = 3_600_000;
 
 /// Whether a peer that is leaving, or `done` with the model, may stop now.
 pub(crate) fn may_stop(known: &Known, done: bool) -> bool {
@@ -17,7 +21,9 @@ pub(crate) fn may_stop(known: &Known, done: bool) -> bool {
         (Some(since), _) => lingered(since) || may_leave(known),
         (None, Some(since)) if known.config().exit_when_done && done => {
             // A late correction may yet replace the model.
-            let is_checking = own.audits.is_open && own.audits.is_urgent;
+            let is_checking = own.audits.is_open
+                && own.audits.is_urgent
+                && known.now().since(since) < MAX_CHECKING_MS;
             !is_checking && (lingered(since) || nobody_waits(known))
         }
         _ => false,

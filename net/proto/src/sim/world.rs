@@ -187,14 +187,23 @@ impl World {
         let scenario = &self.shells.stage.scenario;
         let patience = scenario.patience_ms();
         let longest = scenario.longest_job_ms();
-        self.run_until(self.shells.stage.now().after(patience), is_settled)?;
-        if !is_settled(self) {
-            return Err(self.unfinished("not done in time"));
+        let deadline = self.shells.stage.now().after(patience);
+        let corrections = |world: &Self| -> u64 {
+            world.shells.stage.nodes.iter().map(|node| node.corrections).sum()
+        };
+        loop {
+            self.run_until(deadline, is_settled)?;
+            if !is_settled(self) {
+                return Err(self.unfinished("not done in time"));
+            }
+            let done = self.shells.stage.now();
+            let before = corrections(self);
+            self.run_until(done.after(AFTERWARDS_MS + longest), |_| false)?;
+            // A late correction opens the run again.
+            if corrections(self) == before || self.shells.stage.now() >= deadline {
+                return final_checks::check(&self.shells.stage).map(|()| done.ms());
+            }
         }
-        let done = self.shells.stage.now();
-        self.run_until(done.after(AFTERWARDS_MS + longest), |_| false)?;
-        final_checks::check(&self.shells.stage)?;
-        Ok(done.ms())
     }
 
     fn run_until(&mut self, end: Moment, done: impl Fn(&Self) -> bool) -> Result<(), String> {

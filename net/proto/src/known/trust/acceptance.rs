@@ -20,7 +20,7 @@ pub(super) struct Record {
     is_verified: bool,
     /// Some of its work was recomputed here, with another result.
     has_failed: bool,
-    /// It has announced a result under its own lease, or this peer has dropped hearsay on its word.
+    /// It has announced a result under its own lease.
     is_active: bool,
     /// It held checkpoints when this peer met it.
     is_senior: bool,
@@ -125,7 +125,9 @@ impl Known {
             // Two federated groups must agree on one end, since each would train a different one.
             let ends_run = step == self.plan.steps && !self.plan.is_private();
             let takes_part = is_owner || self.record_of(holder).is_senior;
-            return takes_part && (!ends_run || self.has_start(shard, chapter));
+            let is_conceded =
+                ends_run && self.trust.contradicted.contains(&(holder, checkpoint.blob.hash));
+            return is_conceded || takes_part && (!ends_run || self.has_start(shard, chapter));
         }
         let made_branch = |branch| {
             self.changes
@@ -211,7 +213,7 @@ impl Known {
     /// A verified peer may have merged a stranger's branch that this one has refused or missed. It is checked here too,
     /// because that peer's verdict may come after this one has left.
     pub(in crate::known) fn note_relayed_branch(
-        &self,
+        &mut self,
         change: &Change,
         holder: NodeId,
         out: &mut Outbox,
@@ -221,7 +223,10 @@ impl Known {
             && self.is_on_probation(by)
             && self.is_verified(holder)
             && self.changes.at(chapter, shard, branch).is_none_or(|known| known.change.blob != blob)
+            && self.audits_enabled()
             && self.can_audit()
+            && self.has_start(shard, chapter)
+            && self.trust.relayed.insert((chapter, shard, branch))
         {
             out.signal(Signal::Unverified(by, shard, chapter));
         }
@@ -272,7 +277,7 @@ impl Known {
 
     /// `trainer` trains `chapter`. A newcomer now sees where the run is, and forgets hearsay from far
     /// ahead. If that hearsay was true, it catches up by verifying one of its makers. A peer that cannot
-    /// verify follows the trainer, which may catch up without announcing a result of its own.
+    /// verify takes a forgotten model back once the trainer has adopted it too.
     pub(in crate::known) fn note_training(
         &mut self,
         trainer: NodeId,
@@ -295,7 +300,11 @@ impl Known {
             return;
         }
         tellers.into_iter().for_each(|id| self.trust.records.entry(id).is_senior = false);
-        self.trust.records.entry(trainer).is_active = true;
+        for shard in self.plan.shards() {
+            if let Some(end) = self.checkpoints.at(shard, self.plan.steps) {
+                self.trust.contradicted.insert((trainer, end.checkpoint.blob.hash));
+            }
+        }
         self.forget_from(far, out);
     }
 }
@@ -345,7 +354,7 @@ mod tests {
     }
 
     #[test]
-    fn an_observer_follows_the_trainer_that_made_it_forget_the_model() {
+    fn an_observer_takes_the_model_back_once_the_trainer_has_it_too() {
         let mut scene = Scene::with(
             Role::Observer,
             by_chapter(chain(1, 400, 10)),
@@ -355,6 +364,9 @@ mod tests {
         scene.meet(A, finished.clone());
         scene.meet(B, training());
         scene.hear(A, finished.clone());
+        assert_eq!(latest(&scene), None);
+        let forged = Checkpoint { blob: checkpoint(0, 1).blob, ..checkpoint(0, 400) };
+        scene.learn(B, [forged]);
         assert_eq!(latest(&scene), None);
         scene.hear(B, finished);
         assert_eq!(latest(&scene), Some(400));
@@ -384,6 +396,7 @@ mod tests {
         assert_eq!(announce(A, A, 1), []);
         assert_eq!(announce(B, B, 2), []);
         assert_eq!(announce(A, B, 2), [Signal::Unverified(B, ShardId(0), 0)]);
+        assert_eq!(announce(A, B, 3), [], "one check covers all versions");
     }
 
     #[test]

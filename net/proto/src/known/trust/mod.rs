@@ -11,7 +11,7 @@ pub(super) mod stalls;
 
 use crate::outbox::Outbox;
 use crate::recent::Recent;
-use crate::{NodeId, Notice, ShardId};
+use crate::{Hash, NodeId, Notice, ShardId};
 use acceptance::Record;
 use delivery::Deliveries;
 
@@ -41,6 +41,10 @@ pub(crate) struct Trust {
     /// Grows when a peer stalls or is forgiven.
     version: u64,
     records: Recent<NodeId, Record>,
+    /// Final checkpoints that were forgotten because of a peer that still trained.
+    contradicted: Recent<(NodeId, Hash)>,
+    /// The branches, by chapter and shard, that were checked because a verified peer passed them on.
+    relayed: Recent<(u64, ShardId, Option<u16>)>,
     deliveries: Deliveries,
 }
 

@@ -38,9 +38,9 @@ pub(crate) fn message(facts: &Facts, store: &Store, message: &Message) -> Result
             let end = facts.plan.chapters() * facts.plan.recorded_parts();
             ensure(span.first <= span.last && span.last < end, || format!("{span:?}"))
         }),
-        // The starts must be held, so that others can verify it.
+        // The starts must be held, so that others can verify it. If the disk has lost one, they may still have it.
         Message::Corrected(correction) => {
-            correction.starts.iter().try_for_each(|start| stored(store, &start.blob.hash))
+            correction.starts.iter().try_for_each(|start| store.read(&[start.blob.hash]).map(drop))
         }
         Message::Leases(_) | Message::Goodbye => Ok(()),
     }

@@ -57,6 +57,8 @@ pub(crate) struct Node {
     pub(crate) leaving: Option<Moment>,
     /// Whether it ended because the run was done, and not because it was asked to.
     pub(crate) is_done: bool,
+    /// The corrections that it has accepted.
+    pub(crate) corrections: u64,
     /// The whole model, once it has it.
     pub(crate) complete: Option<Vec<Hash>>,
     /// The scores that it was notified of, by epoch.
@@ -119,6 +121,7 @@ impl Node {
                 .then(|| Watch::new(id, what.role)),
             leaving: None,
             is_done: false,
+            corrections: 0,
             complete: None,
             scores: BTreeMap::new(),
         }
@@ -158,6 +161,9 @@ impl Node {
             && !list.iter().any(|checkpoint| facts.junk.contains(&checkpoint.blob.hash))
         {
             self.complete = Some(list.iter().map(|checkpoint| checkpoint.blob.hash).collect());
+        } else if let Output::Notify(Notice::Corrected { .. }) = output {
+            self.corrections += 1;
+            self.complete = None;
         } else if let Output::Notify(Notice::Score(score)) = output {
             self.scores.insert(score.epoch, *score);
         }

@@ -97,13 +97,12 @@ impl Runs {
         self.at_most("steps trained again", again, steps);
     }
 
-    /// The same for all runs together, if they are a sample. A miss names the run that repeated most.
+    /// The same for all runs together, if they are a sample. A miss counts for each of them.
     pub(crate) fn repeat_in_all_at_most(&self, steps: u64) {
-        let worst = self.runs.iter().max_by_key(|(_, report)| again(report));
-        let Some(&(seed, _)) = worst.filter(|_| self.is_sample()) else { return };
         let sum = self.sum(again);
-        let cost = Cost { seed, value: sum as f64, is_within: sum <= steps };
-        bound(self.name, "steps trained again in all runs", vec![cost]);
+        if self.is_sample() {
+            self.at_most("steps trained again in all runs", |_| sum, |_| steps);
+        }
     }
 
     pub(crate) fn measure<T>(&self, of: impl Fn(&Report) -> T) -> Vec<T> {
