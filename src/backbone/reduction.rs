@@ -26,8 +26,12 @@ impl PhotoStorage {
     /// For a new run that tunes on these images at this side.
     pub(crate) fn choose(settings: &SpecBuilder, images: &Data, side: usize) -> Self {
         let defaults = settings.resolved_defaults().photos;
-        let suits_jpeg =
-            || images.usual_side().min(side) >= MIN_JPEG_SIDE && !images.are_drawings();
+        // Grey images often come from instruments, and their faint details matter.
+        let suits_jpeg = || {
+            images.shape().channels > 1
+                && images.usual_side().min(side) >= MIN_JPEG_SIDE
+                && !images.are_drawings()
+        };
         if settings.is_federated() {
             Self::Pixels
         } else if settings.jpeg_photos.unwrap_or_else(|| defaults.jpeg_photos && suits_jpeg()) {

@@ -11,6 +11,18 @@ use super::{
 
 const TUNE: &str = "--json --data=folder:pets --features=tiny --tune --image-size=96";
 
+/// One photo in colour makes the whole set so.
+fn write_photos(folder: &Path, side: u32) {
+    write_hard_photos_of_side(folder, "pets", 1, side);
+    let side = side as usize;
+    let planes = [200, 20, 90].map(|value| vec![value; side * side]).concat();
+    fs::write(
+        folder.join("pets/train/cat/0.png"),
+        ffp2p::data::png_file([3, side, side], &planes).unwrap(),
+    )
+    .unwrap();
+}
+
 fn uses_jpeg(folder: &Path, flags: &str) -> bool {
     let line = format!("train {TUNE} --epochs=1 --compare=false --store=none --out=model{flags}");
     last(&run(folder, "first", &line), "done");
@@ -23,15 +35,17 @@ fn uses_jpeg(folder: &Path, flags: &str) -> bool {
 fn only_new_tunings_on_large_photos_use_jpeg() {
     let folder = tempfile::tempdir().unwrap();
     let folder = folder.path();
-    write_hard_photos_of_side(folder, "pets", 1, 96);
+    write_photos(folder, 96);
     assert!(uses_jpeg(folder, ""));
     fs::rename(folder.join("model"), folder.join("start")).unwrap();
     assert!(uses_jpeg(folder, " --init=start"));
     for flags in [" --jpeg-photos=false", " --defaults=0.6", " --init=start --jpeg-photos=false"] {
         assert!(!uses_jpeg(folder, flags), "{flags}");
     }
-    write_hard_photos_of_side(folder, "pets", 1, 95);
+    write_photos(folder, 95);
     assert!(!uses_jpeg(folder, ""), "small pictures");
+    write_hard_photos_of_side(folder, "pets", 1, 96);
+    assert!(!uses_jpeg(folder, ""), "grey photos");
 }
 
 #[test]
@@ -39,7 +53,7 @@ fn only_new_tunings_on_large_photos_use_jpeg() {
 fn a_helper_without_room_for_the_pixels_gets_the_same_model_from_jpeg() {
     let folder = tempfile::tempdir().unwrap();
     let folder = folder.path();
-    write_hard_photos_of_side(folder, "pets", 1, 96);
+    write_photos(folder, 96);
     let flags = format!("{TUNE} --epochs=4 --store=none");
     let trained = run(folder, "alone", &format!("train {flags} --out=model"));
     let model: Value = last(&trained, "done")["model"].clone();

@@ -80,7 +80,7 @@ macro_rules! settings_table {
 
                 /// Store and send the photos of a tuning as JPEG, in about a sixth of the bytes.
                 /// Federated runs never do, and runs with `--init` only if their model did.
-                jpeg_photos(BOOL): bool, rule: "true from 96 pixels, except for drawings or if the layers are given";
+                jpeg_photos(BOOL): bool, rule: "true from 96 pixels, except for grey sets, drawings or if the layers are given";
             }
             "Speed" {
                 /// Precision of the layers' matrix products in training; `i8` is int8 quantization.
