@@ -81,6 +81,13 @@ impl Facts {
         ensure(self.plan.is_boundary(found.step), || format!("{found:?} is no chapter's end"))
     }
 
+    /// A real store drops the basis. That no longer excuses a corrected chapter's loss, so it gets the true one.
+    pub(crate) fn as_stored(&self, kept: Checkpoint) -> Checkpoint {
+        let run = self.reference.as_ref().filter(|_| kept.basis != 0);
+        let right = run.and_then(|run| run.checkpoint(kept.shard, kept.step));
+        Checkpoint { basis: 0, loss_micro: right.map_or(kept.loss_micro, |(_, loss)| loss), ..kept }
+    }
+
     pub(crate) fn change(&self, found: &Change) -> Result<(), String> {
         let Change { shard, chapter, branch, blob, loss_micro, .. } = *found;
         let right = |run: &Reference| run.change((chapter, shard, branch), &self.plan);

@@ -156,7 +156,7 @@ impl Node {
             && let Some(bytes) = self.store.get(&checkpoint.blob.hash)
         {
             let cell = (checkpoint.shard, checkpoint.step);
-            self.disk.insert(cell, (*checkpoint, bytes.clone()));
+            self.disk.insert(cell, (facts.as_stored(*checkpoint), bytes.clone()));
         } else if let Output::Notify(Notice::Complete(list)) = output
             && !list.iter().any(|checkpoint| facts.junk.contains(&checkpoint.blob.hash))
         {

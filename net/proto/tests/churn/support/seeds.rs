@@ -34,7 +34,7 @@ const REGRESSIONS: &[(&str, &[u64])] = &[
             8_576_069_808,
         ],
     ),
-    ("anything_goes", &[8_366_546_981, 8_449_386_092]),
+    ("anything_goes", &[6_341_747_940, 8_366_546_981, 8_449_386_092]),
     ("crashes", &[5_364_720_543]),
     ("a_forged_checkpoint_is_found_out", &[6_702_875_477, 6_702_875_493, 7_588_807_286]),
     ("results_without_a_lease_are_ignored_in_every_placement", &[8_057_068_886, 8_057_068_888]),
