@@ -94,6 +94,12 @@ pub struct Details {
     /// What named the groups of samples, if the user named it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub group_by: Option<GroupBy>,
+    /// The columns of 0 and 1 that hold the labels of a multilabel set.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub label_columns: Vec<String>,
+    /// What stands between the labels in a cell of a multilabel set.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub label_separator: Option<char>,
     /// The columns of dates whose training cells did not show whether the day comes first.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub unordered_dates: Vec<String>,
@@ -135,6 +141,8 @@ static NO_DETAILS: Details = Details {
     ground: None,
     labels: None,
     group_by: None,
+    label_columns: Vec::new(),
+    label_separator: None,
     unordered_dates: Vec::new(),
     percentages: Vec::new(),
     text_encoder: None,

@@ -36,7 +36,7 @@ pub use conventions::Conventions;
 pub use error::DataError;
 pub use file_type::Form;
 pub use images::{Images, gather, gather_in};
-pub use label::{Label, MAX_CLASSES};
+pub use label::{Label, MAX_CLASSES, targets::Task};
 pub use picture::ImageFlaw;
 pub use set::{
     Data, Split,
@@ -75,7 +75,7 @@ pub use crate::{
         png_writer::png_file,
     },
     frame::{Frame, MAX_PHOTO_SIDE, PHOTO_SIDE, Turn},
-    label::BYTE_CLASSES,
+    label::{BYTE_CLASSES, targets::MAX_LABELS},
     limits::{
         MAX_FILE, memory,
         parallel_pass::{ParallelPass, decoding_threads},

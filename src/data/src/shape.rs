@@ -14,7 +14,7 @@ pub struct Shape {
     pub height: usize,
     /// Planes of an image: 1 for grey, 3 for colour.
     pub channels: usize,
-    /// Labels run from 0 to `classes - 1`.
+    /// Labels run from 0 to `classes - 1`. For regression, it is 1.
     pub classes: usize,
     /// Samples to learn from.
     pub train: u32,

@@ -4,19 +4,83 @@ use std::fmt::Display;
 
 use crate::{
     column::Column,
-    set::sample_kind::SampleKind,
+    label::targets::{Targets, Task},
+    set::{Data, sample_kind::SampleKind},
     shape::Shape,
     text::{shown, thousands},
 };
 
 const MAX_LISTED: usize = 10;
 
-/// The `found` line. Without a `kind`, the samples are photos whose size is still open.
+/// The `found` line of a set with classes. Without a `kind`, the samples are photos whose size is still open.
 pub fn describe_set(
     shape: &Shape,
     table: &[Column],
     kind: Option<SampleKind>,
     names: &[String],
+    remarks: &[impl Display],
+) -> String {
+    let mut classes = counted(shape.classes, "class");
+    if kind.is_none() || names.iter().enumerate().any(|(i, name)| *name != i.to_string()) {
+        classes.push_str(&format!(": {}", listed_names(names)));
+    }
+    found_line(shape, table, kind, &classes, remarks)
+}
+
+/// The `found` line of any set.
+pub(crate) fn describe(data: &Data, kind: Option<SampleKind>) -> String {
+    let shape = &data.shape();
+    let names = data.names();
+    let target = target_in_words(data.task(), names);
+    let all =
+        [data.train_split(), data.test_split()].into_iter().filter_map(|split| split.targets());
+    let learnt = match data.task() {
+        Task::Classification => {
+            return describe_set(shape, data.table(), kind, names, data.remarks());
+        }
+        Task::Multilabel => {
+            let labels: u64 = all.map(Targets::label_count).sum();
+            let mean = labels as f64 / data.sample_count().max(1) as f64;
+            format!("{target} (multilabel), {mean:.1} a sample: {}", listed_names(names))
+        }
+        Task::Regression => {
+            let numbers = || all.clone().flat_map(Targets::numbers);
+            let least = rounded(numbers().fold(f64::INFINITY, f64::min));
+            let most = rounded(numbers().fold(f64::NEG_INFINITY, f64::max));
+            format!("{target} (regression), from {least} to {most}")
+        }
+    };
+    found_line(shape, data.table(), kind, &learnt, data.remarks())
+}
+
+pub(crate) fn target_in_words(task: Task, names: &[String]) -> String {
+    match task {
+        Task::Classification => counted(names.len(), "class"),
+        Task::Multilabel => counted(names.len(), "label"),
+        Task::Regression => format!("the number `{}`", listed_names(names)),
+    }
+}
+
+/// A number with four significant digits, or with all digits before the point.
+fn rounded(number: f64) -> String {
+    let size = number.abs();
+    let sign = if number < 0.0 { "-" } else { "" };
+    if (1e3..1e15).contains(&size) {
+        return format!("{sign}{}", thousands(size.round() as u64));
+    }
+    let short: f64 = format!("{size:.3e}").parse().unwrap_or(size);
+    if size == 0.0 || (1e-4..1e3).contains(&size) {
+        format!("{sign}{short}")
+    } else {
+        format!("{sign}{short:e}")
+    }
+}
+
+fn found_line(
+    shape: &Shape,
+    table: &[Column],
+    kind: Option<SampleKind>,
+    learnt: &str,
     remarks: &[impl Display],
 ) -> String {
     let each = |count, noun| format!("{} each", counted(count, noun));
@@ -43,10 +107,7 @@ pub fn describe_set(
             thousands(test as u64)
         ),
     };
-    let mut text = format!("found {samples}, {form}{}", counted(shape.classes, "class"));
-    if kind.is_none() || names.iter().enumerate().any(|(i, name)| *name != i.to_string()) {
-        text.push_str(&format!(": {}", listed_names(names)));
-    }
+    let mut text = format!("found {samples}, {form}{learnt}");
     text.extend(remarks.iter().map(|remark| format!("; {remark}")));
     text
 }

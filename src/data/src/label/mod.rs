@@ -4,6 +4,7 @@ pub(crate) mod columns;
 pub(crate) mod headers;
 pub(crate) mod names;
 pub(crate) mod splits;
+pub(crate) mod targets;
 pub(crate) mod word_vote;
 
 /// The number of a class, from 0.

@@ -11,6 +11,7 @@ impl Data {
     pub fn has_id(&self, id: &str) -> bool {
         let may_be_legacy =
             self.manifest().is_some_and(|manifest| manifest.sample_kind() != SampleKind::Photos)
+                && self.task().is_classification()
                 && self.train_split().count() <= MAX_SAMPLES
                 && self.shape().classes <= BYTE_CLASSES
                 && kind_of(id) == kind_of(self.id());

@@ -11,7 +11,7 @@ use crate::{
     backbone_id::BackboneId,
     column::Column,
     frame::MAX_PHOTO_SIDE,
-    label::{self, MAX_CLASSES},
+    label::targets::{MAX_TARGET_BYTES, Task},
     limits::set_bytes,
     shape::{Dims, Shape},
 };
@@ -39,7 +39,9 @@ pub struct Manifest {
     height: usize,
     columns: usize,
     classes: usize,
-    /// Class names; empty if the classes are numbered.
+    #[serde(default, skip_serializing_if = "Task::is_classification")]
+    task: Task,
+    /// The names of the classes, of the labels or of the number; empty if the classes are numbered.
     names: Vec<String>,
     train: u32,
     test: u32,
@@ -71,6 +73,7 @@ impl Manifest {
             height: dims.height,
             columns: dims.columns,
             classes,
+            task: Task::Classification,
             names: names.to_vec(),
             train: 0,
             test: 0,
@@ -85,6 +88,15 @@ impl Manifest {
 
     pub(crate) fn with_counts(self, [train, test]: [u32; 2]) -> Self {
         Self { train, test, ..self }
+    }
+
+    pub(crate) fn with_task(self, task: Task) -> Self {
+        Self { task, ..self }
+    }
+
+    /// What is learnt of each sample.
+    pub fn task(&self) -> Task {
+        self.task
     }
 
     pub(crate) fn with_table(self, table: Vec<Column>) -> Self {
@@ -129,9 +141,14 @@ impl Manifest {
         self.stored_side.map_or(self.shape().values(), |side| 3 * side * side)
     }
 
+    /// The bytes of a sample's class, number or set of labels.
+    pub(crate) fn label_width(&self) -> usize {
+        self.task.width(self.classes)
+    }
+
     /// The bytes of all labels, with which the content begins.
     pub(crate) fn labels_len(&self) -> u64 {
-        self.sample_count() * label::width(self.classes) as u64
+        self.sample_count() * self.label_width() as u64
     }
 
     /// The bytes before the samples: the labels, and the lengths of any JPEG files.
@@ -189,7 +206,9 @@ impl Manifest {
         let dims = read.dims()?;
         let sound = read.format == FORMAT
             && [1, 3].contains(&read.channels)
-            && (1..=MAX_CLASSES).contains(&read.classes)
+            && (1..=read.task.max_outputs()).contains(&read.classes)
+            && (read.task.is_classification()
+                || !read.names.is_empty() && read.labels_len() <= MAX_TARGET_BYTES)
             && (read.names.is_empty() || read.names.len() == read.classes)
             && read.train > 0
             && read.stored_side.is_none_or(|side| read.photos && (1..read.height).contains(&side))

@@ -25,7 +25,7 @@ use crate::{
     conventions::{Background, Conventions},
     digits::{CLASSES, Digits, VERSION, pen::SIDE},
     images::Images,
-    label::Label,
+    label::{Label, targets::Task},
     probes::{Cues, examples},
     shape::{Dims, Shape},
     source::{PRIVATE, Source, hints::Hints, kind_of, reading::Reading, remark::Remark},
@@ -160,6 +160,7 @@ impl Data {
         let stored_side = splits[0].stored_side().and(splits[1].stored_side());
         let jpeg_files = splits[0].as_jpeg().zip(splits[1].as_jpeg());
         let outline = outline
+            .with_task(splits[0].task())
             .with_stored_side(stored_side)
             .with_jpeg_bytes(jpeg_files.map(|(train, test)| train.bytes() + test.bytes()))
             .with_counts(splits.each_ref().map(|split| split.count() as u32));
@@ -222,6 +223,11 @@ impl Data {
         self.outline().map_or(SampleKind::Pixels, Manifest::sample_kind)
     }
 
+    /// What is learnt of each sample. [`Split::labels`] has the classes, and [`Split::values`] the other targets.
+    pub fn task(&self) -> Task {
+        self.train_split().task()
+    }
+
     /// Whether the samples can be shown as images, unlike rows of a table and features.
     pub fn are_images(&self) -> bool {
         matches!(self.sample_kind(), SampleKind::Pixels | SampleKind::Photos)
@@ -242,22 +248,26 @@ impl Data {
     }
 
     /// The names of the classes, by label: those of the folders, or the labels' numbers.
+    /// A multilabel set has the names of its labels, and regression that of its column.
     pub fn names(&self) -> &[String] {
         &self.content.names
     }
 
     /// A one-line summary of the files that were read and left out; `None` for a generated set.
     pub fn found(&self) -> Option<String> {
-        let Content { names, shape, .. } = &*self.content;
-        (!self.is_drawn()).then(|| {
-            summary::describe_set(
-                shape,
-                self.table(),
-                Some(self.sample_kind()),
-                names,
-                &self.remarks,
-            )
-        })
+        (!self.is_drawn()).then(|| summary::describe(self, Some(self.sample_kind())))
+    }
+
+    /// The same for photos whose size is still open.
+    #[doc(hidden)]
+    pub fn found_without_size(&self) -> String {
+        summary::describe(self, None)
+    }
+
+    /// As in "10 classes", "48 labels" or "the number `price`".
+    #[doc(hidden)]
+    pub fn target_in_words(&self) -> String {
+        summary::target_in_words(self.task(), self.names())
     }
 
     /// The remarks on its files.
@@ -342,7 +352,11 @@ impl Data {
             true => String::new(),
             false => format!(":{}", blake3::hash(self.content.names.join("/").as_bytes())),
         };
-        format!("{PRIVATE}{channels}x{height}x{columns}:{classes}{names}")
+        let task = match self.task() {
+            Task::Classification => String::new(),
+            task => format!(":{}", task.name()),
+        };
+        format!("{PRIVATE}{channels}x{height}x{columns}:{classes}{names}{task}")
     }
 
     /// The same set with these of its training samples only, in this order.

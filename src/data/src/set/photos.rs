@@ -168,6 +168,7 @@ impl Data {
         let parts = [(0, self.train_split()), (self.train_split().count(), self.test_split())];
         let splits = parts.map(|(first, split)| {
             to_split(rows.select(first..first + split.count()), split.labels().to_vec())
+                .with_targets_of(split)
         });
         // Generated digits then count as plain arrays.
         let kind = if self.is_drawn() { "npz" } else { self.kind() };

@@ -1,6 +1,6 @@
 //! A set's content in verified pieces: the training labels, the test labels, the training samples and the test samples.
 //!
-//! JPEG files differ in length, so their lengths follow the labels.
+//! Numbers and sets of labels take the place of the labels. JPEG files differ in length, so their lengths follow the labels.
 
 use std::{io, ops::Range, sync::Arc};
 
@@ -9,7 +9,10 @@ use super::{
     samples::Split,
 };
 use crate::{
-    label::{self, Label},
+    label::{
+        self, Label,
+        targets::{Targets, Task},
+    },
     limits::{memory, threads},
     store::{
         arriving::{ArrivingContent, ArrivingRows},
@@ -26,6 +29,7 @@ const PIECES_PER_READER: usize = 64;
 /// What precedes the samples.
 struct Header {
     labels: Vec<Label>,
+    targets: Option<Targets>,
     /// Empty unless the samples are JPEG files.
     jpeg_lens: Vec<u32>,
     width: usize,
@@ -36,14 +40,20 @@ impl Header {
     fn parse(manifest: &Manifest, bytes: &[u8]) -> Option<Self> {
         let classes = manifest.shape().classes;
         let (labels, lens) = bytes.split_at_checked(manifest.labels_len() as usize)?;
-        let labels = label::from_bytes(labels, classes);
+        let (labels, targets) = match manifest.task() {
+            Task::Classification => (label::from_bytes(labels, classes), None),
+            task => {
+                let targets = Targets::parse(task, classes, labels)?;
+                (vec![0; manifest.sample_count() as usize], Some(targets))
+            }
+        };
         let (lens, _) = lens.as_chunks::<LENGTH_BYTES>();
         let jpeg_lens = Vec::from_iter(lens.iter().copied().map(u32::from_le_bytes));
         let total: u64 = jpeg_lens.iter().copied().map(u64::from).sum();
         let is_sound = labels.iter().all(|label| usize::from(*label) < classes)
             && jpeg_lens.iter().all(|len| (1..=manifest.max_jpeg_len()).contains(&(*len as usize)))
             && total == manifest.jpeg_bytes().unwrap_or(0);
-        is_sound.then_some(Self { labels, jpeg_lens, width: manifest.stored_values() })
+        is_sound.then_some(Self { labels, targets, jpeg_lens, width: manifest.stored_values() })
     }
 
     fn sample_len(&self, sample: usize) -> usize {
@@ -78,8 +88,8 @@ pub(super) fn read(splits: &[Split; 2], manifest: &Manifest, mut range: Range<u6
     let classes = manifest.shape().classes;
     let mut bytes = Vec::new();
     for split in splits {
-        let labels = |samples| label::to_bytes(&split.labels()[samples], classes);
-        read_part(&mut range, split.count(), label::width(classes), labels, &mut bytes);
+        let labels = |samples| split.label_bytes_of(samples, classes);
+        read_part(&mut range, split.count(), manifest.label_width(), labels, &mut bytes);
     }
     if let [Some(train), Some(test)] = splits.each_ref().map(Split::as_jpeg) {
         for (split, files) in splits.iter().zip([train, test]) {
@@ -125,7 +135,10 @@ pub(super) fn verified(manifest: &Manifest, store: SampleStore) -> io::Result<Op
     let shape = manifest.shape();
     let count = shape.train as usize + shape.test as usize;
     let header_len = manifest.header_len() as usize;
-    memory::require((count * 3 * size_of::<Place>()) as u64)?;
+    // Targets are held as they are read, parsed, and divided into the splits.
+    let target_bytes =
+        if manifest.task().is_classification() { 0 } else { 3 * manifest.labels_len() };
+    memory::require((count * 3 * size_of::<Place>()) as u64 + target_bytes)?;
     let mut header = None;
     let mut places = Vec::with_capacity(count);
     let mut offset = store.start() + header_len as u64;
@@ -155,7 +168,8 @@ pub(super) fn verified(manifest: &Manifest, store: SampleStore) -> io::Result<Op
         }
         unplaced.drain(..unplaced.len() - rest.len());
     }
-    let Some(Header { labels, width, .. }) = header.filter(|_| places.len() == count) else {
+    let Some(Header { labels, targets, width, .. }) = header.filter(|_| places.len() == count)
+    else {
         return Ok(None);
     };
     let rows = StoredRows::from_places(Arc::new(store), places, width);
@@ -163,6 +177,7 @@ pub(super) fn verified(manifest: &Manifest, store: SampleStore) -> io::Result<Op
         Some(_) => Split::jpeg(JpegRows::stored(rows, shape.height), labels),
         None => Split::stored(rows, labels),
     };
+    let all = all.with_targets(targets);
     Ok(Some([all.select(0..shape.train as usize), all.select(shape.train as usize..count)]))
 }
 
@@ -178,11 +193,13 @@ pub(super) fn arriving(
     Some([0..shape.train as usize, shape.train as usize..count].map(|samples| {
         let bounds = bounds[samples.start..=samples.end].to_vec();
         let rows = ArrivingRows::new(Arc::clone(content), bounds, header.width);
+        let targets = header.targets.as_ref().map(|targets| targets.select(samples.clone()));
         let labels = header.labels[samples].to_vec();
-        match manifest.jpeg_bytes() {
+        let split = match manifest.jpeg_bytes() {
             Some(_) => Split::jpeg(JpegRows::arriving(rows, shape.height), labels),
             None => Split::arriving(rows, labels),
-        }
+        };
+        split.with_targets(targets)
     }))
 }
 

@@ -102,8 +102,11 @@ impl Data {
     }
 
     /// The same images with their labels in the order of `names`, which may have further classes. `None` if one of
-    /// the images is in a class that `names` lacks.
+    /// the images is in a class that `names` lacks, or the task is not classification.
     pub fn with_classes(&self, names: &[String]) -> Option<Self> {
+        if !self.task().is_classification() {
+            return None;
+        }
         let index = NameIndex::new(names);
         let labels: Vec<_> = self.names().iter().map(|name| index.position(name)).collect();
         let relabelled = |split: &Split| {

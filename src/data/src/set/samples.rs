@@ -4,6 +4,7 @@
 
 use std::{
     fmt,
+    ops::Range,
     sync::{Arc, OnceLock},
 };
 
@@ -13,7 +14,10 @@ use crate::{
     digits::Digits,
     frame::Frame,
     images::{Images, gather_in},
-    label::{self, Label},
+    label::{
+        self, Label,
+        targets::{Targets, Task},
+    },
     limits::memory,
     picture::rescaled,
     split::order::Sample,
@@ -30,6 +34,8 @@ use crate::{
 pub struct Split {
     labels: Vec<Label>,
     byte_labels: OnceLock<Vec<u8>>,
+    /// If set, all labels are 0.
+    targets: Option<Arc<Targets>>,
     rows: Arc<Rows>,
 }
 
@@ -59,7 +65,25 @@ enum Rows {
 
 impl Split {
     fn of(rows: Rows, labels: Vec<Label>) -> Self {
-        Self { labels, byte_labels: OnceLock::new(), rows: rows.into() }
+        Self { labels, byte_labels: OnceLock::new(), targets: None, rows: rows.into() }
+    }
+
+    /// The same samples with numbers or sets of labels, if there are any.
+    pub(crate) fn with_targets(self, targets: Option<Targets>) -> Self {
+        Self { targets: targets.map(Arc::new), ..self }
+    }
+
+    /// `other` has the same samples in another form.
+    pub(super) fn with_targets_of(self, other: &Self) -> Self {
+        Self { targets: other.targets.clone(), ..self }
+    }
+
+    pub(crate) fn targets(&self) -> Option<&Targets> {
+        self.targets.as_deref()
+    }
+
+    pub(crate) fn task(&self) -> Task {
+        self.targets().map_or(Task::Classification, Targets::task)
     }
 
     pub(crate) fn new(images: Images, labels: Vec<impl Into<Label>>) -> Self {
@@ -93,10 +117,10 @@ impl Split {
     pub(super) fn enlarged(self, side: usize) -> Self {
         let from = Frame::whole((self.width() / 3).isqrt());
         let labels = self.labels.clone();
-        Self::of(
-            Rows::Enlarged { small: self, from, to: Frame::whole(side), images: OnceLock::new() },
-            labels,
-        )
+        let targets = self.targets.clone();
+        let rows =
+            Rows::Enlarged { small: self, from, to: Frame::whole(side), images: OnceLock::new() };
+        Self { targets, ..Self::of(rows, labels) }
     }
 
     /// The side of its photos before they are enlarged.
@@ -136,9 +160,34 @@ impl Split {
         self.labels.len()
     }
 
-    /// The class of each sample.
+    /// The class of each sample. All are 0 unless the task is classification.
     pub fn labels(&self) -> &[Label] {
         &self.labels
+    }
+
+    /// A row for each of these samples: its number for regression, or 0 or 1 for each label of a multilabel set.
+    /// For classification, there are no columns.
+    ///
+    /// # Panics
+    /// If there is no such sample.
+    pub fn values(&self, samples: impl ExactSizeIterator<Item = usize>) -> Array2<f64> {
+        match self.targets() {
+            Some(targets) => targets.values(samples),
+            None => Array2::zeros((samples.len(), 0)),
+        }
+    }
+
+    /// All its classes, numbers or sets of labels, as they are stored.
+    #[doc(hidden)]
+    pub fn label_bytes(&self, classes: usize) -> Vec<u8> {
+        self.label_bytes_of(0..self.count(), classes)
+    }
+
+    pub(super) fn label_bytes_of(&self, samples: Range<usize>, classes: usize) -> Vec<u8> {
+        match self.targets() {
+            Some(targets) => targets.bytes(samples).to_vec(),
+            None => label::to_bytes(&self.labels[samples], classes),
+        }
     }
 
     pub(super) fn byte_labels(&self, classes: usize) -> &[u8] {
@@ -190,7 +239,7 @@ impl Split {
         let beyond_memory =
             uncached.filter(|rows| memory::room().is_some_and(|room| rows.bytes() > room));
         match beyond_memory.and_then(|rows| rows.in_sorted_runs(cache_size() as usize)) {
-            Some(rows) => Self::stored(rows, self.labels.clone()),
+            Some(rows) => Self::stored(rows, self.labels.clone()).with_targets_of(self),
             None => self.clone(),
         }
     }
@@ -244,27 +293,31 @@ impl Split {
 
     pub(super) fn select(&self, samples: impl ExactSizeIterator<Item = usize> + Clone) -> Self {
         let labels = samples.clone().map(|sample| self.labels[sample]).collect();
+        let targets = self.targets().map(|targets| targets.select(samples.clone()));
         if let Some(rows) = self.as_jpeg().and_then(|rows| rows.select(samples.clone())) {
-            return Self::jpeg(rows, labels);
+            return Self::jpeg(rows, labels).with_targets(targets);
         }
-        match self.on_disk() {
+        let selected = match self.on_disk() {
             Some(rows) => Self::stored(rows.select(samples), labels),
             None => Self::new(self.read(samples), labels),
-        }
+        };
+        selected.with_targets(targets)
     }
 
     /// `other` is of the same set.
     pub(super) fn followed_by(&self, other: &Self) -> Self {
         let labels = [self.labels(), other.labels()].concat();
+        let targets =
+            self.targets().zip(other.targets()).map(|(own, others)| own.followed_by(others));
         if let Some((own, others)) = self.on_disk().zip(other.on_disk()) {
-            return Self::stored(own.followed_by(others), labels);
+            return Self::stored(own.followed_by(others), labels).with_targets(targets);
         }
         let pixels = [&self.images(1).pixels[..], &other.images(1).pixels].concat();
-        Self::new(Images { width: self.width(), pixels }, labels)
+        Self::new(Images { width: self.width(), pixels }, labels).with_targets(targets)
     }
 
     pub(super) fn with_labels(&self, labels: Vec<Label>) -> Self {
-        Self { labels, byte_labels: OnceLock::new(), rows: Arc::clone(&self.rows) }
+        Self { labels, byte_labels: OnceLock::new(), targets: None, rows: Arc::clone(&self.rows) }
     }
 
     /// The memory that its samples take outside the cache.
@@ -294,6 +347,7 @@ impl Split {
 impl PartialEq for Split {
     fn eq(&self, other: &Self) -> bool {
         self.labels == other.labels
+            && self.targets == other.targets
             && (0..self.count()).all(|sample| self.read([sample]) == other.read([sample]))
     }
 }

@@ -5,6 +5,7 @@ use std::{collections::BTreeSet, sync::Arc};
 use super::choices::{DateOrder, GroupBy, LabelSource, SplitRule};
 use crate::{
     conventions::Details,
+    label::targets::Task,
     picture::tones::Tones,
     split::{division::record::SplitPlan, order::Fingerprint},
 };
@@ -14,6 +15,12 @@ use crate::{
 pub struct Hints {
     /// The name of the label column of a table, or of a list of labels.
     pub label: Option<String>,
+    /// What is learnt, if the user or a model says so. Otherwise the data decides.
+    pub task: Option<Task>,
+    /// The columns of 0 and 1 that hold the labels. They imply a multilabel set.
+    pub label_columns: Vec<String>,
+    /// What stood between the labels in a training cell.
+    pub label_separator: Option<char>,
     /// The names of the classes.
     pub classes: Vec<String>,
     /// How image files become bytes.
@@ -97,7 +104,15 @@ impl Hints {
     /// These hints, with what a training has recorded of its files.
     #[must_use]
     pub fn with_details(self, details: &Details) -> Self {
+        let may_be_multilabel = self.task.is_none_or(|task| task == Task::Multilabel);
+        let restores_columns = may_be_multilabel && self.label_columns.is_empty();
         Self {
+            label_columns: if restores_columns {
+                details.label_columns.clone()
+            } else {
+                self.label_columns
+            },
+            label_separator: self.label_separator.or(details.label_separator),
             labels: self.labels.or(details.labels),
             group_by: self.group_by.or_else(|| details.group_by.clone()),
             unordered_dates: details.unordered_dates.clone(),
@@ -111,6 +126,9 @@ impl Hints {
     pub fn cache_key(&self) -> String {
         let Self {
             label,
+            task: _,
+            label_columns,
+            label_separator,
             classes,
             tones,
             rules,
@@ -129,12 +147,21 @@ impl Hints {
             text: _,
         } = self;
         let rule = if split.rule == SplitRule::Stable { " stable" } else { "" };
+        let task = match self.named_task() {
+            None | Some(Task::Classification) => String::new(),
+            Some(task) => format!(" {} {label_columns:?} {label_separator:?}", task.name()),
+        };
         format!(
             "Hints {{ label: {label:?}, classes: {classes:?}, tones: {tones:?}, rules: {rules:?}, \
              ignored: {ignored:?}, is_detailed: {is_detailed}, are_classes: {are_classes}, labels: {labels:?}, \
              group_by: {group_by:?}, seen: {seen:?}, date_order: {date_order:?}, \
-             unordered_dates: {unordered_dates:?}, percentages: {percentages:?} }}{rule}"
+             unordered_dates: {unordered_dates:?}, percentages: {percentages:?} }}{rule}{task}"
         )
+    }
+
+    /// The task, unless the data decides it.
+    pub(crate) fn named_task(&self) -> Option<Task> {
+        if self.label_columns.is_empty() { self.task } else { Some(Task::Multilabel) }
     }
 
     pub(crate) fn is_legacy(&self) -> bool {
