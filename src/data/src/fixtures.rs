@@ -48,3 +48,10 @@ pub(crate) fn corrupted(file: &[u8]) -> impl Iterator<Item = Vec<u8>> {
         bytes
     })
 }
+
+/// The targets of the training samples, then of the test samples.
+pub(crate) fn target_rows(data: &crate::Data) -> Vec<Vec<f64>> {
+    let splits = [data.train_split(), data.test_split()];
+    let values = splits.map(|split| split.values(0..split.count()));
+    values.iter().flat_map(|values| values.rows()).map(|row| row.to_vec()).collect()
+}

@@ -14,6 +14,7 @@ use crate::{
         parquet::{ParquetFile, is_parquet, is_parquet_file},
         tree::{FileTree, directory::PREVIEW_PHOTOS},
     },
+    label::targets::Task,
     source::hints::Rules,
 };
 use endings::is_photo;
@@ -129,7 +130,7 @@ fn are_samples(path: &Path, photos: &[String], tables: &[&ListedFile]) -> bool {
 /// The text of a table's first rows, without the header: a chart may be named after a column or a class.
 fn first_rows(path: &Path, table: &ListedFile) -> String {
     let bytes = start_of(path, table, LIST_BYTES);
-    if let Ok(sheet) = Sheet::of_list(path, &bytes) {
+    if let Ok(sheet) = Sheet::of_list(path, &bytes, Task::default()) {
         let columns = sheet.names().len();
         let cells = 0..(sheet.rows() * columns).min(LIST_BYTES as usize);
         return cells.flat_map(|at| [sheet.cell(at / columns, at % columns), "\n"]).collect();

@@ -81,6 +81,7 @@ impl Source {
         if reading.image_size.is_some() && !matches!(self, Self::Folder { .. }) {
             return Err(DataError::Resized);
         }
+        self.check_task(hints)?;
         let trains_on_all = reading.share() == 0.0;
         let data = match self {
             Self::Digits { train, test, seed } => {
@@ -102,6 +103,22 @@ impl Source {
             return data.without_test_split().map_err(unreadable(self.to_string().as_ref()));
         }
         Ok(data)
+    }
+
+    /// Only tables and lists of files can have other targets than classes.
+    fn check_task(&self, hints: &Hints) -> Result<(), DataError> {
+        let has_only_classes = !matches!(self, Self::Folder { .. } | Self::Csv { .. });
+        let Some(task) =
+            hints.named_task().filter(|task| has_only_classes && !task.is_classification())
+        else {
+            return Ok(());
+        };
+        let reason = format!(
+            "it has one class for each sample; leave out --task {}, or give a table, or photos or texts with a \
+             list of their targets",
+            task.name()
+        );
+        Err(DataError::Table { file: self.to_string().into(), place: String::new(), reason })
     }
 }
 

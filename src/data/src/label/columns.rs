@@ -2,7 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
-use crate::text::NameIndex;
+use super::collector::is_withheld;
+use crate::{
+    formats::csv::is_missing,
+    source::hints::Hints,
+    text::{NameIndex, position},
+};
 
 /// The rows from which a column is judged where that is costly.
 const SOME_ROWS: usize = 1000;
@@ -70,6 +75,21 @@ impl<'a> Cells<'a> {
             && self.column(column).all(|cell| cell.is_empty() || bit(cell).is_some())
     }
 
+    /// Whether it may be one label of a multilabel set: it has a name, and says yes or no wherever it says anything.
+    pub(crate) fn is_label_flag(&self, column: usize) -> bool {
+        let is_open = |cell| is_missing(cell) || is_withheld(cell) || cell == "-1.0";
+        !self.header[column].is_empty()
+            && self.column(column).all(|cell| flag(cell).is_some() || is_open(cell))
+            && self.column(column).any(|cell| flag(cell).is_some())
+    }
+
+    /// The same for the only label column. A model may instead have labels that are called 0 and 1.
+    pub(crate) fn is_single_label(&self, column: usize, hints: &Hints) -> bool {
+        self.is_label_flag(column)
+            && (hints.classes.is_empty()
+                || position(&hints.classes, &self.header[column]).is_some())
+    }
+
     /// Whether two columns sort the rows in the same way.
     pub(crate) fn are_alike(&self, one: usize, other: usize) -> bool {
         let mut forward = HashMap::new();
@@ -134,4 +154,10 @@ pub(crate) fn bit(cell: &str) -> Option<bool> {
         "0" | "0.0" | "false" | "False" | "FALSE" => Some(false),
         _ => None,
     }
+}
+
+/// As [`bit`], and also `yes` and `no`.
+pub(crate) fn flag(cell: &str) -> Option<bool> {
+    let says = |word: &str| cell.eq_ignore_ascii_case(word);
+    bit(cell).or_else(|| (says("yes") || says("no")).then(|| says("yes")))
 }

@@ -1,7 +1,9 @@
 //! The number of a class, and how labels and splits are recognised in tables and in lists of files.
 
+pub(crate) mod collector;
 pub(crate) mod columns;
 pub(crate) mod headers;
+pub(crate) mod joined;
 pub(crate) mod names;
 pub(crate) mod splits;
 pub(crate) mod targets;

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::joined::first_joined;
 use crate::{
     source::{hints::Hints, remark::Remark},
     text::{folded, has_word, shown, words},
@@ -9,6 +10,9 @@ use crate::{
 
 /// With more different numbers, a label may be a quantity.
 pub(crate) const MANY_LABELS: usize = 20;
+
+/// The length of a label in a list or a multilabel set, and of a header, which may be one.
+pub(crate) const MAX_LABEL: usize = 255;
 
 /// Words in the names of columns that hold classes or codes.
 const CLASS_WORDS: &str = "label labels class classes classname category categories type kind digit letter \
@@ -41,7 +45,8 @@ pub(crate) fn unlabelled_marks(labels: &BTreeSet<&str>, hints: &Hints) -> Vec<&'
             }
             _ => false,
         };
-        known.contains(&mark) || numbers.contains(&mark) && (hints.are_classes || !stands_apart)
+        known.contains(&mark)
+            || numbers.contains(&mark) && (hints.insists_on_classes() || !stands_apart)
     };
     MARKS
         .into_iter()
@@ -59,12 +64,17 @@ fn without_brackets(label: &str) -> &str {
     label.trim_matches(['[', ']', '\'', '"', ' '])
 }
 
+/// A whole number without the `.0` that pandas adds in a column with gaps.
+pub(crate) fn without_zero_fraction(label: &str) -> &str {
+    label.strip_suffix(".0").filter(|whole| whole.parse::<i64>().is_ok()).unwrap_or(label)
+}
+
 /// Remarks on classes that probably are none of their own.
 pub(crate) fn class_remarks(names: &[String]) -> impl Iterator<Item = Remark> {
     let all = names.iter().map(|name| without_brackets(name)).collect();
     let combined =
         names.iter().find(|name| JOINTS.iter().any(|joint| is_combination(name, *joint, &all)));
-    let combined = combined.map(|name| Remark::Doubt(format!("`{}` looks like several labels, but is learnt as a class of its own (keep one label for each sample)", shown(name))));
+    let combined = combined.or_else(|| first_joined(names)).map(|name| Remark::Doubt(format!("`{}` looks like several labels, but is learnt as a class of its own (--task multilabel learns each label)", shown(name))));
     twin_remark(names).map(Remark::Other).into_iter().chain(combined)
 }
 
@@ -107,11 +117,21 @@ fn are_amounts(labels: &[&str]) -> bool {
 pub(crate) fn quantity_remark(names: &[String]) -> Option<String> {
     are_amounts(&names.iter().map(String::as_str).collect::<Vec<_>>()).then(|| {
         format!(
-            "the {} classes look like a quantity, but are learnt as unrelated names (there is no \
-             regression, so sort a quantity into a few ranges)",
+            "the {} classes look like a quantity, but are learnt as unrelated names (--task \
+             regression learns the number in a column)",
             names.len()
         )
     })
+}
+
+/// Says that a quantity is learnt although nobody has asked for that.
+pub(crate) fn regression_remark(column: &str, may_be_classes: bool) -> Remark {
+    let advice =
+        if may_be_classes { " (--task classification makes its values classes)" } else { "" };
+    Remark::Other(format!(
+        "`{}` looks like a quantity, so it is learnt as a number{advice}",
+        shown(column)
+    ))
 }
 
 /// Why a column with these labels, each with its number of samples, is refused as a quantity; `None` if it is not.
@@ -126,9 +146,8 @@ pub(crate) fn quantity_refusal(column: &str, labels: &BTreeMap<String, usize>) -
     }
     let refusal = |range: &str| {
         format!(
-            "its {count} different numbers{range} look like a quantity, which cannot be \
-             learnt (regression); sort them into a few ranges; if they are classes, name the column \
-             `label` or give --classes {count}"
+            "its {count} different numbers{range} look like a quantity; give --task regression \
+             to learn it; if they are classes, name the column `label` or give --classes {count}"
         )
     };
     let Some(numbers) = labels.keys().map(number).collect::<Option<Vec<i64>>>() else {

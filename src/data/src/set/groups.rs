@@ -43,9 +43,9 @@ impl Data {
 
     /// Whether its test samples were held out at random, because its files have no test split.
     pub fn is_held_out(&self) -> bool {
-        self.remarks
-            .iter()
-            .any(|remark| matches!(remark, Remark::HeldOutImages | Remark::HeldOutRows))
+        self.remarks.iter().any(|remark| {
+            matches!(remark, Remark::HeldOutImages | Remark::HeldOutRows | Remark::HeldOutSamples)
+        })
     }
 
     /// Those of the training samples. Empty unless image files or a table were read here.

@@ -298,6 +298,8 @@ mod tests {
         assert_eq!(changed(|manifest| manifest.jpeg_bytes = Some(1 << 20)), None);
         assert_eq!(changed(|manifest| manifest.jpeg_bytes = Some(u64::MAX)), None);
         assert_eq!(changed(|manifest| manifest.classes = 0), None);
+        assert_eq!(changed(|manifest| manifest.task = Task::Regression), None);
+        assert!(changed(|manifest| manifest.task = Task::Multilabel).is_some());
         assert_eq!(
             changed(|manifest| (manifest.classes, manifest.names) = (10_001, Vec::new())),
             None

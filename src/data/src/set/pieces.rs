@@ -206,7 +206,7 @@ pub(super) fn arriving(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{Data, Frame, Images, JpegWriter, shape::Dims};
+    use crate::{Data, Frame, Images, JpegWriter, fixtures::target_rows, shape::Dims};
 
     fn set(classes: usize, labelled: usize, sizes: [usize; 2]) -> (Data, Vec<u8>) {
         let labels =
@@ -299,6 +299,45 @@ mod tests {
             Data::from_content("npz", manifest.clone(), SampleStore::from_bytes(content)).unwrap(),
             Data::from_arriving("npz", manifest, &arriving),
         ]
+    }
+
+    /// Five training samples and two test samples with these targets, and the content.
+    fn with_targets(targets: &Targets, names: usize) -> (Data, Vec<u8>) {
+        let pixels = Vec::from_iter(0..42);
+        let all = Split::new(Images::new(6, pixels.clone()), vec![0_u8; 7])
+            .with_targets(Some(targets.clone()));
+        let content = [all.label_bytes(names), pixels].concat();
+        let names = Vec::from_iter((0..names).map(|at| format!("n{at}")));
+        let splits = [all.select(0..5), all.select(5..7)];
+        (Data::of_images("npz", Dims::new(2, 1, 3).unwrap(), &names, names.len(), splits), content)
+    }
+
+    #[test]
+    fn targets_reach_peers_and_derived_sets_unless_they_are_invalid() {
+        let numbers = Targets::of_numbers((0..7).map(|at| f64::from(at) / 3.0 - 1.0));
+        let sets = Targets::of_sets(10, (0..7).map(|at| [at, 9]));
+        for (targets, names, first, invalid) in [
+            (numbers, 1, &(-1.0_f64).to_le_bytes()[..], &f64::NAN.to_le_bytes()[..]),
+            (sets, 10, &[1, 2], &[1, 4]),
+        ] {
+            let (data, mut content) = with_targets(&targets, names);
+            assert!(content.starts_with(first));
+            let rows = target_rows(&data);
+            for again in received(&data, content.clone()).map(Option::unwrap) {
+                assert_eq!((again.id(), again.task()), (data.id(), targets.task()));
+                assert!(again.train_split() == data.train_split() && target_rows(&again) == rows);
+            }
+            assert_eq!(target_rows(&data.part(&[3], 1))[0], rows[3]);
+            assert_eq!(target_rows(&data.with_all_for_training())[..7], rows);
+            assert_eq!(target_rows(&data.clone().without_test_split().unwrap()), rows);
+            let mut small = StoredRows::new(SampleStore::from_bytes(Vec::new()), 7, 12).unwrap();
+            small.put_many(0, &[0; 7 * 12]).unwrap();
+            let photos = data.with_photos(Frame::whole(32), &small);
+            assert_eq!((photos.task(), target_rows(&photos)), (data.task(), rows));
+            assert!(data.with_classes(data.names()).is_none());
+            content[..invalid.len()].copy_from_slice(invalid);
+            assert!(received(&data, content).iter().all(Option::is_none));
+        }
     }
 
     #[test]

@@ -164,6 +164,30 @@ impl Hints {
         if self.label_columns.is_empty() { self.task } else { Some(Task::Multilabel) }
     }
 
+    /// Whether classes are learnt, unless the data turns out to have a quantity.
+    pub(crate) fn expects_classes(&self) -> bool {
+        self.named_task().is_none_or(|task| task.is_classification())
+    }
+
+    /// Whether the user has said that the labels are classes. The task of a model says nothing beyond its classes.
+    pub(crate) fn insists_on_classes(&self) -> bool {
+        self.are_classes || self.task == Some(Task::Classification) && self.classes.is_empty()
+    }
+
+    /// Whether a column that is refused as a quantity is learnt as a number instead.
+    pub(crate) fn may_choose_regression(&self) -> bool {
+        self.is_current() && self.named_task().is_none() && self.refuses_quantities()
+    }
+
+    pub(crate) fn with_task(&self, task: Task) -> Self {
+        Self { task: Some(task), ..self.clone() }
+    }
+
+    /// What messages call the quality of a model.
+    pub(crate) fn score_name(&self) -> &'static str {
+        if self.expects_classes() { "accuracy" } else { "score" }
+    }
+
     pub(crate) fn is_legacy(&self) -> bool {
         self.rules == Rules::V01
     }
@@ -183,6 +207,9 @@ impl Hints {
 
     /// Whether labels that look like a quantity are refused. A model's classes settle the question.
     pub(crate) fn refuses_quantities(&self) -> bool {
-        self.is_since_v04() && !self.are_classes && self.classes.is_empty()
+        self.is_since_v04()
+            && self.expects_classes()
+            && !self.insists_on_classes()
+            && self.classes.is_empty()
     }
 }

@@ -28,7 +28,9 @@ pub enum Remark {
     HeldOutImages,
     /// The same for a table.
     HeldOutRows,
-    /// These classes are one series each, so even a cross-validation divides it.
+    /// The same for a set without classes.
+    HeldOutSamples,
+    /// These classes are one series each, so even a cross-validation divides it. Empty for a set without classes.
     OneSeries(String),
     /// These classes have too few series for a test split, but enough for a cross-validation.
     FewSeries(String),
@@ -88,6 +90,10 @@ impl fmt::Display for Remark {
             Self::HeldOutRows => {
                 f.write_str("the test rows are held out of each class (--test-share)")
             }
+            Self::HeldOutSamples => f.write_str("the test samples are held out at random (--test-share)"),
+            Self::OneSeries(classes) | Self::FewSeries(classes) if classes.is_empty() => f.write_str(
+                "there are too few series of frames to hold one out, so the score may be too high (take four series or more)",
+            ),
             Self::OneSeries(classes) => {
                 write!(f, "nearly all frames are of one series in {classes}, {MORE_SERIES}")
             }

@@ -11,7 +11,12 @@ use super::{
     order::Sample,
     thumbnail::{Thumbnail, UNRELATED},
 };
-use crate::{column::Column, label::Label, set::Split, source::remark::Remark};
+use crate::{
+    column::Column,
+    label::Label,
+    set::Split,
+    source::{hints::Hints, remark::Remark},
+};
 
 /// Test samples that are examined: at most, and at least.
 const MAX_EXAMINED: usize = 100;
@@ -34,7 +39,11 @@ const MIN_VALUES: usize = 16;
 const NEAR: Range<usize> = 0..3;
 const FAR: Range<usize> = 25..45;
 
-pub(crate) fn row_leak_warning(splits: &[Split; 2], inputs: &[Column]) -> Option<Remark> {
+pub(crate) fn row_leak_warning(
+    splits: &[Split; 2],
+    inputs: &[Column],
+    hints: &Hints,
+) -> Option<Remark> {
     let train = &splits[0];
     let ends = Column::grouped(inputs).scan(0, |end, column| {
         *end += column.len();
@@ -68,15 +77,16 @@ pub(crate) fn row_leak_warning(splits: &[Split; 2], inputs: &[Column]) -> Option
     let copied = Some(examined.percent(distance, |sorted| has_gap(sorted, factor)))
         .filter(|percent| *percent >= 40);
     let advice = "name related rows in a column `group`, or give train.csv and test.csv";
-    copied
-        .or_else(|| examined.percent_in_islands(distance))
-        .map(|percent| warning(percent, "rows", advice, "Name related rows in a column `group`"))
+    copied.or_else(|| examined.percent_in_islands(distance)).map(|percent| {
+        warning(percent, "rows", advice, "Name related rows in a column `group`", hints)
+    })
 }
 
 /// Compares some test images with all training images of their classes. `thumbnail` gives that of a row.
 pub(crate) fn image_leak_warning(
     [train, test]: &[Vec<Sample<'_>>; 2],
     thumbnail: &dyn Fn(usize) -> Thumbnail,
+    hints: &Hints,
 ) -> Option<Remark> {
     let is_copied = |sorted: &[u64]| {
         sorted.first().is_some_and(|nearest| *nearest < UNRELATED / 50) || has_gap(sorted, 2)
@@ -99,19 +109,15 @@ pub(crate) fn image_leak_warning(
     }
     let nearest = examined.into_values().flatten().map(|(_, distances)| smallest(distances));
     let percent = 100 * nearest.filter(|sorted| is_copied(sorted)).count() / test.len();
-    (percent >= 30).then(|| {
-        warning(
-            percent,
-            "images",
-            "put photos of other scenes into test/CLASS",
-            "Add photos of other scenes",
-        )
-    })
+    let folder = if hints.expects_classes() { "test/CLASS" } else { "test/" };
+    let advice = format!("put photos of other scenes into {folder}");
+    (percent >= 30)
+        .then(|| warning(percent, "images", &advice, "Add photos of other scenes", hints))
 }
 
-fn warning(percent: usize, noun: &str, advice: &str, plain_advice: &str) -> Remark {
+fn warning(percent: usize, noun: &str, advice: &str, plain_advice: &str, hints: &Hints) -> Remark {
     let share = format!("about {percent} % of the test {noun}");
-    let effect = "so the accuracy may be too high";
+    let effect = format!("so the {} may be too high", hints.score_name());
     Remark::Leak {
         text: format!("{share} have near copies in the training split, {effect} ({advice})"),
         plain: format!("{share} are nearly the same as training {noun}, {effect}. {plain_advice}"),

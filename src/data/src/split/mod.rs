@@ -21,7 +21,7 @@ pub(crate) use leaks::{image_leak_warning, row_leak_warning};
 use order::{Sample, hold_out_evenly};
 
 pub(crate) const TOO_FEW_GROUPS: &str = "too few groups to hold one out; add samples of other groups, choose \
-     another --group-by, or give --group-by none if the accuracy may be too high";
+     another --group-by, or give --group-by none if the score may be too high";
 
 /// Names of the splits, in order of preference.
 pub(crate) const TRAIN_NAMES: [&str; 3] = ["train", "training", "trainset"];

@@ -89,7 +89,7 @@ impl Photos<'_> {
             for_split.join_equal(subjects.keys.iter().map(Option::as_ref));
             for_folds.join_equal(subjects.keys.iter().map(Option::as_ref));
         }
-        remarks.extend(found.as_ref().map(subjects::Subjects::remark));
+        remarks.extend(found.as_ref().map(|subjects| subjects.remark(hints)));
         let for_split = for_split.roots();
         Ok(Groups {
             identities: self.identities(&for_split, found.as_ref().filter(|found| found.are_used)),
@@ -170,7 +170,8 @@ impl Photos<'_> {
                 .filter(|(image, root)| image.key != images[**root].key);
             let mixed: BTreeSet<usize> = unequal.map(|(_, root)| *root).collect();
             related += small.roots.iter().filter(|root| mixed.contains(root)).count();
-            let name = self.classes[usize::from(images[0].label)].clone();
+            let class = self.classes.get(usize::from(images[0].label));
+            let name = class.filter(|_| hints.expects_classes()).cloned().unwrap_or_default();
             if large.divides_series {
                 with_one_series.push(name);
             } else if small.divides_series {
@@ -192,6 +193,7 @@ pub(crate) fn in_two_classes(
     files: &[Option<FileHash>],
     class: impl Fn(usize) -> usize,
     path: impl Fn(usize) -> String,
+    hints: &Hints,
 ) -> Option<String> {
     let mut rows: Vec<usize> = (0..files.len()).filter(|row| files[*row].is_some()).collect();
     rows.sort_by_key(|row| (&files[*row], class(*row)));
@@ -199,8 +201,12 @@ pub(crate) fn in_two_classes(
     let pairs = copies.map(|rows| (rows[0], rows[rows.len() - 1]));
     let pairs: Vec<_> = pairs.filter(|(one, other)| class(*one) != class(*other)).collect();
     let (one, other) = pairs.iter().min()?;
+    let (flaw, advice) = match hints.expects_classes() {
+        true => ("in two classes or more", "keep each in one class"),
+        false => ("with different targets", "keep one of each"),
+    };
     Some(format!(
-        "{} in two classes or more: {} is identical to {} (keep each in one class)",
+        "{} {flaw}: {} is identical to {} ({advice})",
         counted(pairs.len(), "photo"),
         path(*one),
         path(*other)

@@ -151,7 +151,7 @@ impl Subjects {
         }
     }
 
-    pub(super) fn remark(&self) -> Remark {
+    pub(super) fn remark(&self, hints: &Hints) -> Remark {
         let what = self.in_words();
         if self.are_used {
             let groups = counted(self.count(), "group");
@@ -160,7 +160,8 @@ impl Subjects {
             ));
         }
         let plain = format!(
-            "if images with the same {what} show one patient or scene, the accuracy is too high"
+            "if images with the same {what} show one patient or scene, the {} is too high",
+            hints.score_name()
         );
         let text =
             format!("{plain} (--group-by {} keeps them together)", shown(&self.source.to_string()));
@@ -168,7 +169,11 @@ impl Subjects {
     }
 
     /// Warns if the set's own split has subjects on both sides.
-    pub(crate) fn overlap_warning(&self, [train, test]: &[Vec<Sample<'_>>; 2]) -> Option<Remark> {
+    pub(crate) fn overlap_warning(
+        &self,
+        [train, test]: &[Vec<Sample<'_>>; 2],
+        hints: &Hints,
+    ) -> Option<Remark> {
         let key = |sample: &Sample<'_>| self.keys[sample.row].as_ref();
         let trained: BTreeSet<_> = train.iter().filter_map(key).collect();
         let shared = test.iter().filter_map(key).filter(|key| trained.contains(key)).count();
@@ -176,7 +181,8 @@ impl Subjects {
             let images = counted(shared, "test image");
             let what = self.in_words();
             let text = format!(
-                "{images} with the same {what} as training images, so the accuracy may be too high"
+                "{images} with the same {what} as training images, so the {} may be too high",
+                hints.score_name()
             );
             Remark::Leak { plain: text.clone(), text }
         })

@@ -10,6 +10,7 @@ use crate::{
     error::DataError,
     label::{
         Label, MAX_CLASSES,
+        joined::first_joined,
         names::{MANY_LABELS, quantity_refusal},
     },
     source::hints::{Hints, Rules},
@@ -29,6 +30,41 @@ fn by_value(classes: &[String]) -> ByValue {
         all.entry(value).and_modify(|only| *only = None).or_insert_with(|| Some(class.clone()));
     }
     all
+}
+
+/// Why a table gives no set.
+#[derive(Debug)]
+pub(super) enum Refusal {
+    /// Its label column has a quantity, which regression can learn.
+    Quantity {
+        error: DataError,
+        /// Whether it gives classes if the user insists.
+        may_be_classes: bool,
+    },
+    Other(DataError),
+}
+
+impl Refusal {
+    /// For a column that cannot have classes.
+    pub(super) fn no_classes(error: DataError, are_numbers: bool) -> Self {
+        if are_numbers {
+            Self::Quantity { error, may_be_classes: false }
+        } else {
+            Self::Other(error)
+        }
+    }
+}
+
+impl From<DataError> for Refusal {
+    fn from(error: DataError) -> Self {
+        Self::Other(error)
+    }
+}
+
+impl From<Refusal> for DataError {
+    fn from((Refusal::Quantity { error, .. } | Refusal::Other(error)): Refusal) -> Self {
+        error
+    }
 }
 
 #[derive(Debug)]
@@ -60,23 +96,28 @@ impl Classes {
         samples: usize,
         least: usize,
         hints: &Hints,
-    ) -> Result<Self, DataError> {
+    ) -> Result<Self, Refusal> {
         let mut texts: BTreeMap<&str, Option<f64>> = BTreeMap::new();
         for &row in rows {
             let found = || plain_number(sheet, row, column);
             texts.entry(sheet.cell(row, column)).or_insert_with(found);
         }
-        let error_at = |row, reason| Err(sheet.error_at(row, Some(column), reason));
+        let error_at = |row, reason| Err(sheet.error_at(row, Some(column), reason).into());
+        let quantity_at = |row, finding: &str| {
+            let reason = format!(
+                "{finding}; a quantity needs --task regression, because classes are names or whole numbers; or \
+                 choose another label column (--target COLUMN)"
+            );
+            Err(Refusal::no_classes(sheet.error_at(row, Some(column), reason), true))
+        };
         let are_numbers = texts.iter().all(|(text, number)| number.is_some() || is_missing(text));
-        let quantity = "a quantity cannot be learnt (regression), only classes: names or whole \
-                        numbers; choose another label column (--target COLUMN)";
         // A few sizes such as `0.5 l` are names; hundreds of prices are not.
         let is_varied = texts.len() > MANY_LABELS && texts.len() * 2 > samples;
         let has_fraction =
             |row: &&usize| sheet.number(**row, column).is_some_and(|number| number.fract() != 0.0);
         if let Some(&row) = rows.iter().find(has_fraction).filter(|_| are_numbers || is_varied) {
             let text = shown(sheet.cell(row, column));
-            return error_at(Some(row), format!("{text} is a fraction; {quantity}"));
+            return quantity_at(Some(row), &format!("{text} is a fraction"));
         }
         let keeps_zeros = hints.rules >= Rules::V03;
         let naming = Naming { are_numbers, keeps_zeros, known: by_value(&hints.classes) };
@@ -84,19 +125,21 @@ impl Classes {
         let count = names.len();
         if count > MAX_CLASSES {
             let [found, most] = [count, MAX_CLASSES].map(|count| thousands(count as u64));
-            let advice = if are_numbers {
-                quantity
-            } else {
-                "merge rare classes, or choose another label column (--target COLUMN)"
-            };
-            return error_at(None, format!("{found} different labels, at most {most}; {advice}"));
+            let finding = format!("{found} different labels, at most {most}");
+            if are_numbers {
+                return quantity_at(None, &finding);
+            }
+            let advice = "merge rare classes, or choose another label column (--target COLUMN)";
+            return error_at(None, format!("{finding}; {advice}{}", multilabel_advice(&names)));
         }
         if is_varied && are_numbers && least > 1 {
-            return error_at(None, format!("most of its numbers are different; {quantity}"));
+            return quantity_at(None, "most of its numbers are different");
         }
         if is_varied && count > MANY_NAMES && least > 1 && hints.refuses_quantities() {
-            let advice =
-                format!("choose another label column (--target COLUMN), or give --classes {count}");
+            let advice = format!(
+                "choose another label column (--target COLUMN), or give --classes {count}{}",
+                multilabel_advice(&names)
+            );
             return error_at(
                 None,
                 format!(
@@ -133,13 +176,16 @@ impl Classes {
         sheet: &Sheet,
         column: usize,
         samples: &[Sample<'_>],
-    ) -> Result<(), DataError> {
+    ) -> Result<(), Refusal> {
         let mut counts = vec![0; self.names.len()];
         samples.iter().for_each(|sample| counts[usize::from(sample.label)] += 1);
         let labels = self.names.iter().cloned().zip(counts);
         let labels = labels.filter(|(name, _)| !is_missing(name)).collect();
         match quantity_refusal(&sheet.names()[column], &labels) {
-            Some(reason) => Err(sheet.error_at(None, Some(column), reason)),
+            Some(reason) => Err(Refusal::Quantity {
+                error: sheet.error_at(None, Some(column), reason),
+                may_be_classes: true,
+            }),
             None => Ok(()),
         }
     }
@@ -207,6 +253,11 @@ impl Naming {
         let value = name.parse().ok().filter(|_| self.are_numbers && self.keeps_zeros);
         value.and_then(|value| classes.get(&value)?.clone()).unwrap_or(name)
     }
+}
+
+/// Ends the refusal of too many classes, if they look like several labels.
+fn multilabel_advice(names: &[String]) -> &'static str {
+    first_joined(names).map_or("", |_| "; if a cell has several labels, give --task multilabel")
 }
 
 /// The number in a label without a unit: `3rd` and `5 stars` are names.

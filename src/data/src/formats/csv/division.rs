@@ -2,7 +2,7 @@
 
 use std::mem::take;
 
-use super::{Job, classes::Classes, files::Tables, row_identity::RowIdentities, rows::sketches};
+use super::{Job, files::Tables, row_identity::RowIdentities, rows::sketches, targets::Learnt};
 use crate::{
     column::{Column, json},
     error::DataError,
@@ -23,8 +23,8 @@ pub(super) struct DividedRows<'a> {
     division: Division<'a>,
 }
 
-pub(super) fn capacity(classes: &Classes, inputs: &[Column]) -> Capacity {
-    Capacity::beside(&classes.names, json::max_len(inputs))
+pub(super) fn capacity(learnt: &Learnt, inputs: &[Column]) -> Capacity {
+    Capacity::beside(learnt.names(), json::max_len(inputs))
 }
 
 impl<'a> DividedRows<'a> {
@@ -32,14 +32,14 @@ impl<'a> DividedRows<'a> {
     pub(super) fn of(
         job: Job<'a>,
         mut samples: Vec<Sample<'a>>,
-        classes: &Classes,
+        learnt: &Learnt,
         remarks: &mut Vec<Remark>,
     ) -> Result<Self, DataError> {
         let Job { tables: Tables { first, test, is_test, .. }, reading, hints, .. } = job;
         let subject = job.subject();
         let offset = if test.is_some() { first.sheet.rows() } else { 0 };
         if let Some(test) = test {
-            let own = test.samples(classes)?.into_iter();
+            let own = test.samples(learnt.classes())?.into_iter();
             samples.extend(own.map(|sample| Sample { row: offset + sample.row, ..sample }));
         }
         let ranked_groups = first.groups(subject);
@@ -61,18 +61,22 @@ impl<'a> DividedRows<'a> {
             ranked_groups: subject.map(|_| &ranked_groups[..]),
             related: groups,
             is_test: job.tables.has_own_split().then_some(&is_test_row),
-            capacity: capacity(classes, &reading.table),
+            capacity: capacity(learnt, &reading.table),
             noun: "row",
             reading,
             hints,
         };
         let mut division = splitter.divide(samples);
         if division.is_too_small {
-            return Err(super::too_few_rows(first, classes, subject));
+            return Err(super::too_few_rows(first, learnt, subject));
         }
         remarks.extend(take(&mut division.remarks));
         if with_similar.is_some() {
-            remarks.extend(similar_texts::leak_warning(&division.splits, &rows.identities.by_row));
+            remarks.extend(similar_texts::leak_warning(
+                &division.splits,
+                &rows.identities.by_row,
+                hints,
+            ));
         }
         let [train, mut test] = division.splits.clone().map(interleave);
         for sample in &mut test {
@@ -85,7 +89,7 @@ impl<'a> DividedRows<'a> {
     /// The record for the spec, and the fingerprints of the training rows for the cache.
     pub(super) fn records(
         &mut self,
-        classes: &Classes,
+        learnt: &Learnt,
         inputs: &[Column],
         reading: &Reading,
         hints: &Hints,
@@ -99,6 +103,6 @@ impl<'a> DividedRows<'a> {
             SplitRule::Stable => identities.by_row[sample.row].fingerprint,
             SplitRule::Ranked => fingerprint(sample.key),
         });
-        (self.division.record(identities, capacity(classes, inputs)), fingerprints.collect())
+        (self.division.record(identities, capacity(learnt, inputs)), fingerprints.collect())
     }
 }

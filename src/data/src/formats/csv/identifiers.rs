@@ -96,7 +96,8 @@ impl Grouping {
             (None, Some((_, column))) if hints.group_by.is_none() => {
                 let name = name(*column);
                 let plain = format!(
-                    "if rows with the same `{name}` are of one patient or subject, the accuracy is too high"
+                    "if rows with the same `{name}` are of one patient or subject, the {} is too high",
+                    hints.score_name()
                 );
                 Some(Remark::Leak {
                     text: format!("{plain} (--group-by {name} keeps them together)"),

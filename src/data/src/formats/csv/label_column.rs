@@ -5,8 +5,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{
+    identifiers::is_row_id,
     inputs::free_text::{mean_words, recurs},
     sheet::Sheet,
+    targets::TargetColumns,
     vocabulary::{is_id, is_missing, loose_name, most_frequent},
 };
 use crate::{
@@ -17,6 +19,7 @@ use crate::{
         headers::{label_rank, may_name_label},
         names::{MANY_LABELS, quantity_refusal},
         splits::{Split, SplitColumn},
+        targets::Task,
         word_vote::agreement,
     },
     source::{
@@ -51,6 +54,8 @@ pub(super) type Unused = BTreeMap<usize, &'static str>;
 
 pub(super) struct Target {
     pub(super) column: usize,
+    /// `None` if the column has classes.
+    pub(super) targets: Option<TargetColumns>,
     pub(super) remark: String,
     pub(super) doubt: Option<Remark>,
     pub(super) split: Option<SplitColumn>,
@@ -66,6 +71,10 @@ pub(super) struct Candidates<'a> {
     /// The label, if the user, a model or the header settles it.
     settled: Option<Choice>,
     is_named: bool,
+    /// The columns of 0 and 1 that the user or a model names.
+    flags: Vec<usize>,
+    /// Whether a model is tested that knows the name of its label column.
+    is_for_model: bool,
     split: Option<SplitColumn>,
     unused: Unused,
 }
@@ -81,8 +90,12 @@ impl<'a> Candidates<'a> {
         let find =
             |name| sheet.column(name).or_else(|error| sheet.as_cells().numbered(name).ok_or(error));
         let named = named.map(find).transpose()?.map(|column| (column, ""));
+        let flags = hints.label_columns.iter().filter(|_| named.is_none()).map(|name| find(name));
+        let flags: Vec<usize> = flags.collect::<Result<_, _>>()?;
+        let named = named.or(flags.first().map(|column| (*column, "")));
         let taken: BTreeSet<usize> = Column::by_source(inputs)
             .filter_map(|column| sheet.find(Column::source(column)))
+            .chain(flags.iter().copied())
             .collect();
         let is_free = |column: &usize| {
             !taken.contains(column) && sheet.cells(*column).any(|cell| !cell.is_empty())
@@ -90,16 +103,19 @@ impl<'a> Candidates<'a> {
         let free: Vec<usize> = (0..sheet.names().len()).filter(is_free).collect();
         let declared = sheet.declared_label().filter(|column| free.contains(column));
         let declared = declared.map(|column| (column, "as the header says"));
-        let settled = named
-            .or_else(|| of_model(sheet, &free, hints))
-            .or(declared)
-            .or_else(|| by_name(sheet, &free));
+        let settled = named.or_else(|| of_model(sheet, &free, hints)).or(declared).or_else(|| {
+            by_name(sheet, &free).filter(|_| hints.named_task() != Some(Task::Regression))
+        });
         let mut all = Self {
             sheet,
             hints,
             free,
             settled,
             is_named: named.is_some(),
+            flags,
+            is_for_model: !inputs.is_empty()
+                && hints.label.is_some()
+                && !hints.has_inherited_inputs,
             split: None,
             unused: Unused::new(),
         };
@@ -146,7 +162,11 @@ impl<'a> Candidates<'a> {
     /// if each row has a single 1 among them, or a few rows none.
     pub(super) fn one_hot(&self) -> Option<OneHot> {
         let sheet = self.sheet;
-        if self.is_named || !self.hints.is_current() || sheet.find(OneHot::NAME).is_some() {
+        if self.is_named
+            || !self.hints.is_current()
+            || !self.hints.expects_classes()
+            || sheet.find(OneHot::NAME).is_some()
+        {
             return None;
         }
         let cells = sheet.as_cells();
@@ -199,23 +219,70 @@ impl<'a> Candidates<'a> {
             .then(|| OneHot::new(cells.header(), &columns))
     }
 
+    /// For a multilabel set: the last columns, if several have only 0 and 1 and no other is known to have the labels.
+    fn trailing_flags(&self) -> Option<Vec<usize>> {
+        if self.is_named || self.is_for_model || self.hints.named_task() != Some(Task::Multilabel) {
+            return None;
+        }
+        let cells = self.sheet.as_cells();
+        let settled = self.settled.map(|(column, _)| column);
+        let columns = BTreeSet::from_iter(self.free.iter().copied().chain(settled));
+        let flags = Vec::from_iter(
+            columns.into_iter().rev().take_while(|column| cells.is_label_flag(*column)),
+        );
+        (flags.len() > 1 && settled.is_none_or(|column| flags.contains(&column))).then_some(flags)
+    }
+
+    fn with_flags(mut self, flags: Vec<usize>) -> Target {
+        let targets = TargetColumns::flags(self.sheet, flags);
+        self.unused.extend(targets.columns.iter().map(|column| (*column, "it is a label")));
+        let names = Vec::from_iter(
+            targets.columns.iter().map(|column| self.sheet.names()[*column].clone()),
+        );
+        let advice = if self.is_named { "" } else { " (--target chooses others)" };
+        Target {
+            column: targets.columns[0],
+            targets: Some(targets),
+            remark: format!("labels: the columns of 0 and 1 {}{advice}", listed_names(&names)),
+            doubt: None,
+            split: self.split,
+            unused: self.unused,
+        }
+    }
+
+    /// The label column, if nothing settles it.
+    fn guess(&self) -> Result<Option<Choice>, DataError> {
+        match self.hints.named_task() {
+            Some(Task::Multilabel | Task::Regression) if self.is_for_model => Ok(None),
+            Some(Task::Regression) => number_column(self.sheet, &self.free),
+            _ => Ok(by_position(self.sheet, &self.free)),
+        }
+    }
+
     pub(super) fn choose(mut self) -> Result<Target, DataError> {
         let sheet = self.sheet;
-        let (column, reason) =
-            self.settled.or_else(|| by_position(sheet, &self.free)).ok_or_else(|| {
-                let reason = match sheet.rows() {
-                    0 => "it has no rows",
-                    _ => "it has no label column; `ffp2p predict` answers rows without labels",
-                };
-                sheet.error_at(None, None, reason.to_owned())
-            })?;
+        let named_flags = Some(std::mem::take(&mut self.flags)).filter(|flags| !flags.is_empty());
+        if let Some(flags) = named_flags.or_else(|| self.trailing_flags()) {
+            return Ok(self.with_flags(flags));
+        }
+        let chosen = if self.settled.is_some() { self.settled } else { self.guess()? };
+        let (column, reason) = chosen.ok_or_else(|| {
+            let reason = match sheet.rows() {
+                0 => "it has no rows",
+                _ => "it has no label column; `ffp2p predict` answers rows without labels",
+            };
+            sheet.error_at(None, None, reason.to_owned())
+        })?;
         let mut doubt = None;
         if self.hints.is_current() {
             let cells = sheet.as_cells();
             self.free.retain(|other| *other != column);
             let twins =
                 Vec::from_iter(self.free.extract_if(.., |other| cells.are_alike(column, *other)));
-            if self.settled.is_none() {
+            // Joined labels hardly repeat, so only free text speaks against such a column.
+            let may_have_rivals = self.hints.expects_classes()
+                || is_text(sheet, column) && !may_name_label(&sheet.names()[column]);
+            if self.settled.is_none() && may_have_rivals {
                 doubt = self.check_rivals(column)?;
             }
             // Without a text, a twin with an unrelated name may be the true input, so it only gets a warning.
@@ -241,7 +308,8 @@ impl<'a> Candidates<'a> {
         if !reason.is_empty() {
             remark += &format!(", {reason} (--target chooses another)");
         }
-        Ok(Target { column, remark, doubt, split: self.split, unused: self.unused })
+        let targets = TargetColumns::of(sheet, column, self.hints)?;
+        Ok(Target { column, targets, remark, doubt, split: self.split, unused: self.unused })
     }
 
     /// Fails if another column fits better than the one that only its position suggests.
@@ -292,6 +360,8 @@ impl<'a> Candidates<'a> {
             rivals.iter().map(|column| sheet.names()[*column].clone()),
         ));
         let doubt = format!("it is not clear which column is the label ({names})");
+        let are_flags = rivals.iter().all(|column| cells.is_flag(*column));
+        let multilabel = if are_flags { "; --task multilabel learns them all" } else { "" };
         let is_measured = |column: usize| {
             !is_id(&sheet.names()[column])
                 && cells.values(column).len() > MANY_LABELS
@@ -299,11 +369,11 @@ impl<'a> Candidates<'a> {
         };
         if holds_classes(sheet, chosen) && self.free.iter().copied().any(is_measured) {
             return Ok(Some(Remark::Doubt(format!(
-                "{doubt}; the last is taken (--target chooses)"
+                "{doubt}; the last is taken (--target chooses){multilabel}"
             ))));
         }
         let advice = "name it with --target COLUMN, and --ignore those that new rows will lack";
-        Err(sheet.error_at(None, None, format!("{doubt}; {advice}")))
+        Err(sheet.error_at(None, None, format!("{doubt}; {advice}{multilabel}")))
     }
 }
 
@@ -323,7 +393,9 @@ fn is_text(sheet: &Sheet, column: usize) -> bool {
 fn of_model(sheet: &Sheet, free: &[usize], hints: &Hints) -> Option<Choice> {
     let classes = NameIndex::new(&hints.classes);
     let has_classes = |column: &usize| {
-        !hints.classes.is_empty() && sheet.as_cells().has_classes(*column, &classes)
+        hints.expects_classes()
+            && !hints.classes.is_empty()
+            && sheet.as_cells().has_classes(*column, &classes)
     };
     let named = hints.label.as_deref().and_then(|name| sheet.find(name));
     Some((named.or_else(|| free.iter().copied().rfind(has_classes))?, "as in training"))
@@ -340,11 +412,43 @@ fn by_name(sheet: &Sheet, free: &[usize]) -> Option<Choice> {
     let ranked = free.iter().rev().filter_map(|&column| {
         let name = &sheet.names()[column];
         let rank = label_rank(name).filter(|_| !is_coordinate(column))?;
-        // A continuous `target` is chosen and then refused, so that no other column is learnt by mistake.
+        // A continuous `target` is chosen too, so that no other column is learnt by mistake.
         (rank == 0 || holds_classes(sheet, column)).then_some((rank, column))
     });
     let (_, column) = ranked.min_by_key(|(rank, _)| *rank)?;
     Some((column, if free.last() == Some(&column) { "the last column" } else { "by its name" }))
+}
+
+/// For regression: the column called `target`, `label` or `y`, or else the last. Fails if that is in doubt.
+fn number_column(sheet: &Sheet, free: &[usize]) -> Result<Option<Choice>, DataError> {
+    let Some(&last) = free.last() else { return Ok(None) };
+    let is_y = |column: &usize| loose_name(&sheet.names()[*column]) == "y";
+    let mut named = Vec::from_iter(
+        free.iter().copied().filter(|column| label_rank(&sheet.names()[*column]) == Some(0)),
+    );
+    if named.is_empty() {
+        named.extend(free.iter().copied().filter(is_y));
+    }
+    let doubt = match named[..] {
+        [] if is_identifier(sheet, last) => "the last column seems to identify the rows".to_owned(),
+        [] => return Ok(Some((last, "the last column"))),
+        [only] if only == last => return Ok(Some((last, "the last column"))),
+        [only] if is_y(&only) && sheet.find("x").is_some() => "`y` may be a coordinate".to_owned(),
+        [only] => return Ok(Some((only, "by its name"))),
+        _ => {
+            listed_names(&Vec::from_iter(named.iter().map(|column| sheet.names()[*column].clone())))
+        }
+    };
+    let reason = format!(
+        "it is not clear which column has the number to learn ({doubt}); name it with --target COLUMN"
+    );
+    Err(sheet.error_at(None, None, reason))
+}
+
+/// Whether the numbers of a column stand for rows or things, and measure nothing.
+pub(super) fn is_identifier(sheet: &Sheet, column: usize) -> bool {
+    let is_whole = |row| sheet.number(row, column).is_none_or(|number| number.fract() == 0.0);
+    is_row_id(sheet, column) || is_id(&sheet.names()[column]) && (0..sheet.rows()).all(is_whole)
 }
 
 /// The last column; without a header, the first if only that can be a label. Free text is none.

@@ -19,6 +19,7 @@ mod row_identity;
 mod rows;
 mod sheet;
 mod spreadsheet;
+mod targets;
 mod vocabulary;
 
 use std::path::Path;
@@ -29,7 +30,11 @@ use crate::{
     error::{DataError, unreadable},
     formats::parquet::is_parquet_file,
     images::Images,
-    label::names::{class_remarks, quantity_remark},
+    label::{
+        collector::{Collector, TargetForm},
+        names::{class_remarks, quantity_remark, regression_remark},
+        targets::Task,
+    },
     limits::memory,
     set::{Data, Split, TestRows},
     source::{
@@ -45,7 +50,7 @@ use crate::{
     summary::{counted, listed_names},
     text::thousands,
 };
-use classes::Classes;
+use classes::{Classes, Refusal};
 use dialect::parsed::{FITTED, NUMBERS_READ, WHOLE};
 use division::DividedRows;
 use encoder::Encoder;
@@ -53,13 +58,14 @@ pub use files::documents::documents_as_csv;
 use files::{Tables, tables};
 use identifiers::Grouping;
 use inputs::flaws::Flaws;
-use label_column::Unused;
+use label_column::{Unused, is_identifier};
 pub use prediction::{PredictionBlock, PredictionInput, PredictionRecord};
 use readers::long_file::Threshold;
 pub(crate) use readers::table_file::TableFile;
 use rows::LabelledRows;
 pub(crate) use sheet::Sheet;
 pub use spreadsheet::Spreadsheet;
+use targets::Learnt;
 pub(crate) use vocabulary::{is_id, is_missing, is_spreadsheet_error, is_subject, loose_name};
 
 /// The memory that recording the split takes for a row.
@@ -76,8 +82,30 @@ pub(crate) fn open(
 ) -> Result<Data, DataError> {
     let reading = &Reading { table: Column::with_placeholders(&reading.table), ..reading.clone() };
     let mut found = tables(path, label, reading, hints, Threshold::for_training(hints), watch)?;
-    let data = into_set(&found, reading, hints, workspace, watch)?;
-    if !hints.may_reorder() || !matches!(data.table(), [only] if only.is_free_text()) {
+    let data = match into_set(&found, reading, hints, workspace, watch) {
+        Err(Refusal::Quantity { may_be_classes, .. }) if may_be_regression(&found.first, hints) => {
+            // Reading it again gives the very set that `--task regression` gives.
+            let hints = &hints.with_task(Task::Regression);
+            let column = found.first.sheet.names()[found.first.column].clone();
+            let mut label_remarks = std::mem::take(&mut found.label_remarks);
+            label_remarks.push(regression_remark(&column, may_be_classes));
+            drop(found);
+            let threshold = Threshold::for_training(hints);
+            let found = tables(path, Some(&column), reading, hints, threshold, &mut |_, _| {})?;
+            return Ok(into_set(
+                &Tables { label_remarks, ..found },
+                reading,
+                hints,
+                workspace,
+                watch,
+            )?);
+        }
+        data => data?,
+    };
+    if !hints.may_reorder()
+        || found.form.is_some()
+        || !matches!(data.table(), [only] if only.is_free_text())
+    {
         return Ok(data);
     }
     // A run on a single text can have all its settings typed, and then has to keep its id.
@@ -92,10 +120,15 @@ pub(crate) fn open(
     let has_moved = found.first.order_by_spelling()
         | found.test.as_mut().is_some_and(LabelledRows::order_by_spelling);
     if is_newly_long || has_moved {
-        into_set(&found, reading, hints, workspace, &mut |_, _| {})
+        Ok(into_set(&found, reading, hints, workspace, &mut |_, _| {})?)
     } else {
         Ok(data)
     }
+}
+
+/// Whether a label column that is refused as a quantity is learnt as a number without being asked.
+fn may_be_regression(LabelledRows { sheet, column, .. }: &LabelledRows, hints: &Hints) -> bool {
+    hints.may_choose_regression() && !sheet.has_documents() && !is_identifier(sheet, *column)
 }
 
 /// What the rows of a set are read with.
@@ -120,7 +153,7 @@ struct Inputs {
 
 /// The encoded rows of a set.
 struct Encoded {
-    classes: Classes,
+    learnt: Learnt,
     inputs: Inputs,
     splits: [Split; 2],
     /// Both are of the training rows.
@@ -136,9 +169,10 @@ fn into_set(
     hints: &Hints,
     workspace: &Workspace,
     watch: &mut Watch<'_>,
-) -> Result<Data, DataError> {
-    let Tables { first, test, .. } = tables;
-    let mut remarks = tables.remarks.clone();
+) -> Result<Data, Refusal> {
+    let Tables { first, test, form, .. } = tables;
+    let hints = &form.as_ref().map_or_else(|| hints.clone(), |form| hints.with_task(form.task()));
+    let mut remarks = [&tables.label_remarks[..], &tables.remarks].concat();
     let grouping = Grouping::of(first, hints)?;
     let text_columns =
         &inputs::text_columns::choose(first, grouping.column, &reading.table, hints, &mut remarks)?;
@@ -148,27 +182,30 @@ fn into_set(
     }
     let job = Job { tables, grouping: &grouping, text_columns, compared_texts, reading, hints };
     let is_long = tables.all().any(|table| table.sheet.is_sample());
-    let Encoded { classes, inputs, splits, groups, fingerprints, test_lines, texts } = if is_long {
+    let Encoded { learnt, inputs, splits, groups, fingerprints, test_lines, texts } = if is_long {
         long::encode(job, workspace, &mut remarks, watch)?
     } else {
         encode_in_memory(job, workspace, &mut remarks, watch)?
     };
-    let Inputs { inputs, details, unused } = inputs;
+    let Inputs { inputs, mut details, unused } = inputs;
     let roles = inputs::roles::of_columns(first, &inputs, &unused);
     if !tables.has_own_split() && splits.iter().all(|split| split.count() > 0) {
         remarks.extend(grouping.remark);
-        remarks.push(Remark::HeldOutRows);
+        remarks.push(if form.is_some() { Remark::HeldOutSamples } else { Remark::HeldOutRows });
     }
-    remarks.extend(split::row_leak_warning(&splits, &inputs).filter(|_| reading.share() > 0.0));
+    remarks
+        .extend(split::row_leak_warning(&splits, &inputs, hints).filter(|_| reading.share() > 0.0));
     let file = test.as_ref().unwrap_or(first).sheet.file().to_owned();
-    let data = Data::of_table("csv", inputs, classes.manifest_names(), classes.names.len(), splits)
+    let data = Data::of_table("csv", inputs, learnt.manifest_names(), learnt.names().len(), splits)
         .with_remarks(remarks)
         .with_column_roles(roles)
         .with_groups(groups)
         .with_texts(texts)
         .with_row_fingerprints(fingerprints)
         .with_test_rows(TestRows { file, lines: test_lines });
-    let label = Some(first.sheet.names()[first.column].clone());
+    form.iter().for_each(|form| form.record(&mut details));
+    let has_one_column = !matches!(form, Some(TargetForm::Flags(_)));
+    let label = has_one_column.then(|| first.sheet.names()[first.column].clone());
     let mut conventions = Conventions { label, ..Conventions::default() };
     conventions.edit(|own| *own = details);
     Ok(data.with_conventions(conventions))
@@ -179,28 +216,38 @@ fn encode_in_memory(
     workspace: &Workspace,
     remarks: &mut Vec<Remark>,
     watch: &mut Watch<'_>,
-) -> Result<Encoded, DataError> {
+) -> Result<Encoded, Refusal> {
     let Job { tables, reading, hints, .. } = job;
-    let first @ LabelledRows { sheet, column, rows, .. } = &tables.first;
-    let classes = Classes::of(sheet, *column, rows, rows.len(), job.least_classes(), hints)?;
-    remarks.extend(class_remarks(&classes.names));
+    let first @ LabelledRows { sheet, .. } = &tables.first;
+    let learnt = job.learnt_in_memory()?;
+    remarks.extend(learnt.classes().into_iter().flat_map(|classes| class_remarks(&classes.names)));
     remarks.extend(others(tables.all().flat_map(|table| table.remarks.clone())));
-    let samples = first.samples(&classes)?;
-    job.check_not_quantity(&classes, &samples, remarks)?;
-    let mut divided = DividedRows::of(job, samples, &classes, remarks)?;
+    let samples = first.samples(learnt.classes())?;
+    job.check_not_quantity(&learnt, &samples, remarks)?;
+    let mut divided = DividedRows::of(job, samples, &learnt, remarks)?;
     let DividedRows { train, test, .. } = &divided;
     let Inputs { inputs, mut details, unused } = job.inputs(train, test, remarks, watch)?;
     let hints = &hints.clone().with_details(&details);
-    let test_sheet = &tables.test.as_ref().unwrap_or(first).sheet;
+    let test_table = tables.test.as_ref().unwrap_or(first);
+    let test_sheet = &test_table.sheet;
     let mut texts = Texts::new(&workspace.folder, Column::texts(&inputs).count());
-    let splits =
+    let [train_split, test_split] =
         encode([(sheet, train), (test_sheet, test)], &inputs, hints, &mut texts, remarks, watch)?;
+    let targets = |table: &LabelledRows, samples: &[Sample<'_>], offset: usize| {
+        let position = |sample: &Sample<'_>| table.rows.partition_point(|row| *row < sample.row);
+        learnt.select(samples.iter().map(|sample| offset + position(sample)))
+    };
+    let test_offset = if tables.test.is_some() { first.rows.len() } else { 0 };
+    let splits = [
+        train_split.with_targets(targets(first, train, 0)),
+        test_split.with_targets(targets(test_table, test, test_offset)),
+    ];
     let test_lines = test.iter().map(|sample| test_sheet.line(sample.row)).collect();
     memory::require(sheet.rows() as u64 * RECORD_BYTES).map_err(unreadable(sheet.file()))?;
-    let (record, fingerprints) = divided.records(&classes, &inputs, reading, hints);
+    let (record, fingerprints) = divided.records(&learnt, &inputs, reading, hints);
     details.split = record;
     Ok(Encoded {
-        classes,
+        learnt,
         inputs: Inputs { inputs, details, unused },
         splits,
         groups: divided.groups,
@@ -220,13 +267,33 @@ impl Job<'_> {
         self.grouping.column.filter(|_| self.grouping.is_used)
     }
 
+    /// `None` if the tables have classes.
+    fn collector(self) -> Result<Option<Collector>, DataError> {
+        let collector = self.tables.form.as_ref().map(Collector::new).transpose();
+        collector.map_err(|reason| self.tables.first.sheet.error_at(None, None, reason))
+    }
+
+    fn learnt_in_memory(self) -> Result<Learnt, Refusal> {
+        let first @ LabelledRows { sheet, column, rows, .. } = &self.tables.first;
+        let Some(mut collector) = self.collector()? else {
+            return Classes::of(sheet, *column, rows, rows.len(), self.least_classes(), self.hints)
+                .map(Learnt::Classes);
+        };
+        for table in self.tables.all() {
+            if let Some(targets) = &table.filter.targets {
+                targets.collect(&table.sheet, &table.rows, &mut collector)?;
+            }
+        }
+        Ok(Learnt::collected(collector, first, self.reading.test_only)?)
+    }
+
     fn check_not_quantity(
         self,
-        classes: &Classes,
+        learnt: &Learnt,
         samples: &[Sample<'_>],
         remarks: &mut Vec<Remark>,
-    ) -> Result<(), DataError> {
-        if self.hints.refuses_quantities() {
+    ) -> Result<(), Refusal> {
+        if let Some(classes) = learnt.classes().filter(|_| self.hints.refuses_quantities()) {
             classes.check_not_quantity(
                 &self.tables.first.sheet,
                 self.tables.first.column,
@@ -262,8 +329,9 @@ impl Job<'_> {
             };
             (inputs, unused) =
                 inputs::fit(first, grouping.column, self.text_columns, &rows, hints, &mut report)?;
+            unused.retain(|column, _| !first.is_target(*column));
             remarks.extend(others(inputs::roles::left_out(sheet, &unused)));
-            remarks.extend(inputs::target_leakage::remark(sheet, &inputs, train));
+            remarks.extend(inputs::target_leakage::remark(first, &inputs, train, hints));
             remarks.extend(others(inputs::spelling::record(sheet, &inputs, hints, &mut details)));
         } else if hints.has_inherited_inputs {
             remarks.extend(inputs::ignored::remark(first, grouping.column, train, &inputs, hints)?);
@@ -279,14 +347,17 @@ impl Job<'_> {
 }
 
 /// The error for a table of which no row is held out. Most often another column is the label.
-fn too_few_rows(table: &LabelledRows, classes: &Classes, group: Option<usize>) -> DataError {
+fn too_few_rows(table: &LabelledRows, learnt: &Learnt, group: Option<usize>) -> DataError {
     let LabelledRows { sheet, column, rows, .. } = table;
-    if group.is_some() && rows.len() > classes.names.len() {
+    let classes = learnt.classes().map(|classes| classes.names.len());
+    if group.is_some() && rows.len() > classes.unwrap_or(1) {
         return sheet.error_at(None, group, split::TOO_FEW_GROUPS.to_owned());
     }
-    let labels = counted(classes.names.len(), "different label");
+    let labels = classes
+        .map(|count| format!(", with {}", counted(count, "different label")))
+        .unwrap_or_default();
     let reason = format!(
-        "too few rows to hold some out: {} of {} have a label here, with {labels}; add rows, or choose another \
+        "too few rows to hold some out: {} of {} have a label here{labels}; add rows, or choose another \
          label column (--target COLUMN); or give --test-share 0.5, or a folder with train.csv and test.csv",
         thousands(rows.len() as u64),
         counted(sheet.rows(), "row"),

@@ -47,7 +47,7 @@ impl<'a> RowIdentities<'a> {
     ) -> Self {
         let sheet = &first.sheet;
         let mut columns: Vec<usize> = (0..sheet.names().len()).collect();
-        columns.retain(|at| *at != first.column && !sheet.cells(*at).all(str::is_empty));
+        columns.retain(|at| !first.is_target(*at) && !sheet.cells(*at).all(str::is_empty));
         columns.sort_by_cached_key(|at| loose_name(&sheet.names()[*at]));
         let mut without_ids = columns.clone();
         without_ids.retain(|at| sheet.header().is_none_or(|header| !is_id(&header[*at])));

@@ -3,18 +3,25 @@
 //! Rule: in the label column only an empty cell, an error such as `#N/A` or a mark such as -1 is missing:
 //! `None` and `NA` are classes.
 
-use std::{borrow::Cow, collections::BTreeMap};
+use std::{
+    borrow::Cow,
+    collections::{BTreeMap, BTreeSet},
+};
 
 use super::{
     classes::Classes,
     dialect::account::{LeftOut, Reason, Selection},
     label_column::Unused,
     sheet::Sheet,
+    targets::TargetColumns,
     vocabulary::{is_missing, is_spreadsheet_error},
 };
 use crate::{
     error::DataError,
-    label::splits::{Split, SplitColumn},
+    label::{
+        names::unlabelled_marks,
+        splits::{Split, SplitColumn},
+    },
     limits::threads,
     source::hints::Hints,
     split::{division::similar_texts::Sketch, order::Sample},
@@ -28,6 +35,9 @@ const LONG_ROWS: usize = 10;
 pub(super) const BATCH: usize = 1 << 11;
 
 type Hash = [u8; blake3::OUT_LEN];
+
+/// The bytes of a hash that come from the inputs, unless the target is a class.
+const INPUT_BYTES: usize = 24;
 
 pub(super) struct LabelledRows {
     pub(super) sheet: Sheet,
@@ -49,9 +59,21 @@ pub(super) struct RowFilter {
     pub(super) marks: Vec<&'static str>,
     /// A column of splits, and the one of them that is tested on, if any has labels.
     pub(super) split: Option<(SplitColumn, Option<Split>)>,
+    /// `None` if the table has classes.
+    pub(super) targets: Option<TargetColumns>,
 }
 
 impl RowFilter {
+    /// For a table without a column of splits, whose training rows have these `labels`.
+    pub(super) fn new(
+        labels: &BTreeSet<&str>,
+        targets: Option<&TargetColumns>,
+        hints: &Hints,
+    ) -> Self {
+        let marks = if targets.is_some() { Vec::new() } else { unlabelled_marks(labels, hints) };
+        Self { marks, split: None, targets: targets.cloned() }
+    }
+
     pub(super) fn has_tests(&self) -> bool {
         matches!(self.split, Some((_, Some(_))))
     }
@@ -85,7 +107,11 @@ impl RowFilter {
             if is_long(&row) {
                 return Some(Reason::TooLong);
             }
-            if label.is_empty()
+            if let Some(targets) = &self.targets {
+                if let Err(reason) = targets.read(sheet, row) {
+                    return Some(reason);
+                }
+            } else if label.is_empty()
                 || self.marks.contains(&label)
                 || hints.is_since_v04() && is_spreadsheet_error(label)
             {
@@ -113,15 +139,21 @@ impl LabelledRows {
         let rows = filter.select(&sheet, column, hints)?;
         let remarks = sheet.remarks().into_iter().chain(LeftOut::from(&rows).remarks()).collect();
         let is_by_value = |other| hints.may_reorder() && other != column;
-        let hashes = hashes(&sheet, &rows, is_by_value);
+        let hashes = hashes(&sheet, &rows, filter.targets.as_ref(), is_by_value);
         Ok(Self { sheet, column, rows, filter, unused, hashes, remarks })
     }
 
     /// Orders the rows as version 0.6.0 did. Returns whether that changes anything.
     pub(super) fn order_by_spelling(&mut self) -> bool {
         let by_value =
-            std::mem::replace(&mut self.hashes, hashes(&self.sheet, &self.rows, |_| false));
+            std::mem::replace(&mut self.hashes, hashes(&self.sheet, &self.rows, None, |_| false));
         by_value != self.hashes
+    }
+
+    /// Whether a column has the class, the number or any of the labels.
+    pub(super) fn is_target(&self, column: usize) -> bool {
+        column == self.column
+            || self.filter.targets.as_ref().is_some_and(|targets| targets.columns.contains(&column))
     }
 
     pub(super) fn is_test(&self, row: usize) -> bool {
@@ -133,11 +165,13 @@ impl LabelledRows {
         self.hashes.iter().map(|(_, row)| *row)
     }
 
-    /// The rows by class and hash. Fails if a label is not among the classes.
-    pub(super) fn samples(&self, classes: &Classes) -> Result<Vec<Sample<'_>>, DataError> {
+    /// The rows by class and hash. Fails if a label is not among the classes. Without those, all labels are 0.
+    pub(super) fn samples(&self, classes: Option<&Classes>) -> Result<Vec<Sample<'_>>, DataError> {
         let mut labels = vec![0; self.sheet.rows()];
-        for &row in self.rows.iter() {
-            labels[row] = classes.label(&self.sheet, row, self.column)?;
+        if let Some(classes) = classes {
+            for &row in self.rows.iter() {
+                labels[row] = classes.label(&self.sheet, row, self.column)?;
+            }
         }
         let samples =
             self.hashes.iter().map(|(key, row)| Sample { label: labels[*row], key, row: *row });
@@ -174,29 +208,38 @@ pub(super) fn sketches(sheet: &Sheet, texts: &[String]) -> Vec<Option<Sketch>> {
         .collect()
 }
 
-/// The rows, sorted by the hash of their cells.
+/// The rows, sorted by the hash of their cells. `targets` count by their values, and only among equal inputs.
 fn hashes(
     sheet: &Sheet,
     rows: &[usize],
+    targets: Option<&TargetColumns>,
     is_by_value: impl Fn(usize) -> bool + Sync,
 ) -> Vec<(Hash, usize)> {
     let batches: Vec<_> = rows.chunks(BATCH).collect();
-    let columns = sheet.names().len();
+    let is_hashed =
+        |column: &usize| targets.is_none_or(|targets| !targets.columns.contains(column));
+    let columns = Vec::from_iter((0..sheet.names().len()).filter(is_hashed));
     let of_batch = |batch: usize| -> Vec<(Hash, usize)> {
         let mut bytes = Vec::new();
         let hash = |&row: &usize| {
             bytes.clear();
-            for column in 0..columns {
+            for &column in &columns {
                 let cell = sheet.cell(row, column);
                 let cell = if is_by_value(column) { plain(cell) } else { cell.into() };
                 bytes.extend_from_slice(cell.as_bytes());
                 bytes.push(b'\n');
             }
-            (*blake3::hash(&bytes).as_bytes(), row)
+            let mut hash = *blake3::hash(&bytes).as_bytes();
+            if let Some(Ok(target)) = targets.map(|targets| targets.read(sheet, row)) {
+                let of_target = blake3::hash(target.to_cell().as_bytes());
+                hash[INPUT_BYTES..].copy_from_slice(&of_target.as_bytes()[INPUT_BYTES..]);
+            }
+            (hash, row)
         };
         batches[batch].iter().map(hash).collect()
     };
-    let mut all = threads::map(batches.len(), rows.len() * columns, of_batch, &mut |_| {}).concat();
+    let mut all =
+        threads::map(batches.len(), rows.len() * columns.len(), of_batch, &mut |_| {}).concat();
     let start = |(hash, _): &(Hash, usize)| hash.first_chunk().copied().map(u64::from_be_bytes);
     all.sort_unstable_by(|a, b| start(a).cmp(&start(b)).then_with(|| a.cmp(b)));
     all

@@ -23,7 +23,10 @@ use super::{
 use crate::{
     column::Column,
     error::{DataError, unreadable},
-    label::columns::{Cells, OneHot},
+    label::{
+        columns::{Cells, OneHot},
+        targets::Task,
+    },
     limits::memory,
     source::reading::Watch,
     summary::listed_names,
@@ -57,9 +60,9 @@ impl Sheet {
     }
 
     /// Reads a list of labels.
-    pub(crate) fn of_list(file: &Path, bytes: &[u8]) -> Result<Self, DataError> {
+    pub(crate) fn of_list(file: &Path, bytes: &[u8], task: Task) -> Result<Self, DataError> {
         let content = Content::unpacked(file, bytes.to_vec(), bytes.len() as u64)?;
-        let expected = Expected { is_list: true, ..Expected::default() };
+        let expected = Expected { is_list: true, task, ..Expected::default() };
         Ok(Self::named(file, readers::parse(file, content, &expected, &mut |_, _| {})?))
     }
 
@@ -312,6 +315,11 @@ impl Sheet {
     #[inline]
     pub(super) fn number(&self, row: usize, column: usize) -> Option<f64> {
         self.read_numbers(&mut |_, _| {})[column].at(row, || self.cell(row, column))
+    }
+
+    /// The number in any text, read as the cells of a column are.
+    pub(crate) fn number_like(&self, column: usize, text: &str) -> Option<f64> {
+        self.read_numbers(&mut |_, _| {})[column].notation.read(text)
     }
 
     /// The column of this name, or the only one that differs from it in case and punctuation alone.

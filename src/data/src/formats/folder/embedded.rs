@@ -26,10 +26,13 @@ use crate::{
             directory::PREVIEW_PHOTOS,
         },
     },
-    label::splits::Split,
+    label::{splits::Split, targets::Task},
     limits::{MAX_FILE, MAX_IMAGES, exceeded, max_unpacked, memory},
     picture::ImageFlaw,
-    source::{hints::Rules, remark::Remark},
+    source::{
+        hints::{Hints, Rules},
+        remark::Remark,
+    },
     summary::{counted, listed_names},
     text::{path_from_bytes, shown_path, thousands},
 };
@@ -178,7 +181,10 @@ impl Shards {
         }
     }
 
-    pub(super) fn into_tree(mut self) -> Result<FileTree, DataError> {
+    pub(super) fn into_tree(mut self, hints: &Hints) -> Result<FileTree, DataError> {
+        // A cell of many labels must not lose its last ones.
+        let max_cell =
+            if hints.named_task() == Some(Task::Multilabel) { usize::MAX } else { MAX_CELL };
         let mut index = Index::new();
         let mut lists = BTreeMap::<&str, List>::new();
         let mut count = 0;
@@ -192,7 +198,7 @@ impl Shards {
                 continue;
             }
             let list = lists.entry(split).or_insert_with(|| List::new(file, &parquet));
-            let names = list.add(file, &parquet, count).map_err(refusal(file))?;
+            let names = list.add(file, &parquet, count, max_cell).map_err(refusal(file))?;
             for name in names {
                 // These names are valid.
                 _ = index.add(format!("{split}/{name}").as_bytes(), Node::File(count));
@@ -249,6 +255,7 @@ impl List {
         file: &Path,
         parquet: &ParquetFile,
         others: usize,
+        max_cell: usize,
     ) -> io::Result<Vec<String>> {
         if parquet.names() != self.header || file.parent() != self.first.parent() {
             return Err(io::Error::other(format!(
@@ -270,7 +277,7 @@ impl List {
             let cells = Vec::from_iter(cells.iter().enumerate().map(|(column, cell)| {
                 match Some(column) == parquet.photo_column() {
                     true => name.clone(),
-                    false => format!("{cell:.MAX_CELL$}"),
+                    false => cell.chars().take(max_cell).collect(),
                 }
             }));
             self.bytes += cells.iter().map(|cell| cell.len() + 1).sum::<usize>();

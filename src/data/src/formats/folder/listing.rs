@@ -4,7 +4,8 @@ use std::{borrow::Cow, path::PathBuf};
 
 use super::file_names::UnusedFiles;
 use crate::{
-    formats::tree::Address, picture::ImageFlaw, source::remark::Remark, split::subjects::ListColumn,
+    formats::tree::Address, label::collector::TargetForm, picture::ImageFlaw,
+    source::remark::Remark, split::subjects::ListColumn,
 };
 
 /// Gets the path and the bytes of an image.
@@ -31,10 +32,19 @@ impl ListedFile {
     }
 }
 
+/// What a list gives its files in place of classes.
+#[derive(Clone, Debug)]
+pub(crate) struct ListedTarget {
+    pub(crate) form: TargetForm,
+    /// The name of its column; empty if there is one for each label.
+    pub(crate) column: String,
+}
+
 /// The samples of a set.
 pub(crate) struct Inventory {
-    /// Sorted names; a label is an index into them.
+    /// Sorted names; a label is an index into them. With a `target`, they are its different values as cells.
     pub(crate) classes: Vec<String>,
+    pub(crate) target: Option<ListedTarget>,
     pub(crate) splits: [Vec<ListedFile>; 2],
     /// The path prefix of each split.
     pub(crate) prefixes: [String; 2],

@@ -41,7 +41,7 @@ use listing::OnImage;
 
 fn open_tree(path: &Path, hints: &Hints) -> Result<FileTree, DataError> {
     match embedded::Shards::find(path) {
-        Some(shards) => shards.into_tree(),
+        Some(shards) => shards.into_tree(hints),
         None => FileTree::open(path, Medium::Images, hints),
     }
 }
@@ -92,6 +92,10 @@ pub fn visit_images(
     let tree = &open_tree(path, &Hints::default())?;
     let (classes, [train, test], remarks) = if by_class {
         let found = inventory(tree, true, &Hints::default())?;
+        if found.target.is_some() {
+            let reason = "its list has numbers, where a project needs classes; train on it with --data folder:PATH";
+            return Err(tree.choice_error(reason.to_owned()));
+        }
         let remarks = Vec::from_iter(found.all_remarks().iter().map(Remark::to_string));
         (found.classes, found.splits, remarks)
     } else {
@@ -167,8 +171,15 @@ pub(super) fn stamp(path: &Path, reading: &Reading, hints: &Hints) -> Option<Str
             found.remarks.iter().map(Remark::to_string).collect::<Vec<_>>(),
         );
         all.update(format!("{rest:?}").as_bytes());
+        if let Some(target) = found.target {
+            all.update(format!("{target:?}").as_bytes());
+        }
     } else {
         add(&path.canonicalize().ok()?)?;
+        // The key of the cache does not tell `--task classification` from no task.
+        if hints.insists_on_classes() && !hints.are_classes {
+            all.update(b"classification");
+        }
     }
     Some(all.finalize().to_hex().to_string())
 }

@@ -8,7 +8,7 @@ use std::{collections::BTreeSet, mem::take, path::Path, sync::Arc};
 use super::{
     decode::{Decoded, Files, Findings, Pass, PhotoFiles},
     labels::inventory,
-    listing::{Inventory, ListedFile},
+    listing::{Inventory, ListedFile, ListedTarget},
 };
 use crate::{
     conventions::Conventions,
@@ -16,7 +16,9 @@ use crate::{
     formats::tree::FileTree,
     label::{
         Label, class_sizes,
+        collector::{Collector, Target},
         names::{class_remarks, quantity_remark},
+        targets::Targets,
     },
     limits::memory,
     set::{Data, Split, groups},
@@ -48,6 +50,10 @@ pub(super) struct Listed {
     set: Inventory,
     /// The training images, then the test images.
     images: Vec<ListedFile<()>>,
+    /// Those of the classes, of the labels or of the number.
+    names: Vec<String>,
+    /// One for each image, unless they have classes.
+    targets: Option<Targets>,
     train_count: usize,
     files: Files,
     max_bytes: u64,
@@ -69,48 +75,81 @@ pub(super) fn list(
         (ListedFile { class, name, location: () }, location)
     };
     let (images, addresses): (Vec<_>, _) = train.into_iter().chain(test).map(apart).unzip();
-    let largest =
-        class_sizes(images.iter().map(|image| image.class as Label)).into_iter().max().unwrap_or(0);
+    let (names, targets) = match &set.target {
+        Some(target) => {
+            let refused =
+                |reason| DataError::Table { file: path.clone(), place: String::new(), reason };
+            let (names, targets) =
+                collect(target, &set.classes, &images, reading).map_err(refused)?;
+            (names, Some(targets))
+        }
+        None => (set.classes.clone(), None),
+    };
+    let largest = class_sizes(images.iter().map(|image| label_of(&set, image)))
+        .into_iter()
+        .max()
+        .unwrap_or(0);
     memory::require((images.len() * IMAGE_BYTES + largest * COMPARED_BYTES) as u64)
         .map_err(unreadable(&path))?;
     Ok(Listed {
         set,
         images,
+        names,
+        targets,
         train_count,
         files: Files::new(&path, addresses, hints.rules, threads),
         max_bytes,
     })
 }
 
+/// The names and the targets of images whose classes are indices into `cells`.
+fn collect(
+    target: &ListedTarget,
+    cells: &[String],
+    images: &[ListedFile<()>],
+    reading: &Reading,
+) -> Result<(Vec<String>, Targets), String> {
+    let mut collector = Collector::new(&target.form)?;
+    images.iter().try_for_each(|image| collector.push(Target::from_cell(&cells[image.class])))?;
+    collector.finish(&target.column, reading.test_only)
+}
+
+/// Without classes, all images have the label 0.
+fn label_of(set: &Inventory, image: &ListedFile<()>) -> Label {
+    if set.target.is_some() { 0 } else { image.class as Label }
+}
+
 pub(super) fn load(
-    Listed { set, images, train_count, files, max_bytes }: Listed,
+    Listed { set, images, names, targets, train_count, files, max_bytes }: Listed,
     reading: &Reading,
     hints: &Hints,
     workspace: &Workspace,
     watch: &mut Watch<'_>,
 ) -> Result<Data, DataError> {
     let mut remarks = set.all_remarks();
-    let Inventory { ref classes, has_test_split, .. } = set;
+    let Inventory { has_test_split, .. } = set;
+    let form = set.target.as_ref().map(|target| &target.form);
+    let hints = &form.map_or_else(|| hints.clone(), |form| hints.with_task(form.task()));
     let share = if has_test_split { 0.0 } else { reading.share() };
     let training_photos = (train_count as f64 * (1.0 - share)) as usize;
     let pass = Pass { files: &files, workspace, reading, training_photos, max_bytes };
     let Decoded { findings, dims, tones } = pass.run(hints, &mut remarks, watch)?;
     let hashes = findings.hashes();
     let place = |row: usize| {
-        let ListedFile { class, name, .. } = &images[row];
+        let image @ ListedFile { name, .. } = &images[row];
         let key = if has_test_split { name.as_slice() } else { hashes[row].as_ref()?.as_slice() };
-        hashes[row].map(|_| Sample { label: *class as Label, key, row })
+        hashes[row].map(|_| Sample { label: label_of(&set, image), key, row })
     };
     let samples: Vec<_> = (0..images.len()).filter_map(place).collect();
-    let labels: BTreeSet<usize> = samples.iter().map(|image| image.label.into()).collect();
-    let lacks_class = images.iter().any(|image| !labels.contains(&image.class));
+    let labels: BTreeSet<Label> = samples.iter().map(|image| image.label).collect();
+    let lacks_class = images.iter().any(|image| !labels.contains(&label_of(&set, image)));
     let photos = Photos {
         samples: &samples,
         names: &images.iter().map(|image| &image.name[..]).collect::<Vec<_>>(),
         files: &hashes,
         columns: &set.columns,
         thumbnail: &|row| findings.thumbnail(row),
-        classes,
+        classes: &names,
         // With a test split, groups only serve the folds of small runs.
         max_pairs: if has_test_split { MAX_PAIRS / 30 } else { MAX_PAIRS },
     };
@@ -122,20 +161,23 @@ pub(super) fn load(
     let Divided { splits, groups, record, is_usable } =
         divided.transpose().map_err(refused)?.unwrap_or_default();
     let path = |row: usize| path_of(&set, usize::from(row >= train_count), &images[row]);
-    remarks.extend(others(in_two_classes(&hashes, |row| images[row].class, path)));
+    remarks.extend(others(in_two_classes(&hashes, |row| images[row].class, path, hints)));
     remarks.extend(others(unusable(&root, &findings, path, lacks_class || !is_usable)?));
     let dims = dims
         .filter(|_| is_usable)
         .ok_or_else(|| DataError::Layout { set: root, reason: TOO_FEW.to_owned() })?;
-    remarks.extend(class_remarks(classes));
-    remarks.extend(others(quantity_remark(classes).filter(|_| hints.refuses_quantities())));
+    if form.is_none() {
+        remarks.extend(class_remarks(&names));
+        remarks.extend(others(quantity_remark(&names).filter(|_| hints.refuses_quantities())));
+    }
     remarks.extend(findings.remarks(path).chain(heic_remark(&findings)));
     if !has_test_split && !splits.iter().any(Vec::is_empty) {
-        remarks.push(Remark::HeldOutImages);
+        remarks.push(if form.is_some() { Remark::HeldOutSamples } else { Remark::HeldOutImages });
     }
     let splits = splits.map(interleave);
     remarks.extend(
-        split::image_leak_warning(&splits, photos.thumbnail).filter(|_| reading.share() > 0.0),
+        split::image_leak_warning(&splits, photos.thumbnail, hints)
+            .filter(|_| reading.share() > 0.0),
     );
     let rows: Vec<usize> = splits.iter().flatten().map(|sample| sample.row).collect();
     let groups = groups::of_samples(&splits, &groups);
@@ -144,14 +186,19 @@ pub(super) fn load(
         findings.places(),
         dims.values(),
     );
-    let splits = splits.map(|samples| Split::from_samples(&pixels, &samples));
+    let splits = splits.map(|samples| {
+        let rows = samples.iter().map(|sample| sample.row);
+        Split::from_samples(&pixels, &samples)
+            .with_targets(targets.as_ref().map(|all| all.select(rows)))
+    });
     let mut conventions = Conventions::of_tones(tones);
     conventions.label.clone_from(&hints.label);
     conventions.edit(|details| {
         details.record_choices(hints);
+        form.iter().for_each(|form| form.record(details));
         details.split = record;
     });
-    Ok(Data::of_images("folder", dims, classes, classes.len(), splits)
+    Ok(Data::of_images("folder", dims, &names, names.len(), splits)
         .with_remarks(remarks)
         .with_files(rows.iter().filter_map(|row| hashes[*row]).collect(), findings.usual_side())
         .with_groups(groups)
@@ -215,9 +262,9 @@ fn divide<'a>(
     let is_tested = reading.share() > 0.0;
     if first_test.is_some() {
         let subjects = groups.subjects.filter(|_| is_tested);
-        remarks.extend(subjects.and_then(|subjects| subjects.overlap_warning(&splits)));
+        remarks.extend(subjects.and_then(|subjects| subjects.overlap_warning(&splits, hints)));
     } else if division.is_too_small
-        && splits[0].len() > photos.classes.len()
+        && splits[0].len() > if hints.expects_classes() { photos.classes.len() } else { 1 }
         && groups.subjects.is_some_and(|subjects| subjects.are_used)
     {
         return Err(split::TOO_FEW_GROUPS.to_owned());

@@ -145,6 +145,7 @@ fn inventory(walk: &mut Walk<'_>, test_only: bool, hints: &Hints) -> Result<Inve
     let [train, test] = splits.map(|split| label(tree, &classes, split, &prefixes[1]));
     Ok(Inventory {
         classes,
+        target: None,
         splits: [train?, test?],
         prefixes,
         has_class_folders: [!walk.is_nested; 2],

@@ -193,13 +193,14 @@ impl Splitter<'_> {
             }
         }
         let noun = self.noun;
+        let score = self.hints.score_name();
         let left = splits[1].len();
         let lost = counted(before.checked_sub(left).filter(|lost| *lost > 0)?, noun);
         Some(if !is_continuing {
             Remark::Other(format!("{lost} left out: the model has seen them"))
         } else if left == 0 {
             Remark::Other(format!(
-                "the initial model was trained on all {noun}s that could be tested on, so any accuracy would be too \
+                "the initial model was trained on all {noun}s that could be tested on, so any {score} would be too \
                  high (add new {noun}s, or train without --init)"
             ))
         } else if left * SHRUNK < before && left < FEW_SAMPLES {

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 
 use super::identity::Identity;
 use crate::{
-    source::remark::Remark,
+    source::{hints::Hints, remark::Remark},
     split::{order::Sample, union_find::UnionFind},
     store::texts::Texts,
     summary::counted,
@@ -125,6 +125,7 @@ pub(crate) fn join_similar(
 pub(crate) fn leak_warning(
     [train, test]: &[Vec<Sample<'_>>; 2],
     identities: &[Identity],
+    hints: &Hints,
 ) -> Option<Remark> {
     let group = |sample: &Sample<'_>| identities[sample.row].group;
     let trained: BTreeSet<_> = train.iter().map(group).collect();
@@ -132,7 +133,8 @@ pub(crate) fn leak_warning(
     let percent =
         (100 * copies).checked_div(test.len()).filter(|percent| *percent >= NOTABLE_PERCENT)?;
     let plain = format!(
-        "{percent} % of the test texts nearly repeat training texts, so the accuracy may be too high"
+        "{percent} % of the test texts nearly repeat training texts, so the {} may be too high",
+        hints.score_name()
     );
     Some(Remark::Leak { text: plain.clone(), plain })
 }

@@ -17,6 +17,8 @@ pub(crate) enum Reason {
     Unreadable,
     TooLong,
     Unlabelled,
+    NoNumber,
+    NoFlags,
     NoSplit,
     Validation,
 }
@@ -32,6 +34,8 @@ impl Reason {
             Self::Unreadable => "whose file cannot be read as text",
             Self::TooLong => "with too many cells",
             Self::Unlabelled => "without a label",
+            Self::NoNumber => "without a number to learn",
+            Self::NoFlags => "without 0 or 1 for each label",
             Self::NoSplit => "without a split",
             Self::Validation => "for validation",
         }

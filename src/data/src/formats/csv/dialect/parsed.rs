@@ -10,7 +10,7 @@ use crate::{
     column::Column,
     error::DataError,
     formats::csv::vocabulary::loose_name,
-    label::columns::OneHot,
+    label::{columns::OneHot, targets::Task},
     limits::{MAX_PIXELS, MAX_SET_SAMPLES},
     source::hints::{Hints, Rules, TextColumns},
     text::thousands,
@@ -51,6 +51,7 @@ pub(crate) struct Expected {
     pub(crate) is_list: bool,
     /// Whether columns of free text are looked for.
     pub(crate) finds_text: bool,
+    pub(crate) task: Task,
     pub(crate) rules: Rules,
 }
 
@@ -61,10 +62,16 @@ impl Expected {
         let names = Column::by_source(inputs).map(Column::source).chain(label).map(str::to_owned);
         let categories =
             Column::before_texts(inputs).iter().filter_map(|input| input.text.as_ref());
+        let task = hints.named_task().unwrap_or_default();
+        // These names stand in the header, not in the rows.
+        let are_columns = task == Task::Regression || !hints.label_columns.is_empty();
+        let classes = if are_columns { &[] } else { &hints.classes[..] };
+        // Rows that are to be answered lack the flags, so only a training's header is known by them.
+        let flags = if inputs.is_empty() { &hints.label_columns[..] } else { &[] };
         Self {
-            names: names.chain(named.to_vec()).collect(),
+            names: names.chain([named, flags].concat()).collect(),
             text_names: [&Column::text_names(inputs), named].concat(),
-            texts: categories.chain(&hints.classes).cloned().collect(),
+            texts: categories.chain(classes).cloned().collect(),
             label: hints.label.clone(),
             are_numbered: !inputs.is_empty()
                 && inputs.iter().all(|input| input.name.parse::<usize>().is_ok()),
@@ -72,6 +79,7 @@ impl Expected {
             ignored: hints.ignored.clone(),
             is_list: false,
             finds_text: matches!(hints.text, TextColumns::Detected | TextColumns::Required),
+            task,
             rules: hints.rules,
         }
     }

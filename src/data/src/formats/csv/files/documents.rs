@@ -19,6 +19,7 @@ use crate::{
             rows::{LabelledRows, RowFilter},
             sheet::Sheet,
             spreadsheet::Spreadsheet,
+            targets::TargetColumns,
         },
         folder::{
             inventory,
@@ -26,6 +27,7 @@ use crate::{
         },
         tree::FileTree,
     },
+    label::{collector::TargetForm, joined::Joining},
     limits::memory,
     source::{
         choices::{GroupBy, LabelSource},
@@ -51,6 +53,8 @@ const DEFAULT_LABEL: &str = "label";
 pub(super) struct Documents {
     pub(super) train: Sheet,
     pub(super) test: Option<Sheet>,
+    /// How their list writes the targets, unless those are classes.
+    pub(super) form: Option<TargetForm>,
     pub(super) remarks: Vec<Remark>,
 }
 
@@ -93,7 +97,9 @@ pub(super) fn labelled(
             )));
         }
         (Err(error), None) if are_many => return Err(error),
-        (Err(error @ DataError::Table { .. }), Some(_)) if label.is_none() && !has_split_table => {
+        (Err(error @ DataError::Table { .. }), Some(_))
+            if label.is_none() && !has_split_table && hints.expects_classes() =>
+        {
             return Err(error);
         }
         _ => return Ok(None),
@@ -134,11 +140,19 @@ fn into_sheets(
             [&*path, &text, &composed(&set.classes[file.class])].into_iter().chain(group),
         );
     }
+    let form = set.target.as_ref().map(|target| target.form.clone());
+    let number = set.target.as_ref().filter(|target| target.form == TargetForm::Number);
+    // The first two columns have their names already.
+    let own_name =
+        number.map(|target| &*target.column).filter(|name| ![PATH_COLUMN, "text"].contains(name));
+    let label = own_name.unwrap_or(label);
     let header = Vec::from_iter(
         [PATH_COLUMN, "text", label].into_iter().chain(group_name).map(str::to_owned),
     );
     let [train, test] = splits.map(|records| {
-        Sheet::from_documents(tree.path(), Parsed::of_rows(header.clone(), records, b','))
+        let mut parsed = Parsed::of_rows(header.clone(), records, b',');
+        parsed.numeric.extend(number.map(|_| LABEL_COLUMN));
+        Sheet::from_documents(tree.path(), parsed)
     });
     let mut remarks = vec![Remark::Other("each text file is a row".to_owned())];
     remarks.extend(set.all_remarks());
@@ -146,11 +160,21 @@ fn into_sheets(
         (!unread.is_empty())
             .then(|| Remark::Other(format!("not readable as text: {}", listed_names(&unread)))),
     );
-    Ok(Documents { train, test: Some(test).filter(|test| test.rows() > 0), remarks })
+    Ok(Documents { train, test: Some(test).filter(|test| test.rows() > 0), form, remarks })
 }
 
-pub(super) fn rows(sheet: Sheet, hints: &Hints) -> Result<LabelledRows, DataError> {
-    let filter = RowFilter { marks: Vec::new(), split: None };
+pub(super) fn rows(
+    sheet: Sheet,
+    form: Option<&TargetForm>,
+    hints: &Hints,
+) -> Result<LabelledRows, DataError> {
+    // However the list writes its labels, a cell here has them as JSON.
+    let form = form.map(|form| match form {
+        TargetForm::Number => TargetForm::Number,
+        TargetForm::Joined(_) | TargetForm::Flags(_) => TargetForm::Joined(Joining::default()),
+    });
+    let targets = form.map(|form| TargetColumns { form, columns: vec![LABEL_COLUMN] });
+    let filter = RowFilter { marks: Vec::new(), split: None, targets };
     LabelledRows::new(sheet, LABEL_COLUMN, filter, Unused::from([(0, "it names the files")]), hints)
 }
 
@@ -160,7 +184,7 @@ pub(super) fn rows(sheet: Sheet, hints: &Hints) -> Result<LabelledRows, DataErro
 /// If they have no labels.
 pub fn documents_as_csv(path: &Path) -> Result<(Vec<u8>, Vec<String>), DataError> {
     let hints = &Hints::default();
-    let Documents { train, test, remarks } =
+    let Documents { train, test, remarks, .. } =
         labelled(&Contents::list(path, hints)?, None, false, hints)?.ok_or_else(|| {
             refused(path, "the texts have no labels; sort them into a folder for each class")
         })?;

@@ -15,11 +15,13 @@ use super::{
     readers::{long_file::Threshold, table_file::Table},
     rows::{LabelledRows, RowFilter},
     sheet::Sheet,
+    targets::TargetColumns,
     vocabulary::is_missing,
 };
 use crate::{
     error::DataError,
     label::{
+        collector::TargetForm,
         columns::OneHot,
         names::unlabelled_marks,
         splits::{Split, SplitColumn},
@@ -47,6 +49,10 @@ pub(super) struct Tables {
     pub(super) test: Option<LabelledRows>,
     /// Whether the first table is only tested on.
     pub(super) is_test: bool,
+    /// How the user's files write the targets, unless those are classes.
+    pub(super) form: Option<TargetForm>,
+    /// How the label column was chosen.
+    pub(super) label_remarks: Vec<Remark>,
     pub(super) remarks: Vec<Remark>,
 }
 
@@ -57,10 +63,12 @@ impl Tables {
         reading: &Reading,
         remarks: Vec<Remark>,
     ) -> Self {
-        match test {
-            Some(first) if reading.test_only => Self { first, test: None, is_test: true, remarks },
-            test => Self { first, test, is_test: false, remarks },
-        }
+        let form = first.filter.targets.as_ref().map(|targets| targets.form.clone());
+        let (first, test, is_test) = match test {
+            Some(test) if reading.test_only => (test, None, true),
+            test => (first, test, false),
+        };
+        Self { first, test, is_test, form, label_remarks: Vec::new(), remarks }
     }
 
     pub(super) fn has_own_split(&self) -> bool {
@@ -82,11 +90,12 @@ pub(super) fn tables(
     watch: &mut Watch<'_>,
 ) -> Result<Tables, DataError> {
     let contents = Contents::list(path, hints)?;
-    if let Some(Documents { train, test, remarks }) =
+    if let Some(Documents { train, test, form, remarks }) =
         documents::labelled(&contents, named, reading.test_only, hints)?
     {
-        let rows = |sheet| documents::rows(sheet, hints);
-        return Ok(Tables::new(rows(train)?, test.map(rows).transpose()?, reading, remarks));
+        let rows = |sheet| documents::rows(sheet, form.as_ref(), hints);
+        let tables = Tables::new(rows(train)?, test.map(rows).transpose()?, reading, remarks);
+        return Ok(Tables { form, ..tables });
     }
     let expected = Expected::new(named, &reading.table, hints);
     let open = |table: &Table, watch: &mut Watch<'_>| {
@@ -111,15 +120,22 @@ pub(super) fn tables(
         }
     }
     let (sheet, target) = with_target(sheet, &mut tests, named, reading, hints)?;
-    remarks.splice(..0, others([target.remark]).chain(target.doubt));
-    let labels = sheet.as_cells().values(target.column);
-    let mut filter = RowFilter { marks: unlabelled_marks(&labels, hints), split: None };
+    let label_remarks = others([target.remark]).chain(target.doubt).collect();
+    let targets = target.targets.as_ref();
+    let labels =
+        if has_names(targets) { sheet.as_cells().values(target.column) } else { BTreeSet::new() };
+    let mut filter = RowFilter::new(&labels, targets, hints);
     let mut test = None;
     for other in tests {
-        let has_labels =
-            |column: &usize| !are_withheld(&other.as_cells().values(*column), &labels, hints);
+        let own_targets = targets.and_then(|targets| targets.in_test(&sheet, &other));
+        let has_labels = |column: &usize| {
+            own_targets.is_some() == targets.is_some()
+                && !(has_names(targets)
+                    && are_withheld(&other.as_cells().values(*column), &labels, hints))
+        };
         if let Some(column) = other.find(&sheet.names()[target.column]).filter(has_labels) {
-            test = Some(LabelledRows::new(other, column, filter.clone(), Unused::new(), hints)?);
+            let filter = RowFilter { targets: own_targets, ..filter.clone() };
+            test = Some(LabelledRows::new(other, column, filter, Unused::new(), hints)?);
             break;
         }
         remarks.push(Remark::Other(format!(
@@ -128,7 +144,7 @@ pub(super) fn tables(
         )));
     }
     if let Some(splits) = target.split.filter(|_| test.is_none() && !choice.is_test) {
-        filter = with_splits(&sheet, target.column, splits, hints).unwrap_or(filter);
+        filter = with_splits(&sheet, target.column, targets, splits, hints).unwrap_or(filter);
         remarks.extend(filter.has_tests().then(|| {
             Remark::Other(format!(
                 "`{}` gives the test rows (--ignore it to hold out a --test-share instead)",
@@ -147,7 +163,12 @@ pub(super) fn tables(
     }
     let first = LabelledRows::new(sheet, target.column, filter, target.unused, hints)?;
     let tables = Tables::new(first, test, reading, remarks);
-    Ok(Tables { is_test: tables.is_test || choice.is_test, ..tables })
+    Ok(Tables { is_test: tables.is_test || choice.is_test, label_remarks, ..tables })
+}
+
+/// Whether the label column has names, for which a word such as `unknown` may stand in.
+fn has_names(targets: Option<&TargetColumns>) -> bool {
+    targets.is_none_or(|targets| matches!(targets.form, TargetForm::Joined(_)))
 }
 
 /// Finds the label. If it has a column for each class, all tables get one column instead.
@@ -163,6 +184,7 @@ fn with_target(
         let mut lacking = sheet.names().iter().filter(|name| other.find(name).is_none());
         lacking.next().filter(|_| lacking.next().is_none()).map(String::as_str)
     });
+    let lacking = lacking.filter(|_| hints.label_columns.is_empty());
     let candidates = Candidates::new(&sheet, named.or(lacking), &reading.table, hints)?;
     let Some(one_hot) = candidates.one_hot() else {
         return candidates.choose().map(|target| (sheet, target));
@@ -208,21 +230,25 @@ fn are_withheld(labels: &BTreeSet<&str>, trained: &BTreeSet<&str>, hints: &Hints
 fn with_splits(
     sheet: &Sheet,
     label: usize,
+    targets: Option<&TargetColumns>,
     splits: SplitColumn,
     hints: &Hints,
 ) -> Option<RowFilter> {
     let mut labels = BTreeMap::<Option<Split>, BTreeSet<&str>>::new();
-    for (split, label) in
-        sheet.cells(splits.index).zip(sheet.cells(label)).filter(|(_, label)| !label.is_empty())
-    {
-        labels.entry(splits.split(split)).or_default().insert(label);
+    let is_labelled = |row: &usize| {
+        !sheet.cell(*row, label).is_empty()
+            && targets.is_none_or(|targets| targets.read(sheet, *row).is_ok())
+    };
+    for row in (0..sheet.rows()).filter(is_labelled) {
+        let split = splits.split(sheet.cell(row, splits.index));
+        labels.entry(split).or_default().insert(sheet.cell(row, label));
     }
     let trained = labels.remove(&Some(Split::Train))?;
     let test = labels
         .iter()
-        .rfind(|(_, own)| !are_withheld(own, &trained, hints))
+        .rfind(|(_, own)| !has_names(targets) || !are_withheld(own, &trained, hints))
         .and_then(|(split, _)| *split);
-    Some(RowFilter { marks: unlabelled_marks(&trained, hints), split: Some((splits, test)) })
+    Some(RowFilter { split: Some((splits, test)), ..RowFilter::new(&trained, targets, hints) })
 }
 
 /// The table to learn from, whatever its labels.

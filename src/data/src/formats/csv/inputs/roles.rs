@@ -30,7 +30,7 @@ pub(in crate::formats::csv) fn of_columns(
         Column::by_source(inputs).map(|own| (sheet.find(Column::source(own)), own)),
     );
     let role = |column: usize| match by_column.get(&Some(column)) {
-        _ if column == table.column => "the label".to_owned(),
+        _ if table.is_target(column) => "the label".to_owned(),
         Some(own) if own[0].is_free_text() => "free text".to_owned(),
         Some(own) if own[0].text.is_some() => format!("categories ({})", own.len()),
         Some(own) if Column::grouped(own).next().and_then(Column::date_part).is_some() => {

@@ -3,8 +3,12 @@
 use std::collections::BTreeMap;
 
 use crate::{
-    column::Column, formats::csv::sheet::Sheet, label::Label, source::remark::Remark,
-    split::order::Sample, text::shown,
+    column::Column,
+    formats::csv::rows::LabelledRows,
+    label::{Label, targets::Task},
+    source::{hints::Hints, remark::Remark},
+    split::order::Sample,
+    text::shown,
 };
 
 /// Rows that are examined: at least, and at most.
@@ -17,19 +21,31 @@ const TOLERANCE: usize = 50;
 /// Texts with so many rows each do not agree with the label by chance.
 const ROWS_PER_TEXT: usize = 5;
 
+/// A column whose correlation with a number is as strong as this repeats it.
+const LEAKING_CORRELATION: f64 = 0.999;
+
 const MAX_NAMED: usize = 3;
 
 /// A remark on the columns that give the label of nearly every row by themselves.
 pub(in crate::formats::csv) fn remark(
-    sheet: &Sheet,
+    LabelledRows { sheet, column: label, .. }: &LabelledRows,
     inputs: &[Column],
     train: &[Sample<'_>],
+    hints: &Hints,
 ) -> Option<Remark> {
     let rows = &train[..train.len().min(MAX_ROWS)];
     let leaks = |column: &&[Column]| {
         let Some(at) = sheet.find(Column::source(column)).filter(|_| rows.len() >= MIN_ROWS) else {
             return false;
         };
+        if hints.named_task() == Some(Task::Regression) {
+            let pair = |sample: &Sample<'_>| {
+                Some([sheet.number(sample.row, at)?, sheet.number(sample.row, *label)?])
+            };
+            let pairs = Vec::from_iter(rows.iter().filter_map(pair));
+            return pairs.len() * 2 > rows.len()
+                && correlation(&pairs).abs() >= LEAKING_CORRELATION;
+        }
         let is_date = column[0].name != Column::source(column);
         let cell = |row: usize| match (&column[0].text, sheet.text(row, at)) {
             (Some(_), text) => Cell::Text(text),
@@ -53,8 +69,18 @@ pub(in crate::formats::csv) fn remark(
     let advice = "If new rows will not have that, take it out of the table";
     (!names.is_empty()).then(|| Remark::Leak {
         text: format!("{finding} (if new rows will not have {pronoun}, add --ignore {flags})"),
-        plain: format!("{finding}, so the accuracy may be too high. {advice}"),
+        plain: format!("{finding}, so the {} may be too high. {advice}", hints.score_name()),
     })
+}
+
+/// Pearson's; NaN if either side is constant.
+fn correlation(pairs: &[[f64; 2]]) -> f64 {
+    let means =
+        [0, 1].map(|side| pairs.iter().map(|pair| pair[side]).sum::<f64>() / pairs.len() as f64);
+    let moment = |one: usize, other: usize| -> f64 {
+        pairs.iter().map(|pair| (pair[one] - means[one]) * (pair[other] - means[other])).sum()
+    };
+    moment(0, 1) / (moment(0, 0).sqrt() * moment(1, 1).sqrt())
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, PartialOrd)]

@@ -10,12 +10,16 @@ mod tests;
 use std::mem::take;
 
 use super::{
-    Encoded, Inputs, Job, classes::Classes, division::capacity, row_identity::RowIdentities,
+    Encoded, Inputs, Job,
+    classes::{Classes, Refusal},
+    division::capacity,
+    row_identity::RowIdentities,
     rows::LabelledRows,
+    targets::Learnt,
 };
 use crate::{
     column::Column,
-    error::{DataError, unreadable},
+    error::unreadable,
     label::names::class_remarks,
     limits::memory,
     set::Split,
@@ -46,7 +50,7 @@ pub(super) fn encode(
     workspace: &Workspace,
     remarks: &mut Vec<Remark>,
     watch: &mut Watch<'_>,
-) -> Result<Encoded, DataError> {
+) -> Result<Encoded, Refusal> {
     let Job { tables, reading, hints, .. } = job;
     let file = tables.first.sheet.file();
     let count: usize = tables.all().map(|table| table.sheet.all_rows()).sum();
@@ -60,12 +64,12 @@ pub(super) fn encode(
         .map_err(unreadable(file))?;
     let texts = Texts::new(&workspace.folder, Column::texts(&inputs).count());
     let mut scan = Scan::new(rows, texts, count, &of_sample, &inputs, hints);
-    let (classes, first_count) = scan_all(job, &mut scan, remarks, watch)?;
+    let (learnt, first_count) = scan_all(job, &mut scan, remarks, watch)?;
     let Scanned { rows, mut identities, labels, lines, are_tests, texts, sketches } =
         scan.finish(remarks);
     let grouped = similar_texts::join_similar(&mut identities.by_row, &sketches);
     remarks.extend(grouped.filter(|_| !tables.has_own_split()));
-    remarks.extend(class_remarks(&classes.names));
+    remarks.extend(learnt.classes().into_iter().flat_map(|classes| class_remarks(&classes.names)));
 
     let by_row = &identities.by_row;
     let samples = labels.into_iter().enumerate().map(|(row, label)| Sample {
@@ -74,10 +78,10 @@ pub(super) fn encode(
         row,
     });
     let samples = Vec::from_iter(samples);
-    job.check_not_quantity(&classes, &samples[..first_count], remarks)?;
+    job.check_not_quantity(&learnt, &samples[..first_count], remarks)?;
     let groups = Vec::from_iter(by_row.iter().map(|identity| identity.group as usize));
     let is_test = |row: usize| tables.is_test || row >= first_count || are_tests[row];
-    let capacity = capacity(&classes, &inputs);
+    let capacity = capacity(&learnt, &inputs);
     let splitter = Splitter {
         identities: &identities,
         ranked_groups: job.subject().map(|_| &groups[..]),
@@ -91,20 +95,24 @@ pub(super) fn encode(
     let mut division = splitter.divide(samples);
     drop(groups);
     if division.is_too_small {
-        return Err(super::too_few_rows(&tables.first, &classes, job.subject()));
+        return Err(super::too_few_rows(&tables.first, &learnt, job.subject()).into());
     }
     remarks.extend(take(&mut division.remarks));
     if !sketches.is_empty() {
-        remarks.extend(similar_texts::leak_warning(&division.splits, by_row));
+        remarks.extend(similar_texts::leak_warning(&division.splits, by_row, hints));
     }
     details.split = division.record(&identities, capacity);
 
     let splits @ [train, test] = &division.splits.map(in_training_order);
     let trained = splits.iter().take(if reading.share() == 0.0 { 2 } else { 1 }).flatten();
+    let to_split = |samples: &Vec<Sample<'_>>| {
+        let targets = learnt.select(samples.iter().map(|sample| sample.row));
+        Split::from_samples(&rows, samples).with_targets(targets)
+    };
     Ok(Encoded {
-        classes,
         inputs: Inputs { inputs, details, unused },
-        splits: splits.each_ref().map(|samples| Split::from_samples(&rows, samples)),
+        splits: splits.each_ref().map(to_split),
+        learnt,
         groups: train.iter().map(|sample| by_row[sample.row].group as u32).collect(),
         fingerprints: trained.map(|sample| by_row[sample.row].fingerprint).collect(),
         test_lines: test.iter().map(|sample| lines[sample.row] as usize).collect(),
@@ -112,16 +120,26 @@ pub(super) fn encode(
     })
 }
 
-/// Returns the classes, and the number of rows of the first table.
+/// Returns what is learnt, and the number of rows of the first table.
 fn scan_all(
     job: Job<'_>,
     scan: &mut Scan<'_>,
     remarks: &mut Vec<Remark>,
     watch: &mut Watch<'_>,
-) -> Result<(Classes, usize), DataError> {
+) -> Result<(Learnt, usize), Refusal> {
     let Job { tables, hints, .. } = job;
+    scan.collector = job.collector()?;
     let label_cells = scan.add(&tables.first, job.subject(), job.compared_texts, remarks, watch)?;
     let first_count = scan.count();
+    if let Some(test) = tables.test.as_ref().filter(|_| scan.collector.is_some()) {
+        scan.add(test, None, job.compared_texts, remarks, watch)?;
+    }
+    if let Some(collector) = scan.collector.take() {
+        return Ok((
+            Learnt::collected(collector, &tables.first, job.reading.test_only)?,
+            first_count,
+        ));
+    }
     let classes = Classes::of(
         &label_cells,
         0,
@@ -135,7 +153,7 @@ fn scan_all(
         let label_cells = scan.add(test, None, job.compared_texts, remarks, watch)?;
         scan.label(&label_cells, &classes)?;
     }
-    Ok((classes, first_count))
+    Ok((Learnt::Classes(classes), first_count))
 }
 
 fn in_training_order(mut samples: Vec<Sample<'_>>) -> Vec<Sample<'_>> {
@@ -150,20 +168,21 @@ fn fit(
     job: Job<'_>,
     of_sample: &RowIdentities<'_>,
     remarks: &mut Vec<Remark>,
-) -> Result<Inputs, DataError> {
+) -> Result<Inputs, Refusal> {
     let first @ LabelledRows { sheet, column, rows, .. } = &job.tables.first;
-    let classes = Classes::of(sheet, *column, rows, sheet.all_rows(), 1, job.hints)?;
+    let classes = || Classes::of(sheet, *column, rows, sheet.all_rows(), 1, job.hints);
+    let classes = job.tables.form.is_none().then(classes).transpose()?;
     let held_out = if job.tables.has_own_split() { 0 } else { threshold(job.reading.share()) };
     let is_trained = |sample: &Sample<'_>| {
         of_sample.identities.by_row[sample.row].group >= held_out && !first.is_test(sample.row)
     };
     let (train, test): (Vec<_>, Vec<_>) =
-        interleave(first.samples(&classes)?).into_iter().partition(is_trained);
+        interleave(first.samples(classes.as_ref())?).into_iter().partition(is_trained);
     if job.reading.table.is_empty() && sheet.is_sample() {
         let count = thousands(train.len() as u64);
         remarks.push(Remark::Other(format!(
             "the ranges and the most frequent categories come from {count} of the rows"
         )));
     }
-    job.inputs(&train, &test, remarks, &mut |_, _| {})
+    Ok(job.inputs(&train, &test, remarks, &mut |_, _| {})?)
 }

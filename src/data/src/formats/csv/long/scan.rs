@@ -6,7 +6,7 @@ use crate::{
     column::Column,
     error::{DataError, unreadable},
     formats::csv::{
-        classes::Classes,
+        classes::{Classes, Refusal},
         dialect::{
             account::LeftOut,
             parsed::{NUMBERS_READ, WHOLE},
@@ -17,7 +17,7 @@ use crate::{
         rows::{LabelledRows, sketches},
         sheet::Sheet,
     },
-    label::{Label, MAX_CLASSES},
+    label::{Label, MAX_CLASSES, collector::Collector},
     source::{
         hints::Hints,
         reading::Watch,
@@ -54,7 +54,7 @@ struct Spellings {
 }
 
 impl Spellings {
-    fn number(&mut self, block: &Sheet, row: usize, column: usize) -> Result<u16, DataError> {
+    fn number(&mut self, block: &Sheet, row: usize, column: usize) -> Result<u16, Refusal> {
         let cell = block.cell(row, column);
         if let Some(number) = self.numbers.get(cell) {
             return Ok(*number);
@@ -63,9 +63,10 @@ impl Spellings {
         if self.cells.len() == MAX_SPELLINGS || self.bytes > MAX_LABEL_BYTES {
             let most = thousands(MAX_CLASSES as u64);
             let reason = format!(
-                "too many different labels, at most {most}; choose another label column (--target COLUMN)"
+                "too many different labels, at most {most}; choose another label column (--target COLUMN), or give --task regression for a number or --task multilabel for several labels"
             );
-            return Err(block.error_at(None, Some(column), reason));
+            let error = block.error_at(None, Some(column), reason);
+            return Err(Refusal::no_classes(error, block.number(row, column).is_some()));
         }
         let number = self.cells.len() as u16;
         self.numbers.insert(cell.to_owned(), number);
@@ -82,6 +83,8 @@ pub(super) struct Scan<'a> {
     done: Scanned,
     /// The spellings of the rows that have no labels yet.
     unlabelled: Vec<u16>,
+    /// Takes the targets instead, unless they are classes.
+    pub(super) collector: Option<Collector>,
     flaws: Flaws,
 }
 
@@ -112,6 +115,7 @@ impl<'a> Scan<'a> {
             total,
             done,
             unlabelled: Vec::new(),
+            collector: None,
             flaws: Flaws::default(),
         }
     }
@@ -128,7 +132,7 @@ impl<'a> Scan<'a> {
         compared_texts: &[String],
         remarks: &mut Vec<Remark>,
         watch: &mut Watch<'_>,
-    ) -> Result<Sheet, DataError> {
+    ) -> Result<Sheet, Refusal> {
         let encoder = Encoder::new(sheet, self.inputs, self.hints)?;
         let width = self.inputs.len();
         let has_texts = Column::texts(self.inputs).next().is_some();
@@ -140,11 +144,19 @@ impl<'a> Scan<'a> {
             let sketches = sketches(block, compared_texts);
             let used = filter.select(block, *column, self.hints)?;
             left_out.add(&used);
+            if let Some((targets, collector)) = filter.targets.as_ref().zip(self.collector.as_mut())
+            {
+                targets.collect(block, &used, collector)?;
+                self.done.labels.resize(self.count() + used.len(), 0);
+            } else {
+                for &row in used.iter() {
+                    self.unlabelled.push(spellings.number(block, row, *column)?);
+                }
+            }
             for rows in used.chunks(Flaws::rows_at_a_time(width)) {
                 let bytes = self.flaws.encode(&encoder, rows, width);
                 self.done.rows.put_many(self.count(), &bytes).map_err(unreadable(sheet.file()))?;
                 for &row in rows {
-                    self.unlabelled.push(spellings.number(block, row, *column)?);
                     self.done.identities.by_row.push(identities[row]);
                     self.done.lines.push(block.line(row) as u32);
                     self.done.are_tests.push(filter.is_test(block, row));
@@ -158,7 +170,7 @@ impl<'a> Scan<'a> {
                 }
             }
             watch(NUMBERS_READ + (WHOLE - NUMBERS_READ) * self.count() / (self.total + 1), WHOLE);
-            Ok::<_, DataError>(())
+            Ok::<_, Refusal>(())
         })?;
         remarks.extend(others(
             sheet.remarks().into_iter().chain(left_out.remarks()).chain(encoder.remarks()),

@@ -3,14 +3,19 @@
 use std::{fs, io::Write as _, path::Path};
 
 use crate::{
-    Data, Hints, Reading, Workspace,
+    Data, Hints, Reading, Task, Workspace,
+    fixtures::target_rows,
     formats::csv::{Threshold, into_set, tables},
 };
 
 const TINY: Threshold = Threshold { rows: 100, bytes: u64::MAX, block_bytes: 4000 };
 
 fn read(path: &Path, reading: &Reading, threshold: Threshold) -> Data {
-    let hints = Hints { is_detailed: true, ..Hints::default() };
+    read_for(None, path, reading, threshold)
+}
+
+fn read_for(task: Option<Task>, path: &Path, reading: &Reading, threshold: Threshold) -> Data {
+    let hints = Hints { task, is_detailed: true, ..Hints::default() };
     let tables = tables(path, None, reading, &hints, threshold, &mut |_, _| {}).unwrap();
     assert_eq!(tables.first.sheet.is_sample(), threshold.rows == TINY.rows);
     into_set(&tables, reading, &hints, &Workspace::default(), &mut |_, _| {}).unwrap()
@@ -79,5 +84,42 @@ fn blocks_give_the_rows_and_the_split_of_a_table_in_memory() {
             [TINY, Threshold::TRAINING].map(|threshold| read(path, &reading, threshold));
         assert_eq!(long.id(), fitted.id());
         assert!(content(&long) == content(&whole), "{:?}\n{:?}", long.found(), whole.found());
+    }
+}
+
+#[test]
+fn blocks_give_the_targets_of_a_table_in_memory() {
+    let folder = tempfile::tempdir().unwrap();
+    let number: fn(usize) -> String =
+        |at| if at % 50 == 7 { "NA".to_owned() } else { format!("{at}.25") };
+    let joined = |at: usize| format!("a{};b{}", at % 11, at % 3);
+    let flags = |at: usize| format!("{},{}", at % 2, ["0", "1", "1", "-1"][at % 7 % 4]);
+    for (task, header, target) in [
+        (Task::Regression, "y", number),
+        (Task::Multilabel, "tags", joined),
+        (Task::Multilabel, "b,a", flags),
+    ] {
+        for (name, rows) in [("train.csv", 0..1500), ("test.csv", 1500..2000)] {
+            let rows = rows.map(|at| format!("{}.5,{},{}\n", at * 37 % 997, at % 13, target(at)));
+            fs::write(
+                folder.path().join(name),
+                format!("u,v,{header}\n{}", String::from_iter(rows)),
+            )
+            .unwrap();
+        }
+        for path in [folder.path(), &folder.path().join("train.csv")] {
+            let fitted = read_for(Some(task), path, &Reading::default(), TINY);
+            let reading = Reading { table: fitted.table().to_vec(), ..Reading::default() };
+            let [long, whole] = [TINY, Threshold::TRAINING].map(|threshold| {
+                let data = read_for(Some(task), path, &reading, threshold);
+                let targets = target_rows(&data).into_iter().enumerate();
+                let mut rows = Vec::from_iter(
+                    targets.map(|(at, target)| (data.sample(at), format!("{target:?}"))),
+                );
+                rows.sort();
+                (data.task(), rows, content(&data))
+            });
+            assert!(long == whole && long.0 == task, "{header}");
+        }
     }
 }

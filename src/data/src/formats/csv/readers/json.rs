@@ -22,7 +22,10 @@ use crate::{
         Expected, MAX_ROWS, Parsed, REPORTED_ROWS, SPLIT, WHOLE, refused, refused_at,
         too_many_columns,
     },
-    label::headers::{label_rank, may_name_label},
+    label::{
+        headers::{label_rank, may_name_label},
+        targets::Task,
+    },
     limits::MAX_PIXELS,
     source::reading::Watch,
     summary::{counted, listed_names},
@@ -120,7 +123,7 @@ impl<'a> Objects<'a> {
             order: Vec::new(),
             nested: BTreeSet::new(),
             listed: BTreeSet::new(),
-            item_limit: match expected.is_list {
+            item_limit: match expected.is_list || expected.task == Task::Multilabel {
                 true => usize::MAX,
                 false if expected.is_current() => 2,
                 false => 0,
@@ -208,10 +211,16 @@ impl<'a> Objects<'a> {
     fn finish(mut self, expected: &Expected) -> Result<Parsed, DataError> {
         let name = |column: &usize| self.keys[*column].trim().to_owned();
         // Only a label is taken out of its list: in other rows, an input may have more items.
+        let last_flat = self.order.iter().rfind(|column| !self.nested.contains(column)).copied();
+        let takes_last = expected.task == Task::Multilabel
+            && expected.label.is_none()
+            && expected.names.len() == expected.text_names.len()
+            && self.order.iter().all(|column| label_rank(&name(column)) != Some(0));
         let is_label = |column: &usize| {
             expected.is_list
                 || expected.needs(&name(column))
                 || label_rank(&name(column)).is_some()
+                || takes_last && last_flat == Some(*column)
                 || self.order.last() == Some(column) && may_name_label(&name(column))
         };
         let filled = self.grid.filled_columns();
@@ -233,7 +242,15 @@ impl<'a> Objects<'a> {
         let is_wrapped =
             self.order.is_empty() || self.rows == 1 && !expected.is_question && !expected.is_list;
         if let Some(name) = needed.or(nested.first().filter(|_| is_wrapped)) {
-            let reason = format!("`{}` holds JSON lists or objects; {FLAT_ROWS}", shown(name));
+            let may_be_labels =
+                needed.is_some() && expected.task.is_classification() && !expected.is_question;
+            let advice = if may_be_labels {
+                "; if they are several labels, give --task multilabel"
+            } else {
+                ""
+            };
+            let reason =
+                format!("`{}` holds JSON lists or objects; {FLAT_ROWS}{advice}", shown(name));
             return Err(refused(self.file, reason));
         }
         if self.order.is_empty() {

@@ -90,7 +90,7 @@ pub(super) fn parse(
         match orange::Header::of(&records, syntax.separator).filter(|_| !is_only_csv) {
             Some(header) => header.parse(&records, &BTreeSet::new(), expected),
             None if expected.is_list && !b",;|\t".contains(&syntax.separator) => {
-                named_lines::parse(&text)
+                named_lines::parse(&text, expected.task)
             }
             None => dialect::arrange(records, syntax.width, syntax.separator, expected),
         }

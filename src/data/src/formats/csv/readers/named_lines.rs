@@ -3,9 +3,13 @@
 use crate::{
     contents::endings::is_image,
     formats::csv::dialect::{Records, parsed::Parsed},
+    label::targets::Task,
 };
 
 const FASTTEXT_LABEL: &str = "__label__";
+
+/// The cells after a name that are told apart for regression.
+const MAX_WORDS: usize = 32;
 
 fn filled_lines(text: &str) -> impl Iterator<Item = (usize, &str)> {
     (1..).zip(text.lines()).filter(|(_, line)| !line.trim().is_empty())
@@ -36,13 +40,22 @@ pub(super) fn parse_fasttext(text: &str) -> Parsed {
     }
 }
 
-/// The caller has bounded the number of lines.
-pub(super) fn parse(text: &str) -> Parsed {
+/// The caller has bounded the number of lines. A label may have spaces, but a number has none, so for regression
+/// each word after the name is a cell.
+pub(super) fn parse(text: &str, task: Task) -> Parsed {
     let mut records = Records::default();
+    let mut width = 2;
     for (number, line) in filled_lines(text) {
-        records.push_row(number, name_and_label(line.trim()).into_iter());
+        let [name, label] = name_and_label(line.trim());
+        if task == Task::Regression {
+            let words = label.split_whitespace().take(MAX_WORDS);
+            width = width.max(1 + words.clone().count());
+            records.push_row(number, [name].into_iter().chain(words));
+        } else {
+            records.push_row(number, [name, label].into_iter());
+        }
     }
-    Parsed::of_rows(vec![String::new(); 2], records, b' ')
+    Parsed::of_rows(vec![String::new(); width], records, b' ')
 }
 
 /// A name may have spaces, and ends with the ending of an image. Without one, it is the first word.

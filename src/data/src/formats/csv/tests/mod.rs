@@ -4,6 +4,7 @@ mod accounts;
 mod dialects;
 mod folders;
 mod labels;
+mod targets;
 mod texts;
 
 use std::fs;
@@ -131,7 +132,7 @@ fn errors_name_the_line_and_the_column() {
     let message = |text: &str, label| open(text, label).unwrap_err().to_string();
     for (text, label, says) in [
         ("a,b\n1,x\n2,5,y\n3,5,y\n4,x\n", None, "a.csv, line 3: 3 cells for 2 columns"),
-        ("a,b\n1,0.5\n2,0.7\n", None, "line 2, column `b`: 0.5 is a fraction; a quantity"),
+        ("a,b\n1,0.5\n2,0.5\n", None, "column `b`: the number is always 0.5"),
         ("a,b\n1,x\n2,x\n", None, "column `b`: 2 classes or more are needed, and it has x"),
         (PLANTS, Some("size"), "there is no column `size`; the columns are length, colour, kind"),
         ("a,b\n", None, "a.csv"),

@@ -151,7 +151,7 @@ impl Files {
                     (None, Address::Path(path)) => {
                         Ok(Some(work.with_file(batch[at], &read_image(path, &self.root)?)))
                     }
-                    (kept, _) => Ok(kept),
+                    (kept, _) => Ok::<_, DataError>(kept),
                 };
             for (at, result) in
                 (number * size..).zip(map_on(self.threads, batch.len(), result, &mut |_| {}))

@@ -6,7 +6,7 @@ use super::words::{Path, common_folder};
 use crate::{
     error::DataError,
     formats::{
-        folder::listing::{Inventory, ListedFile, Survey},
+        folder::listing::{Inventory, ListedFile, ListedTarget, Survey},
         tree::FileTree,
     },
     label::{MAX_CLASSES, splits::Split},
@@ -25,6 +25,8 @@ pub(super) struct Label {
 /// What a reader of labels has found.
 pub(super) struct Labels {
     pub(super) of_images: Vec<Option<Label>>,
+    /// `None` if the labels are classes.
+    pub(super) target: Option<ListedTarget>,
     /// Completes "the labels are taken from".
     pub(super) origin: String,
     /// Whether the files themselves call them labels.
@@ -95,6 +97,7 @@ pub(super) fn assemble(
     let remarks = [origin].into_iter().chain(remarks).collect();
     Ok(Inventory {
         classes,
+        target: labels.target,
         splits,
         prefixes,
         has_class_folders: [false; 2],
@@ -137,6 +140,11 @@ fn all_classes(
     [train, test]: [Option<Split>; 2],
     test_only: bool,
 ) -> Result<Vec<String>, DataError> {
+    if labels.target.is_some() {
+        let cells =
+            BTreeSet::from_iter(labels.of_images.iter().flatten().map(|label| &label.class));
+        return Ok(cells.into_iter().cloned().collect());
+    }
     let mut names = classes(tree, labels, train.or(test), test_only)?;
     if test_only && test.is_some() {
         // An evaluation names the classes that its model lacks.

@@ -3,11 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::{
-    formats::csv::is_spreadsheet_error,
+    formats::{csv::is_spreadsheet_error, folder::listing::ListedTarget},
     label::{
         columns::{Cells, OneHot},
         headers::{list_rank, may_name_label},
-        names::{is_combination, quantity_refusal, unlabelled_marks},
+        names::{
+            MAX_LABEL, is_combination, quantity_refusal, unlabelled_marks, without_zero_fraction,
+        },
+        targets::Task,
     },
     source::hints::Hints,
     summary::listed,
@@ -19,8 +22,6 @@ const OTHERS: &str = "width height size xmin xmax ymin ymax fold kfold index unn
                       author source date time age price score caption prompt description patient annotator";
 /// With fewer rows, labels need not repeat.
 const FEW_ROWS: usize = 12;
-/// The length of a label, and of a header, which may be one.
-pub(super) const MAX_LABEL: usize = 255;
 
 /// The rows of a list that name an image.
 pub(super) struct Rows<'a> {
@@ -33,6 +34,8 @@ pub(super) struct Rows<'a> {
 
     /// Whether the file's name says that it has a column for each class.
     pub(super) is_one_hot: bool,
+    /// Reads a cell of a column as a number.
+    pub(super) number: &'a dyn Fn(usize, &str) -> Option<f64>,
     pub(super) hints: &'a Hints,
 }
 
@@ -43,6 +46,8 @@ pub(super) struct Column {
     pub(super) name: String,
     /// Whether its header or its form says that it has labels.
     pub(super) is_certain: bool,
+    /// `None` if the labels are classes.
+    pub(super) target: Option<ListedTarget>,
 }
 
 /// Why a list gives no labels. The text completes the sentence "FILE ...".
@@ -60,24 +65,43 @@ impl Rows<'_> {
         format!("{:.100}", shown(self.table.cell(row, self.names)))
     }
 
-    fn title(&self, column: usize) -> String {
+    pub(super) fn title(&self, column: usize) -> String {
         match self.header[column].as_str() {
             "" => (column + 1).to_string(),
             name => format!("`{:.100}`", shown(name)),
         }
     }
 
-    pub(super) fn labels(&self) -> Result<Column, LabelError> {
-        if let Some(name) = &self.hints.label {
-            let column = position(self.header, name).or_else(|| self.table.numbered(name));
-            return self.single(column.ok_or(LabelError::NoLabels)?, true);
-        }
+    /// The column with this name or number.
+    pub(super) fn find(&self, name: &str) -> Result<usize, LabelError> {
+        position(self.header, name)
+            .or_else(|| self.table.numbered(name))
+            .ok_or(LabelError::NoLabels)
+    }
+
+    /// The columns that may have labels.
+    pub(super) fn others(&self) -> Vec<usize> {
         let is_used = |at: &usize| {
             *at != self.names
                 && Some(*at) != self.split_column
                 && self.table.column(*at).any(|cell| !cell.is_empty())
         };
-        let others: Vec<usize> = (0..self.header.len()).filter(is_used).collect();
+        (0..self.header.len()).filter(is_used).collect()
+    }
+
+    pub(super) fn labels(&self) -> Result<Column, LabelError> {
+        match self.hints.named_task().unwrap_or_default() {
+            Task::Classification => self.classes(),
+            Task::Multilabel => self.sets(),
+            Task::Regression => self.numbers(),
+        }
+    }
+
+    fn classes(&self) -> Result<Column, LabelError> {
+        if let Some(name) = &self.hints.label {
+            return self.single(self.find(name)?, true);
+        }
+        let others = self.others();
         let flags = Vec::from_iter(others.iter().copied().filter(|at| self.table.is_flag(*at)));
         let best = others.iter().filter_map(|at| list_rank(&self.header[*at])).min();
         let with_one = OneHot::new(self.header, &flags).rows_with(&self.table, 1);
@@ -138,9 +162,10 @@ impl Rows<'_> {
         let values: BTreeSet<&str> = labels.iter().map(String::as_str).collect();
         if let Some(odd) = values.iter().find(|value| is_quantity(value) || value.len() > MAX_LABEL)
         {
+            let advice = if is_quantity(odd) { ", or --task regression" } else { "" };
             let odd = shown(odd);
             return Err(error(format!(
-                "has values such as `{odd:.40}` in {name}; give classes there"
+                "has values such as `{odd:.40}` in {name}; give classes there{advice}"
             )));
         }
         let mut counts = BTreeMap::new();
@@ -158,7 +183,7 @@ impl Rows<'_> {
         if let Some(row) = labels.iter().position(|label| is_several(label, &values, are_tags)) {
             return Err(error(self.several(row, &labels[row])));
         }
-        Ok(Column { labels, name, is_certain })
+        Ok(Column { labels, name, is_certain, target: None })
     }
 
     fn one_hot(&self, flags: &[usize]) -> Result<Column, LabelError> {
@@ -175,12 +200,17 @@ impl Rows<'_> {
             }
         };
         let labels = (0..self.table.rows()).map(label).collect::<Result<_, _>>()?;
-        Ok(Column { labels, name: "the columns of 0 and 1".to_owned(), is_certain: true })
+        Ok(Column {
+            labels,
+            name: "the columns of 0 and 1".to_owned(),
+            is_certain: true,
+            target: None,
+        })
     }
 
     fn several(&self, row: usize, labels: &str) -> String {
         format!(
-            "gives {} several labels ({:.100}), where a file has one class; keep one label for each",
+            "gives {} several labels ({:.100}), where a file has one class; keep one label for each, or give --task multilabel",
             self.name_of(row),
             shown(labels)
         )
@@ -196,7 +226,7 @@ fn plain(cell: &str) -> String {
         let items = items.split(',').map(|item| item.trim().trim_matches(['\'', '"']));
         return items.collect::<Vec<_>>().join("|");
     }
-    cell.strip_suffix(".0").filter(|whole| whole.parse::<i64>().is_ok()).unwrap_or(cell).to_owned()
+    without_zero_fraction(cell).to_owned()
 }
 
 fn is_quantity(cell: &str) -> bool {

@@ -3,9 +3,10 @@
 use std::{cmp::Reverse, collections::BTreeSet};
 
 use super::{
-    column::{Column, LabelError, MAX_LABEL, Rows},
+    column::{Column, LabelError, Rows},
     matching::{Finder, Match},
     table::Table,
+    targets::Quantity,
     words::Path,
 };
 use crate::{
@@ -13,6 +14,7 @@ use crate::{
     formats::csv::{is_id, is_missing, is_subject},
     label::{
         columns::{Cells, settled_groups},
+        names::MAX_LABEL,
         splits::{Split, SplitColumn},
     },
     source::hints::{Hints, Rules},
@@ -51,6 +53,8 @@ pub(super) struct List<'a> {
     pub(super) entries: Vec<Entry>,
     /// The label of each entry.
     pub(super) column: Result<Column, LabelError>,
+    /// What regression could learn, if there are no classes.
+    pub(super) quantity: Option<Quantity>,
     /// Rows whose image is not there.
     pub(super) missing: usize,
     /// Whether its cells have the names of the folders that their images are in.
@@ -106,6 +110,7 @@ impl<'a> List<'a> {
             split_column: split_column.as_ref().map(|column| column.index),
 
             is_one_hot: path.file() == "_classes.csv",
+            number: &|column, cell| table.number(column, cell),
             hints,
         };
         let has_endings = rows.table.column(names).any(|name| has_sample_ending(name.as_bytes()));
@@ -114,12 +119,15 @@ impl<'a> List<'a> {
         if !has_endings && !is_certain(&column) && entries.len() * ONE_IN < finder.paths.len() {
             return Err(UNRELATED.to_owned());
         }
-        let may_be_unique =
-            split.is_some_and(|split| split != Split::Train) || has_endings && is_certain(&column);
+        let may_be_unique = !hints.expects_classes()
+            || split.is_some_and(|split| split != Split::Train)
+            || has_endings && is_certain(&column);
         let column = column.and_then(|column| {
             check_entries(&entries, &column, may_be_unique, finder)?;
             check_split(split_column, &rows, &column).map(|()| column)
         });
+        let may_have_quantity = column.is_err() && hints.may_choose_regression();
+        let quantity = may_have_quantity.then(|| rows.quantity()).flatten();
         let names_folders = names_folders(&rows, &entries, finder);
         let subjects = subject_columns(&rows, column.as_ref().map_or(&[], |column| &column.labels));
         let of_folders = (0..header.len()).find(|at| {
@@ -136,6 +144,7 @@ impl<'a> List<'a> {
             path,
             entries,
             column,
+            quantity,
             missing,
             names_folders,
             may_have_votes: hints.rules > Rules::V03 && !has_boxes(&header),

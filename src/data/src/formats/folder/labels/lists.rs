@@ -8,13 +8,14 @@ use super::{
     list::{List, MAX_SUBJECT_COLUMNS, is_certain},
     matching::Finder,
     table::Table,
+    targets::{Quantity, common_target},
     votes::{self, Verdict},
     words::Path,
 };
 use crate::{
     error::DataError,
     formats::{folder::listing::ListedFile, tree::FileTree},
-    label::splits::Split,
+    label::{splits::Split, targets::Task},
     limits::MAX_SAMPLES,
     source::hints::Hints,
     split::subjects::ListColumn,
@@ -29,6 +30,7 @@ const MAX_ENTRIES: usize = 4 * MAX_SAMPLES;
 pub(super) struct Lists<'a> {
     lists: Vec<List<'a>>,
     images: &'a [Path],
+    hints: &'a Hints,
     /// Why the other files are none.
     reasons: BTreeSet<String>,
 }
@@ -48,9 +50,9 @@ impl<'a> Lists<'a> {
         paths: &'a [Path],
         images: &'a [Path],
         folders: &[String],
-        hints: &Hints,
+        hints: &'a Hints,
     ) -> Result<Self, DataError> {
-        let mut all = Self { lists: Vec::new(), images, reasons: BTreeSet::new() };
+        let mut all = Self { lists: Vec::new(), images, hints, reasons: BTreeSet::new() };
         if files.is_empty() || images.is_empty() {
             all.reasons.insert("there is no list of labels".to_owned());
             return Ok(all);
@@ -58,10 +60,12 @@ impl<'a> Lists<'a> {
         let finder = Finder::new(images);
         let folders = NameIndex::new(folders);
         let locations: Vec<_> = files.iter().map(|file| &file.location).collect();
+        let task = hints.named_task().unwrap_or_default();
         let mut entries = 0;
         tree.read(&locations, &mut |at, bytes| {
-            let table =
-                bytes.map_err(|_| "is damaged or too large".to_owned()).and_then(Table::read);
+            let table = bytes
+                .map_err(|_| "is damaged or too large".to_owned())
+                .and_then(|bytes| Table::read(bytes, task));
             match table.and_then(|table| List::of(&table, &paths[at], &finder, &folders, hints)) {
                 Ok(list) => {
                     entries += list.entries.len();
@@ -85,10 +89,15 @@ impl<'a> Lists<'a> {
         if chosen.is_empty() {
             let mut reasons = self.reasons.clone();
             let names = self.lists.iter().map(List::name);
-            reasons.extend(names.map(|name| format!("{name} has no column of classes")));
+            let wanted = match self.hints.named_task().unwrap_or_default() {
+                Task::Classification => "classes",
+                Task::Multilabel => "labels",
+                Task::Regression => "numbers",
+            };
+            reasons.extend(names.map(|name| format!("{name} has no column of {wanted}")));
             return Err(NoLabels::Absent(listed(reasons.into_iter())));
         }
-        join(&chosen, self.images).map_err(NoLabels::Refused)
+        join(&chosen, self.images, self.hints).map_err(NoLabels::Refused)
     }
 
     /// The columns that may name subjects, with a cell for each of these images.
@@ -126,6 +135,14 @@ impl<'a> Lists<'a> {
         column_names(&choose(&self.lists).unwrap_or_default())
     }
 
+    /// What regression could learn from these lists, unless one for training has other labels.
+    pub(super) fn quantity(&self) -> Option<Quantity> {
+        let has_labels = |list: &List<'_>| list.column.is_ok() || is_certain(&list.column);
+        let mut others =
+            self.lists.iter().filter(|list| list.quantity.is_none() && !list.is_test());
+        self.lists.iter().find_map(|list| list.quantity).filter(|_| !others.any(has_labels))
+    }
+
     pub(super) fn is_empty(&self) -> bool {
         self.lists.is_empty()
     }
@@ -161,7 +178,8 @@ fn choose<'a>(lists: &'a [List<'a>]) -> Result<Vec<(&'a List<'a>, &'a Column)>, 
                 let own: BTreeSet<_> =
                     column.labels.iter().filter(|label| !label.is_empty()).collect();
                 // One label for all test images stands in for the answers.
-                let is_blank = own.len() == 1 && column.labels.len() > 2 * known.len();
+                let classes = if column.target.is_some() { 1 } else { known.len() };
+                let is_blank = own.len() == 1 && column.labels.len() > 2 * classes;
                 let is_same = chosen.iter().any(|(_, other)| other.name == column.name);
                 let is_other = !is_same && (!column.is_certain || own.is_disjoint(&known));
                 if !(own.is_empty() || is_extra && (is_blank || is_other)) {
@@ -193,17 +211,21 @@ struct Claim {
     list: usize,
 }
 
-fn join(lists: &[(&List<'_>, &Column)], images: &[Path]) -> Result<Labels, String> {
+fn join(lists: &[(&List<'_>, &Column)], images: &[Path], hints: &Hints) -> Result<Labels, String> {
+    let target = common_target(&Vec::from_iter(lists.iter().map(|(_, column)| *column)), hints);
     let mut claims: Vec<Option<Claim>> = vec![None; images.len()];
     let mut majorities = BTreeSet::new();
     let mut ties = BTreeSet::new();
     for (at, (list, column)) in lists.iter().enumerate() {
-        let verdict = Verdict::of(list, column, images)?;
+        let verdict =
+            Verdict::of(list, column, target.as_ref().map(|target| &target.form), images)?;
         majorities.extend(verdict.majorities);
         ties.extend(verdict.ties);
         let rows = list.entries.iter().zip(&column.labels);
         for (entry, _) in rows.filter(|(_, label)| !label.is_empty()) {
-            let Some(&label) = verdict.labels.get(&entry.image) else { continue };
+            let Some(label) = verdict.labels.get(&entry.image).map(|label| &**label) else {
+                continue;
+            };
             let first =
                 || Claim { label: label.to_owned(), split: None, lacks_split: false, list: at };
             let claim = claims[entry.image].get_or_insert_with(first);
@@ -240,6 +262,7 @@ fn join(lists: &[(&List<'_>, &Column)], images: &[Path]) -> Result<Labels, Strin
     });
     Ok(Labels {
         of_images: of_images.collect(),
+        target,
         origin: format!("{} of {}", column_names(lists), listed(names)),
         are_certain: lists.iter().all(|(_, column)| column.is_certain),
         lists: lists.len(),

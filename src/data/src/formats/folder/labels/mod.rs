@@ -10,6 +10,7 @@ mod matching;
 mod names;
 
 mod table;
+mod targets;
 #[cfg(test)]
 mod tests;
 mod votes;
@@ -25,7 +26,11 @@ use crate::{
     contents::medium::Medium,
     error::{DataError, unreadable},
     formats::tree::FileTree,
-    label::splits::{Split, is_container},
+    label::{
+        names::regression_remark,
+        splits::{Split, is_container},
+        targets::Task,
+    },
     limits::memory,
     source::{
         choices::LabelSource,
@@ -37,6 +42,7 @@ use crate::{
 };
 use assembly::{Labels, add_tests, assemble};
 use lists::{Lists, NoLabels};
+use targets::Quantity;
 use words::Path;
 
 const ADVICE: &str = "add a labels.csv with the columns file and label, or sort the files";
@@ -80,22 +86,49 @@ pub(crate) fn inventory(
     hints: &Hints,
 ) -> Result<Inventory, DataError> {
     let mut used_lists = 0;
-    let mut set = labelled(tree, test_only, hints, &mut used_lists)?;
+    let mut quantity = None;
+    let mut set = match (labelled(tree, test_only, hints, &mut used_lists, &mut quantity), quantity)
+    {
+        (Err(_), Some(Quantity { may_be_classes })) => {
+            let hints = &hints.with_task(Task::Regression);
+            let mut set = labelled(tree, test_only, hints, &mut used_lists, &mut None)?;
+            let remark =
+                set.target.as_ref().map(|target| regression_remark(&target.column, may_be_classes));
+            set.remarks.extend(remark);
+            set
+        }
+        (set, _) => set?,
+    };
+    if set.target.is_none() && !hints.expects_classes() {
+        return Err(tree.choice_error(needs_list("its folders are classes", hints)));
+    }
     walk::settle(tree, &mut set.left, set.splits.iter().map(Vec::len).sum::<usize>() + used_lists);
     set.remarks.extend(tree.remarks());
     Ok(set)
 }
 
+/// Why a set without a usable list is refused for another task than classification.
+fn needs_list(why: &str, hints: &Hints) -> String {
+    let task = hints.named_task().unwrap_or_default().name();
+    format!(
+        "{why}; --task {task} needs a list such as labels.csv, with the columns file and target"
+    )
+}
+
+/// Also counts the lists that are used, and tells of a `quantity` in one that has no classes.
 fn labelled(
     tree: &FileTree,
     test_only: bool,
     hints: &Hints,
     used_lists: &mut usize,
+    quantity: &mut Option<Quantity>,
 ) -> Result<Inventory, DataError> {
     let (by_folders, seen) = walk::by_folders(tree, test_only, hints);
     let folders = judge(&seen, hints);
-    let needs_list = tree.medium() == Medium::EmbeddedImages || hints.label.is_some();
-    let named = needs_list.then_some(LabelSource::List).or(hints.labels);
+    let must_be_listed = tree.medium() == Medium::EmbeddedImages
+        || hints.label.is_some()
+        || !hints.expects_classes();
+    let named = must_be_listed.then_some(LabelSource::List).or(hints.labels);
     let are_classes = named.map_or(folders.may_be_classes(), LabelSource::are_folders);
     let is_settled = are_classes && !seen.has_list;
     let lacks_tests = hints.is_current() && by_folders.as_ref().is_ok_and(has_unused_split);
@@ -116,6 +149,11 @@ fn labelled(
         Err(_) if are_classes && by_folders.is_ok() => return by_folders,
         lists => lists?,
     };
+    let may_be_listed = match named {
+        Some(source) => source == LabelSource::List,
+        None => !folders.may_be_classes() || lists.rival_the_folders(),
+    };
+    *quantity = lists.quantity().filter(|_| may_be_listed);
     let known = if test_only { &hints.classes[..] } else { &[] };
     let sources = Sources {
         folders,
@@ -192,9 +230,12 @@ impl Sources<'_> {
         let labels = match source {
             LabelSource::Folders | LabelSource::InnerFolders => return Ok(Choice::Folders(None)),
             LabelSource::Names => names::read(self.paths, self.known),
-            LabelSource::List => {
-                self.lists.labels().map_err(|(NoLabels::Absent(why) | NoLabels::Refused(why))| why)
-            }
+            LabelSource::List => match self.lists.labels() {
+                Err(NoLabels::Absent(why)) if hints.label.is_none() && !hints.expects_classes() => {
+                    return Err(needs_list(&why, hints));
+                }
+                labels => labels.map_err(|(NoLabels::Absent(why) | NoLabels::Refused(why))| why),
+            },
         };
         labels.map(Choice::Other).map_err(|why| match (&hints.label, hints.labels) {
             (Some(column), _) => {

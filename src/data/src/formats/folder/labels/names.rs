@@ -70,6 +70,7 @@ pub(super) fn read(paths: &[Path], known: &[String]) -> Result<Labels, String> {
         Some(Label { class: class(label)?.clone(), split: Some(split(path)) })
     };
     Ok(Labels {
+        target: None,
         of_images: paths.iter().zip(&found).map(of_image).collect(),
         origin: format!(
             "the file names (`{}` of {})",

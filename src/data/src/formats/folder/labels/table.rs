@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use crate::{error::DataError, formats::csv::Sheet};
+use crate::{error::DataError, formats::csv::Sheet, label::targets::Task};
 
 /// Cells of a list, counting those that short rows lack. Each is looked at several times.
 const MAX_CELLS: usize = 1 << 25;
@@ -15,8 +15,8 @@ pub(super) struct Table {
 
 impl Table {
     /// An error completes the sentence "FILE ...".
-    pub(super) fn read(bytes: &[u8]) -> Result<Self, String> {
-        let sheet = Sheet::of_list(Path::new(""), bytes).map_err(|error: DataError| {
+    pub(super) fn read(bytes: &[u8], task: Task) -> Result<Self, String> {
+        let sheet = Sheet::of_list(Path::new(""), bytes, task).map_err(|error: DataError| {
             format!("cannot be read ({})", error.to_string().trim_start_matches([':', ',', ' ']))
         })?;
         let table = Self { first_sample: usize::from(sheet.header().is_some()), sheet };
@@ -40,6 +40,11 @@ impl Table {
             Some(_) => "",
             None => self.sheet.header().map_or("", |header| &header[column]),
         }
+    }
+
+    /// The number in a cell of this column.
+    pub(super) fn number(&self, column: usize, cell: &str) -> Option<f64> {
+        self.sheet.number_like(column, cell)
     }
 
     pub(super) fn remarks(&self) -> Vec<String> {

@@ -1,11 +1,13 @@
 //! Settles a list that has several rows for an image, as one with a row for each annotator.
 //!
 //! Rule: the label with the most rows wins, whatever their order. A tie gives no label.
+//! Numbers and sets of labels are united instead.
 
-use std::collections::BTreeMap;
+use std::{borrow::Cow, collections::BTreeMap};
 
-use super::{column::Column, list::List, words::Path};
+use super::{column::Column, list::List, targets::united, words::Path};
 use crate::{
+    label::collector::TargetForm,
     summary::{counted, listed},
     text::{composed, shown},
 };
@@ -19,7 +21,7 @@ type Votes<'a> = BTreeMap<String, Vec<&'a str>>;
 /// What one list says of the images, by their indices.
 #[derive(Default)]
 pub(super) struct Verdict<'a> {
-    pub(super) labels: BTreeMap<usize, &'a str>,
+    pub(super) labels: BTreeMap<usize, Cow<'a, str>>,
     pub(super) ties: Vec<usize>,
     /// The images whose label has outvoted another.
     pub(super) majorities: Vec<usize>,
@@ -27,7 +29,12 @@ pub(super) struct Verdict<'a> {
 
 impl<'a> Verdict<'a> {
     /// Refuses a list whose rows are not votes, but name several things in one image.
-    pub(super) fn of(list: &List<'_>, column: &'a Column, images: &[Path]) -> Result<Self, String> {
+    pub(super) fn of(
+        list: &List<'_>,
+        column: &'a Column,
+        form: Option<&TargetForm>,
+        images: &[Path],
+    ) -> Result<Self, String> {
         let mut rows: Vec<(usize, &str)> = list
             .entries
             .iter()
@@ -40,12 +47,18 @@ impl<'a> Verdict<'a> {
         let mut first_dispute = None;
         for rows in rows.chunk_by(|(one, _), (other, _)| one == other) {
             let (image, _) = rows[0];
+            if let Some(form) = form {
+                verdict
+                    .labels
+                    .insert(image, united(rows.iter().map(|(_, cell)| *cell), form).into());
+                continue;
+            }
             let mut votes = Votes::new();
             for (_, label) in rows {
                 votes.entry(composed(label)).or_default().push(label);
             }
             let winner = winner(&votes);
-            verdict.labels.extend(winner.map(|label| (image, label)));
+            verdict.labels.extend(winner.map(|label| (image, label.into())));
             if votes.len() > 1 {
                 first_dispute.get_or_insert((image, votes));
                 match winner {
@@ -59,7 +72,7 @@ impl<'a> Verdict<'a> {
             return Ok(verdict);
         };
         Err(format!(
-            "{} gives {} several labels ({}), where a file has one class; keep one label for each",
+            "{} gives {} several labels ({}), where a file has one class; keep one label for each, or give --task multilabel",
             list.name(),
             shown(&images[image].text),
             listed(votes.keys().map(|label| shown(label).into_owned()))

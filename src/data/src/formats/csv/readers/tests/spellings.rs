@@ -127,7 +127,7 @@ fn a_wrong_label_column_is_named() {
     says(format!("x,sold\n{}", dated.collect::<String>()), "column `sold`: too few rows");
     let prices: String = (0..600).map(|at| format!("{},{}\n", at % 7, 10 + at % 40)).collect();
     let prices = format!("x,price\n{prices}");
-    says(&prices, "look like a quantity");
+    says(&prices, "`price` looks like a quantity");
     assert!(read(&prices, &Hints { are_classes: true, ..Hints::default() }).is_ok());
 }
 

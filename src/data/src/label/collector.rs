@@ -1,0 +1,211 @@
+//! Gathers the numbers or the sets of labels of a set, from tables and from lists of files alike.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::{
+    columns::flag,
+    joined::Joining,
+    names::MAX_LABEL,
+    targets::{MAX_LABELS, MAX_TARGET_BYTES, Targets, Task},
+};
+use crate::{
+    conventions::Details,
+    formats::csv::is_spreadsheet_error,
+    limits::memory,
+    source::hints::Hints,
+    text::{composed, shown, thousands},
+};
+
+const OTHER_COLUMN: &str = "choose another label column (--target COLUMN)";
+
+/// How the files write a target that is not a class.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum TargetForm {
+    Number,
+    /// All labels in one cell.
+    Joined(Joining),
+    /// A column of 0 and 1 for each label. These are their names, sorted.
+    Flags(Vec<String>),
+}
+
+impl TargetForm {
+    /// For a column with these different cells.
+    pub(crate) fn joined(cells: &BTreeSet<&str>, hints: &Hints) -> Self {
+        let known = hints.classes.iter().map(String::as_str).collect();
+        let cells = cells.iter().copied().filter(|cell| !is_withheld(cell)).collect();
+        Self::Joined(Joining::detect(&cells, hints.label_separator, &known))
+    }
+
+    pub(crate) fn task(&self) -> Task {
+        if *self == Self::Number { Task::Regression } else { Task::Multilabel }
+    }
+
+    /// Records what is needed to read further files alike.
+    pub(crate) fn record(&self, details: &mut Details) {
+        match self {
+            Self::Number => {}
+            Self::Joined(joining) => details.label_separator = joining.separator,
+            Self::Flags(names) => details.label_columns.clone_from(names),
+        }
+    }
+}
+
+/// Whether a cell says that its labels are unknown. An empty one says that there are none.
+pub(crate) fn is_withheld(cell: &str) -> bool {
+    matches!(cell, "?" | "-1") || is_spreadsheet_error(cell)
+}
+
+/// What is learnt of one sample.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) enum Target {
+    Number(f64),
+    Labels(BTreeSet<String>),
+}
+
+impl Target {
+    /// From the name and the cell of each column of flags; `None` unless all are 0 or 1.
+    pub(crate) fn of_flags<'a>(flags: impl Iterator<Item = (&'a String, &'a str)>) -> Option<Self> {
+        let mut labels = BTreeSet::new();
+        for (name, cell) in flags {
+            labels.extend(flag(cell)?.then(|| composed(name)));
+        }
+        Some(Self::Labels(labels))
+    }
+
+    /// Its one spelling, which is never empty: a plain number, or a JSON list.
+    pub(crate) fn to_cell(&self) -> String {
+        match self {
+            Self::Number(number) => number.to_string(),
+            Self::Labels(labels) => serde_json::to_string(labels).unwrap_or_default(),
+        }
+    }
+
+    /// The inverse of [`Target::to_cell`].
+    pub(crate) fn from_cell(cell: &str) -> Self {
+        let labels = |_| Self::Labels(serde_json::from_str(cell).unwrap_or_default());
+        cell.parse().map_or_else(labels, Self::Number)
+    }
+}
+
+/// The targets of the samples so far. An error is the reason for refusing their column.
+pub(crate) struct Collector {
+    task: Task,
+    numbers: Vec<f64>,
+    /// The labels, numbered as they first came.
+    names: BTreeMap<String, u16>,
+    /// Those of all samples, and where each sample's end.
+    labels: Vec<u16>,
+    ends: Vec<usize>,
+}
+
+impl Collector {
+    pub(crate) fn new(form: &TargetForm) -> Result<Self, String> {
+        let mut all = Self {
+            task: form.task(),
+            numbers: Vec::new(),
+            names: BTreeMap::new(),
+            labels: Vec::new(),
+            ends: Vec::new(),
+        };
+        if let TargetForm::Flags(names) = form {
+            names.iter().try_for_each(|name| all.number_of(composed(name)).map(drop))?;
+        }
+        Ok(all)
+    }
+
+    fn number_of(&mut self, label: String) -> Result<u16, String> {
+        if label.len() > MAX_LABEL {
+            return Err(format!("`{:.40}` is too long for a label; {OTHER_COLUMN}", shown(&label)));
+        }
+        let next = self.names.len() as u16;
+        let number = *self.names.entry(label).or_insert(next);
+        if self.names.len() > MAX_LABELS {
+            let most = thousands(MAX_LABELS as u64);
+            return Err(format!(
+                "more than {most} different labels; remove rare ones, or {OTHER_COLUMN}"
+            ));
+        }
+        Ok(number)
+    }
+
+    pub(crate) fn push(&mut self, target: Target) -> Result<(), String> {
+        match target {
+            Target::Number(number) => self.numbers.push(number),
+            Target::Labels(labels) => {
+                for label in labels {
+                    let number = self.number_of(label)?;
+                    if self.labels.len() == self.labels.capacity() {
+                        require(2 * size_of_val(&self.labels[..]) as u64)?;
+                    }
+                    self.labels.push(number);
+                }
+                self.ends.push(self.labels.len());
+            }
+        }
+        Ok(())
+    }
+
+    /// The names of the labels, or that of the `column` of numbers, and the targets in the order of their arrival.
+    pub(crate) fn finish(
+        self,
+        column: &str,
+        test_only: bool,
+    ) -> Result<(Vec<String>, Targets), String> {
+        let samples = self.numbers.len().max(self.ends.len());
+        let bytes = samples as u64 * self.task.width(self.names.len()) as u64;
+        if bytes > MAX_TARGET_BYTES {
+            let most = MAX_TARGET_BYTES >> 30;
+            return Err(format!(
+                "the targets take more than {most} GiB; use fewer samples or labels"
+            ));
+        }
+        // The splits get a copy.
+        require(2 * bytes)?;
+        if self.task == Task::Regression {
+            self.check_numbers(test_only)?;
+            return Ok((vec![column.to_owned()], Targets::of_numbers(self.numbers)));
+        }
+        if self.labels.is_empty() {
+            return Err(format!("no sample has a label; fill some in, or {OTHER_COLUMN}"));
+        }
+        let sorted = self.sorted_names();
+        let mut places = vec![0; sorted.len()];
+        for (place, name) in sorted.iter().enumerate() {
+            places[usize::from(self.names[name])] = place;
+        }
+        let starts = [&0].into_iter().chain(&self.ends);
+        let sets = starts.zip(&self.ends).map(|(start, end)| {
+            self.labels[*start..*end].iter().map(|label| places[usize::from(*label)])
+        });
+        let targets = Targets::of_sets(sorted.len(), sets);
+        Ok((sorted, targets))
+    }
+
+    fn check_numbers(&self, test_only: bool) -> Result<(), String> {
+        let Some(first) = self.numbers.first() else {
+            return Err(format!("no sample has a number; fill some in, or {OTHER_COLUMN}"));
+        };
+        if !test_only && self.numbers.iter().all(|number| number == first) {
+            return Err(format!(
+                "the number is always {first}, so there is nothing to learn; {OTHER_COLUMN}"
+            ));
+        }
+        Ok(())
+    }
+
+    /// As classes are: by value if all are numbers.
+    fn sorted_names(&self) -> Vec<String> {
+        let value = |name: &String| name.parse::<f64>().ok();
+        let mut names = Vec::from_iter(self.names.keys().cloned());
+        if names.iter().all(|name| value(name).is_some_and(f64::is_finite)) {
+            names.sort_by(|one, other| {
+                value(one).unwrap_or(0.0).total_cmp(&value(other).unwrap_or(0.0))
+            });
+        }
+        names
+    }
+}
+
+fn require(bytes: u64) -> Result<(), String> {
+    memory::require(bytes).map_err(|error| error.to_string())
+}
