@@ -50,6 +50,7 @@ impl Below<'_> {
                 logits: None,
                 labels: widened(labels).into(),
                 negatives,
+                outputs: None,
             },
             Self::Layer(below, labels) => LayerInput {
                 labels: widened(labels).into(),

@@ -12,6 +12,7 @@
 //! - `ops` lists a layer's operations, which use the products and poolings of `layer`. `onnx` exports them.
 //! - Operations and an `optimizer` make up a `shard`, and shards a `network`.
 //! - `backbone` describes the pretrained networks, and turns photos into features with them. `probe` starts a layer on those.
+//! - `target` has the loss, the metrics and the answers of a class, a set of labels and a number.
 //! - `change` merges the branches of a chapter.
 //! - `encoding` converts activations to bytes and back.
 //! - `numerics` has sums, memory and threads; `machine` measures a processor.
@@ -64,6 +65,7 @@ mod rng;
 mod samples;
 mod shard;
 mod spec;
+mod target;
 #[cfg(test)]
 mod tests;
 
@@ -111,3 +113,6 @@ pub use spec::{
     Architecture, ArchitectureError, Delta, Encoding, Head, LabelEmbedding, LrSchedule, Negatives,
     NetworkSpec, Norm, Objective, Precision, Shard,
 };
+#[doc(hidden)]
+pub use target::Validation;
+pub use target::{Estimate, Figure, Figures, LabelMetrics, LabelSet, Metrics, NumberScale, Target};

@@ -39,20 +39,11 @@ pub struct Answers {
 }
 
 impl Answers {
-    /// Class probabilities from one classifier's scores (N x classes). Independent heads are
-    /// averaged, because their sum would be overconfident.
+    /// The outputs for one classifier's scores (N x classes). They are probabilities, unless the [target](crate::Target) is a
+    /// number.
     #[must_use]
     pub fn probabilities(spec: &NetworkSpec, scores: &Array2<f32>) -> Array2<f32> {
-        let counted = (0..spec.depth()).filter(|layer| spec.counts(*layer)).count();
-        let heads = if spec.objective == Objective::Softmax { counted } else { 1 };
-        let mut all = scores / heads as f32;
-        for mut row in all.rows_mut() {
-            let most = row.iter().copied().fold(f32::NEG_INFINITY, f32::max);
-            let power = |x: &f32| libm::exp(f64::from(x - most));
-            let sum: f64 = row.iter().map(power).sum();
-            row.mapv_inplace(|x| (power(&x) / sum) as f32);
-        }
-        all
+        spec.target().outputs(spec.mean_logits(scores))
     }
 
     /// The class with the highest score for each image; ties go to the first.
@@ -72,6 +63,13 @@ impl Answers {
 }
 
 impl NetworkSpec {
+    /// Independent heads are averaged, because their sum would be overconfident.
+    pub(crate) fn mean_logits(&self, scores: &Array2<f32>) -> Array2<f32> {
+        let counted = (0..self.depth()).filter(|layer| self.counts(*layer)).count();
+        let heads = if self.objective == Objective::Softmax { counted } else { 1 };
+        scores / heads as f32
+    }
+
     fn largest_map(&self) -> usize {
         (0..self.depth())
             .flat_map(|layer| self.ops(layer))

@@ -109,7 +109,10 @@ impl Network {
         for layer in 1..self.spec.depth() {
             let shards_below = self.rounded(shards, workers);
             let below = concat_in(shards_below, &mut self.buffers, workers);
-            let read = LayerInput::from_outputs(&below, &input.labels);
+            let read = LayerInput {
+                outputs: input.outputs,
+                ..LayerInput::from_outputs(&below, &input.labels)
+            };
             let (above, more) = self.learn_layer(layer, &read, workers);
             self.buffers.give(below.states);
             shards = above;

@@ -15,9 +15,15 @@ const ROUNDING_VARIANCE: f32 = 1.0;
 const MIN_VARIANCE: f32 = 1e-5;
 
 /// The share of the labels' variance that a ridge classifier explains on held-out samples (R squared). `features` has
-/// a row of bytes for each label, and `folds` the samples that are held out in turn.
+/// a row of bytes for each label, and `folds` the samples that are held out in turn. Where `outputs` has columns, it
+/// takes the place of the labels.
 #[must_use]
-pub fn probe_score(features: &[u8], labels: &[u16], folds: &[Vec<usize>]) -> f32 {
+pub fn probe_score(
+    features: &[u8],
+    labels: &[u16],
+    outputs: &Array2<f32>,
+    folds: &[Vec<usize>],
+) -> f32 {
     let count = labels.len();
     let width = features.len() / count;
     let mut by_feature = centred(Array2::from_shape_fn((width, count), |(at, sample)| {
@@ -30,9 +36,14 @@ pub fn probe_score(features: &[u8], labels: &[u16], folds: &[Vec<usize>]) -> f32
     // The constant stands for a bias.
     let gram = times(by_feature.t(), by_feature.view(), &Inline) / width as f32 + 1.0;
     let classes = labels.iter().max().map_or(0, |last| usize::from(*last) + 1);
-    let targets = centred(Array2::from_shape_fn((classes, count), |(class, sample)| {
-        (usize::from(labels[sample]) == class).into()
-    }));
+    let targets = centred(match outputs.ncols() {
+        0 => Array2::from_shape_fn((classes, count), |(class, sample)| {
+            (usize::from(labels[sample]) == class).into()
+        }),
+        columns => {
+            Array2::from_shape_fn((columns, count), |(column, sample)| outputs[[sample, column]])
+        }
+    });
     let mut error = 0.0;
     for held_out in folds {
         let learnt: Vec<usize> = (0..count).filter(|sample| !held_out.contains(sample)).collect();
@@ -135,7 +146,12 @@ mod tests {
             let feature = |at: usize| {
                 (100.0 * noise.unit()) as u8 + signal * u8::from(at / 300 % 3 == at % 3)
             };
-            probe_score(&Vec::from_iter((0..60 * 300).map(feature)), &labels, &folds)
+            probe_score(
+                &Vec::from_iter((0..60 * 300).map(feature)),
+                &labels,
+                &Array2::zeros((60, 0)),
+                &folds,
+            )
         });
         assert!(none < 0.05 && weak > 0.3 && strong > weak.max(0.95), "{none} {weak} {strong}");
     }

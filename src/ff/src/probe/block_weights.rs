@@ -2,6 +2,7 @@
 
 use ndarray::{Array2, Axis};
 
+use super::centre;
 use super::cholesky::Cholesky;
 use crate::backbone::Pretrained;
 use crate::numerics::Inline;
@@ -12,6 +13,8 @@ use crate::samples::Label;
 
 /// The ridge penalty, where a sample's features have length 1.
 const PENALTY: f32 = 0.1;
+/// Those that are tried for labels and numbers, which may be mostly noise.
+const PENALTIES: [f32; 5] = [0.03, 0.1, 0.3, 1.0, 3.0];
 
 /// The samples that take part. With many classes they come from some of them, so that each has several.
 const MAX_SAMPLES: usize = 400;
@@ -48,22 +51,62 @@ impl Pretrained {
     }
 }
 
-pub(super) fn regularized(mut gram: Array2<f32>) -> Array2<f32> {
-    gram.diag_mut().mapv_inplace(|square| square + PENALTY);
+pub(super) fn regularized(mut gram: Array2<f32>, penalty: f32) -> Array2<f32> {
+    gram.diag_mut().mapv_inplace(|square| square + penalty);
     gram
 }
 
-/// The factor for each standardised feature, after which a sample has a length of about 1.
+pub(super) struct Weighting {
+    /// The factor for each standardised feature, after which a sample has a length of about 1.
+    pub(super) gains: Vec<f32>,
+    pub(super) penalty: f32,
+}
+
 pub(super) fn weigh(
     features: &Array2<f32>,
     labels: &[Label],
     classes: usize,
     blocks: &[FeatureBlock],
-) -> Vec<f32> {
-    let validation = CrossValidation::new(features, labels, classes, blocks);
+) -> Weighting {
+    let quota = (MAX_SAMPLES / classes).max(MIN_PER_CLASS);
+    let of_class = |class| {
+        (0..labels.len()).filter(move |sample| usize::from(labels[*sample]) == class).take(quota)
+    };
+    let chosen: Vec<usize> = (0..classes).flat_map(of_class).take(MAX_SAMPLES).collect();
+    let labels = Vec::from_iter(chosen.iter().map(|sample| labels[*sample]));
+    let targets = Array2::from_shape_fn((chosen.len(), classes), |(at, class)| {
+        f32::from(usize::from(labels[at]) == class) - 1.0 / classes as f32
+    });
+    let validation =
+        CrossValidation::new(&features.select(Axis(0), &chosen), &labels, targets, blocks);
+    search(&validation, blocks, PENALTY)
+}
+
+/// The same for a fit to these logits, whose samples are in random order.
+pub(super) fn weigh_for_logits(
+    features: &Array2<f32>,
+    logits: &Array2<f32>,
+    blocks: &[FeatureBlock],
+) -> Weighting {
+    let chosen = Vec::from_iter(0..features.nrows().min(MAX_SAMPLES));
+    let mut targets = logits.select(Axis(0), &chosen);
+    centre(&mut targets);
+    let validation = CrossValidation::new(
+        &features.select(Axis(0), &chosen),
+        &vec![0; chosen.len()],
+        targets,
+        blocks,
+    );
+    let prior = shares(blocks, &vec![0; blocks.len()]);
+    let errors = PENALTIES.map(|penalty| (validation.error(&prior, penalty), penalty));
+    let best = errors.into_iter().min_by(|(one, _), (other, _)| one.total_cmp(other));
+    search(&validation, blocks, best.map_or(PENALTY, |(_, penalty)| penalty))
+}
+
+fn search(validation: &CrossValidation, blocks: &[FeatureBlock], penalty: f32) -> Weighting {
     let cost = |doublings: &[i32]| {
         let distance: i32 = doublings.iter().map(|count| count * count).sum();
-        validation.error(&shares(blocks, doublings))
+        validation.error(&shares(blocks, doublings), penalty)
             * (1.0 + CAUTION * distance as f32 / validation.twins.len() as f32)
     };
     let mut best = vec![0; blocks.len()];
@@ -81,7 +124,9 @@ pub(super) fn weigh(
         }
     }
     let weighed = blocks.iter().zip(shares(blocks, &best));
-    weighed.flat_map(|(block, share)| vec![(share / block.len as f32).sqrt(); block.len]).collect()
+    let gains =
+        weighed.flat_map(|(block, share)| vec![(share / block.len as f32).sqrt(); block.len]);
+    Weighting { gains: gains.collect(), penalty }
 }
 
 fn shares(blocks: &[FeatureBlock], doublings: &[i32]) -> Vec<f32> {
@@ -105,52 +150,40 @@ impl CrossValidation {
     fn new(
         features: &Array2<f32>,
         labels: &[Label],
-        classes: usize,
+        targets: Array2<f32>,
         blocks: &[FeatureBlock],
     ) -> Self {
-        let quota = (MAX_SAMPLES / classes).max(MIN_PER_CLASS);
-        let of_class = |class| {
-            (0..labels.len())
-                .filter(move |sample| usize::from(labels[*sample]) == class)
-                .take(quota)
-        };
-        let chosen: Vec<usize> = (0..classes).flat_map(of_class).take(MAX_SAMPLES).collect();
-        let label = |at: usize| usize::from(labels[chosen[at]]);
-        let features = features.select(Axis(0), &chosen);
-        let count = chosen.len();
+        let count = labels.len();
         let mut grams = Vec::new();
         let mut first = 0;
         for block in blocks {
             grams.push(
-                times_transposed(columns(&features, first..first + block.len), &Inline)
+                times_transposed(columns(features, first..first + block.len), &Inline)
                     / block.len as f32,
             );
             first += block.len;
         }
         let product = |a: usize, b: usize| grams.iter().map(|gram| gram[[a, b]]).sum::<f32>();
         let twin = |at: usize| {
-            let others = (0..count).filter(|other| *other != at && label(*other) == label(at));
+            let others = (0..count).filter(|other| *other != at && labels[*other] == labels[at]);
             let similarity = |other: &usize| {
                 product(at, *other) / product(*other, *other).sqrt().max(f32::EPSILON)
             };
             others.clone().nth(1).and(others.max_by(|a, b| similarity(a).total_cmp(&similarity(b))))
         };
         let twins = (0..count).map(twin).collect();
-        let targets = Array2::from_shape_fn((count, classes), |(at, class)| {
-            f32::from(label(at) == class) - 1.0 / classes as f32
-        });
         Self { grams, targets, twins }
     }
 
     /// The squared error of all held-out answers (Rasmussen and Williams 2006, section 5.4.2, for two samples at a time).
-    fn error(&self, shares: &[f32]) -> f32 {
+    fn error(&self, shares: &[f32], penalty: f32) -> f32 {
         // The ones stand for a bias.
         let mut gram = Array2::ones(self.grams[0].dim());
         self.grams
             .iter()
             .zip(shares)
             .for_each(|(of_block, share)| gram.scaled_add(*share, of_block));
-        let inverse = Cholesky::of(regularized(gram)).inverse();
+        let inverse = Cholesky::of(regularized(gram, penalty)).inverse();
         let solution = times(inverse.view(), self.targets.view(), &Inline);
         let errors = Array2::from_shape_fn(solution.dim(), |(at, class)| {
             let twin = self.twins[at].unwrap_or(at);

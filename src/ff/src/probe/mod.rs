@@ -12,7 +12,7 @@ mod tests;
 use ndarray::Array2;
 
 pub use self::block_weights::FeatureBlock;
-use self::block_weights::{regularized, weigh};
+use self::block_weights::{Weighting, regularized, weigh, weigh_for_logits};
 use self::cholesky::Cholesky;
 use crate::numerics::Inline;
 use crate::numerics::matrix::{flat, flat_mut};
@@ -89,21 +89,33 @@ impl LinearProbe {
 
     /// `blocks` cover all features. With `is_balanced`, rare classes count as much as common ones.
     #[must_use]
-    pub fn fit(samples: Batch, classes: usize, blocks: &[FeatureBlock], is_balanced: bool) -> Self {
-        let Batch { pixels: inputs, labels, .. } = samples;
+    pub fn fit(
+        samples: Batch,
+        spec: &NetworkSpec,
+        blocks: &[FeatureBlock],
+        is_balanced: bool,
+    ) -> Self {
+        let classes = spec.classes;
+        let Batch { pixels: inputs, labels, outputs, .. } = samples;
+        let ideal = spec.target().ideal_logits(outputs.view()).map(|logits| logits / LOGIT);
         let mut scaled = inputs.clone();
         let [_, variances] = centre(&mut scaled);
         let inverse_deviations: Vec<f32> =
             variances.iter().map(|variance| 1.0 / (variance + ROUNDING_VARIANCE).sqrt()).collect();
         scale_columns(&mut scaled, &inverse_deviations);
-        let gains = weigh(&scaled, &labels, classes, blocks);
+        let Weighting { gains, penalty } = match &ideal {
+            Some(ideal) => weigh_for_logits(&scaled, ideal, blocks),
+            None => weigh(&scaled, &labels, classes, blocks),
+        };
+        let even_share = if ideal.is_some() { 0.0 } else { 1.0 / classes as f32 };
         scale_columns(&mut scaled, &gains);
 
-        let mut targets = Array2::from_shape_fn((labels.len(), classes), |(sample, class)| {
-            f32::from(usize::from(labels[sample]) == class)
+        let mut targets = ideal.unwrap_or_else(|| {
+            Array2::from_shape_fn((labels.len(), classes), |(sample, class)| {
+                f32::from(usize::from(labels[sample]) == class)
+            })
         });
         let [shares, _] = centre(&mut targets);
-        let even_share = 1.0 / classes as f32;
         let mut offsets: Vec<f32> = shares.iter().map(|share| share - even_share).collect();
         if is_balanced {
             // The fit is nearly exact, so weights on its samples would change nothing.
@@ -111,8 +123,8 @@ impl LinearProbe {
             scale_columns(&mut targets, &Vec::from_iter(shares.iter().map(gain)));
             offsets.fill(0.0);
         }
-        let solution =
-            Cholesky::of(regularized(times_transposed(scaled.view(), &Inline))).solve(&targets);
+        let solution = Cholesky::of(regularized(times_transposed(scaled.view(), &Inline), penalty))
+            .solve(&targets);
         scale_columns(&mut scaled, &gains);
         scale_columns(&mut scaled, &inverse_deviations);
         Self { weights: times(scaled.t(), solution.view(), &Inline), offsets, inputs }

@@ -30,7 +30,7 @@ fn samples(seed: u64, count: usize, telling_block: usize) -> (Array2<f32>, Vec<u
 
 fn start(features: Array2<f32>, labels: Vec<u16>, is_balanced: bool) -> ShardState {
     let input = Batch::new(&spec(), features, labels, Vec::new());
-    LinearProbe::fit(input, CLASSES, &BLOCKS, is_balanced).first_state(&spec())
+    LinearProbe::fit(input, &spec(), &BLOCKS, is_balanced).first_state(&spec())
 }
 
 #[test]
@@ -39,7 +39,7 @@ fn three_samples_a_class_find_the_block_that_tells() {
         let telling = seed as usize % 3;
         let (mut features, labels) = samples(seed, 3 * CLASSES, telling);
         centre(&mut features);
-        let gains = weigh(&features, &labels, CLASSES, &BLOCKS);
+        let gains = weigh(&features, &labels, CLASSES, &BLOCKS).gains;
         for other in [1, 2].map(|step| (telling + step) % 3) {
             assert!(gains[100 * telling] > 1.4 * gains[100 * other], "seed {seed}");
         }
@@ -63,7 +63,7 @@ fn the_layer_answers_before_its_first_step() {
 fn a_mean_of_fits_beats_each_of_them() {
     let fit = |seed: usize| {
         let (features, labels) = samples(seed as u64, CLASSES, 1);
-        LinearProbe::fit(Batch::new(&spec(), features, labels, Vec::new()), CLASSES, &BLOCKS, false)
+        LinearProbe::fit(Batch::new(&spec(), features, labels, Vec::new()), &spec(), &BLOCKS, false)
     };
     let state = |seeds: std::ops::Range<usize>| {
         LinearProbe::mean(seeds.map(fit)).unwrap().first_state(&spec())

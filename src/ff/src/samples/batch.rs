@@ -2,11 +2,12 @@
 
 use std::borrow::Cow;
 
-use ndarray::Array2;
+use ndarray::{Array2, aview2};
 
 use crate::shard::Activations;
 
 use crate::spec::NetworkSpec;
+use crate::target::Truth;
 
 /// The number of a class, from 0.
 pub type Label = u16;
@@ -25,6 +26,16 @@ pub struct Batch {
     pub labels: Vec<Label>,
     /// B wrong labels; empty without a negative pass. Only goodness has one, and its labels fit a byte.
     pub negatives: Vec<u8>,
+    /// The right outputs of labels or a number, from [`Target::encode`](crate::Target::encode); empty for classes.
+    pub outputs: Array2<f32>,
+}
+
+impl Batch {
+    /// The same samples with these right outputs.
+    #[must_use]
+    pub fn with_outputs(self, outputs: Array2<f32>) -> Self {
+        Self { outputs, ..self }
+    }
 }
 
 /// The input of any layer in one step.
@@ -35,13 +46,20 @@ pub struct LayerInput<'a> {
     pub(crate) logits: Option<&'a Array2<f32>>,
     pub(crate) labels: Cow<'a, [Label]>,
     pub(crate) negatives: &'a [u8],
+    pub(crate) outputs: Option<&'a Array2<f32>>,
 }
 
 impl<'a> LayerInput<'a> {
     /// For the first layer.
     #[must_use]
-    pub fn from_batch(Batch { pixels, labels, negatives }: &'a Batch) -> Self {
-        Self { values: pixels, logits: None, labels: labels.into(), negatives }
+    pub fn from_batch(Batch { pixels, labels, negatives, outputs }: &'a Batch) -> Self {
+        Self {
+            values: pixels,
+            logits: None,
+            labels: labels.into(),
+            negatives,
+            outputs: Some(outputs),
+        }
     }
 
     /// For an upper layer: the outputs of the one below, and the right labels.
@@ -52,6 +70,21 @@ impl<'a> LayerInput<'a> {
             logits: Some(&below.logits),
             labels: labels.into(),
             negatives: &[],
+            outputs: None,
+        }
+    }
+
+    /// The same with the right outputs of labels or a number, as in [`Batch::outputs`].
+    #[must_use]
+    pub fn with_outputs(self, outputs: &'a Array2<f32>) -> Self {
+        Self { outputs: Some(outputs), ..self }
+    }
+
+    pub(crate) fn truth(&self) -> Truth<'_> {
+        let none = || aview2::<f32, 0>(&[]);
+        Truth {
+            labels: &self.labels,
+            outputs: self.outputs.map_or_else(none, |outputs| outputs.view()),
         }
     }
 

@@ -27,7 +27,7 @@ impl Batch {
         labels: Vec<Label>,
         negatives: Vec<u8>,
     ) -> Self {
-        Self { pixels: prepare(spec, pixels), labels, negatives }
+        Self { pixels: prepare(spec, pixels), labels, negatives, outputs: Array2::default((0, 0)) }
     }
 }
 

@@ -5,18 +5,18 @@ use ndarray::Array2;
 use super::activations::Activations;
 use super::dropout::Dropout;
 use super::fault::Fault;
+use super::head::HeadPass;
 use super::head::joint::passed_up;
-use super::head::{HeadPass, Outcome};
 use super::pass::{Mode, Pass};
 use super::state::ShardState;
-use super::{Context, goodness, head};
+use super::{Context, goodness};
 use crate::numerics::Buffers;
 use crate::numerics::matrix::{flat, flat_mut, rows};
 use crate::numerics::product::product;
 use crate::numerics::workers::Phase;
 use crate::optimizer::{Group, Rule};
-use crate::samples::Label;
 use crate::spec::Objective;
+use crate::target::{Outcome, Truth};
 
 /// The measurements of one step of a shard.
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -53,12 +53,12 @@ impl ShardState {
         cx: &mut Context<'_>,
         rule: &Rule,
         below: &Array2<f32>,
-        labels: &[Label],
+        truth: Truth<'_>,
     ) -> (Activations, StepReport) {
         let outputs = self.activate(cx, &Dropout::new(cx.spec, cx.shard, self.step));
         let (logits, report) = match cx.spec.objective {
-            Objective::Goodness => self.goodness(cx, rule, &outputs, below, labels),
-            Objective::Softmax => (below.clone(), self.softmax(cx, rule, &outputs, labels)),
+            Objective::Goodness => self.goodness(cx, rule, &outputs, below, truth),
+            Objective::Softmax => (below.clone(), self.softmax(cx, rule, &outputs, truth)),
         };
         let logits = if cx.spec.counts(cx.shard.layer) { logits } else { below.clone() };
         report.with(cx.spec.objective, Activations { states: outputs.states, logits })
@@ -71,17 +71,18 @@ impl ShardState {
         rule: &Rule,
         inputs: &Array2<f32>,
         below: &Array2<f32>,
-        labels: &[Label],
+        truth: Truth<'_>,
     ) -> (Activations, StepReport) {
         let wiring = cx.spec.wiring(cx.shard);
         let dropout = Dropout::new(cx.spec, cx.shard, self.step);
-        let layer_rule = cx.spec.layer_rule(cx.shard.layer, self.step, labels.len());
+        let layer_rule = cx.spec.layer_rule(cx.shard.layer, self.step, truth.labels.len());
         let mode = layer_rule.map_or(Mode::Inference, |_| Mode::Training(&dropout));
         let layer = Pass::of_layer(&wiring, inputs).forward(cx, self, mode);
         let head =
             HeadPass::new(cx, self, &wiring, layer.outputs(), Mode::Training(&Dropout::none()));
-        let mut errors = self.logits(cx, head.features(), &cx.spec.prior_logits(labels.len()));
-        let outcome = head::gradients(&mut errors, labels, cx.spec.label_smoothing);
+        let mut errors =
+            self.logits(cx, head.features(), &cx.spec.prior_logits(truth.labels.len()));
+        let outcome = cx.spec.target().gradients(&mut errors, truth, cx.spec.label_smoothing);
         let gradients = head.backward(cx, self, rule, &errors);
         match &layer_rule {
             Some(rule) => drop(layer.backward(cx, self, rule, gradients)),
@@ -91,7 +92,7 @@ impl ShardState {
         let states = layer.finish(cx);
         let outputs = passed_up(cx, states, below);
         if let Some(place) = &wiring.joint {
-            self.train_joint(cx.spec, place, &outputs.logits, labels);
+            self.train_joint(cx.spec, place, &outputs.logits, truth);
         }
         report.with(Objective::Softmax, outputs)
     }
@@ -102,11 +103,12 @@ impl ShardState {
         cx: &mut Context<'_>,
         inputs: &Array2<f32>,
         below: &Array2<f32>,
-        labels: &[Label],
+        truth: Truth<'_>,
     ) -> (Activations, StepReport) {
         let (outputs, mut logits) = self.infer_ops(cx, inputs, below);
-        cx.spec.record_validation(cx.shard, self.step, &logits, &mut self.statistics);
-        let report = StepReport::of_softmax(&head::gradients(&mut logits, labels, 0.0), 0.0);
+        cx.spec.record_validation(cx.shard, self.step, &logits, truth, &mut self.statistics);
+        let report =
+            StepReport::of_softmax(&cx.spec.target().gradients(&mut logits, truth, 0.0), 0.0);
         report.with(Objective::Softmax, outputs)
     }
 
@@ -155,9 +157,9 @@ impl ShardState {
         rule: &Rule,
         outputs: &Outputs,
         below: &Array2<f32>,
-        labels: &[Label],
+        truth: Truth<'_>,
     ) -> (Array2<f32>, StepReport) {
-        let batch = labels.len();
+        let batch = truth.labels.len();
         let width = self.statistics.len();
         cx.mark(Phase::Directions);
         let h = &mut flat_mut(&mut cx.buffers.h)[..2 * batch * width];
@@ -170,7 +172,7 @@ impl ShardState {
         let neutral = rows(&outputs.states, 2 * batch..3 * batch);
         let logits = self.logits(cx, neutral, below);
         let mut errors = logits.clone();
-        let outcome = head::gradients(&mut errors, labels, 0.0);
+        let outcome = cx.spec.target().gradients(&mut errors, truth, 0.0);
         let report = StepReport {
             loss: goodness::loss(scores, width),
             head_loss: outcome.loss,
@@ -189,11 +191,11 @@ impl ShardState {
         cx: &mut Context<'_>,
         rule: &Rule,
         outputs: &Outputs,
-        labels: &[Label],
+        truth: Truth<'_>,
     ) -> StepReport {
         let Outputs { states, slope } = outputs;
-        let mut errors = self.logits(cx, states.view(), &cx.spec.prior_logits(labels.len()));
-        let outcome = head::gradients(&mut errors, labels, cx.spec.label_smoothing);
+        let mut errors = self.logits(cx, states.view(), &cx.spec.prior_logits(truth.labels.len()));
+        let outcome = cx.spec.target().gradients(&mut errors, truth, cx.spec.label_smoothing);
         product(errors.view(), self.head.value.t(), cx.buffers.h.view_mut(), cx.workers);
         cx.mark(Phase::Directions);
         let Buffers { h, goodness, .. } = cx.buffers;

@@ -21,8 +21,9 @@ use crate::numerics::Buffers;
 use crate::numerics::matrix::{flat, flat_mut, rows};
 use crate::numerics::workers::{Phase, Workers};
 use crate::optimizer::Rule;
-use crate::samples::{Label, LayerInput};
+use crate::samples::LayerInput;
 use crate::spec::{NetworkSpec, Objective, Precision, Shard};
+use crate::target::Truth;
 
 impl ShardState {
     /// Trains the shard for one step. The outputs are not rounded.
@@ -41,11 +42,11 @@ impl ShardState {
         let batch = input.labels.len();
         let below = input.lower_logits(spec);
         if spec.objective == Objective::Softmax || input.logits.is_some() {
-            return self.train_on(cx, input.values, &below, &input.labels);
+            return self.train_on(cx, input.values, &below, input.truth());
         }
         let scales = self.multiply_labelled(cx, input);
         let rule = spec.rule(shard.layer, self.step, batch);
-        let result = self.objective(cx, &rule, &below, &input.labels);
+        let result = self.objective(cx, &rule, &below, input.truth());
         cx.mark(Phase::Directions);
         let mut shared = take(&mut cx.buffers.shared);
         let mut slots = take(&mut cx.buffers.slots);
@@ -65,18 +66,18 @@ impl ShardState {
         cx: &mut Context<'_>,
         inputs: &Array2<f32>,
         below: &Array2<f32>,
-        labels: &[Label],
+        truth: Truth<'_>,
     ) -> (Activations, StepReport) {
-        let rule = cx.spec.rule(cx.shard.layer, self.step, labels.len());
+        let rule = cx.spec.rule(cx.shard.layer, self.step, truth.labels.len());
         let result = if cx.spec.norm.is_rms() {
             self.multiply(cx, inputs);
-            let result = self.objective(cx, &rule, below, labels);
-            self.update_from_outputs(cx, inputs, labels.len(), &rule);
+            let result = self.objective(cx, &rule, below, truth);
+            self.update_from_outputs(cx, inputs, truth.labels.len(), &rule);
             result
         } else if (cx.spec.learning_steps()..cx.spec.steps).contains(&self.step) {
-            self.validate(cx, inputs, below, labels)
+            self.validate(cx, inputs, below, truth)
         } else {
-            self.train_ops(cx, &rule, inputs, below, labels)
+            self.train_ops(cx, &rule, inputs, below, truth)
         };
         self.step += 1;
         result

@@ -29,10 +29,13 @@ impl NetworkSpec {
             return Err(SpecError::Width(width));
         }
         let validated = usize::from(self.layers.validation_steps()).saturating_mul(self.batch_size);
+        let calibrates = !self.target().is_class()
+            && self.layers.is_convolutional()
+            && self.shards_per_layer == 1;
         if validated > 0
             && (validated > MAX_VALIDATED
                 || self.learning_steps() == 0
-                || !self.layers.has_stages())
+                || !(self.layers.has_stages() || calibrates))
         {
             return Err(SpecError::Alone(
                 "compare",

@@ -21,7 +21,7 @@ pub struct NetworkSpec {
     /// The shape of the input, and the layers.
     #[serde(flatten, with = "SpecFields")]
     pub layers: Architecture,
-    /// Number of classes.
+    /// Number of classes or of labels; 1 for a number.
     pub classes: usize,
     /// Equal groups of neurons a layer is split into, each a shard of its own.
     #[serde(rename = "shards")]
@@ -203,7 +203,8 @@ impl NetworkSpec {
     pub fn check(&self) -> Result<(), SpecError> {
         self.check_layers()?;
         let most = if self.objective == Objective::Goodness { BYTE_CLASSES } else { LABEL_CLASSES };
-        if !(2..=most).contains(&self.classes) {
+        let least = if self.target().is_class() { 2 } else { 1 };
+        if !(least..=most).contains(&self.classes) {
             return Err(SpecError::Classes(self.classes));
         }
         let input = self.layers.map(0).values();
@@ -245,7 +246,20 @@ impl NetworkSpec {
         let is_share = |share: f32| (0.0..=0.9).contains(&share);
         let is_goodness = self.objective == Objective::Goodness;
         let views = "choose 1, or with convolutions 2 (the mirror image, too) or 6 (both moved by a pixel, too)";
+        let is_class = self.target().is_class();
         let wrong = [
+            ("task", "its scale does not fit the network", !self.target().is_sound(self.classes)),
+            ("objective", "goodness is for classes; choose softmax", is_goodness && !is_class),
+            (
+                "label_smoothing",
+                "it is for classes; leave it out",
+                self.label_smoothing != 0.0 && !is_class,
+            ),
+            (
+                "adjust_logits",
+                "it is for classes; leave it out",
+                self.adjusts_logits() && !is_class,
+            ),
             ("warmup", shares, !is_share(self.warmup)),
             ("label_smoothing", shares, !is_share(self.label_smoothing)),
             (

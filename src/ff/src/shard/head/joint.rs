@@ -17,11 +17,11 @@ use crate::numerics::multiply::multiply_add;
 use crate::numerics::product::times;
 use crate::numerics::ridge::solve;
 use crate::numerics::workers::each;
-use crate::samples::Label;
 use crate::shard::batch_norm::scale;
 use crate::shard::state::ShardState;
 use crate::shard::{Activations, Context};
 use crate::spec::{JointPlace, NetworkSpec};
+use crate::target::Truth;
 
 /// The score that a sample's class is to get. The others are to get 0.
 const TARGET: f32 = 8.0;
@@ -93,13 +93,15 @@ impl ShardState {
         spec: &NetworkSpec,
         place: &JointPlace,
         features: &Array2<f32>,
-        labels: &[Label],
+        truth: Truth<'_>,
     ) {
+        let labels = truth.labels;
         let offsets = spec.target_offsets();
         let target = |(row, class): (usize, usize)| {
             TARGET * (f32::from(usize::from(labels[row]) == class) + offsets[class])
         };
-        let targets = Array2::from_shape_fn((labels.len(), spec.classes), target);
+        let one_hot = || Array2::from_shape_fn((labels.len(), spec.classes), target);
+        let targets = spec.target().ideal_logits(truth.outputs).unwrap_or_else(one_hot);
         self.update_means(place, features, &targets);
         let standardized = self.standardized(place, features);
         let rate = rate(spec.last_fit(), self.step);

@@ -18,6 +18,7 @@ use crate::backbone::{FrozenNetwork, Pretrained, Tuning};
 use crate::layer::Layer;
 use crate::map::{Layout, Map};
 use crate::ops::Op;
+use crate::target::Target;
 
 /// The shape of the input, and the layers above it.
 ///
@@ -42,6 +43,7 @@ pub struct Architecture {
     validation_steps: u16,
     factored_moments: bool,
     pub(super) class_sizes: Vec<u32>,
+    target: Target,
     frozen: FrozenSlot,
 }
 
@@ -78,6 +80,7 @@ impl Architecture {
             validation_steps: 0,
             factored_moments: false,
             class_sizes: Vec::new(),
+            target: Target::Class,
             frozen: FrozenSlot::default(),
         };
         if new.is_convolutional() { new } else { Self { input: Map::flat(input.values()), ..new } }
@@ -187,6 +190,7 @@ impl Architecture {
             validation_steps: self.validation_steps,
             factored_moments: self.factored_moments,
             class_sizes: self.class_sizes.clone(),
+            target: self.target.clone(),
             frozen,
             ..other.with_products(self.products)
         }
@@ -234,6 +238,17 @@ impl Architecture {
     #[doc(hidden)]
     pub fn set_validation_steps(&mut self, steps: u16) {
         self.validation_steps = steps;
+    }
+
+    /// What its heads predict.
+    #[must_use]
+    pub fn target(&self) -> &Target {
+        &self.target
+    }
+
+    /// [`NetworkSpec::classes`](crate::NetworkSpec::classes) then counts the labels, and is 1 for a number.
+    pub fn set_target(&mut self, target: Target) {
+        self.target = target;
     }
 
     /// Whether changes carry only a summary of Adam's moments.

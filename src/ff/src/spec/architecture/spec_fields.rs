@@ -5,6 +5,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error as _};
 use super::Architecture;
 use crate::backbone::{Encoder, Pretrained};
 use crate::spec::choices::Precision;
+use crate::target::Target;
 
 #[derive(Serialize, Deserialize)]
 pub(in crate::spec) struct SpecFields {
@@ -19,6 +20,8 @@ pub(in crate::spec) struct SpecFields {
     encoder: Option<Encoder>,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     factored_moments: bool,
+    #[serde(default, skip_serializing_if = "Target::is_class")]
+    target: Target,
 }
 
 fn is_zero(steps: &u16) -> bool {
@@ -40,6 +43,7 @@ impl SpecFields {
             validation_steps: layers.validation_steps,
             factored_moments: layers.factored_moments,
             class_sizes: layers.class_sizes.clone(),
+            target: layers.target.clone(),
             encoder: layers.pretrained().and_then(|pretrained| pretrained.described()),
         };
         Serialize::serialize(&fields, to)
@@ -48,8 +52,15 @@ impl SpecFields {
     pub(in crate::spec) fn deserialize<'a, D: Deserializer<'a>>(
         from: D,
     ) -> Result<Architecture, D::Error> {
-        let Self { mut layers, products, validation_steps, factored_moments, class_sizes, encoder } =
-            Deserialize::deserialize(from)?;
+        let Self {
+            mut layers,
+            products,
+            validation_steps,
+            factored_moments,
+            class_sizes,
+            encoder,
+            target,
+        } = Deserialize::deserialize(from)?;
         if let Some(encoder) = encoder {
             layers = layers
                 .with_pretrained(Pretrained::from_encoder(encoder).map_err(D::Error::custom)?);
@@ -58,6 +69,7 @@ impl SpecFields {
             validation_steps,
             factored_moments,
             class_sizes,
+            target,
             ..layers.with_products(products)
         })
     }
