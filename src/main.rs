@@ -3,7 +3,10 @@
 use std::process::ExitCode;
 
 use clap::Parser;
-use ffp2p::app::{cli::Cli, commands, view};
+use ffp2p::app::{
+    cli::{Cli, with_label_columns},
+    commands, view,
+};
 
 /// Libraries are silenced: they log routine events, such as a departed peer or blocked multicast, as errors.
 const DEFAULT_LOG: &str = "off,ffp2p=warn,ffp2p_net=warn,ffp2p_proto=warn";
@@ -30,7 +33,8 @@ fn main() -> ExitCode {
     tune_allocator();
     // Without a command, a person gets the page, and a script gets the help.
     let is_plain = std::env::args_os().len() == 1 && commands::is_started_by_a_person();
-    let cli = Cli::parse_from(std::env::args_os().chain(is_plain.then(|| "open".into())));
+    let arguments = std::env::args_os().chain(is_plain.then(|| "open".into()));
+    let cli = Cli::parse_from(with_label_columns(arguments.collect()));
     let filter = tracing_subscriber::EnvFilter::try_from_env("FFP2P_LOG")
         .unwrap_or_else(|_| tracing_subscriber::EnvFilter::new(DEFAULT_LOG));
     let log = tracing_subscriber::fmt()

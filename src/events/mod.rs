@@ -19,6 +19,7 @@ mod tests;
 
 use serde::{Deserialize, Serialize};
 
+use crate::ff::{Figures, Metrics};
 pub(crate) use note::{Headline, Topic};
 #[doc(hidden)]
 pub use note::{Note, NoteKind};
@@ -429,6 +430,24 @@ pub enum Event {
         samples: u32,
         /// Its accuracy.
         accuracy: f64,
+    },
+    /// Takes the place of `eval` if the run predicts labels or a number.
+    #[non_exhaustive]
+    Metrics {
+        /// The epoch, from 1.
+        epoch: u64,
+        /// As in `eval`.
+        samples: u32,
+        /// `r2` and `mae`, or `micro_f1` and `macro_f1`.
+        metrics: Figures,
+    },
+    /// All metrics of such a run's result. It comes when the last `confusion` would.
+    #[non_exhaustive]
+    FinalMetrics {
+        /// `samples`, `metrics`, `baseline` and `by_label`, as the command `eval` prints them.
+        test: Metrics,
+        /// For a number, the true and the predicted value of up to 500 test samples.
+        points: Vec<[f64; 2]>,
     },
 }
 

@@ -35,6 +35,7 @@ pub(crate) enum Topic {
     Chosen,
     Exporting,
     Accuracy,
+    Score,
     Next,
     Serving,
     Page,

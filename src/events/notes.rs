@@ -6,7 +6,7 @@ use parking_lot::Mutex;
 
 use super::{Event, EventSink, Headline, Note, Topic};
 use crate::{
-    data::{Data, Remark, SampleKind, counted, describe_set, listed_names},
+    data::{Data, Remark, SampleKind, Task, counted, listed_names},
     text::thousands,
 };
 
@@ -74,8 +74,14 @@ fn data_in_short(data: &Data, is_preview: bool) -> String {
     };
     let train = thousands(shape.train.into());
     let test = counted(shape.test as usize, noun);
-    let sizes = format!("{train} training and {test}, {}", counted(shape.classes, "class"));
-    let named = format!("{sizes}: {}", listed_names(data.names()));
+    let sizes = format!("{train} training and {test}");
+    let names = listed_names(data.names());
+    let named = match data.task() {
+        Task::Regression => format!("{sizes}, regression of {names}"),
+        Task::Classification | Task::Multilabel | _ => {
+            format!("{sizes}, {}: {names}", data.target_in_words())
+        }
+    };
     if named.chars().count() <= Headline::WIDTH {
         return named;
     }
@@ -151,8 +157,7 @@ impl DataNotes {
     pub(crate) fn begin(&self, sink: &mut dyn EventSink, data: &Data, is_preview: bool) {
         let mut told = self.0.lock();
         let Some(found) = data.found().filter(|_| told.is_none()) else { return };
-        let without_size = || describe_set(&data.shape(), &[], None, data.names(), data.remarks());
-        let found = Note::new(if is_preview { without_size() } else { found });
+        let found = Note::new(if is_preview { data.found_without_size() } else { found });
         let found = found.headline(Topic::Data, data_in_short(data, is_preview));
         note(sink, with_headlines(found, data.remarks()));
         sink.on_event(&told.insert(Told::of(data)).warnings);

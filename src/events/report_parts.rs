@@ -6,6 +6,7 @@ use ffp2p_proto::Audits;
 use serde::Serialize;
 
 use crate::ff::Objective;
+use crate::{data::Task, ff::Figures};
 
 #[derive(Debug, Serialize)]
 pub(crate) struct RunFacts {
@@ -23,6 +24,9 @@ pub(crate) struct RunFacts {
     pub(crate) epoch: Option<u64>,
     /// Its accuracy.
     pub(crate) accuracy: Option<f64>,
+    /// For labels or a number, its metrics instead.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) metrics: Option<Figures>,
 }
 
 #[derive(Debug, Serialize)]
@@ -225,6 +229,8 @@ pub(crate) struct Remedy {
 
 #[derive(Debug, Serialize)]
 pub(crate) struct DryRun {
+    /// As `--task`.
+    pub(crate) task: Task,
     /// Those of a table, in the order of its file.
     pub(crate) columns: Vec<ColumnUse>,
     /// By label.

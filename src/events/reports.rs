@@ -12,7 +12,10 @@ use super::{
         NewcomerSpeed, PeerStatus, PhaseCost, Remedy, RunFacts, ShardStatus, Stall, Trainer, Tried,
     },
 };
-use crate::ff::{Architecture, Objective, Precision};
+use crate::{
+    data::Task,
+    ff::{Architecture, Figures, LabelMetrics, Objective, Precision},
+};
 
 /// One JSON object, with its name in kebab-case under `event`.
 #[derive(Debug, Serialize)]
@@ -203,8 +206,32 @@ pub(crate) enum Report {
         #[serde(skip_serializing_if = "BTreeMap::is_empty")]
         unknown_classes: BTreeMap<String, usize>,
     },
+    /// Of `eval`, for labels or a number.
+    #[serde(rename = "eval")]
+    EvalMetrics {
+        /// The model's hash.
+        model: String,
+        /// As `--task`.
+        task: Task,
+        /// Number of test samples.
+        samples: u32,
+        /// `r2`, `mae`, `rmse` and the intervals' `coverage`; or `micro_f1`, `macro_f1` and `map`.
+        metrics: Figures,
+        /// The same for a constant answer.
+        baseline: Figures,
+        /// The names of the labels, or that of the number.
+        classes: Vec<String>,
+        /// For each label: `samples`, `precision`, `recall`, `f1` and `average_precision`.
+        #[serde(skip_serializing_if = "Vec::is_empty")]
+        by_label: Vec<LabelMetrics>,
+        /// The labels that the model lacks. No figure counts those.
+        #[serde(skip_serializing_if = "Vec::is_empty")]
+        unknown_labels: Vec<String>,
+    },
     /// Of `inspect`.
     Inspect {
+        /// As `--task`.
+        task: Task,
         /// The model's hash.
         model: String,
         /// The run id.

@@ -1,6 +1,6 @@
 //! Initial weights from a model.
 //!
-//! Rule: layers must have the model's shapes. If the classes differ, the heads start from scratch.
+//! Rule: layers must have the model's shapes. If the classes, the labels or the range of the number differ, the heads start from scratch.
 
 use std::path::Path;
 
@@ -53,8 +53,7 @@ fn has_weights_for(pretrained: Pretrained, file: &[u8]) -> bool {
 
 fn of_model(spec: &Spec, name: &Path, file: &[u8]) -> Result<Network, ModelError> {
     let model = Model::read(name, file)?.into_start(Some(spec.form.is_fine_tuning()));
-    let names = |of: &Spec| of.form.names(of.network.classes);
-    let same_classes = names(spec) == names(&model.spec);
+    let keeps_heads = spec.has_outputs_of(&model.spec);
     let known = model.network.tensors();
     let same = |tensor: &Tensor| {
         known
@@ -63,7 +62,7 @@ fn of_model(spec: &Spec, name: &Path, file: &[u8]) -> Result<Network, ModelError
             .cloned()
     };
     let tensors = Network::init(spec.network.clone()).tensors().into_iter().map(|tensor| {
-        if is_of_head(&tensor) && !same_classes {
+        if is_of_head(&tensor) && !keeps_heads {
             return Ok(tensor);
         }
         same(&tensor).ok_or_else(|| ModelError::Start {

@@ -2,9 +2,11 @@
 //!
 //! Rule: classes match by name. A class that the model lacks is never passed over in silence.
 
+use ndarray::Array2;
+
 use crate::{
     data::{Data, Label, listed_names},
-    spec::{SampleForm, Spec},
+    spec::{SampleForm, Spec, name_of},
     text::{NameIndex, percent_decoded},
 };
 
@@ -38,18 +40,42 @@ pub enum MismatchError {
     /// The frozen weights of a tuned model are not on this machine.
     #[error("{0}")]
     Weights(String),
+    /// The set and the model are of different tasks.
+    #[error(
+        "it is a set for {found}, and the model is one for {wanted}; name the right column with --target"
+    )]
+    #[non_exhaustive]
+    Task {
+        /// The data set's.
+        found: String,
+        /// The model's.
+        wanted: String,
+    },
+    /// An accuracy was asked of a model of labels or of a number.
+    #[error("this model predicts labels or a number, and has no accuracy; call `metrics`")]
+    HasNoClasses,
+    /// Other metrics were asked of a model of classes.
+    #[error("this model predicts a class; call `evaluate` or `judge`")]
+    HasClasses,
 }
 
 /// The label that the model of `spec` has for each class of `data`, if it has one.
 fn class_labels(spec: &Spec, data: &Data) -> Result<Vec<Option<Label>>, MismatchError> {
+    if data.task() != spec.task() {
+        return Err(MismatchError::Task {
+            found: name_of(&data.task()),
+            wanted: name_of(&spec.task()),
+        });
+    }
     let found = SampleForm::of(data);
     let wanted = &spec.form;
     if !found.has_samples_of(wanted) {
         return Err(MismatchError::Sample { found: found.to_string(), wanted: wanted.to_string() });
     }
     // A project may have renamed the classes of a model since it was trained on this set.
-    let by_rank = (wanted.is_nameless() || data.id() == spec.data)
-        && data.names().len() == spec.network.classes;
+    let by_rank =
+        (wanted.is_nameless() || data.id() == spec.data || spec.target().as_number().is_some())
+            && data.names().len() == spec.network.classes;
     let names = if by_rank { data.names().to_vec() } else { wanted.names(spec.network.classes) };
     let names = NameIndex::new(&names);
     // The folders of a project escape what a file name cannot have.
@@ -64,6 +90,9 @@ fn class_labels(spec: &Spec, data: &Data) -> Result<Vec<Option<Label>>, Mismatch
 
 /// The labels of the test samples of `data`, as the model of `spec` numbers their classes.
 pub(super) fn labels_in(spec: &Spec, data: &Data) -> Result<Vec<Label>, MismatchError> {
+    if !spec.target().is_class() {
+        return Err(MismatchError::HasNoClasses);
+    }
     let map = class_labels(spec, data)?;
     let unknown = data.names().iter().zip(&map).filter(|(_, label)| label.is_none());
     let missing: Vec<String> = unknown.map(|(name, _)| name.clone()).collect();
@@ -78,6 +107,44 @@ pub(super) fn labels_in(spec: &Spec, data: &Data) -> Result<Vec<Label>, Mismatch
     let labels: Option<Vec<Label>> =
         data.test_split().labels().iter().map(|&label| *map.get(usize::from(label))?).collect();
     labels.filter(|labels| !labels.is_empty()).ok_or(MismatchError::Empty)
+}
+
+/// The values of the first `count` test samples, in the columns of a model of labels or of a number.
+pub(super) fn values_in(
+    spec: &Spec,
+    data: &Data,
+    count: usize,
+) -> Result<Array2<f64>, MismatchError> {
+    let map = class_labels(spec, data)?;
+    if count == 0 {
+        return Err(MismatchError::Empty);
+    }
+    if map.iter().all(Option::is_none) {
+        let found = listed_names(data.names());
+        let wanted = listed_names(&spec.form.names(spec.network.classes));
+        return Err(MismatchError::Class { missing: found.clone(), found, wanted });
+    }
+    let mut values = Array2::zeros((count, spec.network.classes));
+    for (sample, mut row) in values.rows_mut().into_iter().enumerate() {
+        let own = data.test_split().values(sample..sample + 1);
+        for (column, value) in
+            map.iter().zip(own).filter_map(|(column, value)| Some(((*column)?, value)))
+        {
+            row[usize::from(column)] = value;
+        }
+    }
+    Ok(values)
+}
+
+/// The labels of `data` that the model lacks.
+pub(crate) fn unknown_labels(spec: &Spec, data: &Data) -> Vec<String> {
+    let known = class_labels(spec, data).unwrap_or_default();
+    data.names()
+        .iter()
+        .zip(known)
+        .filter(|(_, label)| label.is_none())
+        .map(|(name, _)| name.clone())
+        .collect()
 }
 
 /// As [`labels_in`], with `None` for the samples of unknown classes, unless all are.

@@ -1,4 +1,4 @@
-//! The accuracy of a network on a data set.
+//! The accuracy, or the metrics, of a network on a data set.
 //!
 //! Rule: only the last epoch of a run is scored on the whole test set, with all views, and always with floats.
 
@@ -8,20 +8,23 @@ use std::{
 };
 
 use ffp2p_proto::{SCORE_PARTS, Score};
-use ndarray::Array2;
+use ndarray::{Array2, Axis};
 
 use super::{
+    judgement::probabilities,
+    measured::{Measured, metrics_event, scored_count},
     results::Results,
     tuning::{
         comparison::Comparison,
-        ensemble::mix_into,
-        quick_file::{baseline_answers, recorded_for_test},
+        ensemble::{mix_into, weighted_mean},
+        quick_file::{baseline_answers, quick_target, recorded_for_test},
+        validated::result_target,
     },
 };
 use crate::{
     data::{Data, Label},
     events::Event,
-    ff::{self, Answers, Evaluation, Layers, NetworkSpec, Objective, ShardState, Workers},
+    ff::{self, Answers, Evaluation, Layers, Metrics, NetworkSpec, Objective, ShardState, Workers},
     spec::{Spec, weights},
 };
 
@@ -63,6 +66,9 @@ pub(crate) fn score<L: Layers>(
     let kept = (weights(&spec.network) <= KEPT_WEIGHTS).then(BTreeMap::new);
     let mut layers =
         Scored { layers, spec: NetworkSpec { views, ..spec.network.clone() }, is_last, kept };
+    if !spec.target().is_class() {
+        return measure(&mut layers, spec, data, epoch, samples, workers);
+    }
     let pixels = |samples: &[u32]| data.test_batch(samples, workers.count());
     // The last score is that of the run's result, which may include its quick model.
     let quick = is_last.then(|| baseline_answers(spec)).flatten();
@@ -95,6 +101,48 @@ pub(crate) fn score<L: Layers>(
         other_correct: other_correct(spec, found),
     };
     Ok((score, judged.events(epoch, is_last, are_ranked)))
+}
+
+/// [`score`] for labels or a number.
+fn measure<L: Layers>(
+    layers: &mut L,
+    spec: &Spec,
+    data: &Data,
+    epoch: u64,
+    mut samples: Vec<u32>,
+    workers: &dyn Workers,
+) -> Result<(Score, Vec<Event>), L::Error> {
+    samples.truncate(scored_count(spec, data));
+    let is_last = epoch >= spec.epochs;
+    // The last score is that of the run's result, which its held-out samples may still change.
+    let mut result = spec.clone();
+    let mut quick = None;
+    if is_last && !spec.held_out().is_empty() {
+        let top = &layers.layer(spec.network.depth() - 1)?[0];
+        let percent =
+            spec.baseline().and(Comparison::of(spec, top)).map_or(0, Comparison::quick_percent);
+        result.set_target(result_target(spec, top, percent));
+        quick = recorded_for_test(spec).zip(Some(percent)).filter(|_| percent > 0);
+    }
+    let mut outputs = Array2::zeros((0, spec.network.classes));
+    let pixels = |samples: &[u32]| data.test_batch(samples, workers.count());
+    each_block(layers, pixels, &samples, workers, |_, answers| {
+        let more = probabilities(&result, &answers.softmax);
+        outputs.append(Axis(0), more.view()).expect("both have a column for each output");
+    })?;
+    if let Some((recorded, percent)) = quick {
+        outputs = weighted_mean(outputs, &recorded.rows(&samples), percent);
+    }
+    let values = data.test_split().values(samples.iter().map(|sample| *sample as usize));
+    let measured = Measured::new(result.target(), outputs, values).expect("the target is no class");
+    Ok((measured.to_score(epoch), Vec::from_iter(is_last.then(|| measured.final_event()))))
+}
+
+/// Those of a tuning's quick model on its test photos, if it predicts labels or a number.
+pub(crate) fn baseline_metrics(spec: &Spec, data: &Data) -> Option<Metrics> {
+    let count = scored_count(spec, data);
+    let outputs = recorded_for_test(spec)?.rows(&Vec::from_iter(0..count as u32));
+    quick_target(spec)?.metrics(&outputs, &data.test_split().values(0..count))
 }
 
 fn one_hot(spec: &Spec, all: &[Label], samples: &[u32]) -> Answers {
@@ -130,7 +178,9 @@ pub(crate) fn shares_last_score(spec: &Spec, test_samples: u32) -> bool {
     let macs = network.shards().into_iter().map(|shard| network.product_macs(shard));
     let work =
         macs.fold(0, u64::saturating_add).saturating_mul(passes as u64 * u64::from(test_samples));
-    !spec.run_plan().is_private() && u64::from(test_samples) >= SCORE_PARTS && work >= LONG_SCORE
+    // Only counts can be added up.
+    let has_counts = spec.target().is_class() && !spec.run_plan().is_private();
+    has_counts && u64::from(test_samples) >= SCORE_PARTS && work >= LONG_SCORE
 }
 
 /// Number of test samples that are scored after an epoch, if there are that many.
@@ -226,6 +276,9 @@ pub(super) fn each_block<L: Layers>(
 
 /// A score as an event.
 pub(crate) fn eval_event(spec: &Spec, score: &Score) -> Event {
+    if !spec.target().is_class() {
+        return metrics_event(spec.target(), score);
+    }
     let fraction = |correct: u32| f64::from(correct) / f64::from(score.samples.max(1));
     let other =
         |objective| (spec.network.objective == objective).then(|| fraction(score.other_correct));

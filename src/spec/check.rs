@@ -6,6 +6,7 @@ use super::{
     ActivationKind, Features, Placement, Preset, Problem, SampleForm, Spec, SpecBuilder, SpecError,
     canonical::{MAX_EPOCH_STEPS, MAX_EPOCHS, MAX_EXTRA_LAG, MAX_WEIGHTS, weights},
     name_of, resolution_of,
+    task::fit_target,
 };
 use crate::{
     data::{Column, Data, MAX_CLASSES, Shape},
@@ -19,6 +20,7 @@ impl SpecBuilder {
         let mut spec = self.with_defaults(shape.values(), shape.classes, shape.train);
         spec.data = data.id().to_owned();
         spec.form = SampleForm::of(data);
+        spec.set_target(fit_target(data));
         spec.network.standardized |= !data.table().is_empty();
         spec.rounding = spec.local_rounding();
 

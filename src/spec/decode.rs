@@ -76,6 +76,7 @@ impl Spec {
             && spec.shard_count() <= MAX_SHARDS
             && weights(network) <= MAX_WEIGHTS
             && spec.start.as_ref().is_none_or(|start| start.blob().is_some())
+            && (spec.target().is_class() || !is_private)
             && spec.form.fits(network);
         if !in_range {
             return Err(ForeignSpecError::Range);

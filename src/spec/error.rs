@@ -246,6 +246,23 @@ pub enum Problem {
     /// No fit for the probe, or too many.
     #[error("choose 1 to {}", LinearProbe::MAX_FITS)]
     ProbeFits,
+    /// The data were read for another task.
+    #[error("the data were read for another task; read them with this one")]
+    Task,
+    /// Several label columns, for another task than several labels.
+    #[error(
+        "several --target columns are for --task multilabel; name one column, or choose that task"
+    )]
+    SeveralTargets,
+    /// A setting that only classification has.
+    #[error(
+        "it is for classes, and the task is {task}; leave it out, or give --task classification"
+    )]
+    #[non_exhaustive]
+    ForClasses {
+        /// As `--task` names it.
+        task: String,
+    },
 }
 
 /// Why bytes are not a spec that this program can run.

@@ -12,7 +12,7 @@ use super::{
 };
 use crate::data::{
     BackboneId, Background, Baseline, Conventions, Data, Details, Hints, Source, SplitPlan,
-    SplitRecord, Tones, kind_of,
+    SplitRecord, Task, Tones, kind_of,
 };
 
 /// Training images of MNIST and of its replacements, which are all on black.
@@ -77,6 +77,11 @@ impl SampleForm {
         self.conventions.details().baseline.as_deref()
     }
 
+    /// The training samples that the last steps answer, in ascending order.
+    pub(super) fn held_out(&self) -> &[u32] {
+        self.baseline().map_or(&self.conventions.details().held_out, |baseline| &baseline.held_out)
+    }
+
     pub(crate) fn label_column(&self) -> Option<&str> {
         self.conventions.label()
     }
@@ -130,9 +135,14 @@ impl Spec {
         self.form.conventions.edit(change);
     }
 
-    /// These last steps answer the photos that its baseline holds out.
+    /// These last steps answer the samples that it [holds out](Self::held_out).
     pub(crate) fn end_with_validation(&mut self, steps: u16) {
         self.network.layers.set_validation_steps(steps);
+    }
+
+    /// The training samples that it does not learn from, in ascending order.
+    pub(crate) fn held_out(&self) -> &[u32] {
+        self.form.held_out()
     }
 
     pub(crate) fn named_settings(&self) -> NamedSettings {
@@ -162,6 +172,7 @@ impl Spec {
         self.form.copy_training_settings(&chosen);
         self.edit(|extensions| extensions.squeezed = chosen.is_squeezed());
         self.end_with_validation(original.network.layers.validation_steps());
+        self.set_target(original.target().clone());
     }
 
     /// The same spec with the conventions of its data.
@@ -234,11 +245,16 @@ impl Spec {
         self.baseline().filter(|baseline| baseline.is_late).map(|baseline| &baseline.file)
     }
 
-    /// The spec as its run began, if its model has since got the profile of a late fit.
+    /// The spec as its run began, if its model has since got the profile of a late fit, or a calibration.
     pub(super) fn without_late_findings(&self) -> Option<Self> {
-        self.late_fit_inputs().and(self.extensions().ood_detector.as_ref())?;
-        let mut spec = self.clone();
-        spec.edit(|extensions| extensions.ood_detector = None);
+        let has_profile =
+            self.late_fit_inputs().is_some() && self.extensions().ood_detector.is_some();
+        let is_validated = !self.held_out().is_empty() && !self.target().is_class();
+        let mut spec = (has_profile || is_validated).then(|| self.clone())?;
+        if has_profile {
+            spec.edit(|extensions| extensions.ood_detector = None);
+        }
+        spec.set_target(self.target().uncalibrated());
         Some(spec)
     }
 
@@ -271,7 +287,8 @@ impl Spec {
         let label = self.form.conventions.label.clone();
         let classes = self.form.names(self.network.classes);
         let tones = Some(self.form.conventions.tones());
-        Hints { label, classes, tones, split: self.split_plan(), ..Hints::default() }
+        let task = Some(self.task()).filter(|task| *task != Task::Classification);
+        Hints { label, classes, tones, task, split: self.split_plan(), ..Hints::default() }
             .with_details(self.extensions())
     }
 }
@@ -279,8 +296,17 @@ impl Spec {
 impl SpecBuilder {
     /// `hints`, with what these settings say about reading files.
     pub(crate) fn over_hints(&self, hints: Hints) -> Hints {
+        let task = self.typed_task().or(hints.task);
+        // The classes and columns of a model say nothing about those of another task.
+        let is_same_task = task.unwrap_or_default() == hints.task.unwrap_or_default();
+        let label = hints.label.filter(|_| self.label_columns.is_none());
+        let label_columns =
+            Some(hints.label_columns).filter(|_| is_same_task && self.target.is_none());
         Hints {
-            label: self.target.clone().or(hints.label),
+            task,
+            classes: if is_same_task { hints.classes } else { Vec::new() },
+            label_columns: self.label_columns.clone().or(label_columns).unwrap_or_default(),
+            label: self.target.clone().or(label),
             are_classes: self.classes.is_some(),
             labels: self.labels.or(hints.labels),
             group_by: self.group_by.clone().or(hints.group_by),

@@ -132,7 +132,7 @@ impl SampleForm {
     ) -> bool {
         let frozen = self.frozen_weights();
         let baseline = self.baseline();
-        let held_out = baseline.map_or(0, |baseline| baseline.held_out.len());
+        let held_out = self.held_out();
         let are_its_weights = |id: &BackboneId| {
             is_usable(id)
                 && id.networks().count() == 1
@@ -145,7 +145,8 @@ impl SampleForm {
             && baseline
                 .iter()
                 .all(|baseline| baseline.is_sound(*classes) && is_usable(&baseline.backbone))
-            && held_out.div_ceil(*batch_size) == usize::from(layers.validation_steps())
+            && held_out.is_sorted_by(|one, next| one < next)
+            && held_out.len().div_ceil(*batch_size) == usize::from(layers.validation_steps())
     }
 
     fn are_photos_for(&self, network: &NetworkSpec) -> bool {

@@ -2,7 +2,7 @@
 
 use super::{
     Problem, Spec, SpecBuilder, SpecError, Start, UnfitError, check::require,
-    extensions::NamedSettings,
+    extensions::NamedSettings, name_of,
 };
 use crate::{
     data::{Data, SampleKind},
@@ -31,6 +31,7 @@ impl SpecBuilder {
 
     /// Like [`SpecBuilder::build`], and takes the settings that are not given from `inherited`.
     pub(crate) fn build_over(&self, inherited: Self, data: &Data) -> Result<Spec, SpecError> {
+        self.check_for_task(data.task())?;
         self.check_for_samples(data)?;
         require(self.probe_fits != Some(0), "probe_fits", 0, Problem::ProbeFits)?;
         let spec = self.clone().or(inherited).build_valid(data)?;
@@ -100,7 +101,7 @@ impl Run {
         if again.data != spec.data {
             return Err(UnfitError::Data { given: data.id().to_owned(), wanted: spec.data });
         }
-        let last_held_out = spec.baseline().and_then(|baseline| baseline.held_out.last());
+        let last_held_out = spec.held_out().last();
         if again == spec && last_held_out.is_none_or(|last| *last < data.shape().train) {
             Ok(Self { spec, data, start: None })
         } else {
@@ -119,6 +120,7 @@ fn rebuild(original: &Spec, changed: SpecBuilder, data: &Data) -> Result<Spec, S
     // A recipe among the changes must not choose the products anew.
     let kept = SpecBuilder::of(original).products(original.network.layers.products());
     let mut spec = changed.or(kept).build_valid(data)?;
+    require(spec.task() == original.task(), "task", name_of(&original.task()), Problem::Task)?;
     spec.copy_findings(original);
     spec.rounding = original.rounding;
     spec.start = original.start.clone();

@@ -47,8 +47,7 @@ impl Schedule {
         let seed = run.spec.network.seed;
         let n = run.data.shape().train;
         let balanced_set = run.spec.extensions().balanced.then(|| run.data.clone());
-        let held_out =
-            run.spec.baseline().map(|baseline| baseline.held_out.clone()).unwrap_or_default();
+        let held_out = run.spec.held_out().to_vec();
         let learnt = n - held_out.iter().filter(|sample| **sample < n).count() as u32;
         let order: Order = Box::new(move |epoch| {
             let mut order = epoch_order(seed, epoch, n);
@@ -106,8 +105,9 @@ impl Schedule {
             let labels = self.data.train_split().labels();
             let labels = part.iter().map(|sample| labels[*sample as usize]).collect();
             let features = self.data.train_batch(part, 1, Array2::default((0, 0)));
-            let input = Batch::new(network, features, labels, Vec::new());
-            LinearProbe::fit(input, network.classes, &blocks, self.spec.is_balanced())
+            let input = Batch::new(network, features, labels, Vec::new())
+                .with_outputs(self.outputs_of(part));
+            LinearProbe::fit(input, network, &blocks, self.spec.is_balanced())
         };
         let parts = samples.chunks(samples.len().div_ceil(fits).max(1));
         Some(LinearProbe::mean(parts.map(fit))?.first_state(network))
@@ -176,9 +176,8 @@ impl Schedule {
         let batch_size = self.spec.network.batch_size;
         let done = step.checked_sub(self.spec.network.learning_steps())? as usize;
         Some(
-            self.spec
-                .baseline()?
-                .held_out
+            Some(self.spec.held_out())
+                .filter(|held_out| !held_out.is_empty())?
                 .iter()
                 .copied()
                 .cycle()
@@ -197,6 +196,16 @@ impl Schedule {
     pub fn classes(&mut self, step: u64) -> Vec<Label> {
         let samples = self.samples_of(step);
         labels_of(&self.data, &samples)
+    }
+
+    /// The right outputs of a step, if the run predicts labels or a number. See [`Batch::outputs`].
+    pub fn outputs(&mut self, step: u64) -> Array2<f32> {
+        let samples = self.samples_of(step);
+        self.outputs_of(&samples)
+    }
+
+    fn outputs_of(&self, samples: &[u32]) -> Array2<f32> {
+        right_outputs(&self.spec, &self.data, samples)
     }
 
     /// One step of the feedback shard, from the logits of the last layer.
@@ -254,7 +263,7 @@ impl Schedule {
         if !(network.last_fit().start..network.steps).contains(&step) {
             augment(network, epoch, &samples, image, &mut pixels);
         }
-        Batch::new(network, pixels, labels, negatives)
+        Batch::new(network, pixels, labels, negatives).with_outputs(self.outputs_of(&samples))
     }
 }
 
@@ -266,6 +275,11 @@ fn balanced(order: &[u32], labels: &[Label]) -> Vec<u32> {
         .for_each(|&sample| classes.entry(labels[sample as usize]).or_default().push(sample));
     let round = |round: usize| classes.values().map(move |class| class[round % class.len()]);
     (0..order.len()).flat_map(round).take(order.len()).collect()
+}
+
+/// Those of some training samples. They have no columns for classes.
+pub(super) fn right_outputs(spec: &Spec, data: &Data, samples: &[u32]) -> Array2<f32> {
+    spec.target().encode(&data.train_split().values(samples.iter().map(|sample| *sample as usize)))
 }
 
 fn labels_of(data: &Data, samples: &[u32]) -> Vec<Label> {

@@ -5,11 +5,13 @@ mod machine;
 mod model;
 mod project;
 mod shared;
+mod targets;
 
 use std::path::PathBuf;
 
 use clap::{Args, Parser, Subcommand};
 
+pub use self::targets::with_label_columns;
 use crate::train::config::SpecFlags;
 pub use machine::{ForgetArgs, InviteArgs};
 pub use model::{EvalArgs, ExportArgs, InspectArgs, PredictArgs, VerifyArgs};
@@ -28,7 +30,7 @@ pub struct Cli {
 }
 
 const ABOUT: &str =
-    "Trains classifiers of photos, texts and tables on the computers that you already have";
+    "Trains models of photos, texts and tables on the computers that you already have";
 
 const EXIT_CODES: &str = "Exit codes: 0 done, 1 failed, 2 wrong usage or input, \
                           3 nothing to export yet, 130 interrupted before the run was done.";

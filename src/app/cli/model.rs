@@ -158,6 +158,15 @@ pub struct EvalArgs {
     /// The column that has the labels [default: that of the training]
     #[arg(long, value_name = "COLUMN")]
     pub(crate) target: Option<String>,
+    /// The columns of 0 and 1 that a repeated --target names
+    #[arg(
+        long,
+        value_name = "COLUMNS",
+        value_delimiter = ',',
+        conflicts_with = "target",
+        hide = true
+    )]
+    pub(crate) label_columns: Vec<String>,
     /// Share of each class to test on, if a folder has no test/ [default: all that the model has not seen]
     #[arg(long, value_name = "P", allow_negative_numbers = true)]
     pub(crate) test_share: Option<f64>,
@@ -173,6 +182,9 @@ pub struct EvalArgs {
     /// Write the mistakes to this file, the most confident first: all with their paths (.csv, .json), or 60 as a picture (.svg)
     #[arg(long, value_name = "FILE")]
     pub(crate) worst: Option<PathBuf>,
+    /// For a number, draw the predicted against the true values (.svg)
+    #[arg(long, value_name = "FILE")]
+    pub(crate) plot: Option<PathBuf>,
     /// Print one JSON object per line
     #[arg(long)]
     pub(crate) json: bool,
@@ -196,6 +208,15 @@ pub struct VerifyArgs {
     /// The column that has the labels [default: that of the training]
     #[arg(long, value_name = "COLUMN", requires = "data")]
     pub(crate) target: Option<String>,
+    /// The columns of 0 and 1 that a repeated --target names
+    #[arg(
+        long,
+        value_name = "COLUMNS",
+        value_delimiter = ',',
+        conflicts_with = "target",
+        hide = true
+    )]
+    pub(crate) label_columns: Vec<String>,
     /// The training's --init model, unless it is stored on this machine
     #[arg(long, value_name = "MODEL")]
     pub(crate) init: Option<PathBuf>,

@@ -19,11 +19,17 @@ use crate::{
     },
     data::{kind_of, listed_names},
     events::{
-        Event, Stage,
+        Stage,
         report_parts::{DataStatus, PeerStatus, ShardStatus},
         reports::Report,
     },
-    model::{eval_event, report::accuracy::percent},
+    model::{
+        eval_event,
+        report::{
+            accuracy::percent,
+            quality::{EpochScore, Quality},
+        },
+    },
     node::{
         description::{self, preparation::Preparation},
         joining::{
@@ -286,16 +292,15 @@ impl Status<'_> {
         by.awaited().map(|peer| self.observer.name(peer))
     }
 
-    fn accuracy(&self) -> Option<f64> {
+    fn quality(&self) -> Option<Quality> {
         let event = eval_event(self.spec, self.snapshot.scores.last()?);
-        let Event::Eval { softmax_accuracy, .. } = event else { return None };
-        Some(softmax_accuracy)
+        EpochScore::of_event(&event).map(|score| score.quality)
     }
 
     fn print_tables(&self) {
         let run = RunRow {
             percent_done: self.percent(),
-            accuracy: self.accuracy(),
+            quality: self.quality(),
             machines: self.workers().count(),
             ..RunRow::from_live(self.run)
         };

@@ -4,7 +4,7 @@ use serde_json::Value;
 
 pub(super) const HEAD: &str = "seconds,curve,at,value\n";
 
-/// The rows of an event in the log: the loss of a shard in a chapter, or the accuracy after an epoch.
+/// The rows of an event in the log: the loss of a shard in a chapter, or the scores after an epoch.
 pub(super) fn rows(line: &str) -> String {
     let Ok(event) = serde_json::from_str::<Value>(line) else { return String::new() };
     let seconds = event["at"].as_u64().unwrap_or(0) as f64 / 1e3;
@@ -22,6 +22,10 @@ pub(super) fn rows(line: &str) -> String {
         .filter(|(name, _)| event[name].is_number())
         .map(|(name, curve)| row(curve, &event["epoch"], &event[name]))
         .collect(),
+        Some("metrics") => {
+            let figures = event["metrics"].as_object().into_iter().flatten();
+            figures.map(|(name, value)| row(name, &event["epoch"], value)).collect()
+        }
         _ => String::new(),
     }
 }

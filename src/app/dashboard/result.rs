@@ -14,7 +14,7 @@ use serde_json::json;
 
 use crate::{
     events::Event,
-    model::{Model, Which},
+    model::{AnswerForm, Model, Which},
     store::kept::{assembly::assemble, listing::kept_runs},
 };
 
@@ -84,6 +84,11 @@ impl RunResult {
                 .into_response();
         }
         let answer = move |model: &Model| match model.predict_encoded("this file", &picture) {
+            Ok(found) if !model.spec.target().is_class() => {
+                let answer =
+                    AnswerForm::new(&model.spec, None).in_words((&found.probabilities).into());
+                json!({ "answer": answer }).to_string().into_response()
+            }
             Ok(found) => json!({ "class": found.class, "probability": found.confidence() })
                 .to_string()
                 .into_response(),

@@ -15,7 +15,10 @@ use crate::{
     events::{Event, Headline, Note, NoteKind, Stopped, Topic},
     model::{
         FileKind, quoted,
-        report::accuracy::{percent, short_accuracy},
+        report::{
+            accuracy::percent,
+            quality::{EpochScore, Quality},
+        },
     },
     text::{duration, thousands},
 };
@@ -26,24 +29,11 @@ const GOOD_SCORE: f64 = 0.9;
 const MAX_RECEIVERS: usize = 256;
 const NAMES_WIDTH: usize = 54;
 
-#[derive(Clone, Copy, Debug)]
-struct Score {
-    epoch: u64,
-    samples: u32,
-    accuracy: f64,
-    by_goodness: Option<f64>,
-}
-
-impl Score {
-    fn in_words(self) -> String {
-        short_accuracy(self.accuracy, self.samples)
-    }
-}
-
 #[derive(Debug, Default)]
 pub(super) struct Brief {
     /// That of the latest epoch.
-    score: Option<Score>,
+    score: Option<EpochScore>,
+    by_goodness: Option<f64>,
     advice: Vec<String>,
     chosen: Option<String>,
     /// The model's file, which is announced before the end.
@@ -116,19 +106,14 @@ impl Brief {
                 let text = format!("this machine {}", trained(*share, *speedup));
                 return (*own && self.is_helper).then(|| StatusLine::new("Helped", text));
             }
-            &Event::Eval { epoch, samples, softmax_accuracy, goodness_accuracy, .. } => {
-                let score = Score {
-                    epoch,
-                    samples,
-                    accuracy: softmax_accuracy,
-                    by_goodness: goodness_accuracy,
-                };
-                // Machines score at the same time, so epochs may come out of order, and even after the end.
-                if self.score.is_none_or(|latest| epoch > latest.epoch) {
-                    self.score = Some(score);
-                    return self.is_done.then(|| StatusLine::new("Accuracy", score.in_words()));
-                }
+            // Machines score at the same time, so epochs may come out of order, and even after the end.
+            Event::Eval { epoch, .. } | Event::Metrics { epoch, .. }
+                if self.score.as_ref().is_some_and(|latest| *epoch <= latest.epoch) => {}
+            Event::Eval { goodness_accuracy, .. } => {
+                self.by_goodness = *goodness_accuracy;
+                return self.late_score("Accuracy", event);
             }
+            Event::Metrics { .. } => return self.late_score("Score", event),
             Event::Saved { file, .. } if !self.is_done => self.file = Some(file.clone()),
             Event::Saved { file, .. } => return Some(StatusLine::new("Saved", file)),
             Event::Fetched { by, what } if what == "data" => {
@@ -148,6 +133,12 @@ impl Brief {
             _ => return sentence(event).map(StatusLine::note),
         }
         None
+    }
+
+    /// Keeps a score, and shows it if the result was shown without it.
+    fn late_score(&mut self, label: &'static str, event: &Event) -> Option<StatusLine> {
+        let score = self.score.insert(EpochScore::of_event(event)?);
+        self.is_done.then(|| StatusLine::new(label, score.quality.in_words(score.samples)))
     }
 
     pub(super) fn line_of(&mut self, Headline { topic, text }: Headline) -> Option<StatusLine> {
@@ -174,6 +165,7 @@ impl Brief {
             Topic::QuickModel => "Quick model",
             Topic::Exporting => "Exporting",
             Topic::Accuracy => "Accuracy",
+            Topic::Score => "Score",
             Topic::Next => "Next",
             Topic::Serving => "Serving",
             Topic::Page => "Page",
@@ -199,14 +191,19 @@ impl Brief {
 
     fn result(&mut self, model: &str, seconds: f64) -> Vec<StatusLine> {
         self.is_done = true;
-        let score = self.score.map(|score| score.in_words() + " ").unwrap_or_default();
+        let score = self
+            .score
+            .as_ref()
+            .map(|score| score.quality.in_words(score.samples) + " ")
+            .unwrap_or_default();
         let model = self.chosen.take().unwrap_or_else(|| format!("model {model:.8}"));
         let text = format!("{score}in {}, {model}", duration(seconds));
         let mut lines = vec![StatusLine::new("Finished", text)];
-        if let Some(share) = self.score.and_then(|score| score.by_goodness) {
+        if let Some(share) = self.by_goodness {
             lines.push(StatusLine::new("By goodness", format!("{} right", percent(Some(share)))));
         }
-        if self.score.is_some_and(|score| score.accuracy < GOOD_SCORE) {
+        if matches!(self.score, Some(EpochScore { quality: Quality::Accuracy(share), .. }) if share < GOOD_SCORE)
+        {
             lines.extend(take(&mut self.advice).into_iter().map(StatusLine::hint));
         }
         if let Some(file) = self.file.take() {

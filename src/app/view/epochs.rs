@@ -1,7 +1,7 @@
 //! Thins out the epoch lines of long runs. The last epoch is always printed.
 
 use super::sentences::sentence;
-use crate::events::Event;
+use crate::{events::Event, model::report::quality::EpochScore};
 
 /// Every epoch up to this one gets a line; later only round ones do: 30, 40, ... 100, 200, ...
 const ALL_UNTIL: u64 = 20;
@@ -24,7 +24,7 @@ impl Epochs {
         if matches!(event, Event::Saved { .. } | Event::Done { .. } | Event::Stopped(_)) {
             return self.finish();
         }
-        let Event::Eval { epoch, goodness_accuracy, .. } = *event else { return None };
+        let EpochScore { epoch, .. } = EpochScore::of_event(event)?;
         let line = sentence(event)?;
         let is_round = epoch <= ALL_UNTIL || epoch.is_multiple_of(10u64.pow(epoch.ilog10()));
         // Machines score at the same time, so epochs may come out of order.
@@ -35,9 +35,11 @@ impl Epochs {
             self.latest = epoch;
             self.held = (!is_printed).then(|| line.clone());
         }
-        is_printed.then(|| match self.printed_at.replace(now) {
-            Some(_) => line,
-            None => format!("{}\n{line}", legend(goodness_accuracy.is_some())),
+        is_printed.then(|| match (self.printed_at.replace(now), event) {
+            (None, Event::Eval { goodness_accuracy, .. }) => {
+                format!("{}\n{line}", legend(goodness_accuracy.is_some()))
+            }
+            _ => line,
         })
     }
 

@@ -122,7 +122,7 @@ impl Printer {
         }
         self.epochs.apply(event, now).iter().for_each(|line| self.push(line));
         match event {
-            Event::Eval { .. } => return,
+            Event::Eval { .. } | Event::Metrics { .. } => return,
             Event::ChapterOwner { from: None, .. } if self.has_board => return,
             Event::Progress { .. } | Event::Stage(_) => {
                 _ = self.next_summary.get_or_insert(now + FIRST_SUMMARY)

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use crate::{
     events::{Event, Former, Stopped},
+    model::report::quality::figures_in_words,
     text::{duration, megabytes},
 };
 
@@ -49,6 +50,9 @@ pub(crate) fn sentence(event: &Event) -> Option<String> {
         } => {
             let scores = scores(*softmax_accuracy, *goodness_accuracy, *last_layer_accuracy);
             format!("epoch {epoch}: {scores} of {samples} test samples")
+        }
+        Event::Metrics { epoch, samples, metrics } => {
+            format!("epoch {epoch}: {} on {samples} test samples", figures_in_words(metrics, 2))
         }
         Event::Note { message } => message.clone(),
         Event::Waiting { message, seconds } => {

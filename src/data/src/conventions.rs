@@ -115,6 +115,9 @@ pub struct Details {
     /// The quick model that a tuning has to beat.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub baseline: Option<Box<Baseline>>,
+    /// Without one, the training samples that calibrate labels or a number in a run's last steps.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub held_out: Vec<u32>,
     /// The steps of the run's first chapter, if it is shorter than the others.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub first_chapter_steps: Option<u64>,
@@ -148,6 +151,7 @@ static NO_DETAILS: Details = Details {
     text_encoder: None,
     frozen: None,
     baseline: None,
+    held_out: Vec::new(),
     first_chapter_steps: None,
     extra_lag: None,
     split: None,

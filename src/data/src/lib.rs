@@ -106,7 +106,7 @@ pub use crate::{
         texts::Texts,
         workspace::{FrameForecast, Outlook, Workspace},
     },
-    summary::{counted, describe_set, listed_names},
+    summary::{counted, describe_set, listed_names, rounded},
 };
 #[doc(hidden)]
 pub use split::baseline::Baseline;

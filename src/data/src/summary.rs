@@ -62,7 +62,7 @@ pub(crate) fn target_in_words(task: Task, names: &[String]) -> String {
 }
 
 /// A number with four significant digits, or with all digits before the point.
-fn rounded(number: f64) -> String {
+pub fn rounded(number: f64) -> String {
     let size = number.abs();
     let sign = if number < 0.0 { "-" } else { "" };
     if (1e3..1e15).contains(&size) {

@@ -21,7 +21,7 @@ pub(super) use self::{
 };
 use crate::{
     data::BackboneId,
-    spec::{Spec, weights},
+    spec::{Spec, Task, weights},
 };
 
 /// Bytes of weights in an ONNX file: protocol buffers end at 2 GiB, and the rest of the file needs some room.
@@ -103,9 +103,22 @@ impl FileKind {
         self.check_with(spec, false)
     }
 
-    /// The same for a model that may be an ensemble.
+    /// Refuses the formats that have room only for a classifier.
+    pub(crate) fn check_task(self, task: Task) -> std::io::Result<()> {
+        if task == Task::Classification
+            || matches!(self, Self::Safetensors | Self::Onnx | Self::Npz)
+        {
+            return Ok(());
+        }
+        Err(std::io::Error::other(
+            "this format is for models of classes; name an .onnx or .safetensors file",
+        ))
+    }
+
+    /// As [`FileKind::check`], for a model that may be an ensemble.
     pub(crate) fn check_with(self, spec: &Spec, has_quick_member: bool) -> std::io::Result<()> {
         let layers = &spec.network.layers;
+        self.check_task(spec.task())?;
         if self == Self::Transformers && !layers.tuning().has_tokens {
             return Err(std::io::Error::other(
                 "this format needs a fine-tuned transformer; export one with --which tuned, or leave --format out",

@@ -81,13 +81,16 @@ impl Model {
     /// As [`Model::predict_encoded`], with the reasons. It takes as long as 26 answers.
     ///
     /// # Errors
-    /// If it is no usable image, or the model was trained on a table.
+    /// If it is no usable image, or the model was trained on a table, or does not predict a class.
     pub fn explain(
         &self,
         name: &str,
         file: &[u8],
         pool: &Pool,
     ) -> Result<Explanation, PredictError> {
+        if !self.spec.target().is_class() {
+            return Err(PredictError::NeedsClasses);
+        }
         let classifier = self.image_classifier()?;
         let image = classifier.decode_named(name, file)?;
         let variants = (0..PLACES * PLACES).map(|at| {

@@ -2,6 +2,7 @@
 //!
 //! Rule: a file gets the same answer as from `ffp2p predict`.
 
+mod answer_form;
 pub(crate) mod bulk;
 mod explanation;
 mod image_classifier;
@@ -18,31 +19,45 @@ use std::{
 };
 
 use self::image_classifier::ImageClassifier;
+pub(crate) use self::{answer_form::AnswerForm, ood_detector::OodDetector, texts::RowAnswers};
 pub use self::{explanation::Explanation, predictor::Predictor, sorter::Sorter};
-pub(crate) use self::{ood_detector::OodDetector, texts::RowAnswers};
 use super::trained_network::Model;
 use crate::{
     backbone::FeaturesError,
     data::{Column, DataError, ImageFlaw, Images, MAX_FILE, listed_names},
-    ff::{Fidelity, Inline},
+    ff::{Estimate, Fidelity, Inline},
     text::shown_path,
 };
 
 /// The note on a photo for which [`Prediction::is_out_of_distribution`].
 pub(crate) const UNLIKE: &str = "it is unlike the training photos, so the answer is a guess";
 
-/// The likeliest class of a sample.
+/// A label that a sample is predicted to have.
+#[derive(Clone, Debug, PartialEq)]
+#[non_exhaustive]
+pub struct PredictedLabel {
+    /// Its name.
+    pub name: String,
+    /// At least the model's threshold.
+    pub probability: f32,
+}
+
+/// The likeliest class of a sample, its labels, or its number.
 #[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
 pub struct Prediction {
     /// Its number, from 0.
     pub label: usize,
-    /// Its name, or its number where classes have no names.
+    /// Its name, or its number where classes have no names. Labels and numbers have their whole answer here, in words.
     pub class: String,
-    /// The probabilities of all classes, by label.
+    /// The probabilities of all classes or labels. A number has its [output](crate::ff::Target) here.
     pub probabilities: Vec<f32>,
     /// Whether it is a photo unlike all those of the training. Only quick models and a tuned transformer can tell.
     pub is_out_of_distribution: bool,
+    /// The answer of a model of several labels, the likeliest first.
+    pub labels: Vec<PredictedLabel>,
+    /// The answer of a model of a number.
+    pub number: Option<Estimate>,
 }
 
 impl Prediction {
@@ -89,6 +104,11 @@ pub enum PredictError {
     /// A folder, an archive or a table cannot be read.
     #[error(transparent)]
     Data(#[from] DataError),
+    /// Only a model of classes can do this.
+    #[error(
+        "this model predicts labels or a number, and only one of classes can explain its answer"
+    )]
+    NeedsClasses,
 }
 
 impl Model {
@@ -161,8 +181,23 @@ impl Model {
     pub(crate) fn prediction(&self, probabilities: Vec<f32>) -> Prediction {
         let best = probabilities.iter().enumerate().min_by(|(_, a), (_, b)| b.total_cmp(a));
         let label = best.map_or(0, |(label, _)| label);
-        let class = self.spec.form.names(label + 1).swap_remove(label);
-        Prediction { label, class, probabilities, is_out_of_distribution: false }
+        let name = |label: usize| {
+            self.spec.form.classes.get(label).cloned().unwrap_or_else(|| label.to_string())
+        };
+        let target = self.spec.target();
+        let present =
+            target.as_labels().map(|labels| answer_form::present(labels, (&probabilities).into()));
+        let named =
+            |label: usize| PredictedLabel { name: name(label), probability: probabilities[label] };
+        let labels = Vec::from_iter(present.into_iter().flatten().map(named));
+        let number = target.as_number().map(|scale| scale.estimate(probabilities[0]));
+        let class = match number {
+            Some(estimate) => answer_form::estimate_in_words(estimate),
+            None if target.is_class() => name(label),
+            None => Vec::from_iter(labels.iter().map(|label| label.name.as_str()))
+                .join(answer_form::JOINT),
+        };
+        Prediction { label, class, probabilities, is_out_of_distribution: false, labels, number }
     }
 }
 

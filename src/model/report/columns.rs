@@ -4,9 +4,9 @@ use std::fmt::Write as _;
 
 use super::confusion::escaped;
 use crate::{
-    data::{Column, Data, Images, Label},
+    data::{Column, Data, Images, Label, Task},
     ff::{Answers, epoch_order},
-    model::{Model, WrongAnswer},
+    model::{Model, WrongAnswer, labels::values_in},
     system::pool::Pool,
     text::{NameIndex, shown},
 };
@@ -24,7 +24,7 @@ const MAX_QUOTED: usize = 120;
 const LINE: usize = 20;
 const LETTER: usize = 8;
 
-/// The accuracy that is lost when each column is shuffled; `None` for images and very wide tables.
+/// The accuracy, or the main metric, that is lost when each column is shuffled; `None` for images and very wide tables.
 pub(crate) fn importance(model: &Model, data: &Data, pool: &Pool) -> Option<String> {
     let inputs = data.table();
 
@@ -41,6 +41,7 @@ pub(crate) fn importance(model: &Model, data: &Data, pool: &Pool) -> Option<Stri
         .flat_map(|column| vec![Column::source(column); column.len()])
         .collect();
     let shuffled = epoch_order(0, 0, count as u32);
+    let values = values_in(&model.spec, data, count).ok()?;
     let accuracy = |without: Option<&str>| {
         let cells = (0..count).flat_map(|row| (0..inputs.len()).map(move |input| (row, input)));
         let bytes = cells.map(|(row, input)| {
@@ -49,7 +50,11 @@ pub(crate) fn importance(model: &Model, data: &Data, pool: &Pool) -> Option<Stri
             rows.row(row)[input]
         });
         let samples = Images::new(inputs.len(), bytes.collect());
-        let predicted = Answers::classes(&model.probabilities(&samples, pool));
+        let outputs = model.probabilities(&samples, pool);
+        if let Some(found) = model.spec.target().metrics(&outputs, &values) {
+            return found.metrics.values().next().map_or(0.0, |main| 100.0 * main);
+        }
+        let predicted = Answers::classes(&outputs);
         let is_right = |&(&predicted, &label): &(&Label, &Label)| {
             let class = &data.names()[usize::from(label)];
             names.position(class) == Some(usize::from(predicted))
@@ -66,7 +71,12 @@ pub(crate) fn importance(model: &Model, data: &Data, pool: &Pool) -> Option<Stri
         .take(MAX_LISTED)
         .map(|(name, lost)| format!("{} {lost:.1}", shown(name)))
         .collect();
-    Some(format!("points of accuracy lost without a column: {}", named.join(", ")))
+    let figure = match model.spec.task() {
+        Task::Multilabel => "micro-F1",
+        Task::Regression => "R² (in hundredths)",
+        Task::Classification | _ => "accuracy",
+    };
+    Some(format!("points of {figure} lost without a column: {}", named.join(", ")))
 }
 
 /// The start of a text, on one line and escaped.

@@ -4,5 +4,8 @@ pub(crate) mod accuracy;
 pub(crate) mod classes;
 pub(crate) mod columns;
 pub(crate) mod confusion;
+pub(crate) mod errors;
 pub(crate) mod mistakes;
+pub(crate) mod plot;
+pub(crate) mod quality;
 pub(crate) mod worst_images;

@@ -95,6 +95,7 @@ impl Model {
         let fits = quick.spec.form.backbone() == Some(&self.spec.baseline()?.backbone)
             && self.spec.frozen_weights().is_some()
             && quick.spec.network.classes == self.spec.network.classes
+            && quick.spec.target().uncalibrated() == self.spec.target().uncalibrated()
             && (1..100).contains(&percent);
         let member = Member::new(quick.network, percent, quick.spec.canonical());
         self.network.set_second_member(Some(member));

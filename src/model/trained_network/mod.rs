@@ -1,7 +1,8 @@
-//! A trained network: assembled from shards, written, read and scored.
+//! A trained network: assembled from shards, written and read.
 //!
 //! Rule: a model is complete or it is an error; its hash is that of its tensors, wherever it is computed.
 
+mod evaluation;
 mod fidelity;
 mod members;
 mod tuning_result;
@@ -29,21 +30,16 @@ use super::{
         write_published, write_safetensors, write_transformers, write_web_page,
     },
     from_checkpoints::Stored,
-    judgement::{Judgement, probabilities},
-    labels::{MismatchError, labels_in},
+    judgement::probabilities,
     provenance,
-    results::Results,
-    scoring::{blocks, each_block},
-    tuning::{
-        comparison::Which,
-        ensemble::{mix_into, weighted_mean},
-    },
+    scoring::blocks,
+    tuning::{comparison::Which, ensemble::weighted_mean},
 };
 use crate::{
-    backbone::{Extractor, FeaturesError, attach_frozen},
-    data::{Background, Column, Data, Frame, Images, Label, gather, lfs_pointer},
-    ff::{Evaluation, Fidelity, Layers as _, LinearProbe, Network, Workers, answer, model_hash},
-    spec::{Classifier, Spec, checkpoint::encoded_len, feature_count},
+    backbone::{Extractor, attach_frozen},
+    data::{Background, Column, Frame, Images, gather, lfs_pointer},
+    ff::{Fidelity, Layers as _, LinearProbe, Network, Workers, answer, model_hash},
+    spec::{Classifier, Spec, checkpoint::encoded_len, feature_count, name_of},
 };
 
 /// Length of a model file that is read, at most, bytes.
@@ -140,108 +136,10 @@ impl Model {
         Hash(*hash.as_bytes())
     }
 
-    /// Its training set, if `data` was opened from the same files but has another test split. That happens with
-    /// continued models, and with those of versions up to 0.5.0. The files are read again.
-    #[must_use]
-    pub fn original_split(&self, data: &Data) -> Option<Data> {
-        if data.has_id(&self.spec.data) {
-            return None;
-        }
-        data.split_by(self.spec.split_plan()).filter(|own| own.has_id(&self.spec.data))
-    }
-
-    /// Scores the classifiers on the test samples of `data`, whose labels stand for the classes of
-    /// the same names. If there is an [original split](Model::original_split), it takes that one.
-    ///
-    /// # Errors
-    /// If its images are not like those that the model was trained on, or a class is unknown to it.
-    pub fn evaluate(
-        &self,
-        data: &Data,
-        workers: &dyn Workers,
-    ) -> Result<Evaluation, MismatchError> {
-        let original = self.original_split(data);
-        let data = original.as_ref().unwrap_or(data);
-        let labels = Vec::from_iter(labels_in(&self.spec, data)?.into_iter().map(Some));
-        Ok(self.results(data, &labels, workers, &mut |_, _| ())?.evaluation().clone())
-    }
-
-    /// As [`Model::evaluate`], with the confusion matrix. `progress` receives the samples done and
-    /// their total. To get the mistakes of an original split, pass that as `data`.
-    ///
-    /// # Errors
-    /// As [`Model::evaluate`].
-    pub fn judge(
-        &self,
-        data: &Data,
-        workers: &dyn Workers,
-        progress: &mut dyn FnMut(usize, usize),
-    ) -> Result<Judgement, MismatchError> {
-        if let Some(original) = self.original_split(data) {
-            // Their indices would name other samples in `data`.
-            return Ok(Judgement {
-                mistakes: Vec::new(),
-                ..self.judge(&original, workers, progress)?
-            });
-        }
-        let labels = Vec::from_iter(labels_in(&self.spec, data)?.into_iter().map(Some));
-        Ok(self.results(data, &labels, workers, progress)?.into_judgement())
-    }
-
-    /// Leaves out the test samples without a label.
-    pub(crate) fn results(
-        &self,
-        data: &Data,
-        labels: &[Option<Label>],
-        workers: &dyn Workers,
-        progress: &mut dyn FnMut(usize, usize),
-    ) -> Result<Results, MismatchError> {
-        let lacking = |error: FeaturesError| MismatchError::Weights(error.to_string());
-        attach_frozen(&self.spec).map_err(lacking)?;
-        let mut found = Results::new(self.spec.network.classes);
-        let threads = workers.count();
-        let background = Some(self.spec.background())
-            .filter(|background| *background != Background::Varied && data.id() != self.spec.data);
-        let pixels = |samples: &[u32]| match background {
-            Some(background) => self.adapted(data, samples, background),
-            None => data.test_batch(samples, threads),
-        };
-        let all: Vec<u32> =
-            (0..labels.len() as u32).filter(|at| labels[*at as usize].is_some()).collect();
-        let labels: Vec<Label> = labels.iter().map(|label| label.unwrap_or(0)).collect();
-        // Each member is a part of the work.
-        let before = if self.is_ensemble() { all.len() } else { 0 };
-        let total = before + all.len();
-        let mut watch = |done, of: usize| progress(done * before / of.max(1), total);
-        let quick = match self.quick_member() {
-            Some(quick) => Some((
-                quick.answer_test_photos(&self.spec, data, &mut watch).map_err(lacking)?,
-                quick.percent(),
-            )),
-            None => None,
-        };
-        let Ok(()) = each_block(&mut &self.network, pixels, &all, workers, |samples, answers| {
-            if let Some((recorded, percent)) = &quick {
-                mix_into(answers, &self.spec.network, &recorded.rows(&samples), *percent);
-            }
-            found.add(&self.spec, &samples, &labels, answers);
-            progress(before + found.evaluation().samples as usize, total);
-        });
-        Ok(found)
-    }
-
-    /// Test images on the background of the training images.
-    fn adapted(&self, data: &Data, samples: &[u32], background: Background) -> Array2<f32> {
-        let images = data.test_split().read(samples.iter().map(|sample| *sample as usize));
-        let mut pixels: Vec<u8> = images.rows().flatten().copied().collect();
-        for image in pixels.chunks_exact_mut(images.width()) {
-            background.adapt(image, self.spec.form.measures());
-        }
-        gather(&Images::new(images.width(), pixels), &Vec::from_iter(0..samples.len() as u32))
-    }
-
     /// The probability of each class for images that are like those of the training: N x classes, by the
     /// classifier of the run. They are NaN if the frozen weights of a tuned model are not in the cache.
+    ///
+    /// For a number, the one column has its [output](crate::ff::Target).
     ///
     /// The quick member of an ensemble gets these images resized. [`Model::predict_file`] gives it all their detail.
     #[must_use]
@@ -372,6 +270,9 @@ impl Model {
             ("ffp2p.classes", serde_json::to_string(&names).unwrap_or_default()),
         ];
         entries.extend(self.member_metadata());
+        if !self.spec.target().is_class() {
+            entries.push(("ffp2p.task", name_of(&self.spec.task())));
+        }
         if let Some(frame) = self.largest_frame().filter(|frame| *frame != Frame::TIMM) {
             let mut photo = json!({"side": frame.side(), "resized": frame.resized()});
             if frame.is_squeezed() {

@@ -20,6 +20,7 @@ use crate::{
                 baseline_file, late_findings,
             },
             recorded::RecordedProbabilities,
+            validated::result_target,
         },
     },
     spec::Spec,
@@ -42,6 +43,10 @@ impl Model {
             self.network.shards().last().and_then(|top| tuned_trial(&self.spec, top))
         {
             self.network.calibrate(f32::from(fit.hundredths) / 100.0);
+        }
+        if let Some(top) = self.network.shards().last().filter(|_| !self.spec.held_out().is_empty())
+        {
+            self.spec.set_target(result_target(&self.spec, top, quick_percent));
         }
         if let Some(findings) = late_findings(&self.spec) {
             self.spec.edit(|extensions| extensions.ood_detector = findings.ood_detector);

@@ -9,6 +9,7 @@ use ndarray::{Array2, Axis, Slice};
 use super::{
     choice::{MANY_HELD_OUT, tuned_wins},
     quick_file::{quick_trial, recorded_for_validation},
+    validated,
     weight::{Evidence, tuned_percent},
 };
 use crate::{
@@ -32,8 +33,8 @@ pub(crate) enum Which {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Comparison {
     photos: usize,
-    quick_correct: usize,
-    tuned_correct: usize,
+    /// The right answers of the quick and of the tuned model; only for classes.
+    correct: Option<[usize; 2]>,
     is_averaged: bool,
     /// The quick model has the rest.
     tuned_percent: u8,
@@ -43,7 +44,7 @@ pub(crate) struct Comparison {
 
 /// The tuned model's answers for the held-out photos, and their calibration. `None` until `top` has answered them all.
 pub(in crate::model) fn tuned_trial(spec: &Spec, top: &ShardState) -> Option<(HeldOut, Fit)> {
-    let labels = spec.baseline()?.labels.clone();
+    let labels = spec.baseline().filter(|_| spec.target().is_class())?.labels.clone();
     let mut logits = spec.network.validation_logits(&top.statistics)?;
     // The last step is filled up with repeated photos.
     logits.slice_axis_inplace(Axis(0), Slice::from(..labels.len()));
@@ -57,6 +58,16 @@ impl Comparison {
     pub(crate) fn of(spec: &Spec, top: &ShardState) -> Option<Self> {
         let baseline = spec.baseline()?;
         let photos = baseline.labels.len();
+        if !spec.target().is_class() {
+            let tuned_percent = validated::tuned_percent(spec, top)?;
+            return Some(Self {
+                photos,
+                correct: None,
+                is_averaged: true,
+                tuned_percent,
+                temperature: 1.0,
+            });
+        }
         let (tuned, fit) = tuned_trial(spec, top)?;
         let quick = quick_trial(spec)?;
         let tuned_percent = match baseline.is_averaged {
@@ -72,8 +83,7 @@ impl Comparison {
         };
         Some(Self {
             photos,
-            quick_correct: quick.correct,
-            tuned_correct: tuned.correct(),
+            correct: Some([quick.correct, tuned.correct()]),
             is_averaged: baseline.is_averaged,
             tuned_percent,
             temperature: f32::from(fit.hundredths) / 100.0,
@@ -128,7 +138,6 @@ pub(crate) fn leaves_choice_open(photos: usize) -> bool {
 
 impl fmt::Display for Comparison {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { quick_correct, tuned_correct, .. } = self;
         let result = match self.tuned_percent {
             100 => "the result is the tuned model",
             0 if leaves_choice_open(self.photos) => "the result is the quick model",
@@ -138,6 +147,9 @@ impl fmt::Display for Comparison {
             ),
         };
         let photos = counted(self.photos, "validation photo");
+        let Some([quick_correct, tuned_correct]) = self.correct else {
+            return write!(f, "{result}, by their errors on {photos}");
+        };
         write!(
             f,
             "{result}: of {photos}, tuned got {tuned_correct} right and quick {quick_correct}"

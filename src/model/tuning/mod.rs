@@ -5,4 +5,5 @@ pub(super) mod comparison;
 pub(super) mod ensemble;
 pub(super) mod quick_file;
 pub(super) mod recorded;
+pub(super) mod validated;
 mod weight;

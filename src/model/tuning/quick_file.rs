@@ -14,7 +14,7 @@ use crate::{
         quick_models,
     },
     data::{Label, label},
-    ff::{Network, model_hash},
+    ff::{Network, Target, model_hash},
     model::formats::from_safetensors,
     spec::Spec,
 };
@@ -67,6 +67,7 @@ fn is_well_formed(spec: &Spec, file: &[u8]) -> bool {
                     || validation_in(spec, file).and(test_in(spec, file)).is_some())
                 && own.form.backbone() == Some(&baseline.backbone)
                 && own.form.names(own.network.classes) == spec.form.names(spec.network.classes)
+                && own.target().uncalibrated() == spec.target().uncalibrated()
                 && entry(file, "ffp2p.model")? == model_hash(&tensors).to_string()
                 && Network::from_tensors(own.network, &tensors).is_ok(),
         )
@@ -122,11 +123,14 @@ pub(in crate::model) fn recorded_for_test(spec: &Spec) -> Option<RecordedProbabi
 
 fn test_in(spec: &Spec, file: &[u8]) -> Option<RecordedProbabilities> {
     let photos = answers_in(spec, file)?.len();
-    RecordedProbabilities::from_text(
-        &entry(file, TEST_PROBABILITIES)?,
-        photos,
-        spec.network.classes,
-    )
+    RecordedProbabilities::from_text(&entry(file, TEST_PROBABILITIES)?, photos, &spec.network)
+}
+
+/// That model's target, with its calibration.
+pub(in crate::model) fn quick_target(spec: &Spec) -> Option<Target> {
+    let own = Spec::from_canonical(entry(&baseline_file(spec)?, "ffp2p.spec")?.as_bytes()).ok()?;
+    Some(own.target().clone())
+        .filter(|target| target.uncalibrated() == spec.target().uncalibrated())
 }
 
 /// Those of a quick model that was trained without the held-out photos.
@@ -136,11 +140,7 @@ pub(super) fn recorded_for_validation(spec: &Spec) -> Option<RecordedProbabiliti
 
 fn validation_in(spec: &Spec, file: &[u8]) -> Option<RecordedProbabilities> {
     let photos = spec.baseline()?.held_out.len();
-    RecordedProbabilities::from_text(
-        &entry(file, VALIDATION_PROBABILITIES)?,
-        photos,
-        spec.network.classes,
-    )
+    RecordedProbabilities::from_text(&entry(file, VALIDATION_PROBABILITIES)?, photos, &spec.network)
 }
 
 pub(in crate::model) fn late_findings(spec: &Spec) -> Option<LateFindings> {

@@ -3,7 +3,7 @@
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use ndarray::Array2;
 
-use crate::data::Label;
+use crate::{data::Label, ff::NetworkSpec};
 
 /// Beyond this many probabilities, only the likeliest classes of each photo are kept.
 const MAX_ENTRIES: usize = 1 << 20;
@@ -22,6 +22,13 @@ impl RecordedProbabilities {
     pub(crate) fn new(photos: usize, classes: usize) -> Self {
         let kept = (MAX_ENTRIES / photos.max(1)).max(MIN_KEPT).min(classes);
         Self { classes, kept, entries: Vec::new() }
+    }
+
+    /// A row for each photo.
+    pub(crate) fn of(probabilities: &Array2<f32>) -> Self {
+        let mut recorded = Self::new(probabilities.nrows(), probabilities.ncols());
+        recorded.extend(probabilities);
+        recorded
     }
 
     /// Adds a row for each photo.
@@ -55,12 +62,13 @@ impl RecordedProbabilities {
     }
 
     /// The text is untrusted.
-    pub(super) fn from_text(text: &str, photos: usize, classes: usize) -> Option<Self> {
+    pub(super) fn from_text(text: &str, photos: usize, network: &NetworkSpec) -> Option<Self> {
+        let classes = network.classes;
         let bytes = STANDARD.decode(text).ok()?;
         let entry = |&[low, high, ref probability @ ..]: &[u8; 6]| {
             let class = Label::from_le_bytes([low, high]);
             let probability = f32::from_le_bytes(*probability);
-            (usize::from(class) < classes && (0.0..=1.0).contains(&probability))
+            (usize::from(class) < classes && network.target().allows_output(probability))
                 .then_some((class, probability))
         };
         let entries = bytes.as_chunks().0.iter().map(entry).collect::<Option<_>>()?;

@@ -1,5 +1,7 @@
 //! The weight of the tuned model in a mean with the quick one.
 
+use ndarray::Array2;
+
 /// A validation photo.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Evidence {
@@ -13,6 +15,8 @@ pub(super) struct Evidence {
 /// For each model, the prior counts as one photo that only it gets right, plus this share of all photos. It grows with
 /// them because validation photos often have near copies in the training set, a bias that more photos do not remove.
 const PRIOR_SHARE: f64 = 0.1;
+/// How far the prior of a least-squares weight strays from a half.
+const PRIOR_DEVIATION: f64 = 0.25;
 /// Added to each probability, so that a wrong label cannot decide.
 const LABEL_NOISE: f64 = 0.01;
 /// A member with less is not worth its time in every prediction.
@@ -30,7 +34,34 @@ pub(super) fn tuned_percent(photos: &[Evidence]) -> u8 {
         prior * libm::log(weight * (1.0 - weight)) + photos.iter().map(of_photo).sum::<f64>()
     };
     let best = (1..100).max_by(|one, other| log_posterior(*one).total_cmp(&log_posterior(*other)));
-    match best.unwrap_or(0) {
+    without_negligible(best.unwrap_or(0))
+}
+
+/// The same for labels and numbers, by the squared error of the outputs.
+pub(super) fn least_squares_percent(
+    quick: &Array2<f32>,
+    tuned: &Array2<f32>,
+    truth: &Array2<f32>,
+) -> u8 {
+    // From the plain mean of both models.
+    let mut along = 0.0;
+    let mut differences = 0.0;
+    let mut errors = 0.0;
+    for ((quick, tuned), truth) in quick.iter().zip(tuned).zip(truth) {
+        let difference = f64::from(tuned - quick);
+        let error = f64::from(truth - quick) - difference / 2.0;
+        along += difference * error;
+        differences += difference * difference;
+        errors += error * error;
+    }
+    let prior = errors / truth.len() as f64 / (PRIOR_DEVIATION * PRIOR_DEVIATION)
+        + PRIOR_SHARE * differences;
+    let weight = 0.5 + along / (differences + prior).max(f64::MIN_POSITIVE);
+    without_negligible((100.0 * weight.clamp(0.0, 1.0)).round() as u8)
+}
+
+fn without_negligible(percent: u8) -> u8 {
+    match percent {
         ..NEGLIGIBLE_PERCENT => 0,
         percent if 100 - percent < NEGLIGIBLE_PERCENT => 100,
         percent => percent,

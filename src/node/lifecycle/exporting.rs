@@ -17,7 +17,7 @@ use crate::{
         EventSink, Note, Topic,
         notes::{WaitReporter, note},
     },
-    model::{Model, Which, report::accuracy::accuracy_in_words},
+    model::{Model, Which},
     node::{
         JoinError,
         description::aim,
@@ -161,8 +161,9 @@ impl<'a> Export<'a> {
     fn export_note(&self, message: String, run: String, summary: &Summary, spec: &Spec) -> Note {
         let note = Note::new(message).headline(Topic::Exporting, run);
         match summary.final_score(spec).filter(|_| self.query.which == Which::Best) {
-            Some((accuracy, samples)) => {
-                note.headline(Topic::Accuracy, accuracy_in_words(accuracy, samples))
+            Some((quality, samples)) => {
+                let topic = if spec.target().is_class() { Topic::Accuracy } else { Topic::Score };
+                note.headline(topic, quality.with_samples(samples))
             }
             None => note,
         }

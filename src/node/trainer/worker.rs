@@ -370,6 +370,7 @@ impl<'a> Worker<'a> {
             ));
         }
         let labels = self.schedule.classes(step);
+        let outputs = self.schedule.outputs(step);
         let spec = self.schedule.network();
         self.gate.set_activity(Activity::Encoding);
         let input = self.cache.batches(spec, shard, reads)?;
@@ -377,7 +378,7 @@ impl<'a> Worker<'a> {
         Ok(state.learn(
             spec,
             shard,
-            &LayerInput::from_outputs(input, &labels),
+            &LayerInput::from_outputs(input, &labels).with_outputs(&outputs),
             buffers,
             self.gate.pool(),
         ))

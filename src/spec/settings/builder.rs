@@ -142,6 +142,8 @@ macro_rules! builder {
                     defaults: None,
                     tuned: network.layers.pretrained().filter(|pretrained| pretrained.described().is_some()),
                     target: None,
+                    task: Some(spec.task()).filter(|task| *task != spec::Task::Classification),
+                    label_columns: None,
                     ignore: None,
                     text: spec.form.has_texts().then(|| Column::text_names(&spec.form.table)),
                     group_by: None,
@@ -201,8 +203,9 @@ impl SpecBuilder {
     /// The settings that build `spec` again from its data.
     pub(crate) fn of(spec: &Spec) -> Self {
         let all = Self::read_from(spec);
-        // The data can also determine these two fields.
+        // The data can also determine these fields.
         Self {
+            classes: all.classes.filter(|_| spec.target().is_class()),
             epoch_steps: all.epoch_steps.filter(|_| spec.placement == Placement::Federated),
             keep_brightness: all.keep_brightness.map(|keep| keep && spec.form.table.is_empty()),
             ..all

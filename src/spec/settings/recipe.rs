@@ -14,7 +14,7 @@ use crate::{
         BYTE_CLASSES, Background, Column, Cues, Data, Label, SampleKind, Shape, label::class_sizes,
     },
     ff::{Architecture, Head, LrSchedule, Map, Norm, Objective, Optimizer, Precision},
-    spec::{Features, Preset, Spec, SpecError},
+    spec::{Features, Preset, Spec, SpecError, Task},
 };
 
 /// Larger sides are halved first, by a layer of few filters.
@@ -173,6 +173,19 @@ impl SpecBuilder {
     /// get [`Preset::Images`] unless the given settings describe another kind of network.
     #[must_use]
     pub fn chosen(&self, data: &Data) -> Self {
+        if data.task() == Task::Classification {
+            return self.by_samples(data);
+        }
+        let chosen = self.by_samples(data);
+        let for_task = Self {
+            objective: Some(Objective::Softmax),
+            task: Some(data.task()),
+            ..Self::default()
+        };
+        Self { label_smoothing: None, adjust_logits: None, ..for_task.except(self).or(chosen) }
+    }
+
+    fn by_samples(&self, data: &Data) -> Self {
         let of = |recipe: Preset| recipe.settings(self, data).except(self);
         if data.sample_kind() == SampleKind::Photos {
             return tuning(self, data).except(self);
@@ -204,6 +217,9 @@ impl SpecBuilder {
             return Self::default();
         }
         let chosen = of(Preset::Images);
+        if data.task() != Task::Classification {
+            return chosen;
+        }
         let conflicts = self.clone().or(chosen.clone()).build_without_recipe(data).is_err()
             && self.build_without_recipe(data).is_ok();
         if conflicts { Self::default() } else { chosen }

@@ -22,8 +22,12 @@ macro_rules! settings_table {
         $crate::spec::first_settings! { $consumer spec::Preset;
             "Labels" {
                 /// The column that has the labels.
-                /// Of a table, or of the list of labels beside photos.
+                /// Of a table, or of the list of labels beside photos. Repeat it for several labels in columns of 0 and 1.
                 target(COLUMN): String, rule: "detected";
+                /// Predict one class, any number of labels, or a number.
+                task(NAME): spec::Task, rule: "regression for a quantity, otherwise classification", inherited: true;
+                /// The columns of 0 and 1 that hold several labels, as a repeated `--target` names them.
+                label_columns(COLUMNS): Vec<String>, rule: "none";
             }
             "Unusual data" {
                 /// Train on all classes equally often, however many samples they have.

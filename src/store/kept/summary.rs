@@ -10,6 +10,8 @@ use serde_json::json;
 use crate::{
     data::listed_names,
     events::{Event, EventSink, Note, log_file, report_parts::RunFacts},
+    ff::Figures,
+    model::report::quality::{EpochScore, Quality},
     spec::Spec,
     store::{KeptRun, StateDir},
     system::naming::host_name,
@@ -29,6 +31,9 @@ pub(crate) struct Summary {
     machines: Vec<String>,
     /// The latest epoch that was scored, and its accuracy.
     score: Option<(u64, f64)>,
+    /// The same for labels or a number.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    metrics: Option<(u64, Figures)>,
     /// The test samples behind that score; unknown up to version 0.5.0.
     samples: Option<u32>,
 }
@@ -64,12 +69,25 @@ impl Summary {
             } else if name != peer {
                 self.add_machine(name);
             }
-        } else if let Event::Eval { epoch, samples, softmax_accuracy, .. } = *event
-            && self.score.is_none_or(|(latest, _)| epoch >= latest)
+        } else if let Some(EpochScore { epoch, samples, quality }) = EpochScore::of_event(event)
+            && self.epoch().is_none_or(|latest| epoch >= latest)
         {
-            self.score = Some((epoch, softmax_accuracy));
+            match quality {
+                Quality::Accuracy(accuracy) => self.score = Some((epoch, accuracy)),
+                Quality::Figures(figures) => self.metrics = Some((epoch, figures)),
+            }
             self.samples = Some(samples);
         }
+    }
+
+    /// The latest that was scored.
+    fn epoch(&self) -> Option<u64> {
+        self.score.map(|(epoch, _)| epoch).or(self.metrics.as_ref().map(|(epoch, _)| *epoch))
+    }
+
+    pub(crate) fn quality(&self) -> Option<Quality> {
+        let figures = || self.metrics.clone().map(|(_, figures)| Quality::Figures(figures));
+        self.score.map(|(_, accuracy)| Quality::Accuracy(accuracy)).or_else(figures)
     }
 
     /// Drops the key digits that distinguish duplicate names.
@@ -80,10 +98,9 @@ impl Summary {
         }
     }
 
-    /// The accuracy after the last epoch, and its number of samples.
-    pub(crate) fn final_score(&self, spec: &Spec) -> Option<(f64, u32)> {
-        let (_, accuracy) = self.score.filter(|(epoch, _)| *epoch == spec.epochs)?;
-        Some((accuracy, self.samples?))
+    /// The score after the last epoch, and its number of samples.
+    pub(crate) fn final_score(&self, spec: &Spec) -> Option<(Quality, u32)> {
+        self.quality().zip(self.samples).filter(|_| self.epoch() == Some(spec.epochs))
     }
 
     pub(crate) fn in_words(&self, spec: &Spec) -> String {
@@ -91,9 +108,10 @@ impl Summary {
         let objective = json!(spec.network.objective);
         let classes = listed_names(&spec.form.names(network.classes));
         let objective = objective.as_str().unwrap_or_default();
-        let mut text = format!("classes {classes}; objective {objective}, seed {}", network.seed);
-        if let Some((epoch, accuracy)) = self.score {
-            text += &format!("; accuracy {:.2} % after epoch {epoch}", accuracy * 100.0);
+        let kind = if spec.target().is_class() { "classes" } else { "predicts" };
+        let mut text = format!("{kind} {classes}; objective {objective}, seed {}", network.seed);
+        if let Some((epoch, quality)) = self.epoch().zip(self.quality()) {
+            text += &format!("; {} after epoch {epoch}", quality.precisely());
         }
         if !self.machines.is_empty() {
             text += &format!("; on {}", listed_names(&self.machines));
@@ -108,7 +126,8 @@ impl Summary {
             classes: spec.map(|spec| spec.form.names(spec.network.classes)),
             objective: spec.map(|spec| spec.network.objective),
             seed: spec.map(|spec| spec.network.seed),
-            epoch: self.score.map(|(epoch, _)| epoch),
+            epoch: self.epoch(),
+            metrics: self.metrics.clone().map(|(_, figures)| figures),
             accuracy: self.score.map(|(_, accuracy)| accuracy),
         }
     }

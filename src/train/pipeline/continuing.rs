@@ -36,7 +36,12 @@ impl Pipeline<'_> {
         self.reader.expect_frame_of(&model.spec);
         let data = with_lost_classes(self.read_to_continue(&model.spec)?, &model.spec);
         self.reader.show(&data, false);
+        self.check_task(data.task())?;
         let mut inherited = shape_of(&model.spec);
+        if data.task() != model.spec.task() {
+            inherited.task = None;
+            inherited.adjust_logits = None;
+        }
         let layers = &model.spec.network.layers;
         if layers.is_convolutional()
             && data.sample_kind() != SampleKind::Photos
@@ -45,9 +50,14 @@ impl Pipeline<'_> {
             inherited.recipe = Some(Preset::Images);
         }
         let settings = self.config.settings.clone().or(inherited.clone());
-        let spec =
+        let mut spec =
             self.config.settings.build_over(inherited, &data).map_err(SpecArgsError::Spec)?;
-        let run = self.select(Run { spec, data, start: None }, &settings, Stage::Train)?;
+        if spec.has_outputs_of(&model.spec) {
+            spec.set_target(model.spec.target().uncalibrated());
+        }
+        let mut run = self.select(Run { spec, data, start: None }, &settings, Stage::Train)?;
+        // Trials start from scratch, so their logits are not those of this model.
+        run.spec.set_target(run.spec.target().clone().without_affine());
         let run = begin_with(run, path, file.into())?;
         match model.spec.frozen_weights() {
             Some(weights) => self.with_profile(run, weights),
@@ -107,7 +117,7 @@ fn with_lost_classes(data: Data, start: &Spec) -> Data {
     let mut lost = start.form.names(start.network.classes);
     let kept = NameIndex::new(data.names());
     lost.retain(|name| kept.position(name).is_none());
-    let lost = (!lost.is_empty()).then(|| {
+    let lost = (!lost.is_empty() && data.task() == start.task() && start.target().as_number().is_none()).then(|| {
         let names = listed_names(&lost);
         format!("the new model no longer knows {names} (to keep the classes of --init, give their samples too)")
     });

@@ -11,7 +11,8 @@ use crate::{
     events::Stage,
     ff::{epoch_order, probe_score},
     spec::{
-        Features, SpecBuilder, has_imported_encoder, pretrained_of, resolution_of, tuning_side,
+        Features, SpecBuilder, fit_target, has_imported_encoder, pretrained_of, resolution_of,
+        tuning_side,
     },
     train::config::RunConfig,
 };
@@ -126,6 +127,8 @@ impl Reader<'_> {
         self.progress.forecast(Stage::Features, each * (sample_count(images) - count as f64));
         let labels: Vec<_> =
             sample.photos.iter().map(|photo| images.train_split().labels()[*photo]).collect();
+        let values = images.train_split().values(sample.photos.iter().copied());
+        let outputs = fit_target(images).encode(&values);
         let score = |round: usize, settings: &SpecBuilder| {
             let mut watch = |done, _| self.progress.report(Stage::Probe, round * count + done, all);
             let features = backbone::extract_some(
@@ -136,7 +139,7 @@ impl Reader<'_> {
                 self.help(),
                 &mut watch,
             );
-            features.map(|features| probe_score(&features, &labels, &sample.folds))
+            features.map(|features| probe_score(&features, &labels, &outputs, &sample.folds))
         };
         let mut best_score = score(0, &best)?;
         for (round, trial) in (1..).zip(trials) {

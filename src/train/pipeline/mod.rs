@@ -24,11 +24,17 @@ pub(crate) use self::{
     forecast::USUAL_FEATURES, preparation::Pipeline, reader::Reader, request::DataRequest,
     run_files::read_for, unseen::record_seen,
 };
-use crate::{backbone::Team, events::Stage, spec::Run, train::config::SpecArgsError};
+use crate::{
+    backbone::Team,
+    events::Stage,
+    spec::{Run, Task},
+    train::config::SpecArgsError,
+};
 
 impl Pipeline<'_> {
     pub(crate) fn prepare(&self) -> Result<Run, SpecArgsError> {
         self.check_resolution()?;
+        self.config.settings.typed_task().map_or(Ok(()), |task| self.check_task(task))?;
         let stages = || self.reader.following_changes(&self.request.source, || self.stages());
         let mut run = stages()?;
         self.reader.team.iter().for_each(|team| team.end());
@@ -36,11 +42,16 @@ impl Pipeline<'_> {
             // Nobody helps this time, and the cache has what this machine computed itself.
             run = stages()?;
         }
+        self.hold_out_for_calibration(&mut run);
         self.check_memory(&run)?;
         self.reader.keep_for_run(&self.request, &run.data);
         run.data = run.data.without_originals();
         self.begin_run(&run);
         Ok(run)
+    }
+
+    fn check_task(&self, task: Task) -> Result<(), SpecArgsError> {
+        self.config.settings.check_for_task(task).map_err(SpecArgsError::Spec)
     }
 
     fn stages(&self) -> Result<Run, SpecArgsError> {

@@ -41,9 +41,21 @@ impl DataRequest {
         Self { source, reading, hints: spec.hints() }
     }
 
+    /// With other columns of 0 and 1 than a model has recorded, if any are named.
+    pub(crate) fn with_label_columns(mut self, columns: &[String]) -> Self {
+        if !columns.is_empty() {
+            self.hints.label = None;
+            self.hints.label_columns = columns.to_vec();
+        }
+        self
+    }
+
     /// With another label column than a model has recorded.
     pub(crate) fn with_target(mut self, target: Option<&str>) -> Result<Self, SpecArgsError> {
         self.source = with_target(self.source, target)?;
+        if target.is_some() {
+            self.hints.label_columns.clear();
+        }
         if matches!(self.source, Source::Folder { .. }) {
             self.hints.label = target.map(str::to_owned).or(self.hints.label);
         }

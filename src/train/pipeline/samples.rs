@@ -78,6 +78,7 @@ impl Pipeline<'_> {
             self.scan_decode_and_split()?
         };
         self.reader.show(&data, self.needs_photo_network(&data));
+        self.check_task(data.task())?;
         Ok(data)
     }
 

@@ -8,13 +8,13 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use super::{
     forecast::{checkpoint_seconds, training_seconds},
     preparation::Pipeline,
-    trial::{StageWatch, TrainingFold},
+    trial::{Findings, StageWatch, TrainingFold},
 };
 use crate::{
     data::{Column, Data, Fold},
     events::{Stage, notes::note},
     ff::{Inline, Objective, Pretrained, Workers, epoch_order},
-    model::{Fit, HeldOut, OodDetector},
+    model::OodDetector,
     spec::{Placement, Run, Spec, SpecBuilder},
     system::pool::Pool,
     train::config::SpecArgsError,
@@ -43,11 +43,13 @@ const PHOTO_MACS: u64 = 1_000_000_000;
 /// The scores of a fold that a temperature is fitted to, and the memory of each.
 const MAX_SCORES: usize = 10_000_000;
 const SCORE_BYTES: usize = 20;
+/// The same for labels and numbers.
+const MAX_OUTPUTS: usize = 1_000_000;
 
 /// The shortest trial.
 const MIN_STEPS: u64 = 40;
 
-/// A trial that only compares two sets is this many times shorter than their run.
+/// A trial that only compares two sets, or calibrates a long run, is this many times shorter than their run.
 const BRIEF: u64 = 4;
 
 /// Longer trials end after two in a row whose loss is this many times the best.
@@ -60,6 +62,10 @@ pub(crate) fn chooses_epochs(spec: &Spec) -> bool {
 
 /// Commands that spell out a run of version 0.2.0 must still name that run, so its inputs are excluded.
 fn applies(spec: &Spec) -> bool {
+    // Labels and numbers always need held-out samples. Convolutions answer them in their own last steps.
+    if !spec.target().is_class() {
+        return !spec.network.layers.is_convolutional();
+    }
     let has_new_inputs = Column::are_detailed(&spec.form.table)
         || spec.form.backbone().is_some_and(|backbone| backbone.side().is_some());
     has_new_inputs
@@ -85,7 +91,11 @@ impl FitSeconds {
             1 => all,
             folds => one * folds.div_ceil(threads) as f64,
         };
-        let lengths = if chooses_epochs(&run.spec) { 2.0 } else { 1.0 };
+        let lengths = match chooses_epochs(&run.spec) {
+            _ if is_too_long(run) => 1.0 / BRIEF as f64,
+            true => 2.0,
+            false => 1.0,
+        };
         Self {
             one,
             all,
@@ -159,7 +169,7 @@ impl Pipeline<'_> {
         let watch = self.stage_watch();
         let epochs = match self.config.settings.resolved_defaults().brief_text_trials {
             true => vec![run.spec.epochs.div_ceil(BRIEF)],
-            false => lengths(&run.spec, true),
+            false => lengths(&run, true),
         };
         Ok(best_trial(&run, &epochs, &pool, &|stage, _, _| watch(stage, 0, 0))
             .map(|(_, fit)| fit.loss))
@@ -188,17 +198,15 @@ impl Pipeline<'_> {
             return Ok(run);
         }
         let pool = Pool::new(Pool::default_threads(1));
-        let best = best_trial(
-            &run,
-            &lengths(&run.spec, settings.epochs.is_none()),
-            &pool,
-            &self.stage_watch(),
-        );
-        if let Some((epochs, _)) = best
+        let best =
+            best_trial(&run, &lengths(&run, settings.epochs.is_none()), &pool, &self.stage_watch());
+        if let Some(&(epochs, _)) = best.as_ref().filter(|_| !is_too_long(&run))
             && let Ok(spec) = settings.clone().epochs(epochs).build(&run.data)
         {
             let is_shorter = epochs < run.spec.epochs;
+            let target = run.spec.target().clone();
             run.spec = spec;
+            run.spec.set_target(target);
             if is_shorter {
                 self.forecast_trials(&run, training);
             }
@@ -211,13 +219,17 @@ impl Pipeline<'_> {
 /// [`Pipeline::select`] for a run on features, whose length no trial changes.
 pub(super) fn calibrate(run: &mut Run, pool: &Pool, watch: &StageWatch<'_>) {
     if applies(&run.spec) {
-        record_findings(run, best_trial(run, &[run.spec.epochs], pool, watch).map(|(_, fit)| fit));
+        record_findings(
+            run,
+            best_trial(run, &lengths(run, false), pool, watch).map(|(_, fit)| fit),
+        );
     }
 }
 
-fn record_findings(run: &mut Run, fit: Option<Fit>) {
-    if let Some(fit) = fit {
-        run.spec.edit(|extensions| extensions.temperature = Some(fit.hundredths));
+fn record_findings(run: &mut Run, findings: Option<Findings>) {
+    if let Some(Findings { temperature, target, .. }) = findings {
+        run.spec.edit(|extensions| extensions.temperature = temperature);
+        run.spec.set_target(target);
     }
     if let Some(backbone) = run.spec.form.backbone() {
         // A run without a record has to keep the id that earlier versions gave it.
@@ -239,10 +251,14 @@ fn record_findings(run: &mut Run, fit: Option<Fit>) {
     }
 }
 
-/// The folds that a trial holds out in turn; 0 if the run gets no trials.
-fn folds_used(Run { spec, data, .. }: &Run) -> usize {
+fn macs(spec: &Spec) -> u64 {
     let macs = spec.network.shards().into_iter().map(|shard| spec.network.step_macs(shard));
-    let macs = macs.fold(0, u64::saturating_add).saturating_mul(spec.network.steps);
+    macs.fold(0, u64::saturating_add).saturating_mul(spec.network.steps)
+}
+
+/// Whether a trial of the run's own length would be noticed.
+fn is_too_long(Run { spec, data, .. }: &Run) -> bool {
+    let macs = macs(spec);
     // More features take longer to compute, so longer trials go unnoticed beside them.
     let allowance = spec
         .form
@@ -252,16 +268,22 @@ fn folds_used(Run { spec, data, .. }: &Run) -> usize {
     let is_brief = spec.form.backbone().is_some()
         && spec.split_record().is_some()
         && macs <= PHOTO_MACS * u64::from(data.shape().train);
-    if macs > MAX_MACS * allowance as u64 && !is_brief || data.shape().train < MIN_SAMPLES {
+    macs > MAX_MACS * allowance as u64 && !is_brief
+}
+
+/// The folds that a trial holds out in turn; 0 if the run gets no trials.
+fn folds_used(run @ Run { spec, data, .. }: &Run) -> usize {
+    if is_too_long(run) && spec.target().is_class() || data.shape().train < MIN_SAMPLES {
         return 0;
     }
     let used = ENOUGH_SAMPLES.div_ceil(data.shape().train as usize / FOLDS);
-    used.min(ENOUGH_MACS.div_ceil(macs.max(1)).min(FOLDS as u64) as usize)
+    used.min(ENOUGH_MACS.div_ceil(macs(spec).max(1)).min(FOLDS as u64) as usize)
 }
 
-/// The same fold, with no more held-out samples than [`MAX_SCORES`] allows.
-fn thinned(mut fold: Fold, classes: usize) -> Fold {
-    let most = MAX_SCORES / classes;
+/// The same fold, with no more held-out samples than a calibration needs.
+fn thinned(mut fold: Fold, spec: &Spec) -> Fold {
+    let most =
+        if spec.target().is_class() { MAX_SCORES } else { MAX_OUTPUTS } / spec.network.classes;
     if fold.held_out.len() > most {
         let drawn = epoch_order(0, 0, fold.held_out.len() as u32).into_iter().take(most);
         fold.held_out = drawn.map(|at| fold.held_out[at as usize]).collect();
@@ -270,7 +292,10 @@ fn thinned(mut fold: Fold, classes: usize) -> Fold {
 }
 
 /// The epochs that are tried, the most first.
-fn lengths(spec: &Spec, may_shorten: bool) -> Vec<u64> {
+fn lengths(run @ Run { spec, .. }: &Run, may_shorten: bool) -> Vec<u64> {
+    if is_too_long(run) {
+        return vec![spec.epochs.div_ceil(BRIEF)];
+    }
     let is_long_enough = |epochs: &u64| epochs * spec.network.steps_per_epoch >= MIN_STEPS;
     let shorter = |epochs: &u64| Some(epochs / 2).filter(is_long_enough);
     let count = if may_shorten && chooses_epochs(spec) { usize::MAX } else { 1 };
@@ -282,27 +307,27 @@ fn best_trial(
     lengths: &[u64],
     pool: &Pool,
     watch: &StageWatch<'_>,
-) -> Option<(u64, Fit)> {
+) -> Option<(u64, Findings)> {
     let Run { spec, data, .. } = run;
     let used = Some(folds_used(run)).filter(|used| *used > 0)?;
     watch(Stage::Select, 0, 0);
     let folds = data.folds(FOLDS).take(used);
     let folds: Vec<TrainingFold> =
-        folds.map(|fold| TrainingFold::new(data, &thinned(fold, spec.network.classes))).collect();
+        folds.map(|fold| TrainingFold::new(data, &thinned(fold, spec))).collect();
     // Folds run side by side. A single one splits its steps instead.
     let workers: &dyn Workers = if used == 1 { pool } else { &Inline };
-    let mut best = None::<(u64, Fit)>;
+    let mut best = None::<(u64, Findings)>;
     let mut worse = 0;
     let done = AtomicUsize::new(0);
     let all = folds.len() * lengths.iter().sum::<u64>() as usize;
     let after_epoch = || watch(Stage::Select, done.fetch_add(1, Ordering::Relaxed), all);
     for epochs in lengths.iter().copied().rev() {
-        let held_out: Option<Vec<HeldOut>> = pool
+        let held_out: Option<Vec<_>> = pool
             .map(&folds, |fold| fold.run(run, epochs, workers, &after_epoch))
             .into_iter()
             .collect();
-        let fit = Fit::of(&held_out?, spec.is_balanced());
-        let least = best.map_or(f64::INFINITY, |(_, best)| best.loss);
+        let fit = Findings::of(spec, held_out?)?;
+        let least = best.as_ref().map_or(f64::INFINITY, |(_, best)| best.loss);
         worse = if fit.loss > WORSE * least { worse + 1 } else { 0 };
         if fit.loss < least {
             best = Some((epochs, fit));

@@ -3,12 +3,15 @@
 use ndarray::{Array2, Axis};
 
 use crate::{
-    data::{Data, Fold, gather},
+    data::{Data, Fold, Label, gather},
     events::Stage,
-    ff::{Answers, Network, Workers},
-    model::HeldOut,
+    ff::{Answers, Network, NetworkSpec, Target, Validation, Workers},
+    model::{Fit, HeldOut},
     spec::{Run, Spec, SpecBuilder},
-    train::{schedule::Schedule, sequential::Sequential},
+    train::{
+        schedule::{Schedule, right_outputs},
+        sequential::Sequential,
+    },
 };
 
 /// Samples that are answered at a time.
@@ -34,6 +37,46 @@ pub(super) fn fit_network(
     Some(training.into_network())
 }
 
+/// The scores for the held-out samples of a fold, and the right answers.
+pub(super) struct TrialAnswers {
+    network: NetworkSpec,
+    scores: Array2<f32>,
+    labels: Vec<Label>,
+    outputs: Array2<f32>,
+}
+
+impl TrialAnswers {
+    pub(super) fn into_classes(self) -> HeldOut {
+        HeldOut::new(&Answers::probabilities(&self.network, &self.scores), self.labels)
+    }
+
+    /// For labels or a number.
+    pub(super) fn into_validation(self) -> Validation {
+        Validation::new(&self.network, &self.scores, self.outputs)
+    }
+}
+
+/// What trials have found: their loss, and the calibration with which they have it.
+pub(super) struct Findings {
+    pub(super) loss: f64,
+    /// In hundredths; only for classes.
+    pub(super) temperature: Option<u16>,
+    pub(super) target: Target,
+}
+
+impl Findings {
+    pub(super) fn of(spec: &Spec, folds: Vec<TrialAnswers>) -> Option<Self> {
+        if spec.target().is_class() {
+            let folds = Vec::from_iter(folds.into_iter().map(TrialAnswers::into_classes));
+            let Fit { loss, hundredths, .. } = Fit::of(&folds, spec.is_balanced());
+            return Some(Self { loss, temperature: Some(hundredths), target: Target::Class });
+        }
+        let folds = Vec::from_iter(folds.into_iter().map(TrialAnswers::into_validation));
+        let (target, loss) = spec.target().calibrated(&Validation::joined(&folds)?)?;
+        Some(Self { loss, temperature: None, target })
+    }
+}
+
 /// The samples that a trial learns from in one fold, and those that it holds out.
 pub(super) struct TrainingFold {
     learnt: Data,
@@ -52,7 +95,7 @@ impl TrainingFold {
         epochs: u64,
         workers: &dyn Workers,
         after_epoch: &dyn Fn() -> bool,
-    ) -> Option<HeldOut> {
+    ) -> Option<TrialAnswers> {
         let run = self.smaller_run(whole, epochs)?;
         let network = fit_network(&run, workers, after_epoch)?;
         Some(self.answer(&run.spec, &network, &whole.data, workers))
@@ -63,7 +106,10 @@ impl TrainingFold {
         settings.batch_size = settings.batch_size.min(Some(self.learnt.shape().train as usize));
         settings.chapter_steps = None;
         settings.first_chapter_steps = None;
-        settings.check(self.learnt.clone()).ok()
+        let mut run = settings.check(self.learnt.clone()).ok()?;
+        // The answers of all folds must have one scale.
+        run.spec.set_target(whole.spec.target().clone());
+        Some(run)
     }
 
     fn answer(
@@ -72,7 +118,7 @@ impl TrainingFold {
         network: &Network,
         whole: &Data,
         workers: &dyn Workers,
-    ) -> HeldOut {
+    ) -> TrialAnswers {
         let samples = Vec::from_iter(self.held_out.iter().map(|at| *at as usize));
         let mut scores = Array2::zeros((0, spec.network.classes));
         for block in samples.chunks(BLOCK) {
@@ -84,6 +130,11 @@ impl TrainingFold {
             scores.append(Axis(0), more.view()).expect("both have a column for each class");
         }
         let labels = samples.iter().map(|at| whole.train_split().labels()[*at]);
-        HeldOut::new(&Answers::probabilities(&spec.network, &scores), labels.collect())
+        TrialAnswers {
+            network: spec.network.clone(),
+            scores,
+            labels: labels.collect(),
+            outputs: right_outputs(spec, whole, &self.held_out),
+        }
     }
 }

@@ -152,7 +152,8 @@ impl ByLayers<'_> {
                 state.learn(
                     spec,
                     shard,
-                    &LayerInput::from_outputs(&input, &self.schedule.classes(step)),
+                    &LayerInput::from_outputs(&input, &self.schedule.classes(step))
+                        .with_outputs(&self.schedule.outputs(step)),
                     buffers,
                     self.workers,
                 )

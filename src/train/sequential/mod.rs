@@ -369,7 +369,10 @@ impl Sequential {
         }
         let read = self.decoded(layer, step, below)?;
         let labels = self.schedule.classes(step);
-        Ok(work(&mut self.network, &LayerInput::from_outputs(&read, &labels)))
+        Ok(work(
+            &mut self.network,
+            &LayerInput::from_outputs(&read, &labels).with_outputs(&self.schedule.outputs(step)),
+        ))
     }
 
     fn encoded(&self, layer: usize, shards: &[Activations]) -> Vec<Vec<u8>> {

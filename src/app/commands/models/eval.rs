@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, path::Path};
 
 use ffp2p_files::output_file;
 
-use super::worst;
+use super::{metrics, worst};
 use crate::{
     app::{
         cli::EvalArgs,
@@ -54,9 +54,13 @@ pub(crate) fn run(args: EvalArgs) -> Result<(), CommandError> {
     check_output("--confusion", args.confusion.as_deref(), &["csv", "svg"], kinds)?;
     let kinds = "a .csv or .json file, or an .svg picture";
     check_output("--worst", args.worst.as_deref(), &["csv", "json", "svg"], kinds)?;
+    check_output("--plot", args.plot.as_deref(), &["svg"], "an .svg picture")?;
     let source: Source = args.data.parse()?;
     let model = load_model(&args.model)?;
-    let request = request(&args, &model.spec, source).with_target(args.target.as_deref())?;
+    metrics::check(&model.spec, &args)?;
+    let request = request(&args, &model.spec, source)
+        .with_target(args.target.as_deref())?
+        .with_label_columns(&args.label_columns);
     require_backbone_of_file(&model)?;
     let mut sink = JobProgress::new(view::for_command(args.json, false)).after_a_second();
     let data = {
@@ -67,6 +71,15 @@ pub(crate) fn run(args: EvalArgs) -> Result<(), CommandError> {
     let data =
         data.ok_or_else(|| CommandError::Usage(format!("--data {}: {ALL_SEEN}", args.data)))?;
     let mismatch = |error| CommandError::Usage(format!("--data {}: {error}", args.data));
+    if !model.spec.target().is_class() {
+        let measured = model
+            .measure(&data, &pool, &mut Progress::new(&mut sink).watch(Stage::Evaluate))
+            .map_err(mismatch)?;
+        data.check().map_err(|error| CommandError::Failed(error.to_string()))?;
+        drop(sink);
+        print_remarks(&model.spec, &data);
+        return metrics::report(&args, &model, &request.source, &data, &measured, &pool);
+    }
     let labels = known_labels_in(&model.spec, &data).map_err(mismatch)?;
     let judged = model
         .results(&data, &labels, &pool, &mut Progress::new(&mut sink).watch(Stage::Evaluate))
@@ -74,15 +87,7 @@ pub(crate) fn run(args: EvalArgs) -> Result<(), CommandError> {
     data.check().map_err(|error| CommandError::Failed(error.to_string()))?;
     // Flushes the progress notes before the result.
     drop(sink);
-    if let Some(found) =
-        data.found().filter(|_| data.id() != model.spec.data && !data.remarks().is_empty())
-    {
-        view::remark(&found);
-    } else {
-        let warnings = data.remarks().iter().filter_map(Remark::warning_about_split);
-        warnings.for_each(|warning| view::remark(&warning));
-    }
-    data.check().map_err(|error| CommandError::Failed(error.to_string()))?;
+    print_remarks(&model.spec, &data);
     let mut unknown = BTreeMap::new();
     for (own, _) in
         data.test_split().labels().iter().zip(&labels).filter(|(_, label)| label.is_none())
@@ -108,6 +113,17 @@ pub(crate) fn run(args: EvalArgs) -> Result<(), CommandError> {
     args.worst.as_deref().map_or(Ok(()), |path| {
         save(path, &worst_file(&request, args.json, path, &model, &data, &judged)?)
     })
+}
+
+fn print_remarks(spec: &Spec, data: &Data) {
+    if let Some(found) =
+        data.found().filter(|_| data.id() != spec.data && !data.remarks().is_empty())
+    {
+        view::remark(&found);
+    } else {
+        let warnings = data.remarks().iter().filter_map(Remark::warning_about_split);
+        warnings.for_each(|warning| view::remark(&warning));
+    }
 }
 
 fn request(args: &EvalArgs, spec: &Spec, source: Source) -> DataRequest {
@@ -237,11 +253,11 @@ fn check_output(
     Err(CommandError::Usage(format!("{flag} {path}: name {kinds}, which any browser shows")))
 }
 
-fn has_extension(path: &Path, extension: &str) -> bool {
+pub(super) fn has_extension(path: &Path, extension: &str) -> bool {
     path.extension().is_some_and(|own| own.eq_ignore_ascii_case(extension))
 }
 
-fn save(path: &Path, bytes: &[u8]) -> Result<(), CommandError> {
+pub(super) fn save(path: &Path, bytes: &[u8]) -> Result<(), CommandError> {
     output_file::replace(path, bytes)
         .map_err(|error| CommandError::Failed(format!("{}: {error}", shown_path(path))))
 }

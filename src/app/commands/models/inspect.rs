@@ -9,8 +9,9 @@ use crate::{
         view::{layout, line},
     },
     backbone::{HubFile, initial_weights},
-    data::{BackboneId, Column, kind_of, listed_names},
+    data::{BackboneId, Column, counted, kind_of, listed_names, rounded},
     events::{report_parts::Trainer, reports::Report},
+    ff::Target,
     model::{Model, ModelError, Trainers, trainers},
     spec::{Setting, has_listed_samples, name_of, typed_settings},
     text::{megabytes, shown, thousands},
@@ -52,6 +53,7 @@ fn report(model: &Model, trained: Option<&[Trainers]>) -> Report {
     let trainer =
         |(peer, chapters): &(NodeId, u64)| Trainer { peer: peer.to_hex(), chapters: *chapters };
     Report::Inspect {
+        task: spec.task(),
         model: model.hash().to_string(),
         run: spec.run_id().to_string(),
         data: spec.data.clone(),
@@ -86,7 +88,25 @@ fn describe(model: &Model) {
     let typed = settings.iter().map(Setting::to_string);
     field("model", &model.hash().to_string());
     field("run", &spec.run_id().to_string());
-    field("tells", &format!("{} classes apart: {listed}{rest}", names.len()));
+    match spec.target() {
+        Target::Labels(labels) => {
+            let threshold = 100.0 * labels.threshold();
+            field(
+                "predicts",
+                &format!(
+                    "{}, each from {threshold:.0} %: {listed}{rest}",
+                    counted(names.len(), "label")
+                ),
+            );
+        }
+        Target::Number(scale) => {
+            let [least, most] = scale.range().map(rounded);
+            field("predicts", &format!("the number {listed}, from {least} to {most}"));
+        }
+        Target::Class | _ => {
+            field("tells", &format!("{} classes apart: {listed}{rest}", names.len()))
+        }
+    }
     field("sees", &spec.form.to_string());
     for backbone in spec.form.backbone().into_iter().flat_map(BackboneId::networks) {
         let name = source_of(&backbone);

@@ -3,5 +3,6 @@
 pub(super) mod eval;
 pub(super) mod export;
 pub(super) mod inspect;
+mod metrics;
 pub(super) mod verify;
 mod worst;

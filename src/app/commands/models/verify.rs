@@ -128,8 +128,9 @@ fn data_of(
     if let Some(named) = &args.data {
         let source: Source = named.parse()?;
         let reading = Reading { test_share: args.test_share, ..Reading::default() };
-        let request =
-            DataRequest::from_spec(spec, source, reading).with_target(args.target.as_deref())?;
+        let request = DataRequest::from_spec(spec, source, reading)
+            .with_target(args.target.as_deref())?
+            .with_label_columns(&args.label_columns);
         require_backbone_of_file(model)?;
         let reader = Reader::for_spec(spec, sink).without_index();
         return Ok(reader.surviving_changes(&request.source, || reader.read_for(spec, &request))?);
@@ -148,6 +149,10 @@ fn difference(one: &Model, other: &Model) -> Option<String> {
     let temperature = |model: &Model| model.quick_spec().map(|spec| spec.form.divisor());
     if temperature(one) != temperature(other) {
         return Some("its quick model counts differently".to_owned());
+    }
+    let targets = |model: &Model| Vec::from_iter(model.specs().map(|spec| spec.target().clone()));
+    if targets(one) != targets(other) {
+        return Some("its calibration differs".to_owned());
     }
     let mut pairs = one.tensors().into_iter().zip(other.tensors());
     let (tensor, _) = pairs.find(|(one, other)| one != other)?;

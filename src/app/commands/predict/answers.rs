@@ -3,7 +3,7 @@
 use std::io::{self, IsTerminal as _};
 
 use ndarray::ArrayView1;
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::summary::Summary;
 use crate::{
@@ -11,14 +11,12 @@ use crate::{
         cli::PredictArgs,
         view::{self, Counter, complain},
     },
-    model::{Model, Prediction, UNLIKE, bulk::likeliest},
-    text::shown,
+    model::{AnswerForm, Model, Prediction, UNLIKE},
 };
 
 /// The output format, and the counts so far.
 pub(super) struct Answers {
-    names: Vec<String>,
-    top: usize,
+    form: AnswerForm,
     json: bool,
     /// Whether they go to a file instead of being printed as text.
     is_quiet: bool,
@@ -32,11 +30,9 @@ pub(super) struct Answers {
 
 impl Answers {
     pub(super) fn new(model: &Model, args: &PredictArgs, counter: Counter) -> Self {
-        let names = model.spec.form.names(model.spec.network.classes);
         Self {
-            summary: Summary::new(names.len()),
-            names,
-            top: args.top.map_or(1, usize::from),
+            summary: Summary::new(model.spec.network.classes),
+            form: AnswerForm::new(&model.spec, args.top.map(usize::from)),
             json: args.json,
             is_quiet: args.out.is_some(),
             is_sorted: args.sort.is_some(),
@@ -46,27 +42,21 @@ impl Answers {
         }
     }
 
-    /// The length of [`Answers::ranked`].
-    pub(super) fn top(&self) -> usize {
-        self.top.min(self.names.len())
-    }
-
-    /// The likeliest classes, at least one.
-    pub(super) fn ranked(&self, row: ArrayView1<'_, f32>) -> Vec<(&str, f32)> {
-        let classes = likeliest(row, self.top);
-        classes.into_iter().map(|class| (self.names[class].as_str(), row[class])).collect()
+    pub(super) fn form(&self) -> &AnswerForm {
+        &self.form
     }
 
     pub(super) fn count(&mut self, row: ArrayView1<'_, f32>, is_unfamiliar: bool) {
-        let label = likeliest(row, 1)[0];
-        self.summary.add(label, is_unfamiliar || row[label] < self.min_confidence);
+        let labels = self.form.answer(row);
+        let is_unsure = self.form.target().is_class() && row[labels[0]] < self.min_confidence;
+        self.summary.add(&labels, is_unfamiliar || is_unsure);
     }
 
     /// A script that reads the answers gets none. Nor does a mere sorting, which counts its folders.
     pub(super) fn print_summary(&self, computed: usize) {
         let is_wanted = self.is_quiet || !self.is_sorted && io::stderr().is_terminal();
         if is_wanted && !self.json && self.summary.answered() > 1 {
-            self.remark(&self.summary.in_words(&self.names, self.failed, computed));
+            self.remark(&self.summary.in_words(self.form.names(), self.failed, computed));
         }
     }
 
@@ -94,27 +84,18 @@ impl Answers {
         number: Option<usize>,
         note: Option<&str>,
     ) {
-        let top = self.ranked(row).into_iter();
         if !self.json {
             if let Some(note) = note {
                 let in_line = number.map(|number| format!(" (line {number})")).unwrap_or_default();
                 self.remark(&format!("{sample}{in_line}: {note}"));
             }
             if !self.is_quiet {
-                let classes =
-                    top.map(|(name, share)| format!("{} {:.1} %", shown(name), 100.0 * share));
-                self.counter.line(&format!("{sample}: {}", classes.collect::<Vec<_>>().join(", ")));
+                self.counter.line(&format!("{sample}: {}", self.form.in_words(row)));
             }
             return;
         }
-        let top: Vec<Value> = top
-            .map(|(label, probability)| json!({ "label": label, "probability": probability }))
-            .collect();
-        let mut answer = top.first().cloned().unwrap_or_default();
+        let mut answer = self.form.to_json(row);
         answer["file"] = sample.into();
-        if self.top > 1 {
-            answer["top"] = top.into();
-        }
         if let Some(number) = number {
             answer["line"] = number.into();
         }

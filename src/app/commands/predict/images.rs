@@ -30,8 +30,10 @@ pub(super) fn answer(
     answers: &mut Answers,
     sorting: Option<&mut Sorting>,
 ) -> Option<PhotoTable> {
-    let table =
-        args.out.as_ref().map(|out| PhotoTable::new(out, answers.top(), args.top.is_some()));
+    let table = args
+        .out
+        .as_ref()
+        .map(|out| PhotoTable::new(out, answers.form().columns(), args.top.is_some()));
     let mut outputs =
         Outputs { inference: session.inference(), answers, sorting, has_inverted: false, table };
     session.answer_photos(&PhotoSources::list(&args.files), &mut outputs);
@@ -58,7 +60,11 @@ impl PhotoSink for Outputs<'_> {
         let Some(table) = &mut self.table else { return };
         let is_unfamiliar =
             self.inference.has_detector().then_some(prediction.is_out_of_distribution);
-        table.add(&name, &self.answers.ranked((&prediction.probabilities).into()), is_unfamiliar);
+        table.add(
+            &name,
+            self.answers.form().cells((&prediction.probabilities).into(), false),
+            is_unfamiliar,
+        );
     }
 
     fn on_failure(&mut self, path: PathBuf, error: PredictError) {

@@ -1,4 +1,4 @@
-//! `ffp2p predict`: classifies images or table rows. An unreadable file or cell does not stop the rest.
+//! `ffp2p predict`: answers images or table rows. An unreadable file or cell does not stop the rest.
 
 mod answers;
 mod images;
@@ -24,6 +24,7 @@ use crate::{
     app::{cli::PredictArgs, view},
     data::is_container,
     model::bulk::{Inference, Session},
+    spec::{Spec, name_of},
     system::{context::Context, pool::Pool},
     text::{shown_path, thousands},
 };
@@ -44,6 +45,7 @@ pub(super) fn run(args: PredictArgs) -> Result<(), CommandError> {
             |reason| CommandError::Usage(format!("--out {}: {reason}", shown_path(out))),
         )?;
     }
+    check_task(&model.spec, &args)?;
     if args.is_shared() {
         sharing::check(&model, &args)?;
     }
@@ -92,6 +94,20 @@ pub(super) fn run(args: PredictArgs) -> Result<(), CommandError> {
         1 => "a file could not be read".to_owned(),
         more => format!("{} files could not be read", thousands(more)),
     }))
+}
+
+fn check_task(spec: &Spec, args: &PredictArgs) -> Result<(), CommandError> {
+    let is_class = spec.target().is_class();
+    let unfit = [
+        ("--sort", args.sort.is_some() && !is_class),
+        ("--why", args.why.is_some() && !is_class),
+        ("--top", args.top.is_some() && spec.target().as_number().is_some()),
+    ];
+    let Some((flag, _)) = unfit.into_iter().find(|(_, is_unfit)| *is_unfit) else { return Ok(()) };
+    let task = name_of(&spec.task());
+    Err(CommandError::Usage(format!(
+        "{flag} is for classes, and this model's task is {task}; leave it out (--out lists all answers)"
+    )))
 }
 
 /// A single photo does not wait for a long journal to be read.

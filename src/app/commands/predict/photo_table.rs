@@ -24,8 +24,8 @@ pub(super) struct PhotoTable {
 }
 
 impl PhotoTable {
-    pub(super) fn new(out: &Path, top: usize, marks_unfamiliar: bool) -> Self {
-        let names = ["file".to_owned()].into_iter().chain(Spreadsheet::answer_names(top));
+    pub(super) fn new(out: &Path, columns: Vec<String>, marks_unfamiliar: bool) -> Self {
+        let names = ["file".to_owned()].into_iter().chain(columns);
         let header = names.chain(marks_unfamiliar.then(|| "unfamiliar".to_owned())).collect();
         Self {
             marks_unfamiliar,
@@ -37,9 +37,9 @@ impl PhotoTable {
     }
 
     /// `is_unfamiliar` is `None` if the model cannot tell.
-    pub(super) fn add(&mut self, name: &str, ranked: &[(&str, f32)], is_unfamiliar: Option<bool>) {
+    pub(super) fn add(&mut self, name: &str, answer: Vec<String>, is_unfamiliar: Option<bool>) {
         let mut cells = vec![Spreadsheet::text(name).into_owned()];
-        cells.extend(ranked.iter().flat_map(|(class, share)| Spreadsheet::answer(class, *share)));
+        cells.extend(answer);
         if self.marks_unfamiliar {
             cells.push(is_unfamiliar.map(|flag| flag.to_string()).unwrap_or_default());
         }

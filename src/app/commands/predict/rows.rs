@@ -103,8 +103,9 @@ fn answer_table(
     let name = if let [file] = files { shown_path(file) } else { "the texts".to_owned() };
     table.remarks().iter().for_each(|remark| answers.remark(&format!("{name}: {remark}")));
     table.failures().iter().for_each(|error| answers.fail(&name, &error.to_string()));
+    let columns = answers.form().columns();
     if let Some(out) = &mut out {
-        out.write_all(&table.answered_header(answers.top()))?;
+        out.write_all(&table.answered_header(&columns))?;
     }
     let mut number = 0_u64;
     session.answer_table(table, |block, RowAnswers { probabilities: found, notes }| {
@@ -123,8 +124,11 @@ fn answer_table(
         if let Some(out) = &mut out {
             out.write_all(
                 &block.answered(
-                    answers.top(),
-                    found.rows().into_iter().map(|row| answers.ranked(row)),
+                    columns.len(),
+                    found
+                        .rows()
+                        .into_iter()
+                        .map(|row| answers.form().cells(row, table.has_decimal_commas())),
                 ),
             )?;
         }

@@ -11,22 +11,24 @@ use crate::{
 const MAX_LISTED: usize = 200;
 
 pub(super) struct Summary {
+    answered: usize,
     by_label: Vec<u64>,
     unsure: u64,
 }
 
 impl Summary {
     pub(super) fn new(classes: usize) -> Self {
-        Self { by_label: vec![0; classes], unsure: 0 }
+        Self { answered: 0, by_label: vec![0; classes], unsure: 0 }
     }
 
-    pub(super) fn add(&mut self, label: usize, is_unsure: bool) {
-        self.by_label[label] += 1;
+    pub(super) fn add(&mut self, labels: &[usize], is_unsure: bool) {
+        self.answered += 1;
+        labels.iter().for_each(|label| self.by_label[*label] += 1);
         self.unsure += u64::from(is_unsure);
     }
 
     pub(super) fn answered(&self) -> usize {
-        self.by_label.iter().sum::<u64>() as usize
+        self.answered
     }
 
     pub(super) fn in_words(&self, names: &[String], unreadable: u64, computed: usize) -> String {
@@ -39,8 +41,9 @@ impl Summary {
             .map(|(name, count)| format!("{} ({})", shown(name), thousands(**count)));
         let rest = (classes.len() > MAX_LISTED)
             .then(|| counted(classes.len() - MAX_LISTED, "rarer class"));
+        let colon = if classes.is_empty() { "" } else { ": " };
         let mut text = format!(
-            "{}: {}; {} of them unsure; {} unreadable",
+            "{}{colon}{}; {} of them unsure; {} unreadable",
             counted(self.answered(), "answer"),
             Vec::from_iter(listed.chain(rest)).join(", "),
             thousands(self.unsure),

@@ -9,7 +9,12 @@ use crate::{
     cache::Cache,
     data::{Remark, SplitRecord},
     events::{Event, EventSink, Note, NoteKind, Topic, progress::Gauge},
-    model::report::classes::{ClassCounts, class_report},
+    ff::{Figure, Metrics},
+    model::report::{
+        accuracy::percent,
+        classes::{ClassCounts, class_report},
+        quality::figures_in_words,
+    },
     spec::{Run, Spec},
     text::{megabytes, shown_path},
     train::{
@@ -49,6 +54,13 @@ pub(crate) struct RunNotes {
 
 fn routine(message: String) -> Note {
     Note::new(message).with_kind(NoteKind::Routine)
+}
+
+/// How much of a score comes for free.
+fn baseline_in_words(Metrics { metrics, baseline, .. }: &Metrics) -> Note {
+    let constant = format!("a constant answer has {}", figures_in_words(baseline, 2));
+    let Some(share) = metrics.get(&Figure::Coverage) else { return Note::new(constant) };
+    Note::new(format!("{constant}; the 90 % intervals cover {}", percent(Some(*share))))
 }
 
 /// A verdict that waits for the end of the run.
@@ -226,6 +238,11 @@ impl EventSink for RunNotes {
                 (!spec.is_balanced()).then_some(remedy),
             );
             self.last.splice(..0, report);
+        }
+        if let Event::FinalMetrics { test, .. } = event
+            && self.unexplained.take().is_some()
+        {
+            self.last.insert(0, baseline_in_words(test));
         }
         // A node that stays computes the matrix after it is done.
         let is_end = self.is_done || matches!(event, Event::Done { .. } | Event::Stopped(_));

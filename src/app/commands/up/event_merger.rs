@@ -148,7 +148,10 @@ impl EventMerger {
             // Concerns only one node.
             Event::Restored { .. } | Event::Stage(_) => return,
             Event::Chapter { shard, chapter, .. } => Some(format!("chapter {shard} {chapter}")),
-            Event::Eval { epoch, .. } => Some(format!("eval {epoch}")),
+            Event::Eval { epoch, .. } | Event::Metrics { epoch, .. } => {
+                Some(format!("eval {epoch}"))
+            }
+            Event::FinalMetrics { .. } => Some("final metrics".to_owned()),
             Event::Classes(summary) => Some(format!("classes {}", summary.epoch)),
             Event::Confusion { epoch, .. } => Some(format!("confusion {epoch}")),
             Event::Saved { file, .. } => {

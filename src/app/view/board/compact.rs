@@ -9,7 +9,6 @@ use crate::{
     },
     data::counted,
     events::{Event, Headline, Stage, Topic},
-    model::report::accuracy::percent,
     text::duration,
 };
 
@@ -85,7 +84,7 @@ impl Compact {
         figures.extend(
             (!board.peer.is_empty() && board.peers > 0).then(|| counted(board.peers, "machine")),
         );
-        figures.extend(board.score.map(|(_, share)| format!("{} right", percent(Some(share)))));
+        figures.extend(board.score.as_ref().map(|score| score.quality.in_short()));
         let label = match estimate {
             _ if board.is_paused => "Paused",
             Estimate::Complete => "Evaluating",

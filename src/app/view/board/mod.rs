@@ -9,6 +9,7 @@ use super::{
 };
 use crate::{
     events::{Event, Stage, StageProgress, speed},
+    model::report::quality::EpochScore,
     text::{duration, thousands},
 };
 pub(super) use compact::Compact;
@@ -29,8 +30,8 @@ pub(super) struct Board {
     is_done: bool,
     speed: SpeedEstimator,
     machines: Machines,
-    /// The latest scored epoch and its accuracy.
-    score: Option<(u64, f64)>,
+    /// That of the latest epoch.
+    score: Option<EpochScore>,
     /// The latest loss of the top shard.
     loss: Option<f64>,
     /// The latest report on the whole job, and its time.
@@ -67,10 +68,10 @@ impl Board {
                 self.loss = Some(*loss);
             }
             // Machines score in parallel, so epochs may arrive out of order.
-            Event::Eval { epoch, softmax_accuracy, .. }
-                if self.score.is_none_or(|(latest, _)| *epoch >= latest) =>
+            Event::Eval { epoch, .. } | Event::Metrics { epoch, .. }
+                if self.score.as_ref().is_none_or(|latest| *epoch >= latest.epoch) =>
             {
-                self.score = Some((*epoch, *softmax_accuracy));
+                self.score = EpochScore::of_event(event);
             }
             Event::Done { .. } => {
                 self.speed.observe(now, &vec![self.steps; self.shards], self.peer.is_empty());
@@ -150,10 +151,10 @@ impl Board {
                 _ => lines.push(part.to_owned()),
             }
         }
-        let accuracy = |(epoch, share): (u64, f64)| {
-            format!("accuracy {:.2} % after epoch {epoch}", 100.0 * share)
+        let in_words = |score: &EpochScore| {
+            format!("{} after epoch {}", score.quality.precisely(), score.epoch)
         };
-        lines.extend(self.score.map(accuracy));
+        lines.extend(self.score.as_ref().map(in_words));
         lines.extend(self.machines.lines(columns));
         lines.extend(self.loss.map(|loss| format!("loss {loss:.3} in the last layer")));
         cut_to(rows, lines)

@@ -4,7 +4,7 @@ use ffp2p_proto::Hash;
 
 use super::table::Table;
 use crate::{
-    model::report::accuracy::percent,
+    model::report::quality::Quality,
     node::{description::preparation::Preparation, joining::discovery::FoundRun},
     store::{
         KeptRun,
@@ -25,7 +25,7 @@ pub(crate) struct RunRow {
     pub(crate) name: Option<String>,
     pub(crate) state: &'static str,
     pub(crate) percent_done: u64,
-    pub(crate) accuracy: Option<f64>,
+    pub(crate) quality: Option<Quality>,
     pub(crate) machines: usize,
     pub(crate) age_seconds: Option<u64>,
 }
@@ -37,7 +37,7 @@ impl RunRow {
             name: run.name(),
             state: if run.is_complete() { "complete" } else { "training" },
             percent_done: run.percent().unwrap_or(0),
-            accuracy: run.summary.facts(None).accuracy,
+            quality: run.summary.quality(),
             machines: run.workers().into(),
             age_seconds: Some(run.ages.oldest.as_secs()),
         }
@@ -49,7 +49,7 @@ impl RunRow {
             name: job.name.clone(),
             state: if job.is_prediction() { "predicting" } else { "preparing" },
             percent_done: job.percent.into(),
-            accuracy: None,
+            quality: None,
             machines: 1 + job.helpers.len(),
             age_seconds: job.age_seconds,
         }
@@ -62,14 +62,15 @@ impl RunRow {
             name: job.state.name.clone(),
             state: if job.run().is_some() { "training" } else { "preparing" },
             percent_done: job.state.percent,
-            accuracy: kept.and_then(|kept| Self::from_kept(&kept).accuracy),
+            quality: kept.and_then(|kept| Summary::of(&kept).quality()),
             machines: 1,
             age_seconds: Some(job.age_seconds()),
         }
     }
 
     pub(crate) fn from_kept(run: &KeptRun) -> Self {
-        let facts = Summary::of(run).facts(None);
+        let summary = Summary::of(run);
+        let facts = summary.facts(None);
         Self {
             id: Some(run.id()),
             name: facts.name,
@@ -81,7 +82,7 @@ impl RunRow {
                 (false, false) => "unfinished",
             },
             percent_done: steps(run).saturating_mul(100) / run.spec.network.steps.max(1),
-            accuracy: facts.accuracy,
+            quality: summary.quality(),
             machines: facts.machines.len(),
             age_seconds: age(run),
         }
@@ -97,7 +98,7 @@ pub(crate) fn run_table(runs: impl IntoIterator<Item = RunRow>) -> Table<7> {
             run.name.unwrap_or_else(|| "-".to_owned()),
             run.state.to_owned(),
             format!("{} %", run.percent_done),
-            percent(run.accuracy),
+            run.quality.map_or_else(|| "-".to_owned(), |quality| quality.main_figure()),
             run.machines.to_string(),
             run.age_seconds.map_or_else(|| "-".to_owned(), |age| duration(age as f64)),
         ]);

@@ -1,7 +1,8 @@
-//! A model as an ONNX file that maps raw pixels to probabilities.
+//! A model as an ONNX file that maps raw samples to answers.
 //!
 //! Rule: the graph mirrors inference in `ffp2p-ff`, and matches `ffp2p predict` up to rounding.
 
+mod answers;
 mod backbone;
 mod graph;
 mod layers;
@@ -43,21 +44,19 @@ pub(crate) fn to_onnx(
 ) -> io::Result<Vec<u8>> {
     let mut graph = Graph::default();
     let photo = model.spec.form.frame().map(|_| backbone::photo(&mut graph));
-    let axis = || ("axis", Attribute::Int(1));
+    let target = model.spec.target();
     let mut scores = calibrated_logits(&mut graph, model, photo.as_ref(), extractor)?;
-    let mut probabilities = graph.op_with("Softmax", &[&scores], [axis()]);
+    let mut outputs = target.write_outputs(&mut graph, &scores);
     if let Some((quick, percent)) = quick {
         let share = f32::from(percent) / 100.0;
         let of_quick = calibrated_logits(&mut graph, quick, photo.as_ref(), extractor)?;
-        let of_quick = graph.op_with("Softmax", &[&of_quick], [axis()]);
+        let of_quick = quick.spec.target().write_outputs(&mut graph, &of_quick);
         let of_quick = graph.scalar_op("Mul", &of_quick, share);
-        let of_tuned = graph.scalar_op("Mul", &probabilities, 1.0 - share);
-        probabilities = graph.op("Add", &[&of_tuned, &of_quick]);
-        scores = probabilities.clone();
+        let of_tuned = graph.scalar_op("Mul", &outputs, 1.0 - share);
+        outputs = graph.op("Add", &[&of_tuned, &of_quick]);
+        scores = outputs.clone();
     }
-    let label = graph.op_with("ArgMax", &[&scores], [axis(), ("keepdims", Attribute::Int(0))]);
-    graph.output("label", &label, Number::I64, &[]);
-    graph.output("probabilities", &probabilities, Number::F32, &[model.spec.network.classes]);
+    answers::write(&mut graph, &model.spec.network, &scores, &outputs);
     Ok(graph.finish(metadata))
 }
 

@@ -10,11 +10,14 @@ use crate::model::{prediction::Prediction, trained_network::Model};
 const KEPT_CLASSES: usize = 256;
 const CLASS_BYTES: usize = size_of::<u16>() + size_of::<f32>();
 
-/// A mean of two models may be rounded up.
-const MAX_PROBABILITY: f32 = 1.001;
-
 const UNFAMILIAR: u8 = 1;
 const INVERTED: u8 = 2;
+
+/// Any label may be part of an answer, so all are kept.
+fn kept(model: &Model) -> usize {
+    let outputs = model.spec.network.classes;
+    if model.spec.target().is_class() { outputs.min(KEPT_CLASSES) } else { outputs }
+}
 
 /// The labels of the `top` likeliest classes, in that order.
 pub(crate) fn likeliest(row: ArrayView1<'_, f32>, top: usize) -> Vec<usize> {
@@ -38,22 +41,22 @@ pub(crate) struct Answer {
 
 impl Answer {
     pub(super) fn encoded_len(model: &Model) -> usize {
-        1 + model.spec.network.classes.min(KEPT_CLASSES) * CLASS_BYTES
+        1 + kept(model) * CLASS_BYTES
     }
 
-    pub(super) fn is_possible(&self) -> bool {
+    pub(super) fn is_possible(&self, model: &Model) -> bool {
         self.prediction
             .probabilities
             .iter()
-            .all(|probability| (0.0..=MAX_PROBABILITY).contains(probability))
+            .all(|probability| model.spec.target().allows_output(*probability))
     }
 
-    pub(super) fn to_bytes(&self) -> Vec<u8> {
+    pub(super) fn to_bytes(&self, model: &Model) -> Vec<u8> {
         let Prediction { probabilities, is_out_of_distribution, .. } = &self.prediction;
         let flags =
             u8::from(*is_out_of_distribution) * UNFAMILIAR + u8::from(self.is_inverted) * INVERTED;
         let mut bytes = vec![flags];
-        for label in likeliest(probabilities.into(), KEPT_CLASSES) {
+        for label in likeliest(probabilities.into(), kept(model)) {
             bytes.extend((label as u16).to_le_bytes());
             bytes.extend(probabilities[label].to_le_bytes());
         }

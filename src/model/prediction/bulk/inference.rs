@@ -85,7 +85,7 @@ impl Inference {
     pub(crate) fn answer(&self, pool: &Pool, inputs: &[&[u8]]) -> Vec<u8> {
         let answers =
             inputs.chunks(self.batch(pool)).flat_map(|batch| self.answer_batch(pool, batch));
-        answers.flat_map(|answer| answer.to_bytes()).collect()
+        answers.flat_map(|answer| answer.to_bytes(&self.model)).collect()
     }
 
     fn answer_batch(&self, pool: &Pool, inputs: &[&[u8]]) -> Vec<Answer> {

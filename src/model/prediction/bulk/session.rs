@@ -130,7 +130,7 @@ impl<'a> Session<'a> {
     /// A helper's answer may have escaped the audits, so an impossible one counts as missing.
     pub(super) fn look_up(&self, key: &FileHash) -> Option<Answer> {
         Answer::from_bytes(self.inference.model(), &self.journal.as_ref()?.get(key)?)
-            .filter(Answer::is_possible)
+            .filter(|answer| answer.is_possible(self.inference().model()))
     }
 
     /// The sample with this `content`. Its `input` is only made if the journal has no answer.

@@ -11,7 +11,7 @@ use super::{
 };
 use crate::{
     backbone::{Fallback, download::Hub, known_networks, unpinned_names},
-    data::{Data, label::class_sizes},
+    data::{Data, Split, Task, label::class_sizes},
     events::{
         EventSink,
         report_parts::{ClassSize, ColumnUse, Download, DryRun},
@@ -109,8 +109,19 @@ fn columns(data: &Data) -> Vec<ColumnUse> {
 }
 
 fn classes(data: &Data) -> Vec<ClassSize> {
-    let train = class_sizes(data.train_split().labels().iter().copied());
-    let test = class_sizes(data.test_split().labels().iter().copied());
+    let sizes = |split: &Split| match data.task() {
+        Task::Classification => class_sizes(split.labels().iter().copied()),
+        Task::Multilabel => {
+            (0..split.count()).fold(vec![0; data.names().len()], |mut sizes, sample| {
+                let values = split.values(sample..sample + 1);
+                sizes.iter_mut().zip(values).for_each(|(size, value)| *size += value as usize);
+                sizes
+            })
+        }
+        Task::Regression | _ => vec![split.count()],
+    };
+    let train = sizes(data.train_split());
+    let test = sizes(data.test_split());
     let class = |(label, name): (usize, &String)| ClassSize {
         name: name.clone(),
         train: train.get(label).copied().unwrap_or(0),
@@ -126,6 +137,7 @@ fn report(given: &RunConfig, data: &Data, run: Option<&Run>, found: Rehearsal) -
         None => given.settings.features.clone(),
     };
     DryRun {
+        task: data.task(),
         columns: columns(data),
         classes: classes(data),
         train: data.shape().train,

@@ -5,7 +5,8 @@ use crate::{
     backbone::{Fallback, MIN_SIGLIP_SIDE, default_weights},
     data::{BackboneId, MAX_PHOTO_SIDE, PHOTO_SIDE},
     events::{Event, Note, Topic},
-    model::{baseline_answers, report::accuracy::short_accuracy},
+    ff::Metrics,
+    model::{baseline_answers, baseline_metrics, report::quality::Quality},
     spec::{Features, MANY_PHOTOS, Placement, Run, SIGLIP, Spec, has_imported_encoder, siglip},
     text::duration,
     train::{
@@ -40,16 +41,16 @@ fn times(seconds: f64, speedup: f64) -> String {
 
 /// Says how good the quick model of a tuning is.
 pub(crate) fn baseline_note(run: &Run) -> Option<Note> {
-    let (accuracy, samples) = baseline_accuracy(run)?;
+    let (quality, samples) = baseline_quality(run)?;
     let score =
-        (samples > 0).then(|| format!(", with {:.1} % on the test photos", 100.0 * accuracy));
+        (samples > 0).then(|| format!(", with {} on the test photos", quality.main_figure()));
     let score = score.unwrap_or_default();
     let message = format!(
         "the quick model is ready{score}; `ffp2p export --now` gives it while the tuning lasts"
     );
     let state = match samples {
         0 => "ready".to_owned(),
-        photos => short_accuracy(accuracy, photos),
+        photos => quality.in_words(photos),
     };
     Some(
         Note::new(message)
@@ -57,21 +58,25 @@ pub(crate) fn baseline_note(run: &Run) -> Option<Note> {
     )
 }
 
-/// The same as an event; `None` without test photos.
+/// The same as an event; `None` without test photos, and unless the target is a class.
 pub(crate) fn baseline_score(run: &Run) -> Option<Event> {
-    let (accuracy, samples) = baseline_accuracy(run)?;
+    let (Quality::Accuracy(accuracy), samples) = baseline_quality(run)? else { return None };
     (samples > 0).then_some(Event::QuickModel { samples, accuracy })
 }
 
 /// With the number of test photos.
-fn baseline_accuracy(Run { spec, data, .. }: &Run) -> Option<(f64, u32)> {
+fn baseline_quality(Run { spec, data, .. }: &Run) -> Option<(Quality, u32)> {
+    if !spec.target().is_class() {
+        let Metrics { metrics, samples, .. } = baseline_metrics(spec, data)?;
+        return Some((Quality::Figures(metrics), samples));
+    }
     let answers = baseline_answers(spec)?;
     let correct = answers
         .iter()
         .zip(data.test_split().labels())
         .filter(|(answer, label)| answer == label)
         .count();
-    Some((correct as f64 / answers.len().max(1) as f64, answers.len() as u32))
+    Some((Quality::Accuracy(correct as f64 / answers.len().max(1) as f64), answers.len() as u32))
 }
 
 /// Says who can get the photos; `None` unless a node serves any.
@@ -186,14 +191,17 @@ pub(crate) enum Verdict {
 }
 
 impl Verdict {
-    /// `None` on a machine without the photos' files.
+    /// `None` on a machine without the photos' files, and unless the target is a class.
     pub(crate) fn of(
         config: &RunConfig,
         Run { spec, data, .. }: &Run,
         threads: usize,
     ) -> Option<Self> {
         let could_not_win = config.settings.tune == Some(true) && data.backbone().is_some();
-        if could_not_win || data.files().is_empty() && config.data.is_none() {
+        if could_not_win
+            || !spec.target().is_class()
+            || data.files().is_empty() && config.data.is_none()
+        {
             return None;
         }
         if let Some(backbone) = spec.form.backbone().cloned() {

@@ -68,7 +68,7 @@ impl Pipeline<'_> {
         let Some(model) = trial.as_ref().and_then(|_| train(&quick, &pool, &watch)) else {
             return self.without_quick_model(tuning, weights);
         };
-        let validation = validation.filter(|_| self.averages());
+        let validation = validation.filter(|_| self.averages(&quick.spec));
         let file =
             model.to_baseline_file(&quick.data, None, validation.as_ref()).map_err(not_kept)?;
         self.with_profile(self.with_baseline(tuning, &quick, fold, &file, trial)?, weights)
@@ -84,8 +84,26 @@ impl Pipeline<'_> {
         self.with_profile(tuning, weights)
     }
 
-    pub(super) fn averages(&self) -> bool {
-        self.config.settings.resolved_defaults().photos.ensemble
+    pub(super) fn averages(&self, spec: &Spec) -> bool {
+        self.config.settings.resolved_defaults().photos.ensemble || !spec.target().is_class()
+    }
+
+    /// Convolutions and tunings get no trials. For labels and numbers, their last steps then answer held-out samples.
+    pub(in crate::train::pipeline) fn hold_out_for_calibration(&self, run: &mut Run) {
+        let Run { spec, data, .. } = run;
+        if spec.target().is_class()
+            || !spec.network.layers.is_convolutional()
+            || spec.baseline().is_some()
+        {
+            return;
+        }
+        if let Some(Fold { held_out, .. }) = validation_fold(spec, data, true) {
+            let mut validated = with_validation(spec.clone(), held_out.len());
+            validated.edit(|extensions| extensions.held_out = held_out);
+            if !validated.is_too_long() {
+                *spec = validated;
+            }
+        }
     }
 
     /// The epochs of the tuning, if it is granted a [`margin`].
@@ -105,7 +123,7 @@ impl Pipeline<'_> {
     ) -> Result<Run, FeaturesError> {
         let Some(backbone) = quick.data.backbone().cloned() else { return Ok(tuning) };
         record_seen(quick);
-        let is_averaged = self.averages();
+        let is_averaged = self.averages(&quick.spec);
         if leaves_choice_open(held_out.len()) && !is_averaged {
             let photos = counted(held_out.len(), "validation photo");
             let message = format!(
@@ -153,6 +171,13 @@ pub(super) fn validate(
     let after_epoch = count_epochs(quick, 0, watch);
     let training = TrainingFold::new(&quick.data, fold);
     let answers = pool.inside(|| training.run(quick, quick.spec.epochs, pool, &after_epoch))?;
+    if !quick.spec.target().is_class() {
+        let outputs = answers.into_validation().outputs(quick.spec.target());
+        // Only the choice between two models of classes reads these figures.
+        let trial = QuickTrial { errors: vec![0; outputs.nrows()], ..QuickTrial::default() };
+        return Some((trial, RecordedProbabilities::of(&outputs)));
+    }
+    let answers = answers.into_classes();
     let correct = answers.correct();
     let trial = QuickTrial {
         errors: answers.errors(Fit::of(std::slice::from_ref(&answers), quick.spec.is_balanced())),
@@ -160,9 +185,7 @@ pub(super) fn validate(
         margin: epochs_for_margin.and_then(|epochs| margin(fold.held_out.len(), correct, epochs)),
     };
     let calibrated = answers.calibrated(quick.spec.extensions().temperature.unwrap_or(100));
-    let mut recorded = RecordedProbabilities::new(calibrated.nrows(), calibrated.ncols());
-    recorded.extend(&calibrated.mapv(|probability| probability as f32));
-    Some((trial, recorded))
+    Some((trial, RecordedProbabilities::of(&calibrated.mapv(|probability| probability as f32))))
 }
 
 pub(super) fn train(quick: &Run, pool: &Pool, watch: &StageWatch<'_>) -> Option<Model> {
@@ -189,7 +212,7 @@ fn flawless_photos(quick: &Run, pool: &Pool) -> Option<usize> {
     let correct = pool.map(&Vec::from_iter(quick.data.folds(cross_validation::FOLDS)), |fold| {
         TrainingFold::new(&quick.data, fold)
             .run(quick, quick.spec.epochs, &Inline, &|| true)
-            .map_or(0, |trial| trial.correct())
+            .map_or(0, |trial| trial.into_classes().correct())
     });
     (correct.iter().sum::<usize>() == photos).then_some(photos)
 }

@@ -219,7 +219,7 @@ impl Pipeline<'_> {
         features: Data,
         weights: &BackboneId,
     ) -> Result<Run, SpecArgsError> {
-        match baseline::validation_fold(&tuning.spec, &features, self.averages()) {
+        match baseline::validation_fold(&tuning.spec, &features, self.averages(&tuning.spec)) {
             _ if self.reader.is_dry() => Ok(tuning),
             None => self.with_profile(tuning, weights),
             Some(fold) if self.fits_late(&features, fold.held_out.len()) => {

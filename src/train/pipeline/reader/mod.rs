@@ -24,8 +24,7 @@ use crate::{
     },
     cache::{Cache, decoded::DecodedSet},
     data::{
-        BackboneId, Data, DataError, Frame, FrameForecast, Reading, Source, Turn, label,
-        memory::room,
+        BackboneId, Data, DataError, Frame, FrameForecast, Reading, Source, Turn, memory::room,
     },
     events::{EventSink, Stage, notes::DataNotes, progress::Progress},
     store::kept::listing::kept_runs,
@@ -367,7 +366,7 @@ fn stamp_of(images: &Data) -> String {
             .as_bytes(),
     );
     for split in [images.train_split(), images.test_split()] {
-        hasher.update(&label::to_bytes(split.labels(), images.shape().classes));
+        hasher.update(&split.label_bytes(images.shape().classes));
     }
     hasher.update(images.files().as_flattened()).finalize().to_hex().to_string()
 }

@@ -203,8 +203,13 @@ impl<'a> PredictionInput<'a> {
         self.sheet.separator().unwrap_or(b',')
     }
 
-    /// The start of the answered table, with two more columns for each of the `top` answers.
-    pub fn answered_header(&self, top: usize) -> Vec<u8> {
+    /// Whether its numbers are written as in `1,5`.
+    pub fn has_decimal_commas(&self) -> bool {
+        self.has_decimal_commas
+    }
+
+    /// The start of the answered table, with these further columns.
+    pub fn answered_header(&self, columns: &[String]) -> Vec<u8> {
         let mut table = Spreadsheet::new(self.separator());
         let error = if self.sheet.find("error").is_some() { "prediction_error" } else { "error" };
         if let Some(header) = self.sheet.header() {
@@ -212,7 +217,7 @@ impl<'a> PredictionInput<'a> {
                 header
                     .iter()
                     .map(|name| Spreadsheet::cell(name))
-                    .chain(Spreadsheet::answer_names(top).map(Cow::from))
+                    .chain(columns.iter().map(Cow::from))
                     .chain(self.has_errors.then_some(error.into())),
             );
         }
@@ -265,36 +270,24 @@ impl PredictionBlock<'_> {
         &self.notes
     }
 
-    /// The records with the `top` answers of each sample, in the table's own separator and decimal mark.
-    pub fn answered<'a>(
+    /// The records with so many further `columns`, in the table's own separator. `answers` has those cells for each sample.
+    pub fn answered(
         &self,
-        top: usize,
-        mut answers: impl Iterator<Item = Vec<(&'a str, f32)>>,
+        columns: usize,
+        mut answers: impl Iterator<Item = Vec<String>>,
     ) -> Vec<u8> {
         let sheet = self.sheet;
         let mut table = Spreadsheet::continued(self.table.separator());
-        let in_cells = |(class, probability)| {
-            let [class, probability] = Spreadsheet::answer(class, probability);
-            [
-                class,
-                if self.table.has_decimal_commas {
-                    probability.replace('.', ",")
-                } else {
-                    probability
-                },
-            ]
-            .map(Cow::from)
-        };
         let width = sheet.names().len();
         for record in &self.records {
             let cells = sheet.record(*record).map(Spreadsheet::cell);
             let mut row = Vec::from_iter(cells.clone().take(width));
             row.resize(width, "".into());
             row.extend(
-                record.ok().and_then(|_| answers.next()).into_iter().flatten().flat_map(in_cells),
+                record.ok().and_then(|_| answers.next()).into_iter().flatten().map(Cow::from),
             );
             if self.table.has_errors {
-                row.resize(width + Spreadsheet::answer_names(top).count(), "".into());
+                row.resize(width + columns, "".into());
                 row.push(record.err().map(error_of).unwrap_or_default().into());
             }
             table.row(row.into_iter().chain(cells.skip(width).filter(|cell| !cell.is_empty())));

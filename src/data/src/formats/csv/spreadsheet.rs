@@ -73,13 +73,27 @@ impl Spreadsheet {
         })
     }
 
+    /// The columns of an interval.
+    pub const BOUND_NAMES: [&str; 2] = ["prediction_low", "prediction_high"];
+
+    /// The column with the probability of one of several labels.
+    pub fn probability_name(label: &str) -> String {
+        Self::text(&format!("confidence_{label}")).into_owned()
+    }
+
     /// Whether a file with these first bytes holds the answers of an earlier prediction.
     pub(super) fn has_answers(start: &[u8]) -> bool {
         let header =
             String::from_utf8_lossy(start.split(|byte| *byte == b'\n').next().unwrap_or_default());
         let names = Vec::from_iter(header.trim_end().split([',', ';', '\t', '|']));
         header.starts_with(BYTE_ORDER_MARK)
-            && names.windows(2).any(|pair| Self::answer_names(1).eq(pair.iter().copied()))
+            && names.windows(2).any(|pair| {
+                let next = pair[1].trim_start_matches('"');
+                pair[0] == "prediction"
+                    && (next == "confidence"
+                        || next.starts_with("confidence_")
+                        || next == Self::BOUND_NAMES[0])
+            })
     }
 
     /// Further rows for a file that has its start.

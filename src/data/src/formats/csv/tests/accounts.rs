@@ -5,7 +5,7 @@ use std::{fs, path::Path};
 use csv::{QuoteStyle, Terminator, WriterBuilder};
 
 use crate::{
-    Column, DataError, Hints, PredictionInput,
+    Column, DataError, Hints, PredictionInput, Spreadsheet,
     digits::random::Stream,
     formats::csv::{
         Sheet, TableFile, Threshold, dialect::parsed::Expected, readers::table_file::Table,
@@ -127,13 +127,14 @@ pub(super) fn predict(
     let hints = Hints::default();
     let table = PredictionInput::open_all(&[path.to_owned()], out, &inputs, &hints)?;
     let mut texts = Vec::new();
-    let mut answered = table.answered_header(1);
+    let mut answered = table.answered_header(&Vec::from_iter(Spreadsheet::answer_names(1)));
     table.each_block(|block| {
         let numbers = Vec::from_iter(
             (texts.len()..).take(block.texts().len()).map(|number| number.to_string()),
         );
-        answered
-            .extend(block.answered(1, numbers.iter().map(|number| vec![(number.as_str(), 1.0)])));
+        answered.extend(
+            block.answered(2, numbers.iter().map(|number| Spreadsheet::answer(number, 1.0).into())),
+        );
         texts.extend(block.texts().iter().copied().map(str::to_owned));
         Ok::<_, DataError>(())
     })?;

@@ -65,15 +65,22 @@ impl Asked {
     pub(super) fn answered<'a>(
         &self,
         top: usize,
-        mut answers: impl Iterator<Item = Vec<(&'a str, f32)>>,
+        answers: impl Iterator<Item = Vec<(&'a str, f32)>>,
     ) -> Vec<u8> {
         let file = tempfile::NamedTempFile::new().unwrap();
         fs::write(&file, &self.text).unwrap();
         let table = PredictionInput::open(file.path(), &self.inputs, &self.hints).unwrap();
-        let mut text = table.answered_header(top);
+        let columns = Vec::from_iter(Spreadsheet::answer_names(top));
+        let mark = if table.has_decimal_commas() { "," } else { "." };
+        let in_cells = |(class, probability)| {
+            let [class, probability] = Spreadsheet::answer(class, probability);
+            [class, probability.replace('.', mark)]
+        };
+        let mut answers = answers.map(|best| best.into_iter().flat_map(in_cells).collect());
+        let mut text = table.answered_header(&columns);
         table
             .each_block(|block| {
-                text.extend(block.answered(top, &mut answers));
+                text.extend(block.answered(columns.len(), &mut answers));
                 Ok::<_, DataError>(())
             })
             .unwrap();

@@ -1,0 +1,146 @@
+//! A model's outputs for one sample as words, as JSON, and as the cells of a table.
+
+use ndarray::ArrayView1;
+use serde_json::{Value, json};
+
+use super::bulk::likeliest;
+use crate::{
+    data::Spreadsheet,
+    data::rounded,
+    ff::{Estimate, LabelSet, Target},
+    spec::Spec,
+    text::shown,
+};
+
+/// Between the labels in a cell.
+pub(crate) const JOINT: &str = ";";
+
+pub(crate) struct AnswerForm {
+    names: Vec<String>,
+    target: Target,
+    /// The likeliest classes or labels that are shown, if the user has named their number.
+    top: Option<usize>,
+}
+
+/// The labels of an answer, the likeliest first.
+pub(super) fn present(labels: &LabelSet, row: ArrayView1<'_, f32>) -> Vec<usize> {
+    likeliest(row, row.iter().filter(|probability| labels.is_present(**probability)).count())
+}
+
+pub(super) fn estimate_in_words(Estimate { value, interval, .. }: Estimate) -> String {
+    let bounds =
+        interval.map(|[low, high]| format!(" (90 %: {} to {})", rounded(low), rounded(high)));
+    rounded(value) + &bounds.unwrap_or_default()
+}
+
+impl AnswerForm {
+    pub(crate) fn new(spec: &Spec, top: Option<usize>) -> Self {
+        Self { names: spec.form.names(spec.network.classes), target: spec.target().clone(), top }
+    }
+
+    pub(crate) fn names(&self) -> &[String] {
+        &self.names
+    }
+
+    pub(crate) fn target(&self) -> &Target {
+        &self.target
+    }
+
+    /// The class or the labels of the answer; none for a number.
+    pub(crate) fn answer(&self, row: ArrayView1<'_, f32>) -> Vec<usize> {
+        match &self.target {
+            Target::Labels(labels) => present(labels, row),
+            Target::Number(_) => Vec::new(),
+            Target::Class | _ => likeliest(row, 1),
+        }
+    }
+
+    /// Those, or else the likeliest ones that the user has asked for.
+    fn listed(&self, row: ArrayView1<'_, f32>) -> Vec<usize> {
+        self.top.map_or_else(|| self.answer(row), |top| likeliest(row, top))
+    }
+
+    fn estimate(&self, row: ArrayView1<'_, f32>) -> Option<Estimate> {
+        Some(self.target.as_number()?.estimate(row[0]))
+    }
+
+    /// The names of these labels in one cell.
+    pub(crate) fn joined(&self, labels: &[usize]) -> String {
+        Vec::from_iter(labels.iter().map(|label| self.names[*label].as_str())).join(JOINT)
+    }
+
+    pub(crate) fn in_words(&self, row: ArrayView1<'_, f32>) -> String {
+        if let Some(estimate) = self.estimate(row) {
+            return estimate_in_words(estimate);
+        }
+        let named =
+            |label: usize| format!("{} {:.1} %", shown(&self.names[label]), 100.0 * row[label]);
+        let listed = Vec::from_iter(self.listed(row).into_iter().map(named));
+        if listed.is_empty() { "no label".to_owned() } else { listed.join(", ") }
+    }
+
+    /// An object.
+    pub(crate) fn to_json(&self, row: ArrayView1<'_, f32>) -> Value {
+        if let Some(Estimate { value, interval, .. }) = self.estimate(row) {
+            let [low, high] = [0, 1].map(|side| interval.map(|bounds| bounds[side]));
+            return json!({ "value": value, "low": low, "high": high });
+        }
+        let named = |labels: Vec<usize>| {
+            Vec::from_iter(
+                labels
+                    .into_iter()
+                    .map(|label| json!({ "label": self.names[label], "probability": row[label] })),
+            )
+        };
+        let mut answer = match self.target.is_class() {
+            true => named(self.answer(row)).swap_remove(0),
+            false => {
+                let all = Value::from_iter(self.names.iter().cloned().zip(row.iter().copied()));
+                json!({ "labels": named(self.answer(row)), "probabilities": all })
+            }
+        };
+        if self.top.is_some_and(|top| top > 1 || !self.target.is_class()) {
+            answer["top"] = named(self.listed(row)).into();
+        }
+        answer
+    }
+
+    /// The names of the columns that [`AnswerForm::cells`] fills.
+    pub(crate) fn columns(&self) -> Vec<String> {
+        let others = match &self.target {
+            Target::Labels(_) => {
+                Vec::from_iter(self.names.iter().map(|name| Spreadsheet::probability_name(name)))
+            }
+            Target::Number(_) => Spreadsheet::BOUND_NAMES.map(str::to_owned).into(),
+            Target::Class | _ => {
+                return Spreadsheet::answer_names(self.top.unwrap_or(1).min(self.names.len()))
+                    .collect();
+            }
+        };
+        Spreadsheet::answer_names(1).take(1).chain(others).collect()
+    }
+
+    pub(crate) fn cells(&self, row: ArrayView1<'_, f32>, has_decimal_commas: bool) -> Vec<String> {
+        let number = |text: String| if has_decimal_commas { text.replace('.', ",") } else { text };
+        if let Some(Estimate { value, interval, .. }) = self.estimate(row) {
+            let [low, high] = [0, 1].map(|side| interval.map(|bounds| bounds[side]));
+            let cell = |value: Option<f64>| {
+                value.map(|value| number(value.to_string())).unwrap_or_default()
+            };
+            return [Some(value), low, high].map(cell).into();
+        }
+        let cells = |label: usize| {
+            let [name, probability] = Spreadsheet::answer(&self.names[label], row[label]);
+            [name, number(probability)]
+        };
+        if self.target.is_class() {
+            return self.listed(row).into_iter().flat_map(cells).collect();
+        }
+        let labels = Spreadsheet::text(&self.joined(&self.answer(row))).into_owned();
+        // All digits, so that the file gives the same average precision.
+        [labels]
+            .into_iter()
+            .chain(row.iter().map(|probability| number(probability.to_string())))
+            .collect()
+    }
+}

@@ -1,0 +1,118 @@
+//! How good a model is, in words: its accuracy, or the metrics of labels or a number.
+
+use super::accuracy::{accuracy_in_words, percent, short_accuracy};
+use crate::{
+    data::rounded,
+    events::Event,
+    ff::{Figure, Figures},
+    text::thousands,
+};
+
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) enum Quality {
+    Accuracy(f64),
+    Figures(Figures),
+}
+
+/// The score of an epoch.
+#[derive(Clone, Debug)]
+pub(crate) struct EpochScore {
+    pub(crate) epoch: u64,
+    pub(crate) samples: u32,
+    pub(crate) quality: Quality,
+}
+
+impl EpochScore {
+    pub(crate) fn of_event(event: &Event) -> Option<Self> {
+        if let Event::Eval { epoch, samples, softmax_accuracy, .. } = *event {
+            return Some(Self { epoch, samples, quality: Quality::Accuracy(softmax_accuracy) });
+        }
+        let Event::Metrics { epoch, samples, metrics } = event else { return None };
+        Some(Self { epoch: *epoch, samples: *samples, quality: Quality::Figures(metrics.clone()) })
+    }
+}
+
+impl Quality {
+    /// As in `93.1 %` or `R² 0.812`.
+    pub(crate) fn main_figure(&self) -> String {
+        match self {
+            Self::Accuracy(share) => percent(Some(*share)),
+            Self::Figures(figures) => figures_in_words(figures, 1),
+        }
+    }
+
+    /// As in `93.1 % right`.
+    pub(crate) fn in_short(&self) -> String {
+        self.main_figure() + if matches!(self, Self::Accuracy(_)) { " right" } else { "" }
+    }
+
+    /// As in `accuracy 93.10 %`.
+    pub(crate) fn precisely(&self) -> String {
+        match self {
+            Self::Accuracy(share) => format!("accuracy {:.2} %", 100.0 * share),
+            Self::Figures(figures) => figures_in_words(figures, 2),
+        }
+    }
+
+    /// For so many test samples.
+    pub(crate) fn in_words(&self, samples: u32) -> String {
+        match self {
+            Self::Accuracy(share) => short_accuracy(*share, samples),
+            Self::Figures(_) => self.precisely(),
+        }
+    }
+
+    /// The same with their number.
+    pub(crate) fn with_samples(&self, samples: u32) -> String {
+        match self {
+            Self::Accuracy(share) => accuracy_in_words(*share, samples),
+            Self::Figures(_) => {
+                format!("{} on {} test samples", self.precisely(), thousands(samples.into()))
+            }
+        }
+    }
+}
+
+pub(crate) fn figure_name(figure: Figure) -> &'static str {
+    match figure {
+        Figure::R2 => "R²",
+        Figure::Mae => "MAE",
+        Figure::Rmse => "RMSE",
+        Figure::Coverage => "in the 90 % interval",
+        Figure::MicroF1 => "micro-F1",
+        Figure::MacroF1 => "macro-F1",
+        Figure::Map | _ => "mAP",
+    }
+}
+
+pub(crate) fn figure_value(figure: Figure, value: f64) -> String {
+    match figure {
+        Figure::R2 => format!("{value:.3}"),
+        Figure::Mae | Figure::Rmse => rounded(value),
+        Figure::Coverage | Figure::MicroF1 | Figure::MacroF1 | Figure::Map | _ => {
+            percent(Some(value))
+        }
+    }
+}
+
+/// The first `count` of them.
+pub(crate) fn figures_in_words(figures: &Figures, count: usize) -> String {
+    let named = |(figure, value): (&Figure, &f64)| {
+        format!("{} {}", figure_name(*figure), figure_value(*figure, *value))
+    };
+    Vec::from_iter(figures.iter().take(count).map(named)).join(", ")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_amount_has_four_digits_and_all_whole_ones() {
+        let amounts = [0.0, 2.5, -0.012_345_6, 31.456, 100.0, -231_456.7, 1e-7, 3e20].map(amount);
+        assert_eq!(
+            amounts,
+            ["0", "2.5", "-0.01235", "31.46", "100", "-231,457", "1.000e-7", "3.000e20"]
+        );
+    }
+}
