@@ -102,6 +102,7 @@ fn topic_of(remark: &Remark) -> Option<Topic> {
             | Remark::SomeNarrow
             | Remark::HeldOutImages
             | Remark::HeldOutRows
+            | Remark::HeldOutSamples
     );
     (!is_routine).then_some(Topic::Remark)
 }

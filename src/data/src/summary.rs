@@ -4,8 +4,7 @@ use std::fmt::Display;
 
 use crate::{
     column::Column,
-    label::targets::{Targets, Task},
-    set::{Data, sample_kind::SampleKind},
+    set::sample_kind::SampleKind,
     shape::Shape,
     text::{shown, thousands},
 };
@@ -27,40 +26,6 @@ pub fn describe_set(
     found_line(shape, table, kind, &classes, remarks)
 }
 
-/// The `found` line of any set.
-pub(crate) fn describe(data: &Data, kind: Option<SampleKind>) -> String {
-    let shape = &data.shape();
-    let names = data.names();
-    let target = target_in_words(data.task(), names);
-    let all =
-        [data.train_split(), data.test_split()].into_iter().filter_map(|split| split.targets());
-    let learnt = match data.task() {
-        Task::Classification => {
-            return describe_set(shape, data.table(), kind, names, data.remarks());
-        }
-        Task::Multilabel => {
-            let labels: u64 = all.map(Targets::label_count).sum();
-            let mean = labels as f64 / data.sample_count().max(1) as f64;
-            format!("{target} (multilabel), {mean:.1} a sample: {}", listed_names(names))
-        }
-        Task::Regression => {
-            let numbers = || all.clone().flat_map(Targets::numbers);
-            let least = rounded(numbers().fold(f64::INFINITY, f64::min));
-            let most = rounded(numbers().fold(f64::NEG_INFINITY, f64::max));
-            format!("{target} (regression), from {least} to {most}")
-        }
-    };
-    found_line(shape, data.table(), kind, &learnt, data.remarks())
-}
-
-pub(crate) fn target_in_words(task: Task, names: &[String]) -> String {
-    match task {
-        Task::Classification => counted(names.len(), "class"),
-        Task::Multilabel => counted(names.len(), "label"),
-        Task::Regression => format!("the number `{}`", listed_names(names)),
-    }
-}
-
 /// A number with four significant digits, or with all digits before the point.
 pub fn rounded(number: f64) -> String {
     let size = number.abs();
@@ -76,7 +41,8 @@ pub fn rounded(number: f64) -> String {
     }
 }
 
-fn found_line(
+/// The same for any set. `learnt` names its classes, its labels or its number.
+pub(crate) fn found_line(
     shape: &Shape,
     table: &[Column],
     kind: Option<SampleKind>,

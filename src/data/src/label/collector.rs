@@ -3,14 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{
-    columns::flag,
+    columns::{flag, is_withheld},
     joined::Joining,
     names::MAX_LABEL,
     targets::{MAX_LABELS, MAX_TARGET_BYTES, Targets, Task},
 };
 use crate::{
     conventions::Details,
-    formats::csv::is_spreadsheet_error,
     limits::memory,
     source::hints::Hints,
     text::{composed, shown, thousands},
@@ -48,11 +47,6 @@ impl TargetForm {
             Self::Flags(names) => details.label_columns.clone_from(names),
         }
     }
-}
-
-/// Whether a cell says that its labels are unknown. An empty one says that there are none.
-pub(crate) fn is_withheld(cell: &str) -> bool {
-    matches!(cell, "?" | "-1") || is_spreadsheet_error(cell)
 }
 
 /// What is learnt of one sample.

@@ -2,9 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
-use super::collector::is_withheld;
 use crate::{
-    formats::csv::is_missing,
+    formats::csv::{is_missing, is_spreadsheet_error},
     source::hints::Hints,
     text::{NameIndex, position},
 };
@@ -160,4 +159,9 @@ pub(crate) fn bit(cell: &str) -> Option<bool> {
 pub(crate) fn flag(cell: &str) -> Option<bool> {
     let says = |word: &str| cell.eq_ignore_ascii_case(word);
     bit(cell).or_else(|| (says("yes") || says("no")).then(|| says("yes")))
+}
+
+/// Whether a cell says that its labels are unknown. An empty one says that there are none.
+pub(crate) fn is_withheld(cell: &str) -> bool {
+    matches!(cell, "?" | "-1") || is_spreadsheet_error(cell)
 }

@@ -4,7 +4,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::names::{is_combination, without_zero_fraction};
 use crate::text::composed;
 
 /// Signs that hardly occur in a name. The readers of JSON and Parquet join a list with `|`.
@@ -88,6 +87,21 @@ fn separates(sign: char, cells: &BTreeSet<&str>, known: &BTreeSet<&str>) -> bool
 
 fn parts(cell: &str, sign: char) -> impl Iterator<Item = &str> {
     cell.split(sign).map(str::trim).filter(|part| !part.is_empty())
+}
+
+/// Whether a label is several others, perhaps as Python writes a list.
+pub(crate) fn is_combination(label: &str, joint: char, all: &BTreeSet<&str>) -> bool {
+    let mut parts = label.split(joint).map(without_brackets).filter(|part| !part.is_empty());
+    parts.clone().count() > 1 && parts.all(|part| all.contains(part))
+}
+
+pub(super) fn without_brackets(label: &str) -> &str {
+    label.trim_matches(['[', ']', '\'', '"', ' '])
+}
+
+/// A whole number without the `.0` that pandas adds in a column with gaps.
+pub(crate) fn without_zero_fraction(label: &str) -> &str {
+    label.strip_suffix(".0").filter(|whole| whole.parse::<i64>().is_ok()).unwrap_or(label)
 }
 
 /// A name that is a list, or joins parts of which one recurs in another name.

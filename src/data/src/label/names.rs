@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::joined::first_joined;
+use super::joined::{first_joined, is_combination, without_brackets};
 use crate::{
     source::{hints::Hints, remark::Remark},
     text::{folded, has_word, shown, words},
@@ -54,27 +54,17 @@ pub(crate) fn unlabelled_marks(labels: &BTreeSet<&str>, hints: &Hints) -> Vec<&'
         .collect()
 }
 
-/// Whether a label is several others, perhaps as Python writes a list.
-pub(crate) fn is_combination(label: &str, joint: char, all: &BTreeSet<&str>) -> bool {
-    let mut parts = label.split(joint).map(without_brackets).filter(|part| !part.is_empty());
-    parts.clone().count() > 1 && parts.all(|part| all.contains(part))
-}
-
-fn without_brackets(label: &str) -> &str {
-    label.trim_matches(['[', ']', '\'', '"', ' '])
-}
-
-/// A whole number without the `.0` that pandas adds in a column with gaps.
-pub(crate) fn without_zero_fraction(label: &str) -> &str {
-    label.strip_suffix(".0").filter(|whole| whole.parse::<i64>().is_ok()).unwrap_or(label)
-}
-
 /// Remarks on classes that probably are none of their own.
 pub(crate) fn class_remarks(names: &[String]) -> impl Iterator<Item = Remark> {
     let all = names.iter().map(|name| without_brackets(name)).collect();
     let combined =
         names.iter().find(|name| JOINTS.iter().any(|joint| is_combination(name, *joint, &all)));
-    let combined = combined.or_else(|| first_joined(names)).map(|name| Remark::Doubt(format!("`{}` looks like several labels, but is learnt as a class of its own (--task multilabel learns each label)", shown(name))));
+    let combined = combined.or_else(|| first_joined(names)).map(|name| {
+        Remark::Doubt(format!(
+            "`{}` looks like several labels, but is learnt as a class of its own (--task multilabel learns each label)",
+            shown(name)
+        ))
+    });
     twin_remark(names).map(Remark::Other).into_iter().chain(combined)
 }
 

@@ -2,6 +2,7 @@
 
 pub(crate) mod arrays;
 pub(crate) mod batches;
+mod description;
 pub(crate) mod features;
 pub(crate) mod groups;
 mod legacy_id;
@@ -35,7 +36,6 @@ use crate::{
         rows::LostSampleError,
         texts::Texts,
     },
-    summary,
 };
 use features::FileHash;
 use manifest::Manifest;
@@ -253,23 +253,6 @@ impl Data {
         &self.content.names
     }
 
-    /// A one-line summary of the files that were read and left out; `None` for a generated set.
-    pub fn found(&self) -> Option<String> {
-        (!self.is_drawn()).then(|| summary::describe(self, Some(self.sample_kind())))
-    }
-
-    /// The same for photos whose size is still open.
-    #[doc(hidden)]
-    pub fn found_without_size(&self) -> String {
-        summary::describe(self, None)
-    }
-
-    /// As in "10 classes", "48 labels" or "the number `price`".
-    #[doc(hidden)]
-    pub fn target_in_words(&self) -> String {
-        summary::target_in_words(self.task(), self.names())
-    }
-
     /// The remarks on its files.
     #[doc(hidden)]
     pub fn remarks(&self) -> &[Remark] {
@@ -354,7 +337,7 @@ impl Data {
         };
         let task = match self.task() {
             Task::Classification => String::new(),
-            task => format!(":{}", task.name()),
+            task @ (Task::Multilabel | Task::Regression) => format!(":{}", task.name()),
         };
         format!("{PRIVATE}{channels}x{height}x{columns}:{classes}{names}{task}")
     }

@@ -1,6 +1,7 @@
 //! A set's content in verified pieces: the training labels, the test labels, the training samples and the test samples.
 //!
-//! Numbers and sets of labels take the place of the labels. JPEG files differ in length, so their lengths follow the labels.
+//! Numbers and sets of labels take the place of the labels. JPEG files differ in length, so their lengths follow
+//! the labels.
 
 use std::{io, ops::Range, sync::Arc};
 
@@ -42,7 +43,7 @@ impl Header {
         let (labels, lens) = bytes.split_at_checked(manifest.labels_len() as usize)?;
         let (labels, targets) = match manifest.task() {
             Task::Classification => (label::from_bytes(labels, classes), None),
-            task => {
+            task @ (Task::Multilabel | Task::Regression) => {
                 let targets = Targets::parse(task, classes, labels)?;
                 (vec![0; manifest.sample_count() as usize], Some(targets))
             }

@@ -92,7 +92,8 @@ impl fmt::Display for Remark {
             }
             Self::HeldOutSamples => f.write_str("the test samples are held out at random (--test-share)"),
             Self::OneSeries(classes) | Self::FewSeries(classes) if classes.is_empty() => f.write_str(
-                "there are too few series of frames to hold one out, so the score may be too high (take four series or more)",
+                "there are too few series of frames to hold one out, so the score may be too high (take four \
+                 series or more)",
             ),
             Self::OneSeries(classes) => {
                 write!(f, "nearly all frames are of one series in {classes}, {MORE_SERIES}")

@@ -61,6 +61,12 @@ pub(super) fn is_row_id(sheet: &Sheet, column: usize) -> bool {
     is_time && distinct >= 0.9 || distinct == 1.0 && (most - least < 2.0 * count || is_index)
 }
 
+/// Whether the numbers of a column stand for rows or things, and measure nothing.
+pub(super) fn is_identifier(sheet: &Sheet, column: usize) -> bool {
+    let is_whole = |row| sheet.number(row, column).is_none_or(|number| number.fract() == 0.0);
+    is_row_id(sheet, column) || is_id(&sheet.names()[column]) && (0..sheet.rows()).all(is_whole)
+}
+
 /// What keeps rows together.
 pub(super) struct Grouping {
     /// The column that names the group of each row. It is no input.

@@ -56,16 +56,15 @@ use division::DividedRows;
 use encoder::Encoder;
 pub use files::documents::documents_as_csv;
 use files::{Tables, tables};
-use identifiers::Grouping;
+use identifiers::{Grouping, is_identifier};
 use inputs::flaws::Flaws;
-use label_column::{Unused, is_identifier};
 pub use prediction::{PredictionBlock, PredictionInput, PredictionRecord};
 use readers::long_file::Threshold;
 pub(crate) use readers::table_file::TableFile;
-use rows::LabelledRows;
+use rows::{LabelledRows, Unused};
 pub(crate) use sheet::Sheet;
 pub use spreadsheet::Spreadsheet;
-use targets::Learnt;
+use targets::{Learnt, TargetColumns};
 pub(crate) use vocabulary::{is_id, is_missing, is_spreadsheet_error, is_subject, loose_name};
 
 /// The memory that recording the split takes for a row.
@@ -273,8 +272,17 @@ impl Job<'_> {
         collector.map_err(|reason| self.tables.first.sheet.error_at(None, None, reason))
     }
 
+    fn collected(self, collector: Collector) -> Result<Learnt, DataError> {
+        let LabelledRows { sheet, column, filter, .. } = &self.tables.first;
+        let only = filter.targets.as_ref().and_then(TargetColumns::only);
+        let (names, targets) = collector
+            .finish(&sheet.names()[*column], self.reading.test_only)
+            .map_err(|reason| sheet.error_at(None, only, reason))?;
+        Ok(Learnt::Targets { names, targets })
+    }
+
     fn learnt_in_memory(self) -> Result<Learnt, Refusal> {
-        let first @ LabelledRows { sheet, column, rows, .. } = &self.tables.first;
+        let LabelledRows { sheet, column, rows, .. } = &self.tables.first;
         let Some(mut collector) = self.collector()? else {
             return Classes::of(sheet, *column, rows, rows.len(), self.least_classes(), self.hints)
                 .map(Learnt::Classes);
@@ -284,7 +292,7 @@ impl Job<'_> {
                 targets.collect(&table.sheet, &table.rows, &mut collector)?;
             }
         }
-        Ok(Learnt::collected(collector, first, self.reading.test_only)?)
+        Ok(self.collected(collector)?)
     }
 
     fn check_not_quantity(

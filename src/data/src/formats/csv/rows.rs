@@ -11,7 +11,6 @@ use std::{
 use super::{
     classes::Classes,
     dialect::account::{LeftOut, Reason, Selection},
-    label_column::Unused,
     sheet::Sheet,
     targets::TargetColumns,
     vocabulary::{is_missing, is_spreadsheet_error},
@@ -38,6 +37,9 @@ type Hash = [u8; blake3::OUT_LEN];
 
 /// The bytes of a hash that come from the inputs, unless the target is a class.
 const INPUT_BYTES: usize = 24;
+
+/// Columns that are no inputs, each with the reason.
+pub(super) type Unused = BTreeMap<usize, &'static str>;
 
 pub(super) struct LabelledRows {
     pub(super) sheet: Sheet,

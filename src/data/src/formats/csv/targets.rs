@@ -2,11 +2,12 @@
 
 use std::collections::BTreeSet;
 
-use super::{classes::Classes, dialect::account::Reason, rows::LabelledRows, sheet::Sheet};
+use super::{classes::Classes, dialect::account::Reason, sheet::Sheet};
 use crate::{
     error::DataError,
     label::{
-        collector::{Collector, Target, TargetForm, is_withheld},
+        collector::{Collector, Target, TargetForm},
+        columns::is_withheld,
         joined::Joining,
         targets::{Targets, Task},
     },
@@ -65,7 +66,7 @@ impl TargetColumns {
                 cells.retain(|cell| !is_withheld(cell));
                 TargetForm::Joined(Joining::detect(&cells, joining.separator, &known))
             }
-            form => form.clone(),
+            TargetForm::Number | TargetForm::Flags(_) => self.form.clone(),
         };
         let found = Self { form, columns };
         (0..test.rows()).any(|row| found.read(test, row).is_ok()).then_some(found)
@@ -107,7 +108,7 @@ impl TargetColumns {
     }
 
     /// The column, unless there are several.
-    fn only(&self) -> Option<usize> {
+    pub(super) fn only(&self) -> Option<usize> {
         if let [only] = self.columns[..] { Some(only) } else { None }
     }
 }
@@ -136,20 +137,6 @@ pub(super) enum Learnt {
 }
 
 impl Learnt {
-    /// `table` is the first one.
-    pub(super) fn collected(
-        collector: Collector,
-        table: &LabelledRows,
-        test_only: bool,
-    ) -> Result<Self, DataError> {
-        let sheet = &table.sheet;
-        let only = table.filter.targets.as_ref().and_then(TargetColumns::only);
-        let (names, targets) = collector
-            .finish(&sheet.names()[table.column], test_only)
-            .map_err(|reason| sheet.error_at(None, only, reason))?;
-        Ok(Self::Targets { names, targets })
-    }
-
     pub(super) fn classes(&self) -> Option<&Classes> {
         if let Self::Classes(classes) = self { Some(classes) } else { None }
     }

@@ -16,11 +16,12 @@ use crate::{
     formats::tree::FileTree,
     label::{
         Label, class_sizes,
-        collector::{Collector, Target},
+        collector::{Collector, Target, TargetForm},
         names::{class_remarks, quantity_remark},
         targets::Targets,
     },
     limits::memory,
+    picture::tones::Tones,
     set::{Data, Split, groups},
     source::{
         hints::Hints,
@@ -191,6 +192,21 @@ pub(super) fn load(
         Split::from_samples(&pixels, &samples)
             .with_targets(targets.as_ref().map(|all| all.select(rows)))
     });
+    Ok(Data::of_images("folder", dims, &names, names.len(), splits)
+        .with_remarks(remarks)
+        .with_files(rows.iter().filter_map(|row| hashes[*row]).collect(), findings.usual_side())
+        .with_groups(groups)
+        .with_conventions(conventions(tones, form, record, hints))
+        .with_originals(PhotoFiles::new(files, workspace, findings, tones, rows)))
+}
+
+/// What a model needs in order to read further files alike.
+fn conventions(
+    tones: Tones,
+    form: Option<&TargetForm>,
+    record: Option<Box<SplitRecord>>,
+    hints: &Hints,
+) -> Conventions {
     let mut conventions = Conventions::of_tones(tones);
     conventions.label.clone_from(&hints.label);
     conventions.edit(|details| {
@@ -198,12 +214,7 @@ pub(super) fn load(
         form.iter().for_each(|form| form.record(details));
         details.split = record;
     });
-    Ok(Data::of_images("folder", dims, &names, names.len(), splits)
-        .with_remarks(remarks)
-        .with_files(rows.iter().filter_map(|row| hashes[*row]).collect(), findings.usual_side())
-        .with_groups(groups)
-        .with_conventions(conventions)
-        .with_originals(PhotoFiles::new(files, workspace, findings, tones, rows)))
+    conventions
 }
 
 /// Earlier versions left these images out, so their runs have another set.

@@ -11,9 +11,9 @@ use std::{
 
 use super::{
     dialect::parsed::Expected,
-    label_column::{Candidates, Target, Unused},
+    label_column::{Candidates, Target},
     readers::{long_file::Threshold, table_file::Table},
-    rows::{LabelledRows, RowFilter},
+    rows::{LabelledRows, RowFilter, Unused},
     sheet::Sheet,
     targets::TargetColumns,
     vocabulary::is_missing,

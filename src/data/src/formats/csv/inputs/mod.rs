@@ -11,7 +11,11 @@ pub(super) mod text_columns;
 
 use std::collections::BTreeSet;
 
-use super::{identifiers::is_row_id, label_column::Unused, rows::LabelledRows, sheet::Sheet};
+use super::{
+    identifiers::is_row_id,
+    rows::{LabelledRows, Unused},
+    sheet::Sheet,
+};
 use crate::{
     column::{Column, dates::DatePart, json},
     error::DataError,

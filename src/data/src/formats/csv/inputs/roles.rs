@@ -4,7 +4,10 @@ use std::collections::BTreeMap;
 
 use crate::{
     column::{Column, ColumnRole},
-    formats::csv::{label_column::Unused, rows::LabelledRows, sheet::Sheet},
+    formats::csv::{
+        rows::{LabelledRows, Unused},
+        sheet::Sheet,
+    },
     summary::{counted, listed_names},
 };
 

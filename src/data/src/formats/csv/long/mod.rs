@@ -135,10 +135,7 @@ fn scan_all(
         scan.add(test, None, job.compared_texts, remarks, watch)?;
     }
     if let Some(collector) = scan.collector.take() {
-        return Ok((
-            Learnt::collected(collector, &tables.first, job.reading.test_only)?,
-            first_count,
-        ));
+        return Ok((job.collected(collector)?, first_count));
     }
     let classes = Classes::of(
         &label_cells,

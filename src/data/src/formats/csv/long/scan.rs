@@ -63,7 +63,8 @@ impl Spellings {
         if self.cells.len() == MAX_SPELLINGS || self.bytes > MAX_LABEL_BYTES {
             let most = thousands(MAX_CLASSES as u64);
             let reason = format!(
-                "too many different labels, at most {most}; choose another label column (--target COLUMN), or give --task regression for a number or --task multilabel for several labels"
+                "too many different labels, at most {most}; choose another label column (--target COLUMN), or \
+                 give --task regression for a number or --task multilabel for several labels"
             );
             let error = block.error_at(None, Some(column), reason);
             return Err(Refusal::no_classes(error, block.number(row, column).is_some()));

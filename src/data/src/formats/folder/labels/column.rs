@@ -7,9 +7,8 @@ use crate::{
     label::{
         columns::{Cells, OneHot},
         headers::{list_rank, may_name_label},
-        names::{
-            MAX_LABEL, is_combination, quantity_refusal, unlabelled_marks, without_zero_fraction,
-        },
+        joined::{is_combination, without_zero_fraction},
+        names::{MAX_LABEL, quantity_refusal, unlabelled_marks},
         targets::Task,
     },
     source::hints::Hints,

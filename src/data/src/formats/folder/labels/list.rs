@@ -130,14 +130,7 @@ impl<'a> List<'a> {
         let quantity = may_have_quantity.then(|| rows.quantity()).flatten();
         let names_folders = names_folders(&rows, &entries, finder);
         let subjects = subject_columns(&rows, column.as_ref().map_or(&[], |column| &column.labels));
-        let of_folders = (0..header.len()).find(|at| {
-            *at != names && rows.table.has_classes(*at, folders) && rows.table.values(*at).len() > 1
-        });
-        let folder_labels = of_folders
-            .into_iter()
-            .flat_map(|at| rows.table.column(at))
-            .map(|cell| folders.position(cell))
-            .collect();
+        let folder_labels = folder_labels(&rows, folders);
         drop(rows);
         let missing = body.len() - entries.len();
         Ok(Self {
@@ -170,6 +163,15 @@ pub(super) fn is_certain(column: &Result<Column, LabelError>) -> bool {
         Ok(column) => column.is_certain,
         Err(error) => matches!(error, LabelError::Unusable(_)),
     }
+}
+
+/// For each row, the class folder that it names. Empty if no column names those.
+fn folder_labels(rows: &Rows<'_>, folders: &NameIndex) -> Vec<Option<usize>> {
+    let table = &rows.table;
+    let column = (0..rows.header.len()).find(|at| {
+        *at != rows.names && table.has_classes(*at, folders) && table.values(*at).len() > 1
+    });
+    column.into_iter().flat_map(|at| table.column(at)).map(|cell| folders.position(cell)).collect()
 }
 
 fn has_boxes(header: &[String]) -> bool {

@@ -9,7 +9,8 @@ use crate::{
         folder::listing::ListedTarget,
     },
     label::{
-        collector::{Target, TargetForm, is_withheld},
+        collector::{Target, TargetForm},
+        columns::is_withheld,
         headers::list_rank,
         joined::Joining,
         names::{MANY_LABELS, quantity_refusal},

@@ -2,11 +2,14 @@
 //!
 //! Rule: where the position of the columns and their content point to different labels, the table is refused.
 
+mod flags;
+mod number;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{
-    identifiers::is_row_id,
     inputs::free_text::{mean_words, recurs},
+    rows::Unused,
     sheet::Sheet,
     targets::TargetColumns,
     vocabulary::{is_id, is_missing, loose_name, most_frequent},
@@ -48,9 +51,6 @@ const SPELLINGS: &str = "label class target";
 
 /// A column, and why it is the label.
 type Choice = (usize, &'static str);
-
-/// Columns that are no inputs, each with the reason.
-pub(super) type Unused = BTreeMap<usize, &'static str>;
 
 pub(super) struct Target {
     pub(super) column: usize,
@@ -219,42 +219,11 @@ impl<'a> Candidates<'a> {
             .then(|| OneHot::new(cells.header(), &columns))
     }
 
-    /// For a multilabel set: the last columns, if several have only 0 and 1 and no other is known to have the labels.
-    fn trailing_flags(&self) -> Option<Vec<usize>> {
-        if self.is_named || self.is_for_model || self.hints.named_task() != Some(Task::Multilabel) {
-            return None;
-        }
-        let cells = self.sheet.as_cells();
-        let settled = self.settled.map(|(column, _)| column);
-        let columns = BTreeSet::from_iter(self.free.iter().copied().chain(settled));
-        let flags = Vec::from_iter(
-            columns.into_iter().rev().take_while(|column| cells.is_label_flag(*column)),
-        );
-        (flags.len() > 1 && settled.is_none_or(|column| flags.contains(&column))).then_some(flags)
-    }
-
-    fn with_flags(mut self, flags: Vec<usize>) -> Target {
-        let targets = TargetColumns::flags(self.sheet, flags);
-        self.unused.extend(targets.columns.iter().map(|column| (*column, "it is a label")));
-        let names = Vec::from_iter(
-            targets.columns.iter().map(|column| self.sheet.names()[*column].clone()),
-        );
-        let advice = if self.is_named { "" } else { " (--target chooses others)" };
-        Target {
-            column: targets.columns[0],
-            targets: Some(targets),
-            remark: format!("labels: the columns of 0 and 1 {}{advice}", listed_names(&names)),
-            doubt: None,
-            split: self.split,
-            unused: self.unused,
-        }
-    }
-
     /// The label column, if nothing settles it.
     fn guess(&self) -> Result<Option<Choice>, DataError> {
         match self.hints.named_task() {
             Some(Task::Multilabel | Task::Regression) if self.is_for_model => Ok(None),
-            Some(Task::Regression) => number_column(self.sheet, &self.free),
+            Some(Task::Regression) => number::number_column(self.sheet, &self.free),
             _ => Ok(by_position(self.sheet, &self.free)),
         }
     }
@@ -417,38 +386,6 @@ fn by_name(sheet: &Sheet, free: &[usize]) -> Option<Choice> {
     });
     let (_, column) = ranked.min_by_key(|(rank, _)| *rank)?;
     Some((column, if free.last() == Some(&column) { "the last column" } else { "by its name" }))
-}
-
-/// For regression: the column called `target`, `label` or `y`, or else the last. Fails if that is in doubt.
-fn number_column(sheet: &Sheet, free: &[usize]) -> Result<Option<Choice>, DataError> {
-    let Some(&last) = free.last() else { return Ok(None) };
-    let is_y = |column: &usize| loose_name(&sheet.names()[*column]) == "y";
-    let mut named = Vec::from_iter(
-        free.iter().copied().filter(|column| label_rank(&sheet.names()[*column]) == Some(0)),
-    );
-    if named.is_empty() {
-        named.extend(free.iter().copied().filter(is_y));
-    }
-    let doubt = match named[..] {
-        [] if is_identifier(sheet, last) => "the last column seems to identify the rows".to_owned(),
-        [] => return Ok(Some((last, "the last column"))),
-        [only] if only == last => return Ok(Some((last, "the last column"))),
-        [only] if is_y(&only) && sheet.find("x").is_some() => "`y` may be a coordinate".to_owned(),
-        [only] => return Ok(Some((only, "by its name"))),
-        _ => {
-            listed_names(&Vec::from_iter(named.iter().map(|column| sheet.names()[*column].clone())))
-        }
-    };
-    let reason = format!(
-        "it is not clear which column has the number to learn ({doubt}); name it with --target COLUMN"
-    );
-    Err(sheet.error_at(None, None, reason))
-}
-
-/// Whether the numbers of a column stand for rows or things, and measure nothing.
-pub(super) fn is_identifier(sheet: &Sheet, column: usize) -> bool {
-    let is_whole = |row| sheet.number(row, column).is_none_or(|number| number.fract() == 0.0);
-    is_row_id(sheet, column) || is_id(&sheet.names()[column]) && (0..sheet.rows()).all(is_whole)
 }
 
 /// The last column; without a header, the first if only that can be a label. Free text is none.
