@@ -149,10 +149,8 @@ fn labelled(
         Err(_) if are_classes && by_folders.is_ok() => return by_folders,
         lists => lists?,
     };
-    let may_be_listed = match named {
-        Some(source) => source == LabelSource::List,
-        None => !folders.may_be_classes() || lists.rival_the_folders(),
-    };
+    let may_be_listed = named == Some(LabelSource::List)
+        || named.is_none() && (!are_classes || lists.rival_the_folders());
     *quantity = lists.quantity().filter(|_| may_be_listed);
     let known = if test_only { &hints.classes[..] } else { &[] };
     let sources = Sources {
