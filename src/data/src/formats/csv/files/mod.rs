@@ -71,6 +71,17 @@ impl Tables {
         Self { first, test, is_test, form, label_remarks: Vec::new(), remarks }
     }
 
+    fn of_documents(
+        documents: Documents,
+        reading: &Reading,
+        hints: &Hints,
+    ) -> Result<Self, DataError> {
+        let Documents { train, test, form, remarks } = documents;
+        let rows = |sheet| documents::rows(sheet, form.as_ref(), hints);
+        let tables = Self::new(rows(train)?, test.map(rows).transpose()?, reading, remarks);
+        Ok(Self { form, ..tables })
+    }
+
     pub(super) fn has_own_split(&self) -> bool {
         self.test.is_some() || self.is_test || self.first.filter.has_tests()
     }
@@ -90,12 +101,8 @@ pub(super) fn tables(
     watch: &mut Watch<'_>,
 ) -> Result<Tables, DataError> {
     let contents = Contents::list(path, hints)?;
-    if let Some(Documents { train, test, form, remarks }) =
-        documents::labelled(&contents, named, reading.test_only, hints)?
-    {
-        let rows = |sheet| documents::rows(sheet, form.as_ref(), hints);
-        let tables = Tables::new(rows(train)?, test.map(rows).transpose()?, reading, remarks);
-        return Ok(Tables { form, ..tables });
+    if let Some(documents) = documents::labelled(&contents, named, reading.test_only, hints)? {
+        return Tables::of_documents(documents, reading, hints);
     }
     let expected = Expected::new(named, &reading.table, hints);
     let open = |table: &Table, watch: &mut Watch<'_>| {
