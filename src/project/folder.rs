@@ -21,7 +21,7 @@ use super::{
 };
 use crate::{
     backbone::{NetworkChoice, pooled::Pooled},
-    data::Source,
+    data::{Source, Task},
     spec::Features,
     text::shown_path,
     train::config::RunConfig,
@@ -70,6 +70,9 @@ pub struct Project {
 pub(super) struct Settings {
     /// The label column of a table, if the user chose it.
     pub(super) label: Option<String>,
+    /// What that column holds, if the user chose it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) task: Option<Task>,
     /// The secret that locks its runs.
     pub(super) secret: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -328,6 +331,7 @@ impl Project {
             given.settings.features = own.filter(|own| *own != Features::for_photos());
         }
         self.apply_inputs(&mut given);
+        given.settings.task = self.task();
         // Only one member of an ensemble could be continued, which would be a weaker model.
         if given.init.take_if(|_| self.model().is_ok_and(|model| model.is_ensemble())).is_some() {
             given.settings.tune = Some(true);

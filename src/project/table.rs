@@ -16,7 +16,7 @@ use super::{
     undo::{Act, CONTENT, record},
 };
 use crate::{
-    data::{Data, DataError, Hints, Reading, TextColumns, column_names, first_rows},
+    data::{Data, DataError, Hints, Reading, Task, TextColumns, column_names, first_rows},
     text::shown_path,
 };
 
@@ -28,6 +28,8 @@ pub struct Table {
     pub columns: Vec<String>,
     /// The column that is learnt, if one was chosen or found.
     pub label: Option<String>,
+    /// What that column holds, if that was chosen or found.
+    pub task: Option<Task>,
     /// What was read and left out, or why it cannot be trained on with this label.
     pub found: String,
     /// The cells of its first rows.
@@ -56,12 +58,13 @@ impl Project {
         let replaced = path.exists();
         // Earlier steps bring photos back, which cannot be beside a table.
         if replaced || !self.steps().is_empty() {
-            let act = Act::SetTable { replaced, label: settings.label.clone() };
+            let act =
+                Act::SetTable { replaced, label: settings.label.clone(), task: settings.task };
             let keep =
                 |step: &Path| if replaced { copy(&path, &step.join(CONTENT)) } else { Ok(()) };
             record(self.path(), &act, keep)?;
         }
-        self.save_settings(&Settings { label: None, ..settings })?;
+        self.save_settings(&Settings { label: None, task: None, ..settings })?;
         copy(file, &path).map_err(failed(&path))
     }
 
@@ -70,8 +73,9 @@ impl Project {
         &self,
         table: Option<PathBuf>,
         label: Option<String>,
+        task: Option<Task>,
     ) -> Result<(), ProjectError> {
-        self.save_settings(&Settings { label, ..self.settings()? })?;
+        self.save_settings(&Settings { label, task, ..self.settings()? })?;
         let path = self.table_path();
         match table {
             Some(table) => atomic_file::rename(table, &path).map_err(failed(&path)),
@@ -82,7 +86,12 @@ impl Project {
 
     /// As training reads it: with dates, ramps and free text.
     pub(super) fn read_table(&self) -> Result<Data, DataError> {
-        let hints = Hints { is_detailed: true, text: TextColumns::Detected, ..Hints::default() };
+        let hints = Hints {
+            is_detailed: true,
+            text: TextColumns::Detected,
+            task: self.task(),
+            ..Hints::default()
+        };
         self.source().read_with(&Reading::default(), &hints, &mut |_, _| {})
     }
 
@@ -95,22 +104,47 @@ impl Project {
         Some(match self.read_table() {
             Ok(data) => {
                 let label = data.conventions().label().map(str::to_owned);
-                Table { columns, label, found: data.found().unwrap_or_default(), rows }
+                Table {
+                    columns,
+                    label,
+                    task: Some(data.task()),
+                    found: data.found().unwrap_or_default(),
+                    rows,
+                }
             }
             Err(error) => {
                 let label = self.settings().ok().and_then(|settings| settings.label);
-                Table { columns, label, found: error.to_string(), rows }
+                Table { columns, label, task: self.task(), found: error.to_string(), rows }
             }
         })
     }
 
-    /// Chooses the column that is learnt.
+    /// Chooses the column that is learnt. What another column holds is found from its cells.
     ///
     /// # Errors
     /// If the table has no such column.
     pub fn set_label(&self, column: &str) -> Result<(), ProjectError> {
         known("column", column, &column_names(&self.table_path())?)?;
         self.before_change();
-        self.save_settings(&Settings { label: Some(column.to_owned()), ..self.settings()? })
+        let settings = self.settings()?;
+        let task = settings.task.filter(|_| settings.label.as_deref() == Some(column));
+        self.save_settings(&Settings { label: Some(column.to_owned()), task, ..settings })
+    }
+
+    /// `None` leaves it to the table.
+    pub(super) fn task(&self) -> Option<Task> {
+        self.settings().ok()?.task.filter(|_| self.has_table())
+    }
+
+    /// Chooses what the label column holds.
+    pub(crate) fn set_task(&self, task: Task) -> Result<(), ProjectError> {
+        let Some(table) = self.table() else {
+            return refused("only a table can hold several labels or a number; add one first");
+        };
+        self.before_change();
+        let settings = self.settings()?;
+        // The choice is about the column that is shown, and another task might find another one.
+        let label = settings.label.clone().or(table.label.filter(|it| table.columns.contains(it)));
+        self.save_settings(&Settings { label, task: Some(task), ..settings })
     }
 }

@@ -10,7 +10,7 @@ use zip::{ZipWriter, write::SimpleFileOptions};
 
 use super::*;
 use crate::{
-    data::{Source, png_file},
+    data::{Source, Task, png_file},
     system::file_names::{class_folder, file_name},
 };
 
@@ -142,6 +142,26 @@ fn a_table_has_columns_and_a_label_to_choose() {
         table.found.contains("2 classes: a, b") && project.estimate().unwrap() > 0.0,
         "{table:?}"
     );
+}
+
+#[test]
+fn a_chosen_task_reaches_training_and_ends_with_its_column() {
+    let (folder, _, project) = empty();
+    assert!(project.set_task(Task::Regression).is_err());
+    let row = |index: usize| format!("{},{}.25,{}\n", index % 7, index * 31, index % 5);
+    let rows: String = (0..200).map(row).collect();
+    let file = folder.path().join("rows.csv");
+    fs::write(&file, format!("size,price,label\n{rows}")).unwrap();
+    project.add(&[file], None).unwrap();
+    let tasks = || (project.table().unwrap().task, project.given(false).settings.task);
+    assert_eq!(tasks(), (Some(Task::Classification), None));
+    project.set_task(Task::Regression).unwrap();
+    project.set_label("label").unwrap();
+    assert_eq!(tasks(), (Some(Task::Regression), Some(Task::Regression)));
+    project.set_label("price").unwrap();
+    assert_eq!(tasks(), (Some(Task::Regression), None));
+    // Earlier releases refuse fields that they do not know.
+    assert!(serde_json::json!(project.settings().unwrap()).get("task").is_none());
 }
 
 #[test]

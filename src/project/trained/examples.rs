@@ -4,7 +4,11 @@ use std::{collections::BTreeMap, fs::File, path::Path};
 
 use serde::{Deserialize, Serialize};
 
-use crate::project::{classes::Mark, folder::Project, names::contributor_of};
+use crate::{
+    data::Task,
+    project::{classes::Mark, folder::Project, names::contributor_of},
+    spec::Spec,
+};
 
 /// Two are equal if they give the same run.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
@@ -15,6 +19,9 @@ pub(crate) struct Examples {
     table: Option<String>,
     /// The label column, if the user chose it.
     label: Option<String>,
+    /// What it holds, likewise.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    task: Option<Task>,
 }
 
 fn hash_of(path: &Path) -> Option<String> {
@@ -27,14 +34,19 @@ impl Examples {
     pub(crate) fn of(project: &Project) -> Self {
         if project.has_table() {
             let label = project.settings().ok().and_then(|settings| settings.label);
-            return Self { classes: Vec::new(), table: hash_of(&project.table_path()), label };
+            return Self {
+                classes: Vec::new(),
+                table: hash_of(&project.table_path()),
+                label,
+                task: project.task(),
+            };
         }
         let class = |mark: Mark| {
             let files = project.files(&mark.folder).into_iter();
             let size = |file: &Path| file.metadata().map_or(0, |found| found.len());
             (mark, files.map(|(name, file)| (name, size(&file))).collect())
         };
-        Self { classes: project.marks().into_iter().map(class).collect(), table: None, label: None }
+        Self { classes: project.marks().into_iter().map(class).collect(), ..Self::default() }
     }
 
     pub(super) fn photos(&self) -> impl Iterator<Item = &String> {
@@ -62,10 +74,11 @@ impl Examples {
         self.classes.iter().map(|(mark, sizes)| (&mark.id, sizes))
     }
 
-    /// Whether `later` differs at most in the names of classes, or in choosing the column that was learnt anyway.
-    pub(super) fn teach_the_same(&self, later: &Self, learnt: Option<&str>) -> bool {
+    /// Whether `later` differs at most in the names of classes, or in choosing the column and the task that were learnt anyway.
+    pub(super) fn teach_the_same(&self, later: &Self, learnt: &Spec) -> bool {
         self.sizes_by_id().eq(later.sizes_by_id())
             && self.table == later.table
-            && (self.label == later.label || later.label.as_deref() == learnt)
+            && (self.label == later.label || later.label.as_deref() == learnt.form.label_column())
+            && (self.task == later.task || later.task == Some(learnt.task()))
     }
 }

@@ -70,11 +70,10 @@ impl Trained {
         &self.record.labels
     }
 
-    /// Whether the project has other classes, photos, table or label column than the model was trained on.
+    /// Whether the project has other classes, photos, table, label column or task than the model was trained on.
     #[must_use]
     pub fn is_changed(&self) -> bool {
-        let label = self.model.spec.form.label_column();
-        !self.record.examples.teach_the_same(&Examples::of(&self.project), label)
+        !self.record.examples.teach_the_same(&Examples::of(&self.project), &self.model.spec)
             || self.record.labels.iter().any(|id| self.record.examples.photos_of(id).is_none())
     }
 

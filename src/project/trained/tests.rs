@@ -4,6 +4,7 @@ use std::fs;
 
 use crate::{
     backbone::{NetworkChoice, PROJECT_SETTINGS},
+    data::Task,
     model::Model,
     project::{
         Project,
@@ -121,7 +122,7 @@ fn a_model_without_a_record_follows_too() {
 }
 
 #[test]
-fn another_table_or_label_column_shows() {
+fn another_table_label_column_or_task_shows() {
     let (folder, _, project) = empty();
     let file = [folder.path().join("rows.csv")];
     let add = |rows: usize| {
@@ -136,6 +137,10 @@ fn another_table_or_label_column_shows() {
     for (column, is_other) in [("label", false), ("place", true), ("label", false)] {
         project.set_label(column).unwrap();
         assert_eq!(is_changed(&project), is_other, "{column}");
+    }
+    for (task, is_other) in [(Task::Multilabel, true), (Task::Classification, false)] {
+        project.set_task(task).unwrap();
+        assert_eq!(is_changed(&project), is_other, "{task:?}");
     }
     add(61);
     assert!(is_changed(&project));

@@ -25,7 +25,7 @@ use super::{
     folder::{Project, Projects, now},
     names::listed,
 };
-use crate::text::shown;
+use crate::{data::Task, text::shown};
 
 /// The steps that a project keeps, and the deleted projects that are kept. A further one replaces the oldest.
 pub const MAX_UNDO_STEPS: usize = 200;
@@ -63,6 +63,8 @@ pub(super) enum Act {
     SetTable {
         replaced: bool,
         label: Option<String>,
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        task: Option<Task>,
     },
     RemovedProject {
         name: String,

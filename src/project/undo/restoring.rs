@@ -59,8 +59,9 @@ impl Project {
                     atomic_file::rename(&found.file, &target).map_err(failed(&target))?;
                 }
             }
-            Act::SetTable { replaced, label } => {
-                self.restore_table(replaced.then(|| step.folder.join(CONTENT)), label.clone())?;
+            Act::SetTable { replaced, label, task } => {
+                let table = replaced.then(|| step.folder.join(CONTENT));
+                self.restore_table(table, label.clone(), *task)?;
             }
             Act::RemovedProject { .. } => {}
         }

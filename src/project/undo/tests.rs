@@ -58,9 +58,12 @@ fn a_replaced_table_comes_back_with_its_label() {
     fs::write(&file[0], "a,b\n1,x\n").unwrap();
     project.add(&file, None).unwrap();
     project.set_label("a").unwrap();
+    project.set_task(Task::Regression).unwrap();
     fs::write(&file[0], "c,d\n2,y\n").unwrap();
     project.add(&file, None).unwrap();
+    assert_eq!(project.task(), None);
     project.undo().unwrap();
+    assert_eq!(project.task(), Some(Task::Regression));
     assert_eq!(fs::read_to_string(project.table_path()).unwrap(), "a,b\n1,x\n");
     assert_eq!(project.settings().unwrap().label.as_deref(), Some("a"));
     assert!(project.steps().is_empty());
