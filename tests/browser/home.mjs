@@ -14,6 +14,7 @@ import { createInterface } from 'node:readline';
 import { pathToFileURL } from 'node:url';
 
 import { DESKTOP, PATIENCE, PHONE, accessible, check, drop, launch, main, picture, until } from './browser.mjs';
+import { numberAndLabels } from './targets.mjs';
 
 const [program, out, photos] = process.argv.slice(2).map((path) => resolve(path));
 const home = mkdtempSync(join(tmpdir(), 'ffp2p-home-'));
@@ -267,6 +268,8 @@ await main(async () => {
     await back();
     await table(browser, page);
     await back();
+    await numberAndLabels(page, home, out);
+    await back();
     await tickets(page);
     await back();
     if (photos) await antsAndBees(page);
@@ -276,7 +279,7 @@ await main(async () => {
     await once(server, 'exit');
     await page.goto(await start());
     await shows(page, 'projects', '2 classes, trained', 'the projects are there after a kill');
-    check(await page.locator('#projects li').count() === (photos ? 4 : 3), 'refused requests have made none');
+    check(await page.locator('#projects li').count() === (photos ? 5 : 4), 'refused requests have made none');
     await accessible(page, 'light');
     await picture(page, join(out, 'home-overview.png'), DESKTOP);
     const sets = join(home, '.cache/ffp2p/data');

@@ -5,6 +5,7 @@ import test from 'node:test';
 
 import './home_logic.test.mjs';
 import { History, read } from '../../src/app/dashboard/page/history.js';
+import { latestMetrics, metricsInWords } from '../../src/app/dashboard/page/metrics.js';
 import { fraction, jobPercent, link, tally, UNKNOWN } from '../../src/app/dashboard/page/run_state.js';
 
 const READY = { at: 0, event: 'ready', peer: 'aa', name: 'attic', run: 'ab12', listen: [], shards: [[0, 0], [1, 0]], steps: 240, chapter_steps: 60 };
@@ -156,4 +157,12 @@ test('the percentage is that of the job, before the run and in it', () => {
   });
   assert.deepEqual(shown, [20, 20, 60, 60, 100]);
   assert.equal(jobPercent(after(progress).state), 50);
+});
+
+test('the metrics of a number are those of the latest epoch, until the result has its own', () => {
+  const scored = (epoch, r2) => ({ event: 'metrics', epoch, samples: 9, metrics: { mae: 12345.6, r2 } });
+  const words = (...events) => metricsInWords(latestMetrics(after(...events).state).metrics);
+  assert.equal(words(scored(2, -0.25), scored(1, 0.5)), 'R² -0.250, MAE 12,346');
+  assert.equal(words(scored(1, 0.5), { event: 'final-metrics', test: { metrics: { r2: 0.75, mae: 0.012345678 } } }), 'R² 0.750, MAE 0.01235');
+  assert.equal(latestMetrics(after({ event: 'eval', epoch: 1, softmax_accuracy: 1 }).state), null);
 });

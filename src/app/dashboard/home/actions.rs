@@ -15,6 +15,7 @@ use super::{
 };
 use crate::{
     backbone::NetworkChoice,
+    data::Task,
     project::{Init, Inputs, Project, Step},
     system::naming::random_text,
 };
@@ -70,6 +71,7 @@ enum Change {
     MovePhoto { photo: String, class: String },
     RemovePhoto { photo: String },
     SetLabel { column: String },
+    SetTask { task: Task },
     SetInputs { inputs: Option<Inputs> },
     SetNetwork { network: NetworkChoice },
     Lock { locked: bool },
@@ -215,6 +217,7 @@ fn apply(
         Change::MovePhoto { photo, class } => json!(project.move_photo_of(within, &photo, &class)?),
         Change::RemovePhoto { photo } => json!(project.remove_photo_of(within, &photo)?),
         Change::SetLabel { column } => json!(project.set_label(&column)?),
+        Change::SetTask { task } => json!(project.set_task(task)?),
         Change::SetInputs { inputs } => {
             session.trainer().release(project, "the project's settings were changed");
             json!(project.set_inputs(inputs)?)

@@ -1,9 +1,10 @@
 //! A model's answers for the host's page and for guests.
 
-use std::fs;
+use std::{fs, path::PathBuf};
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use serde_json::{Value, json};
+use tempfile::TempDir;
 
 use super::{
     PageError,
@@ -12,22 +13,32 @@ use super::{
 };
 use crate::{
     backbone::FeaturesError,
-    data::PredictionInput,
-    model::{Model, PredictError, Prediction, UNLIKE},
+    data::{DataError, PredictionInput, PredictionRecord},
+    model::{AnswerForm, Model, PredictError, Prediction, RowAnswers, UNLIKE},
     project::Project,
     system::pool::Pool,
+    text::shown_path,
 };
 
 /// What errors call the body of a request.
 const NAME: &str = "this file";
+/// The answers for a table that the page lists. Its file has all.
+const SHOWN_ROWS: usize = 100;
 
 fn unusable(error: PredictError) -> PageError {
     PageError::Usage(error.to_string())
 }
 
 fn in_json(model: &Model, prediction: &Prediction, note: Option<&str>) -> Value {
-    let classes = model.spec.form.names(model.spec.network.classes);
-    json!({ "classes": classes, "probabilities": prediction.probabilities, "note": note })
+    let form = AnswerForm::new(&model.spec, None);
+    let mut all =
+        json!({ "answer": form.to_json((&prediction.probabilities).into()), "note": note });
+    // The output for a number is no probability.
+    if form.target().as_number().is_none() {
+        all["classes"] = json!(form.names());
+        all["probabilities"] = json!(prediction.probabilities);
+    }
+    all
 }
 
 fn photo_in_json(model: &Model, prediction: &Prediction) -> Value {
@@ -53,11 +64,17 @@ pub(super) fn for_sorted_photo(
     Ok(answer)
 }
 
-/// `table` has one row.
-pub(super) fn for_row(session: &Session, model: &Model, table: &[u8]) -> Result<Value, PageError> {
+/// The readers need a file. It lasts as long as its folder.
+fn as_file(session: &Session, table: &[u8]) -> Result<(TempDir, PathBuf), PageError> {
     let folder = tempfile::tempdir_in(session.scratch()).map_err(failed)?;
     let file = folder.path().join("row.csv");
     fs::write(&file, table).map_err(failed)?;
+    Ok((folder, file))
+}
+
+/// `table` has one row.
+pub(super) fn for_row(session: &Session, model: &Model, table: &[u8]) -> Result<Value, PageError> {
+    let (_folder, file) = as_file(session, table)?;
     let mut first = None;
     let answered = PredictionInput::open(&file, &model.spec.form.table, &model.spec.hints())?
         .each_block(|block| {
@@ -73,6 +90,40 @@ pub(super) fn for_row(session: &Session, model: &Model, table: &[u8]) -> Result<
         &model.prediction(first.probabilities.row(0).to_vec()),
         first.notes[0].as_deref(),
     ))
+}
+
+/// The table with its answers, as `predict --out` writes it, and the first of them in words.
+pub(super) fn for_table(
+    session: &Session,
+    model: &Model,
+    table: &[u8],
+) -> Result<Value, PageError> {
+    let (_folder, file) = as_file(session, table)?;
+    let hints = model.spec.hints();
+    // The user has never seen the name of the copy.
+    let renamed =
+        |error: DataError| PageError::Usage(error.to_string().replace(&shown_path(&file), NAME));
+    let input = PredictionInput::open(&file, &model.spec.form.table, &hints).map_err(renamed)?;
+    let form = AnswerForm::new(&model.spec, None);
+    let columns = form.columns();
+    let pool = Pool::new(Pool::default_threads(1));
+    let mut csv = input.answered_header(&columns);
+    let mut shown = Vec::new();
+    let answered = input.each_block(|block| {
+        let RowAnswers { probabilities: outputs, notes } = model.answer_block(block, &pool)?;
+        let in_words = |PredictionRecord { line, sample, .. }| match sample {
+            Ok(row) => json!({ "line": line, "words": form.in_words(outputs.row(row)), "note": notes[row] }),
+            Err(reason) => json!({ "line": line, "words": null, "note": reason }),
+        };
+        shown.extend(block.records().take(SHOWN_ROWS - shown.len()).map(in_words));
+        let cells = outputs.rows().into_iter().map(|row| form.cells(row, input.has_decimal_commas()));
+        csv.extend(block.answered(columns.len(), cells));
+        Ok::<_, FeaturesError>(())
+    });
+    answered.map_err(|error| unusable(error.into()))?;
+    Ok(
+        json!({ "count": input.count(), "rows": shown, "remarks": input.remarks(), "csv": String::from_utf8_lossy(&csv) }),
+    )
 }
 
 /// The picture of the parts that counted, as an address, and the project's most similar photos.

@@ -75,12 +75,14 @@ pub(super) fn overview(session: &Session) -> Value {
         owned.extend(project.own_runs(&runs).into_iter().map(KeptRun::id));
         let Ok(trained) = project.trained() else { continue };
         let changed = if trained.is_changed() { "; changed since training" } else { "" };
-        let about = format!("classes {}{changed}", listed_names(&trained.names()));
-        let run = trained.model().spec.run_id();
+        let spec = &trained.model().spec;
+        let kind = if spec.target().is_class() { "classes" } else { "predicts" };
+        let about = format!("{kind} {}{changed}", listed_names(&trained.names()));
+        let run = spec.run_id();
         // A contributor's project has the model of a run that another machine started.
         owned.push(run);
         models.push(
-            json!({ "run": run.short(), "name": project.name(), "project": project.id(), "about": about, "changed": trained.is_changed() }),
+            json!({ "run": run.short(), "name": project.name(), "project": project.id(), "about": about, "changed": trained.is_changed(), "task": spec.task() }),
         );
     }
     let of_run = |run: &KeptRun| {
@@ -89,6 +91,7 @@ pub(super) fn overview(session: &Session) -> Value {
         json!({
             "run": run.id().short(), "name": summary.name, "about": summary.in_words(&run.spec),
             "classes": facts.classes.map(|names| listed_names(&names)), "accuracy": facts.accuracy,
+            "task": run.spec.task(), "metrics": facts.metrics,
         })
     };
     let helping = session.helper().as_ref().map(Helper::overview);
@@ -112,7 +115,7 @@ fn model(project: &Project, trained: &Trained) -> Value {
         "hash": trained.model().hash().to_string(), "inputs": Column::by_source(&form.table).map(column).collect::<Vec<_>>(),
         "classes": trained.names(), "ids": trained.class_ids(), "changed": trained.is_changed(),
         "features": form.backbone().is_some(), "tuned": form.is_fine_tuning(), "ensemble": trained.model().is_ensemble(),
-        "warning": project.review_warning(trained.model()), "room": project.room_of(trained.model()),
+        "warning": project.review_warning(trained.model()), "room": project.room_of(trained.model()), "task": trained.model().spec.task(),
     })
 }
 

@@ -56,6 +56,7 @@ struct Parameters {
     id: Option<String>,
     photo: String,
     large: bool,
+    all_rows: bool,
     upload: String,
     path: String,
     class_id: String,
@@ -136,7 +137,7 @@ async fn correct(
     Ok(as_json(&Value::Null))
 }
 
-/// The body is an image, or a table of one row. With an upload, the image is also sorted.
+/// The body is an image, or a table, of which `all_rows` answers more than the first row. With an upload, the image is also sorted.
 async fn predict(
     State(session): Shared,
     Query(asked): Query<Parameters>,
@@ -145,6 +146,7 @@ async fn predict(
     let answer = blocking(move || {
         let model = session.model(&asked.project(&session)?)?;
         match (model.spec.form.table.is_empty(), asked.upload.as_str()) {
+            (false, _) if asked.all_rows => answers::for_table(&session, &model, &body),
             (false, _) => answers::for_row(&session, &model, &body),
             (true, "") => answers::for_photo(&model, &body),
             (true, upload) => {

@@ -3,6 +3,7 @@
 import { FONT, layer, styled } from './colours.js';
 import { setText } from './header.js';
 import { percent, place } from './format.js';
+import { metricsOf } from './metrics.js';
 
 const HEIGHT = 195;
 const DASHES = [[], [7, 4], [2, 3]];
@@ -22,10 +23,16 @@ function shares(_, least, most) {
   return [Math.max(0, low), Math.min(1, high)];
 }
 
+// R² has no lower bound.
+function upToOne(_, least, most) {
+  const [low, high] = window.uPlot.rangeNum(least, most, 0.1, true);
+  return [low, Math.min(1, high)];
+}
+
 const charts = new Map();
 
 /** Draws a chart, and reuses the existing one if `names` and `theme` are unchanged. */
-function plot(id, { names, theme, data, x, log, show }) {
+function plot(id, { names, theme, data, x, log, show, range = shares }) {
   const box = document.getElementById(id);
   const key = JSON.stringify([names, theme]);
   let chart = charts.get(id);
@@ -34,7 +41,7 @@ function plot(id, { names, theme, data, x, log, show }) {
     return;
   }
   chart?.plot.destroy();
-  const only = log ? { grid: { stroke: styled('line'), width: 1, filter: decades }, filter: decades } : { incrs: [0.001, 0.002, 0.005, 0.01, 0.02, 0.05, 0.1, 0.2, 0.5, 1] };
+  const only = log ? { grid: { stroke: styled('line'), width: 1, filter: decades }, filter: decades } : { incrs: [0.001, 0.002, 0.005, 0.01, 0.02, 0.05, 0.1, 0.2, 0.5, 1, 2, 5, 10, 100, 1000] };
   const axis = {
     stroke: styled('muted'),
     font: FONT,
@@ -60,7 +67,7 @@ function plot(id, { names, theme, data, x, log, show }) {
       width: box.clientWidth,
       height: HEIGHT,
       cursor: { drag: { x: false, y: false }, y: false },
-      scales: { x: { time: false }, y: log ? { distr: 3 } : { range: shares } },
+      scales: { x: { time: false }, y: log ? { distr: 3 } : { range } },
       axes: [
         { ...axis, size: 30, incrs: [1, 2, 5, 10, 20, 50, 100, 200, 500, 1000, 2000, 5000, 10000, 100000] },
         { ...axis, ...only, size: 52, values: (_, ticks) => ticks.map((tick) => (tick === null ? '' : show(tick))) },
@@ -77,12 +84,20 @@ let drawn = {};
 export function curves(state, { theme, isPlain }) {
   const now = { state, theme, evals: state.evals.length, quick: state.quick, done: state.done };
   const other = drawn.state !== state || drawn.theme !== theme || drawn.quick !== now.quick;
-  if (state.evals.length > 0 && (other || drawn.evals !== now.evals)) accuracy(state, theme, isPlain);
+  if (state.evals.length > 0 && (other || drawn.evals !== now.evals)) (state.evals.at(-1).metrics ? mainMetric : accuracy)(state, theme, isPlain);
   if (state.done > 0 && (other || drawn.done !== now.done)) loss(state, theme, isPlain);
   if (state.evals.length === 0 && state.quick && other) quickAccuracy(state.quick.accuracy, theme, isPlain);
   if (state.evals.length === 0 && !state.quick) clear('accuracy', state.phase === 'done' ? 'This run has no score.' : state.run ? 'No test yet: one follows each epoch, if the run has test samples.' : '');
   if (state.done === 0) clear('loss', state.run ? 'No chapter is done yet.' : '');
+  setText(document.getElementById('accuracy-title'), title(state, isPlain));
   drawn = now;
+}
+
+/** Until the first test, nothing tells what the run predicts. */
+function title({ evals, quick }, isPlain) {
+  const last = evals.at(-1);
+  if (last?.metrics || !(last || quick)) return metricsOf(last?.metrics)[0]?.name ?? 'Test score';
+  return isPlain ? 'How often it was right' : 'Accuracy';
 }
 
 function clear(id, text) {
@@ -118,6 +133,17 @@ function accuracy(state, theme, isPlain) {
   setText(document.getElementById('accuracy-words'), `${percent(last.softmax_accuracy, 1)} after epoch ${last.epoch}${more}`);
   const digits = Math.min(...data.slice(1).flat().filter((one) => one !== null)) > 0.95 ? 1 : 0;
   plot('accuracy', { names, theme, data, x: isPlain ? 'pass' : 'epoch', show: (value) => percent(value, digits) });
+}
+
+/** The curve of R², or those of the F1 scores. */
+function mainMetric({ evals }, theme, isPlain) {
+  const last = evals.at(-1);
+  const lines = metricsOf(last.metrics).filter((it) => !it.hasUnit);
+  if (lines.length === 0) return clear('accuracy', 'The score is not known.');
+  const [main] = lines;
+  setText(document.getElementById('accuracy-words'), `${main.text} after epoch ${last.epoch}`);
+  const data = [evals.map((one) => one.epoch), ...lines.map(({ key }) => evals.map((one) => one.metrics?.[key] ?? null))];
+  plot('accuracy', { names: lines.map((it) => it.name), theme, data, x: isPlain ? 'pass' : 'epoch', show: main.show, range: main.isShare ? shares : upToOne });
 }
 
 function loss(state, theme, isPlain) {

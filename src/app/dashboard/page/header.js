@@ -2,6 +2,7 @@
 
 import { fraction, jobPercent } from './run_state.js';
 import { count, duration, percent, rate } from './format.js';
+import { latestMetrics, metricsOf } from './metrics.js';
 import { stageName } from './stages.js';
 
 const $ = (id) => document.getElementById(id);
@@ -25,7 +26,9 @@ function left(state) {
 function figures(state, live) {
   const all = [];
   const last = state.evals.at(-1);
-  if (last) all.push([`test accuracy, epoch ${last.epoch}`, percent(last.softmax_accuracy, 1)]);
+  const measured = latestMetrics(state);
+  if (measured) all.push(...metricsOf(measured.metrics).slice(0, 2).map(({ name, text }) => [`test ${name}${measured === last ? `, epoch ${last.epoch}` : ''}`, text]));
+  else if (last) all.push([`test accuracy, epoch ${last.epoch}`, percent(last.softmax_accuracy, 1)]);
   if (state.quick) all.push(['test accuracy, quick model', percent(state.quick.accuracy, 1)]);
   const here = state.machines.filter((machine) => machine.state === 'here').length;
   if (state.machines.length > 0 && state.phase !== 'done') all.push([here === 1 ? 'machine here' : 'machines here', `${here}`]);

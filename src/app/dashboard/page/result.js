@@ -30,7 +30,7 @@ async function ask(picture) {
   try {
     const response = await fetch(`predict${location.search}`, { method: 'POST', headers: { 'content-type': 'application/octet-stream' }, body: picture });
     const answer = response.ok ? await response.json() : null;
-    const text = answer ? `${answer.class} (${percent(answer.probability)} sure)` : await response.text();
+    const text = answer ? answer.answer ?? `${answer.class} (${percent(answer.probability)} sure)` : await response.text();
     if (number === asked) element('answer').textContent = text;
   } catch {
     sayClosed(shownRun);

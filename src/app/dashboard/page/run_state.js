@@ -31,6 +31,7 @@ export function fresh() {
     done: 0,
     job: null, stage: null, quick: null, // the latest `job`, `stage` and `quick-model` events
     evals: [], confusion: null, classSummary: null,
+    finalMetrics: null, // for labels or a number, whose `metrics` events are in `evals`
     audits: new Map(), // by node: its latest counts
     timeline: emptyTimeline(), speedup: null,
     story: [], told: 0,
@@ -240,6 +241,12 @@ const HANDLERS = {
     const later = state.evals.findLastIndex((other) => other.epoch <= event.epoch);
     const twice = state.evals[later]?.epoch === event.epoch;
     state.evals.splice(twice ? later : later + 1, twice ? 1 : 0, event);
+  },
+  metrics(state, event) {
+    if (event.metrics) HANDLERS.eval(state, event);
+  },
+  'final-metrics'(state, event) {
+    if (event.test?.metrics) state.finalMetrics = event;
   },
   classes(state, event) {
     if (!(state.classSummary?.epoch > event.epoch)) state.classSummary = event;

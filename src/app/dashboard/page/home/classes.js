@@ -115,6 +115,8 @@ export function drawClasses(project) {
   refill($('label'), table.columns.map((name, at) => keyed(at, new Option(name, name))));
   $('label').value = table.label;
   $('label').onchange = () => project.change('set-label', { column: $('label').value });
+  $('task').value = table.task;
+  $('task').onchange = () => project.change('set-task', { task: $('task').value });
   fill('found', explained(table.found));
   drawRows(table, project.shown.model?.classes ?? []);
 }

@@ -5,7 +5,9 @@ import { classColour, stripes } from './class_colours.js';
 import { $, button, freeName, hint, keyed, make, refill, trouble } from './dom.js';
 import { UNNAMED } from './project_name.js';
 import { drawHelping } from './runs.js';
+import { hasClasses } from './tasks.js';
 import { count, percent } from '../format.js';
+import { metricsInWords } from '../metrics.js';
 
 export const link = (name) => `#${encodeURIComponent(name)}`;
 
@@ -21,9 +23,9 @@ export async function create(typed, suggested) {
   return name;
 }
 
-function downloads(source, name) {
+function downloads(source, name, model) {
   const download = ([format, words]) => make('a', { href: address('download', { ...source, format }), download: `${name}.${format}`, ariaLabel: `${words} of ${name}` }, words);
-  return make('span', { className: 'formats' }, ...FORMATS.map(download));
+  return make('span', { className: 'formats' }, ...FORMATS.filter(([format]) => format !== 'html' || hasClasses(model)).map(download));
 }
 
 function item({ name, id, classes, photos, table, trained, process, shared, invited }, model) {
@@ -44,7 +46,7 @@ function item({ name, id, classes, photos, table, trained, process, shared, invi
   const more = `${model?.changed ? ', changed since' : ''}${shared ? ', shared on this network' : ''}${invited ? ', open to contributors' : ''}`;
   const actions = [button('Rename', `Rename ${name}`, rename), button('Delete', `Delete ${name}`, () => confirm(question) && act('remove'))];
   return keyed(id, make('li', {}, ring, make('div', { className: 'what' }, make('a', { href: link(name), className: 'name' }, name), hint(`${data}, ${state}${more}`)),
-    make('div', { className: 'choices' }, Boolean(model) && downloads({ project: name, id }, name), ...actions.map((it) => Object.assign(it, { className: 'quiet' })))));
+    make('div', { className: 'choices' }, Boolean(model) && downloads({ project: name, id }, name, model), ...actions.map((it) => Object.assign(it, { className: 'quiet' })))));
 }
 
 function deleted({ id, project, days }) {
@@ -57,9 +59,10 @@ function deleted({ id, project, days }) {
     button('Delete for good', `Delete for good: ${project}`, () => confirm(`Delete ${project} for good? This cannot be undone.`) && act('purge-project'))));
 }
 
-function model({ run, name, about, classes, accuracy }) {
-  const words = `classes ${classes}${accuracy === null ? '' : `; ${percent(accuracy, 1)} right on its test set`}`;
-  return keyed(run, make('li', {}, make('div', { className: 'what', title: about }, make('strong', {}, name ?? run), hint(words)), downloads({ run }, name ?? run)));
+function model({ run, name, about, classes, accuracy, task, metrics }) {
+  const words = !hasClasses({ task }) ? `predicts ${classes}${metrics ? `; ${metricsInWords(metrics)} on its test set` : ''}`
+    : `classes ${classes}${accuracy === null ? '' : `; ${percent(accuracy, 1)} right on its test set`}`;
+  return keyed(run, make('li', {}, make('div', { className: 'what', title: about }, make('strong', {}, name ?? run), hint(words)), downloads({ run }, name ?? run, { task })));
 }
 
 let pulse = null;

@@ -17,8 +17,10 @@ import { plain, storedWarnings } from './wording.js';
 import { confusion } from '../confusion.js';
 import { darkness } from '../colours.js';
 import { curves } from '../curves.js';
+import { finalMetrics } from '../final_metrics.js';
 import { count, duration, percent } from '../format.js';
 import { setText } from '../header.js';
+import { latestMetrics, metricsInWords, metricsOf } from '../metrics.js';
 import { apply, fraction, fresh } from '../run_state.js';
 
 const POLL_INTERVAL = 400; // milliseconds
@@ -101,6 +103,12 @@ function sentence(project, state) {
     const stays = tunes && !model.tuned && log.model === model.hash ? '. Tuning did not help, so the quick model stays.' : '';
     return { headline: `${model.tuned ? 'Tuned' : 'Trained'}: ${percent(photos.right / photos.all, 1)} right`, detail: `${photos.right} of ${of}`, end: uncertainty(photos.right / photos.all, photos.all) + both + before + stays };
   }
+  const measured = model && log.model === model.hash && latestMetrics(state);
+  if (measured) {
+    const [metric] = metricsOf(measured.metrics).filter((it) => !it.hasUnit);
+    const [, second] = metricsOf(measured.metrics);
+    return { headline: `Trained: ${metricsInWords(measured.metrics, 1)}`, detail: `on ${count(measured.samples, 'test row')} that it was not trained on`, end: second ? `, with ${second.name} ${second.text}` : '', metric };
+  }
   if (model?.inputs.length > 0 && last && log.model === model.hash) {
     return { headline: `Trained: ${percent(last.softmax_accuracy, 1)} right`, detail: `of ${count(last.samples, 'test row')} that it was not trained on`, end: uncertainty(last.softmax_accuracy, last.samples) };
   }
@@ -144,8 +152,8 @@ export function drawRun(project) {
   if (done !== null) $('bar').value = done;
   else $('bar').removeAttribute('value');
   const counts = table ? state.confusion?.epoch === state.evals.at(-1)?.epoch && state.confusion?.counts : score(project)?.counts;
-  fill('phase', phase(said, Boolean(counts) && !running));
-  drawOutcome(project.shown, { isRunning: running, done, counts: counts || null, missing: log.missing ?? [], warnings: { data: data.map(named), split: split.map(named) } });
+  fill('phase', phase(said, Boolean(counts || said.metric) && !running));
+  drawOutcome(project.shown, { isRunning: running, done, counts: counts || null, metric: said.metric, missing: log.missing ?? [], warnings: { data: data.map(named), split: split.map(named) } });
   for (const section of document.querySelectorAll('.curve')) section.hidden = !state.run;
   const options = { theme: darkness.matches, isPlain: true };
   curves(state, options);
@@ -156,6 +164,7 @@ export function drawRun(project) {
   $('ask-help').hidden = !project.isTraining || !tunes || sharing.shared;
   // The review takes the place of this matrix for photos.
   confusion(table && !running ? state : fresh(), options);
+  finalMetrics(running ? fresh() : state);
   $('confusion-words').hidden = !state.classSummary;
   if (table && model && !$('confusion-table').querySelector('.tag')) tagHeadings($('confusion-table'), labelColours(project.shown));
 }

@@ -1,5 +1,6 @@
 // Asks the model about a photo, the camera or a row, and lists the downloads.
 
+import { answerTable, forgetTable } from './answered_table.js';
 import { address, naming, post } from './api.js';
 import { frame, startCamera, stopCamera } from './camera.js';
 import { classChoice } from './class_choice.js';
@@ -9,6 +10,7 @@ import { chosen } from './files.js';
 import { fill } from './parts.js';
 import { showReasons } from './reasons.js';
 import { sortPhotos, updateSorting } from './sorting.js';
+import { hasClasses, hasNumber, labelsOrNumber } from './tasks.js';
 import { textBox } from './text_box.js';
 import { plain } from './wording.js';
 import { percent } from '../format.js';
@@ -33,9 +35,9 @@ let [latest, shownModel] = [null, null];
 
 async function answer(project, body) {
   const number = ++asked;
-  const { classes, probabilities, note } = await post('predict', naming(project), body);
+  const { classes, probabilities, note, answer: found } = await post('predict', naming(project), body);
   if (!project.isOpen || number !== asked || !project.shown.model) return;
-  latest = { probabilities, note, photo: project.shown.model.inputs.length === 0 ? body : null };
+  latest = { probabilities, note, found, photo: project.shown.model.inputs.length === 0 ? body : null };
   drawAnswer(project, classes);
 }
 
@@ -48,11 +50,14 @@ function inOrder({ shown }, names) {
 const bar = ({ name, colour, value }, figure) => coloured(make('li', {}, make('span', { title: name }, name), make('progress', { value, ariaHidden: 'true' }), figure), colour);
 
 function drawAnswer(project, classes) {
-  const { probabilities, note } = latest;
+  const { probabilities, note, found } = latest;
+  const remark = note ? [' ', hint(plain(note).text)] : [];
+  if (!hasClasses(project.shown.model)) fill('answer', [...labelsOrNumber(found, project.shown), ...remark]);
+  if (!probabilities) return;
   const all = inOrder(project, classes).map((it) => ({ ...it, value: probabilities[it.label] }));
   const best = all.toSorted((a, b) => b.value - a.value).slice(0, MAX_BARS);
   // Only the class is announced, and the bars keep their order, so that a camera does not make them flicker.
-  fill('answer', [tag(best[0].name, best[0].colour), ...(note ? [' ', hint(plain(note).text)] : [])]);
+  if (hasClasses(project.shown.model)) fill('answer', [tag(best[0].name, best[0].colour), ...remark]);
   $('bars').replaceChildren(...all.filter((it) => best.includes(it)).map((it) => bar(it, percent(it.value, 1))));
   drawFollowUp(project);
 }
@@ -72,6 +77,7 @@ function drawFollowUp(project) {
 export function stopTrying() {
   asked++;
   latest = null;
+  forgetTable();
   stopCamera($('try-video'));
   URL.revokeObjectURL($('try-image').src);
   $('try-video').hidden = $('try-image').hidden = true;
@@ -85,7 +91,14 @@ export function stopTrying() {
 export async function tryPhotos(project, files) {
   if (files.length === 0) return;
   trouble('');
-  await (files.length === 1 || project.shown.model.inputs.length > 0 ? tryPhoto(project, files[0].file) : sortPhotos(project, files));
+  if (project.shown.model.inputs.length > 0) return tryTable(project, files[0].file);
+  await (files.length === 1 ? tryPhoto(project, files[0].file) : sortPhotos(project, files));
+}
+
+/** A single row is also answered as if it had been typed. */
+async function tryTable(project, file) {
+  stopTrying();
+  if ((await answerTable(project, file)) === 1) await answer(project, file);
 }
 
 async function tryPhoto(project, file) {
@@ -143,15 +156,16 @@ export function drawTrying(project) {
   updateSorting(project);
   if (latest) drawAnswer(project, model.classes);
   const known = model ? inOrder(project, model.classes) : (table ? [] : classes).map(({ name }, at) => ({ name, colour: classColour(at) }));
+  $('no-bars').hidden = hasNumber(model);
   $('no-bars').replaceChildren(...known.slice(0, MAX_BARS).map((it) => bar({ ...it, value: 0 }, '')));
   const waiting = project.shown.joined ? 'The model will arrive here after the next training.' : 'Train the model, and its answers appear here.';
   setText($('try-hint'), model ? 'Drop a photo here, or a folder to sort. Or show something to the camera.' : waiting);
   $('viewer').hidden = isTable;
   $('try-photo').hidden = !model || isTable;
   Object.assign($('try-example'), { hidden: !classes.some((it) => it.photos.some((photo) => !photo.endsWith('.features'))), onclick: () => tryExample(project) });
-  $('try-row').hidden = !isTable;
+  $('try-row').hidden = $('try-table').hidden = !isTable;
   if (isTable) drawFields(project);
-  $('try-file').onchange = $('try-folder').onchange = ({ target }) => tryPhotos(project, chosen(target));
+  $('try-file').onchange = $('try-folder').onchange = $('try-table-file').onchange = ({ target }) => tryPhotos(project, chosen(target));
   $('try-camera').onclick = () => toggleCamera(project);
   $('try-row').onsubmit = (event) => {
     event.preventDefault();
@@ -163,6 +177,6 @@ export function drawTrying(project) {
   };
   const data = ['zip', 'Zip', table ? 'The table' : 'The photos, in a folder for each class'];
   $('take').hidden = !model && !table && classes.every((it) => it.photos.length === 0);
-  refill($('downloads'), [...MODEL_FILES.filter(([format]) => model && !(hasText && format === 'html')), data].map(([format, name, words]) =>
+  refill($('downloads'), [...MODEL_FILES.filter(([format]) => model && !((hasText || !hasClasses(model)) && format === 'html')), data].map(([format, name, words]) =>
     keyed(format, make('li', {}, make('a', { href: address('download', { ...naming(project), format }), download: `${project.name}.${format}`, title: words }, name)))));
 }

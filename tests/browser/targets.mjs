@@ -1,0 +1,93 @@
+// A number and several labels, on the page of a project and on the dashboard of its run. A part of home.mjs.
+
+import { readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+
+import { DESKTOP, accessible, check, drop, picture, until } from './browser.mjs';
+import { load, serve } from './serve.mjs';
+
+const ROWS = 400;
+
+const matches = (page, id, pattern, sentence) =>
+  until(page, sentence, ([id, source]) => new RegExp(source).test(document.getElementById(id).textContent), [id, pattern.source]);
+
+function flat(at) {
+  const area = 30 + ((at * 37) % 90);
+  const town = ['Ash', 'Elm', 'Oak'][at % 3];
+  const price = 2000 * area + 20_000 * (at % 3) + ((at * 7919) % 9000);
+  const tags = [area > 70 && 'large', town === 'Elm' && 'quiet'].filter(Boolean).join('|');
+  return { area, town, price, tags };
+}
+
+function writeTable(path, columns) {
+  const rows = Array.from({ length: ROWS }, (_, at) => columns.map((name) => flat(at)[name]).join(','));
+  writeFileSync(path, [columns.join(','), ...rows].join('\n'));
+  return path;
+}
+
+async function ask(page, area, town) {
+  await page.locator('#try-row').getByLabel('town').selectOption(town);
+  await page.locator('#try-row').getByLabel('area').fill(area);
+  await page.keyboard.press('Enter');
+}
+
+/** Opens the dashboard after the end of the project's training. */
+async function dashboard(page, headline, part, file) {
+  const log = join(await page.locator('#folder').textContent(), 'events.jsonl');
+  const { server, url } = await serve(await load(log), { from: Infinity });
+  const other = await page.context().browser().newPage({ viewport: DESKTOP });
+  await other.goto(url);
+  await other.locator(part).first().waitFor();
+  await matches(other, 'figures', headline, 'the dashboard has the main metric');
+  await other.locator('#accuracy canvas').waitFor();
+  check(!/accuracy/i.test(await other.locator('body').innerText()), 'it has a curve, and does not speak of accuracy');
+  await accessible(other, 'dark');
+  await picture(other, file, DESKTOP);
+  await other.close();
+  server.close();
+}
+
+async function number(page, folder, out) {
+  const table = writeTable(join(folder, 'flats.csv'), ['area', 'town', 'price']);
+  await drop(page, '#title', [table]);
+  await matches(page, 'estimate', /Takes about/, 'a table of prices can be trained');
+  check(await page.getByLabel('It holds').inputValue() === 'regression', 'a price is taken for a number');
+  await page.locator('#train').click();
+  await matches(page, 'phase', /^Trained: R² 0\.9.*MAE \d/, 'the prices are learned');
+  await page.reload();
+  await page.locator('#metrics circle').first().waitFor();
+  check(await page.locator('#confusion').isHidden(), 'a reloaded page has the plot, and no confusion matrix');
+  await ask(page, '80', 'Elm');
+  await matches(page, 'answer', /^1[789]\d,\d{3} 90 % interval: [\d,]+ to [\d,]+$/, 'a typed row gets its price and an interval');
+  check(await page.locator('#downloads a').allTextContents().then(String) === 'ONNX,Safetensors,Zip', 'only formats that fit are offered');
+  await accessible(page, 'light');
+  await picture(page, join(out, 'home-number.png'), DESKTOP);
+  await drop(page, '#answering', [table]);
+  await matches(page, 'answered-rows', /\(90 %: /, 'a dropped table gets them too');
+  const [file] = await Promise.all([page.waitForEvent('download'), page.locator('#answered-csv').click()]);
+  const lines = readFileSync(await file.path(), 'utf8').trim().split('\n');
+  check(lines.length === 1 + ROWS && lines.every((line) => line.split(',').length === 6), 'its download has all rows with their answers');
+  await dashboard(page, /test R²0\.9/, '#metrics circle', join(out, 'dashboard-number.png'));
+}
+
+async function labels(page, folder, out) {
+  await drop(page, '#title', [writeTable(join(folder, 'tags.csv'), ['area', 'town', 'tags'])]);
+  await matches(page, 'label', /tags/, 'another table takes its place');
+  await page.getByLabel('It holds').selectOption('several labels');
+  await matches(page, 'found', /2 labels/, 'its column can hold several labels');
+  await page.locator('#train').click();
+  await matches(page, 'phase', /^Trained: micro-F1 (9\d|100)/, 'the labels are learned');
+  await ask(page, '110', 'Elm');
+  await matches(page, 'answer', /^(large quiet|quiet large)/, 'a row gets both labels');
+  check(await page.locator('#bars li').count() === 2, 'each has its probability');
+  await picture(page, join(out, 'home-labels.png'), DESKTOP);
+  await ask(page, '35', 'Ash');
+  await matches(page, 'answer', /^No label/, 'another row gets none');
+  await dashboard(page, /test micro-F1/, '#metrics th:text("quiet")', join(out, 'dashboard-labels.png'));
+}
+
+/** Makes one project, from the list of projects. */
+export async function numberAndLabels(page, folder, out) {
+  await number(page, folder, out);
+  await labels(page, folder, out);
+}
