@@ -50,7 +50,7 @@ async function dashboard(page, headline, part, file) {
 async function number(page, folder, out) {
   const table = writeTable(join(folder, 'flats.csv'), ['area', 'town', 'price']);
   await drop(page, '#title', [table]);
-  await matches(page, 'estimate', /Takes about/, 'a table of prices can be trained');
+  await matches(page, 'rows', /^price/, 'a table of prices is shown');
   check(await page.getByLabel('It holds').inputValue() === 'regression', 'a price is taken for a number');
   await page.locator('#train').click();
   await matches(page, 'phase', /^Trained: R² 0\.9.*MAE \d/, 'the prices are learned');
