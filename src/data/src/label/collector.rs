@@ -17,6 +17,9 @@ use crate::{
 
 const OTHER_COLUMN: &str = "choose another label column (--target COLUMN)";
 
+/// The squares of numbers up to this size, and of their reciprocals, can be summed.
+const MAX_MAGNITUDE: f64 = 1e90;
+
 /// How the files write a target that is not a class.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum TargetForm {
@@ -162,6 +165,17 @@ impl Collector {
         if self.labels.is_empty() {
             return Err(format!("no sample has a label; fill some in, or {OTHER_COLUMN}"));
         }
+        let is_fraction =
+            |name: &String| name.parse().is_ok_and(|number: f64| number.fract() > 0.0);
+        let are_single = self.ends.windows(2).all(|ends| ends[1] - ends[0] <= 1);
+        if !test_only
+            && are_single
+            && self.names.keys().filter(|name| is_fraction(name)).count() * 2 > self.names.len()
+        {
+            return Err(format!(
+                "the labels are fractions; give --task regression, or {OTHER_COLUMN}"
+            ));
+        }
         let sorted = self.sorted_names();
         let mut places = vec![0; sorted.len()];
         for (place, name) in sorted.iter().enumerate() {
@@ -183,6 +197,12 @@ impl Collector {
             return Err(format!(
                 "the number is always {first}, so there is nothing to learn; {OTHER_COLUMN}"
             ));
+        }
+        let is_beyond = |number: &&f64| number.abs() > MAX_MAGNITUDE;
+        let are_huge = self.numbers.iter().filter(is_beyond).count() * 2 > self.numbers.len();
+        let are_tiny = self.numbers.iter().all(|number| number.abs() < 1.0 / MAX_MAGNITUDE);
+        if !test_only && (are_huge || are_tiny) {
+            return Err("the numbers are too large or too small to learn; use another unit, or their logarithm".to_owned());
         }
         Ok(())
     }

@@ -163,5 +163,6 @@ pub(crate) fn flag(cell: &str) -> Option<bool> {
 
 /// Whether a cell says that its labels are unknown. An empty one says that there are none.
 pub(crate) fn is_withheld(cell: &str) -> bool {
-    matches!(cell, "?" | "-1") || is_spreadsheet_error(cell)
+    matches!(cell, "?" | "-1" | "NA" | "N/A" | "NaN" | "nan" | "null" | "NULL")
+        || is_spreadsheet_error(cell)
 }

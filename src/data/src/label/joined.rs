@@ -46,16 +46,19 @@ impl Joining {
                     .find(|sign| separates(*sign, &plain, known))
             });
         let joining = Self { separator, is_multi_hot: false };
-        Self { is_multi_hot: joining.has_only_bits(cells), ..joining }
+        Self { is_multi_hot: joining.has_only_bits(cells, known), ..joining }
     }
 
-    /// Whether all cells have equally many items, each 0 or 1.
-    fn has_only_bits(self, cells: &BTreeSet<&str>) -> bool {
+    /// Whether all cells have equally many items, each 0 or 1, with a place for every `known` label.
+    fn has_only_bits(self, cells: &BTreeSet<&str>, known: &BTreeSet<&str>) -> bool {
         let length = cells.first().map_or(0, |cell| self.items(cell).len());
         let are_bits = |items: Vec<String>| {
             items.len() == length && items.iter().all(|item| item == "0" || item == "1")
         };
-        length > 1 && cells.iter().all(|cell| are_bits(self.items(cell)))
+        let has_place = |label: &&str| label.parse().is_ok_and(|place: usize| place < length);
+        length > 1
+            && known.iter().all(has_place)
+            && cells.iter().all(|cell| are_bits(self.items(cell)))
     }
 
     fn items(self, cell: &str) -> Vec<String> {

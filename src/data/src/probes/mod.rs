@@ -4,6 +4,7 @@
 
 pub(crate) mod background;
 mod brightness;
+mod examination;
 mod handedness;
 mod position;
 pub(crate) mod shading;
@@ -37,6 +38,14 @@ impl Cues {
             handedness: handedness::matters(dims, classes),
             brightness: brightness::matter(classes),
             position: position::matters(dims, classes),
+        }
+    }
+
+    pub(crate) fn or(self, other: Self) -> Self {
+        Self {
+            handedness: self.handedness || other.handedness,
+            brightness: self.brightness || other.brightness,
+            position: self.position || other.position,
         }
     }
 }

@@ -27,7 +27,7 @@ use crate::{
     digits::{CLASSES, Digits, VERSION, pen::SIDE},
     images::Images,
     label::{Label, targets::Task},
-    probes::{Cues, examples},
+    probes::Cues,
     shape::{Dims, Shape},
     source::{PRIVATE, Source, hints::Hints, kind_of, reading::Reading, remark::Remark},
     split::{division::record::SplitPlan, order::Fingerprint},
@@ -300,7 +300,7 @@ impl Data {
         let has_none = self.is_drawn() || self.sample_kind() != SampleKind::Pixels;
         *self.content.cues.get_or_init(|| match has_none {
             true => Cues::default(),
-            false => self.examine(Cues::of),
+            false => self.find_cues(),
         })
     }
 
@@ -312,17 +312,6 @@ impl Data {
             false if self.sample_kind() == SampleKind::Photos => Background::Varied,
             false => *self.content.background.get_or_init(|| self.examine(Background::of_set)),
         }
-    }
-
-    /// What `probe` finds in some training images of each class.
-    pub(crate) fn examine<T>(&self, probe: impl FnOnce(Dims, &[Vec<&[u8]>]) -> T) -> T {
-        let train = self.train_split();
-        let classes =
-            Vec::from_iter(examples(train.labels()).into_iter().map(|class| train.read(class)));
-        probe(
-            self.shape().dims(),
-            &Vec::from_iter(classes.iter().map(|class| class.rows().collect())),
-        )
     }
 
     /// An id of the image dimensions, the class count and the class names. Sets with the same form can train

@@ -55,6 +55,7 @@ impl Data {
             })
             .collect();
         let photos = Photos {
+            strata: &[],
             samples: &samples,
             names: &rows.iter().map(|row| row.name.as_bytes()).collect::<Vec<_>>(),
             files: &rows.iter().map(|row| Some(row.file)).collect::<Vec<_>>(),

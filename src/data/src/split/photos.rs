@@ -38,6 +38,8 @@ pub(crate) struct Photos<'a> {
     pub(crate) names: &'a [&'a [u8]],
     pub(crate) files: &'a [Option<FileHash>],
     pub(crate) columns: &'a [ListColumn],
+    /// Of a set without classes: photos are searched for copies only among those of the same stratum.
+    pub(crate) strata: &'a [usize],
     pub(crate) thumbnail: &'a dyn Fn(usize) -> Thumbnail,
     pub(crate) classes: &'a [String],
     pub(crate) max_pairs: usize,
@@ -141,15 +143,16 @@ impl Photos<'_> {
         for_split: &mut UnionFind,
         for_folds: &mut UnionFind,
     ) -> Vec<Remark> {
+        let stratum = |image: &Sample<'_>| (image.label, self.strata.get(image.row));
         let mut images = self.samples.to_vec();
         images.sort_unstable_by_key(|image| {
             let name = self.names[image.row];
-            (image.label, name.len(), name, image.key)
+            (stratum(image), name.len(), name, image.key)
         });
         let mut related = 0;
         let mut with_few_series = Vec::new();
         let mut with_one_series = Vec::new();
-        for images in images.chunk_by(|a, b| a.label == b.label) {
+        for images in images.chunk_by(|a, b| stratum(a) == stratum(b)) {
             let class = Class {
                 images,
                 names: images.iter().map(|image| self.names[image.row]).collect(),

@@ -105,8 +105,8 @@ impl Classes {
         let error_at = |row, reason| Err(sheet.error_at(row, Some(column), reason).into());
         let quantity_at = |row, finding: &str| {
             let reason = format!(
-                "{finding}; a quantity needs --task regression, because classes are names or whole numbers; or \
-                 choose another label column (--target COLUMN)"
+                "{finding}, and classes are names or whole numbers; a quantity needs --task regression; \
+                 otherwise, choose another label column (--target COLUMN)"
             );
             Err(Refusal::no_classes(sheet.error_at(row, Some(column), reason), true))
         };

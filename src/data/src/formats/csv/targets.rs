@@ -113,9 +113,20 @@ impl TargetColumns {
     }
 }
 
-/// Fails if most cells that are filled in are not numbers.
+/// Fails if most cells that are filled in are not numbers, or if only some are in thousands or millions.
 fn check_numbers(sheet: &Sheet, column: usize) -> Result<(), DataError> {
     let filled = (0..sheet.rows()).filter(|row| !sheet.text(*row, column).is_empty());
+    let (shortened, plain): (Vec<_>, Vec<_>) = filled
+        .clone()
+        .filter(|row| sheet.number(*row, column).is_some())
+        .partition(|row| sheet.cell(*row, column).ends_with(['k', 'K', 'M']));
+    let is_mixed = plain.iter().any(|row| sheet.number(*row, column) != Some(0.0));
+    if let Some(row) = shortened.first().filter(|_| is_mixed) {
+        let cell = shown(sheet.cell(*row, column));
+        let reason =
+            format!("only some numbers are written like `{cell:.40}`; write all in one unit");
+        return Err(sheet.error_at(Some(*row), Some(column), reason));
+    }
     let mut others = filled.clone().filter(|row| sheet.number(*row, column).is_none());
     let are_most = others.clone().count() * 2 > filled.count();
     let Some(row) = others.next().filter(|_| are_most) else { return Ok(()) };

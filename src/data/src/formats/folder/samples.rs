@@ -115,6 +115,16 @@ fn collect(
     collector.finish(&target.column, reading.test_only)
 }
 
+/// Each frequent target counts as a class, so that photos which look alike because of it do not all end up on one side.
+fn strata(images: &[ListedFile<()>], cells: usize) -> Vec<usize> {
+    /// The copies of one photo can be this many.
+    const MAX_RARE: usize = 20;
+    let mut sizes = vec![0; cells];
+    images.iter().for_each(|image| sizes[image.class] += 1);
+    let is_rare = |cell: usize| sizes[cell] <= MAX_RARE;
+    images.iter().map(|image| if is_rare(image.class) { cells } else { image.class }).collect()
+}
+
 /// Without classes, all images have the label 0.
 fn label_of(set: &Inventory, image: &ListedFile<()>) -> Label {
     if set.target.is_some() { 0 } else { image.class as Label }
@@ -149,6 +159,7 @@ pub(super) fn load(
         names: &images.iter().map(|image| &image.name[..]).collect::<Vec<_>>(),
         files: &hashes,
         columns: &set.columns,
+        strata: &if form.is_some() { strata(&images, set.classes.len()) } else { Vec::new() },
         thumbnail: &|row| findings.thumbnail(row),
         classes: &names,
         // With a test split, groups only serve the folds of small runs.

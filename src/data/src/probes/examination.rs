@@ -1,0 +1,48 @@
+//! Shows a set's training images to the probes.
+
+use super::{Cues, examples};
+use crate::{
+    label::{Label, targets::Task},
+    set::Data,
+    shape::Dims,
+};
+
+/// Of more labels, some stand for all.
+const MAX_LABELS: usize = 16;
+
+impl Data {
+    pub(crate) fn find_cues(&self) -> Cues {
+        let find = |labels: Vec<Label>| self.examine_by(&labels, Cues::of);
+        self.partitions().into_iter().map(find).fold(Cues::default(), Cues::or)
+    }
+
+    /// What `probe` finds in some training images of each class.
+    pub(crate) fn examine<T>(&self, probe: impl FnOnce(Dims, &[Vec<&[u8]>]) -> T) -> T {
+        self.examine_by(self.train_split().labels(), probe)
+    }
+
+    fn examine_by<T>(&self, labels: &[Label], probe: impl FnOnce(Dims, &[Vec<&[u8]>]) -> T) -> T {
+        let train = self.train_split();
+        let classes = Vec::from_iter(examples(labels).into_iter().map(|class| train.read(class)));
+        probe(
+            self.shape().dims(),
+            &Vec::from_iter(classes.iter().map(|class| class.rows().collect())),
+        )
+    }
+
+    /// The classes of the training samples. For a number and for each label, those above the mean are one class.
+    fn partitions(&self) -> Vec<Vec<Label>> {
+        let train = self.train_split();
+        if self.task() == Task::Classification {
+            return vec![train.labels().to_vec()];
+        }
+        let output = |column: usize| {
+            let value = |sample: usize| train.values(sample..sample + 1)[[0, column]];
+            let values = Vec::from_iter((0..train.count()).map(value));
+            let mean = values.iter().sum::<f64>() / values.len() as f64;
+            values.iter().map(|value| Label::from(*value > mean)).collect()
+        };
+        let outputs = self.names().len();
+        (0..outputs).step_by(outputs.div_ceil(MAX_LABELS).max(1)).map(output).collect()
+    }
+}
