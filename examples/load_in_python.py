@@ -233,6 +233,8 @@ def main():
         sys.exit("this model is asked about rows of a table: export it as ONNX for that")
     if "ffp2p.backbone" in metadata:
         sys.exit("this model reads the features of a pretrained network: export it as ONNX, which contains both")
+    if "ffp2p.task" in metadata:
+        sys.exit("this model predicts a number or several labels: export it as ONNX for that")
     if "layers.0.stem.weight" in tensors:
         sys.exit("this model is a ResNet: export it as ONNX, or with --format timm")
     if pathlib.Path(sys.argv[2]).is_dir():

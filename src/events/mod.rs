@@ -441,7 +441,7 @@ pub enum Event {
         /// `r2` and `mae`, or `micro_f1` and `macro_f1`.
         metrics: Figures,
     },
-    /// All metrics of such a run's result. It comes when the last `confusion` would.
+    /// All metrics of such a run's result. Only the node that scores the last epoch reports it.
     #[non_exhaustive]
     FinalMetrics {
         /// `samples`, `metrics`, `baseline` and `by_label`, as the command `eval` prints them.

@@ -1,6 +1,6 @@
 //! What a job refuses before hours are spent on it.
 
-use std::path::Path;
+use std::{fmt::Display, path::Path};
 
 use ffp2p_files::output_file;
 
@@ -15,18 +15,30 @@ use crate::{
 /// Refuses an `--out` that could not hold the model.
 pub(crate) fn check_out(out: Option<&Path>, spec: &Spec, which: Which) -> Result<(), JoinError> {
     let Some(path) = out else { return Ok(()) };
-    let name = shown_path(path);
     FileKind::of(path)
         .check_with(spec, which == Which::Best && spec.is_averaged())
-        .map_err(|error| JoinError::Input(format!("--out {name}: {error}")))?;
+        .map_err(|error| unfit_out(path, error))?;
     output_file::check(path, model_size(spec)).map_err(|error| {
-        JoinError::Input(format!(
-            "--out {name}: {error}; name a file in a folder that has room and can be written"
-        ))
+        unfit_out(
+            path,
+            format!("{error}; name a file in a folder that has room and can be written"),
+        )
     })
 }
 
+fn unfit_out(path: &Path, reason: impl Display) -> JoinError {
+    JoinError::Input(format!("--out {}: {reason}", shown_path(path)))
+}
+
 impl Job {
+    /// The part of [`check_out`] that needs no data.
+    pub(super) fn check_format(&self) -> Result<(), JoinError> {
+        let Some((path, task)) = self.out.as_deref().zip(self.config.settings.typed_task()) else {
+            return Ok(());
+        };
+        FileKind::of(path).check_task(task).map_err(|error| unfit_out(path, error))
+    }
+
     pub(crate) fn check_sharing(&self) -> Result<(), JoinError> {
         let is_new_model = self.config.init.is_none() && !self.config.settings.is_federated();
         if self.shares_photos && (self.config.data.is_none() || !is_new_model) {

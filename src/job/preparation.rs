@@ -85,6 +85,7 @@ impl Job {
         sink: &mut dyn EventSink,
     ) -> Result<PreparedJob, JoinError> {
         self.check_sharing()?;
+        self.check_format()?;
         let _working = Working::new();
         let store = self.store.as_deref();
         let has_children = matches!(mode, Mode::Children(_));

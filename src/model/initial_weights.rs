@@ -45,6 +45,14 @@ pub(crate) fn begin_with(mut run: Run, name: &Path, file: Bytes) -> Result<Run, 
     Ok(run)
 }
 
+/// Builds the initial network of a run again, after its spec has changed.
+pub(crate) fn renew_start(mut run: Run) -> Result<Run, ModelError> {
+    match run.start.take() {
+        Some(start) => begin_with(run, Path::new("the initial model"), start.file),
+        None => Ok(run),
+    }
+}
+
 /// Judged by the first tensor alone, so that an error can name another that is missing.
 fn has_weights_for(pretrained: Pretrained, file: &[u8]) -> bool {
     let Ok(file) = SafeTensors::deserialize(file) else { return false };

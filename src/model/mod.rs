@@ -22,7 +22,7 @@ pub(crate) use export_hint::{how_to_export, quoted};
 pub use formats::Format;
 pub(crate) use formats::{FileKind, check_transformers_folder};
 pub(crate) use from_checkpoints::Stored;
-pub(crate) use initial_weights::begin_with;
+pub(crate) use initial_weights::{begin_with, renew_start};
 pub(crate) use judgement::MAX_MISTAKES;
 pub use judgement::{Judgement, Mistake};
 pub use labels::MismatchError;

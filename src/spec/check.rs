@@ -3,17 +3,74 @@
 use ffp2p_proto::MAX_SHARDS;
 
 use super::{
-    ActivationKind, Features, Placement, Preset, Problem, SampleForm, Spec, SpecBuilder, SpecError,
+    ActivationKind, Classifier, Features, Placement, Preset, Problem, SampleForm, Spec,
+    SpecBuilder, SpecError,
     canonical::{MAX_EPOCH_STEPS, MAX_EPOCHS, MAX_EXTRA_LAG, MAX_WEIGHTS, weights},
     name_of, resolution_of,
-    task::fit_target,
 };
 use crate::{
-    data::{Column, Data, MAX_CLASSES, Shape},
-    ff::{self, LinearProbe, Negatives},
+    data::{Column, Data, MAX_CLASSES, Shape, Task},
+    ff::{self, LabelSet, LinearProbe, Negatives, NumberScale, Objective, Target},
 };
 
+/// A target is fitted to at most this many values, from all over the training split.
+const MAX_FITTED: usize = 1 << 21;
+
+/// Still without a calibration.
+pub(crate) fn fit_target(data: &Data) -> Target {
+    let train = data.train_split();
+    let step = train.count().saturating_mul(data.shape().classes).div_ceil(MAX_FITTED).max(1);
+    let values = || train.values((0..train.count()).step_by(step));
+    match data.task() {
+        Task::Multilabel => Target::Labels(LabelSet::fit(&values())),
+        Task::Regression if train.count() > 0 => Target::Number(NumberScale::fit(&values())),
+        Task::Classification | Task::Regression | _ => Target::Class,
+    }
+}
+
 impl SpecBuilder {
+    /// That of `--task`, or the one that several label columns imply.
+    pub(crate) fn typed_task(&self) -> Option<Task> {
+        self.task.or(self.label_columns.as_ref().map(|_| Task::Multilabel))
+    }
+
+    /// Refuses the settings that do not fit a task. It needs no data, so it comes before any work.
+    pub(crate) fn check_for_task(&self, task: Task) -> Result<(), SpecError> {
+        let name = name_of(&task);
+        require(
+            self.task.is_none_or(|typed| typed == task),
+            "task",
+            self.task.map(|typed| name_of(&typed)).unwrap_or_default(),
+            Problem::Task,
+        )?;
+        let has_one_target = self.target.is_none() && task == Task::Multilabel;
+        require(
+            self.label_columns.is_none() || has_one_target,
+            "task",
+            &name,
+            Problem::SeveralTargets,
+        )?;
+        if task == Task::Classification {
+            return Ok(());
+        }
+        let for_classes = [
+            ("objective", self.objective == Some(Objective::Goodness)),
+            ("classifier", self.classifier == Some(Classifier::Goodness)),
+            ("negatives", self.negatives.is_some_and(|negatives| negatives != Negatives::None)),
+            ("recipe", self.recipe == Some(Preset::Paper)),
+            ("placement", self.placement == Some(Placement::Federated)),
+            ("balance", self.balance == Some(true)),
+            ("adjust_logits", self.adjust_logits == Some(true)),
+            ("label_smoothing", self.label_smoothing.is_some_and(|share| share != 0.0)),
+            ("classes", self.classes.is_some()),
+        ];
+        let typed = self.by_flag();
+        for_classes.into_iter().try_for_each(|(setting, is_set)| {
+            let value = typed.get(&setting.replace('_', "-")).map_or("", String::as_str);
+            require(!is_set, setting, value, Problem::ForClasses { task: name.clone() })
+        })
+    }
+
     /// The checked spec of these settings and the plain defaults.
     pub(super) fn build_without_recipe(&self, data: &Data) -> Result<Spec, SpecError> {
         let shape = data.shape();

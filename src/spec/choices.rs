@@ -108,7 +108,7 @@ pub enum Features {
 }
 
 impl Features {
-    /// What photos get unless the settings say otherwise (docs/reference/RESULTS.md, "The default for photos").
+    /// What photos get unless the settings say otherwise (docs/reference/RESULTS.md, "Photos").
     pub(crate) fn for_photos() -> Self {
         Self::Named("resnet18-i8+dinov2".to_owned())
     }

@@ -14,6 +14,7 @@ use crate::data::{
     BackboneId, Background, Baseline, Conventions, Data, Details, Hints, Source, SplitPlan,
     SplitRecord, Task, Tones, kind_of,
 };
+use crate::ff::Target;
 
 /// Training images of MNIST and of its replacements, which are all on black.
 const MNIST_IMAGES: u64 = 60_000;
@@ -133,6 +134,30 @@ impl Spec {
 
     pub(crate) fn edit(&mut self, change: impl FnOnce(&mut Details)) {
         self.form.conventions.edit(change);
+    }
+
+    /// What its model predicts.
+    #[must_use]
+    pub fn task(&self) -> Task {
+        match self.target() {
+            Target::Labels(_) => Task::Multilabel,
+            Target::Number(_) => Task::Regression,
+            Target::Class | _ => Task::Classification,
+        }
+    }
+
+    pub(crate) fn target(&self) -> &Target {
+        self.network.target()
+    }
+
+    pub(crate) fn set_target(&mut self, target: Target) {
+        self.network.layers.set_target(target);
+    }
+
+    /// Whether the heads of the `initial` model fit this run.
+    pub(crate) fn has_outputs_of(&self, initial: &Self) -> bool {
+        let names = |spec: &Self| spec.form.names(spec.network.classes);
+        names(self) == names(initial) && initial.target().can_continue_with(self.target())
     }
 
     /// These last steps answer the samples that it [holds out](Self::held_out).

@@ -28,9 +28,11 @@ pub(super) fn present(labels: &LabelSet, row: ArrayView1<'_, f32>) -> Vec<usize>
 }
 
 pub(super) fn estimate_in_words(Estimate { value, interval, .. }: Estimate) -> String {
-    let bounds =
-        interval.map(|[low, high]| format!(" (90 %: {} to {})", rounded(low), rounded(high)));
-    rounded(value) + &bounds.unwrap_or_default()
+    let Some([low, high]) = interval else { return rounded(value) };
+    // A year or a latitude needs more digits than a price.
+    let is_narrow = high - low < value.abs() / 100.0 && high - low < 10.0;
+    let in_words = |number: f64| if is_narrow { number.to_string() } else { rounded(number) };
+    format!("{} (90 %: {} to {})", in_words(value), in_words(low), in_words(high))
 }
 
 impl AnswerForm {
@@ -142,5 +144,16 @@ impl AnswerForm {
             .into_iter()
             .chain(row.iter().map(|probability| number(probability.to_string())))
             .collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_number_has_four_digits_and_all_whole_ones() {
+        let numbers = [0.0, 2.5, -0.012_345_6, 31.456, -231_456.7, 1e-7, 3e20].map(rounded);
+        assert_eq!(numbers, ["0", "2.5", "-0.01235", "31.46", "-231,457", "1e-7", "3e20"]);
     }
 }

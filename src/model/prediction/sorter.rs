@@ -268,7 +268,14 @@ mod tests {
 
     fn answer(label: usize, confidence: f32, is_out_of_distribution: bool) -> Prediction {
         let probabilities = vec![confidence; 2];
-        Prediction { label, class: String::new(), probabilities, is_out_of_distribution }
+        Prediction {
+            label,
+            class: String::new(),
+            probabilities,
+            is_out_of_distribution,
+            labels: Vec::new(),
+            number: None,
+        }
     }
 
     #[test]

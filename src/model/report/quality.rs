@@ -2,10 +2,9 @@
 
 use super::accuracy::{accuracy_in_words, percent, short_accuracy};
 use crate::{
-    data::rounded,
+    data::{counted, rounded},
     events::Event,
     ff::{Figure, Figures},
-    text::thousands,
 };
 
 #[derive(Clone, Debug, PartialEq)]
@@ -67,7 +66,7 @@ impl Quality {
         match self {
             Self::Accuracy(share) => accuracy_in_words(*share, samples),
             Self::Figures(_) => {
-                format!("{} on {} test samples", self.precisely(), thousands(samples.into()))
+                format!("{} on {}", self.precisely(), counted(samples as usize, "test sample"))
             }
         }
     }
@@ -101,18 +100,4 @@ pub(crate) fn figures_in_words(figures: &Figures, count: usize) -> String {
         format!("{} {}", figure_name(*figure), figure_value(*figure, *value))
     };
     Vec::from_iter(figures.iter().take(count).map(named)).join(", ")
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn an_amount_has_four_digits_and_all_whole_ones() {
-        let amounts = [0.0, 2.5, -0.012_345_6, 31.456, 100.0, -231_456.7, 1e-7, 3e20].map(amount);
-        assert_eq!(
-            amounts,
-            ["0", "2.5", "-0.01235", "31.46", "100", "-231,457", "1.000e-7", "3.000e20"]
-        );
-    }
 }

@@ -82,13 +82,16 @@ mod tests {
     use ndarray::array;
 
     use super::*;
+    use crate::{data::Data, spec::Spec};
 
     #[test]
     fn only_sound_probabilities_read_back() {
+        let usual = Spec::builder().build(&Data::open("digits:100+10").unwrap()).unwrap().network;
         let read = |rows: Array2<f32>, photos, classes| {
+            let network = NetworkSpec { classes, ..usual.clone() };
             let mut recorded = RecordedProbabilities::new(rows.nrows(), rows.ncols());
             recorded.extend(&rows);
-            RecordedProbabilities::from_text(&recorded.to_text(), photos, classes)
+            RecordedProbabilities::from_text(&recorded.to_text(), photos, &network)
         };
         let sound = array![[0.1, 0.7, 0.2], [0.5, 0.2, 0.3]];
         assert_eq!(read(sound.clone(), 2, 3).unwrap().rows(&[0, 1]), sound);

@@ -49,10 +49,11 @@ pub(in crate::model) fn result_target(spec: &Spec, top: &ShardState, quick_perce
         let mean = weighted_mean(own.outputs(), &quick_outputs(spec)?, quick_percent);
         Some(own.target.with_decision(&mean, own.held_out.truth()))
     };
+    let quick = quick_target(spec);
     let found = match quick_percent {
         0 => Calibrated::new(spec, top).map(|own| own.target),
-        100 => quick_target(spec),
+        100 => quick.clone(),
         _ => Calibrated::new(spec, top).and_then(of_mean),
     };
-    found.unwrap_or_else(|| spec.target().clone())
+    found.unwrap_or_else(|| spec.target().clone()).or_interval_of(quick.as_ref())
 }

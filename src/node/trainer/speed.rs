@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use ndarray::Array2;
 
-use crate::ff::{Activations, Buffers, FirstInput, NetworkSpec, Shard, ShardState, Workers};
+use crate::ff::{Activations, Batch, Buffers, LayerInput, NetworkSpec, Shard, ShardState, Workers};
 
 /// Steps between two reports.
 const STEPS: u32 = 32;
@@ -175,11 +175,13 @@ fn synthetic_step(spec: &NetworkSpec, shard: Shard) -> Step {
     let spec = spec.clone();
     let batch = spec.batch_size;
     let labels = vec![0; batch];
+    let outputs = Array2::zeros((batch, spec.classes));
     if shard.layer == 0 {
         let images = numbers(batch, spec.layers.map(0).values());
-        let input = FirstInput::new(&spec, images, labels, vec![1; batch]);
+        let input = Batch::new(&spec, images, labels, vec![1; batch]).with_outputs(outputs);
         return Box::new(move |state, buffers, workers| {
-            let (made, _) = state.train_first(&spec, shard, &input, buffers, workers);
+            let (made, _) =
+                state.learn(&spec, shard, &LayerInput::from_batch(&input), buffers, workers);
             buffers.give(made.states);
         });
     }
@@ -187,7 +189,8 @@ fn synthetic_step(spec: &NetworkSpec, shard: Shard) -> Step {
     let logits = Array2::zeros((batch, spec.output_logits()));
     let input = Activations { states, logits };
     Box::new(move |state, buffers, workers| {
-        let (made, _) = state.train(&spec, shard, &input, &labels, buffers, workers);
+        let input = LayerInput::from_outputs(&input, &labels).with_outputs(&outputs);
+        let (made, _) = state.learn(&spec, shard, &input, buffers, workers);
         buffers.give(made.states);
     })
 }

@@ -7,7 +7,7 @@ use crate::{
         Head, LabelEmbedding, LinearProbe, LrSchedule, Negatives, Norm, Objective, Optimizer,
         Precision,
     },
-    spec::{Classifier, Features},
+    spec::{Classifier, Features, Task},
 };
 
 const ADAM_RATE: f32 = 0.002;
@@ -39,6 +39,9 @@ const MANY_FEATURES_RATE: f32 = 0.0005;
 const PROBE_STEPS: u64 = 200;
 const PROBE_RATE: f32 = 0.00005;
 const PROBE_HEAD_RATE: f32 = 0.0005;
+
+/// For a number, the probe has minimised nearly the same loss, and longer runs only undo its penalty.
+const REGRESSION_PROBE_EPOCHS: u64 = 2;
 
 /// A fit that hardly sees a class would weaken it in the mean of several.
 const MIN_CLASS_SAMPLES_PER_FIT: usize = 8;
@@ -78,6 +81,16 @@ pub(super) fn tables(given: &SpecBuilder, shape: &Shape) -> SpecBuilder {
         schedule: Some(LrSchedule::Linear),
         ..SpecBuilder::default()
     }
+}
+
+/// Strong enough to shrink the weights of columns that say nothing about a number.
+const REGRESSION_DECAY: f32 = 3.0;
+
+pub(super) fn regression_tables(given: &SpecBuilder, shape: &Shape) -> SpecBuilder {
+    let usual = tables(given, shape);
+    // The decay is multiplied by the rate, so it suits only the recipe's own.
+    let has_usual_rate = usual.lr.is_some() && given.lr.is_none();
+    SpecBuilder { weight_decay: has_usual_rate.then_some(REGRESSION_DECAY), ..usual }
 }
 
 /// The layer on the features of texts (docs/reference/RESULTS.md, "Text").
@@ -210,8 +223,10 @@ pub(super) fn for_features(given: &SpecBuilder, data: &Data, backbone: &Backbone
     match given.probe_init.unwrap_or(has_usual_layer && fits >= needed) {
         true => SpecBuilder {
             probe_fits: (fits > 1).then_some(fits),
-            ..from_probe(given, shape, from_random)
-        },
+            epochs: (data.task() == Task::Regression).then_some(REGRESSION_PROBE_EPOCHS),
+            ..SpecBuilder::default()
+        }
+        .or(from_probe(given, shape, from_random)),
         false => from_random,
     }
 }

@@ -6,7 +6,7 @@ use super::{
     backbones::unusual_resolution,
     builder::SpecBuilder,
     defaults::LONG_RUN_EPOCHS,
-    dense_recipes::{epochs, for_features, paper, tables, with_texts},
+    dense_recipes::{epochs, for_features, paper, regression_tables, tables, with_texts},
     fine_tuning::tuning,
 };
 use crate::{
@@ -113,6 +113,7 @@ impl Preset {
             }
             Self::Digits => SpecBuilder::default(),
             Self::Tables if Column::texts(data.table()).next().is_some() => with_texts(given, data),
+            Self::Tables if data.task() == Task::Regression => regression_tables(given, shape),
             Self::Tables => tables(given, shape),
             Self::Paper => paper(given, shape),
         }

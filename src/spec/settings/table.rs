@@ -79,7 +79,7 @@ macro_rules! settings_table {
                 tune(BOOL): bool, rule: "false", inherited: true;
 
                 /// Weigh the tuned model against the quick one, and take their mean.
-                /// With `false`, there is no validation set, and the result is always the tuned model.
+                /// With `false`, the result is always the tuned model, and classes get no validation set.
                 compare(BOOL): bool, rule: "true";
 
                 /// Store and send the photos of a tuning as JPEG, in about a sixth of the bytes.

@@ -7,7 +7,8 @@ use crate::{
     backbone::{self, Fallback, FeaturesError},
     data::{BackboneId, Column, Data, Remark, SampleKind, listed_names, memory},
     events::Stage,
-    model::{Model, ModelError, begin_with},
+    ff::Target,
+    model::{Model, ModelError, begin_with, renew_start},
     spec::{Features, Preset, Run, Spec, shape_of, siglip},
     text::NameIndex,
     train::config::SpecArgsError,
@@ -52,13 +53,21 @@ impl Pipeline<'_> {
         let settings = self.config.settings.clone().or(inherited.clone());
         let mut spec =
             self.config.settings.build_over(inherited, &data).map_err(SpecArgsError::Spec)?;
-        if spec.has_outputs_of(&model.spec) {
+        let keeps_heads = spec.has_outputs_of(&model.spec);
+        if keeps_heads {
             spec.set_target(model.spec.target().uncalibrated());
         }
-        let mut run = self.select(Run { spec, data, start: None }, &settings, Stage::Train)?;
-        // Trials start from scratch, so their logits are not those of this model.
-        run.spec.set_target(run.spec.target().clone().without_affine());
-        let run = begin_with(run, path, file.into())?;
+        let run = Run { spec, data, start: None };
+        let run = if run.spec.target().is_class() {
+            begin_with(self.select(run, &settings, Stage::Train)?, path, file.into())?
+        } else {
+            let mut run =
+                self.select(begin_with(run, path, file.into())?, &settings, Stage::Train)?;
+            if keeps_heads {
+                run.spec.set_target(less_confident(run.spec.target(), model.spec.target()));
+            }
+            renew_start(run)?
+        };
         match model.spec.frozen_weights() {
             Some(weights) => self.with_profile(run, weights),
             None => Ok(run),
@@ -110,6 +119,18 @@ impl Pipeline<'_> {
         };
         if is_same { Ok(()) } else { Err(FeaturesError::Inherited) }
     }
+}
+
+/// The initial model may know the samples that trials hold out, so they cannot sharpen its answers or narrow its interval.
+fn less_confident(found: &Target, initial: &Target) -> Target {
+    let width = |target: &Target| {
+        let scale = target.as_number()?;
+        let typical = (scale.mean() - scale.origin()) / scale.unit();
+        let [low, high] = scale.estimate(typical as f32).interval?;
+        Some(high - low)
+    };
+    let wider = if width(initial) > width(found) { initial } else { found };
+    wider.clone().without_affine()
 }
 
 /// Says which classes of the initial model are lost.

@@ -42,7 +42,7 @@ impl Pipeline<'_> {
             // Nobody helps this time, and the cache has what this machine computed itself.
             run = stages()?;
         }
-        self.hold_out_for_calibration(&mut run);
+        let mut run = self.hold_out_for_calibration(run)?;
         self.check_memory(&run)?;
         self.reader.keep_for_run(&self.request, &run.data);
         run.data = run.data.without_originals();

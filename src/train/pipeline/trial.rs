@@ -6,7 +6,7 @@ use crate::{
     data::{Data, Fold, Label, gather},
     events::Stage,
     ff::{Answers, Network, NetworkSpec, Target, Validation, Workers},
-    model::{Fit, HeldOut},
+    model::{Fit, HeldOut, renew_start},
     spec::{Run, Spec, SpecBuilder},
     train::{
         schedule::{Schedule, right_outputs},
@@ -109,7 +109,8 @@ impl TrainingFold {
         let mut run = settings.check(self.learnt.clone()).ok()?;
         // The answers of all folds must have one scale.
         run.spec.set_target(whole.spec.target().clone());
-        Some(run)
+        run.start.clone_from(&whole.start);
+        renew_start(run).ok()
     }
 
     fn answer(

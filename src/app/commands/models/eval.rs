@@ -2,9 +2,11 @@
 
 use std::{collections::BTreeMap, path::Path};
 
-use ffp2p_files::output_file;
-
-use super::{metrics, worst};
+use super::{
+    metrics,
+    report_files::{has_extension, save},
+    worst,
+};
 use crate::{
     app::{
         cli::EvalArgs,
@@ -251,15 +253,6 @@ fn check_output(
     }
     let path = shown_path(path);
     Err(CommandError::Usage(format!("{flag} {path}: name {kinds}, which any browser shows")))
-}
-
-pub(super) fn has_extension(path: &Path, extension: &str) -> bool {
-    path.extension().is_some_and(|own| own.eq_ignore_ascii_case(extension))
-}
-
-pub(super) fn save(path: &Path, bytes: &[u8]) -> Result<(), CommandError> {
-    output_file::replace(path, bytes)
-        .map_err(|error| CommandError::Failed(format!("{}: {error}", shown_path(path))))
 }
 
 /// The content of `--worst`, by the extension of its `path`.

@@ -13,7 +13,7 @@ use crate::{
     events::{report_parts::Trainer, reports::Report},
     ff::Target,
     model::{Model, ModelError, Trainers, trainers},
-    spec::{Setting, has_listed_samples, name_of, typed_settings},
+    spec::{Setting, Spec, has_listed_samples, name_of, typed_settings},
     text::{megabytes, shown, thousands},
 };
 
@@ -77,17 +77,11 @@ fn report(model: &Model, trained: Option<&[Trainers]>) -> Report {
     }
 }
 
-fn describe(model: &Model) {
-    let spec = &model.spec;
-    let weights = weights(model);
+fn describe_target(spec: &Spec) {
     let names = spec.form.names(spec.network.classes);
     let more = names.len().saturating_sub(MAX_CLASSES);
     let rest = if more > 0 { format!(" and {more} more") } else { String::new() };
     let listed = names.iter().take(MAX_CLASSES).cloned().collect::<Vec<_>>().join(", ");
-    let settings = typed_settings(spec, None);
-    let typed = settings.iter().map(Setting::to_string);
-    field("model", &model.hash().to_string());
-    field("run", &spec.run_id().to_string());
     match spec.target() {
         Target::Labels(labels) => {
             let threshold = 100.0 * labels.threshold();
@@ -107,6 +101,16 @@ fn describe(model: &Model) {
             field("tells", &format!("{} classes apart: {listed}{rest}", names.len()))
         }
     }
+}
+
+fn describe(model: &Model) {
+    let spec = &model.spec;
+    let weights = weights(model);
+    let settings = typed_settings(spec, None);
+    let typed = settings.iter().map(Setting::to_string);
+    field("model", &model.hash().to_string());
+    field("run", &spec.run_id().to_string());
+    describe_target(spec);
     field("sees", &spec.form.to_string());
     for backbone in spec.form.backbone().into_iter().flat_map(BackboneId::networks) {
         let name = source_of(&backbone);

@@ -4,5 +4,6 @@ pub(super) mod eval;
 pub(super) mod export;
 pub(super) mod inspect;
 mod metrics;
+mod report_files;
 pub(super) mod verify;
 mod worst;

@@ -6,7 +6,7 @@ use crate::{
         cli::OutputArgs,
         view::{layout::field, line},
     },
-    data::counted,
+    data::{Task, counted},
     events::{
         Event,
         progress::JobProgress,
@@ -57,9 +57,15 @@ fn print(report: &DryRun) {
     list("columns", report.columns.iter().map(column));
     let class =
         |class: &ClassSize| format!("{}: {}", shown(&class.name), split(class.train, class.test));
-    list("classes", report.classes.iter().map(class));
+    let count = report.classes.len();
+    let (heading, learnt) = match report.task {
+        Task::Regression => ("number", "for regression".to_owned()),
+        Task::Multilabel => ("labels", format!("with {}", counted(count, "label"))),
+        Task::Classification | _ => ("classes", format!("in {}", counted(count, "class"))),
+    };
+    list(heading, report.classes.iter().map(class));
     let samples = split(report.train as usize, report.test as usize);
-    field("split", WIDTH, &format!("{samples}, in {}", counted(report.classes.len(), "class")));
+    field("split", WIDTH, &format!("{samples}, {learnt}"));
     report.remarks.iter().for_each(|remark| field("note", WIDTH, remark));
     let model = match (&report.features, report.tune) {
         (Some(features), true) => {

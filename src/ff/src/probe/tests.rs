@@ -95,7 +95,7 @@ fn equal_samples_and_missing_classes_give_a_sound_start() {
 #[test]
 fn the_factor_solves_and_inverts() {
     for size in [1, 16, 37] {
-        let system = regularized(times_transposed(samples(4, size, 0).0.view(), &Inline));
+        let system = regularized(times_transposed(samples(4, size, 0).0.view(), &Inline), 0.1);
         let factor = Cholesky::of(system.clone());
         let identity = Array2::eye(size);
         for inverse in [factor.inverse(), factor.solve(&identity)] {

@@ -4,17 +4,10 @@ use std::borrow::Cow;
 
 use ndarray::{Array2, aview2};
 
+use super::label::Label;
 use crate::shard::Activations;
-
 use crate::spec::NetworkSpec;
 use crate::target::Truth;
-
-/// The number of a class, from 0.
-pub type Label = u16;
-
-pub(crate) fn widened(labels: &[u8]) -> Vec<Label> {
-    labels.iter().copied().map(Label::from).collect()
-}
 
 /// B samples of D values for the first layer. Unlike [`FirstInput`](crate::FirstInput), it suits any number of classes.
 #[derive(Debug, Clone, PartialEq)]

@@ -6,13 +6,15 @@
 pub(crate) mod augment;
 mod batch;
 mod feedback;
+mod label;
 mod negatives;
 pub(crate) mod photo;
 pub(crate) mod whitening;
 
 pub use augment::augment;
-pub(crate) use batch::widened;
-pub use batch::{Batch, Label, LayerInput};
+pub use batch::{Batch, LayerInput};
 pub use feedback::FeedbackTable;
+pub use label::Label;
+pub(crate) use label::widened;
 pub use negatives::{epoch_order, negative_labels};
 pub use whitening::whitening_filters;

@@ -164,6 +164,16 @@ impl Target {
         target
     }
 
+    /// If its own held-out samples were too few for an interval, it takes that of another model of the same scale.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn or_interval_of(mut self, other: Option<&Self>) -> Self {
+        if let (Self::Number(own), Some(Self::Number(other))) = (&mut self, other) {
+            own.interval = own.interval.or(other.interval);
+        }
+        self
+    }
+
     /// The target as training sees it.
     #[doc(hidden)]
     #[must_use]

@@ -4,7 +4,7 @@ use ndarray::Array2;
 use serde::{Deserialize, Serialize};
 
 use super::calibration::Affine;
-use super::metrics::Counts;
+use super::counts::Counts;
 use super::{Elementwise, Loss};
 use crate::onnx::{OnnxGraph, OnnxValue};
 

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use ndarray::Array2;
 use serde::{Deserialize, Serialize};
 
+use super::counts::{Counts, ratio};
 use super::{LabelSet, NumberScale};
 
 /// The name of a metric.
@@ -64,45 +65,9 @@ pub struct LabelMetrics {
     pub average_precision: f64,
 }
 
-#[derive(Clone, Copy, Default)]
-pub(super) struct Counts {
-    found: u64,
-    answered: u64,
-    present: u64,
-}
-
-fn ratio(part: u64, all: u64) -> f64 {
-    part as f64 / all.max(1) as f64
-}
-
 fn mean(values: impl ExactSizeIterator<Item = f64>) -> f64 {
     let count = values.len().max(1);
     values.sum::<f64>() / count as f64
-}
-
-impl Counts {
-    /// A case is whether a label is in the answer, and whether the sample has it.
-    pub(super) fn of(cases: impl Iterator<Item = (bool, bool)>) -> Self {
-        cases.fold(Self::default(), |sum, (is_answered, is_present)| {
-            sum.plus(Self {
-                found: (is_answered && is_present).into(),
-                answered: is_answered.into(),
-                present: is_present.into(),
-            })
-        })
-    }
-
-    fn plus(self, other: Self) -> Self {
-        Self {
-            found: self.found + other.found,
-            answered: self.answered + other.answered,
-            present: self.present + other.present,
-        }
-    }
-
-    pub(super) fn f1(self) -> f64 {
-        ratio(2 * self.found, self.answered + self.present)
-    }
 }
 
 /// A case is a probability, and whether the sample has the label. Equal probabilities are one threshold.

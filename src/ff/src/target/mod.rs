@@ -4,6 +4,7 @@
 
 mod calibration;
 mod class;
+mod counts;
 mod labels;
 mod metrics;
 mod number;

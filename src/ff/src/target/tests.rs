@@ -37,7 +37,8 @@ fn targets(seed: u64) -> [(Target, Array2<f32>); 3] {
 }
 
 fn spec(target: &Target, outputs: usize) -> NetworkSpec {
-    let mut spec = NetworkSpec::default_for(Objective::Softmax, Optimizer::Sgd, [6, 8], outputs);
+    // In a narrow layer, a sample may have one active unit, at which normalisation jumps.
+    let mut spec = NetworkSpec::default_for(Objective::Softmax, Optimizer::Sgd, [6, 32], outputs);
     spec.layers.set_target(target.clone());
     assert_eq!(spec.check(), Ok(()));
     spec

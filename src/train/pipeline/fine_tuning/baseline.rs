@@ -8,7 +8,9 @@ use crate::{
     data::{BYTE_CLASSES, BackboneId, Baseline, Data, Fold, counted, folds, label::class_sizes},
     events::{Note, Stage, Topic, notes::note},
     ff::Inline,
-    model::{Fit, Model, QuickTrial, RecordedProbabilities, leaves_choice_open},
+    model::{
+        Fit, Model, ModelError, QuickTrial, RecordedProbabilities, leaves_choice_open, renew_start,
+    },
     spec::{Run, Spec},
     system::pool::Pool,
     train::{
@@ -89,13 +91,16 @@ impl Pipeline<'_> {
     }
 
     /// Convolutions and tunings get no trials. For labels and numbers, their last steps then answer held-out samples.
-    pub(in crate::train::pipeline) fn hold_out_for_calibration(&self, run: &mut Run) {
-        let Run { spec, data, .. } = run;
+    pub(in crate::train::pipeline) fn hold_out_for_calibration(
+        &self,
+        mut run: Run,
+    ) -> Result<Run, ModelError> {
+        let Run { spec, data, .. } = &mut run;
         if spec.target().is_class()
             || !spec.network.layers.is_convolutional()
             || spec.baseline().is_some()
         {
-            return;
+            return Ok(run);
         }
         if let Some(Fold { held_out, .. }) = validation_fold(spec, data, true) {
             let mut validated = with_validation(spec.clone(), held_out.len());
@@ -104,6 +109,7 @@ impl Pipeline<'_> {
                 *spec = validated;
             }
         }
+        renew_start(run)
     }
 
     /// The epochs of the tuning, if it is granted a [`margin`].
