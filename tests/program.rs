@@ -23,6 +23,7 @@ mod commands {
     mod real_sizes;
     mod screens;
     mod stores;
+    pub(crate) mod tasks;
     mod terminal;
     mod tuning;
 }
@@ -62,5 +63,6 @@ mod nodes {
     mod same_bytes;
     mod shared_features;
     mod shared_predict;
+    mod tasks;
     pub(crate) mod texts;
 }

@@ -48,7 +48,7 @@ pub(super) fn run(folder: &Path, machine: &str, line: &str) -> Outcome {
     said(on(folder, machine, &Vec::from_iter(line.split(' '))))
 }
 
-pub(super) fn last(outcome: &Outcome, name: &str) -> Value {
+pub(crate) fn last(outcome: &Outcome, name: &str) -> Value {
     assert_eq!(outcome.code, 0, "{}", outcome.err);
     events(&outcome.out).into_iter().rfind(|event| event["event"] == name).unwrap()
 }

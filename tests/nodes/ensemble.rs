@@ -12,17 +12,21 @@ use crate::support::{Outcome, events, grey_png};
 /// The members see 48 and 32 pixels.
 const TUNE: &str = "--json --data=folder:pets --features=tiny --tune --image-size=32";
 
+pub(crate) fn copy_tiny_network(folder: &Path) {
+    fs::create_dir_all(folder.join("tiny")).unwrap();
+    let network = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/encoders/tiny-dinov2");
+    for file in fs::read_dir(network).unwrap().flatten() {
+        fs::copy(file.path(), folder.join("tiny").join(file.file_name())).unwrap();
+    }
+}
+
 pub(crate) fn write_hard_photos(folder: &Path, set: &str, seed: u64) {
     write_hard_photos_of_side(folder, set, seed, 64);
 }
 
 /// Writes the network `tiny`, and photos whose classes overlap, so that no model gets them all right.
 pub(super) fn write_hard_photos_of_side(folder: &Path, set: &str, seed: u64, side: u32) {
-    fs::create_dir_all(folder.join("tiny")).unwrap();
-    let network = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/encoders/tiny-dinov2");
-    for file in fs::read_dir(network).unwrap().flatten() {
-        fs::copy(file.path(), folder.join("tiny").join(file.file_name())).unwrap();
-    }
+    copy_tiny_network(folder);
     let mut stream = Key::new(seed, Purpose::Data).stream();
     for number in 0..200 {
         let split = if number < 160 { "train" } else { "test" };

@@ -38,6 +38,8 @@ def make_files(folder):
     Image.open(path).resize((400, 300)).save(folder / "photo.jpg")
     rows = (f"{at % 3 + random.random():.1f},{random.random():.1f},{'abc'[at % 3]}\n" for at in range(60))
     (folder / "iris.csv").write_text("length,width,species\n" + "".join(rows))
+    rows = (f"{50 + at},{['garden', 'garden;view', ''][at % 3]},{1000 * at + random.integers(9000)}\n" for at in range(60))
+    (folder / "houses.csv").write_text("area,extras,price\n" + "".join(rows))
     (folder / "new.csv").write_text("length,width\n0.5,0.5\n")
 
 
