@@ -10,12 +10,12 @@ use crate::commands::tasks::{write_houses, write_listed_photos};
 fn assert_three_nodes_with_a_kill_equal_one(folder: &Path, flags: &str) {
     let flags = format!("--json --store=none {flags}");
     let alone = run(folder, "alone", &format!("train {flags} --out=model"));
+    let score = last(&alone, "metrics");
     let [mut second, mut doomed] =
         ["second", "doomed"].map(|machine| join(folder, machine, "--json --wait --store=none"));
     let mut first = join(folder, "first", &flags);
     doomed.wait("training");
     doomed.signal("-KILL");
-    let score = last(&alone, "metrics");
     let is_last = |event: &Value| event["event"] == "metrics" && event["epoch"] == score["epoch"];
     assert_eq!(first.wait_for("the last score", is_last), score);
     for node in [&mut first, &mut second] {
@@ -29,7 +29,7 @@ fn assert_three_nodes_with_a_kill_equal_one(folder: &Path, flags: &str) {
 #[ignore = "long: run by .ci/run"]
 fn three_nodes_with_a_kill_learn_the_number_of_one() {
     let folder = write_houses(6000);
-    let flags = "--data=houses.csv --target=price --ignore=extras --epochs=100 --chapter-steps=680 --branches=4";
+    let flags = "--data=houses.csv --target=price --ignore=extras --epochs=100 --branches=4";
     assert_three_nodes_with_a_kill_equal_one(folder.path(), flags);
 }
 
