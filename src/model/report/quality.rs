@@ -86,7 +86,8 @@ pub(crate) fn figure_name(figure: Figure) -> &'static str {
 
 pub(crate) fn figure_value(figure: Figure, value: f64) -> String {
     match figure {
-        Figure::R2 => format!("{value:.3}"),
+        // Adding 0 turns -0 into 0.
+        Figure::R2 => format!("{:.3}", (1000.0 * value).round() / 1000.0 + 0.0),
         Figure::Mae | Figure::Rmse => rounded(value),
         Figure::Coverage | Figure::MicroF1 | Figure::MacroF1 | Figure::Map | _ => {
             percent(Some(value))
