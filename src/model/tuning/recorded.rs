@@ -68,8 +68,11 @@ impl RecordedProbabilities {
         let entry = |&[low, high, ref probability @ ..]: &[u8; 6]| {
             let class = Label::from_le_bytes([low, high]);
             let probability = f32::from_le_bytes(*probability);
-            (usize::from(class) < classes && network.target().allows_output(probability))
-                .then_some((class, probability))
+            let is_possible = match network.target().as_number() {
+                Some(_) => probability.is_finite(),
+                None => (0.0..=1.0).contains(&probability),
+            };
+            (usize::from(class) < classes && is_possible).then_some((class, probability))
         };
         let entries = bytes.as_chunks().0.iter().map(entry).collect::<Option<_>>()?;
         Some(Self { entries, ..Self::new(photos, classes) })
