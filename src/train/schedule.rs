@@ -175,16 +175,8 @@ impl Schedule {
     fn held_out(&self, step: u64) -> Option<Vec<u32>> {
         let batch_size = self.spec.network.batch_size;
         let done = step.checked_sub(self.spec.network.learning_steps())? as usize;
-        Some(
-            Some(self.spec.held_out())
-                .filter(|held_out| !held_out.is_empty())?
-                .iter()
-                .copied()
-                .cycle()
-                .skip(done * batch_size)
-                .take(batch_size)
-                .collect(),
-        )
+        let held_out = Some(self.spec.held_out()).filter(|held_out| !held_out.is_empty())?;
+        Some(held_out.iter().copied().cycle().skip(done * batch_size).take(batch_size).collect())
     }
 
     /// As [`Schedule::classes`], as bytes. It is empty with more than 256 classes.

@@ -7,6 +7,7 @@ use clap::Args;
 use super::{
     NetworkArgs,
     shared::{parse_audit, parse_name},
+    targets::RepeatedTarget,
 };
 use crate::{
     data::{DateOrder, LabelSource},
@@ -158,15 +159,8 @@ pub struct EvalArgs {
     /// The column that has the labels [default: that of the training]
     #[arg(long, value_name = "COLUMN")]
     pub(crate) target: Option<String>,
-    /// The columns of 0 and 1 that a repeated --target names
-    #[arg(
-        long,
-        value_name = "COLUMNS",
-        value_delimiter = ',',
-        conflicts_with = "target",
-        hide = true
-    )]
-    pub(crate) label_columns: Vec<String>,
+    #[command(flatten)]
+    pub(crate) repeated_target: RepeatedTarget,
     /// Share of each class to test on, if a folder has no test/ [default: all that the model has not seen]
     #[arg(long, value_name = "P", allow_negative_numbers = true)]
     pub(crate) test_share: Option<f64>,
@@ -208,15 +202,8 @@ pub struct VerifyArgs {
     /// The column that has the labels [default: that of the training]
     #[arg(long, value_name = "COLUMN", requires = "data")]
     pub(crate) target: Option<String>,
-    /// The columns of 0 and 1 that a repeated --target names
-    #[arg(
-        long,
-        value_name = "COLUMNS",
-        value_delimiter = ',',
-        conflicts_with = "target",
-        hide = true
-    )]
-    pub(crate) label_columns: Vec<String>,
+    #[command(flatten)]
+    pub(crate) repeated_target: RepeatedTarget,
     /// The training's --init model, unless it is stored on this machine
     #[arg(long, value_name = "MODEL")]
     pub(crate) init: Option<PathBuf>,

@@ -2,7 +2,23 @@
 
 use std::ffi::OsString;
 
+use clap::Args;
+
 const TARGET: &str = "--target";
+
+// For `eval` and `verify`. A doc comment here would replace the help of those commands.
+#[derive(Args, Clone, Debug)]
+pub(crate) struct RepeatedTarget {
+    /// The columns of 0 and 1 that a repeated --target names
+    #[arg(
+        long,
+        value_name = "COLUMNS",
+        value_delimiter = ',',
+        conflicts_with = "target",
+        hide = true
+    )]
+    pub(crate) label_columns: Vec<String>,
+}
 
 /// The arguments of a command line, with a repeated `--target` spelt so that it can be parsed.
 #[doc(hidden)]

@@ -5,15 +5,13 @@ use serde_json::{Value, json};
 
 use super::bulk::likeliest;
 use crate::{
-    data::Spreadsheet,
-    data::rounded,
+    data::{Spreadsheet, rounded},
     ff::{Estimate, LabelSet, Target},
     spec::Spec,
     text::shown,
 };
 
-/// Between the labels in a cell.
-pub(crate) const JOINT: &str = ";";
+pub(super) const LABEL_SEPARATOR: &str = ";";
 
 pub(crate) struct AnswerForm {
     names: Vec<String>,
@@ -68,7 +66,7 @@ impl AnswerForm {
 
     /// The names of these labels in one cell.
     pub(crate) fn joined(&self, labels: &[usize]) -> String {
-        Vec::from_iter(labels.iter().map(|label| self.names[*label].as_str())).join(JOINT)
+        Vec::from_iter(labels.iter().map(|label| self.names[*label].as_str())).join(LABEL_SEPARATOR)
     }
 
     pub(crate) fn in_words(&self, row: ArrayView1<'_, f32>) -> String {

@@ -195,7 +195,7 @@ impl Model {
             Some(estimate) => answer_form::estimate_in_words(estimate),
             None if target.is_class() => name(label),
             None => Vec::from_iter(labels.iter().map(|label| label.name.as_str()))
-                .join(answer_form::JOINT),
+                .join(answer_form::LABEL_SEPARATOR),
         };
         Prediction { label, class, probabilities, is_out_of_distribution: false, labels, number }
     }

@@ -3,6 +3,8 @@
 use std::fmt::Write as _;
 
 use super::confusion::escaped;
+use ndarray::Array2;
+
 use crate::{
     data::{Column, Data, Images, Label, Task},
     ff::{Answers, epoch_order},
@@ -41,7 +43,10 @@ pub(crate) fn importance(model: &Model, data: &Data, pool: &Pool) -> Option<Stri
         .flat_map(|column| vec![Column::source(column); column.len()])
         .collect();
     let shuffled = epoch_order(0, 0, count as u32);
-    let values = values_in(&model.spec, data, count).ok()?;
+    let values = match model.spec.target().is_class() {
+        true => Array2::zeros((count, 0)),
+        false => values_in(&model.spec, data, count).ok()?,
+    };
     let accuracy = |without: Option<&str>| {
         let cells = (0..count).flat_map(|row| (0..inputs.len()).map(move |input| (row, input)));
         let bytes = cells.map(|(row, input)| {

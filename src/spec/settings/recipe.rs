@@ -174,10 +174,10 @@ impl SpecBuilder {
     /// get [`Preset::Images`] unless the given settings describe another kind of network.
     #[must_use]
     pub fn chosen(&self, data: &Data) -> Self {
-        if data.task() == Task::Classification {
-            return self.by_samples(data);
-        }
         let chosen = self.by_samples(data);
+        if data.task() == Task::Classification {
+            return chosen;
+        }
         let for_task = Self {
             objective: Some(Objective::Softmax),
             task: Some(data.task()),

@@ -62,7 +62,7 @@ pub(crate) fn run(args: EvalArgs) -> Result<(), CommandError> {
     metrics::check(&model.spec, &args)?;
     let request = request(&args, &model.spec, source)
         .with_target(args.target.as_deref())?
-        .with_label_columns(&args.label_columns);
+        .with_label_columns(&args.repeated_target.label_columns);
     require_backbone_of_file(&model)?;
     let mut sink = JobProgress::new(view::for_command(args.json, false)).after_a_second();
     let data = {

@@ -130,7 +130,7 @@ fn data_of(
         let reading = Reading { test_share: args.test_share, ..Reading::default() };
         let request = DataRequest::from_spec(spec, source, reading)
             .with_target(args.target.as_deref())?
-            .with_label_columns(&args.label_columns);
+            .with_label_columns(&args.repeated_target.label_columns);
         require_backbone_of_file(model)?;
         let reader = Reader::for_spec(spec, sink).without_index();
         return Ok(reader.surviving_changes(&request.source, || reader.read_for(spec, &request))?);
