@@ -19,7 +19,7 @@ mod tests;
 
 use serde::{Deserialize, Serialize};
 
-use crate::ff::{Figures, Metrics};
+use crate::ff::{MetricValues, Metrics};
 pub(crate) use note::{Headline, Topic};
 #[doc(hidden)]
 pub use note::{Note, NoteKind};
@@ -439,7 +439,7 @@ pub enum Event {
         /// As in `eval`.
         samples: u32,
         /// `r2` and `mae`, or `micro_f1` and `macro_f1`.
-        metrics: Figures,
+        metrics: MetricValues,
     },
     /// All metrics of such a run's result. Only the node that scores the last epoch reports it.
     #[non_exhaustive]

@@ -6,7 +6,7 @@ use ffp2p_proto::Audits;
 use serde::Serialize;
 
 use crate::ff::Objective;
-use crate::{data::Task, ff::Figures};
+use crate::{data::Task, ff::MetricValues};
 
 #[derive(Debug, Serialize)]
 pub(crate) struct RunFacts {
@@ -26,7 +26,7 @@ pub(crate) struct RunFacts {
     pub(crate) accuracy: Option<f64>,
     /// For labels or a number, its metrics instead.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) metrics: Option<Figures>,
+    pub(crate) metrics: Option<MetricValues>,
 }
 
 #[derive(Debug, Serialize)]

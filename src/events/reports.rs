@@ -14,7 +14,7 @@ use super::{
 };
 use crate::{
     data::Task,
-    ff::{Architecture, Figures, LabelMetrics, Objective, Precision},
+    ff::{Architecture, LabelMetrics, MetricValues, Objective, Precision},
 };
 
 /// One JSON object, with its name in kebab-case under `event`.
@@ -216,9 +216,9 @@ pub(crate) enum Report {
         /// Number of test samples.
         samples: u32,
         /// `r2`, `mae`, `rmse` and the intervals' `coverage`; or `micro_f1`, `macro_f1` and `map`.
-        metrics: Figures,
+        metrics: MetricValues,
         /// The same for a constant answer.
-        baseline: Figures,
+        baseline: MetricValues,
         /// The names of the labels, or that of the number.
         classes: Vec<String>,
         /// For each label: `samples`, `precision`, `recall`, `f1` and `average_precision`.

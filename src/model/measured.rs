@@ -7,7 +7,7 @@ use super::labels::MismatchError;
 use crate::{
     data::Data,
     events::Event,
-    ff::{Figure, Figures, Metrics, Target},
+    ff::{Metric, MetricValues, Metrics, Target},
     spec::Spec,
 };
 
@@ -73,8 +73,8 @@ impl Measured {
     pub(super) fn to_score(&self, epoch: u64) -> Score {
         let Metrics { samples, metrics, .. } = &self.metrics;
         let [softmax_correct, other_correct] =
-            shared_figures(&self.target).map(|(figure, origin, unit)| {
-                let value = metrics.get(&figure).map_or(f64::NAN, |value| (value - origin) / unit);
+            shared_metrics(&self.target).map(|(metric, origin, unit)| {
+                let value = metrics.get(&metric).map_or(f64::NAN, |value| (value - origin) / unit);
                 (value as f32).abs().to_bits()
             });
         Score { epoch, samples: samples | HAS_FLOATS, softmax_correct, other_correct }
@@ -82,21 +82,21 @@ impl Measured {
 }
 
 /// Each with the origin and the unit that make it a positive float of moderate size.
-fn shared_figures(target: &Target) -> [(Figure, f64, f64); 2] {
+fn shared_metrics(target: &Target) -> [(Metric, f64, f64); 2] {
     match target.as_number() {
-        Some(scale) => [(Figure::R2, 1.0, -1.0), (Figure::Mae, 0.0, scale.unit())],
-        None => [(Figure::MicroF1, 0.0, 1.0), (Figure::MacroF1, 0.0, 1.0)],
+        Some(scale) => [(Metric::R2, 1.0, -1.0), (Metric::Mae, 0.0, scale.unit())],
+        None => [(Metric::MicroF1, 0.0, 1.0), (Metric::MacroF1, 0.0, 1.0)],
     }
 }
 
 /// The inverse of [`Measured::to_score`].
 pub(super) fn metrics_event(target: &Target, score: &Score) -> Event {
-    let figures =
-        shared_figures(target).into_iter().zip([score.softmax_correct, score.other_correct]);
-    let metrics = figures.map(|((figure, origin, unit), bits)| {
-        (figure, origin + unit * f64::from(f32::from_bits(bits)))
+    let shared =
+        shared_metrics(target).into_iter().zip([score.softmax_correct, score.other_correct]);
+    let metrics = shared.map(|((metric, origin, unit), bits)| {
+        (metric, origin + unit * f64::from(f32::from_bits(bits)))
     });
-    let metrics = Figures::from_iter(metrics.filter(|(_, value)| value.is_finite()));
+    let metrics = MetricValues::from_iter(metrics.filter(|(_, value)| value.is_finite()));
     Event::Metrics { epoch: score.epoch, samples: score.samples & !HAS_FLOATS, metrics }
 }
 
@@ -119,9 +119,9 @@ mod tests {
         else {
             panic!()
         };
-        assert!(metrics[&Figure::R2] < -2.0 && metrics.len() == 2);
-        for (figure, value) in metrics {
-            assert!((value / measured.metrics.metrics[&figure] - 1.0).abs() < 1e-6);
+        assert!(metrics[&Metric::R2] < -2.0 && metrics.len() == 2);
+        for (metric, value) in metrics {
+            assert!((value / measured.metrics.metrics[&metric] - 1.0).abs() < 1e-6);
         }
     }
 }

@@ -4,7 +4,7 @@
 
 use std::{collections::BTreeMap, fmt::Write as _};
 
-use crate::{events::Event, ff::Figures, spec::name_of};
+use crate::{events::Event, ff::MetricValues, spec::name_of};
 
 #[derive(Debug, Default)]
 pub(super) struct Metrics {
@@ -16,7 +16,7 @@ pub(super) struct Metrics {
     takeovers: u64,
     losses: BTreeMap<u16, f64>,
     accuracies: BTreeMap<&'static str, f64>,
-    figures: Figures,
+    metrics: MetricValues,
     /// Bytes that each machine has received, by its key.
     received: BTreeMap<String, u64>,
     sent: BTreeMap<String, u64>,
@@ -49,7 +49,7 @@ impl Metrics {
                 self.accuracies
                     .extend(all.into_iter().filter_map(|(by, share)| Some((by, share?))));
             }
-            Event::Metrics { metrics, .. } => self.figures.clone_from(metrics),
+            Event::Metrics { metrics, .. } => self.metrics.clone_from(metrics),
             Event::Traffic { peer, bytes_in, bytes_out, .. } => {
                 self.received.insert(peer.clone(), *bytes_in);
                 self.sent.insert(peer.clone(), *bytes_out);
@@ -79,9 +79,9 @@ impl Metrics {
         page.all("loss", "Mean loss of a sample in the last chapter.", "shard", losses);
         let found = self.accuracies.iter().map(|(by, share)| ((*by).to_owned(), *share));
         page.all("accuracy_ratio", "Test samples that are right, 0 to 1.", "by", found);
-        if !self.figures.is_empty() {
-            let figures = self.figures.iter().map(|(figure, value)| (name_of(figure), *value));
-            page.all("test_metric", "Metrics of labels or of a number.", "metric", figures);
+        if !self.metrics.is_empty() {
+            let metrics = self.metrics.iter().map(|(metric, value)| (name_of(metric), *value));
+            page.all("test_metric", "Metrics of labels or of a number.", "metric", metrics);
         }
         for (name, machines, help) in [
             ("received_bytes_total", &self.received, "Payload that a machine has received."),

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use crate::{
     events::{Event, Former, Stopped},
-    model::report::quality::figures_in_words,
+    model::report::quality::metrics_in_words,
     text::{duration, megabytes},
 };
 
@@ -52,7 +52,7 @@ pub(crate) fn sentence(event: &Event) -> Option<String> {
             format!("epoch {epoch}: {scores} of {samples} test samples")
         }
         Event::Metrics { epoch, samples, metrics } => {
-            format!("epoch {epoch}: {} on {samples} test samples", figures_in_words(metrics, 2))
+            format!("epoch {epoch}: {} on {samples} test samples", metrics_in_words(metrics, 2))
         }
         Event::Note { message } => message.clone(),
         Event::Waiting { message, seconds } => {

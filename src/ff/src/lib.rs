@@ -115,4 +115,6 @@ pub use spec::{
 };
 #[doc(hidden)]
 pub use target::Validation;
-pub use target::{Estimate, Figure, Figures, LabelMetrics, LabelSet, Metrics, NumberScale, Target};
+pub use target::{
+    Estimate, LabelMetrics, LabelSet, Metric, MetricValues, Metrics, NumberScale, Target,
+};

@@ -2,7 +2,7 @@
 
 use std::fmt::Write as _;
 
-use super::{confusion::escaped, quality::figures_in_words};
+use super::{confusion::escaped, quality::metrics_in_words};
 use crate::{data::rounded, ff::Metrics};
 
 /// The side of the square and the margins around it, in pixels.
@@ -41,7 +41,7 @@ pub(crate) fn svg(name: &str, points: &[[f64; 2]], metrics: &Metrics) -> String 
          <rect width='100%' height='100%' fill='white'/>\
          <text x='{centre}' y='30' font-size='14'>{}</text><text x='{centre}' y='{}'>true {name}</text>\
          <text transform='translate(20 {}) rotate(-90)'>predicted {name}</text>",
-        figures_in_words(&metrics.metrics, 3),
+        metrics_in_words(&metrics.metrics, 3),
         bottom + 44.0,
         TOP + SIDE / 2.0,
         centre = LEFT + SIDE / 2.0,

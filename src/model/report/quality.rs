@@ -4,13 +4,13 @@ use super::accuracy::{accuracy_in_words, percent, short_accuracy};
 use crate::{
     data::{counted, rounded},
     events::Event,
-    ff::{Figure, Figures},
+    ff::{Metric, MetricValues},
 };
 
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Quality {
     Accuracy(f64),
-    Figures(Figures),
+    Metrics(MetricValues),
 }
 
 /// The score of an epoch.
@@ -27,7 +27,7 @@ impl EpochScore {
             return Some(Self { epoch, samples, quality: Quality::Accuracy(softmax_accuracy) });
         }
         let Event::Metrics { epoch, samples, metrics } = event else { return None };
-        Some(Self { epoch: *epoch, samples: *samples, quality: Quality::Figures(metrics.clone()) })
+        Some(Self { epoch: *epoch, samples: *samples, quality: Quality::Metrics(metrics.clone()) })
     }
 }
 
@@ -36,7 +36,7 @@ impl Quality {
     pub(crate) fn main_figure(&self) -> String {
         match self {
             Self::Accuracy(share) => percent(Some(*share)),
-            Self::Figures(figures) => figures_in_words(figures, 1),
+            Self::Metrics(metrics) => metrics_in_words(metrics, 1),
         }
     }
 
@@ -49,7 +49,7 @@ impl Quality {
     pub(crate) fn precisely(&self) -> String {
         match self {
             Self::Accuracy(share) => format!("accuracy {:.2} %", 100.0 * share),
-            Self::Figures(figures) => figures_in_words(figures, 2),
+            Self::Metrics(metrics) => metrics_in_words(metrics, 2),
         }
     }
 
@@ -57,7 +57,7 @@ impl Quality {
     pub(crate) fn in_words(&self, samples: u32) -> String {
         match self {
             Self::Accuracy(share) => short_accuracy(*share, samples),
-            Self::Figures(_) => self.precisely(),
+            Self::Metrics(_) => self.precisely(),
         }
     }
 
@@ -65,40 +65,40 @@ impl Quality {
     pub(crate) fn with_samples(&self, samples: u32) -> String {
         match self {
             Self::Accuracy(share) => accuracy_in_words(*share, samples),
-            Self::Figures(_) => {
+            Self::Metrics(_) => {
                 format!("{} on {}", self.precisely(), counted(samples as usize, "test sample"))
             }
         }
     }
 }
 
-pub(crate) fn figure_name(figure: Figure) -> &'static str {
-    match figure {
-        Figure::R2 => "R²",
-        Figure::Mae => "MAE",
-        Figure::Rmse => "RMSE",
-        Figure::Coverage => "in the 90 % interval",
-        Figure::MicroF1 => "micro-F1",
-        Figure::MacroF1 => "macro-F1",
-        Figure::Map | _ => "mAP",
+pub(crate) fn metric_name(metric: Metric) -> &'static str {
+    match metric {
+        Metric::R2 => "R²",
+        Metric::Mae => "MAE",
+        Metric::Rmse => "RMSE",
+        Metric::Coverage => "in the 90 % interval",
+        Metric::MicroF1 => "micro-F1",
+        Metric::MacroF1 => "macro-F1",
+        Metric::Map | _ => "mAP",
     }
 }
 
-pub(crate) fn figure_value(figure: Figure, value: f64) -> String {
-    match figure {
+pub(crate) fn metric_value(metric: Metric, value: f64) -> String {
+    match metric {
         // Adding 0 turns -0 into 0.
-        Figure::R2 => format!("{:.3}", (1000.0 * value).round() / 1000.0 + 0.0),
-        Figure::Mae | Figure::Rmse => rounded(value),
-        Figure::Coverage | Figure::MicroF1 | Figure::MacroF1 | Figure::Map | _ => {
+        Metric::R2 => format!("{:.3}", (1000.0 * value).round() / 1000.0 + 0.0),
+        Metric::Mae | Metric::Rmse => rounded(value),
+        Metric::Coverage | Metric::MicroF1 | Metric::MacroF1 | Metric::Map | _ => {
             percent(Some(value))
         }
     }
 }
 
 /// The first `count` of them.
-pub(crate) fn figures_in_words(figures: &Figures, count: usize) -> String {
-    let named = |(figure, value): (&Figure, &f64)| {
-        format!("{} {}", figure_name(*figure), figure_value(*figure, *value))
+pub(crate) fn metrics_in_words(metrics: &MetricValues, count: usize) -> String {
+    let named = |(metric, value): (&Metric, &f64)| {
+        format!("{} {}", metric_name(*metric), metric_value(*metric, *value))
     };
-    Vec::from_iter(figures.iter().take(count).map(named)).join(", ")
+    Vec::from_iter(metrics.iter().take(count).map(named)).join(", ")
 }

@@ -10,7 +10,7 @@ use serde_json::json;
 use crate::{
     data::listed_names,
     events::{Event, EventSink, Note, log_file, report_parts::RunFacts},
-    ff::Figures,
+    ff::MetricValues,
     model::report::quality::{EpochScore, Quality},
     spec::Spec,
     store::{KeptRun, StateDir},
@@ -33,7 +33,7 @@ pub(crate) struct Summary {
     score: Option<(u64, f64)>,
     /// The same for labels or a number.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    metrics: Option<(u64, Figures)>,
+    metrics: Option<(u64, MetricValues)>,
     /// The test samples behind that score; unknown up to version 0.5.0.
     samples: Option<u32>,
 }
@@ -74,7 +74,7 @@ impl Summary {
         {
             match quality {
                 Quality::Accuracy(accuracy) => self.score = Some((epoch, accuracy)),
-                Quality::Figures(figures) => self.metrics = Some((epoch, figures)),
+                Quality::Metrics(values) => self.metrics = Some((epoch, values)),
             }
             self.samples = Some(samples);
         }
@@ -86,8 +86,8 @@ impl Summary {
     }
 
     pub(crate) fn quality(&self) -> Option<Quality> {
-        let figures = || self.metrics.clone().map(|(_, figures)| Quality::Figures(figures));
-        self.score.map(|(_, accuracy)| Quality::Accuracy(accuracy)).or_else(figures)
+        let values = || self.metrics.clone().map(|(_, values)| Quality::Metrics(values));
+        self.score.map(|(_, accuracy)| Quality::Accuracy(accuracy)).or_else(values)
     }
 
     /// Drops the key digits that distinguish duplicate names.
@@ -127,7 +127,7 @@ impl Summary {
             objective: spec.map(|spec| spec.network.objective),
             seed: spec.map(|spec| spec.network.seed),
             epoch: self.epoch(),
-            metrics: self.metrics.clone().map(|(_, figures)| figures),
+            metrics: self.metrics.clone().map(|(_, values)| values),
             accuracy: self.score.map(|(_, accuracy)| accuracy),
         }
     }

@@ -21,7 +21,7 @@ use crate::{
             columns, errors,
             mistakes::PhotoPaths,
             plot,
-            quality::{Quality, figure_name, figure_value},
+            quality::{Quality, metric_name, metric_value},
         },
         unknown_labels,
     },
@@ -75,7 +75,7 @@ pub(super) fn report(
         };
         line(&report.to_json());
     } else {
-        print_figures(&measured.metrics);
+        print_metrics(&measured.metrics);
         print_labels(&measured.metrics, form.names());
         if !unknown.is_empty() {
             view::remark(&format!(
@@ -100,15 +100,15 @@ pub(super) fn report(
     save(path, &bytes)
 }
 
-fn print_figures(Metrics { samples, metrics, baseline, .. }: &Metrics) {
-    StatusLine::new("Score", Quality::Figures(metrics.clone()).with_samples(*samples)).print();
+fn print_metrics(Metrics { samples, metrics, baseline, .. }: &Metrics) {
+    StatusLine::new("Score", Quality::Metrics(metrics.clone()).with_samples(*samples)).print();
     line("");
     let mut table = Table::new(["METRIC", "MODEL", "CONSTANT ANSWER"], "MODEL");
-    for (figure, value) in metrics {
+    for (metric, value) in metrics {
         let constant = baseline
-            .get(figure)
-            .map_or_else(|| "-".to_owned(), |value| figure_value(*figure, *value));
-        table.push([figure_name(*figure).to_owned(), figure_value(*figure, *value), constant]);
+            .get(metric)
+            .map_or_else(|| "-".to_owned(), |value| metric_value(*metric, *value));
+        table.push([metric_name(*metric).to_owned(), metric_value(*metric, *value), constant]);
     }
     table.print();
 }

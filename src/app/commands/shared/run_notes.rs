@@ -9,11 +9,11 @@ use crate::{
     cache::Cache,
     data::{Remark, SplitRecord},
     events::{Event, EventSink, Note, NoteKind, Topic, progress::Gauge},
-    ff::{Figure, Metrics},
+    ff::{Metric, Metrics},
     model::report::{
         accuracy::percent,
         classes::{ClassCounts, class_report},
-        quality::figures_in_words,
+        quality::metrics_in_words,
     },
     spec::{Run, Spec},
     text::{megabytes, shown_path},
@@ -58,8 +58,8 @@ fn routine(message: String) -> Note {
 
 /// How much of a score comes for free.
 fn baseline_in_words(Metrics { metrics, baseline, .. }: &Metrics) -> Note {
-    let constant = format!("a constant answer has {}", figures_in_words(baseline, 2));
-    let Some(share) = metrics.get(&Figure::Coverage) else { return Note::new(constant) };
+    let constant = format!("a constant answer has {}", metrics_in_words(baseline, 2));
+    let Some(share) = metrics.get(&Metric::Coverage) else { return Note::new(constant) };
     Note::new(format!("{constant}; the 90 % intervals cover {}", percent(Some(*share))))
 }
 

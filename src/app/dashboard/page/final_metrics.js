@@ -5,7 +5,7 @@ import { metricsOf, share } from './metrics.js';
 import { scatter } from './scatter.js';
 
 /** @typedef {{ samples: number, precision: number, recall: number, f1: number, average_precision: number }} LabelMetrics */
-/** @typedef {import('./metrics.js').Measured & { baseline?: import('./metrics.js').Figures, by_label?: LabelMetrics[] }} Test */
+/** @typedef {import('./metrics.js').Measured & { baseline?: import('./metrics.js').MetricValues, by_label?: LabelMetrics[] }} Test */
 /** @typedef {{ test: Test, points?: [number, number][] }} FinalMetrics */
 
 /** @param {string} id */

@@ -4,10 +4,10 @@
 
 import { percent } from './format.js';
 
-/** @typedef {Record<string, number>} Figures As events have them. */
+/** @typedef {Record<string, number>} MetricValues As events have them. */
 /** @typedef {{ key: string, name: string, show: (value: number) => string, isShare?: boolean, hasUnit?: boolean }} Kind */
 /** @typedef {Kind & { value: number, text: string }} Metric */
-/** @typedef {{ samples: number, metrics: Figures }} Measured */
+/** @typedef {{ samples: number, metrics: MetricValues }} Measured */
 
 /**
  * Four significant digits, or all digits before the point.
@@ -35,21 +35,21 @@ const KINDS = [
 
 /**
  * Those that are known, the main one first.
- * @param {Figures | undefined} figures
+ * @param {MetricValues | undefined} values
  * @returns {Metric[]}
  */
-export function metricsOf(figures) {
+export function metricsOf(values) {
   return KINDS.flatMap((kind) => {
-    const value = figures?.[kind.key] ?? NaN;
+    const value = values?.[kind.key] ?? NaN;
     return Number.isFinite(value) ? [{ ...kind, value, text: kind.show(value) }] : [];
   });
 }
 
 /**
  * As in "R² 0.812, MAE 2,480".
- * @param {Figures} figures
+ * @param {MetricValues} values
  */
-export const metricsInWords = (figures, most = 2) => metricsOf(figures).slice(0, most).map((it) => `${it.name} ${it.text}`).join(', ');
+export const metricsInWords = (values, most = 2) => metricsOf(values).slice(0, most).map((it) => `${it.name} ${it.text}`).join(', ');
 
 /**
  * Those of a run's result, or else of its latest epoch; null for classes.

@@ -14,7 +14,7 @@ use super::{LabelSet, NumberScale};
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
-pub enum Figure {
+pub enum Metric {
     /// The coefficient of determination.
     R2,
     /// The mean absolute error, in the unit of the number.
@@ -32,7 +32,7 @@ pub enum Figure {
 }
 
 /// Metrics by name, the main one first.
-pub type Figures = BTreeMap<Figure, f64>;
+pub type MetricValues = BTreeMap<Metric, f64>;
 
 /// How a model of a number or of labels does on some samples.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -41,9 +41,9 @@ pub struct Metrics {
     /// The number of samples.
     pub samples: u32,
     /// Those of the model.
-    pub metrics: Figures,
+    pub metrics: MetricValues,
     /// Those of a constant answer: the mean of the training samples, or their most common labels.
-    pub baseline: Figures,
+    pub baseline: MetricValues,
     /// By label; empty for a number.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub by_label: Vec<LabelMetrics>,
@@ -85,12 +85,12 @@ fn average_precision(mut cases: Vec<(f32, bool)>) -> f64 {
     sum / found.max(1) as f64
 }
 
-fn label_figures(by_label: &[(Counts, f64)]) -> Figures {
+fn label_metrics(by_label: &[(Counts, f64)]) -> MetricValues {
     let all = by_label.iter().fold(Counts::default(), |sum, (counts, _)| sum.plus(*counts));
-    Figures::from([
-        (Figure::MicroF1, all.f1()),
-        (Figure::MacroF1, mean(by_label.iter().map(|(counts, _)| counts.f1()))),
-        (Figure::Map, mean(by_label.iter().map(|(_, precision)| *precision))),
+    MetricValues::from([
+        (Metric::MicroF1, all.f1()),
+        (Metric::MacroF1, mean(by_label.iter().map(|(counts, _)| counts.f1()))),
+        (Metric::Map, mean(by_label.iter().map(|(_, precision)| *precision))),
     ])
 }
 
@@ -117,25 +117,25 @@ pub(super) fn of_labels(labels: &LabelSet, outputs: &Array2<f32>, values: &Array
     };
     Metrics {
         samples: values.nrows() as u32,
-        metrics: label_figures(&own),
-        baseline: label_figures(&constant),
+        metrics: label_metrics(&own),
+        baseline: label_metrics(&constant),
         by_label: own.iter().map(of_label).collect(),
     }
 }
 
-fn number_figures(answers: impl Iterator<Item = f64>, values: &Array2<f64>) -> Figures {
+fn number_metrics(answers: impl Iterator<Item = f64>, values: &Array2<f64>) -> MetricValues {
     let errors = Vec::from_iter(answers.zip(values).map(|(answer, value)| answer - value));
     let centre = mean(values.iter().copied());
     let variance = mean(values.iter().map(|value| (value - centre) * (value - centre)));
     let squared = mean(errors.iter().map(|error| error * error));
     let r2 = if variance == 0.0 { f64::from(squared == 0.0) } else { 1.0 - squared / variance };
-    let figures = [
-        (Figure::R2, r2),
-        (Figure::Mae, mean(errors.iter().map(|error| error.abs()))),
-        (Figure::Rmse, squared.sqrt()),
+    let metrics = [
+        (Metric::R2, r2),
+        (Metric::Mae, mean(errors.iter().map(|error| error.abs()))),
+        (Metric::Rmse, squared.sqrt()),
     ];
     // JSON has no other numbers.
-    figures.into_iter().filter(|(_, value)| value.is_finite()).collect()
+    metrics.into_iter().filter(|(_, value)| value.is_finite()).collect()
 }
 
 pub(super) fn of_number(
@@ -144,16 +144,16 @@ pub(super) fn of_number(
     values: &Array2<f64>,
 ) -> Metrics {
     let estimates = Vec::from_iter(outputs.iter().map(|output| scale.estimate(*output)));
-    let mut metrics = number_figures(estimates.iter().map(|estimate| estimate.value), values);
+    let mut metrics = number_metrics(estimates.iter().map(|estimate| estimate.value), values);
     let covered = estimates.iter().zip(values).map(|(estimate, value)| {
         estimate.interval.map(|[low, high]| u64::from((low..=high).contains(value)))
     });
     let coverage = covered.sum::<Option<u64>>().map(|count| ratio(count, values.len() as u64));
-    metrics.extend(coverage.map(|share| (Figure::Coverage, share)));
+    metrics.extend(coverage.map(|share| (Metric::Coverage, share)));
     Metrics {
         samples: values.nrows() as u32,
         metrics,
-        baseline: number_figures(std::iter::repeat(scale.mean()), values),
+        baseline: number_metrics(std::iter::repeat(scale.mean()), values),
         by_label: Vec::new(),
     }
 }

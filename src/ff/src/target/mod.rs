@@ -18,7 +18,7 @@ use self::calibration::Affine;
 pub use self::calibration::Validation;
 pub(crate) use self::class::Outcome;
 pub use self::labels::LabelSet;
-pub use self::metrics::{Figure, Figures, LabelMetrics, Metrics};
+pub use self::metrics::{LabelMetrics, Metric, MetricValues, Metrics};
 pub use self::number::{Estimate, NumberScale};
 use crate::onnx::{OnnxGraph, OnnxValue};
 use crate::samples::Label;

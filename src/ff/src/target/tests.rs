@@ -122,7 +122,7 @@ fn intervals_cover_nine_in_ten_small_and_large_numbers() {
             let outputs = target.outputs(logits.select(Axis(0), &half));
             let found = target.metrics(&outputs, &values.select(Axis(0), &half)).unwrap().metrics;
             assert!(
-                (0.85..0.95).contains(&found[&Figure::Coverage]) && found[&Figure::R2] > 0.5,
+                (0.85..0.95).contains(&found[&Metric::Coverage]) && found[&Metric::R2] > 0.5,
                 "{found:?}"
             );
         }
@@ -145,7 +145,7 @@ fn a_typo_does_not_change_the_scale_much() {
     }
 }
 
-fn assert_near(found: &Figures, expected: &[f64]) {
+fn assert_near(found: &MetricValues, expected: &[f64]) {
     assert_eq!(found.len(), expected.len());
     assert!(
         found.values().zip(expected).all(|(one, other)| (one - other).abs() < 1e-5),

@@ -68,7 +68,7 @@ pub(crate) fn baseline_score(run: &Run) -> Option<Event> {
 fn baseline_quality(Run { spec, data, .. }: &Run) -> Option<(Quality, u32)> {
     if !spec.target().is_class() {
         let Metrics { metrics, samples, .. } = baseline_metrics(spec, data)?;
-        return Some((Quality::Figures(metrics), samples));
+        return Some((Quality::Metrics(metrics), samples));
     }
     let answers = baseline_answers(spec)?;
     let correct = answers
