@@ -187,6 +187,27 @@ fn targets_that_would_be_misread_are_refused_or_left_out() {
 }
 
 #[test]
+fn a_target_that_varies_only_in_the_test_split_is_named() {
+    let folder = tempfile::tempdir().unwrap();
+    let folder = folder.path();
+    fs::create_dir(folder.join("set")).unwrap();
+    let cases = [
+        ("regression", ["1.5", "1.5"], ["1.5", "2.5"], "y"),
+        ("multilabel", ["a", "b"], ["a;rare", "b"], "rare"),
+    ];
+    for (task, train, test, constant) in cases {
+        for (file, cells, shift) in [("train", train, 0), ("test", test, 100)] {
+            let row = |at: usize| format!("{}.5,{}\n", shift + at * 7 % 61, cells[at % 2]);
+            let table = format!("x,y\n{}", String::from_iter((0..60).map(row)));
+            fs::write(folder.join(format!("set/{file}.csv")), table).unwrap();
+        }
+        let line = format!("train --json --data=set --target=y --epochs=1 --task={task}");
+        let trained = run(folder, &line);
+        assert!(trained.out.contains(&format!("alike in {constant},")), "{trained:?}");
+    }
+}
+
+#[test]
 fn what_needs_classes_is_refused_before_any_training() {
     let folder = write_houses(100);
     for data in [PRICE, EXTRAS] {

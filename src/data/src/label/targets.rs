@@ -136,21 +136,32 @@ impl Targets {
         self.bytes.iter().map(|byte| u64::from(byte.count_ones())).sum()
     }
 
-    /// A row for each of these samples: its number, or 0 or 1 for each label.
-    pub(crate) fn values(&self, samples: impl ExactSizeIterator<Item = usize>) -> Array2<f64> {
-        let mut values = Array2::zeros((samples.len(), self.outputs));
-        for (mut row, sample) in values.rows_mut().into_iter().zip(samples) {
-            let bytes = self.of_sample(sample);
-            match bytes.first_chunk().filter(|_| self.task == Task::Regression) {
-                Some(number) => row[0] = f64::from_le_bytes(*number),
-                None => {
-                    for (label, value) in row.iter_mut().enumerate() {
-                        *value = f64::from(has_bit(bytes, label));
-                    }
-                }
-            }
+    /// The number of a sample, or 0 or 1 for a label.
+    fn value(&self, sample: usize, output: usize) -> f64 {
+        let bytes = self.of_sample(sample);
+        match bytes.first_chunk().filter(|_| self.task == Task::Regression) {
+            Some(number) => f64::from_le_bytes(*number),
+            None => f64::from(has_bit(bytes, output)),
         }
-        values
+    }
+
+    /// A row for each of these samples, and a column for each output.
+    pub(crate) fn values(&self, samples: impl ExactSizeIterator<Item = usize>) -> Array2<f64> {
+        let samples = Vec::from_iter(samples);
+        let shape = (samples.len(), self.outputs);
+        Array2::from_shape_fn(shape, |(row, output)| self.value(samples[row], output))
+    }
+
+    /// The values of all samples for one output.
+    pub(crate) fn column(&self, output: usize) -> impl Iterator<Item = f64> {
+        let samples = self.bytes.len().checked_div(self.width()).unwrap_or(0);
+        (0..samples).map(move |sample| self.value(sample, output))
+    }
+
+    /// Whether there are samples, and all have the same value for this output.
+    pub(crate) fn is_constant(&self, output: usize) -> bool {
+        let mut values = self.column(output);
+        values.next().is_some_and(|first| values.all(|value| value.total_cmp(&first).is_eq()))
     }
 
     pub(crate) fn select(&self, samples: impl Iterator<Item = usize>) -> Self {

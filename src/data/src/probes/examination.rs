@@ -1,11 +1,7 @@
 //! Shows a set's training images to the probes.
 
 use super::{Cues, examples};
-use crate::{
-    label::{Label, targets::Task},
-    set::Data,
-    shape::Dims,
-};
+use crate::{label::Label, set::Data, shape::Dims};
 
 /// Of more labels, some stand for all.
 const MAX_LABELS: usize = 16;
@@ -33,16 +29,14 @@ impl Data {
     /// The classes of the training samples. For a number and for each label, those above the mean are one class.
     fn partitions(&self) -> Vec<Vec<Label>> {
         let train = self.train_split();
-        if self.task() == Task::Classification {
-            return vec![train.labels().to_vec()];
-        }
-        let output = |column: usize| {
-            let value = |sample: usize| train.values(sample..sample + 1)[[0, column]];
-            let values = Vec::from_iter((0..train.count()).map(value));
+        let Some(targets) = train.targets() else { return vec![train.labels().to_vec()] };
+        let outputs = self.names().len();
+
+        let partition = |column: usize| {
+            let values = Vec::from_iter(targets.column(column));
             let mean = values.iter().sum::<f64>() / values.len() as f64;
             values.iter().map(|value| Label::from(*value > mean)).collect()
         };
-        let outputs = self.names().len();
-        (0..outputs).step_by(outputs.div_ceil(MAX_LABELS).max(1)).map(output).collect()
+        (0..outputs).step_by(outputs.div_ceil(MAX_LABELS).max(1)).map(partition).collect()
     }
 }

@@ -29,6 +29,19 @@ impl Data {
         }
     }
 
+    /// Names the number or the labels in which no two training samples differ.
+    #[doc(hidden)]
+    pub fn constant_target_warning(&self) -> Option<String> {
+        let targets = self.train_split().targets()?;
+        let names = self.names().iter().enumerate();
+        let constant = names.filter(|(output, _)| targets.is_constant(*output));
+        let constant = Vec::from_iter(constant.map(|(_, name)| name.clone()));
+        (!constant.is_empty()).then(|| format!(
+            "all training samples are alike in {}, so the model cannot learn that; add samples that differ",
+            listed_names(&constant)
+        ))
+    }
+
     fn describe(&self, kind: Option<SampleKind>) -> String {
         let shape = &self.shape();
         let target = self.target_in_words();
