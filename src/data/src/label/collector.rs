@@ -54,12 +54,12 @@ impl TargetForm {
 
 /// What is learnt of one sample.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) enum Target {
+pub(crate) enum SampleTarget {
     Number(f64),
     Labels(BTreeSet<String>),
 }
 
-impl Target {
+impl SampleTarget {
     /// From the name and the cell of each column of flags; `None` unless all are 0 or 1.
     pub(crate) fn of_flags<'a>(flags: impl Iterator<Item = (&'a String, &'a str)>) -> Option<Self> {
         let mut labels = BTreeSet::new();
@@ -77,7 +77,7 @@ impl Target {
         }
     }
 
-    /// The inverse of [`Target::to_cell`].
+    /// The inverse of [`SampleTarget::to_cell`].
     pub(crate) fn from_cell(cell: &str) -> Self {
         let labels = |_| Self::Labels(serde_json::from_str(cell).unwrap_or_default());
         cell.parse().map_or_else(labels, Self::Number)
@@ -125,10 +125,10 @@ impl Collector {
         Ok(number)
     }
 
-    pub(crate) fn push(&mut self, target: Target) -> Result<(), String> {
+    pub(crate) fn push(&mut self, target: SampleTarget) -> Result<(), String> {
         match target {
-            Target::Number(number) => self.numbers.push(number),
-            Target::Labels(labels) => {
+            SampleTarget::Number(number) => self.numbers.push(number),
+            SampleTarget::Labels(labels) => {
                 for label in labels {
                     let number = self.number_of(label)?;
                     if self.labels.len() == self.labels.capacity() {

@@ -6,7 +6,7 @@ use super::{classes::Classes, dialect::account::Reason, sheet::Sheet};
 use crate::{
     error::DataError,
     label::{
-        collector::{Collector, Target, TargetForm},
+        collector::{Collector, SampleTarget, TargetForm},
         columns::is_withheld,
         joined::Joining,
         targets::{Targets, Task},
@@ -73,19 +73,19 @@ impl TargetColumns {
     }
 
     /// The target of a row, or why the row is left out.
-    pub(super) fn read(&self, sheet: &Sheet, row: usize) -> Result<Target, Reason> {
+    pub(super) fn read(&self, sheet: &Sheet, row: usize) -> Result<SampleTarget, Reason> {
         let first = self.columns[0];
         match &self.form {
             TargetForm::Number => {
-                sheet.number(row, first).map(Target::Number).ok_or(Reason::NoNumber)
+                sheet.number(row, first).map(SampleTarget::Number).ok_or(Reason::NoNumber)
             }
             TargetForm::Joined(_) if is_withheld(sheet.cell(row, first)) => Err(Reason::Unlabelled),
             TargetForm::Joined(joining) => {
-                Ok(Target::Labels(joining.labels(sheet.cell(row, first))))
+                Ok(SampleTarget::Labels(joining.labels(sheet.cell(row, first))))
             }
             TargetForm::Flags(names) => {
                 let cells = self.columns.iter().map(|column| sheet.cell(row, *column));
-                Target::of_flags(names.iter().zip(cells)).ok_or(Reason::NoFlags)
+                SampleTarget::of_flags(names.iter().zip(cells)).ok_or(Reason::NoFlags)
             }
         }
     }

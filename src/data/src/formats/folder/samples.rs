@@ -16,7 +16,7 @@ use crate::{
     formats::tree::FileTree,
     label::{
         Label, class_sizes,
-        collector::{Collector, Target, TargetForm},
+        collector::{Collector, SampleTarget, TargetForm},
         names::{class_remarks, quantity_remark},
         targets::Targets,
     },
@@ -111,7 +111,9 @@ fn collect(
     reading: &Reading,
 ) -> Result<(Vec<String>, Targets), String> {
     let mut collector = Collector::new(&target.form)?;
-    images.iter().try_for_each(|image| collector.push(Target::from_cell(&cells[image.class])))?;
+    images
+        .iter()
+        .try_for_each(|image| collector.push(SampleTarget::from_cell(&cells[image.class])))?;
     collector.finish(&target.column, reading.test_only)
 }
 

@@ -11,7 +11,7 @@ use std::{
 
 use super::{
     dialect::parsed::Expected,
-    label_column::{Candidates, Target},
+    label_column::{Candidates, LabelChoice},
     readers::{long_file::Threshold, table_file::Table},
     rows::{LabelledRows, RowFilter, Unused},
     sheet::Sheet,
@@ -185,7 +185,7 @@ fn with_target(
     named: Option<&str>,
     reading: &Reading,
     hints: &Hints,
-) -> Result<(Sheet, Target), DataError> {
+) -> Result<(Sheet, LabelChoice), DataError> {
     // The test table of a competition has every column but the label.
     let lacking = tests.first().filter(|_| sheet.header().is_some()).and_then(|other| {
         let mut lacking = sheet.names().iter().filter(|name| other.find(name).is_none());
@@ -211,7 +211,7 @@ fn with_target(
         "label: the column that has a 1 among {} (--target chooses another)",
         listed_names(&classes)
     );
-    Ok((sheet, Target { remark, ..target }))
+    Ok((sheet, LabelChoice { remark, ..target }))
 }
 
 fn mark_warning(marks: &[&str], labels: &BTreeSet<&str>) -> Option<Remark> {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::{Candidates, Target};
+use super::{Candidates, LabelChoice};
 use crate::{formats::csv::targets::TargetColumns, label::targets::Task, summary::listed_names};
 
 impl Candidates<'_> {
@@ -20,14 +20,14 @@ impl Candidates<'_> {
         (flags.len() > 1 && settled.is_none_or(|column| flags.contains(&column))).then_some(flags)
     }
 
-    pub(super) fn with_flags(mut self, flags: Vec<usize>) -> Target {
+    pub(super) fn with_flags(mut self, flags: Vec<usize>) -> LabelChoice {
         let targets = TargetColumns::flags(self.sheet, flags);
         self.unused.extend(targets.columns.iter().map(|column| (*column, "it is a label")));
         let names = Vec::from_iter(
             targets.columns.iter().map(|column| self.sheet.names()[*column].clone()),
         );
         let advice = if self.is_named { "" } else { " (--target chooses others)" };
-        Target {
+        LabelChoice {
             column: targets.columns[0],
             targets: Some(targets),
             remark: format!("labels: the columns of 0 and 1 {}{advice}", listed_names(&names)),

@@ -52,7 +52,7 @@ const SPELLINGS: &str = "label class target";
 /// A column, and why it is the label.
 type Choice = (usize, &'static str);
 
-pub(super) struct Target {
+pub(super) struct LabelChoice {
     pub(super) column: usize,
     /// `None` if the column has classes.
     pub(super) targets: Option<TargetColumns>,
@@ -228,7 +228,7 @@ impl<'a> Candidates<'a> {
         }
     }
 
-    pub(super) fn choose(mut self) -> Result<Target, DataError> {
+    pub(super) fn choose(mut self) -> Result<LabelChoice, DataError> {
         let sheet = self.sheet;
         let named_flags = Some(std::mem::take(&mut self.flags)).filter(|flags| !flags.is_empty());
         if let Some(flags) = named_flags.or_else(|| self.trailing_flags()) {
@@ -278,7 +278,7 @@ impl<'a> Candidates<'a> {
             remark += &format!(", {reason} (--target chooses another)");
         }
         let targets = TargetColumns::of(sheet, column, self.hints)?;
-        Ok(Target { column, targets, remark, doubt, split: self.split, unused: self.unused })
+        Ok(LabelChoice { column, targets, remark, doubt, split: self.split, unused: self.unused })
     }
 
     /// Fails if another column fits better than the one that only its position suggests.

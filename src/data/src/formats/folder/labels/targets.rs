@@ -9,7 +9,7 @@ use crate::{
         folder::listing::ListedTarget,
     },
     label::{
-        collector::{Target, TargetForm},
+        collector::{SampleTarget, TargetForm},
         columns::is_withheld,
         headers::list_rank,
         joined::Joining,
@@ -91,7 +91,7 @@ impl Rows<'_> {
                 self.title(column)
             )));
         }
-        let target = |row| self.number_at(row, column).map(Target::Number);
+        let target = |row| self.number_at(row, column).map(SampleTarget::Number);
         Ok(self.single_column(column, self.cells(target), TargetForm::Number))
     }
 
@@ -143,7 +143,7 @@ impl Rows<'_> {
             return self.flags(vec![column]);
         }
         let cell = |cell: &str| match cell {
-            "" => Target::Labels(BTreeSet::new()).to_cell(),
+            "" => SampleTarget::Labels(BTreeSet::new()).to_cell(),
             _ if is_withheld(cell) => String::new(),
             _ => cell.to_owned(),
         };
@@ -157,7 +157,7 @@ impl Rows<'_> {
         let names = Vec::from_iter(columns.iter().map(|column| self.column_name(*column)));
         let labels = self.cells(|row| {
             let cells = columns.iter().map(|column| self.table.cell(row, *column));
-            Target::of_flags(names.iter().zip(cells))
+            SampleTarget::of_flags(names.iter().zip(cells))
         });
         let target = ListedTarget { form: TargetForm::Flags(names), column: String::new() };
         Column {
@@ -168,8 +168,8 @@ impl Rows<'_> {
         }
     }
 
-    fn cells(&self, target: impl Fn(usize) -> Option<Target>) -> Vec<String> {
-        let cell = |row| target(row).as_ref().map(Target::to_cell).unwrap_or_default();
+    fn cells(&self, target: impl Fn(usize) -> Option<SampleTarget>) -> Vec<String> {
+        let cell = |row| target(row).as_ref().map(SampleTarget::to_cell).unwrap_or_default();
         (0..self.table.rows()).map(cell).collect()
     }
 
@@ -206,17 +206,17 @@ pub(super) fn united<'a>(cells: impl Iterator<Item = &'a str>, form: &TargetForm
     let mut numbers = Vec::new();
     let mut labels = BTreeSet::new();
     for cell in cells {
-        match (form, Target::from_cell(cell)) {
+        match (form, SampleTarget::from_cell(cell)) {
             (TargetForm::Joined(joining), _) => labels.extend(joining.labels(cell)),
-            (_, Target::Labels(own)) => labels.extend(own),
-            (_, Target::Number(number)) => numbers.push(number),
+            (_, SampleTarget::Labels(own)) => labels.extend(own),
+            (_, SampleTarget::Number(number)) => numbers.push(number),
         }
     }
     // The order of the rows must not change the rounding, and the sum of large numbers must stay finite.
     numbers.sort_by(f64::total_cmp);
     let Some((least, most)) = numbers.first().zip(numbers.last()) else {
-        return Target::Labels(labels).to_cell();
+        return SampleTarget::Labels(labels).to_cell();
     };
     let mean = numbers.iter().sum::<f64>() / numbers.len() as f64;
-    Target::Number(mean.clamp(*least, *most)).to_cell()
+    SampleTarget::Number(mean.clamp(*least, *most)).to_cell()
 }
