@@ -9,7 +9,7 @@ use std::{
 use serde::Serialize;
 
 use crate::{
-    data::{FileHash, Source, Spreadsheet, images_below},
+    data::{Column, Data, FileHash, Source, Spreadsheet, images_below},
     text::shown_path,
 };
 
@@ -40,6 +40,12 @@ impl PhotoPaths {
         self.0.keys().all(|file| files.contains(file))
     }
 
+    /// That of a test sample; empty if it has none.
+    pub(crate) fn of_test_sample(&self, data: &Data, sample: usize, folders: &[&str]) -> String {
+        let file = data.files().get(data.train_split().count() + sample);
+        file.and_then(|file| self.find(file, folders)).unwrap_or_default().to_owned()
+    }
+
     /// The path of a file. Of several copies, it is the one below most of these folders.
     pub(crate) fn find(&self, file: &FileHash, folders: &[&str]) -> Option<&str> {
         let missing = |path: &&String| {
@@ -50,10 +56,39 @@ impl PhotoPaths {
     }
 }
 
-/// A sample whose answer is not its label.
+/// Where a sample stands in its table. It is empty for other samples.
+#[derive(Debug, Default, Serialize)]
+pub(crate) struct TableRow {
+    /// The file. Scripts rely on the `path` of a row being empty.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    table: Option<String>,
+    /// From 1.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    line: Option<usize>,
+    /// The free text, by column.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    texts: BTreeMap<String, String>,
+}
+
+impl TableRow {
+    pub(crate) fn of_test_sample(data: &Data, sample: usize) -> Self {
+        let (table, line) = data.test_row(sample).unzip();
+        Self { table: table.map(shown_path), line, texts: data.test_texts(sample) }
+    }
+}
+
+/// An entry of the list that `eval --worst` writes.
+pub(crate) trait Listed: Serialize {
+    const COLUMNS: &[&str];
+
+    fn cells(&self) -> Vec<String>;
+    fn row(&self) -> &TableRow;
+}
+
+/// A sample whose answer is not its class.
 #[derive(Debug, Serialize)]
 pub(crate) struct NamedMistake {
-    /// Of its image or its table; empty for arrays.
+    /// Of its image; empty for arrays and tables.
     pub(crate) path: String,
     pub(crate) label: String,
     pub(crate) answer: String,
@@ -62,52 +97,47 @@ pub(crate) struct NamedMistake {
     pub(crate) split: &'static str,
     /// Its place among the test samples, from 0.
     pub(crate) sample: Option<u32>,
-    /// The file of a table's row. Scripts rely on its `path` being empty.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) table: Option<String>,
-    /// The line of a table's row, from 1.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) line: Option<usize>,
-    /// The free text of a table's row, by column.
-    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
-    pub(crate) texts: BTreeMap<String, String>,
+    #[serde(flatten)]
+    pub(crate) row: TableRow,
 }
 
-pub(crate) fn csv(mistakes: &[NamedMistake], has_lines: bool, text_columns: &[String]) -> Vec<u8> {
-    let mut table = Spreadsheet::new(b',');
-    table.row(
-        ["path", "label", "answer", "confidence", "split", "sample"]
-            .into_iter()
-            .chain(["table", "line"].into_iter().filter(|_| has_lines))
-            .map(Cow::from)
-            .chain(text_columns.iter().map(|name| Spreadsheet::text(name))),
-    );
-    for NamedMistake { path, label, answer, confidence, split, sample, table: file, line, texts } in
-        mistakes
-    {
-        let [label, _] = Spreadsheet::answer(label, 0.0);
-        let [answer, confidence] = Spreadsheet::answer(answer, *confidence);
-        let sample = sample.map(|sample| sample.to_string()).unwrap_or_default();
-        let cells = [
-            Spreadsheet::text(path).into_owned(),
-            label,
-            answer,
-            confidence,
-            (*split).to_owned(),
-            sample,
-        ];
-        let file = file.as_ref().map(|file| Spreadsheet::text(file).into_owned());
-        let texts = text_columns
-            .iter()
-            .filter_map(|name| texts.get(name))
-            .map(|text| Spreadsheet::text(text).into_owned());
-        table.row(
-            cells.into_iter().chain(file).chain(line.map(|line| line.to_string())).chain(texts),
-        );
+impl Listed for NamedMistake {
+    const COLUMNS: &[&str] = &["path", "label", "answer", "confidence", "split", "sample"];
+
+    fn cells(&self) -> Vec<String> {
+        let [label, _] = Spreadsheet::answer(&self.label, 0.0);
+        let [answer, confidence] = Spreadsheet::answer(&self.answer, self.confidence);
+        let sample = self.sample.map(|sample| sample.to_string()).unwrap_or_default();
+        vec![text_cell(&self.path), label, answer, confidence, self.split.to_owned(), sample]
     }
-    table.finish()
+
+    fn row(&self) -> &TableRow {
+        &self.row
+    }
 }
 
-pub(crate) fn json(mistakes: &[NamedMistake]) -> Vec<u8> {
-    format!("{:#}\n", serde_json::json!(mistakes)).into_bytes()
+pub(super) fn text_cell(text: &str) -> String {
+    Spreadsheet::text(text).into_owned()
+}
+
+/// The entries are samples of `data`.
+pub(crate) fn csv<T: Listed>(entries: &[T], data: &Data) -> Vec<u8> {
+    let text_columns = Column::text_names(data.table());
+    let places: &[&str] = if data.test_row(0).is_some() { &["table", "line"] } else { &[] };
+    let names = T::COLUMNS.iter().chain(places).copied().map(Cow::from);
+    let mut sheet = Spreadsheet::new(b',');
+    sheet.row(names.chain(text_columns.iter().map(|name| Spreadsheet::text(name))));
+    for entry in entries {
+        let TableRow { table, line, texts } = entry.row();
+        let mut cells = entry.cells();
+        cells.extend(table.as_deref().map(text_cell));
+        cells.extend(line.map(|line| line.to_string()));
+        cells.extend(text_columns.iter().filter_map(|name| Some(text_cell(texts.get(name)?))));
+        sheet.row(cells);
+    }
+    sheet.finish()
+}
+
+pub(crate) fn json(entries: &[impl Listed]) -> Vec<u8> {
+    format!("{:#}\n", serde_json::json!(entries)).into_bytes()
 }

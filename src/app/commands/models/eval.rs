@@ -21,7 +21,7 @@ use crate::{
             line,
         },
     },
-    data::{Column, Data, Reading, Remark, Source, counted, listed_names},
+    data::{Data, Reading, Remark, Source, counted, listed_names},
     events::{
         Event, Stage,
         progress::{JobProgress, Progress},
@@ -290,9 +290,5 @@ fn worst_file(
         Err(error) => view::remark(&format!("the list has only test photos: {error}")),
     }
     all.sort_by(|one, other| other.confidence.total_cmp(&one.confidence));
-    Ok(if has_extension(path, "csv") {
-        mistakes::csv(&all, data.test_row(0).is_some(), &Column::text_names(data.table()))
-    } else {
-        mistakes::json(&all)
-    })
+    Ok(if has_extension(path, "csv") { mistakes::csv(&all, data) } else { mistakes::json(&all) })
 }

@@ -11,7 +11,7 @@ use crate::{
             line,
         },
     },
-    data::{Column, Data, Source, listed_names},
+    data::{Data, Source, listed_names},
     events::reports::Report,
     ff::Metrics,
     model::{
@@ -19,7 +19,7 @@ use crate::{
         report::{
             accuracy::percent,
             columns, errors,
-            mistakes::PhotoPaths,
+            mistakes::{self, PhotoPaths},
             plot,
             quality::{Quality, metric_name, metric_value},
         },
@@ -94,8 +94,8 @@ pub(super) fn report(
     let Some(path) = &args.worst else { return Ok(()) };
     let largest = errors::largest(measured, &form, data, &PhotoPaths::of(source));
     let bytes = match has_extension(path, "csv") {
-        true => errors::csv(&largest, &Column::text_names(data.table())),
-        false => format!("{:#}\n", serde_json::json!(largest)).into_bytes(),
+        true => mistakes::csv(&largest, data),
+        false => mistakes::json(&largest),
     };
     save(path, &bytes)
 }

@@ -1,6 +1,6 @@
 //! `eval --worst`: the mistakes of a model, the surest first, so that wrong labels come to the top.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use crate::{
     app::{commands::shared::error::CommandError, view},
@@ -8,9 +8,8 @@ use crate::{
     events::EventSink,
     model::{
         Model, WrongAnswer,
-        report::mistakes::{NamedMistake, PhotoPaths},
+        report::mistakes::{NamedMistake, PhotoPaths, TableRow},
     },
-    text::shown_path,
     train::pipeline::{
         DataRequest, Reader,
         cross_validation::{CrossValidation, JudgedPhoto, judge_folds},
@@ -26,19 +25,15 @@ pub(super) fn on_test_samples(
 ) -> Vec<NamedMistake> {
     let named = |mistake: &WrongAnswer| {
         let label = names[usize::from(mistake.label)].clone();
-        let file = data.files().get(data.train_split().count() + mistake.sample as usize);
-        let path = file.and_then(|file| paths.find(file, &["test", &label]));
-        let (table, line) = data.test_row(mistake.sample as usize).unzip();
+        let sample = mistake.sample as usize;
         NamedMistake {
-            path: path.unwrap_or_default().to_owned(),
-            table: table.map(shown_path),
-            line,
+            path: paths.of_test_sample(data, sample, &["test", &label]),
             label,
             answer: names[usize::from(mistake.taken_for)].clone(),
             confidence: mistake.probability,
             split: "test",
             sample: Some(mistake.sample),
-            texts: data.test_texts(mistake.sample as usize),
+            row: TableRow::of_test_sample(data, sample),
         }
     };
     mistakes.iter().map(named).collect()
@@ -104,9 +99,7 @@ pub(super) fn on_training_photos(
             answer: prediction.class,
             split: "train",
             sample: None,
-            table: None,
-            line: None,
-            texts: BTreeMap::new(),
+            row: TableRow::default(),
         }
     };
     Ok(judged.into_iter().map(named).collect())
