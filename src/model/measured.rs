@@ -1,13 +1,13 @@
 //! A model's answers for test samples, if it predicts labels or a number.
 
 use ffp2p_proto::Score;
-use ndarray::Array2;
+use ndarray::{Array2, Axis};
 
-use super::labels::MismatchError;
+use super::{judgement::probabilities, labels::MismatchError, tuning::ensemble::weighted_mean};
 use crate::{
     data::Data,
     events::Event,
-    ff::{Metric, MetricValues, Metrics, Target},
+    ff::{Answers, Metric, MetricValues, Metrics, Target},
     spec::Spec,
 };
 
@@ -23,6 +23,31 @@ pub(super) fn scored_count(spec: &Spec, data: &Data) -> usize {
     data.test_split().count().min(MAX_OUTPUTS / spec.network.classes)
 }
 
+/// Gathers the outputs for blocks of samples.
+pub(super) struct OutputRows<'a> {
+    spec: &'a Spec,
+    rows: Array2<f32>,
+}
+
+impl<'a> OutputRows<'a> {
+    pub(super) fn new(spec: &'a Spec) -> Self {
+        Self { spec, rows: Array2::zeros((0, spec.network.classes)) }
+    }
+
+    /// `quick` has the outputs and the percentage of any quick member.
+    pub(super) fn add(&mut self, answers: &Answers, quick: Option<(Array2<f32>, u8)>) {
+        let mut outputs = probabilities(self.spec, &answers.softmax);
+        if let Some((of_quick, percent)) = quick {
+            outputs = weighted_mean(outputs, &of_quick, percent);
+        }
+        self.rows.append(Axis(0), outputs.view()).expect("both have a column for each output");
+    }
+
+    pub(super) fn measure(self, values: Array2<f64>) -> Result<Measured, MismatchError> {
+        Measured::new(self.spec.target(), self.rows, values)
+    }
+}
+
 /// The outputs for the first test samples of a set, and their true values.
 #[derive(Debug)]
 pub(crate) struct Measured {
@@ -33,7 +58,7 @@ pub(crate) struct Measured {
 }
 
 impl Measured {
-    pub(super) fn new(
+    fn new(
         target: &Target,
         outputs: Array2<f32>,
         values: Array2<f64>,

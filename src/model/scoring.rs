@@ -8,15 +8,14 @@ use std::{
 };
 
 use ffp2p_proto::{SCORE_PARTS, Score};
-use ndarray::{Array2, Axis};
+use ndarray::Array2;
 
 use super::{
-    judgement::probabilities,
-    measured::{Measured, metrics_event, scored_count},
+    measured::{OutputRows, metrics_event, scored_count},
     results::Results,
     tuning::{
         comparison::Comparison,
-        ensemble::{mix_into, weighted_mean},
+        ensemble::mix_into,
         quick_file::{baseline_answers, quick_target, recorded_for_test},
         validated::result_target,
     },
@@ -124,17 +123,14 @@ fn measure<L: Layers>(
         result.set_target(result_target(spec, top, percent));
         quick = recorded_for_test(spec).zip(Some(percent)).filter(|_| percent > 0);
     }
-    let mut outputs = Array2::zeros((0, spec.network.classes));
+    let mut outputs = OutputRows::new(&result);
     let pixels = |samples: &[u32]| data.test_batch(samples, workers.count());
-    each_block(layers, pixels, &samples, workers, |_, answers| {
-        let more = probabilities(&result, &answers.softmax);
-        outputs.append(Axis(0), more.view()).expect("both have a column for each output");
+    each_block(layers, pixels, &samples, workers, |samples, answers| {
+        let quick = quick.as_ref().map(|(recorded, percent)| (recorded.rows(&samples), *percent));
+        outputs.add(answers, quick);
     })?;
-    if let Some((recorded, percent)) = quick {
-        outputs = weighted_mean(outputs, &recorded.rows(&samples), percent);
-    }
     let values = data.test_split().values(samples.iter().map(|sample| *sample as usize));
-    let measured = Measured::new(result.target(), outputs, values).expect("the target is no class");
+    let measured = outputs.measure(values).expect("the target is no class");
     Ok((measured.to_score(epoch), Vec::from_iter(is_last.then(|| measured.final_event()))))
 }
 

@@ -1,6 +1,6 @@
 //! Scores a model on the test samples of a set.
 
-use ndarray::{Array2, Axis};
+use ndarray::Array2;
 
 use super::Model;
 use crate::{
@@ -8,12 +8,12 @@ use crate::{
     data::{Background, Data, Images, Label, gather},
     ff::{Answers, Evaluation, Metrics, Workers},
     model::{
-        judgement::{Judgement, probabilities},
+        judgement::Judgement,
         labels::{MismatchError, labels_in, values_in},
-        measured::{Measured, scored_count},
+        measured::{Measured, OutputRows, scored_count},
         results::Results,
         scoring::each_block,
-        tuning::ensemble::{mix_into, weighted_mean},
+        tuning::ensemble::mix_into,
     },
 };
 
@@ -108,21 +108,12 @@ impl Model {
         }
         let count = scored_count(&self.spec, data);
         let values = values_in(&self.spec, data, count)?;
-        let mut outputs = Array2::zeros((0, self.spec.network.classes));
-        self.answer_tests(
-            data,
-            &Vec::from_iter(0..count as u32),
-            workers,
-            progress,
-            |_, answers, quick| {
-                let mut more = probabilities(&self.spec, &answers.softmax);
-                if let Some((of_quick, percent)) = quick {
-                    more = weighted_mean(more, &of_quick, percent);
-                }
-                outputs.append(Axis(0), more.view()).expect("both have a column for each output");
-            },
-        )?;
-        Measured::new(self.spec.target(), outputs, values)
+        let mut outputs = OutputRows::new(&self.spec);
+        let all = Vec::from_iter(0..count as u32);
+        self.answer_tests(data, &all, workers, progress, |_, answers, quick| {
+            outputs.add(answers, quick);
+        })?;
+        outputs.measure(values)
     }
 
     /// `done` gets blocks of these test samples, the network's answers, and the outputs and the percentage of any quick member.
