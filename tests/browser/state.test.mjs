@@ -163,6 +163,7 @@ test('the metrics of a number are those of the latest epoch, until the result ha
   const scored = (epoch, r2) => ({ event: 'metrics', epoch, samples: 9, metrics: { mae: 12345.6, r2 } });
   const words = (...events) => metricsInWords(latestMetrics(after(...events).state).metrics);
   assert.equal(words(scored(2, -0.25), scored(1, 0.5)), 'R² -0.250, MAE 12,346');
+  assert.equal(words(scored(1, -1e-5)), 'R² 0.000, MAE 12,346');
   assert.equal(words(scored(1, 0.5), { event: 'final-metrics', test: { metrics: { r2: 0.75, mae: 0.012345678 } } }), 'R² 0.750, MAE 0.01235');
   assert.equal(latestMetrics(after({ event: 'eval', epoch: 1, softmax_accuracy: 1 }).state), null);
 });

@@ -24,7 +24,7 @@ export const share = (value) => percent(value, 1);
 
 /** @type {Kind[]} The main one of each task comes first. */
 const KINDS = [
-  { key: 'r2', name: 'R²', show: (value) => value.toFixed(3) },
+  { key: 'r2', name: 'R²', show: (value) => value.toFixed(3).replace('-0.000', '0.000') },
   { key: 'mae', name: 'MAE', show: rounded, hasUnit: true },
   { key: 'rmse', name: 'RMSE', show: rounded, hasUnit: true },
   { key: 'coverage', name: 'in the 90 % interval', show: share, isShare: true },
