@@ -53,6 +53,15 @@ pub(crate) fn renew_start(mut run: Run) -> Result<Run, ModelError> {
     }
 }
 
+/// Gives a run the initial weights of `other`, which has the same layers and outputs. The file is not read again.
+pub(crate) fn begin_like(mut run: Run, other: &Run) -> Result<Run, ModelError> {
+    let Some(start) = &other.start else { return Ok(run) };
+    let network = Network::from_tensors(run.spec.network.clone(), &start.network.tensors())?;
+    run.spec.start.clone_from(&other.spec.start);
+    run.start = Some(Start { file: start.file.clone(), network: network.into() });
+    Ok(run)
+}
+
 /// Judged by the first tensor alone, so that an error can name another that is missing.
 fn has_weights_for(pretrained: Pretrained, file: &[u8]) -> bool {
     let Ok(file) = SafeTensors::deserialize(file) else { return false };

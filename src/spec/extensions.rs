@@ -274,7 +274,7 @@ impl Spec {
     pub(super) fn without_late_findings(&self) -> Option<Self> {
         let has_profile =
             self.late_fit_inputs().is_some() && self.extensions().ood_detector.is_some();
-        let is_validated = !self.held_out().is_empty() && !self.target().is_class();
+        let is_validated = !self.held_out().is_empty() && self.target().needs_validation();
         let mut spec = (has_profile || is_validated).then(|| self.clone())?;
         if has_profile {
             spec.edit(|extensions| extensions.ood_detector = None);

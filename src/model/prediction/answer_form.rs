@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 use super::bulk::likeliest;
 use crate::{
-    data::{Spreadsheet, rounded},
+    data::{Spreadsheet, listed_names, rounded},
     ff::{Estimate, LabelSet, Target},
     spec::Spec,
     text::shown,
@@ -23,6 +23,12 @@ pub(crate) struct AnswerForm {
 /// The labels of an answer, the likeliest first.
 pub(super) fn present(labels: &LabelSet, row: ArrayView1<'_, f32>) -> Vec<usize> {
     likeliest(row, row.iter().filter(|probability| labels.is_present(**probability)).count())
+}
+
+/// As in `classes cat, dog` or `predicts price`.
+pub(crate) fn outputs_in_words(target: &Target, names: &[String]) -> String {
+    let lead = if target.is_class() { "classes" } else { "predicts" };
+    format!("{lead} {}", listed_names(names))
 }
 
 pub(super) fn estimate_in_words(Estimate { value, interval, .. }: Estimate) -> String {
@@ -55,7 +61,12 @@ impl AnswerForm {
         }
     }
 
-    /// Those, or else the likeliest ones that the user has asked for.
+    /// The probability of the answer, if that is a single class.
+    pub(crate) fn confidence(&self, row: ArrayView1<'_, f32>) -> Option<f32> {
+        self.target.is_class().then(|| row[likeliest(row, 1)[0]])
+    }
+
+    /// The answer, or else the likeliest classes or labels that the user has asked for.
     fn listed(&self, row: ArrayView1<'_, f32>) -> Vec<usize> {
         self.top.map_or_else(|| self.answer(row), |top| likeliest(row, top))
     }

@@ -19,7 +19,11 @@ use std::{
 };
 
 use self::image_classifier::ImageClassifier;
-pub(crate) use self::{answer_form::AnswerForm, ood_detector::OodDetector, texts::RowAnswers};
+pub(crate) use self::{
+    answer_form::{AnswerForm, outputs_in_words},
+    ood_detector::OodDetector,
+    texts::RowAnswers,
+};
 pub use self::{explanation::Explanation, predictor::Predictor, sorter::Sorter};
 use super::trained_network::Model;
 use crate::{

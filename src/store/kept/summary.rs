@@ -11,7 +11,10 @@ use crate::{
     data::listed_names,
     events::{Event, EventSink, Note, log_file, report_parts::RunFacts},
     ff::MetricValues,
-    model::report::quality::{EpochScore, Quality},
+    model::{
+        outputs_in_words,
+        report::quality::{EpochScore, Quality},
+    },
     spec::Spec,
     store::{KeptRun, StateDir},
     system::naming::host_name,
@@ -106,10 +109,10 @@ impl Summary {
     pub(crate) fn in_words(&self, spec: &Spec) -> String {
         let network = &spec.network;
         let objective = json!(spec.network.objective);
-        let classes = listed_names(&spec.form.names(network.classes));
+        let outputs = outputs_in_words(spec.target(), &spec.form.names(network.classes));
         let objective = objective.as_str().unwrap_or_default();
-        let kind = if spec.target().is_class() { "classes" } else { "predicts" };
-        let mut text = format!("{kind} {classes}; objective {objective}, seed {}", network.seed);
+
+        let mut text = format!("{outputs}; objective {objective}, seed {}", network.seed);
         if let Some((epoch, quality)) = self.epoch().zip(self.quality()) {
             text += &format!("; {} after epoch {epoch}", quality.precisely());
         }

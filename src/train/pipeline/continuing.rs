@@ -58,15 +58,16 @@ impl Pipeline<'_> {
             spec.set_target(model.spec.target().uncalibrated());
         }
         let run = Run { spec, data, start: None };
-        let run = if run.spec.target().is_class() {
-            begin_with(self.select(run, &settings, Stage::Train)?, path, file.into())?
-        } else {
+        // A calibration must be fitted to the continued network. Trials of classes start from scratch, which keeps their run ids.
+        let run = if run.spec.target().needs_validation() {
             let mut run =
                 self.select(begin_with(run, path, file.into())?, &settings, Stage::Train)?;
             if keeps_heads {
                 run.spec.set_target(less_confident(run.spec.target(), model.spec.target()));
             }
             renew_start(run)?
+        } else {
+            begin_with(self.select(run, &settings, Stage::Train)?, path, file.into())?
         };
         match model.spec.frozen_weights() {
             Some(weights) => self.with_profile(run, weights),

@@ -62,8 +62,8 @@ pub(crate) fn chooses_epochs(spec: &Spec) -> bool {
 
 /// Commands that spell out a run of version 0.2.0 must still name that run, so its inputs are excluded.
 fn applies(spec: &Spec) -> bool {
-    // Labels and numbers always need held-out samples. Convolutions answer them in their own last steps.
-    if !spec.target().is_class() {
+    // Convolutions answer held-out samples in their own last steps.
+    if spec.target().needs_validation() {
         return !spec.network.layers.is_convolutional();
     }
     let has_new_inputs = Column::are_detailed(&spec.form.table)
@@ -273,7 +273,7 @@ fn is_too_long(Run { spec, data, .. }: &Run) -> bool {
 
 /// The folds that a trial holds out in turn; 0 if the run gets no trials.
 fn folds_used(run @ Run { spec, data, .. }: &Run) -> usize {
-    if is_too_long(run) && spec.target().is_class() || data.shape().train < MIN_SAMPLES {
+    if is_too_long(run) && !spec.target().needs_validation() || data.shape().train < MIN_SAMPLES {
         return 0;
     }
     let used = ENOUGH_SAMPLES.div_ceil(data.shape().train as usize / FOLDS);

@@ -6,7 +6,7 @@ use crate::{
     data::{Data, Fold, Label, gather},
     events::Stage,
     ff::{Answers, Network, NetworkSpec, Target, Validation, Workers},
-    model::{Fit, HeldOut, renew_start},
+    model::{Fit, HeldOut, begin_like},
     spec::{Run, Spec, SpecBuilder},
     train::{
         schedule::{Schedule, right_outputs},
@@ -66,7 +66,7 @@ pub(super) struct Findings {
 
 impl Findings {
     pub(super) fn of(spec: &Spec, folds: Vec<TrialAnswers>) -> Option<Self> {
-        if spec.target().is_class() {
+        if !spec.target().needs_validation() {
             let folds = Vec::from_iter(folds.into_iter().map(TrialAnswers::into_classes));
             let Fit { loss, hundredths, .. } = Fit::of(&folds, spec.is_balanced());
             return Some(Self { loss, temperature: Some(hundredths), target: Target::Class });
@@ -109,8 +109,7 @@ impl TrainingFold {
         let mut run = settings.check(self.learnt.clone()).ok()?;
         // The answers of all folds must have one scale.
         run.spec.set_target(whole.spec.target().clone());
-        run.start.clone_from(&whole.start);
-        renew_start(run).ok()
+        begin_like(run, whole).ok()
     }
 
     fn answer(

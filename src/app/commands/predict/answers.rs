@@ -48,7 +48,7 @@ impl Answers {
 
     pub(super) fn count(&mut self, row: ArrayView1<'_, f32>, is_unfamiliar: bool) {
         let labels = self.form.answer(row);
-        let is_unsure = self.form.target().is_class() && row[labels[0]] < self.min_confidence;
+        let is_unsure = self.form.confidence(row).is_some_and(|own| own < self.min_confidence);
         self.summary.add(&labels, is_unfamiliar || is_unsure);
     }
 

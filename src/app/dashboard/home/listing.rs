@@ -18,6 +18,7 @@ use super::{
 use crate::{
     backbone::{Fallback, HubFile, NetworkChoice, missing_networks},
     data::{Column, listed_names},
+    model::outputs_in_words,
     project::{MAX_UNDO_STEPS, Project, Step, Trained, TrainingJob},
     spec::{Features, MANY_PHOTOS, siglip},
     store::{
@@ -76,8 +77,8 @@ pub(super) fn overview(session: &Session) -> Value {
         let Ok(trained) = project.trained() else { continue };
         let changed = if trained.is_changed() { "; changed since training" } else { "" };
         let spec = &trained.model().spec;
-        let kind = if spec.target().is_class() { "classes" } else { "predicts" };
-        let about = format!("{kind} {}{changed}", listed_names(&trained.names()));
+
+        let about = outputs_in_words(spec.target(), &trained.names()) + changed;
         let run = spec.run_id();
         // A contributor's project has the model of a run that another machine started.
         owned.push(run);

@@ -29,7 +29,7 @@ impl NetworkSpec {
             return Err(SpecError::Width(width));
         }
         let validated = usize::from(self.layers.validation_steps()).saturating_mul(self.batch_size);
-        let calibrates = !self.target().is_class()
+        let calibrates = self.target().needs_validation()
             && self.layers.is_convolutional()
             && self.shards_per_layer == 1;
         if validated > 0

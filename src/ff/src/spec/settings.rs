@@ -203,8 +203,8 @@ impl NetworkSpec {
     pub fn check(&self) -> Result<(), SpecError> {
         self.check_layers()?;
         let most = if self.objective == Objective::Goodness { BYTE_CLASSES } else { LABEL_CLASSES };
-        let least = if self.target().is_class() { 2 } else { 1 };
-        if !(least..=most).contains(&self.classes) {
+
+        if !(self.target().min_outputs()..=most).contains(&self.classes) {
             return Err(SpecError::Classes(self.classes));
         }
         let input = self.layers.map(0).values();

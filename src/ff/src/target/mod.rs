@@ -1,6 +1,7 @@
 //! What a network predicts: a class, a set of labels, or a number.
 //!
-//! Rule: only this folder knows how they differ in loss, metric and answer. Training ignores the calibration.
+//! Rule: the loss, the outputs and the calibration of each kind are only here. Training ignores the calibration.
+//! Classes are scored by counts and calibrated by a temperature instead, as their released files and events require.
 
 mod calibration;
 mod class;
@@ -87,6 +88,18 @@ impl Target {
     #[must_use]
     pub fn is_class(&self) -> bool {
         *self == Self::Class
+    }
+
+    /// Whether its answers are unusable until [`Target::calibrated`] has fitted a threshold or an interval to held-out samples.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn needs_validation(&self) -> bool {
+        self.elementwise().is_some()
+    }
+
+    /// The fewest outputs of a network.
+    pub(crate) fn min_outputs(&self) -> usize {
+        if self.is_class() { 2 } else { 1 }
     }
 
     /// Its scale, if it is a number.

@@ -11,7 +11,7 @@ use crate::onnx::{OnnxGraph, OnnxValue};
 
 /// One number in this many, at either end, may be an outlier.
 const TAIL: usize = 200;
-/// It counts as lying at most this many ranges of the others beyond them, so that a typo cannot flatten the rest.
+/// Outliers are clipped at this multiple of the other numbers' range, so that a typo cannot flatten the rest.
 const REACH: f64 = 3.0;
 /// Keeps the sums of powers finite.
 const MAX_MAGNITUDE: f64 = 1e100;
@@ -23,7 +23,7 @@ const HUBER: f64 = 3.0;
 const FLOOR: f64 = 0.05;
 /// Above this logit the Poisson loss goes on as a line, so that it stays finite.
 const MAX_LOGIT: f64 = 20.0;
-/// An answer has this many digits after the first of the unit. The network computes no more.
+/// Answers are rounded this many decimal places below the unit, which is the precision of an `f32`.
 const DIGITS: i32 = 6;
 /// An interval misses one sample in this many on either side.
 const MISSED: usize = 20;

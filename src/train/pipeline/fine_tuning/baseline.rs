@@ -96,7 +96,7 @@ impl Pipeline<'_> {
         mut run: Run,
     ) -> Result<Run, ModelError> {
         let Run { spec, data, .. } = &mut run;
-        if spec.target().is_class()
+        if !spec.target().needs_validation()
             || !spec.network.layers.is_convolutional()
             || spec.baseline().is_some()
         {
