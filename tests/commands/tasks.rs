@@ -192,18 +192,18 @@ fn a_target_that_varies_only_in_the_test_split_is_named() {
     let folder = folder.path();
     fs::create_dir(folder.join("set")).unwrap();
     let cases = [
-        ("regression", ["1.5", "1.5"], ["1.5", "2.5"], "y"),
-        ("multilabel", ["a", "b"], ["a;rare", "b"], "rare"),
+        ("regression", ["1.5", "1.5"], ["1.5", "2.5"], "`y` is the same"),
+        ("multilabel", ["a", "b"], ["a;rare", "b"], "labelled rare,"),
     ];
-    for (task, train, test, constant) in cases {
+    for (task, train, test, warning) in cases {
         for (file, cells, shift) in [("train", train, 0), ("test", test, 100)] {
             let row = |at: usize| format!("{}.5,{}\n", shift + at * 7 % 61, cells[at % 2]);
             let table = format!("x,y\n{}", String::from_iter((0..60).map(row)));
             fs::write(folder.join(format!("set/{file}.csv")), table).unwrap();
         }
         let line = format!("train --json --data=set --target=y --epochs=1 --task={task}");
-        let trained = run(folder, &line);
-        assert!(trained.out.contains(&format!("alike in {constant},")), "{trained:?}");
+        let warnings = last(&run(folder, &line), "warnings")["data"].to_string();
+        assert!(warnings.contains(warning), "{warnings}");
     }
 }
 

@@ -123,10 +123,9 @@ impl RunNotes {
         });
     }
 
-    /// Says what cannot be learnt, and at the end what the accuracy hides.
+    /// Says at the end what the accuracy hides.
     pub(crate) fn explain_score(&mut self, run: &Run) {
         self.unexplained = (!run.data.is_drawn()).then(|| run.spec.clone());
-        self.first.extend(run.data.constant_target_warning().map(Note::new));
         if run.data.shape().test == 0 {
             self.last.push(Note::new(NO_SCORE));
         } else if run.spec.split_record().is_some_and(SplitRecord::may_leak) {

@@ -99,10 +99,13 @@ impl Source {
             }
         }
         .map_err(DataError::or_pointer)?;
-        if trains_on_all && data.shape().test > 0 {
-            return data.without_test_split().map_err(unreadable(self.to_string().as_ref()));
-        }
-        Ok(data)
+        let data = if trains_on_all && data.shape().test > 0 {
+            data.without_test_split().map_err(unreadable(self.to_string().as_ref()))?
+        } else {
+            data
+        };
+        let remark = data.constant_target_remark().filter(|_| !reading.test_only);
+        Ok(data.with_remark(remark))
     }
 
     /// Only tables and lists of files can have other targets than classes.

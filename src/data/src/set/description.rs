@@ -3,6 +3,7 @@
 use super::{Data, Split, sample_kind::SampleKind};
 use crate::{
     label::targets::{Targets, Task},
+    source::remark::Remark,
     summary::{counted, describe_set, found_line, listed_names, rounded},
 };
 
@@ -29,17 +30,26 @@ impl Data {
         }
     }
 
-    /// Names the number or the labels in which no two training samples differ.
-    #[doc(hidden)]
-    pub fn constant_target_warning(&self) -> Option<String> {
+    /// Names the number or the labels that do not vary in the training split.
+    pub(crate) fn constant_target_remark(&self) -> Option<Remark> {
         let targets = self.train_split().targets()?;
         let names = self.names().iter().enumerate();
         let constant = names.filter(|(output, _)| targets.is_constant(*output));
         let constant = Vec::from_iter(constant.map(|(_, name)| name.clone()));
-        (!constant.is_empty()).then(|| format!(
-            "all training samples are alike in {}, so the model cannot learn that; add samples that differ",
-            listed_names(&constant)
-        ))
+        if constant.is_empty() {
+            return None;
+        }
+        let found = if self.task() == Task::Regression {
+            format!("{} is the same in all training samples", self.target_in_words())
+        } else {
+            format!(
+                "either none or all of the training samples are labelled {}",
+                listed_names(&constant)
+            )
+        };
+        Some(Remark::Doubt(format!(
+            "{found}, so the model cannot learn that (add samples that differ)"
+        )))
     }
 
     fn describe(&self, kind: Option<SampleKind>) -> String {
