@@ -33,7 +33,7 @@ impl EpochScore {
 
 impl Quality {
     /// As in `93.1 %` or `R² 0.812`.
-    pub(crate) fn main_figure(&self) -> String {
+    pub(crate) fn main_metric(&self) -> String {
         match self {
             Self::Accuracy(share) => percent(Some(*share)),
             Self::Metrics(metrics) => metrics_in_words(metrics, 1),
@@ -42,7 +42,7 @@ impl Quality {
 
     /// As in `93.1 % right`.
     pub(crate) fn in_short(&self) -> String {
-        self.main_figure() + if matches!(self, Self::Accuracy(_)) { " right" } else { "" }
+        self.main_metric() + if matches!(self, Self::Accuracy(_)) { " right" } else { "" }
     }
 
     /// As in `accuracy 93.10 %`.

@@ -111,7 +111,6 @@ impl Summary {
         let objective = json!(spec.network.objective);
         let outputs = outputs_in_words(spec.target(), &spec.form.names(network.classes));
         let objective = objective.as_str().unwrap_or_default();
-
         let mut text = format!("{outputs}; objective {objective}, seed {}", network.seed);
         if let Some((epoch, quality)) = self.epoch().zip(self.quality()) {
             text += &format!("; {} after epoch {epoch}", quality.precisely());

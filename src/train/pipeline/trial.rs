@@ -66,7 +66,7 @@ pub(super) struct Findings {
 
 impl Findings {
     pub(super) fn of(spec: &Spec, folds: Vec<TrialAnswers>) -> Option<Self> {
-        if !spec.target().needs_validation() {
+        if spec.target().is_class() {
             let folds = Vec::from_iter(folds.into_iter().map(TrialAnswers::into_classes));
             let Fit { loss, hundredths, .. } = Fit::of(&folds, spec.is_balanced());
             return Some(Self { loss, temperature: Some(hundredths), target: Target::Class });

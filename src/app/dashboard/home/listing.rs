@@ -77,7 +77,6 @@ pub(super) fn overview(session: &Session) -> Value {
         let Ok(trained) = project.trained() else { continue };
         let changed = if trained.is_changed() { "; changed since training" } else { "" };
         let spec = &trained.model().spec;
-
         let about = outputs_in_words(spec.target(), &trained.names()) + changed;
         let run = spec.run_id();
         // A contributor's project has the model of a run that another machine started.

@@ -98,7 +98,7 @@ pub(crate) fn run_table(runs: impl IntoIterator<Item = RunRow>) -> Table<7> {
             run.name.unwrap_or_else(|| "-".to_owned()),
             run.state.to_owned(),
             format!("{} %", run.percent_done),
-            run.quality.map_or_else(|| "-".to_owned(), |quality| quality.main_figure()),
+            run.quality.map_or_else(|| "-".to_owned(), |quality| quality.main_metric()),
             run.machines.to_string(),
             run.age_seconds.map_or_else(|| "-".to_owned(), |age| duration(age as f64)),
         ]);

@@ -203,7 +203,6 @@ impl NetworkSpec {
     pub fn check(&self) -> Result<(), SpecError> {
         self.check_layers()?;
         let most = if self.objective == Objective::Goodness { BYTE_CLASSES } else { LABEL_CLASSES };
-
         if !(self.target().min_outputs()..=most).contains(&self.classes) {
             return Err(SpecError::Classes(self.classes));
         }

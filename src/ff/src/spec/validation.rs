@@ -27,7 +27,7 @@ impl NetworkSpec {
     }
 
     fn validation_step_len(&self) -> usize {
-        let parts = if self.target().needs_validation() { 2 } else { 1 };
+        let parts = if self.target().is_class() { 1 } else { 2 };
         1 + parts * self.batch_size * self.classes
     }
 

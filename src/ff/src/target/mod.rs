@@ -90,7 +90,7 @@ impl Target {
         *self == Self::Class
     }
 
-    /// Whether its answers are unusable until [`Target::calibrated`] has fitted a threshold or an interval to held-out samples.
+    /// Whether it has a threshold or an interval, which [`Target::calibrated`] fits to held-out samples.
     #[doc(hidden)]
     #[must_use]
     pub fn needs_validation(&self) -> bool {

@@ -11,7 +11,7 @@ use crate::onnx::{OnnxGraph, OnnxValue};
 
 /// One number in this many, at either end, may be an outlier.
 const TAIL: usize = 200;
-/// Outliers are clipped at this multiple of the other numbers' range, so that a typo cannot flatten the rest.
+/// Outliers are clipped this many times the range of the rest beyond its ends, so that a typo cannot flatten the rest.
 const REACH: f64 = 3.0;
 /// Keeps the sums of powers finite.
 const MAX_MAGNITUDE: f64 = 1e100;

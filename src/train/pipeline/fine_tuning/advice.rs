@@ -43,7 +43,7 @@ fn times(seconds: f64, speedup: f64) -> String {
 pub(crate) fn baseline_note(run: &Run) -> Option<Note> {
     let (quality, samples) = baseline_quality(run)?;
     let score =
-        (samples > 0).then(|| format!(", with {} on the test photos", quality.main_figure()));
+        (samples > 0).then(|| format!(", with {} on the test photos", quality.main_metric()));
     let score = score.unwrap_or_default();
     let message = format!(
         "the quick model is ready{score}; `ffp2p export --now` gives it while the tuning lasts"
