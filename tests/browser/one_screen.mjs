@@ -181,7 +181,9 @@ async function table(page) {
   await shows(page, 'notes', 'Mostly missed: “ill”', 'a missed class stands beside the accuracy');
   await suitsEverybody(page, 'table');
   await page.getByLabel('The column to learn').selectOption('weight');
-  await shows(page, 'found', 'Choose another label column.', 'a column that cannot be learnt gets a plain sentence');
+  await until(page, 'a column of fractions is taken for a number', () => document.getElementById('task').value === 'regression');
+  await page.getByLabel('It holds').selectOption('one class');
+  await shows(page, 'found', 'Learn it as a number, or choose another label column.', 'a column that cannot be learnt gets a plain sentence');
 }
 
 async function helping(browser, host) {

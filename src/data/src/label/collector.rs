@@ -173,7 +173,7 @@ impl Collector {
             && self.names.keys().filter(|name| is_fraction(name)).count() * 2 > self.names.len()
         {
             return Err(format!(
-                "the labels are fractions; give --task regression, or {OTHER_COLUMN}"
+                "the labels are fractions; learn them as a number (--task regression), or {OTHER_COLUMN}"
             ));
         }
         let sorted = self.sorted_names();

@@ -105,8 +105,8 @@ impl Classes {
         let error_at = |row, reason| Err(sheet.error_at(row, Some(column), reason).into());
         let quantity_at = |row, finding: &str| {
             let reason = format!(
-                "{finding}, and classes are names or whole numbers; a quantity needs --task regression; \
-                 otherwise, choose another label column (--target COLUMN)"
+                "{finding}, and classes are names or whole numbers; learn it as a number \
+                 (--task regression), or choose another label column (--target COLUMN)"
             );
             Err(Refusal::no_classes(sheet.error_at(row, Some(column), reason), true))
         };
@@ -257,7 +257,8 @@ impl Naming {
 
 /// Ends the refusal of too many classes, if they look like several labels.
 fn multilabel_advice(names: &[String]) -> &'static str {
-    first_joined(names).map_or("", |_| "; if a cell has several labels, give --task multilabel")
+    first_joined(names)
+        .map_or("", |_| "; if a cell has several labels, learn them as such (--task multilabel)")
 }
 
 /// The number in a label without a unit: `3rd` and `5 stars` are names.

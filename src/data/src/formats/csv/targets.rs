@@ -131,7 +131,7 @@ fn check_numbers(sheet: &Sheet, column: usize) -> Result<(), DataError> {
     let are_most = others.clone().count() * 2 > filled.count();
     let Some(row) = others.next().filter(|_| are_most) else { return Ok(()) };
     let reason = format!(
-        "regression needs numbers, but most cells are like `{:.40}`; name a column of numbers with --target COLUMN",
+        "regression needs numbers, but most cells are like `{:.40}`; choose a column of numbers (--target COLUMN)",
         shown(sheet.cell(row, column))
     );
     Err(sheet.error_at(None, Some(column), reason))

@@ -64,7 +64,7 @@ impl Spellings {
             let most = thousands(MAX_CLASSES as u64);
             let reason = format!(
                 "too many different labels, at most {most}; choose another label column (--target COLUMN), or \
-                 give --task regression for a number or --task multilabel for several labels"
+                 learn it as a number (--task regression) or as several labels (--task multilabel)"
             );
             let error = block.error_at(None, Some(column), reason);
             return Err(Refusal::no_classes(error, block.number(row, column).is_some()));

@@ -245,7 +245,7 @@ impl<'a> Objects<'a> {
             let may_be_labels =
                 needed.is_some() && expected.task.is_classification() && !expected.is_question;
             let advice = if may_be_labels {
-                "; if they are several labels, give --task multilabel"
+                "; if they are several labels, learn them as such (--task multilabel)"
             } else {
                 ""
             };
