@@ -21,15 +21,16 @@ fn kept(model: &Model) -> usize {
 
 /// The labels of the `top` likeliest classes, in that order.
 pub(crate) fn likeliest(row: ArrayView1<'_, f32>, top: usize) -> Vec<usize> {
-    let mut classes = Vec::from_iter(0..row.len());
-    let by_rank =
-        |one: &usize, other: &usize| row[*other].total_cmp(&row[*one]).then(one.cmp(other));
+    let mut classes = Vec::from_iter(row.iter().copied().zip(0..));
+    let by_rank = |one: &(f32, usize), other: &(f32, usize)| {
+        other.0.total_cmp(&one.0).then_with(|| one.1.cmp(&other.1))
+    };
     if top < classes.len() {
         classes.select_nth_unstable_by(top, by_rank);
         classes.truncate(top);
     }
-    classes.sort_by(by_rank);
-    classes
+    classes.sort_unstable_by(by_rank);
+    classes.into_iter().map(|(_, label)| label).collect()
 }
 
 #[derive(Clone, Debug, PartialEq)]
