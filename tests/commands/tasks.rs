@@ -192,8 +192,8 @@ fn a_target_that_varies_only_in_the_test_split_is_named() {
     let folder = folder.path();
     fs::create_dir(folder.join("set")).unwrap();
     let cases = [
-        ("regression", ["1.5", "1.5"], ["1.5", "2.5"], "`y` is the same"),
-        ("multilabel", ["a", "b"], ["a;rare", "b"], "labelled rare,"),
+        ("regression", ["0.0", "-0.0"], ["1.5", "2.5"], "`y` is the same"),
+        ("multilabel", ["a", "b"], ["a;rare", "b"], "on none (rare)"),
     ];
     for (task, train, test, warning) in cases {
         for (file, cells, shift) in [("train", train, 0), ("test", test, 100)] {

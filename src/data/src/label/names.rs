@@ -137,7 +137,7 @@ pub(crate) fn quantity_refusal(column: &str, labels: &BTreeMap<String, usize>) -
     let refusal = |range: &str| {
         format!(
             "its {count} different numbers{range} look like a quantity; learn it as a number \
-             (--task regression); if they are classes, name the column `label` or give --classes {count}"
+             (--task regression); if they are classes, name the column `label` (or give --classes {count})"
         )
     };
     let Some(numbers) = labels.keys().map(number).collect::<Option<Vec<i64>>>() else {

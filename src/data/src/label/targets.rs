@@ -161,7 +161,7 @@ impl Targets {
     /// Whether there are samples, and all have the same value for this output.
     pub(crate) fn is_constant(&self, output: usize) -> bool {
         let mut values = self.column(output);
-        values.next().is_some_and(|first| values.all(|value| value.total_cmp(&first).is_eq()))
+        values.next().is_some_and(|first| values.all(|value| value == first))
     }
 
     pub(crate) fn select(&self, samples: impl Iterator<Item = usize>) -> Self {

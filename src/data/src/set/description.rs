@@ -43,7 +43,7 @@ impl Data {
             format!("{} is the same in all training samples", self.target_in_words())
         } else {
             format!(
-                "either none or all of the training samples are labelled {}",
+                "some labels are on all training samples or on none ({})",
                 listed_names(&constant)
             )
         };

@@ -161,7 +161,8 @@ impl Rows<'_> {
         let values: BTreeSet<&str> = labels.iter().map(String::as_str).collect();
         if let Some(odd) = values.iter().find(|value| is_quantity(value) || value.len() > MAX_LABEL)
         {
-            let advice = if is_quantity(odd) { ", or --task regression" } else { "" };
+            let advice =
+                if is_quantity(odd) { ", or learn a number (--task regression)" } else { "" };
             let odd = shown(odd);
             return Err(error(format!(
                 "has values such as `{odd:.40}` in {name}; give classes there{advice}"
@@ -209,7 +210,7 @@ impl Rows<'_> {
 
     fn several(&self, row: usize, labels: &str) -> String {
         format!(
-            "gives {} several labels ({:.100}), where a file has one class; keep one label for each, or give --task multilabel",
+            "gives {} several labels ({:.100}), where a file has one class; keep one label for each, or learn them all (--task multilabel)",
             self.name_of(row),
             shown(labels)
         )

@@ -72,7 +72,7 @@ impl<'a> Verdict<'a> {
             return Ok(verdict);
         };
         Err(format!(
-            "{} gives {} several labels ({}), where a file has one class; keep one label for each, or give --task multilabel",
+            "{} gives {} several labels ({}), where a file has one class; keep one label for each, or learn them all (--task multilabel)",
             list.name(),
             shown(&images[image].text),
             listed(votes.keys().map(|label| shown(label).into_owned()))
