@@ -169,6 +169,8 @@ def main():
     if len(sys.argv) != 5:
         sys.exit(__doc__)
     programs, nodes = [os.path.abspath(it) for it in sys.argv[1:]], {}
+    # A background job ignores SIGINT, and the nodes would inherit that.
+    signal.signal(signal.SIGINT, signal.default_int_handler)
     subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
     with tempfile.TemporaryDirectory(ignore_cleanup_errors=True) as work:
         try:
