@@ -29,7 +29,7 @@ from sklearn.pipeline import make_pipeline, make_union
 from sklearn.preprocessing import MultiLabelBinarizer, StandardScaler
 
 TEXT_ENCODER = "sentence-transformers/all-MiniLM-L6-v2"
-PHOTO_ENCODER = "facebook/dinov2-small"
+DEFAULT_PHOTO_ENCODER = "google/siglip-base-patch16-224"
 BATCH = 32
 TIMED_CLASSES = 4
 
@@ -66,14 +66,16 @@ def tf_idf(data: Set) -> float:
     return data.score(make_pipeline(make_union(words, characters), model), data.rows.text.fillna(""))
 
 
-def features(data: Set) -> np.ndarray:
-    """The mean of a text's tokens, or the class token of a photo."""
+def features(data: Set, photo_encoder: str) -> np.ndarray:
+    """The mean of a text's tokens, or the pooled output for a photo."""
     import torch
     from transformers import AutoImageProcessor, AutoModel, AutoTokenizer
 
     has_texts = "text" in data.rows
-    network = AutoModel.from_pretrained(TEXT_ENCODER if has_texts else PHOTO_ENCODER)
-    prepare = AutoTokenizer.from_pretrained(TEXT_ENCODER) if has_texts else AutoImageProcessor.from_pretrained(PHOTO_ENCODER)
+    network = AutoModel.from_pretrained(TEXT_ENCODER if has_texts else photo_encoder)
+    # SigLIP comes with a second network, for texts.
+    network = getattr(network, "vision_model", network)
+    prepare = AutoTokenizer.from_pretrained(TEXT_ENCODER) if has_texts else AutoImageProcessor.from_pretrained(photo_encoder)
     found = []
     with torch.inference_mode():
         for start in range(0, len(data.rows), BATCH):
@@ -89,19 +91,19 @@ def features(data: Set) -> np.ndarray:
     return torch.cat(found).numpy()
 
 
-def linear(data: Set) -> float:
+def linear(data: Set, photo_encoder: str) -> float:
     """With the penalty that cross-validation on the training rows prefers."""
     model = RidgeCV(np.logspace(0, 5, 11))
     if data.has_labels:
         each = OneVsRestClassifier(LogisticRegression(class_weight="balanced", max_iter=1000))
         model = GridSearchCV(each, {"estimator__C": [0.01, 0.1, 1]}, scoring="f1_micro", cv=3)
-    return data.score(make_pipeline(StandardScaler(), model), features(data))
+    return data.score(make_pipeline(StandardScaler(), model), features(data, photo_encoder))
 
 
-def rivals(data: Set) -> dict[str, float]:
+def rivals(data: Set, photo_encoder: str) -> dict[str, float]:
     if "text" in data.rows:
-        return {"linear": linear(data), "TF-IDF": tf_idf(data)}
-    return {"linear": linear(data)} if "file" in data.rows else {"boosting": boosting(data)}
+        return {"linear": linear(data, photo_encoder), "TF-IDF": tf_idf(data)}
+    return {"linear": linear(data, photo_encoder)} if "file" in data.rows else {"boosting": boosting(data)}
 
 
 def train(program: str, folder: Path, flags: list[str]) -> tuple[list[dict[str, Any]], float]:
@@ -132,6 +134,7 @@ def main() -> None:
     parser.add_argument("sets", nargs="+", type=Path)
     parser.add_argument("--timing", action="store_true")
     parser.add_argument("--no-rivals", action="store_true")
+    parser.add_argument("--photo-encoder", default=DEFAULT_PHOTO_ENCODER, help="the linear model's network; match it to --features")
     args, flags = parser.parse_known_args()
     for folder in args.sets:
         data = Set(folder)
@@ -140,7 +143,7 @@ def main() -> None:
         (metrics,) = (event["test"]["metrics"] for event in events if event["event"] == "final-metrics")
         found = {name: metrics[name] for name in ("r2", "coverage", "micro_f1") if name in metrics}
         if not args.no_rivals:
-            found |= rivals(data)
+            found |= rivals(data, args.photo_encoder)
         if args.timing:
             # Both runs find the features in the cache, which makes the ratio as large as it gets.
             found["time"] = train(args.program, folder, [task, *flags])[1] / seconds_with_classes(args.program, data, flags)
