@@ -193,7 +193,7 @@ fn a_target_that_varies_only_in_the_test_split_is_named() {
     fs::create_dir(folder.join("set")).unwrap();
     let cases = [
         ("regression", ["0.0", "-0.0"], ["1.5", "2.5"], "`y` is the same"),
-        ("multilabel", ["a", "b"], ["a;rare", "b"], "on none (rare)"),
+        ("multilabel", ["a", "b"], ["a;rare", "b"], "labels (rare) are on all"),
     ];
     for (task, train, test, warning) in cases {
         for (file, cells, shift) in [("train", train, 0), ("test", test, 100)] {

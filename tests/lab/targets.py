@@ -4,7 +4,8 @@
 
 A SET is a folder that `target_sets.py` wrote. Flags go to `ffp2p train`. Tables are compared with gradient boosting, texts with
 TF-IDF, and texts and photos with a linear model on the features of the same network. `--timing` also trains on the same inputs
-with classes, and gives the ratio of the times. Needs pandas and scikit-learn, and for texts and photos torch and transformers.
+with classes, and gives the ratio of the times. With `--features`, name that network in `--photo-encoder` too.
+Needs pandas and scikit-learn, and for texts and photos torch and transformers.
 """
 
 import argparse

@@ -40,16 +40,16 @@ impl Data {
             return None;
         }
         let found = if self.task() == Task::Regression {
-            format!("{} is the same in all training samples", self.target_in_words())
+            let target = self.target_in_words();
+            format!("{target} is the same in all training samples, so the model cannot learn it")
         } else {
+            let labels = listed_names(&constant);
             format!(
-                "some labels are on all training samples or on none ({})",
-                listed_names(&constant)
+                "some labels ({labels}) are on all training samples or on none, \
+                 so the model cannot learn them"
             )
         };
-        Some(Remark::Doubt(format!(
-            "{found}, so the model cannot learn that (add samples that differ)"
-        )))
+        Some(Remark::Doubt(format!("{found} (add samples that differ)")))
     }
 
     fn describe(&self, kind: Option<SampleKind>) -> String {

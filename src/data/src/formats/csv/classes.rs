@@ -137,7 +137,8 @@ impl Classes {
         }
         if is_varied && count > MANY_NAMES && least > 1 && hints.refuses_quantities() {
             let advice = format!(
-                "choose another label column (--target COLUMN), or give --classes {count}{}",
+                "choose another label column (--target COLUMN); \
+                 if they are classes, give --classes {count}{}",
                 multilabel_advice(&names)
             );
             return error_at(
