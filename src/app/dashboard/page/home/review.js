@@ -100,8 +100,11 @@ export async function drawReview(project) {
   $('cell-title').hidden = true;
   try {
     own.guesses = Object.entries(await ask(project, 'review')).map(([photo, guess]) => ({ photo, ...guess }));
+    if (review !== own || !project.isOpen) return;
+    // Any redraw shows the score from now on, so the matrix must not wait for the refresh.
+    project.draw(project);
     // The review has added its score to the project's history.
-    if (review === own && project.isOpen) await project.refresh();
+    await project.refresh();
   } catch (error) {
     if (review === own) $('review-words').textContent = plain(error.message).text;
   }
