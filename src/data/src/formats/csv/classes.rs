@@ -136,18 +136,13 @@ impl Classes {
             return quantity_at(None, "most of its numbers are different");
         }
         if is_varied && count > MANY_NAMES && least > 1 && hints.refuses_quantities() {
-            let advice = format!(
-                "choose another label column (--target COLUMN); \
-                 if they are classes, give --classes {count}{}",
+            let reason = format!(
+                "{} different labels, most of them in a single row; choose another label column \
+                 (--target COLUMN); if they are classes, give --classes {count}{}",
+                thousands(count as u64),
                 multilabel_advice(&names)
             );
-            return error_at(
-                None,
-                format!(
-                    "{} different labels, most of them in a single row; {advice}",
-                    thousands(count as u64)
-                ),
-            );
+            return error_at(None, reason);
         }
         if count < least {
             let Some(found) = names.first().map(|name| shown(name)) else {
