@@ -6,10 +6,23 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
+import { setTimeout } from 'node:timers/promises';
 
 import { PATIENCE, launch } from './browser.mjs';
 
+const POLL_INTERVAL = 100; // milliseconds
+
 const ip = (...words) => execFileSync('ip', words, { encoding: 'utf8' });
+
+/** A new link gets its IPv6 address late, and Chromium aborts its requests when an address changes. */
+async function awaitAddresses(space) {
+  const signal = AbortSignal.timeout(PATIENCE);
+  for (;;) {
+    const [link] = JSON.parse(ip('-n', space, '-j', 'addr', 'show', 'eth0'));
+    if (link.operstate === 'UP' && !link.addr_info.some((it) => it.tentative)) return;
+    await setTimeout(POLL_INTERVAL, null, { signal });
+  }
+}
 
 /** A running program, with the lines that it has printed. */
 class Process extends EventEmitter {
@@ -82,7 +95,8 @@ export function room(program, names) {
       },
       curl: (...args) => ip('netns', 'exec', space, 'curl', '--silent', '--noproxy', '*', ...args),
       sentBytes: () => JSON.parse(ip('-n', space, '-s', '-j', 'link', 'show', 'eth0'))[0].stats64.tx.bytes,
-      browser() {
+      async browser() {
+        await awaitAddresses(space);
         const executablePath = join(home, 'browser');
         writeFileSync(executablePath, `#!/bin/sh\nexec ip netns exec ${space} chromium "$@"\n`, { mode: 0o755 });
         return launch({ executablePath });
