@@ -53,6 +53,7 @@ export function check(holds, sentence) {
 /** Waits for a condition in the page; `sentence` names it if it times out. */
 export async function until(page, sentence, condition, argument) {
   const held = await page.waitForFunction(condition, argument, { timeout: PATIENCE }).then(() => true, () => false);
+  if (!held) console.error(await page.evaluate(() => `The page says:\n${document.body.innerText}`).catch(String));
   check(held, sentence);
 }
 

@@ -21,16 +21,8 @@ const [program, out, archive, weights] = process.argv.slice(2).map((path) => res
 const { folder, machines: [host, machine] } = room(program, ['teacher', 'pc-02']);
 const backbone = join(host.home, '.cache/ffp2p/models/resnet18.safetensors');
 
-async function shows(page, id, pattern, sentence) {
-  try {
-    await until(page, sentence, ([id, pattern]) => new RegExp(pattern).test(document.getElementById(id).textContent), [id, pattern]);
-  } catch (error) {
-    console.error(`The page says:\n${await page.locator('body').innerText()}`);
-    await page.screenshot({ path: join(out, 'invitation-failed.png'), fullPage: true });
-    throw error;
-  }
-}
-
+const shows = (page, id, pattern, sentence) =>
+  until(page, sentence, ([id, pattern]) => new RegExp(pattern).test(document.getElementById(id).textContent), [id, pattern]);
 const click = (page, name) => page.getByRole('button', { name, exact: true }).click({ timeout: PATIENCE });
 
 function put(path, bytes) {
