@@ -365,7 +365,8 @@ impl Member {
         }
         let supply = Supply::on(&visitor, self.may_download);
         match with_backbone(supply, sink, |sink| photos.upload(host_state, sink)) {
-            Ok((blob, remarks)) => {
+            Ok(None) => {}
+            Ok(Some((blob, remarks))) => {
                 for remark in remarks {
                     sink.on_note(NoteKind::Status, &remark);
                 }

@@ -1,7 +1,8 @@
 //! A member's own photos. Their features are computed again whenever the files or the host's classes change.
 
 use std::{
-    path::PathBuf,
+    collections::BTreeSet,
+    path::{Path, PathBuf},
     sync::Arc,
     time::{Duration, Instant},
 };
@@ -17,7 +18,7 @@ use crate::{
         FeaturesError,
         feature_upload::{FeatureUpload, HostClasses},
     },
-    data::{BackboneId, Hints, Reading, Source, counted, is_container, listed_names},
+    data::{BackboneId, Hints, Reading, Source, counted, image_paths, is_container, listed_names},
     events::{EventSink, Stage, progress::Progress},
     node::{JoinError, trainer::hashed},
     project::host_class_ids,
@@ -65,6 +66,14 @@ fn of_class(count: usize, name: &str) -> String {
         true => format!("{count} {name}"),
         false => format!("{count} of \"{name}\""),
     }
+}
+
+/// What `read` returns, unless a photo was moved or deleted meanwhile. New photos do no harm, and may never stop coming.
+fn unless_moved<T>(folder: &Path, read: impl FnOnce() -> T) -> Option<T> {
+    let list = || BTreeSet::from_iter(image_paths(folder).unwrap_or_default());
+    let before = list();
+    let result = read();
+    before.is_subset(&list()).then_some(result)
 }
 
 /// What an upload depends on.
@@ -135,21 +144,29 @@ impl Photos {
     }
 
     /// Serves a new upload, and returns its name and remarks on the photos that it leaves out.
+    ///
+    /// `None` if the files moved while they were read, as when a class follows the host's rename. The host would delete
+    /// the photos that such an upload lacks, so it stays due.
     pub(super) fn upload(
         &mut self,
         HostState { classes, backbone, .. }: &HostState,
         sink: &mut dyn EventSink,
-    ) -> Result<(BlobRef, Vec<String>), FeaturesError> {
+    ) -> Result<Option<(BlobRef, Vec<String>)>, FeaturesError> {
         let offered: Vec<_> =
             classes.iter().map(|class| [&class.id, &class.name, &class.folder]).collect();
         self.classes.update(&offered);
-        host_class_ids(&self.folder)
-            .into_iter()
-            .for_each(|(id, folder)| self.classes.pin(folder, id));
         let progress = Progress::new(sink);
         let mut watch = progress.watch(Stage::Features);
-        let (upload, remarks) =
-            FeatureUpload::of_folder(&self.folder, &self.classes, backbone, &mut watch)?;
+        let read = unless_moved(&self.folder, || {
+            for (id, folder) in host_class_ids(&self.folder) {
+                self.classes.pin(folder, id);
+            }
+            FeatureUpload::of_folder(&self.folder, &self.classes, backbone, &mut watch)
+        });
+        let Some((upload, remarks)) = read.transpose()? else {
+            self.last_scan = None;
+            return Ok(None);
+        };
         let class_ids: Vec<_> = upload.photos().map(|photo| photo.class).collect();
         let mut counts = Vec::new();
         for class in classes {
@@ -162,6 +179,27 @@ impl Photos {
         self.by_class = listed_names(&counts);
         let (blob, bytes) = hashed(upload.to_bytes());
         *self.source.0.lock() = Some((blob.hash, bytes));
-        Ok((blob, remarks))
+        Ok(Some((blob, remarks)))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+
+    use super::*;
+
+    #[test]
+    fn a_reading_counts_unless_photos_have_left_their_place() {
+        let temp = tempfile::tempdir().unwrap();
+        let at = |path: &str| temp.path().join(path);
+        let counts = |change: &dyn Fn()| unless_moved(temp.path(), change).is_some();
+        let add = |path: &str| fs::write(at(path), include_bytes!("../../../tests/data/grey.jpg"));
+        assert!(counts(&|| fs::create_dir(at("ant")).unwrap()));
+        assert!(counts(&|| add("ant/1.jpg").unwrap()));
+        assert!(counts(&|| add("ant/2.jpg").unwrap()));
+        assert!(!counts(&|| fs::rename(at("ant"), at("emmet")).unwrap()));
+        assert!(!counts(&|| fs::remove_file(at("emmet/1.jpg")).unwrap()));
+        assert!(counts(&|| ()));
     }
 }
