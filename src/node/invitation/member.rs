@@ -33,6 +33,7 @@ use crate::{
         description::invitation::Invitation,
         joining::{
             backbone::{Supply, with_backbone},
+            discovery::FoundRun,
             loading::load_run,
             network::{defaults::as_visitor, endpoint::start_node},
             search::{await_run, discover_runs},
@@ -52,6 +53,8 @@ const HOST_TIMEOUT: Duration = Duration::from_secs(20);
 const RESTART_TIMEOUT: Duration = Duration::from_secs(10 * 60);
 /// A host that does not begin a round is not waited for longer.
 const MAX_HOLD: Duration = Duration::from_secs(240);
+/// The searches for a training that waits for this machine. Together they last as long as the host waits for features.
+const MAX_SEARCHES: usize = 5;
 
 /// The latest news of the host.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -64,6 +67,11 @@ struct HostView {
 impl HostView {
     fn round(&self) -> Option<&Round> {
         self.state.as_ref()?.round.as_ref()
+    }
+
+    /// Whether this round still waits for its machines.
+    fn holds(&self, key: &str) -> bool {
+        !self.has_ended && self.round().is_some_and(|round| round.key == key && !round.has_begun)
     }
 
     /// Whether the host has stopped this round, or begun another. A host that leaves stops nothing.
@@ -401,14 +409,26 @@ impl Member {
             }
         };
         let invited = loaded?.inspect_err(failed).ok()?;
-        let is_decided = |host: &HostView| {
-            host.is_silent
-                || host.has_ended
-                || host.round().is_none_or(|latest| latest.has_begun || latest.key != round.key)
-        };
+        let is_decided = |host: &HostView| host.is_silent || !host.holds(&round.key);
         drop(timeout(MAX_HOLD, self.host.wait_for(is_decided)).await);
         self.last_notes.photos.clear();
         (!self.host.borrow().has_withdrawn(&round.key)).then_some(invited)
+    }
+
+    /// The host has said that the run exists, so one search that misses it proves nothing.
+    async fn find_run(
+        &self,
+        round: &Round,
+        visitor: &mut Config,
+        sink: &mut dyn EventSink,
+    ) -> Result<FoundRun, JoinError> {
+        for _ in 1..MAX_SEARCHES {
+            match await_run(visitor, Some(&round.run), sink).await {
+                Err(JoinError::NoRun(_)) if self.host.borrow().holds(&round.key) => {}
+                found => return found,
+            }
+        }
+        await_run(visitor, Some(&round.run), sink).await
     }
 
     async fn load(&self, round: &Round, sink: &mut dyn EventSink) -> Result<Invited, JoinError> {
@@ -418,7 +438,7 @@ impl Member {
             network.peers.extend(round.at.iter().map(SocketAddr::to_string));
         }
         let mut visitor = as_visitor(network.clone());
-        let found = await_run(&mut visitor, Some(&round.run), sink).await?;
+        let found = self.find_run(round, &mut visitor, sink).await?;
         let is_federated = found.spec()?.run_plan().is_private();
         let own = self.photos.as_ref().filter(|_| is_federated && round.is_federated);
         let given = RunConfig {

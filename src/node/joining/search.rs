@@ -1,9 +1,10 @@
 //! Finds the run that a user means, and waits for it if its first machine is still reading the data.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use ffp2p_net::Config;
 use ffp2p_proto::phases::Lifecycle;
+use tokio::time::sleep;
 
 use super::{
     candidates::{Candidate, Candidates},
@@ -15,7 +16,10 @@ use crate::{
     node::{
         JoinError,
         description::{aim, invitation::Invitation, preparation::Preparation},
-        lifecycle::{follower::Follower, lookout::Lookout},
+        lifecycle::{
+            follower::Follower,
+            lookout::{Lookout, TICK},
+        },
     },
     store::kept::{KeptError, choice::choose_run},
 };
@@ -115,9 +119,23 @@ pub(crate) async fn search(lookout: &Lookout) -> Discovery {
     lookout.listen(LISTEN_TIME, LISTEN_TIME).await
 }
 
-async fn search_once(network: &Config) -> Result<Discovery, JoinError> {
+/// A run that is asked for by name gets the whole search time, because other machines may answer long before its own.
+async fn search_for(
+    network: &Config,
+    asked: Option<&str>,
+    is_missing: impl Fn(&Discovery) -> bool,
+) -> Result<Discovery, JoinError> {
+    let began = Instant::now();
     let lookout = Lookout::open(network).await?;
-    let around = search(&lookout).await;
+    let mut around = search(&lookout).await;
+    while asked.is_some()
+        && around.locked.is_empty()
+        && is_missing(&around)
+        && began.elapsed() < SEARCH_TIMEOUT
+    {
+        sleep(TICK).await;
+        around = Discovery { report: around.report, ..lookout.discovery() };
+    }
     lookout.close().await;
     Ok(around)
 }
@@ -128,7 +146,8 @@ pub(crate) async fn await_run(
     asked: Option<&str>,
     sink: &mut dyn EventSink,
 ) -> Result<FoundRun, JoinError> {
-    let around = search_once(network).await?;
+    let is_missing = |around: &Discovery| matches!(around.joinable(network, asked), Ok(None));
+    let around = search_for(network, asked, is_missing).await?;
     let run = match around.joinable(network, asked)? {
         Some(Joinable::Run(run)) => *run,
         Some(Joinable::Preparation(awaited)) => {
@@ -155,9 +174,10 @@ pub(crate) async fn find_joinable(
     network: &Config,
     asked: Option<&str>,
 ) -> Result<Joinable, JoinError> {
-    let around = search_once(network).await?;
-    match around.invitation(asked)? {
-        Some(invitation) => Ok(Joinable::Invitation(invitation)),
-        None => around.joinable(network, asked)?.ok_or_else(|| around.no_run(network, asked)),
-    }
+    let meant = |around: &Discovery| match around.invitation(asked)? {
+        Some(invitation) => Ok(Some(Joinable::Invitation(invitation))),
+        None => around.joinable(network, asked),
+    };
+    let around = search_for(network, asked, |around| matches!(meant(around), Ok(None))).await?;
+    meant(&around)?.ok_or_else(|| around.no_run(network, asked))
 }
