@@ -8,6 +8,8 @@ import { delimiter, join } from 'node:path';
 export const require = createRequire(import.meta.url);
 
 export const PATIENCE = 480_000;
+/** For the text of a page that has failed, and may hang. */
+const REPORT_PATIENCE = 10_000;
 export const PHONE = { width: 360, height: 740 };
 export const DESKTOP = { width: 1280, height: 900 };
 
@@ -53,7 +55,7 @@ export function check(holds, sentence) {
 /** Waits for a condition in the page; `sentence` names it if it times out. */
 export async function until(page, sentence, condition, argument) {
   const held = await page.waitForFunction(condition, argument, { timeout: PATIENCE }).then(() => true, () => false);
-  if (!held) console.error(await page.evaluate(() => `The page says:\n${document.body.innerText}`).catch(String));
+  if (!held) console.error(`The page says:\n${await page.locator('body').innerText({ timeout: REPORT_PATIENCE }).catch(String)}`);
   check(held, sentence);
 }
 
