@@ -53,8 +53,8 @@ const HOST_TIMEOUT: Duration = Duration::from_secs(20);
 const RESTART_TIMEOUT: Duration = Duration::from_secs(10 * 60);
 /// A host that does not begin a round is not waited for longer.
 const MAX_HOLD: Duration = Duration::from_secs(240);
-/// The searches for a training that waits for this machine. Together they last as long as the host waits for features.
-const MAX_SEARCHES: usize = 5;
+/// The longest search for a training that waits for this machine. Its node may have crashed, and nothing is uploaded meanwhile.
+const MAX_SEARCH_TIME: Duration = Duration::from_secs(30);
 
 /// The latest news of the host.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -323,6 +323,9 @@ impl Member {
         let Some(photos) = &self.photos else {
             return Some(format!("this machine helps with the next training on {host}"));
         };
+        if photos.are_moving() {
+            return Some("the photos are being moved; they are read again in a moment".to_owned());
+        }
         let receipt = host_state.receipts.get(&self.id)?;
         if let Some(why) = &receipt.refusal {
             return Some(format!("{host} has not taken this machine's photos: {}", shown(why)));
@@ -422,13 +425,15 @@ impl Member {
         visitor: &mut Config,
         sink: &mut dyn EventSink,
     ) -> Result<FoundRun, JoinError> {
-        for _ in 1..MAX_SEARCHES {
+        let began = Instant::now();
+        let may_appear =
+            || began.elapsed() < MAX_SEARCH_TIME && self.host.borrow().holds(&round.key);
+        loop {
             match await_run(visitor, Some(&round.run), sink).await {
-                Err(JoinError::NoRun(_)) if self.host.borrow().holds(&round.key) => {}
+                Err(JoinError::NoRun(_)) if may_appear() => {}
                 found => return found,
             }
         }
-        await_run(visitor, Some(&round.run), sink).await
     }
 
     async fn load(&self, round: &Round, sink: &mut dyn EventSink) -> Result<Invited, JoinError> {

@@ -98,6 +98,8 @@ pub(super) struct Photos {
     source: Arc<UploadSource>,
     classes: HostClasses,
     last_scan: Option<Scan>,
+    /// Whether the latest upload was dropped, because files moved while they were read.
+    are_moving: bool,
     /// The number of photos in the upload, and that of each class in words.
     count: usize,
     by_class: String,
@@ -110,6 +112,7 @@ impl Photos {
             source,
             classes: HostClasses::default(),
             last_scan: None,
+            are_moving: false,
             count: 0,
             by_class: String::new(),
         }
@@ -121,6 +124,10 @@ impl Photos {
 
     pub(super) fn count(&self) -> usize {
         self.count
+    }
+
+    pub(super) fn are_moving(&self) -> bool {
+        self.are_moving
     }
 
     /// As in "54 photos (34 ants, 20 bees)".
@@ -140,13 +147,13 @@ impl Photos {
         };
         let has_changed = self.last_scan.as_ref().is_none_or(|scan| scan.inputs != inputs);
         self.last_scan = Some(Scan { inputs, at: Instant::now() });
-        has_changed
+        has_changed || self.are_moving
     }
 
     /// Serves a new upload, and returns its name and remarks on the photos that it leaves out.
     ///
     /// `None` if the files moved while they were read, as when a class follows the host's rename. The host would delete
-    /// the photos that such an upload lacks, so it stays due.
+    /// the photos that such an upload lacks, so it is dropped, and another is due.
     pub(super) fn upload(
         &mut self,
         HostState { classes, backbone, .. }: &HostState,
@@ -163,10 +170,8 @@ impl Photos {
             }
             FeatureUpload::of_folder(&self.folder, &self.classes, backbone, &mut watch)
         });
-        let Some((upload, remarks)) = read.transpose()? else {
-            self.last_scan = None;
-            return Ok(None);
-        };
+        self.are_moving = read.is_none();
+        let Some((upload, remarks)) = read.transpose()? else { return Ok(None) };
         let class_ids: Vec<_> = upload.photos().map(|photo| photo.class).collect();
         let mut counts = Vec::new();
         for class in classes {

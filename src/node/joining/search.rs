@@ -61,9 +61,14 @@ impl Discovery {
         (!self.idle.is_empty()).then(|| format!("{} {verb} for a run", listed_names(&self.idle)))
     }
 
+    /// Whether all that has answered needs another secret.
+    fn is_locked_out(&self) -> bool {
+        self.is_empty() && !self.locked.is_empty()
+    }
+
     /// The error if none of these runs is meant.
     pub(crate) fn no_run(&self, network: &Config, asked: Option<&str>) -> JoinError {
-        if self.is_empty() && !self.locked.is_empty() {
+        if self.is_locked_out() {
             return JoinError::locked(network, &self.locked);
         }
         let known: Vec<String> = self.runs.iter().map(FoundRun::label).collect();
@@ -129,12 +134,12 @@ async fn search_for(
     let lookout = Lookout::open(network).await?;
     let mut around = search(&lookout).await;
     while asked.is_some()
-        && around.locked.is_empty()
+        && !around.is_locked_out()
         && is_missing(&around)
         && began.elapsed() < SEARCH_TIMEOUT
     {
         sleep(TICK).await;
-        around = Discovery { report: around.report, ..lookout.discovery() };
+        around = Discovery { locked: around.locked, report: around.report, ..lookout.discovery() };
     }
     lookout.close().await;
     Ok(around)

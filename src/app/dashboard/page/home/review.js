@@ -106,7 +106,7 @@ export async function drawReview(project) {
     // The review has added its score to the project's history.
     await project.refresh();
   } catch (error) {
-    // A failure may pass, so the next redraw asks again.
+    // The failure may be temporary, so the next redraw asks again.
     if (!own.guesses) own.model = null;
     if (review === own) $('review-words').textContent = plain(error.message).text;
   }
