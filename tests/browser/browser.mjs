@@ -8,7 +8,7 @@ import { delimiter, join } from 'node:path';
 export const require = createRequire(import.meta.url);
 
 export const PATIENCE = 480_000;
-/** For the text of a page that has failed, and may hang. */
+/** The wait for a page's text after a failure, when the page may hang. */
 const REPORT_PATIENCE = 10_000;
 export const PHONE = { width: 360, height: 740 };
 export const DESKTOP = { width: 1280, height: 900 };

@@ -53,7 +53,7 @@ const HOST_TIMEOUT: Duration = Duration::from_secs(20);
 const RESTART_TIMEOUT: Duration = Duration::from_secs(10 * 60);
 /// A host that does not begin a round is not waited for longer.
 const MAX_HOLD: Duration = Duration::from_secs(240);
-/// The longest search for a training that waits for this machine. Its node may have crashed, and nothing is uploaded meanwhile.
+/// Bounds the search for a held round, whose node may have crashed. Nothing is uploaded during the search.
 const MAX_SEARCH_TIME: Duration = Duration::from_secs(30);
 
 /// The latest news of the host.

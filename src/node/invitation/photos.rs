@@ -68,7 +68,8 @@ fn of_class(count: usize, name: &str) -> String {
     }
 }
 
-/// What `read` returns, unless a photo was moved or deleted meanwhile. New photos do no harm, and may never stop coming.
+/// What `read` returns, unless a photo was moved or deleted meanwhile.
+/// Added photos do not count, or a growing folder might never be uploaded.
 fn unless_moved<T>(folder: &Path, read: impl FnOnce() -> T) -> Option<T> {
     let list = || BTreeSet::from_iter(image_paths(folder).unwrap_or_default());
     let before = list();

@@ -61,7 +61,7 @@ impl Discovery {
         (!self.idle.is_empty()).then(|| format!("{} {verb} for a run", listed_names(&self.idle)))
     }
 
-    /// Whether all that has answered needs another secret.
+    /// Whether the search found nothing but machines with another secret.
     fn is_locked_out(&self) -> bool {
         self.is_empty() && !self.locked.is_empty()
     }
@@ -179,10 +179,10 @@ pub(crate) async fn find_joinable(
     network: &Config,
     asked: Option<&str>,
 ) -> Result<Joinable, JoinError> {
-    let meant = |around: &Discovery| match around.invitation(asked)? {
+    let find = |around: &Discovery| match around.invitation(asked)? {
         Some(invitation) => Ok(Some(Joinable::Invitation(invitation))),
         None => around.joinable(network, asked),
     };
-    let around = search_for(network, asked, |around| matches!(meant(around), Ok(None))).await?;
-    meant(&around)?.ok_or_else(|| around.no_run(network, asked))
+    let around = search_for(network, asked, |around| matches!(find(around), Ok(None))).await?;
+    find(&around)?.ok_or_else(|| around.no_run(network, asked))
 }
