@@ -269,7 +269,7 @@ pub enum Event {
         checked: u64,
         /// Chapters that were due for a check and did not get one.
         unchecked: u64,
-        /// Chapters whose first layer was trained again to verify a new peer.
+        /// Parts of chapters that were trained again to verify a new peer.
         probed: u64,
     },
     /// The confusion matrix of an epoch, with up to 256 classes. The scoring node reports it before its `eval`. If nodes shared

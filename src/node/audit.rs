@@ -32,9 +32,11 @@ pub(super) struct ChapterInputs<'a> {
 
 /// How much of a chapter an audit recomputes.
 #[derive(Clone, Copy)]
-pub(super) enum Scope {
-    AllLayers,
-    FirstLayer,
+pub(super) struct Scope {
+    /// If not, only the first.
+    pub(super) has_all_layers: bool,
+    /// The only branch that is needed, if any.
+    pub(super) branch: Option<u16>,
 }
 
 /// Trains `chapter` from its starting checkpoints, reusing the `known` branches if it goes layer by layer.
@@ -54,9 +56,12 @@ pub(super) fn recompute(
         scorer.turn();
         proceed()
     };
-    let layers = match scope {
-        Scope::FirstLayer => Some(1),
-        Scope::AllLayers => goes_by_layers(spec).then(|| spec.network.depth()),
+    // The activations of one branch are what its trainer has held, too.
+    let is_online_branch = scope.branch.is_some() && spec.activations == ActivationKind::Online;
+    let layers = if scope.has_all_layers {
+        (is_online_branch || goes_by_layers(spec)).then(|| spec.network.depth())
+    } else {
+        Some(1)
     };
     let ((ends, bytes), changes) = if let Some(layers) = layers {
         let sequential = ByLayers {
@@ -68,6 +73,10 @@ pub(super) fn recompute(
             buffers: &|| scorer.buffers(),
             proceed: &next,
         };
+        if let Some(branch) = scope.branch {
+            let changes = sequential.train_branch(layers, branch)?;
+            return Some((Recomputed { ends: Vec::new(), changes }, Vec::new()));
+        }
         let (ends, changes) = sequential.train(layers)?;
         (ends.into_iter().map(hashed).unzip(), changes)
     } else {
@@ -108,6 +117,33 @@ mod tests {
     use super::*;
     use crate::{data::Data, ff::Inline, node::trainer::ComputeGate, system::pool::Pool};
 
+    const WHOLE: Scope = Scope { has_all_layers: true, branch: None };
+
+    #[test]
+    fn a_branch_is_recomputed_without_its_siblings() {
+        let settings = Spec::builder().layers([784, 16, 16]).batch_size(20).epochs(1);
+        let settings = settings.objective(crate::ff::Objective::Softmax).chapter_steps(5);
+        let run =
+            settings.branches(3).shards(2).check(Data::open("digits:200+20").unwrap()).unwrap();
+        let gate = ComputeGate::new(Pool::new(1));
+        gate.leave();
+        let mut sequential = Sequential::new(run.spec.clone(), Schedule::new(&run, 1).unwrap());
+        sequential.chapter_with_changes(0, &Inline, &mut |_| true).unwrap();
+        let starts = sequential.checkpoints();
+        let changes = sequential.chapter_with_changes(1, &Inline, &mut |_| true).unwrap().unwrap();
+
+        for (has_all_layers, shards) in [(false, 2), (true, 4)] {
+            for (branch, expected) in (0..).zip(changes.chunks(4)) {
+                let scope = Scope { has_all_layers, branch: Some(branch) };
+                let random_starts = RandomStarts::default();
+                let inputs = ChapterInputs { starts: &starts[..shards], random_starts, known: &[] };
+                let scorer = gate.scorer(Activity::Checking);
+                let (made, _) = recompute(&run, 1, scope, inputs, &scorer, || true).unwrap();
+                assert_eq!((&made.changes[..], made.ends.len()), (&expected[..shards], 0));
+            }
+        }
+    }
+
     #[test]
     fn a_probe_is_the_first_layer_of_the_chapter() {
         use crate::ff::{Delta, Objective};
@@ -129,7 +165,7 @@ mod tests {
                     .chapter_with_changes(chapter, &Inline, &mut |_| true)
                     .unwrap()
                     .unwrap();
-                let scope = Scope::FirstLayer;
+                let scope = Scope { has_all_layers: false, branch: None };
                 let scorer = gate.scorer(Activity::Checking);
                 let (made, _) = recompute(
                     &run,
@@ -180,7 +216,7 @@ mod tests {
                 recompute(
                     &run,
                     chapter,
-                    Scope::AllLayers,
+                    WHOLE,
                     ChapterInputs { starts, random_starts: RandomStarts::default(), known: &[] },
                     &gate.scorer(Activity::Checking),
                     || proceed,
@@ -195,7 +231,7 @@ mod tests {
             let outcome = recompute(
                 &run,
                 chapter,
-                Scope::AllLayers,
+                WHOLE,
                 ChapterInputs {
                     starts: &starts,
                     random_starts: RandomStarts::default(),

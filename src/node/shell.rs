@@ -13,7 +13,7 @@ use ffp2p_proto::{
 use tokio::task::JoinError;
 
 use super::{
-    audit::Scope::{AllLayers, FirstLayer},
+    audit::Scope,
     blobs::{BlobStore, StoreEvent},
     completion::{Completion, TaskResult},
     error::NodeError,
@@ -107,10 +107,12 @@ impl Shell {
             }
             Output::Evaluate { epoch, checkpoints } => self.completion.score(epoch, checkpoints),
             Output::Audit { chapter, starts } => {
-                self.completion.audit(chapter, starts, AllLayers, state.own_branches())
+                let scope = Scope { has_all_layers: true, branch: state.audited_branch() };
+                self.completion.audit(chapter, starts, scope, state.own_branches());
             }
             Output::Probe { chapter, starts } => {
-                self.completion.audit(chapter, starts, FirstLayer, state.own_branches())
+                let scope = Scope { has_all_layers: false, branch: state.audited_branch() };
+                self.completion.audit(chapter, starts, scope, state.own_branches());
             }
             Output::HurryScore => self.completion.hurry(),
             Output::Notify(Notice::Complete(checkpoints)) => {

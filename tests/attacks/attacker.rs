@@ -29,10 +29,14 @@ pub(crate) type Attack = fn(&mut Attacker, &Message);
 /// The speed that attackers claim. They ignore peers that claim it, or they would answer each other for ever.
 const SPEED: u64 = 100_000;
 
+/// Marks the shard of a heartbeat's change that is an attestation.
+const ATTESTATION_BIT: u16 = 1 << 14;
+
 /// The furthest chapter that a message shows in training.
 pub(crate) fn chapter_in(heard: &Message) -> Option<u64> {
     if let Message::Heartbeat(beat) = heard {
-        return beat.changes.iter().map(|change| change.chapter).max();
+        let held = beat.changes.iter().filter(|change| change.shard.0 < ATTESTATION_BIT);
+        return held.map(|change| change.chapter).max();
     }
     let Message::Merged { mean, .. } = heard else { return None };
     (mean.shard == ShardId(0)).then_some(mean.chapter)
@@ -58,6 +62,10 @@ pub(crate) struct Attacker {
     beats: u64,
     /// Its leases.
     leases: HashMap<Task, Lease>,
+    /// The peers whose first result it calls right.
+    attested: BTreeSet<NodeId>,
+    /// The other attackers that it has heard.
+    accomplices: BTreeSet<NodeId>,
 }
 
 impl Attacker {
@@ -73,7 +81,9 @@ impl Attacker {
         let plan = spec.plan();
         let events = Some(events);
         let leases = HashMap::new();
-        Self { plan, spec, net, events, blobs, beats: 0, leases }
+        let attested = BTreeSet::new();
+        let accomplices = BTreeSet::new();
+        Self { plan, spec, net, events, blobs, beats: 0, leases, attested, accomplices }
     }
 
     /// Attacks until it is aborted.
@@ -90,6 +100,8 @@ impl Attacker {
             }
             if honest.contains(&from) {
                 attack(&mut self, &message);
+            } else if matches!(message, Message::Heartbeat(_)) {
+                self.accomplices.insert(from);
             }
         }
     }
@@ -106,7 +118,16 @@ impl Attacker {
     pub(crate) fn beat(&mut self) -> Heartbeat {
         self.beats += 1;
         let leases = self.leases.values().copied().take(100).collect();
-        Heartbeat { seq: self.beats, speed: SPEED, leases, ..Heartbeat::default() }
+        // The run's very first result would clear any later one.
+        let blob = BlobRef { hash: Hash([0; 32]), size: 0 };
+        let first = self.change(ShardId(ATTESTATION_BIT), 0, Some(0), blob);
+        let changes = self.attested.iter().map(|peer| Change { by: *peer, ..first }).collect();
+        Heartbeat { seq: self.beats, speed: SPEED, leases, changes, ..Heartbeat::default() }
+    }
+
+    /// From now on, its heartbeats say that it has recomputed the first results of all other attackers.
+    pub(crate) fn attest_accomplices(&mut self) {
+        self.attested.clone_from(&self.accomplices);
     }
 
     /// Takes over the leases in a message; returns the last steps of their chapters.

@@ -100,3 +100,14 @@ async fn four_liars_among_four_honest_nodes() {
             .await;
     assert!(recomputed > 0, "the counters show no check");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "long: run by .ci/run"]
+async fn liars_that_attest_each_other() {
+    fn attack(attacker: &mut Attacker, heard: &Message) {
+        attacker.attest_accomplices();
+        present_merge(attacker, heard);
+        final_merge(attacker, heard);
+    }
+    withstand_all(run(), 4, SOME, &[attack, attack, attack]).await;
+}

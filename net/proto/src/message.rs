@@ -166,7 +166,7 @@ pub struct Audits {
     pub checked: u64,
     /// Chapters that were due for a check and did not get one.
     pub unchecked: u64,
-    /// Chapters whose first layer was recomputed to verify a peer.
+    /// Parts of chapters that were recomputed to verify a peer.
     pub probed: u64,
     /// Whether the run's last chapter is among the checked ones.
     pub last: bool,
@@ -208,7 +208,8 @@ pub struct Heartbeat {
     pub progress: Vec<(ShardId, u64)>,
     /// Checkpoints it holds: the latest ones of each shard.
     pub held: Vec<Checkpoint>,
-    /// Changes it holds: those of branches, then means, each from the earliest chapter on.
+    /// Changes it holds: those of branches, then means, each from the earliest chapter on. Entries with bit 14 in their
+    /// shard follow: they are the first results of other peers that it has recomputed and found right.
     pub changes: Vec<Change>,
     /// Activation batches it holds.
     pub batches: Vec<BatchRun>,

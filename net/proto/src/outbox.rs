@@ -5,6 +5,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
+use crate::known::trust::attestations::Attestation;
 use crate::{
     Batch, Change, Checkpoint, Correction, Hash, Lease, Message, NodeId, Notice, Output, Score,
     ShardId,
@@ -59,6 +60,8 @@ pub(crate) enum Signal {
     Unverified(NodeId, ShardId, u64),
     /// Whether a peer's work was right when it was recomputed.
     Verdict(NodeId, bool),
+    /// A peer's first result was right when it was recomputed here.
+    Attested(Attestation),
     /// These are the true ends of a chapter.
     Recomputed(Vec<Checkpoint>),
     /// An audit here found a false chapter.

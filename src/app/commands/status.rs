@@ -376,7 +376,7 @@ impl Status<'_> {
         }
         lines.extend(self.leaving_advice());
         let Audits { checked, unchecked, probed, .. } = self.audits();
-        lines.push(format!("audits of chapters: {checked} checked, {unchecked} due but not checked, {probed} checked in the first layer"));
+        lines.push(format!("audits of chapters: {checked} checked, {unchecked} due but not checked, {probed} checked in part"));
         if let Some(score) = snapshot.scores.last() {
             lines.extend(sentence(&eval_event(spec, score)));
         }

@@ -88,6 +88,14 @@ impl ByLayers<'_> {
         Some((ends, changes.map(|change| Hash::of(change)).collect()))
     }
 
+    /// Trains the lowest layers in one branch of a run that merges. Returns the hashes of their changes, by shard.
+    pub(crate) fn train_branch(mut self, layers: usize, number: u16) -> Option<Vec<Hash>> {
+        let spec = &self.schedule.network().clone();
+        let steps = self.schedule.run_plan().branch_steps(self.chapter, number);
+        let changes = self.branch(spec, layers, steps)?;
+        Some(changes.iter().map(|change| Hash::of(change)).collect())
+    }
+
     fn steps(&self) -> Range<u64> {
         let plan = self.schedule.run_plan();
         plan.chapter_start(self.chapter)..plan.chapter_start(self.chapter + 1)

@@ -5,28 +5,26 @@ use crate::{
     spec::{BRANCHES, Run, Spec, SpecBuilder},
 };
 
-/// A change that adds parallel work, or saves traffic or checks.
+/// A change that adds parallel work, or saves traffic.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Change {
     LongerChapters,
     MoreBranches,
     MoreLag,
     MoreShards,
-    ShortFirstChapter,
     SmallerDeltas,
 }
 
 impl Change {
-    pub(crate) const ALL: [Self; 6] = [
+    pub(crate) const ALL: [Self; 5] = [
         Self::LongerChapters,
         Self::MoreBranches,
         Self::MoreLag,
         Self::MoreShards,
-        Self::ShortFirstChapter,
         Self::SmallerDeltas,
     ];
 
-    fn settings(self, spec @ Spec { network, chapter_steps, .. }: &Spec) -> SpecBuilder {
+    fn settings(self, spec @ Spec { network, .. }: &Spec) -> SpecBuilder {
         let plain = Spec::builder();
         match self {
             Self::LongerChapters => plain.chapter_steps(network.steps_per_epoch),
@@ -35,10 +33,6 @@ impl Change {
             Self::MoreLag => {
                 let lag = spec.extensions().extra_lag.unwrap_or(0);
                 plain.extra_lag(lag + network.depth() as u16)
-            }
-            Self::ShortFirstChapter => {
-                let branches = u64::from(network.branches);
-                plain.first_chapter_steps((chapter_steps / 8 / branches).max(1) * branches)
             }
             Self::SmallerDeltas => plain.delta(Delta::U4),
         }

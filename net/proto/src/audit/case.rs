@@ -1,18 +1,19 @@
 //! One chapter that is to be recomputed: why, from which checkpoints, and with what verdict.
 //!
-//! A probe recomputes the first layer only. If that differs, the whole chapter is recomputed, and this
-//! peer goes back to the true result.
+//! A probe recomputes one layer, and only the suspect's branch if it has one. If that differs, the whole chapter is
+//! recomputed, and this peer goes back to the true result.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 
 use super::{
     own_work::OwnWork,
     receipts::{Receipt, Receipts},
     starts::Starts,
+    witnesses::Suspect,
 };
 use crate::{
     BlobRef, Checkpoint, Correction, Hash, NodeId, Notice, Output, Recomputed, Time,
-    known::Known,
+    known::{Known, trust::attestations::Attestation},
     outbox::{Outbox, Signal},
 };
 
@@ -39,6 +40,14 @@ pub(super) enum Verdict {
     Again,
 }
 
+/// What the shell was asked to recompute.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Job {
+    pub(super) request: Output,
+    /// `None` for all branches and their merge.
+    pub(super) branch: Option<u16>,
+}
+
 #[derive(Debug)]
 pub(super) struct Case {
     pub(super) chapter: u64,
@@ -49,7 +58,9 @@ pub(super) struct Case {
     /// Whether there is evidence of a false result.
     pub(super) is_refuted: bool,
     /// The unverified peers whose first result is in this chapter.
-    pub(super) suspects: BTreeSet<NodeId>,
+    pub(super) suspects: BTreeMap<NodeId, Suspect>,
+    /// The suspect whose branch is being recomputed.
+    probed: Option<(NodeId, Suspect)>,
     pub(super) claim: Option<(NodeId, Claim)>,
     pub(super) starts: Starts,
     /// Whether the starts were given, and do not follow the accepted checkpoints.
@@ -58,7 +69,7 @@ pub(super) struct Case {
     own: OwnWork,
     /// Whether somebody has another result, so that this peer's own work is in doubt, too.
     pub(super) is_disputed: bool,
-    /// The own branches that the last job left out.
+    /// The own branches that the current job leaves out.
     pub(super) skipped: Vec<(u16, Vec<Hash>)>,
     /// The later chapter whose lost starts this one helps to rebuild.
     pub(super) leads_to: Option<u64>,
@@ -73,7 +84,8 @@ impl Case {
             since: now,
             is_whole: false,
             is_refuted: false,
-            suspects: BTreeSet::new(),
+            suspects: BTreeMap::new(),
+            probed: None,
             claim: None,
             starts: Starts::default(),
             has_own_starts: false,
@@ -114,12 +126,22 @@ impl Case {
         !(self.is_refuted || self.is_disputed || self.claim.is_some() || known.checks_all())
     }
 
-    /// Chooses the own branches that the next job leaves out, and returns that job.
-    pub(super) fn begin(&mut self, known: &Known) -> Output {
-        let own =
-            self.trusts_own(known).then(|| self.own.branches(self.shards(known), &self.starts));
-        self.skipped = own.unwrap_or_default();
+    /// Chooses the next job: the chapter, without the own branches that can be left out, or else the branch of a suspect.
+    pub(super) fn begin(&mut self, known: &Known) -> Job {
+        if !self.is_chapter_ready(known) {
+            self.probed = self.ready_branch(known);
+            return self.job(known);
+        }
+        self.is_whole = self.needs_all_layers(known);
+        if self.trusts_own(known) {
+            self.skipped = self.own.branches(self.shards(known), &self.starts);
+        }
         self.job(known)
+    }
+
+    pub(super) fn end_job(&mut self) {
+        self.probed = None;
+        self.skipped.clear();
     }
 
     /// The store lost a blob.
@@ -133,25 +155,47 @@ impl Case {
         self.own.release(out);
     }
 
-    /// The number of shards to recompute.
-    fn shards(&self, known: &Known) -> usize {
-        if self.is_whole { known.plan().shard_count() } else { known.plan().shards_of(0).len() }
+    fn needs_all_layers(&self, known: &Known) -> bool {
+        self.is_whole || self.suspects.values().any(|suspect| suspect.is_above_first_layer(known))
     }
 
+    /// The number of shards whose starts it needs.
+    fn shards(&self, known: &Known) -> usize {
+        shard_count(self.needs_all_layers(known), known)
+    }
+
+    /// Suspects that wait for their witnesses count too: their starts may be gone when the turn comes here.
     pub(super) fn sources(&self, known: &Known) -> Vec<(BlobRef, NodeId)> {
         self.starts.sources(self.shards(known), known)
     }
 
     pub(super) fn has_starts(&self, known: &Known) -> bool {
-        self.chapter == 0 || self.starts.held(self.shards(known)).len() == self.shards(known)
+        self.has_lowest_starts(self.shards(known))
+    }
+
+    fn has_lowest_starts(&self, shards: usize) -> bool {
+        self.chapter == 0 || self.starts.held(shards).len() == shards
     }
 
     fn is_past(&self, known: &Known) -> bool {
         self.chapter < known.open_chapters().start
     }
 
-    /// Whether it can be recomputed and there is something to compare with.
+    pub(super) fn has_due_suspects(&self) -> bool {
+        self.suspects.values().any(|suspect| suspect.is_due)
+    }
+
+    /// Whether it has a job that can begin.
     pub(super) fn is_ready(&self, known: &Known) -> bool {
+        self.is_chapter_ready(known) || self.ready_branch(known).is_some()
+    }
+
+    /// Whether all branches are to be recomputed, can be, and have something to be compared with.
+    fn is_chapter_ready(&self, known: &Known) -> bool {
+        let needs_chapter = |suspect: &Suspect| suspect.is_due && suspect.branch.is_none();
+        if !self.is_whole && self.claim.is_none() && !self.suspects.values().any(needs_chapter) {
+            return false;
+        }
         let is_stalled = || known.now().since(self.since) >= STALLED_MS || self.is_past(known);
         // A chapter that this peer missed still yields the start of the next one.
         let is_missed = || known.checks_all() && self.is_past(known);
@@ -159,13 +203,29 @@ impl Case {
             || self.claim.is_some()
             || self.leads_to.is_some()
             || self.announced.has_ends(self.shards(known))
-            || (!self.suspects.is_empty() && is_stalled())
+            || (self.has_due_suspects() && is_stalled())
             || is_missed();
         is_due && self.has_starts(known)
     }
 
-    /// Whether its missing parts will not come any more. A chapter in training is never lost.
+    /// A suspect whose branch falls to this peer, and whose starts are here. Other peers wait for the assigned ones.
+    fn ready_branch(&self, known: &Known) -> Option<(NodeId, Suspect)> {
+        let ready = self.suspects.iter().filter(|(_, suspect)| {
+            let shards = shard_count(suspect.is_above_first_layer(known), known);
+            suspect.is_due && suspect.branch.is_some() && self.has_lowest_starts(shards)
+        });
+        let ready = ready.filter(|_| !self.is_refuted);
+        let (peer, suspect) = ready.min_by_key(|(_, suspect)| !suspect.is_assigned)?;
+        Some((*peer, *suspect))
+    }
+
+    /// Whether it can only be given up or rebuilt. A suspect's witnesses get their time first.
     pub(super) fn is_lost(&self, known: &Known) -> bool {
+        self.suspects.values().all(|suspect| suspect.is_due) && self.has_expired(known)
+    }
+
+    /// Whether its missing parts will not come any more. A chapter in training never expires.
+    fn has_expired(&self, known: &Known) -> bool {
         let waited = known.now().since(self.since);
         let can_expire = self.has_own_starts || self.is_past(known);
         can_expire
@@ -174,10 +234,37 @@ impl Case {
             && (waited >= FETCHING_MS || self.sources(known).is_empty())
     }
 
+    /// Verifies the suspects that are attested, except those that this peer is to recompute itself.
+    pub(super) fn clear_suspects(
+        &mut self,
+        believed: &[Attestation],
+        known: &Known,
+        out: &mut Outbox,
+    ) {
+        let has_expired = self.has_expired(known);
+        self.suspects.retain(|&peer, suspect| {
+            let is_probed = self.probed.is_some_and(|(probed, _)| probed == peer);
+            if is_probed || suspect.is_assigned && !has_expired || known.has_failed(peer) {
+                return true;
+            }
+            let is_cleared =
+                believed.iter().any(|said| suspect.is_cleared_by(peer, self.chapter, said));
+            if is_cleared {
+                out.signal(Signal::Verdict(peer, true));
+            }
+            !is_cleared
+        });
+    }
+
+    /// Whether its suspects were its only reason, and are cleared.
+    pub(super) fn is_needless(&self) -> bool {
+        self.suspects.is_empty() && !self.is_whole && self.claim.is_none()
+    }
+
     /// Whether it lacks starts, and giving it up could leave a forgery in the model.
     pub(super) fn needs_rebuilding(&self, known: &Known) -> bool {
         let needs_verdict = self.is_refuted
-            || self.suspects.iter().any(|peer| known.is_on_probation(*peer))
+            || self.suspects.keys().any(|peer| known.is_on_probation(*peer))
             || self.claim.as_ref().is_some_and(|(peer, _)| known.is_verified(*peer));
         needs_verdict && !self.has_starts(known)
     }
@@ -188,9 +275,9 @@ impl Case {
         !self.suspects.is_empty() && is_alive()
     }
 
-    /// Whether it is a random check, with no suspect, claim or dispute.
+    /// Whether it has no claim or dispute, and no suspect that falls to this peer.
     pub(super) fn is_only_drawn(&self) -> bool {
-        self.suspects.is_empty() && self.claim.is_none() && !self.is_refuted && !self.is_disputed
+        !self.has_due_suspects() && self.claim.is_none() && !self.is_refuted && !self.is_disputed
     }
 
     /// Whether all of it is this peer's own work.
@@ -201,16 +288,21 @@ impl Case {
             && self.announced.is_all_from(known.me())
     }
 
-    /// The request to the shell.
-    pub(super) fn job(&self, known: &Known) -> Output {
-        let starts =
-            self.starts.held(self.shards(known)).iter().map(|start| start.blob.hash).collect();
+    /// The current job.
+    pub(super) fn job(&self, known: &Known) -> Job {
+        let (has_all_layers, branch) = match self.probed {
+            Some((_, suspect)) => (suspect.is_above_first_layer(known), suspect.branch),
+            None => (self.needs_all_layers(known), None),
+        };
+        let starts = self.starts.held(shard_count(has_all_layers, known));
+        let starts = starts.iter().map(|start| start.blob.hash).collect();
         let chapter = self.chapter;
-        if self.is_whole {
+        let request = if has_all_layers {
             Output::Audit { chapter, starts }
         } else {
             Output::Probe { chapter, starts }
-        }
+        };
+        Job { request, branch }
     }
 
     pub(super) fn checkpoints(&self, made: &Recomputed, known: &Known) -> Vec<Checkpoint> {
@@ -262,6 +354,42 @@ impl Case {
         is_true
     }
 
+    /// Judges the suspect whose branch was recomputed.
+    pub(super) fn judge_branch(
+        &mut self,
+        made: &Recomputed,
+        known: &Known,
+        out: &mut Outbox,
+    ) -> Verdict {
+        let Some((peer, suspect)) = self.probed else { return Verdict::Again };
+        let branch = suspect.branch.unwrap_or(0);
+        // A shell may have trained all branches.
+        let changes = match made.ends.len() {
+            0 => &made.changes,
+            shards => made.changes.chunks(shards).nth(branch.into()).unwrap_or_default(),
+        };
+        let wrong = self.announced.wrong_in_branch(branch, changes);
+        let attestation = suspect.attestation(peer, self.chapter);
+        let is_right = |said: &Attestation| changes.get(said.shard.index()) == Some(&said.hash);
+        let Some(attestation) = attestation.filter(|said| wrong.is_empty() && is_right(said))
+        else {
+            fail_makers(&wrong, known, out);
+            return self.refute(known);
+        };
+        self.suspects.remove(&peer);
+        out.signal(Signal::Verdict(peer, true));
+        out.signal(Signal::Attested(attestation));
+        Verdict::Right
+    }
+
+    /// A probe has found a difference, which only the whole chapter can correct.
+    fn refute(&mut self, known: &Known) -> Verdict {
+        self.is_whole = true;
+        self.is_refuted = true;
+        self.since = known.now();
+        Verdict::Again
+    }
+
     pub(super) fn judge(&mut self, made: &Recomputed, known: &Known, out: &mut Outbox) -> Verdict {
         let found = self.announced.compare(made);
         let ends = self.checkpoints(made, known);
@@ -273,17 +401,9 @@ impl Case {
             self.since = known.now();
             return Verdict::Again;
         }
-        // A verified peer that trained from a false start is only doubted.
-        for receipt in &found.wrong {
-            if receipt.by == receipt.announcer && !known.is_verified(receipt.by) {
-                out.signal(Signal::Verdict(receipt.by, false));
-            }
-        }
+        fail_makers(&found.wrong, known, out);
         if is_wrong && !self.is_whole {
-            self.is_whole = true;
-            self.is_refuted = true;
-            self.since = known.now();
-            return Verdict::Again;
+            return self.refute(known);
         }
         for &peer in &found.right {
             if found.wrong.iter().all(|receipt| receipt.by != peer) {
@@ -293,6 +413,12 @@ impl Case {
         if self.upholds_correction(made, known, out) || is_wrong {
             self.correct(made, found.wrong.first(), known, out);
             return Verdict::Wrong;
+        }
+        for (&peer, suspect) in self.suspects.iter().filter(|(peer, _)| found.right.contains(peer))
+        {
+            if let Some(attestation) = suspect.attestation(peer, self.chapter) {
+                out.signal(Signal::Attested(attestation));
+            }
         }
         out.signal(Signal::Recomputed(ends));
         Verdict::Right
@@ -316,5 +442,19 @@ impl Case {
         let ends = self.checkpoints(made, known);
         starts.iter().chain(&ends).for_each(|checkpoint| out.hold(checkpoint.blob.hash));
         out.signal(Signal::Corrected(Correction { chapter, starts, ends, against }));
+    }
+}
+
+/// The number of shards in all layers, or in the first.
+fn shard_count(has_all_layers: bool, known: &Known) -> usize {
+    if has_all_layers { known.plan().shard_count() } else { known.plan().shards_of(0).len() }
+}
+
+/// A verified peer may have trained from a false start, so it is only doubted.
+fn fail_makers(wrong: &[Receipt], known: &Known, out: &mut Outbox) {
+    for receipt in wrong {
+        if receipt.by == receipt.announcer && !known.is_verified(receipt.by) {
+            out.signal(Signal::Verdict(receipt.by, false));
+        }
     }
 }

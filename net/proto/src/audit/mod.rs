@@ -9,6 +9,7 @@ mod draw;
 mod own_work;
 mod receipts;
 mod starts;
+mod witnesses;
 
 use crate::Hash;
 pub(crate) use draw::is_drawn;

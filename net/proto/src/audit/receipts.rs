@@ -94,6 +94,16 @@ impl Receipts {
         self.end(shard).map_or(0, |receipt| receipt.loss_micro)
     }
 
+    /// The false results of one branch, given its recomputed changes by shard.
+    pub(super) fn wrong_in_branch(&self, branch: u16, changes: &[Hash]) -> Vec<Receipt> {
+        let mut wrong = Vec::new();
+        for (shard, right) in (0..).map(ShardId).zip(changes) {
+            let versions = self.0.get(&(Part::Branch(branch), shard)).into_iter().flatten();
+            wrong.extend(versions.filter(|receipt| receipt.hash != *right));
+        }
+        wrong
+    }
+
     /// Compares the shards that were recomputed.
     pub(super) fn compare(&self, made: &Recomputed) -> Comparison {
         let mut found = Comparison::default();

@@ -36,6 +36,7 @@ impl Known {
         heartbeat.batches.retain(|run| run.from < run.until && run.until <= self.plan.steps);
         let is_new = self.members.heartbeat(from, heartbeat, self.now, &self.config)?;
         heartbeat.held.retain(|held| held.shard != Heartbeat::FIT_SHARD);
+        self.learn_attestations(from, &mut heartbeat.changes);
         if is_new {
             self.note_arrival(from, heartbeat);
         }
@@ -95,7 +96,7 @@ impl Known {
             leases: self.leases.iter().take(MAX_LEASES).copied().collect(),
             progress: self.own_progress(),
             held: self.listed_checkpoints(),
-            changes: self.listed_changes(),
+            changes: self.listed_changes().into_iter().chain(self.listed_attestations()).collect(),
             batches: runs.collect(),
             scores: self.scores.values().rev().take(MAX_SCORES).copied().collect(),
             evaluating: Heartbeat::pack_side_work(

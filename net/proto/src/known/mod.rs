@@ -226,7 +226,8 @@ impl Known {
     /// Changes when a message brings news for the duties. Anything that it misses waits for the next tick.
     pub(crate) fn revision(&self) -> impl PartialEq + use<> {
         let tables = [self.members.updates(), self.checkpoints.updates(), self.changes.updates()];
-        (self.version(), tables, self.progress_updates, self.scores.len())
+        let counts = [self.progress_updates, self.attestation_updates()];
+        (self.version(), tables, counts, self.scores.len())
     }
 
     pub(crate) fn set_now(&mut self, now: Time) {

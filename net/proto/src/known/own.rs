@@ -98,6 +98,8 @@ pub(crate) struct AuditsView {
     pub(crate) is_long: bool,
     /// Whether a verdict is awaited, so that the current audit takes turns with the training.
     pub(crate) is_urgent: bool,
+    /// Whether a first result is being checked, here or by its witnesses.
+    pub(crate) has_suspects: bool,
     /// Whether there is no room for another case.
     pub(crate) is_full: bool,
     pub(crate) counts: Audits,
@@ -131,6 +133,8 @@ pub(crate) struct Own {
     pub(crate) backup: Option<Task>,
     /// Whether the trainer has the first open chapter as a whole.
     pub(crate) has_whole_chapter: bool,
+    /// Whether it has made a result.
+    pub(crate) has_trained: bool,
     /// When it was asked to leave.
     pub(crate) leaving: Option<Time>,
     pub(crate) paused: bool,

@@ -94,6 +94,14 @@ impl World {
         Self { slowdown: Some(Slowdown { machine, after_steps, factor, admits }), ..self }
     }
 
+    /// Lets these machines attest each other's results unchecked. Those of them that cheat do so from their first result, in
+    /// every shard.
+    #[must_use]
+    pub fn with_accomplices(mut self, machines: &[usize]) -> Self {
+        self.shells.stage.accomplices.extend(machines);
+        self
+    }
+
     /// Runs the scenario to its end.
     ///
     /// # Errors

@@ -70,6 +70,12 @@ impl State {
         self.auditor.own_branches()
     }
 
+    /// The one branch that the current audit or probe needs, if it checks a peer's first result. The shell may then answer
+    /// with the changes of that branch alone, and no ends.
+    pub fn audited_branch(&self) -> Option<u16> {
+        self.auditor.audited_branch()
+    }
+
     /// Whether the current audit should get only the time in which there is nothing to train.
     /// The answer can change with every input.
     pub fn audit_yields_to_training(&self) -> bool {

@@ -130,6 +130,10 @@ impl State {
                 self.auditor.unverified(peer, shard, chapter, known, out);
             }
             Signal::Verdict(peer, is_right) => known.note_verdict(peer, is_right),
+            Signal::Attested(attestation) => {
+                known.attest(attestation);
+                self.timers.beat_now(known.now());
+            }
             Signal::Recomputed(ends) => known.recomputed(&ends),
             Signal::Corrected(correction) => self.roll_back(correction, true),
             Signal::Believed(correction) => self.roll_back(correction, false),

@@ -6,6 +6,7 @@ use crate::audit::parents_digest;
 use crate::fake::shell::done;
 use crate::known::Known;
 use crate::known::own::{BatchesView, JobStatus, JobsView, Phase};
+use crate::known::trust::attestations::Attestation;
 use crate::outbox::{Outbox, Signal};
 use crate::{
     BatchRun, BlobRef, Change, Checkpoint, Config, Hash, Heartbeat, Input, Lease, NodeId, Notice,
@@ -97,6 +98,12 @@ pub(crate) fn change(chapter: u64, shard: u16, branch: Option<u16>) -> Change {
 pub(crate) fn other_change(chapter: u64, shard: u16, branch: Option<u16>, by: NodeId) -> Change {
     let blob = blob(&format!("other change {chapter} {shard} {branch:?} {by}"));
     Change { blob, by, ..change(chapter, shard, branch) }
+}
+
+/// That the first shard of a branch, as `peer` made it, is right.
+pub(crate) fn attestation(peer: NodeId, chapter: u64, branch: u16) -> Attestation {
+    let Change { shard, branch, blob, .. } = change(chapter, 0, Some(branch));
+    Attestation { peer, chapter, shard, branch, hash: blob.hash }
 }
 
 /// The changes of all `branches` of `chapter` in `shard`.

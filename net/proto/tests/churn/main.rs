@@ -8,6 +8,7 @@ mod byzantine;
 mod chapters;
 mod faults;
 mod federated;
+mod large_rooms;
 mod pauses;
 mod promises;
 mod room;

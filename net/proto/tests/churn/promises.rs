@@ -13,7 +13,12 @@ use crate::support::seeds::drawn;
 const CHAPTER_STEPS: u64 = 8;
 
 /// A run of two layers whose chapter takes one machine `seconds`, with the default share of audits.
-fn run(seed: u64, workers: usize, (chapters, seconds): (u64, u64), branches: u16) -> Scenario {
+pub(crate) fn run(
+    seed: u64,
+    workers: usize,
+    (chapters, seconds): (u64, u64),
+    branches: u16,
+) -> Scenario {
     let layer = LayerPlan { shards: 1, step_cost: seconds * 50_000 / CHAPTER_STEPS };
     let plan = Plan {
         layers: vec![layer; 2],

@@ -327,17 +327,12 @@ impl Pipeline<'_> {
                     }
                     default = DefaultNetwork::Unavailable;
                 }
-                let Some(mut candidate) = candidate(default) else { continue };
+                let Some(candidate) = candidate(default) else { continue };
                 if self.has_networks_of(&candidate)? {
                     job = costs.measure(&candidate)?;
                 }
                 if job.together <= budget.seconds_left() {
                     let helpers = self.count_helpers(costs, &candidate);
-                    candidate.shorten_first_chapter(
-                        helpers + 1,
-                        budget.audit_percent,
-                        costs.images,
-                    );
                     // Naming a network would turn it off.
                     let fast_decode =
                         self.request.hints.fast_decode && candidate.choice.features.is_some();

@@ -29,6 +29,7 @@ pub(super) struct Choice {
     pub(super) epochs: Option<u64>,
     pub(super) fast_decode: bool,
     pub(super) branches: Option<u16>,
+    /// Only in the records of versions 0.6 and 0.7.
     pub(super) first_chapter_steps: Option<u64>,
 }
 

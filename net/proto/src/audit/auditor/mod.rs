@@ -1,20 +1,21 @@
 //! The duty to recompute the work of other peers.
 //!
-//! Rule: the first result of every peer is recomputed, and after that a private sample. Each chapter
-//! that is drawn is checked, or counted as not checked.
+//! Rule: the first result of every peer is recomputed, here or by a witness, and after that a private sample. Each
+//! chapter that is drawn is checked, or counted as not checked.
 
 mod claims;
+mod first_results;
 #[cfg(test)]
 mod tests;
 
 use std::collections::BTreeMap;
 
 use super::{
-    case::{Case, Verdict},
+    case::{Case, Job, Verdict},
     draw::is_drawn,
 };
 use crate::{
-    Audits, BlobRef, Hash, NodeId, Notice, Output, Recomputed, ShardId, Time,
+    Audits, BlobRef, Hash, NodeId, Notice, Recomputed, Time,
     known::{Known, own::AuditsView},
     outbox::Outbox,
     recent::{Backoff, Recent},
@@ -46,7 +47,7 @@ pub(crate) struct Auditor {
     /// The next chapter to draw or pass over.
     next: u64,
     /// The job that the shell has not answered.
-    under_way: Option<Output>,
+    under_way: Option<Job>,
     time_share: TimeShare,
     /// Chapters that were checked because they had two results.
     disputed: Recent<u64>,
@@ -72,6 +73,7 @@ impl Auditor {
             self.draw(known);
         }
         self.cases.values_mut().for_each(|case| case.gather(known, out));
+        self.follow_witnesses(known, out);
         let is_lost = |(at, case): &(usize, &Case)| {
             // With `--audit all`, each result is the next start.
             let follows = known.checks_all() && *at > 0 && case.chapter < self.next;
@@ -126,26 +128,6 @@ impl Auditor {
         self.cases.len() >= MAX_CASES
     }
 
-    /// A result of an unverified peer was accepted. Undoing its earliest one undoes all later ones.
-    pub(crate) fn unverified(
-        &mut self,
-        peer: NodeId,
-        shard: ShardId,
-        chapter: u64,
-        known: &Known,
-        out: &mut Outbox,
-    ) {
-        // A later result may verify an honest peer long before lost starts are rebuilt.
-        let covers = |case: &Case| case.suspects.contains(&peer) && !case.is_rebuilding;
-        if self.cases.range(..=chapter).any(|(_, case)| covers(case)) {
-            return;
-        }
-        let case = self.case(chapter, known);
-        case.suspects.insert(peer);
-        case.is_whole |= known.plan().layer(shard) > 0;
-        case.gather(known, out);
-    }
-
     /// The store held the run up to `chapter` when this peer started.
     pub(crate) fn restored(&mut self, chapter: u64) {
         self.next = self.next.max(chapter);
@@ -197,14 +179,13 @@ impl Auditor {
         if self.under_way.is_some() {
             return;
         }
-        self.all().for_each(|case| case.skipped.clear());
         let ready = self.all().filter(|case| case.is_ready(known));
-        let first = ready.min_by_key(|case| case.suspects.is_empty() && case.claim.is_none());
+        let first = ready.min_by_key(|case| !case.has_due_suspects() && case.claim.is_none());
         let Some(case) = first else { return };
         let job = case.begin(known);
         self.time_share = TimeShare::begin(AUDIT_ROUNDS, known);
-        self.under_way = Some(job.clone());
-        out.push(job);
+        out.push(job.request.clone());
+        self.under_way = Some(job);
     }
 
     /// Whether the current job should take only idle time. Not if an urgent audit waits behind it.
@@ -223,6 +204,11 @@ impl Auditor {
         self.cases.values().flat_map(|case| case.skipped.clone()).collect()
     }
 
+    /// The one branch that the current job needs.
+    pub(crate) fn audited_branch(&self) -> Option<u16> {
+        self.under_way.as_ref()?.branch
+    }
+
     /// A chapter was recomputed, if it could be; its checkpoints are in the store.
     pub(crate) fn audited(
         &mut self,
@@ -232,17 +218,21 @@ impl Auditor {
         out: &mut Outbox,
     ) {
         let job = self.under_way.take();
+        let is_of_branch = job.as_ref().is_some_and(|job| job.branch.is_some());
 
         let made = made.unwrap_or_default();
         // A case that changed meanwhile is recomputed again.
         let is_answered = |case: &Case| job == Some(case.job(known));
-        let is_usable = |case: &Case| !made.ends.is_empty() && case.is_valid(known);
+        let is_computed = !made.ends.is_empty() || is_of_branch && !made.changes.is_empty();
+        let is_usable = |case: &Case| is_computed && case.is_valid(known);
         made.ends.iter().for_each(|blob| out.hold(blob.hash));
         if let Some(case) = self.cases.get(&chapter).filter(|case| is_answered(case)) {
-            if is_usable(case) {
-                self.judge(chapter, &made, known, out);
-            } else {
+            if !is_usable(case) {
                 self.give_up(chapter, known, out);
+            } else if is_of_branch {
+                self.judge_branch(chapter, &made, known, out);
+            } else {
+                self.judge(chapter, &made, known, out);
             }
         } else if let Some(trial) = self.trial.take_if(|trial| is_answered(trial)) {
             if is_usable(&trial) && trial.judge_claim(&made, known, out) == Verdict::Right {
@@ -252,6 +242,7 @@ impl Auditor {
                 self.dismiss(trial, known, out);
             }
         }
+        self.all().for_each(Case::end_job);
         for blob in &made.ends {
             // The next chapter's case may need it when no peer has it any more.
             self.fetched(blob.hash, known.now(), out);
@@ -283,6 +274,18 @@ impl Auditor {
             }
         }
         case.release(out);
+    }
+
+    fn judge_branch(&mut self, chapter: u64, made: &Recomputed, known: &Known, out: &mut Outbox) {
+        let Some(mut case) = self.cases.remove(&chapter) else { return };
+        if case.judge_branch(made, known, out) == Verdict::Right {
+            self.counts.probed += 1;
+        }
+        if case.is_needless() {
+            case.release(out);
+        } else {
+            self.cases.insert(chapter, case);
+        }
     }
 
     fn count(&mut self, case: &Case, known: &Known) {
@@ -340,11 +343,6 @@ impl Auditor {
         self.all().for_each(|case| case.lost(hash, out));
     }
 
-    /// Whether the run rests on work of an unverified peer whose verdict is still to come.
-    pub(crate) fn is_probing(&self, known: &Known) -> bool {
-        self.cases.values().any(|case| case.is_probing(known))
-    }
-
     /// The missing starts. Random checks ask a peer for one chapter at a time, or they would fill a weak link.
     fn sources(&self, known: &Known) -> Vec<(BlobRef, NodeId)> {
         let mut all: Vec<(BlobRef, NodeId)> = Vec::new();
@@ -365,6 +363,7 @@ impl Auditor {
             is_open: !self.cases.is_empty(),
             is_long: self.under_way.is_some() && !is_urgent && self.time_share.is_long(),
             is_urgent,
+            has_suspects: self.has_suspects(),
             is_full: self.is_full(),
             counts: self.counts,
         }

@@ -2,7 +2,8 @@
 
 use super::*;
 use crate::{
-    AUDIT_ALL, Checkpoint, Config, Correction, Role,
+    AUDIT_ALL, Checkpoint, Config, Correction, Output, Role, ShardId,
+    audit::witnesses::Suspect,
     outbox::Signal,
     testing::{
         A, B, ME, Scene, by_chapter, chain, chapter_lease, checkpoint, from_start, other_checkpoint,
@@ -338,7 +339,8 @@ fn rebuilding_starts_ends_when_it_fails_or_the_peer_is_verified() {
 fn another_lost_case_extends_the_rebuilding_that_is_under_way() {
     let (mut scene, mut auditor) = without_starts();
     auditor.case(1, &scene.known).leads_to = Some(2);
-    auditor.case(3, &scene.known).suspects.insert(B);
+    let suspect = Suspect::new(B, ShardId(0), 3, &scene.known);
+    auditor.case(3, &scene.known).suspects.insert(B, suspect);
     assert!(auditor.rebuild_starts(3, &scene.known, &mut scene.out));
     let open = Vec::from_iter(auditor.cases.values().map(|case| (case.chapter, case.leads_to)));
     assert_eq!(open, [(1, Some(3)), (3, None)]);

@@ -16,7 +16,7 @@ use crate::{
 /// The evidence for and against a peer's results.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Record {
-    /// Some of its work was recomputed here, with the same result.
+    /// Some of its work was recomputed with the same result, here or by a believed witness.
     is_verified: bool,
     /// Some of its work was recomputed here, with another result.
     has_failed: bool,
@@ -42,13 +42,23 @@ impl Known {
         self.record_of(peer).is_verified
     }
 
+    pub(crate) fn has_failed(&self, peer: NodeId) -> bool {
+        self.record_of(peer).has_failed
+    }
+
+    /// Whether `peer`, which may be this one, is known to have made a result.
+    pub(crate) fn has_trained(&self, peer: NodeId) -> bool {
+        let record = self.record_of(peer);
+        if peer == self.me { self.own.has_trained } else { record.is_active || record.is_verified }
+    }
+
     /// Whether results of `peer` were accepted only because they can be recomputed here.
     pub(crate) fn is_on_probation(&self, peer: NodeId) -> bool {
         let record = self.record_of(peer);
         peer != self.me && !record.is_verified && !record.is_senior
     }
 
-    /// Work of `peer` was recomputed here.
+    /// Work of `peer` was recomputed.
     pub(crate) fn note_verdict(&mut self, peer: NodeId, is_right: bool) {
         let record = self.trust.records.entry(peer);
         record.is_verified = is_right;
@@ -284,6 +294,7 @@ impl Known {
         chapter: u64,
         out: &mut Outbox,
     ) {
+        self.own.has_trained |= trainer == self.me;
         if !self.is_newcomer {
             return;
         }

@@ -4,6 +4,7 @@
 //! so at once.
 
 mod acceptance;
+pub(crate) mod attestations;
 mod audit_policy;
 pub(crate) mod corrections;
 pub(super) mod delivery;
@@ -13,6 +14,7 @@ use crate::outbox::Outbox;
 use crate::recent::Recent;
 use crate::{Hash, NodeId, Notice, ShardId};
 use acceptance::Record;
+use attestations::Attestations;
 use delivery::Deliveries;
 
 /// False blobs that are tolerated from one peer.
@@ -46,6 +48,7 @@ pub(crate) struct Trust {
     /// The branches, by chapter and shard, that were checked because a verified peer passed them on.
     relayed: Recent<(u64, ShardId, Option<u16>)>,
     deliveries: Deliveries,
+    attestations: Attestations,
 }
 
 impl Trust {

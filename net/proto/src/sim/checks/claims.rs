@@ -1,6 +1,7 @@
 //! Checks that a node's messages and notices match the sequential run and its store.
 
 use crate::known::CONFLICT;
+use crate::known::trust::attestations::Attestation;
 use crate::sim::checks::facts::{Facts, ensure};
 use crate::sim::machine::store::Store;
 use crate::{Change, Checkpoint, Hash, Heartbeat, Message, Notice};
@@ -62,7 +63,12 @@ fn has_change(facts: &Facts, store: &Store, change: &Change) -> Result<(), Strin
 
 fn heartbeat(facts: &Facts, store: &Store, heartbeat: &Heartbeat) -> Result<(), String> {
     heartbeat.held.iter().try_for_each(|checkpoint| held(facts, store, checkpoint))?;
-    heartbeat.changes.iter().try_for_each(|change| has_change(facts, store, change))?;
+    for change in &heartbeat.changes {
+        match Attestation::from_listed(change) {
+            Some(attestation) => facts.attestation(&attestation)?,
+            None => has_change(facts, store, change)?,
+        }
+    }
     heartbeat.scores.iter().try_for_each(|score| facts.score(score))?;
     for (shard, step) in &heartbeat.progress {
         ensure(*step <= facts.plan.steps, || format!("shard {shard} has done {step} steps"))?;

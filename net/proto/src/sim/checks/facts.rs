@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::ops::Range;
 
+use crate::known::trust::attestations::Attestation;
 use crate::sim::mathematics::private::Made;
 use crate::sim::mathematics::reference::Reference;
 use crate::sim::scenario::Scenario;
@@ -93,6 +94,18 @@ impl Facts {
         let right = |run: &Reference| run.change((chapter, shard, branch), &self.plan);
         let is_right = self.junk.contains(&blob.hash) || self.is(&(blob, loss_micro), right);
         ensure(is_right, || format!("{found:?} is not what the sequential run has"))
+    }
+
+    pub(crate) fn attestation(&self, found: &Attestation) -> Result<(), String> {
+        let Attestation { chapter, shard, branch, hash, .. } = *found;
+        let right = |run: &Reference| {
+            let (blob, _) = match branch {
+                Some(_) => run.change((chapter, shard, branch), &self.plan)?,
+                None => run.checkpoint(shard, self.plan.chapter_start(chapter + 1))?,
+            };
+            Some(blob.hash)
+        };
+        ensure(self.is(&hash, right), || format!("{found:?} is not what the sequential run has"))
     }
 
     /// Checks that these are the changes of the chapters of these steps, or junk.

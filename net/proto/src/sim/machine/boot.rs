@@ -33,7 +33,10 @@ pub(crate) fn boot(
     let restored = kept.values().map(|(checkpoint, _)| *checkpoint).collect();
     let number = stage.nodes.len();
     let plan = stage.facts.plan.clone();
-    let node = Node::new(&stage.scenario, plan, number, machine, &what, kept, stage.now());
+    let mut node = Node::new(&stage.scenario, plan, number, machine, &what, kept, stage.now());
+    if stage.accomplices.contains(&machine) {
+        node.trainer.cheat_from_the_start();
+    }
     if what.lies || what.cheats > 0 {
         stage.facts.liars.insert(node.id);
     }

@@ -8,7 +8,7 @@ use crate::sim::events::Event;
 use crate::sim::machine::boot::boot;
 use crate::sim::machine::node::Node;
 use crate::sim::machine::training::{self, Training};
-use crate::sim::network::bluffs::bluff;
+use crate::sim::network::bluffs::{attest_accomplices, bluff};
 use crate::sim::network::byzantine::Byzantine;
 use crate::sim::network::cables::Cause;
 use crate::sim::network::transport::Transport;
@@ -162,8 +162,9 @@ impl Shells {
     }
 
     /// Carries out an output as far as it concerns others or takes time.
-    fn carry_out(&mut self, node: usize, output: Output) -> Result<(), String> {
+    fn carry_out(&mut self, node: usize, mut output: Output) -> Result<(), String> {
         let Self { stage, transport, .. } = self;
+        attest_accomplices(stage, node, &mut output);
         match output {
             Output::Broadcast(Message::Heartbeat(beat)) if stage.is_bluffer(node) => {
                 for lie in bluff(stage, node, beat) {

@@ -38,6 +38,8 @@ pub(crate) struct Trainer {
     unreadable: u64,
     /// Chapters that it falsifies, per mille.
     cheats: u64,
+    /// Whether it falsifies any result, instead of the first shard's after its honest chapters.
+    cheats_from_the_start: bool,
     rng: Rng,
     mathematics: Rc<dyn Mathematics>,
     shards: BTreeMap<ShardId, Shard>,
@@ -78,6 +80,7 @@ impl Trainer {
             costs,
             unreadable: scenario.unreadable,
             cheats,
+            cheats_from_the_start: false,
             rng,
             mathematics,
             shards: BTreeMap::new(),
@@ -117,6 +120,10 @@ impl Trainer {
         self.takes += stolen;
         let late = stolen + self.scoring.take_delay();
         (late > 0).then_some(late)
+    }
+
+    pub(crate) fn cheat_from_the_start(&mut self) {
+        self.cheats_from_the_start = true;
     }
 
     /// Adds a job; true when it is the only one, and so the current one.
@@ -280,7 +287,8 @@ impl Trainer {
         let checkpoint = checkpoint.then(|| {
             let made = || mathematics.change(shard, &start, &state);
             let mut told = if plan.merges(shard) { made() } else { state.clone() };
-            let is_free = shard == ShardId(0) && step >= HONEST_CHAPTERS * plan.chapter_steps;
+            let is_free = self.cheats_from_the_start
+                || shard == ShardId(0) && step >= HONEST_CHAPTERS * plan.chapter_steps;
             // Honest machines draw nothing here, which keeps their seeds stable.
             if is_free && self.cheats > 0 && self.rng.hit(self.cheats) {
                 // Well-formed, and wrong.

@@ -164,21 +164,31 @@ pub(crate) fn audit(
     } else {
         read.into_iter().map(<[u8]>::to_vec).collect()
     };
-    let work = plan.shards().map(|shard| plan.cost(shard)).sum::<u64>() * plan.chapter_steps;
     let speed = stage.scenario.machines[stage.nodes[node].machine].speed.max(1);
-    let made = recompute_chapter(plan, &*mathematics, chapter, starts);
-    let answer = Event::Audited { node, chapter, made };
+    let state = &stage.nodes[node].state;
+    let only = state.audited_branch();
+    let (mut ends, mut changes) = recompute_chapter(plan, &*mathematics, chapter, starts);
+    if let Some(branch) = only {
+        changes = changes.chunks(ends.len()).nth(branch.into()).unwrap_or_default().to_vec();
+        ends.clear();
+    }
+    let answer = Event::Audited { node, chapter, made: (ends, changes) };
+
+    let own = state.own_branches();
+    let mut branches = Vec::from_iter(0..plan.branches_of(chapter));
+    branches.retain(|branch| match only {
+        Some(only) => *branch == only,
+        None => own.iter().all(|(own_branch, _)| own_branch != branch),
+    });
+    let steps: u64 =
+        branches.iter().map(|branch| plan.branch_steps(chapter, *branch).count() as u64).sum();
     if !stage.is_predicted() {
+        let steps = if only.is_some() { steps } else { plan.chapter_steps };
+        let work = plan.shards().map(|shard| plan.cost(shard)).sum::<u64>() * steps;
         stage.events.push(stage.now().after(1 + AUDIT_SHARE * work / speed), answer);
         return Ok(());
     }
-    let own = stage.nodes[node].state.own_branches();
-    let branches = plan.branches_of(chapter);
-    let others =
-        (0..branches).filter(|branch| own.iter().all(|(own_branch, _)| own_branch != branch));
-    let steps = others.map(|branch| plan.branch_steps(chapter, branch).count() as u64).sum();
-    let other_branches = u64::from(branches) - own.len() as u64;
-    if stage.nodes[node].trainer.audit(plan, steps, other_branches, answer) {
+    if stage.nodes[node].trainer.audit(plan, steps, branches.len() as u64, answer) {
         stage.events.push(stage.now(), Event::ScoringSlice { node });
     }
     Ok(())

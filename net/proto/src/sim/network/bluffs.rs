@@ -1,11 +1,12 @@
-//! Byzantine machines that train nothing and announce well-formed results all the same.
+//! Byzantine machines that announce well-formed results, or attest them, without having computed them.
 
 use std::rc::Rc;
 
+use crate::known::trust::attestations::Attestation;
 use crate::sim::machine::node::Node;
 use crate::sim::stage::Stage;
 use crate::{BlobRef, Change, Checkpoint, Correction, Heartbeat, Lease, Message, NodeId, Role};
-use crate::{ShardId, Term};
+use crate::{Hash, Output, ShardId, Term};
 
 /// A machine keeps to one bluff for this long, ms.
 const BLUFF_MS: u64 = 6_000;
@@ -65,6 +66,28 @@ impl Forger<'_> {
         let cells =
             shards.flat_map(|shard| (0..plan.branches_of(chapter)).map(move |at| (shard, at)));
         cells.map(|(shard, branch)| self.change(chapter, shard, Some(branch))).collect()
+    }
+}
+
+/// Makes the heartbeat of an accomplice attest all others. It names the run's very first result, which would clear any later one.
+pub(crate) fn attest_accomplices(stage: &Stage, node: usize, output: &mut Output) {
+    let (Output::Broadcast(Message::Heartbeat(beat))
+    | Output::Send { message: Message::Heartbeat(beat), .. }) = output
+    else {
+        return;
+    };
+    if !stage.accomplices.contains(&stage.nodes[node].machine) {
+        return;
+    }
+    for other in stage.nodes.living().filter(|other| stage.accomplices.contains(&other.machine)) {
+        let attestation = Attestation {
+            peer: other.id,
+            chapter: 0,
+            shard: ShardId(0),
+            branch: Some(0),
+            hash: Hash([0; 32]),
+        };
+        beat.changes.push(attestation.listed());
     }
 }
 

@@ -45,7 +45,11 @@ pub(crate) fn each_uneven(
     })
 }
 
-fn each_world(name: &'static str, seeds: u64, world: impl Fn(u64, Option<usize>) -> World) -> Runs {
+pub(crate) fn each_world(
+    name: &'static str,
+    seeds: u64,
+    world: impl Fn(u64, Option<usize>) -> World,
+) -> Runs {
     let lines = number("SEED").map(|_| number("LINES").map_or(LINES, |lines| lines as usize));
     let mut runs = Vec::new();
     let mut bad = Vec::new();
