@@ -29,7 +29,7 @@ pub const AUDIT_ALL: u64 = u64::MAX;
 pub struct Config {
     /// Heartbeat interval among few peers, ms. See [`Config::heartbeat_interval_ms`].
     pub heartbeat_ms: u64,
-    /// A peer that was silent for this long is considered dead, ms.
+    /// A peer that was silent for this long is considered dead, ms. Among more than eight, that counts from when it is missed.
     pub silent_ms: u64,
     /// After a lost connection, a peer has this long to be heard through gossip, ms.
     pub disconnected_ms: u64,
@@ -66,7 +66,7 @@ pub struct Config {
     pub audit_seed: u64,
 }
 
-/// Beyond this many peers heartbeats slow down, because their total cost grows quadratically.
+/// Beyond this many peers heartbeats slow down, because in a small room all hear each one.
 const FEW: u64 = 4;
 
 impl Config {
@@ -81,6 +81,16 @@ impl Config {
     /// The interval among many peers, and that of a peer inside a branch that has no news, ms.
     pub(crate) fn longest_working_interval_ms(&self) -> u64 {
         (3 * self.heartbeat_ms / 2).min(3 * self.silent_ms / 10).max(self.heartbeat_ms)
+    }
+
+    /// The silence after which a peer that should be heard at every beat is called, ms.
+    pub(crate) fn late_ms(&self) -> u64 {
+        self.silent_ms / 5 * 3
+    }
+
+    /// The wait for the answer to another peer's call, ms.
+    pub(crate) fn answer_ms(&self) -> u64 {
+        self.disconnected_ms / 10 * 3
     }
 
     /// The interval of a finished or paused peer that has no news, ms. Two fit into the timeout for peers, and one

@@ -186,7 +186,8 @@ pub struct Score {
 }
 
 /// Everything a peer has to say about itself; sent every
-/// [`heartbeat_interval_ms`](crate::Config::heartbeat_interval_ms) and to every new connection.
+/// [`heartbeat_interval_ms`](crate::Config::heartbeat_interval_ms) and to every new connection. Among more than
+/// eight peers, it is sent less often unless it has news.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Heartbeat {
     /// Grows with every heartbeat of this peer; an overtaken one is dropped.
@@ -332,7 +333,31 @@ pub enum Message {
     Corrected(Correction),
 }
 
+/// A message cannot get another variant, so a call is a [`Message::Provenance`] whose spans all have this shard.
+const CALL_SHARD: ShardId = ShardId(u16::MAX);
+
 impl Message {
+    /// Tells nothing, except that its sender is there.
+    #[doc(hidden)]
+    pub fn sign_of_life() -> Self {
+        Self::Leases(Vec::new())
+    }
+
+    /// Asks peers that have fallen silent for a heartbeat.
+    #[doc(hidden)]
+    pub fn call(peers: &[NodeId]) -> Self {
+        let span = |by: &NodeId| Span { shard: CALL_SHARD, first: 0, last: 0, by: *by };
+        Self::Provenance(peers.iter().map(span).collect())
+    }
+
+    /// The peers that it calls, if it is a call.
+    #[doc(hidden)]
+    pub fn called(&self) -> Option<Vec<NodeId>> {
+        let Self::Provenance(spans) = self else { return None };
+        let is_call = !spans.is_empty() && spans.iter().all(|span| span.shard == CALL_SHARD);
+        is_call.then(|| spans.iter().map(|span| span.by).collect())
+    }
+
     /// Whether every list keeps its bound; a message that does not is the sender's fault.
     pub fn is_bounded(&self) -> bool {
         match self {

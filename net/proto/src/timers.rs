@@ -2,7 +2,7 @@
 
 use crate::Time;
 
-const TICK_MS: u64 = 100;
+pub(crate) const TICK_MS: u64 = 100;
 
 #[derive(Debug)]
 pub(crate) struct Timers {
@@ -40,6 +40,10 @@ impl Timers {
     pub(crate) fn beat_now(&mut self, now: Time) {
         self.next_beat = now;
         self.last_beat = None;
+    }
+
+    pub(crate) fn is_beat_urgent(&self) -> bool {
+        self.last_beat.is_none()
     }
 
     /// Whether a heartbeat is due, `pause_ms` after the last one.

@@ -6,8 +6,9 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::Known;
+use super::members::roll_call::Calls;
 use crate::outbox::Outbox;
-use crate::{BatchRun, Checkpoint, Heartbeat, Kept, MAX_LIST, NodeId};
+use crate::{BatchRun, Checkpoint, Heartbeat, Kept, MAX_LIST, NodeId, Time};
 
 /// Checkpoints per heartbeat: more than there are shards.
 const MAX_HELD: usize = MAX_LIST / 2;
@@ -73,6 +74,21 @@ impl Known {
 
     pub(crate) fn note_announcement(&mut self, from: NodeId) {
         self.members.note_announcement(from, self.now);
+    }
+
+    /// Another peer has called `peer`.
+    pub(crate) fn reported(&mut self, peer: NodeId) {
+        self.members.reported(peer, self.is_linked(peer), self.now, &self.config);
+    }
+
+    pub(crate) fn take_calls(&mut self) -> Calls {
+        self.members.take_calls(self.me, self.now, &self.config)
+    }
+
+    /// When the next member is called or times out, unless it is heard.
+    pub(crate) fn next_silence(&self) -> Option<Time> {
+        let call = self.members.next_call(self.me, &self.config);
+        call.into_iter().chain(self.members.next_expiry()).min()
     }
 
     pub(crate) fn heartbeat_interval_ms(&self) -> u64 {

@@ -2,8 +2,11 @@
 //!
 //! Rule: a timed-out peer may return. After a goodbye it may not, since keys are new at every start.
 
+pub(crate) mod roll_call;
+
 use std::collections::BTreeMap;
 
+use self::roll_call::Silence;
 use crate::known::checkpoints::fit_files::FitFiles;
 use crate::recent::Recent;
 use crate::{Audits, BatchRun, Config, Heartbeat, Kept, MAX_MEMBERS, NodeId, Role, ShardId, Time};
@@ -45,6 +48,7 @@ pub(crate) struct Member {
     /// When it joined.
     pub(crate) since: Time,
     gone_at: Time,
+    silence: Silence,
     queue_ms: u64,
     heartbeat_seq: u64,
     /// When its last heartbeat was accepted.
@@ -67,6 +71,8 @@ pub(crate) struct Members {
     map: BTreeMap<NodeId, Member>,
     /// The last peers that said goodbye: an overtaken heartbeat must not bring them back.
     departed: Recent<NodeId>,
+    /// The members whose heartbeats have come.
+    heard: usize,
     version: u64,
     /// Counts the heartbeats that changed anything else that a duty reads.
     updates: u64,
@@ -81,20 +87,24 @@ impl Members {
         if self.map.len() >= MAX_MEMBERS && !self.map.contains_key(&id) {
             return None;
         }
+        let round = self.round();
         let member = self.map.entry(id).or_insert_with(|| Member {
             since: now,
             last_heartbeat: now,
             ..Member::default()
         });
-        member.gone_at = now.after(config.silent_ms).after(member.queue_ms);
+        member.renew(round, now, config);
         Some(member)
     }
 
     /// Gives a peer that others mention one timeout to be heard. Hearsay never renews a member.
     pub(crate) fn admit_by_hearsay(&mut self, id: NodeId, now: Time, config: &Config) {
         // Half of the table stays free for peers that speak for themselves.
-        if !self.contains(id) && self.map.len() < MAX_MEMBERS / 2 {
-            self.admit(id, now, config);
+        if !self.contains(id)
+            && self.map.len() < MAX_MEMBERS / 2
+            && let Some(member) = self.admit(id, now, config)
+        {
+            member.silence = Silence::default();
         }
     }
 
@@ -106,6 +116,7 @@ impl Members {
         now: Time,
         config: &Config,
     ) -> Option<bool> {
+        let round = self.round();
         let member = self.admit(id, now, config)?;
         if beat.seq <= member.heartbeat_seq && now.since(member.last_heartbeat) < OVERTAKEN_MS {
             return None;
@@ -124,6 +135,7 @@ impl Members {
         member.heartbeat_seq = beat.seq;
         member.last_heartbeat = now;
         member.heard = true;
+        member.renew(round, now, config);
         member.role = beat.role;
         member.leaving = beat.leaving;
         member.complete = beat.complete;
@@ -140,6 +152,7 @@ impl Members {
         member.kept = beat.kept;
         member.audits = beat.audits;
         member.avoids.clone_from(&beat.avoids);
+        self.heard += usize::from(is_new);
         self.version += u64::from(changed);
         self.updates += u64::from(is_update);
         Some(is_new)
@@ -173,18 +186,17 @@ impl Members {
         is_new
     }
 
-    /// Shortens the timeout of `id`, which may still be heard through gossip.
-    pub(crate) fn disconnected(&mut self, id: NodeId, now: Time, config: &Config) {
-        if let Some(member) = self.map.get_mut(&id) {
-            member.gone_at = member.gone_at.min(now.after(config.disconnected_ms));
-        }
-    }
-
     /// Removes `id` permanently. Returns its role if it was a member.
     pub(crate) fn depart(&mut self, id: NodeId) -> Option<Role> {
         self.departed.insert(id);
+        self.remove(id)
+    }
+
+    fn remove(&mut self, id: NodeId) -> Option<Role> {
         self.version += 1;
-        self.map.remove(&id).map(|member| member.role)
+        let member = self.map.remove(&id)?;
+        self.heard -= usize::from(member.heard);
+        Some(member.role)
     }
 
     /// When the next peer times out, unless it is heard.
@@ -201,8 +213,7 @@ impl Members {
             .map(|(&id, member)| (id, member.role))
             .collect();
         for (id, _) in &gone {
-            self.map.remove(id);
-            self.version += 1;
+            self.remove(*id);
         }
         gone
     }

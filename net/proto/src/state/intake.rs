@@ -176,6 +176,9 @@ impl State {
         if is_other && !known.admit(from) {
             return;
         }
+        if let Some(called) = message.called() {
+            return self.on_call(called);
+        }
         if matches!(message, Message::Checkpoints(_) | Message::Changes(_) | Message::Merged { .. })
         {
             known.note_announcement(from);

@@ -3,9 +3,11 @@
 //! Rule: duties act on knowledge, not on particular messages, and do not call each other. They all run
 //! after an input that brings news, and at every tick.
 
+mod beats;
 mod extensions;
 mod intake;
 
+use self::beats::Beats;
 use crate::audit::auditor::Auditor;
 use crate::flow::announcements::Announcer;
 use crate::flow::flow_control::FlowControl;
@@ -22,9 +24,7 @@ use crate::replication::fetches::Fetcher;
 use crate::side_work::quick_fit::QuickFit;
 use crate::side_work::scores::Scorer;
 use crate::timers::Timers;
-use crate::{
-    Config, Heartbeat, Input, Message, NodeId, Output, Plan, Role, RunPlan, Snapshot, Time,
-};
+use crate::{Config, Input, Message, NodeId, Output, Plan, Role, RunPlan, Snapshot, Time};
 
 /// One peer's view of a run, and its share in it.
 #[derive(Debug)]
@@ -42,9 +42,7 @@ pub struct State {
     auditor: Auditor,
     completion: Completion,
     timers: Timers,
-    /// What the last periodic heartbeat said, without its progress, if this peer was at rest or inside a branch then.
-    /// `None` once there is news.
-    last_status: Option<Heartbeat>,
+    beats: Beats,
     out: Outbox,
     /// The outputs for the current input.
     outputs: Vec<Output>,
@@ -76,7 +74,7 @@ impl State {
             auditor: Auditor::default(),
             completion: Completion::default(),
             timers: Timers::new(now),
-            last_status: None,
+            beats: Beats::default(),
             out: Outbox::new(me),
             outputs: Vec::new(),
         }
@@ -120,7 +118,7 @@ impl State {
             return matches!(
                 message,
                 Message::Request { .. } | Message::Announce(_) | Message::Corrected(_)
-            );
+            ) || message.called().is_some();
         }
         // Only its own job reads a step inside a branch.
         !(self.known.plan().is_by_chapter()
@@ -237,21 +235,7 @@ impl State {
         };
         self.beat(slow_ms);
         if is_at_rest || is_busy {
-            self.timers.skip_ticks(self.known.members().next_expiry());
-        }
-    }
-
-    /// Sends a heartbeat if one is due. Without news, that is after `slow_ms`, if given.
-    fn beat(&mut self, slow_ms: Option<u64>) {
-        let usual_ms = self.known.heartbeat_interval_ms();
-        // Building a status costs as much as a heartbeat.
-        let slow_ms = slow_ms.filter(|slow_ms| *slow_ms > usual_ms);
-        self.last_status.take_if(|last| slow_ms.is_none() || *last != self.known.status());
-        let pause_ms = slow_ms.filter(|_| self.last_status.is_some()).unwrap_or(usual_ms);
-        if self.timers.beat(self.known.now(), pause_ms) {
-            self.last_status = slow_ms.map(|_| self.known.status());
-            let heartbeat = self.heartbeat();
-            self.outputs.push(Output::Broadcast(heartbeat));
+            self.timers.skip_ticks(self.known.next_silence());
         }
     }
 

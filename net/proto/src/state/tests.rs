@@ -7,3 +7,4 @@ mod copies;
 mod lost;
 mod means;
 mod meeting;
+mod roll_call;

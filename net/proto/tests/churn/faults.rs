@@ -233,3 +233,16 @@ fn the_same_seed_is_the_same_run() {
         assert!(one.is_err() || one.is_ok_and(|report| report.trace.is_some()));
     }
 }
+
+/// Among more than eight, a peer without news is heard only by its watchers.
+#[test]
+fn faults_in_a_large_room() {
+    each("faults_in_a_large_room", 30, |seed| {
+        let rng = &mut draws(seed);
+        let mut scenario = drawn(seed, rng.between(9, 18) as usize);
+        for _ in 0..rng.between(1, 4) {
+            scenario = any_fault(scenario, rng);
+        }
+        all_return(scenario, rng)
+    });
+}

@@ -1,6 +1,6 @@
 //! The transport between nodes: messages and blobs on their way.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::rc::Rc;
 
 use crate::sim::clock::Moment;
@@ -19,8 +19,7 @@ const FETCH_TIMEOUT_MS: u64 = 2_000;
 /// Peers to which a node forwards gossip; its source sends to all.
 const GOSSIP_MESH: usize = 4;
 
-/// The most connections of a node. Where there are more nodes, or some have no link, they forward
-/// gossip; otherwise all receive it from its source.
+/// The most connections of a node. Where there are more nodes, they forward all gossip.
 const MAX_LINKS: usize = 64;
 
 /// The links and their counters.
@@ -28,6 +27,8 @@ const MAX_LINKS: usize = 64;
 pub(crate) struct Transport {
     pub(crate) links: Links,
     traffic: Traffic,
+    /// Pairs of node and peer: the node believes in their link, but doubts that anything passes.
+    doubted: BTreeSet<(usize, usize)>,
     /// The last request for blobs: from, to, and when.
     asked: Option<(usize, usize, Moment)>,
     messages: u64,
@@ -38,7 +39,7 @@ impl Transport {
     pub(crate) fn new(scenario: &Scenario) -> Self {
         let links = Links::new(scenario);
         let traffic = Traffic::new(scenario);
-        Self { links, traffic, asked: None, messages: 0, blobs: 0 }
+        Self { links, traffic, doubted: BTreeSet::new(), asked: None, messages: 0, blobs: 0 }
     }
 
     pub(crate) fn traffic(&self) -> &Traffic {
@@ -83,13 +84,25 @@ impl Transport {
         paths
     }
 
-    /// Sends a message to all nodes that gossip can reach.
+    /// Sends a message over each link. If its sender knows that this misses a node, gossip takes it to all that it can reach.
     pub(crate) fn broadcast(&mut self, stage: &mut Stage, node: usize, message: Message) {
+        let called = message.called().into_iter().flatten().filter_map(|id| stage.nodes.number(id));
+        // The ping that goes with a call is answered at once, unless the link is cut.
+        let cut = called.filter(|peer| !self.links.can_connect(&stage.nodes, node, *peer));
+        self.doubted.extend(cut.map(|peer| (node, peer)));
+
         let message = Rc::new(message);
-        let paths = self.paths(stage, node);
-        let is_direct = paths.len() <= MAX_LINKS && paths.iter().all(|path| path.len() == 2);
-        let copies = if is_direct { 1 } else { paths.len().min(GOSSIP_MESH) as u64 };
-        let size = message_size::gossip(&message);
+        let mut paths = self.paths(stage, node);
+        let is_missed = |path: &Vec<usize>| {
+            let to = path[path.len() - 1];
+            path.len() > 2 && (!self.links.is_up(node, to) || self.doubted.contains(&(node, to)))
+        };
+        let is_relayed = paths.len() > MAX_LINKS || paths.iter().any(is_missed);
+        paths.retain(|path| is_relayed || path.len() == 2);
+        let (size, copies) = match is_relayed {
+            true => (message_size::gossip(&message), paths.len().min(GOSSIP_MESH) as u64),
+            false => (message_size::direct(&message), 1),
+        };
         for path in paths {
             let to = path[path.len() - 1];
             self.traffic.gossip(stage, &mut self.links.cables, node, to, size, copies);
@@ -123,16 +136,23 @@ impl Transport {
 
     /// A copy of a message arrives over its last hop; returns the input for the decisions.
     pub(crate) fn deliver(
-        &self,
+        &mut self,
         stage: &Stage,
         from: usize,
         via: usize,
         to: usize,
         message: &Message,
     ) -> Option<Input> {
-        let from = stage.nodes[from].id;
-        let arrives = self.links.is_open(&stage.nodes, via, to);
-        arrives.then(|| Input::Received { from, message: message.clone() })
+        if !self.links.is_open(&stage.nodes, via, to) {
+            return None;
+        }
+        if via == from && self.links.can_connect(&stage.nodes, from, to) {
+            self.doubted.remove(&(to, from));
+        } else {
+            // A cut in one direction soon stalls a connection in both.
+            self.doubted.insert((to, from));
+        }
+        Some(Input::Received { from: stage.nodes[from].id, message: message.clone() })
     }
 
     pub(crate) fn fetch(&mut self, stage: &mut Stage, node: usize, blob: BlobRef, from: NodeId) {

@@ -266,12 +266,24 @@ fn a_peer_at_rest_wakes_only_for_slow_heartbeats_and_for_a_loss() {
     me.handle(Input::Pause, Time(0));
     me.handle(Input::Connected(A), Time(0));
     hear(&mut me, A, beat(1), 50);
-    let wakeups = [(); 4].map(|()| {
+    let call = Output::Broadcast(Message::call(&[A]));
+    let wakeups = [(); 6].map(|()| {
         let now = me.next_wakeup();
         let outputs = me.handle(Input::Wakeup, now);
-        (now.0, beats(&outputs).len(), outputs.contains(&left(A, false)))
+        let calls = outputs.contains(&call);
+        (now.0, beats(&outputs).len(), calls, outputs.contains(&left(A, false)))
     });
-    assert_eq!(wakeups, [(900, 1, false), (1_800, 1, false), (2_550, 0, true), (2_700, 1, false)]);
+    assert_eq!(
+        wakeups,
+        [
+            (900, 1, false, false),
+            (1_550, 0, true, false),
+            (1_800, 1, false, false),
+            (2_050, 0, true, false),
+            (2_550, 0, false, true),
+            (2_700, 1, false, false)
+        ]
+    );
     hear(&mut me, B, Message::Score(score(1)), 2_800);
     assert_eq!(me.next_wakeup(), Time(3_200), "news waits no longer than usual");
 }
