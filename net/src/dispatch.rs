@@ -2,13 +2,15 @@
 //!
 //! Each duty owns its state and gets anything else as arguments.
 
+mod traffic;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use ffp2p_proto::Hash;
 use libp2p::core::ConnectedPoint;
 use libp2p::swarm::{ConnectionId, SwarmEvent};
-use libp2p::{Multiaddr, PeerId, gossipsub, identify, mdns, request_response};
+use libp2p::{Multiaddr, PeerId, identify, mdns};
 use tokio::task::JoinError;
 use tokio::time::Instant;
 
@@ -19,6 +21,7 @@ use crate::connection::connections::Connections;
 use crate::connection::dialer::Dialer;
 use crate::connection::listening::{self, Listening};
 use crate::connection::peers::Peer;
+use crate::connection::peers::duplicates::Origin;
 use crate::connection::unreachable::Via;
 use crate::discovery::Discovery;
 use crate::discovery::multicast::with_echo;
@@ -26,6 +29,7 @@ use crate::discovery::rendezvous::Entry;
 use crate::discovery::report::Report;
 use crate::discovery::search_log::SearchLog;
 use crate::event::Event;
+use crate::exchange::broadcasts;
 use crate::exchange::presence_sender::PresenceSender;
 use crate::handle::Command;
 use crate::io::behaviour::BehaviourEvent;
@@ -34,8 +38,7 @@ use crate::io::{Io, WorkResult};
 use crate::nodes::Nodes;
 use crate::nodes::local_node::{LocalNode, Wakeup};
 use crate::paths::Paths;
-use crate::wire::frames::{Answer, Envelope, RequestKind};
-use crate::wire::messages::{PeerAddresses, decode_presence};
+use crate::wire::messages::PeerAddresses;
 use crate::wire::node_id::{Slot, peer_id};
 
 /// Interval of peer exchange.
@@ -92,6 +95,14 @@ impl Duties {
         let is_last = matches!(wakeup, Wakeup::LastCommands(_));
         let (Wakeup::Commands(batch) | Wakeup::LastCommands(batch)) = wakeup else { return };
         let Some(node) = self.nodes.get_mut(slot) else { return };
+        for command in &batch {
+            // The peer may be alive behind a broken link. The ping shows that, and the call is then relayed.
+            if let Command::Broadcast(message) = command {
+                for id in broadcasts::called(node.remotes(), message) {
+                    self.connections.ping(&self.io, &id, Instant::now());
+                }
+            }
+        }
         let others = node.on_commands(&mut self.io, self.connections.peers(), batch);
         if is_last {
             node.begin_leaving(&mut self.io, self.connections.peers());
@@ -148,6 +159,8 @@ impl Duties {
             }
             SwarmEvent::ConnectionClosed { peer_id, connection_id, num_established, .. } => {
                 self.paths.closed(connection_id);
+                self.connections.closed(&peer_id, connection_id);
+                self.nodes.iter_mut().for_each(LocalNode::start_over);
                 self.presence.start_over(&peer_id);
                 if num_established == 0 {
                     self.on_gone(&peer_id);
@@ -172,6 +185,7 @@ impl Duties {
 
     fn on_behaviour(&mut self, event: BehaviourEvent) {
         match event {
+            BehaviourEvent::Direct((peer, frame)) => self.on_frame(peer, frame),
             BehaviourEvent::Requests(event) => self.on_requests(event),
             BehaviourEvent::Gossip(event) => self.on_gossip(event),
             BehaviourEvent::Identify(identify::Event::Received { peer_id, info, .. }) => {
@@ -183,92 +197,8 @@ impl Duties {
             | BehaviourEvent::Mdns6(mdns::Event::Expired(gone)) => {
                 gone.into_iter().for_each(|(peer, at)| self.dialer.expired(&peer, at));
             }
-            BehaviourEvent::Ping(ping) => {
-                if self.connections.is_dead(&ping) {
-                    self.close(ping.peer);
-                } else if let Ok(round_trip) = ping.result {
-                    self.nodes
-                        .iter_mut()
-                        .for_each(|node| node.on_ping(&mut self.io, &ping.peer, round_trip));
-                }
-            }
             BehaviourEvent::Identify(_) => {}
             BehaviourEvent::Limits(never) => match never {},
-        }
-    }
-
-    fn on_requests(&mut self, event: request_response::Event<Envelope, Answer>) {
-        use request_response::{Event, Message};
-        if let Event::Message { peer, .. } = &event {
-            self.connections.heard(peer, Instant::now());
-        }
-        match event {
-            Event::Message { peer, message: Message::Request { request, channel, .. }, .. } => {
-                let peers = self.connections.peers();
-                if let RequestKind::Presence(bytes) = &request.request.kind {
-                    self.on_presence(&peer, bytes);
-                    self.io.respond(channel, Answer::Ack);
-                } else if let Some(peer) =
-                    peers.get(&peer).filter(|_| !self.refused.contains_key(&peer))
-                {
-                    self.nodes.on_request(&mut self.io, peers, peer, request, channel);
-                }
-            }
-            Event::Message {
-                peer, message: Message::Response { request_id, response }, ..
-            } => {
-                if self.presence.on_answer(&peer, request_id) {
-                    self.send_presence();
-                } else if let Some(node) = self.nodes.awaiting(request_id) {
-                    let listed = node.on_answer(&mut self.io, request_id, response);
-                    self.on_peers_listed(listed);
-                }
-            }
-            Event::OutboundFailure { peer, request_id, error, .. } => {
-                self.presence.on_failure(&peer, request_id);
-                if let Some(node) = self.nodes.awaiting(request_id) {
-                    node.on_failure(&mut self.io, request_id, &error);
-                }
-            }
-            Event::InboundFailure { peer, error, .. } => {
-                tracing::debug!(%peer, "a request was not answered: {error}");
-            }
-            Event::ResponseSent { .. } => {}
-        }
-    }
-
-    fn on_presence(&mut self, id: &PeerId, bytes: &[u8]) {
-        match decode_presence(bytes) {
-            Ok(presence) => self.connections.set_presence(id, presence),
-            Err(error) => return tracing::debug!(peer = %id, "its presence is refused: {error}"),
-        }
-        if let Some(peer) = self.connections.peers().get(id) {
-            self.nodes.take_records(peer, |_| true);
-        }
-        self.settled = None;
-    }
-
-    fn on_gossip(&mut self, event: gossipsub::Event) {
-        match event {
-            gossipsub::Event::Message { propagation_source: from, message_id, message } => {
-                self.connections.heard(&from, Instant::now());
-                let peers = self.connections.peers();
-                let acceptance =
-                    match peers.get(&from).filter(|_| !self.refused.contains_key(&from)) {
-                        Some(peer) => self.nodes.on_broadcast(&mut self.io, peers, peer, &message),
-                        None => gossipsub::MessageAcceptance::Ignore,
-                    };
-                let gossip = &mut self.io.swarm.behaviour_mut().gossip;
-                gossip.report_message_validation_result(&message_id, &from, acceptance);
-            }
-            gossipsub::Event::Subscribed { peer_id, topic, .. } => {
-                self.connections.set_subscribed(&peer_id, topic, true);
-                self.settled = None;
-            }
-            gossipsub::Event::Unsubscribed { peer_id, topic } => {
-                self.connections.set_subscribed(&peer_id, topic, false);
-            }
-            gossipsub::Event::GossipsubNotSupported { .. } | gossipsub::Event::SlowPeer { .. } => {}
         }
     }
 
@@ -281,8 +211,15 @@ impl Duties {
         self.settled = None;
         let machine = self.certified.machine_of(&id);
         if !self.connections.on_established(&mut self.dialer, id, machine, connection, at) {
-            self.close(id);
+            return self.close(id);
         }
+        let dialed =
+            if self.paths.is_move(&id, connection) { Origin::Move } else { Origin::Dialed };
+        self.connections.opened(
+            &id,
+            connection,
+            if at.is_dialer() { dialed } else { Origin::Accepted },
+        );
     }
 
     fn on_identified(&mut self, id: PeerId, info: &identify::Info) {
@@ -351,8 +288,12 @@ impl Duties {
 
     fn on_peers_listed(&mut self, listed: Vec<PeerAddresses>) {
         let now = Instant::now();
+        let connected: BTreeSet<_> =
+            self.connections.peers().iter().map(|(_, peer)| peer.key()).collect();
         for PeerAddresses { node, addresses } in listed {
-            if let Some(id) = peer_id(node) {
+            if !connected.contains(&node)
+                && let Some(id) = peer_id(node)
+            {
                 let addresses = addresses.into_iter().filter(is_dialable);
                 self.dialer.add_discovered(id, Via::Peer, addresses, now);
             }
@@ -402,6 +343,10 @@ impl Duties {
     pub(crate) fn on_tick(&mut self, ticks: u32, now: Instant) {
         let refused = self.refused.iter().filter(|(_, at)| now >= **at + REFUSAL_DELAY);
         let mut closing: Vec<PeerId> = refused.map(|(id, _)| *id).collect();
+        // While the network is not read, no answer can arrive.
+        if self.nodes.has_room() {
+            closing.extend(self.connections.on_tick(&mut self.io, now));
+        }
         let mut alone = Vec::new();
         for node in self.nodes.iter_mut() {
             if node.on_tick(&mut self.io, round(ticks, ASK_FOR_PEERS), now) {
@@ -423,7 +368,7 @@ impl Duties {
         let runs: Vec<Hash> = staying.filter_map(|node| node.run).collect();
         self.paths.on_tick(&mut self.io, self.connections.peers(), &runs, now);
         self.dial_due(now);
-        self.discovery.announce(self.io.swarm.listeners(), now);
+        self.discovery.multicast(&self.io, self.connections.peers(), now);
         for node in alone {
             let report = self.report(node.run);
             self.io.work.spawn_blocking(move || {

@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use futures::StreamExt as _;
+use futures::{FutureExt as _, StreamExt as _};
 use libp2p::swarm::SwarmEvent;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep_until};
@@ -18,6 +18,9 @@ use crate::io::ticker::Ticker;
 
 /// The timeout of each step of the shutdown.
 const CLOSE: Duration = Duration::from_millis(300);
+
+/// Events that are handled before the nodes learn what they have changed.
+const MAX_BATCH: usize = 64;
 
 /// What an endpoint's handles ask of its loop.
 pub(crate) enum Order {
@@ -53,10 +56,7 @@ async fn work(
         let open = duties.nodes.has_room();
         tokio::select! {
             event = duties.io.swarm.select_next_some(), if open => {
-                if !is_routine(&event) {
-                    ticker.note_change(Instant::now());
-                }
-                duties.on_swarm(event);
+                on_swarm(duties, &mut ticker, event);
             }
             (slot, wakeup) = duties.nodes.next_wakeup() => duties.on_wakeup(slot, wakeup),
             order = orders.recv() => {
@@ -77,10 +77,28 @@ async fn work(
     }
 }
 
+/// Settling looks at every peer, so the events that wait behind a change share it.
+fn on_swarm(duties: &mut Duties, ticker: &mut Ticker, first: SwarmEvent<BehaviourEvent>) {
+    let mut next = Some(first);
+    let mut handled = 0;
+    while let Some(event) = next.take() {
+        let is_traffic = is_routine(&event);
+        if !is_traffic {
+            ticker.note_change(Instant::now());
+        }
+        duties.on_swarm(event);
+        handled += 1;
+        // A closed connection is settled at once, or a new one could hide it.
+        if is_traffic && duties.settled.is_none() && handled < MAX_BATCH {
+            next = duties.io.swarm.select_next_some().now_or_never();
+        }
+    }
+}
+
 /// Whether an event is only traffic on a connection.
 fn is_routine(event: &SwarmEvent<BehaviourEvent>) -> bool {
-    use BehaviourEvent::{Gossip, Ping, Requests};
-    matches!(event, SwarmEvent::Behaviour(Gossip(_) | Ping(_) | Requests(_)))
+    use BehaviourEvent::{Direct, Gossip, Requests};
+    matches!(event, SwarmEvent::Behaviour(Direct(_) | Gossip(_) | Requests(_)))
 }
 
 /// Passes on the last requests, closes connections, removes the rendezvous file and joins background work.

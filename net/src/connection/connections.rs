@@ -1,21 +1,25 @@
-//! Accepts new connections and checks each peer's greeting.
+//! Accepts new connections, checks each peer's greeting, and finds dead and duplicate connections.
 //!
 //! Rule: a peer's nodes count only once its greeting has arrived. Peers of another swarm or version are refused.
+
+use std::time::Duration;
 
 use libp2p::core::ConnectedPoint;
 use libp2p::gossipsub::TopicHash;
 use libp2p::swarm::ConnectionId;
-use libp2p::{Multiaddr, PeerId, identify, ping};
+use libp2p::{Multiaddr, PeerId, identify};
 use tokio::time::Instant;
 
 use crate::access::machine::MachineId;
 use crate::access::refusal::Refusal;
 use crate::address::is_dialable;
 use crate::connection::dialer::Dialer;
+use crate::connection::peers::duplicates::Origin;
 use crate::connection::peers::{Peer, Peers};
 use crate::connection::unreachable::Via;
 use crate::event::Event;
 use crate::io::Io;
+use crate::wire::frames::direct::Frame;
 use crate::wire::greeting::{Greeting, PROTOCOL_VERSION, version_in};
 use crate::wire::node_id::node_id;
 use crate::wire::presence::Presence;
@@ -35,7 +39,7 @@ impl Connections {
     }
 
     pub(crate) fn heard(&mut self, id: &PeerId, now: Instant) {
-        self.peers.heard(id, now);
+        self.peers.pulse(id).into_iter().for_each(|pulse| pulse.hear(now));
     }
 
     pub(crate) fn set_subscribed(&mut self, id: &PeerId, topic: TopicHash, is_subscribed: bool) {
@@ -46,19 +50,44 @@ impl Connections {
         self.peers.set_presence(id, presence);
     }
 
-    /// Records a ping result. Returns true if the connection is dead: TCP would keep backing off,
-    /// even after the link is restored.
-    pub(crate) fn is_dead(&mut self, ping: &ping::Event) -> bool {
-        let now = Instant::now();
-        match &ping.result {
-            Ok(round_trip) => self.peers.answered_ping(&ping.peer, *round_trip, now),
-            Err(error) if self.peers.is_silent(&ping.peer, now) => {
-                tracing::info!(peer = %ping.peer, "closing a dead connection: {error}");
-                return true;
-            }
-            Err(_) => {}
+    pub(crate) fn ping(&mut self, io: &Io, id: &PeerId, now: Instant) {
+        if self.peers.pulse(id).is_some_and(|pulse| pulse.ping(now)) {
+            io.send(id, Frame::Ping);
         }
-        false
+    }
+
+    /// Returns the round trip.
+    pub(crate) fn on_pong(&mut self, id: &PeerId, now: Instant) -> Option<Duration> {
+        self.peers.answered_ping(id, now)
+    }
+
+    /// Puts a connection in doubt until the peer is heard over it.
+    pub(crate) fn doubt(&mut self, io: &Io, id: &PeerId, now: Instant) {
+        self.peers.pulse(id).into_iter().for_each(|pulse| pulse.miss());
+        self.ping(io, id, now);
+    }
+
+    /// Sends the pings that are due, and closes duplicates. Returns the peers whose connections are dead.
+    pub(crate) fn on_tick(&mut self, io: &mut Io, now: Instant) -> Vec<PeerId> {
+        self.peers.due_for_ping(now).iter().for_each(|id| self.ping(io, id, now));
+        for duplicate in self.peers.duplicates(*io.swarm.local_peer_id(), now) {
+            io.swarm.close_connection(duplicate);
+        }
+        // A peer of another version has no stream for frames, and is refused with its reason.
+        let greeted = self.peers.greeted().map(|(id, _)| *id);
+        let broken = greeted.filter(|id| !io.swarm.behaviour().direct.reaches(id));
+        let dead = self.peers.dead(now).chain(broken);
+        dead.inspect(|peer| tracing::info!(%peer, "closing a dead connection")).collect()
+    }
+
+    pub(crate) fn opened(&mut self, id: &PeerId, connection: ConnectionId, origin: Origin) {
+        let open = self.peers.open(id);
+        open.into_iter().for_each(|open| open.add(connection, origin, Instant::now()));
+    }
+
+    pub(crate) fn closed(&mut self, id: &PeerId, connection: ConnectionId) {
+        self.peers.open(id).into_iter().for_each(|open| open.remove(connection));
+        self.peers.pulse(id).into_iter().for_each(|pulse| pulse.forget_ping());
     }
 
     /// Allows a second connection from a peer that may be migrating to another link.
@@ -106,6 +135,7 @@ impl Connections {
             let greeting = validate(info, self.peers.own())
                 .inspect_err(|reason| self.refuse(io, dialer, id, reason.clone()))?;
             self.peers.introduce(&id, greeting);
+            self.ping(io, &id, Instant::now());
         }
         let addresses = self.peers.usable(&id, &info.listen_addrs);
         self.learn(dialer, id, addresses, Instant::now());

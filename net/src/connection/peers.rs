@@ -1,14 +1,20 @@
 //! The table of connected endpoints, bounded by the connection limit.
 
+pub(crate) mod duplicates;
+pub(crate) mod pulse;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::time::Duration;
 
 use ffp2p_proto::{Hash, NodeId};
 use libp2p::gossipsub::TopicHash;
+use libp2p::swarm::ConnectionId;
 use libp2p::{Multiaddr, PeerId};
 use tokio::time::Instant;
 
+use self::duplicates::Open;
+use self::pulse::{Pulse, longest_silence};
 use crate::access::machine::MachineId;
 use crate::address::{self, is_loopback};
 use crate::discovery::report::Met;
@@ -16,16 +22,18 @@ use crate::wire::greeting::Greeting;
 use crate::wire::limits::MAX_ADDRESSES;
 use crate::wire::presence::{ListedNode, Presence};
 
-/// A connection is dead if it has been silent this long and a ping fails.
-const SILENCE_TIMEOUT: Duration = Duration::from_secs(4);
+/// A peer that leaves a ping unanswered this long has fallen silent, and is not just busy.
+const SILENT: Duration = Duration::from_secs(2);
 
 /// Simultaneous dials complete within this time. A later connection replaces a dead one, but
 /// gossipsub would not resend subscriptions over it, so both are closed and the peer is redialed.
 const SETTLED: Duration = Duration::from_secs(3);
 
-/// A member heard within this time is assumed to hear us. Longer than the heartbeat interval and
-/// shorter than the failure timeout, so that relaying starts before a peer is declared dead.
-const AUDIENCE: Duration = Duration::from_millis(1_200);
+/// With more peers than this, relaying is too costly to begin on a mere suspicion.
+const FEW: usize = 8;
+
+/// In such a crowd, a connection is in doubt once a ping has been unanswered this long.
+const PATIENCE: Duration = Duration::from_millis(400);
 
 /// A connected process.
 #[derive(Clone, Debug)]
@@ -49,8 +57,8 @@ pub(crate) struct Peer {
     machine: MachineId,
     /// When it connected.
     since: Instant,
-    /// When it last sent anything.
-    heard: Instant,
+    pulse: Pulse,
+    open: Open,
     greeting: Option<Greeting>,
     presence: Option<Presence>,
     /// Its subscriptions, whose number gossipsub bounds.
@@ -72,7 +80,8 @@ impl Peer {
             key,
             machine,
             since: now,
-            heard: now,
+            pulse: Pulse::new(now),
+            open: Open::default(),
             greeting: None,
             presence: None,
             topics: BTreeSet::new(),
@@ -131,6 +140,10 @@ impl Peer {
 
     pub(crate) fn greeting(&self) -> Option<&Greeting> {
         self.greeting.as_ref()
+    }
+
+    pub(crate) fn connected_for(&self, now: Instant) -> Duration {
+        now - self.since
     }
 
     pub(crate) fn is_local(&self) -> bool {
@@ -242,11 +255,11 @@ impl Peers {
         }
     }
 
-    pub(crate) fn answered_ping(&mut self, peer: &PeerId, round_trip: Duration, now: Instant) {
-        if let Some(peer) = self.all.get_mut(peer) {
-            peer.heard = now;
-            peer.round_trip = Some(round_trip);
-        }
+    /// Returns the ping's round trip.
+    pub(crate) fn answered_ping(&mut self, peer: &PeerId, now: Instant) -> Option<Duration> {
+        let peer = self.all.get_mut(peer)?;
+        peer.round_trip = Some(peer.pulse.round_trip(now)?);
+        peer.round_trip
     }
 
     pub(crate) fn learn(&mut self, peer: &PeerId, addresses: impl IntoIterator<Item = Multiaddr>) {
@@ -265,14 +278,50 @@ impl Peers {
         usable
     }
 
-    pub(crate) fn heard(&mut self, peer: &PeerId, now: Instant) {
-        if let Some(peer) = self.all.get_mut(peer) {
-            peer.heard = now;
-        }
+    pub(crate) fn pulse(&mut self, peer: &PeerId) -> Option<&mut Pulse> {
+        self.all.get_mut(peer).map(|peer| &mut peer.pulse)
+    }
+
+    pub(crate) fn open(&mut self, peer: &PeerId) -> Option<&mut Open> {
+        self.all.get_mut(peer).map(|peer| &mut peer.open)
+    }
+
+    pub(crate) fn count(&self) -> usize {
+        self.all.len()
+    }
+
+    pub(crate) fn is_crowd(&self) -> bool {
+        self.count() > FEW
     }
 
     pub(crate) fn is_silent(&self, peer: &PeerId, now: Instant) -> bool {
-        self.all.get(peer).is_some_and(|peer| now >= peer.heard + SILENCE_TIMEOUT)
+        self.all.get(peer).is_some_and(|peer| peer.pulse.is_in_doubt(SILENT, now))
+    }
+
+    /// Whether frames may not reach it.
+    pub(crate) fn is_in_doubt(&self, peer: &PeerId, now: Instant) -> bool {
+        let patience = if self.is_crowd() { PATIENCE } else { Duration::ZERO };
+        self.all.get(peer).is_none_or(|peer| peer.pulse.is_in_doubt(patience, now))
+    }
+
+    /// Whether it is worth relaying for. A ping that has only just been sent does not count against it.
+    pub(crate) fn is_responsive(&self, peer: &PeerId, now: Instant) -> bool {
+        self.all.get(peer).is_some_and(|peer| !peer.pulse.is_in_doubt(PATIENCE, now))
+    }
+
+    pub(crate) fn due_for_ping(&self, now: Instant) -> Vec<PeerId> {
+        let silence = longest_silence(self.count());
+        let due = self.iter().filter(|(_, peer)| peer.pulse.is_ping_due(silence, now));
+        due.map(|(id, _)| *id).collect()
+    }
+
+    pub(crate) fn dead(&self, now: Instant) -> impl Iterator<Item = PeerId> {
+        self.iter().filter(move |(_, peer)| peer.pulse.is_dead(now)).map(|(id, _)| *id)
+    }
+
+    /// The connections that the endpoint `own` is to close, because it has another with the same peer.
+    pub(crate) fn duplicates(&self, own: PeerId, now: Instant) -> Vec<ConnectionId> {
+        self.iter().filter_map(|(id, peer)| peer.open.duplicate(own < *id, now)).collect()
     }
 
     /// Whether the connection is so old that a new one implies it is dead.
@@ -285,7 +334,7 @@ impl Peers {
         if let Some(peer) = self
             .all
             .get_mut(peer)
-            .filter(|peer| !peer.topics.is_empty() && now < peer.heard + AUDIENCE)
+            .filter(|peer| !peer.topics.is_empty() && !peer.pulse.is_in_doubt(PATIENCE, now))
         {
             peer.since = now;
         }
@@ -298,16 +347,6 @@ impl Peers {
     /// Peers of our swarm.
     pub(crate) fn greeted(&self) -> impl Iterator<Item = (&PeerId, &Peer)> {
         self.iter().filter(|(_, peer)| peer.greeting.is_some())
-    }
-
-    /// A digest of our audience: this endpoint and the subscribers that hear it directly. Endpoints with equal
-    /// digests need not relay each other's broadcasts.
-    pub(crate) fn audience_digest(&self, own: NodeId, topic: &TopicHash, now: Instant) -> u64 {
-        let direct = self
-            .all
-            .values()
-            .filter(|peer| now < peer.heard + AUDIENCE && peer.subscribes_to(topic));
-        direct.fold(key_head(own), |digest, peer| digest ^ key_head(peer.key))
     }
 
     /// Adds a peer with one node, whose key and machine are made of `number`.
@@ -327,11 +366,6 @@ impl Peers {
         self.set_presence(&id, Presence { nodes, ..Presence::default() });
         id
     }
-}
-
-/// The first eight bytes of a node's key.
-fn key_head(node: NodeId) -> u64 {
-    node.0.first_chunk().map_or(0, |head| u64::from_be_bytes(*head))
 }
 
 #[cfg(test)]

@@ -1,6 +1,4 @@
-//! Tests of audience digests, silence and addresses.
-
-use ffp2p_proto::{Config, MAX_MEMBERS};
+//! Tests of silence and addresses.
 
 use super::*;
 
@@ -25,50 +23,14 @@ fn with_one(now: Instant) -> (Peers, PeerId) {
 }
 
 #[test]
-fn nodes_that_all_hear_each_other_have_one_audience() {
-    let now = Instant::now();
-    let topic = TopicHash::from_raw("run");
-    let seen_from = |me: u8| {
-        let mut peers = Peers::new(greeting());
-        for number in (1..=3).filter(|&number| number != me) {
-            let id = peers.add_for_tests(number, &far(), None, false, now);
-            peers.set_subscribed(&id, topic.clone(), true);
-        }
-        peers
-    };
-    let digest = |me, peers: &Peers| peers.audience_digest(node(me), &topic, now);
-    let one = seen_from(1);
-    let mut two = seen_from(2);
-    assert_eq!(digest(1, &one), digest(2, &two));
-    let later = one.audience_digest(node(1), &topic, now + AUDIENCE);
-    assert_ne!(digest(1, &one), later, "nobody was heard lately");
-    for change in [
-        |peer: &mut Peer| peer.topics.clear(),
-        |peer: &mut Peer| peer.topics = [TopicHash::from_raw("other")].into(),
-    ] {
-        two = seen_from(2);
-        two.all.values_mut().next().into_iter().for_each(change);
-        assert_ne!(digest(1, &one), digest(2, &two));
-    }
-}
-
-#[test]
-fn the_audience_timeout_lies_between_heartbeat_and_failure_timeout() {
-    let decisions = Config::default();
-    let audience = u64::try_from(AUDIENCE.as_millis()).unwrap();
-    assert!(
-        (decisions.heartbeat_interval_ms(MAX_MEMBERS)..decisions.silent_ms).contains(&audience)
-    );
-}
-
-#[test]
 fn any_traffic_resets_the_silence_timeout() {
     let now = Instant::now();
     let (mut peers, id) = with_one(now);
-    assert!(!peers.is_silent(&PeerId::random(), now + 2 * SILENCE_TIMEOUT));
-    assert!(!peers.is_silent(&id, now) && peers.is_silent(&id, now + SILENCE_TIMEOUT));
-    peers.heard(&id, now + SILENCE_TIMEOUT);
-    assert!(!peers.is_silent(&id, now + SILENCE_TIMEOUT));
+    peers.pulse(&id).unwrap().ping(now);
+    assert!(!peers.is_silent(&PeerId::random(), now + 2 * SILENT));
+    assert!(!peers.is_silent(&id, now) && peers.is_silent(&id, now + SILENT));
+    peers.pulse(&id).unwrap().hear(now + SILENT);
+    assert!(!peers.is_silent(&id, now + SILENT));
 }
 
 #[test]

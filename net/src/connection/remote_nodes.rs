@@ -30,6 +30,8 @@ pub(crate) const ALONE_AFTER: Duration = Duration::from_secs(10);
 #[derive(Debug)]
 struct Remote {
     address: NodeAddress,
+    /// That of its endpoint.
+    key: NodeId,
     run: Option<Hash>,
     is_member: bool,
     since: Instant,
@@ -53,7 +55,7 @@ pub(crate) struct RemoteNodes {
 #[derive(Debug, Default)]
 pub(crate) struct Changes {
     pub(crate) new_members: Vec<NodeAddress>,
-    pub(crate) gone: Vec<(NodeId, NodeAddress)>,
+    pub(crate) gone: Vec<NodeId>,
 }
 
 impl RemoteNodes {
@@ -84,6 +86,17 @@ impl RemoteNodes {
         self.all.values().filter(|remote| remote.is_member).map(|remote| &remote.address)
     }
 
+    /// For each member, its endpoint's key and id, and when it came.
+    pub(crate) fn endpoints_of_members(&self) -> impl Iterator<Item = (NodeId, &PeerId, Instant)> {
+        let members = self.all.values().filter(|remote| remote.is_member);
+        members.map(|remote| (remote.key, &remote.address.peer, remote.since))
+    }
+
+    /// When it came.
+    pub(crate) fn since(&self, node: NodeId) -> Option<Instant> {
+        self.all.get(&node).map(|remote| remote.since)
+    }
+
     pub(crate) fn runs(&self) -> BTreeMap<NodeId, Option<Hash>> {
         self.all.iter().map(|(id, remote)| (*id, remote.run)).collect()
     }
@@ -112,6 +125,7 @@ impl RemoteNodes {
                     greet(io, id, peer, node.run.filter(|_| !is_member));
                     Remote {
                         address,
+                        key: peer.key(),
                         run: node.run,
                         is_member,
                         since: now,
@@ -125,7 +139,7 @@ impl RemoteNodes {
         }
         for (&id, remote) in self.all.iter().filter(|(id, _)| !listed.contains(id)) {
             io.counters.gone(id);
-            changes.gone.push((id, remote.address));
+            changes.gone.push(id);
             if remote.is_announced {
                 tracing::info!(peer = %id, "disconnected");
                 io.emit(Event::Disconnected(id));

@@ -15,13 +15,11 @@ use tokio::time::Instant;
 use crate::address;
 use crate::discovery::multicast::{GROUP_6, PORT};
 
-/// First pause between announcements; it doubles up to [`MAX_PAUSE`].
+/// First pause between announcements; it doubles up to the room's.
 const FIRST_PAUSE: Duration = Duration::from_millis(500);
 
-const MAX_PAUSE: Duration = Duration::from_secs(5);
-
-/// Record lifetime in seconds, long enough to survive a few lost announcements.
-const TTL: u32 = 4 * MAX_PAUSE.as_secs() as u32;
+/// A record lives for this many of the room's pauses, so that it survives a few lost announcements.
+const LIFETIME: u32 = 4;
 
 const MAX_INTERFACES: usize = 16;
 
@@ -51,16 +49,24 @@ impl Announcer {
     }
 
     /// Announces our listen addresses, if that is due.
-    pub(crate) fn announce<'a>(&mut self, here: impl Iterator<Item = &'a Multiaddr>, now: Instant) {
+    pub(crate) fn announce<'a>(
+        &mut self,
+        here: impl Iterator<Item = &'a Multiaddr>,
+        longest_pause: Duration,
+        now: Instant,
+    ) {
+        // A node that has lost its peers must not wait as if it had many.
+        self.due = self.due.min(now + longest_pause);
         if now < self.due {
             return;
         }
         self.due = now + self.pause;
-        self.pause = (2 * self.pause).min(MAX_PAUSE);
+        self.pause = (2 * self.pause).min(longest_pause);
+        let ttl = LIFETIME * longest_pause.as_secs() as u32;
         let here: Vec<_> = here.filter_map(address::socket).collect();
         match interfaces() {
             Ok(all) => all.iter().take(MAX_INTERFACES).for_each(|(index, own)| {
-                if let Err(error) = self.announce_on(*index, own, &here) {
+                if let Err(error) = self.announce_on(*index, own, &here, ttl) {
                     tracing::debug!(index, "not announced: {error}");
                 }
             }),
@@ -68,7 +74,13 @@ impl Announcer {
         }
     }
 
-    fn announce_on(&mut self, index: u32, own: &[Ipv6Addr], here: &[SocketAddr]) -> io::Result<()> {
+    fn announce_on(
+        &mut self,
+        index: u32,
+        own: &[Ipv6Addr],
+        here: &[SocketAddr],
+        ttl: u32,
+    ) -> io::Result<()> {
         if self.joined.insert(index) {
             self.socket.join_multicast_v6(&GROUP_6, index)?;
         }
@@ -78,7 +90,7 @@ impl Announcer {
             return Ok(());
         }
         let to = SocketAddrV6::new(GROUP_6, PORT, 0, index);
-        self.socket.send_to(&packet(self.peer, &announced), &to.into()).map(drop)
+        self.socket.send_to(&packet(self.peer, &announced, ttl), &to.into()).map(drop)
     }
 }
 
@@ -96,26 +108,26 @@ fn interfaces() -> io::Result<BTreeMap<u32, Vec<Ipv6Addr>>> {
 }
 
 /// An mDNS response: one PTR record, and a TXT record per address.
-fn packet(peer: PeerId, announced: &[&SocketAddr]) -> Vec<u8> {
+fn packet(peer: PeerId, announced: &[&SocketAddr], ttl: u32) -> Vec<u8> {
     let id = peer.to_base58();
     let own = name(&[&id]);
     let mut packet = vec![0, 0, 0x84, 0, 0, 0, 0, 1, 0, 0, 0];
     packet.push(announced.len() as u8);
-    record(&mut packet, &name(&SERVICE), [0, 12, 0, 1], &own);
+    record(&mut packet, &name(&SERVICE), [0, 12, 0, 1], ttl, &own);
     for at in announced {
         let text = format!("dnsaddr={}/p2p/{id}", address::tcp(**at));
         let mut data = vec![text.len() as u8];
         data.extend_from_slice(text.as_bytes());
-        record(&mut packet, &own, [0, 16, 0x80, 1], &data);
+        record(&mut packet, &own, [0, 16, 0x80, 1], ttl, &data);
     }
     packet
 }
 
 /// Appends a record; `kind` is its type and class.
-fn record(packet: &mut Vec<u8>, name: &[u8], kind: [u8; 4], data: &[u8]) {
+fn record(packet: &mut Vec<u8>, name: &[u8], kind: [u8; 4], ttl: u32, data: &[u8]) {
     packet.extend_from_slice(name);
     packet.extend_from_slice(&kind);
-    packet.extend_from_slice(&TTL.to_be_bytes());
+    packet.extend_from_slice(&ttl.to_be_bytes());
     packet.extend_from_slice(&(data.len() as u16).to_be_bytes());
     packet.extend_from_slice(data);
 }
@@ -142,7 +154,7 @@ mod tests {
     fn the_bytes_of_an_announcement_are_pinned() {
         let peer = Keypair::ed25519_from_bytes([1; 32]).unwrap().public().to_peer_id();
         let at: SocketAddr = "[fd00::1]:4477".parse().unwrap();
-        pinned::check("announcements.txt", &[("announcement", packet(peer, &[&at]))]);
+        pinned::check("announcements.txt", &[("announcement", packet(peer, &[&at], 20))]);
     }
 
     #[test]
@@ -151,7 +163,7 @@ mod tests {
         let at: SocketAddr = "[2001:db8:ffff:ffff:ffff:ffff:ffff:ffff]:65535".parse().unwrap();
         let text = format!("dnsaddr={}/p2p/{}", address::tcp(at), peer.to_base58());
         assert!(text.len() <= 255 && peer.to_base58().len() < 64);
-        let packet = packet(peer, &[&at; MAX_ANNOUNCED]);
+        let packet = packet(peer, &[&at; MAX_ANNOUNCED], 20);
         // Fits the minimum IPv6 MTU.
         assert!(packet.len() <= 1232, "{}", packet.len());
     }

@@ -5,6 +5,7 @@
 pub(crate) mod address_book;
 pub(crate) mod announcer;
 pub(crate) mod multicast;
+pub(crate) mod querier;
 pub(crate) mod rendezvous;
 pub(crate) mod rendezvous_task;
 pub(crate) mod report;
@@ -17,17 +18,20 @@ use libp2p::{Multiaddr, PeerId};
 use tokio::time::Instant;
 
 use crate::config::Config;
-
+use crate::connection::peers::Peers;
 use crate::discovery::address_book::AddressBook;
 use crate::discovery::announcer::Announcer;
+use crate::discovery::querier::{Querier, pause_among};
 use crate::discovery::rendezvous::Entry;
 use crate::discovery::rendezvous_task::RendezvousTask;
 use crate::error::StartError;
+use crate::io::Io;
 use crate::wire::greeting::Greeting;
 
 #[derive(Debug)]
 pub(crate) struct Discovery {
     announcer: Option<Announcer>,
+    querier: Option<Querier>,
     neighbours: Option<RendezvousTask>,
 }
 
@@ -44,6 +48,7 @@ impl Discovery {
         };
         Ok(Self {
             announcer: if config.mdns { Announcer::open(peer, Instant::now()) } else { None },
+            querier: config.mdns.then(|| Querier::new(Instant::now())),
             neighbours,
         })
     }
@@ -55,9 +60,17 @@ impl Discovery {
         }
     }
 
-    pub(crate) fn announce<'a>(&mut self, here: impl Iterator<Item = &'a Multiaddr>, now: Instant) {
+    /// Sends the announcements and queries that are due. Of connected nodes, the one with the smallest id asks.
+    pub(crate) fn multicast(&mut self, io: &Io, peers: &Peers, now: Instant) {
+        let pause = pause_among(peers.count());
         if let Some(announcer) = &mut self.announcer {
-            announcer.announce(here, now);
+            announcer.announce(io.swarm.listeners(), pause, now);
+        }
+        let mut staying = peers.greeted().filter(|(_, peer)| !peer.is_visitor());
+        if let Some(querier) = &mut self.querier
+            && staying.all(|(id, _)| id > io.swarm.local_peer_id())
+        {
+            querier.ask(pause, now);
         }
     }
 

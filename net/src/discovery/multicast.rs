@@ -15,12 +15,13 @@ use crate::error::plain;
 /// The port of multicast DNS.
 pub(crate) const PORT: u16 = 5353;
 
-const GROUP_4: Ipv4Addr = Ipv4Addr::new(224, 0, 0, 251);
+pub(super) const GROUP_4: Ipv4Addr = Ipv4Addr::new(224, 0, 0, 251);
 
 pub(crate) const GROUP_6: Ipv6Addr = Ipv6Addr::new(0xff02, 0, 0, 0, 0, 0, 0, 0xfb);
 
 /// libp2p's mDNS query.
-const QUERY: &[u8] = b"\0\0\0\0\0\x01\0\0\0\0\0\0\x04_p2p\x04_udp\x05local\0\0\x0c\0\x01";
+pub(super) const QUERY: &[u8] =
+    b"\0\0\0\0\0\x01\0\0\0\0\0\0\x04_p2p\x04_udp\x05local\0\0\x0c\0\x01";
 
 /// Timeout for the echo, which normally takes microseconds.
 const ECHO: Duration = Duration::from_millis(250);

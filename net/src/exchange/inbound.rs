@@ -1,6 +1,6 @@
 //! Answers requests from peers.
 //!
-//! Rule: of our run, a peer of another one gets only the spec. Invalid messages are dropped.
+//! Rule: of our run, a peer of another one gets only the spec.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,7 +14,6 @@ use tokio::time::Instant;
 use crate::address::is_loopback;
 use crate::config::RunInfo;
 use crate::connection::peers::{Peer, Peers};
-use crate::event::Event;
 use crate::exchange::blob_serving::{self, BlobSource, Lookup};
 use crate::io::node_io::NodeIo;
 use crate::wire::about::{About, Contribution, Progress};
@@ -35,6 +34,13 @@ enum Reply {
 pub(crate) struct Sender<'a> {
     pub(crate) peer: &'a Peer,
     pub(crate) slot: Slot,
+}
+
+impl Sender<'_> {
+    /// Whether it is known to be in another run. What it sends may overtake the news of its node.
+    pub(crate) fn is_stranger_to(self, run: Hash) -> bool {
+        self.peer.nodes().iter().any(|node| node.slot == self.slot && node.run != Some(run))
+    }
 }
 
 pub(crate) struct Inbound {
@@ -86,7 +92,7 @@ impl Inbound {
         channel: ResponseChannel<Answer>,
     ) {
         let to = sender.slot.node(sender.peer.key());
-        match self.reply(io, peers, sender, request) {
+        match self.reply(peers, sender, request) {
             Reply::Now(answer) => {
                 io.counters.add_to(to, answer.payload());
                 io.endpoint.respond(channel, answer);
@@ -102,23 +108,14 @@ impl Inbound {
         }
     }
 
-    fn reply(
-        &self,
-        io: &mut NodeIo<'_>,
-        peers: &Peers,
-        Sender { peer, slot }: Sender<'_>,
-        Request { run, kind }: Request,
-    ) -> Reply {
-        // A request may overtake the news of its node.
-        let is_stranger =
-            peer.nodes().iter().any(|node| node.slot == slot && node.run != Some(run));
+    fn reply(&self, peers: &Peers, sender: Sender<'_>, Request { run, kind }: Request) -> Reply {
+        let Sender { peer, slot } = sender;
         let is_ours = self.run.as_ref().is_some_and(|own| own.id == run);
         Reply::Now(match Lookup::try_from(kind) {
             Err(RequestKind::Spec) if is_ours => self.spec(peers),
             Err(RequestKind::Spec) => Answer::NotFound,
-            _ if is_stranger || !is_ours => Answer::OtherRun,
+            _ if sender.is_stranger_to(run) || !is_ours => Answer::OtherRun,
             Ok(lookup) => return Reply::Blobs(lookup),
-            Err(RequestKind::Message(bytes)) => on_message(io, slot.node(peer.key()), &bytes),
             Err(RequestKind::Peers) => members(peers, run, peer),
             Err(RequestKind::Contribution) => Answer::Contribution(self.contribution),
             Err(RequestKind::Bulletin) => Answer::Bulletin(
@@ -144,23 +141,16 @@ impl Inbound {
     }
 }
 
-fn on_message(io: &mut NodeIo<'_>, from: NodeId, bytes: &Bytes) -> Answer {
-    match messages::decode(bytes) {
-        Ok(message) => {
-            io.counters.add_from(from, bytes.len());
-            io.emit(Event::Received { from, message });
-        }
-        Err(error) => tracing::debug!(peer = %from, "a message is refused: {error}"),
-    }
-    Answer::Ack
-}
-
-/// The peer exchange answer: the other members of our run.
+/// The peer exchange answer: the other members of our run. If not all fit, those that follow the requester by key,
+/// so that of each pair one learns of the other.
 fn members(peers: &Peers, run: Hash, requester: &Peer) -> Answer {
     let local = requester.is_local();
     let others = peers.greeted().map(|(_, peer)| peer);
+    let mut others: Vec<_> =
+        others.filter(|peer| peer.key() != requester.key() && peer.stays_in(run)).collect();
+    others.sort_by_key(|peer| (peer.key() < requester.key(), peer.key()));
     let listed: Vec<_> = others
-        .filter(|peer| peer.key() != requester.key() && peer.stays_in(run))
+        .into_iter()
         .map(|peer| {
             let known = peer.addresses().iter().filter(|at| local || !is_loopback(at));
             PeerAddresses { node: peer.key(), addresses: known.cloned().collect() }
@@ -172,15 +162,12 @@ fn members(peers: &Peers, run: Hash, requester: &Peer) -> Answer {
 
 #[cfg(test)]
 mod tests {
-    use ffp2p_proto::Message;
     use libp2p::PeerId;
 
     use super::*;
     use crate::NoBlobs;
-    use crate::io::{Io, node_io::Port};
     use crate::wire::frames::Part;
     use crate::wire::greeting::Greeting;
-    use crate::wire::limits::MAX_MESSAGE;
 
     const OURS: Hash = Hash([1; 32]);
     const THEIRS: Hash = Hash([2; 32]);
@@ -202,28 +189,17 @@ mod tests {
         Peers::new(Greeting::new("own", "lab"))
     }
 
-    fn kinds() -> [RequestKind; 5] {
+    fn kinds() -> [RequestKind; 4] {
         let parts = vec![Part { hash: OURS, offset: 0, len: 1 }];
-        let message = messages::encode(&Message::Goodbye, MAX_MESSAGE).unwrap();
-        [
-            RequestKind::Message(message.into()),
-            RequestKind::Blobs(parts),
-            RequestKind::Peers,
-            RequestKind::Flush,
-            RequestKind::Bulletin,
-        ]
+        [RequestKind::Blobs(parts), RequestKind::Peers, RequestKind::Flush, RequestKind::Bulletin]
     }
 
-    #[tokio::test]
-    async fn a_peer_of_another_run_gets_the_spec_and_nothing_else() {
-        let (mut io, _) = Io::for_tests();
-        let (mut port, mut events) = Port::new(Slot(0));
+    #[test]
+    fn a_peer_of_another_run_gets_the_spec_and_nothing_else() {
         let mut peers = peers();
         let stranger = add(&mut peers, 1, "/ip4/10.0.0.1/tcp/1", THEIRS, false);
         let stranger = Sender { peer: peers.get(&stranger).unwrap(), slot: Slot(0) };
-        let mut reply = |run, kind| {
-            inbound().reply(&mut port.on(&mut io), &peers, stranger, Request { run, kind })
-        };
+        let reply = |run, kind| inbound().reply(&peers, stranger, Request { run, kind });
         for (run, kind) in
             kinds().into_iter().flat_map(|kind| [(OURS, kind.clone()), (THEIRS, kind)])
         {
@@ -237,29 +213,34 @@ mod tests {
             (&spec[..], messages::decode_about(&about).unwrap().node.as_str()),
             (&b"spec"[..], "own")
         );
-        assert!(events.try_recv().is_err());
     }
 
-    #[tokio::test]
-    async fn a_member_is_served_and_its_messages_are_received() {
-        let (mut io, _) = Io::for_tests();
-        let (mut port, mut events) = Port::new(Slot(0));
+    #[test]
+    fn a_member_is_served() {
         let mut peers = peers();
         let member = add(&mut peers, 1, "/ip4/10.0.0.1/tcp/1", OURS, false);
         let member = Sender { peer: peers.get(&member).unwrap(), slot: Slot(0) };
-        let mut reply = |kind| {
-            inbound().reply(&mut port.on(&mut io), &peers, member, Request { run: OURS, kind })
-        };
-        let [message, blobs, list, flush, bulletin] = kinds();
-        assert_eq!(reply(message), Reply::Now(Answer::Ack));
-        assert_eq!(reply(RequestKind::Message(Bytes::from_static(b"?"))), Reply::Now(Answer::Ack));
+        let reply = |kind| inbound().reply(&peers, member, Request { run: OURS, kind });
+        let [blobs, list, flush, bulletin] = kinds();
         assert!(matches!(reply(blobs), Reply::Blobs(Lookup::Parts(parts)) if parts.len() == 1));
         assert!(matches!(reply(list), Reply::Now(Answer::Peers(_))));
         assert_eq!(reply(flush), Reply::Now(Answer::Ack));
         assert_eq!(reply(bulletin), Reply::Now(Answer::Bulletin(Bytes::new())));
-        let received = Event::Received { from: NodeId([1; 32]), message: Message::Goodbye };
-        assert_eq!(events.try_recv(), Ok(received));
-        assert!(events.try_recv().is_err(), "what cannot be read is dropped");
+    }
+
+    #[test]
+    fn in_a_full_room_one_of_each_pair_is_listed_for_the_other() {
+        let mut peers = peers();
+        let add = |number| add(&mut peers, number, "/ip4/10.0.0.1/tcp/1", OURS, false);
+        let ids: Vec<_> = (0..64).map(add).collect();
+        let mut pairs = std::collections::BTreeSet::new();
+        for peer in ids.iter().map(|id| peers.get(id).unwrap()) {
+            let Answer::Peers(bytes) = members(&peers, OURS, peer) else { panic!("no list") };
+            for other in messages::decode_peers(&bytes).unwrap() {
+                pairs.insert((peer.key().min(other.node), peer.key().max(other.node)));
+            }
+        }
+        assert_eq!(pairs.len(), 64 * 63 / 2);
     }
 
     #[test]

@@ -1,9 +1,9 @@
 //! Our requests to peers. They are bounded in number and size, and each ends in one answer or failure.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::HashMap;
 
 use bytes::Bytes;
-use ffp2p_proto::{BlobRef, Hash, Message, NodeId};
+use ffp2p_proto::{BlobRef, Hash, NodeId};
 
 use libp2p::request_response::{OutboundFailure, OutboundRequestId};
 use tokio::sync::oneshot;
@@ -15,11 +15,7 @@ use crate::exchange::blob_fetching::{Fetches, Outcome, WantedPart};
 use crate::io::node_io::{NodeAddress, NodeIo};
 use crate::wire::about::{Contribution, Described};
 use crate::wire::frames::{Answer, NO_RUN, Request, RequestKind};
-use crate::wire::limits::MAX_MESSAGE;
 use crate::wire::messages::{self, PeerAddresses};
-
-/// Messages to one peer that it has not acknowledged yet; further ones are dropped.
-const MAX_UNANSWERED: usize = 64;
 
 /// Blobs up to this size are hashed on the event loop, which is cheaper than a hand-off.
 const VERIFY_INLINE: usize = 64 * 1024;
@@ -31,7 +27,6 @@ pub(crate) type SpecReply = oneshot::Sender<Result<Described, FetchError>>;
 /// A request in flight.
 #[derive(Debug)]
 enum Pending {
-    Message(NodeAddress),
     Parts(Vec<WantedPart>),
     Spec(SpecReply),
     File(NodeId, FileReply),
@@ -45,20 +40,13 @@ enum Pending {
 pub(crate) struct Outbound {
     run: Hash,
     pending: HashMap<OutboundRequestId, Pending>,
-    /// Messages to each peer that it has not acknowledged yet.
-    unanswered: BTreeMap<NodeAddress, usize>,
     fetches: Fetches,
 }
 
 impl Outbound {
     /// `part` is the maximum number of blob bytes per request.
     pub(crate) fn new(run: Option<Hash>, part: u64) -> Self {
-        Self {
-            run: run.unwrap_or(NO_RUN),
-            pending: HashMap::new(),
-            unanswered: BTreeMap::new(),
-            fetches: Fetches::new(part),
-        }
+        Self { run: run.unwrap_or(NO_RUN), pending: HashMap::new(), fetches: Fetches::new(part) }
     }
 
     fn request(
@@ -72,29 +60,6 @@ impl Outbound {
         self.pending.insert(id, pending);
     }
 
-    pub(crate) fn send(
-        &mut self,
-        io: &mut NodeIo<'_>,
-        peers: &RemoteNodes,
-        to: NodeId,
-        message: &Message,
-    ) {
-        let Some(id) = peers.address(to) else {
-            return tracing::debug!(peer = %to, "a message is dropped: not connected");
-        };
-        if self.unanswered.get(&id).is_some_and(|count| *count >= MAX_UNANSWERED) {
-            return tracing::debug!(peer = %to, "a message is dropped: the peer is behind");
-        }
-        match messages::encode(message, MAX_MESSAGE) {
-            Ok(bytes) => {
-                *self.unanswered.entry(id).or_default() += 1;
-                io.counters.add_to(to, bytes.len());
-                self.request(io, &id, RequestKind::Message(bytes.into()), Pending::Message(id));
-            }
-            Err(error) => tracing::error!(peer = %to, "a message is dropped: {error}"),
-        }
-    }
-
     /// Asks every member to acknowledge, which shows that earlier messages have been sent.
     pub(crate) fn flush(&mut self, io: &mut NodeIo<'_>, peers: &RemoteNodes) {
         for id in peers.members() {
@@ -106,8 +71,8 @@ impl Outbound {
         self.pending.contains_key(&request)
     }
 
-    pub(crate) fn has_messages_in_flight(&self) -> bool {
-        self.pending.values().any(|pending| matches!(pending, Pending::Message(_) | Pending::Flush))
+    pub(crate) fn is_flushing(&self) -> bool {
+        self.pending.values().any(|pending| matches!(pending, Pending::Flush))
     }
 
     /// Asks a member for the peers that it knows.
@@ -240,7 +205,6 @@ impl Outbound {
                 let _ = reply.send(only_part(&answer));
             }
             Some(Pending::Peers) => return listed(&answer),
-            Some(Pending::Message(id)) => self.acknowledged(&id),
             Some(Pending::Contribution(reply)) => {
                 if let Answer::Contribution(contribution) = answer {
                     let _ = reply.send(contribution);
@@ -270,10 +234,6 @@ impl Outbound {
                 let _ = reply.send(Err(reason));
             }
             Some(Pending::File(_, reply)) => drop(reply.send(Err(reason))),
-            Some(Pending::Message(id)) => {
-                tracing::debug!(peer = %id.peer, "a message is lost: {error}");
-                self.acknowledged(&id);
-            }
             Some(
                 Pending::Peers | Pending::Flush | Pending::Contribution(_) | Pending::Bulletin(_),
             )
@@ -282,18 +242,8 @@ impl Outbound {
     }
 
     /// Ends every fetch from a node that is gone.
-    pub(crate) fn on_gone(&mut self, io: &mut NodeIo<'_>, id: &NodeAddress, node: NodeId) {
-        self.unanswered.remove(id);
+    pub(crate) fn on_gone(&mut self, io: &mut NodeIo<'_>, node: NodeId) {
         report_outcomes(io, self.fetches.peer_gone(node));
-    }
-
-    fn acknowledged(&mut self, id: &NodeAddress) {
-        if let Some(count) = self.unanswered.get_mut(id) {
-            *count = count.saturating_sub(1);
-            if *count == 0 {
-                self.unanswered.remove(id);
-            }
-        }
     }
 
     fn on_parts(

@@ -21,7 +21,6 @@ struct Fixture {
     events: mpsc::Receiver<Event>,
     port: Port,
     peers: RemoteNodes,
-    id: NodeAddress,
     node: NodeId,
 }
 
@@ -39,8 +38,7 @@ impl Fixture {
         peers.update(&mut Port::new(Slot(0)).0.on(&mut io), &endpoints, |_| true, now);
         let (port, events) = Port::new(Slot(0));
         let node = NodeId([1; 32]);
-        let id = peers.address(node).unwrap();
-        Self { outbound: Outbound::new(RUN, MAX_CHUNK as u64), io, events, port, peers, id, node }
+        Self { outbound: Outbound::new(RUN, MAX_CHUNK as u64), io, events, port, peers, node }
     }
 
     fn fetch(&mut self, bytes: &'static [u8]) -> BlobRef {
@@ -65,50 +63,6 @@ impl Fixture {
 
 fn parts(parts: &[&'static [u8]]) -> Answer {
     Answer::Parts(parts.iter().map(|part| Some(Bytes::from_static(part))).collect())
-}
-
-#[tokio::test]
-async fn unacknowledged_messages_are_bounded() {
-    let mut fixture = Fixture::new();
-    for _ in 0..2 * MAX_UNANSWERED {
-        fixture.outbound.send(
-            &mut fixture.port.on(&mut fixture.io),
-            &fixture.peers,
-            fixture.node,
-            &Message::Goodbye,
-        );
-    }
-    assert_eq!(fixture.outbound.pending.len(), MAX_UNANSWERED);
-    assert!(fixture.outbound.has_messages_in_flight());
-    let id = *fixture.outbound.pending.keys().next().unwrap();
-    fixture.outbound.on_answer(
-        &mut fixture.port.on(&mut fixture.io),
-        &fixture.peers,
-        id,
-        Answer::Ack,
-    );
-    fixture.outbound.send(
-        &mut fixture.port.on(&mut fixture.io),
-        &fixture.peers,
-        fixture.node,
-        &Message::Goodbye,
-    );
-    assert_eq!(fixture.outbound.pending.len(), MAX_UNANSWERED);
-    fixture.outbound.on_gone(&mut fixture.port.on(&mut fixture.io), &fixture.id, fixture.node);
-    assert!(fixture.outbound.unanswered.is_empty());
-}
-
-#[tokio::test]
-async fn a_message_to_a_peer_that_is_not_connected_is_dropped() {
-    let mut fixture = Fixture::new();
-    fixture.peers = RemoteNodes::new(RUN, Instant::now());
-    fixture.outbound.send(
-        &mut fixture.port.on(&mut fixture.io),
-        &fixture.peers,
-        fixture.node,
-        &Message::Goodbye,
-    );
-    assert!(fixture.outbound.pending.is_empty() && !fixture.outbound.has_messages_in_flight());
 }
 
 #[tokio::test]
@@ -164,7 +118,7 @@ async fn a_fetch_from_a_peer_that_is_not_of_the_run_fails_at_once() {
 async fn fetches_from_a_peer_that_is_gone_fail_once() {
     let mut fixture = Fixture::new();
     let blob = fixture.fetch(b"bytes");
-    fixture.outbound.on_gone(&mut fixture.port.on(&mut fixture.io), &fixture.id, fixture.node);
+    fixture.outbound.on_gone(&mut fixture.port.on(&mut fixture.io), fixture.node);
     fixture.failed(blob.hash, FetchError::Disconnected);
     fixture.answer(parts(&[b"bytes"]));
     assert!(fixture.events.try_recv().is_err());
@@ -177,7 +131,8 @@ async fn listed_peers_are_returned_and_garbage_lists_nobody() {
     fixture.outbound.ask_next_for_peers(&mut fixture.port.on(&mut fixture.io), &fixture.peers, 5);
     let bytes = messages::encode_peers(&listed).unwrap();
     assert_eq!(fixture.answer(Answer::Peers(bytes.into())), listed);
-    fixture.outbound.ask_for_peers(&mut fixture.port.on(&mut fixture.io), &fixture.id);
+    let member = fixture.peers.member(fixture.node).unwrap();
+    fixture.outbound.ask_for_peers(&mut fixture.port.on(&mut fixture.io), &member);
     assert!(fixture.answer(Answer::Peers(Bytes::from_static(b"?"))).is_empty());
 }
 

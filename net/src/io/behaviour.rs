@@ -3,6 +3,9 @@
 //! Rule: every table that a peer can fill has a limit. Pings only detect half-open connections;
 //! `ffp2p-proto` decides whether a peer is alive.
 
+pub(crate) mod direct;
+mod on_wake;
+
 use std::io;
 use std::time::Duration;
 
@@ -15,8 +18,10 @@ use libp2p::identity::Keypair;
 use libp2p::request_response::{self, ProtocolSupport};
 use libp2p::swarm::NetworkBehaviour;
 use libp2p::swarm::behaviour::toggle::Toggle;
-use libp2p::{Swarm, SwarmBuilder, identify, mdns, ping, yamux};
+use libp2p::{Swarm, SwarmBuilder, identify, mdns, yamux};
 
+use self::direct::Direct;
+use self::on_wake::OnWake;
 use crate::access::handshake::Handshake;
 use crate::connection::dialer::failure::as_source;
 use crate::error::StartError;
@@ -26,9 +31,8 @@ use crate::io::transport::{DIAL_TIMEOUT, Tcp};
 use crate::wire::frames::PROTOCOL;
 use crate::wire::greeting::{Greeting, PROTOCOL_VERSION};
 
-const PING_INTERVAL: Duration = Duration::from_secs(2);
-
-const PING_TIMEOUT: Duration = Duration::from_secs(3);
+/// Peers push their new addresses, so asking again only repairs a lost push.
+const IDENTIFY_INTERVAL: Duration = Duration::from_secs(1800);
 
 /// Bytes that one read takes from a socket. Noise would read 8 KiB at a time.
 const READ_BUFFER: usize = 64 * 1024;
@@ -60,8 +64,8 @@ pub(crate) type Queries = (Duration, Duration);
 /// Over IPv4, for a visitor.
 pub(crate) const SEARCH_QUERIES: Queries = (Duration::from_secs(2), Duration::from_secs(10));
 
-/// Longer for a node that stays. Every node answers every query, and a newcomer sends its own.
-pub(crate) const USUAL_QUERIES: Queries = (Duration::from_secs(5), Duration::from_secs(15));
+/// For a node that stays. Answers to [more frequent queries](crate::discovery::querier) normally restart this interval.
+pub(crate) const USUAL_QUERIES: Queries = (Duration::from_secs(20), Duration::from_secs(45));
 
 /// Longer over IPv6, where each of a host's addresses sends queries and nodes announce themselves.
 const QUERIES_6: Queries = (Duration::from_secs(30), Duration::from_secs(60));
@@ -71,13 +75,13 @@ const QUERIES_6: Queries = (Duration::from_secs(30), Duration::from_secs(60));
 pub(crate) struct Behaviour {
     limits: connection_limits::Behaviour,
     /// Multicast DNS over IPv4.
-    mdns4: Toggle<mdns::tokio::Behaviour>,
+    mdns4: Toggle<OnWake<mdns::tokio::Behaviour>>,
     /// Multicast DNS over IPv6, for hosts without IPv4.
-    mdns6: Toggle<mdns::tokio::Behaviour>,
+    mdns6: Toggle<OnWake<mdns::tokio::Behaviour>>,
     pub(crate) gossip: Gossip,
     pub(crate) requests: request_response::Behaviour<PacedCodec>,
     pub(super) identify: identify::Behaviour,
-    ping: ping::Behaviour,
+    pub(crate) direct: Direct,
 }
 
 /// Builds the swarm, not yet listening. Also returns the error if mDNS could not start.
@@ -98,19 +102,18 @@ pub(crate) fn swarm(
     let (mdns6, no_mdns6) = mdns(true);
     let behaviour = Behaviour {
         limits: connection_limits::Behaviour::new(limits()),
-        mdns4: mdns4.into(),
-        mdns6: mdns6.into(),
+        mdns4: mdns4.map(OnWake::new).into(),
+        mdns6: mdns6.map(OnWake::new).into(),
         gossip: gossip::new(&key).map_err(StartError::Setup)?,
         requests: requests(limit),
         identify: identify::Behaviour::new(
             identify::Config::new(PROTOCOL_VERSION.to_owned(), key.public())
                 .with_agent_version(greeting.to_string())
+                .with_interval(IDENTIFY_INTERVAL)
                 // `Io::advertise` chooses them.
                 .with_hide_listen_addrs(true),
         ),
-        ping: ping::Behaviour::new(
-            ping::Config::new().with_interval(PING_INTERVAL).with_timeout(PING_TIMEOUT),
-        ),
+        direct: Direct::default(),
     };
     let swarm = SwarmBuilder::with_existing_identity(key)
         .with_tokio()

@@ -1,4 +1,4 @@
-//! The settings of gossipsub, which has a topic for each run.
+//! The settings of gossipsub, which has a topic for each run, and relays between peers that lack a connection.
 //!
 //! Anybody can subscribe to a topic. Peer scores serve only to send nothing to a machine that a run refuses.
 

@@ -19,6 +19,7 @@ use crate::io::behaviour::Behaviour;
 use crate::wire::node_id::Slot;
 
 use crate::io::outbox::Outbox;
+use crate::wire::frames::direct::Frame;
 use crate::wire::frames::{Answer, Envelope};
 
 /// Peers drop a greeting of more than 4 kB, which the addresses of a host with many containers exceed. libp2p keeps 20.
@@ -60,6 +61,11 @@ impl Io {
         addresses.take(MAX_ADVERTISED).for_each(|at| self.swarm.add_external_address(at));
         let peers: Vec<_> = self.swarm.connected_peers().copied().collect();
         self.swarm.behaviour_mut().identify.push(peers);
+    }
+
+    /// Returns false if the frame is dropped.
+    pub(crate) fn send(&self, to: &PeerId, frame: Frame) -> bool {
+        self.swarm.behaviour().direct.send(to, frame)
     }
 
     /// Sends a request; its answer or failure comes back with the same id.

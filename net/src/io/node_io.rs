@@ -9,6 +9,7 @@ use crate::event::Event;
 use crate::io::counters::Counters;
 use crate::io::outbox::Outbox;
 use crate::io::{Io, WorkResult};
+use crate::wire::frames::direct::{Frame, Note};
 use crate::wire::frames::{Envelope, Request};
 use crate::wire::node_id::Slot;
 
@@ -55,6 +56,11 @@ impl NodeIo<'_> {
     pub(crate) fn emit_later(&mut self, work: impl FnOnce() -> Vec<Event> + Send + 'static) {
         let slot = self.slot;
         self.endpoint.work.spawn_blocking(move || WorkResult::Events(slot, work()));
+    }
+
+    /// Returns false if the note is dropped.
+    pub(crate) fn tell(&self, to: &NodeAddress, note: Note) -> bool {
+        self.endpoint.send(&to.peer, Frame::Note { from: self.slot, to: to.slot, note })
     }
 
     /// Sends a request; its answer or failure comes back with the same id.

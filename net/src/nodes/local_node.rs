@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use ffp2p_proto::NodeId;
 use libp2p::PeerId;
-use libp2p::gossipsub::{self, MessageAcceptance};
+use libp2p::gossipsub;
 use libp2p::request_response::{OutboundFailure, OutboundRequestId, ResponseChannel};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
@@ -17,14 +17,16 @@ use crate::discovery::address_book::AddressBook;
 use crate::error::FetchError;
 use crate::event::Event;
 use crate::exchange::blob_serving::BlobSource;
-use crate::exchange::broadcasts;
+use crate::exchange::broadcasts::{Broadcasts, Relayed, Room};
+use crate::exchange::direct_messages;
 use crate::exchange::inbound::{Inbound, Sender};
 use crate::exchange::outbound::Outbound;
 use crate::handle::{Command, Commands};
-use crate::io::node_io::Port;
+use crate::io::node_io::{NodeAddress, Port};
 use crate::io::{Io, WorkResult};
+use crate::wire::frames::direct::Note;
 use crate::wire::frames::{Answer, Request};
-use crate::wire::heartbeats::{Broadcast, Heartbeats};
+use crate::wire::heartbeats::Broadcast;
 use crate::wire::messages::PeerAddresses;
 use crate::wire::presence::ListedNode;
 
@@ -33,6 +35,9 @@ const MAX_COMMANDS: usize = 64;
 
 /// How long a leaving node waits for its last messages to be acknowledged.
 const FLUSH: Duration = Duration::from_millis(700);
+
+/// In a crowd, only a new member that has connected within this time is asked for its peers at once. The others share our room.
+const NEW_CONNECTION: Duration = Duration::from_secs(10);
 
 /// What the application gives for a node.
 pub(crate) struct NodeParts {
@@ -56,14 +61,12 @@ pub(crate) enum Wakeup {
 
 pub(crate) struct LocalNode {
     listed: ListedNode,
-    /// That of the endpoint.
-    key: NodeId,
     port: Port,
     commands: Commands,
     remotes: RemoteNodes,
     inbound: Inbound,
     outbound: Outbound,
-    heartbeats: Heartbeats,
+    broadcasts: Broadcasts,
     address_book: Option<AddressBook>,
     leaves_by: Option<Instant>,
     _alive: oneshot::Sender<()>,
@@ -75,14 +78,13 @@ impl LocalNode {
         let run = parts.run.as_ref().map(|run| run.id);
         Self {
             listed: ListedNode { slot: parts.port.slot, run, visits: parts.visits },
-            key,
             port: parts.port,
             commands: parts.commands,
             remotes: RemoteNodes::new(run, Instant::now()),
             inbound: Inbound::new(parts.run, parts.blobs),
             outbound: Outbound::new(run, part),
             address_book: parts.address_book,
-            heartbeats: Heartbeats::default(),
+            broadcasts: Broadcasts::new(key),
             leaves_by: None,
             _alive: parts.alive,
         }
@@ -136,34 +138,22 @@ impl LocalNode {
         peers: &Peers,
         batch: Vec<Command>,
     ) -> Vec<Command> {
-        let Self { port, remotes, inbound, outbound, key, .. } = self;
+        let Self { port, remotes, inbound, outbound, broadcasts, .. } = self;
+        let room = Room { remotes, peers, now: Instant::now() };
         let io = &mut port.on(io);
         let mut sources = std::collections::BTreeSet::new();
         let mut others = Vec::new();
         for command in batch {
             match command {
-                Command::Broadcast(message) => {
-                    let Some(topic) = remotes.topic() else { continue };
-                    let audience = peers.audience_digest(*key, topic, Instant::now());
-                    broadcasts::publish(
-                        io,
-                        topic.clone(),
-                        audience,
-                        &self.heartbeats.pack(message, audience),
-                    );
-                }
-                Command::BroadcastBundle(messages) => {
-                    let Some(topic) = remotes.topic() else { continue };
-                    let audience = peers.audience_digest(*key, topic, Instant::now());
-                    broadcasts::publish(io, topic.clone(), audience, &Broadcast::Bundle(messages));
-                }
+                Command::Broadcast(message) => broadcasts.send(io, room, Broadcast::Full(message)),
+                Command::BroadcastBundle(all) => broadcasts.send(io, room, Broadcast::Bundle(all)),
                 Command::SetLink(bytes_per_ms) => outbound.set_link(bytes_per_ms),
                 Command::Send(to, message) => {
                     // A newcomer gets such a greeting, and lacks our last full heartbeat.
                     if matches!(message, ffp2p_proto::Message::Heartbeat(_)) {
-                        self.heartbeats.start_over();
+                        broadcasts.start_over();
                     }
-                    outbound.send(io, remotes, to, &message)
+                    direct_messages::send(io, remotes, to, &message)
                 }
                 Command::Fetch(blob, from) => {
                     sources.insert(from);
@@ -231,14 +221,43 @@ impl LocalNode {
         self.outbound.on_failure(&mut self.port.on(io), &self.remotes, request, error);
     }
 
-    pub(super) fn on_broadcast(
+    pub(super) fn on_note(
+        &mut self,
+        io: &mut Io,
+        peers: &Peers,
+        id: PeerId,
+        sender: Sender<'_>,
+        note: Note,
+    ) {
+        if self.listed.run.is_none_or(|run| sender.is_stranger_to(run)) {
+            return;
+        }
+        let io = &mut self.port.on(io);
+        let room = Room { remotes: &self.remotes, peers, now: Instant::now() };
+        let key = sender.peer.key();
+        match note {
+            Note::Message(bytes) => direct_messages::receive(io, sender.slot.node(key), &bytes),
+            Note::Broadcast(bytes) => {
+                let address = NodeAddress { peer: id, slot: sender.slot };
+                self.broadcasts.on_direct(io, room, &address, key, &bytes);
+            }
+            Note::Relay(number) => self.broadcasts.on_relay_request(io, room, number),
+        }
+    }
+
+    pub(super) fn on_gossip(
         &mut self,
         io: &mut Io,
         peers: &Peers,
         message: &gossipsub::Message,
-    ) -> MessageAcceptance {
-        let audience = peers.audience_digest(self.key, &message.topic, Instant::now());
-        broadcasts::receive(&mut self.port.on(io), &mut self.heartbeats, audience, message)
+    ) -> Relayed {
+        let room = Room { remotes: &self.remotes, peers, now: Instant::now() };
+        self.broadcasts.on_gossip(&mut self.port.on(io), room, message)
+    }
+
+    /// For when frames may have been lost with a connection.
+    pub(crate) fn start_over(&mut self) {
+        self.broadcasts.start_over();
     }
 
     pub(crate) fn on_ping(&mut self, io: &mut Io, peer: &PeerId, round_trip: Duration) {
@@ -247,9 +266,17 @@ impl LocalNode {
 
     pub(super) fn update(&mut self, io: &mut Io, peers: &Peers, admits: impl Fn(&Peer) -> bool) {
         let io = &mut self.port.on(io);
-        let changes = self.remotes.update(io, peers, admits, Instant::now());
-        changes.gone.iter().for_each(|(node, address)| self.outbound.on_gone(io, address, *node));
-        changes.new_members.iter().for_each(|member| self.outbound.ask_for_peers(io, member));
+        let now = Instant::now();
+        let changes = self.remotes.update(io, peers, admits, now);
+        changes.gone.into_iter().for_each(|node| self.outbound.on_gone(io, node));
+        self.broadcasts.forget_disconnected(&self.remotes);
+        for member in &changes.new_members {
+            self.broadcasts.start_over();
+            let is_new = |peer: &Peer| peer.connected_for(now) < NEW_CONNECTION;
+            if !peers.is_crowd() || peers.get(&member.peer).is_some_and(is_new) {
+                self.outbound.ask_for_peers(io, member);
+            }
+        }
     }
 
     /// Returns whether it is time to report that the node is alone.
@@ -282,7 +309,6 @@ impl LocalNode {
     }
 
     pub(super) fn has_left(&self) -> bool {
-        self.leaves_by
-            .is_some_and(|at| !self.outbound.has_messages_in_flight() || Instant::now() >= at)
+        self.leaves_by.is_some_and(|at| !self.outbound.is_flushing() || Instant::now() >= at)
     }
 }

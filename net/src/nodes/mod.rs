@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use ffp2p_proto::Hash;
 use futures::future::{FutureExt as _, select_all};
+use libp2p::PeerId;
 use libp2p::gossipsub::{self, MessageAcceptance};
 use libp2p::request_response::{OutboundRequestId, ResponseChannel};
 use tokio::time::Instant;
@@ -19,9 +20,11 @@ use crate::access::machine::MachineId;
 use crate::connection::peers::{Peer, Peers};
 use crate::event::Event;
 use crate::exchange::blob_serving::{self, ArchiveSource, Lookup, NoBlobs};
+use crate::exchange::broadcasts::Relayed;
 use crate::exchange::inbound::Sender;
 use crate::exchange::run_requests::RunRequests;
 use crate::io::{Io, gossip};
+use crate::wire::frames::direct::Note;
 use crate::wire::frames::{Answer, Envelope, NO_RUN};
 use crate::wire::node_id::Slot;
 use crate::wire::presence::ListedNode;
@@ -202,22 +205,38 @@ impl Nodes {
         }
     }
 
-    /// Delivers what `neighbour` has sent or relayed, and returns whether gossipsub is to relay it.
-    pub(crate) fn on_broadcast(
+    pub(crate) fn on_note(
+        &mut self,
+        io: &mut Io,
+        peers: &Peers,
+        id: PeerId,
+        sender: Sender<'_>,
+        to: Slot,
+        note: Note,
+    ) {
+        if let Some(node) = self.all.get_mut(&to)
+            && self.gate.admits(node.listed().run, sender.peer)
+        {
+            node.on_note(io, peers, id, sender, note);
+        }
+    }
+
+    /// Delivers the gossip that `neighbour` has sent or relayed.
+    pub(crate) fn on_gossip(
         &mut self,
         io: &mut Io,
         peers: &Peers,
         neighbour: &Peer,
         message: &gossipsub::Message,
-    ) -> MessageAcceptance {
-        let mut acceptance = MessageAcceptance::Ignore;
+    ) -> Relayed {
+        let mut relayed = Relayed::only(MessageAcceptance::Ignore);
         for node in self.all.values_mut() {
             if node.remotes().topic() == Some(&message.topic)
                 && self.gate.admits(node.listed().run, neighbour)
             {
-                acceptance = node.on_broadcast(io, peers, message);
+                relayed = node.on_gossip(io, peers, message);
             }
         }
-        acceptance
+        relayed
     }
 }

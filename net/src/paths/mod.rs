@@ -125,6 +125,12 @@ impl Paths {
         self.interfaces.has_several_lans() || route.choice.has_second_adapter()
     }
 
+    /// Whether this connection was dialed to move to another link.
+    pub(crate) fn is_move(&self, peer: &PeerId, id: ConnectionId) -> bool {
+        let moving = self.routes.get(peer).and_then(|route| route.moving);
+        matches!(moving, Some(Move::Dialed(dialed, _)) if dialed == id)
+    }
+
     pub(crate) fn closed(&mut self, id: ConnectionId) {
         self.routes.retain(|_, route| {
             route.open.retain(|open| open.id != id);

@@ -3,6 +3,8 @@
 //! Rule: lengths are checked before allocating, and buffers grow only as bytes arrive. A truncated
 //! or unknown frame ends the stream.
 
+pub(crate) mod direct;
+
 use std::io;
 use std::num::NonZeroU16;
 
@@ -19,7 +21,7 @@ use crate::wire::limits::{
 use crate::wire::node_id::Slot;
 
 /// The protocol all requests use.
-pub(crate) const PROTOCOL: StreamProtocol = StreamProtocol::new("/ffp2p/10/ask");
+pub(crate) const PROTOCOL: StreamProtocol = StreamProtocol::new("/ffp2p/11/ask");
 
 /// The run id sent by a node without a run.
 pub(crate) const NO_RUN: Hash = Hash([0; 32]);
@@ -55,7 +57,6 @@ pub(crate) struct Part {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum RequestKind {
-    Message(Bytes),
     /// At most [`MAX_PARTS`] parts, of [`MAX_CHUNK`] bytes in total.
     Blobs(Vec<Part>),
     /// The run's spec and description.
@@ -284,7 +285,6 @@ pub(crate) async fn read_request<T: AsyncRead + Unpin>(io: &mut T) -> io::Result
     let [tag] = read_array(io).await?;
     let run = Hash(read_array(io).await?);
     let kind = match tag {
-        0 => RequestKind::Message(read_bytes(io, MAX_MESSAGE).await?),
         1 => RequestKind::Blobs(read_wanted(io).await?),
         2 => RequestKind::Spec,
         3 => RequestKind::Peers,
@@ -331,7 +331,6 @@ pub(crate) async fn write_request<T: AsyncWrite + Unpin>(
     Request { run, kind }: Request,
 ) -> io::Result<()> {
     let tag = match &kind {
-        RequestKind::Message(_) => 0,
         RequestKind::Blobs(_) => 1,
         RequestKind::Spec => 2,
         RequestKind::Peers => 3,
@@ -346,7 +345,6 @@ pub(crate) async fn write_request<T: AsyncWrite + Unpin>(
     io.write_all(&run.0).await?;
     match kind {
         RequestKind::Presence(bytes) => write_bytes(io, &bytes, MAX_PRESENCE).await,
-        RequestKind::Message(bytes) => write_bytes(io, &bytes, MAX_MESSAGE).await,
         RequestKind::Index(file) => {
             io.write_all(&file.hash.0).await?;
             io.write_all(&file.size.to_be_bytes()).await

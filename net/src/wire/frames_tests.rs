@@ -41,7 +41,6 @@ fn requests() -> Vec<(&'static str, Request)> {
     let parts = vec![Part { hash, offset: 1 << 40, len: 77 }, Part { hash, offset: 0, len: 1 }];
     let request = |kind| Request { run: Hash([1; 32]), kind };
     vec![
-        ("request-message", request(RequestKind::Message(Bytes::from_static(b"hello")))),
         ("request-blobs", request(RequestKind::Blobs(parts))),
         ("request-spec", request(RequestKind::Spec)),
         ("request-peers", request(RequestKind::Peers)),
@@ -185,7 +184,7 @@ async fn a_truncated_or_unknown_frame_is_an_error() {
 async fn oversize_frames_are_not_written() {
     let large = Bytes::from(vec![0; MAX_CHUNK + 1]);
     assert!(answer_bytes(Answer::Parts(vec![Some(large.clone())])).await.is_err());
-    let request = Request { run: Hash([0; 32]), kind: RequestKind::Message(large) };
+    let request = Request { run: Hash([0; 32]), kind: RequestKind::Presence(large) };
     assert!(request_bytes(request).await.is_err());
 }
 

@@ -4,7 +4,7 @@ use ffp2p_proto::{BlobRef, Hash, transfer::PIECE};
 use futures::{executor::block_on, io::Cursor};
 
 use crate::wire::{
-    frames::{read_answer, read_request, write_answer, write_request},
+    frames::{direct::Frame, read_answer, read_request, write_answer, write_request},
     greeting::Greeting,
     limits::MAX_MESSAGE,
     messages::{
@@ -49,12 +49,17 @@ pub fn messages(bytes: &[u8]) {
     }
 }
 
-/// Request and answer frames.
+/// Requests, answers and direct frames.
 ///
 /// # Panics
 /// If a decoder panics, or a round trip changes the value.
 pub fn frames(bytes: &[u8]) {
     let mut written = Vec::new();
+    if let Ok(frame) = block_on(Frame::read(&mut Cursor::new(bytes))) {
+        frame.append_to(&mut written);
+        assert!(bytes.starts_with(&written));
+    }
+    written.clear();
     if let Ok(request) = block_on(read_request(&mut Cursor::new(bytes))) {
         let sent = request.clone();
         assert!(block_on(write_request(&mut written, sent)).is_ok());

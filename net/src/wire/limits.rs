@@ -3,14 +3,20 @@
 /// Bytes of an encoded direct message.
 pub(crate) const MAX_MESSAGE: usize = 64 * 1024;
 
-/// Bytes of an encoded broadcast; smaller, because gossip repeats it on every link.
+/// Bytes of an encoded broadcast, without its audience; smaller, because gossip may repeat it on every link.
 pub(crate) const MAX_BROADCAST: usize = 15 * 1024;
+
+/// Endpoints in the audience of a broadcast: one for each connection.
+pub(crate) const MAX_AUDIENCE: usize = 256;
+
+/// Bytes of an endpoint in an audience: the start of its key.
+pub(crate) const KEY_HEAD: usize = 8;
 
 /// Bytes that gossip adds to a broadcast: source, key, signature, number and topic.
 const GOSSIP_ENVELOPE: usize = 1024;
 
-/// Bytes of one gossip frame: the largest broadcast and its envelope.
-const MAX_GOSSIP_FRAME: usize = MAX_BROADCAST + GOSSIP_ENVELOPE;
+/// Bytes of one gossip frame: the largest broadcast, its audience and its envelope.
+const MAX_GOSSIP_FRAME: usize = MAX_BROADCAST + MAX_AUDIENCE * KEY_HEAD + GOSSIP_ENVELOPE;
 
 /// The limit that gossipsub gets. Version 0.50 applies it to its whole read buffer, which holds a frame and up to
 /// 8 KiB of the next ones, and after one excess it never hears that peer again.

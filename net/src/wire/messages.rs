@@ -9,7 +9,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::wire::about::About;
-use crate::wire::heartbeats::Broadcast;
+use crate::wire::heartbeats::{Audience, Numbered};
 use crate::wire::limits::{
     MAX_ABOUT, MAX_ADDRESS_BYTES, MAX_ADDRESSES, MAX_BROADCAST, MAX_MESSAGE, MAX_NODES,
     MAX_PEERS_LISTED, MAX_PRESENCE, MAX_PRESENCE_RUNS,
@@ -74,17 +74,13 @@ fn bounded(message: Message) -> Result<Message, WireError> {
     if message.is_bounded() { Ok(message) } else { Err(WireError::Unbounded) }
 }
 
-/// The bytes of a broadcast: the digest of its sender's audience ([`Peers::audience_digest`]), and
-/// the message.
-///
-/// [`Peers::audience_digest`]: crate::connection::peers::Peers::audience_digest
-pub(crate) fn encode_broadcast(audience: u64, message: &Broadcast) -> Result<Vec<u8>, WireError> {
-    to_bytes(&(audience, message), MAX_BROADCAST)
+pub(crate) fn encode_broadcast(numbered: &Numbered) -> Result<Vec<u8>, WireError> {
+    to_bytes(numbered, MAX_BROADCAST + numbered.audience.as_ref().map_or(0, Audience::bytes))
 }
 
-pub(crate) fn decode_broadcast(bytes: &[u8]) -> Result<(u64, Broadcast), WireError> {
-    let (audience, message): (u64, Broadcast) = from_bytes(bytes)?;
-    if message.is_bounded() { Ok((audience, message)) } else { Err(WireError::Unbounded) }
+pub(crate) fn decode_broadcast(bytes: &[u8]) -> Result<Numbered, WireError> {
+    let numbered: Numbered = from_bytes(bytes)?;
+    if numbered.is_bounded() { Ok(numbered) } else { Err(WireError::Unbounded) }
 }
 
 /// A peer and the addresses at which it can be dialed.

@@ -7,6 +7,8 @@ use ffp2p_proto::{
 
 use super::*;
 use crate::wire::about::{AboutData, Progress};
+use crate::wire::heartbeats::Broadcast;
+use crate::wire::limits::MAX_AUDIENCE;
 use crate::wire::pinned;
 
 fn blob(byte: u8) -> BlobRef {
@@ -116,6 +118,11 @@ fn kind(message: &Message) -> &'static str {
     }
 }
 
+fn numbered(message: Message, audience: usize) -> Numbered {
+    let audience = Audience::of(std::iter::repeat_n(NodeId([3; 32]), audience));
+    Numbered { number: 9, audience: Some(audience), body: Broadcast::Full(message) }
+}
+
 fn about() -> About {
     let data = AboutData {
         kind: "digits".to_owned(),
@@ -141,10 +148,7 @@ fn every_message_round_trips() {
 fn the_bytes_of_every_message_are_pinned() {
     let bytes = |message: &Message| (kind(message), encode(message, MAX_MESSAGE).unwrap());
     let mut all: Vec<_> = every_kind().iter().map(bytes).collect();
-    all.push((
-        "broadcast",
-        encode_broadcast(0x0102_0304_0506_0708, &Broadcast::Full(Message::Goodbye)).unwrap(),
-    ));
+    all.push(("broadcast", encode_broadcast(&numbered(Message::Goodbye, 1)).unwrap()));
     pinned::check("messages.txt", &all);
 }
 
@@ -196,18 +200,20 @@ fn a_list_beyond_its_bound_is_refused() {
 
 #[test]
 fn a_broadcast_is_read_within_the_same_bounds() {
-    let bytes = encode_broadcast(u64::MAX, &Broadcast::Full(heartbeat())).unwrap();
-    assert_eq!(decode_broadcast(&bytes), Ok((u64::MAX, Broadcast::Full(heartbeat()))));
+    let bytes = encode_broadcast(&numbered(heartbeat(), MAX_AUDIENCE)).unwrap();
+    assert_eq!(decode_broadcast(&bytes), Ok(numbered(heartbeat(), MAX_AUDIENCE)));
     for len in 0..bytes.len() {
         assert!(decode_broadcast(&bytes[..len]).is_err(), "{len} of {} were read", bytes.len());
     }
     let longer = [&bytes[..], &[0]].concat();
     assert_eq!(decode_broadcast(&longer), Err(WireError::Trailing(1)));
     let long = Message::Announce(vec![batch(0); MAX_LIST + 1]);
-    let bytes = to_bytes(&(0u64, Broadcast::Full(long)), MAX_MESSAGE).unwrap();
-    assert_eq!(decode_broadcast(&bytes), Err(WireError::Unbounded));
+    for unbounded in [numbered(long, 0), numbered(Message::Goodbye, MAX_AUDIENCE + 1)] {
+        let bytes = to_bytes(&unbounded, MAX_MESSAGE).unwrap();
+        assert_eq!(decode_broadcast(&bytes), Err(WireError::Unbounded));
+    }
     let large = Message::Announce(vec![batch(0); 2 * MAX_LIST]);
-    let result = encode_broadcast(0, &Broadcast::Full(large));
+    let result = encode_broadcast(&numbered(large, 0));
     assert!(matches!(result, Err(WireError::TooLarge { max: MAX_BROADCAST, .. })));
 }
 

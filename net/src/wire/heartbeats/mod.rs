@@ -1,4 +1,4 @@
-//! Broadcast heartbeats repeat most of their lists. So they refer to the entries of the sender's last full one.
+//! The form of a broadcast. Heartbeats repeat most of their lists. So they refer to the entries of the sender's last full one.
 //!
 //! Rule: a receiver that has missed the full heartbeat still learns that the sender is alive.
 
@@ -7,6 +7,8 @@ use std::collections::BTreeMap;
 use ffp2p_proto::{Change, Checkpoint, Heartbeat, Lease, MAX_LIST, Message, NodeId};
 use serde::{Deserialize, Serialize};
 
+use crate::wire::limits::{KEY_HEAD, MAX_AUDIENCE};
+
 /// Messages in one [bundle](crate::Handle::broadcast_bundle).
 pub const MAX_BUNDLE: usize = 48;
 /// Short heartbeats between two full ones.
@@ -14,11 +16,46 @@ const MAX_SHORT: u32 = 11;
 /// The senders whose full heartbeats are kept. The one that was renewed longest ago gives way.
 const MAX_SENDERS: usize = 256;
 
+/// The endpoints that a sender reaches directly, each by the start of its key, in order.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Audience(Vec<[u8; KEY_HEAD]>);
+
+impl Audience {
+    pub(crate) fn of(keys: impl Iterator<Item = NodeId>) -> Self {
+        let mut heads: Vec<_> = keys.filter_map(|key| key.0.first_chunk().copied()).collect();
+        heads.sort_unstable();
+        Self(heads)
+    }
+
+    pub(crate) fn has(&self, key: NodeId) -> bool {
+        key.0.first_chunk().is_some_and(|head| self.0.binary_search(head).is_ok())
+    }
+
+    pub(crate) fn bytes(&self) -> usize {
+        self.0.len() * KEY_HEAD
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Numbered {
+    /// Grows with each broadcast of a node.
+    pub(crate) number: u64,
+    /// `None` if it is that of the last one. Gossip always has it.
+    pub(crate) audience: Option<Audience>,
+    pub(crate) body: Broadcast,
+}
+
+impl Numbered {
+    pub(crate) fn is_bounded(&self) -> bool {
+        self.audience.as_ref().is_none_or(|it| it.0.len() <= MAX_AUDIENCE) && self.body.is_bounded()
+    }
+}
+
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Broadcast {
     Full(Message),
     Short(ShortHeartbeat),
-    /// Small messages under one signature.
+    /// Small messages in one frame.
     Bundle(Vec<Message>),
 }
 
@@ -59,7 +96,7 @@ fn count_new<T>(list: &[Entry<T>]) -> usize {
 }
 
 impl Broadcast {
-    pub(crate) fn is_bounded(&self) -> bool {
+    fn is_bounded(&self) -> bool {
         match self {
             Self::Full(message) => message.is_bounded(),
             Self::Bundle(messages) => {
@@ -76,7 +113,6 @@ impl Broadcast {
 #[derive(Debug)]
 struct Sent {
     heartbeat: Heartbeat,
-    audience: u64,
     /// The short heartbeats since, and the new entries in all of them.
     short: u32,
     new_entries: usize,
@@ -91,12 +127,10 @@ pub(crate) struct Heartbeats {
 }
 
 impl Heartbeats {
-    /// Another audience may have a newcomer, and gets a full heartbeat.
-    pub(crate) fn pack(&mut self, message: Message, audience: u64) -> Broadcast {
-        let Message::Heartbeat(heartbeat) = &message else { return Broadcast::Full(message) };
-        if let Some(sent) =
-            self.sent.as_mut().filter(|sent| sent.audience == audience && sent.short < MAX_SHORT)
-        {
+    /// Shortens a heartbeat, unless a full one is due.
+    pub(crate) fn pack(&mut self, broadcast: Broadcast) -> Broadcast {
+        let Broadcast::Full(Message::Heartbeat(heartbeat)) = &broadcast else { return broadcast };
+        if let Some(sent) = self.sent.as_mut().filter(|sent| sent.short < MAX_SHORT) {
             let mut rest = heartbeat.clone();
             let leases = shorten(&mut rest.leases, &sent.heartbeat.leases);
             let held = shorten(&mut rest.held, &sent.heartbeat.held);
@@ -114,8 +148,8 @@ impl Heartbeats {
                 });
             }
         }
-        self.sent = Some(Sent { heartbeat: heartbeat.clone(), audience, short: 0, new_entries: 0 });
-        Broadcast::Full(message)
+        self.sent = Some(Sent { heartbeat: heartbeat.clone(), short: 0, new_entries: 0 });
+        broadcast
     }
 
     /// The next heartbeat is a full one.
@@ -132,11 +166,10 @@ impl Heartbeats {
                 }
                 vec![message]
             }
-            // An empty list tells nothing, except that its sender is there.
             Broadcast::Short(short) => {
                 vec![
                     self.complete(from, short)
-                        .map_or(Message::Leases(Vec::new()), Message::Heartbeat),
+                        .map_or_else(Message::sign_of_life, Message::Heartbeat),
                 ]
             }
         }
@@ -187,13 +220,15 @@ mod tests {
         let mut sent = 0;
         let mut plain = 0;
         for seq in 0..100 {
-            let bytes = encode_broadcast(0, &sender.pack(heartbeat(seq), seq / 50)).unwrap();
-            assert_eq!(
-                receiver.unpack(SENDER, decode_broadcast(&bytes).unwrap().1),
-                [heartbeat(seq)]
-            );
+            if seq == 50 {
+                sender.start_over();
+            }
+            let encode = |body| encode_broadcast(&Numbered { number: seq, audience: None, body });
+            let bytes = encode(sender.pack(Broadcast::Full(heartbeat(seq)))).unwrap();
+            let body = decode_broadcast(&bytes).unwrap().body;
+            assert_eq!(receiver.unpack(SENDER, body), [heartbeat(seq)]);
             sent += bytes.len();
-            plain += encode_broadcast(0, &Broadcast::Full(heartbeat(seq))).unwrap().len();
+            plain += encode(Broadcast::Full(heartbeat(seq))).unwrap().len();
         }
         assert!(4 * sent < plain, "{sent} of {plain}");
     }
@@ -201,11 +236,14 @@ mod tests {
     #[test]
     fn a_lost_full_heartbeat_leaves_signs_of_life_until_the_next() {
         let [mut sender, mut receiver] = <[Heartbeats; 2]>::default();
-        sender.pack(heartbeat(0), 0);
+        sender.pack(Broadcast::Full(heartbeat(0)));
         for seq in 1..30 {
             let expected =
                 if seq <= MAX_SHORT.into() { Message::Leases(Vec::new()) } else { heartbeat(seq) };
-            assert_eq!(receiver.unpack(SENDER, sender.pack(heartbeat(seq), 0)), [expected]);
+            assert_eq!(
+                receiver.unpack(SENDER, sender.pack(Broadcast::Full(heartbeat(seq)))),
+                [expected]
+            );
         }
     }
 }
