@@ -4,7 +4,9 @@
 //!
 //! Rule: a peer has one backup at a time. Further peers join in only after the first has had its time.
 
-use super::branch_pace::share;
+use std::cmp::Reverse;
+
+use super::branch_pace::{is_much_slower, share};
 use super::candidates::{Candidate, Candidates};
 use super::finish_time::branch_work;
 use super::team::Team;
@@ -48,12 +50,36 @@ pub(super) struct Backups {
     /// The branches that are worth a backup.
     turns: Turns<Task>,
     strikes: Recent<NodeId, u32>,
-    own: Option<Task>,
+    own: Option<Backup>,
+}
+
+/// A branch that this peer trains too.
+#[derive(Clone, Copy, Debug)]
+struct Backup {
+    task: Task,
+    /// The owner and the lowest shard without a result when it began.
+    owner: Option<NodeId>,
+    shard: Option<ShardId>,
+}
+
+impl Backup {
+    fn begin(task: Task, known: &Known) -> Self {
+        Self { task, owner: known.leases().owner(task), shard: known.first_missing(task) }
+    }
+
+    /// Whether the branch has a new owner that is no further behind than this peer. Both would finish at the same time.
+    fn is_superseded(&self, known: &Known) -> bool {
+        let owner = known.leases().owner(self.task);
+        owner != self.owner
+            && owner != Some(known.me())
+            && known.is_taken(self.task)
+            && known.first_missing(self.task) == self.shard
+    }
 }
 
 impl Backups {
     pub(super) fn own(&self) -> Option<Task> {
-        self.own
+        self.own.map(|backup| backup.task)
     }
 
     pub(super) fn settle(&mut self, known: &Known, out: &mut Outbox) {
@@ -67,7 +93,7 @@ impl Backups {
             return;
         }
         self.track(known);
-        self.own.take_if(|task| !is_open(known, *task));
+        self.own.take_if(|backup| !is_open(known, backup.task) || backup.is_superseded(known));
         if self.awaited.is_empty() {
             return;
         }
@@ -75,7 +101,7 @@ impl Backups {
         let due = self.find_due(known, &team, out);
         self.turns.track(due.iter().map(|due| due.task), known.now());
         if self.own.is_none() && known.own().jobs.in_trainer.is_empty() {
-            self.own = self.own_turn(known, &team, &due);
+            self.own = self.own_turn(known, &team, &due).map(|task| Backup::begin(task, known));
         }
     }
 
@@ -117,7 +143,12 @@ impl Backups {
     fn own_turn(&self, known: &Known, team: &Team, due: &[Due]) -> Option<Task> {
         let is_free = |helper: &&Candidate| due.iter().all(|due| due.owner.id != helper.id);
         let mut helpers = Vec::from_iter(team.ranking().filter(is_free));
-        helpers.sort_by_key(|helper| known.has_long_side_work(helper.id));
+        // Peers learn of each other's speeds late. By speed alone, several equal ones would each put themselves first.
+        let fastest = helpers.iter().map(|helper| helper.speed).max()?;
+        helpers.sort_by_cached_key(|&&Candidate { id, speed }| {
+            let speed = if is_much_slower(speed, fastest) { speed } else { fastest };
+            (known.has_long_side_work(id), !team.has(id), Reverse(speed), id)
+        });
         let place = helpers.iter().position(|helper| helper.id == known.me())?;
         let task = due[place.checked_rem(due.len())?].task;
         let patience = TOLERANCE * (branch_work(known.plan()) / known.own().speed + LATENCY_MS);
