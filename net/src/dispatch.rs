@@ -115,6 +115,8 @@ impl Duties {
         let Some(node) = self.nodes.get_mut(slot) else { return };
         match command {
             Command::SetArchive(archive) => self.nodes.set_archive(archive),
+            Command::SetOffer(offer) => self.nodes.set_offer(offer),
+            Command::SetSeats(seats) => self.nodes.set_seats(slot, seats),
             Command::Disconnect(remote) => {
                 node.remotes().address(remote).into_iter().for_each(|at| self.close(at.peer));
             }

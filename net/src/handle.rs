@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
+use ffp2p_proto::seats::{Offer, Seats};
 use ffp2p_proto::{BlobRef, Hash, Message, NodeId, requests::MachineKey};
 use parking_lot::Mutex;
 use tokio::sync::{Notify, mpsc, oneshot};
@@ -38,6 +39,8 @@ pub(crate) enum Command {
     ListPeers(oneshot::Sender<BTreeMap<NodeId, Option<Hash>>>),
     ListEndpoints(oneshot::Sender<Vec<PeerInfo>>),
     SetArchive(ArchiveSource),
+    SetOffer(Option<Offer>),
+    SetSeats(Option<Seats>),
     Disconnect(NodeId),
     Describe(Progress),
     SetContribution(Contribution),
@@ -276,6 +279,18 @@ impl Handle {
     /// Sets the blobs for peers that have no run. They are served as long as the endpoint lives.
     pub fn set_archive(&self, archive: ArchiveSource) {
         self.queue(Command::SetArchive(archive));
+    }
+
+    /// Tells all peers what this process offers as a helper. It outlasts this node.
+    #[doc(hidden)]
+    pub fn set_offer(&self, offer: Option<Offer>) {
+        self.queue(Command::SetOffer(offer));
+    }
+
+    /// Tells the helpers outside this node's run how many machines that wants.
+    #[doc(hidden)]
+    pub fn set_seats(&self, seats: Option<Seats>) {
+        self.queue(Command::SetSeats(seats));
     }
 
     /// A peer's [`BlobSource::index`](crate::BlobSource::index).

@@ -67,6 +67,8 @@ pub use ffp2p_files::{
 pub use handle::Handle;
 pub use io::counters::{Link, Traffic};
 pub use paths::interfaces::{is_nearby, lan_address};
+#[doc(hidden)]
+pub use paths::wireless::is_wireless;
 pub use start::spawn;
 pub use survey::{Found, Survey, survey};
 pub use wire::about::{About, AboutData, Activity, Contribution, Described, Progress};

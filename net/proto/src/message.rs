@@ -201,7 +201,8 @@ pub struct Heartbeat {
     /// The digest of all its [`Correction`]s; 0 for none.
     pub basis: u64,
     /// Measured speed in millions of multiply-accumulates a second; 0 when unknown. After
-    /// [`State::measure_link`](crate::State::measure_link), the bits from 40 up have the link's bytes per millisecond.
+    /// [`State::measure_link`](crate::State::measure_link), bits 40 to 62 have the link's bytes per millisecond,
+    /// and bit 63 marks a wireless link.
     pub speed: u64,
     /// The current leases that it knows, of any owner.
     pub leases: Vec<Lease>,
@@ -230,6 +231,7 @@ pub struct Heartbeat {
 
 /// A heartbeat cannot get another field, and no honest speed needs more bits.
 const SPEED_BITS: u32 = 40;
+const WIRELESS: u64 = 1 << 63;
 pub(crate) const MAX_SPEED: u64 = (1 << SPEED_BITS) - 1;
 
 impl Heartbeat {
@@ -254,7 +256,15 @@ impl Heartbeat {
     }
 
     pub(crate) fn pack_speeds(compute: u64, link: Option<u64>) -> u64 {
-        compute.min(MAX_SPEED) | link.unwrap_or(0).min(u64::MAX >> SPEED_BITS) << SPEED_BITS
+        compute.min(MAX_SPEED) | link.unwrap_or(0).min(!WIRELESS >> SPEED_BITS) << SPEED_BITS
+    }
+
+    pub(crate) fn mark_wireless(speeds: u64, is_wireless: bool) -> u64 {
+        if is_wireless { speeds | WIRELESS } else { speeds }
+    }
+
+    pub(crate) fn is_wireless(&self) -> bool {
+        self.speed & WIRELESS != 0
     }
 
     pub(crate) fn compute_speed(&self) -> u64 {
@@ -262,7 +272,7 @@ impl Heartbeat {
     }
 
     pub(crate) fn link(&self) -> Option<u64> {
-        Some(self.speed >> SPEED_BITS).filter(|link| *link > 0)
+        Some((self.speed & !WIRELESS) >> SPEED_BITS).filter(|link| *link > 0)
     }
 }
 

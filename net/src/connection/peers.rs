@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::time::Duration;
 
+use ffp2p_proto::seats::{Offer, Seats};
 use ffp2p_proto::{Hash, NodeId};
 use libp2p::gossipsub::TopicHash;
 use libp2p::swarm::ConnectionId;
@@ -49,6 +50,12 @@ pub struct PeerInfo {
     pub runs: Vec<Hash>,
     /// Whether it stays, and only looks for a run.
     pub is_idle: bool,
+    /// The runs in which it has any node, each with the seats that it announces.
+    #[doc(hidden)]
+    pub seats: Vec<(Hash, Option<Seats>)>,
+    /// `None` unless it helps with any run.
+    #[doc(hidden)]
+    pub offer: Option<Offer>,
 }
 
 #[derive(Debug)]
@@ -135,6 +142,8 @@ impl Peer {
             machine: self.machine,
             runs: self.runs().filter(|run| self.stays_in(*run)).collect(),
             is_idle: has_nodes && !self.is_visitor() && self.runs().next().is_none(),
+            seats: self.nodes().iter().filter_map(|node| Some((node.run?, node.seats))).collect(),
+            offer: self.presence.as_ref()?.offer,
         })
     }
 
@@ -362,7 +371,8 @@ impl Peers {
         let id = PeerId::random();
         self.insert(id, Peer::new(NodeId([number; 32]), MachineId([number; 32]), at, now));
         self.introduce(&id, Greeting::new("peer", "lab"));
-        let nodes = vec![ListedNode { slot: crate::wire::node_id::Slot(0), run, visits }];
+        let nodes =
+            vec![ListedNode { slot: crate::wire::node_id::Slot(0), run, visits, seats: None }];
         self.set_presence(&id, Presence { nodes, ..Presence::default() });
         id
     }

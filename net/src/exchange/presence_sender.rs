@@ -5,6 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use ffp2p_proto::Hash;
+use ffp2p_proto::seats::Offer;
 use libp2p::PeerId;
 use libp2p::request_response::OutboundRequestId;
 
@@ -26,6 +27,7 @@ struct Told {
     /// The revision of our nodes, and the number of the peer's presence, when this was last checked.
     checked: Option<(u64, Option<u64>)>,
     nodes: Option<Vec<ListedNode>>,
+    offer: Option<Offer>,
     /// The hash of each run's records.
     records: BTreeMap<Hash, Hash>,
     unanswered: Option<OutboundRequestId>,
@@ -56,8 +58,14 @@ impl Told {
             }
         }
         listed.retain(|node| node.run.is_none_or(|run| self.records.contains_key(&run)));
+        let is_helper = peer.presence().is_some_and(|presence| presence.offer.is_some());
+        for node in &mut listed {
+            node.seats.take_if(|_| !is_helper || node.run.is_some_and(|run| peer.stays_in(run)));
+        }
         has_news |= self.nodes.replace(listed.clone()).as_ref() != Some(&listed);
-        has_news.then_some(Presence { number: 0, nodes: listed, records })
+        let offer = nodes.offer();
+        has_news |= std::mem::replace(&mut self.offer, offer) != offer;
+        has_news.then_some(Presence { number: 0, nodes: listed, offer, records })
     }
 }
 

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ffp2p_proto::NodeId;
+use ffp2p_proto::seats::Seats;
 use libp2p::PeerId;
 use libp2p::gossipsub;
 use libp2p::request_response::{OutboundFailure, OutboundRequestId, ResponseChannel};
@@ -77,7 +78,7 @@ impl LocalNode {
     pub(crate) fn new(parts: NodeParts, key: NodeId, part: u64) -> Self {
         let run = parts.run.as_ref().map(|run| run.id);
         Self {
-            listed: ListedNode { slot: parts.port.slot, run, visits: parts.visits },
+            listed: ListedNode { slot: parts.port.slot, run, visits: parts.visits, seats: None },
             port: parts.port,
             commands: parts.commands,
             remotes: RemoteNodes::new(run, Instant::now()),
@@ -92,6 +93,11 @@ impl LocalNode {
 
     pub(crate) fn listed(&self) -> ListedNode {
         self.listed
+    }
+
+    /// Returns whether they have changed.
+    pub(super) fn set_seats(&mut self, seats: Option<Seats>) -> bool {
+        std::mem::replace(&mut self.listed.seats, seats) != seats
     }
 
     pub(crate) fn remotes(&self) -> &RemoteNodes {
@@ -178,9 +184,11 @@ impl LocalNode {
                 Command::Describe(progress) => inbound.describe(progress),
                 Command::SetContribution(own) => inbound.set_contribution(own),
                 Command::Post(bulletin, own) => inbound.post(bulletin, own),
-                Command::SetArchive(_) | Command::Disconnect(_) | Command::Report(_) => {
-                    others.push(command)
-                }
+                Command::SetArchive(_)
+                | Command::SetOffer(_)
+                | Command::SetSeats(_)
+                | Command::Disconnect(_)
+                | Command::Report(_) => others.push(command),
             }
         }
         sources.into_iter().for_each(|from| outbound.request_parts(io, remotes, from));

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ffp2p_proto::Hash;
+use ffp2p_proto::seats::{Offer, Seats};
 use futures::future::{FutureExt as _, select_all};
 use libp2p::PeerId;
 use libp2p::gossipsub::{self, MessageAcceptance};
@@ -50,7 +51,8 @@ pub(crate) struct Nodes {
     gate: Gate,
     archive: ArchiveSource,
     problems: VecDeque<(Instant, Event)>,
-    /// Counts the nodes that have come or gone.
+    offer: Option<Offer>,
+    /// Counts the changes of the offer and of the listed nodes.
     changes: u64,
 }
 
@@ -61,6 +63,7 @@ impl Nodes {
             gate: Gate { machine, requests },
             archive: Arc::new(|_| Arc::new(NoBlobs)),
             problems: VecDeque::new(),
+            offer: None,
             changes: 0,
         }
     }
@@ -104,6 +107,20 @@ impl Nodes {
 
     pub(crate) fn set_archive(&mut self, archive: ArchiveSource) {
         self.archive = archive;
+    }
+
+    pub(crate) fn offer(&self) -> Option<Offer> {
+        self.offer
+    }
+
+    pub(crate) fn set_offer(&mut self, offer: Option<Offer>) {
+        self.changes += u64::from(self.offer != offer);
+        self.offer = offer;
+    }
+
+    pub(crate) fn set_seats(&mut self, slot: Slot, seats: Option<Seats>) {
+        let has_changed = self.get_mut(slot).is_some_and(|node| node.set_seats(seats));
+        self.changes += u64::from(has_changed);
     }
 
     /// Cancel-safe.

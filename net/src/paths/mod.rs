@@ -6,6 +6,7 @@
 mod choice;
 pub(crate) mod interfaces;
 mod probe;
+pub(crate) mod wireless;
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};

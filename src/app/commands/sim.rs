@@ -3,7 +3,7 @@
 use std::{fmt::Display, time::Instant};
 
 use super::shared::{
-    backbone::prepare_to_measure, checks::thread_count, error::CommandError,
+    backbone::prepare_to_simulate, checks::thread_count, error::CommandError,
     protocol_config::protocol_config,
 };
 use crate::{
@@ -47,12 +47,12 @@ pub(super) fn run(args: SimArgs) -> Result<(), CommandError> {
     if !(0.0..=MAX_PER_HOUR).contains(&args.churn) {
         return Err(usage("churn", args.churn, format!("choose 0 to {MAX_PER_HOUR} an hour")));
     }
-    let run = prepare_to_measure(args.spec.clone())?;
+    let (run, quick_model) = prepare_to_simulate(args.spec.clone(), args.gflops.is_empty())?;
     let simulation = simulation(&args, &run)?;
     if !args.json {
         print_header(&simulation, &args);
     }
-    let start = Start::new(&run, &simulation);
+    let start = Start::new(&run, quick_model.as_ref(), &simulation);
     let start = if args.warm { start.with_cached_weights() } else { start };
     let (found, stalled) = print_rows(&simulation, start, &nodes, &args)?;
     let remedy = scaling_limit(&found).and_then(|limit| remedy(&args, &run, &found, limit));

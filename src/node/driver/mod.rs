@@ -10,10 +10,7 @@ mod tests;
 
 use std::{collections::VecDeque, fmt, ops::ControlFlow, time::Duration};
 
-use ffp2p_proto::{
-    Input, Message, Output, State, Time,
-    phases::{Seat, Standing},
-};
+use ffp2p_proto::{Input, Message, Output, State, Time, phases::Standing};
 use tokio::{
     sync::{mpsc, watch},
     task::JoinError,
@@ -28,6 +25,7 @@ use super::{
         departure::{Departure, Dismissal, Finished, Fits, JOIN_WINDOW, NodeStatus, OwnState},
         joiners::Joiners,
         other_runs::{Answer, Reaction},
+        seating::Seating,
     },
     reporting::is_alone,
     shell::Shell,
@@ -83,6 +81,8 @@ pub struct Node {
     state: State,
     shell: Shell,
     capacity: Capacity,
+    seating: Seating,
+    is_wireless: bool,
     joiners: Joiners,
     job_share: JobShare,
     events: mpsc::Receiver<ffp2p_net::Event>,
@@ -381,17 +381,20 @@ impl Node {
 
     fn report_progress(&mut self) {
         self.job_share.update();
-        let progress = self.shell.reporter.progress(&self.state.snapshot());
+        let snapshot = self.state.snapshot();
+        let progress = self.shell.reporter.progress(&snapshot);
         // Peers must not take a node that fetches the model for one that has work to give.
         let permille = if self.has_data() { progress.permille } else { 1000 };
         self.shell.net.describe(ffp2p_net::Progress { permille, ..progress });
+        // The nodes of one host do not use its Wi-Fi.
+        self.state.set_wireless(self.is_wireless && self.shell.net.has_met_other_host());
         let paces = self.state.paces();
         if let Some(link) =
             paces.iter().find(|pace| pace.peer == self.shell.net.id()).and_then(|pace| pace.link)
         {
             self.shell.net.set_link(link);
         }
-        let seat = Seat::among(&paces, self.shell.net.id());
+        let seat = self.seating.update(&self.shell.net, &paces, snapshot.peers.len());
         let prepared = self.job_share.prepared();
         self.own_state
             .send_modify(|state| *state = OwnState { progress, prepared, seat, ..*state });

@@ -25,7 +25,7 @@ use crate::{
         joining::network::endpoint::{is_restricted, requests, start_node},
         peers::{
             bundles::Bundles, capacity::Capacity, job_share::JobShare, joiners::Joiners,
-            other_runs::OtherRuns,
+            other_runs::OtherRuns, seating::Seating,
         },
         persistence::Persistence,
         quick_fit::{self, Fitter},
@@ -120,6 +120,7 @@ impl Node {
         let warning = inputs.run().and_then(|run| warning(run, is_open));
         let capacity = Capacity::new(info.id);
         let is_helper = requests().of(info.id).get(&network.machine.id().key()).is_none();
+        let seating = Seating::new(plan.clone(), &config, !is_helper);
         let other_runs = OtherRuns::new(spec.clone(), about, is_helper.then_some(info.id));
         let name = network.name.clone();
         let folder = disk.as_ref().map(|disk| disk.store().to_owned());
@@ -176,7 +177,10 @@ impl Node {
             rescued: None,
         };
         let channels = Channels { events, answers, store_events };
-        Ok((Self::from_parts(state, shell, joiners, capacity, job_share, channels), restored))
+        Ok((
+            Self::from_parts(state, shell, joiners, capacity, seating, job_share, channels),
+            restored,
+        ))
     }
 
     fn from_parts(
@@ -184,6 +188,7 @@ impl Node {
         shell: Shell,
         joiners: Joiners,
         capacity: Capacity,
+        seating: Seating,
         job_share: JobShare,
         Channels { events, answers, store_events }: Channels,
     ) -> Self {
@@ -195,6 +200,8 @@ impl Node {
             shell,
             joiners,
             capacity,
+            seating,
+            is_wireless: ffp2p_net::is_wireless(),
             events,
             answers,
             store_events,

@@ -5,7 +5,10 @@
 use std::time::Duration;
 
 use ffp2p_net::{About, AboutData, Found};
-use ffp2p_proto::{Hash, Role};
+use ffp2p_proto::{
+    Hash, Role,
+    seats::{Crowd, Seats},
+};
 use futures::future::join_all;
 
 use super::{network::endpoint::requests, observer::Observer};
@@ -49,6 +52,9 @@ pub struct FoundRun {
     pub(crate) ages: MemberAges,
     /// Whether a machine that has asked for it is in it.
     pub(crate) is_attended: bool,
+    /// Without its seats, which are the highest `announced_seats`.
+    pub(crate) crowd: Crowd,
+    pub(crate) announced_seats: Option<Seats>,
     /// Known once the run has been observed.
     pub(crate) prepared: Prepared,
 }
@@ -168,6 +174,8 @@ impl FoundRun {
             summary,
             ages,
             is_attended: false,
+            crowd: Crowd::default(),
+            announced_seats: None,
             prepared: Prepared::default(),
         })
     }
@@ -182,6 +190,8 @@ impl FoundRun {
             summary,
             ages: MemberAges::default(),
             is_attended: false,
+            crowd: Crowd::default(),
+            announced_seats: None,
             prepared: Prepared::default(),
         }
     }

@@ -11,6 +11,8 @@ use ffp2p_proto::{
     Hash, Time,
     delivery::DeliveryWatch,
     phases::{Demand, Lifecycle, Phase, Stage, Standing, View},
+    requests::MachineKey,
+    seats::Offer,
 };
 use tokio::time::{sleep, timeout};
 
@@ -21,6 +23,7 @@ use super::{
         empty_sighting, interrupted_runs, is_corrected, preparation_sighting, run_sighting,
         useful_workers,
     },
+    waiting::wait_in_words,
 };
 use crate::{
     events::{
@@ -34,8 +37,10 @@ use crate::{
         features::help,
         joining::{
             discovery::{Discovery, FoundRun},
+            lan::private_seed,
             network::endpoint::requests,
         },
+        trainer::standard_speed,
     },
     spec::Spec,
     store::kept::catalogue::{Entry, Scope},
@@ -50,9 +55,6 @@ const FEATURES_GRACE: Duration = Duration::from_secs(1);
 
 /// Runs that a helper means to return to.
 const MAX_POSTPONED: usize = 4;
-
-pub(crate) const MISSING: &str =
-    "that machine has stopped before its run began, or is asleep; waiting for it to return";
 
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Resources {
@@ -72,6 +74,8 @@ pub(crate) struct Follower {
     asked: Option<String>,
     /// Without them, this machine only waits.
     resources: Option<Resources>,
+    /// With the key of this machine. Without one, it joins also a run that has enough machines.
+    offer: Option<(MachineKey, Offer)>,
     /// Only a helper has one.
     archive: Option<Arc<Archive>>,
     latest: Discovery,
@@ -98,6 +102,7 @@ impl Follower {
             began: Instant::now(),
             asked: asked.map(str::to_owned),
             resources,
+            offer: None,
             archive: None,
             latest: Discovery::default(),
             expected: None,
@@ -106,6 +111,26 @@ impl Follower {
             useful_workers: BTreeMap::new(),
             mismatch: None,
         }
+    }
+
+    /// Measures this machine, so that it can queue with other helpers for the seats of a run.
+    pub(crate) fn make_offer(&mut self, machine: MachineKey) -> Option<Offer> {
+        let Resources { threads, nice, .. } = self.resources?;
+        let pool = Pool::with(threads, nice);
+        let speed = pool.inside(|| standard_speed(&pool)).unwrap_or(0);
+        let offer = Offer {
+            speed: speed.try_into().unwrap_or(u32::MAX),
+            is_wireless: ffp2p_net::is_wireless(),
+            lot: private_seed() as u32,
+        };
+        self.offer = Some((machine, offer));
+        Some(offer)
+    }
+
+    /// Whether it may join a run that a first search has found. If not, it is on standby for it.
+    pub(crate) fn takes_seat(&mut self, run: &FoundRun) -> bool {
+        let sighting = run_sighting(run, &mut self.useful_workers, self.offer);
+        sighting.is_none_or(|sighting| self.lifecycle.takes_seat(&sighting, self.now()))
     }
 
     pub(crate) fn serve(&mut self, archive: Archive) {
@@ -181,7 +206,15 @@ impl Follower {
 
     /// Says why it has left an unfinished run. If its work `is_stored`, it returns later to a run that was only put off.
     pub(crate) fn moved_on(&mut self, from: &Entry, is_stored: bool) -> Option<String> {
-        let next = self.latest.runs.iter().find(|run| Some(run.id) == self.lifecycle.run())?;
+        let standby = self.lifecycle.standby();
+        if standby == Some(from.network_id) {
+            return Some(format!(
+                "leaving run {}, because it has no work for this machine",
+                from.label()
+            ));
+        }
+        let next_id = self.lifecycle.run().or(standby)?;
+        let next = self.latest.runs.iter().find(|run| run.id == next_id)?;
         let is_newer = requests().of(from.network_id).is_superseded_by(&requests().of(next.id));
         let why = if is_newer {
             "its machine has asked for a newer one"
@@ -218,11 +251,12 @@ impl Follower {
         if let Some(run) = self.take_chosen() {
             return Ok(run);
         }
-        let lookout = self.stand_by(visitor).await?;
+        let lookout = self.look_out(visitor).await?;
         let mut notes = WaitReporter::default();
         let mut has_named_lock = false;
         let gauge = sink.gauge();
         loop {
+            lookout.set_standby(self.lifecycle.standby());
             self.show_expected(&gauge);
             notes.update(sink, self.wait_in_words(visitor));
             sleep(TICK).await;
@@ -260,7 +294,7 @@ impl Follower {
     /// Returns when the inputs of the chosen run are no longer wanted.
     pub(crate) async fn watch_fetching(&mut self, visitor: &Config) {
         sleep(QUICK_LOAD).await;
-        let Ok(lookout) = self.stand_by(visitor).await else {
+        let Ok(lookout) = self.look_out(visitor).await else {
             return std::future::pending().await;
         };
         self.until_next_phase(&lookout, &Gauge::default()).await;
@@ -291,7 +325,7 @@ impl Follower {
         }
     }
 
-    async fn stand_by(&self, visitor: &Config) -> Result<Lookout, JoinError> {
+    async fn look_out(&self, visitor: &Config) -> Result<Lookout, JoinError> {
         Lookout::open(visitor).await.inspect(|lookout| self.attach(lookout.net()))
     }
 
@@ -337,8 +371,10 @@ impl Follower {
     }
 
     fn show_expected(&self, gauge: &Gauge) {
-        let is_idle =
-            [Phase::Searching, Phase::Waiting, Phase::Missing].contains(&self.lifecycle.phase());
+        let is_idle = matches!(
+            self.lifecycle.phase(),
+            Phase::Searching | Phase::Waiting | Phase::Missing | Phase::Standby(_)
+        );
         match self.expected.as_ref().filter(|_| !is_idle) {
             Some(expected) => gauge.follow(expected.id, expected.state()),
             None => gauge.clear(),
@@ -385,7 +421,7 @@ impl Follower {
             .runs
             .iter()
             .filter(is_wanted)
-            .filter_map(|run| run_sighting(run, &mut self.useful_workers));
+            .filter_map(|run| run_sighting(run, &mut self.useful_workers, self.offer));
         let postponed =
             self.postponed.iter().filter(|run| live(run.id).is_none() && Some(run.id) != own_run);
         let runs = runs.chain(postponed.map(|run| empty_sighting(run.id, Stage::Postponed)));
@@ -422,41 +458,7 @@ impl Follower {
     }
 
     fn wait_in_words(&self, visitor: &Config) -> Option<String> {
-        let expected = self.expected.as_ref();
-        let is_stopped = expected.is_some_and(|expected| requests().is_stopped(expected.id));
-        let is_prediction_over = expected.is_some_and(|job| {
-            job.is_prediction()
-                && (is_stopped || self.latest.preparing.iter().all(|live| live.id != job.id))
-        });
-        Some(match self.lifecycle.phase() {
-            Phase::Searching | Phase::Waiting => match visitor.peers.first() {
-                Some(peer) => format!("waiting until somebody trains here, or at {peer}"),
-                None => "waiting until somebody trains here".to_owned(),
-            },
-            Phase::Expecting(_) | Phase::Missing if is_prediction_over => {
-                format!("{} has ended; waiting for the next job", expected?.label())
-            }
-            Phase::Expecting(_) | Phase::Missing if is_stopped => {
-                format!(
-                    "{} was stopped before its training began; waiting for the next run",
-                    expected?.label()
-                )
-            }
-            Phase::Expecting(_) | Phase::ComputingFeatures(_) => {
-                format!("{}; waiting for it", expected?)
-            }
-            Phase::Paused(_) => {
-                format!("{}; this machine is paused until `ffp2p resume`", expected?)
-            }
-            Phase::Missing => MISSING.to_owned(),
-            Phase::Fetching(_)
-            | Phase::FetchingModel(_)
-            | Phase::Training(_)
-            | Phase::Serving(_)
-            | Phase::Ended => {
-                return None;
-            }
-        })
+        wait_in_words(self.lifecycle.phase(), &self.latest, self.expected.as_ref(), visitor)
     }
 
     fn now(&self) -> Time {

@@ -16,7 +16,7 @@ use tokio::task::JoinSet;
 use crate::node::{
     JoinError, NodeError,
     joining::{
-        discovery::Discovery,
+        discovery::{Discovery, FoundRun},
         network::endpoint::{requests, start_node},
     },
 };
@@ -26,6 +26,13 @@ pub(crate) const TICK: Duration = Duration::from_millis(250);
 
 /// One peer is asked again this often, so that a full room costs no more traffic.
 const ASK_AGAIN: Duration = Duration::from_secs(1);
+
+/// The members that a machine on standby keeps asking about their run.
+const STANDBY_INFORMANTS: usize = 3;
+
+/// It asks less often if the answers would exceed this many bytes in [`ASK_AGAIN`], because they repeat the run's spec.
+const STANDBY_BYTES: usize = 8 << 10;
+const MAX_STANDBY_PAUSE: Duration = Duration::from_secs(20);
 
 /// Extra time for a discovered but busy peer to describe its run.
 const ANSWER_GRACE: Duration = Duration::from_secs(6);
@@ -39,6 +46,25 @@ struct Seen {
     mismatch: Option<Refusal>,
     /// Whether a connection has failed since this was last reset.
     has_failure: bool,
+    /// The run in which this machine waits for a seat.
+    standby: Option<Hash>,
+}
+
+impl Seen {
+    fn pause(&self) -> Duration {
+        let of_standby = self.answers.values().find(|(found, _)| Some(found.run) == self.standby);
+        let parts = of_standby.map_or(0, |(found, _)| found.spec.len() / STANDBY_BYTES);
+        (ASK_AGAIN * (1 + parts as u32)).min(MAX_STANDBY_PAUSE)
+    }
+
+    /// The members that have described the run in which this machine waits.
+    fn informants(&self) -> impl Iterator<Item = NodeId> {
+        let is_member = |found: &Found| found.about.as_ref().is_some_and(|it| it.data.is_some());
+        let answers = self.answers.values().map(|(found, _)| found);
+        answers
+            .filter(move |found| Some(found.run) == self.standby && is_member(found))
+            .map(|found| found.peer)
+    }
 }
 
 /// It stops asking when it is dropped.
@@ -84,6 +110,11 @@ impl Lookout {
     /// Ends the node of [`Lookout::open`].
     pub(crate) async fn close(self) {
         self.net.shutdown().await;
+    }
+
+    /// Asks only a few members of this run, so that waiting machines cost it little.
+    pub(crate) fn set_standby(&self, run: Option<Hash>) {
+        self.seen.lock().standby = run;
     }
 
     pub(crate) fn net(&self) -> &Handle {
@@ -152,7 +183,29 @@ impl Lookout {
         let mut all =
             Discovery { idle, mismatch, ..Discovery::from_answers(found, self.is_locked) };
         all.runs.iter_mut().for_each(|run| run.is_attended = self.is_attended(run.id));
+        count_crowds(&mut all.runs, &self.seen.lock().endpoints);
         all
+    }
+}
+
+/// Sorts the connected processes into the members of each run and the helpers that wait.
+fn count_crowds(runs: &mut [FoundRun], endpoints: &[PeerInfo]) {
+    let unfinished = runs.iter().filter(|run| run.is_unfinished() && !run.is_demonstration());
+    let unfinished = Vec::from_iter(unfinished.map(|run| run.id));
+    for run in runs {
+        let keeps_helpers = |other: &Hash| {
+            unfinished.contains(other)
+                && !requests().of(*other).is_superseded_by(&requests().of(run.id))
+        };
+        for peer in endpoints {
+            let nodes = peer.seats.iter().filter(|(id, _)| *id == run.id);
+            if let Some(seats) = nodes.map(|(_, seats)| *seats).max() {
+                run.crowd.members.push(peer.offer.unwrap_or_default());
+                run.announced_seats = run.announced_seats.max(seats);
+            } else if !peer.seats.iter().any(|(id, _)| keeps_helpers(id)) {
+                run.crowd.waiting.extend(peer.offer);
+            }
+        }
     }
 }
 
@@ -169,14 +222,24 @@ async fn keep_asking(net: Handle, own: Option<Hash>, seen: Arc<Mutex<Seen>>) {
         answered.retain(|peer, _| peers.contains_key(peer));
         seen.lock().answers.retain(|peer, _| peers.contains_key(peer));
         let stalest = answered.iter().filter_map(|(peer, at)| Some(((*at)?, *peer))).min();
-        if let Some((_, peer)) = stalest.filter(|_| asked_again.elapsed() >= ASK_AGAIN) {
+        if let Some((_, peer)) = stalest.filter(|_| asked_again.elapsed() >= seen.lock().pause()) {
             asked_again = Instant::now();
             answered.remove(&peer);
         }
+        let standby = seen.lock().standby;
+        let informants = Vec::from_iter(seen.lock().informants());
+        let mut wanted_informants = STANDBY_INFORMANTS.saturating_sub(informants.len());
+        // Machines differ in their order, so that they do not all ask the same members.
+        let mut peers = Vec::from_iter(peers);
+        peers.sort_by_key(|(peer, _)| peer.0[0] ^ net.id().0[0]);
         for (peer, run) in peers {
             let Some(run) = run.filter(|_| run != own && !answered.contains_key(&peer)) else {
                 continue;
             };
+            if Some(run) == standby && !informants.contains(&peer) {
+                let Some(left) = wanted_informants.checked_sub(1) else { continue };
+                wanted_informants = left;
+            }
             answered.insert(peer, None);
             let net = net.clone();
             let seen = Arc::clone(&seen);

@@ -10,3 +10,4 @@ pub(crate) mod offers;
 pub(crate) mod overview;
 mod sightings;
 pub(crate) mod stopping;
+pub(crate) mod waiting;

@@ -5,6 +5,8 @@ use std::collections::BTreeMap;
 use ffp2p_proto::{
     Hash,
     phases::{Demand, Sighting, Stage},
+    requests::MachineKey,
+    seats::{Crowd, Offer, Seats},
 };
 
 use super::bookkeeper::Bookkeeper;
@@ -70,7 +72,11 @@ pub(super) fn useful_workers(spec: &Spec) -> u16 {
     useful_machines(&spec.run_plan()) as u16
 }
 
-pub(super) fn run_sighting(run: &FoundRun, useful: &mut BTreeMap<Hash, u16>) -> Option<Sighting> {
+pub(super) fn run_sighting(
+    run: &FoundRun,
+    useful: &mut BTreeMap<Hash, u16>,
+    offer: Option<(MachineKey, Offer)>,
+) -> Option<Sighting> {
     let spec = run.spec.as_ref().ok()?;
     let stage = match (run.is_unfinished(), run.is_demonstration()) {
         (true, true) => Stage::Demonstration,
@@ -78,14 +84,20 @@ pub(super) fn run_sighting(run: &FoundRun, useful: &mut BTreeMap<Hash, u16>) -> 
         (false, false) => Stage::Complete,
         (false, true) => return None,
     };
+    let useful_workers = *useful.entry(run.id).or_insert_with(|| useful_workers(spec));
+    let seats = run.announced_seats.unwrap_or(Seats::assumed(useful_workers));
+    // A machine that has asked for the run may have its only data.
+    let queued = offer.filter(|(machine, _)| requests().of(run.id).get(machine).is_none());
+    let own = queued.map(|(_, offer)| offer);
     Some(Sighting {
+        crowd: Crowd { seats, own, ..run.crowd.clone() },
         id: run.id,
         stage,
         demand: Demand {
             requests: requests().of(run.id),
             is_attended: run.is_attended,
             workers: run.workers(),
-            useful_workers: *useful.entry(run.id).or_insert_with(|| useful_workers(spec)),
+            useful_workers,
         },
         age_ms: run.ages.oldest.as_millis() as u64,
         newcomer_ms: run.ages.newest.as_millis() as u64,
@@ -104,5 +116,5 @@ pub(super) fn empty_sighting(id: Hash, stage: Stage) -> Sighting {
         is_attended: stage != Stage::Postponed,
         ..Demand::default()
     };
-    Sighting { id, stage, demand, age_ms: 0, newcomer_ms: 0 }
+    Sighting { id, stage, demand, crowd: Crowd::default(), age_ms: 0, newcomer_ms: 0 }
 }

@@ -8,3 +8,4 @@ pub(super) mod departure;
 pub(super) mod job_share;
 pub(super) mod joiners;
 pub(super) mod other_runs;
+pub(super) mod seating;

@@ -26,6 +26,7 @@ use crate::{system::context::Context, train::schedule::Schedule};
 pub(super) use commands::{BranchEnd, Command, Merged, Reply};
 pub(super) use compute_gate::{ComputeGate, Scorer};
 pub(super) use loaded_shard::hashed;
+pub(super) use speed::standard_speed;
 use worker::Worker;
 
 /// Queue capacity: more commands than the state machine ever has outstanding.

@@ -6,7 +6,11 @@ use std::time::{Duration, Instant};
 
 use ndarray::Array2;
 
-use crate::ff::{Activations, Batch, Buffers, LayerInput, NetworkSpec, Shard, ShardState, Workers};
+use crate::{
+    data::Data,
+    ff::{Activations, Batch, Buffers, LayerInput, NetworkSpec, Shard, ShardState, Workers},
+    spec::Spec,
+};
 
 /// Steps between two reports.
 const STEPS: u32 = 32;
@@ -156,6 +160,13 @@ impl Speed {
         };
         (smoothed / 1e6) as u64
     }
+}
+
+/// Millions of multiply-accumulates a second on one fixed network, by which helpers compare their machines.
+pub(crate) fn standard_speed(workers: &dyn Workers) -> Option<u64> {
+    let data = Data::open("digits:256+1").ok()?;
+    let spec = Spec::builder().layers([784, 768, 768]).batch_size(128).build(&data).ok()?;
+    Some(Speed::default().benchmark(&spec.network, &mut Buffers::default(), workers))
 }
 
 /// Shrinks the batch until a step of `shard` fits [`MAX_STEP_MACS`].

@@ -48,18 +48,17 @@ impl Link {
         cable.min(lossy).max(1.0)
     }
 
-    /// The simulator's link after `others` bytes per second of background traffic, in and out; `None` if saturated.
-    pub(super) fn with_background(self, others: f64) -> Option<Weather> {
+    /// The simulator's link.
+    pub(super) fn weather(self) -> Weather {
         let us = (self.ms.max(MIN_DELAY_MS) * 1e3) as u64;
-        let left = self.bytes_per_ms() - others / 2.0 / 1e3;
-        (left >= 1.0).then_some(Weather {
+        Weather {
             latency: (us, us),
             jitter: us / 10,
             stray: (self.loss * 10.0) as u64,
             stray_ms: RETRANSMIT_MS,
-            bytes_per_ms: left as u64,
+            bytes_per_ms: self.bytes_per_ms() as u64,
             ..Weather::CALM
-        })
+        }
     }
 }
 
@@ -111,10 +110,7 @@ mod tests {
     fn loss_lowers_throughput_and_delays_messages() {
         let clean = Link { loss: 0.0, ..Link::WIFI };
         assert!(Link::WIFI.bytes_per_ms() < clean.bytes_per_ms());
-        let of = |link: Link| link.with_background(0.0);
-        let stray = |link| of(link).map(|weather| weather.stray);
-        assert_eq!((stray(clean), stray(Link::WIFI)), (Some(0), Some(1)));
-        assert_eq!(of(Link::LAN).map(|weather| weather.latency), Some((100, 100)));
-        assert_eq!(Link::WIFI.with_background(1e9), None);
+        assert_eq!((clean.weather().stray, Link::WIFI.weather().stray), (0, 1));
+        assert_eq!(Link::LAN.weather().latency, (100, 100));
     }
 }

@@ -16,10 +16,8 @@ use std::rc::Rc;
 
 use ffp2p_proto::{
     Config, Role, RunPlan, SCORE_PARTS,
-    sim::{
-        Failure, Fault, Forecast, Machine, Scenario, Shapes, Weather, When, World,
-        idle_heartbeat_bytes,
-    },
+    seats::SPARE_WORKERS,
+    sim::{Failure, Fault, Forecast, Machine, Scenario, Shapes, When, World},
 };
 
 #[expect(deprecated, reason = "the old names stay public")]
@@ -39,12 +37,12 @@ pub(crate) use link::Medium;
 pub use link::{Link, LinkError};
 pub use newcomer::Newcomer;
 pub(crate) use remedy::{Change, helpful_changes};
+pub(crate) use whole_job::QuickModel;
 
 /// The largest number of nodes in a prediction: the size of a node's member table.
 pub const MAX_NODES: usize = ffp2p_proto::MAX_MEMBERS;
 
-/// Nodes that are simulated, at most. Further ones have no shards to train (there are at most
-/// [`MAX_SHARDS`](ffp2p_proto::MAX_SHARDS)); the cost of their heartbeats is taken into account.
+/// Nodes that are simulated, at most, because a run takes no more.
 const MAX_SIMULATED: usize = 64;
 
 /// When peers own chapters, the first ones fill the pipeline and the last drain it. The rest give the speed.
@@ -136,7 +134,7 @@ pub struct Prediction {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum StalledError {
-    /// There are too many nodes for the machines or the link.
+    /// No longer returned, because machines that a run cannot use wait outside it.
     #[error("the heartbeats of all nodes take everything that a machine or its link can do")]
     Heartbeats,
     /// The simulation reached its time limit.
@@ -201,20 +199,24 @@ impl Simulation {
     ) -> Result<Prediction, StalledError> {
         let whole = self.spec.run_plan();
         let all: Vec<f64> = self.gflops.iter().copied().cycle().take(nodes).collect();
-        let idle = Idle::of(self, &whole, nodes.saturating_sub(MAX_SIMULATED));
-        let left = all.iter().take(MAX_SIMULATED).map(|gflops| gflops - idle.work);
-        let speeds: Vec<f64> = left.collect();
+        let useful = if whole.is_private() { nodes } else { useful_machines(&whole) };
+        let speeds = self.seated(&all, useful + usize::from(SPARE_WORKERS));
         let slowest = speeds.iter().copied().fold(f64::INFINITY, f64::min);
-        let weather = self.link.with_background(idle.bytes).filter(|_| slowest > 0.0);
-        let weather = weather.ok_or(StalledError::Heartbeats)?;
         let chapters = self.simulated(&whole, &speeds);
         let steps = whole.chapter_start(chapters);
         let mut plan = whole.clone();
         plan.steps = steps;
         let limit = 60.0 + STALL_FACTOR * self.alone(steps, slowest);
-        let scenario = self.scenario(&plan, &speeds, weather, limit);
-        let world = World::with_plan(scenario, plan.clone(), None);
-        let world = if medium == Medium::Shared { world.with_shared_medium() } else { world };
+        // On Wi-Fi, further helpers come only while each gets work.
+        let mut waiting = Vec::new();
+        if medium == Medium::Shared && !whole.is_private() && self.joins.is_none() {
+            waiting.extend(1 + usize::from(SPARE_WORKERS)..speeds.len());
+        }
+        let scenario = self.scenario(&plan, &speeds, speeds.len() - waiting.len(), limit);
+        let mut world = World::with_plan(scenario, plan.clone(), None);
+        if medium == Medium::Shared {
+            world = world.with_shared_medium().with_waiting(&waiting, useful as u16);
+        }
         let forecast = world.forecast((limit * 1e3) as u64)?;
         let steady = Steady::of(&forecast, &plan);
         let rest = (whole.steps - steps) as f64 * steady.seconds + self.longer_last_score(&speeds);
@@ -226,14 +228,24 @@ impl Simulation {
             alone_seconds: self.alone(whole.steps, all[0]),
             together_seconds: forecast.took_us as f64 / 1e6 + rest,
             ceiling: run_ceiling(&whole, &all),
-            megabytes: (steady.bytes + idle.bytes * steady.seconds) * epoch / 1e6,
-            network: forecast.network_us as f64 / machines_us + idle.work / slowest,
+            megabytes: steady.bytes * epoch / 1e6,
+            network: forecast.network_us as f64 / machines_us,
             crashes: forecast.crashes,
             again: forecast.trained as f64 / forecast.steps as f64 - 1.0,
             chapters_simulated: chapters,
             chapters: whole.chapters(),
             newcomer: self.joins.and_then(|_| Newcomer::of(&forecast)),
         })
+    }
+
+    /// The speeds of the machines that get one of the run's `seats`: the first, the fastest others, and one that joins later.
+    fn seated(&self, all: &[f64], seats: usize) -> Vec<f64> {
+        let (early, late) = all.split_at((all.len() - usize::from(self.joins.is_some())).max(1));
+        let mut seated = early.to_vec();
+        seated[1..].sort_by(|one, other| other.total_cmp(one));
+        seated.truncate(seats.min(MAX_SIMULATED - late.len()));
+        seated.extend(late);
+        seated
     }
 
     /// Chapters to simulate on such machines.
@@ -291,7 +303,9 @@ impl Simulation {
         scored_samples(&self.spec, epoch).min(self.test_samples as usize) as u32
     }
 
-    fn scenario(&self, plan: &RunPlan, speeds: &[f64], weather: Weather, limit: f64) -> Scenario {
+    /// Only the first `starting` machines start by themselves.
+    fn scenario(&self, plan: &RunPlan, speeds: &[f64], starting: usize, limit: f64) -> Scenario {
+        let weather = self.link.weather();
         let network = &self.spec.network;
         let batches: Vec<u64> =
             layers(network).map(|shard| encoded_len(network, shard) as u64).collect();
@@ -311,7 +325,7 @@ impl Simulation {
             let when = late.map_or(When::At(0), |percent| When::Done(10 * percent));
             (when, Fault::Start { machine, disk: false })
         };
-        let crashes = self.churn.schedule(self.seed, speeds.len(), limit);
+        let crashes = self.churn.schedule(self.seed, starting, limit);
         Scenario {
             mathematics: Rc::new(Shapes::new(
                 &plan.uniform(),
@@ -324,32 +338,9 @@ impl Simulation {
             calm: weather.clone(),
             weather,
             machines: speeds.iter().map(machine).collect(),
-            schedule: (0..speeds.len()).map(start).chain(crashes).collect(),
+            schedule: (0..starting).map(start).chain(crashes).collect(),
             ..Scenario::quiet(self.seed, plan.uniform(), 0)
         }
-    }
-}
-
-/// The load that the heartbeats of unsimulated nodes put on each simulated node.
-struct Idle {
-    /// GFLOP per second.
-    work: f64,
-    /// Bytes in and out per second.
-    bytes: f64,
-}
-
-/// Copies of a broadcast message that a node receives and passes on.
-const COPIES: f64 = 7.0;
-
-impl Idle {
-    fn of(simulation: &Simulation, plan: &RunPlan, nodes: usize) -> Self {
-        let interval = simulation.config.heartbeat_interval_ms(MAX_SIMULATED - 1 + nodes) as f64;
-        let beats = nodes as f64 * 1e3 / interval;
-        let leases = if plan.is_by_chapter() { plan.layers.len() } else { plan.shard_count() };
-        let bytes = COPIES * beats * idle_heartbeat_bytes(leases) as f64;
-        let costs = &simulation.costs;
-        let messages = costs.message + (COPIES - 1.0) * costs.copy;
-        Self { work: beats * messages + bytes / 1e6 * costs.megabyte, bytes }
     }
 }
 

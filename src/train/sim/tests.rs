@@ -85,9 +85,11 @@ fn scoring_hardly_slows_a_run_down() {
 }
 
 #[test]
-fn heartbeats_can_saturate_a_link() {
-    let simulation = simulation(Placement::AllLayers, "1/1");
-    assert!(simulation.predict(MAX_NODES).is_err_and(|why| why == StalledError::Heartbeats));
+fn machines_that_a_run_cannot_use_cost_it_nothing() {
+    let mut simulation = simulation(Placement::AllLayers, "lan");
+    simulation.chapters = Some(4);
+    let [many, most] = [32, MAX_NODES].map(|nodes| simulation.predict(nodes).unwrap());
+    assert_eq!(many.together_seconds, most.together_seconds);
 }
 
 /// `measured.csv` has the cases of docs/reference/PERFORMANCE.md. Generated digits stand in for MNIST.

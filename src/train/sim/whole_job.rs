@@ -12,7 +12,7 @@ use crate::{
     backbone::{blob_of, compact_blob},
     data::{BackboneId, Data, SampleKind},
     model::{OodDetector, baseline_file},
-    spec::{Run, checkpoint::checkpoints_len, feature_count, photo_macs},
+    spec::{Run, Spec, checkpoint::checkpoints_len, feature_count, photo_macs, weights},
 };
 
 /// The trials and the fit of the quick model, in GFLOP for each feature of each training photo.
@@ -54,8 +54,34 @@ fn speed_up(run: &Prediction, simulation: &Simulation) -> f64 {
     }
 }
 
+/// What a job computes from the features of its photos.
+#[derive(Clone, Debug)]
+pub(crate) struct QuickModel {
+    backbone: BackboneId,
+    is_late: bool,
+    /// Of the file that a tuning's helpers fetch.
+    bytes: usize,
+}
+
+impl QuickModel {
+    /// That of a run which is prepared in full.
+    pub(crate) fn of(spec: &Spec) -> Option<Self> {
+        Some(Self {
+            backbone: spec.quick_backbone()?.clone(),
+            is_late: spec.late_fit_inputs().is_some(),
+            bytes: baseline_file(spec).map_or(0, |file| file.len()),
+        })
+    }
+
+    /// One that a tuning would train with this spec.
+    pub(crate) fn planned(quick: &Spec, is_late: bool) -> Option<Self> {
+        let bytes = weights(&quick.network) * size_of::<f32>();
+        Some(Self { backbone: quick.quick_backbone()?.clone(), is_late, bytes })
+    }
+}
+
 impl Start {
-    pub(crate) fn new(run: &Run, simulation: &Simulation) -> Self {
+    pub(crate) fn new(run: &Run, quick: Option<&QuickModel>, simulation: &Simulation) -> Self {
         let spec = &run.spec;
         let size = |id: BackboneId| compact_blob(&id).unwrap_or(blob_of(&id)).size as f64;
         let initial = run.start.as_ref().map_or(0, |start| start.file.len()) as f64;
@@ -66,7 +92,7 @@ impl Start {
             is_streamed: run.data.sample_kind() == SampleKind::Photos,
             ..Self::default()
         };
-        let Some(backbone) = spec.quick_backbone() else { return plain };
+        let Some(QuickModel { backbone, is_late, bytes }) = quick else { return plain };
         let gflop = |id: &BackboneId| 2e-9 * photo_macs(id) as f64;
         let learnt = f64::from(simulation.train_samples);
         let photos = learnt + f64::from(simulation.test_samples);
@@ -79,10 +105,10 @@ impl Start {
             fit: spec
                 .frozen_weights()
                 .map_or(0.0, |frozen| FIT_GFLOP * width * learnt + profiled * gflop(frozen)),
-            is_fit_late: spec.late_fit_inputs().is_some(),
+            is_fit_late: *is_late,
             weights,
             reading: LOAD_GFLOP * weights + READ_GFLOP * photos,
-            quick_model: baseline_file(spec).map_or(0, |file| file.len()) as f64,
+            quick_model: *bytes as f64,
             ..plain
         }
     }
@@ -110,7 +136,7 @@ impl Start {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{data::Data, spec::Spec, train::sim::CostModel};
+    use crate::{data::Data, train::sim::CostModel};
 
     #[test]
     fn a_slow_link_and_serial_work_eat_into_the_speed_up() {
@@ -124,7 +150,7 @@ mod tests {
             ..simulation.predict(2).unwrap()
         };
         let job = |start: Start| start.before(&of_run, &simulation);
-        assert_eq!(job(Start::new(&run, &simulation)).speed_up(), 2.0, "digits are not sent");
+        assert_eq!(job(Start::new(&run, None, &simulation)).speed_up(), 2.0, "digits are not sent");
         let serial = job(Start { features: 1000.0, fit: 500.0, ..Start::default() });
         assert_eq!((serial.alone, serial.together), (250.0, 150.0));
         let late =

@@ -100,6 +100,7 @@ impl Known {
             let runs = runs.iter().take(MAX_RUNS);
             runs.map(move |run| BatchRun { shard, from: run.start, until: run.end })
         });
+        let speeds = Heartbeat::pack_speeds(self.own.speed, self.own.link);
         Heartbeat {
             seq,
             role: self.role_now(),
@@ -108,7 +109,7 @@ impl Known {
                 && !self.own.audits.is_open
                 && !self.own.fit.is_open,
             basis: self.basis(),
-            speed: Heartbeat::pack_speeds(self.own.speed, self.own.link),
+            speed: Heartbeat::mark_wireless(speeds, self.own.is_wireless),
             leases: self.leases.iter().take(MAX_LEASES).copied().collect(),
             progress: self.own_progress(),
             held: self.listed_checkpoints(),

@@ -35,6 +35,7 @@ pub(crate) struct Member {
     pub(crate) speed: u64,
     /// Bytes per ms.
     pub(crate) link: Option<u64>,
+    pub(crate) is_wireless: bool,
     pub(crate) batches: Vec<BatchRun>,
     /// The epoch that it is scoring, 0 for none.
     pub(crate) evaluating: u64,
@@ -142,6 +143,7 @@ impl Members {
         member.basis = beat.basis;
         member.speed = beat.compute_speed();
         member.link = beat.link();
+        member.is_wireless = beat.is_wireless();
         let queue_ms = member.link.and_then(|link| QUEUED_BYTES.checked_div(link)).unwrap_or(0);
         let decayed = member.queue_ms - member.queue_ms.div_ceil(QUEUE_DECAY);
         member.queue_ms =

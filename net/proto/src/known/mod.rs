@@ -277,6 +277,10 @@ impl Known {
         if id == self.me { self.own.link } else { self.members.get(id)?.link }
     }
 
+    pub(crate) fn set_wireless(&mut self, is_wireless: bool) {
+        self.own.is_wireless = is_wireless;
+    }
+
     pub(crate) fn is_linked(&self, peer: NodeId) -> bool {
         self.connectivity.is_linked(peer)
     }

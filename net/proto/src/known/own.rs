@@ -124,6 +124,8 @@ pub(crate) struct Own {
     pub(crate) speed: u64,
     /// Bytes per ms.
     pub(crate) link: Option<u64>,
+    /// Whether it takes turns with the other wireless peers on one channel.
+    pub(crate) is_wireless: bool,
     pub(crate) is_testing_link: bool,
     /// Whether its data set is still arriving.
     pub(crate) is_downloading: bool,

@@ -58,7 +58,7 @@ mod tests {
 
     /// What a helper learns in a run that ends after 100 s.
     fn states(turn: u16, is_attended: fn(u64) -> bool) -> Vec<Delivery> {
-        let mut view = View { seat: Some(Seat { turn, is_idle: false }), ..View::default() };
+        let mut view = View { seat: Some(Seat { turn, ..Seat::default() }), ..View::default() };
         let request =
             Request { stamp: 1, is_withdrawn: false, allowed: None, signature: Vec::new() };
         Arc::make_mut(&mut view.demand.requests).insert([0; 32], request);

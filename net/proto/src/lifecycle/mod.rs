@@ -12,5 +12,9 @@ mod phases_tests;
 #[doc(hidden)]
 pub mod requests;
 #[doc(hidden)]
+pub mod seats;
+#[doc(hidden)]
 pub mod selection;
 pub(crate) mod shutdown;
+#[doc(hidden)]
+mod view;

@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use super::phases::{Demand, Lifecycle, Phase, Seat, Sighting, Stage, Standing, View};
 use super::requests::{MachineKey, Request, Requests, next_stamp};
+use super::seats::Crowd;
 use super::selection::{Facts, Liveness, Selection, select};
 use crate::sim::Rng;
 use crate::{Hash, Time};
@@ -193,6 +194,7 @@ impl Office {
                 _ => Stage::Unfinished,
             },
             demand: self.demand(at, helper),
+            crowd: Crowd::default(),
             age_ms: self.now.since(run.began),
             newcomer_ms: 0,
         };
@@ -207,7 +209,7 @@ impl Office {
             (false, _) => Standing::Unfinished,
         };
         let turn = self.members(own, helper).iter().position(|at| *at == helper);
-        let seat = turn.map(|turn| Seat { turn: turn as u16, is_idle: false });
+        let seat = turn.map(|turn| Seat { turn: turn as u16, ..Seat::default() });
         View { standing, seat, demand: self.demand(own, helper), ..view }
     }
 

@@ -1,13 +1,13 @@
 //! What a machine does before, between and after runs. A shell reports what it sees, and carries out the [`Phase`].
 //!
 //! Rule: silence ends nothing. A machine leaves a run only if that is complete, stopped, beyond its means or a
-//! demonstration, if nobody is left to hand it over, or for another run that has a better claim on it.
+//! demonstration, if nobody is left to hand it over, if it is surplus there, or for another run that has a better claim on it.
 
 use std::collections::VecDeque;
-use std::sync::Arc;
 
-use super::requests::Requests;
-use crate::{Hash, NodeId, Pace, Time};
+use super::view::MIN_WORKERS;
+pub use super::view::{Demand, Seat, Sighting, Stage, Standing, View};
+use crate::{Hash, Time};
 
 /// Peers get this long to answer, so that a machine chooses among all runs.
 const SEARCH_MS: u64 = 1500;
@@ -37,120 +37,7 @@ const TURN_MS: u64 = 3000;
 /// A machine does not return this soon to a run in which it was spare.
 const STAY_AWAY_MS: u64 = 600_000;
 
-/// Any run has use for a second machine, which takes over if the first leaves.
-const MIN_WORKERS: u16 = 2;
-
 const MAX_REMEMBERED: usize = 256;
-
-/// How far a run has come.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Stage {
-    /// Its first machine still reads the data. The run will have another id.
-    Reading,
-    /// The same, and others may compute features.
-    SharingPhotos,
-    /// An unfinished run on digits that nobody asked for.
-    Demonstration,
-    Unfinished,
-    Complete,
-    /// This machine has left it unfinished, for a newer run or by a restart, and nobody is in it.
-    Postponed,
-}
-
-/// Who wants a run, and how many machines it has.
-#[derive(Clone, Debug, Default)]
-pub struct Demand {
-    pub requests: Arc<Requests>,
-    /// Whether a machine that has asked for it is in it.
-    pub is_attended: bool,
-    pub workers: u16,
-    /// More than these gain it no speed.
-    pub useful_workers: u16,
-}
-
-impl Demand {
-    fn capacity(&self) -> u16 {
-        self.useful_workers.max(MIN_WORKERS)
-    }
-
-    fn room(&self) -> u16 {
-        self.capacity().saturating_sub(self.workers)
-    }
-}
-
-/// This machine among the workers of its run.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Seat {
-    /// How many of them are to move before it.
-    pub turn: u16,
-    /// Whether the placement gives it no work.
-    pub is_idle: bool,
-}
-
-impl Seat {
-    /// Idle workers move first. `None` if `me` is no worker.
-    pub fn among(paces: &[Pace], me: NodeId) -> Option<Self> {
-        let order = |pace: &Pace| (pace.idle.is_none(), pace.peer);
-        let own = paces.iter().find(|pace| pace.peer == me)?;
-        let turn = paces.iter().filter(|other| order(other) < order(own)).count() as u16;
-        Some(Self { turn, is_idle: own.idle.is_some() })
-    }
-}
-
-/// A run that this machine could join.
-#[derive(Clone, Debug)]
-pub struct Sighting {
-    pub id: Hash,
-    pub stage: Stage,
-    pub demand: Demand,
-    /// How long its oldest member has been in it.
-    pub age_ms: u64,
-    /// The same for its newest member.
-    pub newcomer_ms: u64,
-}
-
-/// The state of the run that this machine is in.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Standing {
-    #[default]
-    Unfinished,
-    /// All requests for it are withdrawn, or this machine's user has removed it.
-    Stopped,
-    /// This machine came only for the model, and no peer has that any more.
-    Stranded,
-    /// This machine has the model, and a peer still lacks it.
-    Needed,
-    Complete,
-}
-
-/// What a machine knows at one moment.
-#[derive(Clone, Debug, Default)]
-pub struct View {
-    /// Without the runs that are stopped.
-    pub runs: Vec<Sighting>,
-    pub standing: Standing,
-    pub is_paused: bool,
-    /// That of the run that this machine is in.
-    pub demand: Demand,
-    /// `None` unless it is a worker there.
-    pub seat: Option<Seat>,
-}
-
-impl View {
-    fn coming(&self) -> Option<&Sighting> {
-        self.runs.iter().find(|run| matches!(run.stage, Stage::Reading | Stage::SharingPhotos))
-    }
-
-    fn is_superseded(&self, run: &Sighting) -> bool {
-        let real = self.runs.iter().filter(|other| other.stage != Stage::Demonstration);
-        let mut all = real.map(|other| &other.demand).chain([&self.demand]);
-        all.any(|other| run.demand.requests.is_superseded_by(&other.requests))
-    }
-
-    fn is_abandoned(&self, run: &Sighting) -> bool {
-        !run.demand.is_attended && self.is_superseded(run)
-    }
-}
 
 /// What a machine is to do.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -165,6 +52,8 @@ pub enum Phase {
     ComputingFeatures(Hash),
     /// It would compute features. Within a run, `State` keeps the pause.
     Paused(Hash),
+    /// The run has all the machines that it can use.
+    Standby(Hash),
     Fetching(Hash),
     /// The run is complete, so its data are not wanted.
     FetchingModel(Hash),
@@ -185,6 +74,15 @@ struct Remembered {
     left_at: Option<Time>,
 }
 
+/// The run in which this machine waits for a seat.
+#[derive(Debug)]
+struct Queued {
+    id: Hash,
+    /// The free seats there, and since when that number has not changed.
+    free_seats: usize,
+    since: Time,
+}
+
 /// The decisions of one `join`.
 #[derive(Debug)]
 pub struct Lifecycle {
@@ -197,6 +95,8 @@ pub struct Lifecycle {
     stopped_since: Option<Time>,
     /// Since when it could move to another run, and the workers of its own at that time.
     movable_since: Option<(Time, u16)>,
+    surplus_since: Option<Time>,
+    queued: Option<Queued>,
     /// When it began, or last chose a run. Whatever began earlier is no news.
     last_choice: Time,
     is_expecting: bool,
@@ -214,6 +114,8 @@ impl Lifecycle {
             last_seen: now,
             stopped_since: None,
             movable_since: None,
+            surplus_since: None,
+            queued: None,
             last_choice: now,
             is_expecting: false,
             is_in_demonstration: false,
@@ -250,6 +152,11 @@ impl Lifecycle {
         Some(id)
     }
 
+    /// The run in which it waits for a seat.
+    pub fn standby(&self) -> Option<Hash> {
+        if let Phase::Standby(id) = self.phase { Some(id) } else { None }
+    }
+
     /// Takes a run that the user, or a first search, has chosen.
     pub fn choose(&mut self, id: Hash, stage: Stage, now: Time) {
         self.is_in_demonstration = stage == Stage::Demonstration;
@@ -259,6 +166,7 @@ impl Lifecycle {
             return self.enter(Phase::Expecting(id), now);
         }
         self.last_choice = now;
+        self.queued = None;
         self.enter(
             if stage == Stage::Complete { Phase::FetchingModel(id) } else { Phase::Fetching(id) },
             now,
@@ -315,7 +223,12 @@ impl Lifecycle {
                 self.wait(if is_lost { Phase::Missing } else { Phase::Expecting(id) }, view, now);
             }
             Phase::Missing => self.wait(Phase::Missing, view, now),
-            Phase::Searching | Phase::Waiting => self.wait(Phase::Waiting, view, now),
+            Phase::Standby(_) if now.since(self.last_seen) < LOST_MS => {
+                self.wait(self.phase, view, now);
+            }
+            Phase::Searching | Phase::Waiting | Phase::Standby(_) => {
+                self.wait(Phase::Waiting, view, now)
+            }
         }
     }
 
@@ -328,6 +241,7 @@ impl Lifecycle {
         } else if self.helps_all_day && view.standing != Standing::Stranded {
             self.last_seen = now;
             self.consider_moving(id, view, now);
+            self.consider_standby(id, view, now);
         } else if self.helps_all_day && now.since(self.last_seen) >= ABANDON_MS {
             self.failed(now);
         }
@@ -347,8 +261,66 @@ impl Lifecycle {
             let left = self.remember(id);
             left.retry_at = Some(now);
             left.left_at = view.seat.is_some_and(|seat| seat.is_idle).then_some(now);
-            self.choose(run.id, run.stage, now);
+            // All helpers of an abandoned run move at once, and so must queue.
+            if view.demand.is_attended || self.takes_seat(run, now) {
+                self.choose(run.id, run.stage, now);
+            }
         }
+    }
+
+    /// Without the machine that has asked for the run, its helpers may hold the only copies of its data.
+    fn consider_standby(&mut self, id: Hash, view: &View, now: Time) {
+        let is_surplus = self.phase == Phase::Training(id)
+            && view.demand.is_attended
+            && view.seat.is_some_and(|seat| seat.is_surplus);
+        self.surplus_since = is_surplus.then(|| self.surplus_since.unwrap_or(now));
+        if self.surplus_since.is_some_and(|since| now.since(since) >= SPARE_MS) {
+            let left = self.remember(id);
+            left.retry_at = Some(now);
+            left.left_at = Some(now);
+            self.queued = Some(Queued { id, free_seats: 0, since: now });
+            self.enter(Phase::Standby(id), now);
+        }
+    }
+
+    fn was_spare_in(&self, run: Hash, now: Time) -> bool {
+        let known = self.remembered.iter().find(|known| known.id == run);
+        known.and_then(|known| known.left_at).is_some_and(|at| now.since(at) < STAY_AWAY_MS)
+    }
+
+    fn free_seats(&self, run: &Sighting, now: Time) -> usize {
+        run.crowd.free_seats(self.was_spare_in(run.id, now))
+    }
+
+    /// With each turn in which nobody enters, this machine passes half of those before it.
+    fn has_seat(&self, run: &Sighting, now: Time) -> bool {
+        if !self.helps_all_day || run.stage != Stage::Unfinished {
+            return true;
+        }
+        let free_seats = self.free_seats(run, now);
+        let queued =
+            self.queued.as_ref().filter(|it| (it.id, it.free_seats) == (run.id, free_seats));
+        let turns = queued.map_or(0, |queued| now.since(queued.since) / TURN_MS);
+        run.crowd.place() >> turns.min(MAX_DOUBLINGS.into()) < free_seats
+    }
+
+    /// Whether this machine may enter a run now. If not, it goes on standby.
+    pub fn takes_seat(&mut self, run: &Sighting, now: Time) -> bool {
+        let has_seat = self.has_seat(run, now);
+        if !has_seat {
+            self.stand_by(run, now);
+        }
+        has_seat
+    }
+
+    fn stand_by(&mut self, run: &Sighting, now: Time) {
+        let free_seats = self.free_seats(run, now);
+        if self.queued.as_ref().is_none_or(|it| (it.id, it.free_seats) != (run.id, free_seats)) {
+            self.queued = Some(Queued { id: run.id, free_seats, since: now });
+        }
+        self.has_seen_real_run = true;
+        self.is_in_demonstration = false;
+        self.enter(Phase::Standby(run.id), now);
     }
 
     /// How long this machine waits before it leaves its unfinished run for `other`; `None` if it stays.
@@ -358,13 +330,8 @@ impl Lifecycle {
         if is_newer && !own.is_attended {
             return matches!(other.stage, Stage::Unfinished | Stage::Complete).then_some(0);
         }
-        let left_at = self
-            .remembered
-            .iter()
-            .find(|known| known.id == other.id)
-            .and_then(|known| known.left_at);
-        let was_spare_there = left_at.is_some_and(|at| now.since(at) < STAY_AWAY_MS);
-        if other.stage != Stage::Unfinished || was_spare_there || view.is_abandoned(other) {
+        let wants_it = !self.was_spare_in(other.id, now) && self.free_seats(other, now) > 0;
+        if other.stage != Stage::Unfinished || !wants_it || view.is_abandoned(other) {
             return None;
         }
         let seat = view.seat?;
@@ -421,6 +388,9 @@ impl Lifecycle {
             )
         });
         let Some((_, run)) = best else { return false };
+        if !self.takes_seat(run, now) {
+            return true;
+        }
         self.choose(run.id, run.stage, now);
         if run.stage == Stage::SharingPhotos {
             self.phase = Phase::ComputingFeatures(run.id);
@@ -438,15 +408,16 @@ impl Lifecycle {
         let is_done = known.is_some_and(|known| known.retry_at.is_none());
         match run.stage {
             // Even one that was complete here: its machines lack what this one has kept.
-            Stage::Unfinished => Some(0),
+            Stage::Unfinished => Some(if self.has_seat(run, now) { 0 } else { 4 }),
             Stage::SharingPhotos => (!is_done && !view.is_paused).then_some(1),
             // A short run is complete before anybody can join. Its model should be here all the same.
             Stage::Complete => {
                 let age_ms = if self.is_expecting { run.newcomer_ms } else { run.age_ms };
-                (!is_done && age_ms <= now.since(self.last_choice)).then_some(2)
+                let was_awaited = self.queued.as_ref().is_some_and(|queued| queued.id == run.id);
+                (was_awaited || !is_done && age_ms <= now.since(self.last_choice)).then_some(2)
             }
             Stage::Postponed => view.coming().is_none().then_some(3),
-            Stage::Demonstration => (!self.has_seen_real_run && self.run().is_none()).then_some(4),
+            Stage::Demonstration => (!self.has_seen_real_run && self.run().is_none()).then_some(5),
             Stage::Reading => None,
         }
     }
@@ -462,6 +433,7 @@ impl Lifecycle {
         self.last_seen = now;
         self.stopped_since = None;
         self.movable_since = None;
+        self.surplus_since = None;
     }
 
     fn remember(&mut self, id: Hash) -> &mut Remembered {

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::phases::{Demand, Lifecycle, Phase, Sighting, Stage, Standing, View};
+use super::seats::Crowd;
 use crate::sim::Rng;
 use crate::{Hash, NodeId, PieceLeases, Time};
 
@@ -11,6 +12,7 @@ const DIGITS: Hash = Hash([255; 32]);
 
 fn sighting(id: Hash, stage: Stage, age_ms: u64) -> Sighting {
     Sighting {
+        crowd: Crowd::default(),
         id,
         stage,
         demand: Demand { workers: 1, ..Demand::default() },
@@ -78,7 +80,11 @@ impl Room {
                 Phase::Expecting(_) | Phase::Missing | Phase::Paused(_) => {
                     helper.has_seen_real_run = true;
                 }
-                Phase::Searching | Phase::Waiting | Phase::Training(_) | Phase::Serving(_) => {}
+                Phase::Searching
+                | Phase::Waiting
+                | Phase::Standby(_)
+                | Phase::Training(_)
+                | Phase::Serving(_) => {}
             }
             let was_needed = matches!(before, Phase::Training(id) if id != DIGITS)
                 && view.standing == Standing::Unfinished;

@@ -1,6 +1,6 @@
 //! Estimates how long a chapter takes a team.
 //!
-//! Three times bound it: the team's joint training, the slowest member's latency for a shard, and the slowest link. They
+//! Three times bound it: the team's joint training, the slowest member's latency for a shard, and the busiest link. They
 //! overlap only in part, so the estimate is their Euclidean norm. The weights are fitted to simulated teams.
 
 use super::assignment::time;
@@ -20,6 +20,7 @@ pub(super) struct Times {
     pub(super) training: u64,
     /// To send or receive its results once.
     pub(super) transfer: u64,
+    pub(super) is_wireless: bool,
 }
 
 impl Times {
@@ -49,15 +50,20 @@ pub(super) fn chapter_times(plan: &RunPlan, peers: &[Times]) -> Vec<u64> {
         if plan.branches > 1 { LATENCY_PERCENT } else { SINGLE_BRANCH_LATENCY_PERCENT };
     let mut speed = 0u64;
     let mut longest_transfer = 0;
+    let mut wireless_transfers = 0u64;
     let mut times = Vec::new();
     for peer in peers {
         speed = speed.saturating_add(peer.speed);
         // Every member has to receive every chapter's result.
         longest_transfer = peer.transfer.max(longest_transfer);
+        if peer.is_wireless {
+            wireless_transfers = wireless_transfers.saturating_add(peer.transfer);
+        }
+        let channel = channel_time(plan, wireless_transfers, times.len() as u64 + 1);
         let training = time(work, speed);
         let latency = percent(percent(peer.latency(), largest_percent), latency_percent);
         let is_alone = times.is_empty();
-        let mut together = norm([training, latency, longest_transfer]);
+        let mut together = norm([training, latency, longest_transfer.max(channel)]);
         if plan.shard_count() == 1 && times.len() + 1 == usize::from(plan.branches) {
             // Each trains one cell, all at once. The norm would count that time twice.
             let transfers = longest_transfer.saturating_mul(plan.branches.into());
@@ -66,6 +72,15 @@ pub(super) fn chapter_times(plan: &RunPlan, peers: &[Times]) -> Vec<u64> {
         times.push(if is_alone { training } else { together });
     }
     times
+}
+
+/// How long a chapter of a team of `size` occupies the Wi-Fi, given the sum of its wireless members' transfers.
+fn channel_time(plan: &RunPlan, transfers: u64, size: u64) -> u64 {
+    // A member receives each mean, and its share of the branches goes to their merger. A single branch is its own mean.
+    let branches = if plan.branches > 1 { u64::from(plan.branches) } else { 0 };
+    let all = transfers.saturating_mul(size + branches) / size;
+    // What a member merges itself does not travel.
+    all - all / size
 }
 
 pub(super) fn percent(time: u64, percent: u64) -> u64 {

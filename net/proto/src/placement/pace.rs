@@ -28,6 +28,8 @@ pub struct Pace {
     pub speed: u64,
     /// The bytes per millisecond of its fetches, once that is known.
     pub link: Option<u64>,
+    /// Whether it is on Wi-Fi.
+    pub is_wireless: bool,
     /// Set if it gets no branches.
     pub idle: Option<Idle>,
 }
@@ -48,7 +50,7 @@ pub(crate) fn paces(known: &Known) -> Vec<Pace> {
             Some(_) if has_room && team.is_out_for_its_link(peer) => Some(Idle::SlowLink),
             Some(_) => Some(Idle::NotNeeded),
         };
-        Pace { peer, speed, link: known.link_of(peer), idle }
+        Pace { peer, speed, link: known.link_of(peer), is_wireless: known.is_wireless(peer), idle }
     };
     let own = known.takes_work().then(|| (known.me(), known.own().speed));
     own.into_iter()

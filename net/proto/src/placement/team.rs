@@ -7,7 +7,7 @@ use std::cmp::Reverse;
 use super::assignment::time;
 use super::branch_pace;
 use super::candidates::{Candidate, Candidates};
-use super::finish_time::{Times, branch_work, chapter_times, chapter_work, percent};
+use super::finish_time::{self, Times, branch_work, chapter_times, chapter_work, percent};
 use crate::NodeId;
 use crate::known::Known;
 
@@ -18,6 +18,9 @@ const ENTRY_LEAD_PERCENT: u64 = 25;
 /// The run stands still while it moves. The longer that takes, the surer the gain must be.
 const MOVE_MS_PER_PERCENT: u64 = 50;
 const MAX_MOVE_LEAD_PERCENT: u64 = 75;
+
+/// A wireless peer that measures this many times less than the best one has a weak signal, and not just a busy channel.
+const WEAK_SIGNAL_FACTOR: u64 = 4;
 
 /// The messages, fetches and waiting that a team spends on each result of a branch, however small that is, ms.
 const RESULT_MS: u64 = 3;
@@ -59,14 +62,28 @@ fn with_transfers(known: &Known, candidates: &[Candidate]) -> (Vec<Candidate>, V
     let bytes = branch_bytes(known);
     // An unmeasured link is assumed to be as fast as the best measured one.
     let best_link = candidates.iter().filter_map(|candidate| known.link_of(candidate.id)).max();
+    let wireless = candidates.iter().filter(|candidate| known.is_wireless(candidate.id));
+    let channel = wireless.filter_map(|candidate| known.link_of(candidate.id)).max().unwrap_or(0);
     let slowed = |&Candidate { id, speed }: &Candidate| {
-        let transfer = known.link_of(id).or(best_link).map_or(0, |link| time(bytes, link));
-        let times = Times { speed, training: time(work, speed), transfer };
+        let is_wireless = known.is_wireless(id);
+        // The estimate counts the waiting for the channel, which a measured rate includes already.
+        let unhindered = |link: u64| {
+            let is_usual = is_wireless && link >= channel / WEAK_SIGNAL_FACTOR;
+            if is_usual { channel.max(link) } else { link }
+        };
+        let link = known.link_of(id).or(best_link).map(unhindered);
+        let transfer = link.map_or(0, |link| time(bytes, link));
+        let times = Times { speed, training: time(work, speed), transfer, is_wireless };
         let speed = if transfer > 0 { time(work, times.latency()).clamp(1, speed) } else { speed };
         (Candidate { id, speed }, times)
     };
     let mut all: Vec<_> = candidates.iter().map(slowed).collect();
-    all.sort_by_key(|(candidate, _)| (Reverse(candidate.speed), candidate.id));
+    all.sort_by_cached_key(|(candidate, times)| {
+        // A change of trainers on Wi-Fi holds everybody up, while the new one fetches the model.
+        let keeps_place = times.is_wireless && is_training(known, candidate.id);
+        let lead = if keeps_place { ENTRY_LEAD_PERCENT } else { 0 };
+        (Reverse(percent(candidate.speed, 100 + lead)), candidate.id)
+    });
     all.into_iter().unzip()
 }
 
@@ -132,7 +149,7 @@ pub(crate) fn trains_alone(known: &Known) -> bool {
 /// The candidates, and those of them that should take branches.
 pub(super) struct Team {
     all: Vec<Candidate>,
-    /// The candidates whose transfers take more than half as long as their training.
+    /// The candidates whose transfers take more than half as long as their training, or would overload the Wi-Fi.
     on_slow_links: Vec<NodeId>,
     members: Vec<Candidate>,
 }
@@ -156,8 +173,14 @@ impl Team {
             }
             _ => all[..count].to_vec(),
         };
-        let slowed =
-            all.iter().zip(times).filter(|(_, times)| times.latency() / 3 > times.training / 2);
+        let is_channel_full = times.iter().any(|times| times.is_wireless) && {
+            let wired =
+                Vec::from_iter(times.iter().map(|times| Times { is_wireless: false, ..*times }));
+            best_count(known, &all, &finish_time::chapter_times(plan, &wired)) > count
+        };
+        let slowed = all.iter().zip(times).filter(|(_, times)| {
+            times.latency() / 3 > times.training / 2 || times.is_wireless && is_channel_full
+        });
         let on_slow_links = slowed.map(|(peer, _)| peer.id).collect();
         Self { all, on_slow_links, members }
     }

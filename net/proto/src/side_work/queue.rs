@@ -86,7 +86,12 @@ fn rank(known: &Known, piece: u64, id: NodeId, speed: u64, leased: u64) -> Rank 
     };
     let work = if piece < plan.epochs() { known.work_of(id, &known.open_chapters()) } else { 0 };
     let is_costly = piece < plan.epochs() && plan.is_by_chapter() && known.score_parts().is_some();
-    let is_spare = || !is_training(known, id) && known.catch_up_ms(id) <= known.config().score_ms;
+    // On Wi-Fi, one more peer that follows the run takes as much of the channel as one more trainer.
+    let is_spare = || {
+        !is_training(known, id)
+            && !known.is_wireless(id)
+            && known.catch_up_ms(id) <= known.config().score_ms
+    };
     Rank {
         readiness: if leased == piece { 0 } else { 1 + u8::from(leased > 0) },
         delays_training: is_costly && !is_spare(),

@@ -4,6 +4,9 @@
 //! checked after every event. A predicted run is the same without the checks; it ends when the first
 //! node has the model.
 
+use std::collections::VecDeque;
+
+use crate::seats::{SPARE_WORKERS, Seats};
 use crate::sim::checks::{final_checks, findings};
 use crate::sim::clock::Moment;
 use crate::sim::events::Event;
@@ -29,6 +32,9 @@ const AFTERWARDS_MS: u64 = 12_000;
 /// The most by which a leaving node exceeds its linger time, by a stall or a late wake-up, ms.
 const LEAVE_SLACK_MS: u64 = 1_500;
 
+/// The time from a free seat until a waiting machine is in the run and has measured its link, ms.
+const SEATING_MS: u64 = 2_000;
+
 /// A simulated network of nodes.
 #[derive(Debug)]
 pub struct World {
@@ -39,6 +45,7 @@ pub struct World {
     started: Moment,
     crashes: u64,
     slowdown: Option<Slowdown>,
+    queue: Option<Queue>,
     /// Steps of the plan, over all shards.
     steps: u64,
 }
@@ -49,6 +56,15 @@ struct Slowdown {
     after_steps: u64,
     factor: u64,
     admits: bool,
+}
+
+/// The machines that wait outside the run.
+#[derive(Debug)]
+struct Queue {
+    machines: VecDeque<usize>,
+    useful_workers: u16,
+    /// When they next learn of the run's seats.
+    next_look: Moment,
 }
 
 impl World {
@@ -67,6 +83,7 @@ impl World {
             started: Moment::default(),
             crashes: 0,
             slowdown: None,
+            queue: None,
             steps: plan.shards().map(|shard| plan.end(shard)).sum(),
             shells: Shells::new(Scenario { plan: plan.uniform(), ..scenario }, plan, trace),
         }
@@ -92,6 +109,14 @@ impl World {
     pub fn with_slowdown(self, machine: usize, per_mille: u64, factor: u64, admits: bool) -> Self {
         let after_steps = self.steps * per_mille / 1_000;
         Self { slowdown: Some(Slowdown { machine, after_steps, factor, admits }), ..self }
+    }
+
+    /// Lets these machines wait outside, as helpers on Wi-Fi do. They start in this order, for as long as each gets work.
+    #[must_use]
+    pub fn with_waiting(self, machines: &[usize], useful_workers: u16) -> Self {
+        let machines = machines.iter().copied().collect();
+        let queue = Queue { machines, useful_workers, next_look: Moment::default() };
+        Self { queue: Some(queue), ..self }
     }
 
     /// Lets these machines attest each other's results unchecked. Those of them that cheat do so from their first result, in
@@ -273,8 +298,26 @@ impl World {
             let work = stage.facts.plan.cost(shard);
             self.progress.add(work, stage.now(), transport.traffic().bytes());
             self.arm();
+            self.fill_seats(node)?;
         }
         self.shells.handle_any(node, inputs)
+    }
+
+    /// Starts waiting machines, if a node that trains sees seats for them.
+    fn fill_seats(&mut self, node: usize) -> Result<(), String> {
+        let now = self.shells.stage.now();
+        let Some(queue) = self.queue.as_mut().filter(|queue| now >= queue.next_look) else {
+            return Ok(());
+        };
+        queue.next_look = now.after(SEATING_MS);
+        let paces = self.shells.stage.nodes[node].state.paces();
+        let seats = Seats::of(&paces, paces.len(), queue.useful_workers, SPARE_WORKERS);
+        while self.shells.stage.nodes.living().count() < seats.gradual.into()
+            && let Some(machine) = queue.machines.pop_front()
+        {
+            self.shells.start(machine, false)?;
+        }
+        Ok(())
     }
 
     /// Plans the next entry of the schedule, if it is due or waits for a time.

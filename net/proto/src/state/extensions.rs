@@ -48,6 +48,11 @@ impl State {
         }
     }
 
+    /// Whether this peer reaches the others by Wi-Fi. All such peers share one channel, so each further trainer slows the others.
+    pub fn set_wireless(&mut self, is_wireless: bool) {
+        self.known.set_wireless(is_wireless);
+    }
+
     /// The speeds of all workers, and why some are idle.
     pub fn paces(&self) -> Vec<crate::Pace> {
         crate::placement::pace::paces(&self.known)

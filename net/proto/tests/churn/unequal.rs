@@ -34,6 +34,22 @@ fn unequal_machines_share_the_work_even_on_one_medium() {
 }
 
 #[test]
+fn further_machines_do_not_crowd_a_full_medium() {
+    // A chapter's changes take a tenth of its training, as in the paper's experiment on 100 Mbit/s.
+    let speed_up = |count| {
+        let room = vec![Seat { speed: 10.0, mbit: 40 }; count];
+        let first_three = |mut scenario: Scenario| {
+            scenario.schedule.truncate(3);
+            scenario
+        };
+        let world = PAPER.world_with(1, &room, first_three).with_shared_medium();
+        PAPER.speed_up(&forecast(world.with_waiting(&Vec::from_iter(3..count), 10)))
+    };
+    let [few, many] = [3, 12].map(speed_up);
+    assert!(few >= 2.5 && many >= 0.95 * few, "{few} with 3 machines, {many} with 12");
+}
+
+#[test]
 fn a_straggler_costs_little_more_than_its_leaving_even_if_it_lies_about_its_speed() {
     let room = wired(&[10.0; 4]);
     for recipe in [TUNING, PAPER, SMALL] {

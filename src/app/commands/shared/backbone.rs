@@ -17,7 +17,10 @@ use crate::{
     model::Model,
     node::joining::backbone::{Supply, load_backbone, with_backbone},
     spec::{Run, Spec},
-    train::{advice::pixels::pixel_note, config::SpecFlags},
+    train::{
+        advice::pixels::pixel_note, config::SpecFlags, pipeline::dry_run::rehearse_tuning,
+        sim::QuickModel,
+    },
 };
 
 pub(super) fn usual_network() -> Option<Config> {
@@ -34,6 +37,22 @@ pub(crate) fn prepare_to_measure(args: SpecFlags) -> Result<Run, CommandError> {
     let run = prepare_with_best_weights(&given, None, supply(None), &mut to_stderr)?;
     pixel_note(&given, &run.data).into_iter().for_each(|message| note(&mut to_stderr, message));
     Ok(run)
+}
+
+/// The same for a simulation, which needs no features of a tuning's photos, and its network only if it `times_steps`.
+pub(crate) fn prepare_to_simulate(
+    args: SpecFlags,
+    times_steps: bool,
+) -> Result<(Run, Option<QuickModel>), CommandError> {
+    let Some((run, quick_model)) = rehearse_tuning(&args.clone().read()?, &mut to_stderr)? else {
+        let run = prepare_to_measure(args)?;
+        let quick_model = QuickModel::of(&run.spec);
+        return Ok((run, quick_model));
+    };
+    if times_steps {
+        load_backbone(&run.spec, supply(None), &mut to_stderr)?;
+    }
+    Ok((run, quick_model))
 }
 
 /// Makes sure that the pretrained networks of a model are here. Notes go to standard error.

@@ -8,6 +8,7 @@ use std::{
 };
 
 use ffp2p_net::{BlobSource, Config, Endpoint, RunRequests, StartError, Started};
+use ffp2p_proto::seats::Offer;
 use tokio::sync::Mutex;
 
 use super::{defaults::on_any_port, runtime::JobRuntime};
@@ -25,6 +26,7 @@ static SHARED: Mutex<Option<Shared>> = Mutex::const_new(None);
 struct Shared {
     config: Config,
     endpoint: Endpoint,
+    offer: Option<Offer>,
 }
 
 /// The requests for runs that this process knows. Its endpoints pass them on, and enforce their allow lists.
@@ -68,8 +70,15 @@ impl Online {
     pub(crate) fn start(network: &Config) -> Result<Self, JoinError> {
         let runtime = JobRuntime::new()?;
         let endpoint = runtime.handle().block_on(open(network)).map_err(NodeError::from)?;
-        *SHARED.blocking_lock() = Some(Shared { config: network.clone(), endpoint });
+        *SHARED.blocking_lock() = Some(Shared { config: network.clone(), endpoint, offer: None });
         Ok(Self(runtime))
+    }
+
+    /// Peers learn of it with the next node.
+    pub(crate) fn set_offer(&self, offer: Option<Offer>) {
+        if let Some(shared) = SHARED.blocking_lock().as_mut() {
+            shared.offer = offer;
+        }
     }
 
     pub(crate) fn block_on<T>(&self, work: impl Future<Output = T>) -> T {
@@ -98,7 +107,10 @@ pub(crate) async fn start_node(
     blobs: Arc<dyn BlobSource>,
 ) -> Result<Started, StartError> {
     if let Some(endpoint) = shared_endpoint(&network).await? {
-        return endpoint.add_node(network, blobs).await;
+        let offer = SHARED.lock().await.as_ref().and_then(|shared| shared.offer);
+        let (net, events) = endpoint.add_node(network, blobs).await?;
+        net.set_offer(offer);
+        return Ok((net, events));
     }
     let endpoint = match open(&network).await {
         // Another node of this program may hold the port that it has named.
@@ -110,7 +122,7 @@ pub(crate) async fn start_node(
 
 async fn shared_endpoint(network: &Config) -> Result<Option<Endpoint>, StartError> {
     let mut shared = SHARED.lock().await;
-    let Some(Shared { config, endpoint }) =
+    let Some(Shared { config, endpoint, .. }) =
         shared.as_mut().filter(|shared| shared.config.swarm == network.swarm)
     else {
         return Ok(None);

@@ -20,6 +20,7 @@ use crate::{
     train::{
         advice::pixels::pixel_note,
         config::{RunConfig, SpecArgsError},
+        sim::QuickModel,
     },
 };
 
@@ -59,6 +60,24 @@ pub(crate) fn dry_run(
     }
     let data = found.data.take().unwrap_or(read);
     Ok((report(&given, &data, run.as_ref(), found), run.map(|run| run.spec)))
+}
+
+/// A tuning with LoRA and the outline of its quick model, without computing any feature. `None` for other jobs.
+pub(crate) fn rehearse_tuning(
+    given: &RunConfig,
+    sink: &mut dyn EventSink,
+) -> Result<Option<(Run, Option<QuickModel>)>, SpecArgsError> {
+    if given.settings.tune != Some(true) || given.init.is_some() || given.names_new_network() {
+        return Ok(None);
+    }
+    let rehearsal = Mutex::new(Rehearsal { resizes_photos: true, ..Rehearsal::default() });
+    let mut recorder = Recorder { rehearsal: &rehearsal, sink };
+    let mut run = recorder.pipeline(given, Fallback::Refused)?.stages()?;
+    let Rehearsal { frozen: Some(frozen), quick_model, .. } = rehearsal.into_inner() else {
+        return Ok(None);
+    };
+    run.spec.edit(|extensions| extensions.frozen = Some(frozen));
+    Ok(Some((run, quick_model)))
 }
 
 impl Recorder<'_> {

@@ -22,7 +22,10 @@ use crate::{
         Features, Problem, Run, Spec, SpecBuilder, SpecError, pretrained_of, resolution_of,
         tuning_side,
     },
-    train::config::{RunConfig, SpecArgsError},
+    train::{
+        config::{RunConfig, SpecArgsError},
+        sim::QuickModel,
+    },
 };
 
 /// The network that is tuned.
@@ -220,8 +223,14 @@ impl Pipeline<'_> {
         weights: &BackboneId,
     ) -> Result<Run, SpecArgsError> {
         match baseline::validation_fold(&tuning.spec, &features, self.averages(&tuning.spec)) {
-            _ if self.reader.is_dry() => Ok(tuning),
             None => self.with_profile(tuning, weights),
+            Some(fold) if self.reader.is_dry() => {
+                let quick = self.config.quick_settings().build(&features).ok();
+                let is_late = self.fits_late(&features, fold.held_out.len());
+                let planned = quick.and_then(|quick| QuickModel::planned(&quick, is_late));
+                self.reader.record(|dry| dry.quick_model = planned);
+                self.with_profile(tuning, weights)
+            }
             Some(fold) if self.fits_late(&features, fold.held_out.len()) => {
                 self.with_late_fit(tuning, features, fold, weights)
             }

@@ -39,6 +39,7 @@ impl Pipeline<'_> {
     ) -> Result<Run, SpecArgsError> {
         if self.reader.is_dry() {
             self.reader.load(weights)?;
+            self.reader.record(|dry| dry.frozen = Some(profiled_by(weights)));
             super::cost::forecast(&self.reader, &run, weights);
             return Ok(run);
         }

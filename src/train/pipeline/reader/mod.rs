@@ -280,7 +280,7 @@ impl<'a> Reader<'a> {
         storage: PhotoStorage,
     ) -> Result<Data, FeaturesError> {
         self.before_network(images)?;
-        if self.is_dry() {
+        if self.record(|dry| dry.resizes_photos) == Some(false) {
             return Ok(forecast::with_blank_photos(images, frame));
         }
         let mut watch = self.progress.watch(Stage::Resize);

@@ -8,6 +8,7 @@ use crate::{
     backbone::download::Hub,
     data::{BackboneId, Data},
     events::{Event, EventSink, Stage, report_parts::Download},
+    train::sim::QuickModel,
 };
 
 #[derive(Default)]
@@ -16,6 +17,11 @@ pub(crate) struct Rehearsal {
     pub(crate) data: Option<Data>,
     /// The network that would compute features.
     pub(crate) features: Option<BackboneId>,
+    /// Whether a tuning gets its real photos, whose size a simulation needs.
+    pub(crate) resizes_photos: bool,
+    /// The network that would be tuned.
+    pub(crate) frozen: Option<BackboneId>,
+    pub(crate) quick_model: Option<QuickModel>,
     pub(crate) downloads: BTreeSet<Download>,
     pub(crate) notes: Vec<String>,
     /// The forecast with which `--time` has made its choice.

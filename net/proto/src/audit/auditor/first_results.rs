@@ -40,8 +40,11 @@ impl Auditor {
                 suspect.is_due |= suspect.has_turn(*peer, &ring, known);
             }
         }
-        for (_, case) in self.cases.extract_if(.., |_, case| case.is_needless()) {
-            case.release(out);
+        let needless = self.cases.values().filter(|case| case.is_needless());
+        for chapter in Vec::from_iter(needless.map(|case| case.chapter)) {
+            if let Some(case) = self.cases.remove(&chapter) {
+                case.release(out);
+            }
         }
         self.choose_first_witness(&ring, known);
     }

@@ -48,6 +48,7 @@ impl Shells {
     /// A node starts on `machine`, which keeps its disk or lost it; nothing where one is running.
     pub(crate) fn start(&mut self, machine: usize, disk: bool) -> Result<(), String> {
         let Some((node, restored)) = boot(&mut self.stage, machine, disk)? else { return Ok(()) };
+        self.stage.nodes[node].state.set_wireless(self.transport.links.cables.is_one_medium());
         for checkpoint in restored {
             // Forged checkpoints can share a blob, which is dropped with the first of them.
             if self.stage.nodes[node].store.contains(&checkpoint.blob.hash) {

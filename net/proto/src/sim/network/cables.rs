@@ -77,6 +77,10 @@ impl Cables {
         self.medium.get_or_insert_default();
     }
 
+    pub(crate) fn is_one_medium(&self) -> bool {
+        self.medium.is_some()
+    }
+
     /// Lets nothing pass from any of `from` to any of `to` any more.
     pub(crate) fn cut(&mut self, from: &[usize], to: &[usize]) {
         self.cuts.extend(

@@ -105,8 +105,11 @@ impl Session {
         let helps_all_day = helps_all_day(&args, &given);
         let lifecycle = if helps_all_day { Lifecycle::for_all_day } else { Lifecycle::for_one_run };
         let space = if role == Role::Asked { u64::MAX } else { u64::from(args.helper_space) << 20 };
-        let follower =
+        let mut follower =
             Follower::new(lifecycle, args.run.as_deref(), Some(Resources { threads, nice, space }));
+        if helps_all_day {
+            runtime.set_offer(follower.make_offer(network.machine.id().key()));
+        }
         Ok(Self {
             args,
             given,
@@ -128,6 +131,7 @@ impl Session {
     fn follow_one_run(&mut self) {
         self.helps_all_day = false;
         self.role = Role::Asked;
+        self.runtime.set_offer(None);
         self.follower = Follower::new(Lifecycle::for_one_run, None, None);
     }
 
@@ -152,7 +156,9 @@ impl Session {
         }
         let mut first = match target {
             Target::Invitation(invitation) => return self.contribute(invitation, sink),
-            Target::Run(choice) => Some(choice),
+            Target::Run(choice) => {
+                choice.live().is_none_or(|run| self.follower.takes_seat(run)).then_some(choice)
+            }
             Target::Later(preparation) => {
                 preparation.iter().for_each(|preparation| self.follower.expect(preparation));
                 None

@@ -1,0 +1,124 @@
+//! What a machine sees of the runs on its network, and of its own.
+
+use std::sync::Arc;
+
+use super::requests::Requests;
+use super::seats::{Crowd, is_surplus};
+use crate::{Hash, NodeId, Pace};
+
+/// Any run has use for a second machine, which takes over if the first leaves.
+pub(super) const MIN_WORKERS: u16 = 2;
+
+/// How far a run has come.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Stage {
+    /// Its first machine still reads the data. The run will have another id.
+    Reading,
+    /// The same, and others may compute features.
+    SharingPhotos,
+    /// An unfinished run on digits that nobody asked for.
+    Demonstration,
+    Unfinished,
+    Complete,
+    /// This machine has left it unfinished, for a newer run or by a restart, and nobody is in it.
+    Postponed,
+}
+
+/// Who wants a run, and how many machines it has.
+#[derive(Clone, Debug, Default)]
+pub struct Demand {
+    pub requests: Arc<Requests>,
+    /// Whether a machine that has asked for it is in it.
+    pub is_attended: bool,
+    pub workers: u16,
+    /// More than these gain it no speed.
+    pub useful_workers: u16,
+}
+
+impl Demand {
+    pub(super) fn capacity(&self) -> u16 {
+        self.useful_workers.max(MIN_WORKERS)
+    }
+
+    pub(super) fn room(&self) -> u16 {
+        self.capacity().saturating_sub(self.workers)
+    }
+}
+
+/// This machine among the workers of its run.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Seat {
+    /// How many of them are to move before it.
+    pub turn: u16,
+    /// Whether the placement gives it no work.
+    pub is_idle: bool,
+    /// Whether the run has enough spare workers without it.
+    pub is_surplus: bool,
+}
+
+impl Seat {
+    /// Idle workers move first. `None` if `me` is no worker.
+    pub fn among(paces: &[Pace], me: NodeId, spare_workers: u16) -> Option<Self> {
+        let order = |pace: &Pace| (pace.idle.is_none(), pace.peer);
+        let own = paces.iter().find(|pace| pace.peer == me)?;
+        let turn = paces.iter().filter(|other| order(other) < order(own)).count() as u16;
+        let is_surplus = is_surplus(paces, me, spare_workers);
+        Some(Self { turn, is_idle: own.idle.is_some(), is_surplus })
+    }
+}
+
+/// A run that this machine could join.
+#[derive(Clone, Debug)]
+pub struct Sighting {
+    pub id: Hash,
+    pub stage: Stage,
+    pub demand: Demand,
+    pub crowd: Crowd,
+    /// How long its oldest member has been in it.
+    pub age_ms: u64,
+    /// The same for its newest member.
+    pub newcomer_ms: u64,
+}
+
+/// The state of the run that this machine is in.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Standing {
+    #[default]
+    Unfinished,
+    /// All requests for it are withdrawn, or this machine's user has removed it.
+    Stopped,
+    /// This machine came only for the model, and no peer has that any more.
+    Stranded,
+    /// This machine has the model, and a peer still lacks it.
+    Needed,
+    Complete,
+}
+
+/// What a machine knows at one moment.
+#[derive(Clone, Debug, Default)]
+pub struct View {
+    /// Without the runs that are stopped.
+    pub runs: Vec<Sighting>,
+    pub standing: Standing,
+    pub is_paused: bool,
+    /// That of the run that this machine is in.
+    pub demand: Demand,
+    /// `None` unless it is a worker there.
+    pub seat: Option<Seat>,
+}
+
+impl View {
+    pub(super) fn coming(&self) -> Option<&Sighting> {
+        self.runs.iter().find(|run| matches!(run.stage, Stage::Reading | Stage::SharingPhotos))
+    }
+
+    pub(super) fn is_superseded(&self, run: &Sighting) -> bool {
+        let real = self.runs.iter().filter(|other| other.stage != Stage::Demonstration);
+        let mut all = real.map(|other| &other.demand).chain([&self.demand]);
+        all.any(|other| run.demand.requests.is_superseded_by(&other.requests))
+    }
+
+    pub(super) fn is_abandoned(&self, run: &Sighting) -> bool {
+        !run.demand.is_attended && self.is_superseded(run)
+    }
+}

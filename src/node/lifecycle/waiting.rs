@@ -1,0 +1,66 @@
+//! What a machine waits for, in words.
+
+use ffp2p_net::Config;
+use ffp2p_proto::phases::Phase;
+
+use crate::node::{
+    description::preparation::Preparation,
+    joining::{discovery::Discovery, network::endpoint::requests},
+};
+
+pub(crate) const MISSING: &str =
+    "that machine has stopped before its run began, or is asleep; waiting for it to return";
+
+/// `None` if it does not wait in this phase. `latest` is what it sees, and `expected` the run that was last about to begin.
+pub(super) fn wait_in_words(
+    phase: Phase,
+    latest: &Discovery,
+    expected: Option<&Preparation>,
+    visitor: &Config,
+) -> Option<String> {
+    let is_stopped = expected.is_some_and(|expected| requests().is_stopped(expected.id));
+    let is_prediction_over = expected.is_some_and(|job| {
+        job.is_prediction() && (is_stopped || latest.preparing.iter().all(|live| live.id != job.id))
+    });
+    Some(match phase {
+        Phase::Searching | Phase::Waiting => match visitor.peers.first() {
+            Some(peer) => format!("waiting until somebody trains here, or at {peer}"),
+            None => "waiting until somebody trains here".to_owned(),
+        },
+        Phase::Expecting(_) | Phase::Missing if is_prediction_over => {
+            format!("{} has ended; waiting for the next job", expected?.label())
+        }
+        Phase::Expecting(_) | Phase::Missing if is_stopped => {
+            format!(
+                "{} was stopped before its training began; waiting for the next run",
+                expected?.label()
+            )
+        }
+        Phase::Expecting(_) | Phase::ComputingFeatures(_) => {
+            format!("{}; waiting for it", expected?)
+        }
+        Phase::Paused(_) => {
+            format!("{}; this machine is paused until `ffp2p resume`", expected?)
+        }
+        Phase::Standby(id) => {
+            let run = latest.runs.iter().find(|run| run.id == id)?;
+            let why = if run.announced_seats.is_some_and(|seats| seats.is_limited_by_link) {
+                "its network is too slow for more machines"
+            } else {
+                "it has all the machines that it can use"
+            };
+            format!(
+                "not joining run {} yet, because {why}; waiting to step in when one leaves",
+                run.label()
+            )
+        }
+        Phase::Missing => MISSING.to_owned(),
+        Phase::Fetching(_)
+        | Phase::FetchingModel(_)
+        | Phase::Training(_)
+        | Phase::Serving(_)
+        | Phase::Ended => {
+            return None;
+        }
+    })
+}
