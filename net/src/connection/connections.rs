@@ -69,8 +69,9 @@ impl Connections {
 
     /// Sends the pings that are due, and closes duplicates. Returns the peers whose connections are dead.
     pub(crate) fn on_tick(&mut self, io: &mut Io, now: Instant) -> Vec<PeerId> {
-        self.peers.due_for_ping(now).iter().for_each(|id| self.ping(io, id, now));
-        for duplicate in self.peers.duplicates(*io.swarm.local_peer_id(), now) {
+        let own = *io.swarm.local_peer_id();
+        self.peers.due_for_ping(own, now).iter().for_each(|id| self.ping(io, id, now));
+        for duplicate in self.peers.duplicates(own, now) {
             io.swarm.close_connection(duplicate);
         }
         // A peer of another version has no stream for frames, and is refused with its reason.

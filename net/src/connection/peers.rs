@@ -318,9 +318,10 @@ impl Peers {
         self.all.get(peer).is_some_and(|peer| !peer.pulse.is_in_doubt(PATIENCE, now))
     }
 
-    pub(crate) fn due_for_ping(&self, now: Instant) -> Vec<PeerId> {
-        let silence = longest_silence(self.count());
-        let due = self.iter().filter(|(_, peer)| peer.pulse.is_ping_due(silence, now));
+    pub(crate) fn due_for_ping(&self, own: PeerId, now: Instant) -> Vec<PeerId> {
+        let last_byte = |id: &PeerId| id.as_ref().digest().last().copied().unwrap_or(0);
+        let silence = |id| longest_silence(self.count(), last_byte(&own) ^ last_byte(id));
+        let due = self.iter().filter(|(id, peer)| peer.pulse.is_ping_due(silence(id), now));
         due.map(|(id, _)| *id).collect()
     }
 

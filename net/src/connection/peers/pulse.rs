@@ -9,8 +9,11 @@ use tokio::time::Instant;
 /// The silence before a ping, among few peers.
 const MIN_SILENCE: Duration = Duration::from_secs(2);
 
-/// Among more, it is this long for each, so that a node pings equally often in any room.
-const SILENCE_PER_PEER: Duration = Duration::from_millis(140);
+/// Among more, it is at least this long for each, so that a node pings equally often in any room.
+const SILENCE_PER_PEER: Duration = Duration::from_millis(160);
+
+/// Each pair adds up to 255 of these to that. Otherwise a room that has started together would ping in bursts.
+const JITTER: Duration = Duration::from_micros(750);
 
 /// A busy connection is pinged after this many such times, to keep its round trip up to date.
 const BUSY_FACTOR: u32 = 8;
@@ -18,9 +21,10 @@ const BUSY_FACTOR: u32 = 8;
 /// A connection is dead once a ping has been unanswered this long. TCP would keep backing off, even after the link is restored.
 const TIMEOUT: Duration = Duration::from_secs(6);
 
-/// The silence after which one of `peers` connections is pinged.
-pub(super) fn longest_silence(peers: usize) -> Duration {
-    MIN_SILENCE.max(SILENCE_PER_PEER.saturating_mul(peers as u32))
+/// The silence after which one of `peers` connections is pinged. `pair` is random, and equal at both ends.
+pub(super) fn longest_silence(peers: usize, pair: u8) -> Duration {
+    let each = SILENCE_PER_PEER + JITTER * pair.into();
+    MIN_SILENCE.max(each.saturating_mul(peers as u32))
 }
 
 #[derive(Debug)]
@@ -93,8 +97,8 @@ mod tests {
 
     #[test]
     fn a_node_pings_equally_often_in_any_large_room() {
-        assert_eq!([1, 8].map(longest_silence), [MIN_SILENCE; 2]);
-        assert_eq!(longest_silence(64), 4 * longest_silence(16));
+        assert_eq!([1, 5].map(|peers| longest_silence(peers, u8::MAX)), [MIN_SILENCE; 2]);
+        assert_eq!(longest_silence(64, 7), 4 * longest_silence(16, 7));
     }
 
     #[test]
