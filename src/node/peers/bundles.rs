@@ -1,4 +1,4 @@
-//! Bundles the news of a node that trains alone. With very short chapters, signing and sending each would take a tenth of its time.
+//! Bundles the news of a node that trains alone. With very short chapters, sending each would take a tenth of its time.
 //!
 //! Rule: broadcasts keep their order.
 
