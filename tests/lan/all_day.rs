@@ -95,6 +95,28 @@ fn a_named_peer_is_waited_for_in_words_and_a_locked_node_joins_no_open_run() {
 }
 
 #[test]
+fn a_surplus_helper_fetches_nothing_until_a_member_is_killed() {
+    let machines = Machines::on_this_host();
+    let data = files_of(&machines.folder("digits"), 200);
+    // One layer and one branch keep one machine busy, and two more are spare.
+    let flags = [&data, "--layers=784,16", "--branches=1", "--epochs=90000"];
+    let mut members = Vec::from_iter((0..3).map(|number| machines.join(number, &flags)));
+    for member in &mut members {
+        member.wait("ready");
+    }
+
+    let mut helper = machines.join(3, &["--wait"]);
+    let says_why = says("it has all the machines that it can use");
+    helper.wait_for("a reminder of its reason", |event| {
+        assert!(event["event"] != "fetching" && event["event"] != "ready", "{event}");
+        event["event"] == "waiting" && says_why(event)
+    });
+
+    members.pop();
+    helper.wait("ready");
+}
+
+#[test]
 fn a_pause_holds_for_a_node_that_starts_later() {
     let machines = Machines::on_this_host();
     let home = machines.folder("home-0");
