@@ -28,14 +28,17 @@ jobs:
           path: packages
 
   macos:
-    runs-on: macos-latest
+    strategy:
+      matrix:
+        os: [macos-latest, macos-15-intel]
+    runs-on: ${{ matrix.os }}
     steps:
       - uses: actions/checkout@v5
       - run: pipx run maturin==1.17.3 build --out ../../packages
         working-directory: docs/install
       - uses: actions/upload-artifact@v5
         with:
-          name: macos
+          name: ${{ matrix.os }}
           path: packages
 
   smoke-test:
@@ -43,7 +46,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        os: [ubuntu-24.04, ubuntu-24.04-arm, windows-latest, macos-latest]
+        os: [ubuntu-24.04, ubuntu-24.04-arm, windows-latest, macos-latest, macos-15-intel]
     runs-on: ${{ matrix.os }}
     steps:
       - uses: actions/checkout@v5
