@@ -13,7 +13,7 @@ use super::kept_files;
 use crate::{
     app::{
         cli::ForgetArgs,
-        commands::shared::{error::CommandError, signals::is_node_lock},
+        commands::shared::{error::CommandError, signals::is_pause_file},
         view::line,
     },
     cache::owned_files::{Kind, Layout, OwnedFiles, layouts},
@@ -42,8 +42,8 @@ fn state(name: &str, path: &Path) -> Option<Kind> {
     match name {
         "catalogue" => Some(Kind::Folder(layouts::catalogue)),
         "runs" => Some(Kind::Folder(layouts::runs)),
-        "identity" | "pause" => Some(Kind::File),
-        _ => (is_identity || is_node_lock(name) || is_record(name)).then_some(Kind::File),
+        "identity" => Some(Kind::File),
+        _ => (is_identity || is_pause_file(name, path) || is_record(name)).then_some(Kind::File),
     }
 }
 

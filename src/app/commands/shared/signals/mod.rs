@@ -27,8 +27,7 @@ use crate::{
     node::Control,
     system::context::Context,
 };
-pub(crate) use node_locks::is_node_lock;
-pub(crate) use pause_file::ask_nodes;
+pub(crate) use pause_file::{ask_nodes, is_pause_file};
 pub(crate) use system::survive_pauses;
 
 pub(crate) const CONTROL_CAPACITY: usize = 16;

@@ -2,7 +2,7 @@
 
 use std::{
     fs::{File, TryLockError},
-    path::Path,
+    path::{Path, PathBuf},
 };
 
 use ffp2p_files::{LockedFile, create_private_folder, open_private_file};
@@ -14,15 +14,26 @@ fn names() -> impl Iterator<Item = String> {
     (0..MAX_NODES).map(|number| format!("node-{number}.lock"))
 }
 
-pub(crate) fn is_node_lock(name: &str) -> bool {
-    names().any(|own| own == name)
+/// The locks beside `pause-HOST` end in `-HOST` too.
+fn paths(pause_file: &Path) -> impl Iterator<Item = PathBuf> {
+    let name = pause_file.file_name().and_then(|name| name.to_str()).unwrap_or_default();
+    let host = name.find('-').map_or("", |dash| &name[dash..]);
+    names().map(move |name| pause_file.with_file_name(name + host))
+}
+
+pub(super) fn is_lock(name: &str, path: &Path) -> bool {
+    let is_empty = || path.metadata().is_ok_and(|file| file.is_file() && file.len() == 0);
+    names().any(|own| {
+        name.strip_prefix(&own)
+            .is_some_and(|host| host.is_empty() || host.starts_with('-') && is_empty())
+    })
 }
 
 /// This process counts until the lock is dropped. `None` if the folder cannot be used.
 pub(super) fn register(pause_file: &Path) -> Option<LockedFile> {
     create_private_folder(pause_file.parent()?).ok()?;
-    for name in names() {
-        match LockedFile::try_lock(open_private_file(&pause_file.with_file_name(name)).ok()?) {
+    for path in paths(pause_file) {
+        match LockedFile::try_lock(open_private_file(&path).ok()?) {
             Err(TryLockError::WouldBlock) => {}
             lock => return lock.ok(),
         }
@@ -31,9 +42,8 @@ pub(super) fn register(pause_file: &Path) -> Option<LockedFile> {
 }
 
 pub(super) fn count(pause_file: &Path) -> usize {
-    let open =
-        |name| File::options().read(true).write(true).open(pause_file.with_file_name(name)).ok();
-    let locks = names().filter_map(open).map(LockedFile::try_lock);
+    let open = |path| File::options().read(true).write(true).open(path).ok();
+    let locks = paths(pause_file).filter_map(open).map(LockedFile::try_lock);
     locks.filter(|lock| matches!(lock, Err(TryLockError::WouldBlock))).count()
 }
 

@@ -1,14 +1,16 @@
 //! `ffp2p pause` and `ffp2p resume` reach this user's nodes through a file, because Windows has no such signals.
 //!
-//! Rule: a pause also holds for the nodes that start later.
+//! Rule: a pause also holds for the nodes that start later. Hosts that share a home each have their own file.
 
 use std::{
     fs, io,
-    path::PathBuf,
+    path::{Path, PathBuf},
     time::{Duration, SystemTime},
 };
 
-use ffp2p_files::{LockedFile, atomic_file::replace_private, create_private_folder};
+use ffp2p_files::{
+    LockedFile, atomic_file::replace_private, create_private_folder, host::own_file,
+};
 
 use super::{Request, node_locks};
 use crate::system::folders;
@@ -18,15 +20,35 @@ const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// Up to version 0.4.0 the word was `pause`, and held only for the nodes that were running.
 const PAUSE: &str = "paused";
 
-/// It lies beside this host's runs, so hosts that share a home do not pause each other.
-fn path() -> io::Result<PathBuf> {
-    Ok(folders::runs()?.with_file_name("pause"))
+const RESUME: &str = "resume";
+
+const NAME: &str = "pause";
+
+/// More than a word and a time take.
+const MAX_BYTES: u64 = 128;
+
+fn folder() -> io::Result<PathBuf> {
+    let mut folder = folders::runs()?;
+    folder.pop();
+    Ok(folder)
+}
+
+/// Whether a file is some host's pause file, or one of the locks beside it.
+pub(crate) fn is_pause_file(name: &str, path: &Path) -> bool {
+    let has_word = || {
+        path.metadata().is_ok_and(|file| file.is_file() && file.len() <= MAX_BYTES)
+            && fs::read_to_string(path).is_ok_and(|text| {
+                text.split_once(" SystemTime")
+                    .is_some_and(|(word, _)| [PAUSE, RESUME].contains(&word))
+            })
+    };
+    name == NAME || name.starts_with(NAME) && has_word() || node_locks::is_lock(name, path)
 }
 
 /// Asks this user's nodes to pause or to resume, and returns how many are running.
 pub(crate) fn ask_nodes(paused: bool) -> io::Result<usize> {
-    let path = path()?;
-    let word = if paused { PAUSE } else { "resume" };
+    let path = own_file(&folder()?, NAME);
+    let word = if paused { PAUSE } else { RESUME };
     path.parent().map_or(Ok(()), create_private_folder)?;
     replace_private(&path, format!("{word} {:?}\n", SystemTime::now()).as_bytes())?;
     Ok(node_locks::count(&path))
@@ -34,6 +56,8 @@ pub(crate) fn ask_nodes(paused: bool) -> io::Result<usize> {
 
 #[derive(Debug)]
 pub(super) struct PauseFile {
+    folder: Option<PathBuf>,
+    /// Chosen once the folder is there: a command that keeps nothing must not make it.
     path: Option<PathBuf>,
     seen: Option<Vec<u8>>,
     _node_lock: Option<LockedFile>,
@@ -41,9 +65,10 @@ pub(super) struct PauseFile {
 
 impl PauseFile {
     pub(super) fn new(is_node: bool) -> Self {
-        let path = path().ok();
-        let node_lock = path.as_deref().filter(|_| is_node).and_then(node_locks::register);
-        let mut file = Self { path, seen: None, _node_lock: node_lock };
+        let folder = folder().ok();
+        let path = folder.as_deref().filter(|_| is_node).map(|folder| own_file(folder, NAME));
+        let node_lock = path.as_deref().and_then(node_locks::register);
+        let mut file = Self { folder, path, seen: None, _node_lock: node_lock };
         file.seen = file.read();
         file
     }
@@ -52,8 +77,10 @@ impl PauseFile {
         self.seen.as_ref().is_some_and(|text| text.starts_with(PAUSE.as_bytes()))
     }
 
-    fn read(&self) -> Option<Vec<u8>> {
-        fs::read(self.path.as_ref().filter(|path| path.is_file())?).ok()
+    fn read(&mut self) -> Option<Vec<u8>> {
+        let folder = self.folder.as_deref().filter(|folder| folder.exists())?;
+        let path = self.path.get_or_insert_with(|| own_file(folder, NAME));
+        path.is_file().then(|| fs::read(path).ok())?
     }
 
     pub(super) async fn next(&mut self) -> Request {
