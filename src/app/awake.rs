@@ -77,22 +77,21 @@ fn hold(reason: &'static str, wait: impl FnOnce()) -> std::io::Result<()> {
     }
     let why = format!("--why={reason}");
     // Not `idle`, which keeps some desktops from locking the screen.
-    let inhibit = move |mode: &str| {
-        run(
-            "systemd-inhibit",
-            &["--what=sleep", mode, "--who=ffp2p", &why, "cat"],
-            reader.try_clone()?,
-        )
-    };
+    let exit_code =
+        move |args: &[&str]| run("systemd-inhibit", args, reader.try_clone().ok()?).ok()?.code();
     thread::Builder::new().spawn(move || {
         static WARNING: std::sync::Once = std::sync::Once::new();
         // From systemd 257 on, `block` also stops the user's own suspend. Earlier versions lack `block-weak`.
         let is_refused = ["--mode=block-weak", "--mode=block"]
             .into_iter()
-            .all(|mode| inhibit(mode).is_ok_and(|status| status.code() == Some(1)));
-        if is_refused && std::env::var_os("SSH_CONNECTION").is_some() {
+            .all(|mode| exit_code(&["--what=sleep", mode, "--who=ffp2p", &why, "cat"]) == Some(1));
+        // Where systemd does not run, as in a container, its tool cannot even list the locks, and nothing suspends.
+        if is_refused && exit_code(&["--list", "--no-pager"]) == Some(0) {
             WARNING.call_once(|| {
-                tracing::warn!("systemd lets no SSH session keep this computer awake; turn off its automatic suspend");
+                tracing::warn!(
+                    "systemd does not let this process keep the computer awake, as in a service or over SSH; turn off \
+                     its automatic suspend, or install the polkit rule docs/install/ffp2p.rules"
+                );
             });
         }
     })?;

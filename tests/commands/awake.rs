@@ -59,3 +59,26 @@ fn every_desktop_is_asked_and_a_kill_releases_its_lock() {
     training.signal("-KILL");
     assert_eq!(next_three(), ["released with 0"; 3]);
 }
+
+#[test]
+fn a_refusal_is_told_without_ssh_too() {
+    let folder = tempfile::tempdir().unwrap();
+    let tool = folder.path().join("systemd-inhibit");
+    fs::write(&tool, "#!/bin/sh\n[ \"$1\" = --list ]\n").unwrap();
+    fs::set_permissions(&tool, fs::Permissions::from_mode(0o755)).unwrap();
+    let run =
+        ffp2p(&["train", "--json", "--data=digits:200+50", "--layers=784,16", "--epochs=90000"]);
+    let script = r#"exec "$@" 2>warnings"#;
+    let made = Command::new("mkfifo").arg("warnings").current_dir(&folder).status();
+    assert!(made.unwrap().success());
+    let mut command = Command::new("sh");
+    command.args(["-c", script, "sh"]).arg(run.get_program()).args(run.get_args());
+    command.current_dir(&folder).env_remove("SSH_CONNECTION").env("XDG_STATE_HOME", folder.path());
+    command.env("PATH", format!("{}:/usr/bin:/bin", folder.path().display()));
+    let _training = Node::start(command);
+    let pipe = fs::File::open(folder.path().join("warnings")).unwrap();
+    let (sender, warning) = mpsc::sync_channel(1);
+    let mut lines = BufReader::new(pipe).lines().map_while(Result::ok);
+    std::thread::spawn(move || sender.send(lines.find(|line| line.contains("ffp2p.rules"))));
+    assert!(warning.recv_timeout(Duration::from_secs(60)).unwrap().is_some());
+}
