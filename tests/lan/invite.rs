@@ -254,3 +254,25 @@ fn without_a_network_the_lines_name_this_host() {
     assert!(invitation.line.contains("--peer 127.0.0.1:4477"), "{}", invitation.line);
     assert!(invitation.lines.iter().any(|line| line.contains("no IPv4 network")));
 }
+
+#[test]
+fn a_line_leaves_a_folder_in_which_no_program_can_run() {
+    let Some(lan) = Lan::new(2) else { return };
+    let invitation = start(lan.command(0, &ffp2p(&["invite", "--no-mdns", "--swarm=noexec"])));
+    let line = invitation.line.replace("$x join ", "$x --version ");
+    for (options, is_home) in [("noexec", false), ("ro", false), ("noexec", true)] {
+        let home = tempfile::tempdir().unwrap();
+        let go_home = if is_home { "HOME=$PWD" } else { "" };
+        let script =
+            format!("mount -t tmpfs -o {options} none desktop; cd desktop; {go_home}\n{line}");
+        fs::write(home.path().join("script"), script).unwrap();
+        let paste = shell(&lan, home.path(), "mkdir desktop; unshare --mount sh script");
+        let Outcome { code, out, err } = said(paste);
+        if is_home {
+            assert!(code != 0 && err.contains("paste the line in another folder"), "{err}");
+        } else {
+            assert!(code == 0 && out.contains(env!("CARGO_PKG_VERSION")), "{options}: {err}");
+            assert!(home.path().join("ffp2p").exists());
+        }
+    }
+}

@@ -13,6 +13,13 @@ const WGET: &str = "wget -nv -O- --proxy=off";
 const PYTHON: &str = "no_proxy='*' python3 -c \
     'import sys,urllib.request as r;sys.stdout.buffer.write(r.urlopen(sys.argv[1]).read())'";
 
+/// Goes to the first of the user's folders in which a program can be saved and run. If there is none, `$d` is empty.
+/// Only a trial tells: a folder may be read-only, mounted with `noexec`, or on a disk without permissions.
+const CHOOSE_FOLDER: &str = "for d in . \"$HOME\" \"$XDG_RUNTIME_DIR\" ''; do [ -n \"$d\" ] && \
+    (cd \"$d\" && trap 'rm -f ffp2p.$$' EXIT && echo true >ffp2p.$$ && chmod +x ffp2p.$$ && ./ffp2p.$$) 2>/dev/null && break; done; \
+    case $d in .) ;; '') echo 'programs cannot run in this folder (noexec or read-only); paste the line in another folder' >&2 ;; \
+    *) echo \"programs cannot run in this folder; going to $d\" >&2; cd \"$d\" ;; esac";
+
 /// `base` is the address of the server, and `join` the arguments of the program.
 pub(super) fn line(system: System, sum: &str, base: &str, join: &str) -> String {
     let from = format!("{base}/{}", system.uname());
@@ -31,7 +38,7 @@ pub(super) fn line(system: System, sum: &str, base: &str, join: &str) -> String 
     // Machines may share a home folder: each downloads to its own name, and none replaces a program that is right.
     // Beside a folder `ffp2p`, the program is called `ffp2p.bin`.
     format!(
-        "s={sum}; u={from}; x=; while [ -d ffp2p$x ]; do x=$x.bin; done; \
+        "s={sum}; u={from}; {CHOOSE_FOLDER}; x=; while [ -d ffp2p$x ]; do x=$x.bin; done; [ -n \"$d\" ] && \
          ([ -x ffp2p$x ] && echo \"$s  ffp2p$x\" | {checker} -c >/dev/null 2>&1 || (trap 'rm -f ffp2p.$$' EXIT; \
          {fetch} >ffp2p.$$ && echo \"$s  ffp2p.$$\" | {checker} -c && chmod +x ffp2p.$$ && mv ffp2p.$$ ffp2p$x)) && \
          ./ffp2p$x {join}"
@@ -41,7 +48,8 @@ pub(super) fn line(system: System, sum: &str, base: &str, join: &str) -> String 
 /// Windows has had curl.exe since 2018. Both ways are much faster than Invoke-WebRequest.
 fn powershell_line(sum: &str, from: &str, join: &str) -> String {
     format!(
-        "if (Get-Command curl.exe -ErrorAction Ignore) {{ curl.exe {CURL_FLAGS} -o ffp2p.new {from} }} else \
+        "if (-not (New-Item ffp2p.new -ItemType File -Force -ErrorAction Ignore)) {{ Set-Location $HOME }}; \
+         if (Get-Command curl.exe -ErrorAction Ignore) {{ curl.exe {CURL_FLAGS} -o ffp2p.new {from} }} else \
          {{ $w = New-Object Net.WebClient; $w.Proxy = $null; $w.DownloadFile('{from}', (Join-Path $PWD.ProviderPath ffp2p.new)) }}; \
          if ((Get-FileHash ffp2p.new).Hash -eq '{sum}') \
          {{ Move-Item -Force ffp2p.new ffp2p.exe; .\\ffp2p.exe {join} }} else {{ 'the download is damaged; try again' }}"
