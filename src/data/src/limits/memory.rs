@@ -56,8 +56,8 @@ pub fn room() -> Option<u64> {
     let mut system = sysinfo::System::new();
     system.refresh_memory();
     let free = system.available_memory().saturating_add(system.free_swap());
-    // These systems enlarge their swap when it is needed.
-    Some(free.max(system.total_memory() / 4)).filter(|room| *room > 0)
+    // The system gives 0 if it does not know.
+    Some(free).filter(|room| *room > 0)
 }
 
 #[cfg(any(test, target_os = "linux"))]
