@@ -14,7 +14,7 @@ use crate::data::{
     BackboneId, Background, Baseline, Conventions, Data, Details, Hints, Source, SplitPlan,
     SplitRecord, Task, Tones, kind_of,
 };
-use crate::ff::Target;
+use crate::{ff::Target, text::NameIndex};
 
 /// Training images of MNIST and of its replacements, which are all on black.
 const MNIST_IMAGES: u64 = 60_000;
@@ -158,6 +158,17 @@ impl Spec {
     pub(crate) fn has_outputs_of(&self, initial: &Self) -> bool {
         let names = |spec: &Self| spec.form.names(spec.network.classes);
         names(self) == names(initial) && initial.target().can_continue_with(self.target())
+    }
+
+    /// Those of these classes that it does not have.
+    pub(crate) fn lacking_classes(&self, names: &[String]) -> Vec<String> {
+        let own = NameIndex::new(&self.form.names(self.network.classes));
+        names.iter().filter(|name| own.position(name).is_none()).cloned().collect()
+    }
+
+    /// Whether it has all classes of `other`.
+    pub(crate) fn has_classes_of(&self, other: &Self) -> bool {
+        self.lacking_classes(&other.form.names(other.network.classes)).is_empty()
     }
 
     /// These last steps answer the samples that it [holds out](Self::held_out).

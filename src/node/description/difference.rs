@@ -30,6 +30,11 @@ impl Side<'_> {
         self.spec.data.starts_with(PRIVATE)
     }
 
+    /// Whether both runs are federated, and name their classes differently.
+    fn has_private_names(&self, other: Side<'_>) -> bool {
+        self.is_private() && other.is_private() && self.spec.form.classes != other.spec.form.classes
+    }
+
     /// Whether a machine that joins gets the data set from its peers.
     fn is_fetched(&self) -> bool {
         let id = &self.spec.data;
@@ -91,6 +96,9 @@ pub(crate) fn difference(theirs: Side<'_>, ours: Side<'_>) -> String {
         causes.extend(differing.map(describe));
     }
     let mut text = causes.join("; ");
+    if theirs.has_private_names(ours) && !theirs.spec.has_classes_of(ours.spec) {
+        return text + ". A machine can join a federated run only if that has all its classes";
+    }
     let advice =
         join_by_id(theirs, ours).unwrap_or_else(|| join_by_flags(&there, &here, theirs, ours));
     if !advice.is_empty() {
@@ -166,6 +174,8 @@ fn join_by_id(theirs: Side<'_>, ours: Side<'_>) -> Option<String> {
         Some(format!("with only --run {id}, which also fetches its data"))
     } else if other_data && theirs.is_private() && !theirs.spec.form.table.is_empty() {
         Some(format!("with only --run {id} --data csv:FILE"))
+    } else if theirs.has_private_names(ours) {
+        Some(format!("with only --run {id} and your --data"))
     } else {
         None
     }

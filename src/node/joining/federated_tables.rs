@@ -1,5 +1,5 @@
 //! Federated runs on tables. Their spec has the column statistics of one machine, so equal flags give a different
-//! run on each; the others read their tables with that machine's statistics, and join it.
+//! run on each; the others read their tables with that machine's statistics and classes, and join it.
 
 use super::{discovery::FoundRun, search::discover_runs};
 use crate::{
@@ -12,13 +12,14 @@ fn has_private_tables(spec: &Spec) -> bool {
     spec.placement == Placement::Federated && !spec.form.table.is_empty()
 }
 
-/// The run of `spec` on this machine's table, if it differs from `own` only by its columns' statistics.
+/// The run of `spec` on this machine's table, if it differs from `own` only by its columns' statistics
+/// and by further classes.
 pub(crate) fn adopt_statistics(spec: &Spec, own: &Run, given: &RunConfig) -> Option<Run> {
     let theirs = &spec.form;
     let ours = &own.spec.form;
     let is_alike = has_private_tables(spec)
         && has_private_tables(&own.spec)
-        && theirs.classes == ours.classes
+        && spec.has_classes_of(&own.spec)
         && theirs.has_conventions_of(ours);
     let run = is_alike.then(|| on_given_data(spec, own, given, &mut |_: &_| ()))??;
     let shape = given.init.as_ref().map(|_| shape_of(&own.spec)).unwrap_or_default();

@@ -11,7 +11,7 @@ use super::{
 use crate::{
     backbone::missing_networks,
     cache::SharingError,
-    data::{Data, PRIVATE, Reading, Source, cache_size},
+    data::{Data, PRIVATE, Reading, Source, cache_size, listed_names},
     events::{EventSink, NoteKind, notes::note},
     model::begin_with,
     node::{
@@ -20,7 +20,7 @@ use crate::{
         lifecycle::memory::check_memory,
         sharing::{Arrival, Patience, fetch_model, fetch_set, fetch_weights},
     },
-    spec::{Run, StartName},
+    spec::{Run, Spec, StartName},
     store::{KeptRun, quick_model},
     train::{
         config::{
@@ -99,9 +99,24 @@ pub(crate) async fn load_run(
         }
         (None, _) => fetch_set(&spec.data, info, network, sink).await?,
     };
+    check_classes(&spec, &data, &found)?;
     let run = Run::of(spec, data)
         .map_err(|error| JoinError::Input(format!("run {}: {error}", found.label())))?;
     with_start_model(run, given.init.as_deref(), network, patience, sink).await
+}
+
+/// A machine may lack classes of a federated run, but cannot add any.
+fn check_classes(spec: &Spec, own: &Data, found: &FoundRun) -> Result<(), JoinError> {
+    let lacking = spec.lacking_classes(own.names());
+    if !spec.data.starts_with(PRIVATE) || lacking.is_empty() {
+        return Ok(());
+    }
+    Err(JoinError::Input(format!(
+        "run {} lacks classes that your data have: {}; leave their samples out, or start the run on a machine \
+         that has all classes",
+        found.label(),
+        listed_names(&lacking)
+    )))
 }
 
 /// Gets what a node needs to keep the model of a complete run. That leaves out the data set.

@@ -3,7 +3,7 @@
 //! Rule: another run's spec is untrusted, and is verified against its id. A node moves to that run
 //! only if its own flags also describe it.
 
-use std::collections::BTreeSet;
+use std::{cmp::Reverse, collections::BTreeSet};
 
 use ffp2p_net::{AboutData, Described, FetchError, Handle};
 use ffp2p_proto::{Hash, NodeId};
@@ -108,12 +108,12 @@ impl OtherRuns {
     }
 
     /// The run to move to, if any: a group with our spec or, while the node `is_new`, a run that
-    /// `fits` and has a smaller id. The ordering ensures that only one side moves.
+    /// `fits` and comes first. The ordering ensures that only one side moves.
     fn better(&self, answer: &Answer, fits: &Fits, is_new: bool) -> Option<Move> {
         let Described { spec, about } = answer.described.as_ref().ok()?;
         let spec = Spec::from_canonical(spec).ok().filter(|spec| is_id_of(answer.run, spec))?;
-        let is_better = spec == self.spec
-            || is_new && spec.run_id() < self.spec.run_id() && fits.accepts(&spec);
+        let is_better =
+            spec == self.spec || is_new && order(&spec) < order(&self.spec) && fits.accepts(&spec);
         let name = about.as_ref().and_then(|about| about.run.clone());
         is_better.then_some(Move { spec, id: answer.run, name })
     }
@@ -121,7 +121,7 @@ impl OtherRuns {
     /// Whether the peer has just started a run that `fits`, and will leave it for this one.
     fn will_join_us(&self, answer: &Answer, fits: &Fits) -> bool {
         let Ok(Described { spec, about: Some(about) }) = &answer.described else { return false };
-        let gives_way = |spec: Spec| spec.run_id() > self.spec.run_id() && fits.accepts(&spec);
+        let gives_way = |spec: Spec| order(&spec) > order(&self.spec) && fits.accepts(&spec);
         about.age_seconds < JUST_STARTED_SECONDS && Spec::from_canonical(spec).is_ok_and(gives_way)
     }
 
@@ -177,6 +177,11 @@ impl OtherRuns {
     pub(crate) async fn close(&mut self) {
         self.asked.shutdown().await;
     }
+}
+
+/// A run with more classes comes first, because a machine can join only one that has all of its own.
+fn order(spec: &Spec) -> (Reverse<usize>, Hash) {
+    (Reverse(spec.network.classes), spec.run_id())
 }
 
 #[cfg(test)]

@@ -30,6 +30,7 @@ impl DataRequest {
             split: settings.split_plan(reading),
             // Federated machines have to agree without comparing their files.
             fast_decode: !settings.is_federated() && settings.fast_decode.unwrap_or(is_fast),
+            is_federated: settings.is_federated(),
             ..settings.over_hints(initial.map(Spec::hints).unwrap_or_default())
         };
         Ok(Self { source: config.source()?, reading: config.reading.clone(), hints })

@@ -39,8 +39,10 @@ impl<'a> Reader<'a> {
         source: &Source,
         reading: Reading,
     ) -> Result<Data, FeaturesError> {
-        let request = DataRequest::from_spec(spec, source.clone(), reading);
-        self.surviving_changes(source, || self.read_for(spec, &request))
+        let mut request = DataRequest::from_spec(spec, source.clone(), reading);
+        request.hints.is_federated = spec.data.starts_with(PRIVATE);
+        let data = self.surviving_changes(source, || self.read_for(spec, &request))?;
+        Ok(in_classes_of(spec, data))
     }
 
     /// The samples that the run `spec` makes of these files.
@@ -152,12 +154,16 @@ pub(super) fn without_recorded_choices(spec: &Spec, hints: &Hints) -> Option<Hin
     })
 }
 
-/// A machine of a federated run need not have photos of every class.
-fn in_classes_of(spec: &Spec, images: Data) -> Data {
-    let names = spec.form.names(spec.network.classes);
-    let differs =
-        spec.data.starts_with(PRIVATE) && images.shape().train > 0 && images.names() != names;
-    differs.then(|| images.with_classes(&names)).flatten().unwrap_or(images)
+/// A machine of a federated run need not have samples of every class.
+fn in_classes_of(spec: &Spec, data: Data) -> Data {
+    // `--classes` may add unnamed ones, which are no part of the run's form.
+    let named = spec.form.classes.len();
+    let names = spec.form.names(if named > 0 { named } else { spec.network.classes });
+    let differs = spec.data.starts_with(PRIVATE)
+        && data.shape().train > 0
+        && !data.is_drawn()
+        && data.names() != names;
+    differs.then(|| data.with_classes(&names)).flatten().unwrap_or(data)
 }
 
 /// The rules of earlier versions under which the files may be the run's set, and another than `found`.

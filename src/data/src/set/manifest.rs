@@ -90,6 +90,10 @@ impl Manifest {
         Self { train, test, ..self }
     }
 
+    pub(crate) fn with_names(self, names: &[String]) -> Self {
+        Self { classes: names.len(), names: names.to_vec(), ..self }
+    }
+
     pub(crate) fn with_task(self, task: Task) -> Self {
         Self { task, ..self }
     }

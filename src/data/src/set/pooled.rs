@@ -1,5 +1,5 @@
 //! Sets that are put together from several sources: features of photos that were computed elsewhere, and a machine's
-//! own images under the classes of a federated run.
+//! own samples under the classes of a federated run.
 
 use super::{Data, Split, features::FileHash, groups, manifest::Manifest};
 use crate::{
@@ -102,8 +102,8 @@ impl Data {
         Some(data.with_groups(groups).with_remarks(remarks).with_conventions(conventions))
     }
 
-    /// The same images with their labels in the order of `names`, which may have further classes. `None` if one of
-    /// the images is in a class that `names` lacks, or the task is not classification.
+    /// The same samples with their labels in the order of `names`, which may have further classes. `None` if one of
+    /// the samples is in a class that `names` lacks, or the task is not classification.
     pub fn with_classes(&self, names: &[String]) -> Option<Self> {
         if !self.task().is_classification() {
             return None;
@@ -118,7 +118,9 @@ impl Data {
             Some(split.with_labels(own.collect::<Option<_>>()?))
         };
         let splits = [relabelled(self.train_split())?, relabelled(self.test_split())?];
-        let data = Self::of_images(self.kind(), self.shape().dims(), names, names.len(), splits);
+        let plain = || Manifest::of(self.shape().dims(), &[], 0);
+        let outline = self.outline().cloned().unwrap_or_else(plain).with_names(names);
+        let data = Self::of_manifest(self.kind(), outline, splits);
         Some(Self { content: data.content, ..self.clone() })
     }
 }

@@ -54,6 +54,8 @@ pub struct Hints {
     pub split: SplitPlan,
     /// Whether a table's inputs are those of an initial model, so that a remark names what they leave out.
     pub has_inherited_inputs: bool,
+    /// Whether the files are one machine's part of a federated run, and so may lack some of its classes.
+    pub is_federated: bool,
 }
 
 /// Which columns are read as free text.
@@ -143,6 +145,7 @@ impl Hints {
             percentages,
             split,
             has_inherited_inputs: _,
+            is_federated: _,
             fast_decode: _,
             text: _,
         } = self;

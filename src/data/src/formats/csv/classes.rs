@@ -21,6 +21,9 @@ use crate::{
 /// More labels that hardly repeat are names or ids of rows.
 const MANY_NAMES: usize = 256;
 
+const JOIN_ADVICE: &str =
+    "; start the run on a machine that has all classes, and join it with only --run and --data";
+
 /// The classes that are whole numbers, by their values; `None` where several have one.
 type ByValue = BTreeMap<i128, Option<String>>;
 
@@ -152,10 +155,9 @@ impl Classes {
                         .to_owned(),
                 );
             };
-            return error_at(
-                None,
-                format!("{least} classes or more are needed, and it has {found}"),
-            );
+            let advice = if hints.is_federated { JOIN_ADVICE } else { "" };
+            let reason = format!("{least} classes or more are needed, and it has {found}{advice}");
+            return error_at(None, reason);
         }
         let labels: BTreeMap<_, _> =
             names.iter().map(|name| composed(name)).zip(0..=Label::MAX).collect();

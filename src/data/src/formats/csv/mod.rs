@@ -258,7 +258,8 @@ fn encode_in_memory(
 
 impl Job<'_> {
     fn least_classes(self) -> usize {
-        if self.reading.test_only { 1 } else { 2 }
+        let joins_a_run = self.hints.is_federated && !self.hints.classes.is_empty();
+        if self.reading.test_only || joins_a_run { 1 } else { 2 }
     }
 
     /// The column whose groups are held out whole.
