@@ -70,6 +70,42 @@ fn a_node_pauses_on_request_and_leaves_no_trace_when_forgotten() {
     assert!(!exists("data/ffp2p/projects") && exists("data/ffp2p/foreign"));
 }
 
+#[test]
+fn a_pause_of_another_host_in_a_shared_home_stays_there() {
+    let home = tempfile::tempdir().unwrap();
+    let ask = |args: &[&str]| said(inside(home.path(), args));
+    let state = home.path().join("state/ffp2p");
+    assert_eq!(ask(&["pause"]).code, 0);
+    // That makes it the pause of another host.
+    fs::write(state.join("host"), "other").unwrap();
+    let theirs = fs::read(state.join("pause")).unwrap();
+    let join = ["join", "--json", "--no-mdns", "--listen=127.0.0.1:0", "--epochs=90000"];
+    let mut node = Node::start(inside(home.path(), &[&join, &RUN[..]].concat()));
+    node.wait("chapter");
+    assert!(ask(&["pause"]).out.contains("reached 1 node"));
+    node.wait_for("pause", |event| event["state"] == "paused");
+    assert_eq!(fs::read(state.join("pause")).unwrap(), theirs);
+    drop(node);
+    assert!(ask(&["forget", "--all"]).code == 0 && !state.exists());
+}
+
+#[test]
+fn a_node_raises_a_low_limit_on_open_files() {
+    let node = crate::support::ffp2p(
+        &[&["join", "--json", "--no-mdns", "--listen=127.0.0.1:0"], &RUN[..]].concat(),
+    );
+    let home = tempfile::tempdir().unwrap();
+    let mut command = Command::new("sh");
+    command.args(["-c", "ulimit -Sn 256; ulimit -Hn 1000; exec \"$@\"", "sh"]);
+    command.arg(node.get_program()).args(node.get_args());
+    command.env("XDG_STATE_HOME", home.path()).env("XDG_RUNTIME_DIR", home.path());
+    let mut node = Node::start(command);
+    node.wait("ready");
+    let limits = fs::read_to_string(format!("/proc/{}/limits", node.child.id())).unwrap();
+    let soft = limits.lines().find_map(|line| line.strip_prefix("Max open files"));
+    assert_eq!(soft.unwrap().split_whitespace().next(), Some("1000"));
+}
+
 /// The files and links below a folder.
 fn files(folder: &Path) -> BTreeSet<PathBuf> {
     let entries = fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path());

@@ -2,7 +2,11 @@
 
 #![cfg(unix)]
 
-use std::path::{Path, PathBuf};
+use std::{
+    io::Read as _,
+    path::{Path, PathBuf},
+    process::{Child, Stdio},
+};
 
 use serde_json::Value;
 use tempfile::TempDir;
@@ -10,7 +14,7 @@ use tempfile::TempDir;
 use crate::support::{
     Node, Outcome, ffp2p,
     lan::{Lan, Wall},
-    said,
+    process, said,
 };
 
 const RUN: &[&str] = &["--threads=1", "--data=digits:200+50", "--layers=784,16", "--epochs=90000"];
@@ -108,4 +112,44 @@ fn firewalls_and_lost_multicast_are_told_apart() {
     assert_eq!(machines.finds(2, &[], ""), ["firewalls-on-both"]);
     machines.lan.firewall(3, Wall::Multicast);
     assert_eq!(machines.finds(3, &[], ""), ["multicast-not-sent", "firewalls-on-both"]);
+}
+
+#[test]
+#[ignore = "long: run by .ci/run"]
+fn a_switch_that_drops_large_packets_is_named() {
+    let Some(lan) = Lan::new(3) else { return };
+    let machines = Machines::new(lan);
+    for (number, own) in [9000, 9000, 1500].into_iter().enumerate() {
+        machines.lan.set_mtu(number, own, 1500);
+    }
+    let _node = machines.join(0, "");
+    assert_eq!(machines.finds(1, &[], ""), ["large-packets-lost"]);
+    // TCP takes the smaller size of its two ends.
+    assert!(machines.finds(2, &[], "").is_empty());
+}
+
+/// A program that holds the port of multicast DNS until its input closes.
+fn hold_multicast_port(lan: &Lan, number: usize) -> Child {
+    let script = "import socket; s = socket.socket(type=socket.SOCK_DGRAM); s.bind(('', 5353)); print(flush=True); input()";
+    let mut command = lan.enter(number);
+    command.args(["python3", "-c", script]).stdin(Stdio::piped()).stdout(Stdio::piped());
+    let mut holder = process::spawn(command.stderr(Stdio::null()));
+    holder.stdout.as_mut().unwrap().read_exact(&mut [0]).unwrap();
+    holder
+}
+
+#[test]
+#[ignore = "long: run by .ci/run"]
+fn a_taken_multicast_port_is_named_unless_the_machines_meet() {
+    let Some(lan) = Lan::new(3) else { return };
+    let holders = [0, 1].map(|number| hold_multicast_port(&lan, number));
+    // Over IPv6, every node announces itself anyway.
+    lan.shell(0, "echo 1 >/proc/sys/net/ipv6/conf/eth0/disable_ipv6");
+    let machines = Machines::new(lan);
+    let _node = machines.join(0, "");
+    assert_eq!(machines.finds(1, &[], ""), ["multicast-port-taken"]);
+    assert!(!machines.finds(2, &[], "").contains(&"nobody".to_owned()));
+    for mut holder in holders {
+        holder.wait().unwrap();
+    }
 }

@@ -107,3 +107,41 @@ fn a_machine_that_sleeps_while_it_reads_is_waited_for() {
     assert_eq!(others[0].wait("done")["model"], model);
     assert_eq!(others[1].wait("saved")["model"], model);
 }
+
+#[test]
+#[ignore = "long: run by .ci/run"]
+fn a_plain_join_finds_the_run_among_container_bridges() {
+    let Some(machines) = Machines::in_a_lan(2) else { return };
+    let bridges = "for n in $(seq 17 46); do echo link add net$n up type veth peer name box$n; echo link set box$n up; \
+                   echo addr add 172.$n.0.1/16 dev net$n; echo addr add fe80::$(($$ % 9999)):$n/64 dev net$n nodad; done | ip -batch -";
+    (0..2).for_each(|number| machines.lan.as_ref().unwrap().shell(number, bridges));
+    machines.local(0, &["pause"]);
+    let mut first = machines.join(0, &["--data=digits:200+50", "--layers=784,16"]);
+    let run = first.wait("ready")["run"].clone();
+    assert_eq!(machines.join(1, &[]).wait("ready")["run"], run);
+}
+
+#[test]
+fn a_federated_table_may_lack_classes_and_cannot_add_any() {
+    let machines = Machines::on_this_host();
+    let data = |labels: &[&str]| {
+        let row = |i: usize| format!("{},{}\n", i * i % 47, labels[i % labels.len()]);
+        let file = machines.folder("tables").join(format!("{}.csv", labels.concat()));
+        fs::write(&file, format!("size,label\n{}", String::from_iter((0..150).map(row)))).unwrap();
+        format!("--data=csv:{}", file.display())
+    };
+    (0..4).for_each(|number| _ = machines.local(number, &["pause"]));
+    let all = data(&["fern", "moss", "reed"]);
+    let mut first = machines.join(0, &[&all, "--placement=federated", "--name=plants"]);
+    let run = first.wait("ready")["run"].clone();
+    let mut same_flags = machines.join(1, &[&data(&["reed", "fern"]), "--placement=federated"]);
+    let mut by_name = machines.join(2, &[&data(&["moss"]), "--run=plants"]);
+    let further = said(machines.command(3, &["join", &data(&["fern", "oak"]), "--run=plants"]));
+    assert!(further.code == 2 && further.err.contains("your data have: oak"), "{further:?}");
+    for node in [&mut same_flags, &mut by_name] {
+        assert_eq!(node.wait("ready")["run"], run);
+    }
+    (0..3).for_each(|number| _ = machines.local(number, &["resume"]));
+    let model = first.wait("done")["model"].clone();
+    assert_eq!(by_name.wait("done")["model"], model);
+}

@@ -237,6 +237,18 @@ impl Lan {
         }
     }
 
+    /// Runs a script on host `number`.
+    pub(crate) fn shell(&self, number: usize, script: &str) {
+        good(script, self.enter(number).args(["sh", "-ec", script]).output()).unwrap();
+    }
+
+    /// Sets the largest packet that a node sends, and the largest that its port of the switch passes.
+    pub(crate) fn set_mtu(&self, number: usize, own: u32, switch: u32) {
+        // A virtual cable lets packets of several segments pass at any size.
+        self.shell(number, &format!("ip link set eth0 mtu {own} gso_max_segs 1"));
+        self.switch.ip(self.is_root, &format!("link set port{number} mtu {switch}")).unwrap();
+    }
+
     /// Makes all cables share one medium of this speed, as on Wi-Fi; false if the test must be skipped.
     pub(crate) fn share_medium(&self, mbit: u32) -> bool {
         let mut script = format!(

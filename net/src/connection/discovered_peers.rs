@@ -2,7 +2,10 @@
 //!
 //! The peer with the smaller id dials first, so that a pair gets a single connection. A restarted peer has
 //! a new id, so retries are limited, unless mDNS still announces the peer.
+//!
+//! Rule: every attempt includes the peer's likeliest address, however many others it has.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::time::Duration;
@@ -12,7 +15,9 @@ use tokio::time::Instant;
 
 use crate::address::{self, shown, without_id};
 use crate::connection::backoff::backoff;
+use crate::connection::dialer::failure::DialFailure;
 use crate::connection::unreachable::{UnreachablePeer, Via};
+use crate::paths::interfaces::{Interfaces, Reach};
 use crate::wire::limits::MAX_ADDRESSES;
 
 const MAX_DISCOVERED: usize = 256;
@@ -36,51 +41,99 @@ const TIE_BREAK: Duration = Duration::from_secs(1);
 
 const FIRST_BACKOFF: Duration = Duration::from_secs(1);
 
+/// An address of a discovered peer.
+#[derive(Debug)]
+struct Address {
+    at: Multiaddr,
+    reach: Reach,
+    /// Whether its mDNS record is alive. libp2p reports a record only once.
+    is_announced: bool,
+    /// Of the latest attempt there.
+    error: Option<String>,
+}
+
 /// A peer discovered by mDNS, the rendezvous folder or peer exchange.
 #[derive(Debug)]
 struct Candidate {
     via: Via,
     /// The oldest first.
-    addresses: Vec<Multiaddr>,
-    /// Those of them whose mDNS records are alive. libp2p reports a record only once.
-    announced: Vec<Multiaddr>,
-    /// The error at each address in the last attempt.
-    errors: Vec<(Multiaddr, String)>,
+    addresses: Vec<Address>,
+    /// Whether it has said what it does.
+    has_answered: bool,
     due: Instant,
     attempts: u32,
 }
 
 impl Candidate {
-    /// A new address replaces the oldest, but only mDNS may replace one that mDNS announces.
-    fn learn(&mut self, address: Multiaddr, via: Via) {
-        let is_announced = via == Via::Mdns;
-        if !self.addresses.contains(&address) {
-            if self.addresses.len() >= MAX_KNOWN_ADDRESSES {
-                let stale = self.addresses.iter().position(|at| !self.announced.contains(at));
-                let Some(oldest) = stale.or(is_announced.then_some(0)) else { return };
-                let oldest = self.addresses.remove(oldest);
-                self.announced.retain(|at| *at != oldest);
+    fn find(&mut self, address: Multiaddr) -> Option<&mut Address> {
+        let at = without_id(address)?;
+        self.addresses.iter_mut().find(|known| known.at == at)
+    }
+
+    fn learn(&mut self, new: Address) {
+        let is_announced = new.is_announced;
+        if let Some(known) = self.find(new.at.clone()) {
+            if known.is_announced || !is_announced {
+                return;
             }
-            self.addresses.push(address.clone());
+            known.is_announced = true;
+        } else if self.addresses.len() < MAX_KNOWN_ADDRESSES || self.make_room(is_announced) {
+            self.addresses.push(new);
         }
-        if is_announced && !self.announced.contains(&address) {
-            self.announced.push(address);
+        if is_announced {
             self.attempts = 0;
         }
     }
 
-    /// The addresses for the next attempt: the latest ones first, then the others in turn.
-    fn next_addresses(&self, own: &[Multiaddr]) -> Vec<Multiaddr> {
-        let all: Vec<_> = self.addresses.iter().filter(|at| !own.contains(at)).cloned().collect();
-        let turns = all.len().div_ceil(MAX_ADDRESSES).max(1);
-        all.rchunks(MAX_ADDRESSES).nth(self.attempts as usize % turns).unwrap_or_default().to_vec()
+    /// Drops the oldest address of the most frequent reach, so that those of containers do not displace the LAN's.
+    /// Only mDNS may displace one that mDNS announces.
+    fn make_room(&mut self, is_for_mdns: bool) -> bool {
+        let alike = |reach| self.addresses.iter().filter(|other| other.reach == reach).count();
+        let all = self.addresses.iter().enumerate();
+        let dropped = all
+            .filter(|(_, known)| is_for_mdns || !known.is_announced)
+            .min_by_key(|(_, known)| (Reverse(alike(known.reach)), known.is_announced));
+        let Some((index, _)) = dropped else { return false };
+        self.addresses.remove(index);
+        true
     }
+
+    /// The addresses that may be dialed: the likeliest first, and of equal ones the latest.
+    fn ranked(&self, own: &[Multiaddr]) -> Vec<&Address> {
+        let all = self.addresses.iter().rev().filter(|known| !own.contains(&known.at));
+        let mut all: Vec<_> = all.collect();
+        all.sort_by_key(|known| (known.reach, !known.is_announced));
+        all
+    }
+
+    /// The addresses for the next attempt: the likeliest, and the others in turn.
+    fn next_addresses(&self, own: &[Multiaddr]) -> Vec<Multiaddr> {
+        let ranked = self.ranked(own);
+        let Some((best, others)) = ranked.split_first() else { return Vec::new() };
+        let mut turns = others.chunks(MAX_ADDRESSES - 1);
+        let turn = turns.nth(self.attempts as usize % turns.len().max(1)).unwrap_or_default();
+        [best].into_iter().chain(turn).map(|known| known.at.clone()).collect()
+    }
+
+    /// Its likeliest address, if mDNS announces it, and it has neither answered nor failed there.
+    fn awaited_at(&self, own: &[Multiaddr]) -> Option<&Multiaddr> {
+        if self.has_answered || !self.addresses.iter().any(|known| known.is_announced) {
+            return None;
+        }
+        let best = *self.ranked(own).first()?;
+        best.error.is_none().then_some(&best.at)
+    }
+}
+
+fn reach(interfaces: &Interfaces, at: &Multiaddr) -> Reach {
+    address::socket(at).map_or(Reach::Routed, |at| interfaces.reach(at.ip()))
 }
 
 #[derive(Debug)]
 pub(crate) struct DiscoveredPeers {
     own: PeerId,
     own_addresses: Vec<Multiaddr>,
+    interfaces: Interfaces,
     discovered: BTreeMap<PeerId, Candidate>,
     blocked: BTreeSet<PeerId>,
     /// No dial starts before this time.
@@ -96,6 +149,7 @@ impl DiscoveredPeers {
         Self {
             own,
             own_addresses: Vec::new(),
+            interfaces: Interfaces::default(),
             discovered: BTreeMap::new(),
             blocked: BTreeSet::new(),
             begin: None,
@@ -108,6 +162,14 @@ impl DiscoveredPeers {
     /// a container bridge.
     pub(crate) fn listening(&mut self, own_addresses: Vec<Multiaddr>) {
         self.own_addresses = own_addresses;
+    }
+
+    /// Sets our interfaces, by which the addresses of peers are ranked.
+    pub(crate) fn set_interfaces(&mut self, interfaces: Interfaces) {
+        for known in self.discovered.values_mut().flat_map(|entry| &mut entry.addresses) {
+            known.reach = reach(&interfaces, &known.at);
+        }
+        self.interfaces = interfaces;
     }
 
     pub(crate) fn add(
@@ -128,20 +190,14 @@ impl DiscoveredPeers {
             self.discovered.remove(&listed);
         }
         let due = now + self.tie_break(&peer);
-        let new = Candidate {
-            via,
-            addresses: vec![],
-            announced: vec![],
-            errors: vec![],
-            due,
-            attempts: 0,
-        };
+        let new = Candidate { via, addresses: vec![], has_answered: false, due, attempts: 0 };
         let entry = self.discovered.entry(peer).or_insert(new);
         if entry.via == Via::Peer {
             entry.via = via;
         }
-        for address in addresses.into_iter().filter_map(without_id) {
-            entry.learn(address, via);
+        for at in addresses.into_iter().filter_map(without_id) {
+            let reach = reach(&self.interfaces, &at);
+            entry.learn(Address { at, reach, is_announced: via == Via::Mdns, error: None });
         }
     }
 
@@ -163,8 +219,9 @@ impl DiscoveredPeers {
             return Vec::new();
         }
         let mut due = Vec::new();
-        self.discovered
-            .retain(|_, entry| entry.attempts < MAX_ATTEMPTS || !entry.announced.is_empty());
+        self.discovered.retain(|_, entry| {
+            entry.attempts < MAX_ATTEMPTS || entry.addresses.iter().any(|known| known.is_announced)
+        });
         if self.window_start.is_none_or(|since| now >= since + Duration::from_secs(1)) {
             self.window_start = Some(now);
             self.indirect_dials = 0;
@@ -173,8 +230,11 @@ impl DiscoveredPeers {
         let mut all: Vec<_> = self.discovered.iter_mut().collect();
         all.sort_by_key(|(_, entry)| entry.attempts);
         for (peer, entry) in all {
+            if now < entry.due || connected(peer) {
+                continue;
+            }
             let elsewhere = entry.next_addresses(&self.own_addresses);
-            if now >= entry.due && !connected(peer) && !elsewhere.is_empty() {
+            if !elsewhere.is_empty() {
                 if entry.via == Via::Peer {
                     if self.indirect_dials + elsewhere.len() > MAX_INDIRECT_DIALS {
                         continue;
@@ -199,23 +259,33 @@ impl DiscoveredPeers {
             if entry.via != Via::Peer {
                 entry.via = Via::Met;
             }
-            entry.errors.clear();
+            entry.addresses.iter_mut().for_each(|known| known.error = None);
             entry.attempts = 0;
         }
     }
 
-    pub(crate) fn failed(&mut self, peer: &PeerId, errors: Vec<(Multiaddr, String)>) {
+    /// Notes that a connected peer has said what it does.
+    pub(crate) fn answered(&mut self, peer: &PeerId) {
         if let Some(entry) = self.discovered.get_mut(peer) {
-            let known = |(at, error)| without_id(at).map(|at| (at, error));
-            entry.errors = errors.into_iter().filter_map(known).take(MAX_ADDRESSES).collect();
+            entry.has_answered = true;
+        }
+    }
+
+    pub(crate) fn failed(&mut self, peer: &PeerId, errors: Vec<(Multiaddr, String)>) {
+        let Some(entry) = self.discovered.get_mut(peer) else { return };
+        for (at, error) in errors {
+            if let Some(known) = entry.find(at) {
+                known.error = Some(error);
+            }
         }
     }
 
     /// Handles the expiry of an mDNS record.
     pub(crate) fn expired(&mut self, peer: &PeerId, address: Multiaddr) {
         let Some(entry) = self.discovered.get_mut(peer) else { return };
-        let plain = without_id(address.clone());
-        entry.announced.retain(|at| Some(at) != plain.as_ref());
+        if let Some(known) = entry.find(address.clone()) {
+            known.is_announced = false;
+        }
         if entry.via == Via::Mdns {
             self.remove_address(peer, address);
         }
@@ -225,9 +295,7 @@ impl DiscoveredPeers {
         let (Some(entry), address) = (self.discovered.get_mut(peer), without_id(address)) else {
             return;
         };
-        entry.addresses.retain(|at| Some(at) != address.as_ref());
-        entry.announced.retain(|at| Some(at) != address.as_ref());
-        entry.errors.retain(|(at, _)| Some(at) != address.as_ref());
+        entry.addresses.retain(|known| Some(&known.at) != address.as_ref());
         if entry.addresses.is_empty() {
             self.discovered.remove(peer);
         }
@@ -243,7 +311,7 @@ impl DiscoveredPeers {
 
     pub(crate) fn ips_of(&self, peer: &PeerId) -> Vec<IpAddr> {
         let addresses = self.discovered.get(peer).into_iter().flat_map(|entry| &entry.addresses);
-        addresses.filter_map(address::socket).map(|at| at.ip()).collect()
+        addresses.filter_map(|known| address::socket(&known.at)).map(|at| at.ip()).collect()
     }
 
     pub(crate) fn forget(&mut self, peer: &PeerId) {
@@ -263,20 +331,27 @@ impl DiscoveredPeers {
     fn is_on_this_host(&self, entry: &Candidate) -> bool {
         let ip = |at: &Multiaddr| address::socket(at).map(|at| at.ip());
         let is_own = |at| self.own_addresses.iter().any(|own| ip(own) == ip(at));
-        entry.via != Via::Met && entry.addresses.iter().all(is_own)
+        entry.via != Via::Met && entry.addresses.iter().all(|known| is_own(&known.at))
     }
 
-    /// The unreachable peers, those discovered by mDNS first.
+    /// `None` if the peer is not awaited, and no attempt has failed since it was last connected.
+    fn outcome(&self, entry: &Candidate) -> Option<UnreachablePeer> {
+        let (via, tried) = match entry.awaited_at(&self.own_addresses) {
+            Some(at) => (Via::Mdns, vec![(shown(at), DialFailure::Pending.to_string())]),
+            None => {
+                let failure = |known: &Address| Some((shown(&known.at), known.error.clone()?));
+                let all = entry.ranked(&self.own_addresses).into_iter().filter_map(failure);
+                (entry.via, all.take(MAX_ADDRESSES).collect())
+            }
+        };
+        let via = if self.is_on_this_host(entry) { Via::Rendezvous } else { via };
+        (!tried.is_empty()).then_some(UnreachablePeer { via, tried })
+    }
+
+    /// The peers that are not reached, or not yet; those discovered by mDNS first.
     pub(crate) fn unreached(&self) -> Vec<UnreachablePeer> {
-        let mut all: Vec<_> = self
-            .discovered
-            .values()
-            .filter(|entry| !entry.errors.is_empty())
-            .map(|entry| UnreachablePeer {
-                via: if self.is_on_this_host(entry) { Via::Rendezvous } else { entry.via },
-                tried: entry.errors.iter().map(|(at, why)| (shown(at), why.clone())).collect(),
-            })
-            .collect();
+        let mut all: Vec<_> =
+            self.discovered.values().filter_map(|entry| self.outcome(entry)).collect();
         all.sort_by_key(|peer| peer.via != Via::Mdns);
         all
     }

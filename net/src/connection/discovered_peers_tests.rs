@@ -98,6 +98,7 @@ fn errors_are_kept_until_the_peer_connects_or_expires() {
         UnreachablePeer { via: Via::Mdns, tried: vec![("127.0.0.1:4001".into(), "x".into())] };
     assert_eq!(discovered.unreached(), [missing]);
     discovered.connected(&large);
+    discovered.answered(&large);
     assert!(discovered.unreached().is_empty());
     discovered.expired(&large, full.clone());
     fail(&mut discovered);
@@ -194,4 +195,42 @@ fn every_new_address_is_dialed_after_any_number_of_moves() {
         assert!((1..=10).all(|host| dialed.contains(&at(host))), "{network}: {dialed:?}");
         discovered.connected(&large);
     }
+}
+
+#[test]
+fn the_lan_is_dialed_first_however_many_containers_a_peer_has() {
+    let (small, large) = ids();
+    let lan: Multiaddr = "/ip4/10.0.0.2/tcp/4477".parse().unwrap();
+    let bridge = |number| format!("/ip6/fe80::{number}/tcp/4477").parse::<Multiaddr>().unwrap();
+    for (before, after) in [(0, 200), (5, 30), (100, 100), (200, 0)] {
+        let mut now = Instant::now();
+        let mut discovered = DiscoveredPeers::new(small);
+        let all = (0..before).map(bridge).chain([lan.clone()]);
+        discovered.add(large, Via::Mdns, all.chain((before..before + after).map(bridge)), now);
+        for _ in 0..5 {
+            assert_eq!(discovered.due(now, |_| false)[0].1[0], lan, "{before} and {after}");
+            now += 2 * MAX_BACKOFF;
+        }
+    }
+}
+
+#[test]
+fn a_heard_peer_is_awaited_until_it_answers_or_its_likeliest_address_fails() {
+    let (small, large) = ids();
+    let now = Instant::now();
+    let [bridge, lan] = ["/ip6/fe80::1/tcp/1", "/ip4/10.0.0.2/tcp/1"].map(|at| at.parse().unwrap());
+    let awaited =
+        |table: &DiscoveredPeers| Some(table.unreached().first()?.awaited_at()?.to_owned());
+    let mut table = DiscoveredPeers::new(small);
+    for (at, shown) in [(bridge, "[fe80::1]:1"), (lan, "10.0.0.2:1")] {
+        table.add(large, Via::Mdns, [Multiaddr::clone(&at)], now);
+        assert_eq!(awaited(&table).as_deref(), Some(shown));
+        assert_eq!(table.unreached()[0].behind_firewall(), None);
+        table.failed(&large, vec![(at, "timed out".to_owned())]);
+        assert_eq!(awaited(&table), None);
+    }
+    table.connected(&large);
+    assert!(awaited(&table).is_some());
+    table.answered(&large);
+    assert!(table.unreached().is_empty());
 }

@@ -43,6 +43,8 @@ impl Listening {
         listen: &Listen,
         swarm: &mut Swarm<Behaviour>,
     ) -> Result<(Self, EarlyEvents), StartError> {
+        #[cfg(unix)]
+        allow_more_sockets();
         let claims = match listen {
             Listen::Everywhere(port) => claim_everywhere(*port).map_err(StartError::no_listener)?,
             Listen::At(addresses) => {
@@ -96,6 +98,22 @@ impl Listening {
     /// Whether the node listens on every interface.
     pub(crate) fn is_everywhere(&self) -> bool {
         self.sockets.iter().any(|(_, at)| at.ip().is_unspecified())
+    }
+}
+
+/// Raises this process's limit on open files. macOS begins with 256, which two full rooms exceed.
+#[cfg(unix)]
+fn allow_more_sockets() {
+    use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+    /// For all connections and dials, and two sockets of multicast DNS for each address. macOS refuses over 10,240.
+    const OPEN_FILES: u64 = 8192;
+
+    let limit = getrlimit(Resource::Nofile);
+    let wanted = limit.maximum.map_or(OPEN_FILES, |maximum| maximum.min(OPEN_FILES));
+    if limit.current.is_some_and(|current| current < wanted)
+        && let Err(error) = setrlimit(Resource::Nofile, Rlimit { current: Some(wanted), ..limit })
+    {
+        tracing::debug!("the limit on open files stays: {error}");
     }
 }
 

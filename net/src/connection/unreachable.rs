@@ -40,6 +40,12 @@ impl UnreachablePeer {
             && self.tried.iter().all(|(_, why)| DialFailure::from_report(why) == Some(failure))
     }
 
+    /// Its likeliest address, if it has neither answered nor failed there.
+    pub(crate) fn awaited_at(&self) -> Option<&str> {
+        let (at, _) = self.tried.first()?;
+        self.always_failed_with(DialFailure::Pending).then_some(at)
+    }
+
     /// An address of a live peer, if this host has no route to any of them.
     pub(crate) fn without_route(&self) -> Option<&str> {
         let (at, _) = self.tried.first().filter(|_| self.via == Via::Mdns)?;
@@ -48,7 +54,8 @@ impl UnreachablePeer {
 
     /// The port to open on a live peer that seems to be firewalled.
     pub(crate) fn behind_firewall(&self) -> Option<&str> {
-        let (at, _) = self.tried.first().filter(|_| self.via == Via::Mdns && !self.has_left())?;
+        let is_blocked = self.via == Via::Mdns && !self.has_left() && self.awaited_at().is_none();
+        let (at, _) = self.tried.first().filter(|_| is_blocked)?;
         at.rsplit_once(':').map(|(_, port)| port)
     }
 }

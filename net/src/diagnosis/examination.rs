@@ -1,10 +1,12 @@
-//! Tests interfaces, multicast, and connectivity to nearby nodes in both directions.
+//! Tests interfaces, multicast, connectivity to nearby nodes in both directions, and whether large packets reach them.
 //!
 //! Other nodes get to dial first: that is the only way to test inbound connectivity.
 
+use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
+use futures::future::join_all;
 use tokio::net::TcpStream;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout, timeout_at};
@@ -17,6 +19,8 @@ use crate::discovery::multicast::{Echo, echo};
 use crate::discovery::report::{Met, Report};
 use crate::error::{StartError, plain};
 use crate::io::transport::DIAL_TIMEOUT;
+use crate::paths::interfaces::Interfaces;
+use crate::paths::probe::packet_limit;
 use crate::start::spawn_searcher;
 
 /// Time for other nodes to discover and dial this one; they query every two seconds.
@@ -56,12 +60,15 @@ pub async fn examine(config: Config) -> Result<Diagnosis, StartError> {
     let report = handle.report().await;
     handle.shutdown().await;
     let report = report.ok_or_else(|| StartError::Setup("the node ended early".to_owned()))?;
-    let ips: Vec<IpAddr> = interfaces.iter().map(|interface| interface.ip).collect();
+    let own = interfaces.iter().map(|interface| SocketAddr::new(interface.ip, 0));
+    let ips: Vec<_> =
+        Interfaces::read().best_first(own.collect()).iter().map(SocketAddr::ip).collect();
     let echoes =
         move || [IpAddr::is_ipv4, IpAddr::is_ipv6].map(|is| echo(ips.iter().copied().filter(is)));
     let multicast = tokio::task::spawn_blocking(echoes).await.unwrap_or_default();
     let neighbours = try_ports(&report.met).await;
-    let findings = findings(&interfaces, &multicast, &report, &neighbours);
+    let limits = packet_limits(&report).await;
+    let findings = findings(&interfaces, &multicast, &report, &neighbours, &limits);
     Ok(Diagnosis { interfaces, multicast, report, neighbours, findings })
 }
 
@@ -95,6 +102,18 @@ async fn try_ports(met: &[Met]) -> Vec<Neighbour> {
         }
     }
     neighbours
+}
+
+/// The nodes that large packets do not reach, each with the bytes that do. Even a greeting may be too large, so this
+/// includes the nodes that have not answered.
+async fn packet_limits(report: &Report) -> Vec<(SocketAddr, usize)> {
+    let met = report.met.iter().filter_map(|met| port_of(met).or(met.listens.first().copied()));
+    let silent = report.unreached.iter().filter_map(|peer| peer.tried.first()).map(|(at, _)| at);
+    let given = report.peers.iter().map(|(at, _)| at);
+    let all: BTreeSet<_> =
+        met.chain(silent.chain(given).filter_map(|at| at.parse().ok())).collect();
+    let test = async |at| Some((at, packet_limit(at).await?));
+    join_all(all.into_iter().take(MAX_TRIED).map(test)).await.into_iter().flatten().collect()
 }
 
 async fn try_port(at: SocketAddr) -> Result<(), String> {

@@ -8,7 +8,7 @@ use crate::access::refusal::Refusal;
 use crate::connection::dialer::failure::DialFailure;
 use crate::connection::unreachable::{UnreachablePeer, Via};
 use crate::discovery::multicast::Echo;
-use crate::discovery::report::{MdnsReport, Report};
+use crate::discovery::report::{MdnsReport, PORT_TAKEN, Report};
 
 /// A connectivity problem.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -40,6 +40,10 @@ pub enum Finding {
     CopiedIdentity(IpAddr),
     /// No other node was found.
     Nobody,
+    /// Another program holds the port of multicast DNS.
+    MulticastPortTaken,
+    /// Small packets reach the node at this address, with at least so many bytes, and large ones do not.
+    LargePacketsLost(String, usize),
 }
 
 impl Finding {
@@ -60,6 +64,8 @@ impl Finding {
             Self::Refused(_, why) => why.code(),
             Self::CopiedIdentity(_) => "copied-identity",
             Self::Nobody => "nobody",
+            Self::MulticastPortTaken => "multicast-port-taken",
+            Self::LargePacketsLost(..) => "large-packets-lost",
         }
     }
 
@@ -99,7 +105,8 @@ impl fmt::Display for Finding {
             ),
             Self::FirewallHere(port) => write!(
                 f,
-                "nodes were heard, and none could connect to this machine: let TCP {port} in here"
+                "nodes were heard, and none could connect to this machine: let TCP {port} in here. If it \
+                 is open, they hear no multicast: run `ffp2p doctor` there"
             ),
             Self::FirewallThere(at) => write!(
                 f,
@@ -128,6 +135,17 @@ impl fmt::Display for Finding {
             Self::Nobody => f.write_str(
                 "no other node was heard; if one runs, try its address: `ffp2p doctor --peer HOST:PORT`",
             ),
+            Self::MulticastPortTaken => write!(
+                f,
+                "{PORT_TAKEN}, so this machine hears no multicast: end that program (`ss -ulpn` or \
+                 `lsof -i UDP:5353` names it), or name a node with --peer HOST:PORT"
+            ),
+            Self::LargePacketsLost(at, passing) => write!(
+                f,
+                "{at} answers packets with {passing} bytes, but large packets are lost on the way, so transfers \
+                 stall: a switch or a tunnel has a smaller MTU than the two machines. Turn jumbo frames off on \
+                 them, or lower their MTU, or raise that of the switch"
+            ),
         }
     }
 }
@@ -137,6 +155,7 @@ pub(super) fn findings(
     multicast: &[Option<Echo>; 2],
     report: &Report,
     neighbours: &[Neighbour],
+    packet_limits: &[(SocketAddr, usize)],
 ) -> Vec<Finding> {
     if interfaces.is_empty() {
         return vec![Finding::NoNetwork];
@@ -144,18 +163,26 @@ pub(super) fn findings(
     let mut found: Vec<_> = report.copies.iter().copied().map(Finding::CopiedIdentity).collect();
     let refused = report.refused.iter().cloned();
     found.extend(refused.map(|(at, why)| Finding::Refused(at, why)));
+    let narrow = packet_limits.iter();
+    found.extend(narrow.map(|(at, passing)| Finding::LargePacketsLost(at.to_string(), *passing)));
     let own = own_multicast(multicast, report);
     let hears = own.is_none() && report.mdns != MdnsReport::Off;
     found.extend(own);
-    found.extend(report.unreached.iter().filter_map(unreached));
-    let is_refused = |at: &str| report.refused.iter().any(|(refused, _)| refused == at);
-    for (at, why) in report.peers.iter().filter(|(at, _)| !is_refused(at)) {
+    let is_explained = |at: &str| {
+        report.refused.iter().any(|(refused, _)| refused == at)
+            || packet_limits.iter().any(|(narrow, _)| narrow.to_string() == at)
+    };
+    let others = report.unreached.iter();
+    let others = others.filter(|peer| !peer.tried.iter().any(|(at, _)| is_explained(at)));
+    found.extend(others.filter_map(unreached));
+    for (at, why) in report.peers.iter().filter(|(at, _)| !is_explained(at)) {
         found.extend(why.as_ref().map(|why| not_reached(at, why, false)));
     }
     found.extend(neighbours.iter().filter_map(|neighbour| one_way(neighbour, hears)));
     let port = report.listening.first().map_or(0, SocketAddr::port);
     let heard = || neighbours.iter().filter(|neighbour| neighbour.met.heard);
     if heard().next().is_some()
+        && packet_limits.is_empty()
         && !neighbours.iter().any(|neighbour| neighbour.met.came)
         && report.peers.is_empty()
     {
@@ -169,7 +196,14 @@ pub(super) fn findings(
 
 /// A local multicast problem. One working IP version is enough.
 fn own_multicast(multicast: &[Option<Echo>; 2], report: &Report) -> Option<Finding> {
-    if report.mdns == MdnsReport::Off || multicast.contains(&Some(Echo::Heard)) {
+    if report.mdns == MdnsReport::Off {
+        return None;
+    }
+    let has_heard = matches!(report.mdns, MdnsReport::Heard(1..));
+    if !has_heard && multicast.iter().flatten().any(Echo::is_port_taken) {
+        return Some(Finding::MulticastPortTaken);
+    }
+    if multicast.contains(&Some(Echo::Heard)) {
         return None;
     }
     let failed = multicast.iter().flatten().find_map(|echo| match echo {
@@ -196,7 +230,9 @@ fn not_reached(at: &str, why: &str, heard: bool) -> Finding {
         Some(DialFailure::NoRoute) => Finding::OtherSubnet(at),
         Some(DialFailure::TimedOut) if heard => Finding::FirewallsOnBoth(at),
         Some(DialFailure::Refused) => Finding::NobodyThere(at),
-        Some(DialFailure::TimedOut) | None => Finding::NotReached(at, why.to_owned()),
+        Some(DialFailure::TimedOut | DialFailure::Pending) | None => {
+            Finding::NotReached(at, why.to_owned())
+        }
     }
 }
 
@@ -229,7 +265,7 @@ mod tests {
 
     fn codes(report: &Report, multicast: Echo) -> Vec<&'static str> {
         let own = Interface { name: "eth0".to_owned(), ip: [10, 0, 0, 7].into(), prefix: 24 };
-        let found = findings(&[own], &[Some(multicast), None], report, &[]);
+        let found = findings(&[own], &[Some(multicast), None], report, &[], &[]);
         found.iter().map(Finding::code).collect()
     }
 
@@ -242,6 +278,7 @@ mod tests {
         };
         assert_eq!(codes(&report(), Echo::Heard), ["nobody"]);
         assert_eq!(codes(&report(), Echo::Silent), ["multicast-not-heard"]);
+        assert_eq!(codes(&report(), Echo::Failed(PORT_TAKEN.to_owned())), ["multicast-port-taken"]);
         let version = with(Refusal::OtherVersion("0.0.9".to_owned()));
         assert_eq!(codes(&version, Echo::Heard), ["other-version"]);
         let old = with(Refusal::Handshake(Rejection::OtherVersion));
@@ -249,6 +286,6 @@ mod tests {
         assert_eq!(given("connection refused"), ["nobody-there"]);
         assert_eq!(given("network is unreachable"), ["other-subnet"]);
         assert_eq!(given("timed out"), ["not-reached"]);
-        assert_eq!(findings(&[], &[None, None], &report(), &[]), [Finding::NoNetwork]);
+        assert_eq!(findings(&[], &[None, None], &report(), &[], &[]), [Finding::NoNetwork]);
     }
 }

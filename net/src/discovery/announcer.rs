@@ -1,11 +1,11 @@
-//! Sends unsolicited mDNS responses over IPv6 on every interface.
+//! Sends unsolicited mDNS responses where libp2p does not answer queries. It accepts responses that it never asked for.
 //!
-//! Over IPv6, libp2p's mDNS uses only the default interface, which may be a container bridge. It
-//! does accept responses that it never asked for.
+//! Over IPv6, libp2p's mDNS uses only the default interface, which may be a container bridge. Over IPv4, it is silent
+//! if another program holds its port.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::io;
-use std::net::{IpAddr, Ipv6Addr, SocketAddr, SocketAddrV6};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr, SocketAddrV6, UdpSocket};
 use std::time::Duration;
 
 use libp2p::{Multiaddr, PeerId};
@@ -13,7 +13,8 @@ use socket2::{Domain, Socket, Type};
 use tokio::time::Instant;
 
 use crate::address;
-use crate::discovery::multicast::{GROUP_6, PORT};
+use crate::discovery::multicast::{GROUP_4, GROUP_6, PORT, is_port_taken};
+use crate::paths::interfaces::Interfaces;
 
 /// First pause between announcements; it doubles up to the room's.
 const FIRST_PAUSE: Duration = Duration::from_millis(500);
@@ -32,7 +33,10 @@ const SERVICE: [&str; 3] = ["_p2p", "_udp", "local"];
 #[derive(Debug)]
 pub(crate) struct Announcer {
     peer: PeerId,
-    socket: Socket,
+    /// `None` if IPv6 is unavailable.
+    socket: Option<Socket>,
+    /// Whether another program held the port when the node began. libp2p does not try again.
+    is_deaf: bool,
     /// Interfaces on which the group is joined, so that libp2p's sockets receive their packets.
     joined: BTreeSet<u32>,
     due: Instant,
@@ -40,12 +44,12 @@ pub(crate) struct Announcer {
 }
 
 impl Announcer {
-    /// `None` if IPv6 is unavailable.
-    pub(crate) fn open(peer: PeerId, now: Instant) -> Option<Self> {
-        let socket = Socket::new(Domain::IPV6, Type::DGRAM, None).ok()?;
-        socket.set_nonblocking(true).ok()?;
-        socket.set_multicast_hops_v6(255).ok()?;
-        Some(Self { peer, socket, joined: BTreeSet::new(), due: now, pause: FIRST_PAUSE })
+    pub(crate) fn open(peer: PeerId, now: Instant) -> Self {
+        let socket = Socket::new(Domain::IPV6, Type::DGRAM, None).ok().filter(|socket| {
+            socket.set_nonblocking(true).is_ok() && socket.set_multicast_hops_v6(255).is_ok()
+        });
+        let is_deaf = is_port_taken(Ipv4Addr::UNSPECIFIED.into());
+        Self { peer, socket, is_deaf, joined: BTreeSet::new(), due: now, pause: FIRST_PAUSE }
     }
 
     /// Announces our listen addresses, if that is due.
@@ -64,47 +68,37 @@ impl Announcer {
         self.pause = (2 * self.pause).min(longest_pause);
         let ttl = LIFETIME * longest_pause.as_secs() as u32;
         let here: Vec<_> = here.filter_map(address::socket).collect();
-        match interfaces() {
-            Ok(all) => all.iter().take(MAX_INTERFACES).for_each(|(index, own)| {
-                if let Err(error) = self.announce_on(*index, own, &here, ttl) {
-                    tracing::debug!(index, "not announced: {error}");
-                }
-            }),
-            Err(error) => tracing::debug!("not announced: {error}"),
+        for (index, own) in Interfaces::read().links().into_iter().take(MAX_INTERFACES) {
+            let (ipv4, ipv6): (Vec<_>, Vec<_>) =
+                here.iter().filter(|at| own.contains(&at.ip())).partition(|at| at.is_ipv4());
+            let joins = own.iter().any(IpAddr::is_ipv6);
+            let sent = if joins { self.announce_by_ipv6(index, &ipv6, ttl) } else { Ok(()) };
+            if let Err(error) = sent.and(self.announce_by_ipv4(&ipv4, ttl)) {
+                tracing::debug!(index, "not announced: {error}");
+            }
         }
     }
 
-    fn announce_on(
-        &mut self,
-        index: u32,
-        own: &[Ipv6Addr],
-        here: &[SocketAddr],
-        ttl: u32,
-    ) -> io::Result<()> {
+    fn announce_by_ipv6(&mut self, index: u32, here: &[&SocketAddr], ttl: u32) -> io::Result<()> {
+        let Some(socket) = &self.socket else { return Ok(()) };
         if self.joined.insert(index) {
-            self.socket.join_multicast_v6(&GROUP_6, index)?;
+            socket.join_multicast_v6(&GROUP_6, index)?;
         }
-        let ours = |at: &&SocketAddr| matches!(at.ip(), IpAddr::V6(ip) if own.contains(&ip));
-        let announced: Vec<_> = here.iter().filter(ours).take(MAX_ANNOUNCED).collect();
-        if announced.is_empty() {
+        if here.is_empty() {
             return Ok(());
         }
         let to = SocketAddrV6::new(GROUP_6, PORT, 0, index);
-        self.socket.send_to(&packet(self.peer, &announced, ttl), &to.into()).map(drop)
+        let announced = &here[..here.len().min(MAX_ANNOUNCED)];
+        socket.send_to(&packet(self.peer, announced, ttl), &to.into()).map(drop)
     }
-}
 
-/// IPv6 addresses by interface index.
-fn interfaces() -> io::Result<BTreeMap<u32, Vec<Ipv6Addr>>> {
-    let mut all: BTreeMap<_, Vec<_>> = BTreeMap::new();
-    for interface in if_addrs::get_if_addrs()? {
-        if let (IpAddr::V6(ip), Some(index)) = (interface.ip(), interface.index)
-            && !ip.is_loopback()
-        {
-            all.entry(index).or_default().push(ip);
-        }
+    /// The receiver takes the sender's address for the announced one, so each needs a socket of its own.
+    fn announce_by_ipv4(&self, here: &[&SocketAddr], ttl: u32) -> io::Result<()> {
+        let Some(at) = here.first().filter(|_| self.is_deaf) else { return Ok(()) };
+        let socket = UdpSocket::bind((at.ip(), 0))?;
+        socket.set_nonblocking(true)?;
+        socket.send_to(&packet(self.peer, &[at], ttl), (GROUP_4, PORT)).map(drop)
     }
-    Ok(all)
 }
 
 /// An mDNS response: one PTR record, and a TXT record per address.

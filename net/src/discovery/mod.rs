@@ -47,7 +47,7 @@ impl Discovery {
             None => None,
         };
         Ok(Self {
-            announcer: if config.mdns { Announcer::open(peer, Instant::now()) } else { None },
+            announcer: config.mdns.then(|| Announcer::open(peer, Instant::now())),
             querier: config.mdns.then(|| Querier::new(Instant::now())),
             neighbours,
         })

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use socket2::{Domain, Socket, Type};
 
-use crate::discovery::report::{MdnsReport, Report};
+use crate::discovery::report::{MdnsReport, PORT_TAKEN, Report};
 use crate::error::plain;
 
 /// The port of multicast DNS.
@@ -25,6 +25,9 @@ pub(super) const QUERY: &[u8] =
 
 /// Timeout for the echo, which normally takes microseconds.
 const ECHO: Duration = Duration::from_millis(250);
+
+/// Addresses that are tested, the likeliest first. A host with containers has hundreds.
+const MAX_TESTED: usize = 8;
 
 /// Maximum unrelated packets to skip.
 const MAX_OTHERS: usize = 64;
@@ -47,10 +50,20 @@ pub enum Echo {
     Failed(String),
 }
 
+impl Echo {
+    pub(crate) fn is_port_taken(&self) -> bool {
+        matches!(self, Self::Failed(why) if why == PORT_TAKEN)
+    }
+}
+
 /// The best result over our addresses; `None` if all are loopback. Blocks briefly.
 pub(crate) fn echo(own: impl IntoIterator<Item = IpAddr>) -> Option<Echo> {
     let mut worst = None;
-    for ip in own.into_iter().filter(|ip| !ip.is_loopback()) {
+    for ip in own.into_iter().filter(|ip| !ip.is_loopback()).take(MAX_TESTED) {
+        if is_port_taken(ip) {
+            worst = Some(Echo::Failed(PORT_TAKEN.to_owned()));
+            continue;
+        }
         match echo_at(ip) {
             Ok(true) => return Some(Echo::Heard),
             Ok(false) => worst = Some(Echo::Silent),
@@ -82,22 +95,41 @@ pub(crate) fn with_echo(mut report: Report) -> Report {
     report
 }
 
-fn echo_at(ip: IpAddr) -> io::Result<bool> {
-    let everywhere = match ip {
+fn everywhere(like: IpAddr) -> IpAddr {
+    match like {
         IpAddr::V4(_) => IpAddr::V4(Ipv4Addr::UNSPECIFIED),
         IpAddr::V6(_) => IpAddr::V6(Ipv6Addr::UNSPECIFIED),
-    };
+    }
+}
+
+/// Opens the port as libp2p does, for the IP version of `like`.
+fn open_port(like: IpAddr) -> io::Result<Socket> {
+    let at = SocketAddr::new(everywhere(like), PORT);
+    let socket = Socket::new(Domain::for_address(at), Type::DGRAM, None)?;
+    socket.set_reuse_address(true)?;
+    #[cfg(unix)]
+    socket.set_reuse_port(true)?;
+    socket.bind(&at.into())?;
+    Ok(socket)
+}
+
+/// Whether another program holds the port for the IP version of `like`, and does not share it.
+pub(super) fn is_port_taken(like: IpAddr) -> bool {
+    open_port(like).is_err_and(|error| {
+        // That is how Windows refuses a port which is held exclusively.
+        let is_denied = cfg!(windows) && error.kind() == io::ErrorKind::PermissionDenied;
+        error.kind() == io::ErrorKind::AddrInUse || is_denied
+    })
+}
+
+fn echo_at(ip: IpAddr) -> io::Result<bool> {
     // An IPv6 group is scoped to an interface.
     let mut link = 0;
     let group = |link| match ip {
         IpAddr::V4(_) => SocketAddr::from((GROUP_4, PORT)),
         IpAddr::V6(_) => SocketAddrV6::new(GROUP_6, PORT, 0, link).into(),
     };
-    let receiving = Socket::new(Domain::for_address((everywhere, PORT).into()), Type::DGRAM, None)?;
-    receiving.set_reuse_address(true)?;
-    #[cfg(unix)]
-    receiving.set_reuse_port(true)?;
-    receiving.bind(&SocketAddr::new(everywhere, PORT).into())?;
+    let receiving = open_port(ip)?;
     let from = match ip {
         IpAddr::V4(own) => {
             receiving.join_multicast_v4(&GROUP_4, &own)?;
@@ -111,7 +143,7 @@ fn echo_at(ip: IpAddr) -> io::Result<bool> {
                 .and_then(|interface| interface.index)
                 .unwrap_or(0);
             receiving.join_multicast_v6(&GROUP_6, link)?;
-            everywhere
+            everywhere(ip)
         }
     };
     let sending = UdpSocket::bind((from, 0))?;

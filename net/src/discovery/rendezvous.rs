@@ -77,10 +77,18 @@ impl Entry {
         if near.is_empty() { self.addresses.clone() } else { near }
     }
 
-    /// Whether its process is known to have exited. Needs `/proc`.
+    /// Whether its process is known to have exited.
+    #[cfg(unix)]
     fn is_dead(&self) -> bool {
-        let processes = Path::new("/proc");
-        processes.join("self").exists() && !processes.join(self.pid.to_string()).exists()
+        use rustix::process::{Pid, test_kill_process};
+        // This sends no signal.
+        let pid = i32::try_from(self.pid).ok().and_then(Pid::from_raw);
+        pid.is_none_or(|pid| test_kill_process(pid) == Err(rustix::io::Errno::SRCH))
+    }
+
+    #[cfg(not(unix))]
+    fn is_dead(&self) -> bool {
+        false
     }
 }
 

@@ -92,7 +92,9 @@ fn unreadable_addresses_are_left_out() {
 #[test]
 fn a_dead_node_that_does_not_answer_is_removed() {
     let (_temp, a, b) = two_nodes();
-    let pid = u32::MAX;
+    let mut ended = std::process::Command::new("true").spawn().unwrap();
+    ended.wait().unwrap();
+    let pid = ended.id();
     b.write(&Entry { pid, ..entry(b.peer) }).unwrap();
     assert_eq!(a.scan(&BTreeSet::new()).unwrap().len(), 1);
     assert!(a.scan(&BTreeSet::from([b.peer])).unwrap().is_empty());

@@ -13,6 +13,9 @@ use crate::connection::unreachable::UnreachablePeer;
 /// Maximum entries listed per section.
 const MAX_SHOWN: usize = 8;
 
+/// The reason in [`MdnsReport::Failed`] if the port cannot be shared. That released type keeps a reason as a string.
+pub(crate) const PORT_TAKEN: &str = "another program holds UDP 5353, and does not share it";
+
 /// Outcome of multicast DNS.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum MdnsReport {
@@ -91,7 +94,15 @@ impl Report {
     pub fn expects_answers(&self) -> bool {
         let heard = if let MdnsReport::Heard(heard) = self.mdns { heard } else { 0 };
         let idle = self.met.iter().filter(|met| met.run.is_none()).count();
-        heard.max(self.met.len()) > idle + self.unreached.len() + self.refused.len()
+        self.awaits_a_peer()
+            || heard.max(self.met.len()) > idle + self.unreached.len() + self.refused.len()
+    }
+
+    /// Whether a peer is known to be there that has a run, or that has neither answered nor failed yet.
+    #[doc(hidden)]
+    pub fn awaits_a_peer(&self) -> bool {
+        self.met.iter().any(|met| met.run.is_some())
+            || self.unreached.iter().any(|peer| peer.awaited_at().is_some())
     }
 
     /// An address another machine could dial.
@@ -180,6 +191,8 @@ impl Report {
             }
         } else if let Some((peer, _)) = self.peers.iter().find(|(_, error)| error.is_some()) {
             write!(f, "see that a node runs at {peer} and that no firewall keeps connections out")
+        } else if matches!(&self.mdns, MdnsReport::Failed(why) if why == PORT_TAKEN) {
+            f.write_str("end that program and start again, or name a node with --peer HOST:PORT")
         } else if let MdnsReport::Failed(_) | MdnsReport::Deaf = self.mdns {
             f.write_str("let UDP 5353 out and in, if a firewall here blocks it, or ")?;
             f.write_str("name a node with --peer HOST:PORT")
@@ -301,6 +314,9 @@ pub(crate) mod tests {
         let mdns = MdnsReport::Failed("operation not permitted at 10.0.0.7".to_owned());
         let text = Report { mdns, ..report() }.to_string();
         assert!(text.contains("not permitted") && text.contains("let UDP 5353 out"), "{text}");
+        let text =
+            Report { mdns: MdnsReport::Failed(PORT_TAKEN.to_owned()), ..report() }.to_string();
+        assert!(text.contains("end that program") && !text.contains("firewall"), "{text}");
         let loopback = vec!["127.0.0.1:1".parse().unwrap()];
         let local = Report { listening: loopback.clone(), ..report() };
         assert!(local.to_string().contains("no network interface but loopback is up"));

@@ -3,10 +3,9 @@
 //! Rule: never dial from the listening port. With a firewall on one side, simultaneous dials would
 //! merge into one connection on which both peers act as the handshake's initiator.
 //!
-//! Neither mDNS nor libp2p gives the scope of a link-local IPv6 address, so it is dialed on every
-//! interface that has one.
+//! Neither mDNS nor libp2p gives the scope of a link-local IPv6 address, so it is dialed on
+//! several interfaces, those of the LAN first.
 
-use std::collections::BTreeSet;
 use std::io;
 use std::net::{SocketAddr, SocketAddrV6};
 use std::pin::Pin;
@@ -22,6 +21,7 @@ use tokio::net::TcpStream;
 
 use crate::address::{self, is_link_local};
 use crate::connection::dialer::failure::as_source;
+use crate::paths::interfaces::Interfaces;
 
 /// Connecting takes milliseconds on a LAN; without a timeout the system would retry for minutes.
 pub(crate) const DIAL_TIMEOUT: Duration = Duration::from_millis(2_500);
@@ -92,7 +92,7 @@ pub(crate) async fn connect(to: SocketAddr) -> io::Result<tcp::tokio::TcpStream>
 
 /// Dials a link-local address on all interfaces; the first success wins.
 async fn dial_on_links(at: SocketAddrV6) -> io::Result<tcp::tokio::TcpStream> {
-    let links = links()?;
+    let links = links();
     if links.is_empty() {
         return Err(io::ErrorKind::NetworkUnreachable.into());
     }
@@ -102,9 +102,9 @@ async fn dial_on_links(at: SocketAddrV6) -> io::Result<tcp::tokio::TcpStream> {
     Ok(tcp::tokio::TcpStream(stream))
 }
 
-/// The interfaces that have a link-local address.
-fn links() -> io::Result<BTreeSet<u32>> {
-    let all = if_addrs::get_if_addrs()?;
-    let local = all.iter().filter(|interface| is_link_local(interface.ip()));
-    Ok(local.filter_map(|interface| interface.index).take(MAX_LINKS).collect())
+/// The likeliest interfaces that have a link-local address.
+fn links() -> Vec<u32> {
+    let all = Interfaces::read().links().into_iter();
+    let local = all.filter(|(_, own)| own.iter().copied().any(is_link_local));
+    local.map(|(index, _)| index).take(MAX_LINKS).collect()
 }

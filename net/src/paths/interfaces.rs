@@ -29,17 +29,9 @@ const TUNNELS: &[&str] = &[
 /// Name prefixes of bridges to containers and virtual machines.
 const BRIDGES: &[&str] = &[
     "br-",
-    "cni",
-    "docker",
-    "flannel",
-    "incusbr",
-    "lxcbr",
-    "lxdbr",
-    "podman",
-    "vboxnet",
-    "vethernet",
-    "virbr",
-    "vmnet",
+    // macOS counts these from 100. Its `bridge0` is a Thunderbolt cable to another machine.
+    "bridge10", "cni", "docker", "flannel", "incusbr", "lxcbr", "lxdbr", "podman", "vboxnet",
+    "veth", "virbr", "vmnet",
 ];
 
 /// Words in the descriptions of VPN adapters on Windows, where they pose as Ethernet.
@@ -68,10 +60,24 @@ enum Kind {
     Down,
 }
 
+/// How likely another machine's address is to work from here, the likeliest first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Reach {
+    /// In one of our LANs.
+    Lan,
+    /// It needs a route.
+    Routed,
+    /// Of some link there. A host has two for each container, and only its LAN's works.
+    LinkLocal,
+    /// It leads to this host or to its containers, whose addresses are the same on every host.
+    Internal,
+}
+
 /// One address of an interface.
 #[derive(Clone, Debug)]
 struct Entry {
     name: String,
+    index: Option<u32>,
     /// The driver's own name; only Windows has one.
     description: String,
     ip: IpAddr,
@@ -105,6 +111,7 @@ impl Interfaces {
         let entry = |interface: if_addrs::Interface| Entry {
             description: descriptions.get(&interface.name).cloned().unwrap_or_default(),
             name: interface.name.to_lowercase(),
+            index: interface.index,
             ip: interface.ip(),
             prefix: match &interface.addr {
                 IfAddr::V4(address) => address.prefixlen,
@@ -113,11 +120,14 @@ impl Interfaces {
             is_point_to_point: interface.is_p2p,
             is_up: interface.is_oper_up(),
         };
-        let all = if_addrs::get_if_addrs().unwrap_or_default().into_iter();
-        Self {
-            all: all.filter(|interface| !interface.is_loopback()).map(entry).collect(),
-            default_source: default_source(),
-        }
+        let all = if_addrs::get_if_addrs().unwrap_or_default();
+        let (loopback, mut others): (Vec<_>, Vec<_>) =
+            all.into_iter().partition(if_addrs::Interface::is_loopback);
+        // macOS gives loopback a link-local address too.
+        others.retain(|other| {
+            !is_link_local(other.ip()) || loopback.iter().all(|own| own.name != other.name)
+        });
+        Self { all: others.into_iter().map(entry).collect(), default_source: default_source() }
     }
 
     fn kind(&self, entry: &Entry) -> Kind {
@@ -170,29 +180,61 @@ impl Interfaces {
         self.entry(ip).is_none() && self.lan().any(|entry| entry.shares_subnet(ip))
     }
 
+    pub(crate) fn reach(&self, ip: IpAddr) -> Reach {
+        if is_link_local(ip) {
+            return Reach::LinkLocal;
+        }
+        if ip.is_loopback() || self.entry(ip).is_some() {
+            return Reach::Internal;
+        }
+        let subnets = self.all.iter().filter(|entry| entry.shares_subnet(ip));
+        match subnets.map(|entry| self.kind(entry)).min() {
+            Some(Kind::Lan) => Reach::Lan,
+            Some(Kind::Bridge) => Reach::Internal,
+            Some(Kind::Tunnel | Kind::Down) | None => Reach::Routed,
+        }
+    }
+
+    /// The smaller it is, the likelier a machine of the LAN reaches this address of ours.
+    fn rank(&self, ip: IpAddr) -> impl Ord + use<> {
+        let kind = self.entry(ip).map_or(Kind::Down, |entry| self.kind(entry));
+        let is_self_assigned = matches!(ip, IpAddr::V4(ip) if ip.is_link_local());
+        let is_physical =
+            !is_self_assigned && self.entry(ip).is_some_and(|entry| self.is_physical(entry));
+        (
+            is_link_local(ip),
+            kind,
+            !is_physical,
+            Some(ip) != self.default_source,
+            ip.is_ipv6(),
+            is_self_assigned,
+        )
+    }
+
     /// Sorts our addresses by how likely a machine of the LAN reaches them; loopback only if there is nothing else.
     pub(crate) fn best_first(&self, mut all: Vec<SocketAddr>) -> Vec<SocketAddr> {
         if all.iter().any(|at| !at.ip().is_loopback()) {
             all.retain(|at| !at.ip().is_loopback());
         }
-        all.sort_by_key(|at| {
-            let ip = at.ip();
-            let kind = self.entry(ip).map_or(Kind::Down, |entry| self.kind(entry));
-            let is_self_assigned = matches!(ip, IpAddr::V4(ip) if ip.is_link_local());
-            let is_physical =
-                !is_self_assigned && self.entry(ip).is_some_and(|entry| self.is_physical(entry));
-            (
-                is_link_local(ip),
-                kind,
-                !is_physical,
-                Some(ip) != self.default_source,
-                ip.is_ipv6(),
-                is_self_assigned,
-                *at,
-            )
-        });
+        all.sort_by_cached_key(|at| (self.rank(at.ip()), *at));
         all.dedup();
         all
+    }
+
+    /// The index and the addresses of each interface, those of the LAN first.
+    pub(crate) fn links(&self) -> Vec<(u32, Vec<IpAddr>)> {
+        let mut links: BTreeMap<u32, Vec<&Entry>> = BTreeMap::new();
+        for entry in &self.all {
+            if let Some(index) = entry.index {
+                links.entry(index).or_default().push(entry);
+            }
+        }
+        let mut links = Vec::from_iter(links);
+        links.sort_by_cached_key(|(_, entries)| {
+            entries.iter().map(|entry| (self.kind(entry), self.rank(entry.ip))).min()
+        });
+        let ips = |entries: Vec<&Entry>| entries.iter().map(|entry| entry.ip).collect();
+        links.into_iter().map(|(index, entries)| (index, ips(entries))).collect()
     }
 }
 
@@ -252,6 +294,7 @@ mod tests {
     fn machine(all: &[(&str, &str, u8)]) -> Interfaces {
         let entry = |&(name, ip, prefix): &(&str, &str, u8)| Entry {
             name: name.to_owned(),
+            index: all.iter().position(|(other, ..)| *other == name).map(|at| at as u32),
             description: match name {
                 "ethernet 2" => "realtek usb gbe family controller",
                 "ethernet 8" => "check point virtual network adapter",
@@ -321,5 +364,27 @@ mod tests {
             .map(|ip| machine.is_neighbour(ip.parse().unwrap()));
         assert_eq!(found, [true, false, false, false]);
         assert!(!machine.has_several_lans());
+    }
+
+    #[test]
+    fn a_peer_is_likeliest_at_an_address_of_the_lan() {
+        let machine = machine(&[("en0", "192.168.1.2", 24), ("bridge100", "192.168.64.1", 24)]);
+        let found = ["192.168.1.3", "10.0.0.3", "fe80::3", "192.168.64.1", "192.168.64.2"]
+            .map(|ip| machine.reach(ip.parse().unwrap()));
+        let inside = Reach::Internal;
+        assert_eq!(found, [Reach::Lan, Reach::Routed, Reach::LinkLocal, inside, inside]);
+        assert!(!machine.has_several_lans());
+    }
+
+    #[test]
+    fn the_link_of_the_lan_comes_first_whatever_its_index() {
+        let machine = machine(&[
+            ("utun0", "fe80::1", 64),
+            ("bridge100", "192.168.64.1", 24),
+            ("awdl0", "fe80::2", 64),
+            ("en7", "fe80::3", 64),
+            ("en7", "192.168.1.2", 24),
+        ]);
+        assert_eq!(Vec::from_iter(machine.links().iter().map(|(index, _)| *index)), [3, 2, 0, 1]);
     }
 }

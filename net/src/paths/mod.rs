@@ -5,7 +5,7 @@
 
 mod choice;
 pub(crate) mod interfaces;
-mod probe;
+pub(crate) mod probe;
 pub(crate) mod wireless;
 
 use std::collections::BTreeMap;

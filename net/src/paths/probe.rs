@@ -1,4 +1,4 @@
-//! Compares the speed of two paths to a peer.
+//! Compares the speed of two paths to a peer, and finds paths that drop large packets.
 //!
 //! A probe needs no protocol of its own: it proposes long, unknown protocol names in libp2p's
 //! multistream-select negotiation and times the refusals. It does not authenticate the peer.
@@ -20,7 +20,7 @@ const HELLO: &[u8] = b"\x13/multistream/1.0.0\n";
 /// The answer to an unknown protocol.
 const REFUSAL: &[u8] = b"\x03na\n";
 
-/// Bytes of a proposal: just below the negotiation's limit, and a multiple of 128 for a simple varint.
+/// Bytes of a proposal: just below the negotiation's limit.
 const PROPOSAL: usize = 125 << 7;
 
 /// Proposals in each burst of a measurement: 240 kB in all.
@@ -34,6 +34,12 @@ const ROUNDS: usize = 6;
 
 /// Pause between rounds, so that one transfer of the run does not spoil them all.
 const PAUSE: Duration = Duration::from_millis(150);
+
+/// Proposals that fit the usual packet sizes, up to jumbo frames, beside the headers of IPv6 and TCP.
+const PACKET_STEPS: [usize; 8] = [128, 500, 900, 1200, 1320, 1420, 4000, 8900];
+
+/// A refusal takes milliseconds. The peer ends a handshake after [`DIAL_TIMEOUT`].
+const REFUSAL_TIMEOUT: Duration = Duration::from_secs(2);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Outcome {
@@ -70,12 +76,47 @@ pub(super) async fn compare(
     Ok(Outcome::Times { current: best[0], other: best[1] })
 }
 
-/// The time for all bursts; extrapolated on a slow link.
-async fn measure(to: SocketAddr) -> io::Result<Duration> {
+/// If full packets do not reach a peer although small ones do, the size of the largest proposal that did.
+pub(crate) async fn packet_limit(to: SocketAddr) -> Option<usize> {
+    // Once may be a lossy link or a busy peer.
+    for _ in 0..2 {
+        if arrives(to, PROPOSAL).await? {
+            return None;
+        }
+    }
+    let mut largest = None;
+    for size in PACKET_STEPS {
+        if !arrives(to, size).await? {
+            break;
+        }
+        largest = Some(size);
+    }
+    largest
+}
+
+/// Whether a proposal of this size is answered; `None` if not even the first small frame is.
+async fn arrives(to: SocketAddr, size: usize) -> Option<bool> {
+    let mut stream = timeout(DIAL_TIMEOUT, greet(to)).await.ok()?.ok()?;
+    let answer = timeout(REFUSAL_TIMEOUT, exchange(&mut stream, &proposal(size), REFUSAL)).await;
+    Some(matches!(answer, Ok(Ok(()))))
+}
+
+async fn greet(to: SocketAddr) -> io::Result<TcpStream> {
     let mut stream = connect(to).await?;
     exchange(&mut stream, HELLO, HELLO).await?;
-    let name = format!("{:-<1$}\n", "/ffp2p/probe/", PROPOSAL - 1);
-    let proposal = [&[0x80, (PROPOSAL >> 7) as u8], name.as_bytes()].concat();
+    Ok(stream)
+}
+
+/// A frame with an unknown protocol name of 128 bytes or more, whose length takes two bytes as a varint.
+fn proposal(size: usize) -> Vec<u8> {
+    let name = format!("{:-<1$}\n", "/ffp2p/probe/", size - 1);
+    [&[size as u8 | 0x80, (size >> 7) as u8], name.as_bytes()].concat()
+}
+
+/// The time for all bursts; extrapolated on a slow link.
+async fn measure(to: SocketAddr) -> io::Result<Duration> {
+    let mut stream = greet(to).await?;
+    let proposal = proposal(PROPOSAL);
     let began = Instant::now();
     let mut sent = 0;
     for burst in BURSTS {
@@ -108,6 +149,10 @@ mod tests {
             crate::spawn(config, std::sync::Arc::new(crate::NoBlobs)).await.unwrap();
         let Some(crate::Event::Listening(at)) = events.recv().await else { panic!("not up") };
         measure(at[0]).await.unwrap();
+        for size in PACKET_STEPS {
+            assert_eq!(arrives(at[0], size).await, Some(true), "{size}");
+        }
+        assert_eq!(packet_limit(at[0]).await, None);
         node.shutdown().await;
     }
 }

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use ffp2p_net::Config;
+use ffp2p_net::{Config, Report};
 use ffp2p_proto::phases::Lifecycle;
 use tokio::time::sleep;
 
@@ -59,6 +59,13 @@ impl Discovery {
     pub(crate) fn idle_in_words(&self) -> Option<String> {
         let verb = if self.idle.len() == 1 { "is idle, and waits" } else { "are idle, and wait" };
         (!self.idle.is_empty()).then(|| format!("{} {verb} for a run", listed_names(&self.idle)))
+    }
+
+    /// Whether the search found nothing, although a machine is there that may have a run.
+    pub(crate) fn awaits_a_peer(&self) -> bool {
+        self.is_empty()
+            && !self.has_visitors
+            && self.report.as_ref().is_some_and(Report::awaits_a_peer)
     }
 
     /// Whether the search found nothing but machines with another secret.

@@ -12,16 +12,20 @@ pub(crate) enum DialFailure {
     TimedOut,
     #[error("network is unreachable")]
     NoRoute,
+    /// It was not dialed yet, or the dial or the greeting is still under way.
+    #[error("no answer yet")]
+    Pending,
 }
 
 impl DialFailure {
-    const ALL: [Self; 3] = [Self::Refused, Self::TimedOut, Self::NoRoute];
+    const ALL: [Self; 4] = [Self::Refused, Self::TimedOut, Self::NoRoute, Self::Pending];
 
     fn kind(self) -> io::ErrorKind {
         match self {
             Self::Refused => io::ErrorKind::ConnectionRefused,
             Self::TimedOut => io::ErrorKind::TimedOut,
             Self::NoRoute => io::ErrorKind::NetworkUnreachable,
+            Self::Pending => io::ErrorKind::WouldBlock,
         }
     }
 

@@ -21,6 +21,7 @@ use crate::connection::unreachable::{UnreachablePeer, Via};
 use crate::error::unreached;
 use crate::event::Event;
 use crate::io::{Io, WorkResult};
+use crate::paths::interfaces::Interfaces;
 
 #[derive(Debug)]
 pub(crate) struct Dialer {
@@ -65,6 +66,7 @@ impl Dialer {
 
     pub(crate) fn listening(&mut self, own_addresses: Vec<Multiaddr>) {
         self.discovered.listening(own_addresses);
+        self.discovered.set_interfaces(Interfaces::read());
     }
 
     /// Blocks a refused peer. Returns false if it was already blocked.
@@ -84,6 +86,9 @@ impl Dialer {
 
     /// Starts every dial that is due.
     pub(crate) fn dial_due(&mut self, io: &mut Io, peers: &Peers, now: Instant) {
+        for (id, _) in peers.greeted().filter(|(_, peer)| peer.presence().is_some()) {
+            self.discovered.answered(id);
+        }
         for (peer, addresses) in self.discovered.due(now, |peer| peers.contains(peer)) {
             let options = DialOpts::peer_id(peer)
                 .condition(PeerCondition::DisconnectedAndNotDialing)

@@ -158,6 +158,10 @@ async fn discover_or_resume(
     sink: &mut dyn EventSink,
 ) -> Result<Target, CommandError> {
     let mut around = discover_runs(network).await?;
+    // It may have been heard just now, and turn out to have no run.
+    if around.awaits_a_peer() && around.locked.is_empty() {
+        around = discover_runs(network).await?;
+    }
     while around.is_empty() {
         match unlock(network, &around.locked, "starts a run of your own")? {
             Unlock::Typed => around = discover_runs(network).await?,
@@ -188,6 +192,7 @@ async fn discover_or_resume(
     // Somebody means a run that cannot be joined now, and digits must not stand in for it.
     if kept.is_empty()
         && (around.has_visitors
+            || around.awaits_a_peer()
             || around.mismatch.is_some()
             || !around.runs.is_empty()
             || !network.peers.is_empty())
