@@ -145,3 +145,19 @@ fn a_federated_table_may_lack_classes_and_cannot_add_any() {
     let model = first.wait("done")["model"].clone();
     assert_eq!(by_name.wait("done")["model"], model);
 }
+
+#[test]
+#[ignore = "long: run by .ci/run"]
+fn no_demonstration_begins_while_a_peer_has_yet_to_describe_its_run() {
+    let Some(machines) = Machines::in_a_lan(2) else { return };
+    // Its spec does not fit through the switch.
+    (0..2).for_each(|number| machines.lan.as_ref().unwrap().set_mtu(number, 1500, 576));
+    machines.local(0, &["pause"]);
+    let mut first = machines.join(0, &["--data=digits:200+50", "--layers=784,16"]);
+    first.wait("ready");
+    let is_waiting = says("waiting until somebody trains");
+    let choice = machines
+        .join(1, &[])
+        .wait_for("choice", |event| is_waiting(event) || event["event"] == "ready");
+    assert!(is_waiting(&choice), "{choice}");
+}
