@@ -89,6 +89,11 @@ impl Cache {
         self.folder(id).is_some_and(|folder| folder.join(CONTENT).is_file())
     }
 
+    /// Whether its download has begun, and not ended.
+    pub(crate) fn has_part_of(&self, id: &str) -> bool {
+        self.folder(id).is_some_and(|folder| folder.join(PARTIAL).is_file())
+    }
+
     /// The set with this id, if it is complete and intact.
     #[must_use]
     pub fn open(&self, id: &str) -> Option<Data> {

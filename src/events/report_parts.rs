@@ -83,7 +83,7 @@ pub(crate) struct PeerStatus {
     pub(crate) time: Option<BTreeMap<String, f64>>,
     /// Likewise.
     pub(crate) awaited: Option<String>,
-    /// Whether its download of the data set is over.
+    /// Whether it has the whole data set.
     pub(crate) has_data: bool,
     /// Activation batches that it holds.
     pub(crate) batch_bytes: u64,

@@ -78,3 +78,58 @@ fn a_locked_tuning_survives_the_restart_of_all_pcs() {
     assert_eq!(&machines.export(LAPTOP, &[secret]).wait("saved")["model"], model);
     assert_eq!(holders(), 0);
 }
+
+#[test]
+#[ignore = "long: run by .ci/run"]
+fn three_helpers_keep_the_photos_and_one_of_them_is_enough_for_the_others() {
+    let machines = Machines::on_this_host();
+    let files = machines.folder("files");
+    write_hard_photos(&files, "parts", 1);
+    let flag = |name: &str, file: &str| format!("--{name}={}", files.join(file).display());
+    let job = [
+        &flag("data", "parts")[..],
+        &flag("features", "tiny"),
+        "--tune",
+        "--image-size=96",
+        "--compact-photos=false",
+        "--epochs=6",
+        "--late-fit=true",
+    ];
+    let alone = events(&machines.local(9, &[&["train", "--json"], &job[..]].concat()));
+    let model = &alone.iter().rfind(|event| event["event"] == "done").unwrap()["model"];
+    let statuses = || {
+        let status = |_| events(&said(machines.command(LAPTOP, &["status", "--json"])).out).pop();
+        (0..MAX_POLLS).filter_map(status)
+    };
+    let copies = |status: &Value| {
+        status["peers"].as_array().unwrap().iter().filter(|peer| peer["has_data"] == true).count()
+    };
+    // The pauses keep the run from ending, and the helpers from reading photos.
+    let boot = |pc: usize| {
+        machines.local(pc, &["pause"]);
+        let mut node = machines.join(pc, &["--wait"]);
+        node.wait("ready");
+        node
+    };
+
+    let mut laptop = machines.join(LAPTOP, &job);
+    laptop.wait("training");
+    laptop.signal("-USR1");
+    let [first, second, mut third] = [1, 2, 3].map(boot);
+    assert!(statuses().any(|status| copies(&status) == 4 && status["first_can_leave"] == true));
+    let mut others = [4, 5].map(boot);
+    let all = statuses().find(|status| status["peers"].as_array().unwrap().len() == 6).unwrap();
+    assert_eq!(copies(&all), 4, "{all}");
+
+    // They train on what they fetch on demand, because there are still enough copies.
+    machines.local(4, &["resume"]);
+    others[0].wait("chapter");
+    machines.local(4, &["pause"]);
+
+    drop((laptop, first, second));
+    assert!(statuses().any(|status| copies(&status) == 3), "the others have become keepers");
+    (3..=5).for_each(|pc| _ = machines.local(pc, &["resume"]));
+    for pc in others.iter_mut().chain([&mut third]) {
+        assert_eq!(&pc.wait("done")["model"], model);
+    }
+}

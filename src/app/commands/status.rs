@@ -186,8 +186,9 @@ impl Status<'_> {
 
     fn first_can_leave(&self) -> bool {
         let first = self.first().map(|peer| peer.id);
-        self.workers()
-            .any(|peer| Some(peer.id) != first && !peer.leaving && self.observer.has_data(peer.id))
+        let others = || self.workers().filter(|peer| Some(peer.id) != first && !peer.leaving);
+        others().any(|peer| self.observer.has_data(peer.id))
+            && others().any(|peer| self.observer.has_fit_files(peer.id))
     }
 
     fn leaving_advice(&self) -> Option<String> {

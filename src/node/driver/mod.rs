@@ -364,9 +364,13 @@ impl Node {
         self.publish_state();
         self.state.note_machines(&self.shell.net.machines());
         self.shell.bundles.enable(self.state.trains_alone());
-        self.state.set_downloading(
-            self.shell.arrival.upgrade().is_some_and(|arrival| arrival.unfinished().is_some()),
-        );
+        let arrival = self.shell.arrival.upgrade();
+        self.state.set_downloading(arrival.as_ref().is_some_and(|arrival| arrival.is_copying()));
+        if let Some(arrival) = arrival.filter(|arrival| arrival.unfinished().is_some()) {
+            let steps = self.shell.spec.network.steps;
+            arrival
+                .set_trained(self.state.snapshot().shards.iter().all(|shard| shard.done >= steps));
+        }
         // Only a newcomer gives way: peers may lie about their age.
         if self.started.elapsed() < JOIN_WINDOW {
             self.capacity.ask(&self.shell.net);

@@ -22,7 +22,7 @@ pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(200);
 pub(super) struct OwnerState {
     /// The networks that it serves, as soon as it knows them.
     pub(super) weights: Option<BackboneId>,
-    /// The id of the data set that its run will have, if that is known already.
+    /// The id of the data set that its run will have, if that is known already and the helper that reads it is to keep the set.
     pub(super) photos: Option<String>,
     /// `None` until the owner has read its files. It changes from round to round, within the same networks.
     #[serde(rename = "backbone")]

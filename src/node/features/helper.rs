@@ -184,14 +184,12 @@ impl Helper<'_> {
         let named = |state: &Option<OwnerState>| state.as_ref()?.photos.clone();
         let mut states = self.states.clone();
         let mut fetched = None;
-        // The owner names another set if its photos have changed.
-        while let Some(id) = states
-            .wait_for(|state| named(state) != fetched)
-            .await
-            .ok()
-            .and_then(|state| named(&state))
+        // The owner names another set if its photos have changed, and none if other helpers are to keep them.
+        while let Ok(id) =
+            states.wait_for(|state| named(state) != fetched).await.map(|it| named(&it))
         {
-            fetched = Some(id.clone());
+            fetched.clone_from(&id);
+            let Some(id) = id else { continue };
             let is_replaced =
                 async { states.wait_for(|state| named(state) != fetched).await.is_ok() };
             tokio::select! {

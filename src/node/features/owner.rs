@@ -7,7 +7,10 @@ use std::{
 
 use bytes::Bytes;
 use ffp2p_net::{BlobSource, Event, Handle, cut, index_of};
-use ffp2p_proto::{BlobRef, Hash, NodeId, PieceLeases};
+use ffp2p_proto::{
+    BlobRef, Hash, NodeId, PieceLeases,
+    transfer::keepers::{COPIES, rank},
+};
 use parking_lot::Mutex;
 use tokio::sync::mpsc;
 
@@ -18,6 +21,7 @@ use super::{
 };
 use crate::{
     backbone::{Task, Team},
+    cache::sets::hash_in,
     data::{BackboneId, counted},
     events::{self, EventSink, NoteKind, notes::note, progress::Gauge},
     ff::Rounding,
@@ -49,6 +53,8 @@ pub(crate) struct PhotoOwner {
 struct Peer {
     /// The features that are on their way, by piece.
     fetching: BTreeMap<Hash, Incoming>,
+    /// Whether it has posted a helper's state.
+    is_helping: bool,
 }
 
 #[derive(Debug)]
@@ -59,6 +65,15 @@ struct Incoming {
 
 /// The limit on connections bounds them.
 type Peers = BTreeMap<NodeId, Peer>;
+
+/// The helpers that will keep this set in the run, and so fetch it in advance.
+fn keepers(set: &str, net: &Handle, peers: &Peers) -> Vec<NodeId> {
+    let Some(set) = hash_in(set) else { return Vec::new() };
+    let mut helpers = Vec::from_iter(net.machines());
+    helpers.retain(|(node, _)| peers.get(node).is_some_and(|peer| peer.is_helping));
+    helpers.sort_by_cached_key(|(_, machine)| rank(set, *machine));
+    helpers.into_iter().map(|(node, _)| node).take(COPIES - 1).collect()
+}
 
 impl BlobSource for PhotoOwner {
     fn get(&self, hash: &Hash) -> Option<Bytes> {
@@ -151,7 +166,7 @@ impl PhotoOwner {
         while let Some(news) = reader.next(events).await {
             match news {
                 News::Event(event) => self.on_event(&mut peers, *event),
-                News::Round => self.post(net, gauge),
+                News::Round => self.post(net, &peers, gauge),
                 News::Bulletin(node, bytes) => {
                     let Some(peer) = peers.get_mut(&node) else { continue };
                     if let Some(state) = parse(bytes.clone()) {
@@ -165,11 +180,17 @@ impl PhotoOwner {
     }
 
     /// Each helper reads only its own leases, so the traffic grows no faster than the team.
-    fn post(&self, net: &Handle, gauge: &Gauge) {
+    fn post(&self, net: &Handle, peers: &Peers, gauge: &Gauge) {
         let common = self.state(gauge);
         let mut states = BTreeMap::new();
         for (helper, piece) in self.team.leases() {
             states.entry(helper).or_insert_with(|| common.clone()).leases.push(piece);
+        }
+        if let Some(photos) = self.team.photos() {
+            for keeper in keepers(photos.id(), net, peers) {
+                let state = states.entry(keeper).or_insert_with(|| common.clone());
+                state.photos = Some(photos.id().to_owned());
+            }
         }
         net.post_each(
             encode(&common),
@@ -181,7 +202,7 @@ impl PhotoOwner {
         static ROUNDING: OnceLock<Rounding> = OnceLock::new();
         OwnerState {
             weights: self.team.weights(),
-            photos: self.team.photos().map(|photos| photos.id().to_owned()),
+            photos: None,
             task: self.team.round().map(|round| round.task),
             rounding: *ROUNDING.get_or_init(Rounding::measured),
             timed: self.team.timed(),
@@ -194,6 +215,7 @@ impl PhotoOwner {
     fn on_state(&self, net: &Handle, node: NodeId, peer: &mut Peer, state: &HelperState) {
         let Some(round) = self.team.round() else { return };
         self.team.admit(node);
+        peer.is_helping = true;
         for (_, piece) in self.team.leases().into_iter().filter(|(helper, _)| *helper == node) {
             if !peer.fetching.contains_key(&piece.hash)
                 && let Some(inputs) = self.team.count_in(&piece.hash)

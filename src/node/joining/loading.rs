@@ -10,7 +10,7 @@ use super::{
 };
 use crate::{
     backbone::missing_networks,
-    cache::SharingError,
+    cache::{Cache, SharingError},
     data::{Data, PRIVATE, Reading, Source, cache_size, listed_names},
     events::{EventSink, NoteKind, notes::note},
     model::begin_with,
@@ -182,7 +182,13 @@ fn own_data(
         return read(own).map(Some);
     }
     if let Some(kept) = kept {
-        return local_data(&spec.data)?.map_or_else(|| kept_data(&kept, read), Ok).map(Some);
+        let local = local_data(&spec.data)?;
+        // Most helpers of a tuning have only some of its photos.
+        let is_begun = || Cache::of_user().is_ok_and(|cache| cache.has_part_of(&spec.data));
+        if local.is_some() || kept.data().is_none() && is_begun() {
+            return Ok(local);
+        }
+        return kept_data(&kept, read).map(Some);
     }
     if spec.data.starts_with(PRIVATE) {
         let text = "in this run each machine trains on data of its own, which stay there; name yours \

@@ -302,7 +302,12 @@ impl Observer {
 
     /// As [`Self::descriptions`].
     pub(crate) fn has_data(&self, node: NodeId) -> bool {
-        self.with_data.contains(&node) && self.state.has_fit_files(node)
+        self.with_data.contains(&node)
+    }
+
+    /// Whether the peer has the quick model or can make it, if the run needs one.
+    pub(crate) fn has_fit_files(&self, node: NodeId) -> bool {
+        self.state.has_fit_files(node)
     }
 
     pub(crate) fn traffic(&self) -> Traffic {

@@ -1,18 +1,22 @@
-//! The photos of a tuning, which a helper trains on while they are downloaded. Those of its next task come first.
+//! The photos of a tuning, which a helper trains on while they are downloaded. Those of its next task come first,
+//! and only a few keepers fetch the rest.
 //!
 //! Rule: a reader gets only verified bytes. It waits for them until the download fails or is dropped.
 
 use std::{
     ops::Range,
     panic::RefUnwindSafe,
-    sync::{Arc, OnceLock},
+    sync::{
+        Arc, OnceLock,
+        atomic::{AtomicBool, Ordering::Relaxed},
+    },
     thread,
     time::Duration,
 };
 
 use bytes::Bytes;
 use ffp2p_net::{BlobSource, Config, RunInfo};
-use ffp2p_proto::transfer::PIECE;
+use ffp2p_proto::transfer::{PIECE, Schedule};
 use parking_lot::Mutex;
 use tokio::{
     sync::mpsc,
@@ -29,6 +33,8 @@ use crate::{
 
 /// A download that ends within this time is simply waited for.
 const PATIENCE: Duration = Duration::from_secs(3);
+/// Once the run is trained, its holders may leave for good. A reader then waits only this long for one.
+const LATE_PATIENCE: Duration = Duration::from_secs(20);
 const POLL: Duration = Duration::from_millis(20);
 const MAX_EVENTS: usize = 64;
 
@@ -37,6 +43,7 @@ struct Content {
     incoming: Arc<Incoming>,
     /// The whole set, or why there is none.
     outcome: OnceLock<Result<Data, String>>,
+    is_trained: AtomicBool,
 }
 
 // A panic cannot make unverified bytes readable.
@@ -58,14 +65,19 @@ impl Content {
                 data.piece((offset / PIECE) as usize, (offset % PIECE) as usize, len as usize);
             return bytes.map(Some).ok_or_else(|| "their file has changed".to_owned());
         }
-        let mut file = self.incoming.0.lock();
+        let mut file = self.incoming.file.lock();
         file.as_mut()
             .map_or(Ok(None), |file| file.read_early(offset, len))
             .map_err(|error| error.to_string())
     }
 
+    /// False before the pieces are fetched, and afterwards.
+    fn schedule_is(&self, test: impl FnOnce(&Schedule) -> bool) -> bool {
+        self.incoming.file.lock().as_ref().is_some_and(|file| test(&file.schedule))
+    }
+
     fn index(&self) -> Option<Bytes> {
-        Some(self.incoming.0.lock().as_ref()?.index.clone())
+        Some(self.incoming.file.lock().as_ref()?.index.clone())
     }
 
     /// Waits for the labels. `None` unless the set is one of photos.
@@ -79,19 +91,28 @@ impl Content {
 
 impl ArrivingContent for Content {
     fn prioritize(&self, range: Range<u64>) {
-        if let Some(file) = &mut *self.incoming.0.lock() {
+        if let Some(file) = &mut *self.incoming.file.lock() {
             by_piece(range).for_each(|(offset, len)| _ = file.prioritize(offset, len));
         }
+        self.incoming.demand.notify_one();
     }
 
     fn read(&self, range: Range<u64>) -> Result<Vec<u8>, String> {
+        let began = Instant::now();
         let mut bytes = Vec::new();
         for (offset, len) in by_piece(range) {
             bytes.extend(loop {
-                match self.try_read(offset, len)? {
-                    Some(part) => break part,
-                    None => thread::sleep(POLL),
+                if let Some(part) = self.try_read(offset, len)? {
+                    break part;
                 }
+                if self.is_trained.load(Relaxed)
+                    && began.elapsed() >= LATE_PATIENCE
+                    && self.schedule_is(|schedule| schedule.whole_holder().is_none())
+                {
+                    return Err("the machines that have them have left".to_owned());
+                }
+                self.incoming.demand.notify_one();
+                thread::sleep(POLL);
             });
         }
         Ok(bytes)
@@ -110,7 +131,7 @@ impl Drop for Arrival {
     fn drop(&mut self) {
         self.content.outcome.get_or_init(|| Err("their download was given up".to_owned()));
         // Releases the lock on the file.
-        self.content.incoming.0.lock().take();
+        self.content.incoming.file.lock().take();
     }
 }
 
@@ -118,6 +139,7 @@ impl Arrival {
     pub(crate) fn start(id: &str, run: RunInfo, network: &Config) -> Self {
         let (sender, events) = mpsc::channel(MAX_EVENTS);
         let content = Arc::<Content>::default();
+        content.incoming.has_readers.store(true, Relaxed);
         let filled = Arc::clone(&content);
         let id = id.to_owned();
         let network = network.clone();
@@ -142,10 +164,12 @@ impl Arrival {
         let id = id.to_owned();
         let began = Instant::now();
         let mut early = std::pin::pin!(async move {
-            while began.elapsed() < PATIENCE || content.index().is_none() {
+            while !content.schedule_is(|it| it.is_on_demand() || began.elapsed() >= PATIENCE) {
                 tokio::time::sleep(POLL).await;
             }
+            let incoming = Arc::clone(&content.incoming);
             let Ok(Some(data)) = spawn_blocking(move || content.early_set(&id)).await else {
+                incoming.has_readers.store(false, Relaxed);
                 return std::future::pending().await;
             };
             data
@@ -156,7 +180,7 @@ impl Arrival {
                             Some(event) = self.events.get_mut().recv() => sink.on_event(&event),
                             Some(fetched) = self.task.join_next() => return fetched.map_err(|_| SharingError::Stopped)?,
                             data = &mut early => {
-                                note(sink, Note::detail("starting now: the photos of each task come first, and the rest follow"));
+                                note(sink, Note::detail("starting now: the photos of each task come first, and a few machines fetch all"));
                                 return Ok(data);
                             }
             }
@@ -166,6 +190,16 @@ impl Arrival {
     /// The verified pieces, as long as some are missing.
     pub(crate) fn unfinished(&self) -> Option<&dyn BlobSource> {
         self.content.outcome.get().is_none().then_some(&*self.content.incoming)
+    }
+
+    /// Whether it is fetching the whole set.
+    pub(crate) fn is_copying(&self) -> bool {
+        self.unfinished().is_some() && !self.content.schedule_is(Schedule::is_on_demand)
+    }
+
+    /// Tells whether every chapter is done, so that only audits and scores still read photos.
+    pub(crate) fn set_trained(&self, is_trained: bool) {
+        self.content.is_trained.store(is_trained, Relaxed);
     }
 
     /// The download's notes since the last call. A running node shows its own progress instead of the download's.

@@ -3,6 +3,7 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     io,
+    sync::atomic::Ordering::Relaxed,
     time::Duration,
 };
 
@@ -10,7 +11,7 @@ use bytes::Bytes;
 use ffp2p_net::FetchError;
 use ffp2p_proto::{
     BlobRef, Hash, NodeId, Time,
-    transfer::{Request, Schedule},
+    transfer::{PIECE, Request, Schedule, keepers::Keepers},
 };
 use tokio::{
     task::JoinSet,
@@ -26,11 +27,17 @@ use super::{
 };
 use crate::{cache::SharingError, data::manifest::Manifest, system::activity::note_transfer};
 
-/// In each tick, one peer is asked what it has.
+/// In each tick, one peer is asked for the index, or those that are due are asked what they have.
 const TICK: Duration = Duration::from_millis(200);
 
 /// A peer is asked again after this long for each peer, so that a full room costs no more traffic.
 const ASK_AGAIN: Duration = Duration::from_millis(700);
+
+/// A download on demand asks only the keepers regularly. Other peers are asked this many times less often.
+const ON_DEMAND_SLOWDOWN: u32 = 4;
+
+/// Keepers are asked as often as in a room of this many nodes.
+const KEEPER_TURNS: u32 = 16;
 
 /// A request for blocks is sized to take a fraction of a second.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
@@ -44,6 +51,8 @@ async fn in_time(answer: impl Future<Output = Answer>) -> Option<Bytes> {
 /// What happened while the pieces are fetched.
 enum Step {
     Tick,
+    /// A reader has asked for blocks.
+    Demand,
     Holdings(NodeId, Option<Bytes>),
     Blocks(Request, Option<Bytes>),
     BlockIndex(usize, Option<Bytes>),
@@ -58,6 +67,10 @@ pub(super) struct Download<'a> {
     /// When each connected peer is to be asked next; `None` while it need not be.
     due: BTreeMap<NodeId, Option<Instant>>,
     index: Bytes,
+    /// Who fetches the whole file, once it has readers that do without.
+    keepers: Option<Keepers>,
+    /// Whether it fetches on demand, and knows a peer that has the whole file.
+    is_served: bool,
 }
 
 impl<'a> Download<'a> {
@@ -72,25 +85,68 @@ impl<'a> Download<'a> {
             ticks,
             due: BTreeMap::new(),
             index: Bytes::new(),
+            keepers: None,
+            is_served: false,
         }
     }
 
-    /// The peer whose turn it is. It has no further one until [`Download::ask_later`].
-    async fn next_peer(&mut self) -> Result<Option<NodeId>, SharingError> {
+    async fn update_peers(&mut self) -> Result<(), SharingError> {
         let peers = self.visit.sources().await.ok_or(SharingError::Stopped)?;
 
         self.due.retain(|peer, _| peers.contains(peer));
         for peer in peers {
             self.due.entry(peer).or_insert(Some(self.began));
         }
+        Ok(())
+    }
+
+    /// The peer whose turn it is. It has no further one until [`Download::ask_later`].
+    fn next_peer(&mut self) -> Option<NodeId> {
         let first = self.due.iter().filter_map(|(peer, due)| Some(((*due)?, *peer))).min();
         let peer = first.filter(|(due, _)| *due <= Instant::now()).map(|(_, peer)| peer);
-        Ok(peer.inspect(|peer| _ = self.due.insert(*peer, None)))
+        peer.inspect(|peer| _ = self.due.insert(*peer, None))
     }
 
     fn ask_later(&mut self, peer: NodeId) {
-        let later = Instant::now() + ASK_AGAIN * self.due.len() as u32;
+        let peers = self.due.len() as u32;
+        let turns = match &self.keepers {
+            Some(keepers)
+                if self
+                    .visit
+                    .net()
+                    .machines()
+                    .get(&peer)
+                    .is_some_and(|machine| keepers.watches(machine)) =>
+            {
+                peers.min(KEEPER_TURNS)
+            }
+            Some(_) if self.is_served => peers * ON_DEMAND_SLOWDOWN,
+            Some(_) | None => peers,
+        };
+        let later = Instant::now() + ASK_AGAIN * turns;
         self.due.entry(peer).and_modify(|due| _ = due.get_or_insert(later));
+    }
+
+    /// Lets the schedule fetch the whole file, or only what is read.
+    fn choose_extent(&mut self, schedule: &mut Schedule) {
+        let now = self.now();
+        let Some((keepers, me)) = self.keepers.as_mut().zip(self.visit.machine()) else { return };
+        // A machine may have several nodes in the run.
+        let mut room = BTreeMap::new();
+        for (peer, machine) in self.visit.net().machines() {
+            if machine != me && self.due.contains_key(&peer) {
+                let lacking = room.entry(machine).or_insert(usize::MAX);
+                *lacking = schedule.lacking_at(peer).min(*lacking);
+            }
+        }
+        let is_keeper = keepers.decide(&room, schedule.lacking(), now);
+        let is_on_demand = !is_keeper && self.visit.incoming().has_readers.load(Relaxed);
+        schedule.set_on_demand(is_on_demand);
+        let is_served = is_on_demand && schedule.whole_holder().is_some();
+        if std::mem::replace(&mut self.is_served, is_served) && !is_served {
+            // What the others have by now has become of interest.
+            self.due.values_mut().flatten().for_each(|due| *due = self.began);
+        }
     }
 
     /// The first index that `parse` accepts. `size` is that of the file, or 0 for a set, whose manifest tells.
@@ -104,7 +160,7 @@ impl<'a> Download<'a> {
         let mut lacking = BTreeSet::new();
         loop {
             tokio::select! {
-                _ = self.ticks.tick() => if let Some(peer) = self.next_peer().await? {
+                _ = self.ticks.tick() => if let Some(peer) = self.update_peers().await.map(|()| self.next_peer())? {
                     let net = self.visit.net().clone();
                     answers.spawn(async move {
                         let ask = |file| net.fetch_index(peer, file);
@@ -154,7 +210,11 @@ impl<'a> Download<'a> {
         if is_resumed {
             file.resume(len, verifies).map_err(SharingError::NoRoom)?;
         }
-        let incoming = &self.visit.incoming().0;
+        if self.visit.incoming().has_readers.load(Relaxed) {
+            let count = len.div_ceil(PIECE) as usize;
+            self.keepers = self.visit.machine().map(|me| Keepers::new(self.file, me, count));
+        }
+        let incoming = &self.visit.incoming().file;
         *incoming.lock() = Some(file);
         let fetched = self.fetch_all(len, verifies).await;
         let file = incoming.lock().take();
@@ -169,17 +229,19 @@ impl<'a> Download<'a> {
         loop {
             let step = tokio::select! {
                 _ = self.ticks.tick() => Step::Tick,
+                () = self.visit.incoming().demand.notified() => Step::Demand,
                 Some(Ok(step)) = tasks.join_next() => step,
             };
-            if matches!(step, Step::Tick)
-                && let Some(peer) = self.next_peer().await?
-            {
-                let net = self.visit.net().clone();
-                tasks.spawn(async move {
-                    Step::Holdings(peer, net.fetch_missing(peer, hash).await.ok())
-                });
+            if matches!(step, Step::Tick) {
+                self.update_peers().await?;
+                while let Some(peer) = self.next_peer() {
+                    let net = self.visit.net().clone();
+                    tasks.spawn(async move {
+                        Step::Holdings(peer, net.fetch_missing(peer, hash).await.ok())
+                    });
+                }
             }
-            let mut incoming = self.visit.incoming().0.lock();
+            let mut incoming = self.visit.incoming().file.lock();
             let file = incoming.as_mut().ok_or(SharingError::Stopped)?;
             self.apply(step, file, verifies).map_err(SharingError::NoRoom)?;
             let schedule = &mut file.schedule;
@@ -188,6 +250,9 @@ impl<'a> Download<'a> {
             }
             if schedule.is_done() {
                 return Ok(());
+            }
+            if schedule.is_idle() {
+                self.progress.rest();
             }
             self.progress.check(false)?;
             while let Some(holder) = schedule.whole_holder()
@@ -216,9 +281,14 @@ impl<'a> Download<'a> {
         verifies: Verifier<'_>,
     ) -> io::Result<()> {
         match step {
-            Step::Tick => file.schedule.retain_holders(|peer| self.due.contains_key(&peer)),
+            Step::Tick => {
+                file.schedule.retain_holders(|peer| self.due.contains_key(&peer));
+                self.choose_extent(&mut file.schedule);
+            }
+            Step::Demand => {}
             Step::Holdings(peer, Some(missing)) => {
                 file.schedule.set_holder(peer, &missing);
+                self.choose_extent(&mut file.schedule);
                 if !missing.is_empty() {
                     self.ask_later(peer);
                 }

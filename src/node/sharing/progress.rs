@@ -73,6 +73,12 @@ impl<'a> Progress<'a> {
         self.arrived += bytes;
     }
 
+    /// Nothing is asked for, so silence is no stall.
+    pub(super) fn rest(&mut self) {
+        self.last_byte = Instant::now();
+        self.reported = self.last_byte;
+    }
+
     pub(super) fn is_due(&self) -> bool {
         self.last_byte > self.reported && self.reported.elapsed() >= REPORT_INTERVAL
     }

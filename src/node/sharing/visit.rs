@@ -3,7 +3,7 @@
 use std::{collections::BTreeSet, sync::Arc};
 
 use ffp2p_net::{BlobSource, Config, Handle, RunInfo, StartError};
-use ffp2p_proto::{Hash, NodeId};
+use ffp2p_proto::{Hash, NodeId, requests::MachineKey};
 
 use super::incoming::Incoming;
 use crate::node::joining::network::endpoint::start_node;
@@ -13,6 +13,8 @@ use crate::node::joining::network::endpoint::start_node;
 pub(crate) struct Visit {
     net: Handle,
     run: Option<Hash>,
+    /// This machine, unless the visit borrows a node.
+    machine: Option<MachineKey>,
     incoming: Arc<Incoming>,
 }
 
@@ -30,17 +32,17 @@ impl Visit {
         let id = Some(run.id);
         let config = Config { run: Some(run), visits: true, ..network.clone() };
         let (net, _) = start_node(config, Arc::clone(&incoming) as Arc<dyn BlobSource>).await?;
-        Ok(Self { net, run: id, incoming })
+        Ok(Self { net, run: id, machine: Some(network.machine.id().key()), incoming })
     }
 
     /// Uses the connections of a member of `run`.
     pub(crate) fn from_member(net: Handle, run: Hash) -> Self {
-        Self { net, run: Some(run), incoming: Arc::default() }
+        Self { net, run: Some(run), machine: None, incoming: Arc::default() }
     }
 
     /// Uses a node without a run, whose requests go to the archives of its peers.
     pub(crate) fn to_archives(net: Handle) -> Self {
-        Self { net, run: None, incoming: Arc::default() }
+        Self { net, run: None, machine: None, incoming: Arc::default() }
     }
 
     pub(crate) fn net(&self) -> &Handle {
@@ -54,6 +56,10 @@ impl Visit {
         }
         let peers = self.net.peers().await?.into_iter();
         Some(peers.filter(|(_, run)| *run == self.run).map(|(peer, _)| peer).collect())
+    }
+
+    pub(super) fn machine(&self) -> Option<MachineKey> {
+        self.machine
     }
 
     pub(super) fn incoming(&self) -> &Incoming {

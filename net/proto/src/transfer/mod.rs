@@ -5,6 +5,7 @@
 //!
 //! Rule: a peer is banned only for a false piece that it sent alone. After the first false piece, each has one sender.
 
+pub mod keepers;
 pub mod pixel_compression;
 #[cfg(test)]
 mod tests;
@@ -120,6 +121,8 @@ pub struct Schedule {
     in_flight: Vec<Request>,
     window: Window,
     has_seen_false_piece: bool,
+    /// Whether only the blocks that somebody waits for are requested.
+    is_on_demand: bool,
 }
 
 impl Schedule {
@@ -138,7 +141,33 @@ impl Schedule {
             in_flight: Vec::new(),
             window: Window::default(),
             has_seen_false_piece: false,
+            is_on_demand: false,
         }
+    }
+
+    pub fn set_on_demand(&mut self, is_on_demand: bool) {
+        self.is_on_demand = is_on_demand;
+    }
+
+    pub fn is_on_demand(&self) -> bool {
+        self.is_on_demand
+    }
+
+    /// Whether it needs nothing from any peer for now.
+    pub fn is_idle(&self) -> bool {
+        self.is_on_demand && self.urgent.is_empty()
+    }
+
+    /// The number of unverified pieces here.
+    pub fn lacking(&self) -> usize {
+        self.wanted.len()
+    }
+
+    /// The same for a peer, as far as it has told.
+    pub fn lacking_at(&self, peer: NodeId) -> usize {
+        let count = |bits: &u8| bits.count_ones() as usize;
+        let holder = self.holders.get(&peer);
+        holder.map_or(self.pieces.len(), |holder| holder.missing.iter().map(count).sum())
     }
 
     pub fn piece_len(&self, piece: usize) -> u64 {
@@ -231,7 +260,7 @@ impl Schedule {
             .retain(|number| self.pieces[*number].urgent & !self.pieces[*number].received != 0);
         let mut urgent = self.urgent.clone();
         urgent.retain(|number| self.pieces[*number].unrequested_urgent() != 0);
-        let has_room = bytes < self.window.bytes();
+        let has_room = !self.is_on_demand && bytes < self.window.bytes();
         let (from, number) = self
             .choose(&urgent, now)
             .or_else(|| has_room.then(|| self.choose(&self.wanted, now))?)?;

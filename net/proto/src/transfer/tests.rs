@@ -112,3 +112,18 @@ fn urgent_bytes_come_first_and_only_once() {
     }
     assert!(schedule.is_done() && bytes == 9 * PIECE + 5);
 }
+
+#[test]
+fn on_demand_only_the_blocks_that_are_read_travel() {
+    let mut schedule = Schedule::new(9 * PIECE, NodeId([1; 32]));
+    schedule.set_holder(WHOLE, &[]);
+    schedule.set_on_demand(true);
+    assert!(schedule.next_request(Time(0)).is_none() && schedule.is_idle());
+    schedule.prioritize(PIECE + BLOCK, 10);
+    let request = schedule.next_request(Time(0)).unwrap();
+    assert!((request.offset, request.len) == (PIECE + BLOCK, BLOCK) && !schedule.is_idle());
+    schedule.arrived(request, Time(1));
+    assert!(schedule.next_request(Time(1)).is_none() && schedule.is_idle());
+    schedule.set_on_demand(false);
+    assert!(schedule.next_request(Time(1)).is_some());
+}

@@ -4,7 +4,7 @@ mod blocks;
 #[cfg(test)]
 mod tests;
 
-use std::io;
+use std::{io, sync::atomic::AtomicBool};
 
 use bytes::Bytes;
 use ffp2p_net::BlobSource;
@@ -13,6 +13,7 @@ use ffp2p_proto::{
     transfer::{BLOCK, PIECE, Schedule},
 };
 use parking_lot::Mutex;
+use tokio::sync::Notify;
 
 pub(super) use self::blocks::BlockIndexes;
 use super::{manifest_pages::page, spool::Spool};
@@ -85,11 +86,17 @@ impl Unfinished {
 
 /// The file that a visitor is fetching, as its peers see it.
 #[derive(Debug, Default)]
-pub(super) struct Incoming(pub(super) Mutex<Option<Unfinished>>);
+pub(super) struct Incoming {
+    pub(super) file: Mutex<Option<Unfinished>>,
+    /// Whether its readers ask for what they need. Only keepers then fetch the rest.
+    pub(super) has_readers: AtomicBool,
+    /// Wakes the download when they do.
+    pub(super) demand: Notify,
+}
 
 impl Incoming {
     fn with<T>(&self, file: &Hash, read: impl FnOnce(&mut Unfinished) -> T) -> Option<T> {
-        self.0.lock().as_mut().filter(|unfinished| unfinished.file == *file).map(read)
+        self.file.lock().as_mut().filter(|unfinished| unfinished.file == *file).map(read)
     }
 }
 
