@@ -105,6 +105,17 @@ const MAX_SIGLIP_PHOTOS: u32 = 2000;
 /// On smaller pictures it is no better than the usual pair.
 pub(crate) const MIN_SIGLIP_SIDE: usize = 96;
 
+/// In smaller pictures every pixel counts, and they take little room anyway.
+const MIN_JPEG_SIDE: usize = MIN_SIGLIP_SIDE;
+
+/// Whether these images, at this side, pass through JPEG by default. Grey ones often come from instruments, and their faint
+/// details matter.
+pub(super) fn suits_jpeg(images: &Data, side: usize) -> bool {
+    images.shape().channels > 1
+        && images.usual_side().min(side) >= MIN_JPEG_SIDE
+        && !images.are_drawings()
+}
+
 /// The file beside the photos of a project.
 pub(crate) const PROJECT_SETTINGS: &str = "settings.json";
 /// Another program's file of that name may have any size.
@@ -212,11 +223,14 @@ pub(crate) fn backbone_for(
     Ok(weights.map(|weights| framed(&weights, settings, images)))
 }
 
-/// The features of these weights, at the sides and with the crop that the settings mean for these images.
+/// The features of these weights, at the sides, with the crop and in the encoding that the settings mean for these images.
 pub(crate) fn framed(weights: &BackboneId, settings: &SpecBuilder, images: &Data) -> BackboneId {
     // Federated machines must choose alike without comparing their images.
     let of_files = if settings.is_federated() { PHOTO_SIDE } else { images.usual_side() };
-    with_sides(weights, of_files, settings.resolution).squeezed(squeezes(settings, images))
+    let id =
+        with_sides(weights, of_files, settings.resolution).squeezed(squeezes(settings, images));
+    let is_jpeg = settings.jpeg_features().unwrap_or_else(|| suits_jpeg(images, id.frame().side()));
+    id.with_jpeg(is_jpeg)
 }
 
 /// The frames in which these weights, or the stronger default, may see such photos.

@@ -50,6 +50,7 @@ pub(crate) use extraction::forget_photos;
 pub(crate) use extraction::{
     extract_some, extract_test, extract_with,
     extractor::{Extractor, PHOTO_BATCH, PieceFormat, TEXT_BATCH},
+    jpeg_input,
     round::{Round, Task},
     shared::{HelperCache, SharedWork},
     speed::HelperSpeed,

@@ -2,16 +2,13 @@
 
 use std::io;
 
-use super::{default_choice::MIN_SIGLIP_SIDE, error::FeaturesError};
+use super::{default_choice::suits_jpeg, error::FeaturesError};
 use crate::{
     cache::files::scratch_store,
     data::{Data, Frame, JpegWriter, Source, StoredRows, Watch, rescaled},
     spec::{Spec, SpecBuilder},
     system::pool::Pool,
 };
-
-/// In smaller pictures every pixel counts, and they take little room anyway.
-const MIN_JPEG_SIDE: usize = MIN_SIGLIP_SIDE;
 
 /// How a tuning keeps and sends its photos.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -26,15 +23,12 @@ impl PhotoStorage {
     /// For a new run that tunes on these images at this side.
     pub(crate) fn choose(settings: &SpecBuilder, images: &Data, side: usize) -> Self {
         let defaults = settings.resolved_defaults().photos;
-        // Grey images often come from instruments, and their faint details matter.
-        let suits_jpeg = || {
-            images.shape().channels > 1
-                && images.usual_side().min(side) >= MIN_JPEG_SIDE
-                && !images.are_drawings()
-        };
         if settings.is_federated() {
             Self::Pixels
-        } else if settings.jpeg_photos.unwrap_or_else(|| defaults.jpeg_photos && suits_jpeg()) {
+        } else if settings
+            .jpeg_photos
+            .unwrap_or_else(|| defaults.jpeg_photos && suits_jpeg(images, side))
+        {
             Self::Jpeg
         } else if settings.compact_photos.unwrap_or(defaults.compact_photos) {
             Self::Compact

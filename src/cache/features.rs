@@ -148,7 +148,10 @@ impl FeatureCache {
             format!(" from {} {} {}", frame.side(), frame.resized(), frame.is_squeezed());
         backbone.networks().enumerate().map(move |(at, network)| {
             let is_as_alone = at == 0 && network.frame() == frame;
-            (network, if is_as_alone { String::new() } else { rescaled.clone() })
+            (
+                network.with_jpeg(backbone.is_jpeg()),
+                if is_as_alone { String::new() } else { rescaled.clone() },
+            )
         })
     }
 
@@ -173,8 +176,12 @@ impl FeatureCache {
         let kind = folder_prefix(backbone);
         let side = backbone.side().map_or_else(String::new, |side| format!(" {side}"));
         let fit = if backbone.frame().is_squeezed() { " squeezed" } else { "" };
-        let mut key =
-            format!("{VERSION} {} {}{side}{fit}{origin}", backbone.hash(), Rounding::measured());
+        let jpeg = if backbone.is_jpeg() { " jpeg" } else { "" };
+        let mut key = format!(
+            "{VERSION} {} {}{side}{fit}{jpeg}{origin}",
+            backbone.hash(),
+            Rounding::measured()
+        );
         for second in backbone.networks().skip(1) {
             key += &format!(" {} {}", second.hash(), second.frame().resized());
         }

@@ -48,9 +48,12 @@ pub enum DefaultsVersion {
     #[serde(rename = "0.6")]
     V06,
     /// Version 0.7.
-    #[default]
     #[serde(rename = "0.7")]
     V07,
+    /// Version 0.8.
+    #[default]
+    #[serde(rename = "0.8")]
+    V08,
 }
 
 /// A preset of settings for a kind of data.

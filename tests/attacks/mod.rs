@@ -3,6 +3,7 @@
 //! Rule: an attack costs only time. Every honest node ends with the model of `train`.
 
 mod attacker;
+mod features;
 mod liar;
 mod merging;
 

@@ -1,4 +1,4 @@
-//! Tunings that keep and send their photos as JPEG.
+//! Tunings that keep and send their photos as JPEG, and features that are computed from such files.
 
 use std::{fs, path::Path};
 
@@ -12,7 +12,7 @@ use super::{
 const TUNE: &str = "--json --data=folder:pets --features=tiny --tune --image-size=96";
 
 /// One photo in colour makes the whole set so.
-fn write_photos(folder: &Path, side: u32) {
+pub(super) fn write_photos(folder: &Path, side: u32) {
     write_hard_photos_of_side(folder, "pets", 1, side);
     let side = side as usize;
     let planes = [200, 20, 90].map(|value| vec![value; side * side]).concat();
@@ -71,4 +71,36 @@ fn a_helper_without_room_for_the_pixels_gets_the_same_model_from_jpeg() {
         report("eval", "eval")["softmax_accuracy"],
         last(&trained, "eval")["softmax_accuracy"]
     );
+}
+
+#[test]
+#[ignore = "long: run by .ci/run"]
+fn features_come_from_jpeg_files_alone_as_with_a_helper_and_earlier_defaults_stay_lossless() {
+    let folder = tempfile::tempdir().unwrap();
+    let folder = folder.path();
+    write_photos(folder, 96);
+    let quick = "--json --data=folder:pets --features=tiny --resolution=96 --epochs=2";
+    let train = |flags: &str| {
+        let trained = run(folder, "alone", &format!("train {quick}{flags}"));
+        [last(&trained, "ready")["run"].clone(), last(&trained, "done")["model"].clone()]
+    };
+    let [id, model] = train(" --out=model");
+    let [lossless, _] = train(" --jpeg-photos=false");
+    assert!(id != lossless && train(" --defaults=0.7")[0] == lossless);
+
+    let settings =
+        last(&run(folder, "alone", "inspect --json model"), "inspect")["settings"].clone();
+    let flags = settings.as_object().unwrap().iter().filter(|(flag, _)| *flag != "features");
+    let flags = flags.map(|(flag, value)| format!(" --{flag}={}", value.as_str().unwrap()));
+    let typed =
+        format!("train --json --data=folder:pets --features=tiny{}", String::from_iter(flags));
+    let other = run(folder, "alone", &format!("{typed} --split=stable --out=typed"));
+    assert_eq!(last(&other, "done")["model"], model, "its settings spell it out");
+
+    let mut helper = join(folder, "helper", "--json --wait");
+    let mut first = join(folder, "first", &format!("{quick} --share-photos"));
+    assert_eq!(first.wait("ready")["run"], id);
+    assert_eq!(helper.wait("done")["model"], model);
+    let verified = run(folder, "first", "verify --json model --data=folder:pets");
+    assert_eq!(last(&verified, "done")["model"], model);
 }

@@ -5,6 +5,7 @@ use std::{fs, path::Path, process::Command, thread};
 use super::{
     adapters::{join, run},
     ensemble::write_hard_photos,
+    jpeg_photos::write_photos,
     texts::tickets,
 };
 use crate::{
@@ -115,6 +116,26 @@ fn a_shared_job_on_texts_is_shown_stopped_and_resumed() {
 
     let Outcome { out, err, .. } = with_helpers(folder, &shared, &mut [helper]);
     assert!(out == expected && err.contains("helper those of"), "{err}");
+}
+
+/// Each member of the ensemble gets a JPEG file of its own.
+#[test]
+#[ignore = "long: run by .ci/run"]
+fn fast_answers_from_jpeg_files_are_those_of_one_machine() {
+    let folder = tempfile::tempdir().unwrap();
+    let folder = folder.path();
+    write_photos(folder, 96);
+    let train = "train --data=pets --features=tiny --resolution=96 --epochs=1 --out=model";
+    let mut helpers = [helper(folder, "helper")];
+    for flags in ["", " --tune --image-size=112"] {
+        succeed(folder, &format!("{train}{flags}"));
+        let predict = "predict model pets --json --fast --threads=1";
+        let expected = alone(folder, predict);
+        let shared = format!("{predict} --share-photos --no-mdns --audit=all");
+        let Outcome { out, err, .. } = with_helpers(folder, &shared, &mut helpers);
+        assert!(out == expected && !err.contains("sent wrong"), "{err}");
+        helpers[0].wait_for("the end", says("this machine computed the answers"));
+    }
 }
 
 /// Audits compute single photos of a helper's batch.

@@ -57,7 +57,7 @@ pub use message::{
 };
 pub use placement::pace::{Idle, Pace};
 #[doc(hidden)]
-pub use placement::pieces::PieceLeases;
+pub use placement::pieces::{Claim, PieceChecks, PieceLeases};
 pub use plan::uniform::Plan;
 pub use plan::{LayerPlan, MAX_SHARDS, Placement, RunPlan};
 pub use replication::speed_tests::speed_test_len;

@@ -2,11 +2,12 @@
 
 use std::sync::Arc;
 
+use super::jpeg_input;
 use crate::{
     backbone::{
         error::FeaturesError,
         text::{TextEncoder, record},
-        weights::Backbone,
+        weights::{Backbone, in_parts},
     },
     data::{BackboneId, PHOTO_SIDE},
     ff::Fidelity,
@@ -44,7 +45,9 @@ impl Extractor {
 
     pub(crate) fn features_on(&self, pool: &Pool, id: &BackboneId, inputs: &[&[u8]]) -> Vec<u8> {
         match self {
-            Self::Photos(backbone) => backbone.features_on(pool, id, inputs),
+            Self::Photos(backbone) => in_parts(pool, inputs, |part| {
+                with_pixels(id, part, |photos| backbone.features(id, photos))
+            }),
             Self::Texts(encoder) => encoder.features_on(pool, inputs, Fidelity::Fast),
         }
     }
@@ -57,13 +60,34 @@ impl Extractor {
     }
 }
 
+/// Gives `work` the pixels of a backbone's inputs, which may be JPEG files.
+pub(super) fn with_pixels<T>(
+    id: &BackboneId,
+    inputs: &[&[u8]],
+    work: impl FnOnce(&[&[u8]]) -> T,
+) -> T {
+    if !id.is_jpeg() {
+        return work(inputs);
+    }
+    let photos =
+        Vec::from_iter(inputs.iter().map(|file| jpeg_input::decode(file, id.frame().side())));
+    work(&Vec::from_iter(photos.iter().map(Vec::as_slice)))
+}
+
+#[derive(Clone, Copy, Debug)]
+enum Layout {
+    /// Each has this length. The width guides their compression.
+    Pixels { len: usize, image_width: usize },
+    /// They state their lengths. A small file is as much work as a large one, so their number fills a piece.
+    Jpeg { count: usize },
+    /// They state their lengths.
+    Texts,
+}
+
 /// How the inputs of a network lie in a piece.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct PieceFormat {
-    /// `None` for texts, which state their lengths.
-    photo_len: Option<usize>,
-    /// The width of the photos, which guides their compression.
-    image_width: Option<usize>,
+    layout: Layout,
     /// A piece is handed out once it has so many bytes.
     full_len: usize,
     max_len: usize,
@@ -74,33 +98,33 @@ impl PieceFormat {
         if let Some(text) = text_description(id) {
             let full_len =
                 (PIECE_MACS / text.token_macs()).min(MAX_PIECE_TOKENS) * record::TOKEN_BYTES;
-            return Self {
-                photo_len: None,
-                image_width: None,
-                full_len,
-                max_len: full_len + (text.max_tokens() + 1) * record::TOKEN_BYTES,
-            };
+            let max_len = full_len + (text.max_tokens() + 1) * record::TOKEN_BYTES;
+            return Self { layout: Layout::Texts, full_len, max_len };
         }
-        let photo_len = id.frame().values();
+        let len = id.frame().values();
         // The second network may see the photos enlarged.
         let largest = id.networks().map(|network| network.frame().values()).max();
         let photos = MAX_PIECE_BYTES / largest.unwrap_or(MAX_PIECE_BYTES);
-        Self {
-            photo_len: Some(photo_len),
-            image_width: Some(id.frame().side()),
-            full_len: photos * photo_len,
-            max_len: MAX_PIECE_BYTES,
-        }
+        let layout = Layout::Pixels { len, image_width: id.frame().side() };
+        Self { layout, full_len: photos * len, max_len: MAX_PIECE_BYTES }.as_jpeg(id.is_jpeg())
     }
 
     /// For the inputs of a model of images. Its networks see at most `largest_len` bytes of each.
-    pub(crate) fn for_images(input_len: usize, largest_len: usize, image_width: usize) -> Self {
-        let full_len = (MAX_PIECE_BYTES / largest_len).clamp(1, MAX_PIECE_ANSWERS) * input_len;
-        Self {
-            photo_len: Some(input_len),
-            image_width: Some(image_width),
-            full_len,
-            max_len: full_len,
+    pub(crate) fn for_images(len: usize, largest_len: usize, image_width: usize) -> Self {
+        let full_len = (MAX_PIECE_BYTES / largest_len).clamp(1, MAX_PIECE_ANSWERS) * len;
+        Self { layout: Layout::Pixels { len, image_width }, full_len, max_len: full_len }
+    }
+
+    /// For as many photos, which are JPEG files if `is_jpeg`.
+    pub(crate) fn as_jpeg(self, is_jpeg: bool) -> Self {
+        match self.layout {
+            Layout::Pixels { len, .. } if is_jpeg => Self {
+                layout: Layout::Jpeg { count: self.full_len / len },
+                full_len: self.full_len,
+                // The file of pure noise may be larger than its pixels.
+                max_len: self.full_len + 2 * len,
+            },
+            Layout::Pixels { .. } | Layout::Jpeg { .. } | Layout::Texts => self,
         }
     }
 
@@ -114,27 +138,64 @@ impl PieceFormat {
     }
 
     pub(crate) fn image_width(self) -> Option<usize> {
-        self.image_width
+        let Layout::Pixels { image_width, .. } = self.layout else { return None };
+        Some(image_width)
     }
 
     pub(crate) fn noun(self) -> &'static str {
-        if self.photo_len.is_some() { "photo" } else { "text" }
+        if matches!(self.layout, Layout::Texts) { "text" } else { "photo" }
     }
 
     pub(super) fn is_full(self, piece: &[u8]) -> bool {
-        piece.len() >= self.full_len
+        self.fitting(&self.split(piece)).is_some()
+    }
+
+    /// How many of these inputs fill a piece; `None` if all leave room.
+    pub(super) fn fitting(self, inputs: &[&[u8]]) -> Option<usize> {
+        let mut len = 0;
+        let is_last = |(count, input): &(usize, &&[u8])| {
+            len += input.len();
+            len >= self.full_len
+                || matches!(self.layout, Layout::Jpeg { count: most } if *count >= most)
+        };
+        (1..).zip(inputs).find(is_last).map(|(count, _)| count)
     }
 
     /// Whether a piece can have this size.
     pub(crate) fn allows(self, size: u64) -> bool {
-        (1..=self.max_len as u64).contains(&size)
-            && size.is_multiple_of(self.photo_len.unwrap_or(record::TOKEN_BYTES) as u64)
+        let unit =
+            if let Layout::Pixels { len, .. } = self.layout { len } else { record::TOKEN_BYTES };
+        (1..=self.max_len as u64).contains(&size) && size.is_multiple_of(unit as u64)
     }
 
     pub(crate) fn split(self, piece: &[u8]) -> Vec<&[u8]> {
-        match self.photo_len {
-            Some(len) => piece.chunks_exact(len).collect(),
-            None => record::split(piece).collect(),
+        match self.layout {
+            Layout::Pixels { len, .. } => piece.chunks_exact(len).collect(),
+            Layout::Jpeg { count } => record::split(piece).take(count).collect(),
+            Layout::Texts => record::split(piece).collect(),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::ff::{Key, Purpose};
+
+    #[test]
+    fn a_piece_of_jpeg_files_is_bounded_in_photos_and_in_bytes() {
+        let format = PieceFormat::new(&BackboneId::torchvision().with_stages(224).with_jpeg(true));
+        assert_eq!(format.split(&[0; 4000]).len(), 8, "an owner cannot ask for more work");
+
+        let mut stream = Key::new(1, Purpose::Data).stream();
+        let noise = Vec::from_iter((0..3 * 224 * 224).map(|_| 255 * stream.below(2) as u8));
+        for photo in [vec![7; noise.len()], noise] {
+            let input = jpeg_input::encode(&photo, 224);
+            let count = format.fitting(&[&input[..]; 9]).unwrap();
+            assert!(count <= 8 && format.allows((count * input.len()) as u64));
+            assert!(
+                format.is_full(&input.repeat(count)) && !format.is_full(&input.repeat(count - 1))
+            );
         }
     }
 }

@@ -2,7 +2,9 @@
 //!
 //! Labels, splits and order come from the set as it was read.
 
+mod auditor;
 pub(super) mod extractor;
+pub(crate) mod jpeg_input;
 mod own_cache;
 pub(super) mod round;
 pub(super) mod shared;
@@ -11,7 +13,7 @@ pub(super) mod team;
 pub(super) mod texts;
 mod with_help;
 
-use std::{collections::BTreeMap, mem, rc::Rc};
+use std::{collections::BTreeMap, mem};
 
 use self::{
     extractor::Extractor,
@@ -238,7 +240,7 @@ struct Extraction<'a, 'w> {
     backbone: Loaded<'a>,
     prepare: &'a Prepare<'a>,
     watch: &'a mut Watch<'w>,
-    pool: Rc<Pool>,
+    pool: Pool,
     cache: Option<OwnCache>,
     /// Set while a team helps.
     shared: Option<SharedWork<'a>>,
@@ -268,7 +270,7 @@ impl<'a, 'w> Extraction<'a, 'w> {
             .map_err(FeaturesError::disk)?;
         let mut missing = BTreeMap::<_, Vec<_>>::new();
         keys.iter().zip(0..).for_each(|(key, at)| missing.entry(*key).or_default().push(at));
-        let pool = Rc::new(Pool::new(feature_threads()));
+        let pool = Pool::new(feature_threads());
         let mut work = Self {
             backbone,
             prepare,
@@ -379,7 +381,12 @@ impl<'a, 'w> Extraction<'a, 'w> {
         }
         let prepare = self.prepare;
         let batch: Vec<_> = mem::take(&mut self.batch).into_iter().collect();
-        let photos = self.pool.map(&batch, |(key, image)| Some((*key, prepare(image)?)));
+        let id = self.backbone.id;
+        let input = |image: &[u8]| match id.is_jpeg() {
+            true => Some(jpeg_input::encode(&prepare(image)?, id.frame().side())),
+            false => prepare(image),
+        };
+        let photos = self.pool.map(&batch, |(key, image)| Some((*key, input(image)?)));
         self.compute(&Vec::from_iter(photos.into_iter().flatten()));
     }
 

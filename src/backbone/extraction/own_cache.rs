@@ -3,6 +3,7 @@
 
 use std::{collections::BTreeMap, io};
 
+use super::extractor::with_pixels;
 use crate::{
     backbone::weights::{Backbone, in_parts},
     cache::features::{Claim, FeatureCache},
@@ -69,7 +70,9 @@ impl OwnCache {
             let (gaps, inputs): (Vec<_>, Vec<_>) =
                 lacking.map(|(row, (_, photo))| (&mut row[at], &photo[..])).unzip();
             let features = in_parts(pool, &inputs, |part| {
-                backbone.features_of_network(id, at, part, Fidelity::Fast).concat()
+                with_pixels(id, part, |photos| {
+                    backbone.features_of_network(id, at, photos, Fidelity::Fast).concat()
+                })
             });
             for (gap, features) in gaps.into_iter().zip(features.chunks(cache.width())) {
                 *gap = Some(features.to_vec());

@@ -1,4 +1,4 @@
-//! Deals photos or texts out to a team, audits what comes back, and computes the rest.
+//! Deals photos or texts out to a team, has what comes back checked, and computes the rest.
 //!
 //! Rule: a helper's features count only at the end, so one wrong result voids all of that helper's. They have a cache of
 //! their own, which `train` and `verify` never read.
@@ -6,11 +6,14 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     io, mem,
+    sync::Arc,
+    time::Instant,
 };
 
-use ffp2p_proto::{Hash, NodeId, PieceLeases};
+use ffp2p_proto::{Claim, Hash, NodeId, PieceChecks, PieceLeases, Time};
 
 use super::{
+    auditor::{Audit, Auditor, Compute},
     extractor::PieceFormat,
     round::Round,
     team::{Delivery, Piece, Tally, Team},
@@ -20,8 +23,8 @@ use crate::{
     data::{FileHash, Place, SampleStore},
 };
 
-/// Computes the features of reduced photos on this machine.
-type Compute<'a> = Box<dyn Fn(&[&[u8]]) -> Vec<u8> + 'a>;
+/// No further photo is dealt out while more than so many batches wait for this machine's audits.
+const MAX_AUDIT_BATCHES: usize = 8;
 
 /// The features of photos, by their keys.
 pub(super) type Rows = Vec<(FileHash, Vec<u8>)>;
@@ -50,7 +53,7 @@ impl HelperCache for FeatureCache {
 
 pub(crate) struct SharedWork<'a> {
     team: &'a Team,
-    compute: Compute<'a>,
+    compute: Arc<Compute>,
     format: PieceFormat,
     row_len: usize,
 
@@ -63,6 +66,9 @@ pub(crate) struct SharedWork<'a> {
     keys: Vec<FileHash>,
     inputs: Vec<u8>,
     own: Rows,
+    checks: PieceChecks,
+    auditor: Auditor,
+    began: Instant,
     /// A row that the store loses is computed again.
     by_helper: BTreeMap<NodeId, Vec<(FileHash, Place)>>,
     store: SampleStore,
@@ -75,11 +81,15 @@ impl<'a> SharedWork<'a> {
         round: &Round,
         cache: Option<Box<dyn HelperCache + 'a>>,
         own_photos: usize,
-        compute: Compute<'a>,
+        compute: Box<Compute>,
     ) -> Self {
         team.begin_round(round);
+        let compute = Arc::from(compute);
         Self {
             team,
+            checks: team.checks(),
+            auditor: Auditor::start(Arc::clone(&compute), own_photos),
+            began: Instant::now(),
             compute,
             format: round.format,
             row_len: round.row_len,
@@ -104,9 +114,15 @@ impl<'a> SharedWork<'a> {
         if !self.format.is_full(&self.inputs) {
             return;
         }
-        self.audit_deliveries();
+        self.settle(MAX_AUDIT_BATCHES * self.own_photos);
         while let Some(orphan) = self.team.take_back(PieceLeases::take_orphan) {
             self.compute_here(&orphan);
+        }
+        self.lease_checks(PieceChecks::is_urgent);
+        // Audits come before this machine's own photos.
+        while !self.team.has_room() && self.auditor.backlog() > 0 {
+            self.settle(self.auditor.backlog() - 1);
+            self.lease_checks(PieceChecks::is_urgent);
         }
         if !self.team.has_room() {
             let few = self.take_photos(self.own_photos.min(self.keys.len()));
@@ -150,23 +166,34 @@ impl<'a> SharedWork<'a> {
     pub(crate) fn drain_piece(&mut self) -> bool {
         let rest = self.take_photos(self.keys.len());
         self.compute_here(&rest);
-        // Asked before the audits, so that they see the last delivery.
+        // Asked before the checks, so that they see the last delivery.
         let is_busy = self.team.is_busy();
-        self.audit_deliveries();
+        let backlog = self.auditor.backlog();
+        self.settle(backlog.checked_sub(1).unwrap_or(usize::MAX));
+        self.lease_checks(|_, _| true);
+        if self.auditor.backlog() > 0 {
+            return true;
+        }
         if let Some(piece) = self.team.take_back(PieceLeases::reclaim_queued) {
             self.compute_here(&piece);
         } else if let Some((hash, piece)) = self.team.straggler() {
             self.back_up(hash, &piece);
         }
-        is_busy
+        is_busy || self.checks.is_open()
     }
 
     /// Duplicates a piece that its helper may have nearly finished. The first result counts.
     fn back_up(&mut self, hash: Hash, piece: &Piece) {
+        if piece.checker.is_some() {
+            if self.team.cancel(hash) {
+                self.compute_here(piece);
+            }
+            return;
+        }
         let photos = self.format.split(&piece.inputs);
         let while_open =
             photos.chunks(self.own_photos).take_while(|_| self.team.inputs(&hash).is_some());
-        let features: Vec<u8> = while_open.flat_map(&self.compute).collect();
+        let features: Vec<u8> = while_open.flat_map(&*self.compute).collect();
         if self.team.cancel(hash) {
             self.own.extend(keyed_rows(&piece.keys, &features));
             self.tally.own += photos.len();
@@ -188,48 +215,101 @@ impl<'a> SharedWork<'a> {
         let kept = self.keys.len() - count;
         let kept_len =
             self.format.split(&self.inputs)[..kept].iter().map(|input| input.len()).sum();
-        Piece { keys: self.keys.split_off(kept), inputs: self.inputs.split_off(kept_len).into() }
+        let inputs = self.inputs.split_off(kept_len).into();
+        Piece { keys: self.keys.split_off(kept), inputs, checker: None }
     }
 
+    /// A piece of checks goes to the auditor.
     fn compute_here(&mut self, piece: &Piece) {
+        if piece.checker.is_some() {
+            return self.checks.recall(piece.keys.iter().copied().map(Hash));
+        }
         let photos = self.format.split(&piece.inputs);
         self.own.extend(keyed_rows(&piece.keys, &(self.compute)(&photos)));
         self.tally.own += photos.len();
     }
 
-    /// A delivery has about one audited photo, so they are batched to keep all threads busy.
-    fn audit_deliveries(&mut self) {
-        let deliveries = self.team.take_deliveries();
-        let photos = deliveries.iter().flat_map(|Delivery { piece, audited, .. }| {
-            let all = self.format.split(&piece.inputs);
-            audited.iter().map(move |at| all[*at])
-        });
-        let computed = (self.compute)(&Vec::from_iter(photos));
-        let mut rows = computed.chunks_exact(self.row_len);
-        for delivery in deliveries {
-            let expected = Vec::from_iter(rows.by_ref().take(delivery.audited.len()));
-            let helper = delivery.helper;
-            if self.tally.expelled.contains(&helper) {
-                continue;
+    /// Takes in deliveries and audits, and keeps the results that have passed. It waits until at most `max_backlog` of
+    /// the earlier audits are undone.
+    fn settle(&mut self, max_backlog: usize) {
+        while let Some(Audit { key, row, took_us }) = self.auditor.next(max_backlog) {
+            self.tally.audited += 1;
+            self.checks
+                .on_audited(key, &row, took_us)
+                .into_iter()
+                .for_each(|liar| self.expel(liar));
+        }
+        self.team.take_deliveries().iter().for_each(|delivery| self.take_in(delivery));
+        self.checks.set_present(&self.team.helpers());
+        for (key, input) in self.checks.take_own() {
+            self.auditor.add(key, input);
+        }
+
+        for (helper, rows) in self.checks.take_passed() {
+            if let Some(cache) = &mut self.cache {
+                // It stays open after an error, because a lie may yet have to clear it.
+                drop(rows.iter().try_for_each(|(key, row)| cache.add(&key.0, row)));
             }
-            self.tally.audited += delivery.audited.len();
-            if self.passes(&delivery, &expected) {
-                let rows = keyed_rows(&delivery.piece.keys, &delivery.features);
-                if let Some(cache) = &mut self.cache {
-                    // It stays open after an error, because a lie may yet have to clear it.
-                    drop(rows.iter().try_for_each(|(key, row)| cache.add(key, row)));
-                }
-                let places =
-                    rows.iter().filter_map(|(key, row)| Some((*key, self.store.append(row).ok()?)));
-                self.by_helper.entry(helper).or_default().extend(places);
+            let places =
+                rows.iter().filter_map(|(key, row)| Some((key.0, self.store.append(row).ok()?)));
+            self.by_helper.entry(helper).or_default().extend(places);
+        }
+    }
+
+    fn take_in(&mut self, Delivery { helper, piece, features, audited }: &Delivery) {
+        if self.tally.expelled.contains(helper) {
+            return;
+        }
+        if features.len() != piece.keys.len() * self.row_len {
+            return self.expel(*helper);
+        }
+        let rows = piece.keys.iter().copied().map(Hash).zip(features.chunks(self.row_len));
+        if piece.checker.is_some() {
+            let confirmed = rows.filter(|(key, row)| self.checks.on_checked(*helper, *key, row));
+            self.tally.cross_checked += confirmed.count();
+            return;
+        }
+        let claims = rows.zip(self.format.split(&piece.inputs));
+        let claims = Vec::from_iter(claims.map(|((key, row), input)| Claim { key, input, row }));
+        self.checks.submit(
+            *helper,
+            &claims,
+            audited,
+            Time(self.began.elapsed().as_millis() as u64),
+        );
+    }
+
+    /// Hands each checker that has room a piece, if it is full or has an urgent check.
+    fn lease_checks(&mut self, is_urgent: fn(&PieceChecks, Hash) -> bool) {
+        let full = self.team.full_helpers();
+        let mut pieces = Vec::new();
+        for (checker, checks) in self.checks.assigned() {
+            let photos = Vec::from_iter(checks.iter().map(|(_, input)| *input));
+            let count = self.format.fitting(&photos);
+            let is_due =
+                count.is_some() || checks.iter().any(|(key, _)| is_urgent(&self.checks, *key));
+            if is_due && !full.contains(&checker) {
+                let count = count.unwrap_or(checks.len());
+                let keys = checks[..count].iter().map(|(key, _)| key.0).collect();
+                let inputs = photos[..count].concat().into();
+                pieces.push(Piece { keys, inputs, checker: Some(checker) });
+            }
+        }
+        for piece in pieces {
+            if self.team.lease(&piece) {
+                piece.keys.iter().for_each(|key| self.checks.on_leased(Hash(*key)));
             } else {
-                self.expel(helper);
+                self.compute_here(&piece);
             }
         }
     }
 
     /// Cached rows do not say who computed them, so only those of this round's other helpers stay.
     fn expel(&mut self, helper: NodeId) {
+        if self.tally.expelled.contains(&helper) {
+            return;
+        }
+        self.checks.expel(helper);
         self.team.expel(helper);
         self.tally.expelled.push(helper);
         self.by_helper.remove(&helper);
@@ -239,139 +319,8 @@ impl<'a> SharedWork<'a> {
             drop(sound.try_for_each(|(key, place)| cache.add(key, &self.store.read(*place)?)));
         }
     }
-
-    fn passes(
-        &self,
-        Delivery { piece, features, audited, .. }: &Delivery,
-        expected: &[&[u8]],
-    ) -> bool {
-        let claimed = audited.iter().map(|at| &features[at * self.row_len..][..self.row_len]);
-        features.len() == piece.keys.len() * self.row_len && claimed.eq(expected.iter().copied())
-    }
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::{backbone::Task, data::BackboneId};
-
-    #[test]
-    fn helpers_that_lie_stall_or_vanish_change_no_feature() {
-        const PHOTOS: u8 = 250;
-        let backbone = BackboneId::torchvision().with_stages(224);
-        let photo_len = backbone.frame().values();
-        let compute = |photos: &[&[u8]]| -> Vec<u8> {
-            photos.iter().flat_map(|photo| [photo[0]; 960]).collect()
-        };
-        let helpers = [1, 2, 3, 4, 5].map(|number| NodeId([number; 32]));
-        let [honest, late_liar, truncating, _stalled, vanishing] = helpers;
-        let team = Team::new(PieceLeases::new(50, 1));
-        helpers.into_iter().for_each(|helper| team.admit(helper));
-        let mut work =
-            SharedWork::new(&team, &Round::for_features(&backbone), None, 4, Box::new(compute));
-        let mut voided = Vec::new();
-        for number in 1..=PHOTOS {
-            work.add([number; 32], &vec![number; photo_len]);
-            if number % 60 > 0 {
-                continue;
-            }
-            team.remove(vanishing);
-            for (helper, piece) in
-                team.leases().into_iter().filter(|(helper, _)| *helper <= truncating)
-            {
-                if !team.leases().contains(&(helper, piece)) {
-                    // A faster helper has taken it.
-                    continue;
-                }
-                let pixels = team.inputs(&piece.hash).unwrap();
-                let mut features = compute(&pixels.chunks(photo_len).collect::<Vec<_>>());
-                if helper != honest {
-                    voided.extend(pixels.iter().step_by(photo_len));
-                }
-                if helper == truncating {
-                    features.pop();
-                } else if helper == late_liar && number > 60 {
-                    features.fill(0);
-                }
-                team.deliver(
-                    helper,
-                    &Task::Features(backbone.clone()),
-                    piece.hash,
-                    features.into(),
-                );
-            }
-        }
-        let rows = [work.finish().collect::<Rows>(), work.take_own()].concat();
-        assert!(rows.iter().all(|(key, row)| *row == [key[0]; 960]));
-        let mut all: Vec<u8> = rows.iter().map(|(key, _)| key[0]).collect();
-        all.append(&mut voided);
-        all.sort_unstable();
-        assert!(all.into_iter().eq(1..=PHOTOS), "only the liars' photos are left to do");
-        team.end();
-        let tally = team.tally().unwrap();
-        assert_eq!(tally.expelled, [truncating, late_liar]);
-        assert!(tally.helpers.keys().eq([&honest]));
-        assert!(!team.is_tainted(), "nothing had been chosen by their features");
-    }
-
-    const HELPER: NodeId = NodeId([1; 32]);
-    const PHOTOS: usize = 8;
-
-    fn ones(photos: &[&[u8]]) -> Vec<u8> {
-        vec![1; 960 * photos.len()]
-    }
-
-    /// A round in which the helper holds one piece.
-    fn round<'a>(team: &'a Team, backbone: &BackboneId) -> (SharedWork<'a>, Hash) {
-        team.admit(HELPER);
-        let mut work =
-            SharedWork::new(team, &Round::for_features(backbone), None, 2, Box::new(ones));
-        for number in 0..PHOTOS as u8 {
-            work.add([number; 32], &vec![number; backbone.frame().values()]);
-        }
-        work.hand_out();
-        (work, team.leases()[0].1.hash)
-    }
-
-    #[test]
-    fn a_backup_ends_as_soon_as_the_helper_delivers() {
-        let backbone = BackboneId::torchvision().with_stages(32);
-        let team = Team::new(PieceLeases::new(0, 1));
-        let computed = std::cell::Cell::new(0);
-        let (mut work, _) = round(&team, &backbone);
-        work.compute = Box::new(|photos| {
-            computed.set(computed.get() + photos.len());
-            if !photos.is_empty() {
-                let piece = team.leases()[0].1.hash;
-                team.deliver(
-                    HELPER,
-                    &Task::Features(backbone.clone()),
-                    piece,
-                    vec![1; 960 * PHOTOS].into(),
-                );
-            }
-            ones(photos)
-        });
-        let by_helper = work.finish().collect::<Rows>();
-        assert_eq!((computed.get(), by_helper.len(), work.take_own().len()), (2, PHOTOS, 0));
-    }
-
-    #[test]
-    fn a_lie_taints_earlier_rounds_but_a_late_result_does_not() {
-        let [first, second] = [32, 64].map(|side| BackboneId::torchvision().with_stages(side));
-        let team = Team::new(PieceLeases::new(100, 1));
-        let accepted = |backbone, claimed: &BackboneId, value| {
-            let (mut work, piece) = round(&team, backbone);
-            team.deliver(
-                HELPER,
-                &Task::Features(claimed.clone()),
-                piece,
-                vec![value; 960 * PHOTOS].into(),
-            );
-            (work.finish().collect::<Rows>().len(), team.is_tainted())
-        };
-        assert_eq!(accepted(&first, &first, 1), (PHOTOS, false));
-        assert_eq!(accepted(&second, &first, 2), (0, false));
-        assert_eq!(accepted(&second, &second, 2), (0, true));
-    }
-}
+#[path = "shared_tests.rs"]
+mod tests;

@@ -4,10 +4,13 @@
 //!
 //! Rule: a piece stays in memory until its features are there, and the leases bound the number of pieces.
 
-use std::{collections::BTreeMap, time::Instant};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Instant,
+};
 
 use bytes::Bytes;
-use ffp2p_proto::{BlobRef, Hash, NodeId, PieceLeases};
+use ffp2p_proto::{BlobRef, Hash, NodeId, PieceChecks, PieceLeases};
 use parking_lot::Mutex;
 
 use super::{
@@ -24,6 +27,8 @@ use crate::{
 pub(super) struct Piece {
     pub(super) keys: Vec<FileHash>,
     pub(super) inputs: Bytes,
+    /// The helper that is to check them, if other helpers have computed them already.
+    pub(super) checker: Option<NodeId>,
 }
 
 /// A helper's result, which has not been checked yet.
@@ -42,6 +47,8 @@ pub(crate) struct Tally {
     pub(crate) own: usize,
     pub(crate) helpers: BTreeMap<NodeId, usize>,
     pub(crate) audited: usize,
+    /// The photos that a second helper has confirmed.
+    pub(crate) cross_checked: usize,
     /// The helpers whose features were wrong.
     pub(crate) expelled: Vec<NodeId>,
 }
@@ -211,11 +218,28 @@ impl Team {
         let hash = Hash::of(&piece.inputs);
         let mut state = self.0.lock();
         // Different files may have the same pixels.
-        let is_leased = !state.pieces.contains_key(&hash) && state.leases.lease(hash);
+        let is_leased = !state.pieces.contains_key(&hash)
+            && match piece.checker {
+                Some(checker) => state.leases.lease_checks(checker, hash),
+                None => state.leases.lease(hash),
+            };
         if is_leased {
             state.pieces.insert(hash, piece.clone());
         }
         is_leased
+    }
+
+    pub(super) fn checks(&self) -> PieceChecks {
+        self.0.lock().leases.checks()
+    }
+
+    pub(super) fn helpers(&self) -> BTreeSet<NodeId> {
+        self.0.lock().leases.helpers()
+    }
+
+    /// The helpers that would take no further piece.
+    pub(super) fn full_helpers(&self) -> BTreeSet<NodeId> {
+        self.0.lock().leases.full_helpers()
     }
 
     pub(super) fn take_deliveries(&self) -> Vec<Delivery> {
@@ -274,6 +298,7 @@ impl Team {
         let tally = &mut self.0.lock().tally;
         tally.own += round.own;
         tally.audited += round.audited;
+        tally.cross_checked += round.cross_checked;
         tally.expelled.extend(round.expelled);
         for (helper, photos) in round.helpers {
             *tally.helpers.entry(helper).or_default() += photos;

@@ -1,6 +1,6 @@
 //! The order of an extraction with helpers: their cached features first, and then the rest.
 
-use std::{collections::BTreeMap, mem, rc::Rc};
+use std::{collections::BTreeMap, mem};
 
 use super::{
     Extraction, Loaded,
@@ -9,7 +9,10 @@ use super::{
     team::Team,
 };
 use crate::{
-    cache::features::FeatureCache, data::FileHash, ff::Workers as _, system::activity::Working,
+    cache::features::FeatureCache,
+    data::FileHash,
+    ff::Workers as _,
+    system::{activity::Working, pool::Pool},
 };
 
 impl<'a> Extraction<'a, '_> {
@@ -67,8 +70,11 @@ impl<'a> Extraction<'a, '_> {
         if self.missing.is_empty() {
             return;
         }
-        let pool = Rc::clone(&self.pool);
-        let compute = Box::new(move |photos: &[&[u8]]| network.features_on(&pool, id, photos));
+        // In the extraction's pool, the next photos would wait for the audits.
+        let pool = Pool::new(self.pool.count());
+        let (extractor, backbone) = (network.clone(), id.clone());
+        let compute =
+            Box::new(move |photos: &[&[u8]]| extractor.features_on(&pool, &backbone, photos));
         let cache = cache.map(|cache| Box::new(cache) as Box<dyn HelperCache>);
         let round = Round::for_features(id);
         self.shared = Some(SharedWork::new(

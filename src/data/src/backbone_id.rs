@@ -15,6 +15,9 @@ pub struct BackboneId {
     side: Option<usize>,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     squeezed: bool,
+    /// Whether the downscaled photos of a set pass through JPEG, in which helpers get them.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    jpeg: bool,
     /// Left out for the default network, so that its ids stay as they were released.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     architecture: Option<Box<str>>,
@@ -65,6 +68,7 @@ impl BackboneId {
             size,
             side: None,
             squeezed: false,
+            jpeg: false,
             architecture: None,
             beside: None,
             encoder: None,
@@ -131,6 +135,18 @@ impl BackboneId {
         Self { squeezed: squeezed && self.side.is_some(), ..self }
     }
 
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_jpeg(self, jpeg: bool) -> Self {
+        Self { jpeg, ..self }
+    }
+
+    /// Whether the features of a set are computed from JPEG files of its downscaled photos.
+    #[doc(hidden)]
+    pub fn is_jpeg(&self) -> bool {
+        self.jpeg
+    }
+
     /// The side of [`BackboneId::with_stages`]. Without one, the features are those of the last stage at 224 pixels.
     #[must_use]
     pub fn side(&self) -> Option<usize> {
@@ -141,7 +157,7 @@ impl BackboneId {
     #[must_use]
     pub fn weights(&self) -> Self {
         let beside = self.beside.as_ref().map(|second| Box::new(second.weights()));
-        Self { side: None, squeezed: false, beside, ..self.clone() }
+        Self { side: None, squeezed: false, jpeg: false, beside, ..self.clone() }
     }
 
     /// The square to which photos are decoded: the first network's, unless the second one sees far more detail.
@@ -179,6 +195,7 @@ impl BackboneId {
         blake3::Hash::from_hex(&self.file).is_ok_and(|hash| hash.to_hex().as_str() == self.file)
             && (1..=max_bytes).contains(&self.size)
             && self.side.is_none_or(|side| (Self::MIN_SIDE..=MAX_PHOTO_SIDE).contains(&side))
+            && (!self.jpeg || self.side.is_some())
             && self.beside.iter().all(|second| second.beside.is_none() && second.is_sound())
     }
 }

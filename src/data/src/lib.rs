@@ -81,7 +81,8 @@ pub use crate::{
         parallel_pass::{ParallelPass, decoding_threads},
     },
     picture::{
-        photo, photo_pair, picture, preview, rescaled, shorter_side,
+        photo, photo_of_side as decode_jpeg_photo, photo_pair, picture, preview, rescaled,
+        shorter_side,
         tones::{Tones, Window},
     },
     probes::Cues,
@@ -100,6 +101,7 @@ pub use crate::{
     split::order::Fingerprint,
     store::{
         journal::Journal,
+        jpeg_photo::encode as encode_jpeg_photo,
         jpeg_rows::JpegWriter,
         records::{Place, SampleStore, cache_size, disk_room},
         rows::StoredRows,

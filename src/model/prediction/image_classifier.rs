@@ -6,8 +6,8 @@ use ndarray::Array2;
 
 use super::{PredictError, Prediction, image_reader::ImageReader};
 use crate::{
-    backbone::{FeaturesError, PieceFormat},
-    data::{Frame, ImageFlaw, Images, rescaled},
+    backbone::{FeaturesError, PieceFormat, jpeg_input, text_record},
+    data::{BackboneId, Frame, ImageFlaw, Images, rescaled},
     ff::Fidelity,
     model::{
         trained_network::{Model, QuickMember},
@@ -74,14 +74,41 @@ impl<M: Deref<Target = Model> + Sync> ImageClassifier<M> {
         Ok((DecodedImage { pixels, for_quick: Vec::new() }, is_inverted))
     }
 
-    /// A decoded file as helpers get it: the pixels of each member, and a byte that says whether they are inverted.
+    /// Fast answers see photos as the training did. Precise ones agree with exported models, which have no JPEG encoder.
+    fn is_jpeg(&self) -> bool {
+        let spec = &self.model.spec;
+        self.fidelity == Fidelity::Fast
+            && spec.quick_backbone().is_some_and(BackboneId::is_jpeg)
+            && (!spec.form.is_fine_tuning() || spec.named_settings().jpeg_bytes.is_some())
+    }
+
+    /// The side of each member's photo.
+    fn sides(&self) -> impl Iterator<Item = usize> {
+        let of_quick = self.quick.as_ref().map(|(_, reader)| reader.image_measures());
+        [self.measures()].into_iter().chain(of_quick).map(|[_, side, _]| side)
+    }
+
+    /// A decoded file as helpers get it: a JPEG file for each member; or their pixels, and a byte that says whether they
+    /// are inverted.
     pub(super) fn input(&self, file: &[u8]) -> Result<Vec<u8>, ImageFlaw> {
         let (image, is_inverted) = self.decode(file)?;
+        if self.is_jpeg() {
+            let photos = [image.pixels, image.for_quick].into_iter().zip(self.sides());
+            let files = photos.flat_map(|(photo, side)| jpeg_input::encode(&photo, side));
+            return Ok(text_record::from_bytes(&Vec::from_iter(files)));
+        }
         Ok([image.pixels, image.for_quick, vec![is_inverted.into()]].concat())
     }
 
     /// The reverse, for bytes of the right length.
     pub(super) fn split_input(&self, input: &[u8]) -> (DecodedImage, bool) {
+        if self.is_jpeg() {
+            let mut files = text_record::split(text_record::body(input));
+            let mut photos =
+                self.sides().map(|side| jpeg_input::decode(files.next().unwrap_or_default(), side));
+            let pixels = photos.next().unwrap_or_default();
+            return (DecodedImage { pixels, for_quick: photos.next().unwrap_or_default() }, false);
+        }
         let (both, inverted) = input.split_at(input.len() - 1);
         let (own, for_quick) = both.split_at(self.measures().iter().product());
         (DecodedImage { pixels: own.to_vec(), for_quick: for_quick.to_vec() }, inverted != [0])
@@ -95,7 +122,7 @@ impl<M: Deref<Target = Model> + Sync> ImageClassifier<M> {
         let networks = self.model.pretrained_networks().into_iter();
         let largest = networks.map(|network| network.frame().values()).fold(pixels, usize::max);
         let [.., width] = of_quick.unwrap_or(self.measures());
-        PieceFormat::for_images(pixels + 1, largest, width)
+        PieceFormat::for_images(pixels + 1, largest, width).as_jpeg(self.is_jpeg())
     }
 
     /// The pixels that [`Model::predict`] takes.

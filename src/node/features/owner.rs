@@ -281,6 +281,9 @@ impl PhotoOwner {
         if tally.audited > 0 {
             shares += &format!("; it checked {} of the others", counted(tally.audited, noun));
         }
+        if tally.cross_checked > 0 {
+            shares += &format!(", and helpers checked {}", thousands(tally.cross_checked as u64));
+        }
         sink.on_note(NoteKind::Routine, &shares);
         for helper in tally.expelled.iter().map(name) {
             note(

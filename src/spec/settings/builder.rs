@@ -136,10 +136,11 @@ macro_rules! builder {
                 let NetworkSpec { $($($($network_field,)?)*)* steps: _ } = network.clone();
                 let products = network.layers.products();
                 let extensions = spec.extensions();
+                let has_jpeg_features = spec.form.backbone().is_some_and(|id| id.is_jpeg());
                 let all = Self {
                     $($($($name: Some(*$spec_field),)? $($name: Some($network_field),)?)*)*
                     recipe: None,
-                    defaults: None,
+                    defaults: has_jpeg_features.then_some(spec::DefaultsVersion::V08),
                     tuned: network.layers.pretrained().filter(|pretrained| pretrained.described().is_some()),
                     target: None,
                     task: Some(spec.task()).filter(|task| *task != spec::Task::Classification),
@@ -158,7 +159,7 @@ macro_rules! builder {
                     extra_lag: extensions.extra_lag,
                     late_fit: spec.late_fit_inputs().map(|_| true),
                     compact_photos: spec.named_settings().compact_photos.then_some(true),
-                    jpeg_photos: spec.named_settings().jpeg_bytes.map(|_| true),
+                    jpeg_photos: (has_jpeg_features || spec.named_settings().jpeg_bytes.is_some()).then_some(true),
                     factored_moments: network.layers.has_factored_moments().then_some(true),
                     probe_init: spec.named_settings().probe_init.then_some(true),
                     probe_fits: spec.named_settings().probe_fits,

@@ -41,6 +41,8 @@ pub(crate) struct PhotoDefaults {
     pub(crate) siglip_for_large_sets: bool,
     pub(crate) several_probe_fits: bool,
     pub(crate) jpeg_photos: bool,
+    /// Features, too, are computed from JPEG files.
+    pub(crate) jpeg_features: bool,
 }
 
 const V06: Defaults = Defaults {
@@ -62,6 +64,7 @@ const V06: Defaults = Defaults {
         siglip_for_large_sets: false,
         several_probe_fits: false,
         jpeg_photos: false,
+        jpeg_features: false,
     },
 };
 
@@ -80,7 +83,18 @@ const V07: Defaults = Defaults {
     },
 };
 
+const V08: Defaults =
+    Defaults { photos: PhotoDefaults { jpeg_features: true, ..V07.photos }, ..V07 };
+
 impl DefaultsVersion {
+    fn row(self) -> Defaults {
+        match self {
+            Self::V06 => V06,
+            Self::V07 => V07,
+            Self::V08 => V08,
+        }
+    }
+
     /// The row that a version of the program, such as 0.6.0, used without the flag.
     pub(crate) fn of_program(version: &str) -> Option<Self> {
         let (series, _patch) = version.rsplit_once('.')?;
@@ -95,10 +109,7 @@ const OF_EVERY_RUN: &str = "layers objective optimizer epochs batch-size seed lr
 impl SpecBuilder {
     /// The row of `--defaults`, without what the other settings rule out.
     pub(crate) fn resolved_defaults(&self) -> Defaults {
-        let mut row = match self.defaults.unwrap_or_default() {
-            DefaultsVersion::V06 => V06,
-            DefaultsVersion::V07 => V07,
-        };
+        let mut row = self.defaults.unwrap_or_default().row();
         // Typed layers may spell out an earlier run, and federated machines must choose alike.
         if self.layers.is_some() || self.is_federated() {
             row.photos = PhotoDefaults::default();
@@ -110,6 +121,17 @@ impl SpecBuilder {
         }
         row.photos.fast_decode &= self.split != Some(SplitRule::Ranked);
         row
+    }
+
+    /// Whether features are computed from JPEG files; `None` if the photos decide.
+    pub(crate) fn jpeg_features(&self) -> Option<bool> {
+        if self.resolved_defaults().photos.jpeg_features {
+            return self.jpeg_photos;
+        }
+        // Beside typed layers, the flag has concerned only a tuning's photos, so it needs the version, too.
+        let is_spelled_out =
+            self.defaults.is_some_and(|version| version.row().photos.jpeg_features);
+        Some(is_spelled_out && self.jpeg_photos == Some(true) && !self.is_federated())
     }
 
     /// Commands that leave nothing to the defaults keep their ids: that of the run, or only that of its data.
@@ -144,12 +166,31 @@ mod tests {
 
     #[test]
     fn typed_layers_turn_off_only_the_defaults_for_photos() {
-        assert_eq!(Spec::builder().resolved_defaults(), V07);
+        assert_eq!(Spec::builder().resolved_defaults(), V08);
         let earlier = Spec::builder().defaults(DefaultsVersion::V06);
         assert_eq!(earlier.to_flags(), ["--defaults", "0.6"]);
         assert_eq!(earlier.resolved_defaults(), V06);
         let plain = Defaults { photos: PhotoDefaults::default(), ..V06 };
         assert_eq!(earlier.layers([64, 4]).resolved_defaults(), plain);
+    }
+
+    #[test]
+    fn features_stay_lossless_for_every_command_that_has_to_keep_its_id() {
+        let new = Spec::builder;
+        assert_eq!(new().jpeg_features(), None);
+        assert_eq!(new().jpeg_photos(false).jpeg_features(), Some(false));
+        let kept = [
+            new().defaults(DefaultsVersion::V06),
+            new().defaults(DefaultsVersion::V07),
+            new().layers([960, 4]),
+        ];
+        for settings in kept {
+            assert_eq!(settings.jpeg_features(), Some(false));
+            assert_eq!(settings.jpeg_photos(true).jpeg_features(), Some(false));
+        }
+        let spelled_out = new().layers([960, 4]).defaults(DefaultsVersion::V08);
+        assert_eq!(spelled_out.jpeg_features(), Some(false));
+        assert_eq!(spelled_out.jpeg_photos(true).jpeg_features(), Some(true));
     }
 
     #[test]

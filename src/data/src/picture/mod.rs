@@ -216,7 +216,7 @@ fn takes_block_means(shorter_side: usize, target: Target, tones: Tones) -> bool 
 }
 
 /// The planes of a colour JPEG of this side. Any other file is refused before its pixels are allocated.
-pub(crate) fn photo_of_side(bytes: &[u8], side: usize) -> Option<Vec<u8>> {
+pub fn photo_of_side(bytes: &[u8], side: usize) -> Option<Vec<u8>> {
     let Stripped { image, .. } = bytes.starts_with(JPEG).then(|| container::jpeg(bytes))?.ok()?;
     let options = DecoderOptions::new_safe().set_max_width(side).set_max_height(side);
     JpegDecoder::new_with_options(Cursor::new(&image), options).decode_headers().ok()?;

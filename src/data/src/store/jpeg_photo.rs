@@ -1,4 +1,4 @@
-//! The JPEG files in which a tuning keeps its downscaled photos.
+//! The JPEG files in which downscaled photos are kept and sent.
 //!
 //! Rule: their bytes name the set, so encoder and decoder use only integers, and their results must never change.
 
@@ -7,7 +7,7 @@ use jpeg_encoder::{ColorType, Encoder, SamplingFactor};
 const QUALITY: u8 = 92;
 
 /// Encodes three square planes, without chroma subsampling.
-pub(super) fn encode(photo: &[u8], side: usize) -> Option<Vec<u8>> {
+pub fn encode(photo: &[u8], side: usize) -> Option<Vec<u8>> {
     let area = side * side;
     let (red, rest) = photo.split_at_checked(area)?;
     let (green, blue) = rest.split_at_checked(area)?;

@@ -2,7 +2,7 @@
 
 pub(crate) mod arriving;
 pub(crate) mod journal;
-mod jpeg_photo;
+pub(crate) mod jpeg_photo;
 pub(crate) mod jpeg_rows;
 pub(crate) mod records;
 pub(crate) mod rows;

@@ -98,7 +98,7 @@ impl Inference {
                 .collect();
         }
         let (images, inverted): (_, Vec<_>) =
-            inputs.iter().map(|input| self.images.split_input(input)).unzip();
+            pool.map(inputs, |input| self.images.split_input(input)).into_iter().unzip();
         let predictions = self.images.predict(images, pool).into_iter().zip(inverted);
         predictions.map(|(prediction, is_inverted)| Answer { prediction, is_inverted }).collect()
     }

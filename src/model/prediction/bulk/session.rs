@@ -4,7 +4,10 @@
 
 use std::{
     io,
-    sync::atomic::{AtomicUsize, Ordering::Relaxed},
+    sync::{
+        Arc,
+        atomic::{AtomicUsize, Ordering::Relaxed},
+    },
 };
 
 use ffp2p_proto::{BlobRef, Hash};
@@ -55,8 +58,8 @@ pub(crate) struct Count {
 pub(super) type Offer<'a> = dyn FnMut(Option<&Sample>) + 'a;
 
 pub(crate) struct Session<'a> {
-    inference: Inference,
-    pool: Pool,
+    inference: Arc<Inference>,
+    pool: Arc<Pool>,
     journal: Option<AnswerJournal>,
     /// With the model's file, which its helpers fetch.
     team: Option<(&'a Team, BlobRef)>,
@@ -76,6 +79,7 @@ impl HelperCache for &AnswerJournal {
 
 impl<'a> Session<'a> {
     pub(crate) fn new(inference: Inference, pool: Pool, watch: &'a (dyn Fn(Count) + Sync)) -> Self {
+        let (inference, pool) = (Arc::new(inference), Arc::new(pool));
         Self { inference, pool, journal: None, team: None, watch, computed: AtomicUsize::new(0) }
     }
 
@@ -170,15 +174,15 @@ impl<'a> Session<'a> {
         let (team, model) = self.team?;
         let journal = self.journal.as_ref()?;
         let round = self.inference.round(model);
-        let compute = |inputs: &[&[u8]]| self.inference.answer(&self.pool, inputs);
         let mut result = None;
         for _ in 0..MAX_ROUNDS {
+            let (inference, pool) = (Arc::clone(&self.inference), Arc::clone(&self.pool));
             let mut work = SharedWork::new(
                 team,
                 &round,
                 Some(Box::new(journal)),
                 self.batch(),
-                Box::new(compute),
+                Box::new(move |inputs| inference.answer(&pool, inputs)),
             );
             let computed_before = self.computed();
             let record = |work: &mut SharedWork<'_>, offered: usize| {

@@ -106,6 +106,7 @@ impl Reader<'_> {
         })?;
         let mut settings = Spec::builder().crop(!tuned.form.is_squeezed());
         settings.features = asked.cloned();
+        settings.jpeg_photos = Some(tuned.quick_backbone().is_some_and(BackboneId::is_jpeg));
         settings.resolution = tuned.quick_backbone().and_then(resolution_of);
         let weights = backbone::backbone_for(asked, &settings, &images, Fallback::Allowed)?
             .ok_or(FeaturesError::NothingToTune)?;

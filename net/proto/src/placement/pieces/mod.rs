@@ -3,9 +3,12 @@
 //! Rule: the owner never waits for a helper. It computes what no helper has room for, and in the end takes back or
 //! duplicates what is still leased. So a lease needs no timeout, and a helper that stalls or vanishes holds nothing up.
 
+mod checks;
+
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
+pub use self::checks::{Claim, PieceChecks};
 use crate::{Hash, NodeId};
 
 /// Who has which piece, and which results are audited. A piece is named by its hash.
@@ -24,6 +27,8 @@ pub struct PieceLeases {
 struct Helper {
     /// The oldest first.
     pieces: Vec<Hash>,
+    /// Those of them that check other helpers. No helper takes them over, or it could choose what it checks.
+    checks: Vec<Hash>,
     delivered: usize,
 }
 
@@ -87,6 +92,35 @@ impl PieceLeases {
         true
     }
 
+    /// Gives a piece of checks to their checker, if that has room.
+    pub fn lease_checks(&mut self, checker: NodeId, piece: Hash) -> bool {
+        let helper = self.helpers.get_mut(&checker);
+        let Some(helper) = helper.filter(|helper| helper.pieces.len() < Self::MAX_LEASES) else {
+            return false;
+        };
+        helper.checks.retain(|check| helper.pieces.contains(check));
+        helper.checks.push(piece);
+        helper.pieces.push(piece);
+        true
+    }
+
+    /// Those that are admitted.
+    pub fn helpers(&self) -> BTreeSet<NodeId> {
+        self.helpers.keys().copied().collect()
+    }
+
+    /// Those that would take no further piece.
+    pub fn full_helpers(&self) -> BTreeSet<NodeId> {
+        let full =
+            self.helpers.iter().filter(|(_, helper)| helper.pieces.len() >= Self::MAX_LEASES);
+        full.map(|(node, _)| *node).collect()
+    }
+
+    /// For the results of a new round.
+    pub fn checks(&self) -> PieceChecks {
+        PieceChecks::new(self.audit_percent, self.seed, !self.expelled.is_empty())
+    }
+
     /// Each piece that is leased, with its helper, in the order in which that is to compute them.
     pub fn leases(&self) -> impl Iterator<Item = (NodeId, Hash)> {
         self.helpers
@@ -147,7 +181,9 @@ impl PieceLeases {
         let Some(mut thief) = self.helpers.remove(&node) else { return };
         if thief.pieces.len() <= 1 {
             let is_behind = |other: &Helper| {
-                other.delivered <= thief.delivered && other.pieces.len() > thief.pieces.len() + 1
+                other.delivered <= thief.delivered
+                    && other.pieces.len() > thief.pieces.len() + 1
+                    && other.pieces.last().is_some_and(|last| !other.checks.contains(last))
             };
             let behind = self.helpers.values_mut().filter(|other| is_behind(other));
             let stolen =
@@ -235,6 +271,17 @@ mod tests {
             leases.steal_for(fast);
         }
         assert!(leases.leases().eq(begun));
+    }
+
+    #[test]
+    fn no_helper_takes_over_the_checks_of_another() {
+        let [thief, checker] = [1, 2].map(|number| NodeId([number; 32]));
+        let mut leases = PieceLeases::new(5, 1);
+        [thief, checker].into_iter().for_each(|node| leases.admit(node));
+        let leased = (0..9).filter(|number| leases.lease_checks(checker, piece(*number))).count();
+        leases.steal_for(thief);
+        assert_eq!(leased, PieceLeases::MAX_LEASES);
+        assert!(leases.leases().all(|(node, _)| node == checker));
     }
 
     #[test]
