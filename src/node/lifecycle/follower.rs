@@ -129,7 +129,7 @@ impl Follower {
 
     /// Whether it may join a run that a first search has found. If not, it is on standby for it.
     pub(crate) fn takes_seat(&mut self, run: &FoundRun) -> bool {
-        let sighting = run_sighting(run, &mut self.useful_workers, self.offer);
+        let sighting = run_sighting(run, &mut self.useful_workers, self.offer, &self.postponed);
         sighting.is_none_or(|sighting| self.lifecycle.takes_seat(&sighting, self.now()))
     }
 
@@ -416,12 +416,9 @@ impl Follower {
         };
         let preparing =
             self.latest.preparing.iter().filter(|new| is_asked(&new.name) && !is_stopped(new.id));
-        let runs = self
-            .latest
-            .runs
-            .iter()
-            .filter(is_wanted)
-            .filter_map(|run| run_sighting(run, &mut self.useful_workers, self.offer));
+        let runs = self.latest.runs.iter().filter(is_wanted).filter_map(|run| {
+            run_sighting(run, &mut self.useful_workers, self.offer, &self.postponed)
+        });
         let postponed =
             self.postponed.iter().filter(|run| live(run.id).is_none() && Some(run.id) != own_run);
         let runs = runs.chain(postponed.map(|run| empty_sighting(run.id, Stage::Postponed)));

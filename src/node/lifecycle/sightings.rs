@@ -72,10 +72,12 @@ pub(super) fn useful_workers(spec: &Spec) -> u16 {
     useful_machines(&spec.run_plan()) as u16
 }
 
+/// This machine has an `offer` if it is a helper, and the data of the `stored` runs.
 pub(super) fn run_sighting(
     run: &FoundRun,
     useful: &mut BTreeMap<Hash, u16>,
     offer: Option<(MachineKey, Offer)>,
+    stored: &[FoundRun],
 ) -> Option<Sighting> {
     let spec = run.spec.as_ref().ok()?;
     let stage = match (run.is_unfinished(), run.is_demonstration()) {
@@ -86,9 +88,10 @@ pub(super) fn run_sighting(
     };
     let useful_workers = *useful.entry(run.id).or_insert_with(|| useful_workers(spec));
     let seats = run.announced_seats.unwrap_or(Seats::assumed(useful_workers));
-    // A machine that has asked for the run may have its only data.
-    let queued = offer.filter(|(machine, _)| requests().of(run.id).get(machine).is_none());
-    let own = queued.map(|(_, offer)| offer);
+    // A machine that may have the run's only data does not queue.
+    let has_asked = offer.is_some_and(|(machine, _)| requests().of(run.id).get(&machine).is_some());
+    let is_needed = !run.is_attended && stored.iter().any(|stored| stored.id == run.id);
+    let own = offer.filter(|_| !has_asked && !is_needed).map(|(_, offer)| offer);
     Some(Sighting {
         crowd: Crowd { seats, own, ..run.crowd.clone() },
         id: run.id,

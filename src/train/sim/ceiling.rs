@@ -2,7 +2,7 @@
 //!
 //! Only data dependencies count: a shard's chapters are sequential, and each layer waits for the layer below.
 
-use ffp2p_proto::{Placement, Plan, RunPlan};
+use ffp2p_proto::{Placement, Plan, RunPlan, seats::SPARE_WORKERS};
 
 use super::MAX_SIMULATED;
 
@@ -61,6 +61,11 @@ pub(crate) fn useful_machines(plan: &RunPlan) -> usize {
     (1..MAX_SIMULATED)
         .find(|machines| with(*machines) >= SATURATION * best)
         .unwrap_or(MAX_SIMULATED)
+}
+
+/// The machines that a run takes, at most.
+pub(crate) fn seats(plan: &RunPlan) -> usize {
+    useful_machines(plan) + usize::from(SPARE_WORKERS)
 }
 
 /// The step time of the busiest machine under greedy longest-first assignment.

@@ -29,7 +29,7 @@ use crate::{
 };
 pub use ceiling::ceiling;
 use ceiling::run_ceiling;
-pub(crate) use ceiling::{EFFICIENCY, likely_speed_up, useful_machines};
+pub(crate) use ceiling::{EFFICIENCY, likely_speed_up, seats, useful_machines};
 pub use churn::{Churn, MAX_PER_HOUR};
 pub use cost_model::CostModel;
 pub(crate) use job_time::{Start, WholeJob};

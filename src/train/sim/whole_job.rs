@@ -2,7 +2,7 @@
 
 use std::num::NonZeroU16;
 
-use ffp2p_proto::{WholeChapter, transfer::pixel_compression::compress};
+use ffp2p_proto::{WholeChapter, seats::SPARE_WORKERS, transfer::pixel_compression::compress};
 
 use super::{
     Prediction, Simulation,
@@ -86,6 +86,7 @@ impl Start {
         let size = |id: BackboneId| compact_blob(&id).unwrap_or(blob_of(&id)).size as f64;
         let initial = run.start.as_ref().map_or(0, |start| start.file.len()) as f64;
         let plain = Self {
+            listening_seconds: simulation.config.listen_ms as f64 / 1e3,
             weights: spec.frozen_weights().cloned().map_or(initial, size),
             data: sent_bytes(&run.data),
             checkpoints: checkpoints_len(&spec.network) as f64,
@@ -123,11 +124,16 @@ impl Start {
             link: 1e3 * simulation.link.bytes_per_ms(),
             audit_percent: simulation.config.audit_percent,
         };
-        let bytes = 1e6 * run.megabytes * simulation.spec.epochs as f64 * run.busy as f64 / 2.0;
+        let epochs = simulation.spec.epochs as f64;
+        let bytes = 1e6 * run.megabytes * epochs * run.busy as f64 / 2.0;
+        // In each epoch it reads its share of the photos. A block may hold parts of two.
+        let unread = (1.0 - 1.0 / run.busy.max(1) as f64).powf(2.0 * epochs);
         let training = Training {
             alone_seconds: run.alone_seconds,
             speed_up: speed_up(run, simulation),
             link_share: (bytes / room.link / run.together_seconds).min(1.0),
+            seats: run.busy + usize::from(SPARE_WORKERS),
+            read_share: 1.0 - unread,
         };
         self.whole_job(&room, training)
     }
@@ -150,7 +156,8 @@ mod tests {
             ..simulation.predict(2).unwrap()
         };
         let job = |start: Start| start.before(&of_run, &simulation);
-        assert_eq!(job(Start::new(&run, None, &simulation)).speed_up(), 2.0, "digits are not sent");
+        let drawn = job(Start::new(&run, None, &simulation));
+        assert_eq!((drawn.alone, drawn.together), (100.0, 51.3), "digits are not sent");
         let serial = job(Start { features: 1000.0, fit: 500.0, ..Start::default() });
         assert_eq!((serial.alone, serial.together), (250.0, 150.0));
         let late =

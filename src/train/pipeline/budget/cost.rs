@@ -24,7 +24,7 @@ use crate::{
         },
         sim::{
             job_time::{Room, Start, Training, WholeJob, feature_traffic},
-            likely_speed_up,
+            likely_speed_up, seats,
         },
     },
 };
@@ -65,6 +65,8 @@ struct Work {
     tuning: f64,
     /// That of the tuning, if helpers can share it.
     plan: Option<RunPlan>,
+    /// The machines that the tuning takes, at most.
+    seats: usize,
     /// The bytes of the changes of one branch.
     change: f64,
     audit_percent: u64,
@@ -107,7 +109,13 @@ impl Work {
             likely_speed_up(plan, &room.speeds).min(self.tuning / sending).max(1.0)
         });
         // A plan does not rely on helpers that are still downloading.
-        Training { alone_seconds: self.tuning, speed_up, link_share: 1.0 }
+        Training {
+            alone_seconds: self.tuning,
+            speed_up,
+            link_share: 1.0,
+            seats: self.seats,
+            read_share: 1.0,
+        }
     }
 }
 
@@ -170,8 +178,14 @@ impl Costs<'_> {
             weights: backbone.networks().filter(is_new).map(|network| network.size() as f64).sum(),
             ..Start::default()
         };
-        let mut work =
-            Work { start, tuning: 0.0, plan: None, change: 0.0, audit_percent: self.audit_percent };
+        let mut work = Work {
+            start,
+            tuning: 0.0,
+            plan: None,
+            seats: usize::MAX,
+            change: 0.0,
+            audit_percent: self.audit_percent,
+        };
         if let Some(tuning @ Tuning { network, epochs, storage, .. }) = tuning
             && let Some(tuned) = pretrained_of(network).for_tuning()
         {
@@ -191,6 +205,7 @@ impl Costs<'_> {
                 work.start.checkpoints = checkpoints_len(&spec.network) as f64;
                 let shards = spec.network.shards().into_iter();
                 work.change = shards.map(|shard| change_len(&spec.network, shard) as f64).sum();
+                work.seats = seats(&spec.run_plan());
                 work.plan = Some(spec.run_plan());
             }
         }
@@ -257,6 +272,7 @@ mod tests {
             start,
             tuning: 8000.0,
             plan: Some(spec.run_plan()),
+            seats: usize::MAX,
             change: 1e5,
             audit_percent: 5,
         };
