@@ -6,6 +6,7 @@
 //!
 //! The package has no sockets, clocks, threads, entropy, files or floats, and knows nothing of training.
 
+mod attestation;
 mod audit;
 mod config;
 mod deprecated;

@@ -13,7 +13,8 @@ use super::{
 };
 use crate::{
     BlobRef, Checkpoint, Correction, Hash, NodeId, Notice, Output, Recomputed, Time,
-    known::{Known, trust::attestations::Attestation},
+    attestation::Attestation,
+    known::Known,
     outbox::{Outbox, Signal},
 };
 

@@ -5,51 +5,13 @@
 
 use std::collections::{BTreeSet, VecDeque};
 
+use crate::attestation::Attestation;
 use crate::known::Known;
 use crate::recent::Recent;
-use crate::{BlobRef, Change, Hash, NodeId, ShardId};
+use crate::{Change, NodeId};
 
 /// Attestations in a heartbeat, and so for each witness. A peer whose attestation drops out is checked again by latecomers.
 const MAX_ATTESTATIONS: usize = 8;
-
-/// A heartbeat cannot get another field, so it lists attestations as changes whose shard has this bit.
-const ATTESTATION_BIT: u16 = 1 << 14;
-
-/// A witness has recomputed this result of `peer`, and got the same bytes.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Attestation {
-    pub(crate) peer: NodeId,
-    pub(crate) chapter: u64,
-    pub(crate) shard: ShardId,
-    /// `None` for the checkpoint at the chapter's end.
-    pub(crate) branch: Option<u16>,
-    pub(crate) hash: Hash,
-}
-
-impl Attestation {
-    /// `None` if the entry is an ordinary change.
-    pub(crate) fn from_listed(entry: &Change) -> Option<Self> {
-        let Change { shard, chapter, branch, blob, by, .. } = *entry;
-        if shard.0 & ATTESTATION_BIT == 0 {
-            return None;
-        }
-        let shard = ShardId(shard.0 ^ ATTESTATION_BIT);
-        Some(Self { peer: by, chapter, shard, branch, hash: blob.hash })
-    }
-
-    pub(crate) fn listed(&self) -> Change {
-        Change {
-            shard: ShardId(self.shard.0 | ATTESTATION_BIT),
-            chapter: self.chapter,
-            branch: self.branch,
-            blob: BlobRef { hash: self.hash, size: 0 },
-            by: self.peer,
-            loss_micro: 0,
-            basis: 0,
-            from: 0,
-        }
-    }
-}
 
 #[derive(Debug, Default)]
 pub(super) struct Attestations {

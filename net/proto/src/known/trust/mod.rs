@@ -4,7 +4,7 @@
 //! so at once.
 
 mod acceptance;
-pub(crate) mod attestations;
+mod attestations;
 mod audit_policy;
 pub(crate) mod corrections;
 pub(super) mod delivery;

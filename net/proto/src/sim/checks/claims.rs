@@ -1,7 +1,7 @@
 //! Checks that a node's messages and notices match the sequential run and its store.
 
+use crate::attestation::Attestation;
 use crate::known::CONFLICT;
-use crate::known::trust::attestations::Attestation;
 use crate::sim::checks::facts::{Facts, ensure};
 use crate::sim::machine::store::Store;
 use crate::{Change, Checkpoint, Hash, Heartbeat, Message, Notice};

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::ops::Range;
 
-use crate::known::trust::attestations::Attestation;
+use crate::attestation::Attestation;
 use crate::sim::mathematics::private::Made;
 use crate::sim::mathematics::reference::Reference;
 use crate::sim::scenario::Scenario;

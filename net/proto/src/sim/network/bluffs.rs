@@ -2,7 +2,7 @@
 
 use std::rc::Rc;
 
-use crate::known::trust::attestations::Attestation;
+use crate::attestation::Attestation;
 use crate::sim::machine::node::Node;
 use crate::sim::stage::Stage;
 use crate::{BlobRef, Change, Checkpoint, Correction, Heartbeat, Lease, Message, NodeId, Role};
