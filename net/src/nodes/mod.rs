@@ -2,6 +2,7 @@
 //!
 //! Rule: all traffic of a run passes through here, and none of it reaches a machine that the run does not admit.
 
+mod direct_messages;
 pub(crate) mod local_node;
 
 use std::collections::{BTreeMap, VecDeque};
