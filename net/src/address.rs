@@ -117,7 +117,6 @@ pub(crate) fn is_dialable(address: &Multiaddr) -> bool {
     let mut parts = address.iter();
     let host = match parts.next() {
         Some(Protocol::Ip4(ip)) => !ip.is_unspecified() && !ip.is_multicast(),
-        // mDNS over IPv6 also receives IPv4 responses, and reports their senders as mapped addresses.
         Some(Protocol::Ip6(ip)) => {
             !ip.is_unspecified() && !ip.is_multicast() && ip.to_ipv4_mapped().is_none()
         }

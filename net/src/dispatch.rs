@@ -10,7 +10,7 @@ use std::time::Duration;
 use ffp2p_proto::Hash;
 use libp2p::core::ConnectedPoint;
 use libp2p::swarm::{ConnectionId, SwarmEvent};
-use libp2p::{Multiaddr, PeerId, identify, mdns};
+use libp2p::{PeerId, identify};
 use tokio::task::JoinError;
 use tokio::time::Instant;
 
@@ -24,6 +24,7 @@ use crate::connection::peers::Peer;
 use crate::connection::peers::duplicates::Origin;
 use crate::connection::unreachable::Via;
 use crate::discovery::Discovery;
+use crate::discovery::mdns::Sighting;
 use crate::discovery::multicast::with_echo;
 use crate::discovery::rendezvous::Entry;
 use crate::discovery::report::Report;
@@ -193,12 +194,6 @@ impl Duties {
             BehaviourEvent::Identify(identify::Event::Received { peer_id, info, .. }) => {
                 self.on_identified(peer_id, &info);
             }
-            BehaviourEvent::Mdns4(mdns::Event::Discovered(found))
-            | BehaviourEvent::Mdns6(mdns::Event::Discovered(found)) => self.on_heard(found),
-            BehaviourEvent::Mdns4(mdns::Event::Expired(gone))
-            | BehaviourEvent::Mdns6(mdns::Event::Expired(gone)) => {
-                gone.into_iter().for_each(|(peer, at)| self.dialer.expired(&peer, at));
-            }
             BehaviourEvent::Identify(_) => {}
             BehaviourEvent::Limits(never) => match never {},
         }
@@ -268,11 +263,16 @@ impl Duties {
         self.nodes.emit(Event::Listening(addresses));
     }
 
-    fn on_heard(&mut self, found: Vec<(PeerId, Multiaddr)>) {
+    pub(crate) fn on_heard(&mut self, found: Vec<Sighting>) {
         let now = Instant::now();
-        for (peer, address) in found {
+        for (peer, at) in found {
             self.search.heard(peer);
-            self.dialer.add_discovered(peer, Via::Mdns, Some(address).filter(is_dialable), now);
+            self.dialer.add_discovered(
+                peer,
+                Via::Mdns,
+                Some(address::tcp(at)).filter(is_dialable),
+                now,
+            );
         }
         self.dial_due(now);
     }
@@ -370,7 +370,9 @@ impl Duties {
         let runs: Vec<Hash> = staying.filter_map(|node| node.run).collect();
         self.paths.on_tick(&mut self.io, self.connections.peers(), &runs, now);
         self.dial_due(now);
-        self.discovery.multicast(&self.io, self.connections.peers(), now);
+        for (peer, at) in self.discovery.on_tick(self.connections.peers().count(), now) {
+            self.dialer.expired(&peer, address::tcp(at));
+        }
         for node in alone {
             let report = self.report(node.run);
             self.io.work.spawn_blocking(move || {

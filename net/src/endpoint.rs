@@ -28,7 +28,7 @@ use crate::exchange::presence_sender::PresenceSender;
 use crate::exchange::run_requests::RunRequests;
 use crate::handle::Handle;
 use crate::io::Io;
-use crate::io::behaviour::{self, Queries, SEARCH_QUERIES, USUAL_QUERIES};
+use crate::io::behaviour;
 use crate::io::limit::Limit;
 use crate::io::node_io::Port;
 use crate::io::outbox::{EVENT_QUEUE, Outbox};
@@ -56,16 +56,6 @@ pub struct Endpoint {
 impl Endpoint {
     /// Listens and looks for peers, under a fresh key. `config.run` and `config.remembered` are ignored.
     pub async fn open(config: &Config, requests: RunRequests) -> Result<Self, StartError> {
-        let is_search = config.visits && config.run.is_none();
-        Self::with_queries(config, requests, if is_search { SEARCH_QUERIES } else { USUAL_QUERIES })
-            .await
-    }
-
-    pub(crate) async fn with_queries(
-        config: &Config,
-        requests: RunRequests,
-        queries: Queries,
-    ) -> Result<Self, StartError> {
         let given = config.targets()?;
         let pair = Keypair::generate_ed25519();
         let peer = pair.public().to_peer_id();
@@ -79,12 +69,10 @@ impl Endpoint {
         let handshake = Handshake::new(&pair, &config.machine, secret, allowed, certified.clone())
             .map_err(|error| StartError::Setup(error.to_string()))?;
         let limit = Limit::new(config.limit_mbit);
-        let (mut swarm, mdns_error) =
-            behaviour::swarm(pair, &greeting, handshake, config.mdns.then_some(queries), &limit)?;
+        let mut swarm = behaviour::swarm(pair, &greeting, handshake, &limit)?;
         let discovery = Discovery::start(config, peer, &greeting).await?;
         let mut dialer = Dialer::new(peer);
         let now = Instant::now();
-        let mdns = config.mdns.then(|| mdns_error.map_or(Ok(()), Err));
         dialer.begin_at(now + config.patience);
         given.into_iter().for_each(|(text, target)| dialer.add_given(text, target, now));
         let (listening, early) = Listening::open(&config.listen, &mut swarm).await?;
@@ -94,7 +82,7 @@ impl Endpoint {
             listening,
             dialer,
             connections: Connections::new(greeting),
-            search: SearchLog::new(mdns, config.rendezvous.clone()),
+            search: SearchLog::new(config.mdns, config.rendezvous.clone()),
             certified,
             discovery,
             aborted: AbortedHandshakes::default(),

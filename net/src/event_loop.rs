@@ -11,6 +11,7 @@ use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep_until};
 
 use crate::connection::listening::EarlyEvents;
+use crate::discovery::News;
 use crate::dispatch::{Arrival, Duties};
 use crate::event::Event;
 use crate::io::behaviour::BehaviourEvent;
@@ -67,7 +68,13 @@ async fn work(
             Some(event) = events.recv() => duties.nodes.emit(event),
             () = duties.io.outbox.deliver(), if !duties.io.outbox.is_empty() => {}
             Some(done) = duties.io.work.join_next() => duties.on_done(done),
-            Some(entries) = duties.discovery.neighbours() => duties.on_neighbours(entries),
+            Some(news) = duties.discovery.news() => match news {
+                News::Heard(found) => {
+                    ticker.note_change(Instant::now());
+                    duties.on_heard(found);
+                }
+                News::Neighbours(entries) => duties.on_neighbours(entries),
+            },
             () = &mut tick => {
                 let now = Instant::now();
                 duties.on_tick(ticker.tick(now), now);

@@ -5,13 +5,12 @@ use std::sync::Arc;
 use tokio::sync::mpsc;
 
 use crate::config::Config;
-use crate::endpoint::{Endpoint, Started};
+use crate::endpoint::Endpoint;
 use crate::error::StartError;
 use crate::event::Event;
-use crate::exchange::blob_serving::{BlobSource, NoBlobs};
+use crate::exchange::blob_serving::BlobSource;
 use crate::exchange::run_requests::RunRequests;
 use crate::handle::Handle;
-use crate::io::behaviour::SEARCH_QUERIES;
 
 /// Starts a node: a fresh identity, listening, looking for peers.
 ///
@@ -39,10 +38,4 @@ pub async fn spawn(
     blobs: Arc<dyn BlobSource>,
 ) -> Result<(Handle, mpsc::Receiver<Event>), StartError> {
     Endpoint::open(&config, RunRequests::default()).await?.into_node(config, blobs).await
-}
-
-/// Starts a node that only searches, and only for seconds.
-pub(crate) async fn spawn_searcher(config: Config) -> Result<Started, StartError> {
-    let endpoint = Endpoint::with_queries(&config, RunRequests::default(), SEARCH_QUERIES).await?;
-    endpoint.into_node(config, Arc::new(NoBlobs)).await
 }

@@ -2,6 +2,7 @@
 //!
 //! The specs are unverified: the caller checks each against its run id.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -13,8 +14,9 @@ use crate::config::Config;
 use crate::discovery::report::Report;
 use crate::error::{FetchError, StartError, SurveyError};
 use crate::event::Event;
+use crate::exchange::blob_serving::NoBlobs;
 use crate::handle::Handle;
-use crate::start::spawn_searcher;
+use crate::start::spawn;
 use crate::wire::about::{About, Described};
 
 const MAX_FOUND: usize = 64;
@@ -56,7 +58,7 @@ pub async fn survey(
 ) -> Result<Survey, SurveyError> {
     let deadline = Instant::now() + wait;
     let config = Config { run: None, ..config };
-    let (handle, mut events) = spawn_searcher(config).await?;
+    let (handle, mut events) = spawn(config, Arc::new(NoBlobs)).await?;
     let mut seen = Collector { found: Vec::new(), failed: None, late: None };
     seen.collect(&handle, &mut events, deadline, further).await;
     let mut report = handle.report().await;

@@ -46,7 +46,7 @@ const FIRST_BACKOFF: Duration = Duration::from_secs(1);
 struct Address {
     at: Multiaddr,
     reach: Reach,
-    /// Whether its mDNS record is alive. libp2p reports a record only once.
+    /// Whether its mDNS record is alive. A record is reported only once.
     is_announced: bool,
     /// Of the latest attempt there.
     error: Option<String>,

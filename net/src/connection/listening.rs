@@ -105,7 +105,7 @@ impl Listening {
 #[cfg(unix)]
 fn allow_more_sockets() {
     use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
-    /// For all connections and dials, and two sockets of multicast DNS for each address. macOS refuses over 10,240.
+    /// For all connections, and dials on several links each. macOS refuses over 10,240.
     const OPEN_FILES: u64 = 8192;
 
     let limit = getrlimit(Resource::Nofile);

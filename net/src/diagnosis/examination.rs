@@ -4,6 +4,7 @@
 
 use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
@@ -18,12 +19,13 @@ use crate::diagnosis::findings::{Finding, findings};
 use crate::discovery::multicast::{Echo, echo};
 use crate::discovery::report::{Met, Report};
 use crate::error::{StartError, plain};
+use crate::exchange::blob_serving::NoBlobs;
 use crate::io::transport::DIAL_TIMEOUT;
 use crate::paths::interfaces::Interfaces;
 use crate::paths::probe::packet_limit;
-use crate::start::spawn_searcher;
+use crate::start::spawn;
 
-/// Time for other nodes to discover and dial this one; they query every two seconds.
+/// Time for other nodes to discover and dial this one; it announces itself four times.
 const INBOUND_PHASE: Duration = Duration::from_secs(5);
 
 /// Time for this node to dial the rest.
@@ -54,7 +56,7 @@ pub struct Diagnosis {
 pub async fn examine(config: Config) -> Result<Diagnosis, StartError> {
     let interfaces = interfaces();
     let config = Config { run: None, visits: true, patience: INBOUND_PHASE, ..config };
-    let (handle, mut events) = spawn_searcher(config).await?;
+    let (handle, mut events) = spawn(config, Arc::new(NoBlobs)).await?;
     let until = Instant::now() + INBOUND_PHASE + OUTBOUND_PHASE;
     while let Ok(Some(_)) = timeout_at(until, events.recv()).await {}
     let report = handle.report().await;

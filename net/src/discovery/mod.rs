@@ -3,9 +3,9 @@
 //! Discovered addresses go to the dialer, which decides when to try them.
 
 pub(crate) mod address_book;
-pub(crate) mod announcer;
+pub(crate) mod mdns;
+mod mdns_packet;
 pub(crate) mod multicast;
-pub(crate) mod querier;
 pub(crate) mod rendezvous;
 pub(crate) mod rendezvous_task;
 pub(crate) mod report;
@@ -17,21 +17,25 @@ use std::path::PathBuf;
 use libp2p::{Multiaddr, PeerId};
 use tokio::time::Instant;
 
+use crate::address;
 use crate::config::Config;
-use crate::connection::peers::Peers;
 use crate::discovery::address_book::AddressBook;
-use crate::discovery::announcer::Announcer;
-use crate::discovery::querier::{Querier, pause_among};
+use crate::discovery::mdns::{Mdns, Sighting};
 use crate::discovery::rendezvous::Entry;
 use crate::discovery::rendezvous_task::RendezvousTask;
 use crate::error::StartError;
-use crate::io::Io;
 use crate::wire::greeting::Greeting;
+
+/// What a mechanism has found.
+pub(crate) enum News {
+    Heard(Vec<Sighting>),
+    /// A scan of the rendezvous folder.
+    Neighbours(Vec<Entry>),
+}
 
 #[derive(Debug)]
 pub(crate) struct Discovery {
-    announcer: Option<Announcer>,
-    querier: Option<Querier>,
+    mdns: Option<Mdns>,
     neighbours: Option<RendezvousTask>,
 }
 
@@ -46,39 +50,32 @@ impl Discovery {
             Some(folder) => Some(RendezvousTask::start(folder, peer, greeting.clone()).await?),
             None => None,
         };
-        Ok(Self {
-            announcer: config.mdns.then(|| Announcer::open(peer, Instant::now())),
-            querier: config.mdns.then(|| Querier::new(Instant::now())),
-            neighbours,
-        })
+        Ok(Self { mdns: config.mdns.then(|| Mdns::new(peer)), neighbours })
     }
 
-    /// Publishes our listen addresses in the rendezvous folder.
-    pub(crate) fn listening(&self, here: Vec<Multiaddr>) {
+    /// Publishes our listen addresses.
+    pub(crate) fn listening(&mut self, here: Vec<Multiaddr>) {
+        if let Some(mdns) = &mut self.mdns {
+            mdns.listening(here.iter().filter_map(address::socket).collect());
+        }
         if let Some(neighbours) = &self.neighbours {
             neighbours.listening(here);
         }
     }
 
-    /// Sends the announcements and queries that are due. Of connected nodes, the one with the smallest id asks.
-    pub(crate) fn multicast(&mut self, io: &Io, peers: &Peers, now: Instant) {
-        let pause = pause_among(peers.count());
-        if let Some(announcer) = &mut self.announcer {
-            announcer.announce(io.swarm.listeners(), pause, now);
-        }
-        let mut staying = peers.greeted().filter(|(_, peer)| !peer.is_visitor());
-        if let Some(querier) = &mut self.querier
-            && staying.all(|(id, _)| id > io.swarm.local_peer_id())
-        {
-            querier.ask(pause, now);
-        }
+    /// Sends the multicasts that are due, and returns the addresses that are no longer announced.
+    pub(crate) fn on_tick(&mut self, peers: usize, now: Instant) -> Vec<Sighting> {
+        self.mdns.as_mut().map(|mdns| mdns.on_tick(peers, now)).unwrap_or_default()
     }
 
-    /// Waits for the next scan of the rendezvous folder; `None` if there will be none.
-    pub(crate) async fn neighbours(&mut self) -> Option<Vec<Entry>> {
-        match &mut self.neighbours {
-            Some(neighbours) => neighbours.seen().await,
-            None => None,
+    /// Waits for news; `None` if there will be none.
+    pub(crate) async fn news(&mut self) -> Option<News> {
+        let heard = async { Some(self.mdns.as_mut()?.heard().await) };
+        let scanned = async { self.neighbours.as_mut()?.seen().await };
+        tokio::select! {
+            Some(heard) = heard => Some(News::Heard(heard)),
+            Some(entries) = scanned => Some(News::Neighbours(entries)),
+            else => None,
         }
     }
 

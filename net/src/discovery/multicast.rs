@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use socket2::{Domain, Socket, Type};
 
+use crate::discovery::mdns_packet::QUERY;
 use crate::discovery::report::{MdnsReport, PORT_TAKEN, Report};
 use crate::error::plain;
 
@@ -18,10 +19,6 @@ pub(crate) const PORT: u16 = 5353;
 pub(super) const GROUP_4: Ipv4Addr = Ipv4Addr::new(224, 0, 0, 251);
 
 pub(crate) const GROUP_6: Ipv6Addr = Ipv6Addr::new(0xff02, 0, 0, 0, 0, 0, 0, 0xfb);
-
-/// libp2p's mDNS query.
-pub(super) const QUERY: &[u8] =
-    b"\0\0\0\0\0\x01\0\0\0\0\0\0\x04_p2p\x04_udp\x05local\0\0\x0c\0\x01";
 
 /// Timeout for the echo, which normally takes microseconds.
 const ECHO: Duration = Duration::from_millis(250);
@@ -33,7 +30,7 @@ const MAX_TESTED: usize = 8;
 const MAX_OTHERS: usize = 64;
 
 /// Bytes of an mDNS packet, at most. Windows fails a read into a buffer that is too short.
-const MAX_PACKET: usize = 9000;
+pub(super) const MAX_PACKET: usize = 9000;
 
 /// Without its permission, macOS refuses every packet to the LAN as unreachable.
 const LOCAL_NETWORK: &str =
@@ -102,10 +99,13 @@ fn everywhere(like: IpAddr) -> IpAddr {
     }
 }
 
-/// Opens the port as libp2p does, for the IP version of `like`.
-fn open_port(like: IpAddr) -> io::Result<Socket> {
+/// Opens the port for the IP version of `like`, and shares it with other programs.
+pub(super) fn open_port(like: IpAddr) -> io::Result<Socket> {
     let at = SocketAddr::new(everywhere(like), PORT);
     let socket = Socket::new(Domain::for_address(at), Type::DGRAM, None)?;
+    if like.is_ipv6() {
+        socket.set_only_v6(true)?;
+    }
     socket.set_reuse_address(true)?;
     #[cfg(unix)]
     socket.set_reuse_port(true)?;
@@ -114,7 +114,7 @@ fn open_port(like: IpAddr) -> io::Result<Socket> {
 }
 
 /// Whether another program holds the port for the IP version of `like`, and does not share it.
-pub(super) fn is_port_taken(like: IpAddr) -> bool {
+fn is_port_taken(like: IpAddr) -> bool {
     open_port(like).is_err_and(|error| {
         // That is how Windows refuses a port which is held exclusively.
         let is_denied = cfg!(windows) && error.kind() == io::ErrorKind::PermissionDenied;

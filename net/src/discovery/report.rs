@@ -192,7 +192,7 @@ impl Report {
         } else if let Some((peer, _)) = self.peers.iter().find(|(_, error)| error.is_some()) {
             write!(f, "see that a node runs at {peer} and that no firewall keeps connections out")
         } else if matches!(&self.mdns, MdnsReport::Failed(why) if why == PORT_TAKEN) {
-            f.write_str("end that program and start again, or name a node with --peer HOST:PORT")
+            f.write_str("end that program, or name a node with --peer HOST:PORT")
         } else if let MdnsReport::Failed(_) | MdnsReport::Deaf = self.mdns {
             f.write_str("let UDP 5353 out and in, if a firewall here blocks it, or ")?;
             f.write_str("name a node with --peer HOST:PORT")

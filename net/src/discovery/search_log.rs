@@ -18,8 +18,7 @@ const MAX_REFUSED: usize = 64;
 
 #[derive(Debug)]
 pub(crate) struct SearchLog {
-    /// Whether mDNS runs, or why not.
-    mdns: Option<Result<(), String>>,
+    uses_mdns: bool,
     heard: BTreeSet<PeerId>,
     rendezvous: Option<(PathBuf, usize)>,
 
@@ -29,9 +28,9 @@ pub(crate) struct SearchLog {
 }
 
 impl SearchLog {
-    pub(crate) fn new(mdns: Option<Result<(), String>>, rendezvous: Option<PathBuf>) -> Self {
+    pub(crate) fn new(uses_mdns: bool, rendezvous: Option<PathBuf>) -> Self {
         Self {
-            mdns,
+            uses_mdns,
             heard: BTreeSet::new(),
             rendezvous: rendezvous.map(|folder| (folder, 0)),
 
@@ -96,11 +95,8 @@ impl SearchLog {
         everywhere: bool,
         dialer: &Dialer,
     ) -> Report {
-        let mdns = match &self.mdns {
-            None => MdnsReport::Off,
-            Some(Err(why)) => MdnsReport::Failed(why.clone()),
-            Some(Ok(())) => MdnsReport::Heard(self.heard.len()),
-        };
+        let mdns =
+            if self.uses_mdns { MdnsReport::Heard(self.heard.len()) } else { MdnsReport::Off };
         let refused: BTreeMap<_, _> = self.refused.values().cloned().collect();
         Report {
             swarm: own.swarm.clone(),

@@ -4,7 +4,6 @@
 //! `ffp2p-proto` decides whether a peer is alive.
 
 pub(crate) mod direct;
-mod on_wake;
 
 use std::io;
 use std::time::Duration;
@@ -17,11 +16,9 @@ use libp2p::core::upgrade::Version;
 use libp2p::identity::Keypair;
 use libp2p::request_response::{self, ProtocolSupport};
 use libp2p::swarm::NetworkBehaviour;
-use libp2p::swarm::behaviour::toggle::Toggle;
-use libp2p::{Swarm, SwarmBuilder, identify, mdns, yamux};
+use libp2p::{Swarm, SwarmBuilder, identify, yamux};
 
 use self::direct::Direct;
-use self::on_wake::OnWake;
 use crate::access::handshake::Handshake;
 use crate::connection::dialer::failure::as_source;
 use crate::error::StartError;
@@ -58,52 +55,26 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
 /// Maximum concurrent requests per connection.
 const MAX_STREAMS: usize = 256;
 
-/// The interval of mDNS queries, and the lifetime of records.
-pub(crate) type Queries = (Duration, Duration);
-
-/// Over IPv4, for a visitor.
-pub(crate) const SEARCH_QUERIES: Queries = (Duration::from_secs(2), Duration::from_secs(10));
-
-/// For a node that stays. Answers to [more frequent queries](crate::discovery::querier) normally restart this interval.
-pub(crate) const USUAL_QUERIES: Queries = (Duration::from_secs(20), Duration::from_secs(45));
-
-/// Longer over IPv6, where each of a host's addresses sends queries and nodes announce themselves.
-const QUERIES_6: Queries = (Duration::from_secs(30), Duration::from_secs(60));
-
 /// All protocols of an endpoint.
 #[derive(NetworkBehaviour)]
 pub(crate) struct Behaviour {
     limits: connection_limits::Behaviour,
-    /// Multicast DNS over IPv4.
-    mdns4: Toggle<OnWake<mdns::tokio::Behaviour>>,
-    /// Multicast DNS over IPv6, for hosts without IPv4.
-    mdns6: Toggle<OnWake<mdns::tokio::Behaviour>>,
     pub(crate) gossip: Gossip,
     pub(crate) requests: request_response::Behaviour<PacedCodec>,
     pub(super) identify: identify::Behaviour,
     pub(crate) direct: Direct,
 }
 
-/// Builds the swarm, not yet listening. Also returns the error if mDNS could not start.
+/// Builds the swarm, not yet listening.
 pub(crate) fn swarm(
     key: Keypair,
     greeting: &Greeting,
     handshake: Handshake,
-    queries: Option<Queries>,
     limit: &Limit,
-) -> Result<(Swarm<Behaviour>, Option<String>), StartError> {
+) -> Result<Swarm<Behaviour>, StartError> {
     let setup = |error: &dyn std::fmt::Display| StartError::Setup(error.to_string());
-    let mdns =
-        |over_ipv6| match queries.map(|queries| multicast(&key, queries, over_ipv6)).transpose() {
-            Ok(mdns) => (mdns, None),
-            Err(error) => (None, Some(error.to_string())),
-        };
-    let (mdns4, no_mdns4) = mdns(false);
-    let (mdns6, no_mdns6) = mdns(true);
     let behaviour = Behaviour {
         limits: connection_limits::Behaviour::new(limits()),
-        mdns4: mdns4.map(OnWake::new).into(),
-        mdns6: mdns6.map(OnWake::new).into(),
         gossip: gossip::new(&key).map_err(StartError::Setup)?,
         requests: requests(limit),
         identify: identify::Behaviour::new(
@@ -142,7 +113,7 @@ pub(crate) fn swarm(
         // The timeout above comes first: the type of this one's error cannot be named.
         .with_connection_timeout(2 * DIAL_TIMEOUT)
         .build();
-    Ok((swarm, no_mdns4.and(no_mdns6)))
+    Ok(swarm)
 }
 
 fn limits() -> ConnectionLimits {
@@ -151,16 +122,6 @@ fn limits() -> ConnectionLimits {
         .with_max_pending_outgoing(Some(MAX_PENDING_OUT))
         .with_max_established(Some(MAX_CONNECTIONS))
         .with_max_established_per_peer(Some(MAX_CONNECTIONS_PER_PEER))
-}
-
-fn multicast(
-    key: &Keypair,
-    over_ipv4: Queries,
-    over_ipv6: bool,
-) -> io::Result<mdns::tokio::Behaviour> {
-    let (query_interval, ttl) = if over_ipv6 { QUERIES_6 } else { over_ipv4 };
-    let config = mdns::Config { ttl, query_interval, enable_ipv6: over_ipv6 };
-    mdns::tokio::Behaviour::new(config, key.public().to_peer_id())
 }
 
 fn requests(limit: &Limit) -> request_response::Behaviour<PacedCodec> {

@@ -99,7 +99,7 @@ impl Io {
         let handshake =
             Handshake::new(&key, &Machine::new(), None, None, Certified::default()).unwrap();
         let limit = limit::Limit::default();
-        let (swarm, _) = behaviour::swarm(key, &greeting, handshake, None, &limit).unwrap();
+        let swarm = behaviour::swarm(key, &greeting, handshake, &limit).unwrap();
         let (sender, events) = tokio::sync::mpsc::channel(outbox::EVENT_QUEUE);
         (Self::new(swarm, Outbox::new(sender)), events)
     }
