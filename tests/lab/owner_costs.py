@@ -17,7 +17,7 @@ import tempfile
 import time
 from contextlib import ExitStack
 from pathlib import Path
-from typing import Any, Callable
+from typing import Any, Callable, NamedTuple
 
 HELPERS = 4
 CORES = 5
@@ -26,15 +26,23 @@ AUDITED = 0.05
 LINKS = {"gigabit": 125e6, "Wi-Fi": 12.5e6}
 
 
-def speed_up(machines: int, owner_s: float, photo_bytes: float, link: float, audit_time: float) -> float:
-    """The most photos that fit the helpers, the first machine and the link, against one machine."""
+class Costs(NamedTuple):
+    """Of a photo, for the first machine."""
+    reading_s: float
+    dealing_s: float
+    photo_bytes: float
+
+
+def speed_up(machines: int, costs: Costs, link: float, audit_time: float) -> float:
+    """The first machine reads alone. The features then have the highest rate that fits it, the helpers and the link."""
     def fits(rate: float) -> bool:
         own_audits = min(AUDITED * rate, audit_time)
         cross_checks = 2 * (AUDITED * rate - own_audits)
-        spare = 1 - own_audits - (rate + cross_checks) * owner_s / PHOTO_S
+        spare = 1 - own_audits - (rate + cross_checks) * costs.dealing_s / PHOTO_S
         sent = rate - spare + cross_checks
-        return spare >= 0 and sent <= machines - 1 and sent * CORES / PHOTO_S * photo_bytes <= link
-    return max(tenths / 10 for tenths in range(10 * machines) if fits(tenths / 10))
+        return spare >= 0 and sent <= machines - 1 and sent * CORES / PHOTO_S * costs.photo_bytes <= link
+    rate = max(tenths / 10 for tenths in range(10 * machines) if fits(tenths / 10))
+    return round((costs.reading_s + PHOTO_S) / (costs.reading_s + PHOTO_S / rate), 1)
 
 
 def cpu(process: subprocess.Popen[str]) -> float:
@@ -50,7 +58,7 @@ def wait_for(process: subprocess.Popen[str], is_it: Callable[[dict[str, Any]], b
     return next(filter(is_it, map(json.loads, process.stdout)))
 
 
-def measure(stack: ExitStack, options: argparse.Namespace, flags: list[str]) -> tuple[float, float]:
+def measure(stack: ExitStack, options: argparse.Namespace, flags: list[str]) -> Costs:
     homes = Path(stack.enter_context(tempfile.TemporaryDirectory()))
 
     def start(name: str, niceness: int, *words: str) -> subprocess.Popen[str]:
@@ -73,7 +81,7 @@ def measure(stack: ExitStack, options: argparse.Namespace, flags: list[str]) -> 
     dealing_s, reading_s = (owner_s - own * helper_s) / dealt, before_s / (own + dealt)
     print(f"{dealt} photos were dealt out and {own} kept. Each took {traffic / dealt / 1e3:.1f} kB, {1e3 * helper_s:.1f} ms of "
           f"a helper, and of the first machine {1e3 * reading_s:.2f} ms before the features and {1e3 * dealing_s:.2f} ms during them")
-    return reading_s + dealing_s, traffic / dealt
+    return Costs(reading_s, dealing_s, traffic / dealt)
 
 
 def main() -> None:
@@ -86,9 +94,9 @@ def main() -> None:
     options = parser.parse_args(sys.argv[1:cut])
     subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
     with ExitStack() as stack:
-        owner_s, photo_bytes = measure(stack, options, sys.argv[cut + 1:])
+        costs = measure(stack, options, sys.argv[cut + 1:])
     for name, link in LINKS.items():
-        print(name, {count: speed_up(count, owner_s, photo_bytes, link, options.audit_time) for count in (4, 16, 32, 64)})
+        print(name, {count: speed_up(count, costs, link, options.audit_time) for count in (4, 16, 32, 64)})
 
 
 if __name__ == "__main__":

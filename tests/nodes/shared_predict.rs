@@ -135,6 +135,7 @@ fn fast_answers_from_jpeg_files_are_those_of_one_machine() {
         let Outcome { out, err, .. } = with_helpers(folder, &shared, &mut helpers);
         assert!(out == expected && !err.contains("sent wrong"), "{err}");
         helpers[0].wait_for("the end", says("this machine computed the answers"));
+        succeed(folder, "data rm answers");
     }
 }
 

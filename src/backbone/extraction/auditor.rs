@@ -1,6 +1,7 @@
 //! Computes the owner's audits on a thread of their own, so that helpers get their pieces meanwhile.
 
 use std::{
+    collections::VecDeque,
     iter,
     panic::resume_unwind,
     sync::{Arc, mpsc},
@@ -11,6 +12,9 @@ use std::{
 use ffp2p_proto::Hash;
 
 use crate::system::context::Context;
+
+/// The inputs and audits that the thread has at a time. Both of its channels have room for all, so neither side blocks the other.
+const MAX_UNDER_WAY: usize = 1024;
 
 /// Computes the results of inputs on this machine, one after the other.
 pub(super) type Compute = dyn Fn(&[&[u8]]) -> Vec<u8> + Send + Sync;
@@ -23,17 +27,19 @@ pub(super) struct Audit {
 
 /// Its thread ends with it, after the batch that is under way.
 pub(super) struct Auditor {
-    inputs: mpsc::Sender<(Hash, Vec<u8>)>,
+    /// The leases bound them: nothing is dealt out while the backlog is long.
+    queued: VecDeque<(Hash, Vec<u8>)>,
+    inputs: mpsc::SyncSender<(Hash, Vec<u8>)>,
     audits: mpsc::Receiver<Audit>,
     thread: Option<JoinHandle<()>>,
-    backlog: usize,
+    under_way: usize,
 }
 
 impl Auditor {
     /// A delivery has about one audited photo, so up to `batch_len` are computed together, to keep all threads busy.
     pub(super) fn start(compute: Arc<Compute>, batch_len: usize) -> Self {
-        let (inputs, waiting) = mpsc::channel::<(Hash, Vec<u8>)>();
-        let (done, audits) = mpsc::channel();
+        let (inputs, waiting) = mpsc::sync_channel::<(Hash, Vec<u8>)>(MAX_UNDER_WAY);
+        let (done, audits) = mpsc::sync_channel(MAX_UNDER_WAY);
         let context = Context::current();
         let thread = thread::spawn(move || {
             context.adopt_thread();
@@ -51,23 +57,32 @@ impl Auditor {
                 }
             }
         });
-        Self { inputs, audits, thread: Some(thread), backlog: 0 }
+        Self { queued: VecDeque::new(), inputs, audits, thread: Some(thread), under_way: 0 }
     }
 
     pub(super) fn add(&mut self, key: Hash, input: Vec<u8>) {
-        self.backlog += 1;
-        // If the thread has panicked, `next` says so.
-        drop(self.inputs.send((key, input)));
+        self.queued.push_back((key, input));
+        self.feed();
+    }
+
+    fn feed(&mut self) {
+        while self.under_way < MAX_UNDER_WAY
+            && let Some(input) = self.queued.pop_front()
+        {
+            self.under_way += 1;
+            // If the thread has panicked, `next` says so.
+            drop(self.inputs.send(input));
+        }
     }
 
     /// The audits that have not been taken.
     pub(super) fn backlog(&self) -> usize {
-        self.backlog
+        self.queued.len() + self.under_way
     }
 
     /// The next finished audit. It waits for one as long as the backlog exceeds `max_backlog`.
     pub(super) fn next(&mut self, max_backlog: usize) -> Option<Audit> {
-        let audit = if self.backlog > max_backlog {
+        let audit = if self.backlog() > max_backlog {
             let audit = self.audits.recv();
             if audit.is_err()
                 && let Some(Err(panic)) = self.thread.take().map(JoinHandle::join)
@@ -78,7 +93,8 @@ impl Auditor {
         } else {
             self.audits.try_recv().ok()?
         };
-        self.backlog -= 1;
+        self.under_way -= 1;
+        self.feed();
         Some(audit)
     }
 }
