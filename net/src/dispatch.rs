@@ -98,7 +98,7 @@ impl Duties {
         let Some(node) = self.nodes.get_mut(slot) else { return };
         for command in &batch {
             // The peer may be alive behind a broken link. The ping shows that, and the call is then relayed.
-            if let Command::Broadcast(message) = command {
+            if let Command::Broadcast(message) | Command::Send(_, message) = command {
                 for id in broadcasts::called(node.remotes(), message) {
                     self.connections.ping(&self.io, &id, Instant::now());
                 }
@@ -162,11 +162,12 @@ impl Duties {
             }
             SwarmEvent::ConnectionClosed { peer_id, connection_id, num_established, .. } => {
                 self.paths.closed(connection_id);
-                self.connections.closed(&peer_id, connection_id);
                 self.nodes.iter_mut().for_each(LocalNode::start_over);
                 self.presence.start_over(&peer_id);
                 if num_established == 0 {
                     self.on_gone(&peer_id);
+                } else {
+                    self.connections.closed(&peer_id, connection_id);
                 }
             }
             SwarmEvent::OutgoingConnectionError { connection_id, peer_id, error } => {
@@ -348,6 +349,8 @@ impl Duties {
         // While the network is not read, no answer can arrive.
         if self.nodes.has_room() {
             closing.extend(self.connections.on_tick(&mut self.io, now));
+        } else {
+            self.connections.extend_pings(now);
         }
         let mut alone = Vec::new();
         for node in self.nodes.iter_mut() {

@@ -86,6 +86,11 @@ impl Connections {
         open.into_iter().for_each(|open| open.add(connection, origin, Instant::now()));
     }
 
+    pub(crate) fn extend_pings(&mut self, now: Instant) {
+        self.peers.extend_pings(now);
+    }
+
+    /// One of several connections to this peer has closed.
     pub(crate) fn closed(&mut self, id: &PeerId, connection: ConnectionId) {
         self.peers.open(id).into_iter().for_each(|open| open.remove(connection));
         self.peers.pulse(id).into_iter().for_each(|pulse| pulse.forget_ping());

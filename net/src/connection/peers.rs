@@ -291,6 +291,10 @@ impl Peers {
         self.all.get_mut(peer).map(|peer| &mut peer.pulse)
     }
 
+    pub(crate) fn extend_pings(&mut self, now: Instant) {
+        self.all.values_mut().for_each(|peer| peer.pulse.extend_ping(now));
+    }
+
     pub(crate) fn open(&mut self, peer: &PeerId) -> Option<&mut Open> {
         self.all.get_mut(peer).map(|peer| &mut peer.open)
     }

@@ -194,7 +194,7 @@ pub(super) fn findings(
     found
 }
 
-/// A local multicast problem. One working IP version is enough.
+/// A local multicast problem. One working IP version is enough, unless the other's port is taken and nobody was heard.
 fn own_multicast(multicast: &[Option<Echo>; 2], report: &Report) -> Option<Finding> {
     if report.mdns == MdnsReport::Off {
         return None;

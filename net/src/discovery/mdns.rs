@@ -211,6 +211,8 @@ impl Mdns {
     pub(crate) fn listening(&mut self, here: Vec<SocketAddr>) {
         self.own.here = here;
         self.last = self.last.map(|(at, _)| (at, 0));
+        // An adapter that was reset has left the group, although its address is the same.
+        self.channels.iter_mut().for_each(|channel| channel.links.clear());
     }
 
     /// Sends what is due, and returns the records that have expired.

@@ -1,7 +1,7 @@
 //! A node's broadcasts. Each goes straight to every connected member, and by signed gossip only if a pair lacks a connection.
 //!
 //! A broadcast names its **audience**, the members that its sender reaches. A receiver that reaches another one asks the
-//! sender to repeat it as gossip, and passes that on.
+//! sender to repeat it as gossip, and passes that on. While a link fails or recovers, a broadcast may come twice or not at all.
 //!
 //! Rule: an audience follows from connections and their pings, never from which copy of a message came first. Otherwise
 //! relayed copies would hide the direct ones, and relaying would cause more of itself.
@@ -186,7 +186,7 @@ impl Broadcasts {
     }
 }
 
-/// The endpoints of the peers that a broadcast calls, because they have fallen silent.
+/// The endpoints of the peers that a message calls, because they have fallen silent.
 pub(crate) fn called(remotes: &RemoteNodes, message: &Message) -> Vec<PeerId> {
     let called = message.called().unwrap_or_default();
     called.into_iter().filter_map(|node| Some(remotes.member(node)?.peer)).collect()

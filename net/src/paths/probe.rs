@@ -94,11 +94,14 @@ pub(crate) async fn packet_limit(to: SocketAddr) -> Option<usize> {
     largest
 }
 
-/// Whether a proposal of this size is answered; `None` if not even the first small frame is.
+/// Whether a proposal of this size is answered; `None` if not even the first small frame is, or if the peer hangs up.
 async fn arrives(to: SocketAddr, size: usize) -> Option<bool> {
     let mut stream = timeout(DIAL_TIMEOUT, greet(to)).await.ok()?.ok()?;
     let answer = timeout(REFUSAL_TIMEOUT, exchange(&mut stream, &proposal(size), REFUSAL)).await;
-    Some(matches!(answer, Ok(Ok(()))))
+    match answer {
+        Ok(answered) => answered.ok().map(|()| true),
+        Err(_timeout) => Some(false),
+    }
 }
 
 async fn greet(to: SocketAddr) -> io::Result<TcpStream> {

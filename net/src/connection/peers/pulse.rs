@@ -68,6 +68,13 @@ impl Pulse {
         self.is_waiting = false;
     }
 
+    /// For when this node could not read an answer.
+    pub(super) fn extend_ping(&mut self, now: Instant) {
+        if self.is_waiting {
+            self.pinged = Some(now);
+        }
+    }
+
     pub(super) fn round_trip(&self, now: Instant) -> Option<Duration> {
         self.pinged.map(|at| now - at)
     }
