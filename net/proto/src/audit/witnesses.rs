@@ -13,7 +13,7 @@ use crate::known::Known;
 use crate::turn::place;
 use crate::{Hash, NodeId, ShardId, Time};
 
-/// One would do among honest peers. The second keeps the chain whole if one leaves, and exposes one that attests a lie.
+/// One would do among honest peers. The second keeps the chain whole if one leaves, and finds a lie that the first has attested.
 const WITNESSES: u64 = 2;
 
 /// After this many missed turns, every peer recomputes the result itself.
@@ -86,6 +86,17 @@ impl Suspect {
         let attested = (attestation.chapter, attestation.shard, attestation.branch.is_none());
         attestation.peer == peer
             && (attested < position || self.attestation(peer, chapter) == Some(*attestation))
+    }
+
+    /// Whether a witness has found another result right in this cell, so that `peer` has sent two versions.
+    pub(super) fn is_contradicted_by(
+        &self,
+        peer: NodeId,
+        chapter: u64,
+        said: &Attestation,
+    ) -> bool {
+        let own = self.attestation(peer, chapter);
+        own.is_some_and(|own| own != *said && own == Attestation { hash: own.hash, ..*said })
     }
 
     /// Whether the peers before this one on the ring have had their time.

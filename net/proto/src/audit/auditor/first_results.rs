@@ -37,7 +37,10 @@ impl Auditor {
         for case in self.cases.values_mut() {
             case.clear_suspects(&believed, known, out);
             for (peer, suspect) in &mut case.suspects {
-                suspect.is_due |= suspect.has_turn(*peer, &ring, known);
+                let is_contradicted = believed
+                    .iter()
+                    .any(|said| suspect.is_contradicted_by(*peer, case.chapter, said));
+                suspect.is_due |= is_contradicted || suspect.has_turn(*peer, &ring, known);
             }
         }
         let needless = self.cases.values().filter(|case| case.is_needless());
