@@ -140,7 +140,7 @@ macro_rules! builder {
                 let all = Self {
                     $($($($name: Some(*$spec_field),)? $($name: Some($network_field),)?)*)*
                     recipe: None,
-                    defaults: has_jpeg_features.then_some(spec::DefaultsVersion::V08),
+                    defaults: spec.quick_backbone().filter(|id| id.is_jpeg()).map(|_| spec::DefaultsVersion::V08),
                     tuned: network.layers.pretrained().filter(|pretrained| pretrained.described().is_some()),
                     target: None,
                     task: Some(spec.task()).filter(|task| *task != spec::Task::Classification),

@@ -83,7 +83,7 @@ macro_rules! settings_table {
                 compare(BOOL): bool, rule: "true";
 
                 /// Store and send the photos of a tuning as JPEG, in about a sixth of the bytes, and compute features from such files.
-                /// Federated runs never do, and runs with `--init` only if their model did. With `--layers`, features also need `--defaults 0.8`.
+                /// New federated runs never do. With `--init`, a tuning does so only if its model did, and features stay as in the model. With `--layers`, features also need `--defaults 0.8`.
                 jpeg_photos(BOOL): bool, rule: "true from 96 pixels, except for grey sets, drawings or if the layers are given";
             }
             "Speed" {

@@ -56,8 +56,10 @@ pub fn room() -> Option<u64> {
     let mut system = sysinfo::System::new();
     system.refresh_memory();
     let free = system.available_memory().saturating_add(system.free_swap());
+    // macOS enlarges its swap when it is needed, so little ever counts as free.
+    let least = if cfg!(target_os = "macos") { system.total_memory() / 4 } else { 0 };
     // The system gives 0 if it does not know.
-    Some(free).filter(|room| *room > 0)
+    Some(free.max(least)).filter(|room| *room > 0)
 }
 
 #[cfg(any(test, target_os = "linux"))]
