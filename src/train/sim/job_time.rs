@@ -8,6 +8,8 @@ use crate::{data::BackboneId, spec::feature_count};
 
 /// Until a helper has found the run, and has listened to its peers.
 const JOIN_SECONDS: f64 = 3.0;
+/// The same if it generates its data, and so listens at about the same time as the first machine. Fitted to 32 real nodes.
+const LAG_SECONDS: f64 = 0.6;
 /// What is left of a photo after lossless compression and as JPEG, if it cannot be sampled.
 const USUAL_COMPRESSION: f64 = 0.5;
 const JPEG_COMPRESSION: f64 = 0.2;
@@ -123,9 +125,9 @@ impl Start {
             if self.features > 0.0 { sending(self.weights) } else { to_seated(self.weights) };
         let downloads = weights - unaided + contended * (kept + read + to_seated(self.quick_model));
         let rest_alone = late_fit / first + training.alone_seconds;
-        let catching_up = JOIN_SECONDS + to_seated(self.checkpoints);
-        let solo_seconds =
-            if self.data > 0.0 { downloads + catching_up } else { downloads }.min(rest_alone);
+        let catching_up =
+            if self.data > 0.0 { JOIN_SECONDS + to_seated(self.checkpoints) } else { LAG_SECONDS };
+        let solo_seconds = (downloads + catching_up).min(rest_alone);
         let rest = solo_seconds + (rest_alone - solo_seconds) / training.speed_up;
         let delivery = kept.min(rest_alone);
         WholeJob {

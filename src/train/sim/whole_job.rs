@@ -156,13 +156,14 @@ mod tests {
             ..simulation.predict(2).unwrap()
         };
         let job = |start: Start| start.before(&of_run, &simulation);
+        let tenths = |job: WholeJob| [job.alone, job.together].map(|time| (time * 10.0).round());
         let drawn = job(Start::new(&run, None, &simulation));
-        assert_eq!((drawn.alone, drawn.together), (100.0, 51.3), "digits are not sent");
+        assert_eq!(tenths(drawn), [1000.0, 516.0], "digits are not sent");
         let serial = job(Start { features: 1000.0, fit: 500.0, ..Start::default() });
-        assert_eq!((serial.alone, serial.together), (250.0, 150.0));
+        assert_eq!(tenths(serial), [2500.0, 1503.0]);
         let late =
             job(Start { features: 1000.0, fit: 500.0, is_fit_late: true, ..Start::default() });
-        assert_eq!((late.alone, late.together), (250.0, 125.0));
+        assert_eq!(tenths(late), [2500.0, 1253.0]);
         assert!(
             job(Start { features: 1000.0, feature_bytes: 1e12, ..Start::default() }).together
                 > 149.0
