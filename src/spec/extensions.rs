@@ -294,6 +294,12 @@ impl Spec {
         Some(spec)
     }
 
+    /// Whether helpers train before they have all photos.
+    #[cfg(feature = "net")]
+    pub(crate) fn streams_photos(&self) -> bool {
+        self.form.is_fine_tuning() && self.placement.is_by_chapter()
+    }
+
     /// Its own backbone, or that of its quick model.
     pub(crate) fn quick_backbone(&self) -> Option<&BackboneId> {
         self.form.backbone().or(self.baseline().map(|baseline| &baseline.backbone))

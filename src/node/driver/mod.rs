@@ -8,9 +8,12 @@ mod start;
 #[cfg(test)]
 mod tests;
 
-use std::{collections::VecDeque, fmt, ops::ControlFlow, time::Duration};
+use std::{collections::VecDeque, fmt, ops::ControlFlow, sync::Arc, time::Duration};
 
-use ffp2p_proto::{Input, Message, Output, State, Time, phases::Standing};
+use ffp2p_proto::{
+    Input, Message, Output, State, Time,
+    phases::{Seat, Standing},
+};
 use tokio::{
     sync::{mpsc, watch},
     task::JoinError,
@@ -28,6 +31,7 @@ use super::{
         seating::Seating,
     },
     reporting::is_alone,
+    sharing::Arrival,
     shell::Shell,
     trainer::Reply,
     types::{Control, Ending},
@@ -207,6 +211,12 @@ impl Node {
 
     fn has_data(&self) -> bool {
         self.shell.completion.data().is_some()
+    }
+
+    /// Whether it has or copies all photos of a tuning. Most helpers fetch only those that they read.
+    fn is_keeper(&self) -> bool {
+        let has_only_some = |it: Arc<Arrival>| it.unfinished().is_some() && !it.is_copying();
+        self.shell.spec.streams_photos() && !self.shell.arrival.upgrade().is_some_and(has_only_some)
     }
 
     fn publish_state(&mut self) {
@@ -399,6 +409,7 @@ impl Node {
             self.shell.net.set_link(link);
         }
         let seat = self.seating.update(&self.shell.net, &paces, snapshot.peers.len());
+        let seat = seat.map(|seat| Seat { is_keeper: self.is_keeper(), ..seat });
         let prepared = self.job_share.prepared();
         self.own_state
             .send_modify(|state| *state = OwnState { progress, prepared, seat, ..*state });

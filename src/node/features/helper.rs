@@ -42,11 +42,13 @@ use crate::{
 const SILENCE: Duration = Duration::from_secs(10);
 
 /// Computes features or answers for a job until it has them all. Returns false if the connection was lost first.
+/// `prefetched` names the data set that it fetches in advance, as a keeper.
 pub(crate) async fn help(
     network: &Config,
     preparation: &Preparation,
     pool: &Arc<Pool>,
     space: u64,
+    prefetched: &mut Option<String>,
     sink: &mut dyn EventSink,
 ) -> bool {
     let owner = preparation.announcer;
@@ -75,7 +77,10 @@ pub(crate) async fn help(
         Ok(None) => {}
         Ok(Some(work)) => {
             let worker = Worker::new(work, Arc::clone(pool), pieces);
-            tokio::join!(worker.run(&net, helper.states.clone(), sink), helper.prefetch_photos());
+            tokio::join!(
+                worker.run(&net, helper.states.clone(), sink),
+                helper.prefetch_photos(prefetched)
+            );
         }
         Err(why) => note(
             sink,
@@ -180,18 +185,18 @@ impl Helper<'_> {
         Ok(named(&state).cloned())
     }
 
-    async fn prefetch_photos(&self) {
+    async fn prefetch_photos(&self, fetched: &mut Option<String>) {
         let named = |state: &Option<OwnerState>| state.as_ref()?.photos.clone();
         let mut states = self.states.clone();
-        let mut fetched = None;
+        *fetched = None;
         // The owner names another set if its photos have changed, and none if other helpers are to keep them.
         while let Ok(id) =
-            states.wait_for(|state| named(state) != fetched).await.map(|it| named(&it))
+            states.wait_for(|state| named(state) != *fetched).await.map(|it| named(&it))
         {
             fetched.clone_from(&id);
             let Some(id) = id else { continue };
             let is_replaced =
-                async { states.wait_for(|state| named(state) != fetched).await.is_ok() };
+                async { states.wait_for(|state| named(state) != *fetched).await.is_ok() };
             tokio::select! {
                 () = prefetch_set(&id, self.space, self.preparation.as_helper(), self.network) => return,
                 true = is_replaced => {}

@@ -91,7 +91,7 @@ pub(crate) async fn load_run(
     let info = run_info(&spec, network, None, None);
     let data = match (own_data(&found, given, kept, network, may_download, sink)?, arrival) {
         (Some(data), _) => data,
-        (None, Some(place)) if spec.form.is_fine_tuning() && spec.placement.is_by_chapter() => {
+        (None, Some(place)) if spec.streams_photos() => {
             let mut arrival = Arrival::start(&spec.data, info, network);
             let data = arrival.data(&spec.data, sink).await?;
             *place = Some(Arc::new(arrival));

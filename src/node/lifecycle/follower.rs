@@ -20,8 +20,8 @@ use super::{
     archive::Archive,
     lookout::{Lookout, TICK},
     sightings::{
-        empty_sighting, interrupted_runs, is_corrected, preparation_sighting, run_sighting,
-        useful_workers,
+        Holdings, empty_sighting, has_data, interrupted_runs, is_corrected, measure_offer,
+        preparation_sighting, run_sighting, useful_workers,
     },
     waiting::wait_in_words,
 };
@@ -37,10 +37,8 @@ use crate::{
         features::help,
         joining::{
             discovery::{Discovery, FoundRun},
-            lan::private_seed,
             network::endpoint::requests,
         },
-        trainer::standard_speed,
     },
     spec::Spec,
     store::kept::catalogue::{Entry, Scope},
@@ -76,6 +74,8 @@ pub(crate) struct Follower {
     resources: Option<Resources>,
     /// With the key of this machine. Without one, it joins also a run that has enough machines.
     offer: Option<(MachineKey, Offer)>,
+    /// The data set that it has fetched in advance, as a keeper.
+    prefetched: Option<String>,
     /// Only a helper has one.
     archive: Option<Arc<Archive>>,
     latest: Discovery,
@@ -103,6 +103,7 @@ impl Follower {
             asked: asked.map(str::to_owned),
             resources,
             offer: None,
+            prefetched: None,
             archive: None,
             latest: Discovery::default(),
             expected: None,
@@ -116,20 +117,15 @@ impl Follower {
     /// Measures this machine, so that it can queue with other helpers for the seats of a run.
     pub(crate) fn make_offer(&mut self, machine: MachineKey) -> Option<Offer> {
         let Resources { threads, nice, .. } = self.resources?;
-        let pool = Pool::with(threads, nice);
-        let speed = pool.inside(|| standard_speed(&pool)).unwrap_or(0);
-        let offer = Offer {
-            speed: speed.try_into().unwrap_or(u32::MAX),
-            is_wireless: ffp2p_net::is_wireless(),
-            lot: private_seed() as u32,
-        };
+        let offer = measure_offer(&Pool::with(threads, nice));
         self.offer = Some((machine, offer));
         Some(offer)
     }
 
     /// Whether it may join a run that a first search has found. If not, it is on standby for it.
     pub(crate) fn takes_seat(&mut self, run: &FoundRun) -> bool {
-        let sighting = run_sighting(run, &mut self.useful_workers, self.offer, &self.postponed);
+        let holdings = Holdings { runs: &self.postponed, prefetched: self.prefetched.as_deref() };
+        let sighting = run_sighting(run, &mut self.useful_workers, self.offer, holdings);
         sighting.is_none_or(|sighting| self.lifecycle.takes_seat(&sighting, self.now()))
     }
 
@@ -181,6 +177,7 @@ impl Follower {
         }
         self.present.take_if(|run| run.id != id);
         self.postponed.retain(|run| run.id != id);
+        self.prefetched = None;
         self.delivery = DeliveryWatch::default();
         self.archive.iter().for_each(|archive| archive.set_refusal(id, None));
         self.useful_workers.insert(id, useful_workers(spec));
@@ -206,8 +203,12 @@ impl Follower {
 
     /// Says why it has left an unfinished run. If its work `is_stored`, it returns later to a run that was only put off.
     pub(crate) fn moved_on(&mut self, from: &Entry, is_stored: bool) -> Option<String> {
+        let can_resume = is_stored && has_data(from);
         let standby = self.lifecycle.standby();
         if standby == Some(from.network_id) {
+            if can_resume {
+                self.postpone();
+            }
             return Some(format!(
                 "leaving run {}, because it has no work for this machine",
                 from.label()
@@ -222,15 +223,16 @@ impl Follower {
             "it has enough machines"
         };
         // A run of the same name is a corrected one.
-        if is_newer && is_stored && next.name() != from.name {
-            self.postponed.splice(..0, self.present.take());
-            self.postponed.truncate(MAX_POSTPONED);
+        let next_label = next.label();
+        if is_newer && can_resume && next.name() != from.name {
+            self.postpone();
         }
-        Some(format!(
-            "leaving run {}, because {why}; going on to run {}",
-            from.label(),
-            next.label()
-        ))
+        Some(format!("leaving run {}, because {why}; going on to run {next_label}", from.label()))
+    }
+
+    fn postpone(&mut self) {
+        self.postponed.splice(..0, self.present.take());
+        self.postponed.truncate(MAX_POSTPONED);
     }
 
     /// The run that it has turned to, in words.
@@ -349,16 +351,20 @@ impl Follower {
         };
         let pool = Arc::new(Pool::with(resources.threads, resources.nice));
         let gauge = sink.gauge();
-        let mut helping = Box::pin(help(visitor, &preparation, &pool, resources.space, sink));
+        let mut prefetched = None;
+        let mut helping =
+            Box::pin(help(visitor, &preparation, &pool, resources.space, &mut prefetched, sink));
         tokio::select! {
             is_over = &mut helping => match is_over {
                 true => self.lifecycle.succeeded(self.now()),
                 false => self.failed(None),
             },
             () = self.until_next_phase(lookout, &gauge) => if !is_paused() {
-                let _ = timeout(FEATURES_GRACE, helping).await;
+                let _ = timeout(FEATURES_GRACE, &mut helping).await;
             }
         }
+        drop(helping);
+        self.prefetched = prefetched;
     }
 
     async fn until_next_phase(&mut self, lookout: &Lookout, gauge: &Gauge) {
@@ -416,9 +422,10 @@ impl Follower {
         };
         let preparing =
             self.latest.preparing.iter().filter(|new| is_asked(&new.name) && !is_stopped(new.id));
-        let runs = self.latest.runs.iter().filter(is_wanted).filter_map(|run| {
-            run_sighting(run, &mut self.useful_workers, self.offer, &self.postponed)
-        });
+        let holdings = Holdings { runs: &self.postponed, prefetched: self.prefetched.as_deref() };
+        let runs = self.latest.runs.iter().filter(is_wanted);
+        let runs = runs
+            .filter_map(|run| run_sighting(run, &mut self.useful_workers, self.offer, holdings));
         let postponed =
             self.postponed.iter().filter(|run| live(run.id).is_none() && Some(run.id) != own_run);
         let runs = runs.chain(postponed.map(|run| empty_sighting(run.id, Stage::Postponed)));

@@ -9,7 +9,7 @@ use std::{
 use ffp2p_net::{
     Config, Described, Event, Found, Handle, NoBlobs, PeerInfo, Refusal, Rejection, Report,
 };
-use ffp2p_proto::{Hash, NodeId};
+use ffp2p_proto::{Hash, NodeId, seats::Seats};
 use parking_lot::Mutex;
 use tokio::task::JoinSet;
 
@@ -27,7 +27,7 @@ pub(crate) const TICK: Duration = Duration::from_millis(250);
 /// One peer is asked again this often, so that a full room costs no more traffic.
 const ASK_AGAIN: Duration = Duration::from_secs(1);
 
-/// The members that a machine on standby keeps asking about their run.
+/// A machine on standby asks no further members about their run, once this many have answered.
 const STANDBY_INFORMANTS: usize = 3;
 
 /// It asks less often if the answers would exceed this many bytes in [`ASK_AGAIN`], because they repeat the run's spec.
@@ -198,10 +198,11 @@ fn count_crowds(runs: &mut [FoundRun], endpoints: &[PeerInfo]) {
                 && !requests().of(*other).is_superseded_by(&requests().of(run.id))
         };
         for peer in endpoints {
-            let nodes = peer.seats.iter().filter(|(id, _)| *id == run.id);
-            if let Some(seats) = nodes.map(|(_, seats)| *seats).max() {
+            let nodes = || peer.seats.iter().filter(|(id, _)| *id == run.id);
+            if nodes().next().is_some() {
                 run.crowd.members.push(peer.offer.unwrap_or_default());
-                run.announced_seats = run.announced_seats.max(seats);
+                let announced = nodes().filter_map(|(_, seats)| *seats).chain(run.announced_seats);
+                run.announced_seats = announced.reduce(Seats::most_generous);
             } else if !peer.seats.iter().any(|(id, _)| keeps_helpers(id)) {
                 run.crowd.waiting.extend(peer.offer);
             }

@@ -15,7 +15,8 @@ use crate::{
     data::Source,
     node::{
         description::preparation::Preparation,
-        joining::{discovery::FoundRun, network::endpoint::requests},
+        joining::{discovery::FoundRun, lan::private_seed, network::endpoint::requests},
+        trainer::standard_speed,
     },
     spec::Spec,
     store::{
@@ -26,7 +27,7 @@ use crate::{
         },
         quick_model,
     },
-    system::clock::now_ms,
+    system::{clock::now_ms, pool::Pool},
     train::sim::useful_machines,
 };
 
@@ -44,10 +45,6 @@ pub(super) fn interrupted_runs(books: &Bookkeeper, scope: &Scope) -> Vec<FoundRu
             && requests().of(entry.network_id).requesters().next().is_some()
             && !entry.is_finished(&state)
     };
-    let has_data = |entry: &&Entry| {
-        Source::of_id(&entry.data).is_some()
-            || Cache::of_user().is_ok_and(|cache| cache.has(&entry.data))
-    };
     let load = |entry: &Entry| {
         let Origin { spec, store, .. } = entry.origins(&state).pop()?;
         quick_model::restore(&store, &spec);
@@ -58,8 +55,13 @@ pub(super) fn interrupted_runs(books: &Bookkeeper, scope: &Scope) -> Vec<FoundRu
     let is_current = |run: &FoundRun| {
         !followed.runs().any(|new| is_corrected(run, new.network_id, new.name.as_deref()))
     };
-    let runs = helped.iter().filter(is_wanted).filter(has_data).filter_map(load);
+    let runs = helped.iter().filter(is_wanted).filter(|entry| has_data(entry)).filter_map(load);
     runs.filter(FoundRun::takes_helpers).filter(is_current).collect()
+}
+
+pub(super) fn has_data(entry: &Entry) -> bool {
+    Source::of_id(&entry.data).is_some()
+        || Cache::of_user().is_ok_and(|cache| cache.has(&entry.data))
 }
 
 /// Whether its machines have since asked for this other run, under the same name.
@@ -72,12 +74,30 @@ pub(super) fn useful_workers(spec: &Spec) -> u16 {
     useful_machines(&spec.run_plan()) as u16
 }
 
-/// This machine has an `offer` if it is a helper, and the data of the `stored` runs.
+pub(super) fn measure_offer(pool: &Pool) -> Offer {
+    let speed = pool.inside(|| standard_speed(pool)).unwrap_or(0);
+    Offer {
+        speed: speed.try_into().unwrap_or(u32::MAX),
+        is_wireless: ffp2p_net::is_wireless(),
+        lot: private_seed() as u32,
+    }
+}
+
+/// The data that a helper has outside any run.
+#[derive(Clone, Copy)]
+pub(super) struct Holdings<'a> {
+    /// The runs that it could resume.
+    pub(super) runs: &'a [FoundRun],
+    /// The set that it has fetched in advance, as a keeper.
+    pub(super) prefetched: Option<&'a str>,
+}
+
+/// This machine has an `offer` if it is a helper.
 pub(super) fn run_sighting(
     run: &FoundRun,
     useful: &mut BTreeMap<Hash, u16>,
     offer: Option<(MachineKey, Offer)>,
-    stored: &[FoundRun],
+    holdings: Holdings<'_>,
 ) -> Option<Sighting> {
     let spec = run.spec.as_ref().ok()?;
     let stage = match (run.is_unfinished(), run.is_demonstration()) {
@@ -90,7 +110,8 @@ pub(super) fn run_sighting(
     let seats = run.announced_seats.unwrap_or(Seats::assumed(useful_workers));
     // A machine that may have the run's only data does not queue.
     let has_asked = offer.is_some_and(|(machine, _)| requests().of(run.id).get(&machine).is_some());
-    let is_needed = !run.is_attended && stored.iter().any(|stored| stored.id == run.id);
+    let is_stored = holdings.runs.iter().any(|stored| stored.id == run.id);
+    let is_needed = is_stored && !run.is_attended || holdings.prefetched == Some(&spec.data);
     let own = offer.filter(|_| !has_asked && !is_needed).map(|(_, offer)| offer);
     Some(Sighting {
         crowd: Crowd { seats, own, ..run.crowd.clone() },

@@ -272,7 +272,7 @@ impl Lifecycle {
     fn consider_standby(&mut self, id: Hash, view: &View, now: Time) {
         let is_surplus = self.phase == Phase::Training(id)
             && view.demand.is_attended
-            && view.seat.is_some_and(|seat| seat.is_surplus);
+            && view.seat.is_some_and(|seat| seat.is_surplus && !seat.is_keeper);
         self.surplus_since = is_surplus.then(|| self.surplus_since.unwrap_or(now));
         if self.surplus_since.is_some_and(|since| now.since(since) >= SPARE_MS) {
             let left = self.remember(id);
@@ -334,7 +334,7 @@ impl Lifecycle {
         if other.stage != Stage::Unfinished || !wants_it || view.is_abandoned(other) {
             return None;
         }
-        let seat = view.seat?;
+        let seat = view.seat.filter(|seat| own.is_attended || !seat.is_keeper)?;
         let (staying, wait_ms) = match (is_newer, seat.is_idle) {
             (true, _) => (0, 0),
             (false, true) => (MIN_WORKERS, SPARE_MS),

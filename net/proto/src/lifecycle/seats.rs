@@ -34,12 +34,14 @@ impl Offer {
 }
 
 /// The number of members that a run wants, as one of them sees it.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Seats {
     /// Its present trainers and the spare ones. This grows for as long as each newcomer gets work.
     pub gradual: u16,
     /// All that it could use, unless it has shown that it needs no more. On Wi-Fi their downloads would only queue up.
     pub at_once: u16,
+    /// Its present members. A helper outside may not reach them all.
+    pub taken: u16,
     /// Whether a worker is idle because of the network.
     pub is_limited_by_link: bool,
 }
@@ -48,7 +50,18 @@ impl Seats {
     /// Until a member has said it.
     pub fn assumed(useful_workers: u16) -> Self {
         let at_once = useful_workers + SPARE_WORKERS;
-        Self { gradual: 1 + SPARE_WORKERS, at_once, is_limited_by_link: false }
+        Self { gradual: 1 + SPARE_WORKERS, at_once, taken: 0, is_limited_by_link: false }
+    }
+
+    /// What a helper makes of two announcements. A member that lies can thus keep nobody out.
+    #[must_use]
+    pub fn most_generous(self, other: Self) -> Self {
+        Self {
+            gradual: self.gradual.max(other.gradual),
+            at_once: self.at_once.max(other.at_once),
+            taken: self.taken.min(other.taken),
+            is_limited_by_link: self.is_limited_by_link && other.is_limited_by_link,
+        }
     }
 
     /// Of a run with these workers, this many `members` in all, and work for `useful_workers` on a perfect network.
@@ -67,6 +80,7 @@ impl Seats {
         Self {
             gradual,
             at_once: if is_saturated { gradual } else { most },
+            taken: members as u16,
             is_limited_by_link: on_slow_links > 0,
         }
     }
@@ -102,7 +116,8 @@ impl Crowd {
         let seats =
             if was_spare || own.is_wireless { self.seats.gradual } else { self.seats.at_once };
         let keeps_seat = |member: &&Offer| was_spare || !own.is_clearly_better_than(**member);
-        usize::from(seats).saturating_sub(self.members.iter().filter(keeps_seat).count())
+        let unseen = usize::from(self.seats.taken).saturating_sub(self.members.len());
+        usize::from(seats).saturating_sub(unseen + self.members.iter().filter(keeps_seat).count())
     }
 
     /// The waiting machines that come before this one.

@@ -16,6 +16,7 @@ struct Helper {
     lifecycle: Lifecycle,
     /// It is counted in the queue, and never comes.
     is_stuck: bool,
+    is_keeper: bool,
     downloads: u32,
 }
 
@@ -59,7 +60,14 @@ impl Room {
         let offer = Offer { speed, is_wireless, lot: self.rng.any() as u32 };
         let id = NodeId(Hash::of(&self.rng.any().to_le_bytes()).0);
         let lifecycle = Lifecycle::for_all_day(self.now);
-        self.helpers.push(Helper { id, offer, lifecycle, is_stuck: false, downloads: 0 });
+        self.helpers.push(Helper {
+            id,
+            offer,
+            lifecycle,
+            is_stuck: false,
+            is_keeper: false,
+            downloads: 0,
+        });
     }
 
     fn paces(&self) -> Vec<Pace> {
@@ -99,7 +107,8 @@ impl Room {
             runs: vec![run],
             standing: if is_done { Standing::Complete } else { Standing::Unfinished },
             demand,
-            seat: Seat::among(paces, helper.id, SPARE_WORKERS),
+            seat: Seat::among(paces, helper.id, SPARE_WORKERS)
+                .map(|seat| Seat { is_keeper: helper.is_keeper, ..seat }),
             ..View::default()
         }
     }
@@ -214,5 +223,32 @@ fn members_that_take_no_work_take_no_seat() {
         |idle| Pace { peer: NodeId([0; 32]), speed: 1, link: None, is_wireless: false, idle };
     let paces = [None, None, Some(Idle::Late), Some(Idle::SlowLink)].map(pace);
     let seats = Seats::of(&paces, paces.len() + 1, 4, SPARE_WORKERS);
-    assert_eq!(seats, Seats { gradual: 6, at_once: 9, is_limited_by_link: true });
+    assert_eq!(seats, Seats { gradual: 6, at_once: 9, taken: 5, is_limited_by_link: true });
+}
+
+#[test]
+fn a_false_announcement_keeps_nobody_out() {
+    let honest = Seats { gradual: 3, at_once: 12, taken: 1, ..Seats::default() };
+    let lie = Seats { gradual: u16::MAX, at_once: 0, taken: u16::MAX, ..honest };
+    let own = Some(Offer::default());
+    let crowd = Crowd { seats: lie.most_generous(honest), own, ..Crowd::default() };
+    assert_eq!(crowd.free_seats(false), 11);
+}
+
+#[test]
+fn members_out_of_reach_keep_their_seats() {
+    let seats = Seats { gradual: 6, at_once: 6, taken: 6, ..Seats::default() };
+    let own = Some(Offer::default());
+    let crowd = Crowd { seats, members: vec![Offer::default()], own, ..Crowd::default() };
+    assert_eq!(crowd.free_seats(true), 0);
+}
+
+#[test]
+fn a_keeper_stays_although_it_is_surplus() {
+    let mut room = Room::new(0, 16, false);
+    room.wait(60);
+    room.helpers.iter_mut().for_each(|helper| helper.is_keeper = true);
+    room.team = 2;
+    room.wait(60);
+    assert_eq!(room.members(), 12);
 }

@@ -54,6 +54,8 @@ pub struct Seat {
     pub is_idle: bool,
     /// Whether the run has enough spare workers without it.
     pub is_surplus: bool,
+    /// Whether it has or copies all data, in a run where only a few workers do.
+    pub is_keeper: bool,
 }
 
 impl Seat {
@@ -63,7 +65,7 @@ impl Seat {
         let own = paces.iter().find(|pace| pace.peer == me)?;
         let turn = paces.iter().filter(|other| order(other) < order(own)).count() as u16;
         let is_surplus = is_surplus(paces, me, spare_workers);
-        Some(Self { turn, is_idle: own.idle.is_some(), is_surplus })
+        Some(Self { turn, is_idle: own.idle.is_some(), is_surplus, is_keeper: false })
     }
 }
 
