@@ -12,14 +12,14 @@ use crate::{
         Announcement, JoinError, Network,
         description::preparation::{announcement, sharing_announcement},
         features::PhotoOwner,
-        joining::{backbone::Supply, lan::private_seed, network::defaults::as_visitor},
+        joining::{backbone::Supply, network::defaults::as_visitor},
     },
     spec::Run,
     store::kept::{
         catalogue::{Catalogue, Scope, Ticket},
         opening::NONE,
     },
-    system::{activity::Working, context::Context},
+    system::{activity::Working, context::Context, entropy::private_seed},
     train::{
         advice::recipe::report_recipe,
         config::{RunConfig, SpecArgsError},

@@ -5,6 +5,8 @@ pub(crate) mod activity;
 pub(crate) mod clock;
 pub(crate) mod context;
 pub(crate) mod control;
+#[cfg(feature = "net")]
+pub(crate) mod entropy;
 pub(crate) mod file_names;
 pub(crate) mod folders;
 #[cfg(feature = "net")]

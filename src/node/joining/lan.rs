@@ -1,9 +1,6 @@
 //! The entry point for programs: what `ffp2p join`, `runs` and `export` do, without flags and prompts.
 
-use std::{
-    hash::{BuildHasher as _, RandomState},
-    path::{Path, PathBuf},
-};
+use std::path::{Path, PathBuf};
 
 use ffp2p_net::{Config as Network, DEFAULT_PORT, Listen, Secret};
 
@@ -38,7 +35,7 @@ use crate::{
             opening::{OpenStore, open_store},
         },
     },
-    system::{context::Context, control::JobControl, naming::host_name},
+    system::{context::Context, control::JobControl, entropy::private_seed, naming::host_name},
     train::config::{
         RunConfig,
         repeated::entry_for,
@@ -49,11 +46,6 @@ use crate::{
 
 /// A node's audits, in percent of its own work, unless it is told otherwise.
 pub(crate) const AUDIT_PERCENT: u64 = 5;
-
-/// Decides which chapters are audited. `RandomState` has random keys, which peers cannot learn.
-pub(crate) fn private_seed() -> u64 {
-    RandomState::new().hash_one(())
-}
 
 /// This machine's network, on which it finds, joins and starts runs. Its methods need a Tokio runtime.
 ///

@@ -15,7 +15,7 @@ use crate::{
     data::Source,
     node::{
         description::preparation::Preparation,
-        joining::{discovery::FoundRun, lan::private_seed, network::endpoint::requests},
+        joining::{discovery::FoundRun, network::endpoint::requests},
         trainer::standard_speed,
     },
     spec::Spec,
@@ -27,7 +27,7 @@ use crate::{
         },
         quick_model,
     },
-    system::{clock::now_ms, pool::Pool},
+    system::{clock::now_ms, entropy::private_seed, pool::Pool},
     train::sim::useful_machines,
 };
 

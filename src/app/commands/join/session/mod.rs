@@ -35,7 +35,6 @@ use crate::{
         description::{aim, group_id},
         joining::{
             federated_tables::adopt_statistics,
-            lan::private_seed,
             network::{
                 defaults::as_visitor,
                 endpoint::{Online, requests},
@@ -49,7 +48,7 @@ use crate::{
         },
     },
     store::kept::catalogue::{Catalogue, Entry, Role, Storage},
-    system::context::is_paused,
+    system::{context::is_paused, entropy::private_seed},
     train::{
         advice::recipe::report_duration,
         config::{RunConfig, SpecArgsError},
