@@ -108,6 +108,17 @@ pub(crate) fn is_training(known: &Known, id: NodeId) -> bool {
     known.leases().of(id).next().is_some() || latest.any(|entry| entry.checkpoint.by == id)
 }
 
+/// Whether the other trainers can have all work that runs at the same time. In a small team, single speeds matter more.
+pub(crate) fn has_trainers_to_spare(known: &Known) -> bool {
+    const LARGE_TEAM: u64 = 8;
+    let plan = known.plan();
+    let costs = || plan.model_shards().map(|shard| plan.cost(shard));
+    let per_round = costs().sum::<u64>().saturating_mul(plan.branches.into());
+    let busy = per_round / costs().max().unwrap_or(0).max(1);
+    let others = known.workers().filter(|(id, _)| is_training(known, *id));
+    others.count() as u64 >= busy.max(LARGE_TEAM)
+}
+
 /// A peer's time for a chapter if it trains alone, with a surcharge for moving the run to it.
 fn time_alone(known: &Known, candidate: &Candidate) -> u64 {
     let training = time(chapter_work(known.plan()), candidate.speed);

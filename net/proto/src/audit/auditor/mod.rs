@@ -15,9 +15,10 @@ use super::{
     draw::is_drawn,
 };
 use crate::{
-    Audits, BlobRef, Hash, NodeId, Notice, Recomputed, Time,
+    Audits, BlobRef, Hash, NodeId, Notice, Output, Recomputed, Time,
     known::{Known, own::AuditsView},
     outbox::Outbox,
+    placement::team::has_trainers_to_spare,
     recent::{Backoff, Recent},
     side_work::time_share::{AUDIT_ROUNDS, TimeShare},
 };
@@ -94,7 +95,8 @@ impl Auditor {
             self.tell(known, out);
         }
         if self.under_way.is_some() {
-            self.time_share.update(self.cases.len() > MAX_IDLE_CASES, known);
+            let has_backlog = self.cases.len() > MAX_IDLE_CASES;
+            self.time_share.update(has_backlog || self.can_leave_training(known), known);
         }
     }
 
@@ -193,6 +195,17 @@ impl Auditor {
         self.under_way.is_some()
             && self.are_all_random(known)
             && !self.time_share.takes_turns(known)
+    }
+
+    /// Whether the current job is a random audit, and the run has enough trainers without this peer. Even in the pauses, an
+    /// audit delays each branch a little, and all of them would wait for that at every merge.
+    fn can_leave_training(&self, known: &Known) -> bool {
+        let Some(Job { request: Output::Audit { chapter, .. }, .. }) = &self.under_way else {
+            return false;
+        };
+        self.cases.get(chapter).is_some_and(Case::is_only_drawn)
+            && !known.checks_all()
+            && has_trainers_to_spare(known)
     }
 
     fn are_all_random(&self, known: &Known) -> bool {
@@ -361,7 +374,9 @@ impl Auditor {
         AuditsView {
             sources: self.sources(known),
             is_open: !self.cases.is_empty(),
-            is_long: self.under_way.is_some() && !is_urgent && self.time_share.is_long(),
+            is_long: self.under_way.is_some()
+                && self.time_share.is_long()
+                && (!is_urgent || self.can_leave_training(known)),
             is_urgent,
             has_suspects: self.has_suspects(),
             is_full: self.is_full(),

@@ -191,6 +191,20 @@ fn a_long_drawn_audit_yields_to_training_unless_its_peer_takes_a_new_branch() {
 }
 
 #[test]
+fn a_drawn_audit_is_long_at_once_if_the_run_has_trainers_to_spare() {
+    for (trainers, is_long) in [(4, false), (9, true)] {
+        let (mut scene, mut auditor) = drawn(16);
+        for number in 1..=trainers {
+            let peer = NodeId([10 + number; 32]);
+            scene.meet_all(&[peer]);
+            scene.lease(&[chapter_lease(scene.known.plan(), number.into(), 1, peer)]);
+        }
+        auditor.settle(&scene.known, &mut scene.out);
+        assert_eq!(auditor.view(&scene.known).is_long, is_long, "{trainers}");
+    }
+}
+
+#[test]
 fn an_audit_gets_its_share_back_when_a_verdict_is_urgent_or_its_peer_is_alone() {
     type Cause = fn(&mut Scene, &mut Auditor);
     let causes: [Cause; 4] = [
