@@ -254,7 +254,9 @@ impl Known {
         if maker == holder {
             self.trust.note_work(maker);
         }
-        if !self.audits_enabled() || holder == self.me {
+        // A result that this peer has already dropped may come back.
+        let is_echo = maker == self.me && self.is_verified(holder);
+        if !self.audits_enabled() || holder == self.me || is_echo {
             return;
         }
         if maker == holder && self.owns(maker, shard, chapter) {
