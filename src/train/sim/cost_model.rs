@@ -49,7 +49,7 @@ pub struct CostModel {
 }
 
 /// Costs measured on one core of 50 to 100 GFLOP/s (docs/reference/PERFORMANCE.md), those of the network and the
-/// decisions next to shards of infinite width.
+/// decisions next to shards of infinite width. That of a message is fitted to rooms of 4 to 64 nodes.
 const MEASURED: CostModel = CostModel {
     layers: Vec::new(),
     drawing: 0.0008,
@@ -57,7 +57,7 @@ const MEASURED: CostModel = CostModel {
     decoding: 0.035,
     handling: 0.0065,
     megabyte: 0.42,
-    message: 0.034,
+    message: 0.022,
     copy: 0.007,
 };
 
