@@ -18,7 +18,7 @@ use std::{
     io::{BufRead, BufReader},
     path::Path,
     process::{Child, Command, Stdio},
-    sync::mpsc::{Receiver, sync_channel},
+    sync::mpsc::{Receiver, channel},
     time::{Duration, Instant},
 };
 
@@ -137,7 +137,8 @@ impl Node {
         command.stdout(Stdio::piped()).stderr(Stdio::inherit());
         let mut child = process::spawn(&mut command);
         let out = child.stdout.take().unwrap();
-        let (say, lines) = sync_channel(4096);
+        // A node stalls if nobody reads its output, so the queue has no bound. The test's time limit bounds it.
+        let (say, lines) = channel();
         std::thread::spawn(move || {
             for line in BufReader::new(out).lines().map_while(Result::ok) {
                 if say.send(line).is_err() {
@@ -193,7 +194,6 @@ impl Node {
     /// Waits for the end; the exit code.
     pub(crate) fn end(mut self) -> i32 {
         let Self { child, lines, seen } = &mut self;
-        // A node whose output nobody reads would block.
         let status = process::wait(child, || {
             seen.extend(lines.try_iter());
             seen.drain(..seen.len().saturating_sub(KEPT));
