@@ -11,7 +11,7 @@ mod tests;
 use std::{collections::VecDeque, fmt, ops::ControlFlow, sync::Arc, time::Duration};
 
 use ffp2p_proto::{
-    Input, Message, Output, State, Time,
+    Input, Message, Output, Snapshot, State, Time,
     phases::{Seat, Standing},
 };
 use tokio::{
@@ -237,7 +237,7 @@ impl Node {
         recalled: impl Future<Output = Dismissal>,
     ) -> Result<(), NodeError> {
         let worked = self.work(controls, recalled).await;
-        self.report_progress();
+        self.report_progress(&self.state.snapshot());
         self.shell.net.clone().shutdown().await;
         // Unblocks a trainer that is waiting to send a reply.
         self.answers.close();
@@ -370,7 +370,8 @@ impl Node {
     }
 
     fn on_tick(&mut self) -> Result<(), NodeError> {
-        self.report_progress();
+        let snapshot = self.state.snapshot();
+        self.report_progress(&snapshot);
         self.publish_state();
         self.state.note_machines(&self.shell.net.machines());
         self.shell.bundles.enable(self.state.trains_alone());
@@ -378,8 +379,7 @@ impl Node {
         self.state.set_downloading(arrival.as_ref().is_some_and(|arrival| arrival.is_copying()));
         if let Some(arrival) = arrival.filter(|arrival| arrival.unfinished().is_some()) {
             let steps = self.shell.spec.network.steps;
-            arrival
-                .set_trained(self.state.snapshot().shards.iter().all(|shard| shard.done >= steps));
+            arrival.set_trained(snapshot.shards.iter().all(|shard| shard.done >= steps));
         }
         // Only a newcomer gives way: peers may lie about their age.
         if self.started.elapsed() < JOIN_WINDOW {
@@ -393,10 +393,9 @@ impl Node {
         self.handle(may_end.then_some(Input::Assembled))
     }
 
-    fn report_progress(&mut self) {
+    fn report_progress(&mut self, snapshot: &Snapshot) {
         self.job_share.update();
-        let snapshot = self.state.snapshot();
-        let progress = self.shell.reporter.progress(&snapshot);
+        let progress = self.shell.reporter.progress(snapshot);
         // Peers must not take a node that fetches the model for one that has work to give.
         let permille = if self.has_data() { progress.permille } else { 1000 };
         self.shell.net.describe(ffp2p_net::Progress { permille, ..progress });
