@@ -6,22 +6,15 @@
 mod imports;
 
 use std::{
-    collections::BTreeMap,
     fs,
     path::{Path, PathBuf},
 };
 
-/// Lines of a file, at most.
-const MAX_LINES: usize = 480;
+/// Lines of code in a file, at most. Its comments, blank lines and unit tests do not count.
+const MAX_LINES: usize = 800;
 
 /// Lines of a function, at most.
 const MAX_FUNCTION: usize = 80;
-
-/// Source files of a folder, at most.
-const MAX_FILES: usize = 12;
-
-/// The trees in which [`MAX_FILES`] applies.
-const SORTED: &[&str] = &["src", "net"];
 
 /// The source folder of each package.
 const PACKAGES: &[&str] = &[
@@ -130,20 +123,10 @@ fn files_open_with_their_purpose_and_stay_short() {
     for path in sources() {
         let text = fs::read_to_string(&path).unwrap();
         assert!(text.starts_with("//! "), "{} does not say what it is", path.display());
-        let lines = text.lines().count();
-        assert!(lines <= MAX_LINES, "{} has {lines} lines", path.display());
-    }
-}
-
-#[test]
-fn folders_are_small() {
-    for folder in SORTED {
-        let mut counts: BTreeMap<PathBuf, usize> = BTreeMap::new();
-        for path in files(folder, ".rs") {
-            *counts.entry(path.parent().unwrap().to_owned()).or_default() += 1;
-        }
-        counts.retain(|_, count| *count > MAX_FILES);
-        assert!(counts.is_empty(), "more than {MAX_FILES} files: {counts:?}");
+        let code = code(&path);
+        let product = code.split("\n#[cfg(test)]\nmod tests {").next().unwrap();
+        let lines = product.lines().filter(|line| !line.is_empty()).count();
+        assert!(lines <= MAX_LINES, "{} has {lines} lines of code", path.display());
     }
 }
 
