@@ -6,7 +6,7 @@ use bytes::Bytes;
 use ffp2p_proto::Hash;
 
 use super::{
-    encoders::tensor_writer::TensorWriter,
+    encoders::quantized_file::TensorWriter,
     hub_file::compact_blob,
     weights::{cached_file, cached_network, tensors_in},
 };

@@ -49,11 +49,10 @@ pub use extraction::extract;
 pub(crate) use extraction::forget_photos;
 pub(crate) use extraction::{
     extract_some, extract_test, extract_with,
-    extractor::{Extractor, PHOTO_BATCH, PieceFormat, TEXT_BATCH},
+    extractor::{Extractor, HelperSpeed, PHOTO_BATCH, PieceFormat, TEXT_BATCH},
     jpeg_input,
     round::{Round, Task},
     shared::{HelperCache, SharedWork},
-    speed::HelperSpeed,
     team::Team,
     texts::{EncodedTable, encode_texts},
     uncached_share,
@@ -67,8 +66,7 @@ pub(crate) use names::{
 };
 pub(crate) use reduction::{PhotoStorage, reduce};
 pub(crate) use text::{
-    TextEncoder, record as text_record,
-    survey::{default_text_encoder, encoding_seconds, is_unreadable},
+    TextEncoder, default_text_encoder, encoding_seconds, is_unreadable, record as text_record,
 };
 pub use weights::Backbone;
 pub(crate) use weights::{

@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     files::{FILE_LIST, INDEX, read_at_most},
-    owned_files::{OwnedFiles, layouts},
+    owned_files::{self, OwnedFiles},
     sets::{Cache, Opened},
 };
 use crate::{
@@ -88,12 +88,12 @@ impl<'a> DecodedSet<'a> {
         output_file::replace(entry_path, &serde_json::to_vec(&entry).ok()?).ok()?;
         let Some(Entry { id, stamp }) = superseded else { return Some(()) };
         // A list that stays only takes room.
-        drop(OwnedFiles::at(&file_list(cache, &id, &stamp)?, layouts::data_set).delete());
+        drop(OwnedFiles::at(&file_list(cache, &id, &stamp)?, owned_files::data_set).delete());
         let is_named = entries(cache)?.any(|(_, entry)| entry.id == id);
         if is_named || is_needed(&id) {
             return Some(());
         }
-        OwnedFiles::find(&cache.folder(&id)?, layouts::data_set).delete().ok()
+        OwnedFiles::find(&cache.folder(&id)?, owned_files::data_set).delete().ok()
     }
 }
 
@@ -122,8 +122,8 @@ pub(crate) fn forget_sets(images: &BTreeSet<FileHash>, ids: &[String]) {
         let (files, _): (&[FileHash], _) = list.as_chunks();
         if ids.contains(&id) || files.iter().any(|file| images.contains(file)) {
             // Two entries may name one set.
-            drop(OwnedFiles::find(&folder, layouts::data_set).delete());
-            drop(OwnedFiles::at(&path, layouts::records).delete());
+            drop(OwnedFiles::find(&folder, owned_files::data_set).delete());
+            drop(OwnedFiles::at(&path, owned_files::records).delete());
         }
     }
 }

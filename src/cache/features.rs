@@ -17,7 +17,7 @@ use ffp2p_files::{LockedFile, claim_private_folder, open_private_file};
 
 use super::{
     files::{CONTENT, FEATURE_INDEX, JOB, SHORT_HASH, data_folder, read_at_most},
-    owned_files::{OwnedFiles, layouts},
+    owned_files::{self, OwnedFiles},
 };
 use crate::{
     data::{BackboneId, FileHash},
@@ -112,7 +112,7 @@ fn holder_of(job: &Path) -> Option<u32> {
 
 impl Drop for Claim {
     fn drop(&mut self) {
-        drop(OwnedFiles::at(&self.path, layouts::data_set).delete());
+        drop(OwnedFiles::at(&self.path, owned_files::data_set).delete());
     }
 }
 

@@ -6,7 +6,7 @@ use ffp2p_files::{append_to_private_file, claim_private_folder, open_private_fil
 
 use super::{
     files::{CONTENT, SHORT_HASH, data_folder},
-    owned_files::{OwnedFiles, layouts},
+    owned_files::{self, OwnedFiles},
 };
 use crate::data::Journal;
 
@@ -31,7 +31,7 @@ impl JournalFolder {
             entry
                 .file_name()
                 .to_str()
-                .is_some_and(|name| name.starts_with(prefix) && layouts::is_data_set(name))
+                .is_some_and(|name| name.starts_with(prefix) && owned_files::is_data_set(name))
         };
         entries.filter(is_ours).map(|entry| Self { prefix, path: entry.path() }).collect()
     }
@@ -60,6 +60,6 @@ impl JournalFolder {
 
     /// What stays is listed by `ffp2p data`.
     pub(super) fn remove(&self) {
-        drop(OwnedFiles::at(&self.path, layouts::data_sets).delete());
+        drop(OwnedFiles::at(&self.path, owned_files::data_sets).delete());
     }
 }

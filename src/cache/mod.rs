@@ -14,7 +14,6 @@ pub(crate) mod models;
 pub(crate) mod owned_files;
 #[cfg(feature = "net")]
 pub(crate) mod previews;
-pub(crate) mod quick_models;
 #[cfg(feature = "net")]
 pub(crate) mod seen;
 #[cfg(feature = "net")]

@@ -11,12 +11,12 @@ use std::{
 
 use bytes::Bytes;
 use ffp2p_files::{atomic_file::replace_private, create_private_folder};
-use ffp2p_proto::{BlobRef, Hash};
+use ffp2p_proto::{BlobRef, Hash, MAX_FIT_BYTES};
 use parking_lot::Mutex;
 
 use super::{
     files::{MODELS, models_folder, read_at_most},
-    owned_files::{OwnedFiles, layouts, receipts},
+    owned_files::{self, OwnedFiles},
 };
 use crate::system::context::Context;
 
@@ -74,18 +74,18 @@ pub(crate) fn write_file(name: &str, file: &[u8]) -> io::Result<()> {
     let path = model_path(name)?;
     path.parent().map_or(Ok(()), create_private_folder)?;
     replace_private(&path, file)?;
-    receipts::write(&path)
+    owned_files::write(&path)
 }
 
 /// Deletes a cached model file and its receipt, if ffp2p wrote it.
 #[cfg(feature = "net")]
 pub(crate) fn remove_if_ours(path: &Path) -> io::Result<()> {
-    let model = OwnedFiles::at(path, layouts::models);
+    let model = OwnedFiles::at(path, owned_files::models);
     if model.is_empty() {
         return Ok(());
     }
     model.delete()?;
-    OwnedFiles::at(&receipts::receipt_of(path), layouts::models).delete()
+    OwnedFiles::at(&owned_files::receipt_of(path), owned_files::models).delete()
 }
 
 /// The cached file, if it is intact.
@@ -130,6 +130,39 @@ pub(crate) fn is_known_intact(blob: BlobRef) -> bool {
 
 fn modified_at(path: &Path) -> Option<SystemTime> {
     path.metadata().ok()?.modified().ok()
+}
+
+// FOLDED: Quick models that no spec names by their hash. They are found by the id of their tuning.
+// FOLDED: Rule: the disk has only those that this machine has computed, so `train` never uses a peer's.
+
+/// No file has this hash, so none that a peer names can take its place.
+pub(crate) fn name(run: Hash) -> Hash {
+    Hash(blake3::derive_key("ffp2p quick model", &run.0))
+}
+
+pub(crate) fn keep_computed(run: Hash, file: Bytes) {
+    if let Err(error) = write_file(&name(run).to_string(), &file) {
+        tracing::debug!(%error, "the quick model is not cached");
+    }
+    keep_for_process(run, file);
+}
+
+pub(crate) fn keep_for_process(run: Hash, file: Bytes) {
+    keep_in_memory(name(run), file);
+}
+
+/// The one that this process has computed or checked.
+pub(crate) fn of_process(run: Hash) -> Option<Bytes> {
+    in_memory(name(run))
+}
+
+/// The one on disk, which the caller has to check.
+pub(crate) fn computed(run: Hash) -> Option<Bytes> {
+    read(&model_path(&name(run).to_string()).ok()?)
+}
+
+pub(crate) fn read(path: &Path) -> Option<Bytes> {
+    read_at_most(path, MAX_FIT_BYTES).map(Bytes::from)
 }
 
 #[cfg(test)]

@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, io, path::Path};
 use super::{
     files::{PHOTO_JOURNAL, PREVIEW_JOURNAL},
     journal_folder::JournalFolder,
-    owned_files::{OwnedFiles, layouts},
+    owned_files::{self, OwnedFiles},
 };
 use crate::data::{FileHash, Workspace, holds_any_file};
 
@@ -37,7 +37,7 @@ impl PreviewCache {
             return self.0.remove();
         }
         for name in PHOTO_JOURNAL {
-            drop(OwnedFiles::at(&self.0.file(name), layouts::data_set).delete());
+            drop(OwnedFiles::at(&self.0.file(name), owned_files::data_set).delete());
         }
     }
 

@@ -8,7 +8,7 @@ use ffp2p_files::{atomic_file::replace_private, create_private_folder};
 
 use super::{
     files::{SEEN, data_folder, read_at_most},
-    owned_files::{OwnedFiles, layouts},
+    owned_files::{self, OwnedFiles},
 };
 use crate::data::Fingerprint;
 
@@ -38,14 +38,14 @@ pub(crate) fn write(data_id: &str, seen: &BTreeSet<Fingerprint>) -> io::Result<(
     replace_private(&path, &seen.iter().flatten().copied().collect::<Vec<u8>>())?;
     let mut records: Vec<_> = fs::read_dir(folder)?.flatten().collect();
     records.retain(|entry| {
-        layouts::records(&entry.file_name().to_string_lossy(), &entry.path()).is_some()
+        owned_files::records(&entry.file_name().to_string_lossy(), &entry.path()).is_some()
     });
     records.sort_by_cached_key(|entry| entry.metadata().and_then(|found| found.modified()).ok());
     let mut oldest = records.iter().rev().skip(MAX_RECORDS);
-    oldest.try_for_each(|entry| OwnedFiles::at(&entry.path(), layouts::records).delete())
+    oldest.try_for_each(|entry| OwnedFiles::at(&entry.path(), owned_files::records).delete())
 }
 
 pub(crate) fn forget(data_id: &str) {
     // A record that stays only takes room.
-    drop(path_of(data_id).and_then(|path| OwnedFiles::at(&path, layouts::records).delete()));
+    drop(path_of(data_id).and_then(|path| OwnedFiles::at(&path, owned_files::records).delete()));
 }

@@ -19,7 +19,7 @@ use ffp2p_proto::Hash;
 use super::{
     error::SharingError,
     files::{CONTENT, JOURNALS, MANIFEST, PARTIAL, SHORT_HASH, data_folder, read_at_most},
-    owned_files::{OwnedFiles, layouts},
+    owned_files::{self, OwnedFiles},
 };
 use crate::data::{
     Data, SampleStore, kind_of,
@@ -135,7 +135,7 @@ impl Cache {
             let len = |file: &str| fs::metadata(folder.join(file)).map_or(0, |meta| meta.len());
             let is_complete = folder.join(CONTENT).is_file();
             let bytes = [MANIFEST, PARTIAL].iter().chain(JOURNALS).copied().map(len).sum();
-            (bytes > 0 && layouts::is_data_set(&name)).then_some(CachedSet {
+            (bytes > 0 && owned_files::is_data_set(&name)).then_some(CachedSet {
                 name,
                 folder,
                 bytes,
@@ -155,7 +155,7 @@ impl Cache {
         let mut found = self.list().into_iter().filter(|set| set.name.starts_with(name));
         match (found.next(), found.next()) {
             (Some(set), None) => {
-                OwnedFiles::find(&set.folder, layouts::data_set)
+                OwnedFiles::find(&set.folder, owned_files::data_set)
                     .delete()
                     .map_err(failed(&set.folder))?;
                 Ok(set)

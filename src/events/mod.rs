@@ -13,7 +13,6 @@ mod rate;
 pub(crate) mod ready;
 pub(crate) mod report_parts;
 pub(crate) mod reports;
-mod stage;
 #[cfg(test)]
 mod tests;
 
@@ -23,12 +22,12 @@ use crate::ff::{MetricValues, Metrics};
 pub(crate) use note::{Headline, Topic};
 #[doc(hidden)]
 pub use note::{Note, NoteKind};
+pub use parts::Stage;
 use parts::is_false;
 pub use parts::{
     ClassSummary, ConfusedPair, Former, JobState, LinkTraffic, MachinePace, StageProgress, Stopped,
 };
 pub(crate) use rate::{PROGRESS, StepRate, speed};
-pub use stage::Stage;
 
 /// Receives the events of a run in order.
 ///

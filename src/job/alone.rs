@@ -23,7 +23,7 @@ use crate::{
     system::context::Context,
     train::{
         TrainError, TrainOptions,
-        advice::recipe::report_duration,
+        advice::report_duration,
         config::{
             RunConfig,
             repeated::{entry_for, notes_on_earlier_run},

@@ -21,7 +21,7 @@ use crate::{
     },
     system::{activity::Working, context::Context, entropy::private_seed},
     train::{
-        advice::recipe::report_recipe,
+        advice::report_recipe,
         config::{RunConfig, SpecArgsError},
         pipeline::{budget::Budget, fine_tuning::advice::sharing_note},
     },

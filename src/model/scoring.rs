@@ -15,9 +15,9 @@ use super::{
     results::Results,
     tuning::{
         comparison::Comparison,
-        ensemble::mix_into,
         quick_file::{baseline_answers, quick_target, recorded_for_test},
         validated::result_target,
+        weight::mix_into,
     },
 };
 use crate::{

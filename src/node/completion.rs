@@ -19,7 +19,7 @@ use tokio::task::{JoinError, JoinSet};
 use super::{
     audit::{ChapterInputs, Outcome, Scope, recompute},
     blobs::BlobStore,
-    driver::launch::Inputs,
+    driver::start::Inputs,
     trainer::ComputeGate,
 };
 use crate::{

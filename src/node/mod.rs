@@ -10,9 +10,7 @@ pub(crate) mod description;
 mod driver;
 mod error;
 pub(crate) mod features;
-mod inputs;
 pub(crate) mod invitation;
-mod jobs;
 pub(crate) mod joining;
 pub(crate) mod lifecycle;
 mod peers;
@@ -26,11 +24,10 @@ mod types;
 
 pub(crate) use blobs::BlobStore;
 pub use driver::Node;
-pub(crate) use driver::launch::{Inputs, Launch};
+pub(crate) use driver::start::{Inputs, Launch};
 pub(crate) use error::MAX_MACHINES;
 pub use error::NodeError;
 pub use ffp2p_net::{Config as Network, Listen};
-pub(crate) use inputs::input_of;
 pub use joining::{FoundRun, JoinError, Lan};
 pub(crate) use peers::{
     announcement::Announcement,
@@ -38,4 +35,5 @@ pub(crate) use peers::{
 };
 pub(crate) use reporting::{Names, time_shares};
 pub(crate) use sharing::Arrival;
+pub(crate) use shell::input_of;
 pub use types::{Control, Ending, Settings};

@@ -9,15 +9,12 @@ use tokio::task::{JoinError, JoinSet};
 
 use super::{
     blobs::BlobStore,
-    driver::launch::Inputs,
+    driver::start::Inputs,
     trainer::{ComputeGate, hashed},
 };
 use crate::{
     backbone::blob_of,
-    cache::{
-        models::{keep_model, kept_model},
-        quick_models,
-    },
+    cache::models::{self, keep_model, kept_model},
     events::{Event, Note},
     model::{ModelError, adopt_baseline, baseline_file, computed_baseline},
     spec::Spec,
@@ -138,7 +135,7 @@ impl Fitter {
         let context = Arc::clone(&self.context);
         self.tasks.spawn_blocking(move || {
             let spec = context.inputs.spec();
-            let before = quick_models::of_process(spec.run_id());
+            let before = models::of_process(spec.run_id());
             let news = work(&context).ok_or(ModelError::QuickFit)?;
             let is_new = baseline_file(spec) != before;
             Ok(Outcome {

@@ -6,9 +6,10 @@ use std::{
 };
 
 use bytes::Bytes;
-use ffp2p_net::Handle;
+use ffp2p_net::{Event, FetchError, Handle};
 use ffp2p_proto::{
-    Checkpoint, FitCommand, Hash, Input, Merge, Message, Notice, Output, Role, State,
+    Checkpoint, FitCommand, Hash, Input, Merge, Message, Notice, Output, Parts, Role, State,
+    WholeChapter,
 };
 use tokio::task::JoinError;
 
@@ -17,8 +18,6 @@ use super::{
     blobs::{BlobStore, StoreEvent},
     completion::{Completion, TaskResult},
     error::NodeError,
-    inputs::input_of,
-    jobs,
     peers::{
         bundles::Bundles,
         other_runs::{Answer, OtherRuns},
@@ -26,13 +25,13 @@ use super::{
     persistence::Persistence,
     quick_fit::{self, Fitter},
     reporting::{Reporter, is_alone},
+    sharing::{Arrival, FetchLog},
     trainer::{BranchEnd, Command, Merged, Reply, Trainer},
     types::Ending,
 };
 use crate::{
     events::{Note, Topic},
     model::{ModelError, baseline_file, how_to_export},
-    node::sharing::{Arrival, FetchLog},
     spec::Spec,
     train::diverged::Diverged,
 };
@@ -94,7 +93,7 @@ impl Shell {
             Output::Load { .. }
             | Output::Train { .. }
             | Output::Refresh { .. }
-            | Output::Merge { .. } => match jobs::command(output, &self.store) {
+            | Output::Merge { .. } => match command(output, &self.store) {
                 Ok(command) => command.map_or(Ok(()), |command| self.trainer.command(command))?,
                 Err(inputs) => return Ok(inputs),
             },
@@ -146,7 +145,7 @@ impl Shell {
             self.on_fit_command(command);
         }
         let Some(job) = state.take_whole_chapter() else { return Ok(()) };
-        self.trainer.command(jobs::whole_chapter(&job, &self.store))
+        self.trainer.command(whole_chapter(&job, &self.store))
     }
 
     fn on_fit_command(&mut self, command: FitCommand) {
@@ -257,10 +256,10 @@ impl Shell {
         }]
     }
 
-    pub(super) fn on_network(&mut self, event: ffp2p_net::Event) -> Option<Input> {
+    pub(super) fn on_network(&mut self, event: Event) -> Option<Input> {
         match input_of(event, &self.store).map_err(|event| *event) {
             Ok(input) => return Some(input),
-            Err(ffp2p_net::Event::OtherRun { peer, run, version }) => {
+            Err(Event::OtherRun { peer, run, version }) => {
                 self.other_runs.ask(&self.net, peer, run, version);
             }
             Err(event) => self.reporter.on_network(event),
@@ -415,4 +414,110 @@ impl Shell {
 fn failed(task: &'static str, error: &JoinError) -> NodeError {
     tracing::error!(%error, task, "a task of the node failed");
     NodeError::Panicked(task)
+}
+
+// FOLDED: Converts network events to state machine inputs.
+// FOLDED: Rule: a fetched blob is stored before the state machine learns of it.
+
+/// Returns the event as the error if it does not concern the state machine.
+#[expect(clippy::wildcard_enum_match_arm, reason = "the caller handles all other events")]
+pub(crate) fn input_of(event: Event, store: &BlobStore) -> Result<Input, Box<Event>> {
+    Ok(match event {
+        Event::Connected(peer) => Input::Connected(peer),
+        Event::Disconnected(peer) => Input::Disconnected(peer),
+        Event::Received { from, message } => Input::Received { from, message },
+        Event::Fetched { blob, bytes } => {
+            store.insert(blob.hash, bytes);
+            Input::Fetched { hash: blob.hash }
+        }
+        Event::FetchFailed { hash, from, reason } => {
+            Input::FetchFailed { hash, from, lied: reason == FetchError::WrongBytes }
+        }
+        _ => return Err(Box::new(event)),
+    })
+}
+
+// FOLDED: Converts state machine outputs to trainer commands, resolving hashes to blobs.
+
+/// `None` if the output is not a job. If a blob is lost, the error holds the inputs that report the
+/// loss and fail the job.
+#[expect(clippy::wildcard_enum_match_arm, reason = "the shell handles all other outputs")]
+pub(super) fn command(job: Output, store: &BlobStore) -> Result<Option<Command>, Vec<Input>> {
+    let lost = |failure: Input| move |hash| vec![Input::Lost { hash }, failure];
+    Ok(Some(match job {
+        Output::Load { shard, load, step, begin, checkpoint } => {
+            let read = checkpoint.map(|hash| blob(hash, store)).transpose();
+            let checkpoint = read.map_err(lost(Input::Loaded { shard, load, ok: false }))?;
+            Command::Load { shard, load, step, begin, checkpoint }
+        }
+        Output::Train { shard, load, step, inputs, feedback, emit, checkpoint } => {
+            let refused = lost(Input::Refused { shard, load, step, bad: None });
+            let (inputs, feedback) = reads(inputs, feedback, store).map_err(refused)?;
+            Command::Train { shard, load, step, inputs, feedback, emit, checkpoint }
+        }
+        Output::Refresh { shard, load, step, inputs, feedback } => {
+            let refused = lost(Input::Refused { shard, load, step, bad: None });
+            let (inputs, feedback) = reads(inputs, feedback, store).map_err(refused)?;
+            Command::Refresh { shard, load, step, inputs, feedback }
+        }
+        Output::Merge { shard, step, from, start, parts } => {
+            let refused = lost(Input::Merged { shard, step, outcome: Merge::Refused(None) });
+            let (changes, start) = reads(parts.hashes().to_vec(), start, store).map_err(refused)?;
+            let are_means = matches!(parts, Parts::Means(_));
+            Command::Merge { shard, step, from, start, changes, are_means }
+        }
+        _ => return Ok(None),
+    }))
+}
+
+/// A lost start is left out, so that the trainer fails the chapter.
+pub(super) fn whole_chapter(job: &WholeChapter, store: &BlobStore) -> Command {
+    let starts =
+        job.starts.iter().filter_map(|start| Some((*start, store.read(&start.blob.hash)?)));
+    Command::Chapter { chapter: job.chapter, starts: starts.collect() }
+}
+
+/// Reads a list of blobs and an optional extra one. The error is the hash of a lost blob.
+fn reads(
+    inputs: Vec<Hash>,
+    feedback: Option<Hash>,
+    store: &BlobStore,
+) -> Result<(Vec<Bytes>, Option<Bytes>), Hash> {
+    let inputs = inputs.into_iter().map(|hash| blob(hash, store)).collect::<Result<_, _>>()?;
+    Ok((inputs, feedback.map(|hash| blob(hash, store)).transpose()?))
+}
+
+fn blob(hash: Hash, store: &BlobStore) -> Result<Bytes, Hash> {
+    store.read(&hash).ok_or_else(|| {
+        tracing::warn!(%hash, "a blob that is needed cannot be read; it is fetched or made again");
+        hash
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use ffp2p_proto::ShardId;
+
+    use super::*;
+
+    #[test]
+    fn a_job_with_a_lost_blob_fails() {
+        let store = BlobStore::default();
+        let bytes = Bytes::from_static(b"batch");
+        let here = Hash::of(&bytes);
+        let lost = Hash::of(b"lost");
+        store.insert(here, bytes.clone());
+        let shard = ShardId(1);
+        let load = 2;
+        let step = 3;
+        let refresh =
+            |inputs: Vec<Hash>| Output::Refresh { shard, load, step, inputs, feedback: None };
+        let done = command(refresh(vec![here]), &store);
+        assert!(matches!(done, Ok(Some(Command::Refresh { inputs, .. })) if inputs == [bytes]));
+        let refusal = command(refresh(vec![here, lost]), &store).err().unwrap_or_default();
+        let [first, second] = &refusal[..] else { panic!("{refusal:?}") };
+        assert!(matches!(first, Input::Lost { hash } if *hash == lost));
+        assert!(matches!(second, Input::Refused { step: 3, bad: None, .. }));
+        assert!(matches!(command(Output::Finished, &store), Ok(None)));
+    }
 }

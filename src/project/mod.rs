@@ -30,9 +30,7 @@ mod zipping;
 pub(crate) use adding::is_table;
 pub use adding::{Added, MAX_PHOTOS};
 pub use classes::Class;
-pub(crate) use contributors::{
-    Contributor, Kind, host_classes::host_class_ids, room::Room, scores::RoomScores,
-};
+pub(crate) use contributors::{Contributor, Kind, Room, host_class_ids, scores::RoomScores};
 pub use error::ProjectError;
 pub(crate) use folder::Inputs;
 pub use folder::{Project, Projects};

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use super::settings::{
     backbones::{feature_count, named_weights, pretrained_of},
     encoders::origin_of,
-    pinned::pinned_encoders,
+    text_encoders::pinned_encoders,
 };
 use crate::{data::BackboneId, ff::Objective};
 

@@ -11,7 +11,7 @@ use super::{
     files::{FORMAT, PREVIOUS_FORMAT, RUNS, lock_run, read_small, write_atomic},
 };
 use crate::{
-    cache::owned_files::{OwnedFiles, layouts},
+    cache::owned_files::{self, OwnedFiles},
     spec::{ForeignSpecError, MAX_SPEC_BYTES, Spec},
     text::shown,
 };
@@ -89,12 +89,12 @@ impl Untrained {
     /// directory (`is_default`), removing the last store also removes the run's folder.
     pub(crate) fn discard(self, is_default: bool) -> std::io::Result<()> {
         let Some(folder) = self.store.parent().filter(|_| is_default) else {
-            return OwnedFiles::find(&self.run, layouts::run_in_store).delete();
+            return OwnedFiles::find(&self.run, owned_files::run_in_store).delete();
         };
         let _run_lock = lock_run(folder);
-        OwnedFiles::find(&self.store, layouts::store).delete()?;
+        OwnedFiles::find(&self.store, owned_files::store).delete()?;
         let has_stores = folder.read_dir()?.flatten().any(|entry| entry.path().is_dir());
-        if has_stores { Ok(()) } else { OwnedFiles::find(folder, layouts::run).delete() }
+        if has_stores { Ok(()) } else { OwnedFiles::find(folder, owned_files::run).delete() }
     }
 }
 

@@ -7,7 +7,7 @@ use super::{
     files::{RUNS, write_atomic},
 };
 use crate::{
-    cache::quick_models::read,
+    cache::models::read,
     model::{adopt_baseline, baseline_file},
     spec::Spec,
 };

@@ -23,7 +23,7 @@ use super::{
 use crate::{
     cache::{
         files::SHORT_HASH,
-        owned_files::{OwnedFiles, layouts},
+        owned_files::{self, OwnedFiles},
     },
     data::Source,
     spec::Spec,
@@ -247,12 +247,12 @@ impl StateDir {
     pub(crate) fn unreadable(&self, runs: &[KeptRun]) -> Vec<PathBuf> {
         let is_run = |folder: &PathBuf| {
             let name = folder.file_name().unwrap_or_default().to_string_lossy();
-            layouts::runs(&name, folder).is_some()
+            owned_files::runs(&name, folder).is_some()
         };
         let is_read = |folder: &PathBuf| runs.iter().any(|run| run.folder == *folder);
         // A removed run leaves its folder behind if the user has put files there.
         let is_removed = |folder: &PathBuf| {
-            let files = OwnedFiles::find(folder, layouts::run);
+            let files = OwnedFiles::find(folder, owned_files::run);
             files.is_empty() && !files.foreign().is_empty()
         };
         let all = folders(&self.0).into_iter();
@@ -267,7 +267,7 @@ impl StateDir {
         if run.in_use {
             return Err(StoreError::InUse(run.folder.clone()));
         }
-        OwnedFiles::find(&run.folder, layouts::run).delete().map_err(io(&run.folder))
+        OwnedFiles::find(&run.folder, owned_files::run).delete().map_err(io(&run.folder))
     }
 }
 

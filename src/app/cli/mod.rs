@@ -1,22 +1,18 @@
 //! The commands, their flags and their help. `commands` implements them.
 
 mod help;
-mod machine;
 mod model;
-mod project;
 mod shared;
-mod targets;
 
 use std::path::PathBuf;
 
 use clap::{Args, Parser, Subcommand};
 
-pub use self::targets::with_label_columns;
 use crate::train::config::SpecFlags;
-pub use machine::{ForgetArgs, InviteArgs};
-pub use model::{EvalArgs, ExportArgs, InspectArgs, PredictArgs, VerifyArgs};
-pub use project::{OpenArgs, ProjectsArgs, ProjectsCommand};
 use shared::TimeArgs;
+
+pub use self::shared::with_label_columns;
+pub use model::{EvalArgs, ExportArgs, InspectArgs, PredictArgs, VerifyArgs};
 pub use shared::{KeepArgs, NetworkArgs, NodeArgs, OutputArgs};
 
 /// The parsed command line.
@@ -424,4 +420,153 @@ pub struct SimArgs {
     pub(crate) json: bool,
     #[command(flatten)]
     pub(crate) keep: KeepArgs,
+}
+
+// FOLDED: The flags of the commands that bring ffp2p to a machine, and remove its traces.
+
+/// `ffp2p invite`
+#[derive(Args, Clone, Debug)]
+pub struct InviteArgs {
+    /// Also serve this ffp2p binary for another system, or those that release.sh put into this folder
+    #[arg(long, value_name = "FILE|DIR")]
+    pub(crate) add: Vec<PathBuf>,
+    /// Invite to the run with this name or id prefix [default: the run on this network, or else the next one]
+    #[arg(long, value_name = "NAME|ID")]
+    pub(crate) run: Option<String>,
+    /// Serve the binaries at this TCP port
+    #[arg(long, value_name = "N", default_value_t = 4479)]
+    pub(crate) port: u16,
+    #[command(flatten)]
+    pub(crate) network: NetworkArgs,
+}
+
+/// `ffp2p forget`
+#[derive(Args, Clone, Debug)]
+pub struct ForgetArgs {
+    /// Delete all runs, data sets, fetched networks and this machine's identity; without it they are only listed
+    #[arg(long)]
+    pub(crate) all: bool,
+    /// Include your projects, with everything in them; photos from the camera have no other copy
+    #[arg(long)]
+    pub(crate) projects: bool,
+}
+
+// FOLDED: The flags of the commands for projects and their page.
+
+/// `ffp2p open`
+#[derive(Args, Clone, Debug)]
+pub struct OpenArgs {
+    /// Serve the page at this address; other machines then need a password [default: 127.0.0.1:4478]
+    #[arg(long, value_name = "ADDRESS")]
+    pub(crate) dashboard: Option<String>,
+    /// Only print the address
+    #[arg(long)]
+    pub(crate) no_browser: bool,
+    /// Continue the training that the page has begun for this project: for the page
+    #[arg(long, hide = true, value_name = "PROJECT")]
+    pub(crate) train: Option<String>,
+    #[command(flatten)]
+    pub(crate) network: NetworkArgs,
+}
+
+/// `ffp2p projects`
+#[derive(Args, Clone, Debug)]
+pub struct ProjectsArgs {
+    /// Without a subcommand, the projects are listed.
+    #[command(subcommand)]
+    pub(crate) command: Option<ProjectsCommand>,
+}
+
+/// The commands for projects.
+#[derive(Clone, Debug, Subcommand)]
+#[non_exhaustive]
+pub enum ProjectsCommand {
+    /// Show a project's classes or columns, and the command that trains it
+    #[command(after_help = "Example:\n  ffp2p projects show pets")]
+    Show {
+        /// The project
+        project: String,
+    },
+    /// Copy photos, folders, archives or one table into a project, which is created if necessary
+    #[command(
+        after_help = "Examples:\n  ffp2p projects add pets pets.zip\n  ffp2p projects add pets --class cat tom.jpg"
+    )]
+    Add {
+        /// The project
+        project: String,
+        /// Files and folders
+        #[arg(value_name = "PATH", required = true)]
+        sources: Vec<PathBuf>,
+        /// Put all photos into this class [default: their folders name the classes]
+        #[arg(long, value_name = "NAME")]
+        class: Option<String>,
+    },
+    /// Choose the label column of a project's table
+    #[command(after_help = "Example:\n  ffp2p projects label flowers species")]
+    Label {
+        /// The project
+        project: String,
+        /// The column
+        column: String,
+    },
+    /// List the photos that the trained model would put into another class
+    #[command(after_help = "Example:\n  ffp2p projects review pets")]
+    Review {
+        /// The project
+        project: String,
+    },
+    /// Move a photo to another class
+    #[command(after_help = "Example:\n  ffp2p projects move pets tom.jpg cat")]
+    Move {
+        /// The project
+        project: String,
+        /// The photo's file name
+        photo: String,
+        /// Its new class
+        class: String,
+    },
+    /// Rename a project, or one of its classes
+    #[command(after_help = "Example:\n  ffp2p projects rename pets animals")]
+    Rename {
+        /// The project
+        project: String,
+        /// The new name
+        name: String,
+        /// Rename this class instead
+        #[arg(long, value_name = "NAME")]
+        class: Option<String>,
+    },
+    /// Delete a project, or one of its classes or photos
+    #[command(after_help = "Example:\n  ffp2p projects rm pets --photo tom.jpg")]
+    Rm {
+        /// The project
+        project: String,
+        /// Delete only this class
+        #[arg(long, value_name = "NAME")]
+        class: Option<String>,
+        /// Delete only this photo
+        #[arg(long, value_name = "NAME", conflicts_with = "class")]
+        photo: Option<String>,
+    },
+    /// Write a project's photos or table as a zip of folders
+    #[command(after_help = "Example:\n  ffp2p projects zip pets pets.zip")]
+    Zip {
+        /// The project
+        project: String,
+        /// The zip file
+        #[arg(value_name = "FILE")]
+        out: PathBuf,
+    },
+    /// Undo the latest deletion or move, also of a whole project
+    #[command(after_help = "Example:\n  ffp2p projects undo pets")]
+    Undo {
+        /// The project [default: the one with the latest such change]
+        project: Option<String>,
+    },
+    /// Permanently delete what is kept for `undo`
+    #[command(after_help = "Example:\n  ffp2p projects purge pets")]
+    Purge {
+        /// The project, which may be a deleted one [default: all]
+        project: Option<String>,
+    },
 }

@@ -6,8 +6,7 @@ use clap::Args;
 
 use super::{
     NetworkArgs,
-    shared::{parse_audit, parse_name},
-    targets::RepeatedTarget,
+    shared::{RepeatedTarget, parse_audit, parse_name},
 };
 use crate::{
     data::{DateOrder, LabelSource},

@@ -12,7 +12,7 @@ use crate::{
             line,
         },
     },
-    cache::{Cache, CachedSet, owned_files::layouts},
+    cache::{Cache, CachedSet, owned_files},
     events::{report_parts::CachedData, reports::Report},
     text::megabytes,
 };
@@ -37,7 +37,7 @@ pub(super) fn run(args: DataArgs) -> Result<(), CommandError> {
             for name in names {
                 let removed = cache.remove(&name)?;
                 line(&describe(&removed, true, args.json));
-                report_kept(&removed.folder, layouts::data_set, args.json);
+                report_kept(&removed.folder, owned_files::data_set, args.json);
             }
         }
     }

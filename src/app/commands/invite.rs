@@ -19,7 +19,7 @@ use crate::{
         view::line,
     },
     node::{
-        description::{invitation::contributing_line, preparation::Preparation},
+        description::{contributing_line, preparation::Preparation},
         joining::{
             network::runtime::runtime,
             search::{Joinable, find_joinable},

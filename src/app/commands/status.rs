@@ -25,10 +25,7 @@ use crate::{
     },
     model::{
         eval_event,
-        report::{
-            accuracy::percent,
-            quality::{EpochScore, Quality},
-        },
+        report::quality::{EpochScore, Quality, percent},
     },
     node::{
         description::{self, preparation::Preparation},

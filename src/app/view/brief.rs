@@ -15,10 +15,7 @@ use crate::{
     events::{Event, Headline, Note, NoteKind, Stopped, Topic},
     model::{
         FileKind, quoted,
-        report::{
-            accuracy::percent,
-            quality::{EpochScore, Quality},
-        },
+        report::quality::{EpochScore, Quality, percent},
     },
     text::{duration, thousands},
 };

@@ -2,8 +2,6 @@
 
 mod board;
 mod brief;
-mod epochs;
-mod errors;
 pub(crate) mod layout;
 mod machines;
 mod output;
@@ -12,13 +10,12 @@ mod queue;
 mod sentences;
 mod sinks;
 mod speed;
-mod terminal;
 
 pub(crate) use brief::saved_lines;
-pub use errors::complain;
-pub(crate) use errors::{error_in, is_complaint, remark, report};
 pub(crate) use layout::Counter;
+pub use output::complain;
 pub(crate) use output::line;
+pub(crate) use output::{error_in, is_complaint, remark, report};
 pub use queue::Log;
 pub(crate) use sentences::{sentence, time_spent, trained};
 pub use sinks::{JsonLines, TextView, for_stdout};

@@ -6,6 +6,7 @@ use std::{borrow::Cow, io::Write};
 
 use console::Term;
 
+use super::{layout::StatusLine, queue::Log};
 use crate::text::acts;
 
 const MIN_ROWS: u16 = 4;
@@ -65,6 +66,50 @@ pub(super) fn escaped(text: &str) -> Cow<'_, str> {
         }
     }
     Cow::Owned(safe)
+}
+
+// FOLDED: Errors and remarks on standard error: labelled in a terminal, and after the program's name otherwise.
+
+const PREFIX: &str = "ffp2p: ";
+const REMARK_PREFIX: &str = "note: ";
+
+/// Writes `lines` to a terminal, and `plain` to anything else.
+fn write(mut to: impl Write, plain: &str, lines: &[StatusLine]) {
+    let text = match is_capable(&Term::stderr()) {
+        true => lines.iter().map(StatusLine::render_for_stderr).collect(),
+        false => format!("{PREFIX}{}\n", escaped(plain)),
+    };
+    // Standard error may be closed.
+    let _ = to.write_all(text.as_bytes());
+}
+
+/// Prints an error or a warning on standard error.
+pub fn complain(text: &str) {
+    write(std::io::stderr(), text, &[StatusLine::warning("Warning", text)]);
+}
+
+/// Says why the command ends.
+pub(crate) fn report(plain: &str, lines: &[StatusLine]) {
+    // A terminal may have echoed ^C there.
+    if is_capable(&Term::stderr()) {
+        let _ = Term::stderr().clear_line();
+    }
+    write(std::io::stderr(), plain, lines);
+}
+
+/// Prints something that is no error, above the board if there is one.
+pub(crate) fn remark(text: &str) {
+    write(Log, &format!("{REMARK_PREFIX}{text}"), &[StatusLine::note(text)]);
+}
+
+/// Whether another `ffp2p` wrote this line with [`complain`] or [`remark`].
+pub(crate) fn is_complaint(line: &str) -> bool {
+    line.starts_with(PREFIX)
+}
+
+/// The error that another `ffp2p` reported in this line.
+pub(crate) fn error_in(line: &str) -> Option<&str> {
+    line.strip_prefix(PREFIX).filter(|text| !text.starts_with(REMARK_PREFIX))
 }
 
 #[cfg(test)]

@@ -6,17 +6,21 @@ use std::{
     time::{Duration, Instant},
 };
 
+use console::{Term, truncate_str};
+use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
+
 use super::{
     board::{Board, Compact},
     brief::{Brief, headlines},
-    epochs::Epochs,
     layout::columns,
     output::{escaped, is_terminal, print},
     queue::{Item, Receiver},
     sentences::sentence,
-    terminal::Terminal,
 };
-use crate::events::{Event, Note};
+use crate::{
+    events::{Event, Note},
+    model::report::quality::EpochScore,
+};
 
 /// The minimum time between two redraws.
 const TICK: Duration = Duration::from_millis(200);
@@ -202,6 +206,130 @@ impl Printer {
     }
 }
 
+// FOLDED: Draws the board with `indicatif`, below the lines that scroll.
+// FOLDED: Rule: never query the cursor. Reading the answer swallows typed input and stops a background job.
+
+/// Rows that the board's text leaves free: the latest scrolling line and the cursor.
+const RESERVED_ROWS: usize = 2;
+
+/// The part of the terminal that is redrawn.
+#[derive(Debug, Default)]
+pub(super) struct Terminal {
+    /// The board on the screen, with its text as the message.
+    bar: Option<ProgressBar>,
+    /// The width that it was drawn for.
+    columns: usize,
+}
+
+impl Terminal {
+    /// Prints `scrolling`, and below it the lines that `board` gives for so many columns and rows.
+    pub(super) fn draw(
+        &mut self,
+        scrolling: &str,
+        board: impl FnOnce(usize, usize) -> Vec<String>,
+    ) {
+        let (rows, columns) = Term::stdout().size();
+        self.resize(columns.into());
+        let rows = usize::from(rows).saturating_sub(RESERVED_ROWS);
+        let fit = |line: &String| format!("{}\n", truncate_str(line, self.columns, ""));
+        let text: String = board(self.columns, rows).iter().map(fit).collect();
+        // `ProgressBar::println` pads lines instead of ending them, which garbles copied or reflowed text.
+        if let Some(bar) = self.bar.take_if(|_| !scrolling.is_empty() || text.is_empty()) {
+            bar.finish_and_clear();
+        }
+        print(scrolling);
+        if text != self.bar.as_ref().map(ProgressBar::message).unwrap_or_default() {
+            self.bar.get_or_insert_with(new_bar).set_message(text);
+            // At the right edge, an echoed key such as ^C would wrap and shift the board.
+            print("\r");
+        }
+    }
+
+    /// Leaves the board on the screen. The next one is drawn below it.
+    pub(super) fn detach(&mut self) {
+        if let Some(bar) = self.bar.take() {
+            bar.set_draw_target(ProgressDrawTarget::hidden());
+        }
+    }
+
+    /// Erases the board if the width changed. Terminals reflow it as one long line, so `indicatif` would erase the
+    /// wrong rows.
+    fn resize(&mut self, columns: usize) {
+        let before = std::mem::replace(&mut self.columns, columns);
+        if let Some(bar) = self.bar.as_ref().filter(|_| before != columns) {
+            let cells = bar.message().lines().count() * before;
+            print("\r\x1b[J");
+            let _ = Term::stdout().clear_last_lines(cells / columns.max(1));
+            self.detach();
+        }
+    }
+}
+
+fn new_bar() -> ProgressBar {
+    let style = ProgressStyle::with_template("{msg}");
+    let style = style.unwrap_or_else(|_| ProgressStyle::default_bar());
+    // This target has no rate limit, so the message is always the text on the screen.
+    let target = ProgressDrawTarget::term_like(Box::new(Term::buffered_stdout()));
+    ProgressBar::with_draw_target(Some(100), target).with_style(style)
+}
+
+// FOLDED: Thins out the epoch lines of long runs. The last epoch is always printed.
+
+/// Every epoch up to this one gets a line; later only round ones do: 30, 40, ... 100, 200, ...
+const ALL_UNTIL: u64 = 20;
+
+/// After this many seconds without a line, any epoch gets one.
+const QUIET: f64 = 30.0;
+
+#[derive(Debug, Default)]
+pub(super) struct Epochs {
+    latest: u64,
+    /// The line of the latest epoch, if it was left out.
+    held: Option<String>,
+    printed_at: Option<f64>,
+    is_over: bool,
+}
+
+impl Epochs {
+    /// The text about epochs to print for an event at `now` seconds.
+    pub(super) fn apply(&mut self, event: &Event, now: f64) -> Option<String> {
+        if matches!(event, Event::Saved { .. } | Event::Done { .. } | Event::Stopped(_)) {
+            return self.finish();
+        }
+        let EpochScore { epoch, .. } = EpochScore::of_event(event)?;
+        let line = sentence(event)?;
+        let is_round = epoch <= ALL_UNTIL || epoch.is_multiple_of(10u64.pow(epoch.ilog10()));
+        // Machines score at the same time, so epochs may come out of order.
+        let is_latest = epoch >= self.latest;
+        let is_due = self.is_over || self.printed_at.is_none_or(|at| now - at >= QUIET);
+        let is_printed = is_round || (is_latest && is_due);
+        if is_latest {
+            self.latest = epoch;
+            self.held = (!is_printed).then(|| line.clone());
+        }
+        is_printed.then(|| match (self.printed_at.replace(now), event) {
+            (None, Event::Eval { goodness_accuracy, .. }) => {
+                format!("{}\n{line}", legend(goodness_accuracy.is_some()))
+            }
+            _ => line,
+        })
+    }
+
+    /// The line of the last epoch, unless it was printed.
+    pub(super) fn finish(&mut self) -> Option<String> {
+        self.is_over = true;
+        self.held.take()
+    }
+}
+
+fn legend(has_goodness: bool) -> String {
+    let second = match has_goodness {
+        true => r#""goodness" that of trying each label in turn"#,
+        false => r#""last layer" that of its last layer alone"#,
+    };
+    format!(r#"after each pass over the data, "softmax" is the model's accuracy, {second}"#)
+}
+
 #[cfg(test)]
 pub(super) mod tests {
     use super::{
@@ -273,5 +401,30 @@ pub(super) mod tests {
         assert_eq!(printer.take_lines(9.0), "run 00 alone\na\\u001b[2Jb\n");
         printer.apply(&done(), 9.0);
         assert!(printer.board.render(9.0, 80, 24).is_empty());
+    }
+
+    fn printed(count: u64, seconds_each: f64) -> Vec<String> {
+        let mut epochs = Epochs::default();
+        let eval = |epoch| Event::Eval {
+            epoch,
+            samples: 20,
+            softmax_accuracy: 0.85,
+            goodness_accuracy: None,
+            last_layer_accuracy: None,
+        };
+        let mut lines: Vec<_> = (1..=count)
+            .filter_map(|at| epochs.apply(&eval(at), at as f64 * seconds_each))
+            .collect();
+        lines.extend(epochs.finish());
+        lines
+    }
+
+    #[test]
+    fn fast_epochs_are_thinned_out_and_the_last_is_printed_once() {
+        let lines = printed(203, 0.1);
+        assert_eq!(lines[29..], ["epoch 203: softmax 85.00 % of 20 test samples"]);
+        assert_eq!(lines.concat().matches("accuracy").count(), 1);
+        assert_eq!(printed(200, 0.1).len(), 29);
+        assert_eq!(printed(50, QUIET).len(), 50);
     }
 }

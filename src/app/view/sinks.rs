@@ -12,8 +12,7 @@ use serde::Serialize;
 use serde_json::json;
 
 use super::{
-    errors::complain,
-    output::line,
+    output::{complain, line},
     printer::{self, Style},
     queue::{Item, Log, Sender, queue},
 };

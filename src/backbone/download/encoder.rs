@@ -13,10 +13,9 @@ use sha2::{Digest as _, Sha256};
 use super::{
     failure::{HubError, Progress},
     hub::Hub,
-    partial_file::PartialFile,
     repository::Repository,
     request::Part,
-    transfer::{Transfer, Wanted},
+    transfer::{PartialFile, Transfer, Wanted},
 };
 use crate::{
     backbone::{

@@ -12,8 +12,7 @@ use ffp2p_proto::Hash;
 use super::{
     environment::Environment,
     failure::{self, DownloadError, Progress},
-    partial_file::PartialFile,
-    transfer::{Transfer, Wanted},
+    transfer::{PartialFile, Transfer, Wanted},
 };
 use crate::{
     backbone::{encoders::tensor_index::WEIGHTS, hub_file::HubFile, weights::missing_networks},

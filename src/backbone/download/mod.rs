@@ -7,8 +7,6 @@ mod environment;
 mod failure;
 mod hub;
 pub(crate) mod notes;
-mod partial_file;
-mod proxy;
 mod repository;
 mod request;
 #[cfg(test)]

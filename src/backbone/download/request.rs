@@ -17,9 +17,8 @@ use ureq::{
 use url::Url;
 
 use super::{
-    environment::Environment,
+    environment::{self, Environment},
     failure::{DownloadError, host_of},
-    proxy,
 };
 
 const MAX_REDIRECTS: usize = 10;
@@ -86,7 +85,7 @@ fn send(
     token: Option<&str>,
     part: &Part,
 ) -> Result<Response<Body>, DownloadError> {
-    let proxy = proxy::for_url(environment, url)?;
+    let proxy = environment::for_url(environment, url)?;
     let timeout = Some(environment.timeout());
     let through =
         proxy.as_ref().map(|proxy| format!(" (through {}:{})", proxy.host(), proxy.port()));

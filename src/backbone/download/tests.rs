@@ -13,8 +13,7 @@ use ffp2p_proto::{BlobRef, Hash};
 use super::{
     environment::Environment,
     failure::Progress,
-    partial_file::{PartialFile, path_for},
-    transfer::{MAX_REQUESTS, MAX_RETRIES},
+    transfer::{MAX_REQUESTS, MAX_RETRIES, PartialFile, path_for},
     *,
 };
 use crate::{backbone::HubFile, spec::HubName};

@@ -1,15 +1,13 @@
 //! Reads the description of an encoder from `config.json` and from its image processor's settings.
 
-use serde::Deserialize as _;
-use serde_json::Value;
+use serde::{Deserialize as _, de::DeserializeOwned};
+use serde_json::{Value, json};
 
 use super::{
-    config_fields::{check_options, field, unsupported},
-    error::ImportError,
-    text_config::TextConfig,
-    tokenizer::TOKENIZER,
+    error::{ImportError, excerpt},
+    tokenizer::{TOKENIZER, Tokenizer},
 };
-use crate::ff::{Encoder, Family, Pretrained, TextFamily};
+use crate::ff::{Encoder, Family, Pretrained, TextDescription, TextFamily};
 
 pub(crate) const CONFIG: &str = "config.json";
 const PREPROCESSOR: &str = "preprocessor_config.json";
@@ -162,10 +160,108 @@ fn side(config: &Value, name: &str, default: u16) -> Result<u16, ImportError> {
     side.and_then(|side| side.try_into().ok()).ok_or_else(|| unsupported(config, name))
 }
 
+// FOLDED: Reads and checks single fields of `config.json`, for every kind of encoder.
+
+/// The approximations by tanh are within 0.0005 of GELU, far below the error of quantization.
+const GELUS: [&str; 5] = ["gelu", "gelu_python", "gelu_pytorch_tanh", "gelu_new", "gelu_fast"];
+
+/// Refuses the options that change the mathematics.
+pub(super) fn check_options(config: &Value) -> Result<(), ImportError> {
+    if !config["auto_map"].is_null() {
+        return Err(ImportError::Unsupported(
+            "its auto_map asks for remote code, which ffp2p never runs".to_owned(),
+        ));
+    }
+    if !GELUS.contains(&field(config, "hidden_act", GELUS[0].to_owned())?.as_str()) {
+        return Err(unsupported(config, "hidden_act"));
+    }
+    let required = [
+        ("num_channels", json!(3)),
+        ("use_swiglu_ffn", json!(false)),
+        ("num_register_tokens", json!(0)),
+        ("quantization_config", Value::Null),
+        ("position_embedding_type", json!("absolute")),
+        ("activation", json!("gelu")),
+        ("is_decoder", json!(false)),
+    ];
+    let wrong =
+        required.iter().find(|(name, value)| !config[name].is_null() && config[name] != *value);
+    wrong.map_or(Ok(()), |(name, _)| Err(unsupported(config, name)))
+}
+
+pub(super) fn unsupported(config: &Value, name: &str) -> ImportError {
+    ImportError::Unsupported(format!("its {name} is {}", excerpt(&config[name])))
+}
+
+pub(super) fn field<T: DeserializeOwned>(
+    config: &Value,
+    name: &str,
+    default: T,
+) -> Result<T, ImportError> {
+    if config[name].is_null() {
+        return Ok(default);
+    }
+    T::deserialize(&config[name]).map_err(|_| unsupported(config, name))
+}
+
+// FOLDED: Reads the description of a text encoder from `config.json` and `tokenizer.json`.
+
+/// A description within the bounds, and a tokenizer that fits it.
+#[derive(Clone, Debug)]
+pub(crate) struct TextConfig {
+    pub(super) description: TextDescription,
+    /// The file as it is.
+    pub(super) tokenizer: String,
+}
+
+impl TextConfig {
+    pub(super) fn from_json(
+        family: TextFamily,
+        config: &Value,
+        tokenizer: &[u8],
+    ) -> Result<Self, ImportError> {
+        check_options(config)?;
+        let size = |name| field(config, name, None)?.ok_or_else(|| unsupported(config, name));
+        let is_distilled = family == TextFamily::Distilbert;
+        let [width, depth, heads, mlp_width] = if is_distilled {
+            ["dim", "n_layers", "n_heads", "hidden_dim"]
+        } else {
+            ["hidden_size", "num_hidden_layers", "num_attention_heads", "intermediate_size"]
+        };
+        let first_position = match family {
+            TextFamily::Bert | TextFamily::Distilbert => 0,
+            TextFamily::Roberta | TextFamily::XlmRoberta => {
+                field(config, "pad_token_id", 1_usize)?.saturating_add(1)
+            }
+        };
+        let parsed = Tokenizer::from_json(tokenizer)?;
+        let [start_token, end_token] = parsed.special_tokens()?;
+        let description = TextDescription {
+            family,
+            width: size(width)?,
+            depth: size(depth)?,
+            heads: size(heads)?,
+            mlp_width: size(mlp_width)?,
+            epsilon: field(config, "layer_norm_eps", 1e-12)?,
+            vocabulary: size("vocab_size")?,
+            positions: field(config, "max_position_embeddings", 512)?,
+            first_position,
+            token_types: if is_distilled { 0 } else { field(config, "type_vocab_size", 2)? },
+            start_token,
+            end_token,
+        };
+        description.check().map_err(ImportError::Unsupported)?;
+        if parsed.vocabulary() > description.vocabulary {
+            return Err(ImportError::Contradiction(
+                "its tokenizer has more words than its embeddings".to_owned(),
+            ));
+        }
+        Ok(Self { description, tokenizer: String::from_utf8_lossy(tokenizer).into_owned() })
+    }
+}
+
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
-
     use super::*;
 
     fn read(config: &Value, preprocessor: &Value) -> Result<Encoder, ImportError> {

@@ -4,14 +4,11 @@
 //! one file, with the description, the int8 weights and any tokenizer.
 
 pub(super) mod config;
-mod config_fields;
 pub(super) mod error;
 pub(super) mod folder;
 pub(super) mod pins;
 pub(super) mod quantized_file;
 pub(super) mod tensor_index;
-pub(super) mod tensor_writer;
 #[cfg(test)]
 mod tests;
-mod text_config;
 pub(super) mod tokenizer;

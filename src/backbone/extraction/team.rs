@@ -14,8 +14,8 @@ use ffp2p_proto::{BlobRef, Hash, NodeId, PieceChecks, PieceLeases};
 use parking_lot::Mutex;
 
 use super::{
+    extractor::HelperSpeed,
     round::{Round, Task},
-    speed::HelperSpeed,
 };
 use crate::{
     backbone::missing_networks,

@@ -1,13 +1,11 @@
 //! Text encoders: loading one, and the way from a text to its features.
 
 pub(crate) mod record;
-pub(super) mod survey;
-#[cfg(test)]
-mod tests;
 
 use std::sync::{Arc, OnceLock};
 
 use safetensors::SafeTensors;
+use whatlang::{Detector, Lang, Script};
 
 use super::{
     encoders::{
@@ -20,8 +18,8 @@ use super::{
 };
 use crate::{
     data::{BackboneId, Texts},
-    ff::{Fidelity, TextDescription, TextNetwork},
-    spec::text_description,
+    ff::{Fidelity, TextDescription, TextNetwork, epoch_order},
+    spec::{SpecBuilder, english_encoder, multilingual_encoder, text_description},
     system::pool::Pool,
 };
 
@@ -119,3 +117,106 @@ impl TextEncoder {
         })
     }
 }
+
+// FOLDED: What some texts of a table say about the encoder that it needs, and about its time.
+
+/// Texts that are examined, and characters of each.
+const MAX_TEXTS: usize = 300;
+const MAX_LETTERS: usize = 300;
+
+/// Among English texts, one in so many may be in another language.
+const TOLERATED: usize = 5;
+
+/// Most English texts have one of these, and few others do.
+const ENGLISH_WORDS: &str = "the and you your my it to for with this that what how why when where not can have has \
+                             are be from please";
+/// The same for other languages in Latin letters. A list of English nouns has neither.
+const FOREIGN_WORDS: &str = "de la el los las un una que se le les et est il di che non da um der die das und ist \
+                             nicht het een niet yang dan tidak";
+/// So many short texts together show their language.
+const JOINED: usize = 8;
+
+/// Rough figures, for a forecast without the encoder.
+const BYTES_PER_TOKEN: usize = 4;
+const MACS_PER_SECOND: f64 = 1e11;
+
+/// From all over the table, which may be sorted by language or by class.
+fn shuffled(texts: &Texts) -> impl Iterator<Item = String> {
+    let drawn = epoch_order(0, 0, texts.count() as u32);
+    drawn.into_iter().filter_map(|number| texts.read(number as usize).ok())
+}
+
+pub(crate) fn default_text_encoder(texts: &Texts, settings: &SpecBuilder) -> BackboneId {
+    let in_order = (0..texts.count()).filter_map(|number| texts.read(number).ok());
+    let is_english = match settings.resolved_defaults().wide_language_survey {
+        true => are_english(shuffled(texts)),
+        false => are_long_ones_english(&starts_of(in_order), true),
+    };
+    if is_english { english_encoder() } else { multilingual_encoder() }
+}
+
+/// On one core.
+pub(crate) fn encoding_seconds(texts: &Texts, encoder: &BackboneId) -> f64 {
+    let Some(description) = text_description(encoder) else { return 0.0 };
+    let tokens = |text: String| 2 + (text.len() / BYTES_PER_TOKEN).min(description.max_tokens());
+    let examined = texts.count().clamp(1, MAX_TEXTS);
+    let mean = shuffled(texts).take(examined).map(tokens).sum::<usize>() as f64 / examined as f64;
+    texts.count() as f64 * mean * description.token_macs() as f64 / MACS_PER_SECOND
+}
+
+fn are_english(texts: impl Iterator<Item = String>) -> bool {
+    let starts = starts_of(texts);
+    // Short texts show their language only together, and only without the English ones between them.
+    let doubtful = Vec::from_iter(
+        starts.iter().map(String::as_str).filter(|text| !has_any(text, ENGLISH_WORDS)),
+    );
+    let groups = doubtful.chunks(JOINED).filter(|group| is_unlike_english(&group.join(" ")));
+    let short: usize = groups.map(<[_]>::len).sum();
+    let are_most_doubtful = doubtful.len() * 2 > starts.len();
+    short * TOLERATED <= starts.len() && are_long_ones_english(&starts, are_most_doubtful)
+}
+
+fn starts_of(texts: impl Iterator<Item = String>) -> Vec<String> {
+    let texts = texts.filter(|text| !text.is_empty()).take(MAX_TEXTS);
+    Vec::from_iter(texts.map(|text| String::from_iter(text.chars().take(MAX_LETTERS))))
+}
+
+fn are_long_ones_english(starts: &[String], also_together: bool) -> bool {
+    let is_foreign = |text: &String| {
+        whatlang::detect(text).is_some_and(|found| found.is_reliable() && found.lang() != Lang::Eng)
+    };
+    let long = starts.iter().filter(|text| is_foreign(text)).count();
+    !(also_together && is_foreign(&starts.join(" "))) && long * TOLERATED <= starts.len()
+}
+
+fn has_any(text: &str, list: &str) -> bool {
+    let mut words = text.split(|letter: char| !letter.is_alphabetic());
+    words.any(|word| list.split(' ').any(|known| known.eq_ignore_ascii_case(word)))
+}
+
+/// A doubt between Spanish and Portuguese does not matter, so the likeliest language is compared only with English.
+fn is_unlike_english(text: &str) -> bool {
+    let has_other_letters =
+        text.contains(|letter: char| letter.is_alphabetic() && !letter.is_ascii());
+    if !has_other_letters && !has_any(text, FOREIGN_WORDS) {
+        return false;
+    }
+    let other = whatlang::detect_lang(text).filter(|language| *language != Lang::Eng);
+    let found =
+        other.and_then(|other| Detector::with_allowlist(vec![other, Lang::Eng]).detect(text));
+    found.is_some_and(|found| found.is_reliable() && found.lang() != Lang::Eng)
+}
+
+/// Whether the encoder is the English one, and most letters of the text are not Latin.
+pub(crate) fn is_unreadable(text: &str, encoder: &BackboneId) -> bool {
+    let letters =
+        String::from_iter(text.chars().take(MAX_LETTERS).filter(|letter| letter.is_alphabetic()));
+    let is_latin = |letter: &char| {
+        letter.is_ascii() || whatlang::detect_script(&letter.to_string()) == Some(Script::Latin)
+    };
+    2 * letters.chars().filter(is_latin).count() < letters.chars().count()
+        && encoder.hash() == english_encoder().hash()
+}
+
+#[cfg(test)]
+mod tests;

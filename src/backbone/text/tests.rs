@@ -7,10 +7,7 @@ use std::{
 
 use serde_json::{Value, json};
 
-use super::{
-    survey::{are_english, is_unreadable},
-    *,
-};
+use super::{are_english, is_unreadable, *};
 use crate::{
     backbone::encoders::folder::ModelFolder,
     spec::{english_encoder, is_usable, multilingual_encoder},

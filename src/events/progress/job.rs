@@ -12,7 +12,7 @@ use std::{
 
 use parking_lot::Mutex;
 
-use super::{Gauge, Prepared, Tracker, deadline::Deadline, estimator::Estimator};
+use super::{Gauge, Prepared, Tracker, estimator::Estimator, tracker::Deadline};
 use crate::events::{Event, EventSink, Note, PROGRESS, Stage, StageProgress};
 
 /// The interval between reports is the elapsed time divided by `TICKS`, but at least this.

@@ -1,6 +1,5 @@
 //! Progress of a whole job. Stages report to a [`Progress`], and a [`Tracker`] makes one bar and one estimate of that.
 
-mod deadline;
 mod estimator;
 mod gauge;
 mod job;

@@ -3,7 +3,6 @@
 mod last_block_head;
 mod npz;
 mod onnx;
-mod published;
 mod safetensors;
 mod transformers;
 mod web_page;
@@ -14,9 +13,8 @@ pub(crate) use self::transformers::check_transformers_folder;
 pub(super) use self::{
     npz::write_npz,
     onnx::{OnnxModel, to_onnx},
-    published::write_published,
     safetensors::{from_safetensors, write_safetensors},
-    transformers::write_transformers,
+    transformers::{write_published, write_transformers},
     web_page::write_web_page,
 };
 use crate::{

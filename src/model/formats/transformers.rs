@@ -3,17 +3,17 @@
 use std::{
     collections::BTreeMap,
     fs::{self, File},
-    io::{self, Read as _},
+    io::{self, Read as _, Write},
     path::Path,
 };
 
 use ffp2p_files::output_file;
 use serde_json::{Value, json};
 
-use super::{last_block_head::LastBlockHead, published::write_published};
+use super::{last_block_head::LastBlockHead, safetensors::write_safetensors};
 use crate::{
     data::Frame,
-    ff::{Encoder, Family, Network},
+    ff::{Encoder, Family, Network, Tensor},
     spec::Spec,
 };
 
@@ -163,10 +163,22 @@ fn preprocessor(frame: Frame, encoder: &Encoder) -> Value {
     })
 }
 
+// FOLDED: A tuned model as the weights of its pretrained network under their published names. The heads of the lower stages are left out.
+
+pub(crate) fn write_published(
+    file: &mut impl Write,
+    tensors: &[Tensor],
+    metadata: &BTreeMap<String, String>,
+) -> io::Result<()> {
+    let mut metadata = metadata.clone();
+    // These describe the tensors of ffp2p's own file.
+    metadata.retain(|key, _| !["ffp2p.spec", "ffp2p.model"].contains(&key.as_str()));
+    write_safetensors(file, tensors.iter().map(Tensor::view).collect(), &metadata)
+}
+
 #[cfg(test)]
 mod tests {
     use super::{super::write_safetensors, *};
-    use crate::ff::Tensor;
 
     fn weights(tensor: &str, keys: &[&str]) -> Vec<u8> {
         let tensor = Tensor { name: tensor.to_owned(), shape: vec![1], data: vec![0.0] };

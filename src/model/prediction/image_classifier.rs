@@ -11,7 +11,7 @@ use crate::{
     ff::Fidelity,
     model::{
         trained_network::{Model, QuickMember},
-        tuning::ensemble::weighted_mean,
+        tuning::weight::weighted_mean,
     },
     system::pool::Pool,
 };

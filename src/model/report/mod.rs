@@ -1,6 +1,5 @@
 //! A model's results for people: by class and by column, as text, CSV and SVG.
 
-pub(crate) mod accuracy;
 pub(crate) mod classes;
 pub(crate) mod columns;
 pub(crate) mod confusion;

@@ -13,7 +13,7 @@ use crate::{
         measured::{Measured, OutputRows, scored_count},
         results::Results,
         scoring::each_block,
-        tuning::ensemble::mix_into,
+        tuning::weight::mix_into,
     },
 };
 

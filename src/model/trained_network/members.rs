@@ -14,8 +14,8 @@ use crate::{
     model::{
         scoring::blocks,
         tuning::{
-            comparison::Which, ensemble::weighted_mean, quick_file::recorded_for_test,
-            recorded::RecordedProbabilities,
+            comparison::Which, quick_file::recorded_for_test, recorded::RecordedProbabilities,
+            weight::weighted_mean,
         },
     },
     spec::Spec,

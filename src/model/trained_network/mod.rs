@@ -3,12 +3,13 @@
 //! Rule: a model is complete or it is an error; its hash is that of its tensors, wherever it is computed.
 
 mod evaluation;
-mod fidelity;
 mod members;
 mod tuning_result;
 
 use std::{
+    borrow::Cow,
     collections::BTreeMap,
+    convert::Infallible,
     fs,
     io::Write as _,
     path::{Path, PathBuf},
@@ -21,8 +22,6 @@ use ndarray::{Array2, Axis};
 use safetensors::SafeTensors;
 use serde_json::json;
 
-use self::fidelity::InferenceLayers;
-pub(crate) use self::members::QuickMember;
 use super::{
     error::ModelError,
     formats::{
@@ -33,14 +32,19 @@ use super::{
     judgement::probabilities,
     provenance,
     scoring::blocks,
-    tuning::{comparison::Which, ensemble::weighted_mean},
+    tuning::{comparison::Which, weight::weighted_mean},
 };
 use crate::{
     backbone::{Extractor, attach_frozen},
     data::{Background, Column, Frame, Images, gather, lfs_pointer},
-    ff::{Fidelity, Layers as _, LinearProbe, Network, Workers, answer, model_hash},
+    ff::{
+        Fidelity, Layers, LinearProbe, Network, NetworkSpec, ShardState, Workers, answer,
+        model_hash,
+    },
     spec::{Classifier, Spec, checkpoint::encoded_len, feature_count, name_of},
 };
+
+pub(crate) use self::members::QuickMember;
 
 /// Length of a model file that is read, at most, bytes.
 const MAX_MODEL_BYTES: u64 = 8 << 30;
@@ -369,5 +373,35 @@ impl Model {
         model
             .with_member_of_file(&metadata, tensors)
             .ok_or_else(|| wrong("its quick model does not fit its tuned one".to_owned()))
+    }
+}
+
+// FOLDED: Lets a tuned transformer answer with the int8 activations of its training.
+
+struct InferenceLayers<'a> {
+    network: &'a Network,
+    is_estimate: bool,
+}
+
+impl<'a> InferenceLayers<'a> {
+    /// Other networks stay precise: they would have to quantize their weights for each batch.
+    fn new(spec: &Spec, network: &'a Network, fidelity: Fidelity) -> Self {
+        Self { network, is_estimate: fidelity == Fidelity::Fast && spec.frozen_weights().is_some() }
+    }
+}
+
+impl Layers for InferenceLayers<'_> {
+    type Error = Infallible;
+
+    fn spec(&self) -> &NetworkSpec {
+        self.network.spec()
+    }
+
+    fn is_estimate(&self) -> bool {
+        self.is_estimate
+    }
+
+    fn layer(&mut self, layer: usize) -> Result<Cow<'_, [ShardState]>, Infallible> {
+        self.network.layer(layer)
     }
 }

@@ -2,8 +2,7 @@
 
 mod choice;
 pub(super) mod comparison;
-pub(super) mod ensemble;
 pub(super) mod quick_file;
 pub(super) mod recorded;
 pub(super) mod validated;
-mod weight;
+pub(super) mod weight;

@@ -9,10 +9,7 @@ use serde::{Deserialize, Serialize};
 use super::recorded::RecordedProbabilities;
 use crate::{
     backbone::blob_of,
-    cache::{
-        models::{keep_in_memory, kept_model},
-        quick_models,
-    },
+    cache::models::{self, keep_in_memory, kept_model},
     data::{Label, label},
     ff::{Network, Target, model_hash},
     model::formats::from_safetensors,
@@ -80,7 +77,7 @@ pub(crate) fn adopt_baseline(spec: &Spec, file: Bytes) -> bool {
     let Some(baseline) = spec.baseline() else { return false };
     let named = blob_of(&baseline.file).hash;
     match baseline.is_late {
-        true if is_well_formed(spec, &file) => quick_models::keep_for_process(spec.run_id(), file),
+        true if is_well_formed(spec, &file) => models::keep_for_process(spec.run_id(), file),
         false if Hash::of(&file) == named => keep_in_memory(named, file),
         _ => return false,
     }
@@ -89,14 +86,14 @@ pub(crate) fn adopt_baseline(spec: &Spec, file: Bytes) -> bool {
 
 /// The late quick model of a run, if this machine has fitted it. It replaces any other.
 pub(crate) fn computed_baseline(spec: &Spec) -> Option<Bytes> {
-    quick_models::computed(spec.run_id()).filter(|file| adopt_baseline(spec, file.clone()))
+    models::computed(spec.run_id()).filter(|file| adopt_baseline(spec, file.clone()))
 }
 
 /// The file of a run's quick model, if the cache has it.
 pub(crate) fn baseline_file(spec: &Spec) -> Option<Bytes> {
     let baseline = spec.baseline()?;
     match baseline.is_late {
-        true => quick_models::of_process(spec.run_id()).or_else(|| computed_baseline(spec)),
+        true => models::of_process(spec.run_id()).or_else(|| computed_baseline(spec)),
         false => kept_model(blob_of(&baseline.file)),
     }
 }
@@ -104,7 +101,7 @@ pub(crate) fn baseline_file(spec: &Spec) -> Option<Bytes> {
 /// The names of the cached files that belong to a run's quick model.
 pub(crate) fn baseline_names(spec: &Spec) -> impl Iterator<Item = Hash> + use<> {
     let named = spec.baseline().map(|baseline| blob_of(&baseline.file).hash);
-    named.into_iter().chain(spec.late_fit_inputs().map(|_| quick_models::name(spec.run_id())))
+    named.into_iter().chain(spec.late_fit_inputs().map(|_| models::name(spec.run_id())))
 }
 
 /// That model's answers for the run's test photos.

@@ -6,9 +6,8 @@
 use ndarray::Array2;
 
 use super::{
-    ensemble::weighted_mean,
     quick_file::{quick_target, recorded_for_validation},
-    weight::least_squares_percent,
+    weight::{least_squares_percent, weighted_mean},
 };
 use crate::{
     ff::{ShardState, Target, Validation},

@@ -7,7 +7,6 @@
 //! Rule: a private blob is never served, whichever hash a peer requests.
 
 mod retention;
-mod spill;
 mod table;
 #[cfg(test)]
 mod tests;
@@ -22,7 +21,7 @@ use tokio::sync::mpsc;
 
 use self::retention::Retention;
 use crate::store::{Disk, StoreError, Writer, read_blob};
-use spill::Spill;
+use table::Spill;
 use table::{Location, Shared};
 
 /// A notification for the node's loop.

@@ -2,9 +2,8 @@
 //!
 //! Rule: slow work (training, scoring, disk writes) runs off the loop. Shutdown waits for all writes.
 
-pub(super) mod launch;
 mod own_threads;
-mod start;
+pub(super) mod start;
 #[cfg(test)]
 mod tests;
 

@@ -5,8 +5,9 @@
 
 use std::{sync::Arc, time::Duration};
 
+use bytes::Bytes;
 use ffp2p_net::{Config, Event, Handle};
-use ffp2p_proto::NodeId;
+use ffp2p_proto::{Hash, NodeId};
 use tokio::{
     sync::{mpsc, watch},
     task::{JoinSet, spawn_blocking},
@@ -17,13 +18,12 @@ use super::{
     bulletins::{OwnerState, POLL_INTERVAL, parse, post},
     model,
     pieces::Pieces,
-    speed_test,
     worker::{Work, Worker},
 };
 use crate::{
-    backbone::{Extractor, Task, missing_networks},
+    backbone::{Backbone, Extractor, HelperSpeed, Task, missing_networks},
     cache::files::scratch_folder,
-    data::{BackboneId, disk_room},
+    data::{BackboneId, disk_room, memory},
     events::{
         EventSink,
         notes::{note, remind_during},
@@ -138,14 +138,8 @@ impl Helper<'_> {
         if let Some(timed) = next.filter(|_| is_timed) {
             post(
                 net,
-                &speed_test::measure(
-                    net,
-                    self.preparation.announcer,
-                    timed,
-                    Arc::clone(pool),
-                    self.space,
-                )
-                .await,
+                &measure(net, self.preparation.announcer, timed, Arc::clone(pool), self.space)
+                    .await,
             );
         }
         let Some(id) = self.fetch_named(OwnerState::backbone, sink).await? else {
@@ -230,4 +224,53 @@ async fn follow(
         sleep(POLL_INTERVAL).await;
     }
     false
+}
+
+// FOLDED: A helper times its processor and its link, and states its room, for an owner that plans by `--time`.
+
+const BLOB_BYTES: u32 = 128 << 10;
+const MAX_ROUNDS: u32 = 64;
+const TIMED: Duration = Duration::from_secs(1);
+
+/// The hash of a blob of ones. Released owners serve no other, such as the zeros of a run's speed tests.
+const HASH: &str = "246283d298de53912c39d32bbf2e4d8025497ecc49deaeecc2b7d322cec09305";
+
+/// What the owner serves for it.
+pub(super) fn blob(hash: &Hash) -> Option<Bytes> {
+    (Hash::from_hex(HASH)? == *hash).then(|| vec![1; BLOB_BYTES as usize].into())
+}
+
+pub(super) async fn measure(
+    net: &Handle,
+    owner: NodeId,
+    id: BackboneId,
+    pool: Arc<Pool>,
+    space: u64,
+) -> Option<HelperSpeed> {
+    let timed = move || Some(Backbone::cached(&id).ok()?.steady_seconds_per_photo(&pool, &id));
+    let seconds_per_photo = spawn_blocking(timed).await.ok()??;
+    let began = Instant::now();
+    let mut rounds = 0;
+    while rounds < MAX_ROUNDS && began.elapsed() < TIMED {
+        net.fetch_part(owner, Hash::from_hex(HASH)?, 0, BLOB_BYTES).await.ok()?;
+        rounds += 1;
+    }
+    let bytes_per_second = f64::from(rounds * BLOB_BYTES) / began.elapsed().as_secs_f64();
+    Some(HelperSpeed {
+        seconds_per_photo,
+        bytes_per_second,
+        disk_bytes: Some(space),
+        memory_bytes: memory::room(),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_blob_has_its_hash() {
+        let hash = Hash::from_hex(HASH).unwrap();
+        assert_eq!(Hash::of(&blob(&hash).unwrap()), hash);
+    }
 }

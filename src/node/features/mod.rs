@@ -7,7 +7,6 @@ mod helper;
 mod model;
 mod owner;
 mod pieces;
-mod speed_test;
 mod worker;
 
 pub(crate) use helper::help;

@@ -16,8 +16,8 @@ use tokio::sync::mpsc;
 
 use super::{
     bulletins::{HelperState, OwnerState, POLL_INTERVAL, encode, parse},
+    helper,
     model::ServedModel,
-    speed_test,
 };
 use crate::{
     backbone::{Task, Team},
@@ -79,7 +79,7 @@ impl BlobSource for PhotoOwner {
     fn get(&self, hash: &Hash) -> Option<Bytes> {
         self.team
             .inputs(hash)
-            .or_else(|| speed_test::blob(hash))
+            .or_else(|| helper::blob(hash))
             .or_else(|| self.model.as_ref()?.get(hash))
             .or_else(|| self.served_weights()?.get(hash))
     }
@@ -99,7 +99,7 @@ impl BlobSource for PhotoOwner {
     }
 
     fn on_served(&self, hash: &Hash, to: NodeId) {
-        if self.team.timed().is_some() && speed_test::blob(hash).is_none() {
+        if self.team.timed().is_some() && helper::blob(hash).is_none() {
             self.team.note_download();
         }
         let mut fetchers = self.fetchers.lock();

@@ -21,7 +21,7 @@ use tokio::{
 use super::states::{HostState, MemberState, POLL_INTERVAL, contributor_id, encoded};
 use crate::node::{
     JoinError, NodeError,
-    description::invitation::announcement,
+    description::announcement,
     joining::network::{endpoint::start_node, runtime::runtime},
     peers::bulletins::{BulletinReader, News},
     sharing::ServedWeights,

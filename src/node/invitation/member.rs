@@ -30,7 +30,7 @@ use crate::{
     },
     node::{
         JoinError, NodeError,
-        description::invitation::Invitation,
+        description::Invitation,
         joining::{
             backbone::{Supply, with_backbone},
             discovery::FoundRun,

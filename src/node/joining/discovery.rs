@@ -20,11 +20,7 @@ use crate::{
     model::eval_event,
     node::{
         JoinError, MAX_MACHINES,
-        description::{
-            self,
-            invitation::{Invitation, is_invitation},
-            preparation::Preparation,
-        },
+        description::{self, Invitation, is_invitation, preparation::Preparation},
     },
     spec::{Setting, Spec, typed_settings},
     store::kept::{choice::run_label, summary::Summary},

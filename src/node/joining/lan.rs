@@ -10,9 +10,8 @@ use super::{
     loading::load_run,
     model_fetching::IfUnfinished,
     network::{
-        defaults::{as_visitor, machine_identity},
+        defaults::{as_visitor, machine_identity, usual_folder},
         endpoint::{is_restricted, record_run, requests, until_stopped},
-        rendezvous::usual_folder,
     },
     search::{Joinable, await_run, discover_runs, find_joinable},
 };

@@ -15,7 +15,7 @@ use crate::{
     events::EventSink,
     node::{
         JoinError,
-        description::{aim, invitation::Invitation, preparation::Preparation},
+        description::{Invitation, aim, preparation::Preparation},
         lifecycle::{
             follower::Follower,
             lookout::{Lookout, TICK},

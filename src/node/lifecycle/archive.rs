@@ -20,7 +20,7 @@ use super::{
     offers::{ArchiveRequest, LISTING, MAX_LISTED, Manifest, PastRun},
 };
 use crate::{
-    cache::quick_models,
+    cache::models,
     model::baseline_file,
     node::{Finished, joining::network::endpoint::requests, sharing::Spool, trainer::hashed},
     spec::Spec,
@@ -114,11 +114,8 @@ impl Archived {
                 .iter()
                 .map(|(end, folder)| (end.blob.hash, folder.join(end.blob.hash.to_string())));
             let path = quick_model::path(&store, &spec);
-            let blob = spec
-                .baseline()
-                .and_then(|_| quick_models::read(&path))
-                .map(hashed)
-                .map(|(blob, _)| blob);
+            let blob =
+                spec.baseline().and_then(|_| models::read(&path)).map(hashed).map(|(blob, _)| blob);
             let quick = blob.map(|blob| (blob.hash, path));
             let files =
                 files.chain(quick).map(|(hash, path)| (hash, Content::Stored(path))).collect();

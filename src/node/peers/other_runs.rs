@@ -14,8 +14,7 @@ use crate::{
     node::{
         description::{
             difference::{Side, difference},
-            invitation::is_invitation,
-            is_demonstration, is_id_of,
+            is_demonstration, is_id_of, is_invitation,
             preparation::is_preparation,
         },
         joining::network::endpoint::requests,

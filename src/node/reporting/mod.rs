@@ -1,16 +1,13 @@
 //! Turns a node's activity into events for its sink.
 
-mod audits;
 mod effort;
 mod names;
 mod network;
-mod notices;
 mod rate_limit;
 mod takeovers;
-mod traffic;
-mod warning;
 
 use std::{
+    cmp::Reverse,
     collections::{BTreeMap, BTreeSet},
     net::SocketAddr,
     path::Path,
@@ -18,21 +15,29 @@ use std::{
 };
 
 use ffp2p_net::{Contribution, Link, Traffic};
-use ffp2p_proto::{Audits, Hash, NodeId, Pace, Role, RunPlan, ShardId, Snapshot};
+use ffp2p_proto::{
+    Audits, Checkpoint, Hash, Lease, NodeId, Notice, Pace, Role, RunPlan, ShardId, Snapshot, Task,
+};
 use tokio::time::Instant;
 
+use super::sharing::Fetched;
 use crate::{
-    events::{Event, EventSink, Former, MachinePace, Note, StepRate, Stopped, ready::ready},
-    node::sharing::Fetched,
+    events::{
+        Event, EventSink, Former, LinkTraffic, MachinePace, Note, NoteKind, StepRate, Stopped,
+        ready::ready,
+    },
+    ff::Objective,
+    model::eval_event,
     spec::Spec,
     text::shard_label,
 };
 use effort::Effort;
-pub(crate) use effort::time_shares;
-pub(crate) use names::Names;
 use network::NetworkNotes;
 use takeovers::{Reason, Takeover, Takeovers};
-pub(super) use warning::warning;
+
+pub(crate) use effort::time_shares;
+pub(crate) use names::Names;
+pub(super) use network::warning;
 
 const MAX_PACES: usize = 64;
 
@@ -168,7 +173,7 @@ impl Reporter {
     }
 
     pub(super) fn traffic(&mut self, traffic: Traffic, links: Vec<(NodeId, Link)>) {
-        self.sink.on_event(&traffic::event(self.me, self.names.of(self.me), traffic, links));
+        self.sink.on_event(&event(self.me, self.names.of(self.me), traffic, links));
     }
 
     pub(super) fn fetched(&mut self, peer: NodeId, what: Fetched) {
@@ -369,4 +374,185 @@ impl Reporter {
 /// Whether no other node trains, now or after a pause.
 pub(super) fn is_alone(snapshot: &Snapshot) -> bool {
     !snapshot.peers.iter().skip(1).any(|peer| matches!(peer.role, Role::Worker | Role::Paused))
+}
+
+// FOLDED: Reports audit coverage. A node vouches only for its own audits; peers' counts are unverified.
+
+impl Reporter {
+    /// Reports the counts of the nodes that have checked something since the last time.
+    fn audits(&mut self, snapshot: &Snapshot) {
+        let before = std::mem::take(&mut self.audits);
+        for peer in &snapshot.peers {
+            let audits = peer.audits;
+            self.audits.insert(peer.id, audits);
+            if before.get(&peer.id).copied().unwrap_or_default() != audits {
+                self.sink.on_event(&Event::Audits {
+                    peer: peer.id.to_string(),
+                    checked: audits.checked,
+                    unchecked: audits.unchecked,
+                    probed: audits.probed,
+                });
+            }
+        }
+    }
+
+    /// Reports whether the last chapter was verified, unless this node was always alone.
+    pub(super) fn final_check(&mut self, snapshot: &Snapshot) {
+        self.audits(snapshot);
+        if !std::mem::take(&mut self.had_peers) {
+            return;
+        }
+        // Scripts for 0.2.0 expect this event, and the nodes of one `up` may have checked nothing.
+        if let Some(own) = snapshot.peers.first().filter(|own| own.audits == Audits::default()) {
+            let peer = own.id.to_string();
+            self.sink.on_event(&Event::Audits { peer, checked: 0, unchecked: 0, probed: 0 });
+        }
+        let message = if snapshot.peers.first().is_some_and(|own| own.audits.last) {
+            "the last chapter was checked here by training it again"
+        } else if self.plan.is_private() {
+            return self.note(
+                "the model was not checked: no machine can repeat training on another's data",
+            );
+        } else if snapshot.peers.iter().any(|peer| peer.audits.last) {
+            "another node reports that it checked the last chapter"
+        } else {
+            "the last chapter was not checked here; `ffp2p verify FILE` checks the whole model"
+        };
+        self.sink.on_note(NoteKind::Routine, message);
+    }
+}
+
+// FOLDED: Turns the notices of the state machine into events.
+
+impl Reporter {
+    /// Reports a notice from the state machine. The shell handles completion.
+    pub(super) fn on_notice(&mut self, notice: Notice) {
+        let event = match notice {
+            // An observer that comes or goes makes no difference to the run.
+            Notice::PeerJoined { role: Role::Observer | Role::Onlooker, .. }
+            | Notice::PeerLeft { role: Role::Observer | Role::Onlooker, .. }
+            | Notice::Complete(_) => return,
+            Notice::PeerJoined { peer, .. } => {
+                self.network.on_arrival();
+                self.had_peers = true;
+                self.effort.is_shared = true;
+                self.takeovers.joined(peer);
+                if !self.names.came(peer) {
+                    return;
+                }
+                self.peer_event(peer, "joined")
+            }
+            Notice::PeerLeft { peer, goodbye, .. } => {
+                self.network.on_departure(goodbye);
+                self.takeovers.left(peer, goodbye);
+                if !self.names.left(peer) {
+                    return;
+                }
+                self.peer_event(peer, if goodbye { "left" } else { "silent" })
+            }
+            Notice::Owner(lease) => self.owner_event(lease),
+            Notice::Chapter(checkpoint) => self.chapter_event(checkpoint),
+            Notice::Score(score) => eval_event(&self.spec, &score),
+            Notice::Corrected { chapter, against } => return self.corrected(chapter, against),
+            Notice::Uncorrected { chapter } => {
+                return self.note(format!(
+                    "chapter {chapter} failed an audit, and the run cannot be repaired: start it \
+                     again with --secret, and give the secret only to people you trust"
+                ));
+            }
+            Notice::Accused { by, chapter } => {
+                return self.note_about(
+                    by,
+                    &format!(
+                        "has computed chapter {chapter}, which this machine trained, with another result, and ignores \
+                         this one from now on. Perhaps this machine's memory or processor makes mistakes (overclocked?), or \
+                         this is another version of the program"
+                    ),
+                );
+            }
+            Notice::Blame { peer, reason } => {
+                return self.note_about(peer, &format!("sent {reason}; ignored"));
+            }
+        };
+        self.sink.on_event(&event);
+    }
+
+    /// Reports a chapter that failed its audit.
+    fn corrected(&mut self, chapter: u64, against: Option<NodeId>) {
+        self.is_complete = false;
+        let whose = against.map_or("its origin is unknown".to_owned(), |peer| {
+            format!("it is the work of {}", self.names.of(peer))
+        });
+        self.note(format!(
+            "chapter {chapter} failed an audit ({whose}); the run continues from the correct result"
+        ));
+    }
+
+    fn owner_event(&mut self, lease: Lease) -> Event {
+        let peer = lease.owner.to_string();
+        let term = lease.term.0;
+        let name = self.names.of(lease.owner);
+        let own = self.names.is_own(lease.owner);
+        match lease.task {
+            Task::Shard(shard) => {
+                self.takeovers.assign(shard, lease);
+                Event::Owner { shard: shard.0, peer, name, own, term }
+            }
+            Task::Branch { chapter, branch } => {
+                let from = self.takeovers.assign_branch(lease.task, lease.owner);
+                let from = from.map(|(peer, reason)| self.former(peer, reason));
+                // Scripts expect the field in softmax runs, whose number of branches depends on their length.
+                let network = &self.spec.network;
+                let branch = (network.branches > 1 || network.objective == Objective::Softmax)
+                    .then_some(branch);
+                Event::ChapterOwner { chapter, branch, peer, name, own, term, from }
+            }
+        }
+    }
+
+    fn chapter_event(&self, checkpoint: Checkpoint) -> Event {
+        Event::Chapter {
+            shard: checkpoint.shard.0,
+            chapter: self.plan.chapter_ending(checkpoint.step),
+            loss: checkpoint.loss_micro as f64 / 1e6,
+            peer: checkpoint.by.to_string(),
+        }
+    }
+}
+
+// FOLDED: The traffic event. It lists only the busiest links, to keep logs small in large runs.
+
+const MAX_LINKS: usize = 16;
+
+fn event(me: NodeId, name: String, traffic: Traffic, mut links: Vec<(NodeId, Link)>) -> Event {
+    links
+        .sort_by_key(|(peer, link)| (Reverse(link.bytes_in.saturating_add(link.bytes_out)), *peer));
+    links.truncate(MAX_LINKS);
+    let link = |(peer, link): (NodeId, Link)| LinkTraffic {
+        peer: peer.to_string(),
+        bytes_in: link.bytes_in,
+        bytes_out: link.bytes_out,
+        round_trip_ms: link.round_trip.as_micros() as f64 / 1e3,
+    };
+    let Traffic { bytes_in, bytes_out, .. } = traffic;
+    let links = links.into_iter().map(link).collect();
+    Event::Traffic { peer: me.to_string(), name, bytes_in, bytes_out, links }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_busiest_links_are_reported() {
+        let link = |at: u8| {
+            let round_trip = Duration::from_micros(1500);
+            (NodeId([at; 32]), Link { bytes_in: at.into(), bytes_out: 1, round_trip })
+        };
+        let links = (0..40).map(link).collect();
+        let event = event(NodeId([99; 32]), "attic".to_owned(), Traffic::default(), links);
+        let Event::Traffic { links, .. } = event else { panic!("{event:?}") };
+        assert_eq!(links.len(), MAX_LINKS);
+        assert_eq!((links[0].bytes_in, links[0].round_trip_ms), (39, 1.5));
+    }
 }

@@ -25,7 +25,7 @@ pub(crate) use fetching::{fetch_set, prefetch_set};
 pub(crate) use model_file::{download_model, fetch_model, fetch_to_memory};
 pub(crate) use progress::Patience;
 pub(crate) use queue::Downloads;
-pub(crate) use serving::served_set::ServedSet;
+pub(crate) use serving::ServedSet;
 pub(crate) use serving::{Demand, Serving, manifest};
 pub(crate) use spool::Spool;
 pub(crate) use visit::Visit;

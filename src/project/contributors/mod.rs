@@ -3,26 +3,30 @@
 //! A contributor is a file `contributors/ID.json`. Its photos lie in the classes like any other, and their names
 //! begin with `from-ID-`, so moving, deleting and undo need no further record.
 
-pub(super) mod host_classes;
-pub(super) mod room;
 pub(super) mod scores;
 mod staging;
-#[cfg(test)]
-mod tests;
 
-use std::{collections::BTreeMap, fs, path::PathBuf};
+use std::{
+    collections::BTreeMap,
+    fs,
+    path::{Path, PathBuf},
+};
 
 use ffp2p_files::atomic_file;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    classes::SPLITS,
+    classes::{Mark, SPLITS},
     error::{ProjectError, failed, refused},
     folder::{Project, now},
     names::{contributor_of, is_contributor_id, listed},
     undo::{Act, record},
 };
-use crate::text::{acts, folded};
+use crate::{
+    backbone::feature_upload::{FileTag, tag_of},
+    model::Model,
+    text::{acts, folded},
+};
 
 pub(crate) const MAX_CONTRIBUTORS: usize = 64;
 /// The characters of a contributor's name, at most.
@@ -188,5 +192,140 @@ impl Project {
             }
             Ok(())
         })
+    }
+}
+
+// FOLDED: On a contributor's machine: its project's classes follow those of the invitation's host.
+
+/// The hidden file in a class's folder that has the id of the host's class.
+const CLASSES_FILE: &str = ".host-class";
+
+/// The class folders below `photos`, by the host's ids. Unlike a name, an id cannot pass to another class.
+pub(crate) fn host_class_ids(photos: &Path) -> BTreeMap<String, String> {
+    let classes = photos.join(SPLITS[0]);
+    let with_id = |folder: String| {
+        Some((fs::read_to_string(classes.join(&folder).join(CLASSES_FILE)).ok()?, folder))
+    };
+    listed(&classes, true).into_iter().filter_map(with_id).collect()
+}
+
+impl Project {
+    /// Renames what the host has renamed, and adds what it has added. `classes` has its ids and names. No class is
+    /// removed, and one whose new name is taken here keeps its old one.
+    pub(crate) fn follow_host_classes(
+        &self,
+        classes: &[(String, String)],
+    ) -> Result<(), ProjectError> {
+        // One rename may free the name for another.
+        for _ in classes {
+            let folders = host_class_ids(&self.photos_path());
+            let marks = self.marks();
+            let renames = |(id, name): &&(String, String)| {
+                let own = marks
+                    .iter()
+                    .find(|mark| Some(&mark.folder) == folders.get(id) && mark.name != *name);
+                own.is_some_and(|own| {
+                    self.rename_class(&own.name, name).is_ok_and(|new| new != own.name)
+                })
+            };
+            if classes.iter().filter(renames).count() == 0 {
+                break;
+            }
+        }
+        let folders = host_class_ids(&self.photos_path());
+        for (id, name) in classes.iter().filter(|(id, _)| !folders.contains_key(id)) {
+            let name = match self.add_class(name) {
+                Err(ProjectError::Taken(name)) => name,
+                added => added?,
+            };
+            let is_free = |mark: &Mark| {
+                classes.iter().all(|(other, _)| folders.get(other) != Some(&mark.folder))
+            };
+            let Some(mark) = self.mark(&name).ok().filter(is_free) else { continue };
+            self.write_mark(&mark.folder, &mark)?;
+            let path = self.class_path(SPLITS[0], &mark.folder).join(CLASSES_FILE);
+            atomic_file::replace(&path, id.as_bytes()).map_err(failed(&path))?;
+        }
+        Ok(())
+    }
+}
+
+// FOLDED: On a contributor's machine: the note that its project's model is that of another machine's invitation.
+// FOLDED: The photos here are only a part of what that model learnt from, so no figure can be made from them.
+
+const ROOM_FILE: &str = "room.json";
+
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
+pub(crate) struct Room {
+    /// The hash of the model.
+    pub(crate) model: String,
+    pub(crate) host: String,
+    /// The host's scores in words, once they have arrived.
+    pub(crate) scores: Option<String>,
+    #[serde(default)]
+    pub(crate) missed: Vec<MissedPhoto>,
+}
+
+/// A photo of this machine that the host's cross-validation has misclassified.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
+pub(crate) struct MissedPhoto {
+    photo: String,
+    /// The id of the class that it was in.
+    within: String,
+    /// The predicted label.
+    label: usize,
+}
+
+impl Project {
+    /// Finds the photos that the host knows only by their tags.
+    pub(crate) fn find_missed(&self, missed: &[(FileTag, usize)]) -> Vec<MissedPhoto> {
+        if missed.is_empty() {
+            return Vec::new();
+        }
+        let labels: BTreeMap<FileTag, usize> = missed.iter().copied().collect();
+        let mut found = Vec::new();
+        for class in self.marks() {
+            for (photo, hash) in self.hashed_photos_in(&class.folder) {
+                if let Some(&label) = labels.get(&tag_of(&hash)) {
+                    found.push(MissedPhoto { photo, within: class.id.clone(), label });
+                }
+            }
+        }
+        found
+    }
+
+    pub(crate) fn note_room(&self, room: &Room) -> Result<(), ProjectError> {
+        let path = self.path().join(ROOM_FILE);
+        atomic_file::replace(&path, serde_json::json!(room).to_string().as_bytes())
+            .map_err(failed(&path))
+    }
+
+    /// `None` if the model is this project's own.
+    pub(crate) fn room_of(&self, model: &Model) -> Option<Room> {
+        let room: Room =
+            serde_json::from_slice(&fs::read(self.path().join(ROOM_FILE)).ok()?).ok()?;
+        (room.model == model.hash().to_string()).then_some(room)
+    }
+}
+
+#[cfg(test)]
+mod tests;
+
+#[cfg(test)]
+mod host_classes_tests {
+    use crate::project::Projects;
+
+    #[test]
+    fn a_class_follows_the_rename_of_the_host() {
+        let temp = tempfile::tempdir().unwrap();
+        let project = Projects::at(temp.path().join("all")).unwrap().create("signs").unwrap();
+        let follow = |names: &[&str]| {
+            let classes = (0..).zip(names).map(|(id, name)| (format!("/{id}"), (*name).to_owned()));
+            project.follow_host_classes(&classes.collect::<Vec<_>>()).unwrap();
+            let found = project.classes();
+            assert!(found.iter().map(|class| &class.name).eq(names), "{found:?}");
+            found[0].id.clone()
+        };
+        assert_eq!(follow(&["zero", "one"]), follow(&["one", "ring", "zero"]));
     }
 }

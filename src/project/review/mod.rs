@@ -4,7 +4,6 @@
 //! that has not seen it (cross-validation). That takes seconds on features; on pixels, only test photos are judged.
 
 mod cross_validation;
-mod history;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -14,10 +13,7 @@ use std::{
 use ffp2p_files::atomic_file;
 use serde::{Deserialize, Serialize};
 
-use self::{
-    cross_validation::{Answer, Judged},
-    history::PastScore,
-};
+use self::cross_validation::{Answer, Judged};
 use super::{
     error::{ProjectError, failed, refused},
     folder::Project,
@@ -236,5 +232,47 @@ impl Project {
     pub(super) fn forget_review(&self) {
         // There may be none.
         let _ = fs::remove_file(self.path().join(FILE));
+    }
+}
+
+// FOLDED: The score of each training, so that a user sees whether a change has helped.
+
+const HISTORY_FILE: &str = "history.json";
+
+/// A further entry replaces the oldest.
+const MAX_TRAININGS: usize = 50;
+
+/// The review of one model.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
+pub(crate) struct PastScore {
+    /// The hash of the model.
+    pub(crate) model: String,
+    /// The photos that it got right, and all that were judged.
+    pub(crate) right: usize,
+    pub(crate) of: usize,
+}
+
+impl PastScore {
+    pub(crate) fn percent(&self) -> f64 {
+        100.0 * self.right as f64 / self.of.max(1) as f64
+    }
+}
+
+impl Project {
+    /// The oldest first.
+    pub(crate) fn history(&self) -> Vec<PastScore> {
+        serde_json::from_slice(&fs::read(self.path().join(HISTORY_FILE)).unwrap_or_default())
+            .unwrap_or_default()
+    }
+
+    fn add_to_history(&self, score: PastScore) {
+        let mut all = self.history();
+        all.pop_if(|last| last.model == score.model);
+        all.push(score);
+        let kept = &all[all.len().saturating_sub(MAX_TRAININGS)..];
+        let json = serde_json::json!(kept).to_string();
+        if let Err(error) = atomic_file::replace(&self.path().join(HISTORY_FILE), json.as_bytes()) {
+            tracing::warn!(%error, "the score of this training is not kept");
+        }
     }
 }

@@ -4,7 +4,6 @@
 
 mod examples;
 mod federation;
-mod inputs;
 mod job;
 mod network;
 #[cfg(test)]

@@ -14,7 +14,6 @@ use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
 mod body;
 mod change;
-mod error;
 #[cfg(feature = "net")]
 mod merge;
 
@@ -23,8 +22,8 @@ pub(crate) use self::change::change_len;
 #[cfg(feature = "net")]
 pub(crate) use self::merge::{Cell, MergeError};
 pub use self::{
+    body::CheckpointError,
     change::{decode_change, encode_change},
-    error::CheckpointError,
 };
 use crate::ff::{self, FeedbackTable, NetworkSpec, Optimizer, Shard, ShardState};
 

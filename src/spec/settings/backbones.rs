@@ -1,7 +1,8 @@
 //! From the id of a backbone to the description of its network.
 
 use super::{
-    encoders::described_network, pinned::pinned_encoders, text_encoders::text_description,
+    encoders::described_network,
+    text_encoders::{pinned_encoders, text_description},
 };
 use crate::{
     data::{BackboneId, PHOTO_SIDE},

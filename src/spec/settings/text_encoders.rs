@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::encoders::{HubName, short_json};
+use super::encoders::{HubName, SIGLIP, short_json, siglip};
 use crate::{
     data::BackboneId,
     ff::{TextDescription, TextFamily},
@@ -72,4 +72,16 @@ pub(crate) fn multilingual_encoder() -> BackboneId {
     let description =
         TextDescription { depth: 12, vocabulary: 250_037, start_token: 0, end_token: 2, ..MINI_LM };
     text_weights(BackboneId::of_hash(HASH, BYTES), description, origin.as_ref())
+}
+
+// FOLDED: The encoders that ffp2p itself may choose, for photos and for text.
+
+/// The encoders whose commit and hash are known beforehand, by their repositories.
+pub(crate) fn pinned_encoders() -> impl Iterator<Item = (&'static str, BackboneId)> {
+    [
+        (SIGLIP, siglip()),
+        (ENGLISH_ENCODER, english_encoder()),
+        (MULTILINGUAL_ENCODER, multilingual_encoder()),
+    ]
+    .into_iter()
 }

@@ -1,7 +1,6 @@
 //! Picks a run by its name or id prefix.
 
-use super::KeptError;
-use crate::text::shown;
+use crate::{model::ModelError, store::error::StoreError, text::shown};
 
 /// A shorter prefix of a run id would soon be ambiguous.
 const MIN_DIGITS: usize = 4;
@@ -71,6 +70,25 @@ pub(crate) fn choose_run<T>(
             None => "no run was found".to_owned(),
         })),
     }
+}
+
+// FOLDED: Why a run cannot be chosen, or its model cannot be had.
+
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum KeptError {
+    /// The name or the id is wrong.
+    #[error("{0}")]
+    Invalid(String),
+    #[error("{0}")]
+    Several(String),
+    #[error("{0}")]
+    NoRun(String),
+    #[error("{0}")]
+    Unfinished(String),
+    #[error(transparent)]
+    Store(#[from] StoreError),
+    #[error(transparent)]
+    Model(#[from] ModelError),
 }
 
 #[cfg(test)]

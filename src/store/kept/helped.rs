@@ -12,7 +12,7 @@ use crate::{
     cache::{
         Cache,
         models::{model_path, remove_if_ours},
-        owned_files::{OwnedFiles, layouts},
+        owned_files::{self, OwnedFiles},
     },
     store::{
         StoreError,
@@ -129,17 +129,17 @@ impl HelpedRuns {
         Some(match &entry.scope.storage {
             Storage::Default => OwnedFiles::find(
                 &self.catalogue.state().folder_of(&entry.run.to_string()),
-                layouts::run,
+                owned_files::run,
             ),
             Storage::Folder(folder) => {
-                OwnedFiles::find(&entry.folder_in(Path::new(folder)), layouts::run_in_store)
+                OwnedFiles::find(&entry.folder_in(Path::new(folder)), owned_files::run_in_store)
             }
             Storage::Memory => return None,
         })
     }
 
     fn data(&self, entry: &Entry) -> Option<OwnedFiles> {
-        Some(OwnedFiles::find(&self.cache.folder(&entry.data)?, layouts::data_set))
+        Some(OwnedFiles::find(&self.cache.folder(&entry.data)?, owned_files::data_set))
     }
 }
 

@@ -3,11 +3,10 @@
 pub(crate) mod assembly;
 pub(crate) mod catalogue;
 pub(crate) mod choice;
-mod error;
 pub(crate) mod helped;
 pub(crate) mod listing;
 pub(crate) mod opening;
 pub(crate) mod requests;
 pub(crate) mod summary;
 
-pub(crate) use error::KeptError;
+pub(crate) use choice::KeptError;

@@ -17,8 +17,7 @@ use crate::{
     node::{
         Announcement, Arrival, Inputs,
         description::{
-            aim,
-            invitation::Invitation,
+            Invitation, aim,
             preparation::{Preparation, announcement},
         },
         joining::{

@@ -9,15 +9,14 @@ use ffp2p_files::{
     host::{is_record, local_folder},
 };
 
-use super::kept_files;
 use crate::{
     app::{
         cli::ForgetArgs,
         commands::shared::{error::CommandError, signals::is_pause_file},
         view::line,
     },
-    cache::owned_files::{Kind, Layout, OwnedFiles, layouts},
-    node::joining::network::rendezvous::default_folders,
+    cache::owned_files::{self, Kind, Layout, OwnedFiles},
+    node::joining::network::defaults::default_folders,
     project::Projects,
     store::StateDir,
     system::folders,
@@ -40,8 +39,8 @@ fn state(name: &str, path: &Path) -> Option<Kind> {
     let is_identity = name.strip_prefix("identity-").is_some_and(is_host)
         && path.metadata().is_ok_and(|file| file.len() == IDENTITY_BYTES);
     match name {
-        "catalogue" => Some(Kind::Folder(layouts::catalogue)),
-        "runs" => Some(Kind::Folder(layouts::runs)),
+        "catalogue" => Some(Kind::Folder(owned_files::catalogue)),
+        "runs" => Some(Kind::Folder(owned_files::runs)),
         "identity" => Some(Kind::File),
         _ => (is_identity || is_pause_file(name, path) || is_record(name)).then_some(Kind::File),
     }
@@ -50,7 +49,7 @@ fn state(name: &str, path: &Path) -> Option<Kind> {
 fn local(name: &str, _: &Path) -> Option<Kind> {
     match name {
         "state" => Some(Kind::Folder(state)),
-        "cache" => Some(Kind::Folder(layouts::cache)),
+        "cache" => Some(Kind::Folder(owned_files::cache)),
         _ => is_record(name).then_some(Kind::File),
     }
 }
@@ -79,7 +78,11 @@ fn locations(with_projects: bool) -> Vec<Location> {
         Projects::usual_path().and_then(|folder| Some(folder.parent()?.to_owned()));
     let mut all: Vec<(_, Layout, _)> = vec![
         (folders::home_state().ok(), state, "runs with their models, and the identity"),
-        (folders::home_cache().ok(), layouts::cache, "data sets, features and fetched networks"),
+        (
+            folders::home_cache().ok(),
+            owned_files::cache,
+            "data sets, features and fetched networks",
+        ),
         (if_own(local_folder()), local, "runs, data sets or names of this host"),
         (around_projects.filter(|_| with_projects), user_data, "projects with their photos"),
     ];
@@ -140,9 +143,7 @@ pub(crate) fn forget(args: &ForgetArgs) -> Result<(), CommandError> {
         ));
     }
     let verb = if args.all { "kept" } else { "keeps" };
-    kept_files::in_words(verb, &foreign(&locations, args.projects))
-        .iter()
-        .for_each(|text| line(text));
+    in_words(verb, &foreign(&locations, args.projects)).iter().for_each(|text| line(text));
     warn_of_projects(args);
     Ok(())
 }
@@ -163,5 +164,27 @@ fn warn_of_projects(args: &ForgetArgs) {
         ));
     } else if !args.all {
         line(&format!("deleted projects cannot be restored, and {WARNING}"));
+    }
+}
+
+// FOLDED: Names the files that a deletion has left alone.
+
+const MAX_NAMED: usize = 50;
+
+/// `verb` is "kept" after a deletion, and "keeps" before one.
+pub(super) fn in_words(verb: &str, paths: &[PathBuf]) -> Vec<String> {
+    let named = |path: &PathBuf| format!("  {}", shown_path(path));
+    let heading = format!("ffp2p {verb} these, because it has no record of writing them:");
+    let more = paths.len().checked_sub(MAX_NAMED).filter(|more| *more > 0);
+    (paths.first().map(|_| heading).into_iter())
+        .chain(paths.iter().take(MAX_NAMED).map(named))
+        .chain(more.map(|more| format!("  and {more} more")))
+        .collect()
+}
+
+/// Names what is left in a folder after its deletion; beside JSON, on standard error.
+pub(crate) fn report_kept(folder: &Path, layout: Layout, is_json: bool) {
+    for text in in_words("kept", OwnedFiles::find(folder, layout).foreign()) {
+        if is_json { tracing::warn!("{text}") } else { line(&text) }
     }
 }

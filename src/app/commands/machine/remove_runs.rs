@@ -17,7 +17,7 @@ use crate::{
         commands::shared::{checks::ALL, error::CommandError},
         view::{line, remark},
     },
-    cache::owned_files::layouts,
+    cache::owned_files,
     node::{
         joining::{network::endpoint::Online, search::discover_runs},
         lifecycle::stopping::withdraw_recorded,
@@ -76,7 +76,7 @@ pub(crate) fn remove_runs(
         if !args.json {
             line(&format!("removed run {}, {}", id.short(), megabytes(run.bytes)));
         }
-        report_kept(&run.folder, layouts::run, args.json);
+        report_kept(&run.folder, owned_files::run, args.json);
     }
     ids.iter().for_each(|id| mark(*id, true));
     for entry in &entries {

@@ -2,11 +2,9 @@
 
 use std::{collections::BTreeMap, path::Path};
 
-use super::{
-    metrics,
-    report_files::{has_extension, save},
-    worst,
-};
+use ffp2p_files::output_file;
+
+use super::{metrics, worst};
 use crate::{
     app::{
         cli::EvalArgs,
@@ -31,9 +29,9 @@ use crate::{
     model::{
         LISTED_PAIRS, MAX_MISTAKES, Model, Results, known_labels_in, other_correct,
         report::{
-            accuracy::{accuracy_in_words, percent},
             columns, confusion,
             mistakes::{self, PhotoPaths},
+            quality::{accuracy_in_words, percent},
             worst_images,
         },
     },
@@ -291,4 +289,15 @@ fn worst_file(
     }
     all.sort_by(|one, other| other.confidence.total_cmp(&one.confidence));
     Ok(if has_extension(path, "csv") { mistakes::csv(&all, data) } else { mistakes::json(&all) })
+}
+
+// FOLDED: The files that `eval` writes.
+
+pub(super) fn has_extension(path: &Path, extension: &str) -> bool {
+    path.extension().is_some_and(|own| own.eq_ignore_ascii_case(extension))
+}
+
+pub(super) fn save(path: &Path, bytes: &[u8]) -> Result<(), CommandError> {
+    output_file::replace(path, bytes)
+        .map_err(|error| CommandError::Failed(format!("{}: {error}", shown_path(path))))
 }

@@ -1,6 +1,6 @@
 //! `ffp2p eval` for a model of labels or of a number.
 
-use super::report_files::{has_extension, save};
+use super::eval::{has_extension, save};
 use crate::{
     app::{
         cli::EvalArgs,
@@ -17,11 +17,10 @@ use crate::{
     model::{
         AnswerForm, Measured, Model,
         report::{
-            accuracy::percent,
             columns, errors,
             mistakes::{self, PhotoPaths},
             plot,
-            quality::{Quality, metric_name, metric_value},
+            quality::{Quality, metric_name, metric_value, percent},
         },
         unknown_labels,
     },

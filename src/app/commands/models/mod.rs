@@ -4,6 +4,5 @@ pub(super) mod eval;
 pub(super) mod export;
 pub(super) mod inspect;
 mod metrics;
-mod report_files;
 pub(super) mod verify;
 mod worst;

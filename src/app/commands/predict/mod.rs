@@ -2,12 +2,10 @@
 
 mod answers;
 mod images;
-mod photo_table;
 mod progress;
 mod rows;
 mod sharing;
 mod sorting;
-mod summary;
 mod why;
 
 use std::{

@@ -7,10 +7,7 @@ use ffp2p_net::{Config, DEFAULT_PORT, Listen};
 use super::error::CommandError;
 use crate::{
     app::cli::NetworkArgs,
-    node::joining::network::{
-        defaults::as_visitor,
-        rendezvous::{prepare_folder, usual_folder},
-    },
+    node::joining::network::defaults::{as_visitor, prepare_folder, usual_folder},
     system::naming::host_name,
 };
 

@@ -11,14 +11,13 @@ use crate::{
     events::{Event, EventSink, Note, NoteKind, Topic, progress::Gauge},
     ff::{Metric, Metrics},
     model::report::{
-        accuracy::percent,
         classes::{ClassCounts, class_report},
-        quality::metrics_in_words,
+        quality::{metrics_in_words, percent},
     },
     spec::{Run, Spec},
     text::{megabytes, shown_path},
     train::{
-        advice::recipe::machine_limit,
+        advice::machine_limit,
         config::RunConfig,
         pipeline::fine_tuning::advice::{Verdict, baseline_note, baseline_score},
     },

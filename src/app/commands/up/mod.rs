@@ -2,9 +2,12 @@
 
 mod event_merger;
 mod nodes;
-mod open_page;
 
-use std::path::{Path, PathBuf};
+use std::{
+    path::{Path, PathBuf},
+    sync::atomic::Ordering,
+    time::Duration,
+};
 
 use ffp2p_files::output_file;
 
@@ -18,7 +21,11 @@ use super::shared::{
     signals::Signals,
 };
 use crate::{
-    app::cli::UpArgs,
+    app::{
+        cli::UpArgs,
+        dashboard::Site,
+        view::layout::{self, StatusLine},
+    },
     events::{EventSink, notes::note},
     job::{Mode, PreparedJob, check_out},
     model::{Model, Which},
@@ -30,7 +37,7 @@ use crate::{
     store::kept::catalogue::Catalogue,
     system::{naming::run_name, pool::Pool},
     train::{
-        advice::recipe::report_duration,
+        advice::report_duration,
         config::repeated::{entry_for, notes_on_earlier_run},
         pipeline::fine_tuning::advice::exposure_note,
     },
@@ -104,7 +111,7 @@ pub(super) fn run(args: UpArgs) -> Result<(), CommandError> {
     let launch = Launch { args: &args, spec: flags, secret, prepared: notes.gauge().prepared() };
     runtime.block_on(watch(&launch, nodes, &signals, Box::new(notes)))?;
     if let Some(site) = site.filter(|_| !args.output.json) {
-        runtime.block_on(open_page::serve(&site, &signals));
+        runtime.block_on(serve(&site, &signals));
     }
     Ok(())
 }
@@ -209,5 +216,22 @@ async fn watch(
             let text = "the nodes stopped before the run was complete";
             Err(CommandError::Failed(text.to_owned()))
         }
+    }
+}
+
+// FOLDED: Keeps the page of a finished run alive for a person who is trying its model.
+
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+
+/// Returns when no browser has the page open, or on Ctrl-C. A script never waits.
+async fn serve(site: &Site, signals: &Signals) {
+    if !layout::is_terminal() || !site.is_watched() || signals.was_stopped() {
+        return;
+    }
+    let stop = signals.flag();
+    StatusLine::new("Serving", "the page, where you can try the model; close it or press Ctrl-C")
+        .print();
+    while site.is_watched() && !stop.load(Ordering::Relaxed) {
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }

@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use super::{
     PageError,
     session::Session,
-    sharing::fetches::fetches,
+    sharing::fetches,
     together::{helper::Helper, inviting},
     training::run_name,
 };

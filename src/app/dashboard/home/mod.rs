@@ -6,7 +6,6 @@ pub(crate) mod access;
 mod actions;
 mod answers;
 mod error;
-mod host;
 mod listing;
 pub(crate) mod routes;
 pub(crate) mod session;
@@ -16,4 +15,4 @@ mod training;
 mod uploads;
 
 pub(crate) use error::PageError;
-pub(crate) use host::Host;
+pub(crate) use session::Host;

@@ -4,6 +4,7 @@
 
 use std::{
     collections::VecDeque,
+    ffi::OsString,
     fs,
     path::{Path, PathBuf},
     sync::{
@@ -13,21 +14,28 @@ use std::{
 };
 
 use ffp2p_files::create_private_folder;
+use ffp2p_net::Secret;
 use parking_lot::{Mutex, MutexGuard};
 
 use super::{
-    Host, PageError,
+    PageError,
     access::PASSWORD_LENGTH,
     error::{failed, refused},
     sharing::Trainer,
-    together::{helper::Helper, open_invitation::OpenInvitation, saved_invitation},
+    together::{
+        helper::Helper,
+        open_invitation::{self, OpenInvitation},
+    },
     training::Phase,
     uploads::Upload,
 };
 use crate::{
     app::dashboard::http::Server,
     model::Model,
-    node::joining::backbone::{Supply, load_backbone},
+    node::{
+        Network,
+        joining::backbone::{Supply, load_backbone},
+    },
     project::{Project, Projects},
     system::naming::random_text,
     text::shown_path,
@@ -105,7 +113,7 @@ impl Session {
 
     /// Ends the invitation, and the sharing that it began.
     pub(super) fn end_invitation(&self) {
-        saved_invitation::forget(&self.projects);
+        open_invitation::forget(&self.projects);
         self.replace_invitation(None);
         self.trainer().end_invited_sharing();
     }
@@ -202,5 +210,28 @@ impl Session {
             )?;
         }
         Ok(Arc::clone(&loaded.insert(LoadedModel { state, model }).model))
+    }
+}
+
+// FOLDED: What the page's server needs to know of the command that started it.
+
+#[derive(Clone, Debug)]
+pub(crate) struct Host {
+    /// The network flags for the processes that train.
+    pub(crate) flags: Vec<OsString>,
+    /// The secret of projects that have none of their own.
+    pub(crate) secret: Option<String>,
+    /// The network for looking around.
+    pub(crate) visitor: Network,
+    /// Decides whether the pretrained network of this description is downloaded.
+    pub(crate) may_download: fn(&str) -> bool,
+}
+
+impl Host {
+    /// The network for looking around, with another secret than the environment's if one is given.
+    pub(super) fn with_secret(&self, secret: Option<&str>) -> Result<Network, PageError> {
+        let secret = secret.map(Secret::derive).transpose();
+        let secret = secret.map_err(|error| PageError::Usage(error.to_string()))?;
+        Ok(Network { secret: secret.or(self.visitor.secret.clone()), ..self.visitor.clone() })
     }
 }

@@ -14,7 +14,7 @@ use ffp2p_net::to_node_name;
 use parking_lot::Mutex;
 use serde::Serialize;
 
-use super::{Host, PageError, sharing::fetches::note_fetch};
+use super::{Host, PageError, sharing::note_fetch};
 use crate::{
     app::{
         child_process::ChildProcess,

@@ -5,7 +5,7 @@ use std::{fmt::Write, time::Duration};
 use console::Term;
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressFinish, ProgressState, ProgressStyle};
 
-use super::bar::{progress_line, time_left};
+use super::{progress_line, time_left};
 use crate::{
     app::view::output::{is_capable, line},
     events::PROGRESS,

@@ -2,18 +2,17 @@
 //!
 //! Rule: it escapes what it is given. Pipes never get its output, because scripts read theirs.
 
-mod bar;
 mod counter;
 mod runs;
 mod table;
 
-use console::{Color, Style, Term};
+use console::{Color, Style, Term, measure_text_width, style};
 use textwrap::{Options, WordSplitter};
 
-pub(crate) use super::output::is_terminal;
 use super::output::{escaped, line, print};
+use crate::text::duration;
 
-pub(super) use bar::{bar, progress_line, time_left};
+pub(crate) use super::output::is_terminal;
 pub(crate) use counter::Counter;
 pub(crate) use runs::{RunRow, run_table};
 pub(crate) use table::Table;
@@ -99,6 +98,37 @@ impl StatusLine {
         let text = textwrap::wrap(&glued, options).join(&indent).replace(NO_BREAK_SPACE, " ");
         format!("{:>LABEL$}{:GAP$}{text}\n", style.fg(self.colour).bold().apply_to(&self.label), "")
     }
+}
+
+// FOLDED: The progress bar.
+
+/// Columns of the bar in a progress line. A narrow terminal gives it a quarter of its own.
+const WIDTH: usize = 20;
+
+pub(crate) fn bar(percent: u64, width: usize) -> String {
+    let filled = percent.min(100) as usize * width / 100;
+    format!("{}{}", style("━".repeat(filled)).cyan(), style("─".repeat(width - filled)).dim())
+}
+
+pub(crate) fn time_left(seconds: f64) -> String {
+    format!("{} left", duration(seconds))
+}
+
+/// A label, a bar, and as many `figures` as fit.
+pub(crate) fn progress_line(
+    label: &str,
+    percent: u64,
+    figures: &[String],
+    columns: usize,
+) -> String {
+    let bar = bar(percent, WIDTH.min(columns / 4));
+    let mut text = format!("{bar} {percent:3} %");
+    for figure in figures {
+        if MARGIN + measure_text_width(&text) + GAP + measure_text_width(figure) < columns {
+            text += &format!("{:GAP$}{figure}", "");
+        }
+    }
+    format!("{:>LABEL$}{:GAP$}{text}", style(label).cyan().bold(), "")
 }
 
 #[cfg(test)]

@@ -2,7 +2,6 @@
 //!
 //! Rule: the graph mirrors inference in `ffp2p-ff`, and matches `ffp2p predict` up to rounding.
 
-mod answers;
 mod backbone;
 mod graph;
 mod layers;
@@ -14,8 +13,8 @@ use crate::{
     backbone::Extractor,
     data::Column,
     ff::{
-        Attribute, LabelEmbedding, Network, NetworkSpec, Norm, Objective, OnnxGraph as _,
-        OnnxValue, Tensor, TextNetwork,
+        Attribute, LabelEmbedding, Network, NetworkSpec, Norm, NumberScale, Objective,
+        OnnxGraph as _, OnnxValue, Tensor, TextNetwork,
     },
     spec::{Classifier, Spec},
 };
@@ -56,7 +55,7 @@ pub(crate) fn to_onnx(
         outputs = graph.op("Add", &[&of_tuned, &of_quick]);
         scores = outputs.clone();
     }
-    answers::write(&mut graph, &model.spec.network, &scores, &outputs);
+    write(&mut graph, &model.spec.network, &scores, &outputs);
     Ok(graph.finish(metadata))
 }
 
@@ -276,4 +275,44 @@ fn by_views(
     let each = graph.reshape(&logits, &[views as i64, -1, network.classes as i64]);
     let axes = [("axes", Attribute::Ints(vec![0])), ("keepdims", Attribute::Int(0))];
     graph.op_with("ReduceMean", &[&each], axes)
+}
+
+// FOLDED: The named outputs of an ONNX file.
+
+/// `scores` rank the classes as the model's `outputs` do.
+fn write(graph: &mut Graph, network: &NetworkSpec, scores: &OnnxValue, outputs: &OnnxValue) {
+    if let Some(scale) = network.target().as_number() {
+        return write_number(graph, scale, outputs);
+    }
+    if let Some(labels) = network.target().as_labels() {
+        let are_present = graph.scalar_op("GreaterOrEqual", outputs, labels.threshold());
+        let are_present = graph.cast(&are_present, Number::I64);
+        graph.output("labels", &are_present, Number::I64, &[network.classes]);
+    } else {
+        let attributes = [("axis", Attribute::Int(1)), ("keepdims", Attribute::Int(0))];
+        let label = graph.op_with("ArgMax", &[scores], attributes);
+        graph.output("label", &label, Number::I64, &[]);
+    }
+    graph.output("probabilities", outputs, Number::F32, &[network.classes]);
+}
+
+/// In double precision, because a number may be far larger than its deviation.
+fn write_number(graph: &mut Graph, scale: &NumberScale, outputs: &OnnxValue) {
+    let outputs = graph.reshape(outputs, &[-1]);
+    let outputs = graph.cast(&outputs, Number::F64);
+    let bounds = ["low", "high"].into_iter().zip(scale.bound_lines().into_iter().flatten());
+    let [least, most] = scale.range();
+    for (name, [slope, shift]) in [("value", [1.0, 0.0])].into_iter().chain(bounds) {
+        let steps = [
+            ("Mul", scale.unit() * slope),
+            ("Add", scale.origin() + scale.unit() * shift),
+            ("Max", least),
+            ("Min", most),
+        ];
+        let value = steps.into_iter().fold(outputs.clone(), |value, (kind, number)| {
+            let number = graph.doubles(&[number]);
+            graph.op(kind, &[&value, &number])
+        });
+        graph.output(name, &value, Number::F64, &[]);
+    }
 }

@@ -4,8 +4,6 @@
 
 mod answer;
 mod inference;
-mod photos;
-mod rows;
 mod session;
 mod sources;
 #[cfg(test)]
@@ -14,7 +12,6 @@ mod tests;
 pub(crate) use self::{
     answer::{Answer, likeliest},
     inference::Inference,
-    photos::PhotoSink,
-    session::{Count, Session},
+    session::{Count, PhotoSink, Session},
     sources::{PhotoSources, is_repeatable, read_photo},
 };

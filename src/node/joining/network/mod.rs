@@ -2,5 +2,4 @@
 
 pub(crate) mod defaults;
 pub(crate) mod endpoint;
-pub(crate) mod rendezvous;
 pub(crate) mod runtime;

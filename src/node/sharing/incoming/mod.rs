@@ -1,13 +1,9 @@
 //! The file that is being downloaded. Its verified pieces are served to peers at once.
 
-mod blocks;
-#[cfg(test)]
-mod tests;
-
-use std::{io, sync::atomic::AtomicBool};
+use std::{collections::BTreeMap, io, sync::atomic::AtomicBool};
 
 use bytes::Bytes;
-use ffp2p_net::BlobSource;
+use ffp2p_net::{BlobSource, PieceIndex};
 use ffp2p_proto::{
     BlobRef, Hash,
     transfer::{BLOCK, PIECE, Schedule},
@@ -15,7 +11,6 @@ use ffp2p_proto::{
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
-pub(super) use self::blocks::BlockIndexes;
 use super::{manifest_pages::page, spool::Spool};
 
 /// Tells whether these are the bytes of the piece with this number.
@@ -126,3 +121,63 @@ impl BlobSource for Incoming {
         self.with(file, |file| file.schedule.missing().into())
     }
 }
+
+// FOLDED: Verifies single blocks of a set, so that a photo can be used before the rest of its piece is here.
+
+/// Indexes of 2 KB each. One that is forgotten is fetched again.
+const MAX_INDEXES: usize = 8192;
+const MAX_REQUESTS: usize = 8;
+
+#[derive(Debug, Default)]
+pub(super) struct BlockIndexes {
+    /// All pieces of the set. Other files have none.
+    pieces: Vec<BlobRef>,
+    wanted: Vec<usize>,
+    requested: Vec<usize>,
+    /// `None` if the answer was missing or false.
+    answered: BTreeMap<usize, Option<PieceIndex>>,
+}
+
+impl BlockIndexes {
+    pub(super) fn new(pieces: Vec<BlobRef>) -> Self {
+        Self { pieces, ..Self::default() }
+    }
+
+    fn want(&mut self, piece: usize) {
+        let is_known = self.answered.contains_key(&piece)
+            || self.requested.contains(&piece)
+            || self.wanted.contains(&piece);
+        if !is_known && self.wanted.len() < MAX_INDEXES {
+            self.wanted.push(piece);
+        }
+    }
+
+    /// Each must end in [`BlockIndexes::on_answer`].
+    pub(super) fn next_request(&mut self) -> Option<(usize, BlobRef)> {
+        let piece = (!self.wanted.is_empty() && self.requested.len() < MAX_REQUESTS)
+            .then(|| self.wanted.remove(0))?;
+        self.requested.push(piece);
+        Some((piece, *self.pieces.get(piece)?))
+    }
+
+    pub(super) fn on_answer(&mut self, piece: usize, answer: Option<&[u8]>) {
+        self.requested.retain(|requested| *requested != piece);
+        if self.answered.len() >= MAX_INDEXES {
+            self.answered.clear();
+        }
+        self.answered.insert(
+            piece,
+            answer.and_then(|bytes| PieceIndex::from_block_index(self.pieces[piece], bytes)),
+        );
+    }
+
+    /// Whether these are proven to be a piece's blocks from `first` on; `None` while its index is on its way.
+    fn verify(&self, piece: usize, first: usize, bytes: &[u8]) -> Option<bool> {
+        let mut blocks = (first..).zip(bytes.chunks(BLOCK as usize));
+        let index = self.answered.get(&piece)?.as_ref();
+        Some(index.is_some_and(|index| blocks.all(|(number, block)| index.verifies(number, block))))
+    }
+}
+
+#[cfg(test)]
+mod tests;

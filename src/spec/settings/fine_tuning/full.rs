@@ -1,6 +1,6 @@
 //! Full fine-tuning, of a ResNet.
 
-use super::method::{Length, Method};
+use super::{Length, Method};
 use crate::{
     ff::{Head, Optimizer, Pretrained},
     spec::SpecBuilder,

@@ -1,6 +1,6 @@
 //! Fine-tuning with low-rank adapters (LoRA) beside frozen weights, in its long recipe: for given layers, and federated runs.
 
-use super::method::{Length, Method};
+use super::{Length, Method};
 use crate::{
     data::PHOTO_SIDE,
     ff::{Encoding, Head, Optimizer, Precision, Pretrained},

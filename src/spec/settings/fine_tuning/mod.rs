@@ -2,18 +2,12 @@
 
 mod full;
 pub(in crate::spec) mod lora;
-mod method;
 mod short_lora;
 mod stateless_lora;
 
-pub(crate) use self::{
-    full::MANY_PHOTOS,
-    stateless_lora::{MAX_DEFAULT_BRANCHES, affordable_branches},
-};
 use self::{
     full::{CAMERA_SIDE, FULL},
     lora::LORA,
-    method::{Length, Method},
     short_lora::SHORT_LORA,
     stateless_lora::STATELESS_LORA,
 };
@@ -22,6 +16,11 @@ use crate::{
     data::{Cues, Data},
     ff::{Architecture, Family, LrSchedule, Objective, Optimizer, Pretrained},
     spec::{ActivationKind, Placement},
+};
+
+pub(crate) use self::{
+    full::MANY_PHOTOS,
+    stateless_lora::{MAX_DEFAULT_BRANCHES, affordable_branches},
 };
 
 /// Federated machines must agree without comparing their photos. Each is taken to have this many.
@@ -170,6 +169,30 @@ fn sharing(
         branches: (!given.is_federated()).then_some(if splits { 2 } else { 1 }),
         ..SpecBuilder::default()
     }
+}
+
+// FOLDED: What differs between the ways to fine-tune.
+
+#[derive(Clone, Copy, Debug)]
+struct Length {
+    photos: u32,
+    classes: usize,
+    side: usize,
+    steps_per_epoch: u64,
+    epochs: u64,
+}
+
+struct Method {
+    /// The network as it is cut into layers.
+    groups: fn(Pretrained) -> Pretrained,
+    side: fn(Pretrained, of_files: usize, photos: u32) -> usize,
+    epochs: fn(photos: u64, side: usize) -> u64,
+    batch_size: fn(photos: u32) -> usize,
+    /// How many times more slowly the lower layers may learn.
+    max_slowdown: fn(photos: u32, side: usize) -> u16,
+    /// Federated machines cannot tell whether left and right matter.
+    flips_when_federated: bool,
+    settings: fn(given: &SpecBuilder, Length, sharing: SpecBuilder) -> SpecBuilder,
 }
 
 #[cfg(test)]

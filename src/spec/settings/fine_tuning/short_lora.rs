@@ -1,8 +1,8 @@
 //! LoRA with Adam: few epochs of small batches.
 
 use super::{
+    Length, Method,
     lora::{self, LORA},
-    method::{Length, Method},
 };
 use crate::{ff::Pretrained, spec::SpecBuilder};
 

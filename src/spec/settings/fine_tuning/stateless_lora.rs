@@ -1,10 +1,6 @@
 //! The default recipe for DINOv2: steps without optimiser state, so that many branches can train at once and send little.
 
-use super::{
-    lora,
-    method::{Length, Method},
-    short_lora::SHORT_LORA,
-};
+use super::{Length, Method, lora, short_lora::SHORT_LORA};
 use crate::{
     ff::{Delta, Optimizer},
     spec::{ActivationKind, SpecBuilder},

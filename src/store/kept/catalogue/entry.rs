@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     backbone::initial_weights,
-    cache::quick_models,
+    cache::models,
     model::baseline_names,
     spec::Spec,
     store::{Disk, Origin, StateDir, files::RUNS, kept::opening::NONE},
@@ -171,7 +171,7 @@ impl Entry {
     /// Whether this one of its `models` is surely not the initial one, which would be the last.
     pub(crate) fn is_of_quick_model(&self, name: &str) -> bool {
         self.models.last().is_some_and(|last| last != name)
-            || name == quick_models::name(self.run).to_string()
+            || name == models::name(self.run).to_string()
             || self.command.as_ref().is_some_and(|command| command.start.as_deref() != Some(name))
     }
 

@@ -4,12 +4,15 @@
 //! and a lost one is made again from the default stores.
 
 mod entry;
-mod import;
 mod solo;
-#[cfg(test)]
-mod tests;
 
-use std::{cmp::Reverse, fs, io, path::PathBuf, time::SystemTime};
+use std::{
+    cmp::Reverse,
+    collections::BTreeSet,
+    fs, io,
+    path::{Path, PathBuf},
+    time::SystemTime,
+};
 
 use ffp2p_files::{
     LockedFile, atomic_file::replace_private, claim_private_folder, open_private_file,
@@ -18,14 +21,15 @@ use ffp2p_net::{RunRequests, is_node_name};
 use ffp2p_proto::{Hash, requests::next_stamp};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
-use super::requests::RequestFile;
+use super::{requests::RequestFile, summary::Summary};
 use crate::{
     store::{
-        StateDir,
+        Disk, Origin, StateDir,
         files::{lock_patiently, read_small},
     },
-    system::clock::now_ms,
+    system::clock::{now_ms, unix_ms},
 };
+
 pub(crate) use entry::{Command, Entry, Role, Scope, Storage};
 pub(crate) use solo::{SoloJob, SoloListing};
 
@@ -169,7 +173,7 @@ impl Catalogue {
         let state = self.state();
         let listed = index.entries.iter().filter(|entry| entry.scope.storage == Storage::Default);
         let listed = listed.map(|entry| state.folder_of(&entry.run.to_string())).collect();
-        index.entries.extend(import::unlisted_runs(&state, &listed));
+        index.entries.extend(unlisted_runs(&state, &listed));
         index.entries.sort_by_key(|entry| Reverse(entry.stamp));
         index.last_stamp =
             index.entries.iter().map(|entry| entry.stamp).fold(index.last_stamp, u64::max);
@@ -315,3 +319,40 @@ impl Catalogue {
         self.request_files(entry).iter().for_each(|file| file.save(entry.network_id, requests));
     }
 }
+
+// FOLDED: Makes entries for stored runs that the catalogue lacks: those of earlier versions, and of programs.
+
+/// The file with which version 0.5.0 marked a helper's run.
+const HELPED: &str = "helped";
+
+fn unlisted_runs(state: &StateDir, listed: &BTreeSet<PathBuf>) -> Vec<Entry> {
+    let folders =
+        fs::read_dir(state.path()).into_iter().flatten().flatten().map(|entry| entry.path());
+    folders
+        .filter(|folder| !listed.contains(folder))
+        .filter_map(|folder| import(state, &folder))
+        .collect()
+}
+
+fn import(state: &StateDir, folder: &Path) -> Option<Entry> {
+    let origins: Vec<_> =
+        Disk::stores(folder).iter().flat_map(|store| Origin::all(store)).collect();
+    let latest = origins.iter().max_by_key(|origin| origin.opened)?;
+    let flags = origins.iter().find_map(|origin| origin.flags.clone());
+    let is_disposable = flags.is_none() && folder.join(HELPED).is_file();
+    let role = if is_disposable { Role::Helped } else { Role::Asked };
+    let entry = Entry::new(&latest.spec, role, Scope::new(None, None));
+    let run = entry.run.to_string();
+    let shared_as = |origin: &Origin| RequestFile::in_folder(&entry.folder_in(&origin.store)).id();
+    (state.folder_of(&run) == folder).then_some(Entry {
+        network_id: origins.iter().find_map(shared_as).unwrap_or(entry.run),
+        name: Summary::stored(state, &run).and_then(|summary| summary.name),
+        stamp: unix_ms(latest.opened),
+        command: flags.map(|flags| Command::new(&latest.spec, flags, None)),
+        is_disposable,
+        ..entry
+    })
+}
+
+#[cfg(test)]
+mod tests;

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use super::baseline::{held_out_fold, not_kept, train, validate};
 use crate::{
     backbone::{Backbone, Team},
-    cache::quick_models,
+    cache::models,
     data::{BackboneId, Data, Fold, StoredRows, memory},
     events::Stage,
     model::{
@@ -117,7 +117,7 @@ pub(crate) fn fit(
     memory::require(needed_alone(&quick, 1, 1)).ok()?;
     calibrate(&mut quick, pool, watch);
     let file = quick_file(tuning, &quick, epochs_for_margin, pool, watch)?;
-    quick_models::keep_computed(tuning.spec.run_id(), file.clone());
+    models::keep_computed(tuning.spec.run_id(), file.clone());
     Some(file)
 }
 

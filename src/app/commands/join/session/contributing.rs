@@ -5,7 +5,7 @@ use crate::{
     app::commands::shared::{backbone::may_download, error::CommandError},
     events::{EventSink, notes::note},
     node::{
-        description::invitation::Invitation,
+        description::Invitation,
         invitation::{Invited, Member, folder_to_contribute},
         joining::network::defaults::as_visitor,
     },

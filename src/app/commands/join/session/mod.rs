@@ -50,7 +50,7 @@ use crate::{
     store::kept::catalogue::{Catalogue, Entry, Role, Storage},
     system::{context::is_paused, entropy::private_seed},
     train::{
-        advice::recipe::report_duration,
+        advice::report_duration,
         config::{RunConfig, SpecArgsError},
         pipeline::fine_tuning::advice::exposure_note,
     },

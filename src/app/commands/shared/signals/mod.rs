@@ -2,7 +2,6 @@
 //!
 //! Rule: a signal that was ignored at start-up, as under `nohup`, stays ignored.
 
-mod node_locks;
 mod pause_file;
 #[cfg_attr(unix, path = "unix.rs")]
 #[cfg_attr(windows, path = "windows.rs")]

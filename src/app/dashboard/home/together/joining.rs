@@ -9,7 +9,7 @@ use crate::{
     data::counted,
     node::{
         JoinError, Network,
-        description::invitation::{Invitation, contributing_line, is_invitation},
+        description::{Invitation, contributing_line, is_invitation},
         invitation::Member,
         joining::{
             discovery::{Discovery, FoundRun},

@@ -8,7 +8,6 @@ pub(super) mod helper;
 pub(super) mod inviting;
 pub(super) mod joining;
 pub(super) mod open_invitation;
-pub(super) mod saved_invitation;
 mod watching;
 
 pub(crate) use inviting::reopen;

@@ -2,32 +2,39 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
+    fs,
     net::{IpAddr, SocketAddr},
+    path::PathBuf,
     sync::atomic::{AtomicUsize, Ordering},
-    time::{Duration, Instant},
+    time::{Duration, Instant, SystemTime},
 };
 
+use ffp2p_files::atomic_file::replace_private;
 use ffp2p_net::Config;
 use ffp2p_proto::NodeId;
 use parking_lot::{Mutex, RwLock};
+use serde::{Deserialize, Serialize};
 
-use super::saved_invitation::{CODE_LENGTH, SavedInvitation};
 use crate::{
     app::{
         awake::Awake,
         dashboard::home::{
             PageError,
-            access::is_same,
+            access::{PASSWORD_LENGTH, is_same},
+            error::failed,
             training::{Announced, Phase, Training, run_name},
         },
     },
     data::BackboneId,
-    node::description::invitation::contributing_line,
-    node::invitation::{
-        host::{ConnectedMember, Inviter},
-        states::{Class, HostState, MAX_ADDRESSES, Receipt, Round},
+    node::{
+        description::contributing_line,
+        invitation::{
+            host::{ConnectedMember, Inviter},
+            states::{Class, HostState, MAX_ADDRESSES, Receipt, Round},
+        },
     },
     project::{Kind, Project, ProjectError, Projects},
+    system::naming::random_text,
 };
 
 /// The longest wait for machines that fetch features.
@@ -318,4 +325,64 @@ pub(super) fn in_words(error: &ProjectError) -> String {
         return "the host could not do this; tell the host, and try again".to_owned();
     };
     text.clone()
+}
+
+// FOLDED: What opens an invitation again after a restart, under the same addresses.
+// FOLDED: Rule: it is on disk only until the user ends the invitation, and counts only for a day.
+
+/// Who starts ffp2p later than this has forgotten the invitation.
+const MAX_AGE: Duration = Duration::from_secs(24 * 3600);
+
+/// The letters of the address that people type.
+pub(super) const CODE_LENGTH: usize = 6;
+
+#[derive(Clone, Debug, Deserialize, Serialize)]
+pub(super) struct SavedInvitation {
+    pub(super) project_id: String,
+    /// The project's name when it began.
+    pub(super) project_name: String,
+    /// The end of the link.
+    pub(super) token: String,
+    /// The end of the short address, which leads to the link.
+    pub(super) code: String,
+    /// Whether guests see the score and may try the model.
+    pub(super) shows_model: bool,
+    began: SystemTime,
+}
+
+fn path(projects: &Projects) -> PathBuf {
+    projects.path().join(".invitation")
+}
+
+impl SavedInvitation {
+    pub(super) fn new(project: &Project) -> Result<Self, PageError> {
+        Ok(Self {
+            project_id: project.id(),
+            project_name: project.name().to_owned(),
+            token: random_text(PASSWORD_LENGTH).map_err(failed)?,
+            code: random_text(CODE_LENGTH).map_err(failed)?,
+            shows_model: true,
+            began: SystemTime::now(),
+        })
+    }
+
+    pub(super) fn load(projects: &Projects) -> Option<Self> {
+        let saved: Self = serde_json::from_slice(&fs::read(path(projects)).ok()?).ok()?;
+        let is_whole = saved.token.len() == PASSWORD_LENGTH && saved.code.len() == CODE_LENGTH;
+        (is_whole && saved.began.elapsed().is_ok_and(|age| age < MAX_AGE)).then_some(saved)
+    }
+
+    /// If that fails, the invitation only ends with ffp2p.
+    pub(super) fn save(&self, projects: &Projects) {
+        let json = serde_json::to_vec(self).unwrap_or_default();
+        if let Err(error) = replace_private(&path(projects), &json) {
+            tracing::warn!(%error, "the invitation will not outlive a restart");
+            forget(projects);
+        }
+    }
+}
+
+pub(in crate::app::dashboard::home) fn forget(projects: &Projects) {
+    // There may be none.
+    let _ = fs::remove_file(path(projects));
 }

@@ -1,23 +1,92 @@
-//! Notes before a new run: the recipe's choices, the limit on machines and the estimated duration.
+//! What a user is told about a new run: its settings, its time, and what else to try.
 
-use super::pixels::pixel_note;
+use super::{
+    bench,
+    config::RunConfig,
+    pipeline::{
+        fine_tuning::{advice::duration_note, cost::lora_seconds},
+        selection,
+    },
+    sim::{Change, helpful_changes, useful_machines},
+};
 use crate::{
+    backbone::{PixelCause, pixel_causes},
     data::{Cues, Data, SampleKind, counted, kind_of},
     events::{EventSink, Note, NoteKind, Stage, Topic, notes::note},
     ff::Objective,
-    spec::{ActivationKind, Placement, Run, Spec, SpecBuilder},
+    spec::{ActivationKind, Features, Placement, Run, Spec, SpecBuilder, default_feature_count},
     system::pool::Pool,
     text::duration,
-    train::{
-        bench,
-        config::RunConfig,
-        pipeline::{
-            fine_tuning::{advice::duration_note, cost::lora_seconds},
-            selection,
-        },
-        sim::{Change, helpful_changes, useful_machines},
-    },
 };
+
+// FOLDED: Says why a run trains on pixels, and how to get features instead.
+
+/// `None` unless the samples are pixels that might be photos.
+pub(crate) fn pixel_note(config: &RunConfig, data: &Data) -> Option<String> {
+    let are_digits = ["digits", "mnist"].contains(&data.kind());
+    if !data.are_images()
+        || data.sample_kind() == SampleKind::Photos
+        || data.shape().height == 1
+        || are_digits
+    {
+        return None;
+    }
+    let causes = pixel_causes(&config.settings, &config.reading, data);
+    let (why, way) = if config.init.is_some() {
+        ("the model of --init reads pixels".to_owned(), "start without --init".to_owned())
+    } else if causes.is_empty() {
+        (
+            "this run was begun on them".to_owned(),
+            format!("add --features {}", Features::for_photos()),
+        )
+    } else {
+        (causes.iter().map(why).collect::<Vec<_>>().join(", and "), way(&causes))
+    };
+    Some(format!(
+        "training on pixels, because {why}; to train on the features of a pretrained network, {way}"
+    ))
+}
+
+fn why(cause: &PixelCause) -> String {
+    match cause {
+        PixelCause::Setting(flag) => format!("{flag} means pixels"),
+        PixelCause::DenseLayers => "--layers begins with the number of pixels".to_owned(),
+        PixelCause::Federated => {
+            "the machines of --placement federated must choose alike".to_owned()
+        }
+        PixelCause::NoFolder => "only folder: data get features by default".to_owned(),
+        PixelCause::Small(side) => format!("the pictures are small ({side} pixels a side)"),
+        PixelCause::Drawings => "the pictures look like drawings on a plain background".to_owned(),
+    }
+}
+
+fn way(causes: &[PixelCause]) -> String {
+    let mut flags = Vec::new();
+    let mut steps = Vec::new();
+    let mut needs_asking = false;
+    for cause in causes {
+        match cause {
+            PixelCause::Setting(flag) => flags.push(flag.as_str()),
+            PixelCause::DenseLayers => {
+                steps.push(format!("begin --layers with {}", default_feature_count()))
+            }
+            PixelCause::Federated
+            | PixelCause::NoFolder
+            | PixelCause::Small(_)
+            | PixelCause::Drawings => needs_asking = true,
+        }
+    }
+    if !flags.is_empty() {
+        steps.push(format!("leave {} out of the command or spec file", flags.join(" ")));
+    }
+    if needs_asking {
+        let scope = if causes.contains(&PixelCause::Federated) { " on every machine" } else { "" };
+        steps.push(format!("add --features {}{scope}", Features::for_photos()));
+    }
+    steps.join(", and ")
+}
+
+// FOLDED: Notes before a new run: the recipe's choices, the limit on machines and the estimated duration.
 
 /// Timing a shorter run would delay it noticeably.
 const MIN_TIMED_STEPS: u64 = 20;
@@ -205,7 +274,6 @@ pub(crate) fn report_duration(sink: &mut dyn EventSink, run: &Run, threads: usiz
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::data::Data;
 
     #[test]
     fn the_machine_limit_names_a_flag_that_raises_it() {

@@ -2,25 +2,25 @@
 //!
 //! The two are timed alternately and the median counts, so a busy machine slows both alike.
 
-mod clock;
-mod critical_path;
-
-use std::time::{Duration, Instant};
+use std::{
+    collections::{BTreeMap, HashMap},
+    thread::ThreadId,
+    time::{Duration, Instant},
+};
 
 use ndarray::Array2;
+use parking_lot::Mutex;
 
+use super::schedule::Schedule;
 use crate::{
     data::BatchSizeError,
     ff::{
-        Activations, Batch, Inline, LayerInput, Network, NetworkSpec, Phase, Precision,
-        ProductBaseline, Shard, Workers, decode, encode,
+        Activations, Batch, Inline, LayerInput, Mark, Network, NetworkSpec, Phase, Precision,
+        ProductBaseline, Shard, Task, Workers, decode, encode,
     },
     model::scored_samples,
     spec::Run,
-    train::schedule::Schedule,
 };
-use clock::Clocked;
-use critical_path::CriticalPath;
 
 /// The minimum duration of one measurement.
 const TURN: Duration = Duration::from_millis(250);
@@ -268,4 +268,179 @@ pub fn peak_memory() -> Option<u64> {
     let line = status.lines().find_map(|line| line.strip_prefix("VmHWM:"))?;
     let kibibytes: u64 = line.trim().trim_end_matches(" kB").parse().ok()?;
     Some(kibibytes * 1024)
+}
+
+// FOLDED: A profiler for the phases of a step.
+// FOLDED: Each thread is timed separately between [`Mark`]s, so times are thread-seconds.
+
+/// The work of a thread: a layer's phase, once it is marked.
+type Work = (usize, Option<Phase>);
+
+/// Thread time by layer and phase.
+type Spent = BTreeMap<(usize, Phase), Duration>;
+
+/// Workers that time their threads.
+struct Clocked<'a> {
+    inner: &'a dyn Workers,
+    times: Mutex<Times>,
+}
+
+#[derive(Default)]
+struct Times {
+    now: HashMap<ThreadId, (Work, Instant)>,
+    spent: Spent,
+}
+
+impl Times {
+    /// Ends the work of this thread, and returns it.
+    fn end(&mut self) -> Work {
+        let Some((work, since)) = self.now.remove(&std::thread::current().id()) else {
+            return (0, None);
+        };
+        if let (layer, Some(phase)) = work {
+            *self.spent.entry((layer, phase)).or_default() += since.elapsed();
+        }
+        work
+    }
+
+    fn begin(&mut self, work: Work) {
+        self.now.insert(std::thread::current().id(), (work, Instant::now()));
+    }
+}
+
+impl<'a> Clocked<'a> {
+    fn new(inner: &'a dyn Workers) -> Self {
+        Self { inner, times: Mutex::default() }
+    }
+
+    /// The times up to now.
+    fn spent(&self) -> Spent {
+        let mut times = self.times.lock();
+        times.end();
+        times.spent.clone()
+    }
+}
+
+impl Workers for Clocked<'_> {
+    fn mark(&self, mark: Mark) {
+        let mut times = self.times.lock();
+        let (layer, _) = times.end();
+        times.begin(match mark {
+            Mark::Layer(layer) => (layer, None),
+            Mark::Phase(phase) => (layer, Some(phase)),
+        });
+    }
+
+    fn count(&self) -> usize {
+        self.inner.count()
+    }
+
+    fn run<'a>(&self, tasks: Vec<Task<'a>>) {
+        let work = self.times.lock().end();
+        let tasks = tasks.into_iter().map(|task| {
+            Box::new(move || {
+                self.times.lock().begin(work);
+                task();
+                self.times.lock().end();
+            }) as Task<'_>
+        });
+        self.inner.run(tasks.collect());
+        self.times.lock().begin(work);
+    }
+}
+
+// FOLDED: Predicts the time of a step on more threads than this machine has.
+// FOLDED: The step is split for that many, and its parts are timed one after another. Memory bandwidth and shared caches are
+// FOLDED: ignored, so the result is an upper bound on the speed.
+
+/// What waking threads and waiting for them is taken to cost.
+const FORK: Duration = Duration::from_micros(5);
+
+struct CriticalPath {
+    threads: usize,
+    state: Mutex<State>,
+}
+
+#[derive(Clone, Copy)]
+struct State {
+    /// The threads of the part that is running.
+    free: usize,
+    /// The predicted time at `since`.
+    time: Duration,
+    since: Instant,
+}
+
+impl CriticalPath {
+    fn new(threads: usize) -> Self {
+        Self {
+            threads,
+            state: Mutex::new(State { free: threads, time: Duration::ZERO, since: Instant::now() }),
+        }
+    }
+
+    /// The predicted time since it was made.
+    fn elapsed(&self) -> Duration {
+        let state = self.state.lock();
+        state.time + state.since.elapsed()
+    }
+
+    fn resume(&self, free: usize, time: Duration) {
+        *self.state.lock() = State { free, time, since: Instant::now() };
+    }
+}
+
+impl Workers for CriticalPath {
+    fn count(&self) -> usize {
+        self.threads
+    }
+
+    fn run<'a>(&self, tasks: Vec<Task<'a>>) {
+        let free = self.state.lock().free;
+        let lanes = free.min(tasks.len()).max(1);
+        let mut ends = vec![self.elapsed() + if lanes > 1 { FORK } else { Duration::ZERO }; lanes];
+        for task in tasks {
+            self.resume(free / lanes, ends[0]);
+            task();
+            ends[0] = self.elapsed();
+            ends.sort_unstable();
+        }
+        self.resume(free, ends[lanes - 1]);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::system::pool::Pool;
+
+    #[test]
+    fn time_is_attributed_to_each_threads_mark() {
+        for threads in [1, 3] {
+            let pool = Pool::new(threads);
+            let clock = Clocked::new(&pool);
+            clock.mark(Mark::Layer(2));
+            clock.mark(Mark::Phase(Phase::Forward));
+            let gradient = || clock.mark(Mark::Phase(Phase::Gradient));
+            clock.run((0..4).map(|_| Box::new(gradient) as Task<'_>).collect());
+            clock.mark(Mark::Phase(Phase::Head));
+            let spent: Vec<_> = clock.spent().into_keys().collect();
+            assert_eq!(spent, [(2, Phase::Forward), (2, Phase::Head), (2, Phase::Gradient)]);
+        }
+    }
+
+    const HOUR: u64 = 3600;
+
+    #[test]
+    fn parts_overlap_as_far_as_there_are_threads() {
+        for (threads, hours) in [(1, 12), (2, 6), (4, 4), (16, 3)] {
+            let path = &CriticalPath::new(threads);
+            let part = |hours: u64| {
+                Box::new(move || path.state.lock().time += Duration::from_secs(hours * HOUR))
+                    as Task<'_>
+            };
+            let nested = || Box::new(|| path.run([1, 2, 3].map(part).into())) as Task<'_>;
+            path.run(vec![nested(), nested()]);
+            assert_eq!(path.elapsed().as_secs() / HOUR, hours);
+        }
+    }
 }

@@ -18,7 +18,7 @@ use crate::{
     },
     spec::{Features, Run, Spec},
     train::{
-        advice::pixels::pixel_note,
+        advice::pixel_note,
         config::{RunConfig, SpecArgsError},
         sim::QuickModel,
     },
