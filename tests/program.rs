@@ -20,6 +20,7 @@ mod commands {
     mod machine;
     mod models;
     mod orientation;
+    mod pins;
     mod real_sizes;
     mod screens;
     mod stores;
