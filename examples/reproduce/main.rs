@@ -37,10 +37,10 @@ struct Args {
     #[arg(long, default_value = "examples/reproduce/runs.toml", value_name = "FILE")]
     runs: PathBuf,
     /// The results so far
-    #[arg(long, default_value = "docs/reference/results.csv", value_name = "FILE")]
+    #[arg(long, default_value = "docs/generated/results.csv", value_name = "FILE")]
     results: PathBuf,
     /// The page to write
-    #[arg(long, default_value = "docs/reference/RESULTS.md", value_name = "FILE")]
+    #[arg(long, default_value = "docs/generated/PUBLISHED.md", value_name = "FILE")]
     page: PathBuf,
     /// Data of a group, such as mnist=mnist:DIR
     #[arg(long, value_name = "GROUP=SET")]

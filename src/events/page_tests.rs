@@ -1,8 +1,8 @@
-//! Generates the tables of `docs/reference/WATCHING.md` from the types and their comments, and checks that the page is current.
+//! Generates the tables of `docs/generated/EVENTS.md` from the types and their comments, and checks that the page is current.
 
 use std::collections::BTreeMap;
 
-const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/docs/reference/WATCHING.md");
+const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/docs/generated/EVENTS.md");
 const BEGIN: &str = "<!-- Generated from src/events. -->\n";
 const END: &str = "\n<!-- End of the generated part. -->";
 

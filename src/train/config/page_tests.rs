@@ -1,10 +1,10 @@
-//! Generates the tables of `docs/reference/SETTINGS.md` from the flags, and checks that the page is current.
+//! Generates the tables of `docs/generated/FLAGS.md` from the flags, and checks that the page is current.
 
 use clap::{Arg, Args as _, Command};
 
 use super::{SpecFlags, tests::parse};
 
-const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/docs/reference/SETTINGS.md");
+const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/docs/generated/FLAGS.md");
 const BEGIN: &str = "<!-- Generated from src/spec/settings/table.rs. -->\n";
 const END: &str = "\n<!-- End of the generated part. -->";
 
