@@ -50,7 +50,7 @@ def reference_image(side):
 
 
 def vectors_of(network, processor, pictures):
-    """The features as floats, by photo and vector, and the scale of each vector (docs/reference/BACKBONE.md)."""
+    """The features as floats, by photo and vector, and the scale of each vector, as in `readout` of ffp2p-ff."""
     pixels = torch.tensor((np.stack(pictures) / 255 - processor.image_mean) / processor.image_std)
     family = network.config.model_type
     options = {} if family == "dinov2" else {"interpolate_pos_encoding": True}
