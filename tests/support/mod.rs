@@ -137,7 +137,8 @@ impl Node {
         command.stdout(Stdio::piped()).stderr(Stdio::inherit());
         let mut child = process::spawn(&mut command);
         let out = child.stdout.take().unwrap();
-        // A node stalls if nobody reads its output, so the queue has no bound. The test's time limit bounds it.
+        // A node stalls if nobody reads its output, so it must never wait for this queue.
+        #[expect(clippy::disallowed_methods, reason = "the test's time limit bounds it")]
         let (say, lines) = channel();
         std::thread::spawn(move || {
             for line in BufReader::new(out).lines().map_while(Result::ok) {
