@@ -18,7 +18,7 @@ pub enum Input {
     Wakeup,
     /// A peer of the same run can be reached.
     Connected(NodeId),
-    /// It cannot be reached any more.
+    /// A peer cannot be reached any more.
     Disconnected(NodeId),
     /// A message arrived; the shell has authenticated `from`.
     Received {
@@ -132,7 +132,7 @@ pub enum Input {
     Leave,
     /// The user wants this node to take no work until [`Input::Resume`]: hand over, and stay.
     Pause,
-    /// The end of [`Input::Pause`].
+    /// The user wants this paused node to take work again.
     Resume,
 }
 
@@ -148,7 +148,7 @@ pub struct Recomputed {
 /// Changes that lead from one checkpoint to a later one.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Parts {
-    /// Those of all branches of one chapter, in order.
+    /// The changes of all branches of one chapter, in order.
     Branches(Vec<Hash>),
     /// The means of consecutive chapters.
     Means(Vec<Hash>),
@@ -281,7 +281,7 @@ pub enum Output {
         /// the store.
         starts: Vec<Hash>,
     },
-    /// As [`Output::Audit`], for the first layer only.
+    /// Train the first layer of a chapter again, when there is time for it.
     Probe {
         /// The chapter.
         chapter: u64,

@@ -19,12 +19,7 @@ impl Ord for NodeId {
     /// The order of the bytes, without the call to `memcmp` that would dominate every table lookup.
     #[inline]
     fn cmp(&self, other: &Self) -> Ordering {
-        let halves = |id: &Self| {
-            let number =
-                |half: Option<&[u8; 16]>| half.map_or(0, |bytes| u128::from_be_bytes(*bytes));
-            (number(id.0.first_chunk()), number(id.0.last_chunk()))
-        };
-        halves(self).cmp(&halves(other))
+        self.halves().cmp(&other.halves())
     }
 }
 
@@ -52,6 +47,14 @@ impl NodeId {
     /// All 64 hexadecimal digits.
     pub fn to_hex(self) -> String {
         Hash(self.0).to_string()
+    }
+
+    #[inline]
+    fn halves(&self) -> (u128, u128) {
+        (
+            self.0.first_chunk().map_or(0, |half| u128::from_be_bytes(*half)),
+            self.0.last_chunk().map_or(0, |half| u128::from_be_bytes(*half)),
+        )
     }
 }
 

@@ -283,7 +283,7 @@ pub struct Span {
     pub shard: ShardId,
     /// First chapter, or branch.
     pub first: u64,
-    /// Last one.
+    /// Last chapter, or branch.
     pub last: u64,
     /// The peer that trained them.
     pub by: NodeId,
@@ -356,8 +356,8 @@ impl Message {
     /// Asks peers that have fallen silent for a heartbeat.
     #[doc(hidden)]
     pub fn call(peers: &[NodeId]) -> Self {
-        let span = |by: &NodeId| Span { shard: CALL_SHARD, first: 0, last: 0, by: *by };
-        Self::Provenance(peers.iter().map(span).collect())
+        let spans = peers.iter().map(|&by| Span { shard: CALL_SHARD, first: 0, last: 0, by });
+        Self::Provenance(spans.collect())
     }
 
     /// The peers that it calls, if it is a call.
@@ -397,20 +397,18 @@ impl Message {
 
     /// Bytes of the largest blob that it offers; 0 if it offers none.
     pub fn largest_blob(&self) -> u64 {
-        let checkpoints =
-            |list: &[Checkpoint]| list.iter().map(|checkpoint| checkpoint.blob.size).max();
-        let changes = |list: &[Change]| list.iter().map(|change| change.blob.size).max();
         let largest = match self {
             Self::Heartbeat(beat) => {
                 let held = beat.held.iter().filter(|held| held.shard != Heartbeat::FIT_SHARD);
-                held.map(|held| held.blob.size).max().max(changes(&beat.changes))
+                let changes = beat.changes.iter().map(|change| change.blob.size);
+                held.map(|held| held.blob.size).chain(changes).max()
             }
-            Self::Checkpoints(list) => checkpoints(list),
-            Self::Changes(list) => changes(list),
+            Self::Checkpoints(list) => list.iter().map(|checkpoint| checkpoint.blob.size).max(),
+            Self::Changes(list) => list.iter().map(|change| change.blob.size).max(),
             Self::Merged { checkpoint, mean } => Some(checkpoint.blob.size.max(mean.blob.size)),
             Self::Announce(list) => list.iter().map(|batch| batch.blob.size).max(),
-            Self::Corrected(correction) => {
-                checkpoints(&correction.starts).max(checkpoints(&correction.ends))
+            Self::Corrected(Correction { starts, ends, .. }) => {
+                starts.iter().chain(ends).map(|checkpoint| checkpoint.blob.size).max()
             }
             Self::Leases(_)
             | Self::Score(_)

@@ -30,7 +30,7 @@ pub(crate) enum Signal {
     FalseChange(Hash),
     /// The trainer made a batch for the shard's readers.
     MadeBatch(Batch),
-    /// A job has ended its shard: those below need not wait for it.
+    /// A job has ended its shard, so the shards below need not wait for it.
     Ended(ShardId),
     /// A job restarted or closed, so its readers will be fed again.
     Restarted(ShardId),
@@ -54,15 +54,15 @@ pub(crate) enum Signal {
     Corrupt(Hash),
     /// A peer sent an undecodable batch.
     FalseBatch(NodeId),
-    /// That peer has a second result of that chapter.
+    /// A peer has a second result of a chapter.
     Disputed(u64, NodeId),
-    /// An unverified peer's result for that shard and chapter was accepted.
+    /// An unverified peer's result for a shard and chapter was accepted.
     Unverified(NodeId, ShardId, u64),
     /// Whether a peer's work was right when it was recomputed.
     Verdict(NodeId, bool),
     /// A peer's first result was right when it was recomputed here.
     Attested(Attestation),
-    /// These are the true ends of a chapter.
+    /// An audit found the true ends of a chapter.
     Recomputed(Vec<Checkpoint>),
     /// An audit here found a false chapter.
     Corrected(Correction),
@@ -115,7 +115,7 @@ impl Outbox {
         self.push(Output::Broadcast(message));
     }
 
-    /// `to` may be this peer.
+    /// Sends a message to one peer, which may be this one.
     pub(crate) fn send(&mut self, to: NodeId, message: Message) {
         if to == self.me {
             self.inbox.push(message);
@@ -138,6 +138,12 @@ impl Outbox {
         *self.references.entry(hash).or_default() += 1;
     }
 
+    pub(crate) fn hold_all(&mut self, hashes: impl IntoIterator<Item = Hash>) {
+        for hash in hashes {
+            self.hold(hash);
+        }
+    }
+
     /// Removes a reference; the last one drops the blob.
     pub(crate) fn release(&mut self, hash: Hash) {
         let Some(count) = self.references.get_mut(&hash) else { return };
@@ -149,7 +155,9 @@ impl Outbox {
     }
 
     pub(crate) fn release_all(&mut self, hashes: impl IntoIterator<Item = Hash>) {
-        hashes.into_iter().for_each(|hash| self.release(hash));
+        for hash in hashes {
+            self.release(hash);
+        }
     }
 
     pub(crate) fn holds(&self, hash: Hash) -> bool {

@@ -78,14 +78,16 @@ impl Snapshot {
 /// The latest complete set of checkpoints.
 fn furthest(known: &Known) -> Vec<(Checkpoint, Vec<NodeId>)> {
     let all = known.checkpoints();
-    let at = |step: u64| {
-        let one = |shard| {
-            let entry = all.at(shard, step)?;
-            Some((entry.checkpoint, entry.holders.iter().copied().collect()))
-        };
-        known.plan().model_shards().map(one).collect::<Option<Vec<_>>>()
-    };
-    all.of(ShardId(0)).rev().find_map(|entry| at(entry.checkpoint.step)).unwrap_or_default()
+    all.of(ShardId(0))
+        .rev()
+        .find_map(|first| {
+            let entries = known.plan().model_shards().map(|shard| {
+                let entry = all.at(shard, first.checkpoint.step)?;
+                Some((entry.checkpoint, entry.holders.iter().copied().collect()))
+            });
+            entries.collect()
+        })
+        .unwrap_or_default()
 }
 
 impl ShardView {
@@ -93,9 +95,10 @@ impl ShardView {
         let latest = known.checkpoints().latest(shard);
         let checkpoint = latest.map(|entry| (entry.checkpoint.step, entry.holders.len()));
         let kept = checkpoint.map_or(0, |(step, _)| step);
-        let task = match known.plan().is_by_chapter() {
-            true => Task::chapter(known.plan().chapter_of(kept)),
-            false => Task::Shard(shard),
+        let task = if known.plan().is_by_chapter() {
+            Task::chapter(known.plan().chapter_of(kept))
+        } else {
+            Task::Shard(shard)
         };
         let lease = known.leases().get(task);
         Self {

@@ -21,8 +21,10 @@ impl<K> Default for Turns<K> {
 impl<K: Ord + Copy> Turns<K> {
     /// Sets the waiting work. New pieces start at place 0; the others keep their turn.
     pub(crate) fn track(&mut self, waiting: impl IntoIterator<Item = K>, now: Time) {
-        let since = |work| (work, self.0.get(&work).copied().unwrap_or(now));
-        self.0 = waiting.into_iter().map(since).collect();
+        self.0 = waiting
+            .into_iter()
+            .map(|work| (work, self.0.get(&work).copied().unwrap_or(now)))
+            .collect();
     }
 
     pub(crate) fn waiting(&self) -> impl Iterator<Item = K> + '_ {

@@ -113,10 +113,12 @@ impl Case {
         if self.trusts_own(known) {
             self.own.gather(self.chapter, known, out);
         }
-        let start = known.plan().chapter_start(self.chapter);
-        let shards = known.plan().model_shards().filter(|_| !self.has_own_starts);
-        for entry in shards.filter_map(|shard| known.checkpoints().at(shard, start)) {
-            is_new |= self.starts.set(entry.checkpoint, entry.holders.iter().copied(), out);
+        if !self.has_own_starts {
+            let start = known.plan().chapter_start(self.chapter);
+            for shard in known.plan().model_shards() {
+                let Some(entry) = known.checkpoints().at(shard, start) else { continue };
+                is_new |= self.starts.set(entry.checkpoint, entry.holders.iter().copied(), out);
+            }
         }
         if is_new {
             self.since = known.now();
@@ -165,7 +167,8 @@ impl Case {
         shard_count(self.needs_all_layers(known), known)
     }
 
-    /// Suspects that wait for their witnesses count too: their starts may be gone when the turn comes here.
+    /// The missing starts, each with a peer to ask. Suspects that wait for their witnesses count too: their starts may be
+    /// gone when the turn comes here.
     pub(super) fn sources(&self, known: &Known) -> Vec<(BlobRef, NodeId)> {
         self.starts.sources(self.shards(known), known)
     }
@@ -193,29 +196,33 @@ impl Case {
 
     /// Whether all branches are to be recomputed, can be, and have something to be compared with.
     fn is_chapter_ready(&self, known: &Known) -> bool {
-        let needs_chapter = |suspect: &Suspect| suspect.is_due && suspect.branch.is_none();
-        if !self.is_whole && self.claim.is_none() && !self.suspects.values().any(needs_chapter) {
+        let needs_chapter =
+            self.suspects.values().any(|suspect| suspect.is_due && suspect.branch.is_none());
+        if !self.is_whole && self.claim.is_none() && !needs_chapter {
             return false;
         }
-        let is_stalled = || known.now().since(self.since) >= STALLED_MS || self.is_past(known);
+
+        let is_stalled = known.now().since(self.since) >= STALLED_MS || self.is_past(known);
         // A chapter that this peer missed still yields the start of the next one.
-        let is_missed = || known.checks_all() && self.is_past(known);
+        let is_missed = known.checks_all() && self.is_past(known);
         let is_due = self.is_refuted
             || self.claim.is_some()
             || self.leads_to.is_some()
             || self.announced.has_ends(self.shards(known))
-            || (self.has_due_suspects() && is_stalled())
-            || is_missed();
+            || (self.has_due_suspects() && is_stalled)
+            || is_missed;
         is_due && self.has_starts(known)
     }
 
     /// A suspect whose branch falls to this peer, and whose starts are here. Other peers wait for the assigned ones.
     fn ready_branch(&self, known: &Known) -> Option<(NodeId, Suspect)> {
+        if self.is_refuted {
+            return None;
+        }
         let ready = self.suspects.iter().filter(|(_, suspect)| {
             let shards = shard_count(suspect.is_above_first_layer(known), known);
             suspect.is_due && suspect.branch.is_some() && self.has_lowest_starts(shards)
         });
-        let ready = ready.filter(|_| !self.is_refuted);
         let (peer, suspect) = ready.min_by_key(|(_, suspect)| !suspect.is_assigned)?;
         Some((*peer, *suspect))
     }
@@ -245,7 +252,7 @@ impl Case {
         let has_expired = self.has_expired(known);
         self.suspects.retain(|&peer, suspect| {
             let is_probed = self.probed.is_some_and(|(probed, _)| probed == peer);
-            if is_probed || suspect.is_assigned && !has_expired || known.has_failed(peer) {
+            if is_probed || (suspect.is_assigned && !has_expired) || known.has_failed(peer) {
                 return true;
             }
             let is_cleared =
@@ -272,8 +279,8 @@ impl Case {
 
     /// Whether a verdict on an unverified peer can be expected.
     pub(super) fn is_probing(&self, known: &Known) -> bool {
-        let is_alive = || self.has_starts(known) || known.now().since(self.since) < FETCHING_MS;
-        !self.suspects.is_empty() && is_alive()
+        !self.suspects.is_empty()
+            && (self.has_starts(known) || known.now().since(self.since) < FETCHING_MS)
     }
 
     /// Whether it has no claim or dispute, and no suspect that falls to this peer.
@@ -310,11 +317,12 @@ impl Case {
         let step = known.plan().chapter_start(self.chapter + 1);
         let by = known.me();
         let basis = known.corrections().basis(step);
-        let checkpoint = |(shard, blob): (_, &BlobRef)| {
+        let ends = known.plan().model_shards().zip(&made.ends);
+        ends.map(|(shard, &blob)| {
             let loss_micro = self.announced.loss_micro(shard);
-            Checkpoint { shard, step, blob: *blob, by, loss_micro, basis, from: 0 }
-        };
-        known.plan().model_shards().zip(&made.ends).map(checkpoint).collect()
+            Checkpoint { shard, step, blob, by, loss_micro, basis, from: 0 }
+        })
+        .collect()
     }
 
     /// Whether the starts are consistent with everything that this peer has accepted.
@@ -370,17 +378,18 @@ impl Case {
             shards => made.changes.chunks(shards).nth(branch.into()).unwrap_or_default(),
         };
         let wrong = self.announced.wrong_in_branch(branch, changes);
-        let attestation = suspect.attestation(peer, self.chapter);
-        let is_right = |said: &Attestation| changes.get(said.shard.index()) == Some(&said.hash);
-        let Some(attestation) = attestation.filter(|said| wrong.is_empty() && is_right(said))
-        else {
-            fail_makers(&wrong, known, out);
-            return self.refute(known);
-        };
-        self.suspects.remove(&peer);
-        out.signal(Signal::Verdict(peer, true));
-        out.signal(Signal::Attested(attestation));
-        Verdict::Right
+        if wrong.is_empty()
+            && let Some(attestation) = suspect.attestation(peer, self.chapter)
+            && changes.get(attestation.shard.index()) == Some(&attestation.hash)
+        {
+            self.suspects.remove(&peer);
+            out.signal(Signal::Verdict(peer, true));
+            out.signal(Signal::Attested(attestation));
+            return Verdict::Right;
+        }
+
+        fail_makers(&wrong, known, out);
+        self.refute(known)
     }
 
     /// A probe has found a difference, which only the whole chapter can correct.
@@ -396,6 +405,7 @@ impl Case {
         let ends = self.checkpoints(made, known);
         let is_wrong =
             !found.wrong.is_empty() || !ends.iter().all(|end| known.corrections().agrees(end));
+
         // An accusation rests on nothing but what was computed for it.
         if !self.skipped.is_empty() && (is_wrong || !self.trusts_own(known)) {
             self.is_disputed = true;
@@ -406,6 +416,7 @@ impl Case {
         if is_wrong && !self.is_whole {
             return self.refute(known);
         }
+
         for &peer in &found.right {
             if found.wrong.iter().all(|receipt| receipt.by != peer) {
                 out.signal(Signal::Verdict(peer, true));
@@ -415,6 +426,7 @@ impl Case {
             self.correct(made, found.wrong.first(), known, out);
             return Verdict::Wrong;
         }
+
         for (&peer, suspect) in self.suspects.iter().filter(|(peer, _)| found.right.contains(peer))
         {
             if let Some(attestation) = suspect.attestation(peer, self.chapter) {
@@ -430,6 +442,7 @@ impl Case {
         if !known.corrections().has_room(chapter) {
             return out.notify(Notice::Uncorrected { chapter });
         }
+
         // Only its own announcement counts against a peer.
         let cause = cause.filter(|receipt| receipt.by == receipt.announcer);
         let against = cause
@@ -438,10 +451,11 @@ impl Case {
         if let (Some(cause), None) = (cause, against) {
             out.signal(Signal::Doubtful(cause.by));
         }
+
         // The starts stay held, so that others can recompute the chapter.
         let starts = self.starts.held(usize::MAX);
         let ends = self.checkpoints(made, known);
-        starts.iter().chain(&ends).for_each(|checkpoint| out.hold(checkpoint.blob.hash));
+        out.hold_all(starts.iter().chain(&ends).map(|checkpoint| checkpoint.blob.hash));
         out.signal(Signal::Corrected(Correction { chapter, starts, ends, against }));
     }
 }
@@ -451,7 +465,7 @@ fn shard_count(has_all_layers: bool, known: &Known) -> usize {
     if has_all_layers { known.plan().shard_count() } else { known.plan().shards_of(0).len() }
 }
 
-/// A verified peer may have trained from a false start, so it is only doubted.
+/// Reports the unverified makers of false results. A verified peer may have trained from a false start, so it is only doubted.
 fn fail_makers(wrong: &[Receipt], known: &Known, out: &mut Outbox) {
     for receipt in wrong {
         if receipt.by == receipt.announcer && !known.is_verified(receipt.by) {

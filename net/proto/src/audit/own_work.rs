@@ -32,21 +32,22 @@ impl OwnWork {
 
     /// The branches that are complete in the lowest `shards` shards.
     pub(super) fn branches(&self, shards: usize, starts: &Starts) -> Vec<(u16, Vec<Hash>)> {
-        let whole = |&(branch, first): &(u16, ShardId)| {
-            let hash = |shard| {
-                let change = self.0.get(&(branch, shard))?;
-                (change.from == starts.digest(shard)).then_some(change.blob.hash)
-            };
-            let hashes: Option<Vec<Hash>> = (0..shards as u16).map(ShardId).map(hash).collect();
-            Some((branch, hashes.filter(|_| first == ShardId(0))?))
-        };
-        self.0.keys().filter_map(whole).collect()
+        let branches = self.0.keys().filter(|(_, shard)| *shard == ShardId(0));
+        branches
+            .filter_map(|&(branch, _)| {
+                let hashes = (0..shards as u16).map(ShardId).map(|shard| {
+                    let change = self.0.get(&(branch, shard))?;
+                    (change.from == starts.digest(shard)).then_some(change.blob.hash)
+                });
+                Some((branch, hashes.collect::<Option<_>>()?))
+            })
+            .collect()
     }
 
     pub(super) fn lost(&mut self, hash: Hash, out: &mut Outbox) {
         let before = self.0.len();
         self.0.retain(|_, change| change.blob.hash != hash);
-        (self.0.len()..before).for_each(|_| out.release(hash));
+        out.release_all(std::iter::repeat_n(hash, before - self.0.len()));
     }
 
     pub(super) fn release(self, out: &mut Outbox) {

@@ -71,7 +71,9 @@ impl Receipts {
         let versions = self.0.entry((part, receipt.shard)).or_default();
         let is_new = versions.len() < MAX_VERSIONS
             && versions.iter().all(|version| version.hash != receipt.hash);
-        versions.extend(is_new.then_some(receipt));
+        if is_new {
+            versions.push(receipt);
+        }
         is_new
     }
 
@@ -124,7 +126,7 @@ impl Receipts {
                     found.wrong.push(*receipt);
                 } else if *part != Part::End
                     || made.changes.is_empty()
-                    || receipt.from != 0 && !has_branches
+                    || (receipt.from != 0 && !has_branches)
                 {
                     found.right.insert(receipt.by);
                 }

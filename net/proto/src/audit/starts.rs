@@ -17,7 +17,7 @@ struct Start {
     holders: BTreeSet<NodeId>,
 }
 
-/// By shard; empty for the first chapter.
+/// The start of each shard; empty for the first chapter.
 #[derive(Debug, Default)]
 pub(super) struct Starts(BTreeMap<ShardId, Start>);
 
@@ -32,11 +32,15 @@ impl Starts {
         let Checkpoint { shard, blob, .. } = checkpoint;
         // By hash alone: a false size must not release the bytes.
         let is_new = self.0.get(&shard).is_none_or(|start| start.checkpoint.blob.hash != blob.hash);
-        if is_new && let Some(old) = self.0.remove(&shard).filter(|old| old.is_held) {
+        if is_new
+            && let Some(old) = self.0.remove(&shard)
+            && old.is_held
+        {
             out.release(old.checkpoint.blob.hash);
         }
-        let new = || Start { checkpoint, is_held: false, holders: BTreeSet::new() };
-        let known = &mut self.0.entry(shard).or_insert_with(new).holders;
+
+        let new = Start { checkpoint, is_held: false, holders: BTreeSet::new() };
+        let known = &mut self.0.entry(shard).or_insert(new).holders;
         if known.len() >= MAX_MEMBERS {
             known.clear();
         }
@@ -56,7 +60,7 @@ impl Starts {
         self.lowest(shards).filter(|start| start.is_held).map(|start| start.checkpoint).collect()
     }
 
-    /// The missing ones, each with a peer to ask.
+    /// The missing starts of the lowest `shards` shards, each with a peer to ask.
     pub(super) fn sources(&self, shards: usize, known: &Known) -> Vec<(BlobRef, NodeId)> {
         let missing = self.lowest(shards).filter(|start| !start.is_held);
         missing.filter_map(|start| known.source(start.checkpoint.blob, &start.holders)).collect()
@@ -98,11 +102,12 @@ impl Starts {
 
     /// The digest of the starts of `shard` and of the shards below it.
     pub(super) fn digest(&self, shard: ShardId) -> u64 {
-        let start = |at: u16| self.0.get(&ShardId(at)).map(|start| start.checkpoint.blob.hash);
-        (0..=shard.0).fold(0, |before, at| parents_digest(before, start(at)))
+        (0..=shard.0).fold(0, |before, at| {
+            parents_digest(before, self.0.get(&ShardId(at)).map(|start| start.checkpoint.blob.hash))
+        })
     }
 
     pub(super) fn release(self, out: &mut Outbox) {
-        self.held(usize::MAX).iter().for_each(|start| out.release(start.blob.hash));
+        out.release_all(self.held(usize::MAX).iter().map(|start| start.blob.hash));
     }
 }

@@ -13,7 +13,8 @@ use crate::known::Known;
 use crate::turn::place;
 use crate::{Hash, NodeId, ShardId, Time};
 
-/// One would do among honest peers. The second keeps the chain whole if one leaves, and finds a lie that the first has attested.
+/// The witnesses of each peer. One would do among honest peers. The second keeps the chain whole if one leaves, and
+/// finds a lie that the first has attested.
 const WITNESSES: u64 = 2;
 
 /// After this many missed turns, every peer recomputes the result itself.
@@ -41,9 +42,8 @@ impl Suspect {
     /// The result of `peer` that has just been accepted in this cell.
     pub(super) fn new(peer: NodeId, shard: ShardId, chapter: u64, known: &Known) -> Self {
         let plan = known.plan();
-        let changes = (0..plan.branches_of(chapter))
-            .filter_map(|branch| known.changes().at(chapter, shard, Some(branch)));
-        let change = changes.map(|entry| entry.change).find(|change| change.by == peer);
+        let mut changes = known.branch_changes(chapter, shard).map(|entry| entry.change);
+        let change = changes.find(|change| change.by == peer);
         let end = known.checkpoints().at(shard, plan.chapter_start(chapter + 1));
         let blob = change.map(|change| change.blob).or(end.map(|entry| entry.checkpoint.blob));
         let is_assigned = Ring::of(known).place(peer) < WITNESSES;
@@ -132,17 +132,15 @@ impl Ring {
         let workers = known.workers().map(|(id, _)| id);
         Self {
             others: workers.filter(|id| trains(id) && !known.has_failed(*id)).collect(),
-            me: Some(known.me()).filter(trains),
+            me: trains(&known.me()).then_some(known.me()),
         }
     }
 
     /// This peer's place among the witnesses of `peer`.
     pub(super) fn place(&self, peer: NodeId) -> u64 {
         let others = self.others.iter().filter(|id| **id != peer);
-        let backwards = |id: NodeId| (id > peer, Reverse(id));
-        match self.me {
-            Some(me) => place(backwards(me), others.map(|id| backwards(*id))),
-            None => others.count() as u64,
-        }
+        let Some(me) = self.me else { return others.count() as u64 };
+        // The order goes backwards around the ring from `peer`.
+        place((me > peer, Reverse(me)), others.map(|&id| (id > peer, Reverse(id))))
     }
 }

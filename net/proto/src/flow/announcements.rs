@@ -30,6 +30,7 @@ impl Announcer {
         let (later, due): (Vec<Batch>, Vec<Batch>) =
             made.into_iter().partition(|batch| makes_sibling(batch, known));
         self.unannounced = later;
+
         let mut told: BTreeMap<NodeId, Vec<Batch>> = BTreeMap::new();
         for batch in due.into_iter().filter(|batch| self.batches.holds(batch)) {
             let readers = known.plan().readers(batch.shard).into_iter();
@@ -39,6 +40,7 @@ impl Announcer {
                 told.entry(owner).or_default().push(batch);
             }
         }
+
         for (reader, batches) in told {
             announce(reader, &batches, out);
         }
@@ -59,9 +61,10 @@ impl Announcer {
         steps: &Range<u64>,
         out: &mut Outbox,
     ) {
-        let held =
-            |&shard: &ShardId| self.batches.of(shard, steps.clone()).take(MAX_BATCHES_PER_MESSAGE);
-        let mut batches: Vec<Batch> = shards.iter().flat_map(held).collect();
+        let held = shards
+            .iter()
+            .flat_map(|&shard| self.batches.of(shard, steps.clone()).take(MAX_BATCHES_PER_MESSAGE));
+        let mut batches: Vec<Batch> = held.collect();
         batches.sort_by_key(|batch| batch.step);
         announce(from, &batches, out);
     }

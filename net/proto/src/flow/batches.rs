@@ -41,17 +41,17 @@ impl Batches {
 
     /// The unbroken runs of steps, by shard.
     pub(super) fn runs(&self) -> BTreeMap<ShardId, Vec<Range<u64>>> {
-        let runs = |batches: &BTreeMap<u64, BlobRef>| {
-            let mut runs: Vec<Range<u64>> = Vec::new();
+        let mut by_shard = BTreeMap::new();
+        for (&shard, batches) in &self.made {
+            let runs: &mut Vec<Range<u64>> = by_shard.entry(shard).or_default();
             for &step in batches.keys() {
                 match runs.last_mut() {
                     Some(run) if run.end == step => run.end = step + 1,
                     _ => runs.push(step..step + 1),
                 }
             }
-            runs
-        };
-        self.made.iter().map(|(&shard, batches)| (shard, runs(batches))).collect()
+        }
+        by_shard
     }
 
     pub(super) fn bytes(&self) -> u64 {
@@ -64,6 +64,7 @@ impl Batches {
         if self.made.is_empty() {
             return false;
         }
+
         let before = self.bytes;
         let plan = known.plan();
         let config = known.config();
@@ -72,6 +73,7 @@ impl Batches {
         let mut excess = kept.saturating_sub(config.batch_bytes);
         // More would only serve a reader that takes no checkpoints.
         let most = config.window.saturating_add(3 * plan.chapter_steps);
+
         for (&shard, batches) in &mut self.made {
             let readers = plan.readers(shard);
             let safe = readers.iter().map(|reader| needed[reader.index()]).min();

@@ -46,12 +46,10 @@ impl FlowControl {
     pub(crate) fn settle(&mut self, known: &Known, out: &mut Outbox) {
         let own = known.own();
         self.readers.retain(|shard, _| own.job(*shard).is_some());
-        let jobs: Vec<JobStatus> =
-            own.jobs().filter(|job| job.task.shard().is_some()).copied().collect();
-        for job in &jobs {
+        for job in own.shard_jobs() {
             self.note_lacks(job, known, out);
         }
-        for job in jobs.iter().filter(|job| known.plan().layer(job.shard) > 0) {
+        for job in own.shard_jobs().filter(|job| known.plan().layer(job.shard) > 0) {
             if job.is_ready() && self.is_due(job, known) {
                 let request = Request { at: known.now(), from: job.next, load: job.load };
                 if let Some(reader) = self.readers.get_mut(&job.shard) {
@@ -71,12 +69,15 @@ impl FlowControl {
         let reader = self.readers.entry(job.shard);
         let reader =
             reader.or_insert(Reader { request: None, lacks_since: now, lacks_at_step: job.next });
+
         if can_continue || reader.lacks_at_step != job.next {
             reader.lacks_since = now;
             reader.lacks_at_step = job.next;
         }
         if now.since(reader.lacks_since) >= LONG_PATIENCE * known.config().retry_ms {
-            missing.iter().for_each(|input| out.signal(Signal::Undelivered(*input, job.next)));
+            for input in missing {
+                out.signal(Signal::Undelivered(*input, job.next));
+            }
         }
     }
 
@@ -85,13 +86,12 @@ impl FlowControl {
         let config = known.config();
         let stride = (config.window / 4).clamp(1, MAX_BATCHES_PER_MESSAGE as u64 / 2);
         let request = self.readers.get(&job.shard).and_then(|reader| reader.request);
-        let Some(Request { at, from, .. }) = request.filter(|request| request.load == job.load)
-        else {
-            return true;
-        };
+        let Some(Request { at, from, load }) = request else { return true };
         let lacks =
             known.own().jobs.missing.get(&job.shard).is_some_and(|shards| !shards.is_empty());
-        job.next >= from + stride || (lacks && known.now().since(at) >= config.retry_ms)
+        load != job.load
+            || job.next >= from + stride
+            || (lacks && known.now().since(at) >= config.retry_ms)
     }
 
     /// Tells the peers that can feed `reader` that it has done `from` steps.
@@ -112,6 +112,7 @@ impl FlowControl {
                 asked.entry(feeder).or_default().push(shard);
             }
         }
+
         for (feeder, shards) in asked {
             self.requests += 1;
             let seq = self.requests;

@@ -6,7 +6,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::flow_control::LONG_PATIENCE;
 use crate::known::Known;
-use crate::known::own::JobStatus;
 use crate::outbox::{Outbox, Signal};
 use crate::{ShardId, Time};
 
@@ -38,17 +37,22 @@ impl Starvation {
             // The table may be valid although it was refused here.
             out.signal(Signal::Retry(feedback));
         }
+
         let edge = (feedback, ShardId(0));
         let done = match known.own().job(feedback) {
             Some(job) if job.is_ready() => job.done,
             None if known.owner(feedback) == Some(known.me()) => known.plan().steps,
             _ => 0,
         };
-        let lost = known.tables_needed().find(|step| !known.holds(feedback, *step));
-        let Some(step) = lost.filter(|step| *step <= done) else {
+        let lost = known
+            .tables_needed()
+            .find(|step| !known.holds(feedback, *step))
+            .filter(|step| *step <= done);
+        let Some(step) = lost else {
             self.lacking.remove(&edge);
             return;
         };
+
         let now = known.now();
         let wait = self.lacking.entry(edge).or_insert(Wait { since: now, step });
         if wait.step != step {
@@ -77,6 +81,7 @@ impl Starvation {
             self.lacking.remove(&edge);
             return;
         }
+
         let now = known.now();
         let wait = self.lacking.entry(edge).or_insert(Wait { since: now, step: from });
         if is_covered && wait.step != from {
@@ -104,17 +109,17 @@ impl Starvation {
 fn lacks_a_table(known: &Known) -> bool {
     let patience = PATIENCE * known.config().retry_ms;
     let own = known.own();
-    let is_long = |job: &&JobStatus| {
+    own.shard_jobs().any(|job| {
         let since = own.lacking.get(&job.shard);
-        since.is_some_and(|since| known.now().since(*since) >= patience)
-    };
-    let shards = own.jobs().filter(|job| job.task.shard().is_some() && job.is_ready());
-    shards.filter(is_long).any(|job| known.lacks_table(job.shard, job.next))
+        let is_long = since.is_some_and(|since| known.now().since(*since) >= patience);
+        job.is_ready() && is_long && known.lacks_table(job.shard, job.next)
+    })
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::known::own::JobStatus;
     use crate::known::own::Phase;
     use crate::testing::{
         A, B, ME, Scene, chain, checkpoint, heartbeat, job, run_of, shard_lease, with_feedback,

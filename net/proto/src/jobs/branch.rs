@@ -49,9 +49,12 @@ fn steps(job: &Job, known: &Known) -> Range<u64> {
 /// whether a shard is left.
 pub(super) fn skip(job: &mut Job, known: &Known) -> bool {
     let start = known.plan().chapter_start(chapter(job.status.task));
-    let beyond = |shard: &ShardId| start >= known.plan().end(*shard) || known.start(*shard) > start;
     let from = job.status.shard.index();
-    let next = known.plan().shards().skip(from).find(|shard| !beyond(shard));
+    let next = known
+        .plan()
+        .shards()
+        .skip(from)
+        .find(|&shard| start < known.plan().end(shard) && known.start(shard) <= start);
     job.status.shard = next.unwrap_or(job.status.shard);
     next.is_some()
 }
@@ -93,7 +96,7 @@ pub(super) fn reads(job: &Job, step: u64, known: &Known) -> Option<Vec<Hash>> {
     sources.map(|source| made.get(source, step)).collect()
 }
 
-/// Returns false if another peer's checkpoint wins, since the shards above must read from that one.
+/// Records a trained step. Returns false if another peer's checkpoint wins, since the shards above must read from that one.
 pub(super) fn trained(
     job: &mut Job,
     step: u64,
@@ -106,15 +109,14 @@ pub(super) fn trained(
     if let Some(blob) = batch {
         put(job, step, blob, out);
     }
-    if let Some(made) = checkpoint
-        && known.plan().merges(job.status.shard)
-    {
-        changed(job, made, known, out);
-    } else if let Some(made) = checkpoint
-        && !job.made(step, made, known, out)
-    {
-        return false;
+    if let Some(made) = checkpoint {
+        if known.plan().merges(job.status.shard) {
+            changed(job, made, known, out);
+        } else if !job.made(step, made, known, out) {
+            return false;
+        }
     }
+
     if !known.plan().is_refreshed(job.status.shard) {
         finish_step(job, step, known, out);
     }
@@ -185,10 +187,12 @@ fn next_shard(job: &mut Job, known: &Known, out: &mut Outbox) {
     out.push(Output::Unload { shard });
 }
 
-/// Only a table can be invalid, because the branch made its other inputs itself.
+/// The trainer refused a step. Only a table can be invalid, because the branch made its other inputs itself.
 pub(super) fn refused(job: &Job, bad: Option<Hash>, known: &Known, out: &mut Outbox) {
-    let table = job.table.filter(|table| bad == Some(table.hash));
-    if let (Some(feedback), Some(table)) = (known.plan().feedback_shard(), table) {
+    if let Some(table) = job.table
+        && bad == Some(table.hash)
+        && let Some(feedback) = known.plan().feedback_shard()
+    {
         out.signal(Signal::Unreadable(feedback, table.step));
     }
 }

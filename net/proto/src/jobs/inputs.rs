@@ -65,6 +65,7 @@ impl Inputs {
             if sender == me && !out.holds(blob.hash) {
                 continue;
             }
+
             let inputs = self.steps.entry(step).or_insert_with(|| vec![None; self.from.len()]);
             let Some(input) = inputs.get_mut(position) else { continue };
             let input = input.get_or_insert(Input { blob, holders: Vec::new(), here: false });
@@ -84,10 +85,11 @@ impl Inputs {
     }
 
     pub(super) fn fetched(&mut self, hash: Hash, out: &mut Outbox) {
-        let lacking = |input: &&mut Input| input.blob.hash == hash && !input.here;
-        for input in self.steps.values_mut().flatten().flatten().filter(lacking) {
-            input.here = true;
-            out.hold(hash);
+        for input in self.steps.values_mut().flatten().flatten() {
+            if input.blob.hash == hash && !input.here {
+                input.here = true;
+                out.hold(hash);
+            }
         }
     }
 
@@ -108,8 +110,10 @@ impl Inputs {
         let mut lost = Vec::new();
         for (&step, inputs) in &mut self.steps {
             for entry in inputs {
-                let is_lost = |input: &&mut Input| input.here && input.blob.hash == hash;
-                let Some(input) = entry.as_mut().filter(is_lost) else { continue };
+                let Some(input) = entry else { continue };
+                if !input.here || input.blob.hash != hash {
+                    continue;
+                }
                 lost.push(step);
                 input.here = false;
                 if input.holders.is_empty() {
@@ -123,11 +127,9 @@ impl Inputs {
 
     /// Forgets an input that did not decode.
     pub(super) fn refuse(&mut self, step: u64, bad: Hash, out: &mut Outbox) -> Refusal {
-        let is_bad =
-            |input: &&mut Option<Input>| input.as_ref().is_some_and(|input| input.blob.hash == bad);
-        let inputs = self.steps.get_mut(&step).into_iter().flatten().filter(is_bad);
         let mut refusal = Refusal::default();
-        for input in inputs.filter_map(Option::take) {
+        for entry in self.steps.get_mut(&step).into_iter().flatten() {
+            let Some(input) = entry.take_if(|input| input.blob.hash == bad) else { continue };
             if input.here {
                 out.release(bad);
             }
@@ -142,7 +144,7 @@ impl Inputs {
         let kept = self.steps.split_off(&until);
         let read = std::mem::replace(&mut self.steps, kept);
         let here = read.into_values().flatten().flatten().filter(|input| input.here);
-        here.for_each(|input| out.release(input.blob.hash));
+        out.release_all(here.map(|input| input.blob.hash));
     }
 
     /// The inputs of `step`, if all of them are here.
@@ -150,20 +152,18 @@ impl Inputs {
         if self.from.is_empty() {
             return Some(Vec::new());
         }
-        let hash_if_here = |announced: &Option<Input>| {
-            let input = announced.as_ref()?;
-            input.here.then_some(input.blob.hash)
-        };
-        self.steps.get(&step)?.iter().map(hash_if_here).collect()
+        let mut hashes = Vec::new();
+        for input in self.steps.get(&step)? {
+            hashes.push(input.as_ref().filter(|input| input.here)?.blob.hash);
+        }
+        Some(hashes)
     }
 
     /// The shards whose batches of `step` were not announced.
     pub(super) fn missing(&self, step: u64) -> Vec<ShardId> {
-        let inputs = self.steps.get(&step);
-        let lacks =
-            |at: usize| inputs.is_none_or(|inputs| inputs.get(at).is_none_or(Option::is_none));
-        let from = self.from.iter().enumerate();
-        from.filter(|(at, _)| lacks(*at)).map(|(_, shard)| *shard).collect()
+        let Some(inputs) = self.steps.get(&step) else { return self.from.clone() };
+        let missing = self.from.iter().zip(inputs).filter(|(_, input)| input.is_none());
+        missing.map(|(shard, _)| *shard).collect()
     }
 
     /// The batches that were announced and are not here, each with a peer that has it.
@@ -175,7 +175,7 @@ impl Inputs {
         lacking.filter_map(|(step, input)| Some((step, input.blob, *input.holders.first()?)))
     }
 
-    /// Those that a reader at step `next` fetches now.
+    /// The announced batches that a reader at step `next` fetches now.
     pub(super) fn to_fetch(&self, next: u64) -> impl Iterator<Item = (u64, BlobRef, NodeId)> + '_ {
         self.announced().filter(move |(step, blob, _)| {
             let step_bytes = blob.size.saturating_mul(self.from.len() as u64).max(1);

@@ -91,10 +91,10 @@ impl Job {
         out: &mut Outbox,
     ) {
         let shard = self.status.shard;
-        let entry = known.checkpoints().at(shard, at).filter(|_| at > 0);
-        let checkpoint = entry.map(|entry| entry.checkpoint.blob.hash);
+        let checkpoint = known.checkpoints().start_hash(shard, at);
         self.parents = parents_digest(self.parents, checkpoint);
         let load = trainer.load(checkpoint, out);
+
         let phase = Phase::Loading((at > 0).then_some(at));
         self.status = JobStatus {
             phase,
@@ -105,6 +105,7 @@ impl Job {
             next_refresh: emitted,
             ..self.status
         };
+
         if let Work::Shard(inputs) = &mut self.work {
             inputs.discard(begin, out);
         }
@@ -138,15 +139,16 @@ impl Job {
         let JobStatus { shard, load, next, .. } = self.status;
         let reads = inputs.iter().copied().chain(feedback).collect();
         trainer.begin(load, step, reads, out);
-        out.push(if step == next {
+
+        if step == next {
             self.status.next = step + 1;
             let emit = !plan.is_refreshed(shard) && !plan.readers(shard).is_empty();
             let checkpoint = plan.ends_branch(step + 1);
-            Output::Train { shard, load, step, inputs, feedback, emit, checkpoint }
+            out.push(Output::Train { shard, load, step, inputs, feedback, emit, checkpoint });
         } else {
             self.status.next_refresh = step + 1;
-            Output::Refresh { shard, load, step, inputs, feedback }
-        });
+            out.push(Output::Refresh { shard, load, step, inputs, feedback });
+        }
     }
 
     pub(super) fn has_table(&self, step: u64, known: &Known) -> bool {
@@ -158,7 +160,9 @@ impl Job {
     /// The table for `step`. It stays held, so that a chapter is trained and refreshed with the same one.
     fn use_table(&mut self, step: u64, known: &Known, out: &mut Outbox) -> Option<Hash> {
         let table = known.plan().table_of(self.status.shard, step)?;
-        if let Some(held) = self.table.filter(|held| held.step == table) {
+        if let Some(held) = self.table
+            && held.step == table
+        {
             return Some(held.hash);
         }
         // It is here, even if other peers cannot reach it.

@@ -74,9 +74,10 @@ impl Merger {
 
     /// Merges a chapter's branches if all their changes are here.
     fn merge_branches(&mut self, (chapter, shard): Cell, known: &Known, out: &mut Outbox) {
-        let held = |branch| held(known, (chapter, shard), Some(branch));
-        let all = (0..known.plan().branches_of(chapter)).map(held).collect::<Option<Vec<Change>>>();
-        let Some(changes) = all else { return };
+        let all = (0..known.plan().branches_of(chapter))
+            .map(|branch| held(known, (chapter, shard), Some(branch)));
+        let Some(changes) = all.collect::<Option<Vec<Change>>>() else { return };
+
         let losses =
             changes.iter().fold(0, |sum: u64, change| sum.saturating_add(change.loss_micro));
         let credit = Credit {
@@ -103,7 +104,7 @@ impl Merger {
         self.begin((chapter, shard), from, parts, credit, known, out);
     }
 
-    /// Returns false if it is done or under way already.
+    /// Asks the trainer for a merge. Returns false if it is done or under way already.
     fn begin(
         &mut self,
         (chapter, shard): Cell,
@@ -117,10 +118,10 @@ impl Merger {
         if known.holds(shard, step) || self.open.contains_key(&(chapter, shard)) {
             return false;
         }
-        let start = known.checkpoints().at(shard, from).filter(|_| from > 0);
-        let start = start.map(|entry| entry.checkpoint.blob.hash);
+
+        let start = known.checkpoints().start_hash(shard, from);
         let reads: Vec<Hash> = parts.hashes().iter().copied().chain(start).collect();
-        reads.iter().for_each(|hash| out.hold(*hash));
+        out.hold_all(reads.iter().copied());
         let means = if let Parts::Means(means) = &parts { means.clone() } else { Vec::new() };
         self.open.insert((chapter, shard), Open { reads, from, means, credit, is_void: false });
         out.push(Output::Merge { shard, step, from, start, parts });
@@ -137,6 +138,7 @@ impl Merger {
     ) {
         let chapter = known.plan().chapter_ending(step);
         let Some(open) = self.open.remove(&(chapter, shard)) else { return };
+
         match outcome {
             Merge::Made { checkpoint, mean } if open.is_void => {
                 for made in [checkpoint.hash, mean.hash] {
@@ -175,19 +177,19 @@ impl Merger {
         }
     }
 
-    /// The missing inputs of the merges that are this peer's turn, then of those that will be.
+    /// The missing inputs of the merges that are this peer's turn, then of the merges that will be.
     pub(super) fn wanted(&self, known: &Known) -> Vec<(BlobRef, NodeId)> {
         if !known.takes_work() {
             return Vec::new();
         }
         let mut inputs = Vec::new();
-        let turn = |cell| self.turns.turn(cell, known.now(), patience_ms(cell, known));
-        for (chapter, shard) in
-            self.turns.waiting().filter(|cell| place(*cell, known) <= turn(*cell))
-        {
+        for cell @ (chapter, shard) in self.turns.waiting() {
+            if place(cell, known) > self.turns.turn(cell, known.now(), patience_ms(cell, known)) {
+                continue;
+            }
             let start = known.checkpoints().at(shard, known.plan().chapter_start(chapter));
             inputs.extend(start.map(|entry| (entry.checkpoint.blob, &entry.holders)));
-            inputs.extend(changes((chapter, shard), known));
+            inputs.extend(changes(cell, known));
         }
         inputs.extend(upcoming(known).flat_map(|cell| changes(cell, known)));
         let lacking = inputs.into_iter().filter(|(_, holders)| !holders.contains(&known.me()));
@@ -208,10 +210,7 @@ fn changes(
     (chapter, shard): Cell,
     known: &Known,
 ) -> impl Iterator<Item = (BlobRef, &BTreeSet<NodeId>)> {
-    let branches = 0..known.plan().branches_of(chapter);
-    let entries =
-        branches.filter_map(move |branch| known.changes().at(chapter, shard, Some(branch)));
-    entries.map(|entry| (entry.change.blob, &entry.holders))
+    known.branch_changes(chapter, shard).map(|entry| (entry.change.blob, &entry.holders))
 }
 
 /// The cells that have a start and all changes, but no checkpoint yet.
@@ -220,31 +219,36 @@ fn mergeable(known: &Known) -> BTreeSet<Cell> {
     if !plan.merged || !known.can_merge() {
         return BTreeSet::new();
     }
-    let cells =
-        known.near_chapters().flat_map(|chapter| plan.shards().map(move |shard| (chapter, shard)));
-    let can = |&(chapter, shard): &Cell| {
+
+    let mut cells = BTreeSet::new();
+    for chapter in known.near_chapters() {
         let start = plan.chapter_start(chapter);
         let end = plan.chapter_start(chapter + 1);
-        let starts = start == 0 || known.checkpoints().at(shard, start).is_some();
-        starts
-            && known.checkpoints().at(shard, end).is_none()
-            && known.is_all_changed(chapter, shard)
-    };
-    cells.filter(can).collect()
+        for shard in plan.shards() {
+            if (start == 0 || known.checkpoints().at(shard, start).is_some())
+                && known.checkpoints().at(shard, end).is_none()
+                && known.is_all_changed(chapter, shard)
+            {
+                cells.insert((chapter, shard));
+            }
+        }
+    }
+    cells
 }
 
 /// The cells still in training that this peer is first in line to merge. It prefetches their changes, so
 /// that only the last transfer delays the next chapter.
 fn upcoming(known: &Known) -> impl Iterator<Item = Cell> + '_ {
     let plan = known.plan();
-    let next = move |shard| {
-        let step = known.checkpoints().latest(shard).map_or(0, |latest| latest.checkpoint.step);
-        (step < plan.end(shard) && plan.merges(shard)).then(|| (plan.chapter_of(step), shard))
-    };
-    plan.shards().filter_map(next).filter(move |&(chapter, shard)| {
+    plan.shards().filter_map(move |shard| {
+        let step = known.checkpoints().latest_step(shard);
+        if step >= plan.end(shard) || !plan.merges(shard) {
+            return None;
+        }
+        let chapter = plan.chapter_of(step);
         let branch = plan.merging_branch(chapter, shard);
-        known.leases().owner(Task::Branch { chapter, branch }) == Some(known.me())
-            && !known.is_all_changed(chapter, shard)
+        let is_first = known.leases().owner(Task::Branch { chapter, branch }) == Some(known.me());
+        (is_first && !known.is_all_changed(chapter, shard)).then_some((chapter, shard))
     })
 }
 
@@ -271,8 +275,8 @@ fn place((chapter, shard): Cell, known: &Known) -> u64 {
         return 2;
     }
     let branch = known.changes().at(chapter, shard, Some(plan.merging_branch(chapter, shard)));
-    let is_another = |maker| maker != known.me() && known.members().contains(maker);
-    u64::from(branch.is_none_or(|entry| is_another(entry.change.by)))
+    let maker = branch.map(|entry| entry.change.by);
+    u64::from(maker.is_none_or(|maker| maker != known.me() && known.members().contains(maker)))
 }
 
 /// The trainer has merged a cell; the store has the checkpoint and the mean, held.
@@ -293,9 +297,12 @@ fn made(
     }
     if !open.means.is_empty() && accepted.is_some_and(|accepted| accepted.blob != blob) {
         // Some mean is false, so the checkpoint is fetched instead.
-        open.means.iter().for_each(|mean| out.signal(Signal::FalseChange(*mean)));
+        for mean in &open.means {
+            out.signal(Signal::FalseChange(*mean));
+        }
         return out.release_all([blob.hash, mean.hash]);
     }
+
     let basis = known.corrections().basis(step);
     let mean = Change { shard, chapter, branch: None, blob: mean, by, loss_micro, basis, from: 0 };
     let accepted = accepted.filter(|accepted| accepted.blob == blob);
@@ -304,6 +311,7 @@ fn made(
     if known.gives_way(&checkpoint) {
         return out.release_all([blob.hash, mean.blob.hash]);
     }
+
     out.signal(Signal::Merged(checkpoint, mean));
     // A federated branch that was trained twice has two results, and only the merger knows which one counts.
     if known.plan().records_branches() && !trainers.is_empty() {

@@ -50,6 +50,7 @@ impl Jobs {
             self.merge(known, out);
             return self.load_branches(known, out);
         }
+
         for shard in known.plan().shards() {
             let task = Task::Shard(shard);
             if !self.jobs.contains_key(&task) && shard::must_reopen(shard, known) {
@@ -57,6 +58,7 @@ impl Jobs {
                 self.changed = true;
             }
         }
+
         let tasks: Vec<Task> = self.jobs.keys().copied().collect();
         for task in tasks {
             let Some(job) = self.jobs.get_mut(&task) else { continue };
@@ -95,7 +97,7 @@ impl Jobs {
             .map(|lease| lease.task)
             .chain(tasks)
             .chain(known.own().backup);
-        let stays = |task: &Task| {
+        let due = own.filter(|task| {
             let chapter = branch::chapter(*task);
             // Running or overdue work is not given up for a change that may never be delivered.
             let insists = self.jobs.contains_key(task)
@@ -103,8 +105,9 @@ impl Jobs {
                 || known.own().backup == Some(*task);
             let is_done = if insists { known.is_done_here(*task) } else { known.is_done(*task) };
             known.takes_work() && open.contains(&chapter) && !is_done
-        };
-        let due: Vec<Task> = own.filter(stays).collect();
+        });
+        let due: Vec<Task> = due.collect();
+
         let over: Vec<Task> =
             self.jobs.keys().copied().filter(|task| !due.contains(task)).collect();
         for task in over {
@@ -153,6 +156,7 @@ impl Jobs {
             if !branch::can_load(job, known) {
                 continue;
             }
+
             let shard = job.status.shard;
             let mut loaded = self.jobs.iter();
             let loaded = loaded.find(|(_, job)| job.status.shard == shard && job.is_loaded());
@@ -165,6 +169,7 @@ impl Jobs {
                 }
                 self.restart(other, known, out);
             }
+
             if let Some(job) = self.jobs.get_mut(&task) {
                 branch::load(job, known, &mut self.trainer, out);
                 self.changed = true;
@@ -176,8 +181,10 @@ impl Jobs {
     pub(crate) fn hand_out(&mut self, known: &Known, out: &mut Outbox) {
         while self.trainer.has_room() {
             if known.plan().is_by_chapter() {
-                let ready = |(&task, job): (&Task, &Job)| Some((task, branch::due(job, known)?));
-                let ready = self.jobs.iter().filter_map(ready);
+                let ready = self
+                    .jobs
+                    .iter()
+                    .filter_map(|(&task, job)| Some((task, branch::due(job, known)?)));
                 let next = ready.min_by_key(|(task, _)| branch::urgency(&self.jobs[task], known));
                 let Some((task, step)) = next else { return };
                 let reads = self.jobs.get(&task).and_then(|job| branch::reads(job, step, known));
@@ -187,11 +194,10 @@ impl Jobs {
                 };
                 self.begin(task, step, reads, known, out);
             } else {
-                let due = |(&task, job): (&Task, &Job)| {
+                let due = self.jobs.iter().filter_map(|(&task, job)| {
                     shard::due(job, known, &self.trainer).map(|(step, reads)| (step, task, reads))
-                };
-                let next =
-                    self.jobs.iter().filter_map(due).min_by_key(|&(step, task, _)| (step, task));
+                });
+                let next = due.min_by_key(|&(step, task, _)| (step, task));
                 let Some((step, task, reads)) = next else { return };
                 self.begin(task, step, reads, known, out);
             }
@@ -257,12 +263,12 @@ impl Jobs {
         out: &mut Outbox,
     ) -> Option<Task> {
         self.changed = true;
-        fresh.clone().for_each(|blob| out.hold(blob.hash));
+        out.hold_all(fresh.clone().map(|blob| blob.hash));
         self.trainer.end(step.load, step.step, out);
         let mut jobs = self.jobs.values().map(|job| job.status);
         let found = jobs.find(|job| job.load == step.load && job.is_ready());
         if found.is_none() {
-            fresh.for_each(|blob| out.release(blob.hash));
+            out.release_all(fresh.map(|blob| blob.hash));
         }
         found.map(|job| job.task)
     }
@@ -309,13 +315,16 @@ impl Jobs {
     pub(crate) fn fetched(&mut self, hash: Hash, out: &mut Outbox) {
         self.changed = true;
         let ready = self.jobs.values_mut().filter(|job| job.status.is_ready());
-        ready.filter_map(shard::inputs).for_each(|inputs| inputs.fetched(hash, out));
+        for inputs in ready.filter_map(shard::inputs) {
+            inputs.fetched(hash, out);
+        }
     }
 
     pub(crate) fn not_delivered(&mut self, hash: Hash, from: NodeId) {
         self.changed = true;
-        let inputs = self.jobs.values_mut().filter_map(shard::inputs);
-        inputs.for_each(|inputs| inputs.not_delivered(hash, from));
+        for inputs in self.jobs.values_mut().filter_map(shard::inputs) {
+            inputs.not_delivered(hash, from);
+        }
     }
 
     /// The batches that `peer` announced and that jobs will read.
@@ -339,9 +348,11 @@ impl Jobs {
                 shard::lost(job, hash, known, out);
             }
         }
-        let needs = |(&task, job): (&Task, &Job)| branch::needs(job, hash).then_some(task);
-        let spoiled: Vec<Task> = self.jobs.iter().filter_map(needs).collect();
-        spoiled.into_iter().for_each(|task| self.restart(task, known, out));
+
+        let spoiled = self.jobs.iter().filter(|(_, job)| branch::needs(job, hash));
+        for task in Vec::from_iter(spoiled.map(|(&task, _)| task)) {
+            self.restart(task, known, out);
+        }
     }
 
     /// Restarts the work on `chapter` and later chapters.

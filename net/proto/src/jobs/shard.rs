@@ -42,10 +42,12 @@ pub(super) fn settle(
     let behind = start >= done.saturating_add(plan.chapter_steps)
         || (start > done && (over || known.is_unfed(shard, done)));
     let ahead = starving && start < emitted && !known.feeds_from(shard, emitted);
+
     if job.status.is_ready() && job.status.is_idle() && (behind || ahead) {
         out.signal(Signal::Restarted(shard));
         job.status.phase = Phase::NeedsCheckpoint;
     }
+
     if job.is_loaded() {
         return false;
     }
@@ -71,7 +73,10 @@ pub(super) fn due(job: &Job, known: &Known, trainer: &InTrainer) -> Option<(u64,
     if step == job.status.next && !can_train(job, inputs, known) {
         return None;
     }
-    (!trainer.has(job.status.load, step)).then(|| (step, inputs.here(step).unwrap_or_default()))
+    if trainer.has(job.status.load, step) {
+        return None;
+    }
+    Some((step, inputs.here(step).unwrap_or_default()))
 }
 
 /// Whether the next step has its inputs, room for its outputs, and no reason to wait.
@@ -81,11 +86,13 @@ fn can_train(job: &Job, inputs: &Inputs, known: &Known) -> bool {
     if next >= plan.end(shard) || !job.has_table(next, known) {
         return false;
     }
+
     let begins = plan.is_boundary(next);
     let refreshed = plan.is_refreshed(shard);
     if refreshed && begins && emitted < next {
         return false;
     }
+
     let fed = inputs.here(next).is_some();
     let room = known.has_room(shard, next) && (refreshed || known.has_room_to_keep(shard, next));
     // A shard that is about to move, or whose owner is paused, stops between chapters.
@@ -93,7 +100,7 @@ fn can_train(job: &Job, inputs: &Inputs, known: &Known) -> bool {
     fed && room && !(begins && waits)
 }
 
-/// Whether it has finished a chapter and can refresh its next step.
+/// Whether a job has finished a chapter and can refresh its next step.
 fn can_refresh(status: &JobStatus, known: &Known) -> bool {
     let JobStatus { shard, done, next, next_refresh, .. } = *status;
     known.plan().is_refreshed(shard)
@@ -103,7 +110,7 @@ fn can_refresh(status: &JobStatus, known: &Known) -> bool {
         && known.has_room_to_keep(shard, next_refresh)
 }
 
-/// Returns whether the shard is finished.
+/// Records a trained step. Returns whether the shard is finished.
 pub(super) fn trained(
     job: &mut Job,
     step: u64,
@@ -120,6 +127,7 @@ pub(super) fn trained(
     if let Some(made) = checkpoint {
         job.made(step, made, known, out);
     }
+
     if known.plan().is_refreshed(shard) {
         return false;
     }
@@ -127,7 +135,7 @@ pub(super) fn trained(
     finish_step(job, step, known, out)
 }
 
-/// Returns whether the shard is finished.
+/// Records a refreshed step. Returns whether the shard is finished.
 pub(super) fn refreshed(
     job: &mut Job,
     step: u64,
@@ -161,7 +169,9 @@ pub(super) fn refused(
         return job.reload();
     }
     job.status.next = job.status.next.min(step);
-    if let Some(bad) = bad.filter(|_| step == job.status.done) {
+    if let Some(bad) = bad
+        && step == job.status.done
+    {
         refuse_input(job, step, bad, known, out);
     }
 }
@@ -177,13 +187,16 @@ fn refuse_input(job: &mut Job, step: u64, bad: Hash, known: &Known, out: &mut Ou
         }
         return;
     }
+
     out.signal(Signal::AskLater(shard, step));
     let Some(inputs) = inputs(job) else { return };
     let refusal = inputs.refuse(step, bad, out);
     if refusal.is_own {
         out.signal(Signal::Corrupt(bad));
     }
-    refusal.senders.into_iter().for_each(|sender| out.signal(Signal::FalseBatch(sender)));
+    for sender in refusal.senders {
+        out.signal(Signal::FalseBatch(sender));
+    }
 }
 
 /// Restarts from a checkpoint if the lost blob was still needed for refreshing.
@@ -194,6 +207,7 @@ pub(super) fn lost(job: &mut Job, hash: Hash, known: &Known, out: &mut Outbox) {
     if !steps.is_empty() {
         out.signal(Signal::AskAgain(shard));
     }
+
     let mut again = refreshes && steps.into_iter().any(|step| step < done);
     if job.table.is_some_and(|table| table.hash == hash) {
         job.drop_table(out);

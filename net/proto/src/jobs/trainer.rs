@@ -32,7 +32,7 @@ impl InTrainer {
     }
 
     pub(super) fn queue_short_steps(&mut self, plan: &RunPlan) {
-        let longest = plan.shards().map(|shard| plan.cost(shard)).max().unwrap_or(1);
+        let longest = plan.costs().max().unwrap_or(1);
         let factor = if plan.branches == 1 { ONE_BRANCH_FACTOR } else { 1 };
         let steps = (factor * QUEUED_WORK / longest).min(factor * MAX_QUEUED);
         self.queued = if plan.is_by_chapter() { steps as usize } else { 0 };
@@ -55,7 +55,7 @@ impl InTrainer {
     }
 
     pub(super) fn begin(&mut self, load: u64, step: u64, reads: Vec<Hash>, out: &mut Outbox) {
-        reads.iter().for_each(|hash| out.hold(*hash));
+        out.hold_all(reads.iter().copied());
         self.steps.insert((load, step), reads);
     }
 
@@ -85,7 +85,9 @@ impl InTrainer {
             .filter(|(_, loaded)| **loaded == hash)
             .map(|(load, _)| *load)
             .collect();
-        lost.iter().for_each(|load| self.loaded(*load, out));
+        for load in &lost {
+            self.loaded(*load, out);
+        }
         lost
     }
 }

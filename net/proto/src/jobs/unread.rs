@@ -8,7 +8,7 @@ use crate::{BlobRef, Hash, ShardId};
 pub(super) struct Unread {
     /// By shard and step.
     batches: BTreeMap<(ShardId, u64), BlobRef>,
-    /// Their total size. It is read after every step, and a chapter can have thousands of them.
+    /// The total size of the batches. It is read after every step, and a chapter can have thousands of them.
     bytes: u64,
 }
 
@@ -17,7 +17,7 @@ impl Unread {
         self.batches.get(&(shard, step)).map(|batch| batch.hash)
     }
 
-    /// Returns the batch that it replaces.
+    /// Adds a batch. Returns the one that it replaces.
     pub(super) fn insert(&mut self, shard: ShardId, step: u64, batch: BlobRef) -> Option<Hash> {
         let old = self.remove(shard, step);
         self.batches.insert((shard, step), batch);

@@ -29,7 +29,7 @@ impl WholeChapter {
 #[derive(Debug, Default)]
 pub(crate) struct WholeChapters {
     is_enabled: bool,
-    /// With the digest of the corrections when it began.
+    /// The chapter in the trainer, with the digest of the corrections when it began.
     under_way: Option<(WholeChapter, u64)>,
     is_taken: bool,
 }
@@ -43,13 +43,14 @@ impl WholeChapters {
         self.under_way.is_some()
     }
 
-    /// Returns whether it has begun a chapter, which replaces all other jobs.
+    /// Begins a whole chapter if this peer should. Returns whether it did; that chapter replaces all other jobs.
     pub(crate) fn settle(&mut self, known: &Known, out: &mut Outbox) -> bool {
         let plan = known.plan();
         let is_short = known.chapter_ms().is_some_and(|ms| ms <= WholeChapter::MAX_MS);
         if !self.is_enabled || self.is_busy() || !is_short || known.only_listens() {
             return false;
         }
+
         let Some(chapter) = known.open_chapters().next() else { return false };
         let Some(starts) = held_starts(chapter, known) else { return false };
         let others_train = known
@@ -59,10 +60,11 @@ impl WholeChapters {
         if others_train || !trains_alone(known) {
             return false;
         }
+
         let leases = Vec::from_iter(plan.tasks_of(chapter).map(|task| lease(known, task)));
         out.signal(Signal::Leases(leases.clone()));
         out.broadcast(Message::Leases(leases));
-        starts.iter().for_each(|start| out.hold(start.blob.hash));
+        out.hold_all(starts.iter().map(|start| start.blob.hash));
         self.under_way = Some((WholeChapter { chapter, starts }, known.basis()));
         self.is_taken = false;
         true
@@ -70,34 +72,29 @@ impl WholeChapters {
 
     pub(crate) fn take(&mut self) -> Option<WholeChapter> {
         let (job, _) = self.under_way.as_ref()?;
-        (!std::mem::replace(&mut self.is_taken, true)).then(|| job.clone())
+        if std::mem::replace(&mut self.is_taken, true) { None } else { Some(job.clone()) }
     }
 
     /// Releases a lost start, so that it can be fetched or made again. The chapter then fails, or counts for nothing.
     pub(crate) fn lost(&mut self, hash: Hash, out: &mut Outbox) {
-        for start in self
-            .under_way
-            .iter_mut()
-            .flat_map(|(job, _)| &mut job.starts)
-            .filter(|start| start.blob.hash == hash)
-        {
+        let Some((job, _)) = &mut self.under_way else { return };
+        for start in job.starts.iter_mut().filter(|start| start.blob.hash == hash) {
             out.release(std::mem::replace(&mut start.blob.hash, Hash([0; 32])));
         }
     }
 
-    /// After a failure the branches take over for good, because they can tell its cause.
+    /// Announces the ends of the chapter. After a failure the branches take over for good, because they can tell its cause.
     pub(crate) fn trained(&mut self, ends: &[(BlobRef, u64)], known: &Known, out: &mut Outbox) {
         let Some((WholeChapter { chapter, starts }, begun_on)) = self.under_way.take() else {
             return;
         };
         self.is_enabled &= !ends.is_empty();
-        let is_accepted = |start: &Checkpoint| {
-            known
-                .checkpoints()
-                .at(start.shard, start.step)
-                .is_some_and(|entry| entry.checkpoint.blob == start.blob)
-        };
-        let is_valid = begun_on == known.basis() && starts.iter().all(is_accepted);
+        let is_valid = begun_on == known.basis()
+            && starts.iter().all(|start| {
+                let accepted = known.checkpoints().at(start.shard, start.step);
+                accepted.is_some_and(|entry| entry.checkpoint.blob == start.blob)
+            });
+
         let step = known.plan().chapter_start(chapter + 1);
         let basis = known.corrections().basis(step);
         let mut from = 0;
@@ -122,17 +119,14 @@ impl WholeChapters {
     }
 }
 
-/// `None` also in the last chapters of a run with tables, which make none.
+/// The starts of a chapter, if all are here. `None` also in the last chapters of a run with tables, which make none.
 fn held_starts(chapter: u64, known: &Known) -> Option<Vec<Checkpoint>> {
     let plan = known.plan();
     let start = plan.chapter_start(chapter);
-    let held = |(shard, step)| {
-        let entry = known.checkpoints().at(shard, step)?;
-        entry.holders.contains(&known.me()).then_some(entry.checkpoint)
-    };
-    plan.shards()
-        .all(|shard| start < plan.end(shard))
-        .then(|| known.whole_step(start).map(held).collect())?
+    if plan.shards().any(|shard| start >= plan.end(shard)) {
+        return None;
+    }
+    known.whole_step(start).map(|(shard, step)| known.held(shard, step)).collect()
 }
 
 #[cfg(test)]

@@ -30,9 +30,12 @@ impl Known {
     pub(super) fn may_lease(&self, lease: Lease, from: NodeId) -> bool {
         let is_claimed = from == self.me || from == lease.owner;
         let is_trusted = lease.owner == self.me || self.standing(lease.owner).is_trusted();
-        let is_given = || self.leases.owner(lease.task) == Some(from);
-        let is_free = || lease.task.shard().is_some() || !self.is_taken(lease.task);
-        is_trusted && self.accepts_lease(lease) && (is_claimed || is_given() || is_free())
+        is_trusted
+            && self.accepts_lease(lease)
+            && (is_claimed
+                || self.leases.owner(lease.task) == Some(from)
+                || lease.task.shard().is_some()
+                || !self.is_taken(lease.task))
     }
 
     /// Whether `task` has an owner that can be expected to do it.
@@ -58,14 +61,12 @@ impl Known {
 
     /// Whether `id` steps aside: for the fit, or for a score or random audit that needs more than the pauses of its training.
     pub(crate) fn has_long_side_work(&self, id: NodeId) -> bool {
-        match id == self.me {
-            true => {
-                let is_long = self.own.scoring.is_long || self.own.audits.is_long;
-                let can_step_aside = self.plan.is_by_chapter() && !self.plan.is_private();
-                can_step_aside && is_long || self.own.fit.is_computing
-            }
-            false => self.members.get(id).is_some_and(|member| member.has_long_side_work),
+        if id != self.me {
+            return self.members.get(id).is_some_and(|member| member.has_long_side_work);
         }
+        let is_long = self.own.scoring.is_long || self.own.audits.is_long;
+        let can_step_aside = self.plan.is_by_chapter() && !self.plan.is_private();
+        (can_step_aside && is_long) || self.own.fit.is_computing
     }
 
     /// The cost of one step of a peer's shards; by chapter, 1 if it has an `open` branch.
@@ -94,20 +95,19 @@ impl Known {
 
     /// Whether all local jobs wait for checkpoints or tables that do not exist.
     pub(crate) fn is_blocked(&self) -> bool {
-        let waits = |job: &JobStatus| match job.task {
-            Task::Branch { chapter, branch } => {
-                let step = self.entry_step(job.shard, chapter);
-                let lacks_start = job.phase == Phase::NeedsCheckpoint
-                    && step > 0
-                    && self.checkpoints.at(job.shard, step).is_none();
-                // A branch that has begun with its shard has its table.
-                let begins = job.done == self.plan.branch_steps(chapter, branch).start;
-                let reads_table = begins && job.is_idle() && self.plan.layer(job.shard) == 0;
-                lacks_start || (reads_table && self.is_without_table(chapter))
-            }
-            Task::Shard(_) => false,
-        };
-        self.plan.merged && self.own.jobs().all(waits)
+        self.plan.merged && self.own.jobs().all(|job| self.is_job_blocked(job))
+    }
+
+    fn is_job_blocked(&self, job: &JobStatus) -> bool {
+        let Task::Branch { chapter, branch } = job.task else { return false };
+        let step = self.entry_step(job.shard, chapter);
+        let lacks_start = job.phase == Phase::NeedsCheckpoint
+            && step > 0
+            && self.checkpoints.at(job.shard, step).is_none();
+        // A branch that has begun with its shard has its table.
+        let begins = job.done == self.plan.branch_steps(chapter, branch).start;
+        let reads_table = begins && job.is_idle() && self.plan.layer(job.shard) == 0;
+        lacks_start || (reads_table && self.is_without_table(chapter))
     }
 
     /// Whether the first shard's start and table exist. The other starts can follow during training.
@@ -132,8 +132,7 @@ impl Known {
         if self.is_overdue() {
             return Some(first);
         }
-        let is_later = |task: &Task| task.in_chapter() > Some(first);
-        let waits = self.own.jobs.jobs.keys().any(is_later);
+        let waits = self.own.jobs.jobs.keys().any(|task| task.in_chapter() > Some(first));
         let end = self.plan.chapter_start(first + 1);
         (waits && self.checkpoints.has_unreadable_from(end)).then_some(first)
     }
@@ -149,42 +148,49 @@ impl Known {
 
     /// The checkpoints that this peer's branches need, most urgent first.
     pub(crate) fn branch_needs(&self) -> Vec<(ShardId, u64)> {
-        let branches =
-            || self.own.jobs().filter_map(|job| Some((job.task.in_chapter()?, job.shard)));
-        let needs = branches().flat_map(|(chapter, shard)| {
-            let shards = self.plan.shards().skip(shard.index());
-            shards.map(move |shard| (shard, self.entry_step(shard, chapter)))
-        });
-        let lowest = branches().filter(|(_, shard)| self.plan.layer(*shard) == 0);
-        let tables = lowest.filter_map(|(chapter, _)| {
-            Some((self.plan.feedback_shard()?, self.plan.feedback_step(chapter)?))
-        });
-        tables.chain(needs.filter(|(_, step)| *step > 0)).collect()
+        let mut tables = Vec::new();
+        let mut starts = Vec::new();
+        for job in self.own.jobs() {
+            let Some(chapter) = job.task.in_chapter() else { continue };
+            if self.plan.layer(job.shard) == 0 {
+                tables.extend(self.plan.feedback_shard().zip(self.plan.feedback_step(chapter)));
+            }
+            for shard in self.plan.shards().skip(job.shard.index()) {
+                let step = self.entry_step(shard, chapter);
+                if step > 0 {
+                    starts.push((shard, step));
+                }
+            }
+        }
+        tables.extend(starts);
+        tables
     }
 
     /// The next free chapter's first-layer starts, to prefetch while this peer trains its last layer.
     pub(crate) fn needs_ahead(&self) -> Vec<(ShardId, u64)> {
         let top = self.plan.model_shards().next_back().map_or(0, |shard| self.plan.layer(shard));
-        let branches = || self.own.jobs().filter(|job| job.task.shard().is_none());
         if (self.plan.is_private() && !self.plan.merged)
-            || !branches().all(|job| self.plan.layer(job.shard) >= top)
+            || self.own.branch_jobs().any(|job| self.plan.layer(job.shard) < top)
         {
             return Vec::new();
         }
-        let last = branches().next_back().and_then(|job| job.task.in_chapter());
-        let is_free = |chapter: &u64| self.free_branches(*chapter).next().is_some();
-        let next = last.and_then(|last| (last..self.plan.chapters()).find(is_free));
-        let start = next.map(|chapter| self.plan.chapter_start(chapter));
-        start.map_or_else(Vec::new, |start| {
-            self.plan.shards_of(0).map(|shard| (shard, start)).collect()
-        })
+
+        let Some(last) = self.own.jobs().rev().find_map(|job| job.task.in_chapter()) else {
+            return Vec::new();
+        };
+        let next = (last..self.plan.chapters())
+            .find(|&chapter| self.free_branches(chapter).next().is_some());
+        let Some(next) = next else { return Vec::new() };
+        self.plan.shards_of(0).map(|shard| (shard, self.plan.chapter_start(next))).collect()
     }
 
     /// The peers that continue from `step`, and so will fetch its checkpoints anyway.
     pub(crate) fn next_owners_at(&self, step: u64) -> BTreeSet<NodeId> {
         let chapter = self.plan.chapter_of(step);
-        let by_chapter = self.plan.is_by_chapter() && self.plan.chapter_start(chapter) == step;
-        let taken = self.plan.tasks_of(chapter).filter(|task| by_chapter && self.is_taken(*task));
+        if !self.plan.is_by_chapter() || self.plan.chapter_start(chapter) != step {
+            return BTreeSet::new();
+        }
+        let taken = self.plan.tasks_of(chapter).filter(|task| self.is_taken(*task));
         taken.filter_map(|task| self.leases.owner(task)).collect()
     }
 }

@@ -5,7 +5,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::Known;
-use super::members::Member;
 use crate::{NodeId, ShardId, Time};
 
 /// A needed peer is avoided after this long without a connection, ms. Discovery is faster.
@@ -14,13 +13,13 @@ const UNREACHABLE_MS: u64 = 5_000;
 /// Peers announced as avoided, at most.
 const MAX_AVOIDED: usize = 32;
 
-/// The connected peers, and those that are needed and not connected.
+/// The connected peers, and the peers that are needed but not connected.
 #[derive(Debug, Default)]
 pub(crate) struct Connectivity {
     links: BTreeSet<NodeId>,
     /// Since when each needed peer has been unconnected.
     unconnected: BTreeMap<NodeId, Time>,
-    /// As of the last update.
+    /// The avoided peers, as of the last update.
     avoided: Vec<NodeId>,
     version: u64,
 }
@@ -75,9 +74,11 @@ impl Known {
         let mut needed: BTreeSet<NodeId> = near.filter_map(|shard| self.owner(shard)).collect();
         needed.extend(self.branch_sources());
         needed.remove(&self.me);
+
         let members = &self.members;
         self.connectivity.note(&needed, |id| members.contains(id), self.now);
         let avoided = self.avoids();
+
         if self.connectivity.avoided != avoided {
             for id in &avoided {
                 self.checkpoints.forget_peer(*id);
@@ -92,11 +93,8 @@ impl Known {
     fn branch_sources(&self) -> BTreeSet<NodeId> {
         let needs = self.branch_needs().into_iter();
         let found = needs.filter_map(|(shard, start)| self.checkpoints.at(shard, start));
-        let links = &self.connectivity.links;
-        let is_cut = |holders: &BTreeSet<NodeId>| {
-            !holders.iter().any(|id| *id == self.me || links.contains(id))
-        };
-        let cut = found.filter(|entry| is_cut(&entry.holders));
+        let cut = found
+            .filter(|entry| !entry.holders.iter().any(|&id| id == self.me || self.is_linked(id)));
         cut.flat_map(|entry| entry.holders.iter().copied()).collect()
     }
 
@@ -127,27 +125,30 @@ impl Known {
 
     /// Whether `peer` reports all `holders` as unreachable.
     pub(crate) fn is_cut_from(&self, peer: NodeId, holders: &BTreeSet<NodeId>) -> bool {
-        let says = |member: &Member| holders.iter().all(|holder| member.avoids.contains(holder));
-        !holders.contains(&peer) && self.members.get(peer).is_some_and(says)
+        let Some(member) = self.members.get(peer) else { return false };
+        !holders.contains(&peer) && holders.iter().all(|holder| member.avoids.contains(holder))
     }
 
     /// The peers that a reader of `shard` cannot reach. Their batches do not count.
     pub(crate) fn avoided_by_readers(&self, shard: ShardId) -> BTreeSet<NodeId> {
-        // Evaluated lazily: this is a hot path, and peers are rarely avoided.
-        let reads = |id: NodeId| {
-            let is_feedback = self.plan.feedback_shard() == Some(shard);
-            let readers = if is_feedback {
-                self.plan.shards_of(0).collect()
-            } else {
-                self.plan.readers(shard)
-            };
-            readers.into_iter().any(|reader| self.owner(reader) == Some(id))
-        };
-        let told =
-            self.members.iter().filter(|(id, member)| !member.avoids.is_empty() && reads(*id));
-        let told = told.flat_map(|(_, member)| member.avoids.iter().copied());
-        let own = self.connectivity.avoided.iter().copied().filter(|_| reads(self.me));
-        told.chain(own).collect()
+        // A hot path: peers are rarely avoided, so that is tested first.
+        let mut avoided = BTreeSet::new();
+        for (id, member) in self.members.iter() {
+            if !member.avoids.is_empty() && self.owns_reader(id, shard) {
+                avoided.extend(&member.avoids);
+            }
+        }
+        if !self.connectivity.avoided.is_empty() && self.owns_reader(self.me, shard) {
+            avoided.extend(&self.connectivity.avoided);
+        }
+        avoided
+    }
+
+    /// Whether `id` owns a shard that reads the batches or tables of `shard`.
+    fn owns_reader(&self, id: NodeId, shard: ShardId) -> bool {
+        let is_feedback = self.plan.feedback_shard() == Some(shard);
+        let layer = if is_feedback { 0 } else { self.plan.layer(shard) + 1 };
+        self.plan.shards_of(layer).any(|reader| self.owner(reader) == Some(id))
     }
 }
 

@@ -52,19 +52,24 @@ impl Known {
                 self.note_progress(shard, done);
             }
         }
+
         // Forgetting a new result would stall the run until the next heartbeat.
         if !self.members.has_just_announced(from, self.now) {
             self.checkpoints.replace(from, &heartbeat.held, heartbeat.held.len() < MAX_HELD);
             self.forget_unlisted_changes(from, &heartbeat.changes);
         }
+
         for checkpoint in heartbeat.held {
             self.learn_from(checkpoint, from, out);
         }
         for change in heartbeat.changes {
             self.learn_change(change, from, out);
         }
+
         if heartbeat.basis == self.basis() {
-            heartbeat.scores.into_iter().for_each(|score| self.learn_score(score, out));
+            for score in heartbeat.scores {
+                self.learn_score(score, out);
+            }
             let training = heartbeat.progress.iter().map(|(_, done)| *done);
             if let Some(step) = training.filter(|done| *done < self.plan.steps).max() {
                 self.note_training(from, self.plan.chapter_of(step), out);
@@ -171,21 +176,20 @@ impl Known {
         }
         let is_crowded = self.checkpoints.held_by(self.me).count() > MAX_HELD;
         let copied = if is_crowded { self.steps_for_copiers() } else { BTreeSet::new() };
-        let priority = |checkpoint: &Checkpoint| {
-            let is_table = self.plan.feedback_shard() == Some(checkpoint.shard);
-            let is_newest = newest.get(&checkpoint.shard) == Some(&checkpoint.step);
-            if is_table {
+
+        let mut held: Vec<Checkpoint> = self.checkpoints.held_by(self.me).collect();
+        held.sort_by_key(|&Checkpoint { shard, step, .. }| {
+            let priority = if self.plan.feedback_shard() == Some(shard) {
                 Priority::Table
-            } else if is_newest {
+            } else if newest.get(&shard) == Some(&step) {
                 Priority::NewestOfShard
-            } else if copied.contains(&checkpoint.step) {
+            } else if copied.contains(&step) {
                 Priority::ForCopier
             } else {
                 Priority::Older
-            }
-        };
-        let mut held: Vec<Checkpoint> = self.checkpoints.held_by(self.me).collect();
-        held.sort_by_key(|checkpoint| (priority(checkpoint), Reverse(checkpoint.step)));
+            };
+            (priority, Reverse(step))
+        });
         held.truncate(MAX_HELD);
         held.extend(self.own.fit.files.listed(self.me));
         held

@@ -23,7 +23,7 @@ pub(crate) struct Leases {
 }
 
 impl Leases {
-    /// Returns whether the lease is the new winner.
+    /// Merges a lease into the table. Returns whether it is the new winner.
     pub(crate) fn merge(&mut self, lease: Lease) -> bool {
         let known = self.map.get(&lease.task);
         let term = known.map_or(Term(0), |old| old.term);
@@ -69,6 +69,11 @@ impl Leases {
 
     pub(crate) fn of(&self, owner: NodeId) -> impl DoubleEndedIterator<Item = &Lease> {
         self.iter().filter(move |lease| lease.owner == owner)
+    }
+
+    /// The highest task that `owner` has leased.
+    pub(crate) fn last_task(&self, owner: NodeId) -> Option<Task> {
+        self.of(owner).next_back().map(|lease| lease.task)
     }
 
     /// Grows with every winning lease.

@@ -19,7 +19,7 @@ const JITTER_MS: u64 = 10;
 
 /// On a weak link, a heartbeat may wait behind this many bytes. Giving its sender up would waste them, and fetch them again.
 const QUEUED_BYTES: u64 = 384 << 10;
-/// That wait adds at most this many timeouts.
+/// The wait behind queued bytes adds at most this many timeouts.
 const MAX_QUEUE_TIMEOUTS: u64 = 3;
 /// Measured links jump, so each heartbeat shortens the wait by only one part in this many.
 const QUEUE_DECAY: u64 = 64;
@@ -61,8 +61,7 @@ pub(crate) struct Member {
 
 impl Member {
     pub(crate) fn holds_batch(&self, shard: ShardId, step: u64) -> bool {
-        let holds = |run: &BatchRun| run.shard == shard && (run.from..run.until).contains(&step);
-        self.batches.iter().any(holds)
+        self.batches.iter().any(|run| run.shard == shard && (run.from..run.until).contains(&step))
     }
 }
 
@@ -109,7 +108,7 @@ impl Members {
         }
     }
 
-    /// Returns whether the peer is new; `None` if the heartbeat is stale.
+    /// Records a heartbeat. Returns whether the peer is new; `None` if the heartbeat is stale.
     pub(crate) fn heartbeat(
         &mut self,
         id: NodeId,
@@ -122,6 +121,7 @@ impl Members {
         if beat.seq <= member.heartbeat_seq && now.since(member.last_heartbeat) < OVERTAKEN_MS {
             return None;
         }
+
         let is_new = !member.heard;
         let changed = is_new
             || member.role != beat.role
@@ -133,6 +133,7 @@ impl Members {
             || member.batches != beat.batches
             || (member.evaluating, member.has_long_side_work) != beat.side_work()
             || member.kept.full != beat.kept.full;
+
         member.heartbeat_seq = beat.seq;
         member.last_heartbeat = now;
         member.heard = true;
@@ -141,6 +142,7 @@ impl Members {
         member.leaving = beat.leaving;
         member.complete = beat.complete;
         member.basis = beat.basis;
+
         member.speed = beat.compute_speed();
         member.link = beat.link();
         member.is_wireless = beat.is_wireless();
@@ -154,6 +156,7 @@ impl Members {
         member.kept = beat.kept;
         member.audits = beat.audits;
         member.avoids.clone_from(&beat.avoids);
+
         self.heard += usize::from(is_new);
         self.version += u64::from(changed);
         self.updates += u64::from(is_update);

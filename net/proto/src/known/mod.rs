@@ -208,7 +208,7 @@ impl Known {
         self.role == Role::Worker && self.own.leaving.is_none() && !self.own.paused
     }
 
-    /// The role in its heartbeats.
+    /// The role that this peer announces in its heartbeats.
     pub(crate) fn role_now(&self) -> Role {
         if self.own.paused { Role::Paused } else { self.role }
     }
@@ -251,7 +251,7 @@ impl Known {
         self.tables_from = step;
     }
 
-    /// Ignores changes within 10 %. Returns whether others should hear of it at once.
+    /// Sets this peer's speed, ignoring changes within 10 %. Returns whether others should hear of it at once.
     pub(crate) fn set_speed(&mut self, speed: u64) -> bool {
         let before = self.own.speed;
         let low = before.saturating_mul(9) / 10;
@@ -264,7 +264,7 @@ impl Known {
         before == 0 || (1..before / 2).contains(&speed)
     }
 
-    /// Ignores changes within a half. Returns whether others should hear of it at once.
+    /// Sets this peer's link, ignoring changes within a half. Returns whether others should hear of it at once.
     pub(crate) fn set_link(&mut self, link: Option<u64>) -> bool {
         let is_near =
             link.zip(self.own.link).is_some_and(|(new, old)| new.abs_diff(old) <= new.min(old) / 2);
@@ -361,7 +361,7 @@ impl Known {
         self.own.scoring = scoring;
     }
 
-    /// Returns whether the lease from `from` is the new winner.
+    /// Merges a lease that `from` has sent. Returns whether it is the new winner.
     pub(crate) fn merge_lease(&mut self, lease: Lease, from: NodeId, out: &mut Outbox) -> bool {
         let is_task = match lease.task {
             Task::Shard(shard) => !self.plan.is_by_chapter() && self.plan.has(shard),
@@ -371,10 +371,12 @@ impl Known {
                     && branch < self.plan.branches_of(chapter)
             }
         };
+
         self.note_lease(lease, from);
         if !is_task || !self.may_lease(lease, from) || !self.leases.merge(lease) {
             return false;
         }
+
         if let Task::Shard(shard) = lease.task {
             self.progress.insert(shard, lease.from.min(self.plan.steps));
         }

@@ -75,7 +75,7 @@ pub(crate) struct ScoringView {
     pub(crate) evaluating: Option<u64>,
     /// Whether the scorer has its checkpoints.
     pub(crate) under_way: bool,
-    /// Whether that score needs more than the pauses of the training.
+    /// Whether the current score needs more than the pauses of the training.
     pub(crate) is_long: bool,
     /// Epochs that could be scored and that nobody scores.
     pub(crate) waiting: usize,
@@ -113,7 +113,7 @@ pub(crate) struct FitView {
     pub(crate) is_computing: bool,
     /// Whether the run has a quick model, which this peer lacks.
     pub(crate) is_missing: bool,
-    /// Whether it is missing, or may be about to change.
+    /// Whether the quick model is missing, or may be about to change.
     pub(crate) is_open: bool,
 }
 
@@ -164,6 +164,16 @@ impl Own {
 
     pub(crate) fn jobs(&self) -> impl DoubleEndedIterator<Item = &JobStatus> {
         self.jobs.jobs.values()
+    }
+
+    /// The jobs whose task is a shard.
+    pub(crate) fn shard_jobs(&self) -> impl Iterator<Item = &JobStatus> {
+        self.jobs().filter(|job| job.task.shard().is_some())
+    }
+
+    /// The jobs whose task is a branch.
+    pub(crate) fn branch_jobs(&self) -> impl Iterator<Item = &JobStatus> {
+        self.jobs().filter(|job| job.task.shard().is_none())
     }
 
     pub(crate) fn has_batch(&self, shard: ShardId, step: u64) -> bool {

@@ -10,41 +10,50 @@ use crate::{Checkpoint, ShardId};
 impl Known {
     /// Steps done of `shard`, as far as known.
     pub(crate) fn position(&self, shard: ShardId) -> u64 {
-        match self.own.job(shard).filter(|job| job.is_ready()) {
-            Some(job) => job.done,
-            None => {
-                let told = self.progress.get(&shard).copied().unwrap_or(0);
-                let here = self.own.jobs().filter(|job| job.task.shard().is_none());
-                let here = here.filter(|job| job.shard == shard).map(|job| job.done);
-                here.fold(told, u64::max)
-            }
+        if let Some(job) = self.own.job(shard)
+            && job.is_ready()
+        {
+            return job.done;
         }
+        let told = self.progress.get(&shard).copied().unwrap_or(0);
+        let here = self.own.branch_jobs().filter(|job| job.shard == shard);
+        here.map(|job| job.done).fold(told, u64::max)
     }
 
     /// Steps done of this peer's leased shards, and of its branches' current shards.
     pub(crate) fn own_progress(&self) -> Vec<(ShardId, u64)> {
         let own = self.leases.of(self.me).filter_map(|lease| lease.task.shard());
-        let shards = own.map(|shard| (shard, self.position(shard)));
-        let branches = self.own.jobs().filter(|job| job.task.shard().is_none());
-        let whole = self
-            .plan
-            .shards()
-            .filter(|_| self.own.has_whole_chapter)
-            .map(|shard| (shard, self.start(shard)));
-        shards.chain(branches.map(|job| (job.shard, job.done))).chain(whole).collect()
+        let mut progress: Vec<_> = own.map(|shard| (shard, self.position(shard))).collect();
+        progress.extend(self.own.branch_jobs().map(|job| (job.shard, job.done)));
+        if self.own.has_whole_chapter {
+            progress.extend(self.plan.shards().map(|shard| (shard, self.start(shard))));
+        }
+        progress
+    }
+
+    /// This peer's copy of a checkpoint.
+    pub(crate) fn held(&self, shard: ShardId, step: u64) -> Option<Checkpoint> {
+        let entry = self.checkpoints.at(shard, step)?;
+        entry.holders.contains(&self.me).then_some(entry.checkpoint)
     }
 
     pub(crate) fn holds(&self, shard: ShardId, step: u64) -> bool {
-        self.checkpoints.at(shard, step).is_some_and(|entry| entry.holders.contains(&self.me))
+        self.held(shard, step).is_some()
+    }
+
+    /// Whether every shard of the model has a checkpoint after `step` steps, on any peer.
+    pub(crate) fn has_model_at(&self, step: u64) -> bool {
+        self.plan.model_shards().all(|shard| self.checkpoints.at(shard, step).is_some())
+    }
+
+    /// Whether all final checkpoints exist, on any peer.
+    pub(crate) fn is_trained(&self) -> bool {
+        self.has_model_at(self.plan.steps)
     }
 
     /// The checkpoint of every shard of the model after `step` steps, when this peer holds them all.
     pub(crate) fn held_at(&self, step: u64) -> Option<Vec<Checkpoint>> {
-        let held = |shard| {
-            let entry = self.checkpoints.at(shard, step)?;
-            entry.holders.contains(&self.me).then_some(entry.checkpoint)
-        };
-        self.plan.model_shards().map(held).collect()
+        self.plan.model_shards().map(|shard| self.held(shard, step)).collect()
     }
 
     /// The first step whose batches `reader` needs. Once the model is here, checkpoints replace all batches.
@@ -88,27 +97,25 @@ impl Known {
         if self.missing_table_from(&over).is_none() {
             return over;
         }
-        let best =
-            |limit| self.checkpoints.best(feedback, limit).map_or(0, |best| best.checkpoint.step);
-        let mut at = best(u64::MAX);
+
+        let mut at = self.checkpoints.latest_step(feedback);
         loop {
             let starts = self.starts_with(at);
             match self.missing_table_from(&starts) {
-                Some(step) if step <= at => at = best(step - 1),
+                Some(step) if step <= at => at = self.checkpoints.best_step(feedback, step - 1),
                 _ => return starts,
             }
         }
     }
 
-    /// The same, with the feedback shard fixed at step `feedback`.
+    /// The step from which each shard would resume if the feedback shard resumed at step `feedback`.
     fn starts_with(&self, feedback: u64) -> Vec<u64> {
         let mut starts = vec![0; self.plan.shard_count()];
         for shard in self.plan.shards().rev() {
             starts[shard.index()] = if self.plan.feedback_shard() == Some(shard) {
                 feedback
             } else {
-                let limit = self.limit(shard, &starts);
-                self.checkpoints.best(shard, limit).map_or(0, |entry| entry.checkpoint.step)
+                self.checkpoints.best_step(shard, self.limit(shard, &starts))
             };
         }
         starts

@@ -20,7 +20,7 @@ pub(crate) struct Provenance {
 }
 
 impl Provenance {
-    /// Returns whether the cell was not on record yet.
+    /// Records the trainer of a cell. Returns whether the cell was not on record yet.
     pub(crate) fn learn(&mut self, shard: ShardId, chapter: u64, by: NodeId) -> bool {
         learn(&mut self.chapters, (shard, chapter), by)
     }
@@ -47,7 +47,7 @@ impl Provenance {
         self.chapters.retain(|(_, at), _| *at < chapter);
     }
 
-    /// `by` trained a branch; `is_merged` if that came too late for the chapter's checkpoint.
+    /// `by` trained a branch; `is_merged` if the news came too late for the chapter's checkpoint.
     pub(crate) fn learn_branch(&mut self, cell: (ShardId, u64), by: NodeId, is_merged: bool) {
         if learn(&mut self.branches, cell, by) {
             if self.unconfirmed.len() >= MAX_CELLS {
@@ -74,11 +74,13 @@ impl Provenance {
         if !plan.model_shards().any(|shard| shard == span.shard) {
             return;
         }
+
         for part in (span.first..=last).take(MAX_CELLS) {
             self.learn(span.shard, part / parts, span.by);
             let cell = (span.shard, part);
-            let is_open = || !self.branches.contains_key(&cell) || self.unconfirmed.contains(&cell);
-            if plan.records_branches() && is_open() {
+            if plan.records_branches()
+                && (!self.branches.contains_key(&cell) || self.unconfirmed.contains(&cell))
+            {
                 self.confirm_branch(cell, span.by);
             }
         }
@@ -89,7 +91,7 @@ impl Provenance {
         self.spans_of(|_, _| true)
     }
 
-    /// The part of it that other peers can rely on.
+    /// The part of the record that other peers can rely on.
     pub(crate) fn merged_spans(&self, plan: &RunPlan) -> Vec<Span> {
         self.spans_of(|shard, at| self.maker(shard, at / plan.recorded_parts()).is_some())
     }

@@ -35,7 +35,9 @@ impl Known {
 
     /// An audit found these checkpoints. Any other result of their cells is checked again.
     pub(crate) fn recomputed(&mut self, ends: &[Checkpoint]) {
-        ends.iter().for_each(|end| self.corrections.saw(end));
+        for end in ends {
+            self.corrections.saw(end);
+        }
     }
 
     fn learn(&mut self, checkpoint: Checkpoint, holder: NodeId, out: &mut Outbox) {
@@ -70,12 +72,11 @@ impl Known {
         let Checkpoint { shard, step, blob, .. } = checkpoint;
         self.remove_rival(&checkpoint, out);
         // This peer may hold a replica of a different one.
-        let held =
-            self.checkpoints.at(shard, step).filter(|entry| entry.holders.contains(&self.me));
-        let before = held.map(|entry| entry.checkpoint.blob.hash);
-        if !self.plan.merges(shard) || checkpoint.from != 0 && checkpoint.by == self.me {
+        let before = self.held(shard, step).map(|held| held.blob.hash);
+        if !self.plan.merges(shard) || (checkpoint.from != 0 && checkpoint.by == self.me) {
             self.note_training(self.me, self.plan.chapter_ending(step), out);
         }
+
         let learned = self.checkpoints.learn_own(checkpoint, self.me);
         self.on_learned(learned, checkpoint, self.me, out);
         out.release_all(before);
@@ -86,10 +87,11 @@ impl Known {
 
     /// Makes this peer a holder of the checkpoints with this hash.
     pub(crate) fn fetched(&mut self, hash: Hash, out: &mut Outbox) {
-        let is_new = |checkpoint: &Checkpoint| checkpoint.blob.hash == hash;
         let all = self.plan.shards().flat_map(|shard| self.checkpoints.of(shard));
-        let lacking = all.filter(|entry| !entry.holders.contains(&self.me));
-        let cells: Vec<Checkpoint> = lacking.map(|entry| entry.checkpoint).filter(is_new).collect();
+        let lacking = all.filter(|entry| {
+            entry.checkpoint.blob.hash == hash && !entry.holders.contains(&self.me)
+        });
+        let cells: Vec<Checkpoint> = lacking.map(|entry| entry.checkpoint).collect();
         for checkpoint in cells {
             out.hold(hash);
             self.learn(checkpoint, self.me, out);
@@ -100,11 +102,11 @@ impl Known {
 
     /// Removes `holder` from the checkpoint that it failed to deliver.
     pub(crate) fn not_delivered(&mut self, hash: Hash, holder: NodeId) {
-        let found =
-            |shard| self.checkpoints.of(shard).find(|entry| entry.checkpoint.blob.hash == hash);
-        let found = self.plan.shards().find_map(found);
-        let cell = found.map(|entry| (entry.checkpoint.shard, entry.checkpoint.step));
-        if let Some((shard, step)) = cell.filter(|_| holder != self.me) {
+        let all = self.plan.shards().flat_map(|shard| self.checkpoints.of(shard));
+        let found = all.map(|entry| entry.checkpoint).find(|found| found.blob.hash == hash);
+        if holder != self.me
+            && let Some(Checkpoint { shard, step, .. }) = found
+        {
             self.checkpoints.forget_copy(shard, step, holder);
         }
     }
@@ -121,25 +123,23 @@ impl Known {
     /// After an overflow at `step`, rejects the last foreign checkpoint and its successors, so that
     /// they are recomputed here. Returns false if there is none, or no start to recompute it from.
     pub(crate) fn distrust_start(&mut self, step: u64, out: &mut Outbox) -> bool {
-        let chapter = self.plan.chapter_of(step.saturating_sub(1));
-        let start = self.plan.chapter_start(chapter);
-        let all = || self.plan.model_shards().flat_map(|shard| self.checkpoints.of(shard));
-        let before = all().filter(|entry| entry.checkpoint.step <= start);
-        let from = before
-            .filter(|entry| entry.announcer != self.me)
-            .map(|entry| entry.checkpoint.step)
-            .max();
-        let Some(from) = from.filter(|_| self.has_audits()) else { return false };
-        let begins = self.plan.chapter_start(self.plan.chapter_ending(from));
-        let has = |shard| begins == 0 || self.checkpoints.at(shard, begins).is_some();
-        if !self.plan.model_shards().all(has) {
+        if !self.has_audits() {
             return false;
         }
-        let later = all()
-            .map(|entry| &entry.checkpoint)
-            .filter(|checkpoint| (from..=start).contains(&checkpoint.step));
-        let cells: Vec<_> = later.map(|checkpoint| (checkpoint.shard, checkpoint.step)).collect();
-        cells.into_iter().for_each(|(shard, step)| self.unreadable(shard, step, out));
+
+        let start = self.plan.chapter_start(self.plan.chapter_ending(step));
+        let all = self.plan.model_shards().flat_map(|shard| self.checkpoints.of(shard));
+        let before: Vec<_> = all.filter(|entry| entry.checkpoint.step <= start).cloned().collect();
+        let foreign = before.iter().filter(|entry| entry.announcer != self.me);
+        let Some(from) = foreign.map(|entry| entry.checkpoint.step).max() else { return false };
+        let begins = self.plan.chapter_start(self.plan.chapter_ending(from));
+        if begins > 0 && !self.has_model_at(begins) {
+            return false;
+        }
+
+        for entry in before.iter().filter(|entry| entry.checkpoint.step >= from) {
+            self.unreadable(entry.checkpoint.shard, entry.checkpoint.step, out);
+        }
         true
     }
 
@@ -149,9 +149,7 @@ impl Known {
 
     /// Drops this peer's copy of a checkpoint.
     pub(crate) fn drop_checkpoint(&mut self, shard: ShardId, step: u64, out: &mut Outbox) {
-        let entry = self.checkpoints.at(shard, step);
-        let held = entry.filter(|entry| entry.holders.contains(&self.me));
-        let hash = held.map(|entry| entry.checkpoint.blob.hash);
+        let hash = self.held(shard, step).map(|held| held.blob.hash);
         self.checkpoints.forget_copy(shard, step, self.me);
         out.release_all(hash);
     }
@@ -160,7 +158,7 @@ impl Known {
     pub(crate) fn lost(&mut self, hash: Hash, out: &mut Outbox) -> Vec<u64> {
         let held = self.checkpoints.held_by(self.me).filter(|held| held.blob.hash == hash);
         let cells: Vec<_> = held.map(|held| (held.shard, held.step)).collect();
-        (0..self.corrections.lost(hash)).for_each(|_| out.release(hash));
+        out.release_all(std::iter::repeat_n(hash, self.corrections.lost(hash)));
         for &(shard, step) in &cells {
             self.drop_checkpoint(shard, step, out);
             self.revoke_completion(step);
@@ -199,6 +197,7 @@ impl Known {
         match learned {
             Learned::New => {
                 let chapter = self.plan.chapter_ending(checkpoint.step);
+
                 if holder != self.me
                     && self.checks_others()
                     && !self.corrections.agrees(&checkpoint)
@@ -206,12 +205,14 @@ impl Known {
                     out.signal(Signal::Disputed(chapter, self.me));
                 }
                 self.corrections.saw(&checkpoint);
+
                 if !self.plan.merges(shard)
                     || checkpoint.from != 0
                     || self.is_relayed_merge(&checkpoint, holder)
                 {
                     self.note_result(by, holder, shard, chapter, out);
                 }
+
                 let is_model = self.plan.feedback_shard() != Some(shard);
                 if self.plan.is_private() {
                     self.provenance.correct(shard, chapter, by);
@@ -239,24 +240,22 @@ impl Known {
         let history = self.history_steps();
         let Self { checkpoints, plan, scores, tables_from, starts, .. } = self;
         let feedback = plan.feedback_shard();
-        let is_unscored = |step| plan.epochs_ending(step).any(|epoch| !scores.contains_key(&epoch));
         // As many chapters as shards can be open, and each begins with a checkpoint of every shard.
-        let begins = |shard: ShardId, step: u64| {
-            let start = starts.get(shard.index());
-            plan.is_by_chapter()
-                && start.is_some_and(|&start| start <= step.saturating_add(history))
-        };
-        let is_wanted = |shard, step| {
-            let is_table = feedback == Some(shard);
-            if is_table { step >= *tables_from } else { is_unscored(step) || begins(shard, step) }
-        };
         let over = plan.chapter_of(history) as usize;
         let open = if plan.is_by_chapter() { plan.shard_count() + 1 + over } else { 0 };
-        let most = |shard| {
-            let by_default = open.max(MAX_CHECKPOINTS_PER_SHARD);
-            if feedback == Some(shard) { MAX_TABLES } else { by_default }
+
+        let is_wanted = |shard: ShardId, step: u64| {
+            if feedback == Some(shard) {
+                return step >= *tables_from;
+            }
+            let start = starts.get(shard.index());
+            let begins_chapter = plan.is_by_chapter()
+                && start.is_some_and(|&start| start <= step.saturating_add(history));
+            begins_chapter || plan.epochs_ending(step).any(|epoch| !scores.contains_key(&epoch))
         };
-        checkpoints.trim(self.me, is_wanted, most);
+        checkpoints.trim(self.me, is_wanted, |shard| {
+            if feedback == Some(shard) { MAX_TABLES } else { open.max(MAX_CHECKPOINTS_PER_SHARD) }
+        });
     }
 
     pub(crate) fn share_last_score(&mut self) {
@@ -280,8 +279,8 @@ impl Known {
         if score.samples == 0 || score.softmax_correct.max(score.other_correct) > score.samples {
             return;
         }
-        if let Some((part, parts)) =
-            self.plan.score_part(score.epoch).zip(self.score_parts.as_mut())
+        if let Some(part) = self.plan.score_part(score.epoch)
+            && let Some(parts) = &mut self.score_parts
         {
             parts.entry(part).or_insert(score);
             if parts.len() as u64 == SCORE_PARTS {
@@ -290,6 +289,7 @@ impl Known {
             }
             return;
         }
+
         if (1..=self.plan.epochs()).contains(&score.epoch)
             && !self.scores.contains_key(&score.epoch)
         {
@@ -307,10 +307,14 @@ impl Known {
         self.forget_from(chapter, out);
         let evidence = self.corrections.add(correction, end, computed);
         out.release_all(evidence);
+
         let basis = self.corrections.basis(end);
         self.own_version += 1;
-        let made = ends.into_iter().filter(|_| computed);
-        made.for_each(|checkpoint| self.made(Checkpoint { basis, ..checkpoint }, out));
+        if computed {
+            for checkpoint in ends {
+                self.made(Checkpoint { basis, ..checkpoint }, out);
+            }
+        }
     }
 
     /// Forgets the results and scores of `chapter` and of all later ones.
@@ -321,10 +325,14 @@ impl Known {
         out.release_all(held);
         self.forget_changes_from(chapter, out);
         self.provenance.forget_from(chapter);
-        self.score_parts.iter_mut().for_each(BTreeMap::clear);
-        let Self { scores, plan, progress, .. } = self;
-        scores.retain(|epoch, _| plan.epoch_end(*epoch) < end);
-        progress.values_mut().for_each(|done| *done = end.min(*done));
+
+        if let Some(parts) = &mut self.score_parts {
+            parts.clear();
+        }
+        self.scores.retain(|epoch, _| self.plan.epoch_end(*epoch) < end);
+        for done in self.progress.values_mut() {
+            *done = end.min(*done);
+        }
         self.own.complete = None;
     }
 
@@ -337,6 +345,7 @@ impl Known {
         if !self.plan.records_branches() {
             return spans;
         }
+
         spans.retain(|span| {
             let chapter = span.first / self.plan.recorded_parts();
             let is_merger = match self.provenance.maker(span.shard, chapter) {

@@ -88,6 +88,7 @@ impl Known {
     /// The peers with room for replicas, perhaps including this one.
     pub(crate) fn replica_hosts(&self) -> impl Iterator<Item = NodeId> + '_ {
         let others = self.keepers().filter(|(_, member)| !member.kept.full).map(|(id, _)| id);
+        // Lazily, because most callers stop before this peer, and `kept` walks all checkpoints.
         let me =
             std::iter::once(self.me).filter(|_| self.role == Role::Worker && !self.kept().full);
         others.filter(|id| self.standing(*id).is_reachable).chain(me)
@@ -105,11 +106,16 @@ impl Known {
             .get(from)
             .map(|member| member.basis)
             .filter(|theirs| *theirs != self.basis());
-        let follows = |member: &Member| {
-            member.heard && member.role == Role::Worker && Some(member.basis) == theirs
-        };
-        let gone =
-            self.members.iter().filter(|(id, member)| *id != from && follows(member)).count();
+        let gone = self
+            .members
+            .iter()
+            .filter(|(id, member)| {
+                *id != from
+                    && member.heard
+                    && member.role == Role::Worker
+                    && Some(member.basis) == theirs
+            })
+            .count();
         let stay = self.workers().filter(|(id, _)| *id != from && Some(*id) != against).count();
         gone >= stay
     }

@@ -17,10 +17,10 @@ pub(crate) fn end_of_cover(runs: &[Range<u64>], from: u64) -> u64 {
 impl Known {
     /// The checkpoints that open chapters of a federated run read. Other data would not give the same ones again.
     pub(crate) fn irreplaceable_checkpoints(&self) -> impl Iterator<Item = &Entry> {
-        let private = self.plan.shards().filter(|_| self.plan.is_private());
-        private
-            .flat_map(|shard| self.checkpoints.of(shard))
-            .filter(|entry| entry.checkpoint.step >= self.start(entry.checkpoint.shard))
+        let all = self.plan.shards().flat_map(|shard| self.checkpoints.of(shard));
+        all.filter(|entry| {
+            self.plan.is_private() && entry.checkpoint.step >= self.start(entry.checkpoint.shard)
+        })
     }
 
     pub(crate) fn is_suspect(&self, shard: ShardId, peer: NodeId) -> bool {
@@ -51,9 +51,9 @@ impl Known {
     pub(crate) fn table(&self, step: u64) -> Option<&Entry> {
         let shard = self.plan.feedback_shard()?;
         let cut = self.avoided_by_readers(shard);
-        let is_good = |id: &NodeId| !self.trust.is_suspect(shard, *id) && !cut.contains(id);
-        let believed = |entry: &&Entry| entry.holders.iter().any(is_good);
-        self.checkpoints.at(shard, step).filter(believed)
+        self.checkpoints.at(shard, step).filter(|entry| {
+            entry.holders.iter().any(|id| !self.trust.is_suspect(shard, *id) && !cut.contains(id))
+        })
     }
 
     /// Whether nobody has the table that `shard` needs for `step`.
@@ -77,15 +77,19 @@ impl Known {
 
     /// Ignores the offers of the peers that claim this batch or table and have not delivered it.
     pub(crate) fn suspect_holders(&mut self, shard: ShardId, step: u64) {
-        let entry = self.checkpoints.at(shard, step);
-        let is_table = self.plan.feedback_shard() == Some(shard);
-        let holders = entry.filter(|_| is_table).into_iter().flat_map(|entry| &entry.holders);
-        let mut suspects: Vec<NodeId> = holders.copied().filter(|id| *id != self.me).collect();
-        if !is_table {
-            let holders = self.members.iter().filter(|(_, member)| member.holds_batch(shard, step));
-            suspects.extend(holders.map(|(id, _)| id));
+        if self.plan.feedback_shard() != Some(shard) {
+            for (id, member) in self.members.iter() {
+                if member.holds_batch(shard, step) {
+                    self.trust.suspect(shard, id);
+                }
+            }
+        } else if let Some(table) = self.checkpoints.at(shard, step) {
+            for &id in &table.holders {
+                if id != self.me {
+                    self.trust.suspect(shard, id);
+                }
+            }
         }
-        suspects.into_iter().for_each(|id| self.trust.suspect(shard, id));
     }
 }
 

@@ -5,7 +5,7 @@
 
 use crate::known::Known;
 use crate::outbox::{Outbox, Signal};
-use crate::{Checkpoint, Notice, Role};
+use crate::{Notice, Role};
 
 #[derive(Debug, Default)]
 pub(crate) struct Completion {
@@ -25,23 +25,24 @@ impl Completion {
         if self.told {
             return;
         }
+
         let Some(model) = known.held_at(plan.steps) else { return };
         if complete.is_none() {
             out.signal(Signal::Complete);
             out.heartbeat(Vec::new());
         }
+
         let is_scored = !known.awaits_score(plan.epochs());
         // A paused peer scores nothing, and the others may have left.
         let is_left = known.own().paused && known.workers().next().is_none();
         let is_over = (is_scored || is_left) && !known.own().audits.is_open;
         // A peer that still trains may yet contradict a model that this one was only told of.
-        let is_told = |checkpoint: &Checkpoint| {
-            known
-                .checkpoints()
-                .at(checkpoint.shard, checkpoint.step)
-                .is_some_and(|entry| entry.announcer != known.me())
-        };
-        let is_hasty = known.audits_enabled() && known.only_listens() && model.iter().any(is_told);
+        let is_hasty = known.audits_enabled()
+            && known.only_listens()
+            && model.iter().any(|checkpoint| {
+                let entry = known.checkpoints().at(checkpoint.shard, checkpoint.step);
+                entry.is_some_and(|entry| entry.announcer != known.me())
+            });
         if !is_hasty && !known.own().fit.is_open && (is_over || known.role() == Role::Observer) {
             self.told = true;
             out.notify(Notice::Complete(model));

@@ -6,7 +6,7 @@ use crate::Time;
 /// The longest time for which a holder stays awake.
 pub const MAX_WAIT_MS: u64 = 24 * 3_600_000;
 
-/// Two, in case somebody turns one off.
+/// The helpers that stay awake: two, in case somebody turns one off.
 const HOLDERS: u16 = 2;
 
 /// A requester that was in the run this recently is assumed to have the model.
@@ -27,13 +27,13 @@ pub struct DeliveryWatch {
 }
 
 impl DeliveryWatch {
-    /// Returns each state once.
+    /// The state of the delivery, each time that it changes.
     pub fn observe(&mut self, view: &View, now: Time) -> Option<Delivery> {
         if view.demand.is_attended {
             self.last_attended = Some(now);
         }
         let is_over = view.standing == Standing::Complete
-            || view.standing == Standing::Needed && !view.demand.is_attended;
+            || (view.standing == Standing::Needed && !view.demand.is_attended);
         if !is_over || self.latest == Some(Delivery::Done) {
             return None;
         }

@@ -196,20 +196,19 @@ impl Lifecycle {
         }
     }
 
-    /// To be called a few times a second.
+    /// Moves on to the phase that `view` calls for. Call it a few times a second.
     pub fn observe(&mut self, view: &View, now: Time) {
         self.stopped_since =
             (view.standing == Standing::Stopped).then(|| self.stopped_since.unwrap_or(now));
         let is_stopped = self.stopped_since.is_some_and(|at| now.since(at) >= CONFIRM_STOP_MS);
-        let in_sight = |id: Hash| view.runs.iter().any(|run| run.id == id);
-        let is_complete =
-            |id: Hash| view.runs.iter().any(|run| run.id == id && run.stage == Stage::Complete);
         match self.phase {
             Phase::Ended => {}
             Phase::Searching if now.since(self.entered) < SEARCH_MS => {}
             _ if is_stopped && self.run().is_some() => self.leave(now),
-            Phase::Fetching(id) if is_complete(id) => self.enter(Phase::FetchingModel(id), now),
-            Phase::Fetching(id) | Phase::FetchingModel(id) if in_sight(id) => self.last_seen = now,
+            Phase::Fetching(id) if view.sees_complete(id) => {
+                self.enter(Phase::FetchingModel(id), now)
+            }
+            Phase::Fetching(id) | Phase::FetchingModel(id) if view.sees(id) => self.last_seen = now,
             Phase::Fetching(_) | Phase::FetchingModel(_) => {
                 if self.helps_all_day && now.since(self.last_seen) >= ABANDON_MS {
                     self.take_work(view, now);
@@ -217,7 +216,9 @@ impl Lifecycle {
             }
             Phase::Training(id) => self.train(id, view, now),
             Phase::Serving(id) => self.serve(id, view, now),
-            Phase::ComputingFeatures(id) if in_sight(id) && !view.is_paused => self.last_seen = now,
+            Phase::ComputingFeatures(id) if view.sees(id) && !view.is_paused => {
+                self.last_seen = now
+            }
             Phase::ComputingFeatures(id) | Phase::Paused(id) | Phase::Expecting(id) => {
                 let is_lost = now.since(self.last_seen) >= LOST_MS;
                 self.wait(if is_lost { Phase::Missing } else { Phase::Expecting(id) }, view, now);
@@ -255,6 +256,7 @@ impl Lifecycle {
         });
         self.movable_since
             .take_if(|(_, workers)| best.is_none() || *workers != view.demand.workers);
+
         let Some((delay, run)) = best else { return };
         let (since, _) = *self.movable_since.get_or_insert((now, view.demand.workers));
         if now.since(since) >= delay {
@@ -268,7 +270,8 @@ impl Lifecycle {
         }
     }
 
-    /// Without the machine that has asked for the run, its helpers may hold the only copies of its data.
+    /// Leaves a run in which this machine is surplus, but only while a machine that has asked for the run is in it. Otherwise
+    /// the helpers may hold the only copies of its data.
     fn consider_standby(&mut self, id: Hash, view: &View, now: Time) {
         let is_surplus = self.phase == Phase::Training(id)
             && view.demand.is_attended
@@ -292,7 +295,7 @@ impl Lifecycle {
         run.crowd.free_seats(self.was_spare_in(run.id, now))
     }
 
-    /// With each turn in which nobody enters, this machine passes half of those before it.
+    /// Whether a run has a seat for this machine. With each turn in which nobody enters, it passes half of the machines before it.
     fn has_seat(&self, run: &Sighting, now: Time) -> bool {
         if !self.helps_all_day || run.stage != Stage::Unfinished {
             return true;
@@ -334,6 +337,7 @@ impl Lifecycle {
         if other.stage != Stage::Unfinished || !wants_it || view.is_abandoned(other) {
             return None;
         }
+
         let seat = view.seat.filter(|seat| own.is_attended || !seat.is_keeper)?;
         let (staying, wait_ms) = match (is_newer, seat.is_idle) {
             (true, _) => (0, 0),
@@ -398,7 +402,7 @@ impl Lifecycle {
         true
     }
 
-    /// The lowest comes first; `None` if the run has nothing for this machine.
+    /// The priority of a run, the lowest first; `None` if the run has nothing for this machine.
     fn rank(&self, run: &Sighting, view: &View, now: Time) -> Option<u8> {
         let known = self.remembered.iter().find(|known| known.id == run.id);
         let is_resting = known.and_then(|known| known.retry_at).is_some_and(|at| now < at);
@@ -414,7 +418,7 @@ impl Lifecycle {
             Stage::Complete => {
                 let age_ms = if self.is_expecting { run.newcomer_ms } else { run.age_ms };
                 let was_awaited = self.queued.as_ref().is_some_and(|queued| queued.id == run.id);
-                (was_awaited || !is_done && age_ms <= now.since(self.last_choice)).then_some(2)
+                (was_awaited || (!is_done && age_ms <= now.since(self.last_choice))).then_some(2)
             }
             Stage::Postponed => view.coming().is_none().then_some(3),
             Stage::Demonstration => (!self.has_seen_real_run && self.run().is_none()).then_some(5),

@@ -61,9 +61,9 @@ impl Requests {
         if !self.is_news(&machine, &request) {
             return;
         }
-        let others = || self.iter().filter(|(other, _)| **other != machine);
-        let listed: usize = others().map(|(_, other)| other.listed()).sum();
-        if others().count() < MAX_REQUESTS && listed + request.listed() <= MAX_LISTED {
+        let others = self.by_machine.iter().filter(|(other, _)| **other != machine);
+        let listed: usize = others.clone().map(|(_, other)| other.listed()).sum();
+        if others.count() < MAX_REQUESTS && listed + request.listed() <= MAX_LISTED {
             self.by_machine.insert(machine, request);
         } else {
             self.lacks_a_list |= request.allowed.is_some();
@@ -103,7 +103,7 @@ impl Requests {
         };
         match self.get(me).filter(|own| own.allowed.is_some()) {
             Some(own) => allows((me, own)),
-            None => me == peer || !self.lacks_a_list && self.iter().all(allows),
+            None => me == peer || (!self.lacks_a_list && self.iter().all(allows)),
         }
     }
 }

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Idle, NodeId, Pace};
 
-/// They hold the replicas, and take over at once when a worker is lost.
+/// The idle workers that a run keeps. They hold the replicas, and take over at once when a worker is lost.
 pub const SPARE_WORKERS: u16 = 2;
 
 /// Benchmarks of equal machines differ, so a machine needs this share of a worker's speed to displace it.
@@ -18,7 +18,7 @@ const CLEARLY_FASTER_PERCENT: u64 = 150;
 /// What a helper tells all peers about its machine.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Offer {
-    /// In a benchmark that is the same for all; 0 if unknown.
+    /// The machine's speed in a benchmark that is the same for all; 0 if unknown.
     pub speed: u32,
     pub is_wireless: bool,
     /// Drawn at random, to order equal machines.
@@ -29,7 +29,7 @@ impl Offer {
     fn is_clearly_better_than(self, other: Self) -> bool {
         let needed = u64::from(other.speed) * CLEARLY_FASTER_PERCENT / 100;
         let is_faster = other.speed > 0 && u64::from(self.speed) >= needed;
-        is_faster || other.is_wireless && !self.is_wireless
+        is_faster || (other.is_wireless && !self.is_wireless)
     }
 }
 
@@ -47,7 +47,7 @@ pub struct Seats {
 }
 
 impl Seats {
-    /// Until a member has said it.
+    /// The seats that a helper assumes until a member has announced them.
     pub fn assumed(useful_workers: u16) -> Self {
         let at_once = useful_workers + SPARE_WORKERS;
         Self { gradual: 1 + SPARE_WORKERS, at_once, taken: 0, is_limited_by_link: false }
@@ -64,7 +64,7 @@ impl Seats {
         }
     }
 
-    /// Of a run with these workers, this many `members` in all, and work for `useful_workers` on a perfect network.
+    /// The seats of a run with these workers, this many `members` in all, and work for `useful_workers` on a perfect network.
     pub fn of(paces: &[Pace], members: usize, useful_workers: u16, spare_workers: u16) -> Self {
         let count = |idle| paces.iter().filter(|pace| pace.idle == idle).count() as u16;
         let trainers = count(None);
@@ -88,12 +88,12 @@ impl Seats {
 
 /// Whether `me` is idle, and `spare_workers` better ones are idle too.
 pub fn is_surplus(paces: &[Pace], me: NodeId, spare_workers: u16) -> bool {
-    let is_spare = |pace: &&Pace| matches!(pace.idle, Some(Idle::NotNeeded | Idle::SlowLink));
+    let mut spare =
+        paces.iter().filter(|pace| matches!(pace.idle, Some(Idle::NotNeeded | Idle::SlowLink)));
     let rank = |pace: &Pace| (pace.idle == Some(Idle::SlowLink), Reverse(pace.speed), pace.peer);
-    let Some(own) = paces.iter().filter(is_spare).find(|pace| pace.peer == me) else {
-        return false;
-    };
-    let better = paces.iter().filter(is_spare).filter(|other| rank(other) < rank(own));
+    let all = spare.clone();
+    let Some(own) = spare.find(|pace| pace.peer == me) else { return false };
+    let better = all.filter(|other| rank(other) < rank(own));
     better.count() >= spare_workers.into()
 }
 
@@ -101,11 +101,11 @@ pub fn is_surplus(paces: &[Pace], me: NodeId, spare_workers: u16) -> bool {
 #[derive(Clone, Debug, Default)]
 pub struct Crowd {
     pub seats: Seats,
-    /// With those that still fetch its data.
+    /// The run's members, including the ones that still fetch its data.
     pub members: Vec<Offer>,
     /// The other helpers without work.
     pub waiting: Vec<Offer>,
-    /// `None` if this machine joins in any case.
+    /// This machine's offer; `None` if it joins in any case.
     pub own: Option<Offer>,
 }
 

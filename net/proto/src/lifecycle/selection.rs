@@ -36,7 +36,7 @@ pub struct Facts {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Selection {
     Nothing,
-    /// By its index.
+    /// The run with this index.
     One(usize),
     Ambiguous,
 }
@@ -49,6 +49,7 @@ pub fn select(runs: &[&Facts]) -> Selection {
             left.iter().any(|(other, run)| *other != at && run.joined > Some(stamp));
         return if has_joined_since { Selection::Ambiguous } else { Selection::One(at) };
     }
+
     if runs.iter().any(|run| !run.is_demonstration && run.liveness != Liveness::Stored) {
         left.retain(|(_, run)| !run.is_demonstration);
     }
@@ -56,21 +57,23 @@ pub fn select(runs: &[&Facts]) -> Selection {
     if left.iter().any(|(_, run)| run.liveness == Liveness::Working) {
         left.retain(|(_, run)| run.liveness != Liveness::Stored);
     }
+
     left.sort_by_key(|(_, run)| run.age_ms.start());
     let Some(((at, newest), older)) = left.split_first() else {
         return if runs.is_empty() { Selection::Nothing } else { Selection::Ambiguous };
     };
-    let is_rival = |(_, run): &(usize, &Facts)| {
+    let has_rival = older.iter().any(|(_, run)| {
         run.liveness == Liveness::Working || run.age_ms.start() <= newest.age_ms.end()
-    };
-    if older.iter().any(is_rival) { Selection::Ambiguous } else { Selection::One(*at) }
+    });
+    if has_rival { Selection::Ambiguous } else { Selection::One(*at) }
 }
 
-/// Whether its machines have gone on to one of the `others`.
+/// Whether the machines of `run` have gone on to one of the `others`.
 fn is_replaced(run: &Facts, others: &[&Facts]) -> bool {
-    let is_newer =
-        |other: &&Facts| !other.is_demonstration && run.requests.is_superseded_by(&other.requests);
-    !(run.liveness == Liveness::Working && run.is_attended) && others.iter().any(is_newer)
+    !(run.liveness == Liveness::Working && run.is_attended)
+        && others
+            .iter()
+            .any(|other| !other.is_demonstration && run.requests.is_superseded_by(&other.requests))
 }
 
 #[cfg(test)]

@@ -4,9 +4,8 @@
 //! batches, and its latest checkpoints and finished branches have another holder. One that is done also
 //! finishes checking a late correction.
 
-use crate::Role;
 use crate::known::Known;
-use crate::known::members::Member;
+use crate::{Role, Time};
 
 /// False corrections from ever new peers keep a finished peer no longer than this.
 const MAX_CHECKING_MS: u64 = 3_600_000;
@@ -14,27 +13,30 @@ const MAX_CHECKING_MS: u64 = 3_600_000;
 /// Whether a peer that is leaving, or `done` with the model, may stop now.
 pub(crate) fn may_stop(known: &Known, done: bool) -> bool {
     let own = known.own();
-    let lingered = |since| {
-        known.now().since(since) >= known.config().linger_ms.saturating_add(quick_model_ms(known))
-    };
     match (own.leaving, own.complete) {
-        (Some(since), _) => lingered(since) || may_leave(known),
+        (Some(since), _) => has_lingered(known, since) || may_leave(known),
         (None, Some(since)) if known.config().exit_when_done && done => {
             // A late correction may yet replace the model.
             let is_checking = own.audits.is_open
                 && own.audits.is_urgent
                 && known.now().since(since) < MAX_CHECKING_MS;
-            !is_checking && (lingered(since) || nobody_waits(known))
+            !is_checking && (has_lingered(known, since) || nobody_waits(known))
         }
         _ => false,
     }
 }
 
+fn has_lingered(known: &Known, since: Time) -> bool {
+    known.now().since(since) >= known.config().linger_ms.saturating_add(quick_model_ms(known))
+}
+
 /// The time that peers need to fetch the quick model from this one. On a weak link they may still lack it at the end.
 fn quick_model_ms(known: &Known) -> u64 {
     const MAX_MS: u64 = 120_000;
-    let size =
-        known.own().fit.files.result.filter(|_| !known.is_leaving()).map_or(0, |file| file.size);
+    if known.is_leaving() {
+        return 0;
+    }
+    let size = known.own().fit.files.result.map_or(0, |file| file.size);
     let times = known.keepers().filter_map(|(_, member)| size.checked_div(member.link?));
     times.sum::<u64>().min(MAX_MS)
 }
@@ -43,8 +45,7 @@ fn quick_model_ms(known: &Known) -> u64 {
 pub(crate) fn nobody_waits(known: &Known) -> bool {
     let mut others = known.members().iter().filter(|(_, member)| member.role != Role::Onlooker);
     // A peer with another basis holds another model.
-    let has_it = |member: &Member| member.complete && member.basis == known.basis();
-    others.all(|(_, member)| has_it(member) || member.leaving)
+    others.all(|(_, member)| (member.complete && member.basis == known.basis()) || member.leaving)
 }
 
 /// Whether leaving now loses nothing that somebody here would miss.
@@ -55,6 +56,7 @@ fn may_leave(known: &Known) -> bool {
     if known.keepers().next().is_none() {
         return true;
     }
+
     let latest = known.plan().shards().filter_map(|shard| known.checkpoints().latest(shard));
     let mut missed = latest
         .chain(known.irreplaceable_checkpoints())
@@ -67,9 +69,9 @@ fn may_leave(known: &Known) -> bool {
         // Paused peers take only replicas.
         return copied;
     }
+
     let own = known.own();
-    let shards = own.jobs().filter(|job| job.task.shard().is_some());
-    let handed_over = shards.count() == 0 && own.jobs.in_trainer.is_empty();
+    let handed_over = own.shard_jobs().next().is_none() && own.jobs.in_trainer.is_empty();
     let drained = own.batches.runs.iter().all(|(shard, runs)| {
         let end = runs.last().map_or(0, |run| run.end);
         known.plan().readers(*shard).into_iter().all(|reader| known.position(reader) >= end)

@@ -14,7 +14,7 @@ pub(super) const MIN_WORKERS: u16 = 2;
 pub enum Stage {
     /// Its first machine still reads the data. The run will have another id.
     Reading,
-    /// The same, and others may compute features.
+    /// Its first machine still reads photos, and others may compute their features.
     SharingPhotos,
     /// An unfinished run on digits that nobody asked for.
     Demonstration,
@@ -31,7 +31,7 @@ pub struct Demand {
     /// Whether a machine that has asked for it is in it.
     pub is_attended: bool,
     pub workers: u16,
-    /// More than these gain it no speed.
+    /// The number of workers beyond which the run gains no speed.
     pub useful_workers: u16,
 }
 
@@ -48,7 +48,7 @@ impl Demand {
 /// This machine among the workers of its run.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Seat {
-    /// How many of them are to move before it.
+    /// How many workers are to move before it.
     pub turn: u16,
     /// Whether the placement gives it no work.
     pub is_idle: bool,
@@ -59,7 +59,7 @@ pub struct Seat {
 }
 
 impl Seat {
-    /// Idle workers move first. `None` if `me` is no worker.
+    /// The seat of `me` among these workers, of which idle ones move first. `None` if `me` is no worker.
     pub fn among(paces: &[Pace], me: NodeId, spare_workers: u16) -> Option<Self> {
         let order = |pace: &Pace| (pace.idle.is_none(), pace.peer);
         let own = paces.iter().find(|pace| pace.peer == me)?;
@@ -78,7 +78,7 @@ pub struct Sighting {
     pub crowd: Crowd,
     /// How long its oldest member has been in it.
     pub age_ms: u64,
-    /// The same for its newest member.
+    /// How long its newest member has been in it.
     pub newcomer_ms: u64,
 }
 
@@ -99,17 +99,25 @@ pub enum Standing {
 /// What a machine knows at one moment.
 #[derive(Clone, Debug, Default)]
 pub struct View {
-    /// Without the runs that are stopped.
+    /// The runs in sight, except stopped ones.
     pub runs: Vec<Sighting>,
     pub standing: Standing,
     pub is_paused: bool,
-    /// That of the run that this machine is in.
+    /// The demand for the run that this machine is in.
     pub demand: Demand,
-    /// `None` unless it is a worker there.
+    /// This machine's seat in its run; `None` unless it is a worker there.
     pub seat: Option<Seat>,
 }
 
 impl View {
+    pub(super) fn sees(&self, id: Hash) -> bool {
+        self.runs.iter().any(|run| run.id == id)
+    }
+
+    pub(super) fn sees_complete(&self, id: Hash) -> bool {
+        self.runs.iter().any(|run| run.id == id && run.stage == Stage::Complete)
+    }
+
     pub(super) fn coming(&self) -> Option<&Sighting> {
         self.runs.iter().find(|run| matches!(run.stage, Stage::Reading | Stage::SharingPhotos))
     }

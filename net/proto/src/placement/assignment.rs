@@ -21,7 +21,7 @@ pub(crate) struct Assigned {
 }
 
 impl Assigned {
-    /// `None` if no peer can take work.
+    /// The peer that should own a shard; `None` if no peer can take work.
     pub(crate) fn owner(&self, shard: ShardId) -> Option<NodeId> {
         self.owners.get(shard.index()).copied()
     }
@@ -38,7 +38,7 @@ impl Assignment {
         if self.of != of {
             let plan = known.plan();
             let Candidates { list, sidelined } = Candidates::of(known);
-            let costs: Vec<_> = plan.shards().map(|shard| plan.cost(shard)).collect();
+            let costs: Vec<_> = plan.costs().collect();
             let owners: Vec<_> = plan.shards().map(|shard| known.owner(shard)).collect();
             let owners = assign(&costs, &owners, &list, margin_percent);
             self.of = of;
@@ -77,20 +77,20 @@ fn assign(
             return first;
         }
     }
+
     let line = in_line(owners, candidates);
     let best = partition(costs, owners, &line);
-    let is_in_line = |id: &NodeId| line.iter().any(|candidate| candidate.id == *id);
-    let present: Option<Vec<NodeId>> =
-        owners.iter().map(|owner| owner.filter(is_in_line)).collect();
-    match present {
-        Some(present)
-            if slowest(costs, &present, &line) * 100
-                <= slowest(costs, &best, &line) * (100 + margin_percent) =>
-        {
-            present
-        }
-        _ => best,
+    let present: Option<Vec<NodeId>> = owners
+        .iter()
+        .map(|owner| owner.filter(|id| line.iter().any(|candidate| candidate.id == *id)))
+        .collect();
+    if let Some(present) = present
+        && slowest(costs, &present, &line) * 100
+            <= slowest(costs, &best, &line) * (100 + margin_percent)
+    {
+        return present;
     }
+    best
 }
 
 /// The initial assignment: equal pieces, unless unequal ones gain over [`FIRST_MARGIN_PERCENT`]. Slow
@@ -101,6 +101,7 @@ fn first(costs: &[u64], candidates: &[Candidate]) -> Vec<NodeId> {
     let alike: Vec<Candidate> =
         line.iter().map(|candidate| Candidate { speed: 1, ..*candidate }).collect();
     let equal = partition(costs, &nobody, &alike);
+
     let line = slowest_last(line);
     let best = partition(costs, &nobody, &line);
     let most = slowest(costs, &best, &line).saturating_mul(100 + FIRST_MARGIN_PERCENT);
@@ -110,12 +111,12 @@ fn first(costs: &[u64], candidates: &[Candidate]) -> Vec<NodeId> {
 /// Sorts by speed, fastest first, keeping the order of similar speeds.
 fn slowest_last(mut line: Vec<Candidate>) -> Vec<Candidate> {
     let fastest = line.iter().map(|candidate| candidate.speed).max().unwrap_or(1);
-    // The binary logarithm of its slowdown, rounded.
-    let halvings = |candidate: &Candidate| {
-        let enough = |n: &u32| candidate.speed.saturating_mul(10 << n) >= fastest.saturating_mul(7);
-        (0..MAX_HALVINGS).find(enough).unwrap_or(MAX_HALVINGS)
-    };
-    line.sort_by_cached_key(halvings);
+    line.sort_by_cached_key(|candidate| {
+        // The binary logarithm of its slowdown, rounded.
+        (0..MAX_HALVINGS)
+            .find(|n| candidate.speed.saturating_mul(10 << n) >= fastest.saturating_mul(7))
+            .unwrap_or(MAX_HALVINGS)
+    });
     line
 }
 
@@ -168,6 +169,7 @@ fn partition(costs: &[u64], owners: &[Option<NodeId>], line: &[Candidate]) -> Ve
     // For each number of lowest shards, their best partition on the candidates so far.
     let mut best = vec![Rating::IMPOSSIBLE; shards + 1];
     best[0] = Rating { slowest: 0, moves: 0 };
+
     let mut cuts = Vec::with_capacity(line.len());
     for candidate in line {
         let mut next = vec![Rating::IMPOSSIBLE; shards + 1];
@@ -197,6 +199,7 @@ fn partition(costs: &[u64], owners: &[Option<NodeId>], line: &[Candidate]) -> Ve
         best = next;
         cuts.push(cut);
     }
+
     let mut assignment = vec![line[0].id; shards];
     let mut end = shards;
     for (candidate, cut) in line.iter().zip(&cuts).rev() {

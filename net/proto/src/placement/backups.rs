@@ -92,11 +92,13 @@ impl Backups {
             *self = Self::default();
             return;
         }
+
         self.track(known);
         self.own.take_if(|backup| !is_open(known, backup.task) || backup.is_superseded(known));
         if self.awaited.is_empty() {
             return;
         }
+
         let team = Team::new(known, &Candidates::of(known).list);
         let due = self.find_due(known, &team, out);
         self.turns.track(due.iter().map(|due| due.task), known.now());
@@ -105,7 +107,7 @@ impl Backups {
         }
     }
 
-    /// Those of the slowest owners come first. Each is a strike against its owner.
+    /// The branches that are worth a backup, the slowest owner's first. Each is a strike against its owner.
     fn find_due(&mut self, known: &Known, team: &Team, out: &mut Outbox) -> Vec<Due> {
         let work = branch_work(known.plan());
         let mut due = Vec::new();
@@ -118,6 +120,7 @@ impl Backups {
             if is_chosen && awaited.is_behind_slow_links(known, team) {
                 awaited.since = known.now();
             }
+
             let is_late = awaited.is_late(known, &owner);
             let is_as_planned = is_chosen && !is_late;
             // A backup keeps a peer from other work, so a punctual owner has to be much slower.
@@ -126,6 +129,7 @@ impl Backups {
             if is_as_planned || owner_ms <= backup_ms {
                 continue;
             }
+
             due.push(Due { task: awaited.task, owner });
             if awaited.has_start(known) && !std::mem::replace(&mut awaited.was_late, true) {
                 let strikes = self.strikes.entry(owner.id);
@@ -141,14 +145,15 @@ impl Backups {
 
     /// The branch that falls to this peer, once the peers before it have had their time.
     fn own_turn(&self, known: &Known, team: &Team, due: &[Due]) -> Option<Task> {
-        let is_free = |helper: &&Candidate| due.iter().all(|due| due.owner.id != helper.id);
-        let mut helpers = Vec::from_iter(team.ranking().filter(is_free));
+        let free = team.ranking().filter(|helper| due.iter().all(|due| due.owner.id != helper.id));
+        let mut helpers = Vec::from_iter(free);
         // Peers learn of each other's speeds late. By speed alone, several equal ones would each put themselves first.
         let fastest = helpers.iter().map(|helper| helper.speed).max()?;
         helpers.sort_by_cached_key(|&&Candidate { id, speed }| {
             let speed = if is_much_slower(speed, fastest) { speed } else { fastest };
             (known.has_long_side_work(id), !team.has(id), Reverse(speed), id)
         });
+
         let place = helpers.iter().position(|helper| helper.id == known.me())?;
         let task = due[place.checked_rem(due.len())?].task;
         let patience = TOLERANCE * (branch_work(known.plan()) / known.own().speed + LATENCY_MS);
@@ -159,16 +164,13 @@ impl Backups {
     fn track(&mut self, known: &Known) {
         let mut before = std::mem::take(&mut self.awaited);
         let advanced = owners_with_progress(&before, known);
-        for task in known
-            .plan()
-            .tasks_of(known.open_chapters().start)
-            .filter(|task| is_open(known, *task) && known.is_taken(*task))
-        {
-            let Some(owner) = known.leases().owner(task).filter(|owner| *owner != known.me())
-            else {
+        for task in known.plan().tasks_of(known.open_chapters().start) {
+            let Some(owner) = known.leases().owner(task) else { continue };
+            if owner == known.me() || !is_open(known, task) || !known.is_taken(task) {
                 continue;
-            };
+            }
             let Some(shard) = known.first_missing(task) else { continue };
+
             let earlier = before
                 .extract_if(.., |earlier| (earlier.task, earlier.owner) == (task, owner))
                 .next();
@@ -179,6 +181,7 @@ impl Backups {
                 .map_or(known.now(), |earlier| earlier.since);
             self.awaited.push(Awaited { task, owner, shard, since, was_late, is_stand_in });
         }
+
         for punctual in before.iter().filter(|ended| !ended.was_late && !ended.was_overtaken(known))
         {
             *self.strikes.entry(punctual.owner) = 0;
@@ -189,15 +192,19 @@ impl Backups {
 /// An owner trains its branches one after another, so a result of any of them shows that it keeps its pace. That does not
 /// excuse one that has leased far more than its share.
 fn owners_with_progress(awaited: &[Awaited], known: &Known) -> Vec<NodeId> {
-    let has_advanced = |branch: &&Awaited| {
-        known.first_missing(branch.task).is_none_or(|shard| shard > branch.shard)
-            && !branch.was_overtaken(known)
-    };
-    let is_modest = |owner: &NodeId| {
-        let leased = awaited.iter().filter(|branch| branch.owner == *owner).count() as u64;
-        leased <= share(known, &Candidates::of(known).list, *owner) + 1
-    };
-    awaited.iter().filter(has_advanced).map(|branch| branch.owner).filter(is_modest).collect()
+    let mut owners = Vec::new();
+    for branch in awaited {
+        let has_advanced =
+            known.first_missing(branch.task).is_none_or(|shard| shard > branch.shard);
+        if !has_advanced || branch.was_overtaken(known) {
+            continue;
+        }
+        let leased = awaited.iter().filter(|other| other.owner == branch.owner).count() as u64;
+        if leased <= share(known, &Candidates::of(known).list, branch.owner) + 1 {
+            owners.push(branch.owner);
+        }
+    }
+    owners
 }
 
 fn is_open(known: &Known, task: Task) -> bool {
@@ -250,15 +257,14 @@ impl Awaited {
             > self.announced_ms(known, owner)
     }
 
-    /// Each shard is expected to take as long as this one.
+    /// The time that the owner still needs. Each shard is expected to take as long as the awaited one.
     fn ms_left(&self, known: &Known, owner: &Candidate) -> u64 {
         let shards = known.plan().model_shards().skip(self.shard.index()).count().max(1);
         let waited = known.now().since(self.since);
-        match self.is_late(known, owner) {
-            true => waited.saturating_mul(shards as u64),
-            false => {
-                self.announced_ms(known, owner).saturating_mul(shards as u64).saturating_sub(waited)
-            }
+        if self.is_late(known, owner) {
+            waited.saturating_mul(shards as u64)
+        } else {
+            self.announced_ms(known, owner).saturating_mul(shards as u64).saturating_sub(waited)
         }
     }
 }

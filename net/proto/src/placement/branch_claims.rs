@@ -33,6 +33,7 @@ impl BranchClaims {
         let named = takers_of(known, &takeable, |id| !self.passed.contains_key(&id));
         let named = takeable.iter().zip(named).filter_map(|(task, taker)| Some((*task, taker?)));
         self.turns.track(named, known.now());
+
         // Without its link, a peer cannot tell whether to leave the run to the one that fits.
         let awaits_link = known.own().is_testing_link
             && known.own().link.is_none()
@@ -40,6 +41,7 @@ impl BranchClaims {
         if known.only_listens() || !known.takes_work() || awaits_link {
             return;
         }
+
         let mine = self.turns.waiting().filter(|(_, taker)| *taker == known.me());
         let mut mine: Vec<Lease> = mine.map(|(task, _)| lease(known, task)).collect();
         let is_stuck = known.own().jobs().next().is_some() && known.is_blocked();
@@ -53,6 +55,7 @@ impl BranchClaims {
                 mine.extend(extra.map(|task| lease(known, task)));
             }
         }
+
         if !mine.is_empty() {
             out.signal(Signal::Leases(mine.clone()));
             out.broadcast(Message::Leases(mine));
@@ -61,16 +64,17 @@ impl BranchClaims {
 
     /// Notes missed turns. The peer may be faulty, or just see different members.
     fn pass_over(&mut self, known: &Known) {
-        let last = |id: NodeId| known.leases().of(id).next_back().map(|lease| lease.task);
-        self.passed.retain(|id, before| known.members().contains(*id) && last(*id) <= *before);
-        let has_missed_turn = |&(task, id): &(Task, NodeId)| {
+        self.passed.retain(|&id, before| {
+            known.members().contains(id) && known.leases().last_task(id) <= *before
+        });
+        for (task, id) in self.turns.waiting() {
             // Another peer has already given up waiting, so half the time is enough.
             let is_others = known.leases().owner(task).is_some_and(|owner| owner != id);
             let patience = known.config().silent_ms / if is_others { 2 } else { 1 };
-            id != known.me() && self.turns.turn((task, id), known.now(), patience) > 0
-        };
-        self.passed
-            .extend(self.turns.waiting().filter(has_missed_turn).map(|(_, id)| (id, last(id))));
+            if id != known.me() && self.turns.turn((task, id), known.now(), patience) > 0 {
+                self.passed.insert(id, known.leases().last_task(id));
+            }
+        }
     }
 }
 
@@ -94,19 +98,22 @@ fn takers_of(
         let roster: BTreeSet<NodeId> = candidates.iter().map(|candidate| candidate.id).collect();
         return in_round(known, &roster, takeable);
     }
+
     let candidates = Team::new(known, &candidates).available(known);
     // A lease far ahead cannot be worked on. If it made its owner busy, that peer would never miss a turn.
     let near = known.near_chapters();
     let (busy, free): (Vec<Candidate>, Vec<Candidate>) =
         candidates.into_iter().partition(|candidate| known.has_branch(candidate.id, &near));
-    let mut free = free.into_iter().map(|candidate| candidate.id);
-    let last = |id: NodeId| known.leases().of(id).next_back().map(|lease| lease.task);
-    let furthest = busy.iter().max_by_key(|candidate| last(candidate.id));
-    let is_lowest = |task: Task| task.in_chapter() == Some(near.start);
-    let stuck = |task: Task| {
-        furthest.filter(|_| is_lowest(task) && !known.plan().merged).map(|candidate| candidate.id)
-    };
-    takeable.iter().map(|&task| free.next().or_else(|| stuck(task))).collect()
+    let furthest = busy.iter().max_by_key(|candidate| known.leases().last_task(candidate.id));
+    let mut free = free.iter();
+    takeable
+        .iter()
+        .map(|task| {
+            let needs_taker = task.in_chapter() == Some(near.start) && !known.plan().merged;
+            let taker = if needs_taker { free.next().or(furthest) } else { free.next() };
+            taker.map(|candidate| candidate.id)
+        })
+        .collect()
 }
 
 /// Gives each branch to the peer after the previous branch's owner. In a merged run a busy peer claims
@@ -114,21 +121,23 @@ fn takers_of(
 fn in_round(known: &Known, roster: &BTreeSet<NodeId>, takeable: &[Task]) -> Vec<Option<NodeId>> {
     let mut turns: BTreeMap<Task, NodeId> = BTreeMap::new();
     let first = known.open_chapters().start;
-    let turn = |&task: &Task| {
-        let Task::Branch { chapter, .. } = task else { return None };
-        let before = branch_before(known.plan(), task);
-        let last = before.and_then(|before| {
-            turns.get(&before).copied().or_else(|| known.leases().owner(before))
-        });
-        let after = last.and_then(|last| roster.range((Excluded(last), Unbounded)).next());
-        let next = after.or_else(|| roster.first()).copied()?;
-        let is_busy = known.plan().merged
-            && (known.has_branch(next, &(first..chapter + 1))
-                || turns.values().any(|owner| *owner == next));
-        turns.insert(task, next);
-        (!is_busy).then_some(next)
-    };
-    takeable.iter().map(turn).collect()
+    takeable
+        .iter()
+        .map(|&task| {
+            let Task::Branch { chapter, .. } = task else { return None };
+            let before = branch_before(known.plan(), task);
+            let last = before.and_then(|before| {
+                turns.get(&before).copied().or_else(|| known.leases().owner(before))
+            });
+            let after = last.and_then(|last| roster.range((Excluded(last), Unbounded)).next());
+            let next = after.or_else(|| roster.first()).copied()?;
+            let is_busy = known.plan().merged
+                && (known.has_branch(next, &(first..chapter + 1))
+                    || turns.values().any(|owner| *owner == next));
+            turns.insert(task, next);
+            (!is_busy).then_some(next)
+        })
+        .collect()
 }
 
 /// The previous branch, which may be in the previous chapter.

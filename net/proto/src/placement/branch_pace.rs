@@ -20,6 +20,7 @@ pub(super) fn in_turn(costs: &[u64], candidates: &[Candidate]) -> usize {
     let all = costs.iter().sum::<u64>();
     let largest = costs.iter().copied().max().unwrap_or(0);
     let rest = time(all.saturating_sub(largest), fastest.speed);
+
     let mut begin = 0u64;
     let mut best_count = 0u64;
     let mut best_round = u64::MAX;
@@ -52,12 +53,12 @@ pub(super) fn in_time_count(known: &Known, candidates: &[Candidate]) -> usize {
     let work = branch_work(known.plan());
     let other_work = work.saturating_mul(left(known).saturating_sub(1));
     let mut faster = 0u64;
-    let is_in_time = |candidate: &&Candidate| {
+    let in_time = candidates.iter().take_while(|candidate| {
         let rest = time(other_work, faster).saturating_add(time(work, candidates[0].speed));
         faster = faster.saturating_add(candidate.speed);
         time(work, candidate.speed) <= rest
-    };
-    candidates.iter().take_while(is_in_time).count()
+    });
+    in_time.count()
 }
 
 /// An extra branch for a blocked peer: from the lowest chapter, or a later one if it waits for a slower
@@ -68,30 +69,24 @@ pub(super) fn extra_branch(
     candidates: &[Candidate],
 ) -> Option<Task> {
     let jobs = known.own().jobs().count() as u64;
-
     let start = known.open_chapters().start;
-    let is_first = |task: &Task| matches!(task, Task::Branch { chapter, .. } if *chapter == start);
-    let first: Vec<Task> = takeable.iter().copied().filter(is_first).collect();
-    let goes_ahead = || {
-        jobs < share(known, candidates, known.me())
-            && waits_for_slower(known, candidates)
-            && is_in_time(known, jobs + 1, candidates)
-    };
-    let list = if !first.is_empty() {
-        &first
-    } else if goes_ahead() {
-        takeable
-    } else {
-        &[]
-    };
+    let mut list = takeable.to_vec();
+    list.retain(|task| task.in_chapter() == Some(start));
+    if list.is_empty()
+        && jobs < share(known, candidates, known.me())
+        && waits_for_slower(known, candidates)
+        && is_in_time(known, jobs + 1, candidates)
+    {
+        list = takeable.to_vec();
+    }
+
     let before = place(known.me(), known.workers().map(|(id, _)| id)) as usize;
     list.get(before.checked_rem(list.len())?).copied()
 }
 
 /// Whether this peer would finish `jobs` branches before the others finish the run.
 fn is_in_time(known: &Known, jobs: u64, candidates: &[Candidate]) -> bool {
-    let plan = known.plan();
-    let all: u64 = plan.shards().map(|shard| plan.cost(shard)).sum();
+    let all = known.plan().step_cost();
     let mine = speed_of(candidates, known.me()).unwrap_or(0);
     let together =
         candidates.iter().fold(0, |sum: u64, candidate| sum.saturating_add(candidate.speed));
@@ -105,7 +100,7 @@ pub(super) fn max_open_branches(plan: &RunPlan) -> u64 {
     chapters.saturating_mul(u64::from(plan.branches))
 }
 
-/// A peer's share of those, at least 1.
+/// A peer's share of the branches that can be in progress at once, at least 1.
 pub(super) fn share(known: &Known, candidates: &[Candidate], id: NodeId) -> u64 {
     let all: u64 = candidates.iter().fold(0, |sum, candidate| sum.saturating_add(candidate.speed));
     let branches = max_open_branches(known.plan());
@@ -125,11 +120,11 @@ pub(super) fn is_much_slower(speed: u64, than: u64) -> bool {
 fn waits_for_slower(known: &Known, candidates: &[Candidate]) -> bool {
     let lowest = known.own().jobs().filter_map(|job| job.task.in_chapter()).min().unwrap_or(0);
     let mine = speed_of(candidates, known.me()).unwrap_or(0);
-    let is_slower = |speed| is_much_slower(speed, mine);
     let mut below =
         (known.open_chapters().start..lowest).flat_map(|chapter| known.plan().tasks_of(chapter));
     below.any(|task| {
-        let owner = known.leases().owner(task).filter(|_| !known.is_done(task));
-        owner.is_some_and(|owner| speed_of(candidates, owner).is_none_or(is_slower))
+        let Some(owner) = known.leases().owner(task) else { return false };
+        !known.is_done(task)
+            && speed_of(candidates, owner).is_none_or(|speed| is_much_slower(speed, mine))
     })
 }

@@ -25,7 +25,7 @@ pub(crate) struct Candidates {
 }
 
 impl Candidates {
-    /// An unknown speed counts as the average of the others.
+    /// The workers that can be given work now. An unknown speed counts as the average of the others.
     pub(crate) fn of(known: &Known) -> Self {
         let workers = known.workers().filter(|(id, _)| known.standing(*id).gets_work());
         let mut list: Vec<_> =
@@ -34,6 +34,7 @@ impl Candidates {
         if known.takes_work() {
             list.push(Candidate { id: me, speed: known.own().speed });
         }
+
         let speeds: Vec<u64> =
             list.iter().map(|candidate| candidate.speed).filter(|&speed| speed > 0).collect();
         let mean = speeds.iter().sum::<u64>().checked_div(speeds.len() as u64);
@@ -41,11 +42,13 @@ impl Candidates {
         for candidate in list.iter_mut().filter(|candidate| candidate.speed == 0) {
             candidate.speed = mean;
         }
+
         list.sort_by_key(|candidate| candidate.id);
         if known.plan().is_by_chapter() {
             list.retain(|candidate| !known.is_fitting(candidate.id) || may_wait_for_fit(known));
             return Self { list, sidelined: false };
         }
+
         let here = list.len();
         let mut list = able(known, list);
         let sidelined = list.len() < here && !list.iter().any(|candidate| candidate.id == me);
@@ -66,15 +69,16 @@ fn may_wait_for_fit(known: &Known) -> bool {
 
 /// Keeps only the peer with the most shards, or else the fastest.
 fn leave_one(known: &Known, candidates: &mut Vec<Candidate>) {
-    let owns = |id: NodeId| known.leases().of(id).count();
     let best = candidates
         .iter()
-        .max_by_key(|candidate| (owns(candidate.id), candidate.speed, candidate.id))
+        .max_by_key(|candidate| {
+            (known.leases().of(candidate.id).count(), candidate.speed, candidate.id)
+        })
         .copied();
     candidates.retain(|candidate| Some(candidate.id) == best.map(|best| best.id));
 }
 
-/// The candidates without those that are sidelined because another one avoids them.
+/// The candidates, except any that are sidelined because another one avoids them.
 fn able(known: &Known, mut candidates: Vec<Candidate>) -> Vec<Candidate> {
     let others = known.members().iter().map(|(id, member)| (id, member.avoids.clone()));
     let said: Vec<_> = others.chain([(known.me(), known.avoids())]).collect();
@@ -102,12 +106,14 @@ fn pairs(said: &[(NodeId, Vec<NodeId>)], candidates: &[Candidate]) -> Vec<(NodeI
 
 /// The next peer to sideline: the most avoided, then the slowest.
 fn worst(pairs: &[(NodeId, NodeId)], candidates: &[Candidate]) -> Option<NodeId> {
-    let votes = |id: NodeId| pairs.iter().filter(|(_, other)| *other == id).count();
-    let in_pair = |id: NodeId| pairs.iter().any(|(by, other)| *by == id || *other == id);
-    let paired = candidates.iter().filter(|candidate| in_pair(candidate.id));
-    paired
-        .max_by_key(|candidate| (votes(candidate.id), Reverse(candidate.speed), candidate.id))
-        .map(|candidate| candidate.id)
+    let paired = candidates.iter().filter(|candidate| {
+        pairs.iter().any(|&(by, other)| by == candidate.id || other == candidate.id)
+    });
+    let worst = paired.max_by_key(|candidate| {
+        let votes = pairs.iter().filter(|(_, other)| *other == candidate.id).count();
+        (votes, Reverse(candidate.speed), candidate.id)
+    })?;
+    Some(worst.id)
 }
 
 #[cfg(test)]

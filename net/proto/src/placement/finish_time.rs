@@ -10,7 +10,7 @@ use crate::RunPlan;
 const TRANSFERS_PERCENT: u64 = 270;
 /// The slowest member has no branch in some chapters, so its latency counts only in part.
 const LATENCY_PERCENT: u64 = 85;
-/// With one branch, no merge waits for it either.
+/// With one branch, no merge waits for the slowest member either, so its latency counts less.
 const SINGLE_BRANCH_LATENCY_PERCENT: u64 = 65;
 
 /// A peer's speed, and its times for a branch in the unit of [`time`].
@@ -18,13 +18,13 @@ const SINGLE_BRANCH_LATENCY_PERCENT: u64 = 65;
 pub(super) struct Times {
     pub(super) speed: u64,
     pub(super) training: u64,
-    /// To send or receive its results once.
+    /// The time to send or receive its results once.
     pub(super) transfer: u64,
     pub(super) is_wireless: bool,
 }
 
 impl Times {
-    /// From the previous chapter's results until the next chapter has those of this peer.
+    /// The time from the previous chapter's results until the next chapter has the results of this peer.
     pub(super) fn latency(self) -> u64 {
         self.training.saturating_add(percent(self.transfer, TRANSFERS_PERCENT))
     }
@@ -32,8 +32,7 @@ impl Times {
 
 /// The work of a whole branch, in thousands of multiply-accumulates. Divided by a speed, it gives milliseconds.
 pub(super) fn branch_work(plan: &RunPlan) -> u64 {
-    let step: u64 = plan.shards().map(|shard| plan.cost(shard)).sum();
-    step.saturating_mul(plan.chapter_steps.div_ceil(plan.branches.max(1).into()))
+    plan.step_cost().saturating_mul(plan.chapter_steps.div_ceil(plan.branches.max(1).into()))
 }
 
 pub(super) fn chapter_work(plan: &RunPlan) -> u64 {
@@ -42,12 +41,12 @@ pub(super) fn chapter_work(plan: &RunPlan) -> u64 {
 
 /// The chapter times of the first peer, of the first two, and so on. The lowest latencies must come first.
 pub(super) fn chapter_times(plan: &RunPlan, peers: &[Times]) -> Vec<u64> {
-    let costs = || plan.shards().map(|shard| plan.cost(shard));
     let largest_percent =
-        costs().max().unwrap_or(0).saturating_mul(100) / costs().sum::<u64>().max(1);
+        plan.costs().max().unwrap_or(0).saturating_mul(100) / plan.step_cost().max(1);
     let work = chapter_work(plan);
     let latency_percent =
         if plan.branches > 1 { LATENCY_PERCENT } else { SINGLE_BRANCH_LATENCY_PERCENT };
+
     let mut speed = 0u64;
     let mut longest_transfer = 0;
     let mut wireless_transfers = 0u64;
@@ -59,6 +58,7 @@ pub(super) fn chapter_times(plan: &RunPlan, peers: &[Times]) -> Vec<u64> {
         if peer.is_wireless {
             wireless_transfers = wireless_transfers.saturating_add(peer.transfer);
         }
+
         let channel = channel_time(plan, wireless_transfers, times.len() as u64 + 1);
         let training = time(work, speed);
         let latency = percent(percent(peer.latency(), largest_percent), latency_percent);

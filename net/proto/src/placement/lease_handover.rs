@@ -52,29 +52,31 @@ pub(crate) struct HandOver {
 impl HandOver {
     /// Gives away the shards that are assigned elsewhere and between chapters. Returns whether it did.
     pub(crate) fn settle(&mut self, known: &Known, assigned: &Assigned, out: &mut Outbox) -> bool {
-        let jobs = || known.own().jobs().filter(|job| job.task.shard().is_some());
-        let may_give = jobs().filter(|job| may_give(known, assigned, job));
-        let mut given: Vec<Lease> = may_give
-            .filter_map(|job| {
-                let owner = assigned.owner(job.shard)?;
-                let between = job.is_ready() && is_between(known, job);
-                let from = if between { job.done } else { known.start(job.shard) };
+        let mut given = Vec::new();
+        for job in known.own().shard_jobs().filter(|job| may_give(known, assigned, job)) {
+            let Some(owner) = assigned.owner(job.shard) else { continue };
+            let between = job.is_ready() && is_between(known, job);
+            let from = if between { job.done } else { known.start(job.shard) };
+            if self.should_give(known, assigned, (job.shard, owner), from) {
                 let term = known.leases().next_term(job.task);
-                let lease = Lease { task: job.task, term, owner, from };
-                self.should_give(known, assigned, (job.shard, owner), from).then_some(lease)
-            })
-            .collect();
+                given.push(Lease { task: job.task, term, owner, from });
+            }
+        }
         if given.is_empty() {
             return false;
         }
+
         if known.takes_work() && !assigned.is_sidelined() {
-            given.truncate(jobs().count().max(2) - 1);
+            given.truncate(known.own().shard_jobs().count().max(2) - 1);
         }
         let owners: BTreeSet<NodeId> = given.iter().map(|lease| lease.owner).collect();
         if known.takes_work() {
             self.last = given.last().map(|lease| LastMove { at: known.now(), step: lease.from });
-            owners.iter().for_each(|owner| self.note_given(*owner, known.now()));
+            for owner in &owners {
+                self.note_given(*owner, known.now());
+            }
         }
+
         out.signal(Signal::Leases(given));
         // Without the list of held batches, the new owner would roll back to recompute them.
         out.heartbeat(owners.into_iter().collect());
@@ -106,6 +108,7 @@ impl HandOver {
         if target == me || !known.takes_work() || assigned.is_sidelined() {
             return target != me;
         }
+
         if !vacant(known).is_empty() {
             return false;
         }
@@ -113,15 +116,16 @@ impl HandOver {
         if now.since(member.since) < self.probation_ms(known) {
             return false;
         }
+
         let is_faster = member.speed > known.own().speed;
         let has_no_shards = known.leases().of(target).next().is_none();
         let has_no_shards = has_no_shards && !self.given_lately(target, known);
         // A shard that arrived at this step stays, or peers that disagree would bounce it.
         let came = known.leases().get(Task::Shard(shard)).map_or(0, |lease| lease.from);
-        let is_same_end = |end| end == step && came < step;
         let settle_ms = known.config().settle_ms;
-        let settled =
-            self.last.is_none_or(|last| is_same_end(last.step) || now.since(last.at) >= settle_ms);
+        let settled = self.last.is_none_or(|last| {
+            (last.step == step && came < step) || now.since(last.at) >= settle_ms
+        });
         (known.own().jobs().count() > 1 || is_faster)
             && (has_no_shards || settled)
             && !overloads(known, (shard, target), member.speed)
@@ -153,10 +157,10 @@ impl HandOver {
     /// How long a newcomer waits for shards, ms. It must first learn the readers' progress. The wait
     /// grows while owners keep timing out, which limits the cost of a flapping node.
     fn probation_ms(&self, known: &Known) -> u64 {
-        let recent = |at: &&Time| known.now().since(**at) < LOSS_MEMORY_MS;
+        let recent = self.losses.iter().filter(|at| known.now().since(**at) < LOSS_MEMORY_MS);
         let listen_ms = known.config().listen_ms;
         let settle_ms = known.config().settle_ms;
-        match self.losses.iter().filter(recent).count().checked_sub(2) {
+        match recent.count().checked_sub(2) {
             None => listen_ms,
             Some(doublings) => listen_ms.max(settle_ms << doublings),
         }

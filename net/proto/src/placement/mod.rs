@@ -42,6 +42,7 @@ impl Placer {
             self.backups.settle(known, out);
             return self.chapters.settle(known, out);
         }
+
         let margin =
             if self.hand_over.is_balancing(known) { 0 } else { known.config().margin_percent };
         let assigned = &mut self.assignment;

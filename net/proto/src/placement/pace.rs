@@ -42,20 +42,32 @@ pub(crate) fn paces(known: &Known) -> Vec<Pace> {
         && !known.open_chapters().is_empty();
     // In a full team, a faster link would not get a peer any work either.
     let has_room = (team.members().len() as u64) < max_open_branches(known.plan());
-    let pace = |(peer, speed)| {
-        let trains = team.has(peer) || team.is_stand_in(peer, known);
-        let idle = match team.candidate(peer) {
-            _ if !is_chosen || trains || known.is_fitting(peer) => None,
-            None => Some(Idle::Late),
-            Some(_) if has_room && team.is_out_for_its_link(peer) => Some(Idle::SlowLink),
-            Some(_) => Some(Idle::NotNeeded),
-        };
-        Pace { peer, speed, link: known.link_of(peer), is_wireless: known.is_wireless(peer), idle }
-    };
-    let own = known.takes_work().then(|| (known.me(), known.own().speed));
-    own.into_iter()
-        .chain(known.workers().map(|(id, worker)| (id, worker.speed)))
-        .map(pace)
+
+    let mut speeds = Vec::from_iter(known.workers().map(|(id, worker)| (id, worker.speed)));
+    if known.takes_work() {
+        speeds.insert(0, (known.me(), known.own().speed));
+    }
+    speeds
+        .into_iter()
+        .map(|(peer, speed)| {
+            let trains = team.has(peer) || team.is_stand_in(peer, known);
+            let idle = if !is_chosen || trains || known.is_fitting(peer) {
+                None
+            } else if team.candidate(peer).is_none() {
+                Some(Idle::Late)
+            } else if has_room && team.is_out_for_its_link(peer) {
+                Some(Idle::SlowLink)
+            } else {
+                Some(Idle::NotNeeded)
+            };
+            Pace {
+                peer,
+                speed,
+                link: known.link_of(peer),
+                is_wireless: known.is_wireless(peer),
+                idle,
+            }
+        })
         .collect()
 }
 

@@ -13,18 +13,21 @@ const SPEEDS_MS: u64 = 4_000;
 
 /// The shards that need training or recomputing and have no live owner.
 pub(crate) fn vacant(known: &Known) -> BTreeSet<ShardId> {
+    known.plan().shards().filter(|&shard| is_vacant(known, shard)).collect()
+}
+
+fn is_vacant(known: &Known, shard: ShardId) -> bool {
     let plan = known.plan();
-    let is_vacant = |shard: &ShardId| match known.owner(*shard) {
+    match known.owner(shard) {
         Some(owner) if owner == known.me() => {
             // The feedback shard ends without a last checkpoint, and is reopened by starvation alone.
-            let is_model = plan.feedback_shard() != Some(*shard);
-            let lacks_end = known.checkpoints().at(*shard, plan.steps).is_none();
-            is_model && lacks_end && known.own().job(*shard).is_none()
+            let is_model = plan.feedback_shard() != Some(shard);
+            let lacks_end = known.checkpoints().at(shard, plan.steps).is_none();
+            is_model && lacks_end && known.own().job(shard).is_none()
         }
-        Some(owner) if known.members().contains(owner) && !is_lost(known, *shard, owner) => false,
-        _ => known.start(*shard) < plan.steps,
-    };
-    plan.shards().filter(is_vacant).collect()
+        Some(owner) if known.members().contains(owner) && !is_lost(known, shard, owner) => false,
+        _ => known.start(shard) < plan.steps,
+    }
 }
 
 /// Whether a live owner is of no use: it is not trusted, or is unreachable and supplies no batches.
@@ -54,26 +57,26 @@ impl ShardClaims {
         if self.begun.is_none() && known.leases().iter().next().is_some() {
             self.begun = Some(now);
         }
-        let vacant = vacant(known);
-        let listens = known.only_listens() || self.awaits_speeds(known);
+
         // No turn is missed before the run may begin.
-        self.turns.track(vacant.iter().copied().filter(|_| !listens), now);
-        if vacant.is_empty() || listens || !known.takes_work() {
+        let listens = known.only_listens() || self.awaits_speeds(known);
+        let vacant = if listens { BTreeSet::new() } else { vacant(known) };
+        self.turns.track(vacant.iter().copied(), now);
+        if vacant.is_empty() || !known.takes_work() {
             return false;
         }
+
         let assigned = assigned();
-        let is_mine = |shard: &ShardId| {
-            let named = assigned.owner(*shard);
-            let overdue = !assigned.is_sidelined() && self.is_overdue(*shard, known);
-            named == Some(known.me()) || (named.is_some() && overdue)
-        };
-        let lease = |shard: ShardId| {
-            let task = Task::Shard(shard);
-            let term = known.leases().next_term(task);
-            let from = known.start(shard);
-            Lease { task, term, owner: known.me(), from }
-        };
-        let mine: Vec<Lease> = vacant.into_iter().filter(is_mine).map(lease).collect();
+        let mut mine = Vec::new();
+        for shard in vacant {
+            let Some(named) = assigned.owner(shard) else { continue };
+            if named == known.me() || (!assigned.is_sidelined() && self.is_overdue(shard, known)) {
+                let task = Task::Shard(shard);
+                let term = known.leases().next_term(task);
+                mine.push(Lease { task, term, owner: known.me(), from: known.start(shard) });
+            }
+        }
+
         let claims = !mine.is_empty();
         if claims {
             out.signal(Signal::Leases(mine.clone()));

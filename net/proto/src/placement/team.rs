@@ -37,16 +37,16 @@ fn overhead(known: &Known) -> u64 {
 
 /// The bytes of a branch's results. Shards without a result yet count as the mean of the others.
 fn branch_bytes(known: &Known) -> u64 {
-    let size = |shard| {
+    let sizes = known.plan().model_shards().filter_map(|shard| {
         known
             .changes()
             .size(shard)
             .or_else(|| Some(known.checkpoints().latest(shard)?.checkpoint.blob.size))
-    };
-    let shards = || known.plan().model_shards();
-    let sum = shards().filter_map(size).fold(0, u64::saturating_add);
-    sum.saturating_mul(shards().count() as u64)
-        .checked_div(shards().filter_map(size).count() as u64)
+    });
+    let (sum, count) =
+        sizes.fold((0u64, 0), |(sum, count), size| (sum.saturating_add(size), count + 1));
+    sum.saturating_mul(known.plan().model_shards().count() as u64)
+        .checked_div(count)
         .unwrap_or(known.own().expected_branch_bytes)
 }
 
@@ -64,20 +64,21 @@ fn with_transfers(known: &Known, candidates: &[Candidate]) -> (Vec<Candidate>, V
     let best_link = candidates.iter().filter_map(|candidate| known.link_of(candidate.id)).max();
     let wireless = candidates.iter().filter(|candidate| known.is_wireless(candidate.id));
     let channel = wireless.filter_map(|candidate| known.link_of(candidate.id)).max().unwrap_or(0);
-    let slowed = |&Candidate { id, speed }: &Candidate| {
+
+    let mut all = Vec::new();
+    for &Candidate { id, speed } in candidates {
         let is_wireless = known.is_wireless(id);
         // The estimate counts the waiting for the channel, which a measured rate includes already.
-        let unhindered = |link: u64| {
+        let link = known.link_of(id).or(best_link).map(|link| {
             let is_usual = is_wireless && link >= channel / WEAK_SIGNAL_FACTOR;
             if is_usual { channel.max(link) } else { link }
-        };
-        let link = known.link_of(id).or(best_link).map(unhindered);
+        });
         let transfer = link.map_or(0, |link| time(bytes, link));
         let times = Times { speed, training: time(work, speed), transfer, is_wireless };
         let speed = if transfer > 0 { time(work, times.latency()).clamp(1, speed) } else { speed };
-        (Candidate { id, speed }, times)
-    };
-    let mut all: Vec<_> = candidates.iter().map(slowed).collect();
+        all.push((Candidate { id, speed }, times));
+    }
+
     all.sort_by_cached_key(|(candidate, times)| {
         // A change of trainers on Wi-Fi holds everybody up, while the new one fetches the model.
         let keeps_place = times.is_wireless && is_training(known, candidate.id);
@@ -98,7 +99,7 @@ fn best_count(known: &Known, all: &[Candidate], chapter_times: &[u64]) -> usize 
     if plan.merged && has_slack {
         return count;
     }
-    branch_pace::in_turn(&Vec::from_iter(plan.shards().map(|shard| plan.cost(shard))), all)
+    branch_pace::in_turn(&Vec::from_iter(plan.costs()), all)
 }
 
 /// Whether `id` has a lease, or has made the latest result of a shard. A backup does that without a lease.
@@ -112,9 +113,9 @@ pub(crate) fn is_training(known: &Known, id: NodeId) -> bool {
 pub(crate) fn has_trainers_to_spare(known: &Known) -> bool {
     const LARGE_TEAM: u64 = 8;
     let plan = known.plan();
-    let costs = || plan.model_shards().map(|shard| plan.cost(shard));
-    let per_round = costs().sum::<u64>().saturating_mul(plan.branches.into());
-    let busy = per_round / costs().max().unwrap_or(0).max(1);
+    let costs = Vec::from_iter(plan.model_shards().map(|shard| plan.cost(shard)));
+    let per_round = costs.iter().sum::<u64>().saturating_mul(plan.branches.into());
+    let busy = per_round / costs.into_iter().max().unwrap_or(0).max(1);
     let others = known.workers().filter(|(id, _)| is_training(known, *id));
     others.count() as u64 >= busy.max(LARGE_TEAM)
 }
@@ -136,8 +137,9 @@ fn time_alone(known: &Known, candidate: &Candidate) -> u64 {
 /// The peer that would finish first alone. Against a team, only those that train now compete.
 fn best_alone(known: &Known, candidates: &[Candidate], has_team: bool) -> Option<Candidate> {
     let is_start = known.open_chapters().start == 0;
-    let is_able = |id| is_start || !has_team || is_training(known, id);
-    let able = candidates.iter().filter(|candidate| is_able(candidate.id));
+    let able = candidates
+        .iter()
+        .filter(|candidate| is_start || !has_team || is_training(known, candidate.id));
     able.min_by_key(|candidate| {
         (time_alone(known, candidate), !is_training(known, candidate.id), candidate.id)
     })
@@ -157,7 +159,7 @@ pub(crate) fn trains_alone(known: &Known) -> bool {
         && team.has(known.me())
 }
 
-/// The candidates, and those of them that should take branches.
+/// The candidates, and the ones among them that should take branches.
 pub(super) struct Team {
     all: Vec<Candidate>,
     /// The candidates whose transfers take more than half as long as their training, or would overload the Wi-Fi.
@@ -174,6 +176,7 @@ impl Team {
         let together = chapter_times[..count]
             .last()
             .map_or(u64::MAX, |time| time.saturating_add(overhead(known)));
+
         let work = chapter_work(plan);
         let members = match best_alone(known, candidates, count > 1) {
             Some(alone)
@@ -184,19 +187,20 @@ impl Team {
             }
             _ => all[..count].to_vec(),
         };
+
         let is_channel_full = times.iter().any(|times| times.is_wireless) && {
             let wired =
                 Vec::from_iter(times.iter().map(|times| Times { is_wireless: false, ..*times }));
             best_count(known, &all, &finish_time::chapter_times(plan, &wired)) > count
         };
         let slowed = all.iter().zip(times).filter(|(_, times)| {
-            times.latency() / 3 > times.training / 2 || times.is_wireless && is_channel_full
+            times.latency() / 3 > times.training / 2 || (times.is_wireless && is_channel_full)
         });
         let on_slow_links = slowed.map(|(peer, _)| peer.id).collect();
         Self { all, on_slow_links, members }
     }
 
-    /// The fastest first.
+    /// The peers that should take branches, the fastest first.
     pub(super) fn members(&self) -> &[Candidate] {
         &self.members
     }
@@ -240,12 +244,14 @@ impl Team {
         !self.has(peer) && self.without_side_work(known).iter().any(|free| free.id == peer)
     }
 
-    /// A lone trainer is not replaced, because moving its run costs more than that saves.
+    /// The members without long side work, and their stand-ins. A lone trainer is not replaced, because moving its run
+    /// costs more than that saves.
     fn without_side_work(&self, known: &Known) -> Vec<Candidate> {
         let [_, .., slowest] = self.members[..] else { return Vec::new() };
-        let keeps_up = |peer: &&Candidate| !branch_pace::is_much_slower(peer.speed, slowest.speed);
         let present = self.ranking().filter(|peer| !known.has_long_side_work(peer.id));
-        present.filter(keeps_up).take(self.members.len()).copied().collect()
+        let keep_up =
+            present.filter(|peer| !branch_pace::is_much_slower(peer.speed, slowest.speed));
+        keep_up.take(self.members.len()).copied().collect()
     }
 }
 

@@ -76,7 +76,7 @@ pub struct RunPlan {
     /// Whether the topmost layer is a pseudo-layer of one shard, the *feedback shard*: it reads like
     /// any shard, is no part of the model, and its checkpoints are tables that the lowest shards read.
     pub feedback: bool,
-    /// Chapters by which those tables lag, besides one for each layer.
+    /// Chapters by which the feedback shard's tables lag, besides one for each layer.
     pub extra_lag: u16,
     /// Whether a shard emits its batches only after each chapter, recomputed with the final weights.
     pub refreshed: bool,
@@ -189,6 +189,16 @@ impl RunPlan {
     /// Work of one step of `shard`, in thousands of multiply-accumulates.
     pub fn cost(&self, shard: ShardId) -> u64 {
         self.layers.get(self.layer(shard)).map_or(1, |layer| layer.step_cost.max(1))
+    }
+
+    /// The cost of each shard, bottom first.
+    pub(crate) fn costs(&self) -> impl Iterator<Item = u64> {
+        self.shards().map(|shard| self.cost(shard))
+    }
+
+    /// Work of one step of all shards, in thousands of multiply-accumulates.
+    pub(crate) fn step_cost(&self) -> u64 {
+        self.costs().sum()
     }
 
     pub(crate) fn shards_of(&self, layer: usize) -> impl ExactSizeIterator<Item = ShardId> + use<> {

@@ -69,7 +69,7 @@ impl From<Plan> for RunPlan {
 }
 
 impl RunPlan {
-    /// The same run without short chapters and without extra lag.
+    /// This run as a [`Plan`], which has no short chapters and no extra lag.
     pub fn uniform(&self) -> Plan {
         let Self {
             run,

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use crate::known::Known;
 use crate::outbox::{Outbox, Signal};
-use crate::{Role, ShardId};
+use crate::{Checkpoint, Role, ShardId};
 
 /// Unscored epochs whose checkpoints are kept. Several short ones can be in the pipeline at once.
 const MAX_UNSCORED: usize = 8;
@@ -34,28 +34,29 @@ pub(crate) fn settle(known: &Known, out: &mut Outbox) {
 /// For each shard, the step before which no inputs are needed: it has passed that step, has a
 /// replicated checkpoint there, and need not roll back for a reader.
 pub(crate) fn needed_steps(known: &Known, copies: usize) -> Vec<u64> {
-    let needed = |shard: ShardId| {
-        if known.plan().feedback_shard() == Some(shard) {
-            return needed_tables(known, shard, copies);
-        }
-        let stable = known.checkpoints().stable(shard, copies);
-        stable.min(known.need(shard)).min(known.start(shard))
-    };
-    known.plan().shards().map(needed).collect()
+    known
+        .plan()
+        .shards()
+        .map(|shard| {
+            if known.plan().feedback_shard() == Some(shard) {
+                return needed_tables(known, shard, copies);
+            }
+            let stable = known.checkpoints().stable(shard, copies);
+            stable.min(known.need(shard)).min(known.start(shard))
+        })
+        .collect()
 }
 
-/// The same for the feedback shard, whose needed tables must all be replicated.
+/// The step before which the feedback shard needs no inputs. Its needed tables must all be replicated.
 fn needed_tables(known: &Known, feedback: ShardId, copies: usize) -> u64 {
-    let is_stable =
-        |step: &u64| known.table(*step).is_some_and(|table| table.holders.len() >= copies);
-    match known.tables_needed().find(|step| !is_stable(step)) {
-        None => known.plan().steps,
-        Some(step) => known
-            .plan()
-            .chapter_start(known.plan().chapter_ending(step))
-            .min(known.start(feedback))
-            .min(known.need(feedback)),
-    }
+    let plan = known.plan();
+    let unstable = known
+        .tables_needed()
+        .find(|&step| known.table(step).is_none_or(|table| table.holders.len() < copies));
+    let Some(step) = unstable else { return plan.steps };
+    plan.chapter_start(plan.chapter_ending(step))
+        .min(known.start(feedback))
+        .min(known.need(feedback))
 }
 
 /// For each shard, the oldest checkpoint to keep: the fully replicated one from which it would resume.
@@ -67,9 +68,10 @@ fn floors(known: &Known, needed: &[u64], copies: usize) -> Vec<u64> {
         let above = plan.readers(shard).into_iter().map(|reader| floor[reader.index()]).min();
         let limit = above.unwrap_or(u64::MAX).min(needed[shard.index()]);
         let is_over = plan.feedback_shard() == Some(shard) && limit == plan.steps;
-        let stable = || known.checkpoints().stable_until(shard, copies, limit);
-        floor[shard.index()] = if is_over { limit } else { stable() };
+        floor[shard.index()] =
+            if is_over { limit } else { known.checkpoints().stable_until(shard, copies, limit) };
     }
+
     if let Some(feedback) = plan.feedback_shard() {
         let lowest = plan.shards_of(0).map(|shard| floor[shard.index()]);
         let first = lowest.min().and_then(|step| plan.tables_from(step).next());
@@ -87,30 +89,33 @@ pub(super) fn is_backlog(known: &Known, shard: ShardId, step: u64) -> bool {
     known.plan().is_by_chapter() && is_over(step) && newer.count() >= MAX_BACKLOG
 }
 
-/// This peer's checkpoints below the floors, except those needed for a score.
+/// The steps whose checkpoints are kept here for a score.
+fn steps_to_score(known: &Known) -> Vec<u64> {
+    let plan = known.plan();
+    let steps: BTreeSet<u64> =
+        known.checkpoints().held_by(known.me()).map(|held| held.step).collect();
+    let unscored = steps
+        .into_iter()
+        .filter(|&step| plan.epochs_ending(step).any(|epoch| known.awaits_score(epoch)));
+    let scorable = unscored.filter(|&step| {
+        plan.model_shards().all(|shard| {
+            // News of a checkpoint may arrive after news of later steps.
+            let done = known.need(shard);
+            let may_come = done < plan.steps && done <= step.saturating_add(known.config().window);
+            may_come || known.checkpoints().at(shard, step).is_some()
+        })
+    });
+    scorable.take(MAX_UNSCORED).collect()
+}
+
+/// This peer's checkpoints below the floors or in the backlog, except the ones that a score needs.
 fn stale_checkpoints(known: &Known, floor: &[u64]) -> Vec<(ShardId, u64)> {
     let plan = known.plan();
     let me = known.me();
-    // News of a checkpoint may arrive after news of later steps.
-    let comes = |shard, step: u64| {
-        let done = known.need(shard);
-        done < plan.steps && done <= step.saturating_add(known.config().window)
-    };
-    let can_be_scored = |step: &u64| {
-        let mut shards = plan.model_shards();
-        shards.all(|shard| known.checkpoints().at(shard, *step).is_some() || comes(shard, *step))
-    };
-    let is_unscored = |step: &u64| plan.epochs_ending(*step).any(|epoch| known.awaits_score(epoch));
-    let pinned = LazyCell::new(|| {
-        let steps: BTreeSet<u64> = known.checkpoints().held_by(me).map(|held| held.step).collect();
-        let unscored = steps.into_iter().filter(is_unscored).filter(can_be_scored);
-        unscored.take(MAX_UNSCORED).collect::<Vec<u64>>()
-    });
-    // A worker rebuilds later checkpoints from its newest.
-    let makes = plan.merged && known.role() == Role::Worker;
-    let newest = |shard| makes.then(|| known.checkpoints().newest_step(shard, me));
-    let held = known.checkpoints().held_by(me).map(|held| (held.shard, held.step));
     let history = known.history_steps();
+    // A worker rebuilds later checkpoints from its newest.
+    let keeps_newest = plan.merged && known.role() == Role::Worker;
+    let pinned = LazyCell::new(|| steps_to_score(known));
     let copied = LazyCell::new(|| known.steps_for_copiers());
     let read_tables = LazyCell::new(|| {
         let lowest = known.checkpoints().held_by(me).filter(|held| held.shard == ShardId(0));
@@ -118,18 +123,25 @@ fn stale_checkpoints(known: &Known, floor: &[u64]) -> Vec<(ShardId, u64)> {
             lowest.flat_map(|held| known.whole_step(held.step)).map(|(_, step)| step),
         )
     });
-    let is_stale = |(shard, step): &(ShardId, u64)| {
-        let is_table = plan.feedback_shard() == Some(*shard);
-        let is_left_over = || match is_table {
-            true => is_backlog(known, ShardId(0), *step) && !read_tables.contains(step),
-            false => is_backlog(known, *shard, *step) && !copied.contains(step),
+
+    let mut stale = Vec::new();
+    for Checkpoint { shard, step, .. } in known.checkpoints().held_by(me) {
+        let is_table = plan.feedback_shard() == Some(shard);
+        let is_unneeded = if step <= floor[shard.index()] {
+            step.saturating_add(history) < floor[shard.index()]
+        } else if is_table {
+            is_backlog(known, ShardId(0), step) && !read_tables.contains(&step)
+        } else {
+            is_backlog(known, shard, step) && !copied.contains(&step)
         };
-        (step.saturating_add(history) < floor[shard.index()]
-            || *step > floor[shard.index()] && is_left_over())
-            && newest(*shard) != Some(*step)
-            && (is_table || !pinned.contains(step))
-    };
-    held.filter(is_stale).collect()
+        if !is_unneeded || (keeps_newest && known.checkpoints().newest_step(shard, me) == step) {
+            continue;
+        }
+        if is_table || !pinned.contains(&step) {
+            stale.push((shard, step));
+        }
+    }
+    stale
 }
 
 #[cfg(test)]

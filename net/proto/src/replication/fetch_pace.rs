@@ -14,7 +14,7 @@ const PAUSE_PER_FETCH: u64 = 9;
 /// All due blobs are requested within this time, however long a chapter is, ms.
 const MAX_PACE_MS: u64 = 24_000;
 
-/// The same until a chapter has been timed.
+/// Until a chapter has been timed, all due blobs are requested within this time, ms.
 const FIRST_PACE_MS: u64 = 12_000;
 
 /// A margin for chapters that end early, ms. Chapters under 2 s get no pauses.
@@ -39,7 +39,7 @@ pub(crate) struct Pacing {
     under_way: Option<Fetch>,
     /// When the last blob came or failed.
     last_ended: Time,
-    /// How long that took.
+    /// How long the last fetch took.
     last_took_ms: u64,
     /// The peak of the current backlog.
     most: u64,
@@ -104,14 +104,16 @@ impl Pacing {
 
     /// The furthest known checkpoint of `shard` is that of `step`.
     fn note(&mut self, shard: ShardId, step: u64, chapter_steps: u64, now: Time) {
-        let before = self.furthest.get(&shard).copied().filter(|before| before.step <= step);
-        if let Some(before) = before.filter(|before| before.step < step) {
-            let chapters = ((step - before.step) / chapter_steps.max(1)).max(1);
-            self.chapter_ms = now.since(before.known_since) / chapters;
+        if let Some(before) = self.furthest.get(&shard) {
+            if before.step == step {
+                return;
+            }
+            if before.step < step {
+                let chapters = ((step - before.step) / chapter_steps.max(1)).max(1);
+                self.chapter_ms = now.since(before.known_since) / chapters;
+            }
         }
-        if before.is_none_or(|before| before.step < step) {
-            self.furthest.insert(shard, Furthest { step, known_since: now });
-        }
+        self.furthest.insert(shard, Furthest { step, known_since: now });
     }
 
     /// Measures the chapter time.
@@ -127,12 +129,11 @@ impl Pacing {
     /// Whether a background fetch may start. There are no pauses while a peer is leaving, when scores
     /// fall behind, or after training.
     pub(crate) fn may_ask(&self, known: &Known) -> bool {
-        let is_trained = |shard| known.checkpoints().at(shard, known.plan().steps).is_some();
         let others = known.workers().count() as u64;
         self.is_due(known.now(), others.max(1))
             || known.members().iter().any(|(_, member)| member.leaving)
             || known.own().scoring.is_behind()
-            || known.plan().model_shards().all(is_trained)
+            || known.is_trained()
     }
 }
 

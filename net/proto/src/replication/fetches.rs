@@ -10,7 +10,7 @@ use super::replicas::{Shortages, bridges, copy_duties, rescues};
 use super::speed_tests::{SpeedTests, speed_test_len};
 use super::step_copies::StepCopies;
 use crate::known::Known;
-use crate::known::own::Phase;
+use crate::known::own::{Phase, ScoringView};
 use crate::outbox::{Outbox, Signal};
 use crate::{BlobRef, Hash, MAX_FETCH_BYTES, MAX_FETCHES, NodeId, Output, Role, ShardId, Time};
 
@@ -36,7 +36,7 @@ struct Request {
 pub(crate) struct Fetcher {
     in_flight: BTreeMap<Hash, Request>,
     pacing: Pacing,
-    /// `None` unless the shell has asked for it.
+    /// Measures the link; `None` unless the shell has asked for that.
     meter: Option<LinkMeter>,
     speed_tests: SpeedTests,
     shortages: Shortages,
@@ -62,12 +62,14 @@ impl Fetcher {
         self.pacing.update(known);
         self.shortages.update(known);
         self.shortages.allow_for(self.pacing.pace_ms());
+
         let needed = needed_checkpoints(known);
         let wanted = wanted_checkpoints(known, &self.shortages);
         self.routes = routes(known, needed.iter().chain(&wanted));
         if known.role() == Role::Onlooker || self.in_flight.len() >= MAX_FETCHES {
             return;
         }
+
         // Replicas must not delay a blocked job.
         let changes = known.own().jobs.changes.iter().copied();
         let waited_for = announced(known).into_iter().chain(changes).chain(rescues(known));
@@ -77,33 +79,42 @@ impl Fetcher {
         for source in sources_of(known, wanted).into_iter().chain(known.own().fit.source) {
             self.ask(source, Some(MAX_FETCH_BYTES), known.now(), out);
         }
+
         // A replica would hold up the first speed test, and peers would plan without its result.
         // Among owners of shards, a newcomer that has not heard all holders yet would copy every shard.
         let waits =
             known.only_listens() && (self.is_testing_link() || !known.plan().is_by_chapter());
         if !waits && self.pacing.may_ask(known) {
-            let (rebuilt, whole) = audit_starts(known);
-            self.routes.append(&mut routes(known, rebuilt.iter()));
-            for source in sources_of(known, rebuilt).into_iter().chain(whole) {
-                self.ask(source, Some(MAX_FETCH_BYTES), known.now(), out);
-            }
-            let mut copies = copy_duties(known, &self.shortages);
-            if !copies.is_empty() {
-                copies = self.step_copies.due(known, self.pacing.chapter_ms()).unwrap_or(copies);
-            }
-            copies.retain(|cell| !self.is_fetching_older(known, *cell));
-            let cells: Vec<Cell> = to_score(known).chain(copies).collect();
-            self.routes.append(&mut routes(known, cells.iter()));
-            let mut due = sources_of(known, cells);
-            due.retain(|(blob, from)| {
-                !self.in_flight.contains_key(&blob.hash) && !self.is_congested(*from, known.now())
-            });
-            self.pacing.due(due.len());
-            if let Some(&(blob, from)) = due.first()
-                && self.ask((blob, from), Some(MAX_FETCH_BYTES), known.now(), out)
-            {
-                self.pacing.asked(blob.hash, known.now());
-            }
+            self.fetch_in_background(known, out);
+        }
+    }
+
+    /// Requests the starts of audits, and the next checkpoint to score or to replicate.
+    fn fetch_in_background(&mut self, known: &Known, out: &mut Outbox) {
+        let (rebuilt, whole) = audit_starts(known);
+        self.routes.append(&mut routes(known, rebuilt.iter()));
+        for source in sources_of(known, rebuilt).into_iter().chain(whole) {
+            self.ask(source, Some(MAX_FETCH_BYTES), known.now(), out);
+        }
+
+        let mut copies = copy_duties(known, &self.shortages);
+        if !copies.is_empty() {
+            copies = self.step_copies.due(known, self.pacing.chapter_ms()).unwrap_or(copies);
+        }
+        copies.retain(|cell| !self.is_fetching_older(known, *cell));
+        let mut cells = to_score(known);
+        cells.extend(copies);
+        self.routes.append(&mut routes(known, cells.iter()));
+
+        let mut due = sources_of(known, cells);
+        due.retain(|(blob, from)| {
+            !self.in_flight.contains_key(&blob.hash) && !self.is_congested(*from, known.now())
+        });
+        self.pacing.due(due.len());
+        if let Some(&(blob, from)) = due.first()
+            && self.ask((blob, from), Some(MAX_FETCH_BYTES), known.now(), out)
+        {
+            self.pacing.asked(blob.hash, known.now());
         }
     }
 
@@ -150,6 +161,7 @@ impl Fetcher {
             out.signal(Signal::Here(blob.hash));
             return false;
         }
+
         self.in_flight
             .insert(blob.hash, Request { from, size: blob.size, since: now, alongside: 0 });
         out.push(Output::Fetch { blob, from });
@@ -192,9 +204,8 @@ impl Fetcher {
 
     pub(crate) fn fetched(&mut self, hash: Hash, now: Time) {
         self.pacing.ended(hash, now);
-        let Some((done, meter)) = self.in_flight.remove(&hash).zip(self.meter.as_mut()) else {
-            return;
-        };
+        let Some(done) = self.in_flight.remove(&hash) else { return };
+        let Some(meter) = &mut self.meter else { return };
         meter.add(done.from, done.size.saturating_add(done.alongside), done.since, now);
         for older in self.in_flight.values_mut().filter(|request| request.since <= done.since) {
             older.alongside = older.alongside.saturating_add(done.size);
@@ -236,8 +247,7 @@ fn needed_checkpoints(known: &Known) -> Vec<Cell> {
 fn wanted_checkpoints(known: &Known, shortages: &Shortages) -> Vec<Cell> {
     let plan = known.plan();
     let mut cells = known.needs_ahead();
-    let at_end = |shard| known.checkpoints().at(shard, plan.steps).is_some();
-    if plan.model_shards().all(at_end) {
+    if known.is_trained() {
         cells.extend(plan.model_shards().map(|shard| (shard, plan.steps)));
     }
     cells.extend(bridges(known, shortages));
@@ -263,11 +273,12 @@ fn audit_starts(known: &Known) -> (Vec<Cell>, Vec<Source>) {
 }
 
 /// The checkpoints of the epoch that this peer is about to score.
-fn to_score(known: &Known) -> impl Iterator<Item = Cell> {
-    let scoring = known.own().scoring;
-    let scored = scoring.evaluating.filter(|_| !scoring.under_way);
-    let scored = scored.map(|epoch| known.plan().epoch_end(epoch)).into_iter();
-    scored.flat_map(|end| known.plan().model_shards().map(move |shard| (shard, end)))
+fn to_score(known: &Known) -> Vec<Cell> {
+    let ScoringView { evaluating: Some(epoch), under_way: false, .. } = known.own().scoring else {
+        return Vec::new();
+    };
+    let end = known.plan().epoch_end(epoch);
+    known.plan().model_shards().map(|shard| (shard, end)).collect()
 }
 
 /// The blobs to fetch for these cells: each missing checkpoint, or the means that rebuild it.
@@ -292,17 +303,20 @@ fn sources_of(known: &Known, cells: impl IntoIterator<Item = Cell>) -> Vec<Sourc
 
 /// The missing checkpoints among `cells` whose means are all here.
 fn routes<'a>(known: &Known, cells: impl Iterator<Item = &'a Cell>) -> BTreeSet<Cell> {
-    let can = |&(shard, step): &Cell| {
+    // Means are checked against the accepted checkpoint.
+    let unknown = if known.audits_enabled() { 0 } else { u64::MAX };
+    let mut routes = BTreeSet::new();
+    for &(shard, step) in cells {
         let entry = known.checkpoints().at(shard, step);
-        // Means are checked against the accepted checkpoint.
-        let unknown = if known.audits_enabled() { 0 } else { u64::MAX };
         let most = entry.map_or(unknown, |entry| entry.checkpoint.blob.size);
-        let route = known.route(shard, step, most);
-        route.is_some_and(|(_, mut chapters)| {
-            chapters.all(|chapter| known.has_change(chapter, shard, None))
-        })
-    };
-    cells.copied().filter(|&(shard, step)| !known.holds(shard, step)).filter(can).collect()
+        if !known.holds(shard, step)
+            && let Some((_, mut chapters)) = known.route(shard, step, most)
+            && chapters.all(|chapter| known.has_change(chapter, shard, None))
+        {
+            routes.insert((shard, step));
+        }
+    }
+    routes
 }
 
 #[cfg(test)]

@@ -27,7 +27,7 @@ struct Sample {
     until: Time,
 }
 
-/// By source. Only members have a sample.
+/// The latest measurement of each source. Only members have one.
 #[derive(Debug, Default)]
 pub(super) struct LinkMeter(BTreeMap<NodeId, Sample>);
 
@@ -37,6 +37,7 @@ impl LinkMeter {
         if bytes < MIN_BYTES {
             return;
         }
+
         let ms = now.since(since);
         let at_least = (bytes / ms.max(1)).max(1);
         let at_most = bytes / ms.saturating_sub(LATENCY_MS).max(1);
@@ -44,6 +45,7 @@ impl LinkMeter {
         let has_collapsed = at_most < before / COLLAPSE_FACTOR;
         let decay = if has_collapsed { 2 } else { DECAY };
         let rate = at_most.clamp(before - before / decay, before).max(at_least);
+
         // The link itself may have got worse, so sources that are not asked any more fade.
         for other in self.0.values_mut() {
             other.rate -= other.rate.saturating_sub(rate) / FADE_DIVISOR;

@@ -33,14 +33,20 @@ impl Shortages {
         let is_safe = |entry: &&Entry| {
             entry.holders.len() >= wanted && !(anyone_cut && known.is_cut_off(&entry.holders))
         };
-        let shortage = |shard| {
-            known.checkpoints().latest(shard).filter(|latest| !is_safe(latest))?;
-            let safe =
-                known.checkpoints().of(shard).rfind(is_safe).map(|entry| entry.checkpoint.step);
+
+        let mut shortages = Vec::new();
+        for shard in known.plan().shards() {
+            if known.checkpoints().latest(shard).is_none_or(|latest| is_safe(&latest)) {
+                continue;
+            }
+            let safe = known
+                .checkpoints()
+                .of(shard)
+                .rfind(is_safe)
+                .map_or(0, |entry| entry.checkpoint.step);
             // Only progress restarts the turns; losing a replica does not.
-            Some((shard, safe.unwrap_or(0))).max(self.of(shard))
-        };
-        let shortages: Vec<_> = known.plan().shards().filter_map(shortage).collect();
+            shortages.extend(Some((shard, safe)).max(self.of(shard)));
+        }
         self.turns.track(shortages, known.now());
     }
 
@@ -82,25 +88,31 @@ pub(crate) fn copy_duties(known: &Known, shortages: &Shortages) -> Vec<(ShardId,
     if known.role() != Role::Worker || lacking.peek().is_none() {
         return Vec::new();
     }
+
     let wanted = known.wanted_holders();
     let replica_hosts = known.replica_hosts().collect::<Vec<NodeId>>();
-    // Leaving holders do not count.
-    let stays = |id: &&NodeId| known.members().get(**id).is_none_or(|member| !member.leaving);
     let anyone_cut = anyone_is_cut(known);
     let mine = lacking.filter(|entry| {
         // The next chapter's owners fetch it anyway.
         let takers = &known.next_owners_at(entry.checkpoint.step) - &entry.holders;
-        let holders = entry.holders.iter().filter(stays).count() + takers.len();
+        // Leaving holders do not count.
+        let staying = entry
+            .holders
+            .iter()
+            .filter(|id| known.members().get(**id).is_none_or(|member| !member.leaving));
+        let holders = staying.count() + takers.len();
         let missing = (wanted + shortages.missed(entry, known)).saturating_sub(holders);
         !(anyone_cut && known.is_cut_off(&entry.holders))
             && is_among_first(known, entry, missing, &replica_hosts, &takers)
     });
     let mut mine: Vec<_> =
         mine.map(|entry| (entry.checkpoint.shard, entry.checkpoint.step)).collect();
-    let stable = |shard| known.checkpoints().stable(shard, wanted);
-    // A copy that arrives after its maker has dropped it is never stable, but it saves the work all the same.
-    let saved = |shard| stable(shard).max(known.checkpoints().newest_step(shard, known.me()));
-    mine.sort_by_cached_key(|&(shard, step)| (saved(shard), step, shard));
+
+    mine.sort_by_cached_key(|&(shard, step)| {
+        // A copy that arrives after its maker has dropped it is never stable, but it saves the work all the same.
+        let own = known.checkpoints().newest_step(shard, known.me());
+        (known.checkpoints().stable(shard, wanted).max(own), step, shard)
+    });
     mine
 }
 
@@ -150,6 +162,7 @@ fn is_among_first(
     if missing == 0 || !lacks(&known.me()) || !others.contains(&known.me()) {
         return false;
     }
+
     // The epoch's scorer fetches it anyway, so it comes first.
     let scorer = scorer_at(known, entry.checkpoint.step);
     let slowness = known.link_ranks();

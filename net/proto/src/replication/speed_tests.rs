@@ -23,7 +23,7 @@ const FIRST_PAUSE_MS: u64 = 2_000;
 const MAX_PAUSE_MS: u64 = 64_000;
 /// A round ends once a transfer takes less than one part in this many of the training.
 const AMPLE_FACTOR: u64 = 50;
-/// No further round begins while it takes less than one part in this many.
+/// No further round begins while a transfer takes less than one part in this many of the training.
 const ADEQUATE_FACTOR: u64 = 10;
 /// One rate is clearly above another if it is this many times as high.
 const CLEAR_FACTOR: u64 = 3;
@@ -32,8 +32,9 @@ const CLEAR_FACTOR: u64 = 3;
 static BLOBS: LazyLock<[Vec<BlobRef>; 3]> = LazyLock::new(|| {
     SIZES.map(|size| {
         let count = if size == MIN_BYTES { PARALLEL_TESTS } else { 1 };
-        let zeros = |size| BlobRef { hash: Hash::of(&vec![0; size as usize]), size };
-        (size..size + count).map(zeros).collect()
+        (size..size + count)
+            .map(|size| BlobRef { hash: Hash::of(&vec![0; size as usize]), size })
+            .collect()
     })
 });
 
@@ -51,7 +52,7 @@ pub(super) struct SpeedTests {
 }
 
 impl SpeedTests {
-    /// The next test to begin, given those that are `running`.
+    /// The next test to begin, given the tests that are `running`.
     pub(super) fn next(
         &mut self,
         known: &Known,
@@ -62,27 +63,29 @@ impl SpeedTests {
         if !self.open_round(known, rate) {
             return None;
         }
-        let link = |id| known.link_of(id).unwrap_or(0);
+
         // If a peer with a faster link delivers slowly, further peers would too.
-        let is_own_fault = rate > 0 && self.counts.keys().any(|id| link(*id) / CLEAR_FACTOR > rate);
+        let is_own_fault = rate > 0
+            && self.counts.keys().any(|id| known.link_of(*id).unwrap_or(0) / CLEAR_FACTOR > rate);
         let has_room = !is_own_fault && self.counts.len() < MAX_PEERS_PER_ROUND;
-        let test_with = |id: NodeId| {
+        let peers = known.keepers().map(|(id, _)| id).filter(|id| known.is_linked(*id));
+        let tests = peers.filter_map(|id| {
             let count = self.counts.get(&id).copied().unwrap_or(0);
-            let is_free = |blob: &&BlobRef| {
+            let blob = BLOBS.get(count)?.iter().find(|blob| {
                 running.iter().all(|(hash, peer)| *hash != blob.hash && *peer != id)
-            };
-            let blob = BLOBS.get(count)?.iter().find(is_free)?;
+            })?;
             let is_worthwhile = match count {
                 0 => has_room && known.link_of(id).is_none_or(|link| link >= rate / CLEAR_FACTOR),
                 _ => meter.rate_from(id) == Some(rate) && blob.size / MAX_TEST_MS <= rate,
             };
             is_worthwhile.then_some((*blob, id))
-        };
-        let peers = known.keepers().map(|(id, _)| id).filter(|id| known.is_linked(*id));
+        });
+
         let slowness = known.link_ranks();
         // Peers differ in their order, so that they do not all ask the same one.
-        let order = |id: NodeId| (slowness(id), id.0[0] ^ known.me().0[0]);
-        let (blob, peer) = peers.filter_map(test_with).min_by_key(|(_, id)| order(*id))?;
+        let (blob, peer) =
+            tests.min_by_key(|(_, id)| (slowness(*id), id.0[0] ^ known.me().0[0]))?;
+
         *self.counts.entry(peer).or_default() += 1;
         if self.round_ends.is_none() {
             self.pause_ms = (2 * self.pause_ms).clamp(FIRST_PAUSE_MS, MAX_PAUSE_MS);

@@ -23,27 +23,29 @@ impl StepCopies {
             self.step = None;
             return None;
         }
-        let lacking = |step| known.whole_step(step).filter(|(shard, at)| !known.holds(*shard, *at));
-        if self.step.take().is_some_and(|step| lacking(step).next().is_none()) {
+        if self.step.take().is_some_and(|step| first_lacking(known, step).is_none()) {
             self.rests_until = known.now().after(REST_HEARTBEATS * known.heartbeat_interval_ms());
         }
         if known.now() >= self.rests_until && known.step_copiers().contains(&known.me()) {
             self.step = known.next_whole_step(known.me());
         }
-        Some(self.step.and_then(|step| lacking(step).next()).into_iter().collect())
+        Some(self.step.and_then(|step| first_lacking(known, step)).into_iter().collect())
     }
+}
+
+/// The first cell of a whole step that this peer does not hold.
+fn first_lacking(known: &Known, step: u64) -> Option<(ShardId, u64)> {
+    known.whole_step(step).find(|&(shard, at)| !known.holds(shard, at))
 }
 
 fn falls_behind(known: &Known, chapter_ms: u64) -> bool {
     let plan = known.plan();
-    let copy_ms = || known.catch_up_ms(known.me()).max(known.heartbeat_interval_ms());
-    // When nobody trains, the latest step stays, and is the one to have.
-    let goes_on = || known.workers().any(|(id, _)| is_training(known, id));
     plan.is_by_chapter()
         && !plan.is_private()
         && known.own().jobs().next().is_none()
         && !known.open_chapters().is_empty()
-        && chapter_ms < copy_ms() / CHAPTERS
-        && goes_on()
+        && chapter_ms < known.catch_up_ms(known.me()).max(known.heartbeat_interval_ms()) / CHAPTERS
+        // When nobody trains, the latest step stays, and is the one to have.
+        && known.workers().any(|(id, _)| is_training(known, id))
         && !is_in_team(known)
 }

@@ -27,6 +27,7 @@ pub(super) fn next_part(known: &Known) -> Option<u64> {
     if peers == 1 && done.is_empty() {
         return None;
     }
+
     let missing = (0..SCORE_PARTS).filter(|part| !done.contains_key(part));
     let missing = missing.map(|part| last + 1 + part);
     let claimed_speed = |epoch: &u64| {
@@ -34,6 +35,7 @@ pub(super) fn next_part(known: &Known) -> Option<u64> {
         claimants.map(|(_, worker)| worker.speed).max()
     };
     let free: Vec<u64> = missing.clone().filter(|epoch| claimed_speed(epoch).is_none()).collect();
+
     // Unlike speeds, keys give all peers the same order.
     let place = turn::place(known.me(), known.workers().map(|(id, _)| id));
     // Equal peers choose at the same moment, before they hear of each other's choice, so each has a fixed share.

@@ -28,7 +28,7 @@ impl Queue {
         self.0.waiting().filter(|&piece| !is_respected(piece, known) || self.turn(piece, known) > 0)
     }
 
-    /// Those that it is this peer's turn to take.
+    /// The unleased pieces that it is this peer's turn to take.
     pub(super) fn due(&self, known: &Known) -> impl Iterator<Item = u64> {
         self.unleased(known).filter(|&piece| own_place(known, piece) <= self.turn(piece, known))
     }
@@ -86,20 +86,22 @@ fn rank(known: &Known, piece: u64, id: NodeId, speed: u64, leased: u64) -> Rank 
     };
     let work = if piece < plan.epochs() { known.work_of(id, &known.open_chapters()) } else { 0 };
     let is_costly = piece < plan.epochs() && plan.is_by_chapter() && known.score_parts().is_some();
-    // On Wi-Fi, one more peer that follows the run takes as much of the channel as one more trainer.
-    let is_spare = || {
-        !is_training(known, id)
-            && !known.is_wireless(id)
-            && known.catch_up_ms(id) <= known.config().score_ms
-    };
     Rank {
         readiness: if leased == piece { 0 } else { 1 + u8::from(leased > 0) },
-        delays_training: is_costly && !is_spare(),
+        delays_training: is_costly && !is_spare(known, id),
         lacks_inputs: !has_inputs,
         load: time(work, speed),
         speed: Reverse(speed),
         tie_breaker: ShardId(piece as u16).rank_of(id),
     }
+}
+
+/// Whether a peer trains nothing, and could soon have the model.
+fn is_spare(known: &Known, id: NodeId) -> bool {
+    // On Wi-Fi, one more peer that follows the run takes as much of the channel as one more trainer.
+    !is_training(known, id)
+        && !known.is_wireless(id)
+        && known.catch_up_ms(id) <= known.config().score_ms
 }
 
 fn other_ranks(known: &Known, piece: u64) -> impl Iterator<Item = (Rank, NodeId)> {

@@ -98,10 +98,11 @@ impl QuickFit {
         self.source.take_if(|(file, _)| *file != self.inputs && Some(*file) != offer);
         let is_missing = self.files.result.is_none() && offer.is_none();
         // A fit may take any time, so its lease holds as long as there is something else to do.
-        let is_free = is_trained(known) || !is_leased(Heartbeat::FITTING, known);
+        let is_free = known.is_trained() || !is_leased(Heartbeat::FITTING, known);
         self.queue.set((is_missing && is_free).then_some(Heartbeat::FITTING), known);
+
         let is_due =
-            self.is_doubted || !known.only_listens() && self.queue.due(known).next().is_some();
+            self.is_doubted || (!known.only_listens() && self.queue.due(known).next().is_some());
         let must_compute = is_due && known.takes_work();
         if must_compute && self.files.inputs.is_some() {
             // The first benchmark must have the processor to itself.
@@ -110,26 +111,41 @@ impl QuickFit {
             }
             return;
         }
+
         let inputs = self.holders(self.inputs, known);
         let needs_inputs = must_compute
-            || is_missing && known.takes_work() && is_copier(self.inputs, &inputs, 1, known);
-        let result = offer.filter(|offer| Some(*offer) != self.files.result).and_then(|blob| {
-            let holders = self.holders(blob, known);
-            known.source(blob, &holders).filter(|_| is_copier(blob, &holders, usize::MAX, known))
-        });
-        let lacked = known
-            .source(self.inputs, &inputs)
-            .filter(|_| needs_inputs && self.files.inputs.is_none());
+            || (is_missing && known.takes_work() && is_copier(self.inputs, &inputs, 1, known));
+        let result = offer.and_then(|offer| self.source_of_result(offer, known));
+        let lacked = if needs_inputs && self.files.inputs.is_none() {
+            known.source(self.inputs, &inputs)
+        } else {
+            None
+        };
         // The inputs end all doubt, so they go before a result.
         self.source.take_if(|(file, _)| must_compute && lacked.is_some() && *file != self.inputs);
         self.source = self.source.or(lacked).or(result);
-        let is_stranded =
-            is_missing && inputs.is_empty() && self.files.inputs.is_none() && is_trained(known);
-        self.stranded_since = is_stranded.then(|| self.stranded_since.unwrap_or(known.now()));
-        if self.stranded_since.is_some_and(|since| known.now().since(since) >= STRANDED_MS)
-            && !std::mem::replace(&mut self.has_reported, true)
-        {
+
+        if !(is_missing && inputs.is_empty() && self.files.inputs.is_none() && known.is_trained()) {
+            self.stranded_since = None;
+            return;
+        }
+        let since = *self.stranded_since.get_or_insert(known.now());
+        if known.now().since(since) >= STRANDED_MS && !self.has_reported {
+            self.has_reported = true;
             self.command = Some(FitCommand::ReportMissing);
+        }
+    }
+
+    /// The peer to fetch an offered result from, if this peer should fetch it now.
+    fn source_of_result(&self, offer: BlobRef, known: &Known) -> Option<(BlobRef, NodeId)> {
+        if self.files.result == Some(offer) {
+            return None;
+        }
+        let holders = self.holders(offer, known);
+        if is_copier(offer, &holders, usize::MAX, known) {
+            known.source(offer, &holders)
+        } else {
+            None
         }
     }
 
@@ -143,16 +159,17 @@ impl QuickFit {
         for (id, member) in known.keepers().filter(|(_, member)| member.fit.is_computed) {
             *self.makers.entry(id) = member.fit.result;
         }
-        let offered = || known.keepers().filter_map(|(_, member)| member.fit.result);
-        let Some(held) = self.files.result.or(offered().next()).filter(|_| known.audits_enabled())
-        else {
+        if !known.audits_enabled() {
             return;
-        };
-        let is_disputed = offered().any(|other| other != held);
+        }
+
+        let mut offered = known.keepers().filter_map(|(_, member)| member.fit.result);
+        let Some(held) = self.files.result.or_else(|| offered.next()) else { return };
+        let is_disputed = offered.any(|other| other != held);
         let is_vouched =
-            || self.makers.iter().any(|(id, made)| *made == Some(held) && known.is_verified(*id));
+            self.makers.iter().any(|(id, made)| *made == Some(held) && known.is_verified(*id));
         let is_over = known.held_at(known.plan().steps).is_some() && !known.own().audits.is_open;
-        self.is_doubted |= is_disputed || is_over && !is_vouched();
+        self.is_doubted |= is_disputed || (is_over && !is_vouched);
     }
 
     fn holders(&self, file: BlobRef, known: &Known) -> BTreeSet<NodeId> {
@@ -169,14 +186,14 @@ impl QuickFit {
     fn best_offer(&self, known: &Known) -> Option<BlobRef> {
         let offered = known.members().iter().filter_map(|(_, member)| member.fit.result);
         let distinct: BTreeMap<_, _> = offered.map(|blob| ((blob.hash, blob.size), blob)).collect();
-        let support = |blob: BlobRef| {
+        let results = distinct.into_values().filter(|blob| blob.hash != self.inputs.hash);
+        let supported = results.filter_map(|blob| {
             let holders = self.holders(blob, known);
             let believed = holders.iter().filter(|id| known.takes_word_of(**id)).count();
             let counts = !holders.is_empty() && (believed > 0 || self.files.result.is_none());
             counts.then_some(((believed, Some(blob) == self.files.result, holders.len()), blob))
-        };
-        let results = distinct.into_values().filter(|blob| blob.hash != self.inputs.hash);
-        results.filter_map(support).max_by_key(|(support, _)| *support).map(|(_, blob)| blob)
+        });
+        supported.max_by_key(|(support, _)| *support).map(|(_, blob)| blob)
     }
 
     pub(crate) fn take_command(&mut self) -> Option<FitCommand> {
@@ -189,6 +206,7 @@ impl QuickFit {
         } else {
             None
         };
+
         match news {
             FitNews::Inputs { are_own } => {
                 out.hold(self.inputs.hash);
@@ -249,14 +267,9 @@ impl QuickFit {
     }
 }
 
-fn is_trained(known: &Known) -> bool {
-    let plan = known.plan();
-    plan.model_shards().all(|shard| known.checkpoints().at(shard, plan.steps).is_some())
-}
-
 /// Whether this peer should fetch a file now, which is to have so many `replicas`.
 fn is_copier(file: BlobRef, holders: &BTreeSet<NodeId>, replicas: usize, known: &Known) -> bool {
-    if !known.takes_work() || is_trained(known) {
+    if !known.takes_work() || known.is_trained() {
         return true;
     }
     // Without all photos it could not finish the run anyway, and they need the link.

@@ -17,13 +17,13 @@ use crate::{Checkpoint, Hash, Message, Output, Score, Time};
 pub(crate) struct Scorer {
     /// The epoch this peer is to score, from the moment its turn comes.
     evaluating: Option<u64>,
-    /// When that turn came.
+    /// When this peer's turn to score came.
     claimed: Time,
     /// The checkpoints being scored, which are held.
     under_way: Option<Vec<Hash>>,
     time_share: TimeShare,
     is_hurried: bool,
-    /// Whether a correction has invalidated them.
+    /// Whether a correction has invalidated the checkpoints being scored.
     is_void: bool,
     /// Epochs that this peer tried to score and could not.
     unscored: BTreeSet<u64>,
@@ -38,6 +38,7 @@ impl Scorer {
             return;
         }
         self.note_scorable(known);
+
         if self.under_way.is_some() {
             self.time_share.update(self.view(known).is_behind(), known);
             if !self.is_hurried && self.time_share.takes_turns(known) {
@@ -49,6 +50,7 @@ impl Scorer {
         if self.start_part(known, out) {
             return;
         }
+
         if self.evaluating.is_none() {
             self.evaluating = self.due_epoch(known);
             self.claimed = known.now();
@@ -61,11 +63,11 @@ impl Scorer {
         if self.is_contested(epoch, known) {
             return;
         }
+
         let end = known.plan().epoch_end(epoch);
-        let mut shards = known.plan().model_shards();
         if let Some(held) = known.held_at(end) {
             self.start(epoch, &held, known, out);
-        } else if shards.any(|shard| known.checkpoints().at(shard, end).is_none()) {
+        } else if !known.has_model_at(end) {
             self.evaluating = None;
         }
     }
@@ -86,7 +88,7 @@ impl Scorer {
 
     fn start(&mut self, epoch: u64, held: &[Checkpoint], known: &Known, out: &mut Outbox) {
         let checkpoints: Vec<Hash> = held.iter().map(|held| held.blob.hash).collect();
-        checkpoints.iter().for_each(|hash| out.hold(*hash));
+        out.hold_all(checkpoints.iter().copied());
         self.under_way = Some(checkpoints.clone());
         self.time_share = TimeShare::begin(SCORE_ROUNDS, known);
         self.time_share.update(self.view(known).is_behind(), known);
@@ -101,8 +103,12 @@ impl Scorer {
         let is_due = self.scorable.unleased(known).any(|epoch| epoch == last)
             && !self.unscored.contains(&last)
             && self.evaluating.or_else(|| self.due_epoch(known)).is_none_or(|epoch| epoch == last);
-        let next = is_due.then(|| parts::next_part(known).zip(known.held_at(known.plan().steps)));
-        let Some((part, held)) = next.flatten() else { return false };
+        if !is_due {
+            return false;
+        }
+        let Some(part) = parts::next_part(known) else { return false };
+        let Some(held) = known.held_at(known.plan().steps) else { return false };
+
         self.evaluating = Some(part);
         self.start(part, &held, known, out);
         out.heartbeat(Vec::new());
@@ -112,20 +118,16 @@ impl Scorer {
     /// Finds the epochs without a score whose checkpoints all exist.
     fn note_scorable(&mut self, known: &Known) {
         let plan = known.plan();
-        let exist = |epoch: u64| {
-            let end = plan.epoch_end(epoch);
-            plan.model_shards().all(|shard| known.checkpoints().at(shard, end).is_some())
-        };
         // A hot path: skips the epochs that are still to come.
-        let latest =
-            |shard| known.checkpoints().latest(shard).map_or(0, |entry| entry.checkpoint.step);
-        let furthest = plan.model_shards().map(latest).min().unwrap_or(0);
+        let latest = plan.model_shards().map(|shard| known.checkpoints().latest_step(shard));
+        let furthest = latest.min().unwrap_or(0);
         let ended = (1..=plan.epochs()).take_while(|epoch| plan.epoch_end(*epoch) <= furthest);
+        let scorable = ended.filter(|&epoch| {
+            known.awaits_score(epoch) && known.has_model_at(plan.epoch_end(epoch))
         // The last score is that of the run's result, which may be the quick model.
-        let is_ready =
-            |epoch: u64| exist(epoch) && (epoch < plan.epochs() || !known.own().fit.is_missing);
-        self.scorable
-            .set(ended.filter(|epoch| known.awaits_score(*epoch) && is_ready(*epoch)), known);
+        && (epoch < plan.epochs() || !known.own().fit.is_missing)
+        });
+        self.scorable.set(scorable, known);
     }
 
     /// The first epoch that it is this peer's turn to score.
@@ -135,7 +137,7 @@ impl Scorer {
 
     /// The number of scorable epochs that nobody is scoring.
     fn waiting(&self, known: &Known) -> usize {
-        let mine = self.evaluating.filter(|_| self.under_way.is_some());
+        let mine = if self.under_way.is_some() { self.evaluating } else { None };
         self.scorable.unleased(known).filter(|epoch| mine != Some(*epoch)).count()
     }
 

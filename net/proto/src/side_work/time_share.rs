@@ -11,7 +11,7 @@ pub(crate) const AUDIT_ROUNDS: u64 = 6;
 
 #[derive(Debug, Default)]
 pub(crate) struct TimeShare {
-    /// The last chapter in which it counts as short.
+    /// The last chapter in which the piece counts as short.
     deadline: u64,
     is_long: bool,
     /// The latest task that this peer had before the piece proved long.
@@ -24,7 +24,7 @@ impl TimeShare {
         Self { deadline, is_long: false, latest_task: None }
     }
 
-    /// A backlog shows at once that the pauses are too short.
+    /// Notes whether the piece has proved long. A backlog shows at once that the pauses are too short.
     pub(crate) fn update(&mut self, has_backlog: bool, known: &Known) {
         if !self.is_long {
             self.is_long = has_backlog || known.open_chapters().start > self.deadline;
@@ -32,15 +32,15 @@ impl TimeShare {
         }
     }
 
-    /// Whether it needs more than those pauses, so that its peer should take no new branch.
+    /// Whether the piece needs more than the pauses of the training, so that its peer should take no new branch.
     pub(crate) fn is_long(&self) -> bool {
         self.is_long
     }
 
-    /// Whether its peer trains on regardless. A lone peer has no pauses at all.
+    /// Whether the piece takes turns with the training, because its peer trains on. A lone peer has no pauses at all.
     pub(crate) fn takes_turns(&self, known: &Known) -> bool {
-        let trains_on = || !known.plan().is_by_chapter() || latest_task(known) > self.latest_task;
-        known.workers().next().is_none() || self.is_long && trains_on()
+        let trains_on = !known.plan().is_by_chapter() || latest_task(known) > self.latest_task;
+        known.workers().next().is_none() || (self.is_long && trains_on)
     }
 }
 
@@ -49,7 +49,7 @@ pub(super) fn round_chapters(known: &Known) -> u64 {
     if known.plan().is_by_chapter() { known.plan().shard_count() as u64 } else { 0 }
 }
 
-/// Backups have no lease, and whole chapters no job.
+/// This peer's highest task. Backups have no lease, and whole chapters no job, so both count.
 fn latest_task(known: &Known) -> Option<Task> {
     let leased = known.leases().of(known.me()).map(|lease| lease.task);
     leased.chain(known.own().jobs().map(|job| job.task)).max()

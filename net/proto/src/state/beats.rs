@@ -17,8 +17,9 @@ pub(super) struct Beats {
     last_status: Option<Heartbeat>,
     /// In a large room, the news and the progress of the last periodic heartbeat.
     told: Option<(Heartbeat, Vec<(ShardId, u64)>)>,
-    /// The beats since then, and those until the next one.
+    /// The beats since the last periodic heartbeat.
     beats: u64,
+    /// The beats from one periodic heartbeat to the next.
     stride: u64,
     /// Whether a peer waits for a heartbeat.
     is_called: bool,
@@ -47,9 +48,11 @@ impl Beats {
             stride = stride.min(round_among(trainers.len()));
         }
         self.beats += 1;
+
         if !(has_news || is_urgent || is_called || self.beats >= stride) {
             return false;
         }
+
         self.stride = if has_news { 1 } else { round.min(2 * self.stride) };
         self.beats = 0;
         self.told = Some((news, progress));
@@ -81,11 +84,18 @@ impl State {
         let slow_ms = slow_ms.filter(|slow_ms| *slow_ms > usual_ms);
         let last_status = &mut self.beats.last_status;
         last_status.take_if(|last| slow_ms.is_none() || *last != self.known.status());
-        let pause_ms = slow_ms.filter(|_| last_status.is_some()).unwrap_or(usual_ms);
+        let pause_ms = if last_status.is_some()
+            && let Some(slow_ms) = slow_ms
+        {
+            slow_ms
+        } else {
+            usual_ms
+        };
         let is_urgent = self.timers.is_beat_urgent();
         if !self.timers.beat(self.known.now(), pause_ms) {
             return;
         }
+
         *last_status = slow_ms.map(|_| self.known.status());
         if self.beats.is_for_all(&self.known, is_urgent) {
             let heartbeat = self.heartbeat();

@@ -94,13 +94,13 @@ impl State {
         self.known.publish_fit(fit.view(&self.known));
     }
 
-    /// To be called after each input.
+    /// The next command for the quick model's fit. Call it after each input.
     #[doc(hidden)]
     pub fn take_fit_command(&mut self) -> Option<FitCommand> {
         self.quick_fit.as_mut()?.take_command()
     }
 
-    /// Its outputs come with those of the next input.
+    /// Tells of the quick model's files. The resulting outputs come with those of the next input.
     #[doc(hidden)]
     pub fn on_fit(&mut self, news: FitNews) {
         let Some(fit) = &mut self.quick_fit else { return };
@@ -133,12 +133,14 @@ impl State {
         self.whole_chapters.enable();
     }
 
+    /// The chapter that the trainer is to train as a whole, once.
     #[doc(hidden)]
     pub fn take_whole_chapter(&mut self) -> Option<WholeChapter> {
         self.whole_chapters.take()
     }
 
-    /// Each shard's checkpoint, which is in the store, with its mean loss in millionths; none after a failure. A wakeup must follow.
+    /// Answers [`Self::take_whole_chapter`]. `ends` has each shard's checkpoint, which is in the store, with its mean
+    /// loss in millionths, and is empty after a failure. A wakeup must follow.
     #[doc(hidden)]
     pub fn on_whole_chapter(&mut self, ends: &[(BlobRef, u64)]) {
         self.whole_chapters.trained(ends, &self.known, &mut self.out);

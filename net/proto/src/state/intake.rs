@@ -176,6 +176,7 @@ impl State {
         if is_other && !known.admit(from) {
             return;
         }
+
         if let Some(called) = message.called() {
             return self.on_call(called);
         }
@@ -183,14 +184,19 @@ impl State {
         {
             known.note_announcement(from);
         }
+
         match message {
             Message::Heartbeat(heartbeat) => self.on_heartbeat(from, heartbeat),
             Message::Leases(leases) => self.merge_leases(from, &leases),
             Message::Checkpoints(list) => {
-                list.into_iter().for_each(|checkpoint| known.learn_from(checkpoint, from, out));
+                for checkpoint in list {
+                    known.learn_from(checkpoint, from, out);
+                }
             }
             Message::Changes(list) => {
-                list.into_iter().for_each(|change| known.learn_change(change, from, out));
+                for change in list {
+                    known.learn_change(change, from, out);
+                }
             }
             Message::Merged { checkpoint, mean } => {
                 known.learn_from(checkpoint, from, out);
@@ -228,6 +234,7 @@ impl State {
             let answer = self.heartbeat();
             self.out.send(from, answer);
         }
+
         self.merge_leases(from, &std::mem::take(&mut heartbeat.leases));
         let held = heartbeat.held.clone();
         self.known.learn_status(from, heartbeat, &mut self.out);
@@ -256,6 +263,7 @@ impl State {
         let inputs = known.plan().inputs(reader);
         let shards: BTreeSet<ShardId> =
             shards.iter().copied().filter(|shard| inputs.contains(shard)).collect();
+
         if known.owner(reader) == Some(from) && !shards.is_empty() {
             known.note_progress(reader, step);
             for &shard in &shards {
@@ -279,17 +287,21 @@ impl State {
         let Self { known, out, .. } = self;
         let chapter = correction.chapter;
         let against = correction.against;
+
         self.jobs.roll_back(chapter, out);
         self.scoring.roll_back();
         self.auditor.roll_back(chapter, known, out);
         known.roll_back(correction.clone(), computed, out);
         out.notify(Notice::Corrected { chapter, against });
         self.timers.beat_now(known.now());
+
         if !computed {
             return;
         }
         self.out.broadcast(Message::Corrected(correction));
-        if let Some(peer) = against.filter(|peer| *peer != self.known.me()) {
+        if let Some(peer) = against
+            && peer != self.known.me()
+        {
             self.convict(peer, FALSE_WORK);
         }
     }
@@ -309,12 +321,16 @@ impl State {
         {
             self.known.note_delivery(sender);
         }
+
         self.fetcher.fetched(hash, self.known.now());
         self.jobs.fetched(hash, &mut self.out);
         self.known.fetched(hash, &mut self.out);
         self.known.fetched_change(hash, &mut self.out);
         self.auditor.fetched(hash, self.known.now(), &mut self.out);
-        self.quick_fit.iter_mut().for_each(|fit| fit.fetched(hash, &mut self.out));
+        if let Some(fit) = &mut self.quick_fit {
+            fit.fetched(hash, &mut self.out);
+        }
+
         if !self.out.holds(hash) {
             self.out.push(Output::Drop(hash));
         }
@@ -324,7 +340,9 @@ impl State {
         self.fetcher.failed(hash, from, self.known.now());
         self.jobs.not_delivered(hash, from);
         self.auditor.not_delivered(hash, from);
-        self.quick_fit.iter_mut().for_each(|fit| fit.not_delivered(hash, from, &self.known));
+        if let Some(fit) = &mut self.quick_fit {
+            fit.not_delivered(hash, from, &self.known);
+        }
         self.known.not_delivered(hash, from);
         self.known.lose_change(hash, from, &mut self.out);
     }

@@ -27,6 +27,18 @@ use crate::timers::Timers;
 use crate::{Config, Input, Message, NodeId, Output, Plan, Role, RunPlan, Snapshot, Time};
 
 /// One peer's view of a run, and its share in it.
+///
+/// A `State` does no IO. The program around it, the *shell*, drives it in this order:
+///
+/// 1. Create it with [`with_plan`](Self::with_plan).
+/// 2. Turn on the optional behaviour that the shell supports, such as [`measure_link`](Self::measure_link),
+///    [`share_last_score`](Self::share_last_score) and [`queue_short_steps`](Self::queue_short_steps).
+/// 3. Pass each checkpoint that is already on disk to [`handle`](Self::handle), as [`Input::Restored`].
+/// 4. Call `handle` for every event, and carry out its outputs in order. The answer to an output is a later input.
+/// 5. After each call, ask [`next_wakeup`](Self::next_wakeup), and pass [`Input::Wakeup`] at that time.
+/// 6. Stop at [`Output::Finished`]. To get there before the run's end, pass [`Input::Leave`].
+///
+/// [`snapshot`](Self::snapshot) and the other methods that take `&self` may be called at any time.
 #[derive(Debug)]
 pub struct State {
     known: Known,
@@ -49,7 +61,7 @@ pub struct State {
 }
 
 impl State {
-    /// As [`State::with_plan`], for a [`Plan`].
+    /// A peer that has just started, at `now`. [`State::with_plan`] takes any run.
     pub fn new(me: NodeId, role: Role, plan: Plan, config: Config, now: Time) -> Self {
         Self::with_plan(me, role, plan.into(), config, now)
     }
@@ -87,6 +99,7 @@ impl State {
         self.known.set_now(now);
         let revision = self.known.revision();
         let is_for_duty = self.is_for_duty(&input);
+
         self.take_in(input);
         self.absorb();
         if is_for_duty || self.known.revision() != revision || now >= self.next_wakeup() {
@@ -95,6 +108,7 @@ impl State {
             self.jobs.hand_out(&self.known, &mut self.out);
             self.absorb();
         }
+
         loop {
             // Settling costs more than a message, so it is done once for all of them.
             let said = self.out.take_loopback();
@@ -111,18 +125,17 @@ impl State {
 
     /// Whether `input` can give a duty work even if it adds no knowledge.
     fn is_for_duty(&self, input: &Input) -> bool {
-        if let Input::Speed(_) = input {
-            return false;
-        }
         if let Input::Received { message, .. } = input {
-            return matches!(
+            matches!(
                 message,
                 Message::Request { .. } | Message::Announce(_) | Message::Corrected(_)
-            ) || message.called().is_some();
+            ) || message.called().is_some()
+        } else if let Input::Trained { checkpoint: None, .. } = input {
+            // Only its own job reads a step inside a branch.
+            !self.known.plan().is_by_chapter()
+        } else {
+            !matches!(input, Input::Speed(_))
         }
-        // Only its own job reads a step inside a branch.
-        !(self.known.plan().is_by_chapter()
-            && matches!(input, Input::Trained { checkpoint: None, .. }))
     }
 
     /// When `handle(Input::Wakeup, …)` must be called next, at the latest.
@@ -136,11 +149,17 @@ impl State {
     }
 
     /// Runs each duty once.
+    ///
+    /// A duty only reads [`Known`]. It queues its effects, and publishes a view of itself. [`Self::absorb`] applies
+    /// the queued effects, so that the next duty sees them. A duty therefore runs after the duties whose results it
+    /// reads. What it needs from a later duty reaches it in the next round.
     fn settle(&mut self) {
         self.timers.tick(self.known.now());
         if self.timers.is_finished() {
             return;
         }
+
+        // The knowledge comes first, so that no duty counts on a peer that is gone, or on an outdated start.
         for (peer, role) in self.known.expire() {
             self.on_gone(peer, role, false);
         }
@@ -151,12 +170,16 @@ impl State {
             self.timers.beat_now(self.known.now());
         }
         self.known.update();
+
+        // The jobs decide which checkpoints are still needed, and which batches to request.
         self.settle_training();
         checkpoint_eviction::settle(&self.known, &mut self.out);
         self.absorb();
         self.flow_control.settle(&self.known, &mut self.out);
         self.known.publish_lacking(self.flow_control.view());
         self.absorb();
+
+        // Jobs, audits and the fit have to name the blobs that they lack before the fetcher ranks them.
         let had_long_side_work = self.known.has_long_side_work(self.known.me());
         self.auditor.settle(&self.known, &mut self.out);
         self.known.publish_audits(self.auditor.view(&self.known));
@@ -165,12 +188,17 @@ impl State {
         self.fetcher.settle(&self.known, &mut self.out);
         self.known.publish_routes(self.fetcher.routes());
         self.absorb();
+        // The fetcher has chosen the checkpoints that are rebuilt from means instead.
         self.jobs.follow_means(&self.known, &mut self.out);
         self.absorb();
+
+        // The announcer drops the batches that nobody needs, which makes room for further steps.
         self.announcer.settle(&self.known, &mut self.out);
         self.absorb();
         self.jobs.hand_out(&self.known, &mut self.out);
         self.absorb();
+
+        // A peer's turn to score depends on its jobs, audits and fit.
         self.scoring.settle(&self.known, &mut self.out);
         self.known.publish_scoring(self.scoring.view(&self.known));
         let has_long_side_work = self.known.has_long_side_work(self.known.me());
@@ -179,12 +207,16 @@ impl State {
             self.timers.beat_now(self.known.now());
         }
         self.absorb();
+
+        // Completion waits for all other work. The heartbeat comes last, to tell the outcome of the whole round.
         self.completion.settle(&self.known, &mut self.out);
         self.absorb();
         self.finish();
     }
 
+    /// Decides what this peer trains: first its leases, and then the jobs that carry them out.
     fn settle_training(&mut self) {
+        // A whole chapter replaces all leases and jobs.
         if self.whole_chapters.settle(&self.known, &mut self.out) {
             self.jobs.roll_back(0, &mut self.out);
             self.absorb();
@@ -193,6 +225,8 @@ impl State {
         if self.whole_chapters.is_busy() {
             return;
         }
+
+        // Branches that are over must be closed first, or this peer would seem too busy for another.
         if self.known.plan().is_by_chapter() {
             self.jobs.follow(&self.known, &mut self.out);
             self.absorb();
@@ -201,6 +235,8 @@ impl State {
         self.known.publish_backup(self.placement.backup());
         self.known.publish_moves(self.placement.view());
         self.absorb();
+
+        // A job rolls back if its reader starves.
         self.starvation.settle(&self.known, &mut self.out);
         self.known.publish_starving(self.starvation.view(&self.known));
         self.absorb();
@@ -222,16 +258,21 @@ impl State {
             self.outputs.push(Output::Finished);
             return;
         }
+
         let own = self.known.own();
         let is_by_chapter = self.known.plan().is_by_chapter();
-        let is_at_rest =
-            (self.completion.is_done() || own.paused && is_by_chapter) && !self.known.is_leaving();
+        let is_at_rest = (self.completion.is_done() || (own.paused && is_by_chapter))
+            && !self.known.is_leaving();
         // The end of a branch's shard is an input, and until then no other work can begin.
         let is_busy = is_by_chapter && !own.jobs.in_trainer.is_empty();
+
         let config = self.known.config();
-        let slow_ms = match is_at_rest {
-            true => Some(config.quiet_interval_ms(self.known.members().iter().count())),
-            false => is_busy.then(|| config.longest_working_interval_ms()),
+        let slow_ms = if is_at_rest {
+            Some(config.quiet_interval_ms(self.known.members().iter().count()))
+        } else if is_busy {
+            Some(config.longest_working_interval_ms())
+        } else {
+            None
         };
         self.beat(slow_ms);
         if is_at_rest || is_busy {
@@ -249,7 +290,7 @@ impl State {
         }
     }
 
-    /// Applies the queued effects.
+    /// Applies the queued effects in order, including the ones that they cause, and then publishes the changed views.
     fn absorb(&mut self) {
         while let Some(effect) = self.out.next() {
             match effect {

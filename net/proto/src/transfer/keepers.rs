@@ -71,7 +71,7 @@ impl Keepers {
             copies += usize::from(now.since(keeper.since) < PATIENCE_MS);
         }
         // A newcomer does not displace a keeper that is nearer to a whole copy than to none.
-        self.is_keeper = copies < COPIES || self.is_keeper && 2 * missing < self.pieces;
+        self.is_keeper = copies < COPIES || (self.is_keeper && 2 * missing < self.pieces);
         self.is_keeper
     }
 

@@ -20,7 +20,7 @@ use crate::{Hash, NodeId, Time};
 /// Bytes of a piece. The last one may be shorter.
 pub const PIECE: u64 = 1 << 20;
 
-/// Bytes of a block. Those of a piece are the bits of a `u64`.
+/// Bytes of a block. The blocks of a piece are the bits of a `u64`.
 pub const BLOCK: u64 = PIECE / 64;
 
 /// Requests in flight, over all holders.
@@ -115,7 +115,7 @@ pub struct Schedule {
     wanted: Vec<usize>,
     /// The pieces with blocks that somebody waits for, the oldest first.
     urgent: Vec<usize>,
-    /// The limit on connections bounds them.
+    /// The peers that have pieces. The limit on connections bounds their number.
     holders: BTreeMap<NodeId, Holder>,
     banned: Vec<NodeId>,
     in_flight: Vec<Request>,
@@ -126,7 +126,7 @@ pub struct Schedule {
 }
 
 impl Schedule {
-    /// Each node has an order of its own, so that those which start together can trade pieces.
+    /// A download of `len` bytes. Each node has an order of its own, so that nodes which start together can trade pieces.
     pub fn new(len: u64, me: NodeId) -> Self {
         let count = len.div_ceil(PIECE) as usize;
         let mut wanted: Vec<usize> = (0..count).collect();
@@ -163,11 +163,10 @@ impl Schedule {
         self.wanted.len()
     }
 
-    /// The same for a peer, as far as it has told.
+    /// The number of pieces that a peer lacks, as far as it has told.
     pub fn lacking_at(&self, peer: NodeId) -> usize {
-        let count = |bits: &u8| bits.count_ones() as usize;
-        let holder = self.holders.get(&peer);
-        holder.map_or(self.pieces.len(), |holder| holder.missing.iter().map(count).sum())
+        let Some(holder) = self.holders.get(&peer) else { return self.pieces.len() };
+        holder.missing.iter().map(|bits| bits.count_ones() as usize).sum()
     }
 
     pub fn piece_len(&self, piece: usize) -> u64 {
@@ -176,9 +175,11 @@ impl Schedule {
 
     /// Takes what an earlier process left of a piece that is not whole. Blocks that never arrived are zeros.
     pub fn resume(&mut self, piece: usize, content: &[u8]) {
-        let is_written = |block: &[u8]| block != &[0; BLOCK as usize][..block.len()];
-        let blocks = content.chunks(BLOCK as usize).rev();
-        let received = blocks.fold(0, |bits, block| bits << 1 | u64::from(is_written(block)));
+        let mut received = 0;
+        for block in content.chunks(BLOCK as usize).rev() {
+            let is_written = block != &[0; BLOCK as usize][..block.len()];
+            received = received << 1 | u64::from(is_written);
+        }
         if received != 0 && received != blocks_for(self.piece_len(piece)) {
             self.pieces[piece] = Piece { received, senders: Senders::Several, ..Piece::default() };
         }
@@ -198,23 +199,27 @@ impl Schedule {
 
     /// The number of peers that have a piece which is still wanted.
     pub fn holders(&self) -> usize {
-        let is_useful = |holder: &&Holder| self.wanted.iter().any(|piece| holder.has(*piece));
-        self.holders.values().filter(is_useful).count()
+        self.holders
+            .values()
+            .filter(|holder| self.wanted.iter().any(|piece| holder.has(*piece)))
+            .count()
     }
 
     /// The bytes that are here, verified or not.
     pub fn received(&self) -> u64 {
-        let lacking = |piece: &usize| {
-            let here = u64::from(self.pieces[*piece].received.count_ones()) * BLOCK;
-            self.piece_len(*piece).saturating_sub(here)
-        };
-        self.len - self.wanted.iter().map(lacking).sum::<u64>()
+        let lacking = self.wanted.iter().map(|&piece| {
+            let here = u64::from(self.pieces[piece].received.count_ones()) * BLOCK;
+            self.piece_len(piece).saturating_sub(here)
+        });
+        self.len - lacking.sum::<u64>()
     }
 
     /// A bit for each unverified piece, for the [`Schedule::set_holder`] of peers.
     pub fn missing(&self) -> Vec<u8> {
         let mut bits = vec![0; self.pieces.len().div_ceil(8)];
-        self.wanted.iter().for_each(|piece| bits[piece / 8] |= 1 << (piece % 8));
+        for piece in &self.wanted {
+            bits[piece / 8] |= 1 << (piece % 8);
+        }
         bits
     }
 
@@ -256,14 +261,18 @@ impl Schedule {
         if self.in_flight.len() >= MAX_REQUESTS {
             return None;
         }
+
         self.urgent
             .retain(|number| self.pieces[*number].urgent & !self.pieces[*number].received != 0);
         let mut urgent = self.urgent.clone();
         urgent.retain(|number| self.pieces[*number].unrequested_urgent() != 0);
         let has_room = !self.is_on_demand && bytes < self.window.bytes();
-        let (from, number) = self
-            .choose(&urgent, now)
-            .or_else(|| has_room.then(|| self.choose(&self.wanted, now))?)?;
+        let (from, number) = match self.choose(&urgent, now) {
+            Some(choice) => choice,
+            None if has_room => self.choose(&self.wanted, now)?,
+            None => return None,
+        };
+
         let piece_len = self.piece_len(number);
         let piece = &mut self.pieces[number];
         if piece.senders != Senders::One(from) {
@@ -273,6 +282,7 @@ impl Schedule {
             let is_untouched = piece.received | piece.requested == 0;
             piece.senders = if is_untouched { Senders::One(from) } else { Senders::Several };
         }
+
         let (free, most) = match piece.unrequested_urgent() {
             0 => (
                 blocks_for(piece_len) & !(piece.received | piece.requested),
@@ -280,6 +290,7 @@ impl Schedule {
             ),
             urgent => (urgent, self.window.blocks_per_request().max(URGENT_BLOCKS)),
         };
+
         let first = free.trailing_zeros();
         let count = (free >> first).trailing_ones().min(most);
         let start = u64::from(first) * BLOCK;
@@ -292,9 +303,11 @@ impl Schedule {
 
     /// The holder that should answer soonest, and the first of these pieces that it can send.
     fn choose(&self, pieces: &[usize], now: Time) -> Option<(NodeId, usize)> {
-        let is_ready = |holder: &Holder| holder.rests_until.is_none_or(|until| now >= until);
-        let mut ready: Vec<_> =
-            self.holders.iter().filter(|(_, holder)| is_ready(holder)).collect();
+        let mut ready: Vec<_> = self
+            .holders
+            .iter()
+            .filter(|(_, holder)| holder.rests_until.is_none_or(|until| now >= until))
+            .collect();
         ready.sort_by_cached_key(|(peer, holder)| {
             let queued = self.in_flight.iter().filter(|request| request.from == **peer).count();
             // A holder gets one request until it has answered.
@@ -302,8 +315,10 @@ impl Schedule {
             (is_on_trial, (queued as u64 + 1) * holder.answer_ms)
         });
         ready.into_iter().find_map(|(&peer, holder)| {
-            let may_send = |number: &usize| holder.has(*number) && self.is_open_to(*number, peer);
-            Some((peer, pieces.iter().copied().find(may_send)?))
+            let number = pieces
+                .iter()
+                .find(|&&number| holder.has(number) && self.is_open_to(number, peer))?;
+            Some((peer, *number))
         })
     }
 
@@ -320,7 +335,7 @@ impl Schedule {
             && !(is_taken && self.has_seen_false_piece)
     }
 
-    /// Returns the piece if it is now whole. It must then get its [`Schedule::verdict`].
+    /// Records an answered request. Returns its piece if that is now whole, and must get its [`Schedule::verdict`].
     pub fn arrived(&mut self, request: Request, now: Time) -> Option<usize> {
         let took_ms = now.since(request.sent);
         self.end(request, took_ms);

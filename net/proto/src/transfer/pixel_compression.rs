@@ -6,14 +6,14 @@ use std::num::NonZeroU16;
 
 use super::BLOCK;
 
-/// The channels of the images are separate planes.
+/// Compresses images whose channels are separate planes.
 #[must_use]
 pub fn compress(pixels: &[u8], image_width: NonZeroU16) -> Vec<u8> {
     let vertical = differences(pixels, image_width.get().into());
     fdeflate::compress_to_vec(&differences(&vertical, 1))
 }
 
-/// `None` if the bytes are damaged, or hold more than `max_len` pixels.
+/// Undoes [`compress`]. `None` if the bytes are damaged, or hold more than `max_len` pixels.
 #[must_use]
 pub fn decompress(bytes: &[u8], image_width: NonZeroU16, max_len: usize) -> Option<Vec<u8>> {
     // Each block has its own Huffman tables, so thousands of empty ones would be slow to read.
@@ -22,14 +22,18 @@ pub fn decompress(bytes: &[u8], image_width: NonZeroU16, max_len: usize) -> Opti
         return None;
     }
     let mut pixels = fdeflate::decompress_to_vec_bounded(bytes, max_len).ok()?;
+
     let mut left = 0_u8;
     for pixel in &mut pixels {
         left = left.wrapping_add(*pixel);
         *pixel = left;
     }
+
     let mut above: &[u8] = &[];
     for row in pixels.chunks_mut(image_width.get().into()) {
-        row.iter_mut().zip(above).for_each(|(pixel, above)| *pixel = pixel.wrapping_add(*above));
+        for (pixel, above) in row.iter_mut().zip(above) {
+            *pixel = pixel.wrapping_add(*above);
+        }
         above = row;
     }
     Some(pixels)
@@ -49,7 +53,7 @@ pub fn compress_blocks(
     bytes
 }
 
-/// As [`decompress`], for such blocks.
+/// Undoes [`compress_blocks`]. `None` if the bytes are damaged, or hold more than `max_len` pixels.
 #[must_use]
 pub fn decompress_blocks(
     mut bytes: &[u8],

@@ -34,9 +34,12 @@ impl BaseDelay {
     /// Records an answer, and returns how much longer it took than the fastest recent one.
     pub(super) fn observe(&mut self, took_ms: u64, now: Time) -> u64 {
         self.0.retain(|minimum| now.since(minimum.since) < HISTORY_MS);
-        match self.0.back_mut().filter(|latest| now.since(latest.since) < MINUTE_MS) {
-            Some(latest) => latest.took_ms = latest.took_ms.min(took_ms),
-            None => self.0.push_back(Minimum { since: now, took_ms }),
+        if let Some(latest) = self.0.back_mut()
+            && now.since(latest.since) < MINUTE_MS
+        {
+            latest.took_ms = latest.took_ms.min(took_ms);
+        } else {
+            self.0.push_back(Minimum { since: now, took_ms });
         }
         took_ms - self.0.iter().map(|minimum| minimum.took_ms).fold(took_ms, u64::min)
     }
@@ -64,9 +67,10 @@ impl Window {
     }
 
     pub fn answered(&mut self, len: u64, queued_ms: u64) {
-        let bytes = match queued_ms <= TARGET_MS {
-            true => self.bytes + len / 2,
-            false => self.bytes.saturating_sub(len / 2),
+        let bytes = if queued_ms <= TARGET_MS {
+            self.bytes + len / 2
+        } else {
+            self.bytes.saturating_sub(len / 2)
         };
         self.bytes = bytes.clamp(MIN_BYTES, MAX_BYTES);
     }

@@ -6,7 +6,7 @@ use super::Auditor;
 use crate::audit::case::{Case, Claim};
 use crate::known::Known;
 use crate::outbox::{Outbox, Signal};
-use crate::{Checkpoint, Correction, Message, NodeId, Notice};
+use crate::{Checkpoint, Correction, Message, NodeId, Notice, RunPlan};
 
 /// Interval for repeating our corrections to a peer that lacks them, ms.
 const TELL_MS: u64 = 2_000;
@@ -44,42 +44,34 @@ impl Auditor {
         {
             return;
         }
+
         let plan = known.plan();
         let is_repeater = self.repeaters.contains(&from);
-        let on_own_basis = |checkpoint: &Checkpoint| Checkpoint {
-            basis: known.corrections().basis(checkpoint.step),
-            ..*checkpoint
-        };
-        let rebased = is_repeater.then(|| Vec::from_iter(held.iter().map(on_own_basis)));
-        let held = rebased.as_deref().unwrap_or(held);
-        let is_ahead = |checkpoint: &Checkpoint| {
-            let latest = known.checkpoints().latest(checkpoint.shard);
-            latest.is_none_or(|latest| latest.checkpoint.step < checkpoint.step)
-        };
-        let valid =
-            held.iter().filter(|checkpoint| plan.has_checkpoint(checkpoint.shard, checkpoint.step));
-        let valid = valid.filter(|checkpoint| {
-            plan.layer(checkpoint.shard) == 0 && known.corrections().agrees(checkpoint)
+        let mut valid = held.to_vec();
+        if is_repeater {
+            for checkpoint in &mut valid {
+                checkpoint.basis = known.corrections().basis(checkpoint.step);
+            }
+        }
+        valid.retain(|checkpoint| {
+            plan.has_checkpoint(checkpoint.shard, checkpoint.step)
+                && plan.layer(checkpoint.shard) == 0
+                && known.corrections().agrees(checkpoint)
         });
-        let with_starts = |end: &Checkpoint| {
-            let start = plan.chapter_start(plan.chapter_ending(end.step));
-            let find = |shard| {
-                valid
-                    .clone()
-                    .find(|checkpoint| (checkpoint.shard, checkpoint.step) == (shard, start))
-                    .copied()
-            };
-            let starts = plan.shards_of(0).filter(|_| start > 0).map(find);
-            Some((*end, starts.collect::<Option<Vec<_>>>()?))
-        };
-        let mut own = valid
-            .clone()
-            .filter(|checkpoint| checkpoint.by == from)
-            .filter(|end| is_repeater || is_ahead(end));
-        let Some((end, starts)) = own.find_map(with_starts) else { return };
-        let case = self.trial.insert(Case::new(plan.chapter_ending(end.step), known.now()));
-        case.start_from(&starts, from, out);
-        case.claim = Some((from, Claim::Made(end)));
+
+        for end in &valid {
+            let chapter = plan.chapter_ending(end.step);
+            let is_ahead = known.checkpoints().latest_step(end.shard) < end.step;
+            if end.by == from
+                && (is_repeater || is_ahead)
+                && let Some(starts) = first_layer_starts(&valid, chapter, plan)
+            {
+                let case = self.trial.insert(Case::new(chapter, known.now()));
+                case.start_from(&starts, from, out);
+                case.claim = Some((from, Claim::Made(*end)));
+                return;
+            }
+        }
     }
 
     fn may_try(&self, peer: NodeId, known: &Known) -> bool {
@@ -97,11 +89,13 @@ impl Auditor {
         if !known.is_correction(&claim) {
             return;
         }
+
         let chapter = claim.chapter;
         let corrections = known.corrections();
         if claim.against == Some(known.me()) && !std::mem::replace(&mut self.is_accused, true) {
             out.notify(Notice::Accused { by: from, chapter });
         }
+
         // Anybody can repeat a true result, and taking it as a correction discards all later work.
         let is_replay = known.audits_enabled()
             && !known.is_verified(from)
@@ -112,6 +106,7 @@ impl Auditor {
         if !is_of_use {
             return;
         }
+
         if !known.can_audit() {
             // Workers adopt it if it is true; a few may never do so.
             if known.most_follow(from, claim.against) {
@@ -119,6 +114,7 @@ impl Auditor {
             }
             return;
         }
+
         if is_replay {
             if chapter < self.restored {
                 self.repeaters.insert(from);
@@ -128,19 +124,21 @@ impl Auditor {
         if self.is_full() || self.claimants.is_paused(from, known.now()) {
             return;
         }
-        let is_from = |case: &Case| case.claim.as_ref().is_some_and(|(peer, _)| *peer == from);
-        let case = if !claim.starts.iter().all(|start| corrections.has_seen(start)) {
-            if self.trial.is_some() {
+
+        let case = if claim.starts.iter().all(|start| corrections.has_seen(start)) {
+            let mut claims = self.cases.values().filter_map(|case| case.claim.as_ref());
+            if claims.any(|(peer, _)| *peer == from) {
                 return;
             }
-            self.trial.insert(Case::new(chapter, known.now())).start_from(&[], from, out);
-            self.trial.as_mut()
-        } else if self.cases.values().any(is_from) {
-            None
+            self.case(chapter, known)
+        } else if self.trial.is_none() {
+            let trial = self.trial.insert(Case::new(chapter, known.now()));
+            trial.start_from(&[], from, out);
+            trial
         } else {
-            Some(self.case(chapter, known))
+            return;
         };
-        let Some(case) = case else { return };
+
         let is_first = case.claim.is_none();
         for start in &claim.starts {
             case.starts.set(*start, [from], out);
@@ -159,6 +157,7 @@ impl Auditor {
         if known.corrections().iter().next().is_none() {
             return;
         }
+
         let others = known
             .members()
             .iter()
@@ -172,4 +171,21 @@ impl Auditor {
             }
         }
     }
+}
+
+/// The checkpoints among `offered` from which the first layer begins `chapter`; `None` if one is missing.
+fn first_layer_starts(
+    offered: &[Checkpoint],
+    chapter: u64,
+    plan: &RunPlan,
+) -> Option<Vec<Checkpoint>> {
+    let step = plan.chapter_start(chapter);
+    if step == 0 {
+        return Some(Vec::new());
+    }
+    plan.shards_of(0)
+        .map(|shard| {
+            offered.iter().find(|start| (start.shard, start.step) == (shard, step)).copied()
+        })
+        .collect()
 }

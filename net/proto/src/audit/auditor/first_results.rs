@@ -18,8 +18,8 @@ impl Auditor {
         out: &mut Outbox,
     ) {
         // A later result may verify an honest peer long before lost starts are rebuilt.
-        let covers = |case: &Case| case.suspects.contains_key(&peer) && !case.is_rebuilding;
-        if self.cases.range(..=chapter).any(|(_, case)| covers(case)) {
+        let mut earlier = self.cases.range(..=chapter);
+        if earlier.any(|(_, case)| case.suspects.contains_key(&peer) && !case.is_rebuilding) {
             return;
         }
         let case = self.case(chapter, known);
@@ -43,6 +43,7 @@ impl Auditor {
                 suspect.is_due |= is_contradicted || suspect.has_turn(*peer, &ring, known);
             }
         }
+
         let needless = self.cases.values().filter(|case| case.is_needless());
         for chapter in Vec::from_iter(needless.map(|case| case.chapter)) {
             if let Some(case) = self.cases.remove(&chapter) {

@@ -73,14 +73,16 @@ impl Auditor {
         if known.can_audit() {
             self.draw(known);
         }
-        self.cases.values_mut().for_each(|case| case.gather(known, out));
+        for case in self.cases.values_mut() {
+            case.gather(known, out);
+        }
         self.follow_witnesses(known, out);
-        let is_lost = |(at, case): &(usize, &Case)| {
+
+        let lost = self.cases.values().enumerate().filter(|(at, case)| {
             // With `--audit all`, each result is the next start.
             let follows = known.checks_all() && *at > 0 && case.chapter < self.next;
             is_over || (!follows && case.is_lost(known))
-        };
-        let lost = self.cases.values().enumerate().filter(is_lost);
+        });
         for chapter in lost.map(|(_, case)| case.chapter).collect::<Vec<u64>>() {
             if is_over || !self.rebuild_starts(chapter, known, out) {
                 self.give_up(chapter, known, out);
@@ -89,6 +91,7 @@ impl Auditor {
         if let Some(trial) = self.trial.take_if(|trial| is_over || trial.is_lost(known)) {
             self.dismiss(trial, known, out);
         }
+
         if known.can_audit() {
             self.drop_own(known, out);
             self.begin(known, out);
@@ -112,9 +115,13 @@ impl Auditor {
         if std::mem::replace(&mut case.is_rebuilding, true) {
             return is_under_way;
         }
-        let is_held = |at: &u64| known.held_at(known.plan().chapter_start(*at)).is_some();
-        let is_reached = |at: &u64| self.cases.get(at).is_some_and(|case| case.leads_to.is_some());
-        let from = (0..chapter).rfind(|at| is_held(at) || is_reached(at)).unwrap_or(0);
+
+        let from = (0..chapter)
+            .rfind(|at| {
+                known.held_at(known.plan().chapter_start(*at)).is_some()
+                    || self.cases.get(at).is_some_and(|case| case.leads_to.is_some())
+            })
+            .unwrap_or(0);
         let first = self.case(from, known);
         first.is_whole = true;
         first.leads_to = first.leads_to.max(Some(chapter));
@@ -140,6 +147,7 @@ impl Auditor {
         if !known.audits_enabled() || (known.only_listens() && known.own().complete.is_none()) {
             return;
         }
+
         let near = known.near_chapters();
         if known.is_newcomer() && !known.checks_all() {
             self.next = self.next.max(near.start);
@@ -163,17 +171,20 @@ impl Auditor {
 
     /// Drops the chapters that this peer trained alone.
     fn drop_own(&mut self, known: &Known, out: &mut Outbox) {
-        let is_needless = |case: &&Case| {
+        let own = self.cases.values().filter(|case| {
             let next = case.chapter + 1;
-            let has_starts = |next: &Case| next.is_whole && next.has_starts(known);
-            let leads_on = self.cases.get(&next).map_or(next < self.next, has_starts);
+            let leads_on = self
+                .cases
+                .get(&next)
+                .map_or(next < self.next, |next| next.is_whole && next.has_starts(known));
             case.is_own(known)
                 && (!known.checks_all() || leads_on || next == known.plan().chapters())
-        };
-        let own: Vec<u64> =
-            self.cases.values().filter(is_needless).map(|case| case.chapter).collect();
-        let own = own.into_iter().filter_map(|chapter| self.cases.remove(&chapter));
-        own.for_each(|case| case.release(out));
+        });
+        for chapter in Vec::from_iter(own.map(|case| case.chapter)) {
+            if let Some(case) = self.cases.remove(&chapter) {
+                case.release(out);
+            }
+        }
     }
 
     /// Starts the most pressing case that is ready.
@@ -232,30 +243,36 @@ impl Auditor {
     ) {
         let job = self.under_way.take();
         let is_of_branch = job.as_ref().is_some_and(|job| job.branch.is_some());
-
         let made = made.unwrap_or_default();
+        let is_computed = !made.ends.is_empty() || (is_of_branch && !made.changes.is_empty());
+        out.hold_all(made.ends.iter().map(|blob| blob.hash));
+
         // A case that changed meanwhile is recomputed again.
-        let is_answered = |case: &Case| job == Some(case.job(known));
-        let is_computed = !made.ends.is_empty() || is_of_branch && !made.changes.is_empty();
-        let is_usable = |case: &Case| is_computed && case.is_valid(known);
-        made.ends.iter().for_each(|blob| out.hold(blob.hash));
-        if let Some(case) = self.cases.get(&chapter).filter(|case| is_answered(case)) {
-            if !is_usable(case) {
+        if let Some(case) = self.cases.get(&chapter)
+            && job == Some(case.job(known))
+        {
+            if !is_computed || !case.is_valid(known) {
                 self.give_up(chapter, known, out);
             } else if is_of_branch {
                 self.judge_branch(chapter, &made, known, out);
             } else {
                 self.judge(chapter, &made, known, out);
             }
-        } else if let Some(trial) = self.trial.take_if(|trial| is_answered(trial)) {
-            if is_usable(&trial) && trial.judge_claim(&made, known, out) == Verdict::Right {
+        } else if let Some(trial) = self.trial.take_if(|trial| job == Some(trial.job(known))) {
+            if is_computed
+                && trial.is_valid(known)
+                && trial.judge_claim(&made, known, out) == Verdict::Right
+            {
                 self.count(&trial, known);
                 trial.release(out);
             } else {
                 self.dismiss(trial, known, out);
             }
         }
-        self.all().for_each(Case::end_job);
+
+        for case in self.all() {
+            case.end_job();
+        }
         for blob in &made.ends {
             // The next chapter's case may need it when no peer has it any more.
             self.fetched(blob.hash, known.now(), out);
@@ -270,6 +287,7 @@ impl Auditor {
             self.cases.insert(chapter, case);
             return;
         }
+
         self.count(&case, known);
         if verdict == Verdict::Right && case.is_whole {
             let next = chapter + 1;
@@ -277,7 +295,7 @@ impl Auditor {
             let is_awaited = case.leads_to.is_some_and(|last| {
                 self.cases.range(next..=last).any(|(_, later)| later.needs_rebuilding(known))
             });
-            if is_awaited || known.checks_all() && (is_next || self.cases.contains_key(&next)) {
+            if is_awaited || (known.checks_all() && (is_next || self.cases.contains_key(&next))) {
                 self.next += u64::from(is_next);
                 let following = self.case(next, known);
                 following.is_whole = true;
@@ -332,8 +350,9 @@ impl Auditor {
         self.next = self.next.min(chapter + 1);
         self.counts.last &= chapter + 1 == known.plan().chapters();
         self.disputed.retain(|disputed| *disputed < chapter);
-        let later = self.cases.split_off(&chapter).into_values().chain(self.trial.take());
-        later.for_each(|case| case.release(out));
+        for case in self.cases.split_off(&chapter).into_values().chain(self.trial.take()) {
+            case.release(out);
+        }
     }
 
     fn all(&mut self) -> impl Iterator<Item = &mut Case> {
@@ -349,11 +368,15 @@ impl Auditor {
     }
 
     pub(crate) fn not_delivered(&mut self, hash: Hash, holder: NodeId) {
-        self.all().for_each(|case| case.starts.not_delivered(hash, holder));
+        for case in self.all() {
+            case.starts.not_delivered(hash, holder);
+        }
     }
 
     pub(crate) fn lost(&mut self, hash: Hash, out: &mut Outbox) {
-        self.all().for_each(|case| case.lost(hash, out));
+        for case in self.all() {
+            case.lost(hash, out);
+        }
     }
 
     /// The missing starts. Random checks ask a peer for one chapter at a time, or they would fill a weak link.

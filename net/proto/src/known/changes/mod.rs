@@ -54,8 +54,11 @@ impl Changes {
         }
         let size = self.sizes.entry(change.shard).or_insert(u64::MAX);
         *size = change.blob.size.min(*size);
-        let new = || ChangeEntry { change, holders: BTreeSet::new(), announcer: holder };
-        let entry = self.map.entry(cell(&change)).or_insert_with(new);
+        let entry = self.map.entry(cell(&change)).or_insert_with(|| ChangeEntry {
+            change,
+            holders: BTreeSet::new(),
+            announcer: holder,
+        });
         self.updates += u64::from(entry.change.blob == change.blob && entry.holders.insert(holder));
     }
 
@@ -79,7 +82,7 @@ impl Changes {
         held.map(|entry| entry.change)
     }
 
-    /// Removes `holder` from the chosen changes, and forgets those left without a holder. Returns the
+    /// Removes `holder` from the chosen changes, and forgets any that are left without a holder. Returns the
     /// blobs that it held.
     fn remove_holder(&mut self, holder: NodeId, is_chosen: impl Fn(&Change) -> bool) -> Vec<Hash> {
         let mut held = Vec::new();
@@ -109,6 +112,16 @@ impl Known {
             .is_some_and(|entry| entry.holders.contains(&self.me))
     }
 
+    /// The changes of a chapter's branches in a shard that exist so far.
+    pub(crate) fn branch_changes(
+        &self,
+        chapter: u64,
+        shard: ShardId,
+    ) -> impl Iterator<Item = &ChangeEntry> {
+        let branches = 0..self.plan.branches_of(chapter);
+        branches.filter_map(move |branch| self.changes.at(chapter, shard, Some(branch)))
+    }
+
     /// Whether the changes of all branches of a chapter in a shard exist.
     pub(crate) fn is_all_changed(&self, chapter: u64, shard: ShardId) -> bool {
         let mut branches = 0..self.plan.branches_of(chapter);
@@ -120,7 +133,8 @@ impl Known {
         self.is_done_by(task, |_| true)
     }
 
-    /// The same, without the changes that are only announced. A federated peer cannot redo another's.
+    /// Whether a branch is done, not counting changes that are only announced. In a federated run those count too,
+    /// because a peer cannot redo another's.
     pub(crate) fn is_done_here(&self, task: Task) -> bool {
         self.is_done_by(task, |entry| self.plan.is_private() || entry.holders.contains(&self.me))
     }
@@ -134,9 +148,8 @@ impl Known {
             let Change { shard, chapter, branch: Some(branch), .. } = entry.change else {
                 return false;
             };
-            let end = self.plan.chapter_start(chapter + 1);
             entry.holders.iter().all(|id| leaves(*id))
-                && self.checkpoints.latest(shard).is_none_or(|latest| latest.checkpoint.step < end)
+                && !self.has_merge(shard, chapter)
                 && self.is_done(Task::Branch { chapter, branch })
         })
     }
@@ -147,9 +160,8 @@ impl Known {
 
     /// The lowest shard for which a branch has no result.
     pub(crate) fn first_missing(&self, task: Task) -> Option<ShardId> {
-        let undelivered = || self.first_missing_by(task, |entry| entry.holders.contains(&self.me));
         let are_all_done = self.plan.tasks_of(task.in_chapter()?).all(|other| self.is_done(other));
-        if are_all_done { undelivered() } else { self.first_missing_by(task, |_| true) }
+        self.first_missing_by(task, |entry| !are_all_done || entry.holders.contains(&self.me))
     }
 
     fn first_missing_by(
@@ -160,29 +172,27 @@ impl Known {
         let Task::Branch { chapter, branch } = task else { return None };
         let begin = self.plan.chapter_start(chapter);
         let end = self.plan.chapter_start(chapter + 1);
-        let is_there = |shard| {
+        self.plan.shards().find(|&shard| {
             // The feedback shard ends before the run does.
-            begin >= self.plan.end(shard)
-                || self.start(shard) >= end
-                || self.checkpoints.at(shard, end).is_some()
-                || self.changes.at(chapter, shard, Some(branch)).is_some_and(&counts)
-        };
-        self.plan.shards().find(|shard| !is_there(*shard))
+            begin < self.plan.end(shard)
+                && self.start(shard) < end
+                && self.checkpoints.at(shard, end).is_none()
+                && !self.changes.at(chapter, shard, Some(branch)).is_some_and(&counts)
+        })
     }
 
     /// Whether a change can be dropped because `copies` peers hold its checkpoint. Means are kept a few
     /// chapters longer, for peers that are catching up.
     pub(crate) fn is_obsolete(&self, change: &Change, copies: usize) -> bool {
         let Change { shard, chapter, branch, .. } = *change;
-        let at = |chapter| self.plan.chapter_start(chapter);
-        let end = at(chapter + 1);
-        let kept = at(chapter + 1 + self.means_kept());
+        let end = self.plan.chapter_start(chapter + 1);
+        let kept = self.plan.chapter_start(chapter + 1 + self.means_kept());
         let until = if branch.is_some() { end } else { kept.max(end + 1) };
         // An unreadable checkpoint must be merged again.
         let is_made =
             self.checkpoints.at(shard, end).is_some() || chapter < self.open_chapters().start;
         chapter < self.remembered().start
-            || is_made && self.checkpoints.stable(shard, copies) >= until
+            || (is_made && self.checkpoints.stable(shard, copies) >= until)
     }
 
     /// The held checkpoint, and the chapters whose means lead from it to `step` in less than `most`
@@ -195,14 +205,17 @@ impl Known {
         let mut held = held.filter(|(entry, at)| *at < step && entry.holders.contains(&self.me));
         let from = held.next().map_or(0, |(_, at)| at);
         let chapters = self.plan.chapter_of(from)..self.plan.chapter_ending(step) + 1;
+
         let copies = self.wanted_holders();
-        let size = |chapter| {
+        let mut bytes = 0u64;
+        for chapter in chapters.clone() {
             let mean = &self.changes.at(chapter, shard, None)?.change;
-            (!self.is_obsolete(mean, copies)).then_some(mean.blob.size)
-        };
-        // Peers can claim any size.
-        let add = |sum: u64, chapter| Some(sum.saturating_add(size(chapter)?));
-        let bytes = chapters.clone().try_fold(0, add)?;
+            if self.is_obsolete(mean, copies) {
+                return None;
+            }
+            // Peers can claim any size.
+            bytes = bytes.saturating_add(mean.blob.size);
+        }
         (bytes < most && !chapters.is_empty()).then_some((from, chapters))
     }
 
@@ -216,6 +229,7 @@ impl Known {
         if !is_cell {
             return self.blame(holder, "a change of a cell that the run does not have", out);
         }
+
         let open = self.remembered();
         let has_other_basis =
             change.basis != self.corrections.basis(self.plan.chapter_start(chapter + 1));
@@ -225,6 +239,7 @@ impl Known {
         if !self.standing(holder).is_reachable() || !self.accepts_change(&change, holder) {
             return;
         }
+
         self.note_relayed_branch(&change, holder, out);
         let is_new = self.changes.at(chapter, shard, branch).is_none();
         self.changes.learn(change, holder);
@@ -277,6 +292,7 @@ impl Known {
             let known = self.changes.map.get(&cell(&change)).map(|entry| entry.change.blob.hash);
             out.release_all(known);
         }
+
         let holders = match self.changes.map.remove(&cell(&change)) {
             Some(entry) if entry.change.blob == change.blob => entry.holders,
             _ => BTreeSet::new(),
@@ -308,7 +324,7 @@ impl Known {
     pub(super) fn forget_changes_from(&mut self, chapter: u64, out: &mut Outbox) {
         let later = self.changes.map.split_off(&(chapter, ShardId(0), None));
         let held = later.into_values().filter(|entry| entry.holders.contains(&self.me));
-        held.for_each(|entry| out.release(entry.change.blob.hash));
+        out.release_all(held.map(|entry| entry.change.blob.hash));
     }
 
     /// Forgets an invalid change for all holders.
@@ -332,12 +348,13 @@ impl Known {
         let told: BTreeSet<(Cell, Hash)> =
             held.iter().map(|change| (cell(change), change.blob.hash)).collect();
         // Branches and means are listed separately, each from the earliest chapter on.
-        let last = |is_mean: bool| {
-            let mut kind = told.iter().filter(|((.., branch), _)| branch.is_none() == is_mean);
-            kind.next_back().map_or(0, |((chapter, ..), _)| *chapter)
-        };
-        let last_of_branches = last(false);
-        let last_of_means = last(true);
+        let (mut last_of_branches, mut last_of_means) = (0, 0);
+        for change in held {
+            let last =
+                if change.branch.is_some() { &mut last_of_branches } else { &mut last_of_means };
+            *last = change.chapter.max(*last);
+        }
+
         self.changes.remove_holder(holder, |change| {
             let last_listed =
                 if change.branch.is_some() { last_of_branches } else { last_of_means };

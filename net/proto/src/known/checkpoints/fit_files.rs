@@ -5,10 +5,10 @@
 use crate::known::Known;
 use crate::{BlobRef, Checkpoint, Heartbeat, NodeId};
 
-/// The size of either file, at most.
+/// The largest size of the fit's inputs, and of its result.
 pub const MAX_FIT_BYTES: u64 = 256 << 20;
 
-// The steps of those checkpoints.
+// The steps under which a heartbeat lists the files.
 const INPUTS: u64 = 0;
 const ADOPTED: u64 = 1;
 const COMPUTED: u64 = 2;
@@ -17,7 +17,7 @@ const COMPUTED: u64 = 2;
 pub(crate) struct FitFiles {
     pub(crate) inputs: Option<BlobRef>,
     pub(crate) result: Option<BlobRef>,
-    /// Whether the holder has computed that result itself.
+    /// Whether the holder has computed the result itself.
     pub(crate) is_computed: bool,
 }
 
@@ -55,7 +55,7 @@ impl FitFiles {
         )
     }
 
-    /// Whether their holder can end the run without help.
+    /// Whether the holder of these files can end the run without help.
     pub(crate) fn suffice(self) -> bool {
         self.inputs.or(self.result).is_some()
     }
@@ -63,10 +63,10 @@ impl FitFiles {
 
 impl Known {
     pub(crate) fn fit_files_of(&self, id: NodeId) -> FitFiles {
-        match self.members().get(id) {
-            _ if id == self.me() => self.own().fit.files,
-            member => member.map(|member| member.fit).unwrap_or_default(),
+        if id == self.me() {
+            return self.own().fit.files;
         }
+        self.members().get(id).map(|member| member.fit).unwrap_or_default()
     }
 
     pub(crate) fn is_fitting(&self, id: NodeId) -> bool {

@@ -61,13 +61,11 @@ impl Checkpoints {
     /// Whether a federated checkpoint replaces its rival. The smaller peer wins, then the smaller hash,
     /// so that the order of arrival does not matter.
     pub(crate) fn unseats(&self, checkpoint: &Checkpoint) -> bool {
-        let order = |version: &Checkpoint| (version.by, version.blob.hash);
         let Some(accepted) = self.at(checkpoint.shard, checkpoint.step) else { return false };
         let accepted = &accepted.checkpoint;
-        let falls = accepted.blob != checkpoint.blob && order(checkpoint) < order(accepted);
-        let is_built_on = self
-            .latest(checkpoint.shard)
-            .is_some_and(|latest| latest.checkpoint.step > checkpoint.step);
+        let falls = accepted.blob != checkpoint.blob
+            && (checkpoint.by, checkpoint.blob.hash) < (accepted.by, accepted.blob.hash);
+        let is_built_on = self.latest_step(checkpoint.shard) > checkpoint.step;
         falls && !is_built_on && !self.is_unreadable(checkpoint)
     }
 
@@ -139,10 +137,9 @@ impl Checkpoints {
             let mut of_shard = held.iter().filter(|listed| listed.shard == known.shard);
             let oldest_listed = of_shard.clone().map(|listed| listed.step).min();
             let is_older = !are_all && oldest_listed > Some(known.step);
-            let is_same = |listed: &Checkpoint| {
-                listed.step == known.step && listed.blob.hash == known.blob.hash
-            };
-            !is_older && !of_shard.any(is_same)
+            !is_older
+                && !of_shard
+                    .any(|listed| listed.step == known.step && listed.blob.hash == known.blob.hash)
         });
     }
 
@@ -174,7 +171,7 @@ impl Checkpoints {
         held
     }
 
-    /// Removes `holder` from the chosen checkpoints, and forgets those left without a holder.
+    /// Removes `holder` from the chosen checkpoints, and forgets any that are left without a holder.
     fn remove_holder(&mut self, holder: NodeId, is_chosen: impl Fn(&Checkpoint) -> bool) {
         for shard in self.shards.values_mut() {
             shard.retain(|_, entry| {
@@ -220,6 +217,21 @@ impl Checkpoints {
         self.of(shard).next_back()
     }
 
+    /// The furthest step of `shard` that has a checkpoint; 0 without one.
+    pub(crate) fn latest_step(&self, shard: ShardId) -> u64 {
+        self.best_step(shard, u64::MAX)
+    }
+
+    /// The furthest step of `shard` at or below `limit` that has a checkpoint; 0 without one.
+    pub(crate) fn best_step(&self, shard: ShardId, limit: u64) -> u64 {
+        self.best(shard, limit).map_or(0, |entry| entry.checkpoint.step)
+    }
+
+    /// The checkpoint to load for training from `step`; `None` for the initial state.
+    pub(crate) fn start_hash(&self, shard: ShardId, step: u64) -> Option<Hash> {
+        if step == 0 { None } else { Some(self.at(shard, step)?.checkpoint.blob.hash) }
+    }
+
     /// The furthest step of `shard` whose checkpoint `holder` has; 0 without one.
     pub(crate) fn newest_step(&self, shard: ShardId, holder: NodeId) -> u64 {
         let newest = self.of(shard).rfind(|entry| entry.holders.contains(&holder));
@@ -237,10 +249,12 @@ impl Checkpoints {
         self.stable_until(shard, copies, u64::MAX)
     }
 
-    /// The same, of the steps up to `limit`.
+    /// The furthest step of `shard` up to `limit` whose checkpoint at least `copies` peers hold; 0 without one.
     pub(crate) fn stable_until(&self, shard: ShardId, copies: usize, limit: u64) -> u64 {
-        let held = |entry: &&Entry| entry.checkpoint.step <= limit && entry.holders.len() >= copies;
-        self.of(shard).rev().find(held).map_or(0, |entry| entry.checkpoint.step)
+        let stable = self
+            .of(shard)
+            .rfind(|entry| entry.checkpoint.step <= limit && entry.holders.len() >= copies);
+        stable.map_or(0, |entry| entry.checkpoint.step)
     }
 
     pub(crate) fn held_by(&self, holder: NodeId) -> impl Iterator<Item = Checkpoint> + '_ {

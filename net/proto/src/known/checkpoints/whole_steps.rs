@@ -10,7 +10,8 @@ use crate::known::Known;
 use crate::{NodeId, ShardId};
 
 impl Known {
-    /// From the lowest shard up, and the tables last. In this order, a part of a step never makes an older one obsolete.
+    /// The cells of a whole step: from the lowest shard up, and the tables last. In this order, a part of a step never
+    /// makes an older one obsolete.
     pub(crate) fn whole_step(&self, step: u64) -> impl Iterator<Item = (ShardId, u64)> {
         let plan = self.plan();
         let tables = plan.feedback_shard().into_iter().flat_map(move |feedback| {
@@ -23,16 +24,25 @@ impl Known {
 
     /// The oldest whole step after the newest that `peer` holds.
     pub(crate) fn next_whole_step(&self, peer: NodeId) -> Option<u64> {
-        let steps = || self.checkpoints().of(ShardId(0)).map(|entry| entry.checkpoint.step);
-        let is_whole = |step, counts: &dyn Fn(&Entry) -> bool| {
-            self.whole_step(step)
-                .all(|(shard, at)| self.checkpoints().at(shard, at).is_some_and(counts))
-        };
-        let held = steps().rfind(|step| is_whole(*step, &|entry| entry.holders.contains(&peer)));
+        let mut steps = self.checkpoints().of(ShardId(0)).map(|entry| entry.checkpoint.step);
+        let held = self
+            .checkpoints()
+            .of(ShardId(0))
+            .map(|entry| entry.checkpoint.step)
+            .rfind(|&step| self.is_whole(step, |entry| entry.holders.contains(&peer)));
+
         // A checkpoint before one with all its replicas would be dropped on arrival.
-        let stable = |shard| self.checkpoints().stable(shard, self.wanted_holders());
-        let oldest = self.plan().model_shards().map(stable).max().unwrap_or(0);
-        steps().find(|step| Some(*step) > held && *step >= oldest && is_whole(*step, &|_| true))
+        let copies = self.wanted_holders();
+        let stable =
+            self.plan().model_shards().map(|shard| self.checkpoints().stable(shard, copies));
+        let oldest = stable.max().unwrap_or(0);
+        steps.find(|&step| Some(step) > held && step >= oldest && self.is_whole(step, |_| true))
+    }
+
+    /// Whether each cell of a whole step has a checkpoint that `counts`.
+    fn is_whole(&self, step: u64, counts: impl Fn(&Entry) -> bool) -> bool {
+        self.whole_step(step)
+            .all(|(shard, at)| self.checkpoints().at(shard, at).is_some_and(&counts))
     }
 
     /// The peers that replicate whole steps if they fall behind: those with the best links. One more than the replicas,
@@ -48,7 +58,7 @@ impl Known {
         hosts
     }
 
-    /// The steps that are kept for them.
+    /// The whole steps that are kept for the peers that copy them.
     pub(crate) fn steps_for_copiers(&self) -> BTreeSet<u64> {
         self.step_copiers().into_iter().filter_map(|peer| self.next_whole_step(peer)).collect()
     }

@@ -43,7 +43,7 @@ pub(crate) struct Calls {
 }
 
 impl Member {
-    /// Restarts its timeout. It is to be heard again within `round` beats.
+    /// Restarts the member's timeout. It is to be heard again within `round` beats.
     pub(super) fn renew(&mut self, round: u64, now: Time, config: &Config) {
         let mut next_call = now.after(config.late_ms()).after(self.queue_ms);
         let mut timeout_from = now;
@@ -55,7 +55,7 @@ impl Member {
         self.silence = Silence { since: now, next_call: Some(next_call), ..Silence::default() };
     }
 
-    /// Gives it one timeout from now at most, and calls it at `call` at the latest.
+    /// Gives the member one timeout from now at most, and calls it at `call` at the latest.
     fn suspect(&mut self, call: Time, now: Time, config: &Config) {
         self.gone_at = self.gone_at.min(now.after(config.silent_ms).after(self.queue_ms));
         self.silence.next_call = self.silence.next_call.map(|next| next.min(call));
@@ -87,7 +87,7 @@ impl Members {
         self.ring(me).take(WATCHERS)
     }
 
-    /// None in a small room, where all have the short timeout anyway.
+    /// The members that `me` watches. A small room has no watchers, because all have the short timeout anyway.
     fn watched(&self, me: NodeId) -> Vec<NodeId> {
         self.ring(me).rev().take(if self.round() > 1 { WATCHERS } else { 0 }).collect()
     }
@@ -126,12 +126,12 @@ impl Members {
     pub(crate) fn take_calls(&mut self, me: NodeId, now: Time, config: &Config) -> Calls {
         let watched = self.watched(me);
         let repeat_ms = config.heartbeat_ms.max(1);
-        let is_lost = |id: &NodeId| {
-            let first_call = self.get(*id).and_then(|member| member.silence.first_call);
-            first_call.is_some_and(|at| now.since(at) >= repeat_ms)
-        };
-        // Those before them on the ring may have no watcher left, as after a partition.
-        let watches_all = !watched.is_empty() && watched.iter().all(is_lost);
+        // The members before the lost ones on the ring may have no watcher left, as after a partition.
+        let watches_all = !watched.is_empty()
+            && watched.iter().all(|&id| {
+                let first_call = self.get(id).and_then(|member| member.silence.first_call);
+                first_call.is_some_and(|at| now.since(at) >= repeat_ms)
+            });
 
         let mut calls = Calls::default();
         for (id, member) in &mut self.map {

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use crate::{
     Change, Checkpoint, Heartbeat, Lease, NodeId, ShardId, Task,
-    known::{Known, checkpoints::Entry},
+    known::Known,
     outbox::{Outbox, Signal},
     requests::MachineKey,
 };
@@ -64,11 +64,14 @@ impl Known {
         record.is_verified = is_right;
         record.has_failed = !is_right;
         record.is_inherited = false;
+        if is_right {
+            return;
+        }
+
         let machine = record.machine;
         let records = &mut self.trust.records;
-        let heirs = records
-            .iter()
-            .filter(|(_, other)| !is_right && other.is_inherited && other.machine == machine);
+        let heirs =
+            records.iter().filter(|(_, other)| other.is_inherited && other.machine == machine);
         for heir in Vec::from_iter(heirs.map(|(id, _)| *id)) {
             records.entry(heir).is_verified = false;
         }
@@ -80,14 +83,15 @@ impl Known {
         for (worker, machine) in Vec::from_iter(workers) {
             let records = &mut self.trust.records;
             records.entry(worker).machine = Some(machine);
-            let of_machine =
-                || records.iter().filter(|(_, record)| record.machine == Some(machine));
-            if of_machine()
-                .any(|(id, record)| record.has_failed || *id == worker && record.is_verified)
+
+            let mut is_judged = false;
+            let mut has_verified_predecessor = false;
+            for (id, record) in records.iter().filter(|(_, record)| record.machine == Some(machine))
             {
-                continue;
+                is_judged |= record.has_failed || (*id == worker && record.is_verified);
+                has_verified_predecessor |= record.is_verified && !connected.contains_key(id);
             }
-            if of_machine().any(|(id, record)| record.is_verified && !connected.contains_key(id)) {
+            if has_verified_predecessor && !is_judged {
                 let record = records.entry(worker);
                 record.is_verified = true;
                 record.is_inherited = true;
@@ -119,16 +123,16 @@ impl Known {
         holder: NodeId,
     ) -> bool {
         let Checkpoint { shard, step, by, .. } = *checkpoint;
-        // A second result is only disputed, but in a federated run it could replace the first.
-        let is_harmless =
-            |known: &Entry| known.checkpoint.blob == checkpoint.blob || !self.plan.is_private();
-        let is_known = || {
-            self.checkpoints.at(shard, step).is_some_and(is_harmless)
-                || self.corrections.has_seen(checkpoint)
-        };
-        if self.takes_word_of(holder) || is_known() {
+        if self.takes_word_of(holder) || self.corrections.has_seen(checkpoint) {
             return true;
         }
+        // A second result is only disputed, but in a federated run it could replace the first.
+        if let Some(known) = self.checkpoints.at(shard, step)
+            && (known.checkpoint.blob == checkpoint.blob || !self.plan.is_private())
+        {
+            return true;
+        }
+
         let chapter = self.plan.chapter_ending(step);
         let is_owner = by == holder && self.owns(holder, shard, chapter);
         if !self.needs_proof() {
@@ -137,17 +141,14 @@ impl Known {
             let takes_part = is_owner || self.record_of(holder).is_senior;
             let is_conceded =
                 ends_run && self.trust.contradicted.contains(&(holder, checkpoint.blob.hash));
-            return is_conceded || takes_part && (!ends_run || self.has_start(shard, chapter));
+            return is_conceded || (takes_part && (!ends_run || self.has_start(shard, chapter)));
         }
-        let made_branch = |branch| {
-            self.changes
-                .at(chapter, shard, Some(branch))
-                .is_some_and(|entry| entry.change.by == holder)
-        };
+
         let is_whole = checkpoint.from != 0
             && self.plan.tasks_of(chapter).all(|task| self.leases.owner(task) == Some(holder));
-        let has_trained =
-            !self.plan.merged || is_whole || (0..self.plan.branches_of(chapter)).any(made_branch);
+        let has_trained = !self.plan.merged
+            || is_whole
+            || self.branch_changes(chapter, shard).any(|entry| entry.change.by == holder);
         is_owner && has_trained && self.can_undo(holder, shard, chapter)
     }
 
@@ -178,9 +179,11 @@ impl Known {
         if lease.owner == self.me || !self.needs_proof() || self.takes_word_of(lease.owner) {
             return true;
         }
-        let is_fenced = |old: &Lease| old.owner != lease.owner && old.term < lease.term;
-        let is_theft =
-            self.leases.get(lease.task).is_some_and(is_fenced) && self.is_taken(lease.task);
+        let fences = self
+            .leases
+            .get(lease.task)
+            .is_some_and(|old| old.owner != lease.owner && old.term < lease.term);
+        let is_theft = fences && self.is_taken(lease.task);
         !is_theft && !self.record_of(lease.owner).has_failed
     }
 
@@ -213,11 +216,10 @@ impl Known {
     ) -> bool {
         let Checkpoint { shard, step, by, .. } = *checkpoint;
         let chapter = self.plan.chapter_ending(step);
-        let is_unseen = |branch| self.changes.at(chapter, shard, Some(branch)).is_none();
         by != holder
             && by != self.me
             && self.is_verified(holder)
-            && (self.is_on_probation(by) || (0..self.plan.branches_of(chapter)).all(is_unseen))
+            && (self.is_on_probation(by) || self.branch_changes(chapter, shard).next().is_none())
     }
 
     /// A verified peer may have merged a stranger's branch that this one has refused or missed. It is checked here too,
@@ -259,9 +261,11 @@ impl Known {
         if !self.audits_enabled() || holder == self.me || is_echo {
             return;
         }
+
         if maker == holder && self.owns(maker, shard, chapter) {
             self.trust.records.entry(maker).is_active = true;
         }
+
         let record = self.record_of(maker);
         // It was met in mid-chapter. Its next first layer is cheaper to check.
         let can_wait = record.is_senior && self.plan.layer(shard) > 0;
@@ -304,6 +308,7 @@ impl Known {
         if !self.checks_others() {
             return;
         }
+
         let far = chapter.saturating_add(self.plan.shard_count() as u64 + 2);
         let step = self.plan.chapter_start(far);
         let all = self.plan.shards().flat_map(|shard| self.checkpoints.of(shard));
@@ -312,7 +317,10 @@ impl Known {
         if tellers.is_empty() || tellers.iter().any(|id| *id == self.me || self.is_verified(*id)) {
             return;
         }
-        tellers.into_iter().for_each(|id| self.trust.records.entry(id).is_senior = false);
+
+        for id in tellers {
+            self.trust.records.entry(id).is_senior = false;
+        }
         for shard in self.plan.shards() {
             if let Some(end) = self.checkpoints.at(shard, self.plan.steps) {
                 self.trust.contradicted.insert((trainer, end.checkpoint.blob.hash));

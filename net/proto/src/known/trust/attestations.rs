@@ -15,9 +15,9 @@ const MAX_ATTESTATIONS: usize = 8;
 
 #[derive(Debug, Default)]
 pub(super) struct Attestations {
-    /// The oldest first.
+    /// This peer's attestations, the oldest first.
     own: VecDeque<Attestation>,
-    /// By witness. They stay when it leaves, because a chain may lead through it.
+    /// The attestations of others, by witness. They stay when it leaves, because a chain may lead through it.
     heard: Recent<NodeId, Vec<Attestation>>,
     /// Counts the changes of `heard`.
     updates: u64,

@@ -6,7 +6,7 @@ use crate::{AUDIT_ALL, Checkpoint, Correction, Role};
 /// Finished chapters whose starting checkpoints are kept, at most.
 const MAX_HISTORY: u64 = 8;
 
-/// The byte limit for those. One chapter's are always kept.
+/// The byte limit for the kept starts of finished chapters. One chapter's are always kept.
 const HISTORY_BYTES: u64 = 64 << 20;
 
 impl Known {

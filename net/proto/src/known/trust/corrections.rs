@@ -27,7 +27,7 @@ struct Taken {
     correction: Correction,
     /// Steps at the end of its chapter.
     end: u64,
-    /// The basis from there on.
+    /// The basis from the end of its chapter on.
     basis: u64,
     /// The starts that are held so that others can verify it; empty unless it was computed here.
     evidence: Vec<Hash>,
@@ -54,7 +54,7 @@ impl Corrections {
         self.iter().filter(|correction| correction.chapter < chapter).count() < MAX_CORRECTIONS
     }
 
-    /// Accepts a correction that ends at step `end`. Returns the evidence of those that it undoes.
+    /// Accepts a correction that ends at step `end`. Returns the evidence of the corrections that it undoes.
     pub(crate) fn add(&mut self, correction: Correction, end: u64, computed: bool) -> Vec<Hash> {
         let stays =
             self.list.partition_point(|taken| taken.correction.chapter < correction.chapter);
@@ -65,8 +65,8 @@ impl Corrections {
             bytes.extend(checkpoint.blob.hash.0);
         }
         let basis = Hash::of(&bytes).head().max(1);
-        let evidence = correction.starts.iter().filter(|_| computed).map(|start| start.blob.hash);
-        let evidence = evidence.collect();
+        let starts = correction.starts.iter().map(|start| start.blob.hash);
+        let evidence = if computed { starts.collect() } else { Vec::new() };
         self.list.push(Taken { correction, end, basis, evidence });
         self.forget_from(end);
         undone.into_iter().flat_map(|taken| taken.evidence).collect()
@@ -74,8 +74,10 @@ impl Corrections {
 
     /// The store lost a blob. Returns how often it was held as evidence.
     pub(crate) fn lost(&mut self, hash: Hash) -> usize {
-        let lose = |taken: &mut Taken| taken.evidence.extract_if(.., |held| *held == hash).count();
-        self.list.iter_mut().map(lose).sum()
+        self.list
+            .iter_mut()
+            .map(|taken| taken.evidence.extract_if(.., |held| *held == hash).count())
+            .sum()
     }
 
     pub(crate) fn saw(&mut self, checkpoint: &Checkpoint) {

@@ -7,12 +7,12 @@ use std::collections::BTreeSet;
 
 use crate::known::Known;
 use crate::recent::{Backoff, Recent};
-use crate::{BlobRef, Hash, NodeId, Time};
+use crate::{BlobRef, Hash, NodeId, ShardId, Time};
 
 /// Failed fetches in a row after which a peer is ignored.
 const MAX_FAILURES: u32 = 5;
 
-/// The least time that they must span, ms: parallel fetches fail together.
+/// The least time that the failed fetches must span, ms: parallel fetches fail together.
 const FAILING_MS: u64 = 2_000;
 
 /// Faster links than this many bytes per ms count as equal. That also limits what a peer gains by boasting.
@@ -22,7 +22,7 @@ pub(in crate::known) const GOOD_LINK: u64 = 25_000;
 #[derive(Debug, Default)]
 struct Failures {
     count: u32,
-    /// The time of the first.
+    /// The time of the first failure.
     since: Option<Time>,
 }
 
@@ -57,6 +57,7 @@ impl Known {
         if !is_current || !self.connectivity.is_linked(peer) {
             return;
         }
+
         let failures = self.trust.deliveries.failures.entry(peer);
         failures.count = failures.count.saturating_add(1);
         let since = *failures.since.get_or_insert(self.now);
@@ -87,19 +88,21 @@ impl Known {
 
     /// The expected time for `id` to fetch the checkpoints from which training continues, ms.
     pub(crate) fn catch_up_ms(&self, id: NodeId) -> u64 {
-        let fetch_ms = |shard| {
-            let start = self.checkpoints.at(shard, self.start(shard))?;
-            let steps_behind =
-                start.checkpoint.step.saturating_sub(self.checkpoints.newest_step(shard, id));
-            let whole = start.checkpoint.blob.size;
-            let per_chapter = self.changes.size(shard).unwrap_or(whole);
-            let bytes = per_chapter
-                .saturating_mul(steps_behind.div_ceil(self.plan.chapter_steps))
-                .min(whole);
-            let source = start.holders.iter().filter_map(|holder| self.link_of(*holder)).max();
-            bytes.checked_div(source.into_iter().chain(self.link_of(id)).min()?)
-        };
-        self.plan.model_shards().filter_map(fetch_ms).fold(0, u64::saturating_add)
+        let times = self.plan.model_shards().filter_map(|shard| self.fetch_start_ms(id, shard));
+        times.fold(0, u64::saturating_add)
+    }
+
+    /// The expected time for `id` to fetch the start of one shard, ms; `None` if there is none, or no link is known.
+    fn fetch_start_ms(&self, id: NodeId, shard: ShardId) -> Option<u64> {
+        let start = self.checkpoints.at(shard, self.start(shard))?;
+        let steps_behind =
+            start.checkpoint.step.saturating_sub(self.checkpoints.newest_step(shard, id));
+        let whole = start.checkpoint.blob.size;
+        let per_chapter = self.changes.size(shard).unwrap_or(whole);
+        let bytes =
+            per_chapter.saturating_mul(steps_behind.div_ceil(self.plan.chapter_steps)).min(whole);
+        let source = start.holders.iter().filter_map(|holder| self.link_of(*holder)).max();
+        bytes.checked_div(source.into_iter().chain(self.link_of(id)).min()?)
     }
 
     /// The holder to fetch `blob` from: connected, reliable and fast if possible, and not the same for all peers.
@@ -108,15 +111,16 @@ impl Known {
         blob: BlobRef,
         holders: &BTreeSet<NodeId>,
     ) -> Option<(BlobRef, NodeId)> {
-        let failures =
-            |id| self.trust.deliveries.failures.get(id).map_or(0, |failures| failures.count);
         let turn = usize::from(self.me.0[0] ^ blob.hash.0[0]).checked_rem(holders.len())?;
         let in_turn = holders.iter().cycle().skip(turn).take(holders.len());
         let others = in_turn.filter(|id| **id != self.me);
         let slowness = self.link_ranks();
-        let best = others
-            .min_by_key(|id| (!self.connectivity.is_linked(**id), failures(*id), slowness(**id)));
-        best.map(|id| (blob, *id))
+        let best = others.min_by_key(|&&id| {
+            let failures =
+                self.trust.deliveries.failures.get(&id).map_or(0, |failures| failures.count);
+            (!self.is_linked(id), failures, slowness(id))
+        })?;
+        Some((blob, *best))
     }
 }
 

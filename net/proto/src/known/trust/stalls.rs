@@ -16,7 +16,7 @@ pub(in crate::known) const GRACE_MS: u64 = 10_000;
 /// Extra time for an owner that lacks the model, as a multiple of the expected download time.
 const CATCH_UP_FACTOR: u64 = 3;
 
-/// Caps that extra time, ms, because the owner may lie about its link.
+/// Caps the extra time for an owner that lacks the model, ms, because the owner may lie about its link.
 const MAX_CATCH_UP_MS: u64 = 60_000;
 
 /// The work that all others wait for.
@@ -46,6 +46,7 @@ impl Known {
         if at != self.awaited.at || !has_begun || !self.takes_work() || self.only_listens() {
             self.awaited = Awaited { at, ..Awaited::new(self.now) };
         }
+
         // Taking a chapter late gains no time.
         let begins = if self.plan.is_by_chapter() { self.awaited.since } else { self.now };
         let owners = tasks.into_iter().filter_map(|task| self.leases.owner(task));
@@ -62,6 +63,7 @@ impl Known {
                 self.trust.note_stall(owner);
             }
         }
+
         let end = if self.plan.is_by_chapter() { self.plan.chapters() } else { self.plan.steps };
         if at < end && self.own.complete.is_none() && self.is_overdue() {
             self.mark_finished_peers_as_stalled();
@@ -102,7 +104,7 @@ impl Known {
 
     /// The steps done of a shard, capped at one chapter beyond its latest checkpoint.
     fn credible_position(&self, shard: ShardId) -> u64 {
-        let kept = self.checkpoints.latest(shard).map_or(0, |latest| latest.checkpoint.step);
+        let kept = self.checkpoints.latest_step(shard);
         if !self.audits_enabled() || kept == self.plan.steps {
             return self.position(shard);
         }
@@ -126,8 +128,7 @@ impl Known {
 
     /// The time of a chapter's steps on this peer, once its speed is known.
     pub(crate) fn chapter_ms(&self) -> Option<u64> {
-        let costs = self.plan.shards().map(|shard| self.plan.cost(shard));
-        costs.sum::<u64>().saturating_mul(self.plan.chapter_steps).checked_div(self.own.speed)
+        self.plan.step_cost().saturating_mul(self.plan.chapter_steps).checked_div(self.own.speed)
     }
 }
 

@@ -21,7 +21,7 @@ const MIN_OWN_PERMILLE: u64 = 100;
 const OVERSAMPLING: u64 = 2;
 /// A check is handed out in a piece that is not full, once so many results of its maker wait for it.
 const HURRY_RESULTS: usize = 24;
-/// It falls to the owner once so many do.
+/// A check falls to the owner once so many results of its maker wait for it.
 const MAX_HELD_RESULTS: usize = 96;
 /// A checker has at most so many pieces' worth of checks.
 const MAX_CHECKER_PIECES: usize = 3;
@@ -29,7 +29,7 @@ const MAX_CHECKER_PIECES: usize = 3;
 /// A photo or a text, with what a helper has computed of it.
 #[derive(Clone, Copy, Debug)]
 pub struct Claim<'a> {
-    /// It is unique within a round.
+    /// Names the claim, uniquely within a round.
     pub key: Hash,
     /// What a checker gets.
     pub input: &'a [u8],
@@ -107,7 +107,7 @@ impl PieceChecks {
         }
     }
 
-    /// Holds a result until its checks have passed. `audited` are those of its claims that the owner has drawn.
+    /// Holds a result until its checks have passed. `audited` are the claims that the owner has drawn.
     pub fn submit(&mut self, maker: NodeId, claims: &[Claim<'_>], audited: &[usize], now: Time) {
         self.delivered_photos += claims.len() as u64;
         let helper = self.helpers.entry(maker).or_default();
@@ -117,9 +117,10 @@ impl PieceChecks {
         let mut checked = Vec::new();
         for (at, &Claim { key, input, row }) in claims.iter().enumerate() {
             let is_own = self.draw(b"own", key) % 1000 < own_permille;
-            let is_drawn = match is_own {
-                true => audited.contains(&at),
-                false => self.draw(b"check", key) % 100 < OVERSAMPLING * self.audit_percent,
+            let is_drawn = if is_own {
+                audited.contains(&at)
+            } else {
+                self.draw(b"check", key) % 100 < OVERSAMPLING * self.audit_percent
             };
             if !is_drawn {
                 continue;
@@ -128,7 +129,9 @@ impl PieceChecks {
             let stage = checker.map_or(Stage::Own(None), Stage::Assigned);
             self.open
                 .insert(key, Check { maker, input: input.into(), claimed: Hash::of(row), stage });
-            self.own.extend(checker.is_none().then_some(key));
+            if checker.is_none() {
+                self.own.push(key);
+            }
             checked.push(key);
         }
 
@@ -160,7 +163,8 @@ impl PieceChecks {
         permille.map_or(1000, |permille| permille.clamp(MIN_OWN_PERMILLE.into(), 1000) as u64)
     }
 
-    /// `None` if there is none, or if the drawn one is behind. A second draw would favour those who answer at once.
+    /// Draws the helper that checks a claim. `None` if there is none, or if the drawn one is behind: a second draw would
+    /// favour the helpers that answer at once.
     fn draw_checker(&self, maker: NodeId, key: Hash, piece_len: usize) -> Option<NodeId> {
         let others = self.helpers.iter().filter(|(node, _)| **node != maker);
         let mut checkers = others.filter(|(_, helper)| helper.is_verified && helper.is_present);
@@ -243,8 +247,10 @@ impl PieceChecks {
 
     /// The keys and inputs that the owner is to compute. Each must end in [`Self::on_audited`].
     pub fn take_own(&mut self) -> Vec<(Hash, Vec<u8>)> {
-        let mut take = |key| Some((key, std::mem::take(&mut self.open.get_mut(&key)?.input)));
-        self.own.drain(..).filter_map(&mut take).collect()
+        self.own
+            .drain(..)
+            .filter_map(|key| Some((key, std::mem::take(&mut self.open.get_mut(&key)?.input))))
+            .collect()
     }
 
     /// Takes the owner's row, and the microseconds that it took. Returns the helpers that have lied.
@@ -261,7 +267,9 @@ impl PieceChecks {
         let dispute = if let Stage::Own(dispute) = stage { dispute } else { None };
         let wrong = [(maker, claimed)].into_iter().chain(dispute).filter(|(_, row)| *row != truth);
         let liars = Vec::from_iter(wrong.map(|(node, _)| node));
-        liars.iter().for_each(|liar| self.expel(*liar));
+        for liar in &liars {
+            self.expel(*liar);
+        }
         liars
     }
 

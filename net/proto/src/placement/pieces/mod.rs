@@ -25,9 +25,9 @@ pub struct PieceLeases {
 
 #[derive(Debug, Default)]
 struct Helper {
-    /// The oldest first.
+    /// The leased pieces, the oldest first.
     pieces: Vec<Hash>,
-    /// Those of them that check other helpers. No helper takes them over, or it could choose what it checks.
+    /// The pieces that check other helpers. No helper takes them over, or it could choose what it checks.
     checks: Vec<Hash>,
     delivered: usize,
 }
@@ -40,11 +40,11 @@ impl Helper {
 }
 
 impl PieceLeases {
-    /// As many as a run has members.
+    /// The most helpers at once: as many as a run has members.
     pub const MAX_HELPERS: usize = crate::MAX_MEMBERS;
     /// Pieces for each helper. They keep it busy while the owner computes one.
     pub const MAX_LEASES: usize = 6;
-    /// After this many, no further helper is admitted.
+    /// After this many helpers were expelled, no further one is admitted.
     const MAX_EXPELLED: usize = 8;
 
     /// `audit_percent` of the helpers' photos are computed again.
@@ -104,31 +104,31 @@ impl PieceLeases {
         true
     }
 
-    /// Those that are admitted.
+    /// The helpers that are admitted.
     pub fn helpers(&self) -> BTreeSet<NodeId> {
         self.helpers.keys().copied().collect()
     }
 
-    /// Those that would take no further piece.
+    /// The helpers that would take no further piece.
     pub fn full_helpers(&self) -> BTreeSet<NodeId> {
         let full =
             self.helpers.iter().filter(|(_, helper)| helper.pieces.len() >= Self::MAX_LEASES);
         full.map(|(node, _)| *node).collect()
     }
 
-    /// For the results of a new round.
+    /// Begins the checks for the results of a new round.
     pub fn checks(&self) -> PieceChecks {
         PieceChecks::new(self.audit_percent, self.seed, !self.expelled.is_empty())
     }
 
-    /// Each piece that is leased, with its helper, in the order in which that is to compute them.
+    /// Each leased piece with its helper, in the order in which the helper is to compute them.
     pub fn leases(&self) -> impl Iterator<Item = (NodeId, Hash)> {
         self.helpers
             .iter()
             .flat_map(|(node, helper)| helper.pieces.iter().map(|piece| (*node, *piece)))
     }
 
-    /// Ends a lease with its result, and draws those of its `photos` that are audited. A helper's first result always
+    /// Ends a lease with its result, and draws which of its `photos` are audited. A helper's first result always
     /// has one, unless audits are off. `None` if the helper has no such lease.
     pub fn complete(&mut self, node: NodeId, piece: Hash, photos: usize) -> Option<Vec<usize>> {
         let helper = self.helpers.get_mut(&node)?;
@@ -138,7 +138,7 @@ impl PieceLeases {
         Some(self.draw_audits(piece, photos, is_first))
     }
 
-    /// Those of so many photos that are audited.
+    /// Draws which of a piece's `photos` are audited.
     #[doc(hidden)]
     pub fn draw_audits(&self, piece: Hash, photos: usize, at_least_one: bool) -> Vec<usize> {
         let draw = |photo: &usize| {
@@ -166,7 +166,7 @@ impl PieceLeases {
         })
     }
 
-    /// As [`Self::reclaim`], but leaves each helper the piece that it is computing.
+    /// Takes back the queued piece that would be done last, but leaves each helper the piece that it is computing.
     #[doc(hidden)]
     pub fn reclaim_queued(&mut self) -> Option<Hash> {
         self.take_orphan().or_else(|| {
@@ -180,12 +180,11 @@ impl PieceLeases {
     pub fn steal_for(&mut self, node: NodeId) {
         let Some(mut thief) = self.helpers.remove(&node) else { return };
         if thief.pieces.len() <= 1 {
-            let is_behind = |other: &Helper| {
+            let behind = self.helpers.values_mut().filter(|other| {
                 other.delivered <= thief.delivered
                     && other.pieces.len() > thief.pieces.len() + 1
                     && other.pieces.last().is_some_and(|last| !other.checks.contains(last))
-            };
-            let behind = self.helpers.values_mut().filter(|other| is_behind(other));
+            });
             let stolen =
                 behind.max_by_key(|other| other.backlog()).and_then(|other| other.pieces.pop());
             thief.pieces.extend(stolen);
@@ -204,7 +203,9 @@ impl PieceLeases {
     #[doc(hidden)]
     pub fn cancel(&mut self, piece: Hash) {
         let lists = self.helpers.values_mut().map(|helper| &mut helper.pieces);
-        lists.chain([&mut self.orphans]).for_each(|list| list.retain(|other| *other != piece));
+        for list in lists.chain([&mut self.orphans]) {
+            list.retain(|other| *other != piece);
+        }
     }
 }
 
