@@ -9,7 +9,7 @@ use crate::{Config, Hash, LayerPlan, Placement, Plan};
 /// Milliseconds that a drawn clock counts in a second, at least: much worse than real clocks.
 const SLOWEST_CLOCK: u64 = 950;
 
-/// The same, at most.
+/// Milliseconds that a drawn clock counts in a second, at most.
 const FASTEST_CLOCK: u64 = 1_050;
 
 impl Scenario {
@@ -26,6 +26,7 @@ impl Scenario {
             }
             machine.clock_rate = rng.between(SLOWEST_CLOCK, FASTEST_CLOCK);
         }
+
         // Every second seed has the audits of the command line.
         scenario.config.audit_percent = seed % 2 * 5;
         scenario.weather = draw_weather(rng);
@@ -34,6 +35,7 @@ impl Scenario {
             // Every chapter loads every shard, and a failed load costs all chapters since.
             scenario.unreadable /= 20;
         }
+
         if rng.hit(300) {
             scenario.config.window = rng.between(1, 40);
             scenario.config.replicas = rng.below(3) as usize;
@@ -69,9 +71,9 @@ const MOST_BYTES: u64 = 1 << 20;
 /// shard on top, some refreshed, some with chapters of one step.
 fn draw_plan(rng: &mut Rng) -> Plan {
     let layers = rng.between(1, 4);
-    let mut layer =
-        || LayerPlan { shards: rng.between(1, 3) as u16, step_cost: rng.between(500, 3_000) };
-    let mut layers: Vec<LayerPlan> = (0..layers).map(|_| layer()).collect();
+    let mut layers: Vec<LayerPlan> = (0..layers)
+        .map(|_| LayerPlan { shards: rng.between(1, 3) as u16, step_cost: rng.between(500, 3_000) })
+        .collect();
     let chapter_steps = rng.between(3, 10);
     let steps = rng.between(30, 120);
     let placement = match rng.below(10) {
@@ -81,6 +83,7 @@ fn draw_plan(rng: &mut Rng) -> Plan {
         _ => Placement::Sequential,
     };
     let epoch_steps = rng.between(chapter_steps, steps);
+
     let feedback = rng.hit(400);
     let refreshed = rng.hit(400);
     let is_private = placement == Placement::Federated;
@@ -90,10 +93,11 @@ fn draw_plan(rng: &mut Rng) -> Plan {
     if feedback {
         layers.push(LayerPlan { shards: 1, step_cost: rng.between(100, 1_500) });
     }
+
     let run = Hash::of(&rng.any().to_le_bytes());
     let branches = if is_cut && !feedback { rng.between(1, 5) as u16 } else { 1 };
-    let merged = branches > 1 || is_cut && rng.hit(300);
-    let refreshed = refreshed || is_private && !merged;
+    let merged = branches > 1 || (is_cut && rng.hit(300));
+    let refreshed = refreshed || (is_private && !merged);
     Plan {
         run,
         layers,

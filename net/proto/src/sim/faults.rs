@@ -30,7 +30,7 @@ pub enum Fault {
     Leave(usize),
     /// The user wants the node of this machine to pause.
     Pause(usize),
-    /// The user wants it to resume.
+    /// The user wants the node of this machine to resume.
     Resume(usize),
     /// The node of this machine ends without a goodbye.
     Crash(usize),

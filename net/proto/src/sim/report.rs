@@ -52,7 +52,7 @@ pub struct Report {
     pub scored: u64,
     /// Chapters that honest nodes recomputed in full.
     pub checked: u64,
-    /// Chapters that they were due to check and did not.
+    /// Chapters that honest nodes were due to check and did not.
     pub unchecked: u64,
     /// Messages sent, counted once for each receiver.
     pub messages: u64,

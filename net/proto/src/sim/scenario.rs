@@ -66,7 +66,7 @@ pub struct Scenario {
     pub config: Config,
     /// The network until it heals.
     pub weather: Weather,
-    /// The network from then on.
+    /// The network after it has healed.
     pub calm: Weather,
     /// Kept checkpoints that are damaged when a node finds them again, per mille.
     pub rot: u64,
@@ -92,7 +92,6 @@ impl Scenario {
     /// A quiet run: workers of equal speed start together, and no fault happens.
     pub fn quiet(seed: u64, plan: Plan, workers: usize) -> Self {
         let machine = Machine::new(Role::Worker, 100);
-        let start = |machine| (When::At(0), Fault::Start { machine, disk: false });
         Self {
             seed,
             plan,
@@ -111,7 +110,9 @@ impl Scenario {
             leaps: false,
             bluffs: false,
             machines: vec![machine; workers],
-            schedule: (0..workers).map(start).collect(),
+            schedule: (0..workers)
+                .map(|machine| (When::At(0), Fault::Start { machine, disk: false }))
+                .collect(),
         }
     }
 
@@ -147,8 +148,10 @@ impl Scenario {
     /// The least number of steps that some machine goes ahead of a reader.
     fn narrowest(&self) -> u64 {
         let configs = self.machines.iter().filter_map(|machine| machine.config.as_ref());
-        let window = |config: &Config| if config.batch_bytes < TIGHT { 1 } else { config.window };
-        configs.chain([&self.config]).map(window).min().unwrap_or(1).max(1)
+        let windows = configs
+            .chain([&self.config])
+            .map(|config| if config.batch_bytes < TIGHT { 1 } else { config.window });
+        windows.min().unwrap_or(1).max(1)
     }
 
     pub(crate) fn mathematics_of(&self, machine: usize) -> Rc<dyn Mathematics> {

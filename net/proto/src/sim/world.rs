@@ -75,7 +75,7 @@ impl World {
         Self::with_plan(scenario, plan, trace)
     }
 
-    /// The same, with `plan` in place of the scenario's.
+    /// The world of `scenario`, with `plan` in place of the scenario's. See [`World::new`] for `trace`.
     pub fn with_plan(scenario: Scenario, plan: RunPlan, trace: Option<usize>) -> Self {
         Self {
             schedule: Schedule::new(&scenario.schedule),
@@ -216,27 +216,33 @@ impl World {
             return Err(self.unfinished("stuck, with faults to come"));
         }
         self.heal();
-        let is_settled = |world: &Self| final_checks::is_settled(&world.shells.stage);
+
         let scenario = &self.shells.stage.scenario;
         let patience = scenario.patience_ms();
         let longest = scenario.longest_job_ms();
         let deadline = self.shells.stage.now().after(patience);
-        let corrections = |world: &Self| -> u64 {
-            world.shells.stage.nodes.iter().map(|node| node.corrections).sum()
-        };
         loop {
-            self.run_until(deadline, is_settled)?;
-            if !is_settled(self) {
+            self.run_until(deadline, Self::is_settled)?;
+            if !self.is_settled() {
                 return Err(self.unfinished("not done in time"));
             }
             let done = self.shells.stage.now();
-            let before = corrections(self);
+            let before = self.corrections();
             self.run_until(done.after(AFTERWARDS_MS + longest), |_| false)?;
             // A late correction opens the run again.
-            if corrections(self) == before || self.shells.stage.now() >= deadline {
+            if self.corrections() == before || self.shells.stage.now() >= deadline {
                 return final_checks::check(&self.shells.stage).map(|()| done.ms());
             }
         }
+    }
+
+    fn is_settled(&self) -> bool {
+        final_checks::is_settled(&self.shells.stage)
+    }
+
+    /// The corrections that all nodes together have accepted.
+    fn corrections(&self) -> u64 {
+        self.shells.stage.nodes.iter().map(|node| node.corrections).sum()
     }
 
     fn run_until(&mut self, end: Moment, done: impl Fn(&Self) -> bool) -> Result<(), String> {
@@ -259,6 +265,7 @@ impl World {
                 return Ok(());
             }
         }
+
         let (node, input) = match event {
             Event::Fault => return self.next_fault(),
             Event::Wake { node, at } => return self.shells.wake(node, at),
@@ -306,9 +313,11 @@ impl World {
     /// Starts waiting machines, if a node that trains sees seats for them.
     fn fill_seats(&mut self, node: usize) -> Result<(), String> {
         let now = self.shells.stage.now();
-        let Some(queue) = self.queue.as_mut().filter(|queue| now >= queue.next_look) else {
+        let Some(queue) = &mut self.queue else { return Ok(()) };
+        if now < queue.next_look {
             return Ok(());
-        };
+        }
+
         queue.next_look = now.after(SEATING_MS);
         let paces = self.shells.stage.nodes[node].state.paces();
         let seats = Seats::of(&paces, paces.len(), queue.useful_workers, SPARE_WORKERS);
@@ -329,12 +338,13 @@ impl World {
         {
             nodes[node].trainer.slow_down(slowdown.factor, slowdown.admits);
         }
-        let all = self.steps;
-        // While all are paused, no more work gets done before the next fault.
-        let are_all_paused =
-            || nodes.living().next().is_some() && nodes.living().all(Node::is_paused);
-        let is_done = |share| done * 1_000 >= share * all || are_all_paused();
-        self.schedule.arm(&mut self.shells.stage.events, is_done);
+
+        self.schedule.arm(&mut self.shells.stage.events, |share| {
+            // While all are paused, no more work gets done before the next fault.
+            let are_all_paused =
+                nodes.living().next().is_some() && nodes.living().all(Node::is_paused);
+            done * 1_000 >= share * self.steps || are_all_paused
+        });
     }
 
     fn next_fault(&mut self) -> Result<(), String> {

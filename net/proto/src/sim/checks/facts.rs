@@ -33,9 +33,9 @@ impl Facts {
     pub(crate) fn of(scenario: &Scenario, plan: RunPlan) -> Self {
         let is_checked = scenario.costs.is_none();
         let is_shared = scenario.private.is_empty();
-        let reference = || Reference::of(&plan, &*scenario.mathematics);
         Self {
-            reference: (is_checked && is_shared).then(reference),
+            reference: (is_checked && is_shared)
+                .then(|| Reference::of(&plan, &*scenario.mathematics)),
             made: (is_checked && !is_shared).then(Made::default),
             max_blobs: if is_checked { max_blobs(&plan, &scenario.config) } else { usize::MAX },
             liars: BTreeSet::new(),
@@ -71,41 +71,46 @@ impl Facts {
 
     pub(crate) fn checkpoint(&self, found: &Checkpoint) -> Result<(), String> {
         let what = (found.blob, found.loss_micro);
-        let right = |run: &Reference| {
+        let is_right = self.is(&what, |run| {
             let (blob, loss) = run.checkpoint(found.shard, found.step)?;
             // A corrected chapter keeps the loss that was announced for it.
             Some((blob, if found.basis == 0 { loss } else { found.loss_micro }))
-        };
-        if !self.junk.contains(&found.blob.hash) && !self.is(&what, right) {
+        });
+        if !is_right && !self.junk.contains(&found.blob.hash) {
             return Err(format!("{found:?} is not what the sequential run has"));
         }
         ensure(self.plan.is_boundary(found.step), || format!("{found:?} is no chapter's end"))
     }
 
-    /// A real store drops the basis. That no longer excuses a corrected chapter's loss, so it gets the true one.
-    pub(crate) fn as_stored(&self, kept: Checkpoint) -> Checkpoint {
-        let run = self.reference.as_ref().filter(|_| kept.basis != 0);
-        let right = run.and_then(|run| run.checkpoint(kept.shard, kept.step));
-        Checkpoint { basis: 0, loss_micro: right.map_or(kept.loss_micro, |(_, loss)| loss), ..kept }
+    /// A checkpoint as a real store keeps it, without its basis. The basis then no longer excuses a corrected chapter's
+    /// loss, so it gets the true one.
+    pub(crate) fn as_stored(&self, mut kept: Checkpoint) -> Checkpoint {
+        if kept.basis != 0
+            && let Some(run) = &self.reference
+            && let Some((_, loss)) = run.checkpoint(kept.shard, kept.step)
+        {
+            kept.loss_micro = loss;
+        }
+        Checkpoint { basis: 0, ..kept }
     }
 
     pub(crate) fn change(&self, found: &Change) -> Result<(), String> {
         let Change { shard, chapter, branch, blob, loss_micro, .. } = *found;
-        let right = |run: &Reference| run.change((chapter, shard, branch), &self.plan);
-        let is_right = self.junk.contains(&blob.hash) || self.is(&(blob, loss_micro), right);
+        let is_right = self.junk.contains(&blob.hash)
+            || self.is(&(blob, loss_micro), |run| run.change((chapter, shard, branch), &self.plan));
         ensure(is_right, || format!("{found:?} is not what the sequential run has"))
     }
 
     pub(crate) fn attestation(&self, found: &Attestation) -> Result<(), String> {
         let Attestation { chapter, shard, branch, hash, .. } = *found;
-        let right = |run: &Reference| {
+        let is_right = self.is(&hash, |run| {
             let (blob, _) = match branch {
                 Some(_) => run.change((chapter, shard, branch), &self.plan)?,
                 None => run.checkpoint(shard, self.plan.chapter_start(chapter + 1))?,
             };
             Some(blob.hash)
-        };
-        ensure(self.is(&hash, right), || format!("{found:?} is not what the sequential run has"))
+        });
+        ensure(is_right, || format!("{found:?} is not what the sequential run has"))
     }
 
     /// Checks that these are the changes of the chapters of these steps, or junk.
@@ -129,10 +134,12 @@ impl Facts {
                 .map(|chapter| right(chapter, None))
                 .collect(),
         };
-        let is_one = |(found, right): (&Hash, &Option<Hash>)| {
-            self.is_lax || self.junk.contains(found) || right.is_none_or(|right| right == *found)
-        };
-        let fits = found.len() == expected.len() && found.iter().zip(&expected).all(is_one);
+        let fits = found.len() == expected.len()
+            && found.iter().zip(&expected).all(|(found, right)| {
+                self.is_lax
+                    || self.junk.contains(found)
+                    || right.is_none_or(|right| right == *found)
+            });
         ensure(fits, || format!("shard {shard}: wrong changes are merged"))
     }
 
@@ -144,15 +151,15 @@ impl Facts {
 
     /// Checks that it is the batch that the sequential run has, or junk, which only a trainer can tell.
     pub(crate) fn batch(&self, shard: ShardId, step: u64, found: Hash) -> Result<(), String> {
-        let right = |run: &Reference| run.batch(shard, step).map(|blob| blob.hash);
-        let is_right = self.junk.contains(&found) || self.is(&found, right);
+        let is_right = self.junk.contains(&found)
+            || self.is(&found, |run| run.batch(shard, step).map(|blob| blob.hash));
         ensure(is_right, || format!("shard {shard} step {step}: a wrong batch"))
     }
 
     /// Checks that it is the state of `shard` after `step` steps, or junk.
     pub(crate) fn state(&self, shard: ShardId, step: u64, found: Hash) -> Result<(), String> {
-        let right = |run: &Reference| run.checkpoint(shard, step).map(|(blob, _)| blob.hash);
-        let is_right = self.junk.contains(&found) || self.is(&found, right);
+        let is_right = self.junk.contains(&found)
+            || self.is(&found, |run| run.checkpoint(shard, step).map(|(blob, _)| blob.hash));
         ensure(is_right, || format!("shard {shard} step {step}: a wrong checkpoint"))
     }
 }

@@ -13,13 +13,14 @@ const LAST_BLOBS_PER_SHARD: usize = 9;
 /// last score.
 pub(crate) fn is_settled(stage: &Stage) -> bool {
     let goes = stage.scenario.config.exit_when_done;
-    let mut honest = stage.nodes.living().filter(|node| !lies(stage, node));
-    honest.all(|node| !goes && node.leaving.is_none() && has_all(stage, node))
+    honest(stage)
+        .filter(|node| node.alive)
+        .all(|node| !goes && node.leaving.is_none() && has_all(stage, node))
 }
 
-/// Whether a node lies; its end does not matter.
-pub(crate) fn lies(stage: &Stage, node: &Node) -> bool {
-    stage.facts.liars.contains(&node.id)
+/// All nodes that there ever were, except the liars.
+pub(crate) fn honest(stage: &Stage) -> impl Iterator<Item = &Node> {
+    stage.nodes.iter().filter(|node| !stage.facts.liars.contains(&node.id))
 }
 
 /// Whether a node has the model and the last epoch's score.
@@ -42,7 +43,7 @@ pub(crate) fn check(stage: &Stage) -> Result<(), String> {
     let model = model(stage);
     let evidence = if stage.scenario.has_cheats() { MAX_CORRECTIONS } else { 0 };
     let most = (LAST_BLOBS_PER_SHARD + evidence) * stage.facts.plan.shard_count();
-    for node in stage.nodes.iter().filter(|node| !lies(stage, node)) {
+    for node in honest(stage) {
         let must = (node.alive && node.leaving.is_none()) || node.is_done;
         if must && node.complete != model {
             return Err(format!("{} does not have the model", node.id));
@@ -57,9 +58,9 @@ pub(crate) fn check(stage: &Stage) -> Result<(), String> {
 
 /// The model of the nodes that are left: the sequential run's, where there is one.
 pub(crate) fn model(stage: &Stage) -> Option<Vec<Hash>> {
-    let honest = || stage.nodes.iter().filter(|node| !lies(stage, node));
-    let stay = honest().filter(|node| node.alive && node.leaving.is_none());
-    let model = stay.chain(honest().filter(|node| node.is_done));
-    let model = model.into_iter().find_map(|node| node.complete.clone());
+    let stay = honest(stage).filter(|node| node.alive && node.leaving.is_none());
+    let model = stay
+        .chain(honest(stage).filter(|node| node.is_done))
+        .find_map(|node| node.complete.clone());
     model.filter(|found| stage.facts.is_model(found))
 }

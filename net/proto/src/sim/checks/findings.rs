@@ -3,17 +3,15 @@
 use std::collections::BTreeMap;
 use std::fmt::Write;
 
-use crate::sim::checks::final_checks::lies;
+use crate::Audits;
+use crate::sim::checks::final_checks::honest;
 use crate::sim::machine::node::Node;
 use crate::sim::report::Trained;
 use crate::sim::stage::Stage;
-use crate::{Audits, NodeId, ShardView};
 
 /// The machine that trained each cell. The records of live nodes override those of stopped ones.
 pub(crate) fn ledger(stage: &Stage) -> Vec<Trained> {
-    let machine = |id: NodeId| stage.nodes.number(id).map(|node| stage.nodes[node].machine);
-    let honest = stage.nodes.iter().filter(|node| !lies(stage, node));
-    let (alive, ended): (Vec<&Node>, Vec<&Node>) = honest.partition(|node| node.alive);
+    let (alive, ended): (Vec<&Node>, Vec<&Node>) = honest(stage).partition(|node| node.alive);
     let mut trainers = BTreeMap::new();
     for node in ended.iter().chain(&alive) {
         for span in node.state.snapshot().provenance {
@@ -21,28 +19,33 @@ pub(crate) fn ledger(stage: &Stage) -> Vec<Trained> {
             trainers.extend(cells.zip(std::iter::repeat(span.by)));
         }
     }
-    let cells = trainers.into_iter();
-    cells.filter_map(|((shard, chapter), by)| Some((shard, chapter, machine(by)?))).collect()
+    trainers
+        .into_iter()
+        .filter_map(|((shard, chapter), by)| {
+            Some((shard, chapter, stage.nodes[stage.nodes.number(by)?].machine))
+        })
+        .collect()
 }
 
 /// Epochs of which any node ever knew the score.
 pub(crate) fn scored(stage: &Stage) -> u64 {
     let epochs = 1..=stage.facts.plan.epochs();
-    let known = |epoch: &u64| stage.nodes.iter().any(|node| node.scores.contains_key(epoch));
-    epochs.filter(known).count() as u64
+    epochs.filter(|epoch| stage.nodes.iter().any(|node| node.scores.contains_key(epoch))).count()
+        as u64
 }
 
 /// The audits of each honest node.
 pub(crate) fn audits(stage: &Stage) -> impl Iterator<Item = Audits> {
-    let honest = stage.nodes.iter().filter(|node| !lies(stage, node));
-    honest.map(|node| node.state.snapshot().peers[0].audits)
+    honest(stage).map(|node| node.state.snapshot().peers[0].audits)
 }
 
 /// Leases that were given, over all shards.
 pub(crate) fn terms(stage: &Stage) -> u64 {
-    let last = |shard: &ShardView| shard.owner.map_or(0, |(_, term)| term.0);
-    let known = |node: &Node| node.state.snapshot().shards.iter().map(last).sum();
-    stage.nodes.iter().map(known).max().unwrap_or(0)
+    let known = stage.nodes.iter().map(|node| {
+        let shards = node.state.snapshot().shards;
+        shards.iter().filter_map(|shard| shard.owner).map(|(_, term)| term.0).sum()
+    });
+    known.max().unwrap_or(0)
 }
 
 /// The progress of `done` out of `steps` steps and the state of every node, in words.

@@ -60,7 +60,9 @@ impl Watch {
     pub(crate) fn input(&mut self, input: &Input) {
         match input {
             Input::Loaded { shard, load, ok } => {
-                if let Some(found) = self.loads.get_mut(shard).filter(|found| found.load == *load) {
+                if let Some(found) = self.loads.get_mut(shard)
+                    && found.load == *load
+                {
                     found.ready = *ok;
                 }
             }
@@ -68,7 +70,9 @@ impl Watch {
             Input::Refused { shard, load, step, .. } => {
                 self.training -= 1;
                 // This step and those queued behind it will be requested again.
-                if let Some(found) = self.loads.get_mut(shard).filter(|found| found.load == *load) {
+                if let Some(found) = self.loads.get_mut(shard)
+                    && found.load == *load
+                {
                     found.next = found.next.min(*step);
                 }
             }
@@ -168,13 +172,11 @@ impl Watch {
         })?;
         if let Some(hash) = checkpoint {
             stored(store, hash)?;
+            facts.state(*shard, *step, *hash)?;
+        } else {
+            ensure(*step == 0, || format!("shard {shard} is loaded at {step} from nothing"))?;
         }
-        match checkpoint {
-            Some(hash) => facts.state(*shard, *step, *hash)?,
-            None => {
-                ensure(*step == 0, || format!("shard {shard} is loaded at {step} from nothing"))?
-            }
-        }
+
         self.last_load = Some(*load);
         self.loads
             .insert(*shard, Load { load: *load, next: *begin, refreshing: *begin, ready: false });
@@ -201,6 +203,7 @@ impl Watch {
         let loaded = self.begin(shard, load)?;
         ensure(loaded.next == step, || format!("shard {shard}: {step} does not follow"))?;
         loaded.next += 1;
+
         let refreshed = plan.is_refreshed(shard);
         let begins = !refreshed || !plan.ends_branch(step) || loaded.refreshing == step;
         ensure(begins, || format!("shard {shard}: the chapter before {step} is not handed on"))?;

@@ -41,13 +41,12 @@ impl Costs {
     /// Costs of a run that is checked and not predicted: rough, and only training and scoring count.
     pub(crate) fn rough(plan: &RunPlan) -> Self {
         let train: Vec<u64> = plan.layers.iter().map(|layer| layer.step_cost.max(1)).collect();
-        let step = plan.shards().map(|shard| plan.cost(shard)).sum::<u64>();
         Self {
             refresh: train.iter().map(|cost| cost / REFRESH_PART).collect(),
             checkpoint: vec![0; train.len()],
             change: vec![0; train.len()],
             train,
-            evaluate: EVALUATE_STEPS * step,
+            evaluate: EVALUATE_STEPS * plan.step_cost(),
             prepare: 0,
             message: 0,
             copy: 0,

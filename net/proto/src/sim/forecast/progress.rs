@@ -40,8 +40,7 @@ impl Progress {
 
     /// The parts, timed from `begin`.
     pub(crate) fn parts(self, begin: Moment) -> Vec<Part> {
-        let part = |(at, bytes): (Moment, _)| Part { us: at.us_since(begin), bytes };
-        self.parts.into_iter().map(part).collect()
+        self.parts.into_iter().map(|(at, bytes)| Part { us: at.us_since(begin), bytes }).collect()
     }
 }
 

@@ -13,7 +13,7 @@ const BENCHMARK_MS: u64 = 300;
 /// The time after which a checked run's trainer first reports its speed, ms.
 const MEASURE_MS: (u64, u64) = (50, 600);
 
-/// The time after which it reports its speed again, ms.
+/// The time after which a checked run's trainer reports its speed again, ms.
 const MEASURE_AGAIN_MS: (u64, u64) = (3_000, 9_000);
 
 /// Starts a node unless `machine` already runs one. Returns its number and the restored checkpoints.
@@ -27,10 +27,12 @@ pub(crate) fn boot(
     }
     let what = stage.scenario.machines.get(machine).cloned();
     let what = what.ok_or_else(|| format!("there is no machine {machine}"))?;
+
     let old = stage.nodes.take_disk(machine);
     let mut kept = if disk { old } else { Disk::default() };
     spoil(stage, &mut kept);
     let restored = kept.values().map(|(checkpoint, _)| *checkpoint).collect();
+
     let number = stage.nodes.len();
     let plan = stage.facts.plan.clone();
     let mut node = Node::new(&stage.scenario, plan, number, machine, &what, kept, stage.now());

@@ -66,7 +66,7 @@ pub(crate) struct Node {
 }
 
 impl Node {
-    /// Known only in a run that is checked.
+    /// Whether the user has paused the node. Only a checked run knows that.
     pub(crate) fn is_paused(&self) -> bool {
         self.watch.as_ref().is_some_and(Watch::is_paused)
     }
@@ -87,6 +87,7 @@ impl Node {
         }
         let id = NodeId(key);
         let clock = rng.below(1_000_000);
+
         let config = scenario.config_of(machine, what);
         let own = on_clock(now, clock, what.clock_rate);
         let mathematics = scenario.mathematics_of(machine);
@@ -98,6 +99,7 @@ impl Node {
             state.share_last_score();
             state.queue_short_steps();
         }
+
         let trainer = Trainer::new(scenario, what.speed, what.cheats, rng, mathematics);
         let store = disk
             .values()

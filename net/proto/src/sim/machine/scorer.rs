@@ -23,7 +23,7 @@ struct Job {
 /// The work beside training.
 #[derive(Debug, Default)]
 pub(crate) struct Scorer {
-    /// The last one had the latest slice.
+    /// The jobs; the last one had the latest slice.
     jobs: Vec<Job>,
     /// Whether the score takes turns with the training.
     hurries: bool,
@@ -47,12 +47,15 @@ impl Scorer {
     /// Gives the next job a slice; returns the time until the next one, microseconds, or `None` if a job
     /// is done.
     pub(crate) fn slice(&mut self, trains: bool, audit_yields: bool) -> Option<u64> {
-        self.jobs.last().filter(|job| job.left_us > 0)?;
-        let may_run = |job: &Job| match job.work {
+        if self.jobs.last()?.left_us == 0 {
+            return None;
+        }
+
+        let next = self.jobs.iter().position(|job| match job.work {
             Background::Score(_) => !trains || self.hurries,
             Background::Audit(_) => !trains || !audit_yields,
-        };
-        let Some(next) = self.jobs.iter().position(may_run) else { return Some(SLICE_US) };
+        });
+        let Some(next) = next else { return Some(SLICE_US) };
         self.jobs.rotate_left(next + 1);
         let job = self.jobs.last_mut()?;
         let slice = job.left_us.min(SLICE_US);

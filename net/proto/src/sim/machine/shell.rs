@@ -104,7 +104,7 @@ impl Shells {
         Ok(done.map_or((None, Vec::new()), |done| (done.progress, done.inputs)))
     }
 
-    /// As [`handle`](Self::handle), for each of these.
+    /// Hands each of these inputs to a node's decisions.
     pub(crate) fn handle_any(
         &mut self,
         node: usize,
@@ -119,6 +119,7 @@ impl Shells {
         let now = stage.now();
         let Node { machine, id, .. } = stage.nodes[node];
         stage.trace.line(now, Some((machine, id)), format_args!("<- {input:?}"));
+
         // Snapshots are expensive, so they are checked only at a new owner or a heartbeat.
         let mut looks = false;
         for output in stage.nodes[node].handle(input, now) {
@@ -129,6 +130,7 @@ impl Shells {
             self.check(node, &output)?;
             self.carry_out(node, output)?;
         }
+
         let Stage { nodes, facts, .. } = &mut self.stage;
         nodes[node].after(facts, looks).map_err(|rule| format!("{id}: {rule}"))?;
         self.plan_wake(node);

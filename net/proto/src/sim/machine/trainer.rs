@@ -154,6 +154,7 @@ impl Trainer {
         } else {
             0
         };
+
         let luck = self.rng.between(1_000 - costs.spread, 1_000 + costs.spread);
         self.takes = (work * luck / self.speed).max(costs.least_us);
         self.stolen = 0;
@@ -167,8 +168,8 @@ impl Trainer {
         self.scoring.begin(Background::Score(Box::new(epoch)), us)
     }
 
-    /// Adds an audit that trains the shards of `plan` for these steps, and then gives `answer`. Returns as
-    /// [`Trainer::score`].
+    /// Adds an audit that trains the shards of `plan` for these steps, and then gives `answer`. Returns whether it is the
+    /// only background job.
     pub(crate) fn audit(
         &mut self,
         plan: &RunPlan,
@@ -178,11 +179,14 @@ impl Trainer {
     ) -> bool {
         let costs = &self.costs;
         let of = |list: &[u64], shard| Costs::of(list, plan, shard);
-        let ends = |shard| {
-            (2 + branches) * of(&costs.checkpoint, shard) + 2 * branches * of(&costs.change, shard)
-        };
-        let work: u64 =
-            plan.shards().map(|shard| steps * of(&costs.train, shard) + ends(shard)).sum();
+        let work: u64 = plan
+            .shards()
+            .map(|shard| {
+                steps * of(&costs.train, shard)
+                    + (2 + branches) * of(&costs.checkpoint, shard)
+                    + 2 * branches * of(&costs.change, shard)
+            })
+            .sum();
         self.scoring.begin(Background::Audit(answer), work * 1_000 / self.speed)
     }
 
@@ -217,21 +221,22 @@ impl Trainer {
         if let Output::Unload { shard } = &job {
             self.shards.remove(shard);
         }
+
         let mut finished = Finished::default();
         if let Some(Input::Trained { shard, step, .. }) = done {
             // Drawing labels multiplies nothing, and would make the machine seem slow.
-            let speedometer =
-                self.speedometer.as_mut().filter(|_| plan.feedback_shard() != Some(shard));
-            let speed =
-                speedometer.and_then(|speedometer| speedometer.add(plan.cost(shard), self.takes));
-            finished.speed = speed.map(Input::Speed);
+            if plan.feedback_shard() != Some(shard)
+                && let Some(speedometer) = &mut self.speedometer
+            {
+                finished.speed = speedometer.add(plan.cost(shard), self.takes).map(Input::Speed);
+            }
             finished.cell = Some((shard, step));
         }
         finished.answer = done.or_else(|| undone(&job, None));
         Ok(finished)
     }
 
-    /// `None` where the checkpoint was lost.
+    /// Carries out a load; `None` where the checkpoint was lost.
     fn load(&mut self, store: &Store, job: &Output) -> Result<Option<Input>, String> {
         let &Output::Load { shard, load, step, begin, checkpoint } = job else { return Ok(None) };
         let Some(read) = store.read(checkpoint.as_slice())? else { return Ok(None) };
@@ -259,7 +264,7 @@ impl Trainer {
         self.shards.get(&shard).filter(|loaded| loaded.load == load && can(loaded.step))
     }
 
-    /// `None` where the step is refused.
+    /// Trains a step; `None` where it is refused.
     fn train(
         &mut self,
         store: &mut Store,
@@ -270,8 +275,11 @@ impl Trainer {
         else {
             return Ok(None);
         };
-        let can = |done| plan.can_train(shard, done, step);
-        let Some(loaded) = self.loaded(shard, load, can) else { return Ok(None) };
+        let Some(loaded) = self.loaded(shard, load, |done| plan.can_train(shard, done, step))
+        else {
+            return Ok(None);
+        };
+
         let mathematics = Rc::clone(&self.mathematics);
         let Some(read) = store.read(inputs)? else { return Ok(None) };
         let mut named = inputs.iter().zip(&read);
@@ -281,14 +289,18 @@ impl Trainer {
         let inputs = read;
         let Some(table) = store.read(feedback.as_slice())? else { return Ok(None) };
         let table = table.first().copied();
+
         let (state, bytes) = mathematics.train(shard, step, &loaded.state, &inputs, table);
         let batch = emit.then(|| keep(&*mathematics, store, bytes));
         let start = loaded.start.clone();
         let checkpoint = checkpoint.then(|| {
-            let made = || mathematics.change(shard, &start, &state);
-            let mut told = if plan.merges(shard) { made() } else { state.clone() };
+            let mut told = if plan.merges(shard) {
+                mathematics.change(shard, &start, &state)
+            } else {
+                state.clone()
+            };
             let is_free = self.cheats_from_the_start
-                || shard == ShardId(0) && step >= HONEST_CHAPTERS * plan.chapter_steps;
+                || (shard == ShardId(0) && step >= HONEST_CHAPTERS * plan.chapter_steps);
             // Honest machines draw nothing here, which keeps their seeds stable.
             if is_free && self.cheats > 0 && self.rng.hit(self.cheats) {
                 // Well-formed, and wrong.
@@ -303,7 +315,7 @@ impl Trainer {
         Ok(Some(Input::Trained { shard, load, step, batch, checkpoint }))
     }
 
-    /// `None` where something is lost.
+    /// Carries out a merge; `None` where an input is lost.
     fn merge(
         &mut self,
         store: &mut Store,
@@ -313,11 +325,12 @@ impl Trainer {
         let Output::Merge { shard, step, from, start, ref parts } = *job else { return Ok(None) };
         let Some(read) = store.read(start.as_slice())? else { return Ok(None) };
         let Some(changes) = store.read(parts.hashes())? else { return Ok(None) };
-        let initial = || self.mathematics.initial(shard);
-        let begin = read.first().map_or_else(initial, |bytes| bytes.to_vec());
+        let begin =
+            read.first().map_or_else(|| self.mathematics.initial(shard), |bytes| bytes.to_vec());
         if !self.mathematics.is_state(shard, from, &begin) {
             return Ok(Some(Input::Merged { shard, step, outcome: Merge::Refused(start) }));
         }
+
         let made = match parts {
             Parts::Branches(_) => self.mathematics.merge(shard, step, &begin, &changes),
             Parts::Means(_) => self.follow(plan, shard, from, begin, &changes),
@@ -351,7 +364,7 @@ impl Trainer {
         Ok((state, last))
     }
 
-    /// `None` where the step is refused.
+    /// Refreshes a step; `None` where it is refused.
     fn refresh(
         &mut self,
         store: &mut Store,
@@ -361,8 +374,10 @@ impl Trainer {
         let Output::Refresh { shard, load, step, ref inputs, feedback } = *job else {
             return Ok(None);
         };
-        let can = |done| plan.can_refresh(shard, done, step);
-        let Some(loaded) = self.loaded(shard, load, can) else { return Ok(None) };
+        let Some(loaded) = self.loaded(shard, load, |done| plan.can_refresh(shard, done, step))
+        else {
+            return Ok(None);
+        };
         let Some(inputs) = store.read(inputs)? else { return Ok(None) };
         let Some(table) = store.read(feedback.as_slice())? else { return Ok(None) };
         let mathematics = Rc::clone(&self.mathematics);

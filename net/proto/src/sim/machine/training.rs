@@ -101,7 +101,9 @@ pub(crate) fn score(
     let is_forged = refuse_forged(stage, node, step, &checkpoints);
     let job = Output::Evaluate { epoch, checkpoints };
     if is_forged {
-        undone(&job, None).into_iter().for_each(|answer| stage.push_input(node, answer));
+        if let Some(answer) = undone(&job, None) {
+            stage.push_input(node, answer);
+        }
         return Ok(None);
     }
     if loses_input(stage, node, &job) {
@@ -122,6 +124,7 @@ pub(crate) fn score_on(stage: &mut Stage, node: usize) -> Result<Option<Input>, 
     if continues {
         stage.events.push(stage.now(), Event::ScoringSlice { node });
     }
+
     if let Some(Background::Audit(answer)) = job {
         stage.events.push(stage.now(), answer);
         return Ok(None);
@@ -147,18 +150,23 @@ pub(crate) fn audit(
     plan.layers.truncate(layers);
     let plan = &plan;
     let mathematics = Rc::clone(&stage.scenario.mathematics);
+
     let Node { store, id, .. } = &stage.nodes[node];
     let read = store.read(starts).map_err(|rule| format!("{id}: {rule}"))?;
     let own = stage.nodes[node].state.own_branches().into_iter().flat_map(|(_, changes)| changes);
     store.read(&own.collect::<Vec<_>>()).map_err(|rule| format!("{id}: own branch: {rule}"))?;
     // Like a real node, it cannot decode the state of another step.
-    let is_start = |(shard, state): (ShardId, &&[u8])| {
-        mathematics.is_state(shard, plan.chapter_start(chapter), state)
-    };
-    let Some(read) = read.filter(|read| plan.model_shards().zip(read).all(is_start)) else {
+    let start = plan.chapter_start(chapter);
+    let read = read.filter(|read| {
+        plan.model_shards()
+            .zip(read)
+            .all(|(shard, state)| mathematics.is_state(shard, start, state))
+    });
+    let Some(read) = read else {
         stage.push_input(node, Input::Audited { chapter, made: None });
         return Ok(());
     };
+
     let starts = if read.is_empty() {
         plan.model_shards().map(|shard| mathematics.initial(shard)).collect()
     } else {
@@ -182,9 +190,10 @@ pub(crate) fn audit(
     });
     let steps: u64 =
         branches.iter().map(|branch| plan.branch_steps(chapter, *branch).count() as u64).sum();
+
     if !stage.is_predicted() {
         let steps = if only.is_some() { steps } else { plan.chapter_steps };
-        let work = plan.shards().map(|shard| plan.cost(shard)).sum::<u64>() * steps;
+        let work = plan.step_cost() * steps;
         stage.events.push(stage.now().after(1 + AUDIT_SHARE * work / speed), answer);
         return Ok(());
     }
@@ -202,12 +211,12 @@ pub(crate) fn audited(
     (ends, changes): (Vec<Vec<u8>>, Vec<Hash>),
 ) -> Input {
     let Node { trainer, store, .. } = &mut stage.nodes[node];
-    let keep = |bytes: Vec<u8>| {
+    let ends = ends.into_iter().map(|bytes| {
         let blob = trainer.name(&bytes);
         store.insert(blob.hash, bytes);
         blob
-    };
-    let made = Recomputed { ends: ends.into_iter().map(keep).collect(), changes };
+    });
+    let made = Recomputed { ends: ends.collect(), changes };
     Input::Audited { chapter, made: Some(made) }
 }
 
@@ -218,13 +227,14 @@ pub(crate) fn refuse_forged(
     step: u64,
     checkpoints: &[Hash],
 ) -> bool {
-    let shards = stage.facts.plan.model_shards().zip(checkpoints);
-    let is_forged = |&(_, hash): &(ShardId, &Hash)| stage.facts.junk.contains(hash);
-    let forged: Vec<ShardId> = shards.filter(is_forged).map(|(shard, _)| shard).collect();
-    for &shard in &forged {
-        stage.push_input(node, Input::Unusable { shard, step });
+    let mut has_forged = false;
+    for (shard, hash) in stage.facts.plan.model_shards().zip(checkpoints) {
+        if stage.facts.junk.contains(hash) {
+            stage.push_input(node, Input::Unusable { shard, step });
+            has_forged = true;
+        }
     }
-    !forged.is_empty()
+    has_forged
 }
 
 /// Draws whether an input of a job is lost, and if so fails the job.

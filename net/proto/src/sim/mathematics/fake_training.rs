@@ -63,8 +63,7 @@ impl Mathematics for FakeTraining {
         start: &[u8],
         changes: &[&[u8]],
     ) -> Result<(Vec<u8>, Vec<u8>), usize> {
-        let bad = |bytes: &&[u8]| !bytes.starts_with(CHANGE);
-        if let Some(bad) = changes.iter().position(bad) {
+        if let Some(bad) = changes.iter().position(|bytes| !bytes.starts_with(CHANGE)) {
             return Err(bad);
         }
         let mean = match changes {

@@ -80,9 +80,12 @@ pub(crate) fn blob(mathematics: &dyn Mathematics, bytes: &[u8]) -> BlobRef {
 
 /// The size of all results of a branch.
 pub(crate) fn branch_bytes(mathematics: &dyn Mathematics, plan: &RunPlan) -> u64 {
-    let result = |shard| {
-        let state = mathematics.initial(shard);
-        if plan.merges(shard) { mathematics.change(shard, &state, &state) } else { state }
-    };
-    plan.model_shards().map(|shard| mathematics.size(&result(shard))).sum()
+    plan.model_shards()
+        .map(|shard| {
+            let state = mathematics.initial(shard);
+            let result =
+                if plan.merges(shard) { mathematics.change(shard, &state, &state) } else { state };
+            mathematics.size(&result)
+        })
+        .sum()
 }

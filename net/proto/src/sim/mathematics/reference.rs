@@ -42,6 +42,7 @@ impl Reference {
             scores: BTreeMap::new(),
             model: plan.model_shards().count(),
         };
+
         let mut tables: BTreeMap<u64, Vec<u8>> = BTreeMap::new();
         for chapter in 0..plan.chapters() {
             let start = plan.chapter_start(chapter);
@@ -88,6 +89,7 @@ impl Reference {
                 changes[shard.index()].push(change);
             }
         }
+
         let end = plan.chapter_start(chapter + 1);
         let cells = plan.shards().zip(&starts).zip(&changes);
         for ((shard, start), changes) in cells.filter(|((shard, _), _)| plan.merges(*shard)) {
@@ -123,7 +125,7 @@ impl Reference {
     ) {
         let mut made: Vec<Vec<Vec<u8>>> = Vec::new();
         for shard in plan.shards() {
-            let table = table.filter(|_| plan.table_of(shard, steps.start).is_some());
+            let table = if plan.table_of(shard, steps.start).is_some() { table } else { None };
             let read = Inputs { made: &made, table };
             let state = &mut now[shard.index()];
             made.push(self.steps(plan, mathematics, shard, steps.clone(), state, &read));
@@ -154,8 +156,10 @@ impl Reference {
             batches.push(batch);
         }
         if plan.is_refreshed(shard) {
-            let refresh = |step| mathematics.refresh(shard, step, state, &inputs(step), read.table);
-            batches = steps.clone().map(refresh).collect();
+            batches = steps
+                .clone()
+                .map(|step| mathematics.refresh(shard, step, state, &inputs(step), read.table))
+                .collect();
         }
         self.batches[at].extend(batches.iter().map(|batch| blob(mathematics, batch)));
         batches
@@ -208,10 +212,9 @@ pub(crate) fn recompute_chapter(
     chapter: u64,
     starts: Vec<Vec<u8>>,
 ) -> (Vec<Vec<u8>>, Vec<Hash>) {
-    let empty = || vec![Vec::new(); starts.len()];
     let mut scratch = Reference {
-        states: empty(),
-        batches: empty(),
+        states: vec![Vec::new(); starts.len()],
+        batches: vec![Vec::new(); starts.len()],
         changes: BTreeMap::new(),
         losses: BTreeMap::new(),
         scores: BTreeMap::new(),

@@ -19,8 +19,9 @@ impl Shapes {
     /// after the last step, batches, and changes.
     pub fn new(plan: &Plan, checkpoints: [&[u64]; 2], batches: &[u64], changes: &[u64]) -> Self {
         let by_shard = |sizes: &[u64]| {
-            let size = |shard| sizes.get(plan.layer(shard)).copied().unwrap_or_default();
-            plan.shards().map(size).collect()
+            plan.shards()
+                .map(|shard| sizes.get(plan.layer(shard)).copied().unwrap_or_default())
+                .collect()
         };
         let [checkpoints, last] = checkpoints.map(by_shard);
         let batches = by_shard(batches);

@@ -34,14 +34,19 @@ impl Forger<'_> {
     fn starts(&mut self, chapter: u64) -> Vec<Checkpoint> {
         let mathematics = Rc::clone(&self.stage.scenario.mathematics);
         let step = self.stage.facts.plan.chapter_start(chapter);
-        let by = self.by;
-        let basis = self.basis;
-        let shards = self.stage.facts.plan.model_shards().filter(|_| step > 0);
-        let forge = |shard| {
-            let blob = self.offer(mathematics.begin(shard, step, &mathematics.initial(shard)));
-            Checkpoint { shard, step, blob, by, loss_micro: 0, basis, from: 0 }
-        };
-        shards.map(forge).collect()
+        if step == 0 {
+            return Vec::new();
+        }
+        let Self { by, basis, .. } = *self;
+        self.stage
+            .facts
+            .plan
+            .model_shards()
+            .map(|shard| {
+                let blob = self.offer(mathematics.begin(shard, step, &mathematics.initial(shard)));
+                Checkpoint { shard, step, blob, by, loss_micro: 0, basis, from: 0 }
+            })
+            .collect()
     }
 
     fn change(&mut self, chapter: u64, shard: ShardId, branch: Option<u16>) -> Change {
@@ -62,9 +67,12 @@ impl Forger<'_> {
 
     fn branches(&mut self, chapter: u64) -> Vec<Change> {
         let plan = self.stage.facts.plan.clone();
-        let shards = plan.model_shards().filter(|_| plan.merged);
-        let cells =
-            shards.flat_map(|shard| (0..plan.branches_of(chapter)).map(move |at| (shard, at)));
+        if !plan.merged {
+            return Vec::new();
+        }
+        let cells = plan
+            .model_shards()
+            .flat_map(|shard| (0..plan.branches_of(chapter)).map(move |at| (shard, at)));
         cells.map(|(shard, branch)| self.change(chapter, shard, Some(branch))).collect()
     }
 }
@@ -104,6 +112,7 @@ pub(crate) fn bluff(stage: &mut Stage, node: usize, mut beat: Heartbeat) -> Vec<
     let by = stage.nodes[node].id;
     let furthest = stage.nodes[node].state.snapshot().shards[0].checkpoint;
     let near = plan.chapter_of(furthest.map_or(0, |(step, _)| step)).min(plan.chapters() - 1);
+
     // The bytes of its key choose how a node bluffs.
     let NodeId([first_kind, leasing, delivering, ..]) = by;
     let kind = u64::from(first_kind) + stage.now().ms() / BLUFF_MS;
@@ -114,8 +123,9 @@ pub(crate) fn bluff(stage: &mut Stage, node: usize, mut beat: Heartbeat) -> Vec<
         let tasks =
             (near..plan.chapters().min(near + 2)).flat_map(|chapter| plan.tasks_of(chapter));
         let leases = tasks.map(|task| Lease { task, term: Term(beat.seq), owner: by, from: 0 });
-        beat.leases = leases.filter(|_| leasing % 4 > 0).collect();
+        beat.leases = if leasing % 4 > 0 { leases.collect() } else { Vec::new() };
     }
+
     let mut forger = Forger { stage, node, by, basis: beat.basis, delivers: delivering % 3 > 0 };
     let chapter = if kind.is_multiple_of(5) { plan.chapters() - 1 } else { near };
     let mut lies = Vec::new();
@@ -125,11 +135,11 @@ pub(crate) fn bluff(stage: &mut Stage, node: usize, mut beat: Heartbeat) -> Vec<
     }
     if let 0 | 2 | 3 = kind % 5 {
         let ends = forger.starts(chapter + 1);
-        for &checkpoint in ends.iter().filter(|_| plan.merged) {
-            lies.push(Message::Merged {
-                checkpoint,
-                mean: forger.change(near, checkpoint.shard, None),
-            });
+        if plan.merged {
+            for &checkpoint in &ends {
+                let mean = forger.change(near, checkpoint.shard, None);
+                lies.push(Message::Merged { checkpoint, mean });
+            }
         }
         // It arrives empty-handed: a newcomer believes the peers that were there before it.
         let greetings = 2 * forger.stage.scenario.machines.len() as u64;

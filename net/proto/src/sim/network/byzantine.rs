@@ -45,6 +45,7 @@ impl Byzantine {
         if !stage.is_liar(node) || stage.is_healed {
             return lies;
         }
+
         if stage.rng.hit(FALSE_MESSAGES) {
             let known = stage.nodes[node].state.snapshot();
             lies.push(draw(&stage.facts.plan, &known, &mut stage.rng));
@@ -78,8 +79,11 @@ fn steal(stage: &mut Stage, node: usize, term: Term) -> Message {
 
 /// Sometimes damages the bytes that a liar serves.
 pub(crate) fn spoil_answer(stage: &mut Stage, node: usize, bytes: &mut Option<Vec<u8>>) {
-    if stage.is_liar(node) && stage.rng.hit(FALSE_BLOBS) {
-        bytes.iter_mut().for_each(|bytes| damage(bytes, &mut stage.rng));
+    if stage.is_liar(node)
+        && stage.rng.hit(FALSE_BLOBS)
+        && let Some(bytes) = bytes
+    {
+        damage(bytes, &mut stage.rng);
     }
 }
 

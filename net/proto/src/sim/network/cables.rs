@@ -11,10 +11,10 @@ use crate::sim::rng::Rng;
 /// The time in which a machine notices that another one came, ms.
 const DISCOVERY_MS: (u64, u64) = (30, 1_200);
 
-/// The time in which it notices that a connection was reset, ms.
+/// The time in which a machine notices that a connection was reset, ms.
 const RESET_MS: (u64, u64) = (1, 60);
 
-/// The time in which it notices that nothing answers any more, ms.
+/// The time in which a machine notices that nothing answers any more, ms.
 const TIMEOUT_MS: (u64, u64) = (500, 8_000);
 
 /// Why a link changed.

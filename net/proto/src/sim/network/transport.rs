@@ -93,15 +93,18 @@ impl Transport {
 
         let message = Rc::new(message);
         let mut paths = self.paths(stage, node);
-        let is_missed = |path: &Vec<usize>| {
-            let to = path[path.len() - 1];
-            path.len() > 2 && (!self.links.is_up(node, to) || self.doubted.contains(&(node, to)))
-        };
-        let is_relayed = paths.len() > MAX_LINKS || paths.iter().any(is_missed);
+        let is_relayed = paths.len() > MAX_LINKS
+            || paths.iter().any(|path| {
+                let to = path[path.len() - 1];
+                path.len() > 2
+                    && (!self.links.is_up(node, to) || self.doubted.contains(&(node, to)))
+            });
         paths.retain(|path| is_relayed || path.len() == 2);
-        let (size, copies) = match is_relayed {
-            true => (message_size::gossip(&message), paths.len().min(GOSSIP_MESH) as u64),
-            false => (message_size::direct(&message), 1),
+
+        let (size, copies) = if is_relayed {
+            (message_size::gossip(&message), paths.len().min(GOSSIP_MESH) as u64)
+        } else {
+            (message_size::direct(&message), 1)
         };
         for path in paths {
             let to = path[path.len() - 1];
@@ -112,9 +115,10 @@ impl Transport {
 
     /// Sends a message to one peer, if there is a link to it.
     pub(crate) fn send(&mut self, stage: &mut Stage, node: usize, to: NodeId, message: Message) {
-        let Some(to) = stage.nodes.number(to).filter(|to| self.links.is_up(node, *to)) else {
+        let Some(to) = stage.nodes.number(to) else { return };
+        if !self.links.is_up(node, to) {
             return;
-        };
+        }
         let size = message_size::direct(&message);
         self.traffic.direct(stage, &mut self.links.cables, node, to, size);
         self.transmit(stage, &[node, to], &Rc::new(message));
@@ -162,6 +166,7 @@ impl Transport {
         let Some(server) = server else {
             return stage.events.push(now.after(1), Event::GiveUp { node, token });
         };
+
         stage.events.push(now.after(FETCH_TIMEOUT_MS), Event::GiveUp { node, token });
         let here = stage.nodes[node].machine;
         let there = stage.nodes[server].machine;
@@ -172,6 +177,7 @@ impl Transport {
             let size = message_size::REQUEST;
             self.traffic.direct(stage, &mut self.links.cables, node, server, size);
         }
+
         if !self.links.cables.loses() {
             let hash = blob.hash;
             stage.events.push(at, Event::Serve { node: server, asker: node, token, hash });
@@ -195,6 +201,7 @@ impl Transport {
         if stage.facts.made.as_ref().is_some_and(|made| made.is_batch(&hash)) {
             return Err(format!("{} gives an activation batch away", stage.nodes[node].id));
         }
+
         let mut bytes = stage.nodes[node].store.get(&hash).cloned();
         if bytes.is_some() && stage.draws_loss() {
             stage.lose(node, hash);
@@ -202,7 +209,10 @@ impl Transport {
         }
         bytes = bytes.or_else(|| Some(vec![0; speed_test_len(&hash)?]));
         byzantine::spoil_answer(stage, node, &mut bytes);
-        bytes.iter().for_each(|bytes| record(stage, || Sent::Blob(bytes.clone())));
+        if let Some(bytes) = &bytes {
+            record(stage, || Sent::Blob(bytes.clone()));
+        }
+
         let size = bytes.as_ref().map_or(0, |bytes| stage.nodes[node].trainer.name(bytes).size);
         let here = stage.nodes[node].machine;
         let there = stage.nodes[asker].machine;
