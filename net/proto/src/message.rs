@@ -229,50 +229,93 @@ pub struct Heartbeat {
     pub audits: Audits,
 }
 
+impl Heartbeat {
+    /// The entries of this shard in `held` are the files of the quick model's fit.
+    pub(crate) const FIT_SHARD: ShardId = ShardId(u16::MAX - 1);
+}
+
+/// The contents of [`Heartbeat::speed`].
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Speeds {
+    /// Millions of multiply-accumulates a second; 0 when unknown.
+    pub(crate) compute: u64,
+    /// Bytes per ms.
+    pub(crate) link: Option<u64>,
+    pub(crate) is_wireless: bool,
+}
+
 /// A heartbeat cannot get another field, and no honest speed needs more bits.
 const SPEED_BITS: u32 = 40;
 const WIRELESS: u64 = 1 << 63;
 pub(crate) const MAX_SPEED: u64 = (1 << SPEED_BITS) - 1;
 
-impl Heartbeat {
-    pub(crate) const AUDITING: u64 = u64::MAX;
-    pub(crate) const FITTING: u64 = u64::MAX - 1;
-    /// Its entries in `held` are the files of the quick model's fit.
-    pub(crate) const FIT_SHARD: ShardId = ShardId(u16::MAX - 1);
-
-    /// [`Self::AUDITING`] and [`Self::FITTING`] have this bit already.
-    const LONG_SIDE_WORK: u64 = 1 << 62;
-
-    pub(crate) fn pack_side_work(piece: u64, is_long: bool) -> u64 {
-        if is_long { piece | Self::LONG_SIDE_WORK } else { piece }
+impl Speeds {
+    pub(crate) fn unpack(packed: u64) -> Self {
+        let link = (packed & !WIRELESS) >> SPEED_BITS;
+        Self {
+            compute: packed & MAX_SPEED,
+            link: (link > 0).then_some(link),
+            is_wireless: packed & WIRELESS != 0,
+        }
     }
 
-    /// Its piece of side work, or 0, and whether that is long.
-    pub(crate) fn side_work(&self) -> (u64, bool) {
-        let is_score = self.evaluating < Self::FITTING;
-        let piece =
-            if is_score { self.evaluating & !Self::LONG_SIDE_WORK } else { self.evaluating };
-        (piece, self.evaluating & Self::LONG_SIDE_WORK != 0)
+    pub(crate) fn pack(self) -> u64 {
+        let link = self.link.unwrap_or(0).min(!WIRELESS >> SPEED_BITS);
+        let wireless = if self.is_wireless { WIRELESS } else { 0 };
+        self.compute.min(MAX_SPEED) | link << SPEED_BITS | wireless
+    }
+}
+
+/// A piece of work beside the training.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Piece {
+    /// The score of an epoch, from 1, or of a part of the last one.
+    Score(u64),
+    /// The fit of a tuning's quick model.
+    Fit,
+    /// A long random audit.
+    Audit,
+}
+
+impl Piece {
+    const FIT: u64 = u64::MAX - 1;
+    const AUDIT: u64 = u64::MAX;
+
+    /// The number that names the piece in heartbeats and in random draws.
+    pub(crate) fn number(self) -> u64 {
+        match self {
+            Self::Score(epoch) => epoch,
+            Self::Fit => Self::FIT,
+            Self::Audit => Self::AUDIT,
+        }
+    }
+}
+
+/// The contents of [`Heartbeat::evaluating`].
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct SideWork {
+    pub(crate) piece: Option<Piece>,
+    /// Whether the peer steps aside from the training for it.
+    pub(crate) is_long: bool,
+}
+
+impl SideWork {
+    /// The numbers of the fit and of an audit have this bit already.
+    const LONG: u64 = 1 << 62;
+
+    pub(crate) fn unpack(packed: u64) -> Self {
+        let piece = match packed {
+            0 | Self::LONG => None,
+            Piece::FIT => Some(Piece::Fit),
+            Piece::AUDIT => Some(Piece::Audit),
+            _ => Some(Piece::Score(packed & !Self::LONG)),
+        };
+        Self { piece, is_long: packed & Self::LONG != 0 }
     }
 
-    pub(crate) fn pack_speeds(compute: u64, link: Option<u64>) -> u64 {
-        compute.min(MAX_SPEED) | link.unwrap_or(0).min(!WIRELESS >> SPEED_BITS) << SPEED_BITS
-    }
-
-    pub(crate) fn mark_wireless(speeds: u64, is_wireless: bool) -> u64 {
-        if is_wireless { speeds | WIRELESS } else { speeds }
-    }
-
-    pub(crate) fn is_wireless(&self) -> bool {
-        self.speed & WIRELESS != 0
-    }
-
-    pub(crate) fn compute_speed(&self) -> u64 {
-        self.speed & MAX_SPEED
-    }
-
-    pub(crate) fn link(&self) -> Option<u64> {
-        Some((self.speed & !WIRELESS) >> SPEED_BITS).filter(|link| *link > 0)
+    pub(crate) fn pack(self) -> u64 {
+        let long = if self.is_long { Self::LONG } else { 0 };
+        self.piece.map_or(0, Piece::number) | long
     }
 }
 

@@ -62,7 +62,7 @@ impl Known {
     /// Whether `id` steps aside: for the fit, or for a score or random audit that needs more than the pauses of its training.
     pub(crate) fn has_long_side_work(&self, id: NodeId) -> bool {
         if id != self.me {
-            return self.members.get(id).is_some_and(|member| member.has_long_side_work);
+            return self.members.get(id).is_some_and(|member| member.side_work.is_long);
         }
         let is_long = self.own.scoring.is_long || self.own.audits.is_long;
         let can_step_aside = self.plan.is_by_chapter() && !self.plan.is_private();

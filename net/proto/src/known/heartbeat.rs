@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::Known;
 use super::members::roll_call::Calls;
+use crate::message::{Piece, SideWork, Speeds};
 use crate::outbox::Outbox;
 use crate::{BatchRun, Checkpoint, Heartbeat, Kept, MAX_LIST, NodeId, Time};
 
@@ -105,7 +106,13 @@ impl Known {
             let runs = runs.iter().take(MAX_RUNS);
             runs.map(move |run| BatchRun { shard, from: run.start, until: run.end })
         });
-        let speeds = Heartbeat::pack_speeds(self.own.speed, self.own.link);
+        let speeds = Speeds {
+            compute: self.own.speed,
+            link: self.own.link,
+            is_wireless: self.own.is_wireless,
+        };
+        let side_work =
+            SideWork { piece: self.own_piece(), is_long: self.has_long_side_work(self.me) };
         Heartbeat {
             seq,
             role: self.role_now(),
@@ -114,38 +121,34 @@ impl Known {
                 && !self.own.audits.is_open
                 && !self.own.fit.is_open,
             basis: self.basis(),
-            speed: Heartbeat::mark_wireless(speeds, self.own.is_wireless),
+            speed: speeds.pack(),
             leases: self.leases.iter().take(MAX_LEASES).copied().collect(),
             progress: self.own_progress(),
             held: self.listed_checkpoints(),
             changes: self.listed_changes().into_iter().chain(self.listed_attestations()).collect(),
             batches: runs.collect(),
             scores: self.scores.values().rev().take(MAX_SCORES).copied().collect(),
-            evaluating: Heartbeat::pack_side_work(
-                self.evaluating(),
-                self.has_long_side_work(self.me),
-            ),
+            evaluating: side_work.pack(),
             kept: self.kept(),
             avoids: self.avoids(),
             audits: self.own.audits.counts,
         }
     }
 
-    /// This peer's piece of side work, or 0.
-    pub(crate) fn evaluating(&self) -> u64 {
-        self.own
-            .scoring
-            .evaluating
-            .filter(|_| !self.own.fit.is_computing)
-            .unwrap_or(self.other_side_work())
+    /// This peer's piece of side work. The fit goes before a score, and a score before an audit.
+    pub(crate) fn own_piece(&self) -> Option<Piece> {
+        match self.own.scoring.evaluating {
+            Some(epoch) if !self.own.fit.is_computing => Some(Piece::Score(epoch)),
+            _ => self.fit_or_audit(),
+        }
     }
 
-    /// The same without scores: the fit, a long random audit, or 0.
-    pub(crate) fn other_side_work(&self) -> u64 {
+    /// This peer's piece of side work, not counting scores.
+    pub(crate) fn fit_or_audit(&self) -> Option<Piece> {
         if self.own.fit.is_computing {
-            return Heartbeat::FITTING;
+            return Some(Piece::Fit);
         }
-        if self.own.audits.is_long { Heartbeat::AUDITING } else { 0 }
+        self.own.audits.is_long.then_some(Piece::Audit)
     }
 
     /// A heartbeat without the counts that change with every step.

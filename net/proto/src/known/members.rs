@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 
 use self::roll_call::Silence;
 use crate::known::checkpoints::fit_files::FitFiles;
+use crate::message::{Piece, SideWork, Speeds};
 use crate::recent::Recent;
 use crate::{Audits, BatchRun, Config, Heartbeat, Kept, MAX_MEMBERS, NodeId, Role, ShardId, Time};
 
@@ -37,9 +38,7 @@ pub(crate) struct Member {
     pub(crate) link: Option<u64>,
     pub(crate) is_wireless: bool,
     pub(crate) batches: Vec<BatchRun>,
-    /// The epoch that it is scoring, 0 for none.
-    pub(crate) evaluating: u64,
-    pub(crate) has_long_side_work: bool,
+    pub(crate) side_work: SideWork,
     pub(crate) fit: FitFiles,
     pub(crate) kept: Kept,
     pub(crate) audits: Audits,
@@ -60,6 +59,10 @@ pub(crate) struct Member {
 }
 
 impl Member {
+    pub(crate) fn works_on(&self, piece: Piece) -> bool {
+        self.side_work.piece == Some(piece)
+    }
+
     pub(crate) fn holds_batch(&self, shard: ShardId, step: u64) -> bool {
         self.batches.iter().any(|run| run.shard == shard && (run.from..run.until).contains(&step))
     }
@@ -122,16 +125,18 @@ impl Members {
             return None;
         }
 
+        let speeds = Speeds::unpack(beat.speed);
+        let side_work = SideWork::unpack(beat.evaluating);
         let is_new = !member.heard;
         let changed = is_new
             || member.role != beat.role
             || member.leaving != beat.leaving
             || member.avoids != beat.avoids
             || member.basis != beat.basis
-            || member.speed != beat.compute_speed();
+            || member.speed != speeds.compute;
         let is_update = member.complete != beat.complete
             || member.batches != beat.batches
-            || (member.evaluating, member.has_long_side_work) != beat.side_work()
+            || member.side_work != side_work
             || member.kept.full != beat.kept.full;
 
         member.heartbeat_seq = beat.seq;
@@ -143,15 +148,15 @@ impl Members {
         member.complete = beat.complete;
         member.basis = beat.basis;
 
-        member.speed = beat.compute_speed();
-        member.link = beat.link();
-        member.is_wireless = beat.is_wireless();
+        member.speed = speeds.compute;
+        member.link = speeds.link;
+        member.is_wireless = speeds.is_wireless;
         let queue_ms = member.link.and_then(|link| QUEUED_BYTES.checked_div(link)).unwrap_or(0);
         let decayed = member.queue_ms - member.queue_ms.div_ceil(QUEUE_DECAY);
         member.queue_ms =
             queue_ms.max(decayed).min(config.silent_ms.saturating_mul(MAX_QUEUE_TIMEOUTS));
         member.batches.clone_from(&beat.batches);
-        (member.evaluating, member.has_long_side_work) = beat.side_work();
+        member.side_work = side_work;
         member.fit = FitFiles::from_heartbeat(beat);
         member.kept = beat.kept;
         member.audits = beat.audits;
@@ -177,9 +182,10 @@ impl Members {
 
     /// Frees the scorer of `epoch` without waiting for its next heartbeat.
     pub(crate) fn scored(&mut self, epoch: u64) {
-        for member in self.map.values_mut().filter(|member| member.evaluating == epoch) {
-            member.evaluating = 0;
-            member.has_long_side_work = false;
+        for member in self.map.values_mut() {
+            if member.works_on(Piece::Score(epoch)) {
+                member.side_work = SideWork::default();
+            }
         }
     }
 
@@ -280,7 +286,10 @@ mod tests {
         let timeout = |link| {
             let mut members = Members::default();
             for seq in [1, 2] {
-                let beat = Heartbeat { speed: Heartbeat::pack_speeds(1, Some(link)), ..beat(seq) };
+                let beat = Heartbeat {
+                    speed: Speeds { compute: 1, link: Some(link), is_wireless: false }.pack(),
+                    ..beat(seq)
+                };
                 members.heartbeat(A, &beat, Time(0), &Config::default());
             }
             members.next_expiry().unwrap().0

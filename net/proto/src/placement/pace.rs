@@ -74,6 +74,7 @@ pub(crate) fn paces(known: &Known) -> Vec<Pace> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::message::Speeds;
     use crate::testing::{A, SPEED, Scene, heartbeat, merged};
     use crate::{Heartbeat, RunPlan};
 
@@ -84,7 +85,10 @@ mod tests {
             scene.known.expect_branch_bytes(1 << 30);
             scene.meet(
                 A,
-                Heartbeat { speed: Heartbeat::pack_speeds(SPEED / 2, Some(20)), ..heartbeat() },
+                Heartbeat {
+                    speed: Speeds { compute: SPEED / 2, link: Some(20), is_wireless: false }.pack(),
+                    ..heartbeat()
+                },
             );
             assert_eq!(paces(&scene.known)[1].idle, Some(reason));
         }

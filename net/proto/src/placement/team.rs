@@ -258,6 +258,7 @@ impl Team {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::message::Speeds;
     use crate::testing::{Scene, heartbeat, merged};
     use crate::{Heartbeat, RunPlan};
 
@@ -269,7 +270,13 @@ mod tests {
         let mut candidates = Vec::new();
         for (&(speed, link), number) in peers.iter().zip(100..) {
             let id = NodeId([number; 32]);
-            scene.meet(id, Heartbeat { speed: Heartbeat::pack_speeds(speed, link), ..heartbeat() });
+            scene.meet(
+                id,
+                Heartbeat {
+                    speed: Speeds { compute: speed, link, is_wireless: false }.pack(),
+                    ..heartbeat()
+                },
+            );
             candidates.push(Candidate { id, speed });
         }
         let team = Team::new(&scene.known, &candidates);

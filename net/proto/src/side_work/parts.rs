@@ -5,6 +5,7 @@
 //! Rule: nobody waits for another peer. Each takes parts that nobody has claimed, and then repeats the claimed ones.
 
 use crate::known::Known;
+use crate::message::Piece;
 use crate::turn;
 use crate::{RunPlan, Score};
 
@@ -31,7 +32,7 @@ pub(super) fn next_part(known: &Known) -> Option<u64> {
     let missing = (0..SCORE_PARTS).filter(|part| !done.contains_key(part));
     let missing = missing.map(|part| last + 1 + part);
     let claimed_speed = |epoch: &u64| {
-        let claimants = known.workers().filter(|(_, worker)| worker.evaluating == *epoch);
+        let claimants = known.workers().filter(|(_, worker)| worker.works_on(Piece::Score(*epoch)));
         claimants.map(|(_, worker)| worker.speed).max()
     };
     let free: Vec<u64> = missing.clone().filter(|epoch| claimed_speed(epoch).is_none()).collect();

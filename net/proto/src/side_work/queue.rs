@@ -1,48 +1,54 @@
 //! Who takes which piece of side work.
 //!
-//! A peer's lease is the number of the piece in its heartbeats: an epoch, or [`Heartbeat::FITTING`]. It ends when that peer
+//! A peer's lease is the [`Piece`] that its heartbeats name. It ends when that peer
 //! falls silent. With each turn, one more peer takes the piece as a backup. A lease makes the turns much longer.
 
 use std::cmp::Reverse;
 
 use super::time_share;
 use crate::known::Known;
+use crate::message::Piece;
 use crate::placement::{assignment::time, team::is_training};
 use crate::turn::{Turns, place};
-use crate::{Hash, Heartbeat, NodeId, ShardId, Task};
+use crate::{Hash, NodeId, ShardId, Task};
 
 /// Another peer's lease on a score lasts at least this many times `score_ms`.
 pub(super) const LEASE_TURNS: u64 = 10;
 
 /// Pieces whose inputs exist, and whose result does not.
 #[derive(Debug, Default)]
-pub(super) struct Queue(Turns<u64>);
+pub(super) struct Queue(Turns<Piece>);
 
 impl Queue {
-    pub(super) fn set(&mut self, pieces: impl IntoIterator<Item = u64>, known: &Known) {
+    pub(super) fn set(&mut self, pieces: impl IntoIterator<Item = Piece>, known: &Known) {
         self.0.track(pieces, known.now());
     }
 
     /// The pieces without another peer's lease, or whose lease has expired.
-    pub(super) fn unleased(&self, known: &Known) -> impl Iterator<Item = u64> {
+    pub(super) fn unleased(&self, known: &Known) -> impl Iterator<Item = Piece> {
         self.0.waiting().filter(|&piece| !is_respected(piece, known) || self.turn(piece, known) > 0)
     }
 
     /// The unleased pieces that it is this peer's turn to take.
-    pub(super) fn due(&self, known: &Known) -> impl Iterator<Item = u64> {
+    pub(super) fn due(&self, known: &Known) -> impl Iterator<Item = Piece> {
         self.unleased(known).filter(|&piece| own_place(known, piece) <= self.turn(piece, known))
     }
 
-    fn turn(&self, piece: u64, known: &Known) -> u64 {
+    fn turn(&self, piece: Piece, known: &Known) -> u64 {
         let is_respected = is_respected(piece, known);
         let turn_ms = if is_respected { lease_ms(known) } else { known.config().score_ms };
         self.0.turn(piece, known.now(), turn_ms)
     }
 }
 
-/// No lease counts on the pieces that the user waits for at the end.
-fn is_respected(piece: u64, known: &Known) -> bool {
-    piece < known.plan().epochs() && is_leased(piece, known)
+/// Whether a piece has a lease that counts. None does on the pieces that the user waits for at the end.
+fn is_respected(piece: Piece, known: &Known) -> bool {
+    is_interim_score(piece, known) && is_leased(piece, known)
+}
+
+/// Whether a piece is the score of an epoch before the last.
+fn is_interim_score(piece: Piece, known: &Known) -> bool {
+    matches!(piece, Piece::Score(epoch) if epoch < known.plan().epochs())
 }
 
 /// Beside branches, a score may first wait for pauses for a round of the pipeline.
@@ -52,8 +58,8 @@ fn lease_ms(known: &Known) -> u64 {
     known.config().score_ms.saturating_mul(LEASE_TURNS).saturating_add(round_ms)
 }
 
-pub(super) fn is_leased(piece: u64, known: &Known) -> bool {
-    known.workers().any(|(_, worker)| worker.evaluating == piece)
+pub(super) fn is_leased(piece: Piece, known: &Known) -> bool {
+    known.workers().any(|(_, worker)| worker.works_on(piece))
 }
 
 /// Orders peers by when they would finish a piece.
@@ -70,12 +76,10 @@ struct Rank {
     tie_breaker: Hash,
 }
 
-fn rank(known: &Known, piece: u64, id: NodeId, speed: u64, leased: u64) -> Rank {
+fn rank(known: &Known, piece: Piece, id: NodeId, speed: u64, leased: Option<Piece>) -> Rank {
     let plan = known.plan();
-    let has_inputs = if piece == Heartbeat::FITTING {
-        known.fit_files_of(id).inputs.is_some()
-    } else {
-        let end = plan.epoch_end(piece);
+    let has_inputs = if let Piece::Score(epoch) = piece {
+        let end = plan.epoch_end(epoch);
         let trained = known
             .checkpoints()
             .at(ShardId(0), end)
@@ -83,16 +87,19 @@ fn rank(known: &Known, piece: u64, id: NodeId, speed: u64, leased: u64) -> Rank 
             .filter(|end| end.from != 0);
         known.leases().owner(Task::chapter(plan.chapter_ending(end))).or(trained.map(|end| end.by))
             == Some(id)
+    } else {
+        known.fit_files_of(id).inputs.is_some()
     };
-    let work = if piece < plan.epochs() { known.work_of(id, &known.open_chapters()) } else { 0 };
-    let is_costly = piece < plan.epochs() && plan.is_by_chapter() && known.score_parts().is_some();
+    let is_interim = is_interim_score(piece, known);
+    let work = if is_interim { known.work_of(id, &known.open_chapters()) } else { 0 };
+    let is_costly = is_interim && plan.is_by_chapter() && known.score_parts().is_some();
     Rank {
-        readiness: if leased == piece { 0 } else { 1 + u8::from(leased > 0) },
+        readiness: if leased == Some(piece) { 0 } else { 1 + u8::from(leased.is_some()) },
         delays_training: is_costly && !is_spare(known, id),
         lacks_inputs: !has_inputs,
         load: time(work, speed),
         speed: Reverse(speed),
-        tie_breaker: ShardId(piece as u16).rank_of(id),
+        tie_breaker: ShardId(piece.number() as u16).rank_of(id),
     }
 }
 
@@ -104,14 +111,14 @@ fn is_spare(known: &Known, id: NodeId) -> bool {
         && known.catch_up_ms(id) <= known.config().score_ms
 }
 
-fn other_ranks(known: &Known, piece: u64) -> impl Iterator<Item = (Rank, NodeId)> {
+fn other_ranks(known: &Known, piece: Piece) -> impl Iterator<Item = (Rank, NodeId)> {
     known
         .workers()
-        .map(move |(id, worker)| (rank(known, piece, id, worker.speed, worker.evaluating), id))
+        .map(move |(id, worker)| (rank(known, piece, id, worker.speed, worker.side_work.piece), id))
 }
 
-fn own_place(known: &Known, piece: u64) -> u64 {
-    let mine = rank(known, piece, known.me(), known.own().speed, known.other_side_work());
+fn own_place(known: &Known, piece: Piece) -> u64 {
+    let mine = rank(known, piece, known.me(), known.own().speed, known.fit_or_audit());
     place((mine, known.me()), other_ranks(known, piece))
 }
 
@@ -119,8 +126,9 @@ fn own_place(known: &Known, piece: u64) -> u64 {
 pub(crate) fn scorer_at(known: &Known, step: u64) -> Option<NodeId> {
     let epoch =
         known.plan().epochs_ending(step).find(|epoch| !known.scores().contains_key(epoch))?;
-    let mine = rank(known, epoch, known.me(), known.own().speed, known.evaluating());
-    other_ranks(known, epoch).chain([(mine, known.me())]).min().map(|(_, id)| id)
+    let piece = Piece::Score(epoch);
+    let mine = rank(known, piece, known.me(), known.own().speed, known.own_piece());
+    other_ranks(known, piece).chain([(mine, known.me())]).min().map(|(_, id)| id)
 }
 
 #[cfg(test)]
@@ -154,7 +162,7 @@ mod tests {
     /// How many come before this peer, and who comes first.
     fn order(scene: &Scene, epoch: u64) -> (u64, Option<NodeId>) {
         let end = scene.known.plan().epoch_end(epoch);
-        (own_place(&scene.known, epoch), scorer_at(&scene.known, end))
+        (own_place(&scene.known, Piece::Score(epoch)), scorer_at(&scene.known, end))
     }
 
     #[test]

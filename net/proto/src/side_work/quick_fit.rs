@@ -12,10 +12,11 @@ use crate::audit::is_drawn;
 use crate::known::Known;
 use crate::known::checkpoints::fit_files::FitFiles;
 use crate::known::own::FitView;
+use crate::message::Piece;
 use crate::outbox::Outbox;
 use crate::recent::{Backoff, Recent};
 use crate::turn::place;
-use crate::{BlobRef, Hash, Heartbeat, NodeId, Role, Time};
+use crate::{BlobRef, Hash, NodeId, Role, Time};
 
 /// A file that takes longer to fetch is copied by one peer at a time until the training is over, ms.
 const SLOW_FETCH_MS: u64 = 2_000;
@@ -98,8 +99,8 @@ impl QuickFit {
         self.source.take_if(|(file, _)| *file != self.inputs && Some(*file) != offer);
         let is_missing = self.files.result.is_none() && offer.is_none();
         // A fit may take any time, so its lease holds as long as there is something else to do.
-        let is_free = known.is_trained() || !is_leased(Heartbeat::FITTING, known);
-        self.queue.set((is_missing && is_free).then_some(Heartbeat::FITTING), known);
+        let is_free = known.is_trained() || !is_leased(Piece::Fit, known);
+        self.queue.set((is_missing && is_free).then_some(Piece::Fit), known);
 
         let is_due =
             self.is_doubted || (!known.only_listens() && self.queue.due(known).next().is_some());
@@ -220,7 +221,7 @@ impl QuickFit {
                 let config = known.config();
                 let others = (known.workers().count() as u64).max(1);
                 self.is_doubted |=
-                    is_drawn(config.audit_seed, Heartbeat::FITTING, config.audit_percent, others);
+                    is_drawn(config.audit_seed, Piece::Fit.number(), config.audit_percent, others);
             }
             FitNews::Malformed => {
                 for holder in adopting.map(|blob| self.holders(blob, known)).unwrap_or_default() {

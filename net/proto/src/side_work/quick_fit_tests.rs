@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::Config;
+use crate::Heartbeat;
 use crate::testing::{A, B, Scene, blob, by_chapter, chain, checkpoint, heartbeat};
 
 struct Peer {
@@ -65,7 +66,7 @@ impl Peer {
 #[test]
 fn a_helper_copies_the_inputs_and_fits_when_the_first_machine_dies() {
     let mut peer = Peer::new(1, 0);
-    peer.hear(A, with_inputs(), Heartbeat::FITTING);
+    peer.hear(A, with_inputs(), Piece::Fit.number());
     assert_eq!(peer.run(), with_inputs());
     peer.scene.known.depart(A);
     assert_eq!(peer.run(), made("true"));
@@ -74,7 +75,7 @@ fn a_helper_copies_the_inputs_and_fits_when_the_first_machine_dies() {
 #[test]
 fn a_lease_that_never_ends_costs_one_turn_after_the_training() {
     let mut peer = Peer::new(1, 0);
-    peer.hear(A, with_inputs(), Heartbeat::FITTING);
+    peer.hear(A, with_inputs(), Piece::Fit.number());
     peer.run();
     peer.scene.wait(3_600_000);
     peer.end_training();

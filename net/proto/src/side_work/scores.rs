@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use crate::known::Known;
 use crate::known::own::ScoringView;
+use crate::message::Piece;
 use crate::outbox::{Outbox, Signal};
 
 use super::{
@@ -80,7 +81,10 @@ impl Scorer {
         if !(is_shared && is_fresh) || known.own().complete.is_some() {
             return false;
         }
-        if known.workers().any(|(id, worker)| worker.evaluating == epoch && id < known.me()) {
+        if known
+            .workers()
+            .any(|(id, worker)| worker.works_on(Piece::Score(epoch)) && id < known.me())
+        {
             self.evaluating = None;
         }
         true
@@ -100,7 +104,7 @@ impl Scorer {
     /// Starts a part of the last score, unless an earlier epoch is due. Every peer fetches the last checkpoints.
     fn start_part(&mut self, known: &Known, out: &mut Outbox) -> bool {
         let last = known.plan().epochs();
-        let is_due = self.scorable.unleased(known).any(|epoch| epoch == last)
+        let is_due = self.scorable.unleased(known).any(|piece| piece == Piece::Score(last))
             && !self.unscored.contains(&last)
             && self.evaluating.or_else(|| self.due_epoch(known)).is_none_or(|epoch| epoch == last);
         if !is_due {
@@ -127,18 +131,18 @@ impl Scorer {
         // The last score is that of the run's result, which may be the quick model.
         && (epoch < plan.epochs() || !known.own().fit.is_missing)
         });
-        self.scorable.set(scorable, known);
+        self.scorable.set(scorable.map(Piece::Score), known);
     }
 
     /// The first epoch that it is this peer's turn to score.
     fn due_epoch(&self, known: &Known) -> Option<u64> {
-        self.scorable.due(known).find(|epoch| !self.unscored.contains(epoch))
+        self.scorable.due(known).map(Piece::number).find(|epoch| !self.unscored.contains(epoch))
     }
 
     /// The number of scorable epochs that nobody is scoring.
     fn waiting(&self, known: &Known) -> usize {
         let mine = if self.under_way.is_some() { self.evaluating } else { None };
-        self.scorable.unleased(known).filter(|epoch| mine != Some(*epoch)).count()
+        self.scorable.unleased(known).filter(|piece| mine != Some(piece.number())).count()
     }
 
     /// The scorer has answered; without samples when it could not do it.

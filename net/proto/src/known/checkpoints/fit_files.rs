@@ -3,6 +3,7 @@
 //! A heartbeat cannot get another field, so it lists them as checkpoints of a shard that no run has.
 
 use crate::known::Known;
+use crate::message::Piece;
 use crate::{BlobRef, Checkpoint, Heartbeat, NodeId};
 
 /// The largest size of the fit's inputs, and of its result.
@@ -70,9 +71,9 @@ impl Known {
     }
 
     pub(crate) fn is_fitting(&self, id: NodeId) -> bool {
-        match self.members().get(id) {
-            _ if id == self.me() => self.own().fit.is_computing,
-            member => member.is_some_and(|member| member.evaluating == Heartbeat::FITTING),
+        if id == self.me() {
+            return self.own().fit.is_computing;
         }
+        self.members().get(id).is_some_and(|member| member.works_on(Piece::Fit))
     }
 }

@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::known::own::{AuditsView, JobStatus, Phase};
+use crate::message::{Piece, SideWork};
 use crate::placement::branch_pace::in_turn;
 use crate::testing::*;
 use crate::{Config, Heartbeat, Output, Role, RunPlan};
@@ -306,9 +307,9 @@ fn a_peer_with_a_long_side_task_takes_no_branch_unless_all_have_one() {
     };
     assert_eq!(taken_beside(0, false), [], "A is faster");
     assert_eq!(taken_beside(1, false), [], "a short score fits its pauses");
-    let long_score = Heartbeat::pack_side_work(1, true);
+    let long_score = SideWork { piece: Some(Piece::Score(1)), is_long: true }.pack();
     assert_eq!(taken_beside(long_score, false), [Task::chapter(0)]);
-    assert_eq!(taken_beside(Heartbeat::AUDITING, false), [Task::chapter(0)]);
+    assert_eq!(taken_beside(Piece::Audit.number(), false), [Task::chapter(0)]);
     assert_eq!(taken_beside(long_score, true), []);
 }
 
@@ -321,6 +322,6 @@ fn a_spare_peer_replaces_a_member_with_long_side_work_if_it_keeps_up() {
         taken(&mut scene)
     };
     assert_eq!(taken_beside(0, SPEED + 1), [], "two branches keep two peers busy");
-    assert_eq!(taken_beside(Heartbeat::AUDITING, SPEED + 1), [branch(0, 1)]);
-    assert_eq!(taken_beside(Heartbeat::AUDITING, 2 * SPEED), []);
+    assert_eq!(taken_beside(Piece::Audit.number(), SPEED + 1), [branch(0, 1)]);
+    assert_eq!(taken_beside(Piece::Audit.number(), 2 * SPEED), []);
 }
