@@ -11,13 +11,13 @@ pub(crate) struct Attestation {
     pub(crate) peer: NodeId,
     pub(crate) chapter: u64,
     pub(crate) shard: ShardId,
-    /// `None` for the checkpoint at the chapter's end.
+    /// The branch; `None` for the checkpoint at the chapter's end.
     pub(crate) branch: Option<u16>,
     pub(crate) hash: Hash,
 }
 
 impl Attestation {
-    /// `None` if the entry is an ordinary change.
+    /// Reads an entry of a heartbeat's changes; `None` if it is an ordinary change.
     pub(crate) fn from_listed(entry: &Change) -> Option<Self> {
         let Change { shard, chapter, branch, blob, by, .. } = *entry;
         if shard.0 & ATTESTATION_BIT == 0 {

@@ -78,7 +78,7 @@ impl Config {
         shared.clamp(self.heartbeat_ms, self.longest_working_interval_ms())
     }
 
-    /// The interval among many peers, and that of a peer inside a branch that has no news, ms.
+    /// The heartbeat interval among many peers, and of a peer inside a branch that has no news, ms.
     pub(crate) fn longest_working_interval_ms(&self) -> u64 {
         (3 * self.heartbeat_ms / 2).min(3 * self.silent_ms / 10).max(self.heartbeat_ms)
     }

@@ -268,9 +268,9 @@ pub enum Output {
     /// Score the network made of these checkpoints (one per shard of the model, in order) on the
     /// test set.
     Evaluate {
-        /// From 1.
+        /// The epoch, from 1.
         epoch: u64,
-        /// One per shard of the model; all are in the store.
+        /// One checkpoint per shard of the model; all are in the store.
         checkpoints: Vec<Hash>,
     },
     /// Train a chapter again, all of its branches, when there is time for it.

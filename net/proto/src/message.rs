@@ -175,7 +175,7 @@ pub struct Audits {
 /// How well the assembled network does on the test set at the end of an epoch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Score {
-    /// From 1.
+    /// The epoch, from 1.
     pub epoch: u64,
     /// The number of test samples.
     pub samples: u32,
@@ -239,7 +239,7 @@ impl Heartbeat {
 pub(crate) struct Speeds {
     /// Millions of multiply-accumulates a second; 0 when unknown.
     pub(crate) compute: u64,
-    /// Bytes per ms.
+    /// The link, in bytes per ms.
     pub(crate) link: Option<u64>,
     pub(crate) is_wireless: bool,
 }

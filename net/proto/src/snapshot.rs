@@ -43,7 +43,7 @@ pub struct Snapshot {
     pub shards: Vec<ShardView>,
     /// The checkpoints of the latest step that all shards have, with their holders; empty at first.
     pub furthest: Vec<(Checkpoint, Vec<NodeId>)>,
-    /// By epoch.
+    /// The known scores, in the order of their epochs.
     pub scores: Vec<Score>,
     /// The trainer of each chapter, or branch ([`Span`]).
     pub provenance: Vec<Span>,

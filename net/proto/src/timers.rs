@@ -7,7 +7,7 @@ pub(crate) const TICK_MS: u64 = 100;
 #[derive(Debug)]
 pub(crate) struct Timers {
     next_beat: Time,
-    /// `None` while a heartbeat is due at once.
+    /// The time of the last heartbeat; `None` while one is due at once.
     last_beat: Option<Time>,
     next_tick: Time,
     beats: u64,

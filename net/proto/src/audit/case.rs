@@ -45,7 +45,7 @@ pub(super) enum Verdict {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Job {
     pub(super) request: Output,
-    /// `None` for all branches and their merge.
+    /// The only branch to recompute; `None` for all branches and their merge.
     pub(super) branch: Option<u16>,
 }
 

@@ -27,9 +27,9 @@ const TOLERANCE: u64 = 4;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Suspect {
     pub(super) shard: ShardId,
-    /// `None` if only the whole chapter can show whether it is right.
+    /// The branch of the result; `None` if only the whole chapter can show whether it is right.
     pub(super) branch: Option<u16>,
-    /// `None` if the result was passed on, and is not known here.
+    /// The hash of the result; `None` if it was passed on, and is not known here.
     hash: Option<Hash>,
     since: Time,
     /// Whether this peer is among its first witnesses, which recompute it whatever others say.
@@ -121,7 +121,7 @@ impl Suspect {
 /// The workers that train or have trained. Others cannot be verified, so nobody would believe them.
 pub(super) struct Ring {
     others: Vec<NodeId>,
-    /// `None` if this peer is not among them.
+    /// This peer; `None` if it is not on the ring.
     me: Option<NodeId>,
 }
 

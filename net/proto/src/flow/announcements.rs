@@ -16,7 +16,7 @@ use crate::{Batch, Hash, MAX_BATCHES_PER_MESSAGE, Message, NodeId, ShardId};
 #[derive(Debug, Default)]
 pub(crate) struct Announcer {
     batches: Batches,
-    /// Bounded by the shards of the layers and steps that the trainer has.
+    /// The batches to announce, bounded by the shards of the layers and steps that the trainer has.
     unannounced: Vec<Batch>,
     /// Whether the published view is stale.
     changed: bool,

@@ -29,7 +29,7 @@ struct Input {
 pub(super) struct Inputs {
     /// The shards that it reads from.
     from: Vec<ShardId>,
-    /// By step and by the position of the shard it reads from.
+    /// The announced batches, by step and by the position of their shard in `from`.
     steps: BTreeMap<u64, Vec<Option<Input>>>,
 }
 

@@ -38,7 +38,7 @@ struct Open {
     reads: Vec<Hash>,
     /// Steps done where it starts.
     from: u64,
-    /// Empty if branches are merged.
+    /// The means that it applies; empty if branches are merged.
     means: Vec<Hash>,
     credit: Credit,
     /// Whether a correction has invalidated its inputs.
@@ -197,7 +197,7 @@ impl Merger {
     }
 }
 
-/// Others take this peer's word for its merge, so they must learn of the branches that it cannot vouch for.
+/// Announces the merged branches that this peer cannot vouch for, because others take its word for the merge.
 fn announce_unverified(mut merged: Vec<Change>, known: &Known, out: &mut Outbox) {
     merged.retain(|change| known.is_on_probation(change.by));
     if known.checks_others() && !merged.is_empty() {

@@ -156,8 +156,8 @@ fn finish_step(job: &mut Job, step: u64, known: &Known, out: &mut Outbox) -> boo
     step + 1 == known.plan().steps
 }
 
-/// Only the first refused step says anything about its inputs. If a refresh fails, training has already
-/// used the bad input, so the shard restarts from a checkpoint.
+/// The trainer refused a step. Only the first refused step says anything about its inputs. If a refresh fails,
+/// training has already used the bad input, so the shard restarts from a checkpoint.
 pub(super) fn refused(
     job: &mut Job,
     step: u64,

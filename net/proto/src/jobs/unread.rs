@@ -6,7 +6,7 @@ use crate::{BlobRef, Hash, ShardId};
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Unread {
-    /// By shard and step.
+    /// The batches by shard and step.
     batches: BTreeMap<(ShardId, u64), BlobRef>,
     /// The total size of the batches. It is read after every step, and a chapter can have thousands of them.
     bytes: u64,

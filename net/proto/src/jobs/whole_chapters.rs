@@ -15,7 +15,7 @@ use crate::{BlobRef, Checkpoint, Hash, Message};
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct WholeChapter {
-    /// From 0.
+    /// The chapter, from 0.
     pub chapter: u64,
     /// The checkpoint of each shard at its start, and then the tables that are still to be read.
     pub starts: Vec<Checkpoint>,

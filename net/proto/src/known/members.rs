@@ -34,7 +34,7 @@ pub(crate) struct Member {
     pub(crate) basis: u64,
     /// Millions of multiply-accumulates a second, 0 when unknown.
     pub(crate) speed: u64,
-    /// Bytes per ms.
+    /// Its link, in bytes per ms.
     pub(crate) link: Option<u64>,
     pub(crate) is_wireless: bool,
     pub(crate) batches: Vec<BatchRun>,

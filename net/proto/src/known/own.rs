@@ -82,7 +82,7 @@ pub(crate) struct ScoringView {
 }
 
 impl ScoringView {
-    /// One epoch waits whenever its scorer's lease is still on the way.
+    /// Whether scores pile up. One epoch waits whenever its scorer's lease is still on the way.
     pub(crate) fn is_behind(&self) -> bool {
         self.waiting > 1
     }
@@ -120,9 +120,9 @@ pub(crate) struct FitView {
 /// This peer's status and the duties' views.
 #[derive(Debug, Default)]
 pub(crate) struct Own {
-    /// In millions of multiply-accumulates a second; 0 when unknown.
+    /// The speed in millions of multiply-accumulates a second; 0 when unknown.
     pub(crate) speed: u64,
-    /// Bytes per ms.
+    /// The link, in bytes per ms.
     pub(crate) link: Option<u64>,
     /// Whether it takes turns with the other wireless peers on one channel.
     pub(crate) is_wireless: bool,

@@ -68,7 +68,7 @@ pub enum Phase {
 struct Remembered {
     id: Hash,
     failures: u32,
-    /// `None` if this machine has done its part.
+    /// When to try the run again; `None` if this machine has done its part.
     retry_at: Option<Time>,
     /// When this machine left it for lack of work.
     left_at: Option<Time>,

@@ -7,7 +7,7 @@
 use crate::known::Known;
 use crate::{Role, Time};
 
-/// False corrections from ever new peers keep a finished peer no longer than this.
+/// False corrections from ever new peers keep a finished peer no longer than this, ms.
 const MAX_CHECKING_MS: u64 = 3_600_000;
 
 /// Whether a peer that is leaving, or `done` with the model, may stop now.

@@ -189,8 +189,8 @@ impl Backups {
     }
 }
 
-/// An owner trains its branches one after another, so a result of any of them shows that it keeps its pace. That does not
-/// excuse one that has leased far more than its share.
+/// The owners that have delivered a result. An owner trains its branches one after another, so any result shows that it
+/// keeps its pace. That does not excuse one that has leased far more than its share.
 fn owners_with_progress(awaited: &[Awaited], known: &Known) -> Vec<NodeId> {
     let mut owners = Vec::new();
     for branch in awaited {

@@ -59,8 +59,9 @@ impl Candidates {
     }
 }
 
-/// If the peer that fits the quick model is best off alone, the others leave the run to it: moving it back over a weak link
-/// would cost more than their head start gains. A fit takes about a tenth of the training, so a false claim ends too.
+/// Whether the run may still wait for the peer that fits the quick model. If that peer is best off alone, the others leave
+/// the run to it: moving it back over a weak link would cost more than their head start gains. A fit takes about a tenth
+/// of the training, so a false claim ends too.
 fn may_wait_for_fit(known: &Known) -> bool {
     const MAX_SHARE: u64 = 5;
     let run_ms = known.chapter_ms().map(|ms| ms.saturating_mul(known.plan().chapters()));

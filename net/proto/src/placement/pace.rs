@@ -30,7 +30,7 @@ pub struct Pace {
     pub link: Option<u64>,
     /// Whether it is on Wi-Fi.
     pub is_wireless: bool,
-    /// Set if it gets no branches.
+    /// Why it gets no branches; `None` if it gets some.
     pub idle: Option<Idle>,
 }
 

@@ -163,7 +163,7 @@ impl Scorer {
         out.broadcast(Message::Score(score));
     }
 
-    /// After a correction, the current score may be false and is repeated.
+    /// Voids the current score after a correction, because it may be false.
     pub(crate) fn roll_back(&mut self) {
         self.is_void = self.under_way.is_some();
         self.unscored.clear();

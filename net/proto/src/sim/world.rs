@@ -63,7 +63,7 @@ struct Slowdown {
 struct Queue {
     machines: VecDeque<usize>,
     useful_workers: u16,
-    /// When they next learn of the run's seats.
+    /// When the waiting machines next learn of the run's seats.
     next_look: Moment,
 }
 

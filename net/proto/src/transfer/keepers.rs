@@ -44,7 +44,7 @@ impl Keepers {
     }
 
     /// Whether this machine is to fetch the whole set now. `room` has the other machines of the run, each with the number of
-    /// pieces that it lacks, and `missing` is that of this one.
+    /// pieces that it lacks, and `missing` is the number that this one lacks.
     pub fn decide(
         &mut self,
         room: &BTreeMap<MachineKey, usize>,

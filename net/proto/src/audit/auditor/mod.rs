@@ -58,7 +58,7 @@ pub(crate) struct Auditor {
     repeaters: Recent<NodeId>,
     /// The chapters that the store held at the start.
     restored: u64,
-    /// When we last sent our corrections to each peer that lacks them.
+    /// When this peer last sent its corrections to each peer that lacks them.
     told: BTreeMap<NodeId, Time>,
     counts: Audits,
     /// Whether the user was told that others found this peer's work false.
@@ -201,7 +201,7 @@ impl Auditor {
         self.under_way = Some(job);
     }
 
-    /// Whether the current job should take only idle time. Not if an urgent audit waits behind it.
+    /// Whether the current job should take only idle time. It should not if an urgent audit waits behind it.
     pub(crate) fn yields_to_training(&self, known: &Known) -> bool {
         self.under_way.is_some()
             && self.are_all_random(known)

@@ -27,7 +27,7 @@ pub(crate) fn round_among(peers: usize) -> u64 {
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Silence {
     since: Time,
-    /// `None` if it is known by hearsay only.
+    /// When to call the member; `None` if it is known by hearsay only.
     next_call: Option<Time>,
     first_call: Option<Time>,
     has_lost_link: bool,

@@ -274,7 +274,7 @@ impl Known {
         }
     }
 
-    /// In a federated run even the loser of a race for a lease may make the winning result.
+    /// Counts a federated peer that claims a lease as active: even the loser of the race may make the winning result.
     pub(in crate::known) fn note_lease(&mut self, lease: Lease, from: NodeId) {
         if self.plan.is_private() && lease.owner == from {
             self.trust.records.entry(from).is_active = true;

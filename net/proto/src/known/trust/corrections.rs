@@ -15,7 +15,7 @@ const MAX_SEEN: usize = 1 << 14;
 
 #[derive(Debug, Default)]
 pub(crate) struct Corrections {
-    /// By chapter.
+    /// The corrections, in the order of their chapters.
     list: Vec<Taken>,
     /// The hashes of the checkpoints that were believed, by step and shard.
     seen: BTreeMap<(u64, ShardId), Hash>,

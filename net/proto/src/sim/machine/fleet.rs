@@ -12,7 +12,7 @@ use crate::sim::machine::node::{Disk, Node};
 pub(crate) struct Fleet {
     nodes: Vec<Node>,
     by_id: BTreeMap<NodeId, usize>,
-    /// By machine.
+    /// The disks, by machine.
     disks: BTreeMap<usize, Disk>,
 }
 

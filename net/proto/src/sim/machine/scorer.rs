@@ -9,7 +9,7 @@ const SLICE_US: u64 = 20_000;
 #[derive(Debug)]
 pub(crate) enum Background {
     Score(Box<Output>),
-    /// With the event that answers it.
+    /// An audit, with the event that answers it.
     Audit(Event),
 }
 

@@ -19,7 +19,7 @@ pub(crate) struct Speedometer {
     work: u64,
     us: u64,
     longest_us: u64,
-    /// In millions of multiply-accumulates a second; 0 before the first report.
+    /// The speed in millions of multiply-accumulates a second; 0 before the first report.
     reported: u64,
 }
 

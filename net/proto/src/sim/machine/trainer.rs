@@ -24,7 +24,7 @@ const HONEST_CHAPTERS: u64 = 2;
 struct Shard {
     load: u64,
     step: u64,
-    /// As it was loaded.
+    /// The state as it was loaded.
     start: Vec<u8>,
     state: Vec<u8>,
 }

@@ -10,15 +10,15 @@ use crate::{BlobRef, Hash, RunPlan, Score, ShardId};
 /// Every state, activation batch, checkpoint and score of the sequential run.
 #[derive(Debug)]
 pub(crate) struct Reference {
-    /// By shard, then by steps done.
+    /// The states by shard, then by steps done.
     states: Vec<Vec<BlobRef>>,
-    /// By shard, then by step.
+    /// The batches by shard, then by step.
     batches: Vec<Vec<BlobRef>>,
-    /// By chapter, shard, and branch or the mean of all.
+    /// The changes by chapter, shard, and branch or the mean of all.
     changes: BTreeMap<(u64, ShardId, Option<u16>), BlobRef>,
     /// The losses announced with merged checkpoints, by shard and step.
     losses: BTreeMap<(ShardId, u64), u64>,
-    /// By epoch, from 1.
+    /// The scores by epoch, from 1.
     scores: BTreeMap<u64, Score>,
     /// Shards of the model.
     model: usize,

@@ -43,7 +43,7 @@ pub(crate) struct Cables {
     latency: BTreeMap<(usize, usize), u64>,
     /// Directions in which nothing passes.
     cuts: BTreeSet<(usize, usize)>,
-    /// By machine.
+    /// How long each machine's cable is busy.
     busy: BTreeMap<usize, BusyUntil>,
     /// Bytes per ms of the machines whose cable differs from the weather's.
     rates: BTreeMap<usize, u64>,

@@ -9,7 +9,7 @@ use crate::sim::stage::Stage;
 /// Bytes and time that the network took so far.
 #[derive(Debug)]
 pub(crate) struct Traffic {
-    /// In and out, by machine.
+    /// Bytes in and out, by machine.
     bytes: Vec<u64>,
     /// The time of all machines together, microseconds.
     us: u64,
