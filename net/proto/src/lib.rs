@@ -8,8 +8,8 @@
 
 mod attestation;
 mod audit;
+mod compat;
 mod config;
-mod deprecated;
 mod event;
 #[cfg(any(test, fuzzing, feature = "sim"))]
 mod fake;
@@ -36,12 +36,13 @@ mod timers;
 pub mod transfer;
 mod turn;
 
+pub use compat::Plan;
+#[expect(deprecated, reason = "the old name stays public")]
+pub use compat::TRAINING_PARTS;
 pub use config::{
     AUDIT_ALL, Config, MAX_BATCHES_PER_MESSAGE, MAX_CHECKPOINTS_PER_SHARD, MAX_FETCH_BYTES,
     MAX_FETCHES, MAX_MEMBERS, MAX_TRAIN_IN_FLIGHT,
 };
-#[expect(deprecated, reason = "the old name stays public")]
-pub use deprecated::TRAINING_PARTS;
 pub use event::{Input, Merge, Notice, Output, Parts, Recomputed};
 #[cfg(any(test, fuzzing))]
 pub use fake::fuzz;
@@ -59,7 +60,6 @@ pub use message::{
 pub use placement::pace::{Idle, Pace};
 #[doc(hidden)]
 pub use placement::pieces::{Claim, PieceChecks, PieceLeases};
-pub use plan::uniform::Plan;
 pub use plan::{LayerPlan, MAX_SHARDS, Placement, RunPlan};
 pub use replication::speed_tests::speed_test_len;
 pub use side_work::parts::SCORE_PARTS;

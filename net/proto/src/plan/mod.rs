@@ -2,8 +2,6 @@
 //!
 //! Rule: only integers, so that peers with the same plan get the same cells.
 
-pub(crate) mod uniform;
-
 use std::ops::Range;
 
 use serde::{Deserialize, Serialize};
@@ -145,7 +143,7 @@ impl RunPlan {
         self.chapters_from(step).filter_map(|chapter| self.feedback_step(chapter))
     }
 
-    fn chapters_from(&self, step: u64) -> Range<u64> {
+    pub(crate) fn chapters_from(&self, step: u64) -> Range<u64> {
         if step < self.steps { self.chapter_of(step)..self.chapters() } else { 0..0 }
     }
 

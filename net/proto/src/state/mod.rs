@@ -24,7 +24,7 @@ use crate::replication::fetches::Fetcher;
 use crate::side_work::quick_fit::QuickFit;
 use crate::side_work::scores::Scorer;
 use crate::timers::Timers;
-use crate::{Config, Input, Message, NodeId, Output, Plan, Role, RunPlan, Snapshot, Time};
+use crate::{Config, Input, Message, NodeId, Output, Role, RunPlan, Snapshot, Time};
 
 /// One peer's view of a run, and its share in it.
 ///
@@ -61,11 +61,6 @@ pub struct State {
 }
 
 impl State {
-    /// A peer that has just started, at `now`. [`State::with_plan`] takes any run.
-    pub fn new(me: NodeId, role: Role, plan: Plan, config: Config, now: Time) -> Self {
-        Self::with_plan(me, role, plan.into(), config, now)
-    }
-
     /// A peer that has just started, at `now`.
     pub fn with_plan(me: NodeId, role: Role, plan: RunPlan, mut config: Config, now: Time) -> Self {
         if plan.refreshed {

@@ -5,7 +5,7 @@
 use crate::Message;
 
 // Encoded bytes of list entries, with numbers as large as they are in mid-run.
-const LEASE: usize = 38;
+pub(crate) const LEASE: usize = 38;
 const CHECKPOINT: usize = 80;
 const CHANGE: usize = 88;
 const BATCH: usize = 41;
@@ -16,10 +16,10 @@ const SPAN: usize = 35;
 const KEY: usize = 32;
 
 /// Bytes of a heartbeat with empty lists.
-const HEARTBEAT: usize = 29;
+pub(crate) const HEARTBEAT: usize = 29;
 
 /// Bytes around a gossiped message: its source, number, topic, key and signature.
-const GOSSIP: u64 = 250;
+pub(crate) const GOSSIP: u64 = 250;
 
 /// Bytes around a message to one peer, and of its receipt.
 const DIRECT: u64 = 70;
@@ -37,12 +37,7 @@ pub(crate) fn direct(message: &Message) -> u64 {
     DIRECT + encoded_size(message)
 }
 
-/// Bytes of an idle node's heartbeat with this many leases, per receiver.
-pub fn idle_heartbeat_bytes(leases: usize) -> u64 {
-    GOSSIP + (HEARTBEAT + leases * LEASE) as u64
-}
-
-/// The small constants are the message's tag, the lengths of its lists and its plain numbers.
+/// Bytes of a message itself. The small constants are the message's tag, the lengths of its lists and its plain numbers.
 fn encoded_size(message: &Message) -> u64 {
     let bytes = match message {
         Message::Heartbeat(beat) => {
@@ -74,12 +69,6 @@ fn encoded_size(message: &Message) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn a_lease_more_makes_a_heartbeat_longer_by_a_lease() {
-        let sizes: Vec<u64> = [0, 1, 10].map(idle_heartbeat_bytes).to_vec();
-        assert_eq!(sizes, [279, 317, 659]);
-    }
 
     #[test]
     fn gossip_has_more_around_it_than_a_message_to_one_peer() {

@@ -1,11 +1,29 @@
-//! The released form of a plan, which cannot grow.
+//! What exists only for programs that were written for earlier versions. The decisions use none of it.
 
 use std::ops::Range;
 
 use serde::{Deserialize, Serialize};
 
-use super::{LayerPlan, Placement, RunPlan};
-use crate::{Hash, ShardId};
+#[cfg(feature = "sim")]
+use crate::sim::forecast::message_size::{GOSSIP, HEARTBEAT, LEASE};
+use crate::{Config, Hash, LayerPlan, NodeId, Placement, Role, RunPlan, ShardId, State, Time};
+
+/// A ratio of training time to the time for scores and audits.
+#[deprecated(note = "side work gets idle time, and a peer steps aside for a long piece")]
+pub const TRAINING_PARTS: u64 = 8;
+
+/// Bytes of an idle node's heartbeat with this many leases, per receiver.
+#[cfg(feature = "sim")]
+pub fn idle_heartbeat_bytes(leases: usize) -> u64 {
+    GOSSIP + (HEARTBEAT + leases * LEASE) as u64
+}
+
+impl State {
+    /// A peer that has just started, at `now`. [`State::with_plan`] takes any run.
+    pub fn new(me: NodeId, role: Role, plan: Plan, config: Config, now: Time) -> Self {
+        Self::with_plan(me, role, plan.into(), config, now)
+    }
+}
 
 /// A run without short chapters and without extra lag. Its successor [`RunPlan`] describes any run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -148,6 +166,12 @@ impl Plan {
         score_part(epoch: u64) -> Option<u64>;
     }
 
+    /// The earlier name of [`Plan::can_refresh`].
+    #[deprecated(note = "use `can_refresh`")]
+    pub fn can_hand_on(&self, shard: ShardId, done: u64, step: u64) -> bool {
+        self.can_refresh(shard, done, step)
+    }
+
     /// See [`RunPlan::tables_from`].
     pub fn tables_from(&self, step: u64) -> impl Iterator<Item = u64> + '_ {
         let plan = RunPlan::from(self.clone());
@@ -157,5 +181,16 @@ impl Plan {
     /// See [`RunPlan::epochs_ending`].
     pub fn epochs_ending(&self, step: u64) -> impl Iterator<Item = u64> + '_ {
         Vec::from_iter(RunPlan::from(self.clone()).epochs_ending(step)).into_iter()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_lease_more_makes_a_heartbeat_longer_by_a_lease() {
+        let sizes: Vec<u64> = [0, 1, 10].map(idle_heartbeat_bytes).to_vec();
+        assert_eq!(sizes, [279, 317, 659]);
     }
 }
