@@ -14,6 +14,7 @@ pub const TRAINING_PARTS: u64 = 8;
 
 /// Bytes of an idle node's heartbeat with this many leases, per receiver.
 #[cfg(feature = "sim")]
+#[deprecated(note = "a forecast counts the bytes of each message")]
 pub fn idle_heartbeat_bytes(leases: usize) -> u64 {
     GOSSIP + (HEARTBEAT + leases * LEASE) as u64
 }
@@ -189,6 +190,7 @@ mod tests {
     use super::*;
 
     #[test]
+    #[expect(deprecated, reason = "it must keep its results")]
     fn a_lease_more_makes_a_heartbeat_longer_by_a_lease() {
         let sizes: Vec<u64> = [0, 1, 10].map(idle_heartbeat_bytes).to_vec();
         assert_eq!(sizes, [279, 317, 659]);

@@ -34,6 +34,7 @@ mod stage;
 mod trace;
 mod world;
 
+#[expect(deprecated, reason = "the old name stays public")]
 pub use crate::compat::idle_heartbeat_bytes;
 pub use faults::{Fault, When};
 pub use forecast::costs::Costs;
