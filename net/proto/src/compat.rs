@@ -5,7 +5,7 @@ use std::ops::Range;
 use serde::{Deserialize, Serialize};
 
 #[cfg(feature = "sim")]
-use crate::sim::forecast::message_size::{GOSSIP, HEARTBEAT, LEASE};
+use crate::sim::forecast::{GOSSIP, HEARTBEAT, LEASE};
 use crate::{Config, Hash, LayerPlan, NodeId, Placement, Role, RunPlan, ShardId, State, Time};
 
 /// A ratio of training time to the time for scores and audits.

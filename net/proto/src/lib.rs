@@ -6,7 +6,6 @@
 //!
 //! The package has no sockets, clocks, threads, entropy, files or floats, and knows nothing of training.
 
-mod attestation;
 mod audit;
 mod compat;
 mod config;
@@ -60,9 +59,8 @@ pub use message::{
 pub use placement::pace::{Idle, Pace};
 #[doc(hidden)]
 pub use placement::pieces::{Claim, PieceChecks, PieceLeases};
-pub use plan::{LayerPlan, MAX_SHARDS, Placement, RunPlan};
+pub use plan::{LayerPlan, MAX_SHARDS, Placement, RunPlan, SCORE_PARTS};
 pub use replication::speed_tests::speed_test_len;
-pub use side_work::parts::SCORE_PARTS;
 #[doc(hidden)]
 pub use side_work::quick_fit::{FitCommand, FitNews};
 pub use snapshot::{PeerView, ShardView, Snapshot};

@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use crate::attestation::Attestation;
+use crate::message::Attestation;
 use crate::{
     Batch, Change, Checkpoint, Correction, Hash, Lease, Message, NodeId, Notice, Output, Score,
     ShardId,

@@ -5,18 +5,14 @@
 
 use std::collections::BTreeMap;
 
-use super::{
-    own_work::OwnWork,
-    receipts::{Receipt, Receipts},
-    starts::Starts,
-    witnesses::Suspect,
-};
-use crate::{
-    BlobRef, Checkpoint, Correction, Hash, NodeId, Notice, Output, Recomputed, Time,
-    attestation::Attestation,
-    known::Known,
-    outbox::{Outbox, Signal},
-};
+use super::own_work::OwnWork;
+use super::receipts::{Receipt, Receipts};
+use super::starts::Starts;
+use super::witnesses::Suspect;
+use crate::known::Known;
+use crate::message::Attestation;
+use crate::outbox::{Outbox, Signal};
+use crate::{BlobRef, Checkpoint, Correction, Hash, NodeId, Notice, Output, Recomputed, Time};
 
 /// A suspect's chapter is recomputed after this long without news, finished or not, ms.
 const STALLED_MS: u64 = 10_000;

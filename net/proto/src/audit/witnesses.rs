@@ -8,8 +8,8 @@
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
-use crate::attestation::Attestation;
 use crate::known::Known;
+use crate::message::Attestation;
 use crate::turn::place;
 use crate::{Hash, NodeId, ShardId, Time};
 

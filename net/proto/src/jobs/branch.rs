@@ -6,9 +6,8 @@
 
 use std::ops::Range;
 
-use super::job::{Job, LoadPoint, Work};
+use super::job::{Job, LoadPoint, Unread, Work};
 use super::trainer::InTrainer;
-use super::unread::Unread;
 use crate::known::Known;
 use crate::known::own::{JobStatus, Phase};
 use crate::outbox::{Outbox, Signal};

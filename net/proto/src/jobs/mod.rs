@@ -8,7 +8,6 @@ mod job;
 mod merges;
 mod shard;
 mod trainer;
-mod unread;
 pub(crate) mod whole_chapters;
 
 #[cfg(test)]

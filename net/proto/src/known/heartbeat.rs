@@ -6,7 +6,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::Known;
-use super::members::roll_call::Calls;
+use super::members::Calls;
 use crate::message::{Piece, SideWork, Speeds};
 use crate::outbox::Outbox;
 use crate::{BatchRun, Checkpoint, Heartbeat, Kept, MAX_LIST, NodeId, Time};

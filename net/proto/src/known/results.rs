@@ -8,9 +8,11 @@ use super::Known;
 use super::checkpoints::Learned;
 use super::provenance::MAX_CELLS;
 use crate::outbox::{Outbox, Signal};
-use crate::side_work::parts::{SCORE_PARTS, total};
-use crate::{Checkpoint, Correction, Hash, MAX_CHECKPOINTS_PER_SHARD, MAX_SHARDS, NodeId, Notice};
-use crate::{Output, Score, ShardId};
+use crate::side_work::scores::total;
+use crate::{
+    Checkpoint, Correction, Hash, MAX_CHECKPOINTS_PER_SHARD, MAX_SHARDS, NodeId, Notice, Output,
+    SCORE_PARTS, Score, ShardId,
+};
 
 /// Needed tables of other peers to remember: one per layer, plus some in progress.
 const MAX_TABLES: usize = 2 * MAX_SHARDS;

@@ -5,10 +5,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::fetch_pace::Pacing;
-use super::link_meter::{LinkMeter, MIN_BYTES};
-use super::replicas::{Shortages, bridges, copy_duties, rescues};
-use super::speed_tests::{SpeedTests, speed_test_len};
-use super::step_copies::StepCopies;
+use super::replicas::{Shortages, StepCopies, bridges, copy_duties, rescues};
+use super::speed_tests::{LinkMeter, MIN_BYTES, SpeedTests, speed_test_len};
 use crate::known::Known;
 use crate::known::own::{Phase, ScoringView};
 use crate::outbox::{Outbox, Signal};

@@ -3,7 +3,5 @@
 pub(crate) mod checkpoint_eviction;
 pub(crate) mod fetch_pace;
 pub(crate) mod fetches;
-mod link_meter;
 pub(crate) mod replicas;
 pub(crate) mod speed_tests;
-mod step_copies;

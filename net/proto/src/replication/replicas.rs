@@ -8,9 +8,10 @@ use std::collections::BTreeSet;
 use super::checkpoint_eviction::is_backlog;
 use crate::known::Known;
 use crate::known::checkpoints::Entry;
+use crate::placement::team::{is_in_team, is_training};
 use crate::side_work::queue::scorer_at;
 use crate::turn::{Turns, place};
-use crate::{BlobRef, NodeId, Role, ShardId};
+use crate::{BlobRef, NodeId, Role, ShardId, Time};
 
 /// The patience for replicas, ms: at least, and beyond the time by which pacing can delay them.
 const MIN_TURN_MS: u64 = 15_000;
@@ -18,6 +19,12 @@ const MARGIN_MS: u64 = 3_000;
 
 /// Peers that fetch the finished branches of a leaving peer.
 const RESCUERS: u64 = 2;
+
+/// A peer falls behind if this many chapters pass while it fetches the model, or between two heartbeats.
+const CHAPTERS: u64 = 4;
+
+/// Heartbeats until the holders have heard of a copy, and have said which step they keep next.
+const REST_HEARTBEATS: u64 = 3;
 
 /// The shards that lack replicas, each with the last step that had enough.
 #[derive(Debug, Default)]
@@ -181,6 +188,47 @@ fn at_open_chapters(known: &Known) -> impl Iterator<Item = &Entry> {
     })
 }
 
+/// Replicas for a peer that takes no work, and cannot follow every chapter: its link is weak, or chapters are very short.
+#[derive(Debug, Default)]
+pub(super) struct StepCopies {
+    step: Option<u64>,
+    rests_until: Time,
+}
+
+impl StepCopies {
+    /// The checkpoints to fetch now; `None` if this peer follows every chapter.
+    pub(super) fn due(&mut self, known: &Known, chapter_ms: u64) -> Option<Vec<(ShardId, u64)>> {
+        if !falls_behind(known, chapter_ms) {
+            self.step = None;
+            return None;
+        }
+        if self.step.take().is_some_and(|step| first_lacking(known, step).is_none()) {
+            self.rests_until = known.now().after(REST_HEARTBEATS * known.heartbeat_interval_ms());
+        }
+        if known.now() >= self.rests_until && known.step_copiers().contains(&known.me()) {
+            self.step = known.next_whole_step(known.me());
+        }
+        Some(self.step.and_then(|step| first_lacking(known, step)).into_iter().collect())
+    }
+}
+
+/// The first cell of a whole step that this peer does not hold.
+fn first_lacking(known: &Known, step: u64) -> Option<(ShardId, u64)> {
+    known.whole_step(step).find(|&(shard, at)| !known.holds(shard, at))
+}
+
+fn falls_behind(known: &Known, chapter_ms: u64) -> bool {
+    let plan = known.plan();
+    plan.is_by_chapter()
+        && !plan.is_private()
+        && known.own().jobs().next().is_none()
+        && !known.open_chapters().is_empty()
+        && chapter_ms < known.catch_up_ms(known.me()).max(known.heartbeat_interval_ms()) / CHAPTERS
+        // When nobody trains, the latest step stays, and is the one to have.
+        && known.workers().any(|(id, _)| is_training(known, id))
+        && !is_in_team(known)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -189,7 +237,7 @@ mod tests {
         A, B, C, ME, Scene, branch_lease, by_chapter, chain, chapter_lease, checkpoint, heartbeat,
         merged, with_feedback,
     };
-    use crate::{Config, Heartbeat, RunPlan, Time};
+    use crate::{Config, Heartbeat, RunPlan};
 
     /// The knowledge of one of four workers: A holds a checkpoint of each of many shards.
     fn one_of_four(me: NodeId, config: Config) -> Known {

@@ -4,8 +4,97 @@
 //! branch until that is done, because every merge would wait for a branch at half speed. Only a peer that cannot step
 //! aside takes turns. The fit comes first, and its peer takes no branch meanwhile.
 
-pub(crate) mod parts;
 pub(crate) mod queue;
 pub(crate) mod quick_fit;
 pub(crate) mod scores;
-pub(crate) mod time_share;
+
+use crate::Task;
+use crate::known::Known;
+
+/// The rounds of the pipeline for which a piece is left to the pauses of the training. The user waits for a score. An audit
+/// can wait longer, and pauses cost nothing.
+pub(crate) const SCORE_ROUNDS: u64 = 1;
+pub(crate) const AUDIT_ROUNDS: u64 = 6;
+
+/// How much time a running score or random audit gets beside the training.
+///
+/// Rule: a long piece waits only for the branches that its peer already has. So no other peer can starve it.
+#[derive(Debug, Default)]
+pub(crate) struct TimeShare {
+    /// The last chapter in which the piece counts as short.
+    deadline: u64,
+    is_long: bool,
+    /// The latest task that this peer had before the piece proved long.
+    latest_task: Option<Task>,
+}
+
+impl TimeShare {
+    pub(crate) fn begin(rounds: u64, known: &Known) -> Self {
+        let deadline = known.open_chapters().start + rounds * round_chapters(known);
+        Self { deadline, is_long: false, latest_task: None }
+    }
+
+    /// Notes whether the piece has proved long. A backlog shows at once that the pauses are too short.
+    pub(crate) fn update(&mut self, has_backlog: bool, known: &Known) {
+        if !self.is_long {
+            self.is_long = has_backlog || known.open_chapters().start > self.deadline;
+            self.latest_task = latest_task(known);
+        }
+    }
+
+    /// Whether the piece needs more than the pauses of the training, so that its peer should take no new branch.
+    pub(crate) fn is_long(&self) -> bool {
+        self.is_long
+    }
+
+    /// Whether the piece takes turns with the training, because its peer trains on. A lone peer has no pauses at all.
+    pub(crate) fn takes_turns(&self, known: &Known) -> bool {
+        let trains_on = !known.plan().is_by_chapter() || latest_task(known) > self.latest_task;
+        known.workers().next().is_none() || (self.is_long && trains_on)
+    }
+}
+
+/// The chapters in one round of the pipeline.
+fn round_chapters(known: &Known) -> u64 {
+    if known.plan().is_by_chapter() { known.plan().shard_count() as u64 } else { 0 }
+}
+
+/// This peer's highest task. Backups have no lease, and whole chapters no job, so both count.
+fn latest_task(known: &Known) -> Option<Task> {
+    let leased = known.leases().of(known.me()).map(|lease| lease.task);
+    leased.chain(known.own().jobs().map(|job| job.task)).max()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing::{A, ME, Scene, by_chapter, chain, chapter_lease};
+
+    fn long_share(scene: &mut Scene) -> TimeShare {
+        scene.meet_all(&[A]);
+        let mut share = TimeShare::begin(SCORE_ROUNDS, &scene.known);
+        share.update(false, &scene.known);
+        assert!(!share.is_long() && !share.takes_turns(&scene.known));
+        share.update(true, &scene.known);
+        assert!(share.is_long());
+        share
+    }
+
+    #[test]
+    fn a_long_piece_takes_turns_only_with_a_new_branch() {
+        let plan = by_chapter(chain(2, 100, 10));
+        let mut scene = Scene::new(plan.clone());
+        scene.lease(&[chapter_lease(&plan, 0, 1, ME)]);
+        let mut share = long_share(&mut scene);
+        assert!(!share.takes_turns(&scene.known));
+        scene.lease(&[chapter_lease(&plan, 1, 1, ME)]);
+        share.update(false, &scene.known);
+        assert!(share.takes_turns(&scene.known));
+    }
+
+    #[test]
+    fn the_owner_of_a_shard_cannot_step_aside() {
+        let mut scene = Scene::new(chain(2, 100, 10));
+        assert!(long_share(&mut scene).takes_turns(&scene.known));
+    }
+}

@@ -5,10 +5,11 @@
 
 use std::cmp::Reverse;
 
-use super::time_share;
+use super::round_chapters;
 use crate::known::Known;
 use crate::message::Piece;
-use crate::placement::{assignment::time, team::is_training};
+use crate::placement::assignment::time;
+use crate::placement::team::is_training;
 use crate::turn::{Turns, place};
 use crate::{Hash, NodeId, ShardId, Task};
 
@@ -53,8 +54,7 @@ fn is_interim_score(piece: Piece, known: &Known) -> bool {
 
 /// Beside branches, a score may first wait for pauses for a round of the pipeline.
 fn lease_ms(known: &Known) -> u64 {
-    let round_ms =
-        known.chapter_ms().unwrap_or(0).saturating_mul(time_share::round_chapters(known));
+    let round_ms = known.chapter_ms().unwrap_or(0).saturating_mul(round_chapters(known));
     known.config().score_ms.saturating_mul(LEASE_TURNS).saturating_add(round_ms)
 }
 

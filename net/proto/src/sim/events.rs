@@ -1,12 +1,12 @@
-//! The event queue.
+//! The simulation's clock and its event queue.
 //!
 //! Rule: only the time and the order of insertion decide the order, so that runs are reproducible.
 
 use std::collections::BTreeMap;
+use std::fmt;
 use std::rc::Rc;
 
-use crate::sim::clock::Moment;
-use crate::{Hash, Input, Message};
+use crate::{Hash, Input, Message, Time};
 
 /// One thing that will happen to a node, or to the world. Nodes are given by their numbers.
 #[derive(Debug)]
@@ -93,6 +93,48 @@ impl Events {
         }
         self.now = due;
         Some(first.remove())
+    }
+}
+
+/// A moment, in microseconds since the simulation began.
+///
+/// It is finer than any node's clock, which counts milliseconds: a step may take less than one, and a thousand steps
+/// must not be rounded a thousand times.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Moment(pub(crate) u64);
+
+impl Moment {
+    pub(crate) const fn from_ms(ms: u64) -> Self {
+        Self(ms.saturating_mul(1_000))
+    }
+
+    /// This moment plus `ms` milliseconds.
+    pub(crate) const fn after(self, ms: u64) -> Self {
+        self.after_us(ms.saturating_mul(1_000))
+    }
+
+    pub(crate) const fn after_us(self, us: u64) -> Self {
+        Self(self.0.saturating_add(us))
+    }
+
+    /// Microseconds from `earlier` to this moment; zero when `earlier` is later.
+    pub(crate) const fn us_since(self, earlier: Self) -> u64 {
+        self.0.saturating_sub(earlier.0)
+    }
+
+    /// Whole milliseconds since the simulation began.
+    pub(crate) const fn ms(self) -> u64 {
+        self.0 / 1_000
+    }
+
+    pub(crate) const fn time(self) -> Time {
+        Time(self.ms())
+    }
+}
+
+impl fmt::Display for Moment {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{:>7}.{:03}", self.ms(), self.0 % 1_000)
     }
 }
 

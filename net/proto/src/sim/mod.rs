@@ -10,7 +10,7 @@
 //!
 //! The map:
 //!
-//! - `scenario`, `draws` and `faults`: a run as data; `schedule` and `events`: what is yet to happen.
+//! - `scenario` and `faults`: a run as data; `events`: what is yet to happen.
 //! - `machine`: nodes and their trainers; `network`: everything between them; `mathematics`: what
 //!   they compute.
 //! - `stage`: what all parts share; `world` drives them.
@@ -18,8 +18,6 @@
 //! - `forecast`: costs, for a run that is predicted and not checked.
 
 mod checks;
-mod clock;
-mod draws;
 mod events;
 mod faults;
 pub(crate) mod forecast;
@@ -29,7 +27,6 @@ mod network;
 mod report;
 mod rng;
 mod scenario;
-mod schedule;
 mod stage;
 mod trace;
 mod world;
@@ -37,13 +34,13 @@ mod world;
 #[expect(deprecated, reason = "the old name stays public")]
 pub use crate::compat::idle_heartbeat_bytes;
 pub use faults::{Fault, When};
-pub use forecast::costs::Costs;
-pub use forecast::outcome::{Forecast, Part};
+pub use forecast::Costs;
+pub use forecast::{Forecast, Part};
 pub use mathematics::Mathematics;
-pub use mathematics::digest::model_hash;
 pub use mathematics::fake_training::FakeTraining;
+pub use mathematics::model_hash;
 pub use mathematics::shapes::Shapes;
-pub use network::weather::Weather;
+pub use network::cables::Weather;
 pub use report::{Failure, Report, Trained};
 pub use rng::Rng;
 pub use scenario::{Machine, Scenario, Sent, Tap};

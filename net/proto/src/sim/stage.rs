@@ -4,9 +4,8 @@ use std::collections::BTreeSet;
 use std::fmt;
 
 use crate::sim::checks::facts::Facts;
-use crate::sim::clock::Moment;
-use crate::sim::events::{Event, Events};
-use crate::sim::machine::fleet::Fleet;
+use crate::sim::events::{Event, Events, Moment};
+use crate::sim::machine::node::Fleet;
 use crate::sim::rng::Rng;
 use crate::sim::scenario::Scenario;
 use crate::sim::trace::Trace;

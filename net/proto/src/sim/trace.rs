@@ -6,7 +6,7 @@
 use std::collections::VecDeque;
 use std::fmt;
 
-use crate::sim::clock::Moment;
+use crate::sim::events::Moment;
 use crate::{Hash, NodeId};
 
 #[derive(Debug, Default)]

@@ -7,20 +7,17 @@
 use std::collections::VecDeque;
 
 use crate::seats::{SPARE_WORKERS, Seats};
-use crate::sim::checks::{final_checks, findings};
-use crate::sim::clock::Moment;
-use crate::sim::events::Event;
-use crate::sim::faults::Fault;
-use crate::sim::forecast::outcome::Forecast;
-use crate::sim::forecast::progress::Progress;
+use crate::sim::checks::final_checks;
+use crate::sim::events::{Event, Moment};
+use crate::sim::faults::{Fault, Schedule};
+use crate::sim::forecast::{Forecast, Progress};
 use crate::sim::machine::node::Node;
 use crate::sim::machine::shell::Shells;
 use crate::sim::machine::training;
-use crate::sim::mathematics::digest::model_hash;
+use crate::sim::mathematics::model_hash;
 use crate::sim::network::cables::Cause;
 use crate::sim::report::{Failure, Report};
 use crate::sim::scenario::Scenario;
-use crate::sim::schedule::Schedule;
 use crate::{Input, RunPlan};
 
 /// The time within which all faults must have happened, ms.
@@ -161,7 +158,7 @@ impl World {
         let made = stage.facts.made.as_ref();
         Report {
             model: model_hash(&final_checks::model(stage).unwrap_or_default()),
-            ledger: made.map_or_else(Vec::new, |_| findings::ledger(stage)),
+            ledger: made.map_or_else(Vec::new, |_| final_checks::ledger(stage)),
             rivals: made.map_or(0, |made| made.rivals),
             done_ms,
             events: stage.events.planned(),
@@ -169,12 +166,12 @@ impl World {
             shards: plan.shard_count() as u64,
             steps,
             epochs: plan.epochs(),
-            scored: findings::scored(stage),
-            checked: findings::audits(stage).map(|audits| audits.checked).sum(),
-            unchecked: findings::audits(stage).map(|audits| audits.unchecked).sum(),
+            scored: final_checks::scored(stage),
+            checked: final_checks::audits(stage).map(|audits| audits.checked).sum(),
+            unchecked: final_checks::audits(stage).map(|audits| audits.unchecked).sum(),
             messages: shells.transport.messages(),
             blobs: shells.transport.blobs(),
-            terms: findings::terms(stage),
+            terms: final_checks::terms(stage),
             trace: stage.trace.hash(),
         }
     }
@@ -205,7 +202,7 @@ impl World {
     /// Describes a stuck run, with the state of all nodes.
     fn unfinished(&self, rule: &str) -> String {
         let done = self.shells.training.steps();
-        format!("{rule}; {}", findings::situation(&self.shells.stage, done, self.steps))
+        format!("{rule}; {}", final_checks::situation(&self.shells.stage, done, self.steps))
     }
 
     /// Runs both phases, and checks that all stays as it is; returns the time at which all was done, ms.

@@ -1,13 +1,13 @@
 //! When this peer's heartbeats go out, and to whom.
 //!
 //! In a large room, news goes to all with the next beat. The pauses between further heartbeats then double, as in
-//! Trickle (RFC 6206), and the beats between them are signs of life to the [watchers](crate::known::members::roll_call).
+//! Trickle (RFC 6206), and the beats between them are signs of life to the [watchers](crate::known::members).
 
 use std::collections::BTreeSet;
 
 use super::State;
 use crate::known::Known;
-use crate::known::members::roll_call::round_among;
+use crate::known::members::round_among;
 use crate::{Heartbeat, Message, NodeId, Output, ShardId, Time};
 
 #[derive(Debug, Default)]

@@ -2,11 +2,11 @@
 //!
 //! Rule: a scene uses only the entry points of a real run, so that it cannot reach impossible states.
 
-use crate::attestation::Attestation;
 use crate::audit::parents_digest;
 use crate::fake::shell::done;
 use crate::known::Known;
 use crate::known::own::{BatchesView, JobStatus, JobsView, Phase};
+use crate::message::Attestation;
 use crate::outbox::{Outbox, Signal};
 use crate::{
     BatchRun, BlobRef, Change, Checkpoint, Config, Hash, Heartbeat, Input, Lease, NodeId, Notice,

@@ -4,7 +4,6 @@
 //! federated run can have two, and [`Checkpoints::unseats`] orders them.
 
 pub(crate) mod fit_files;
-mod whole_steps;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 

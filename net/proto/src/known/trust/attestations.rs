@@ -5,8 +5,8 @@
 
 use std::collections::{BTreeSet, VecDeque};
 
-use crate::attestation::Attestation;
 use crate::known::Known;
+use crate::message::Attestation;
 use crate::recent::Recent;
 use crate::{Change, NodeId};
 

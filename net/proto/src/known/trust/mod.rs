@@ -5,7 +5,6 @@
 
 mod acceptance;
 mod attestations;
-mod audit_policy;
 pub(crate) mod corrections;
 pub(super) mod delivery;
 pub(super) mod stalls;

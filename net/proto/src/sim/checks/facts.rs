@@ -1,14 +1,13 @@
 //! The ground truth of a simulated run.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
-use crate::attestation::Attestation;
-use crate::sim::mathematics::private::Made;
+use crate::message::Attestation;
 use crate::sim::mathematics::reference::Reference;
 use crate::sim::scenario::Scenario;
 use crate::{
-    Change, Checkpoint, Config, Hash, MAX_CHECKPOINTS_PER_SHARD, MAX_FETCHES, NodeId, Parts,
+    Change, Checkpoint, Config, Hash, Input, MAX_CHECKPOINTS_PER_SHARD, MAX_FETCHES, NodeId, Parts,
     RunPlan, Score, ShardId,
 };
 
@@ -191,4 +190,30 @@ fn max_blobs(plan: &RunPlan, config: &Config) -> usize {
 /// Checks that a rule holds; the error is the rule in words.
 pub(crate) fn ensure(holds: bool, rule: impl FnOnce() -> String) -> Result<(), String> {
     if holds { Ok(()) } else { Err(rule()) }
+}
+
+/// The record of a federated run: batches, which must stay on their machine, and rival checkpoints.
+#[derive(Debug, Default)]
+pub(crate) struct Made {
+    batches: BTreeSet<Hash>,
+    checkpoints: BTreeMap<(ShardId, u64), Hash>,
+    /// Checkpoints that differ from the first one of their cell.
+    pub(crate) rivals: u64,
+}
+
+impl Made {
+    pub(crate) fn note(&mut self, answer: &Input) {
+        if let Input::Refreshed { batch, .. } = answer {
+            self.batches.insert(batch.hash);
+        } else if let &Input::Trained { shard, step, batch, checkpoint, .. } = answer {
+            self.batches.extend(batch.map(|blob| blob.hash));
+            let Some((blob, _)) = checkpoint else { return };
+            let first = *self.checkpoints.entry((shard, step)).or_insert(blob.hash);
+            self.rivals += u64::from(first != blob.hash);
+        }
+    }
+
+    pub(crate) fn is_batch(&self, hash: &Hash) -> bool {
+        self.batches.contains(hash)
+    }
 }

@@ -1,13 +1,14 @@
-//! Checks every input and output of one node against the sequential run and its earlier requests.
+//! Checks every input and output of one node against the sequential run, its store and its earlier requests.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::sim::checks::claims::{self, stored};
+use crate::known::CONFLICT;
+use crate::message::Attestation;
 use crate::sim::checks::facts::{Facts, ensure};
 use crate::sim::machine::store::Store;
 use crate::{
-    Hash, Input, MAX_FETCHES, MAX_TRAIN_IN_FLIGHT, NodeId, Notice, Output, Role, ShardId, Snapshot,
-    Term,
+    Change, Checkpoint, Hash, Heartbeat, Input, MAX_FETCHES, MAX_TRAIN_IN_FLIGHT, Message, NodeId,
+    Notice, Output, Role, ShardId, Snapshot, Term,
 };
 
 #[derive(Debug)]
@@ -111,10 +112,10 @@ impl Watch {
         output: &Output,
     ) -> Result<(), String> {
         match output {
-            Output::Broadcast(message) => claims::message(facts, store, message),
+            Output::Broadcast(message) => check_message(facts, store, message),
             Output::Send { to, message } => {
                 ensure(*to != self.me, || "it talks to itself".to_owned())?;
-                claims::message(facts, store, message)
+                check_message(facts, store, message)
             }
             Output::Load { .. } => self.load(facts, store, output),
             Output::Train { .. } => self.train(facts, store, output),
@@ -147,7 +148,7 @@ impl Watch {
             Output::Evaluate { epoch, checkpoints } => {
                 ensure(!self.evaluating, || "it scores twice at once".to_owned())?;
                 self.evaluating = true;
-                claims::evaluate(facts, store, *epoch, checkpoints)
+                check_scoring(facts, store, *epoch, checkpoints)
             }
             Output::Audit { starts, .. } | Output::Probe { starts, .. } => {
                 ensure(!facts.plan.is_private(), || "it audits private data".to_owned())?;
@@ -158,7 +159,7 @@ impl Watch {
                     self.fetching.retain(|_, from| from != peer);
                 }
                 // A cheating machine's beliefs do not matter.
-                if facts.cheats(self.me) { Ok(()) } else { claims::notify(facts, notice) }
+                if facts.cheats(self.me) { Ok(()) } else { check_notice(facts, notice) }
             }
         }
     }
@@ -282,5 +283,122 @@ fn reads(
             let is_due = plan.table_of(shard, step).is_some();
             ensure(is_due == feedback.is_some(), || format!("shard {shard} step {step}: no table"))
         }
+    }
+}
+
+/// Checks that a message says nothing false, and claims to hold only what is held.
+fn check_message(facts: &Facts, store: &Store, message: &Message) -> Result<(), String> {
+    ensure(message.is_bounded(), || "a list is too long".to_owned())?;
+    let streams = matches!(message, Message::Request { .. } | Message::Announce(_));
+    ensure(!streams || !facts.plan.is_by_chapter(), || {
+        "activation batches are offered where they stay with their maker".to_owned()
+    })?;
+    match message {
+        Message::Heartbeat(beat) => check_heartbeat(facts, store, beat),
+        Message::Checkpoints(list) => {
+            list.iter().try_for_each(|checkpoint| check_checkpoint(facts, store, checkpoint))
+        }
+        Message::Changes(list) => {
+            list.iter().try_for_each(|change| check_change(facts, store, change))
+        }
+        Message::Merged { checkpoint, mean } => {
+            check_change(facts, store, mean)?;
+            check_checkpoint(facts, store, checkpoint)
+        }
+        Message::Score(score) => facts.score(score),
+        Message::Announce(batches) => batches.iter().try_for_each(|batch| {
+            facts.batch(batch.shard, batch.step, batch.blob.hash)?;
+            stored(store, &batch.blob.hash)
+        }),
+        Message::Request { from, until, .. } => {
+            ensure(from <= until && *until <= facts.plan.steps, || {
+                format!("a request from {from} until {until}")
+            })
+        }
+        Message::Provenance(spans) => spans.iter().try_for_each(|span| {
+            let end = facts.plan.chapters() * facts.plan.recorded_parts();
+            ensure(span.first <= span.last && span.last < end, || format!("{span:?}"))
+        }),
+        // The starts must be held, so that others can verify it. If the disk has lost one, they may still have it.
+        Message::Corrected(correction) => {
+            correction.starts.iter().try_for_each(|start| store.read(&[start.blob.hash]).map(drop))
+        }
+        Message::Leases(_) | Message::Goodbye => Ok(()),
+    }
+}
+
+fn stored(store: &Store, hash: &Hash) -> Result<(), String> {
+    ensure(store.contains(hash), || format!("{hash:?} is not in the store"))
+}
+
+fn check_checkpoint(facts: &Facts, store: &Store, checkpoint: &Checkpoint) -> Result<(), String> {
+    facts.checkpoint(checkpoint)?;
+    stored(store, &checkpoint.blob.hash)
+}
+
+fn check_change(facts: &Facts, store: &Store, change: &Change) -> Result<(), String> {
+    facts.change(change)?;
+    stored(store, &change.blob.hash)
+}
+
+fn check_heartbeat(facts: &Facts, store: &Store, heartbeat: &Heartbeat) -> Result<(), String> {
+    heartbeat.held.iter().try_for_each(|checkpoint| check_checkpoint(facts, store, checkpoint))?;
+    for change in &heartbeat.changes {
+        match Attestation::from_listed(change) {
+            Some(attestation) => facts.attestation(&attestation)?,
+            None => check_change(facts, store, change)?,
+        }
+    }
+    heartbeat.scores.iter().try_for_each(|score| facts.score(score))?;
+    for (shard, step) in &heartbeat.progress {
+        ensure(*step <= facts.plan.steps, || format!("shard {shard} has done {step} steps"))?;
+    }
+    heartbeat.batches.iter().try_for_each(|kept| {
+        let Some(run) = &facts.reference else { return Err(format!("{kept:?} is offered")) };
+        (kept.from..kept.until).try_for_each(|step| {
+            let batch = run.batch(kept.shard, step);
+            let batch = batch.ok_or_else(|| format!("{kept:?} is beyond the end"))?;
+            stored(store, &batch.hash)
+        })
+    })
+}
+
+/// Checks that an epoch is scored with the right checkpoints.
+fn check_scoring(facts: &Facts, store: &Store, epoch: u64, found: &[Hash]) -> Result<(), String> {
+    let step = facts.plan.epoch_end(epoch);
+    let shards = facts.plan.model_shards();
+    let fits = facts.plan.model_shards().count() == found.len();
+    ensure(fits, || format!("epoch {epoch} is scored with {} checkpoints", found.len()))?;
+    shards.zip(found).try_for_each(|(shard, hash)| facts.state(shard, step, *hash))?;
+    found.iter().try_for_each(|hash| stored(store, hash))
+}
+
+/// Checks that the user is told nothing false.
+fn check_notice(facts: &Facts, notice: &Notice) -> Result<(), String> {
+    match notice {
+        Notice::Complete(list) => {
+            let found: Vec<Hash> = list.iter().map(|checkpoint| checkpoint.blob.hash).collect();
+            let forged = found.iter().any(|hash| facts.junk.contains(hash));
+            ensure(forged || facts.is(&found, |run| Some(run.finals())), || {
+                "complete with another model than the sequential run".to_owned()
+            })
+        }
+        Notice::Chapter(checkpoint) => facts.checkpoint(checkpoint),
+        Notice::Score(score) => facts.score(score),
+        Notice::Blame { peer, reason } => {
+            // Until it is tried, a forged checkpoint looks as good as the right one.
+            let is_odd = *reason == CONFLICT && facts.has_false();
+            let is_fair = facts.liars.contains(peer) || is_odd;
+            ensure(is_fair, || format!("honest {peer} is blamed: {reason}"))
+        }
+        Notice::Corrected { chapter, against } => {
+            let is_fair = against.is_none_or(|peer| facts.liars.contains(&peer));
+            ensure(is_fair, || format!("honest {against:?} is blamed for chapter {chapter}"))
+        }
+        Notice::PeerJoined { .. }
+        | Notice::PeerLeft { .. }
+        | Notice::Owner(_)
+        | Notice::Uncorrected { .. }
+        | Notice::Accused { .. } => Ok(()),
     }
 }

@@ -5,15 +5,14 @@
 use std::collections::BTreeSet;
 use std::rc::Rc;
 
-use super::scorer::Background;
-use crate::SCORE_PARTS;
 use crate::fake::shell::{reads_of, undone};
 use crate::sim::events::Event;
 use crate::sim::machine::node::Node;
-use crate::sim::mathematics::digest;
+use crate::sim::machine::scorer::Background;
+use crate::sim::mathematics;
 use crate::sim::mathematics::reference::recompute_chapter;
 use crate::sim::stage::Stage;
-use crate::{Hash, Input, Output, Recomputed, ShardId};
+use crate::{Hash, Input, Output, Recomputed, SCORE_PARTS, ShardId};
 
 /// A chapter takes this many times as long next to training as alone.
 const AUDIT_SHARE: u64 = 3;
@@ -134,7 +133,7 @@ pub(crate) fn score_on(stage: &mut Stage, node: usize) -> Result<Option<Input>, 
     let Node { store, id, .. } = &stage.nodes[node];
     let read = store.read(checkpoints).map_err(|rule| format!("{id}: {rule}"))?;
     Ok(read
-        .map(|read| Input::Evaluated(digest::score(*epoch, &read)))
+        .map(|read| Input::Evaluated(mathematics::score(*epoch, &read)))
         .or_else(|| undone(&job, None)))
 }
 

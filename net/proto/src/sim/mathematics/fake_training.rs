@@ -4,8 +4,7 @@
 //! another batch than the sequential run reads, ends with other bytes. So "the same model" can be
 //! checked for every checkpoint that is ever announced.
 
-use crate::sim::mathematics::Mathematics;
-use crate::sim::mathematics::digest::mix;
+use crate::sim::mathematics::{Mathematics, mix};
 use crate::{Hash, ShardId};
 
 /// Bytes that an activation batch carries besides its hash.

@@ -3,8 +3,7 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use crate::sim::mathematics::digest::{loss_micro, score};
-use crate::sim::mathematics::{Mathematics, blob};
+use crate::sim::mathematics::{Mathematics, blob, loss_micro, score};
 use crate::{BlobRef, Hash, RunPlan, Score, ShardId};
 
 /// Every state, activation batch, checkpoint and score of the sequential run.
@@ -236,8 +235,8 @@ pub(crate) fn recompute_chapter(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::sim::mathematics::digest::model_hash;
     use crate::sim::mathematics::fake_training::FakeTraining;
+    use crate::sim::mathematics::model_hash;
 
     #[test]
     fn the_reference_knows_every_cell() {

@@ -2,11 +2,13 @@
 
 use std::rc::Rc;
 
-use crate::attestation::Attestation;
+use crate::message::Attestation;
 use crate::sim::machine::node::Node;
 use crate::sim::stage::Stage;
-use crate::{BlobRef, Change, Checkpoint, Correction, Heartbeat, Lease, Message, NodeId, Role};
-use crate::{Hash, Output, ShardId, Term};
+use crate::{
+    BlobRef, Change, Checkpoint, Correction, Hash, Heartbeat, Lease, Message, NodeId, Output, Role,
+    ShardId, Term,
+};
 
 /// A machine keeps to one bluff for this long, ms.
 const BLUFF_MS: u64 = 6_000;

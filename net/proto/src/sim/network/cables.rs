@@ -1,11 +1,10 @@
-//! The cables between machines, with delay, loss, duplication, reordering and cuts.
+//! The cables between machines, and their weather: delay, loss, duplication, reordering and cuts.
 //!
 //! A cut takes effect at once and loses the messages in flight, but the ends notice it late.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::sim::clock::Moment;
-use crate::sim::network::weather::Weather;
+use crate::sim::events::Moment;
 use crate::sim::rng::Rng;
 
 /// The time in which a machine notices that another one came, ms.
@@ -16,6 +15,9 @@ const RESET_MS: (u64, u64) = (1, 60);
 
 /// The time in which a machine notices that nothing answers any more, ms.
 const TIMEOUT_MS: (u64, u64) = (500, 8_000);
+
+/// The most by which a stray copy of a message is late, ms, in bad weather.
+pub(crate) const STRAY_MS: u64 = 8_000;
 
 /// Why a link changed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -178,6 +180,39 @@ impl Cables {
         };
         self.rng.between(low, high)
     }
+}
+
+/// The quality of a network: latency, loss, repeats, strays and bandwidth.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Weather {
+    /// Copies lost, per mille.
+    pub loss: u64,
+    /// Messages that arrive twice, per mille.
+    pub repeats: u64,
+    /// Bounds of the latencies of links, microseconds; each link has one of its own.
+    pub latency: (u64, u64),
+    /// Every copy is later by up to this much, microseconds: so copies overtake each other.
+    pub jitter: u64,
+    /// Copies that come very late, per mille.
+    pub stray: u64,
+    /// The most by which a stray copy is late, ms.
+    pub stray_ms: u64,
+    /// Bytes that a machine's cable carries in a millisecond each way, one blob after the other; 0
+    /// for no limit.
+    pub bytes_per_ms: u64,
+}
+
+impl Weather {
+    /// A good LAN.
+    pub const CALM: Self = Self {
+        loss: 0,
+        repeats: 0,
+        latency: (1_000, 3_000),
+        jitter: 2_000,
+        stray: 0,
+        stray_ms: STRAY_MS,
+        bytes_per_ms: 0,
+    };
 }
 
 #[cfg(test)]

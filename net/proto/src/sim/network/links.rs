@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use crate::Input;
 use crate::sim::events::Event;
-use crate::sim::machine::fleet::Fleet;
+use crate::sim::machine::node::Fleet;
 use crate::sim::network::cables::{Cables, Cause};
 use crate::sim::scenario::Scenario;
 use crate::sim::stage::Stage;
