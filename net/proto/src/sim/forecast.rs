@@ -84,15 +84,15 @@ pub(crate) const GOSSIP: u64 = 250;
 const DIRECT: u64 = 70;
 
 /// Bytes of a request for a blob, and around its answer.
-pub(crate) const REQUEST: u64 = 130;
+pub(crate) const REQUEST_BYTES: u64 = 130;
 
 /// Bytes of a message to all, as it goes to one peer.
-pub(crate) fn gossip(message: &Message) -> u64 {
+pub(crate) fn gossip_bytes(message: &Message) -> u64 {
     GOSSIP + encoded_size(message)
 }
 
 /// Bytes of a message to one peer.
-pub(crate) fn direct(message: &Message) -> u64 {
+pub(crate) fn direct_bytes(message: &Message) -> u64 {
     DIRECT + encoded_size(message)
 }
 
@@ -210,7 +210,7 @@ mod tests {
 
     #[test]
     fn gossip_has_more_around_it_than_a_message_to_one_peer() {
-        assert_eq!((gossip(&Message::Goodbye), direct(&Message::Goodbye)), (251, 71));
+        assert_eq!((gossip_bytes(&Message::Goodbye), direct_bytes(&Message::Goodbye)), (251, 71));
     }
 
     #[test]

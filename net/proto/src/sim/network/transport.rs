@@ -101,9 +101,9 @@ impl Transport {
         paths.retain(|path| is_relayed || path.len() == 2);
 
         let (size, copies) = if is_relayed {
-            (forecast::gossip(&message), paths.len().min(GOSSIP_MESH) as u64)
+            (forecast::gossip_bytes(&message), paths.len().min(GOSSIP_MESH) as u64)
         } else {
-            (forecast::direct(&message), 1)
+            (forecast::direct_bytes(&message), 1)
         };
         for path in paths {
             let to = path[path.len() - 1];
@@ -118,7 +118,7 @@ impl Transport {
         if !self.links.is_up(node, to) {
             return;
         }
-        let size = forecast::direct(&message);
+        let size = forecast::direct_bytes(&message);
         self.traffic.direct(stage, &mut self.links.cables, node, to, size);
         self.transmit(stage, &[node, to], &Rc::new(message));
     }
@@ -173,7 +173,7 @@ impl Transport {
         // Simultaneous fetches from one peer share a request.
         let request = (node, server, now);
         if self.asked.replace(request) != Some(request) {
-            let size = forecast::REQUEST;
+            let size = forecast::REQUEST_BYTES;
             self.traffic.direct(stage, &mut self.links.cables, node, server, size);
         }
 
