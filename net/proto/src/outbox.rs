@@ -200,7 +200,9 @@ mod tests {
     fn a_blob_is_dropped_with_the_last_reason() {
         let mut out = Outbox::new(ME);
         let hash = Hash([7; 32]);
-        (0..2).for_each(|_| out.hold(hash));
+        for _ in 0..2 {
+            out.hold(hash);
+        }
         out.release(hash);
         assert!(out.holds(hash) && out.drain().0.is_empty());
         out.release(hash);

@@ -112,7 +112,9 @@ mod tests {
         let mut scene = Scene::with(Role::Worker, RunPlan::example(&[2, 2], 200, 50), config);
         scene.meet_all(&[A]);
         let owners = [ME, ME, upper[0], upper[1]].into_iter().zip(0..);
-        owners.for_each(|(owner, shard)| scene.lease(&[shard_lease(shard, 1, owner, 0)]));
+        for (owner, shard) in owners {
+            scene.lease(&[shard_lease(shard, 1, owner, 0)]);
+        }
         scene.work([job(0, 0), job(1, 0)]);
         scene.update();
         scene.drain();

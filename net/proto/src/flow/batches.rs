@@ -232,7 +232,9 @@ mod tests {
         batches.lost(again.blob.hash, &mut scene.out);
         assert!(!scene.out.holds(again.blob.hash) && batches.bytes() == 2);
         assert_eq!(batches.runs()[&ShardId(0)], [0..1, 2..3]);
-        [0, 2].iter().for_each(|step| batches.lost(batch_blob(0, *step).hash, &mut scene.out));
+        for step in [0, 2] {
+            batches.lost(batch_blob(0, step).hash, &mut scene.out);
+        }
         assert!(batches.runs().is_empty());
     }
 }

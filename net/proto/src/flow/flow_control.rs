@@ -206,7 +206,9 @@ mod tests {
     #[test]
     fn requests_are_numbered_in_order() {
         let (mut scene, mut flow) = reader();
-        (0..2).for_each(|from| flow.request(READER, from, &scene.known, &mut scene.out));
+        for from in 0..2 {
+            flow.request(READER, from, &scene.known, &mut scene.out);
+        }
         let seqs = scene.outputs().into_iter().filter_map(|output| {
             let Output::Send { message, .. } = output else { return None };
             if let Message::Request { seq, .. } = message { Some(seq) } else { None }
@@ -242,9 +244,9 @@ mod tests {
         assert_eq!(asked(&mut scene, &mut flow), all);
         assert_eq!(scene.out.take_loopback().len(), 1, "this peer has made some itself");
         let many = (10..20).map(|byte| NodeId([byte; 32]));
-        many.for_each(|peer| {
+        for peer in many {
             scene.meet(peer, Heartbeat { batches: vec![run_of(0, 0, 9)], ..heartbeat() });
-        });
+        }
         flow.request(READER, 5, &scene.known, &mut scene.out);
         let of_a = requests(&scene.outputs());
         assert_eq!(of_a.iter().filter(|(_, shards, ..)| *shards == [0]).count(), 1 + MAX_ASKED);

@@ -227,7 +227,9 @@ mod tests {
         for (size, steps) in [(2, 30), (256 << 10, 8), (u64::MAX, 4)] {
             let (mut inputs, mut out) = inputs();
             let mut all = Vec::from_iter((10..40).map(|step| batch(0, step)));
-            all.iter_mut().for_each(|batch| batch.blob.size = size);
+            for batch in &mut all {
+                batch.blob.size = size;
+            }
             inputs.announce(A, ME, &all, &(10..40), &mut out);
             assert!(inputs.to_fetch(10).map(|(step, ..)| step).eq(10..10 + steps));
         }

@@ -107,8 +107,9 @@ mod tests {
         assert!(out.holds(a) && trainer.load(None, &mut out) == load + 1);
         trainer.loaded(load, &mut out);
         assert!(!out.holds(a));
-        (0..MAX_TRAIN_IN_FLIGHT as u64)
-            .for_each(|step| trainer.begin(7, step, vec![a, b], &mut out));
+        for step in 0..MAX_TRAIN_IN_FLIGHT as u64 {
+            trainer.begin(7, step, vec![a, b], &mut out);
+        }
         assert!(!trainer.has_room() && trainer.has(7, 0) && !trainer.has(8, 0));
         trainer.end(7, 0, &mut out);
         trainer.end(7, 0, &mut out);

@@ -173,7 +173,9 @@ mod tests {
     /// Time passes in which all peers are heard of.
     fn pass(scene: &mut Scene, ms: u64, peers: &[NodeId]) {
         scene.wait(ms);
-        peers.iter().for_each(|&peer| scene.hear(peer, heartbeat()));
+        for &peer in peers {
+            scene.hear(peer, heartbeat());
+        }
         scene.update();
     }
 
@@ -243,8 +245,12 @@ mod tests {
         let plan = by_chapter(chain(2, 40, 10));
         for reached in [false, true] {
             let mut scene = Scene::new(plan.clone());
-            [A, B].iter().for_each(|&peer| scene.hear(peer, heartbeat()));
-            [A, B].iter().for_each(|&peer| scene.learn(peer, [checkpoint(0, 10)]));
+            for peer in [A, B] {
+                scene.hear(peer, heartbeat());
+            }
+            for peer in [A, B] {
+                scene.learn(peer, [checkpoint(0, 10)]);
+            }
             scene.lease(&[chapter_lease(&plan, 1, 1, ME)]);
             scene.work([branch_job(1, 0, 10)]);
             if reached {

@@ -125,7 +125,9 @@ mod tests {
         let mut leases = Leases::default();
         let shard = lease(Task::Shard(ShardId(1)), 1, 1);
         assert!(leases.merge(shard));
-        (0..5).for_each(|chapter| assert!(leases.merge(lease(Task::chapter(chapter), 1, 1))));
+        for chapter in 0..5 {
+            assert!(leases.merge(lease(Task::chapter(chapter), 1, 1)));
+        }
         leases.close(4);
         let left: Vec<Task> = leases.iter().map(|lease| lease.task).collect();
         assert_eq!(left, [shard.task, Task::chapter(3), Task::chapter(4)]);

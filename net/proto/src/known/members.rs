@@ -412,7 +412,9 @@ mod tests {
         let mut members = Members::default();
         let [first, second] = [1, 2].map(|byte| NodeId([byte; 32]));
         members.depart(first);
-        (0..2 * MAX_MEMBERS).for_each(|_| _ = members.depart(second));
+        for _ in 0..2 * MAX_MEMBERS {
+            members.depart(second);
+        }
         assert!(members.admit(first, Time(0), &Config::default()).is_none());
     }
 

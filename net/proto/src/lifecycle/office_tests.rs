@@ -134,7 +134,11 @@ impl Office {
                 self.machines[helper].cut_off_until = Time(self.now.0 + self.rng.below(40_000))
             }
             12..16 => self.restart(helper),
-            16 => (USERS..MACHINES).for_each(|helper| self.restart(helper)),
+            16 => {
+                for helper in USERS..MACHINES {
+                    self.restart(helper);
+                }
+            }
             _ => {}
         }
     }
@@ -216,7 +220,9 @@ impl Office {
     fn tick(&mut self) {
         self.now.0 += TICK_MS;
         for holder in 0..MACHINES {
-            (0..MACHINES).for_each(|peer| self.exchange(holder, peer));
+            for peer in 0..MACHINES {
+                self.exchange(holder, peer);
+            }
         }
         // All decide at once, so none sees what another does in this tick.
         let views: Vec<View> = (USERS..MACHINES).map(|helper| self.view(helper)).collect();
@@ -272,7 +278,9 @@ impl Office {
 
     /// Lets two minutes pass without a fault, and returns the number of machines in each run.
     fn settle(&mut self) -> Vec<usize> {
-        (0..240).for_each(|_| self.tick());
+        for _ in 0..240 {
+            self.tick();
+        }
         let count = |run| self.machines.iter().filter(|machine| machine.run() == Some(run)).count();
         (0..self.runs.len()).map(count).collect()
     }
@@ -315,8 +323,12 @@ fn a_standing_request_whose_data_survive_is_finished() {
             office.disturb();
             office.tick();
         }
-        office.machines.iter_mut().for_each(|machine| machine.attends = None);
-        (USERS..MACHINES).for_each(|helper| office.restart(helper));
+        for machine in &mut office.machines {
+            machine.attends = None;
+        }
+        for helper in USERS..MACHINES {
+            office.restart(helper);
+        }
         let is_owed = |office: &Office, at: usize| {
             let survives =
                 office.machines[USERS..].iter().any(|helper| helper.stored.contains(&at));
@@ -326,7 +338,9 @@ fn a_standing_request_whose_data_survive_is_finished() {
             |office: &Office| (0..office.runs.len()).filter(|at| is_owed(office, *at)).count();
         resumed += owed(&office);
         // One machine finishes a run within three such rounds.
-        (0..3 * owed(&office)).for_each(|_| _ = office.settle());
+        for _ in 0..3 * owed(&office) {
+            office.settle();
+        }
         assert_eq!(owed(&office), 0, "seed {seed}");
     }
     assert!(resumed > 20, "{resumed}");

@@ -136,9 +136,13 @@ impl Room {
 
     /// Faults for a while; then all helpers must come to train the run.
     fn train(&mut self, id: Hash) {
-        (0..self.rng.below(200)).for_each(|_| self.tick());
+        for _ in 0..self.rng.below(200) {
+            self.tick();
+        }
         self.has_faults = false;
-        (0..400).for_each(|_| self.tick());
+        for _ in 0..400 {
+            self.tick();
+        }
         for helper in &self.helpers {
             assert_eq!(helper.lifecycle.phase(), Phase::Training(id));
         }
@@ -166,7 +170,9 @@ fn helpers_follow_every_run_of_a_day() {
         };
         let mut by_helpers = 0;
         for number in 1..=4 {
-            (0..room.rng.below(100)).for_each(|_| room.tick());
+            for _ in 0..room.rng.below(100) {
+                room.tick();
+            }
             by_helpers += room.share_photos(Hash([100 + number; 32]));
             let id = Hash([number; 32]);
             room.runs.push((id, Stage::Unfinished, room.now));
@@ -176,7 +182,9 @@ fn helpers_follow_every_run_of_a_day() {
                 if room.rng.hit(500) {
                     continue;
                 }
-                (0..100).for_each(|_| room.tick());
+                for _ in 0..100 {
+                    room.tick();
+                }
                 room.stopped.remove(&id);
                 room.train(id);
             }
@@ -192,7 +200,9 @@ const SECOND: Hash = Hash([2; 32]);
 /// The phase after a minute of this view, which begins at `minute`.
 fn after(lifecycle: &mut Lifecycle, minute: u64, runs: &[Sighting], standing: Standing) -> Phase {
     let view = View { runs: runs.to_vec(), standing, ..View::default() };
-    (0..60).for_each(|second| lifecycle.observe(&view, Time(1000 * (60 * minute + second))));
+    for second in 0..60 {
+        lifecycle.observe(&view, Time(1000 * (60 * minute + second)));
+    }
     lifecycle.phase()
 }
 

@@ -138,7 +138,9 @@ mod tests {
     #[test]
     fn a_list_that_does_not_fit_closes_the_run() {
         let mut requests = Requests::default();
-        (0..MAX_REQUESTS as u8).for_each(|byte| requests.insert([byte; 32], request(1, None)));
+        for byte in 0..MAX_REQUESTS as u8 {
+            requests.insert([byte; 32], request(1, None));
+        }
         assert_eq!(admitted(&requests, 2).len(), 6);
         requests.insert([255; 32], request(1, Some(&[2, 3])));
         assert_eq!(admitted(&requests, 2), [2]);

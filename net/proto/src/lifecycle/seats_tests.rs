@@ -212,7 +212,9 @@ fn machines_that_never_come_do_not_block_the_queue() {
     for _ in 0..40 {
         room.add(u32::MAX, false);
     }
-    room.helpers[12..].iter_mut().for_each(|helper| helper.is_stuck = true);
+    for helper in &mut room.helpers[12..] {
+        helper.is_stuck = true;
+    }
     room.wait(90);
     assert_eq!(room.members(), 12);
 }
@@ -247,7 +249,9 @@ fn members_out_of_reach_keep_their_seats() {
 fn a_keeper_stays_although_it_is_surplus() {
     let mut room = Room::new(0, 16, false);
     room.wait(60);
-    room.helpers.iter_mut().for_each(|helper| helper.is_keeper = true);
+    for helper in &mut room.helpers {
+        helper.is_keeper = true;
+    }
     room.team = 2;
     room.wait(60);
     assert_eq!(room.members(), 12);

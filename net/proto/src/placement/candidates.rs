@@ -209,7 +209,9 @@ mod tests {
     #[test]
     fn where_peers_own_chapters_nobody_is_sidelined() {
         let mut scene = Scene::new(by_chapter(chain(4, 40, 10)));
-        [A, B].iter().for_each(|&peer| scene.meet(peer, avoiding(&[ME])));
+        for peer in [A, B] {
+            scene.meet(peer, avoiding(&[ME]));
+        }
         assert_eq!((candidate_ids(&scene), found(&scene).1), (vec![ME, A, B], false));
     }
 

@@ -144,7 +144,9 @@ mod tests {
         let mut scene = scene();
         let mut placement = Placer::default();
         scene.lease(&[shard_lease(3, 1, A, 0)]);
-        (0..3).for_each(|_| placement.timed_out(A, &scene.known));
+        for _ in 0..3 {
+            placement.timed_out(A, &scene.known);
+        }
         assert!(settle(&mut placement, &mut scene).is_empty());
     }
 

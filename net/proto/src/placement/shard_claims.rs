@@ -230,12 +230,16 @@ mod tests {
     fn a_sidelined_peer_claims_nothing_however_late_it_is() {
         let mut scene = scene_of(Role::Worker, 2);
         let says = || Heartbeat { avoids: vec![ME], ..heartbeat() };
-        [A, B].iter().for_each(|&peer| scene.meet(peer, says()));
+        for peer in [A, B] {
+            scene.meet(peer, says());
+        }
         let mut claiming = ShardClaims::default();
         for _ in 0..20 {
             assert!(claims(&mut claiming, &mut scene).is_empty());
             scene.wait(1_000);
-            [A, B].iter().for_each(|&peer| scene.hear(peer, says()));
+            for peer in [A, B] {
+                scene.hear(peer, says());
+            }
         }
     }
 

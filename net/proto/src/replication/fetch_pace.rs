@@ -189,7 +189,9 @@ mod tests {
     #[test]
     fn short_chapters_leave_no_time_for_pauses() {
         let mut pacing = Pacing::new(Time(0));
-        (0..2).for_each(|chapter| pacing.note(ShardId(0), chapter, 1, Time(chapter * 2_000)));
+        for chapter in 0..2 {
+            pacing.note(ShardId(0), chapter, 1, Time(chapter * 2_000));
+        }
         pacing.due(4);
         pacing.asked(Hash([1; 32]), Time(2_000));
         assert!(pacing.is_due(Time(2_000), 3));

@@ -154,7 +154,9 @@ mod tests {
             _ if shard < me + a => A,
             _ => B,
         };
-        (0..4).for_each(|shard| scene.lease(&[shard_lease(shard, 1, owner(shard), 0)]));
+        for shard in 0..4 {
+            scene.lease(&[shard_lease(shard, 1, owner(shard), 0)]);
+        }
         scene.work((0..me).map(|shard| job(shard, 0)));
         scene
     }

@@ -29,22 +29,22 @@ pub(crate) fn chain(layers: usize, steps: u64, chapter_steps: u64) -> RunPlan {
     RunPlan::example(&vec![1; layers], steps, chapter_steps)
 }
 
-/// The same run where peers own chapters.
+/// `plan`, with owners of chapters.
 pub(crate) fn by_chapter(plan: RunPlan) -> RunPlan {
     RunPlan { placement: Placement::AllLayers, ..plan }
 }
 
-/// The same run with merged branches.
+/// `plan`, with merged branches.
 pub(crate) fn merged(plan: RunPlan, branches: u16) -> RunPlan {
     RunPlan { branches, merged: true, ..by_chapter(plan) }
 }
 
-/// The same run where each peer trains on data of its own.
+/// `plan`, with each peer training on data of its own.
 pub(crate) fn private(plan: RunPlan) -> RunPlan {
     RunPlan { placement: Placement::Federated, ..plan }
 }
 
-/// The same run with the topmost layer as the feedback shard.
+/// `plan`, with the topmost layer as the feedback shard.
 pub(crate) fn with_feedback(plan: RunPlan) -> RunPlan {
     RunPlan { feedback: true, ..plan }
 }
@@ -100,7 +100,7 @@ pub(crate) fn other_change(chapter: u64, shard: u16, branch: Option<u16>, by: No
     Change { blob, by, ..change(chapter, shard, branch) }
 }
 
-/// That the first shard of a branch, as `peer` made it, is right.
+/// A witness's word that the first shard of a branch, as `peer` made it, is right.
 pub(crate) fn attestation(peer: NodeId, chapter: u64, branch: u16) -> Attestation {
     let Change { shard, branch, blob, .. } = change(chapter, 0, Some(branch));
     Attestation { peer, chapter, shard, branch, hash: blob.hash }
@@ -176,7 +176,9 @@ impl Scene {
 
     /// Workers that have nothing are connected.
     pub(crate) fn meet_all(&mut self, peers: &[NodeId]) {
-        peers.iter().for_each(|&peer| self.meet(peer, heartbeat()));
+        for &peer in peers {
+            self.meet(peer, heartbeat());
+        }
     }
 
     /// `from` sends a heartbeat.
@@ -191,16 +193,16 @@ impl Scene {
 
     /// The owners announce these leases.
     pub(crate) fn lease(&mut self, leases: &[Lease]) {
-        leases
-            .iter()
-            .for_each(|&lease| _ = self.known.merge_lease(lease, lease.owner, &mut self.out));
+        for &lease in leases {
+            self.known.merge_lease(lease, lease.owner, &mut self.out);
+        }
     }
 
     /// This peer holds these checkpoints.
     pub(crate) fn hold(&mut self, checkpoints: impl IntoIterator<Item = Checkpoint>) {
-        checkpoints
-            .into_iter()
-            .for_each(|checkpoint| self.known.restore(checkpoint, &mut self.out));
+        for checkpoint in checkpoints {
+            self.known.restore(checkpoint, &mut self.out);
+        }
     }
 
     /// `from` holds these checkpoints.
@@ -209,9 +211,9 @@ impl Scene {
         from: NodeId,
         checkpoints: impl IntoIterator<Item = Checkpoint>,
     ) {
-        checkpoints
-            .into_iter()
-            .for_each(|checkpoint| self.known.learn_from(checkpoint, from, &mut self.out));
+        for checkpoint in checkpoints {
+            self.known.learn_from(checkpoint, from, &mut self.out);
+        }
     }
 
     /// `from` holds these changes.
@@ -220,7 +222,9 @@ impl Scene {
         from: NodeId,
         changes: impl IntoIterator<Item = Change>,
     ) {
-        changes.into_iter().for_each(|change| self.known.learn_change(change, from, &mut self.out));
+        for change in changes {
+            self.known.learn_change(change, from, &mut self.out);
+        }
     }
 
     /// This peer has made these changes.

@@ -104,10 +104,9 @@ fn urgent_bytes_come_first_and_only_once() {
     let mut bytes = 0;
     while let Some(request) = first.next().or_else(|| schedule.next_request(Time(0))) {
         bytes += request.len;
-        schedule
-            .arrived(request, Time(1))
-            .into_iter()
-            .for_each(|piece| schedule.verdict(piece, true));
+        if let Some(piece) = schedule.arrived(request, Time(1)) {
+            schedule.verdict(piece, true);
+        }
         assert!(schedule.prioritize(request.offset, request.len));
     }
     assert!(schedule.is_done() && bytes == 9 * PIECE + 5);

@@ -59,10 +59,9 @@ fn stolen_leases_do_not_stop_the_run() {
         let chapter = plan.shards().map(|shard| plan.cost(shard)).sum::<u64>() * plan.chapter_steps;
         let mut scenario = Scenario::quiet(seed, plan, workers as usize);
         // A chapter takes longer than it takes to steal it.
-        scenario
-            .machines
-            .iter_mut()
-            .for_each(|machine| machine.speed = (chapter / CHAPTER_MS).max(1));
+        for machine in &mut scenario.machines {
+            machine.speed = (chapter / CHAPTER_MS).max(1);
+        }
         scenario.machines[rng.below(workers) as usize].lies = true;
         scenario.thefts = true;
         scenario.then(When::Done(0), Fault::Heal)
@@ -82,7 +81,7 @@ fn cheated(seed: u64, percent: u64) -> Scenario {
     audited(scenario, percent)
 }
 
-/// The same run with this share of audits.
+/// `scenario`, with this share of audits.
 fn audited(mut scenario: Scenario, audit_percent: u64) -> Scenario {
     let default = scenario.config.clone();
     for machine in &mut scenario.machines {
@@ -139,7 +138,9 @@ fn bluffed(seed: u64, plan: Plan, audit_percent: u64) -> Scenario {
     let workers = rng.between(1, 8);
     let mut scenario =
         Scenario::quiet(seed, Plan { steps, epoch_steps: steps, ..plan }, workers as usize);
-    scenario.machines.iter_mut().for_each(|machine| machine.speed = (chapter / CHAPTER_MS).max(1));
+    for machine in &mut scenario.machines {
+        machine.speed = (chapter / CHAPTER_MS).max(1);
+    }
     scenario.config = Config { audit_percent, exit_when_done: true, ..scenario.config };
     scenario.bluffs = true;
     let share = if rng.hit(300) { 0 } else { rng.below(800) };

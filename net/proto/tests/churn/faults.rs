@@ -186,7 +186,7 @@ fn broken_link(seed: u64) -> Scenario {
     scenario.then(When::Done(1_000), Fault::Heal)
 }
 
-/// The same with shards taken sooner or later.
+/// The time of listening decides how soon shards are taken.
 #[test]
 fn a_broken_link_stops_nothing_however_long_peers_listen() {
     each("a_broken_link_stops_nothing_however_long_peers_listen", 100, |seed| {

@@ -138,7 +138,9 @@ fn replayed(plan: &Plan, ledger: &[Trained]) -> Hash {
     let mathematics: Vec<FakeTraining> = (0..MACHINES).map(|data| FakeTraining { data }).collect();
     let states = plan.shards().map(|shard| mathematics[0].initial(shard)).collect();
     let mut replay = Replay { plan, owners, mathematics, states };
-    (0..plan.chapters()).for_each(|chapter| replay.chapter(chapter));
+    for chapter in 0..plan.chapters() {
+        replay.chapter(chapter);
+    }
     let hashes: Vec<Hash> = replay.states.iter().map(|state| Hash::of(state)).collect();
     model_hash(&hashes)
 }

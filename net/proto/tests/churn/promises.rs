@@ -109,7 +109,9 @@ fn another_peer_copies_when_the_first_cannot() {
         scenario.plan.placement = Placement::Sequential;
         scenario.plan.merged = false;
         scenario.config.replicas = 1;
-        scenario.machines[1..].iter_mut().for_each(|machine| machine.speed = 50);
+        for machine in &mut scenario.machines[1..] {
+            machine.speed = 50;
+        }
         scenario
             .then(When::At(20_000), Fault::Cut(vec![0], vec![2, 3, 4]))
             .then(When::Done(900), Fault::Crash(0))

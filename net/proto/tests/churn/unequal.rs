@@ -23,7 +23,9 @@ fn a_helper_on_a_weak_link_costs_nothing() {
 #[test]
 fn unequal_machines_share_the_work_even_on_one_medium() {
     let mut room = wired(&[10.0, 7.5, 5.0, 2.5]);
-    room.iter_mut().for_each(|seat| seat.mbit = 50);
+    for seat in &mut room {
+        seat.mbit = 50;
+    }
     for (recipe, least) in [(TUNING, 1.95), (PAPER, 2.1)] {
         // Single seeds differ by 7 %.
         let runs = [1, 2, 3].map(|seed| forecast(recipe.world(seed, &room).with_shared_medium()));

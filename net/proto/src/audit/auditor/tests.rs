@@ -270,7 +270,9 @@ fn without_starts() -> (Scene, Auditor) {
     let forged = [0, 1].map(|shard| other_checkpoint(shard, 30, B));
     scene.learn(B, forged);
     assert!(scene.signals().contains(&Signal::Unverified(B, ShardId(0), 2)));
-    forged.iter().for_each(|end| scene.known.fetched(end.blob.hash, &mut scene.out));
+    for end in &forged {
+        scene.known.fetched(end.blob.hash, &mut scene.out);
+    }
     scene.known.depart(A);
     scene.known.forget_peer(A);
     scene.update();
@@ -331,7 +333,9 @@ fn only_a_verified_peers_correction_is_checked_when_its_starts_are_gone() {
         let ends = ends_of(30).into();
         let claim = Correction { chapter: 2, starts: starts.into(), ends, against: None };
         auditor.claimed(claimant, claim, &scene.known, &mut scene.out);
-        starts.iter().for_each(|start| auditor.not_delivered(start.blob.hash, claimant));
+        for start in &starts {
+            auditor.not_delivered(start.blob.hash, claimant);
+        }
         assert_eq!(audit_to_the_end(&mut scene, &mut auditor, true_ends), expected);
     }
 }

@@ -89,7 +89,9 @@ fn the_lower_of_two_chapters_has_a_shard_first() {
     let wanted = bench.run();
     assert_eq!(loads(&wanted), [], "chapter 1 waits, and what was asked for is not answered");
     bench.say(loaded(2, true));
-    (4..6).for_each(|step| _ = bench.say(refused(1, step, None)));
+    for step in 4..6 {
+        bench.say(refused(1, step, None));
+    }
     let wanted = bench.run();
     assert_eq!(trains(&wanted)[..2], [(0, 0), (0, 1)]);
     let chapter_1 = trains(&wanted).into_iter().filter(|(_, step)| *step >= 4);
@@ -331,7 +333,9 @@ fn a_branch_that_somebody_else_has_done_is_given_up_once_its_changes_are_here() 
     bench.scene.learn_changes(A, [change(0, 1, Some(0))]);
     assert_eq!(bench.settle(), [], "they may never be delivered");
     let Scene { known, out, .. } = &mut bench.scene;
-    (0..2).for_each(|shard| known.fetched_change(change(0, shard, Some(0)).blob.hash, out));
+    for shard in 0..2 {
+        known.fetched_change(change(0, shard, Some(0)).blob.hash, out);
+    }
     assert_eq!(bench.settle(), [Output::Unload { shard: ShardId(0) }]);
     assert!(tasks(&bench).is_empty());
 }

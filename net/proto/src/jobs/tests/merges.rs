@@ -86,7 +86,9 @@ impl Bench {
     fn give_up(&mut self, checkpoints: &[(u16, u64)]) {
         let Scene { known, out, .. } = &mut self.scene;
         let held: Vec<Change> = known.changes().held_by(ME).collect();
-        held.iter().for_each(|change| known.drop_change(change, out));
+        for change in &held {
+            known.drop_change(change, out);
+        }
         for &(shard, step) in checkpoints {
             known.drop_checkpoint(ShardId(shard), step, out);
         }
@@ -161,7 +163,9 @@ fn a_merger_gets_the_time_that_the_smallest_change_suggests() {
     {
         let mut bench = Bench::new(plan());
         let mut changes = all_changes(0, 0, 2);
-        changes.iter_mut().zip(sizes).for_each(|(change, size)| change.blob.size = size);
+        for (change, size) in changes.iter_mut().zip(sizes) {
+            change.blob.size = size;
+        }
         bench.scene.learn_changes(A, changes);
         assert_eq!(bench.wanted(), []);
         bench.scene.wait(bench.scene.known.config().silent_ms + extra_ms - 1);

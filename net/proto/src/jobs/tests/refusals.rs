@@ -97,7 +97,7 @@ fn a_checkpoint_that_is_lost_while_it_is_loaded_is_looked_for_again() {
     assert_eq!(bench.signals(), [], "nothing is wrong with the lost blob");
 }
 
-/// The same reader in a refreshed run of three layers, with chapters of two steps.
+/// A reader in a refreshed run of three layers, with chapters of two steps.
 fn refreshed_reader() -> Bench {
     let mut bench = reader(RunPlan { refreshed: true, ..chain(3, 8, 2) }, 2);
     for step in 0..2 {

@@ -107,7 +107,9 @@ fn changes_are_remembered_from_some_chapters_before_the_open_ones_and_so_far_ahe
 fn an_excluded_peer_is_no_holder() {
     let mut scene = scene();
     scene.learn_changes(A, [first()]);
-    (0..3).for_each(|_| _ = scene.known.lied(A, "junk", &mut scene.out));
+    for _ in 0..3 {
+        scene.known.lied(A, "junk", &mut scene.out);
+    }
     scene.update();
     assert_eq!(accepted(&scene, &first()), None);
     scene.learn_changes(A, [first()]);
@@ -186,7 +188,9 @@ fn a_copy_of_a_claimed_change_is_dropped_when_this_peer_makes_another() {
 #[test]
 fn a_change_is_held_once_however_often_it_is_made_or_fetched() {
     let mut scene = scene();
-    (0..2).for_each(|_| scene.make_changes([first()]));
+    for _ in 0..2 {
+        scene.make_changes([first()]);
+    }
     scene.known.fetched_change(first().blob.hash, &mut scene.out);
     assert!(holds(&scene, &first()) && scene.outputs().is_empty());
     scene.known.drop_change(&first(), &mut scene.out);

@@ -130,7 +130,9 @@ fn a_step_is_stable_up_to_a_limit_and_the_begin_always_is() {
 #[test]
 fn a_copy_that_is_given_up_leaves_the_others() {
     let mut known = Checkpoints::default();
-    [A, B].iter().for_each(|&holder| _ = known.learn(checkpoint(10, 1), holder));
+    for holder in [A, B] {
+        known.learn(checkpoint(10, 1), holder);
+    }
     known.learn(checkpoint(20, 2), A);
     known.forget_copy(ShardId(0), 10, A);
     assert_eq!(known.held_by(A).map(|held| held.step).collect::<Vec<_>>(), [20]);

@@ -43,7 +43,9 @@ fn the_higher_term_wins_and_then_the_smaller_peer() {
     let leases = [(1, B), (2, C), (2, B), (1, ME)].map(|(term, by)| shard_lease(0, term, by, 0));
     for first in 0..leases.len() {
         let mut scene = scene();
-        (0..leases.len()).for_each(|next| scene.lease(&[leases[(first + next) % leases.len()]]));
+        for next in 0..leases.len() {
+            scene.lease(&[leases[(first + next) % leases.len()]]);
+        }
         assert_eq!(scene.known.owner(S0), Some(B));
         assert!(scene.outputs().contains(&Output::Notify(Notice::Owner(leases[2]))));
     }
@@ -85,7 +87,9 @@ fn the_owner_of_the_feedback_shard_is_not_reported() {
 fn chapters_that_are_over_are_forgotten_at_the_next_look() {
     let plan = by_chapter(chain(1, 40, 10));
     let mut scene = Scene::new(plan.clone());
-    (0..4).for_each(|chapter| scene.lease(&[chapter_lease(&plan, chapter, 1, A)]));
+    for chapter in 0..4 {
+        scene.lease(&[chapter_lease(&plan, chapter, 1, A)]);
+    }
     scene.learn(A, [checkpoint(0, 30)]);
     scene.update();
     let left: Vec<Task> = scene.known.leases().iter().map(|lease| lease.task).collect();
@@ -185,7 +189,9 @@ fn more_peers_than_can_be_remembered_are_not_heard() {
         assert!(scene.known.admit(peer(number)));
     }
     assert!(!scene.known.admit(A) && scene.known.admit(peer(7)));
-    (0..2 * MAX_MEMBERS as u16).for_each(|number| _ = scene.known.depart(peer(number)));
+    for number in 0..2 * MAX_MEMBERS as u16 {
+        scene.known.depart(peer(number));
+    }
     assert!(scene.known.admit(A) && scene.known.admit(peer(0)), "the oldest goodbye is forgotten");
 }
 

@@ -126,7 +126,9 @@ fn a_copy_that_comes_is_held_and_kept_in_each_cell_that_it_is() {
 fn a_peer_that_does_not_deliver_is_no_holder() {
     let mut scene = scene();
     let hash = checkpoint(0, 10).blob.hash;
-    [A, B].iter().for_each(|&peer| scene.learn(peer, [checkpoint(0, 10)]));
+    for peer in [A, B] {
+        scene.learn(peer, [checkpoint(0, 10)]);
+    }
     scene.known.not_delivered(hash, A);
     let holders = |scene: &Scene| Some(scene.known.checkpoints().at(S0, 10)?.holders.len());
     assert_eq!(holders(&scene), Some(1));

@@ -157,7 +157,9 @@ mod tests {
     #[test]
     fn accepted_hashes_are_remembered_until_a_correction() {
         let mut corrections = Corrections::default();
-        [10, 20].iter().for_each(|step| corrections.saw(&checkpoint(0, *step)));
+        for step in [10, 20] {
+            corrections.saw(&checkpoint(0, step));
+        }
         assert!(corrections.agrees(&checkpoint(0, 20)) && corrections.agrees(&checkpoint(0, 30)));
         assert!(!corrections.agrees(&other_checkpoint(0, 20, A)));
         corrections.add(correction(1, A), 20, true);

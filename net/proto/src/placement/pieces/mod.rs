@@ -262,7 +262,9 @@ mod tests {
     fn a_fast_helper_empties_the_queue_of_a_slow_one() {
         let [fast, slow] = [1, 2].map(|number| NodeId([number; 32]));
         let mut leases = PieceLeases::new(0, 1);
-        [fast, slow].into_iter().for_each(|node| leases.admit(node));
+        for node in [fast, slow] {
+            leases.admit(node);
+        }
         assert!((0..12).all(|number| leases.lease(piece(number))));
         let next_of =
             |leases: &PieceLeases, node| leases.leases().find(|(helper, _)| *helper == node);
@@ -278,7 +280,9 @@ mod tests {
     fn no_helper_takes_over_the_checks_of_another() {
         let [thief, checker] = [1, 2].map(|number| NodeId([number; 32]));
         let mut leases = PieceLeases::new(5, 1);
-        [thief, checker].into_iter().for_each(|node| leases.admit(node));
+        for node in [thief, checker] {
+            leases.admit(node);
+        }
         let leased = (0..9).filter(|number| leases.lease_checks(checker, piece(*number))).count();
         leases.steal_for(thief);
         assert_eq!(leased, PieceLeases::MAX_LEASES);

@@ -119,8 +119,12 @@ fn newcomers_wait_longer_the_more_owners_fell_silent_lately() {
     for (losses, wait_ms) in [(1, 0), (2, settle_ms), (3, 2 * settle_ms), (99, 16 * settle_ms)] {
         let mut giver = Giver::new();
         giver.scene.lease(&[shard_lease(3, 2, B, 4)]);
-        (0..losses).for_each(|_| giver.hand_over.timed_out(B, &giver.scene.known));
-        (0..9).for_each(|_| giver.hand_over.timed_out(C, &giver.scene.known));
+        for _ in 0..losses {
+            giver.hand_over.timed_out(B, &giver.scene.known);
+        }
+        for _ in 0..9 {
+            giver.hand_over.timed_out(C, &giver.scene.known);
+        }
         giver.scene.lease(&[shard_lease(3, 3, ME, 4)]);
         let listened = giver.scene.known.config().listen_ms;
         if wait_ms > 0 {
@@ -137,7 +141,9 @@ fn newcomers_wait_longer_the_more_owners_fell_silent_lately() {
 fn losses_of_long_ago_do_not_count() {
     let mut giver = Giver::new();
     giver.scene.lease(&[shard_lease(3, 2, B, 4)]);
-    (0..6).for_each(|_| giver.hand_over.timed_out(B, &giver.scene.known));
+    for _ in 0..6 {
+        giver.hand_over.timed_out(B, &giver.scene.known);
+    }
     giver.scene.lease(&[shard_lease(3, 3, ME, 4)]);
     giver.scene.known.depart(A);
     giver.scene.wait(LOSS_MEMORY_MS - giver.scene.known.config().listen_ms);
@@ -284,7 +290,9 @@ fn a_lone_leaving_peer_gives_nothing() {
 fn a_sidelined_peer_gives_finished_chapters_and_then_stuck_shards() {
     let mut giver = Giver::new();
     let says = || Heartbeat { avoids: vec![ME], ..heartbeat() };
-    [A, B].iter().for_each(|&peer| giver.scene.meet(peer, says()));
+    for peer in [A, B] {
+        giver.scene.meet(peer, says());
+    }
     giver.scene.work([job(0, 4), job(1, 6)]);
     let lacking = BTreeMap::from([(ShardId(1), giver.scene.known.now())]);
     giver.scene.known.publish_lacking(lacking);

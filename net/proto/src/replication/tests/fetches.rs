@@ -285,7 +285,9 @@ fn means_that_are_as_long_as_the_checkpoint_are_not_fetched() {
         let all = asked(&mut scene, &mut fetcher);
         let by_means = means.map(|mean| (mean.blob, A)).to_vec();
         assert_eq!(all, if is_route { by_means } else { vec![(offered.blob, A)] });
-        means.iter().for_each(|mean| fetch_mean(&mut scene, &mut fetcher, mean));
+        for mean in &means {
+            fetch_mean(&mut scene, &mut fetcher, mean);
+        }
         asked(&mut scene, &mut fetcher);
         assert_eq!(fetcher.routes().contains(&(ShardId(0), 20)), is_route);
     }
@@ -340,7 +342,9 @@ fn a_mean_is_fetched_from_different_holders_by_different_peers() {
         let mut out = Outbox::new(NodeId([me; 32]));
         let mut known =
             Known::new(NodeId([me; 32]), Role::Worker, plan, Config::default(), Time(0));
-        holders.iter().for_each(|&holder| known.learn_change(mean, holder, &mut out));
+        for &holder in holders {
+            known.learn_change(mean, holder, &mut out);
+        }
         let mean = known.changes().at(0, ShardId(0), None)?;
         known.source(mean.change.blob, &mean.holders)
     };

@@ -55,7 +55,9 @@ impl Alone {
             let mut inputs = VecDeque::from([Input::Wakeup]);
             while let Some(input) = inputs.pop_front() {
                 let lost = if let Input::Lost { hash } = input { Some(hash) } else { None };
-                lost.iter().for_each(|hash| _ = alone.store.remove(hash));
+                if let Some(hash) = &lost {
+                    alone.store.remove(hash);
+                }
                 let outputs = alone.state.handle(input, Time(turn * 100));
                 let is_held = lost.is_some_and(|hash| alone.state.out.holds(hash));
                 assert!(!is_held, "a reason to hold it stays: {fault:?}");

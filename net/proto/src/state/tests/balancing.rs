@@ -154,7 +154,9 @@ fn a_sender_of_undecodable_batches_is_excluded_and_loses_its_shards() {
         fooled.inputs.extend([Input::Wakeup, beat]);
         while let Some(input) = fooled.inputs.pop_front() {
             let outputs = fooled.me.handle(input, fooled.now);
-            outputs.iter().for_each(|output| fooled.take(output));
+            for output in &outputs {
+                fooled.take(output);
+            }
         }
     }
     let Fooled { me, asked, refused, blamed, .. } = fooled;

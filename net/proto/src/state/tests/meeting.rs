@@ -108,7 +108,9 @@ fn a_peer_that_falls_silent_has_left_without_a_goodbye() {
 #[test]
 fn a_fetch_moves_to_another_holder_after_a_disconnection() {
     let mut me = worker(chain(2, 40, 10));
-    [A, B].iter().for_each(|&peer| _ = me.handle(Input::Connected(peer), Time(0)));
+    for peer in [A, B] {
+        me.handle(Input::Connected(peer), Time(0));
+    }
     let says = |seq| Heartbeat { seq, held: vec![checkpoint(0, 10)], ..heartbeat() };
     let fetched_from = |outputs: &[Output]| {
         let from = |output: &Output| {
@@ -169,7 +171,9 @@ fn messages_show_in_the_snapshot() {
 #[test]
 fn only_the_owner_of_a_reader_tells_how_far_it_is_by_asking() {
     let mut me = worker(RunPlan::example(&[1, 1, 1], 40, 10));
-    [A, B].iter().for_each(|&peer| _ = hear(&mut me, peer, beat(1), 1_400));
+    for peer in [A, B] {
+        hear(&mut me, peer, beat(1), 1_400);
+    }
     hear(&mut me, A, Message::Leases(vec![shard_lease(1, 1, A, 0)]), 1_400);
     let ask = |seq, shard, from| {
         let reader = ShardId(1);

@@ -36,9 +36,9 @@ impl Room {
         };
         let mut room = Self { peers: (0..count).map(start).collect(), ..Self::default() };
         for at in 0..count {
-            (0..count)
-                .filter(|to| *to != at)
-                .for_each(|to| room.give(at, Input::Connected(id(to))));
+            for to in (0..count).filter(|to| *to != at) {
+                room.give(at, Input::Connected(id(to)));
+            }
         }
         room.pass(CALM_MS);
         room
@@ -56,9 +56,9 @@ impl Room {
                     inputs.push_back((to, Input::Received { from: id(at), message }));
                 };
                 if let Output::Broadcast(message) = output {
-                    (0..self.peers.len())
-                        .filter(|to| *to != at)
-                        .for_each(|to| post(to, message.clone()));
+                    for to in (0..self.peers.len()).filter(|to| *to != at) {
+                        post(to, message.clone());
+                    }
                 } else if let Output::Send { to, message } = output {
                     let to = usize::from(to.0[0]);
                     if !self.unlinked.contains(&(at, to)) {
@@ -132,7 +132,9 @@ fn frozen_peers_are_given_up_within_two_timeouts_even_if_their_watchers_are_amon
 fn a_killed_peer_is_given_up_soon_and_only_its_watchers_call_it_before_all() {
     let mut room = Room::calm(32);
     room.frozen.insert(9);
-    (0..32).filter(|at| *at != 9).for_each(|at| room.unlink(at, 9));
+    for at in (0..32).filter(|at| *at != 9) {
+        room.unlink(at, 9);
+    }
     let heard = room.pass(2 * Config::default().disconnected_ms);
     assert!(heard < 50, "{heard}");
     room.buries_within(0);

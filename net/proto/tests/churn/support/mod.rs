@@ -29,7 +29,7 @@ pub(crate) fn each(name: &'static str, seeds: u64, scenario: impl Fn(u64) -> Sce
     each_world(name, seeds, |seed, lines| World::new(with_typical_audits(scenario(seed)), lines))
 }
 
-/// The same with a drawn short first chapter and extra lag.
+/// Runs a scenario for each chosen seed, with a drawn short first chapter and extra lag.
 pub(crate) fn each_uneven(
     name: &'static str,
     seeds: u64,
@@ -101,7 +101,7 @@ impl Runs {
         self.at_most("steps trained again", again, steps);
     }
 
-    /// The same for all runs together, if they are a sample. A miss counts for each of them.
+    /// Bounds the repeated steps of all runs together, if they are a sample. A miss counts for each of them.
     pub(crate) fn repeat_in_all_at_most(&self, steps: u64) {
         let sum = self.sum(again);
         if self.is_sample() {
