@@ -16,7 +16,7 @@ use crate::{Batch, Hash, MAX_BATCHES_PER_MESSAGE, Message, NodeId, ShardId};
 #[derive(Debug, Default)]
 pub(crate) struct Announcer {
     batches: Batches,
-    /// Bounded by the shards of the layers and steps that the trainer has.
+    /// The batches to announce, bounded by the shards of the layers and steps that the trainer has.
     unannounced: Vec<Batch>,
     /// Whether the published view is stale.
     changed: bool,
@@ -30,6 +30,7 @@ impl Announcer {
         let (later, due): (Vec<Batch>, Vec<Batch>) =
             made.into_iter().partition(|batch| makes_sibling(batch, known));
         self.unannounced = later;
+
         let mut told: BTreeMap<NodeId, Vec<Batch>> = BTreeMap::new();
         for batch in due.into_iter().filter(|batch| self.batches.holds(batch)) {
             let readers = known.plan().readers(batch.shard).into_iter();
@@ -39,6 +40,7 @@ impl Announcer {
                 told.entry(owner).or_default().push(batch);
             }
         }
+
         for (reader, batches) in told {
             announce(reader, &batches, out);
         }
@@ -59,9 +61,10 @@ impl Announcer {
         steps: &Range<u64>,
         out: &mut Outbox,
     ) {
-        let held =
-            |&shard: &ShardId| self.batches.of(shard, steps.clone()).take(MAX_BATCHES_PER_MESSAGE);
-        let mut batches: Vec<Batch> = shards.iter().flat_map(held).collect();
+        let held = shards
+            .iter()
+            .flat_map(|&shard| self.batches.of(shard, steps.clone()).take(MAX_BATCHES_PER_MESSAGE));
+        let mut batches: Vec<Batch> = held.collect();
         batches.sort_by_key(|batch| batch.step);
         announce(from, &batches, out);
     }
@@ -109,7 +112,9 @@ mod tests {
         let mut scene = Scene::with(Role::Worker, RunPlan::example(&[2, 2], 200, 50), config);
         scene.meet_all(&[A]);
         let owners = [ME, ME, upper[0], upper[1]].into_iter().zip(0..);
-        owners.for_each(|(owner, shard)| scene.lease(&[shard_lease(shard, 1, owner, 0)]));
+        for (owner, shard) in owners {
+            scene.lease(&[shard_lease(shard, 1, owner, 0)]);
+        }
         scene.work([job(0, 0), job(1, 0)]);
         scene.update();
         scene.drain();

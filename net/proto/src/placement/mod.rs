@@ -42,6 +42,7 @@ impl Placer {
             self.backups.settle(known, out);
             return self.chapters.settle(known, out);
         }
+
         let margin =
             if self.hand_over.is_balancing(known) { 0 } else { known.config().margin_percent };
         let assigned = &mut self.assignment;
@@ -143,7 +144,9 @@ mod tests {
         let mut scene = scene();
         let mut placement = Placer::default();
         scene.lease(&[shard_lease(3, 1, A, 0)]);
-        (0..3).for_each(|_| placement.timed_out(A, &scene.known));
+        for _ in 0..3 {
+            placement.timed_out(A, &scene.known);
+        }
         assert!(settle(&mut placement, &mut scene).is_empty());
     }
 

@@ -8,9 +8,10 @@ use std::collections::BTreeSet;
 use super::checkpoint_eviction::is_backlog;
 use crate::known::Known;
 use crate::known::checkpoints::Entry;
+use crate::placement::team::{is_in_team, is_training};
 use crate::side_work::queue::scorer_at;
 use crate::turn::{Turns, place};
-use crate::{BlobRef, NodeId, Role, ShardId};
+use crate::{BlobRef, NodeId, Role, ShardId, Time};
 
 /// The patience for replicas, ms: at least, and beyond the time by which pacing can delay them.
 const MIN_TURN_MS: u64 = 15_000;
@@ -18,6 +19,12 @@ const MARGIN_MS: u64 = 3_000;
 
 /// Peers that fetch the finished branches of a leaving peer.
 const RESCUERS: u64 = 2;
+
+/// A peer falls behind if this many chapters pass while it fetches the model, or between two heartbeats.
+const CHAPTERS: u64 = 4;
+
+/// Heartbeats until the holders have heard of a copy, and have said which step they keep next.
+const REST_HEARTBEATS: u64 = 3;
 
 /// The shards that lack replicas, each with the last step that had enough.
 #[derive(Debug, Default)]
@@ -33,14 +40,20 @@ impl Shortages {
         let is_safe = |entry: &&Entry| {
             entry.holders.len() >= wanted && !(anyone_cut && known.is_cut_off(&entry.holders))
         };
-        let shortage = |shard| {
-            known.checkpoints().latest(shard).filter(|latest| !is_safe(latest))?;
-            let safe =
-                known.checkpoints().of(shard).rfind(is_safe).map(|entry| entry.checkpoint.step);
+
+        let mut shortages = Vec::new();
+        for shard in known.plan().shards() {
+            if known.checkpoints().latest(shard).is_none_or(|latest| is_safe(&latest)) {
+                continue;
+            }
+            let safe = known
+                .checkpoints()
+                .of(shard)
+                .rfind(is_safe)
+                .map_or(0, |entry| entry.checkpoint.step);
             // Only progress restarts the turns; losing a replica does not.
-            Some((shard, safe.unwrap_or(0))).max(self.of(shard))
-        };
-        let shortages: Vec<_> = known.plan().shards().filter_map(shortage).collect();
+            shortages.extend(Some((shard, safe)).max(self.of(shard)));
+        }
         self.turns.track(shortages, known.now());
     }
 
@@ -82,25 +95,31 @@ pub(crate) fn copy_duties(known: &Known, shortages: &Shortages) -> Vec<(ShardId,
     if known.role() != Role::Worker || lacking.peek().is_none() {
         return Vec::new();
     }
+
     let wanted = known.wanted_holders();
     let replica_hosts = known.replica_hosts().collect::<Vec<NodeId>>();
-    // Leaving holders do not count.
-    let stays = |id: &&NodeId| known.members().get(**id).is_none_or(|member| !member.leaving);
     let anyone_cut = anyone_is_cut(known);
     let mine = lacking.filter(|entry| {
         // The next chapter's owners fetch it anyway.
         let takers = &known.next_owners_at(entry.checkpoint.step) - &entry.holders;
-        let holders = entry.holders.iter().filter(stays).count() + takers.len();
+        // Leaving holders do not count.
+        let staying = entry
+            .holders
+            .iter()
+            .filter(|id| known.members().get(**id).is_none_or(|member| !member.leaving));
+        let holders = staying.count() + takers.len();
         let missing = (wanted + shortages.missed(entry, known)).saturating_sub(holders);
         !(anyone_cut && known.is_cut_off(&entry.holders))
             && is_among_first(known, entry, missing, &replica_hosts, &takers)
     });
     let mut mine: Vec<_> =
         mine.map(|entry| (entry.checkpoint.shard, entry.checkpoint.step)).collect();
-    let stable = |shard| known.checkpoints().stable(shard, wanted);
-    // A copy that arrives after its maker has dropped it is never stable, but it saves the work all the same.
-    let saved = |shard| stable(shard).max(known.checkpoints().newest_step(shard, known.me()));
-    mine.sort_by_cached_key(|&(shard, step)| (saved(shard), step, shard));
+
+    mine.sort_by_cached_key(|&(shard, step)| {
+        // A copy that arrives after its maker has dropped it is never stable, but it saves the work all the same.
+        let own = known.checkpoints().newest_step(shard, known.me());
+        (known.checkpoints().stable(shard, wanted).max(own), step, shard)
+    });
     mine
 }
 
@@ -150,6 +169,7 @@ fn is_among_first(
     if missing == 0 || !lacks(&known.me()) || !others.contains(&known.me()) {
         return false;
     }
+
     // The epoch's scorer fetches it anyway, so it comes first.
     let scorer = scorer_at(known, entry.checkpoint.step);
     let slowness = known.link_ranks();
@@ -168,6 +188,47 @@ fn at_open_chapters(known: &Known) -> impl Iterator<Item = &Entry> {
     })
 }
 
+/// Replicas for a peer that takes no work, and cannot follow every chapter: its link is weak, or chapters are very short.
+#[derive(Debug, Default)]
+pub(super) struct StepCopies {
+    step: Option<u64>,
+    rests_until: Time,
+}
+
+impl StepCopies {
+    /// The checkpoints to fetch now; `None` if this peer follows every chapter.
+    pub(super) fn due(&mut self, known: &Known, chapter_ms: u64) -> Option<Vec<(ShardId, u64)>> {
+        if !falls_behind(known, chapter_ms) {
+            self.step = None;
+            return None;
+        }
+        if self.step.take().is_some_and(|step| first_lacking(known, step).is_none()) {
+            self.rests_until = known.now().after(REST_HEARTBEATS * known.heartbeat_interval_ms());
+        }
+        if known.now() >= self.rests_until && known.step_copiers().contains(&known.me()) {
+            self.step = known.next_whole_step(known.me());
+        }
+        Some(self.step.and_then(|step| first_lacking(known, step)).into_iter().collect())
+    }
+}
+
+/// The first cell of a whole step that this peer does not hold.
+fn first_lacking(known: &Known, step: u64) -> Option<(ShardId, u64)> {
+    known.whole_step(step).find(|&(shard, at)| !known.holds(shard, at))
+}
+
+fn falls_behind(known: &Known, chapter_ms: u64) -> bool {
+    let plan = known.plan();
+    plan.is_by_chapter()
+        && !plan.is_private()
+        && known.own().jobs().next().is_none()
+        && !known.open_chapters().is_empty()
+        && chapter_ms < known.catch_up_ms(known.me()).max(known.heartbeat_interval_ms()) / CHAPTERS
+        // When nobody trains, the latest step stays, and is the one to have.
+        && known.workers().any(|(id, _)| is_training(known, id))
+        && !is_in_team(known)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -176,7 +237,7 @@ mod tests {
         A, B, C, ME, Scene, branch_lease, by_chapter, chain, chapter_lease, checkpoint, heartbeat,
         merged, with_feedback,
     };
-    use crate::{Config, Heartbeat, RunPlan, Time};
+    use crate::{Config, Heartbeat, RunPlan};
 
     /// The knowledge of one of four workers: A holds a checkpoint of each of many shards.
     fn one_of_four(me: NodeId, config: Config) -> Known {

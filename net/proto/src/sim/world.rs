@@ -7,20 +7,17 @@
 use std::collections::VecDeque;
 
 use crate::seats::{SPARE_WORKERS, Seats};
-use crate::sim::checks::{final_checks, findings};
-use crate::sim::clock::Moment;
-use crate::sim::events::Event;
-use crate::sim::faults::Fault;
-use crate::sim::forecast::outcome::Forecast;
-use crate::sim::forecast::progress::Progress;
+use crate::sim::checks::final_checks;
+use crate::sim::events::{Event, Moment};
+use crate::sim::faults::{Fault, Schedule};
+use crate::sim::forecast::{Forecast, Progress};
 use crate::sim::machine::node::Node;
 use crate::sim::machine::shell::Shells;
 use crate::sim::machine::training;
-use crate::sim::mathematics::digest::model_hash;
+use crate::sim::mathematics::model_hash;
 use crate::sim::network::cables::Cause;
 use crate::sim::report::{Failure, Report};
 use crate::sim::scenario::Scenario;
-use crate::sim::schedule::Schedule;
 use crate::{Input, RunPlan};
 
 /// The time within which all faults must have happened, ms.
@@ -63,7 +60,7 @@ struct Slowdown {
 struct Queue {
     machines: VecDeque<usize>,
     useful_workers: u16,
-    /// When they next learn of the run's seats.
+    /// When the waiting machines next learn of the run's seats.
     next_look: Moment,
 }
 
@@ -75,7 +72,7 @@ impl World {
         Self::with_plan(scenario, plan, trace)
     }
 
-    /// The same, with `plan` in place of the scenario's.
+    /// The world of `scenario`, with `plan` in place of the scenario's. See [`World::new`] for `trace`.
     pub fn with_plan(scenario: Scenario, plan: RunPlan, trace: Option<usize>) -> Self {
         Self {
             schedule: Schedule::new(&scenario.schedule),
@@ -161,7 +158,7 @@ impl World {
         let made = stage.facts.made.as_ref();
         Report {
             model: model_hash(&final_checks::model(stage).unwrap_or_default()),
-            ledger: made.map_or_else(Vec::new, |_| findings::ledger(stage)),
+            ledger: made.map_or_else(Vec::new, |_| final_checks::ledger(stage)),
             rivals: made.map_or(0, |made| made.rivals),
             done_ms,
             events: stage.events.planned(),
@@ -169,12 +166,12 @@ impl World {
             shards: plan.shard_count() as u64,
             steps,
             epochs: plan.epochs(),
-            scored: findings::scored(stage),
-            checked: findings::audits(stage).map(|audits| audits.checked).sum(),
-            unchecked: findings::audits(stage).map(|audits| audits.unchecked).sum(),
+            scored: final_checks::scored(stage),
+            checked: final_checks::audits(stage).map(|audits| audits.checked).sum(),
+            unchecked: final_checks::audits(stage).map(|audits| audits.unchecked).sum(),
             messages: shells.transport.messages(),
             blobs: shells.transport.blobs(),
-            terms: findings::terms(stage),
+            terms: final_checks::terms(stage),
             trace: stage.trace.hash(),
         }
     }
@@ -205,7 +202,7 @@ impl World {
     /// Describes a stuck run, with the state of all nodes.
     fn unfinished(&self, rule: &str) -> String {
         let done = self.shells.training.steps();
-        format!("{rule}; {}", findings::situation(&self.shells.stage, done, self.steps))
+        format!("{rule}; {}", final_checks::situation(&self.shells.stage, done, self.steps))
     }
 
     /// Runs both phases, and checks that all stays as it is; returns the time at which all was done, ms.
@@ -216,27 +213,33 @@ impl World {
             return Err(self.unfinished("stuck, with faults to come"));
         }
         self.heal();
-        let is_settled = |world: &Self| final_checks::is_settled(&world.shells.stage);
+
         let scenario = &self.shells.stage.scenario;
         let patience = scenario.patience_ms();
         let longest = scenario.longest_job_ms();
         let deadline = self.shells.stage.now().after(patience);
-        let corrections = |world: &Self| -> u64 {
-            world.shells.stage.nodes.iter().map(|node| node.corrections).sum()
-        };
         loop {
-            self.run_until(deadline, is_settled)?;
-            if !is_settled(self) {
+            self.run_until(deadline, Self::is_settled)?;
+            if !self.is_settled() {
                 return Err(self.unfinished("not done in time"));
             }
             let done = self.shells.stage.now();
-            let before = corrections(self);
+            let before = self.corrections();
             self.run_until(done.after(AFTERWARDS_MS + longest), |_| false)?;
             // A late correction opens the run again.
-            if corrections(self) == before || self.shells.stage.now() >= deadline {
+            if self.corrections() == before || self.shells.stage.now() >= deadline {
                 return final_checks::check(&self.shells.stage).map(|()| done.ms());
             }
         }
+    }
+
+    fn is_settled(&self) -> bool {
+        final_checks::is_settled(&self.shells.stage)
+    }
+
+    /// The corrections that all nodes together have accepted.
+    fn corrections(&self) -> u64 {
+        self.shells.stage.nodes.iter().map(|node| node.corrections).sum()
     }
 
     fn run_until(&mut self, end: Moment, done: impl Fn(&Self) -> bool) -> Result<(), String> {
@@ -259,6 +262,7 @@ impl World {
                 return Ok(());
             }
         }
+
         let (node, input) = match event {
             Event::Fault => return self.next_fault(),
             Event::Wake { node, at } => return self.shells.wake(node, at),
@@ -306,9 +310,11 @@ impl World {
     /// Starts waiting machines, if a node that trains sees seats for them.
     fn fill_seats(&mut self, node: usize) -> Result<(), String> {
         let now = self.shells.stage.now();
-        let Some(queue) = self.queue.as_mut().filter(|queue| now >= queue.next_look) else {
+        let Some(queue) = &mut self.queue else { return Ok(()) };
+        if now < queue.next_look {
             return Ok(());
-        };
+        }
+
         queue.next_look = now.after(SEATING_MS);
         let paces = self.shells.stage.nodes[node].state.paces();
         let seats = Seats::of(&paces, paces.len(), queue.useful_workers, SPARE_WORKERS);
@@ -329,12 +335,13 @@ impl World {
         {
             nodes[node].trainer.slow_down(slowdown.factor, slowdown.admits);
         }
-        let all = self.steps;
-        // While all are paused, no more work gets done before the next fault.
-        let are_all_paused =
-            || nodes.living().next().is_some() && nodes.living().all(Node::is_paused);
-        let is_done = |share| done * 1_000 >= share * all || are_all_paused();
-        self.schedule.arm(&mut self.shells.stage.events, is_done);
+
+        self.schedule.arm(&mut self.shells.stage.events, |share| {
+            // While all are paused, no more work gets done before the next fault.
+            let are_all_paused =
+                nodes.living().next().is_some() && nodes.living().all(Node::is_paused);
+            done * 1_000 >= share * self.steps || are_all_paused
+        });
     }
 
     fn next_fault(&mut self) -> Result<(), String> {

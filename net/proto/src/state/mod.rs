@@ -4,8 +4,9 @@
 //! after an input that brings news, and at every tick.
 
 mod beats;
-mod extensions;
 mod intake;
+
+use std::collections::BTreeMap;
 
 use self::beats::Beats;
 use crate::audit::auditor::Auditor;
@@ -21,12 +22,28 @@ use crate::outbox::{Effect, Outbox};
 use crate::placement::Placer;
 use crate::replication::checkpoint_eviction;
 use crate::replication::fetches::Fetcher;
-use crate::side_work::quick_fit::QuickFit;
+use crate::requests::MachineKey;
+use crate::side_work::quick_fit::{FitCommand, FitNews, QuickFit};
 use crate::side_work::scores::Scorer;
 use crate::timers::Timers;
-use crate::{Config, Input, Message, NodeId, Output, Plan, Role, RunPlan, Snapshot, Time};
+use crate::{
+    BlobRef, Config, Hash, Input, Message, NodeId, Output, Role, RunPlan, Snapshot, Time,
+    WholeChapter,
+};
 
 /// One peer's view of a run, and its share in it.
+///
+/// A `State` does no IO. The program around it, the *shell*, drives it in this order:
+///
+/// 1. Create it with [`with_plan`](Self::with_plan).
+/// 2. Turn on the optional behaviour that the shell supports, such as [`measure_link`](Self::measure_link),
+///    [`share_last_score`](Self::share_last_score) and [`queue_short_steps`](Self::queue_short_steps).
+/// 3. Pass each checkpoint that is already on disk to [`handle`](Self::handle), as [`Input::Restored`].
+/// 4. Call `handle` for every event, and carry out its outputs in order. The answer to an output is a later input.
+/// 5. After each call, ask [`next_wakeup`](Self::next_wakeup), and pass [`Input::Wakeup`] at that time.
+/// 6. Stop at [`Output::Finished`]. To get there before the run's end, pass [`Input::Leave`].
+///
+/// [`snapshot`](Self::snapshot) and the other methods that take `&self` may be called at any time.
 #[derive(Debug)]
 pub struct State {
     known: Known,
@@ -49,11 +66,6 @@ pub struct State {
 }
 
 impl State {
-    /// As [`State::with_plan`], for a [`Plan`].
-    pub fn new(me: NodeId, role: Role, plan: Plan, config: Config, now: Time) -> Self {
-        Self::with_plan(me, role, plan.into(), config, now)
-    }
-
     /// A peer that has just started, at `now`.
     pub fn with_plan(me: NodeId, role: Role, plan: RunPlan, mut config: Config, now: Time) -> Self {
         if plan.refreshed {
@@ -87,6 +99,7 @@ impl State {
         self.known.set_now(now);
         let revision = self.known.revision();
         let is_for_duty = self.is_for_duty(&input);
+
         self.take_in(input);
         self.absorb();
         if is_for_duty || self.known.revision() != revision || now >= self.next_wakeup() {
@@ -95,6 +108,7 @@ impl State {
             self.jobs.hand_out(&self.known, &mut self.out);
             self.absorb();
         }
+
         loop {
             // Settling costs more than a message, so it is done once for all of them.
             let said = self.out.take_loopback();
@@ -111,18 +125,17 @@ impl State {
 
     /// Whether `input` can give a duty work even if it adds no knowledge.
     fn is_for_duty(&self, input: &Input) -> bool {
-        if let Input::Speed(_) = input {
-            return false;
-        }
         if let Input::Received { message, .. } = input {
-            return matches!(
+            matches!(
                 message,
                 Message::Request { .. } | Message::Announce(_) | Message::Corrected(_)
-            ) || message.called().is_some();
+            ) || message.called().is_some()
+        } else if let Input::Trained { checkpoint: None, .. } = input {
+            // Only its own job reads a step inside a branch.
+            !self.known.plan().is_by_chapter()
+        } else {
+            !matches!(input, Input::Speed(_))
         }
-        // Only its own job reads a step inside a branch.
-        !(self.known.plan().is_by_chapter()
-            && matches!(input, Input::Trained { checkpoint: None, .. }))
     }
 
     /// When `handle(Input::Wakeup, …)` must be called next, at the latest.
@@ -136,11 +149,17 @@ impl State {
     }
 
     /// Runs each duty once.
+    ///
+    /// A duty only reads [`Known`]. It queues its effects, and publishes a view of itself. [`Self::absorb`] applies
+    /// the queued effects, so that the next duty sees them. A duty therefore runs after the duties whose results it
+    /// reads. What it needs from a later duty reaches it in the next round.
     fn settle(&mut self) {
         self.timers.tick(self.known.now());
         if self.timers.is_finished() {
             return;
         }
+
+        // The knowledge comes first, so that no duty counts on a peer that is gone, or on an outdated start.
         for (peer, role) in self.known.expire() {
             self.on_gone(peer, role, false);
         }
@@ -151,12 +170,16 @@ impl State {
             self.timers.beat_now(self.known.now());
         }
         self.known.update();
+
+        // The jobs decide which checkpoints are still needed, and which batches to request.
         self.settle_training();
         checkpoint_eviction::settle(&self.known, &mut self.out);
         self.absorb();
         self.flow_control.settle(&self.known, &mut self.out);
         self.known.publish_lacking(self.flow_control.view());
         self.absorb();
+
+        // Jobs, audits and the fit have to name the blobs that they lack before the fetcher ranks them.
         let had_long_side_work = self.known.has_long_side_work(self.known.me());
         self.auditor.settle(&self.known, &mut self.out);
         self.known.publish_audits(self.auditor.view(&self.known));
@@ -165,12 +188,17 @@ impl State {
         self.fetcher.settle(&self.known, &mut self.out);
         self.known.publish_routes(self.fetcher.routes());
         self.absorb();
+        // The fetcher has chosen the checkpoints that are rebuilt from means instead.
         self.jobs.follow_means(&self.known, &mut self.out);
         self.absorb();
+
+        // The announcer drops the batches that nobody needs, which makes room for further steps.
         self.announcer.settle(&self.known, &mut self.out);
         self.absorb();
         self.jobs.hand_out(&self.known, &mut self.out);
         self.absorb();
+
+        // A peer's turn to score depends on its jobs, audits and fit.
         self.scoring.settle(&self.known, &mut self.out);
         self.known.publish_scoring(self.scoring.view(&self.known));
         let has_long_side_work = self.known.has_long_side_work(self.known.me());
@@ -179,12 +207,16 @@ impl State {
             self.timers.beat_now(self.known.now());
         }
         self.absorb();
+
+        // Completion waits for all other work. The heartbeat comes last, to tell the outcome of the whole round.
         self.completion.settle(&self.known, &mut self.out);
         self.absorb();
         self.finish();
     }
 
+    /// Decides what this peer trains: first its leases, and then the jobs that carry them out.
     fn settle_training(&mut self) {
+        // A whole chapter replaces all leases and jobs.
         if self.whole_chapters.settle(&self.known, &mut self.out) {
             self.jobs.roll_back(0, &mut self.out);
             self.absorb();
@@ -193,6 +225,8 @@ impl State {
         if self.whole_chapters.is_busy() {
             return;
         }
+
+        // Branches that are over must be closed first, or this peer would seem too busy for another.
         if self.known.plan().is_by_chapter() {
             self.jobs.follow(&self.known, &mut self.out);
             self.absorb();
@@ -201,6 +235,8 @@ impl State {
         self.known.publish_backup(self.placement.backup());
         self.known.publish_moves(self.placement.view());
         self.absorb();
+
+        // A job rolls back if its reader starves.
         self.starvation.settle(&self.known, &mut self.out);
         self.known.publish_starving(self.starvation.view(&self.known));
         self.absorb();
@@ -222,16 +258,21 @@ impl State {
             self.outputs.push(Output::Finished);
             return;
         }
+
         let own = self.known.own();
         let is_by_chapter = self.known.plan().is_by_chapter();
-        let is_at_rest =
-            (self.completion.is_done() || own.paused && is_by_chapter) && !self.known.is_leaving();
+        let is_at_rest = (self.completion.is_done() || (own.paused && is_by_chapter))
+            && !self.known.is_leaving();
         // The end of a branch's shard is an input, and until then no other work can begin.
         let is_busy = is_by_chapter && !own.jobs.in_trainer.is_empty();
+
         let config = self.known.config();
-        let slow_ms = match is_at_rest {
-            true => Some(config.quiet_interval_ms(self.known.members().iter().count())),
-            false => is_busy.then(|| config.longest_working_interval_ms()),
+        let slow_ms = if is_at_rest {
+            Some(config.quiet_interval_ms(self.known.members().iter().count()))
+        } else if is_busy {
+            Some(config.longest_working_interval_ms())
+        } else {
+            None
         };
         self.beat(slow_ms);
         if is_at_rest || is_busy {
@@ -249,7 +290,7 @@ impl State {
         }
     }
 
-    /// Applies the queued effects.
+    /// Applies the queued effects in order, including the ones that they cause, and then publishes the changed views.
     fn absorb(&mut self) {
         while let Some(effect) = self.out.next() {
             match effect {
@@ -270,6 +311,152 @@ impl State {
 
     fn heartbeat(&mut self) -> Message {
         Message::Heartbeat(self.known.heartbeat(self.timers.next_heartbeat()))
+    }
+}
+
+/// What a shell may tell or ask besides inputs and outputs. A shell that uses none of it still works.
+impl State {
+    /// Whether every peer that wants the model has it.
+    pub fn all_have_model(&self) -> bool {
+        crate::lifecycle::shutdown::nobody_waits(&self.known)
+    }
+
+    /// For a shell without a trainer: checkpoints are fetched whole, and never made from changes.
+    #[doc(hidden)]
+    pub fn disable_merging(&mut self) {
+        self.known.disable_merging();
+    }
+
+    /// From now on [`Output::Evaluate`] may ask for a part of the last score
+    /// ([`RunPlan::score_part`]). All peers must have the same test samples.
+    pub fn share_last_score(&mut self) {
+        self.known.share_last_score();
+    }
+
+    /// For a peer without test samples: it scores no epoch, and waits for no score.
+    pub fn skip_scores(&mut self) {
+        self.known.skip_scores();
+    }
+
+    /// Hands more than [`MAX_TRAIN_IN_FLIGHT`](crate::MAX_TRAIN_IN_FLIGHT) steps of a branch to the trainer if they
+    /// are short, so that it can answer several at once.
+    pub fn queue_short_steps(&mut self) {
+        self.jobs.queue_short_steps(self.known.plan());
+    }
+
+    /// From now on, times fetches and announces the speed of the link, so that work is not placed behind a slow one.
+    ///
+    /// `branch_bytes` is the expected size of all results of a branch. The shell must serve the blobs that
+    /// [`speed_test_len`](crate::speed_test_len) knows.
+    pub fn measure_link(&mut self, branch_bytes: u64) {
+        self.known.expect_branch_bytes(branch_bytes);
+        // Streams of activations would hide the link's speed, and their placement does not use it.
+        if self.known.plan().is_by_chapter() {
+            self.fetcher.measure_link();
+        }
+    }
+
+    /// Whether this peer reaches the others by Wi-Fi. All such peers share one channel, so each further trainer slows the others.
+    pub fn set_wireless(&mut self, is_wireless: bool) {
+        self.known.set_wireless(is_wireless);
+    }
+
+    /// The speeds of all workers, and why some are idle.
+    pub fn paces(&self) -> Vec<crate::Pace> {
+        crate::placement::pace::paces(&self.known)
+    }
+
+    /// Spares `peer` the check of its first result, because it is a process that the same command started.
+    pub fn vouch_for(&mut self, peer: NodeId) {
+        self.known.note_verdict(peer, true);
+    }
+
+    /// The machines of all connected peers, so that one that restarts stays verified.
+    #[doc(hidden)]
+    pub fn note_machines(&mut self, connected: &BTreeMap<NodeId, MachineKey>) {
+        self.known.note_machines(connected);
+    }
+
+    /// The branches that the current audit or probe need not train again, because this peer trained them. Each has
+    /// its changes by shard, which are in the store.
+    pub fn own_branches(&self) -> Vec<(u16, Vec<Hash>)> {
+        self.auditor.own_branches()
+    }
+
+    /// The one branch that the current audit or probe needs, if it checks a peer's first result. The shell may then answer
+    /// with the changes of that branch alone, and no ends.
+    pub fn audited_branch(&self) -> Option<u16> {
+        self.auditor.audited_branch()
+    }
+
+    /// Whether the current audit should get only the time in which there is nothing to train.
+    /// The answer can change with every input.
+    pub fn audit_yields_to_training(&self) -> bool {
+        self.auditor.yields_to_training(&self.known)
+    }
+
+    /// The run is complete only with a quick model, which peers fit from the file `inputs`.
+    #[doc(hidden)]
+    pub fn expect_fit(&mut self, inputs: BlobRef) {
+        let fit = self.quick_fit.insert(QuickFit::new(inputs));
+        self.known.publish_fit(fit.view(&self.known));
+    }
+
+    /// The next command for the quick model's fit. Call it after each input.
+    #[doc(hidden)]
+    pub fn take_fit_command(&mut self) -> Option<FitCommand> {
+        self.quick_fit.as_mut()?.take_command()
+    }
+
+    /// Tells of the quick model's files. The resulting outputs come with those of the next input.
+    #[doc(hidden)]
+    pub fn on_fit(&mut self, news: FitNews) {
+        let Some(fit) = &mut self.quick_fit else { return };
+        fit.on_news(news, &self.known, &mut self.out);
+        self.known.publish_fit(fit.view(&self.known));
+        self.timers.beat_now(self.known.now());
+    }
+
+    /// Whether `peer` has the quick model or can make it, if the run needs one.
+    #[doc(hidden)]
+    pub fn has_fit_files(&self, peer: NodeId) -> bool {
+        self.quick_fit.is_none() || self.known.fit_files_of(peer).suffice()
+    }
+
+    /// Whether this peer's data set is still arriving.
+    #[doc(hidden)]
+    pub fn set_downloading(&mut self, is_downloading: bool) {
+        self.known.set_downloading(is_downloading);
+    }
+
+    /// Whether this peer trains alone, so that no other waits for the news of each result.
+    #[doc(hidden)]
+    pub fn trains_alone(&self) -> bool {
+        crate::placement::team::trains_alone(&self.known)
+    }
+
+    /// From now on the shell calls [`Self::take_whole_chapter`] after each input.
+    #[doc(hidden)]
+    pub fn allow_whole_chapters(&mut self) {
+        self.whole_chapters.enable();
+    }
+
+    /// The chapter that the trainer is to train as a whole, once.
+    #[doc(hidden)]
+    pub fn take_whole_chapter(&mut self) -> Option<WholeChapter> {
+        self.whole_chapters.take()
+    }
+
+    /// Answers [`Self::take_whole_chapter`]. `ends` has each shard's checkpoint, which is in the store, with its mean
+    /// loss in millionths, and is empty after a failure. A wakeup must follow.
+    #[doc(hidden)]
+    pub fn on_whole_chapter(&mut self, ends: &[(BlobRef, u64)]) {
+        self.whole_chapters.trained(ends, &self.known, &mut self.out);
+    }
+
+    /// The peer whose work this one waits for, if it has nothing to train.
+    pub fn awaited(&self) -> Option<NodeId> {
+        self.known.awaited()
     }
 }
 

@@ -44,7 +44,7 @@ impl Keepers {
     }
 
     /// Whether this machine is to fetch the whole set now. `room` has the other machines of the run, each with the number of
-    /// pieces that it lacks, and `missing` is that of this one.
+    /// pieces that it lacks, and `missing` is the number that this one lacks.
     pub fn decide(
         &mut self,
         room: &BTreeMap<MachineKey, usize>,
@@ -71,7 +71,7 @@ impl Keepers {
             copies += usize::from(now.since(keeper.since) < PATIENCE_MS);
         }
         // A newcomer does not displace a keeper that is nearer to a whole copy than to none.
-        self.is_keeper = copies < COPIES || self.is_keeper && 2 * missing < self.pieces;
+        self.is_keeper = copies < COPIES || (self.is_keeper && 2 * missing < self.pieces);
         self.is_keeper
     }
 

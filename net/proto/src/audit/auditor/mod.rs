@@ -2,25 +2,24 @@
 //!
 //! Rule: the first result of every peer is recomputed, here or by a witness, and after that a private sample. Each
 //! chapter that is drawn is checked, or counted as not checked.
-
-mod claims;
-mod first_results;
-#[cfg(test)]
-mod tests;
+//!
+//! Other peers cause audits too, by disputes, corrections, and work from further ahead. A peer that causes a useless audit
+//! waits for its next one, twice as long each time.
 
 use std::collections::BTreeMap;
 
-use super::{
-    case::{Case, Job, Verdict},
-    draw::is_drawn,
-};
+use super::case::{Case, Claim, Job, Verdict};
+use super::is_drawn;
+use super::witnesses::{Ring, Suspect};
+use crate::known::Known;
+use crate::known::own::AuditsView;
+use crate::outbox::{Outbox, Signal};
+use crate::placement::team::has_trainers_to_spare;
+use crate::recent::{Backoff, Recent};
+use crate::side_work::{AUDIT_ROUNDS, TimeShare};
 use crate::{
-    Audits, BlobRef, Hash, NodeId, Notice, Output, Recomputed, Time,
-    known::{Known, own::AuditsView},
-    outbox::Outbox,
-    placement::team::has_trainers_to_spare,
-    recent::{Backoff, Recent},
-    side_work::time_share::{AUDIT_ROUNDS, TimeShare},
+    Audits, BlobRef, Checkpoint, Correction, Hash, Message, NodeId, Notice, Output, Recomputed,
+    RunPlan, ShardId, Time,
 };
 
 /// Open cases beyond which no chapter is drawn.
@@ -38,6 +37,9 @@ const LAST_CHECK_CHAPTERS: u64 = 2;
 
 /// With more open cases, the pauses of the training are too short for them.
 const MAX_IDLE_CASES: usize = 4;
+
+/// Interval for repeating our corrections to a peer that lacks them, ms.
+const TELL_MS: u64 = 2_000;
 
 #[derive(Debug, Default)]
 pub(crate) struct Auditor {
@@ -58,7 +60,7 @@ pub(crate) struct Auditor {
     repeaters: Recent<NodeId>,
     /// The chapters that the store held at the start.
     restored: u64,
-    /// When we last sent our corrections to each peer that lacks them.
+    /// When this peer last sent its corrections to each peer that lacks them.
     told: BTreeMap<NodeId, Time>,
     counts: Audits,
     /// Whether the user was told that others found this peer's work false.
@@ -73,14 +75,16 @@ impl Auditor {
         if known.can_audit() {
             self.draw(known);
         }
-        self.cases.values_mut().for_each(|case| case.gather(known, out));
+        for case in self.cases.values_mut() {
+            case.gather(known, out);
+        }
         self.follow_witnesses(known, out);
-        let is_lost = |(at, case): &(usize, &Case)| {
+
+        let lost = self.cases.values().enumerate().filter(|(at, case)| {
             // With `--audit all`, each result is the next start.
             let follows = known.checks_all() && *at > 0 && case.chapter < self.next;
             is_over || (!follows && case.is_lost(known))
-        };
-        let lost = self.cases.values().enumerate().filter(is_lost);
+        });
         for chapter in lost.map(|(_, case)| case.chapter).collect::<Vec<u64>>() {
             if is_over || !self.rebuild_starts(chapter, known, out) {
                 self.give_up(chapter, known, out);
@@ -89,6 +93,7 @@ impl Auditor {
         if let Some(trial) = self.trial.take_if(|trial| is_over || trial.is_lost(known)) {
             self.dismiss(trial, known, out);
         }
+
         if known.can_audit() {
             self.drop_own(known, out);
             self.begin(known, out);
@@ -112,9 +117,13 @@ impl Auditor {
         if std::mem::replace(&mut case.is_rebuilding, true) {
             return is_under_way;
         }
-        let is_held = |at: &u64| known.held_at(known.plan().chapter_start(*at)).is_some();
-        let is_reached = |at: &u64| self.cases.get(at).is_some_and(|case| case.leads_to.is_some());
-        let from = (0..chapter).rfind(|at| is_held(at) || is_reached(at)).unwrap_or(0);
+
+        let from = (0..chapter)
+            .rfind(|at| {
+                known.held_at(known.plan().chapter_start(*at)).is_some()
+                    || self.cases.get(at).is_some_and(|case| case.leads_to.is_some())
+            })
+            .unwrap_or(0);
         let first = self.case(from, known);
         first.is_whole = true;
         first.leads_to = first.leads_to.max(Some(chapter));
@@ -140,6 +149,7 @@ impl Auditor {
         if !known.audits_enabled() || (known.only_listens() && known.own().complete.is_none()) {
             return;
         }
+
         let near = known.near_chapters();
         if known.is_newcomer() && !known.checks_all() {
             self.next = self.next.max(near.start);
@@ -163,17 +173,20 @@ impl Auditor {
 
     /// Drops the chapters that this peer trained alone.
     fn drop_own(&mut self, known: &Known, out: &mut Outbox) {
-        let is_needless = |case: &&Case| {
+        let own = self.cases.values().filter(|case| {
             let next = case.chapter + 1;
-            let has_starts = |next: &Case| next.is_whole && next.has_starts(known);
-            let leads_on = self.cases.get(&next).map_or(next < self.next, has_starts);
+            let leads_on = self
+                .cases
+                .get(&next)
+                .map_or(next < self.next, |next| next.is_whole && next.has_starts(known));
             case.is_own(known)
                 && (!known.checks_all() || leads_on || next == known.plan().chapters())
-        };
-        let own: Vec<u64> =
-            self.cases.values().filter(is_needless).map(|case| case.chapter).collect();
-        let own = own.into_iter().filter_map(|chapter| self.cases.remove(&chapter));
-        own.for_each(|case| case.release(out));
+        });
+        for chapter in Vec::from_iter(own.map(|case| case.chapter)) {
+            if let Some(case) = self.cases.remove(&chapter) {
+                case.release(out);
+            }
+        }
     }
 
     /// Starts the most pressing case that is ready.
@@ -190,7 +203,7 @@ impl Auditor {
         self.under_way = Some(job);
     }
 
-    /// Whether the current job should take only idle time. Not if an urgent audit waits behind it.
+    /// Whether the current job should take only idle time. It should not if an urgent audit waits behind it.
     pub(crate) fn yields_to_training(&self, known: &Known) -> bool {
         self.under_way.is_some()
             && self.are_all_random(known)
@@ -232,30 +245,36 @@ impl Auditor {
     ) {
         let job = self.under_way.take();
         let is_of_branch = job.as_ref().is_some_and(|job| job.branch.is_some());
-
         let made = made.unwrap_or_default();
+        let is_computed = !made.ends.is_empty() || (is_of_branch && !made.changes.is_empty());
+        out.hold_all(made.ends.iter().map(|blob| blob.hash));
+
         // A case that changed meanwhile is recomputed again.
-        let is_answered = |case: &Case| job == Some(case.job(known));
-        let is_computed = !made.ends.is_empty() || is_of_branch && !made.changes.is_empty();
-        let is_usable = |case: &Case| is_computed && case.is_valid(known);
-        made.ends.iter().for_each(|blob| out.hold(blob.hash));
-        if let Some(case) = self.cases.get(&chapter).filter(|case| is_answered(case)) {
-            if !is_usable(case) {
+        if let Some(case) = self.cases.get(&chapter)
+            && job == Some(case.job(known))
+        {
+            if !is_computed || !case.is_valid(known) {
                 self.give_up(chapter, known, out);
             } else if is_of_branch {
                 self.judge_branch(chapter, &made, known, out);
             } else {
                 self.judge(chapter, &made, known, out);
             }
-        } else if let Some(trial) = self.trial.take_if(|trial| is_answered(trial)) {
-            if is_usable(&trial) && trial.judge_claim(&made, known, out) == Verdict::Right {
+        } else if let Some(trial) = self.trial.take_if(|trial| job == Some(trial.job(known))) {
+            if is_computed
+                && trial.is_valid(known)
+                && trial.judge_claim(&made, known, out) == Verdict::Right
+            {
                 self.count(&trial, known);
                 trial.release(out);
             } else {
                 self.dismiss(trial, known, out);
             }
         }
-        self.all().for_each(Case::end_job);
+
+        for case in self.all() {
+            case.end_job();
+        }
         for blob in &made.ends {
             // The next chapter's case may need it when no peer has it any more.
             self.fetched(blob.hash, known.now(), out);
@@ -270,6 +289,7 @@ impl Auditor {
             self.cases.insert(chapter, case);
             return;
         }
+
         self.count(&case, known);
         if verdict == Verdict::Right && case.is_whole {
             let next = chapter + 1;
@@ -277,7 +297,7 @@ impl Auditor {
             let is_awaited = case.leads_to.is_some_and(|last| {
                 self.cases.range(next..=last).any(|(_, later)| later.needs_rebuilding(known))
             });
-            if is_awaited || known.checks_all() && (is_next || self.cases.contains_key(&next)) {
+            if is_awaited || (known.checks_all() && (is_next || self.cases.contains_key(&next))) {
                 self.next += u64::from(is_next);
                 let following = self.case(next, known);
                 following.is_whole = true;
@@ -332,8 +352,9 @@ impl Auditor {
         self.next = self.next.min(chapter + 1);
         self.counts.last &= chapter + 1 == known.plan().chapters();
         self.disputed.retain(|disputed| *disputed < chapter);
-        let later = self.cases.split_off(&chapter).into_values().chain(self.trial.take());
-        later.for_each(|case| case.release(out));
+        for case in self.cases.split_off(&chapter).into_values().chain(self.trial.take()) {
+            case.release(out);
+        }
     }
 
     fn all(&mut self) -> impl Iterator<Item = &mut Case> {
@@ -349,11 +370,15 @@ impl Auditor {
     }
 
     pub(crate) fn not_delivered(&mut self, hash: Hash, holder: NodeId) {
-        self.all().for_each(|case| case.starts.not_delivered(hash, holder));
+        for case in self.all() {
+            case.starts.not_delivered(hash, holder);
+        }
     }
 
     pub(crate) fn lost(&mut self, hash: Hash, out: &mut Outbox) {
-        self.all().for_each(|case| case.lost(hash, out));
+        for case in self.all() {
+            case.lost(hash, out);
+        }
     }
 
     /// The missing starts. Random checks ask a peer for one chapter at a time, or they would fill a weak link.
@@ -383,6 +408,237 @@ impl Auditor {
             counts: self.counts,
         }
     }
+
+    /// `from` has another result of a chapter: recomputing shows which is wrong.
+    pub(crate) fn dispute(&mut self, chapter: u64, from: NodeId, known: &Known) {
+        if !known.can_audit() || self.is_full() {
+            return;
+        }
+        if from != known.me() {
+            if self.disputers.is_paused(from, known.now()) || !self.disputed.insert(chapter) {
+                return;
+            }
+            self.disputers.pause(from, known.now());
+        }
+        let case = self.case(chapter, known);
+        case.is_whole = true;
+        case.is_disputed = true;
+    }
+
+    /// `from` holds these checkpoints. If it is unverified, and ahead or waiting to have a correction believed, its
+    /// latest work is probed.
+    pub(crate) fn offered(
+        &mut self,
+        from: NodeId,
+        held: &[Checkpoint],
+        known: &Known,
+        out: &mut Outbox,
+    ) {
+        if !known.audits_enabled()
+            || !known.can_audit()
+            || known.is_verified(from)
+            || !self.may_try(from, known)
+        {
+            return;
+        }
+
+        let plan = known.plan();
+        let is_repeater = self.repeaters.contains(&from);
+        let mut valid = held.to_vec();
+        if is_repeater {
+            for checkpoint in &mut valid {
+                checkpoint.basis = known.corrections().basis(checkpoint.step);
+            }
+        }
+        valid.retain(|checkpoint| {
+            plan.has_checkpoint(checkpoint.shard, checkpoint.step)
+                && plan.layer(checkpoint.shard) == 0
+                && known.corrections().agrees(checkpoint)
+        });
+
+        for end in &valid {
+            let chapter = plan.chapter_ending(end.step);
+            let is_ahead = known.checkpoints().latest_step(end.shard) < end.step;
+            if end.by == from
+                && (is_repeater || is_ahead)
+                && let Some(starts) = first_layer_starts(&valid, chapter, plan)
+            {
+                let case = self.trial.insert(Case::new(chapter, known.now()));
+                case.start_from(&starts, from, out);
+                case.claim = Some((from, Claim::Made(*end)));
+                return;
+            }
+        }
+    }
+
+    fn may_try(&self, peer: NodeId, known: &Known) -> bool {
+        self.trial.is_none() && !self.claimants.is_paused(peer, known.now())
+    }
+
+    /// `from` claims that a chapter has a different result.
+    pub(crate) fn claimed(
+        &mut self,
+        from: NodeId,
+        claim: Correction,
+        known: &Known,
+        out: &mut Outbox,
+    ) {
+        if !known.is_correction(&claim) {
+            return;
+        }
+
+        let chapter = claim.chapter;
+        let corrections = known.corrections();
+        if claim.against == Some(known.me()) && !std::mem::replace(&mut self.is_accused, true) {
+            out.notify(Notice::Accused { by: from, chapter });
+        }
+
+        // Anybody can repeat a true result, and taking it as a correction discards all later work.
+        let is_replay = known.audits_enabled()
+            && !known.is_verified(from)
+            && claim.ends.iter().all(|end| corrections.has_seen(end));
+        let is_of_use = !corrections.contains(&claim)
+            && corrections.has_room(chapter)
+            && claim.starts.iter().all(|start| corrections.agrees(start));
+        if !is_of_use {
+            return;
+        }
+
+        if !known.can_audit() {
+            // Workers adopt it if it is true; a few may never do so.
+            if known.most_follow(from, claim.against) {
+                out.signal(Signal::Believed(claim));
+            }
+            return;
+        }
+
+        if is_replay {
+            if chapter < self.restored {
+                self.repeaters.insert(from);
+            }
+            return;
+        }
+        if self.is_full() || self.claimants.is_paused(from, known.now()) {
+            return;
+        }
+
+        let case = if claim.starts.iter().all(|start| corrections.has_seen(start)) {
+            let mut claims = self.cases.values().filter_map(|case| case.claim.as_ref());
+            if claims.any(|(peer, _)| *peer == from) {
+                return;
+            }
+            self.case(chapter, known)
+        } else if self.trial.is_none() {
+            let trial = self.trial.insert(Case::new(chapter, known.now()));
+            trial.start_from(&[], from, out);
+            trial
+        } else {
+            return;
+        };
+
+        let is_first = case.claim.is_none();
+        for start in &claim.starts {
+            case.starts.set(*start, [from], out);
+        }
+        if is_first {
+            case.is_whole = true;
+            case.claim = Some((from, Claim::Corrected(claim)));
+        }
+    }
+
+    /// Sends this peer's corrections to the peers with another basis.
+    fn tell(&mut self, known: &Known, out: &mut Outbox) {
+        self.told.retain(|id, _| {
+            known.members().get(*id).is_some_and(|member| member.basis != known.basis())
+        });
+        if known.corrections().iter().next().is_none() {
+            return;
+        }
+
+        let others = known
+            .members()
+            .iter()
+            .filter(|(_, member)| member.heard && member.basis != known.basis());
+        for (id, _) in others {
+            if self.told.get(&id).is_none_or(|at| known.now().since(*at) >= TELL_MS) {
+                self.told.insert(id, known.now());
+                for correction in known.corrections().iter() {
+                    out.send(id, Message::Corrected(correction.clone()));
+                }
+            }
+        }
+    }
+
+    /// A result of an unverified peer was accepted. Undoing its earliest one undoes all later ones.
+    pub(crate) fn unverified(
+        &mut self,
+        peer: NodeId,
+        shard: ShardId,
+        chapter: u64,
+        known: &Known,
+        out: &mut Outbox,
+    ) {
+        // A later result may verify an honest peer long before lost starts are rebuilt.
+        let mut earlier = self.cases.range(..=chapter);
+        if earlier.any(|(_, case)| case.suspects.contains_key(&peer) && !case.is_rebuilding) {
+            return;
+        }
+        let case = self.case(chapter, known);
+        case.suspects.entry(peer).or_insert_with(|| Suspect::new(peer, shard, chapter, known));
+        case.gather(known, out);
+    }
+
+    /// Clears the suspects that are attested, and marks those that fall to this peer.
+    fn follow_witnesses(&mut self, known: &Known, out: &mut Outbox) {
+        if !self.has_suspects() {
+            return;
+        }
+        let believed = known.believed_attestations();
+        let ring = Ring::of(known);
+        for case in self.cases.values_mut() {
+            case.clear_suspects(&believed, known, out);
+            for (peer, suspect) in &mut case.suspects {
+                let is_contradicted = believed
+                    .iter()
+                    .any(|said| suspect.is_contradicted_by(*peer, case.chapter, said));
+                suspect.is_due |= is_contradicted || suspect.has_turn(*peer, &ring, known);
+            }
+        }
+
+        let needless = self.cases.values().filter(|case| case.is_needless());
+        for chapter in Vec::from_iter(needless.map(|case| case.chapter)) {
+            if let Some(case) = self.cases.remove(&chapter) {
+                case.release(out);
+            }
+        }
+        self.choose_first_witness(&ring, known);
+    }
+
+    /// A peer that is nobody's witness has to verify one witness itself, from which the chain can begin.
+    fn choose_first_witness(&mut self, ring: &Ring, known: &Known) {
+        if self.cases.values().any(Case::has_due_suspects)
+            || known.workers().any(|(id, _)| known.is_verified(id))
+        {
+            return;
+        }
+        let suspects = self.cases.values_mut().flat_map(|case| &mut case.suspects);
+        let witnesses = suspects.filter(|(peer, _)| !known.attestations_of(**peer).is_empty());
+        let cheapest = witnesses.min_by_key(|(peer, suspect)| {
+            (suspect.branch.is_none(), suspect.shard, ring.place(**peer))
+        });
+        if let Some((_, suspect)) = cheapest {
+            suspect.is_due = true;
+        }
+    }
+
+    fn has_suspects(&self) -> bool {
+        self.cases.values().any(|case| !case.suspects.is_empty())
+    }
+
+    /// Whether the run rests on work of an unverified peer whose verdict is still to come.
+    pub(crate) fn is_probing(&self, known: &Known) -> bool {
+        self.cases.values().any(|case| case.is_probing(known))
+    }
 }
 
 fn is_chosen(chapter: u64, known: &Known) -> bool {
@@ -395,3 +651,23 @@ fn is_chosen(chapter: u64, known: &Known) -> bool {
     (chapter + 1 == chapters && (is_long || was_lied_to))
         || is_drawn(known.config().audit_seed, chapter, percent, others)
 }
+
+/// The checkpoints among `offered` from which the first layer begins `chapter`; `None` if one is missing.
+fn first_layer_starts(
+    offered: &[Checkpoint],
+    chapter: u64,
+    plan: &RunPlan,
+) -> Option<Vec<Checkpoint>> {
+    let step = plan.chapter_start(chapter);
+    if step == 0 {
+        return Some(Vec::new());
+    }
+    plan.shards_of(0)
+        .map(|shard| {
+            offered.iter().find(|start| (start.shard, start.step) == (shard, step)).copied()
+        })
+        .collect()
+}
+
+#[cfg(test)]
+mod tests;

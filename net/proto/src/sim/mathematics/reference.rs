@@ -3,22 +3,21 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use crate::sim::mathematics::digest::{loss_micro, score};
-use crate::sim::mathematics::{Mathematics, blob};
+use crate::sim::mathematics::{Mathematics, blob, loss_micro, score};
 use crate::{BlobRef, Hash, RunPlan, Score, ShardId};
 
 /// Every state, activation batch, checkpoint and score of the sequential run.
 #[derive(Debug)]
 pub(crate) struct Reference {
-    /// By shard, then by steps done.
+    /// The states by shard, then by steps done.
     states: Vec<Vec<BlobRef>>,
-    /// By shard, then by step.
+    /// The batches by shard, then by step.
     batches: Vec<Vec<BlobRef>>,
-    /// By chapter, shard, and branch or the mean of all.
+    /// The changes by chapter, shard, and branch or the mean of all.
     changes: BTreeMap<(u64, ShardId, Option<u16>), BlobRef>,
     /// The losses announced with merged checkpoints, by shard and step.
     losses: BTreeMap<(ShardId, u64), u64>,
-    /// By epoch, from 1.
+    /// The scores by epoch, from 1.
     scores: BTreeMap<u64, Score>,
     /// Shards of the model.
     model: usize,
@@ -42,6 +41,7 @@ impl Reference {
             scores: BTreeMap::new(),
             model: plan.model_shards().count(),
         };
+
         let mut tables: BTreeMap<u64, Vec<u8>> = BTreeMap::new();
         for chapter in 0..plan.chapters() {
             let start = plan.chapter_start(chapter);
@@ -88,6 +88,7 @@ impl Reference {
                 changes[shard.index()].push(change);
             }
         }
+
         let end = plan.chapter_start(chapter + 1);
         let cells = plan.shards().zip(&starts).zip(&changes);
         for ((shard, start), changes) in cells.filter(|((shard, _), _)| plan.merges(*shard)) {
@@ -123,7 +124,7 @@ impl Reference {
     ) {
         let mut made: Vec<Vec<Vec<u8>>> = Vec::new();
         for shard in plan.shards() {
-            let table = table.filter(|_| plan.table_of(shard, steps.start).is_some());
+            let table = if plan.table_of(shard, steps.start).is_some() { table } else { None };
             let read = Inputs { made: &made, table };
             let state = &mut now[shard.index()];
             made.push(self.steps(plan, mathematics, shard, steps.clone(), state, &read));
@@ -154,8 +155,10 @@ impl Reference {
             batches.push(batch);
         }
         if plan.is_refreshed(shard) {
-            let refresh = |step| mathematics.refresh(shard, step, state, &inputs(step), read.table);
-            batches = steps.clone().map(refresh).collect();
+            batches = steps
+                .clone()
+                .map(|step| mathematics.refresh(shard, step, state, &inputs(step), read.table))
+                .collect();
         }
         self.batches[at].extend(batches.iter().map(|batch| blob(mathematics, batch)));
         batches
@@ -208,10 +211,9 @@ pub(crate) fn recompute_chapter(
     chapter: u64,
     starts: Vec<Vec<u8>>,
 ) -> (Vec<Vec<u8>>, Vec<Hash>) {
-    let empty = || vec![Vec::new(); starts.len()];
     let mut scratch = Reference {
-        states: empty(),
-        batches: empty(),
+        states: vec![Vec::new(); starts.len()],
+        batches: vec![Vec::new(); starts.len()],
         changes: BTreeMap::new(),
         losses: BTreeMap::new(),
         scores: BTreeMap::new(),
@@ -233,8 +235,8 @@ pub(crate) fn recompute_chapter(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::sim::mathematics::digest::model_hash;
     use crate::sim::mathematics::fake_training::FakeTraining;
+    use crate::sim::mathematics::model_hash;
 
     #[test]
     fn the_reference_knows_every_cell() {
