@@ -16,9 +16,9 @@
 
 mod access;
 mod address;
+mod compat;
 mod config;
 mod connection;
-mod deprecated;
 mod diagnosis;
 mod discovery;
 mod dispatch;
@@ -41,11 +41,11 @@ pub use access::refusal::Refusal;
 pub use access::rejection::Rejection;
 pub use access::secret::{Secret, SecretError};
 pub use address::parse_listen;
+#[expect(deprecated, reason = "the old names stay public")]
+pub use compat::{ALONE_AFTER, KeptOut, MAX_BROADCAST, MAX_MESSAGE, MIN_SECRET, Unreached};
 pub use config::{Config, Listen, RunInfo};
 pub use connection::ports::DEFAULT_PORT;
 pub use connection::unreachable::{UnreachablePeer, Via};
-#[expect(deprecated, reason = "the old names stay public")]
-pub use deprecated::{ALONE_AFTER, KeptOut, MAX_BROADCAST, MAX_MESSAGE, MIN_SECRET, Unreached};
 pub use diagnosis::examination::{Diagnosis, examine};
 pub use diagnosis::facts::{Interface, Neighbour};
 pub use diagnosis::findings::Finding;

@@ -47,9 +47,8 @@
 //! ```
 
 mod backbone;
-mod byte_labels;
 mod change;
-mod deprecated;
+mod compat;
 mod encoding;
 mod layer;
 mod limits;
@@ -75,10 +74,10 @@ pub use backbone::{
     TextDescription, TextFamily, TextNetwork, Tuning,
 };
 pub use backbone::{FoldedConvolution, ResNet, ResidualBlock};
-pub use byte_labels::{Below, FirstInput};
 pub use change::{Change, Mean, RowFormat, RowKind};
+pub use compat::{Below, FirstInput};
 #[expect(deprecated, reason = "the old names stay public")]
-pub use deprecated::{Frame, Products};
+pub use compat::{Frame, Products};
 pub use encoding::{DecodeError, decode, decode_all, encode, encoded_len, round};
 pub use ffp2p_kernels::Kernel;
 pub use layer::Layer;

@@ -7,7 +7,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use crate::byte_labels::FirstInput;
+use crate::compat::FirstInput;
 use crate::network::Network;
 use crate::numerics::workers::Inline;
 use crate::rng::{Key, Purpose};

@@ -1,13 +1,60 @@
-//! The training steps for labels of one byte, which suit up to 256 classes.
+//! Names of earlier versions. Programs that use them still compile; this package does not use them.
 
 use ndarray::Array2;
 
-use crate::network::Network;
-use crate::numerics::{Buffers, Workers};
-use crate::samples::{LayerInput, widened};
-use crate::shard::first_layer::prepare;
-use crate::shard::{Activations, ShardState, StepReport};
-use crate::spec::{NetworkSpec, Shard};
+use crate::{
+    map::Map,
+    network::Network,
+    numerics::{Buffers, Workers},
+    optimizer::{Optimizer, Parameter},
+    samples::{LayerInput, widened},
+    shard::{Activations, ShardState, StepReport, first_layer::prepare},
+    spec::{NetworkSpec, Precision, Shard},
+};
+
+/// The earlier name of [`Map`].
+#[deprecated(note = "use `Map`")]
+pub type Frame = Map;
+
+/// The earlier name of [`Precision`].
+#[deprecated(note = "use `Precision`")]
+pub type Products = Precision;
+
+impl Map {
+    /// The earlier name of [`Map::positions`].
+    #[deprecated(note = "use `positions`")]
+    #[must_use]
+    pub fn places(self) -> usize {
+        self.positions()
+    }
+}
+
+impl NetworkSpec {
+    /// The shapes of [`NetworkSpec::parameters`], without those of pairs and stages.
+    #[deprecated(note = "use `parameters`")]
+    #[must_use]
+    pub fn tensor_shapes(&self, shard: Shard) -> [(usize, usize); 5] {
+        self.common_parameters(shard).map(|parameter| parameter.shape())
+    }
+
+    /// The optimisers of [`NetworkSpec::parameters`], without those of pairs and stages.
+    #[deprecated(note = "use `parameters`")]
+    #[must_use]
+    pub fn optimizers(&self, shard: Shard) -> [Optimizer; 5] {
+        self.common_parameters(shard).map(|parameter| self.optimizer.for_group(parameter.group))
+    }
+}
+
+impl ShardState {
+    /// As [`ShardState::iter`], without the parameters of pairs and stages.
+    #[deprecated(note = "use `iter`")]
+    #[must_use]
+    pub fn parameters(&self) -> [&Parameter; 5] {
+        [&self.weights, &self.bias, &self.hidden[0], &self.hidden[1], &self.head]
+    }
+}
+
+// FOLDED: The training steps for labels of one byte, which suit up to 256 classes.
 
 /// The input of the first layer in one step, B samples of D pixels.
 #[derive(Debug, Clone, PartialEq)]
