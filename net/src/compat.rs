@@ -2,12 +2,11 @@
 
 use std::time::Duration;
 
-use crate::{
-    access::{rejection::Rejection, secret},
-    connection::remote_nodes,
-    connection::unreachable::UnreachablePeer,
-    wire::limits,
-};
+use crate::access::refusal::Rejection;
+use crate::access::secret;
+use crate::connection::remote_nodes;
+use crate::connection::unreachable::UnreachablePeer;
+use crate::wire::limits;
 
 /// Time after which a node that has found nobody says so.
 #[deprecated(note = "it may change with any version")]

@@ -2,26 +2,30 @@
 //!
 //! Each duty owns its state and gets anything else as arguments.
 
-mod traffic;
-
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
 use std::time::Duration;
 
 use ffp2p_proto::Hash;
 use libp2p::core::ConnectedPoint;
-use libp2p::swarm::{ConnectionId, SwarmEvent};
-use libp2p::{PeerId, identify};
+use libp2p::core::transport::TransportError;
+use libp2p::gossipsub::MessageAcceptance;
+use libp2p::swarm::{ConnectionId, DialError, ListenError, SwarmEvent};
+use libp2p::{Multiaddr, PeerId, gossipsub, identify, request_response};
 use tokio::task::JoinError;
 use tokio::time::Instant;
 
 use crate::access::aborted_handshakes::AbortedHandshakes;
-use crate::access::certified::Certified;
-use crate::address::{self, Target, is_dialable};
+use crate::access::handshake::Certified;
+use crate::access::refusal::{Refusal, Rejection, rejection_in};
+use crate::address;
+use crate::address::{Target, is_dialable};
 use crate::connection::connections::Connections;
-use crate::connection::dialer::Dialer;
-use crate::connection::listening::{self, Listening};
+use crate::connection::dialer::{Dialer, rejection_at};
+use crate::connection::listening;
+use crate::connection::listening::Listening;
+use crate::connection::peers::Origin;
 use crate::connection::peers::Peer;
-use crate::connection::peers::duplicates::Origin;
 use crate::connection::unreachable::Via;
 use crate::discovery::Discovery;
 use crate::discovery::mdns::Sighting;
@@ -31,6 +35,8 @@ use crate::discovery::report::Report;
 use crate::discovery::search_log::SearchLog;
 use crate::event::Event;
 use crate::exchange::broadcasts;
+use crate::exchange::broadcasts::Relayed;
+use crate::exchange::inbound::Sender;
 use crate::exchange::presence_sender::PresenceSender;
 use crate::handle::Command;
 use crate::io::behaviour::BehaviourEvent;
@@ -39,7 +45,9 @@ use crate::io::{Io, WorkResult};
 use crate::nodes::Nodes;
 use crate::nodes::local_node::{LocalNode, Wakeup};
 use crate::paths::Paths;
-use crate::wire::messages::PeerAddresses;
+use crate::wire::frames::direct::Frame;
+use crate::wire::frames::{Answer, Envelope, RequestKind};
+use crate::wire::messages::{PeerAddresses, decode_presence};
 use crate::wire::node_id::{Slot, peer_id};
 
 /// Interval of peer exchange.
@@ -389,6 +397,182 @@ impl Duties {
 fn round(ticks: u32, interval: Duration) -> Option<u32> {
     let each = u32::try_from(interval.as_millis() / TICK.as_millis()).unwrap_or(u32::MAX);
     ticks.is_multiple_of(each).then_some(ticks / each)
+}
+
+// FOLDED: Routes what connected peers send: frames, requests and gossip.
+
+impl Duties {
+    fn on_frame(&mut self, id: PeerId, frame: Frame) {
+        let now = Instant::now();
+        self.connections.heard(&id, now);
+        match frame {
+            Frame::Ping => _ = self.io.send(&id, Frame::Pong),
+            Frame::Pong => {
+                let Some(round_trip) = self.connections.on_pong(&id, now) else { return };
+                self.nodes.iter_mut().for_each(|node| node.on_ping(&mut self.io, &id, round_trip));
+            }
+            Frame::Note { from, to, note } => {
+                let peers = self.connections.peers();
+                if let Some(peer) = peers.get(&id).filter(|_| !self.refused.contains_key(&id)) {
+                    self.nodes.on_note(
+                        &mut self.io,
+                        peers,
+                        id,
+                        Sender { peer, slot: from },
+                        to,
+                        note,
+                    );
+                }
+            }
+        }
+    }
+
+    fn on_requests(&mut self, event: request_response::Event<Envelope, Answer>) {
+        use request_response::{Event, Message};
+        if let Event::Message { peer, .. } = &event {
+            self.connections.heard(peer, Instant::now());
+        }
+        match event {
+            Event::Message { peer, message: Message::Request { request, channel, .. }, .. } => {
+                let peers = self.connections.peers();
+                if let RequestKind::Presence(bytes) = &request.request.kind {
+                    self.on_presence(&peer, bytes);
+                    self.io.respond(channel, Answer::Ack);
+                } else if let Some(peer) =
+                    peers.get(&peer).filter(|_| !self.refused.contains_key(&peer))
+                {
+                    self.nodes.on_request(&mut self.io, peers, peer, request, channel);
+                }
+            }
+            Event::Message {
+                peer, message: Message::Response { request_id, response }, ..
+            } => {
+                if self.presence.on_answer(&peer, request_id) {
+                    self.send_presence();
+                } else if let Some(node) = self.nodes.awaiting(request_id) {
+                    let listed = node.on_answer(&mut self.io, request_id, response);
+                    self.on_peers_listed(listed);
+                }
+            }
+            Event::OutboundFailure { peer, request_id, error, .. } => {
+                self.presence.on_failure(&peer, request_id);
+                if let Some(node) = self.nodes.awaiting(request_id) {
+                    node.on_failure(&mut self.io, request_id, &error);
+                }
+            }
+            Event::InboundFailure { peer, error, .. } => {
+                tracing::debug!(%peer, "a request was not answered: {error}");
+            }
+            Event::ResponseSent { .. } => {}
+        }
+    }
+
+    fn on_presence(&mut self, id: &PeerId, bytes: &[u8]) {
+        match decode_presence(bytes) {
+            Ok(presence) => self.connections.set_presence(id, presence),
+            Err(error) => return tracing::debug!(peer = %id, "its presence is refused: {error}"),
+        }
+        if let Some(peer) = self.connections.peers().get(id) {
+            self.nodes.take_records(peer, |_| true);
+        }
+        self.settled = None;
+    }
+
+    fn on_gossip(&mut self, event: gossipsub::Event) {
+        match event {
+            gossipsub::Event::Message { propagation_source: from, message_id, message } => {
+                self.connections.heard(&from, Instant::now());
+                let peers = self.connections.peers();
+                let Relayed { acceptance, has_missed_us } =
+                    match peers.get(&from).filter(|_| !self.refused.contains_key(&from)) {
+                        Some(peer) => self.nodes.on_gossip(&mut self.io, peers, peer, &message),
+                        None => Relayed::only(MessageAcceptance::Ignore),
+                    };
+                let gossip = &mut self.io.swarm.behaviour_mut().gossip;
+                gossip.report_message_validation_result(&message_id, &from, acceptance);
+                if let Some(source) = message.source.filter(|_| has_missed_us) {
+                    self.connections.doubt(&self.io, &source, Instant::now());
+                }
+            }
+            gossipsub::Event::Subscribed { peer_id, topic, .. } => {
+                self.connections.set_subscribed(&peer_id, topic, true);
+                self.settled = None;
+            }
+            gossipsub::Event::Unsubscribed { peer_id, topic } => {
+                self.connections.set_subscribed(&peer_id, topic, false);
+            }
+            gossipsub::Event::GossipsubNotSupported { .. } | gossipsub::Event::SlowPeer { .. } => {}
+        }
+    }
+}
+
+// FOLDED: Reports failed handshakes and copied identities, once per address and cause.
+
+impl Duties {
+    pub(crate) fn on_dial_failed(
+        &mut self,
+        connection: ConnectionId,
+        peer: Option<PeerId>,
+        error: &DialError,
+    ) {
+        let peers = self.connections.peers();
+        let failed = self.dialer.on_failed(&mut self.io, peers, connection, peer, error);
+        failed.into_iter().for_each(|peer| self.discovery.unreachable(peer));
+        let Some((at, why)) = rejection_at(error) else { return };
+        match failed {
+            Some(peer) => {
+                let ips = self.dialer.ips_of(&peer);
+                self.dialer.give_up(peer);
+                self.on_rejected(&[&ips[..], &[at.ip()]].concat(), at.to_string(), why);
+            }
+            // A `--peer` address: the dialer has already reported it.
+            None => drop(self.search.refused(&[at.ip()], at.to_string(), &Refusal::Handshake(why))),
+        }
+    }
+
+    fn on_rejected(&mut self, ips: &[IpAddr], at: String, why: Rejection) {
+        if self.search.refused(ips, at.clone(), &Refusal::Handshake(why)) {
+            tracing::info!(at, "kept out: {why}");
+            self.io.emit(Event::KeptOut { at, why });
+        }
+    }
+
+    pub(crate) fn on_incoming_failed(&mut self, from: &Multiaddr, error: &ListenError) {
+        if let ListenError::Transport(TransportError::Other(error)) = error
+            && let Some(why) = rejection_in(error)
+            && let Some(ip) = address::socket(from).map(|at| at.ip())
+        {
+            if why == Rejection::HungUp {
+                self.aborted.add(ip, Instant::now());
+            } else {
+                self.on_rejected(&[ip], ip.to_string(), why);
+            }
+        }
+    }
+
+    /// Reports nodes that aborted a handshake and have not connected since.
+    pub(crate) fn report_aborted(&mut self, now: Instant) {
+        for ip in self.aborted.take_due(now) {
+            if !self.connections.peers().any_at(&ip) {
+                self.on_rejected(&[ip], ip.to_string(), Rejection::HungUp);
+            }
+        }
+    }
+
+    /// Reports a node on another machine that has our identity.
+    pub(crate) fn detect_copied_identity(&mut self, id: &PeerId, at: &ConnectedPoint) {
+        let here = |ip: IpAddr| {
+            let mut own = self.io.swarm.listeners().filter_map(address::socket);
+            ip.is_loopback() || own.any(|own| own.ip() == ip)
+        };
+        let remote = address::socket(at.get_remote_address()).map(|at| at.ip());
+        if self.certified.machine_of(id) == Some(self.nodes.machine())
+            && let Some(at) = remote.filter(|ip| !here(*ip))
+            && self.search.copied(at)
+        {
+            self.io.emit(Event::CopiedIdentity { at });
+        }
+    }
 }
 
 #[cfg(test)]

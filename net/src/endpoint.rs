@@ -10,8 +10,7 @@ use tokio::sync::{Semaphore, mpsc, oneshot};
 use tokio::time::Instant;
 
 use crate::access::aborted_handshakes::AbortedHandshakes;
-use crate::access::certified::Certified;
-use crate::access::handshake::Handshake;
+use crate::access::handshake::{Certified, Handshake};
 use crate::address::Target;
 use crate::config::Config;
 use crate::connection::connections::Connections;
@@ -22,16 +21,16 @@ use crate::discovery::{Discovery, load_address_book};
 use crate::dispatch::{Arrival, Duties};
 use crate::error::StartError;
 use crate::event::Event;
-use crate::event_loop::{self, Order};
+use crate::event_loop;
+use crate::event_loop::Order;
 use crate::exchange::blob_serving::BlobSource;
 use crate::exchange::presence_sender::PresenceSender;
 use crate::exchange::run_requests::RunRequests;
 use crate::handle::Handle;
-use crate::io::Io;
-use crate::io::behaviour;
+use crate::io::Port;
 use crate::io::limit::Limit;
-use crate::io::node_io::Port;
 use crate::io::outbox::{EVENT_QUEUE, Outbox};
+use crate::io::{Io, behaviour};
 use crate::nodes::Nodes;
 use crate::nodes::local_node::{LocalNode, NodeParts};
 use crate::paths::Paths;
@@ -169,4 +168,34 @@ impl Endpoint {
         let _ = self.orders.send(Order::Close).await;
         self.orders.closed().await;
     }
+}
+
+// FOLDED: Starts a node on an endpoint of its own. All configuration errors surface here.
+
+/// Starts a node: a fresh identity, listening, looking for peers.
+///
+/// The caller must read the events. Otherwise messages are dropped, and eventually the network stalls.
+///
+/// ```
+/// use ffp2p_net::{Config, Event, Listen, NoBlobs, spawn};
+///
+/// # #[tokio::main(flavor = "current_thread")]
+/// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+/// let listen = Listen::At(vec!["127.0.0.1:0".parse()?]);
+/// let config = Config { listen, mdns: false, ..Config::default() };
+/// let (node, mut events) = spawn(config, std::sync::Arc::new(NoBlobs)).await?;
+/// let Some(Event::Listening(addresses)) = events.recv().await else { panic!("not listening") };
+/// assert!(addresses[0].ip().is_loopback());
+/// node.shutdown().await;
+/// # Ok(())
+/// # }
+/// ```
+///
+/// # Errors
+/// When something in `config` cannot be used; the error says what to do.
+pub async fn spawn(
+    config: Config,
+    blobs: Arc<dyn BlobSource>,
+) -> Result<(Handle, mpsc::Receiver<Event>), StartError> {
+    Endpoint::open(&config, RunRequests::default()).await?.into_node(config, blobs).await
 }

@@ -5,8 +5,8 @@ use std::net::SocketAddr;
 
 use ffp2p_proto::NodeId;
 
-use crate::connection::dialer::failure::DialFailure;
 use crate::connection::static_addresses::MAX_GIVEN;
+use crate::connection::unreachable::DialFailure;
 use crate::discovery::report::Report;
 use crate::wire::greeting::{MAX_NODE_NAME, MAX_SWARM_NAME};
 use crate::wire::limits::MAX_SPEC;

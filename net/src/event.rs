@@ -9,7 +9,7 @@ use bytes::Bytes;
 use ffp2p_proto::{BlobRef, Hash, Message, NodeId};
 
 use crate::access::refusal::Refusal;
-use crate::access::rejection::Rejection;
+use crate::access::refusal::Rejection;
 use crate::discovery::report::Report;
 use crate::error::FetchError;
 

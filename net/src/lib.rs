@@ -31,14 +31,13 @@ mod handle;
 mod io;
 mod nodes;
 mod paths;
-mod start;
 mod survey;
 mod wire;
 
 pub use access::allow_list::{Allowed, AllowedError};
 pub use access::machine::{Machine, MachineId, MachineIdError};
 pub use access::refusal::Refusal;
-pub use access::rejection::Rejection;
+pub use access::refusal::Rejection;
 pub use access::secret::{Secret, SecretError};
 pub use address::parse_listen;
 #[expect(deprecated, reason = "the old names stay public")]
@@ -46,11 +45,12 @@ pub use compat::{ALONE_AFTER, KeptOut, MAX_BROADCAST, MAX_MESSAGE, MIN_SECRET, U
 pub use config::{Config, Listen, RunInfo};
 pub use connection::ports::DEFAULT_PORT;
 pub use connection::unreachable::{UnreachablePeer, Via};
-pub use diagnosis::examination::{Diagnosis, examine};
-pub use diagnosis::facts::{Interface, Neighbour};
-pub use diagnosis::findings::Finding;
+pub use diagnosis::Finding;
+pub use diagnosis::{Diagnosis, examine};
+pub use diagnosis::{Interface, Neighbour};
 pub use discovery::multicast::Echo;
 pub use discovery::report::{MdnsReport, Met, Report};
+pub use endpoint::spawn;
 pub use error::{FetchError, StartError, SurveyError};
 pub use event::Event;
 pub use exchange::blob_fetching::MAX_BLOB;
@@ -69,7 +69,6 @@ pub use io::counters::{Link, Traffic};
 pub use paths::interfaces::{is_nearby, lan_address};
 #[doc(hidden)]
 pub use paths::wireless::is_wireless;
-pub use start::spawn;
 pub use survey::{Found, Survey, survey};
 pub use wire::about::{About, AboutData, Activity, Contribution, Described, Progress};
 #[cfg(any(test, fuzzing))]

@@ -12,11 +12,11 @@ use tokio::time::Instant;
 
 use crate::config::Config;
 use crate::discovery::report::Report;
+use crate::endpoint::spawn;
 use crate::error::{FetchError, StartError, SurveyError};
 use crate::event::Event;
 use crate::exchange::blob_serving::NoBlobs;
 use crate::handle::Handle;
-use crate::start::spawn;
 use crate::wire::about::{About, Described};
 
 const MAX_FOUND: usize = 64;

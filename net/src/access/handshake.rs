@@ -3,6 +3,7 @@
 //! The secret's key is the Noise prologue, so the handshake fails without it. Only a decryption
 //! error proves that the keys differ.
 
+use std::collections::VecDeque;
 use std::io;
 use std::sync::Arc;
 
@@ -12,13 +13,13 @@ use libp2p::core::UpgradeInfo;
 use libp2p::core::upgrade::{InboundConnectionUpgrade, OutboundConnectionUpgrade};
 use libp2p::identity::Keypair;
 use libp2p::{PeerId, noise};
+use parking_lot::Mutex;
 
 use super::allow_list::Allowed;
-use super::certified::Certified;
 use super::machine::{CERTIFICATE, DOMAIN, Machine, MachineId, verify_certificate};
-use super::rejection::Rejection;
+use super::refusal::Rejection;
 use super::secret::Secret;
-use crate::io::coalesced::Coalesced;
+use crate::io::transport::Coalesced;
 
 /// The verdicts on the peer's certificate.
 const ACCEPT: u8 = 1;
@@ -166,6 +167,26 @@ where
     }
 }
 
+// FOLDED: The machine that each peer has proved, passed from the handshake to the event loop.
+
+/// More than can be between their handshake and their connection event. A forgotten peer is disconnected.
+const MAX_PEERS: usize = 256;
+
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Certified(Arc<Mutex<VecDeque<(PeerId, MachineId)>>>);
+
+impl Certified {
+    pub(super) fn note(&self, peer: PeerId, machine: MachineId) {
+        let mut latest = self.0.lock();
+        latest.push_front((peer, machine));
+        latest.truncate(MAX_PEERS);
+    }
+
+    pub(crate) fn machine_of(&self, peer: &PeerId) -> Option<MachineId> {
+        self.0.lock().iter().find(|(other, _)| other == peer).map(|(_, machine)| *machine)
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -186,5 +207,14 @@ mod tests {
             handshake.introduce(PeerId::random(), silent).await,
             Err(HandshakeError::Io(_))
         ));
+    }
+
+    #[test]
+    fn the_latest_peers_are_known() {
+        let certified = Certified::default();
+        let machine = MachineId([1; 32]);
+        let peers = [(); MAX_PEERS + 1].map(|()| PeerId::random());
+        peers.iter().for_each(|peer| certified.note(*peer, machine));
+        assert_eq!([0, 1].map(|at| certified.machine_of(&peers[at])), [None, Some(machine)]);
     }
 }

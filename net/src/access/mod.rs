@@ -5,10 +5,7 @@
 
 pub(crate) mod aborted_handshakes;
 pub(crate) mod allow_list;
-pub(crate) mod certified;
-mod failures;
 pub(crate) mod handshake;
 pub(crate) mod machine;
 pub(crate) mod refusal;
-pub(crate) mod rejection;
 pub(crate) mod secret;

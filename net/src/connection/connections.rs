@@ -10,19 +10,19 @@ use libp2p::swarm::ConnectionId;
 use libp2p::{Multiaddr, PeerId, identify};
 use tokio::time::Instant;
 
+use super::peers::Origin;
 use crate::access::machine::MachineId;
 use crate::access::refusal::Refusal;
 use crate::address::is_dialable;
 use crate::connection::dialer::Dialer;
-use crate::connection::peers::duplicates::Origin;
 use crate::connection::peers::{Peer, Peers};
 use crate::connection::unreachable::Via;
 use crate::event::Event;
 use crate::io::Io;
 use crate::wire::frames::direct::Frame;
 use crate::wire::greeting::{Greeting, PROTOCOL_VERSION, version_in};
+use crate::wire::messages::Presence;
 use crate::wire::node_id::node_id;
-use crate::wire::presence::Presence;
 
 #[derive(Debug)]
 pub(crate) struct Connections {

@@ -13,9 +13,9 @@ use std::time::Duration;
 use libp2p::{Multiaddr, PeerId};
 use tokio::time::Instant;
 
+use super::unreachable::DialFailure;
 use crate::address::{self, shown, without_id};
 use crate::connection::backoff::backoff;
-use crate::connection::dialer::failure::DialFailure;
 use crate::connection::unreachable::{UnreachablePeer, Via};
 use crate::paths::interfaces::{Interfaces, Reach};
 use crate::wire::limits::MAX_ADDRESSES;

@@ -13,8 +13,8 @@ use tokio::time::Instant;
 
 use crate::connection::peers::{Peer, Peers};
 use crate::event::Event;
-use crate::io::gossip;
-use crate::io::node_io::{NodeAddress, NodeIo};
+use crate::io::behaviour;
+use crate::io::{NodeAddress, NodeIo};
 use crate::wire::node_id::Slot;
 
 /// After this long a member is announced even without gossip: direct messages still work.
@@ -62,7 +62,7 @@ impl RemoteNodes {
     pub(crate) fn new(run: Option<Hash>, now: Instant) -> Self {
         Self {
             run,
-            topic: run.map(|run| gossip::topic(run).hash()),
+            topic: run.map(|run| behaviour::topic(run).hash()),
             all: BTreeMap::new(),
             endpoints: BTreeMap::new(),
             alone_since: run.map(|_| now),
@@ -198,7 +198,7 @@ fn greet(io: &mut NodeIo<'_>, id: NodeId, peer: &Peer, other_run: Option<Hash>) 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::io::{Io, node_io::Port};
+    use crate::io::{Io, Port};
     use crate::wire::greeting::Greeting;
 
     const RUN: Hash = Hash([7; 32]);
@@ -224,7 +224,7 @@ mod tests {
         for subscribes in [false, true] {
             let (mut nodes, mut peers, id) = with_one(Some(RUN), now);
             assert_eq!(update(&mut nodes, &peers, true, now), []);
-            peers.set_subscribed(&id, gossip::topic(RUN).hash(), subscribes);
+            peers.set_subscribed(&id, behaviour::topic(RUN).hash(), subscribes);
             let then = if subscribes { now } else { now + GOSSIP_GRACE };
             assert_eq!(update(&mut nodes, &peers, true, then), [Event::Connected(NODE)]);
             assert_eq!(update(&mut nodes, &peers, true, then), []);
@@ -251,7 +251,7 @@ mod tests {
         let later = now + ALONE_AFTER;
         assert!(!RemoteNodes::new(None, now).should_report_alone(later));
         let (mut nodes, mut peers, id) = with_one(Some(RUN), now);
-        peers.set_subscribed(&id, gossip::topic(RUN).hash(), true);
+        peers.set_subscribed(&id, behaviour::topic(RUN).hash(), true);
         assert_eq!(
             [now, later, later].map(|at| nodes.should_report_alone(at)),
             [false, true, false]

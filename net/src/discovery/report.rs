@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use ffp2p_proto::Hash;
 
 use crate::access::refusal::Refusal;
-use crate::access::rejection::Rejection;
+use crate::access::refusal::Rejection;
 use crate::connection::unreachable::UnreachablePeer;
 
 /// Maximum entries listed per section.

@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use libp2p::PeerId;
 
 use crate::access::refusal::Refusal;
-use crate::access::rejection::Rejection;
+use crate::access::refusal::Rejection;
 use crate::connection::dialer::Dialer;
 use crate::discovery::report::{MdnsReport, Report};
 use crate::wire::greeting::Greeting;

@@ -18,7 +18,7 @@ use tokio::time::Instant;
 use crate::connection::peers::Peers;
 use crate::connection::remote_nodes::RemoteNodes;
 use crate::event::Event;
-use crate::io::node_io::{NodeAddress, NodeIo};
+use crate::io::{NodeAddress, NodeIo};
 use crate::wire::frames::direct::Note;
 use crate::wire::heartbeats::{Audience, Broadcast, Heartbeats, Numbered};
 use crate::wire::messages;
@@ -240,7 +240,7 @@ mod tests {
     use ffp2p_proto::Hash;
 
     use super::*;
-    use crate::io::{Io, node_io::Port};
+    use crate::io::{Io, Port};
     use crate::wire::greeting::Greeting;
 
     fn key(number: u8) -> NodeId {

@@ -15,7 +15,7 @@ use crate::address::is_loopback;
 use crate::config::RunInfo;
 use crate::connection::peers::{Peer, Peers};
 use crate::exchange::blob_serving::{self, BlobSource, Lookup};
-use crate::io::node_io::NodeIo;
+use crate::io::NodeIo;
 use crate::wire::about::{About, Contribution, Progress};
 use crate::wire::frames::{Answer, Request, RequestKind};
 use crate::wire::limits::MAX_PEERS_LISTED;

@@ -3,7 +3,6 @@
 pub(crate) mod blob_fetching;
 pub(crate) mod blob_serving;
 pub(crate) mod broadcasts;
-mod compressed_blocks;
 pub(crate) mod inbound;
 pub(crate) mod outbound;
 pub(crate) mod piece_index;

@@ -12,7 +12,7 @@ use crate::connection::remote_nodes::RemoteNodes;
 use crate::error::FetchError;
 use crate::event::Event;
 use crate::exchange::blob_fetching::{Fetches, Outcome, WantedPart};
-use crate::io::node_io::{NodeAddress, NodeIo};
+use crate::io::{NodeAddress, NodeIo};
 use crate::wire::about::{Contribution, Described};
 use crate::wire::frames::{Answer, NO_RUN, Request, RequestKind};
 use crate::wire::messages::{self, PeerAddresses};

@@ -8,7 +8,7 @@ use tokio::time::Instant;
 use super::*;
 use crate::MAX_CHUNK;
 use crate::connection::peers::Peers;
-use crate::io::{Io, node_io::Port};
+use crate::io::{Io, Port};
 use crate::wire::greeting::Greeting;
 use crate::wire::node_id::Slot;
 

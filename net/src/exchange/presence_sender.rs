@@ -15,8 +15,8 @@ use crate::nodes::Nodes;
 use crate::wire::frames::{Envelope, NO_RUN, Request, RequestKind};
 use crate::wire::limits::MAX_PRESENCE;
 use crate::wire::messages::encode_presence;
+use crate::wire::messages::{ListedNode, Presence};
 use crate::wire::node_id::Slot;
-use crate::wire::presence::{ListedNode, Presence};
 
 /// The rest of a presence is for its nodes and the ids of runs.
 const MAX_RECORD_BYTES: usize = MAX_PRESENCE - 16 * 1024;

@@ -8,25 +8,32 @@ pub(crate) mod direct;
 use std::io;
 use std::time::Duration;
 
+use ffp2p_proto::Hash;
 use futures::io::BufReader;
-use libp2p::connection_limits::{self, ConnectionLimits};
+use libp2p::connection_limits::ConnectionLimits;
 use libp2p::core::Transport as _;
 use libp2p::core::transport::timeout::{TransportTimeout, TransportTimeoutError};
 use libp2p::core::upgrade::Version;
+use libp2p::gossipsub::{
+    IdentTopic, IdentityTransform, MaxCountSubscriptionFilter, MessageAuthenticity,
+    PeerScoreParams, PeerScoreThresholds, TopicHash, TopicSubscriptionFilter, ValidationMode,
+};
 use libp2p::identity::Keypair;
-use libp2p::request_response::{self, ProtocolSupport};
+use libp2p::request_response::ProtocolSupport;
 use libp2p::swarm::NetworkBehaviour;
-use libp2p::{Swarm, SwarmBuilder, identify, yamux};
+use libp2p::{
+    PeerId, Swarm, SwarmBuilder, connection_limits, gossipsub, identify, request_response, yamux,
+};
 
 use self::direct::Direct;
+use super::limit::{Limit, Metered, PacedCodec};
+use super::transport::{DIAL_TIMEOUT, Tcp};
 use crate::access::handshake::Handshake;
-use crate::connection::dialer::failure::as_source;
+use crate::connection::unreachable::as_source;
 use crate::error::StartError;
-use crate::io::gossip::{self, Gossip};
-use crate::io::limit::{Limit, Metered, PacedCodec};
-use crate::io::transport::{DIAL_TIMEOUT, Tcp};
 use crate::wire::frames::PROTOCOL;
 use crate::wire::greeting::{Greeting, PROTOCOL_VERSION};
+use crate::wire::limits::{MAX_GOSSIP_BUFFER, MAX_GOSSIP_NAMES, MAX_NODES};
 
 /// Peers push their new addresses, so asking again only repairs a lost push.
 const IDENTIFY_INTERVAL: Duration = Duration::from_secs(1800);
@@ -75,7 +82,7 @@ pub(crate) fn swarm(
     let setup = |error: &dyn std::fmt::Display| StartError::Setup(error.to_string());
     let behaviour = Behaviour {
         limits: connection_limits::Behaviour::new(limits()),
-        gossip: gossip::new(&key).map_err(StartError::Setup)?,
+        gossip: new(&key).map_err(StartError::Setup)?,
         requests: requests(limit),
         identify: identify::Behaviour::new(
             identify::Config::new(PROTOCOL_VERSION.to_owned(), key.public())
@@ -130,4 +137,83 @@ fn requests(limit: &Limit) -> request_response::Behaviour<PacedCodec> {
         .with_max_concurrent_streams(MAX_STREAMS);
     let codec = PacedCodec(limit.clone());
     request_response::Behaviour::with_codec(codec, [(PROTOCOL, ProtocolSupport::Full)], config)
+}
+
+// FOLDED: The settings of gossipsub, which has a topic for each run, and relays between peers that lack a connection.
+// FOLDED: Anybody can subscribe to a topic. Peer scores serve only to send nothing to a machine that a run refuses.
+
+pub(crate) type Gossip =
+    gossipsub::Behaviour<IdentityTransform, MaxCountSubscriptionFilter<RunTopics>>;
+
+const GOSSIP_HEARTBEAT: Duration = Duration::from_millis(700);
+
+/// How long duplicate broadcasts are recognised.
+const GOSSIP_MEMORY: Duration = Duration::from_secs(60);
+
+const MAX_TOPIC_LEN: usize = 80;
+
+const MUTED_SCORE: f64 = -2.0;
+
+#[derive(Debug)]
+pub(crate) struct RunTopics;
+
+impl TopicSubscriptionFilter for RunTopics {
+    fn can_subscribe(&mut self, topic: &TopicHash) -> bool {
+        topic.as_str().len() <= MAX_TOPIC_LEN
+    }
+}
+
+/// All peers learn our topics, so a topic does not reveal its run.
+pub(crate) fn topic(run: Hash) -> IdentTopic {
+    IdentTopic::new(format!("ffp2p/2/{}", Hash::of(&run.0)))
+}
+
+pub(crate) fn set_muted(gossip: &mut Gossip, peer: &PeerId, is_muted: bool) {
+    gossip.set_application_score(peer, if is_muted { MUTED_SCORE } else { 0.0 });
+}
+
+pub(super) fn new(key: &Keypair) -> Result<Gossip, String> {
+    let config = gossipsub::ConfigBuilder::default()
+        .mesh_n(4)
+        .mesh_n_low(2)
+        .mesh_n_high(8)
+        .mesh_outbound_min(1)
+        .heartbeat_interval(GOSSIP_HEARTBEAT)
+        .max_transmit_size(MAX_GOSSIP_BUFFER)
+        .max_control_messages_sent(MAX_GOSSIP_NAMES)
+        // An IDONTWANT message costs as much as the duplicate that it prevents.
+        .idontwant_message_size_threshold(MAX_GOSSIP_BUFFER)
+        .validation_mode(ValidationMode::Strict)
+        .validate_messages()
+        .duplicate_cache_time(GOSSIP_MEMORY)
+        .flood_publish(true)
+        // A machine that has fetched a run's data subscribes again at once, to train.
+        .unsubscribe_backoff(Duration::from_secs(1))
+        .build()
+        .map_err(|error| error.to_string())?;
+    let filter = MaxCountSubscriptionFilter {
+        filter: RunTopics,
+        max_subscribed_topics: MAX_NODES,
+        max_subscriptions_per_request: 2 * MAX_NODES,
+    };
+    let author = MessageAuthenticity::Signed(key.clone());
+    let mut gossip = Gossip::new_with_subscription_filter(author, config, filter)?;
+    let weights = PeerScoreParams {
+        app_specific_weight: 1.0,
+        ip_colocation_factor_weight: 0.0,
+        behaviour_penalty_weight: 0.0,
+        slow_peer_weight: 0.0,
+        retain_score: Duration::ZERO,
+        ..PeerScoreParams::default()
+    };
+    let thresholds = PeerScoreThresholds {
+        gossip_threshold: MUTED_SCORE / 2.0,
+        publish_threshold: MUTED_SCORE / 2.0,
+        // The subscriptions of a muted peer still count, for the next run.
+        graylist_threshold: 2.0 * MUTED_SCORE,
+        opportunistic_graft_threshold: 0.0,
+        ..PeerScoreThresholds::default()
+    };
+    gossip.with_peer_score(weights, thresholds)?;
+    Ok(gossip)
 }

@@ -1,26 +1,25 @@
 //! The endpoint's I/O: the libp2p swarm, the event queue and background work. Duties borrow [`Io`] per call.
 
 pub(crate) mod behaviour;
-pub(crate) mod coalesced;
 pub(crate) mod counters;
-pub(crate) mod gossip;
 pub(crate) mod limit;
-pub(crate) mod node_io;
 pub(crate) mod outbox;
 pub(crate) mod ticker;
 pub(crate) mod transport;
+
+use std::sync::Arc;
 
 use libp2p::request_response::{OutboundRequestId, ResponseChannel};
 use libp2p::{Multiaddr, PeerId, Swarm};
 use tokio::task::JoinSet;
 
 use crate::event::Event;
-use crate::io::behaviour::Behaviour;
+use crate::wire::frames::direct::{Frame, Note};
+use crate::wire::frames::{Answer, Envelope, Request};
 use crate::wire::node_id::Slot;
-
-use crate::io::outbox::Outbox;
-use crate::wire::frames::direct::Frame;
-use crate::wire::frames::{Answer, Envelope};
+use behaviour::Behaviour;
+use counters::Counters;
+use outbox::Outbox;
 
 /// Peers drop a greeting of more than 4 kB, which the addresses of a host with many containers exceed. libp2p keeps 20.
 const MAX_ADVERTISED: usize = 20;
@@ -93,7 +92,8 @@ impl Io {
     /// An `Io` that does not listen, and its events.
     #[cfg(test)]
     pub(crate) fn for_tests() -> (Self, tokio::sync::mpsc::Receiver<Event>) {
-        use crate::access::{certified::Certified, handshake::Handshake, machine::Machine};
+        use crate::access::handshake::{Certified, Handshake};
+        use crate::access::machine::Machine;
         let key = libp2p::identity::Keypair::generate_ed25519();
         let greeting = crate::wire::greeting::Greeting::new("node", "lab");
         let handshake =
@@ -102,5 +102,63 @@ impl Io {
         let swarm = behaviour::swarm(key, &greeting, handshake, &limit).unwrap();
         let (sender, events) = tokio::sync::mpsc::channel(outbox::EVENT_QUEUE);
         (Self::new(swarm, Outbox::new(sender)), events)
+    }
+}
+
+// FOLDED: The endpoint's I/O, as one of its nodes uses it.
+
+/// Where a remote node is.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct NodeAddress {
+    pub(crate) peer: PeerId,
+    pub(crate) slot: Slot,
+}
+
+/// The I/O that a node has to itself.
+#[derive(Debug)]
+pub(crate) struct Port {
+    pub(crate) slot: Slot,
+    pub(crate) outbox: Outbox,
+    pub(crate) counters: Arc<Counters>,
+}
+
+impl Port {
+    pub(crate) fn on<'a>(&'a mut self, endpoint: &'a mut Io) -> NodeIo<'a> {
+        NodeIo { endpoint, slot: self.slot, outbox: &mut self.outbox, counters: &self.counters }
+    }
+
+    /// A port and its events.
+    pub(crate) fn new(slot: Slot) -> (Self, tokio::sync::mpsc::Receiver<Event>) {
+        let (sender, events) = tokio::sync::mpsc::channel(outbox::EVENT_QUEUE);
+        (Self { slot, outbox: Outbox::new(sender), counters: Arc::default() }, events)
+    }
+}
+
+pub(crate) struct NodeIo<'a> {
+    pub(crate) endpoint: &'a mut Io,
+    pub(crate) slot: Slot,
+    outbox: &'a mut Outbox,
+    pub(crate) counters: &'a Arc<Counters>,
+}
+
+impl NodeIo<'_> {
+    pub(crate) fn emit(&mut self, event: Event) {
+        self.outbox.push(event);
+    }
+
+    /// Emits what `work` returns, which runs off the event loop.
+    pub(crate) fn emit_later(&mut self, work: impl FnOnce() -> Vec<Event> + Send + 'static) {
+        let slot = self.slot;
+        self.endpoint.work.spawn_blocking(move || WorkResult::Events(slot, work()));
+    }
+
+    /// Returns false if the note is dropped.
+    pub(crate) fn tell(&self, to: &NodeAddress, note: Note) -> bool {
+        self.endpoint.send(&to.peer, Frame::Note { from: self.slot, to: to.slot, note })
+    }
+
+    /// Sends a request; its answer or failure comes back with the same id.
+    pub(crate) fn request(&mut self, to: &NodeAddress, request: Request) -> OutboundRequestId {
+        self.endpoint.request(&to.peer, Envelope { from: self.slot, to: to.slot, request })
     }
 }

@@ -3,11 +3,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use ffp2p_proto::NodeId;
 use ffp2p_proto::seats::Seats;
-use libp2p::PeerId;
-use libp2p::gossipsub;
+use ffp2p_proto::{Message, NodeId};
 use libp2p::request_response::{OutboundFailure, OutboundRequestId, ResponseChannel};
+use libp2p::{PeerId, gossipsub};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
@@ -22,14 +21,14 @@ use crate::exchange::broadcasts::{Broadcasts, Relayed, Room};
 use crate::exchange::inbound::{Inbound, Sender};
 use crate::exchange::outbound::Outbound;
 use crate::handle::{Command, Commands};
-use crate::io::node_io::{NodeAddress, Port};
-use crate::io::{Io, WorkResult};
-use crate::nodes::direct_messages;
+use crate::io::{Io, NodeAddress, NodeIo, Port, WorkResult};
 use crate::wire::frames::direct::Note;
 use crate::wire::frames::{Answer, Request};
 use crate::wire::heartbeats::Broadcast;
+use crate::wire::limits::MAX_MESSAGE;
+use crate::wire::messages;
+use crate::wire::messages::ListedNode;
 use crate::wire::messages::PeerAddresses;
-use crate::wire::presence::ListedNode;
 
 /// Maximum commands per batch.
 const MAX_COMMANDS: usize = 64;
@@ -156,10 +155,10 @@ impl LocalNode {
                 Command::SetLink(bytes_per_ms) => outbound.set_link(bytes_per_ms),
                 Command::Send(to, message) => {
                     // A newcomer gets such a greeting, and lacks our last full heartbeat.
-                    if matches!(message, ffp2p_proto::Message::Heartbeat(_)) {
+                    if matches!(message, Message::Heartbeat(_)) {
                         broadcasts.start_over();
                     }
-                    direct_messages::send(io, remotes, to, &message)
+                    send(io, remotes, to, &message)
                 }
                 Command::Fetch(blob, from) => {
                     sources.insert(from);
@@ -244,7 +243,7 @@ impl LocalNode {
         let room = Room { remotes: &self.remotes, peers, now: Instant::now() };
         let key = sender.peer.key();
         match note {
-            Note::Message(bytes) => direct_messages::receive(io, sender.slot.node(key), &bytes),
+            Note::Message(bytes) => receive(io, sender.slot.node(key), &bytes),
             Note::Broadcast(bytes) => {
                 let address = NodeAddress { peer: id, slot: sender.slot };
                 self.broadcasts.on_direct(io, room, &address, key, &bytes);
@@ -318,5 +317,50 @@ impl LocalNode {
 
     pub(super) fn has_left(&self) -> bool {
         self.leaves_by.is_some_and(|at| !self.outbound.is_flushing() || Instant::now() >= at)
+    }
+}
+
+// FOLDED: Messages to one member. They may be lost, and invalid ones are dropped.
+
+pub(crate) fn send(io: &NodeIo<'_>, remotes: &RemoteNodes, to: NodeId, message: &Message) {
+    let Some(address) = remotes.member(to) else {
+        return tracing::debug!(peer = %to, "a message is dropped: not connected");
+    };
+    let bytes = match messages::encode(message, MAX_MESSAGE) {
+        Ok(bytes) => bytes,
+        Err(error) => return tracing::error!(peer = %to, "a message is dropped: {error}"),
+    };
+    let len = bytes.len();
+    if !io.tell(&address, Note::Message(bytes.into())) {
+        return tracing::debug!(peer = %to, "a message is dropped: the peer is behind");
+    }
+    io.counters.add_to(to, len);
+}
+
+pub(crate) fn receive(io: &mut NodeIo<'_>, from: NodeId, bytes: &[u8]) {
+    match messages::decode(bytes) {
+        Ok(message) => {
+            io.counters.add_from(from, bytes.len());
+            io.emit(Event::Received { from, message });
+        }
+        Err(error) => tracing::debug!(peer = %from, "a message is refused: {error}"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::wire::node_id::Slot;
+
+    #[tokio::test]
+    async fn a_message_is_delivered_unless_it_cannot_be_read() {
+        let (mut io, _) = Io::for_tests();
+        let (mut port, mut events) = Port::new(Slot(0));
+        let from = NodeId([1; 32]);
+        for bytes in [b"?".to_vec(), messages::encode(&Message::Goodbye, MAX_MESSAGE).unwrap()] {
+            receive(&mut port.on(&mut io), from, &bytes);
+        }
+        assert_eq!(events.try_recv(), Ok(Event::Received { from, message: Message::Goodbye }));
+        assert!(events.try_recv().is_err());
     }
 }

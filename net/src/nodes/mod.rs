@@ -2,7 +2,6 @@
 //!
 //! Rule: all traffic of a run passes through here, and none of it reaches a machine that the run does not admit.
 
-mod direct_messages;
 pub(crate) mod local_node;
 
 use std::collections::{BTreeMap, VecDeque};
@@ -25,11 +24,11 @@ use crate::exchange::blob_serving::{self, ArchiveSource, Lookup, NoBlobs};
 use crate::exchange::broadcasts::Relayed;
 use crate::exchange::inbound::Sender;
 use crate::exchange::run_requests::RunRequests;
-use crate::io::{Io, gossip};
+use crate::io::{Io, behaviour};
 use crate::wire::frames::direct::Note;
 use crate::wire::frames::{Answer, Envelope, NO_RUN};
+use crate::wire::messages::ListedNode;
 use crate::wire::node_id::Slot;
-use crate::wire::presence::ListedNode;
 
 /// A problem is reported only once, so a new node gets those of the recent past.
 const MAX_PROBLEMS: usize = 16;
@@ -141,7 +140,7 @@ impl Nodes {
             // Other runs may have displaced its allow list since the peers sent that.
             self.requests().pin(run);
             peers.greeted().for_each(|(_, peer)| self.take_records(peer, |other| other == run));
-            if let Err(error) = io.swarm.behaviour_mut().gossip.subscribe(&gossip::topic(run)) {
+            if let Err(error) = io.swarm.behaviour_mut().gossip.subscribe(&behaviour::topic(run)) {
                 tracing::error!("no broadcasts will be received: {error}");
             }
         }
@@ -159,7 +158,7 @@ impl Nodes {
         self.changes += departed.len() as u64;
         for run in departed.iter().filter_map(|node| node.run) {
             if self.all.values().all(|node| node.listed().run != Some(run)) {
-                io.swarm.behaviour_mut().gossip.unsubscribe(&gossip::topic(run));
+                io.swarm.behaviour_mut().gossip.unsubscribe(&behaviour::topic(run));
             }
         }
         let has_run_ended = departed.iter().any(|node| !node.visits);
@@ -194,7 +193,7 @@ impl Nodes {
     pub(crate) fn update(&mut self, io: &mut Io, peers: &Peers) {
         for (id, peer) in peers.iter() {
             let is_refused = self.all.values().any(|node| !self.admits(node.listed().run, peer));
-            gossip::set_muted(&mut io.swarm.behaviour_mut().gossip, id, is_refused);
+            behaviour::set_muted(&mut io.swarm.behaviour_mut().gossip, id, is_refused);
         }
         for node in self.all.values_mut() {
             let run = node.listed().run.inspect(|run| self.gate.requests.pin(*run));

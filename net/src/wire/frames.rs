@@ -71,7 +71,7 @@ pub(crate) enum RequestKind {
     Index(BlobRef),
     /// Which pieces of a file the peer lacks. The answer has one part.
     Missing(Hash),
-    /// An encoded [`Presence`](crate::wire::presence::Presence), for the whole endpoint.
+    /// An encoded [`Presence`](super::messages::Presence), for the whole endpoint.
     Presence(Bytes),
 }
 

@@ -3,18 +3,19 @@
 //! Rule: decoding rejects oversized input, trailing bytes and overlong lists, so callers need no
 //! further size checks.
 
-use ffp2p_proto::{Message, NodeId};
+use ffp2p_proto::seats::{Offer, Seats};
+use ffp2p_proto::{Hash, Message, NodeId};
 use libp2p::Multiaddr;
-use serde::Serialize;
 use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
 
-use crate::wire::about::About;
-use crate::wire::heartbeats::{Audience, Numbered};
-use crate::wire::limits::{
+use super::about::About;
+use super::heartbeats::{Audience, Numbered};
+use super::limits::{
     MAX_ABOUT, MAX_ADDRESS_BYTES, MAX_ADDRESSES, MAX_BROADCAST, MAX_MESSAGE, MAX_NODES,
     MAX_PEERS_LISTED, MAX_PRESENCE, MAX_PRESENCE_RUNS,
 };
-use crate::wire::presence::Presence;
+use super::node_id::Slot;
 
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum WireError {
@@ -135,6 +136,31 @@ pub(crate) fn encode_about(about: &About) -> Result<Vec<u8>, WireError> {
 pub(crate) fn decode_about(bytes: &[u8]) -> Result<About, WireError> {
     let about: About = from_bytes(bytes)?;
     if about.is_printable() { Ok(about) } else { Err(WireError::Unprintable) }
+}
+
+// FOLDED: What an endpoint tells a peer about its nodes, whenever that changes.
+// FOLDED: Rule: a node comes together with the requests for its run. So a peer knows the allow list before it can fetch anything.
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct ListedNode {
+    pub(crate) slot: Slot,
+    /// `None` while it looks for a run.
+    pub(crate) run: Option<Hash>,
+    /// Whether it only looks or fetches.
+    pub(crate) visits: bool,
+    /// Only for helpers outside its run.
+    pub(crate) seats: Option<Seats>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Presence {
+    /// One with a lower number was overtaken.
+    pub(crate) number: u64,
+    pub(crate) nodes: Vec<ListedNode>,
+    /// `None` unless it helps with any run.
+    pub(crate) offer: Option<Offer>,
+    /// Signed requests, by run.
+    pub(crate) records: Vec<(Hash, Vec<u8>)>,
 }
 
 #[cfg(test)]

@@ -13,4 +13,3 @@ pub(crate) mod messages;
 pub(crate) mod node_id;
 #[cfg(test)]
 pub(crate) mod pinned;
-pub(crate) mod presence;

@@ -12,10 +12,10 @@ pub(crate) mod quantized;
 use self::convolution::Convolution;
 use self::dense::Dense;
 use self::int8::Int8Convolution;
-pub(crate) use self::int8::packed::PackedFilters;
+pub(crate) use self::int8::convolve::PackedFilters;
 pub(crate) use self::padding::Window;
 pub(crate) use self::product::{ArgmaxIndices, Backward, ProductOp, SavedTensors};
-pub(crate) use self::quantized::maps::Sign;
+pub(crate) use self::quantized::Sign;
 use crate::map::{Layout, Map};
 use crate::spec::Precision;
 

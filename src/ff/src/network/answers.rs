@@ -5,7 +5,7 @@
 
 use ndarray::{Array2, ArrayView2, Axis};
 
-use super::layers::Layers;
+use super::Layers;
 use crate::limits::BYTE_CLASSES;
 use crate::numerics::Buffers;
 use crate::numerics::matrix::{argmax_rows, flat, flat_mut, rows};

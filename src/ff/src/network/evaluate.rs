@@ -2,11 +2,14 @@
 
 use ndarray::Array2;
 
-use super::Network;
-use super::answers::{Answers, answer};
-use super::layers::Layers;
-use crate::numerics::workers::Workers;
-use crate::samples::{Label, widened};
+use super::{
+    Layers, Network,
+    answers::{Answers, answer},
+};
+use crate::{
+    numerics::workers::Workers,
+    samples::{Label, widened},
+};
 
 /// The number of correctly classified images, per classifier.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -108,6 +111,98 @@ fn correct(scores: &Array2<f32>, labels: &[Label]) -> u32 {
     cases.filter(|((predicted, label), is_finite)| predicted == label && *is_finite).count() as u32
 }
 
+// FOLDED: Temperature scaling (Guo et al. 2017): one divisor of the scores that makes probabilities match how often a
+// FOLDED: model is right.
+
+/// The temperatures that are tried, in hundredths, and the step between them in percent.
+const COLDEST: u16 = 25;
+const HOTTEST: u16 = 800;
+const STEP: u16 = 6;
+
+/// A model's answers for samples that it has not learnt.
+#[derive(Debug)]
+pub struct HeldOut {
+    logits: Array2<f64>,
+    labels: Vec<Label>,
+}
+
+impl HeldOut {
+    /// A row of probabilities for each label.
+    pub fn new(probabilities: &Array2<f32>, labels: Vec<Label>) -> Self {
+        let logits = probabilities
+            .mapv(|probability| libm::log(f64::from(probability.max(f32::MIN_POSITIVE))));
+        Self { logits, labels }
+    }
+
+    /// The number of right answers.
+    pub fn correct(&self) -> usize {
+        let answers = Answers::classes(&self.logits.mapv(|logit| logit as f32));
+        answers.iter().zip(&self.labels).filter(|(answer, label)| answer == label).count()
+    }
+
+    /// The probabilities at a temperature, which is given in hundredths.
+    pub fn calibrated(&self, hundredths: u16) -> Array2<f64> {
+        let mut all = self.logits.mapv(|logit| libm::exp(logit * 100.0 / f64::from(hundredths)));
+        for mut shares in all.rows_mut() {
+            shares /= shares.iter().sum::<f64>();
+        }
+        all
+    }
+
+    /// The Brier score of each calibrated answer, from 0 to 255. It says more than right or wrong, and unlike the
+    /// cross-entropy it is not ruled by one wrong label.
+    pub fn errors(&self, fit: Fit) -> Vec<u8> {
+        let mut errors = Vec::new();
+        let mut all = self.calibrated(fit.hundredths);
+        for (mut shares, label) in all.rows_mut().into_iter().zip(&self.labels) {
+            shares[usize::from(*label)] -= 1.0;
+            errors.push((127.5 * shares.iter().map(|x| x * x).sum::<f64>()).round() as u8);
+        }
+        errors
+    }
+}
+
+/// The best temperature, and the mean cross-entropy with it.
+#[derive(Clone, Copy, Debug, PartialEq)]
+#[non_exhaustive]
+pub struct Fit {
+    /// The temperature, in hundredths.
+    pub hundredths: u16,
+    /// The mean cross-entropy.
+    pub loss: f64,
+}
+
+impl Fit {
+    /// With `is_balanced`, each class counts the same, however many samples it has.
+    pub fn of(folds: &[HeldOut], is_balanced: bool) -> Self {
+        let samples =
+            || folds.iter().flat_map(|fold| fold.logits.rows().into_iter().zip(&fold.labels));
+        let mut counts = vec![0.0; folds.first().map_or(0, |fold| fold.logits.ncols())];
+        samples().for_each(|(_, label)| counts[usize::from(*label)] += 1.0);
+        // As in Platt 1999: a few samples without a mistake do not justify certainty.
+        let doubt = 1.0 / (counts.iter().sum::<f64>() + 2.0);
+        let fit_at = |hundredths: u16| {
+            let mut sum = 0.0;
+            let mut weights = 0.0;
+            let scale = 100.0 / f64::from(hundredths);
+            for (logits, &label) in samples() {
+                let total = libm::log(logits.iter().map(|logit| libm::exp(logit * scale)).sum());
+                let mean = logits.iter().sum::<f64>() / logits.len() as f64;
+                let target = (1.0 - doubt) * logits[usize::from(label)] + doubt * mean;
+                let weight = if is_balanced { 1.0 / counts[usize::from(label)] } else { 1.0 };
+                sum += weight * (total - target * scale);
+                weights += weight;
+            }
+            Self { hundredths, loss: sum / weights }
+        };
+        let next = |hundredths: &u16| {
+            Some(hundredths + hundredths * STEP / 100).filter(|next| *next <= HOTTEST)
+        };
+        let all = std::iter::successors(Some(COLDEST), next).map(fit_at);
+        all.min_by(|a, b| a.loss.total_cmp(&b.loss)).unwrap_or_else(|| fit_at(100))
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use ndarray::array;
@@ -119,5 +214,21 @@ mod tests {
         let scores = array![[0.0, 1.0], [f32::NAN, f32::NAN], [f32::INFINITY, 0.0], [2.0, 1.0]];
         assert_eq!(correct(&scores, &[1, 0, 0, 0]), 2);
         assert_eq!(correct(&Array2::zeros((2, 0)), &[0, 0]), 0);
+    }
+
+    /// The confidence after calibration, where a model says `said` and is right in `right` of `count` samples.
+    fn calibrated(said: f32, right: usize, count: usize) -> f64 {
+        let probabilities = Array2::from_shape_fn((count, 2), |(_, at)| [said, 1.0 - said][at]);
+        let labels = (0..count).map(|at| Label::from(at >= right)).collect();
+        let fit = Fit::of(&[HeldOut::new(&probabilities, labels)], false);
+        let odds = libm::pow(f64::from(said / (1.0 - said)), 100.0 / f64::from(fit.hundredths));
+        odds / (1.0 + odds)
+    }
+
+    #[test]
+    fn confidence_comes_to_match_the_share_of_right_answers() {
+        assert!((calibrated(0.99, 750, 1000) - 0.75).abs() < 0.01);
+        assert!((calibrated(0.7, 950, 1000) - 0.95).abs() < 0.01);
+        assert!((0.95..0.99).contains(&calibrated(0.9999, 20, 20)));
     }
 }

@@ -4,38 +4,37 @@
 //! run gives the same bytes.
 
 mod answers;
-mod calibration;
 mod distillation;
-mod ensemble;
 mod error;
 mod evaluate;
-mod hash;
-mod layers;
 mod named_tensor;
-mod published;
 mod tensors;
 
-pub use answers::{Answers, answer};
-pub use calibration::{Fit, HeldOut};
-pub use distillation::DistillationSet;
-pub use ensemble::Member;
-pub use error::NetworkError;
-pub use evaluate::{Evaluation, evaluate};
-pub use hash::{hash_layers, model_hash};
-pub use layers::Layers;
-pub use named_tensor::Tensor;
-pub(crate) use named_tensor::find_tensor;
-pub use tensors::TensorView;
+use std::{borrow::Cow, convert::Infallible};
 
 use ndarray::Array2;
 
-use crate::encoding::round;
-use crate::numerics::Buffers;
-use crate::numerics::workers::{Mark, Phase, Workers};
-use crate::samples::LayerInput;
-use crate::shard::activations::{Activations, concat_in};
-use crate::shard::{ShardState, StepReport};
-use crate::spec::{NetworkSpec, Shard};
+use crate::{
+    encoding::round,
+    numerics::{
+        Buffers,
+        workers::{Mark, Phase, Workers},
+    },
+    samples::LayerInput,
+    shard::{
+        ShardState, StepReport,
+        activations::{Activations, concat_in},
+    },
+    spec::{NetworkSpec, Shard},
+};
+
+pub use answers::{Answers, answer};
+pub use distillation::DistillationSet;
+pub use error::NetworkError;
+pub use evaluate::{Evaluation, Fit, HeldOut, evaluate};
+pub use named_tensor::Tensor;
+pub(crate) use named_tensor::find_tensor;
+pub use tensors::{TensorView, hash_layers, model_hash};
 
 /// The shards of a network, with memory for their steps.
 #[derive(Debug, Clone, PartialEq)]
@@ -174,5 +173,86 @@ impl Network {
         let shards =
             shards.iter_mut().skip(layer * spec.shards_per_layer).take(spec.shards_per_layer);
         shards.enumerate().map(forward).collect()
+    }
+}
+
+// FOLDED: A second network that travels with the first, as in the file of an ensemble.
+
+/// The other member of an ensemble. It reads other inputs, so the caller asks it and takes the mean.
+#[derive(Debug, Clone, PartialEq)]
+#[non_exhaustive]
+pub struct Member {
+    /// Its weights.
+    pub network: Network,
+    /// Its share of the mean probabilities, in percent.
+    pub percent: u8,
+    /// The encoded spec of its run, which says what it reads.
+    pub spec: Vec<u8>,
+}
+
+impl Member {
+    /// A member with these fields.
+    #[must_use]
+    pub fn new(network: Network, percent: u8, spec: Vec<u8>) -> Self {
+        Self { network, percent, spec }
+    }
+}
+
+impl Network {
+    /// No other method of a network takes it into account.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn second_member(&self) -> Option<&Member> {
+        self.second_member.as_deref()
+    }
+
+    #[doc(hidden)]
+    pub fn set_second_member(&mut self, member: Option<Member>) {
+        self.second_member = member.map(Box::new);
+    }
+}
+
+// FOLDED: A network layer by layer, so that not all of it has to be in memory.
+// FOLDED: Rule: loading a layer twice gives the same values.
+
+/// A source of the layers of a network.
+pub trait Layers {
+    /// Why a layer cannot be loaded.
+    type Error;
+
+    /// The spec that the network was made from.
+    fn spec(&self) -> &NetworkSpec;
+
+    /// Whether answers may use the lower [`Precision`](crate::Precision) of training. Otherwise they use floats, as
+    /// other programs do with the exported model.
+    fn is_estimate(&self) -> bool {
+        false
+    }
+
+    /// The shards of one layer, in order.
+    ///
+    /// # Errors
+    /// If the layer cannot be loaded.
+    fn layer(&mut self, layer: usize) -> Result<Cow<'_, [ShardState]>, Self::Error>;
+
+    /// The heads of one layer's shards, H x classes each, in order.
+    ///
+    /// # Errors
+    /// As [`Layers::layer`].
+    fn heads(&mut self, layer: usize) -> Result<Vec<Array2<f32>>, Self::Error> {
+        Ok(self.layer(layer)?.iter().map(|shard| shard.head.value.clone()).collect())
+    }
+}
+
+impl Layers for &Network {
+    type Error = Infallible;
+
+    fn spec(&self) -> &NetworkSpec {
+        Network::spec(self)
+    }
+
+    fn layer(&mut self, layer: usize) -> Result<Cow<'_, [ShardState]>, Infallible> {
+        let shards = Network::spec(self).shards_per_layer;
+        Ok(Cow::Borrowed(&self.shards()[layer * shards..][..shards]))
     }
 }

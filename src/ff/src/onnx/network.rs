@@ -1,7 +1,7 @@
 //! The layers of a network with batch normalisation as ONNX nodes.
 
-use super::graph::{OnnxGraph, OnnxValue};
 use super::nodes::{LayerTensors, Weights, write_ops};
+use super::{OnnxGraph, OnnxValue};
 use crate::map::Layout;
 use crate::network::Tensor;
 use crate::spec::NetworkSpec;

@@ -4,7 +4,7 @@
 
 use ndarray::linalg::kron;
 
-use super::graph::{Attribute, OnnxGraph, OnnxValue};
+use super::{Attribute, OnnxGraph, OnnxValue};
 use crate::backbone::tokens::Adapter;
 use crate::backbone::{FoldedConvolution, FrozenOp};
 use crate::layer::averages::{Averages, averaging_matrix};

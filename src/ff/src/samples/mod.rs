@@ -5,7 +5,6 @@
 
 pub(crate) mod augment;
 mod batch;
-mod feedback;
 mod label;
 mod negatives;
 pub(crate) mod photo;
@@ -13,8 +12,8 @@ pub(crate) mod whitening;
 
 pub use augment::augment;
 pub use batch::{Batch, LayerInput};
-pub use feedback::FeedbackTable;
 pub use label::Label;
 pub(crate) use label::widened;
+pub use negatives::FeedbackTable;
 pub use negatives::{epoch_order, negative_labels};
 pub use whitening::whitening_filters;

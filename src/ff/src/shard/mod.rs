@@ -5,7 +5,6 @@
 pub(crate) mod activations;
 pub(crate) mod batch_norm;
 pub(crate) mod dropout;
-mod fault;
 pub(crate) mod first_layer;
 mod goodness;
 mod head;
@@ -14,8 +13,8 @@ mod pass;
 mod state;
 mod step;
 
+pub use activations::Fault;
 pub use activations::{Activations, concat};
-pub use fault::Fault;
 
 pub use objectives::StepReport;
 pub use state::ShardState;

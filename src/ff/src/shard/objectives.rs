@@ -3,10 +3,10 @@
 use ndarray::Array2;
 
 use super::activations::Activations;
+use super::activations::Fault;
 use super::dropout::Dropout;
-use super::fault::Fault;
 use super::head::HeadPass;
-use super::head::joint::passed_up;
+use super::head::passed_up;
 use super::pass::{Mode, Pass};
 use super::state::ShardState;
 use super::{Context, goodness};

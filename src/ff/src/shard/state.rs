@@ -5,7 +5,7 @@
 
 use ndarray::Array2;
 
-use super::fault::Fault;
+use super::activations::Fault;
 use crate::backbone::tokens::Adapter;
 use crate::optimizer::{Parameter, ParameterSpec};
 use crate::rng::{Key, Purpose};

@@ -1,12 +1,18 @@
 //! The shapes of a shard's inputs and outputs.
 
-use super::body::Body;
-use super::choices::{LabelEmbedding, Negatives, Norm, Objective};
-use super::{NetworkSpec, Shard};
-use crate::layer::{Layer, ProductSpec};
-use crate::map::{Layout, Map};
-use crate::ops::Op;
-use crate::samples::whitening::whitened_map;
+use super::{
+    NetworkSpec, Shard,
+    body::Body,
+    choices::{LabelEmbedding, Negatives, Norm, Objective},
+};
+use crate::{
+    layer::{Layer, ProductSpec},
+    limits::{MAX_BATCH_MAP, MAX_LAYERS, MAX_MAP, MAX_VALIDATED, MAX_WIDTH, SpecError},
+    map::{Layout, Map},
+    ops::Op,
+    optimizer::Optimizer,
+    samples::whitening::whitened_map,
+};
 
 impl NetworkSpec {
     /// Number of layers above the input.
@@ -127,5 +133,170 @@ impl NetworkSpec {
             (Objective::Softmax, Norm::Rms) => true,
             (Objective::Softmax, Norm::Batch) => layer + 1 == self.depth(),
         }
+    }
+}
+
+// FOLDED: Checks that the layers fit together and into memory.
+
+impl NetworkSpec {
+    /// Units or channels of the layers.
+    pub(super) fn channels(&self) -> impl Iterator<Item = usize> {
+        (1..=self.depth()).map(|layers| self.layers.map(layers).channels)
+    }
+
+    pub(super) fn check_layers(&self) -> Result<(), SpecError> {
+        if !(1..=MAX_LAYERS).contains(&self.depth()) {
+            return Err(SpecError::Layers(self.depth() + 1));
+        }
+        let input = self.layers.map(0);
+        let firsts = (0..self.depth()).filter_map(|at| self.layers.first_of_pair(at));
+        let firsts = firsts.map(|first| first.on(input).output().channels);
+        if self.shards_per_layer > 1 && firsts.clone().next().is_some() {
+            let advice =
+                "a pair of convolutions is one shard; write a comma instead of + in --layers";
+            return Err(SpecError::Alone("shards", advice));
+        }
+        let widths = std::iter::once(input.channels).chain(firsts).chain(self.channels());
+        if let Some(width) = widths.into_iter().find(|width| !(1..=MAX_WIDTH).contains(width)) {
+            return Err(SpecError::Width(width));
+        }
+        let validated = usize::from(self.layers.validation_steps()).saturating_mul(self.batch_size);
+        let calibrates = self.target().needs_validation()
+            && self.layers.is_convolutional()
+            && self.shards_per_layer == 1;
+        if validated > 0
+            && (validated > MAX_VALIDATED
+                || self.learning_steps() == 0
+                || !(self.layers.has_stages() || calibrates))
+        {
+            return Err(SpecError::Alone(
+                "compare",
+                "this run cannot hold photos out; choose false",
+            ));
+        }
+        if self.layers.has_factored_moments()
+            && (self.optimizer != Optimizer::Adam || self.delta.is_exact())
+        {
+            return Err(SpecError::Alone(
+                "factored_moments",
+                "it needs --optimizer adam, and --delta u8 or u4; leave it out",
+            ));
+        }
+        if !self.layers.is_convolutional() {
+            return Ok(());
+        }
+        if self.objective == Objective::Goodness {
+            return Err(SpecError::MapOfGoodness);
+        }
+        let fits = |map: Map| {
+            let values = map.values();
+            values <= MAX_MAP && values.saturating_mul(self.batch_size) <= MAX_BATCH_MAP
+        };
+        if !fits(self.input(0).map) {
+            return Err(SpecError::Map);
+        }
+        self.check_stages()?;
+        self.check_adapters()?;
+        for at in 0..self.depth() {
+            let ops = self.layers.ops(at, Layout::of(self.layers.map(at)), 1);
+            if self.layers.tuning().has_tokens && !ops.iter().flatten().all(|op| fits(op.output()))
+            {
+                return Err(SpecError::Map);
+            }
+            let products = ops.iter().flatten().filter_map(Op::product);
+            for product in products.filter(|product| !product.layer.is_dense()) {
+                if product.input.map.positions() <= 1 && !self.layers.has_stages() {
+                    return Err(SpecError::NoMap);
+                }
+                product.with(|op| op.check())?;
+                if !fits(product.output()) {
+                    return Err(SpecError::Map);
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Stages read a photo as their pretrained network does, and must remain one.
+    fn check_stages(&self) -> Result<(), SpecError> {
+        let letter = |at| self.layers.pretrained_at(at).map(|pretrained| pretrained.letter);
+        let is_mixed = (0..self.depth()).any(|at| letter(at) != letter(0));
+        let fixed = "a pretrained network has its own way of scaling photos; leave it out";
+        let wrong = [
+            ("layers", "stages of a pretrained network do not mix with other layers", is_mixed),
+            ("layers", "a pretrained network reads 3 channels", self.layers.map(0).channels != 3),
+            (
+                "shards",
+                "a stage of a pretrained network is one shard; try --branches",
+                self.shards_per_layer > 1,
+            ),
+            ("whiten", fixed, self.whiten),
+            ("contrast_normalization", fixed, self.contrast_normalization),
+            ("keep_brightness", fixed, self.standardized),
+            ("views", "a pretrained network looks at a photo once; leave it out", self.views != 1),
+        ];
+        match wrong.into_iter().find(|(.., is_wrong)| *is_wrong && self.layers.has_stages()) {
+            Some((name, reason, _)) => Err(SpecError::Alone(name, reason)),
+            None => Ok(()),
+        }
+    }
+
+    pub(super) fn check_norm(&self) -> Result<(), SpecError> {
+        let problem = match (self.norm, self.objective) {
+            (Norm::Batch, Objective::Goodness) => {
+                "goodness is the length of a sample's outputs, which only rms keeps apart from what is handed on"
+            }
+            (Norm::Rms, _) if self.layers.is_convolutional() => {
+                "convolutions need batch: scaled sample by sample, their upper layers add little"
+            }
+            (Norm::Rms, _) if !self.head.is_linear() => {
+                "the hidden layers of heads (mlp, conv) need batch"
+            }
+            _ => return Ok(()),
+        };
+        Err(SpecError::Norm(problem))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::Optimizer;
+
+    fn refused(layers: &str, objective: Objective) -> Option<SpecError> {
+        let layers = layers.parse::<crate::Architecture>().unwrap();
+        NetworkSpec::default_for(objective, Optimizer::Adam, layers, 4).check().err()
+    }
+
+    #[test]
+    fn layers_that_do_not_fit_are_refused() {
+        let softmax = |layers| refused(layers, Objective::Softmax);
+        for good in ["3x32x32,64c3p2,64c3,500", "1x3x2,8c3p2,9", "3x400x400,8c3p2"] {
+            assert_eq!(softmax(good), None, "{good}");
+        }
+        assert_eq!(softmax("784,64c3"), Some(SpecError::NoMap));
+        assert_eq!(softmax("3x32x32,500,64c3"), Some(SpecError::NoMap));
+        assert_eq!(softmax("3x4x1,8c3p2"), Some(SpecError::Pooled(4, 1)));
+        assert_eq!(softmax("3x32x32,0c3"), Some(SpecError::Width(0)));
+        for huge in ["3x32x32,65536c3p2,9", "3x2000x2000,8c3", "1x18446744073709551615x9,8c3"] {
+            assert_eq!(softmax(huge), Some(SpecError::Map), "{huge}");
+        }
+        let goodness = refused("3x32x32,64c3", Objective::Goodness);
+        assert_eq!(goodness, Some(SpecError::MapOfGoodness));
+    }
+
+    #[test]
+    fn a_normalisation_has_to_suit() {
+        let spec = |objective, layers: &str, norm| {
+            let layers = layers.parse::<crate::Architecture>().unwrap();
+            let default = NetworkSpec::default_for(objective, Optimizer::Adam, layers, 4);
+            NetworkSpec { norm, ..default }.check()
+        };
+        assert!(spec(Objective::Softmax, "20,8", Norm::Batch).is_ok());
+        assert!(matches!(spec(Objective::Goodness, "20,8", Norm::Batch), Err(SpecError::Norm(_))));
+        assert!(matches!(
+            spec(Objective::Softmax, "1x5x5,8c3", Norm::Rms),
+            Err(SpecError::Norm(_))
+        ));
     }
 }

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use ndarray::Array2;
 use serde::{Deserialize, Serialize};
 
-use super::counts::{Counts, ratio};
+use super::labels::{Counts, ratio};
 use super::{LabelSet, NumberScale};
 
 /// The name of a metric.

@@ -5,7 +5,6 @@
 
 mod calibration;
 mod class;
-mod counts;
 mod labels;
 mod metrics;
 mod number;

@@ -13,7 +13,7 @@ use ffp2p_kernels::{COLUMNS, FixedFactor, Kernel, Line, TERMS};
 use ndarray::Array2;
 
 use crate::backbone::frozen::compact::CompactModule;
-use crate::layer::quantized::rounding::{RowScale, TOP, magnitude, scales};
+use crate::layer::quantized::{RowScale, TOP, magnitude, scales};
 use crate::network::Tensor;
 use crate::numerics::kernel::{PADDING, aligned_start, ranges};
 use crate::numerics::matrix::flat_mut;

@@ -3,15 +3,23 @@
 use std::ops::Range;
 
 use ffp2p_kernels::{COLUMNS, Kernel, Line, Product, Steps, TERMS};
+use ndarray::Array2;
 
-use crate::layer::pooling::pool;
-use crate::layer::product::ArgmaxIndices;
-use crate::layer::quantized::maps::{Geometry, QuantizedMaps, Sign};
-use crate::layer::quantized::rounding::{PANEL, ROWS};
-use crate::map::Map;
-use crate::numerics::Buffers;
-use crate::numerics::simd::vectorized;
-use crate::numerics::workers::{Workers, each, share};
+use crate::{
+    layer::{
+        padding::Window,
+        pooling::pool,
+        product::ArgmaxIndices,
+        quantized::{Geometry, PANEL, QuantizedFilters, QuantizedMaps, ROWS, Sign},
+    },
+    map::{Layout, Map},
+    numerics::{
+        Buffers, Inline,
+        matrix::flat_mut,
+        simd::vectorized,
+        workers::{Workers, each, share},
+    },
+};
 
 /// Patches that pass one panel of filters before the next is loaded, unless a sample has more.
 const TILE_PATCHES: usize = 1200;
@@ -176,5 +184,55 @@ impl<'a> Convolver<'a> {
 fn scale(to: &mut [f32], sums: &[i32], zeros: &[i32], scales: &[f32], own: f32) {
     for (((to, sum), zero), scale) in to.iter_mut().zip(sums).zip(zeros).zip(scales) {
         *to = sum.wrapping_sub(*zero) as f32 * (own * scale);
+    }
+}
+
+// FOLDED: Filters that never change, and so are rounded and packed only once.
+
+/// For inputs that are not negative.
+#[derive(Debug)]
+pub(crate) struct PackedFilters {
+    window: Window,
+    lines: Vec<Line>,
+    scales: Vec<f32>,
+}
+
+fn geometry(input: Map, window: Window) -> Geometry {
+    Geometry { layout: Layout::of(input), window, sign: Sign::Unsigned }
+}
+
+impl PackedFilters {
+    /// They serve all maps with the channels of `input`.
+    pub(crate) fn new(weights: &Array2<f32>, input: Map, window: Window) -> Self {
+        let buffers = &mut Buffers::default();
+        let filters = QuantizedFilters::new(weights, buffers, &Inline);
+        let lines = filters.forward(geometry(input, window), buffers, &Inline);
+        Self { window, lines, scales: filters.scales().to_vec() }
+    }
+
+    /// The same bytes with other scales.
+    pub(crate) fn with_scales(self, scales: &[f32]) -> Self {
+        Self { scales: scales.to_vec(), ..self }
+    }
+
+    /// One for each filter.
+    pub(crate) fn scales(&self) -> &[f32] {
+        &self.scales
+    }
+
+    pub(crate) fn forward(
+        &self,
+        input: Map,
+        samples: &Array2<f32>,
+        outputs: &mut Array2<f32>,
+        buffers: &mut Buffers,
+    ) {
+        let maps = QuantizedMaps::of(geometry(input, self.window), samples, buffers, &Inline);
+        Convolver::new(&maps, &self.lines, &self.scales, false).run(
+            flat_mut(outputs),
+            buffers,
+            &Inline,
+        );
+        maps.recycle(buffers);
     }
 }

@@ -14,7 +14,7 @@ use ffp2p_kernels::{COLUMNS, Factors, Kernel, Line, MAX_STEPS, Product, Steps, T
 use ndarray::{Array2, ArrayView2, Axis};
 
 use crate::layer::product::Backward;
-use crate::layer::quantized::rounding::{
+use crate::layer::quantized::{
     PANEL, ROWS, RowScale, TOP, magnitude, put, scales, update_maxima, word,
 };
 use crate::numerics::Buffers;

@@ -12,8 +12,8 @@ use ffp2p_kernels::{COLUMNS, Kernel, Line, Product, Steps, TERMS};
 
 use crate::layer::convolution::Convolution;
 use crate::layer::product::Backward;
-use crate::layer::quantized::maps::{Geometry, QuantizedMaps, Sign};
-use crate::layer::quantized::rounding::{PANEL, ROWS, TOP, put, scales, update_maxima, word};
+use crate::layer::quantized::{Geometry, QuantizedMaps, Sign};
+use crate::layer::quantized::{PANEL, ROWS, TOP, put, scales, update_maxima, word};
 use crate::numerics::Buffers;
 use crate::numerics::kernel::ranges;
 use crate::numerics::reductions::byte;

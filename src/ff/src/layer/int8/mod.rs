@@ -8,10 +8,9 @@
 //!
 //! Rule: a sum of integers is exact in any order. Only `gradient` adds floats, at places that the layer's shape fixes.
 
-mod convolve;
+pub(super) mod convolve;
 pub(super) mod dense;
 mod gradient;
-pub(super) mod packed;
 #[cfg(test)]
 mod tests;
 
@@ -24,8 +23,8 @@ use super::convolution::Convolution;
 use super::pooling::unpool;
 use super::product::{Backward, ProductOp, SavedTensors};
 use super::quantized::Quantized;
-use super::quantized::filters::QuantizedFilters;
-use super::quantized::maps::{Geometry, QuantizedMaps, Sign};
+use super::quantized::QuantizedFilters;
+use super::quantized::{Geometry, QuantizedMaps, Sign};
 use crate::limits::SpecError;
 use crate::map::{Layout, Map};
 use crate::numerics::Buffers;

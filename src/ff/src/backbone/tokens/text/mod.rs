@@ -3,10 +3,8 @@
 
 mod description;
 mod network;
-mod onnx;
 #[cfg(test)]
 mod tests;
-mod weights;
 
 pub use self::description::{TextDescription, TextFamily};
 pub use self::network::TextNetwork;

@@ -7,17 +7,18 @@
 //! maximum / 255), one byte per state, then the logits. U4 is the same with four bits and 15. The
 //! feedback shard receives only logits.
 
-mod quantize;
-
 use ndarray::Array2;
 
-use self::quantize::Quantizer;
-use crate::numerics::matrix::flat_mut;
-use crate::numerics::reductions::all;
-use crate::numerics::simd::vectorized;
-use crate::numerics::workers::{Workers, each, share};
-use crate::shard::activations::Activations;
-use crate::spec::{Encoding, NetworkSpec, Shard};
+use crate::{
+    numerics::{
+        matrix::flat_mut,
+        reductions::{self, all},
+        simd::vectorized,
+        workers::{Workers, each, share},
+    },
+    shard::activations::Activations,
+    spec::{Encoding, NetworkSpec, Shard},
+};
 
 /// Why activations cannot be decoded.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -222,13 +223,121 @@ fn decode_slices(
     Ok(Activations { states, logits })
 }
 
+// FOLDED: Quantisation of activations: 8-bit or 4-bit integers with a scale per row.
+// FOLDED: Rule: `round` equals `read` after `put`, bit for bit. Float-to-integer casts are avoided, so
+// FOLDED: that the loops vectorise on any processor.
+
+/// 2^23. Adding it rounds to an integer, which lands in the low bits of the sum.
+const WHOLE: f32 = 8_388_608.0;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Quantizer {
+    /// 0 to 255: a byte each.
+    Byte,
+    /// 0 to 15: two per byte, low bits first. An odd row is padded with zero.
+    Nibble,
+}
+
+impl Quantizer {
+    /// `None` for the exact encoding.
+    fn of(encoding: Encoding) -> Option<Self> {
+        match encoding {
+            Encoding::F32 => None,
+            Encoding::U8 => Some(Self::Byte),
+            Encoding::U4 => Some(Self::Nibble),
+        }
+    }
+
+    /// The number of bytes of a row, without its scale.
+    fn bytes(self, width: usize) -> usize {
+        match self {
+            Self::Byte => width,
+            Self::Nibble => width.div_ceil(2),
+        }
+    }
+
+    /// The largest number.
+    fn top(self) -> f32 {
+        match self {
+            Self::Byte => 255.0,
+            Self::Nibble => 15.0,
+        }
+    }
+
+    /// The scale of a non-negative row, and its inverse (0 if that would be infinite).
+    #[inline(always)]
+    fn scales(self, row: &[f32]) -> (f32, f32) {
+        let scale = reductions::max(row) / self.top();
+        let inverse = 1.0 / scale;
+        (scale, if inverse.is_finite() { inverse } else { 0.0 })
+    }
+
+    /// Rounds a row as encoding it would.
+    #[inline(always)]
+    fn round(self, row: &mut [f32]) {
+        let (scale, inverse) = self.scales(row);
+        row.iter_mut().for_each(|x| *x = number(*x, inverse) * scale);
+    }
+
+    /// Appends the bytes of a row.
+    #[inline(always)]
+    fn put(self, bytes: &mut Vec<u8>, row: &[f32], inverse: f32) {
+        let byte = |number: f32| (number + WHOLE).to_bits() as u8;
+        match self {
+            Self::Byte => {
+                let start = bytes.len();
+                bytes.resize(start + row.len(), 0);
+                bytes[start..]
+                    .iter_mut()
+                    .zip(row)
+                    .for_each(|(to, x)| *to = byte(number(*x, inverse)));
+            }
+            Self::Nibble => {
+                let (pairs, last) = row.as_chunks();
+                let pair = |[a, b]: &[f32; 2]| number(*a, inverse) + 16.0 * number(*b, inverse);
+                bytes.extend(pairs.iter().map(|two| byte(pair(two))));
+                bytes.extend(last.iter().map(|x| byte(number(*x, inverse))));
+            }
+        }
+    }
+
+    #[inline(always)]
+    fn read(self, row: &mut [f32], bytes: &[u8], scale: f32) {
+        let value = |number: u8| f32::from(number) * scale;
+        match self {
+            Self::Byte => row.iter_mut().zip(bytes).for_each(|(x, q)| *x = value(*q)),
+            Self::Nibble => {
+                let (pairs, last) = row.as_chunks_mut();
+                for (two, byte) in pairs.iter_mut().zip(bytes) {
+                    *two = [value(byte & 15), value(byte >> 4)];
+                }
+                last.iter_mut().zip(bytes.last()).for_each(|(x, byte)| *x = value(byte & 15));
+            }
+        }
+    }
+
+    /// Whether an unused half byte of a row is zero.
+    fn is_padded(self, width: usize, bytes: &[u8]) -> bool {
+        let has_half = self == Self::Nibble && !width.is_multiple_of(2);
+        !has_half || bytes.last().is_none_or(|last| last >> 4 == 0)
+    }
+}
+
+/// Scales a value and rounds it to the nearest integer, ties up.
+#[inline(always)]
+fn number(x: f32, inverse: f32) -> f32 {
+    let y = x * inverse + 0.5;
+    let near = (y + WHOLE) - WHOLE;
+    if near > y { near - 1.0 } else { near }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::concat;
-    use crate::numerics::reductions;
-    use crate::rng::{Key, Purpose};
-    use crate::{Inline, Negatives, Objective, Optimizer};
+    use crate::{
+        Inline, Negatives, Objective, Optimizer, concat,
+        rng::{Key, Purpose},
+    };
 
     const SHARD: Shard = Shard { layer: 0, index: 0 };
 

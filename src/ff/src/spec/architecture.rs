@@ -3,22 +3,22 @@
 //! Rule: equal networks have one notation, such as `784,500,500`, `3x32x32,64c3p2+64c3,500` or
 //! `3x96x96,64r/2,128r`, because it is hashed into the run id. The input keeps its shape only if there is a convolution.
 
-mod spec_fields;
+use std::{
+    fmt,
+    str::FromStr,
+    sync::{Arc, OnceLock},
+};
 
-use std::fmt;
-use std::str::FromStr;
-use std::sync::{Arc, OnceLock};
+use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error as _};
 
-use serde::{Deserialize, Serialize};
-
-pub(super) use self::spec_fields::SpecFields;
-use super::body::Body;
-use super::choices::Precision;
-use crate::backbone::{FrozenNetwork, Pretrained, Tuning};
-use crate::layer::Layer;
-use crate::map::{Layout, Map};
-use crate::ops::Op;
-use crate::target::Target;
+use super::{body::Body, choices::Precision};
+use crate::{
+    backbone::{Encoder, FrozenNetwork, Pretrained, Tuning},
+    layer::Layer,
+    map::{Layout, Map},
+    ops::Op,
+    target::Target,
+};
 
 /// The shape of the input, and the layers above it.
 ///
@@ -432,6 +432,74 @@ impl fmt::Display for Architecture {
         let words = Vec::from(self.clone());
         let words: Vec<String> = words.iter().map(Word::to_string).collect();
         f.write_str(&words.join(","))
+    }
+}
+
+// FOLDED: An architecture as fields of a spec. Scripts read the list of layers, which therefore holds nothing else.
+
+#[derive(Serialize, Deserialize)]
+pub(super) struct SpecFields {
+    layers: Architecture,
+    #[serde(default, skip_serializing_if = "is_f32")]
+    products: Precision,
+    #[serde(default, skip_serializing_if = "is_zero")]
+    validation_steps: u16,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    class_sizes: Vec<u32>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    encoder: Option<Encoder>,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    factored_moments: bool,
+    #[serde(default, skip_serializing_if = "Target::is_class")]
+    target: Target,
+}
+
+fn is_zero(steps: &u16) -> bool {
+    *steps == 0
+}
+
+fn is_f32(products: &Precision) -> bool {
+    *products == Precision::F32
+}
+
+impl SpecFields {
+    pub(super) fn serialize<S: Serializer>(
+        layers: &Architecture,
+        to: S,
+    ) -> Result<S::Ok, S::Error> {
+        let fields = Self {
+            layers: layers.clone(),
+            products: layers.products,
+            validation_steps: layers.validation_steps,
+            factored_moments: layers.factored_moments,
+            class_sizes: layers.class_sizes.clone(),
+            target: layers.target.clone(),
+            encoder: layers.pretrained().and_then(|pretrained| pretrained.described()),
+        };
+        Serialize::serialize(&fields, to)
+    }
+
+    pub(super) fn deserialize<'a, D: Deserializer<'a>>(from: D) -> Result<Architecture, D::Error> {
+        let Self {
+            mut layers,
+            products,
+            validation_steps,
+            factored_moments,
+            class_sizes,
+            encoder,
+            target,
+        } = Deserialize::deserialize(from)?;
+        if let Some(encoder) = encoder {
+            layers = layers
+                .with_pretrained(Pretrained::from_encoder(encoder).map_err(D::Error::custom)?);
+        }
+        Ok(Architecture {
+            validation_steps,
+            factored_moments,
+            class_sizes,
+            target,
+            ..layers.with_products(products)
+        })
     }
 }
 

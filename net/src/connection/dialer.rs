@@ -1,7 +1,5 @@
 //! Dials discovered peers and static addresses. The latest errors are kept for the search report.
 
-pub(crate) mod failure;
-
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 
@@ -12,7 +10,7 @@ use libp2p::swarm::{ConnectionId, DialError};
 use libp2p::{Multiaddr, PeerId};
 use tokio::time::Instant;
 
-use crate::access::rejection::{Rejection, rejection_in};
+use crate::access::refusal::{Rejection, rejection_in};
 use crate::address::{self, Target};
 use crate::connection::discovered_peers::DiscoveredPeers;
 use crate::connection::peers::Peers;

@@ -1,27 +1,107 @@
-//! The head that answers for a network with adapters: a linear regression on the pooled outputs of all groups.
+//! The classifier head of a shard.
 //!
-//! It learns by affine projection (Ozeki and Umeda 1984). That comes close to a ridge regression in few passes, where
-//! gradient descent does not, and it keeps no samples.
-//!
-//! Rule: no gradient leaves it.
+//! Rule: its gradient never reaches another shard.
 
 use std::ops::Range;
 
 use ndarray::{Array2, ArrayView2};
 
-use crate::backbone::Tuning;
-use crate::numerics::Inline;
-use crate::numerics::kernel::ranges;
-use crate::numerics::matrix::{columns_mut, flat, flat_mut, rows};
-use crate::numerics::multiply::multiply_add;
-use crate::numerics::product::times;
-use crate::numerics::ridge::solve;
-use crate::numerics::workers::each;
-use crate::shard::batch_norm::scale;
-use crate::shard::state::ShardState;
-use crate::shard::{Activations, Context};
-use crate::spec::{JointPlace, NetworkSpec};
-use crate::target::Truth;
+use super::{
+    Activations, Context,
+    batch_norm::scale,
+    pass::{Mode, Pass},
+    state::ShardState,
+};
+use crate::{
+    backbone::Tuning,
+    layer::{Backward, dense},
+    numerics::{
+        Inline,
+        kernel::ranges,
+        matrix::{columns_mut, flat, flat_mut, rows},
+        multiply::multiply_add,
+        product::{product, times},
+        ridge::solve,
+        workers::{Phase, each},
+    },
+    optimizer::{Group, Rule},
+    spec::{JointPlace, NetworkSpec, Precision, Wiring},
+    target::Truth,
+};
+
+/// The forward pass of a head, up to its output layer.
+pub(super) struct HeadPass<'a> {
+    hidden: Pass<'a>,
+}
+
+impl<'a> HeadPass<'a> {
+    pub(super) fn new(
+        cx: &mut Context<'_>,
+        state: &ShardState,
+        wiring: &'a Wiring,
+        states: &'a Array2<f32>,
+        mode: Mode<'_>,
+    ) -> Self {
+        cx.mark(Phase::Head);
+        Self { hidden: Pass::of_head(wiring, states).forward(cx, state, mode) }
+    }
+
+    /// The inputs of the head's output layer.
+    pub(super) fn features(&self) -> ArrayView2<'_, f32> {
+        self.hidden.outputs().view()
+    }
+
+    /// Trains the head on its errors (N x classes), and returns the gradients of the shard's outputs.
+    pub(super) fn backward(
+        self,
+        cx: &mut Context<'_>,
+        state: &mut ShardState,
+        rule: &Rule,
+        errors: &Array2<f32>,
+    ) -> Array2<f32> {
+        let mut gradients = cx.buffers.take(self.features().dim());
+        product(errors.view(), state.head.value.t(), gradients.view_mut(), cx.workers);
+        state.train_output(cx, rule, self.features(), errors);
+        let gradients = self.hidden.backward(cx, state, rule, gradients);
+        self.recycle(cx);
+        gradients.expect("a head reads its input")
+    }
+
+    pub(super) fn recycle(self, cx: &mut Context<'_>) {
+        let outputs = self.hidden.finish(cx);
+        cx.buffers.give(outputs);
+    }
+}
+
+impl ShardState {
+    /// This shard's logits plus `below`: N x classes.
+    pub(crate) fn logits(
+        &self,
+        cx: &Context<'_>,
+        features: ArrayView2<'_, f32>,
+        below: &Array2<f32>,
+    ) -> Array2<f32> {
+        cx.mark(Phase::Head);
+        times(features, self.head.value.view(), cx.workers) + below
+    }
+
+    pub(super) fn train_output(
+        &mut self,
+        cx: &mut Context<'_>,
+        rule: &Rule,
+        features: ArrayView2<'_, f32>,
+        errors: &Array2<f32>,
+    ) {
+        let backward = Backward::new(features.view(), errors.view());
+        let rule = rule.for_group(Group::Output);
+        dense::update(Precision::F32, &mut self.head, backward, &[], &rule, cx.buffers, cx.workers);
+    }
+}
+
+// FOLDED: The head that answers for a network with adapters: a linear regression on the pooled outputs of all groups.
+// FOLDED: It learns by affine projection (Ozeki and Umeda 1984). That comes close to a ridge regression in few passes, where
+// FOLDED: gradient descent does not, and it keeps no samples.
+// FOLDED: Rule: no gradient leaves it.
 
 /// The score that a sample's class is to get. The others are to get 0.
 const TARGET: f32 = 8.0;
@@ -39,11 +119,7 @@ const LAST_GROUP_WEIGHT: f32 = 4.0;
 const AVERAGING: f32 = 0.05;
 
 /// What a layer passes up. Beside its states, a group has the pooled outputs of all groups so far.
-pub(in crate::shard) fn passed_up(
-    cx: &Context<'_>,
-    states: Array2<f32>,
-    below: &Array2<f32>,
-) -> Activations {
+pub(super) fn passed_up(cx: &Context<'_>, states: Array2<f32>, below: &Array2<f32>) -> Activations {
     let mut logits = below.clone();
     if cx.spec.layers.tuning().has_joint_head {
         let map = cx.spec.output(cx.shard);
@@ -66,11 +142,7 @@ pub(in crate::shard) fn passed_up(
 
 impl ShardState {
     /// N x classes, for N x features.
-    pub(in crate::shard) fn joint_logits(
-        &self,
-        place: &JointPlace,
-        features: &Array2<f32>,
-    ) -> Array2<f32> {
+    pub(super) fn joint_logits(&self, place: &JointPlace, features: &Array2<f32>) -> Array2<f32> {
         self.joint_scores(place, self.standardized(place, features).view())
     }
 
@@ -88,7 +160,7 @@ impl ShardState {
         })
     }
 
-    pub(in crate::shard) fn train_joint(
+    pub(super) fn train_joint(
         &mut self,
         spec: &NetworkSpec,
         place: &JointPlace,
