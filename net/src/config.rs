@@ -104,7 +104,7 @@ impl Config {
         self.targets().map(drop)
     }
 
-    /// Stands for the swarm, the secret and whether there is an allow list. It tells nothing without the machine's key.
+    /// A digest of the swarm, the secret and whether there is an allow list. It tells nothing without the machine's key.
     #[doc(hidden)]
     pub fn access_digest(&self) -> Hash {
         let secret = self.secret.as_ref().map(Secret::prologue).unwrap_or_default();

@@ -1,4 +1,7 @@
-//! The checks of `ffp2p doctor`: `examination` collects `facts`, and `findings` interprets them.
+//! The checks of `ffp2p doctor`: [`examine`] collects observations, and [`findings`] derives problems and advice.
+//!
+//! They test interfaces, multicast, connections with nearby nodes in both directions, and whether large packets reach
+//! those nodes. Other nodes get to dial first: that is the only way to test inbound connections.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -24,9 +27,6 @@ use crate::exchange::blob_serving::NoBlobs;
 use crate::io::transport::DIAL_TIMEOUT;
 use crate::paths::interfaces::Interfaces;
 use crate::paths::probe::packet_limit;
-
-// FOLDED: Tests interfaces, multicast, connectivity to nearby nodes in both directions, and whether large packets reach them.
-// FOLDED: Other nodes get to dial first: that is the only way to test inbound connectivity.
 
 /// Time for other nodes to discover and dial this one; it announces itself four times.
 const INBOUND_PHASE: Duration = Duration::from_secs(5);
@@ -129,8 +129,6 @@ async fn try_port(at: SocketAddr) -> Result<(), String> {
     }
 }
 
-// FOLDED: Observations about this machine and nearby nodes.
-
 /// An address of this machine.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Interface {
@@ -156,8 +154,6 @@ fn port_of(met: &Met) -> Option<SocketAddr> {
     met.listens.iter().copied().find(|at| !is_link_local(at.ip()))
 }
 
-// FOLDED: Derives connectivity problems, with advice, from the observations.
-
 /// A connectivity problem.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
@@ -172,15 +168,15 @@ pub enum Finding {
     MulticastLost(String),
     /// Nodes were discovered, but none could connect to this port.
     FirewallHere(u16),
-    /// That node can connect to us, but its own port is unreachable.
+    /// The node at this address can connect to us, but its own port is unreachable.
     FirewallThere(String),
     /// Neither side can connect to the other.
     FirewallsOnBoth(String),
     /// Nothing listens at this address any more.
     NobodyThere(String),
-    /// There is no route to that node's network.
+    /// There is no route to the network of the node at this address.
     OtherSubnet(String),
-    /// Another error at this address.
+    /// The node at this address is not reached, for this other reason.
     NotReached(String, String),
     /// One of the two nodes refuses the other.
     Refused(String, Refusal),

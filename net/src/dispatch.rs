@@ -399,8 +399,6 @@ fn round(ticks: u32, interval: Duration) -> Option<u32> {
     ticks.is_multiple_of(each).then_some(ticks / each)
 }
 
-// FOLDED: Routes what connected peers send: frames, requests and gossip.
-
 impl Duties {
     fn on_frame(&mut self, id: PeerId, frame: Frame) {
         let now = Instant::now();
@@ -505,8 +503,6 @@ impl Duties {
         }
     }
 }
-
-// FOLDED: Reports failed handshakes and copied identities, once per address and cause.
 
 impl Duties {
     pub(crate) fn on_dial_failed(

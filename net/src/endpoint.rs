@@ -106,7 +106,7 @@ impl Endpoint {
         self.start_node(config, blobs, async {}).await
     }
 
-    /// The same for an endpoint that is to close with this node.
+    /// Starts a node as [`Endpoint::add_node`] does, and closes the endpoint when that node ends.
     pub async fn into_node(
         self,
         config: Config,
@@ -162,7 +162,7 @@ impl Endpoint {
         Ok((handle, events))
     }
 
-    /// Ends it with all its nodes, and waits until its port is free. That takes seconds at most.
+    /// Ends the endpoint with all its nodes, and waits until its port is free. That takes seconds at most.
     pub async fn close(self) {
         // An error means that it has ended already.
         let _ = self.orders.send(Order::Close).await;
@@ -170,9 +170,7 @@ impl Endpoint {
     }
 }
 
-// FOLDED: Starts a node on an endpoint of its own. All configuration errors surface here.
-
-/// Starts a node: a fresh identity, listening, looking for peers.
+/// Starts a node on an endpoint of its own: a fresh identity, listening, looking for peers.
 ///
 /// The caller must read the events. Otherwise messages are dropped, and eventually the network stalls.
 ///

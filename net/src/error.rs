@@ -155,7 +155,7 @@ pub enum FetchError {
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum SurveyError {
-    /// Its node did not start.
+    /// The survey's node did not start.
     #[error(transparent)]
     Start(#[from] StartError),
     /// No peer that trains a run was found.

@@ -129,7 +129,7 @@ impl Handle {
         self.queue(Command::Broadcast(message));
     }
 
-    /// The same for up to [`MAX_BUNDLE`](crate::MAX_BUNDLE) small messages, at the cost of one.
+    /// Broadcasts up to [`MAX_BUNDLE`](crate::MAX_BUNDLE) small messages at the cost of one. They may be lost.
     #[doc(hidden)]
     pub fn broadcast_bundle(&self, messages: Vec<Message>) {
         self.queue(Command::BroadcastBundle(messages));
@@ -181,7 +181,7 @@ impl Handle {
         self.post_each(bulletin, BTreeMap::new());
     }
 
-    /// The same, but these members each read their own.
+    /// Replaces this node's bulletins: each member in `own` reads its own, and the rest read `for_others`.
     pub fn post_each(&self, for_others: Bytes, own: BTreeMap<NodeId, Bytes>) {
         self.queue(Command::Post(for_others, own));
     }
@@ -198,7 +198,7 @@ impl Handle {
         self.shared.counters.traffic()
     }
 
-    /// Whether it has had a connection other than over loopback.
+    /// Whether this node has had a connection other than over loopback.
     pub fn has_met_other_host(&self) -> bool {
         self.shared.counters.has_met_other_host()
     }
@@ -243,7 +243,7 @@ impl Handle {
         }
     }
 
-    /// False when the command was dropped.
+    /// Queues a command. Returns false if it was dropped.
     fn queue(&self, command: Command) -> bool {
         let Err(error) = self.commands.try_send(command) else { return true };
         let dropped = self.shared.dropped.fetch_add(1, Ordering::Relaxed) + 1;
@@ -287,7 +287,7 @@ impl Handle {
         self.queue(Command::SetOffer(offer));
     }
 
-    /// Tells the helpers outside this node's run how many machines that wants.
+    /// Tells the helpers outside this node's run how many machines the run wants.
     #[doc(hidden)]
     pub fn set_seats(&self, seats: Option<Seats>) {
         self.queue(Command::SetSeats(seats));

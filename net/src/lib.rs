@@ -13,6 +13,7 @@
 //! - `exchange` handles requests, broadcasts and blobs; `wire` encodes them.
 //! - `io` wraps libp2p and the event queue.
 //! - `event_loop` owns the swarm, and `dispatch` routes its events.
+//! - `compat` has the names of earlier versions.
 
 mod access;
 mod address;

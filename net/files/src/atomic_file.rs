@@ -37,7 +37,7 @@ const PRIVATE: u32 = 0o600;
 /// Replaces the content of `path`. A link is replaced by the file.
 ///
 /// # Errors
-/// The system's; the old content is still there then.
+/// The system's error; the old content is still there then.
 pub fn replace(path: &Path, bytes: &[u8]) -> io::Result<()> {
     replace_with(path, |file| file.write_all(bytes))
 }
@@ -45,15 +45,15 @@ pub fn replace(path: &Path, bytes: &[u8]) -> io::Result<()> {
 /// As [`replace`], with the content that `fill` writes.
 ///
 /// # Errors
-/// The system's, or that of `fill`; the old content is still there then.
+/// The system's error, or that of `fill`; the old content is still there then.
 pub fn replace_with(path: &Path, fill: impl FnOnce(&mut File) -> io::Result<()>) -> io::Result<()> {
     write(path, ANY, fill)
 }
 
-/// The same, and only this user can read the file.
+/// Replaces the content of `path` with a file that only this user can read.
 ///
 /// # Errors
-/// The system's; the old content is still there then.
+/// The system's error; the old content is still there then.
 pub fn replace_private(path: &Path, bytes: &[u8]) -> io::Result<()> {
     write(path, PRIVATE, |file| file.write_all(bytes))
 }
@@ -61,7 +61,7 @@ pub fn replace_private(path: &Path, bytes: &[u8]) -> io::Result<()> {
 /// Creates a file that only this user can read, unless it exists.
 ///
 /// # Errors
-/// The system's, with the kind `AlreadyExists` if another process was faster.
+/// The system's error, with the kind `AlreadyExists` if another process was faster.
 pub fn create_private(path: &Path, bytes: &[u8]) -> io::Result<()> {
     let mut file = temporary(folder_of(path), PRIVATE)?;
     file.as_file_mut().write_all(bytes)?;
@@ -85,7 +85,7 @@ fn write(path: &Path, mode: u32, fill: impl FnOnce(&mut File) -> io::Result<()>)
 /// As [`fs::rename`], and tries again for a moment while another program has either file open.
 ///
 /// # Errors
-/// The system's.
+/// The system's error.
 pub fn rename(from: impl AsRef<Path>, to: impl AsRef<Path>) -> io::Result<()> {
     retry(is_busy, RENAME_PAUSE, || fs::rename(&from, &to))
 }
@@ -114,7 +114,7 @@ fn retry(
 /// next to it and removing them again.
 ///
 /// # Errors
-/// The system's.
+/// The system's error.
 pub fn check_room(path: &Path, size: u64) -> io::Result<()> {
     let mut file = temporary(folder_of(path), ANY)?;
     let zeros = vec![0; PIECE];

@@ -11,7 +11,7 @@ use std::path::Path;
 /// Makes `folder` and those above it; a new one is for this user only.
 ///
 /// # Errors
-/// The system's.
+/// The system's error.
 pub fn create_private_folder(folder: &Path) -> Result<()> {
     let mut builder = DirBuilder::new();
     builder.recursive(true);
@@ -20,10 +20,10 @@ pub fn create_private_folder(folder: &Path) -> Result<()> {
     builder.create(folder)
 }
 
-/// The same for a default folder; an existing one is made private.
+/// Makes a default folder, or makes an existing one private.
 ///
 /// # Errors
-/// The system's; or it is a link, no folder, or another user's.
+/// The system's error; or the path is a link, no folder, or another user's.
 pub fn claim_private_folder(folder: &Path) -> Result<()> {
     create_private_folder(folder)?;
     check_own_folder(folder)?;
@@ -38,7 +38,7 @@ pub fn claim_private_folder(folder: &Path) -> Result<()> {
 /// Checks that this is a folder of this user's: another owner could replace its content.
 ///
 /// # Errors
-/// The reason.
+/// If it is not, or cannot be examined.
 pub fn check_own_folder(folder: &Path) -> Result<()> {
     let found = symlink_metadata(folder)?;
     if found.is_symlink() {
@@ -61,7 +61,7 @@ pub fn check_own_folder(folder: &Path) -> Result<()> {
 /// Opens a file to read and write, without truncating it. A new one is private.
 ///
 /// # Errors
-/// The system's, also where a link is in its place.
+/// The system's error, also where a link is in the file's place.
 pub fn open_private_file(path: &Path) -> Result<File> {
     open_private(path, OpenOptions::new().write(true))
 }

@@ -7,7 +7,7 @@ use std::{fs::File, io, path::Path};
 /// Flushes a file's content and metadata.
 ///
 /// # Errors
-/// The system's, unless it says that syncing is not supported.
+/// The system's error, unless it says that syncing is not supported.
 pub fn file(file: &File) -> io::Result<()> {
     with_fallback(file.sync_all(), || plain_sync(file))
 }
@@ -15,7 +15,7 @@ pub fn file(file: &File) -> io::Result<()> {
 /// As [`file()`], without metadata that reading does not need.
 ///
 /// # Errors
-/// The system's, unless it says that syncing is not supported.
+/// The system's error, unless it says that syncing is not supported.
 pub fn data(file: &File) -> io::Result<()> {
     with_fallback(file.sync_data(), || plain_sync(file))
 }

@@ -167,11 +167,10 @@ where
     }
 }
 
-// FOLDED: The machine that each peer has proved, passed from the handshake to the event loop.
-
-/// More than can be between their handshake and their connection event. A forgotten peer is disconnected.
+/// More peers than can be between their handshake and their connection event. A forgotten peer is disconnected.
 const MAX_PEERS: usize = 256;
 
+/// The machine that each peer has proved, passed from the handshake to the event loop.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Certified(Arc<Mutex<VecDeque<(PeerId, MachineId)>>>);
 

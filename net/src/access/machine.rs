@@ -59,7 +59,7 @@ impl Machine {
         }
     }
 
-    /// Its public id.
+    /// The machine's public id.
     #[must_use]
     pub fn id(&self) -> MachineId {
         MachineId(self.0.public().to_bytes())

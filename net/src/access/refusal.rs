@@ -56,8 +56,6 @@ impl fmt::Display for Refusal {
     }
 }
 
-// FOLDED: The reasons for rejecting a handshake.
-
 /// Why a handshake was rejected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, thiserror::Error)]
 #[non_exhaustive]

@@ -56,7 +56,7 @@ impl Connections {
         }
     }
 
-    /// Returns the round trip.
+    /// Returns the round-trip time of the ping that a pong answers.
     pub(crate) fn on_pong(&mut self, id: &PeerId, now: Instant) -> Option<Duration> {
         self.peers.answered_ping(id, now)
     }

@@ -48,7 +48,7 @@ struct Address {
     reach: Reach,
     /// Whether its mDNS record is alive. A record is reported only once.
     is_announced: bool,
-    /// Of the latest attempt there.
+    /// The error of the latest attempt at this address.
     error: Option<String>,
 }
 
@@ -58,7 +58,7 @@ struct Candidate {
     via: Via,
     /// The oldest first.
     addresses: Vec<Address>,
-    /// Whether it has said what it does.
+    /// Whether the peer has sent its presence.
     has_answered: bool,
     due: Instant,
     attempts: u32,
@@ -115,7 +115,7 @@ impl Candidate {
         [best].into_iter().chain(turn).map(|known| known.at.clone()).collect()
     }
 
-    /// Its likeliest address, if mDNS announces it, and it has neither answered nor failed there.
+    /// The peer's likeliest address, if mDNS announces the peer, and it has neither answered nor failed there.
     fn awaited_at(&self, own: &[Multiaddr]) -> Option<&Multiaddr> {
         if self.has_answered || !self.addresses.iter().any(|known| known.is_announced) {
             return None;
@@ -264,7 +264,7 @@ impl DiscoveredPeers {
         }
     }
 
-    /// Notes that a connected peer has said what it does.
+    /// Notes that a connected peer has sent its presence.
     pub(crate) fn answered(&mut self, peer: &PeerId) {
         if let Some(entry) = self.discovered.get_mut(peer) {
             entry.has_answered = true;

@@ -32,7 +32,7 @@ const SETTLED: Duration = Duration::from_secs(3);
 /// With more peers than this, relaying is too costly to begin on a mere suspicion.
 const FEW: usize = 8;
 
-/// In such a crowd, a connection is in doubt once a ping has been unanswered this long.
+/// Among more than [`FEW`] peers, a connection is in doubt once a ping has been unanswered this long.
 const PATIENCE: Duration = Duration::from_millis(400);
 
 /// A connected process.
@@ -310,13 +310,13 @@ impl Peers {
         self.all.get(peer).is_some_and(|peer| peer.pulse.is_in_doubt(SILENT, now))
     }
 
-    /// Whether frames may not reach it.
+    /// Whether frames may not reach the peer.
     pub(crate) fn is_in_doubt(&self, peer: &PeerId, now: Instant) -> bool {
         let patience = if self.is_crowd() { PATIENCE } else { Duration::ZERO };
         self.all.get(peer).is_none_or(|peer| peer.pulse.is_in_doubt(patience, now))
     }
 
-    /// Whether it is worth relaying for. A ping that has only just been sent does not count against it.
+    /// Whether the peer is worth relaying for. A ping that has only just been sent does not count against it.
     pub(crate) fn is_responsive(&self, peer: &PeerId, now: Instant) -> bool {
         self.all.get(peer).is_some_and(|peer| !peer.pulse.is_in_doubt(PATIENCE, now))
     }
@@ -382,10 +382,7 @@ impl Peers {
     }
 }
 
-// FOLDED: Chooses which of two connections with a peer is closed. Performs no I/O.
-// FOLDED: Rule: only its dialer closes a duplicate, and of the two ends only one finds any.
-
-/// By then the other end has both connections, too.
+/// A duplicate connection is closed at this age, when the other end has both connections too.
 const DELAY: Duration = Duration::from_secs(1);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -397,6 +394,8 @@ pub(crate) enum Origin {
 }
 
 /// A peer's connections, the newest last. libp2p allows two.
+///
+/// Rule: only its dialer closes a duplicate, and of the two ends only one finds any.
 #[derive(Debug, Default)]
 pub(crate) struct Open(Vec<(ConnectionId, Origin, Instant)>);
 
@@ -409,7 +408,7 @@ impl Open {
         self.0.retain(|(open, ..)| *open != id);
     }
 
-    /// If both ends have dialed, the connection of the smaller id stays.
+    /// The connection that this end closes. If both ends have dialed, the connection of the smaller id stays.
     fn duplicate(&self, has_smaller_id: bool, now: Instant) -> Option<ConnectionId> {
         let [(older, first, _), (newer, second, since)] = self.0[..] else { return None };
         match (first, second) {

@@ -30,7 +30,7 @@ pub(crate) const ALONE_AFTER: Duration = Duration::from_secs(10);
 #[derive(Debug)]
 struct Remote {
     address: NodeAddress,
-    /// That of its endpoint.
+    /// The key of the node's endpoint.
     key: NodeId,
     run: Option<Hash>,
     is_member: bool,
@@ -45,7 +45,7 @@ pub(crate) struct RemoteNodes {
     topic: Option<TopicHash>,
     /// Bounded by the connections, and by the nodes of a presence.
     all: BTreeMap<NodeId, Remote>,
-    /// By key. Their archives answer even if they show no node.
+    /// The connected endpoints, by key. Their archives answer even if they show no node.
     endpoints: BTreeMap<NodeId, PeerId>,
     /// `None` without a run, while a member is connected, or after the report.
     alone_since: Option<Instant>,
@@ -92,7 +92,7 @@ impl RemoteNodes {
         members.map(|remote| (remote.key, &remote.address.peer, remote.since))
     }
 
-    /// When it came.
+    /// When a node appeared.
     pub(crate) fn since(&self, node: NodeId) -> Option<Instant> {
         self.all.get(&node).map(|remote| remote.since)
     }
@@ -101,7 +101,7 @@ impl RemoteNodes {
         self.all.iter().map(|(id, remote)| (*id, remote.run)).collect()
     }
 
-    /// Takes over what the peers list, and emits the events for it. A peer that our run does not `admit` has no member.
+    /// Takes over the nodes that the peers list, and emits their events. A peer that our run does not `admit` has no member.
     pub(crate) fn update(
         &mut self,
         io: &mut NodeIo<'_>,
@@ -178,7 +178,7 @@ impl RemoteNodes {
         self.all.values().filter(is_lost).map(|remote| remote.address.peer)
     }
 
-    /// Returns true once when the report is due.
+    /// Returns true once, when it is time to report that this node is alone.
     pub(crate) fn should_report_alone(&mut self, now: Instant) -> bool {
         self.alone_since.take_if(|since| now >= *since + ALONE_AFTER).is_some()
     }

@@ -1,5 +1,5 @@
-//! Discovered peers that cannot be reached. Only mDNS proves that a peer is up, so only such peers
-//! are diagnosed.
+//! Why a dial fails, and the discovered peers that cannot be reached. Only mDNS proves that a peer is up, so only
+//! the peers that it announces are diagnosed.
 
 use std::error::Error;
 use std::{fmt, io};
@@ -73,9 +73,8 @@ impl fmt::Display for UnreachablePeer {
     }
 }
 
-// FOLDED: The causes of a failed dial that lead to advice. They come from the kind of an error, whose text depends on the
-// FOLDED: system and its language.
-
+/// The causes of a failed dial that lead to advice. They come from the kind of an error, whose text depends on the
+/// system and its language.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum DialFailure {
     #[error("connection refused")]

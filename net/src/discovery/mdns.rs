@@ -29,7 +29,7 @@ const PAUSE_PER_PEER: Duration = Duration::from_millis(500);
 const MIN_PAUSE: Duration = Duration::from_secs(5);
 const MAX_PAUSE: Duration = Duration::from_secs(15);
 
-/// Announcements that come with a query, after the start and after a change of addresses.
+/// So many announcements come with a query, after the start and after a change of addresses.
 const QUERIES: u32 = 3;
 
 /// A record lives for this many of the longest pauses, so that it survives a few lost announcements.
@@ -56,7 +56,7 @@ struct Channel {
     /// `None` while another program holds the port. Others still hear this node.
     receiving: Option<UdpSocket>,
     announced: Option<Instant>,
-    /// Whether a query has come since then.
+    /// Whether a query has come since the last announcement.
     is_asked: bool,
 }
 

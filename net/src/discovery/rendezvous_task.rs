@@ -19,10 +19,10 @@ use crate::wire::greeting::Greeting;
 /// Scan interval while nodes may be starting together.
 const STARTUP_PAUSE: Duration = Duration::from_millis(200);
 
-/// Duration of that phase.
+/// How long nodes may be starting together.
 const STARTUP: Duration = Duration::from_secs(10);
 
-/// Later scans can be rare, because a new node finds us.
+/// Scan interval after the start. It can be long, because a new node finds us.
 const PAUSE: Duration = Duration::from_secs(5);
 
 /// Our file is rewritten this often, so that it does not look stale.

@@ -82,7 +82,7 @@ struct Fetch {
 pub(crate) struct Fetches {
     /// Bytes of one part, and of all parts in one request, at most.
     part: u32,
-    /// The same for the measured link.
+    /// The limit `part`, lowered to suit the measured speed of the link.
     link_part: u32,
     last: u64,
     running: BTreeMap<u64, Fetch>,

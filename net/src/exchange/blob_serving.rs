@@ -31,7 +31,7 @@ pub trait BlobSource: Send + Sync + 'static {
         cut(&self.get(hash)?, offset, len)
     }
 
-    /// What verifies the pieces of a large file. By default, that is BLAKE3's chaining value of each.
+    /// The index that verifies the pieces of a large file. By default, it has BLAKE3's chaining value of each piece.
     fn index(&self, file: BlobRef) -> Option<Bytes> {
         index_of(file.size, |offset, len| self.part(&file.hash, offset, len))
     }
@@ -129,9 +129,7 @@ pub(crate) fn serve(
     });
 }
 
-// FOLDED: The blocks of images that were sent last, so that they are compressed once for all helpers.
-
-/// They take about 10 KB each.
+/// Compressed blocks that are kept. They take about 10 KB each.
 const MAX_BLOCKS: usize = 4096;
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -142,6 +140,7 @@ struct Key {
     image_width: NonZeroU16,
 }
 
+/// The blocks of images that were sent last, so that they are compressed once for all helpers.
 struct Cache {
     blocks: BTreeMap<Key, Vec<u8>>,
     /// The oldest first.

@@ -33,7 +33,7 @@ const CONNECTING: Duration = Duration::from_secs(2);
 /// What has come straight from an endpoint.
 #[derive(Debug, Default)]
 struct Heard {
-    /// Its latest broadcast.
+    /// The slot and the number of the endpoint's latest broadcast.
     slot: Slot,
     number: u64,
     audience: Option<Audience>,
@@ -54,15 +54,15 @@ impl Relayed {
 
 #[derive(Debug)]
 pub(crate) struct Broadcasts {
-    /// That of our endpoint.
+    /// The key of our endpoint.
     key: NodeId,
     heartbeats: Heartbeats,
     number: u64,
     /// The audience that the members know; `None` if one may not.
     told: Option<Audience>,
-    /// With their audiences, the oldest first.
+    /// The latest broadcasts with their audiences, the oldest first.
     kept: VecDeque<Numbered>,
-    /// By key; only connected peers.
+    /// What each connected endpoint has sent directly, by its key.
     heard: BTreeMap<NodeId, Heard>,
 }
 
@@ -72,7 +72,7 @@ impl Broadcasts {
         Self { key, heartbeats, number: 0, told: None, kept, heard }
     }
 
-    /// For when a member may lack an earlier broadcast: the next ones refer to none.
+    /// Makes the next broadcasts refer to no earlier one, because a member may lack it.
     pub(crate) fn start_over(&mut self) {
         self.heartbeats.start_over();
         self.told = None;

@@ -25,7 +25,7 @@ use crate::wire::node_id::Slot;
 #[derive(Debug, PartialEq, Eq)]
 enum Reply {
     Now(Answer),
-    /// This must be read first.
+    /// The answer must first be read from the blob source.
     Blobs(Lookup),
 }
 
@@ -37,7 +37,7 @@ pub(crate) struct Sender<'a> {
 }
 
 impl Sender<'_> {
-    /// Whether it is known to be in another run. What it sends may overtake the news of its node.
+    /// Whether the sender is known to be in another run. What it sends may overtake the news of its node.
     pub(crate) fn is_stranger_to(self, run: Hash) -> bool {
         self.peer.nodes().iter().any(|node| node.slot == self.slot && node.run != Some(run))
     }

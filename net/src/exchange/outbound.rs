@@ -113,7 +113,7 @@ impl Outbound {
         }
     }
 
-    /// Every failure drops `reply`.
+    /// Asks a member for its contribution. Every failure drops `reply`.
     pub(crate) fn fetch_contribution(
         &mut self,
         io: &mut NodeIo<'_>,
@@ -126,7 +126,7 @@ impl Outbound {
         }
     }
 
-    /// Every failure drops `reply`.
+    /// Asks a member for its bulletin. Every failure drops `reply`.
     pub(crate) fn fetch_bulletin(
         &mut self,
         io: &mut NodeIo<'_>,

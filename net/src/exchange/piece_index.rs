@@ -29,7 +29,7 @@ impl PieceIndex {
         Self::with_unit(file, bytes, PIECE)
     }
 
-    /// The same for the [blocks of one piece](block_index_of).
+    /// `None` unless `bytes` are the [index of the blocks](block_index_of) of `piece`.
     pub fn from_block_index(piece: BlobRef, bytes: &[u8]) -> Option<Self> {
         Self::with_unit(piece, bytes, BLOCK)
     }

@@ -18,7 +18,7 @@ use crate::wire::messages::encode_presence;
 use crate::wire::messages::{ListedNode, Presence};
 use crate::wire::node_id::Slot;
 
-/// The rest of a presence is for its nodes and the ids of runs.
+/// Bytes of the records in a presence. The rest of it is for its nodes and the ids of runs.
 const MAX_RECORD_BYTES: usize = MAX_PRESENCE - 16 * 1024;
 
 /// What a peer has been told.
@@ -72,7 +72,7 @@ impl Told {
 #[derive(Debug, Default)]
 pub(crate) struct PresenceSender {
     sent: u64,
-    /// The limit on connections bounds it.
+    /// What each peer has been told. The limit on connections bounds it.
     told: BTreeMap<PeerId, Told>,
 }
 
@@ -119,7 +119,8 @@ impl PresenceSender {
         self.told.values().any(|told| told.unanswered.is_some() && !told.has_failed)
     }
 
-    /// For every change of its connections. They may have overlapped here and not there, and then it has forgotten us.
+    /// Forgets what a peer was told, at every change of its connections. They may have overlapped here and not there, and
+    /// then the peer has forgotten us.
     pub(crate) fn start_over(&mut self, peer: &PeerId) {
         self.told.remove(peer);
     }

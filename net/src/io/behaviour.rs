@@ -139,9 +139,9 @@ fn requests(limit: &Limit) -> request_response::Behaviour<PacedCodec> {
     request_response::Behaviour::with_codec(codec, [(PROTOCOL, ProtocolSupport::Full)], config)
 }
 
-// FOLDED: The settings of gossipsub, which has a topic for each run, and relays between peers that lack a connection.
-// FOLDED: Anybody can subscribe to a topic. Peer scores serve only to send nothing to a machine that a run refuses.
-
+/// Gossipsub has a topic for each run, and relays between peers that lack a connection.
+///
+/// Anybody can subscribe to a topic. Peer scores serve only to send nothing to a machine that a run refuses.
 pub(crate) type Gossip =
     gossipsub::Behaviour<IdentityTransform, MaxCountSubscriptionFilter<RunTopics>>;
 

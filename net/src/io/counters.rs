@@ -36,7 +36,7 @@ pub struct Link {
 pub(crate) struct Counters {
     /// Peers that are connected and have answered a ping.
     links: Mutex<BTreeMap<NodeId, Link>>,
-    /// Of the connected peers.
+    /// The machine of each connected peer.
     machines: Mutex<BTreeMap<NodeId, MachineKey>>,
     /// Whether any peer so far was on another host.
     has_met_other_host: AtomicBool,

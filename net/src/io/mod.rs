@@ -105,8 +105,6 @@ impl Io {
     }
 }
 
-// FOLDED: The endpoint's I/O, as one of its nodes uses it.
-
 /// Where a remote node is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct NodeAddress {
@@ -134,6 +132,7 @@ impl Port {
     }
 }
 
+/// The endpoint's I/O, as one of its nodes uses it.
 pub(crate) struct NodeIo<'a> {
     pub(crate) endpoint: &'a mut Io,
     pub(crate) slot: Slot,

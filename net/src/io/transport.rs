@@ -1,4 +1,4 @@
-//! The TCP transport.
+//! The TCP transport, and the joining of its writes.
 //!
 //! Rule: never dial from the listening port. With a firewall on one side, simultaneous dials would
 //! merge into one connection on which both peers act as the handshake's initiator.
@@ -111,12 +111,12 @@ fn links() -> Vec<u32> {
     local.map(|(index, _)| index).take(MAX_LINKS).collect()
 }
 
-// FOLDED: Joins the frames that are ready at the same time into one write.
-// FOLDED: Yamux flushes after every frame, and makes a frame of every write to a stream. A request would otherwise take seven
-// FOLDED: packets, and each of them would wake the peer.
-// FOLDED: Rule: nothing waits for a timer or for further data. A flush is only put off until the next poll.
-
 /// A stream that buffers its writes, and is flushed only once they pause. Its own buffer bounds what is put off.
+///
+/// Yamux flushes after every frame, and makes a frame of every write to a stream. A request would otherwise take seven
+/// packets, and each of them would wake the peer.
+///
+/// Rule: nothing waits for a timer or for further data. A flush is only put off until the next poll.
 #[derive(Debug)]
 pub(crate) struct Coalesced<S> {
     stream: S,

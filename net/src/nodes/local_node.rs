@@ -94,7 +94,7 @@ impl LocalNode {
         self.listed
     }
 
-    /// Returns whether they have changed.
+    /// Returns whether the seats have changed.
     pub(super) fn set_seats(&mut self, seats: Option<Seats>) -> bool {
         std::mem::replace(&mut self.listed.seats, seats) != seats
     }
@@ -107,12 +107,12 @@ impl LocalNode {
         self.port.outbox.push(event);
     }
 
-    /// Whether it can take more events. Nobody reads those of a leaving node.
+    /// Whether the node can take more events. Nobody reads those of a leaving node.
     pub(super) fn has_room(&self) -> bool {
         self.leaves_by.is_some() || self.port.outbox.has_room()
     }
 
-    /// Cancel-safe.
+    /// Waits for commands, and delivers buffered events meanwhile. Cancel-safe.
     pub(super) async fn next_wakeup(&mut self) -> Wakeup {
         if let Some(deadline) = self.leaves_by {
             tokio::time::sleep_until(deadline).await;
@@ -262,7 +262,7 @@ impl LocalNode {
         self.broadcasts.on_gossip(&mut self.port.on(io), room, message)
     }
 
-    /// For when frames may have been lost with a connection.
+    /// Makes the next broadcasts refer to no earlier one, because frames may have been lost with a connection.
     pub(crate) fn start_over(&mut self) {
         self.broadcasts.start_over();
     }
@@ -320,8 +320,7 @@ impl LocalNode {
     }
 }
 
-// FOLDED: Messages to one member. They may be lost, and invalid ones are dropped.
-
+/// Sends a message to one member. It may be lost.
 pub(crate) fn send(io: &NodeIo<'_>, remotes: &RemoteNodes, to: NodeId, message: &Message) {
     let Some(address) = remotes.member(to) else {
         return tracing::debug!(peer = %to, "a message is dropped: not connected");
@@ -337,6 +336,7 @@ pub(crate) fn send(io: &NodeIo<'_>, remotes: &RemoteNodes, to: NodeId, message: 
     io.counters.add_to(to, len);
 }
 
+/// Emits a member's message, unless it is invalid.
 pub(crate) fn receive(io: &mut NodeIo<'_>, from: NodeId, bytes: &[u8]) {
     match messages::decode(bytes) {
         Ok(message) => {

@@ -123,7 +123,7 @@ impl Nodes {
         self.changes += u64::from(has_changed);
     }
 
-    /// Cancel-safe.
+    /// Waits for the next wakeup of any node. Cancel-safe.
     pub(crate) async fn next_wakeup(&mut self) -> (Slot, Wakeup) {
         if self.all.is_empty() {
             return std::future::pending().await;
@@ -189,7 +189,7 @@ impl Nodes {
         }
     }
 
-    /// To be called after any change of the nodes, the peers or the requests.
+    /// Updates each node's view of its peers. Call it after any change of the nodes, the peers or the requests.
     pub(crate) fn update(&mut self, io: &mut Io, peers: &Peers) {
         for (id, peer) in peers.iter() {
             let is_refused = self.all.values().any(|node| !self.admits(node.listed().run, peer));

@@ -65,9 +65,9 @@ enum Kind {
 pub(crate) enum Reach {
     /// In one of our LANs.
     Lan,
-    /// It needs a route.
+    /// Behind a router.
     Routed,
-    /// Of some link there. A host has two for each container, and only its LAN's works.
+    /// On one of the other host's links. A host has two for each container, and only its LAN's works.
     LinkLocal,
     /// It leads to this host or to its containers, whose addresses are the same on every host.
     Internal,
@@ -195,7 +195,7 @@ impl Interfaces {
         }
     }
 
-    /// The smaller it is, the likelier a machine of the LAN reaches this address of ours.
+    /// The sort key of one of our addresses: the smaller it is, the likelier a machine of the LAN reaches the address.
     fn rank(&self, ip: IpAddr) -> impl Ord + use<> {
         let kind = self.entry(ip).map_or(Kind::Down, |entry| self.kind(entry));
         let is_self_assigned = matches!(ip, IpAddr::V4(ip) if ip.is_link_local());

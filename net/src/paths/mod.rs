@@ -34,7 +34,7 @@ const READ_INTERVAL: Duration = Duration::from_secs(10);
 /// Delay of a measurement for the peer with the smaller id.
 const FIRST_DELAY: Duration = Duration::from_secs(2);
 
-/// The same for the other peer: both must not move at once.
+/// Delay of a measurement for the peer with the larger id: both must not move at once.
 const SECOND_DELAY: Duration = Duration::from_secs(9);
 
 /// The stage of a move.
@@ -110,7 +110,7 @@ pub(crate) struct Paths {
     /// When the interfaces were read; `None` if they have changed since.
     read: Option<Instant>,
     polled: Option<Instant>,
-    /// One at a time, or they would measure each other.
+    /// The running probe. There is one at a time, or they would measure each other.
     probe: JoinSet<Probed>,
 }
 
@@ -189,16 +189,13 @@ impl Paths {
     }
 }
 
-// FOLDED: Chooses which of a peer's addresses to probe, and whether to migrate there. Performs no I/O.
-// FOLDED: A link plugged in during the run wins unless it is slower. Any other link must be clearly faster.
-
 /// Maximum migrations per peer.
 const MAX_MOVES: u32 = 8;
 
 /// The first pause before an unreachable address is tried again.
 const FIRST_RETRY: Duration = Duration::from_secs(4);
 
-/// The longest such pause.
+/// The longest pause before an unreachable address is tried again.
 const LONGEST_RETRY: Duration = Duration::from_secs(60);
 
 /// Times that differ by less than this, plus a quarter, count as equal.
@@ -206,7 +203,7 @@ const NOISE: Duration = Duration::from_millis(2);
 
 #[derive(Debug)]
 struct Path {
-    /// `None` once it is compared with the current path.
+    /// When the path is probed next; `None` once it is compared with the current path.
     due: Option<Instant>,
     is_new: bool,
     failures: u32,
@@ -214,7 +211,9 @@ struct Path {
     best: Duration,
 }
 
-/// The paths to one peer, bounded by its number of addresses.
+/// Chooses which of a peer's addresses to probe, and whether to migrate there. Performs no I/O.
+///
+/// A link plugged in during the run wins unless it is slower. Any other link must be clearly faster.
 #[derive(Debug, Default)]
 struct Choice {
     paths: BTreeMap<SocketAddr, Path>,

@@ -90,9 +90,9 @@ const NUMBERS: usize = 2 + Activity::ALL.len();
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Contribution {
     permille: u16,
-    /// In hundredths; 0 if unknown.
+    /// The speed-up in hundredths; 0 if unknown.
     speedup: u16,
-    /// In thousandths of its time.
+    /// Each activity's share of the peer's time, in thousandths.
     time: [u16; Activity::ALL.len()],
     awaited: Option<NodeId>,
 }

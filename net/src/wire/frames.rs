@@ -67,7 +67,7 @@ pub(crate) enum RequestKind {
     Flush,
     Contribution,
     Bulletin,
-    /// What verifies the pieces of a file. The answer has one part.
+    /// The index that verifies the pieces of a file. The answer has one part.
     Index(BlobRef),
     /// Which pieces of a file the peer lacks. The answer has one part.
     Missing(Hash),
@@ -80,7 +80,7 @@ pub(crate) enum Answer {
     Ack,
     /// The parts, in the order of the request; `None` for those the peer does not have.
     Parts(Vec<Option<Bytes>>),
-    /// The same, each compressed as rows of pixels.
+    /// The parts as in [`Answer::Parts`], each compressed as rows of pixels.
     CompressedParts {
         image_width: NonZeroU16,
         parts: Vec<Option<Bytes>>,

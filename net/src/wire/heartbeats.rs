@@ -40,7 +40,7 @@ impl Audience {
 pub(crate) struct Numbered {
     /// Grows with each broadcast of a node.
     pub(crate) number: u64,
-    /// `None` if it is that of the last one. Gossip always has it.
+    /// `None` if the audience is that of the last broadcast. Gossip always has it.
     pub(crate) audience: Option<Audience>,
     pub(crate) body: Broadcast,
 }
@@ -61,12 +61,12 @@ pub(crate) enum Broadcast {
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct ShortHeartbeat {
-    /// The sequence number of the full one.
+    /// The sequence number of the full heartbeat that this one refers to.
     base: u64,
     leases: Vec<Entry<Lease>>,
     held: Vec<Entry<Checkpoint>>,
     changes: Vec<Entry<Change>>,
-    /// Without those three lists.
+    /// The heartbeat without its leases, held checkpoints and changes.
     rest: Heartbeat,
 }
 
@@ -113,7 +113,7 @@ impl Broadcast {
 #[derive(Debug)]
 struct Sent {
     heartbeat: Heartbeat,
-    /// The short heartbeats since, and the new entries in all of them.
+    /// The short heartbeats since this full one, and the new entries in all of them.
     short: u32,
     new_entries: usize,
 }
@@ -121,7 +121,7 @@ struct Sent {
 #[derive(Debug, Default)]
 pub(crate) struct Heartbeats {
     sent: Option<Sent>,
-    /// Each with the count of those before it.
+    /// Each sender's last full heartbeat, with the value of `count` at its arrival.
     received: BTreeMap<NodeId, (u64, Heartbeat)>,
     count: u64,
 }
@@ -152,7 +152,7 @@ impl Heartbeats {
         broadcast
     }
 
-    /// The next heartbeat is a full one.
+    /// Makes the next heartbeat a full one.
     pub(crate) fn start_over(&mut self) {
         self.sent = None;
     }

@@ -138,9 +138,6 @@ pub(crate) fn decode_about(bytes: &[u8]) -> Result<About, WireError> {
     if about.is_printable() { Ok(about) } else { Err(WireError::Unprintable) }
 }
 
-// FOLDED: What an endpoint tells a peer about its nodes, whenever that changes.
-// FOLDED: Rule: a node comes together with the requests for its run. So a peer knows the allow list before it can fetch anything.
-
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct ListedNode {
     pub(crate) slot: Slot,
@@ -148,16 +145,19 @@ pub(crate) struct ListedNode {
     pub(crate) run: Option<Hash>,
     /// Whether it only looks or fetches.
     pub(crate) visits: bool,
-    /// Only for helpers outside its run.
+    /// The seats of its run. Only helpers outside that run are told.
     pub(crate) seats: Option<Seats>,
 }
 
+/// What an endpoint tells a peer about its nodes, whenever that changes.
+///
+/// Rule: a node comes together with the requests for its run. So a peer knows the allow list before it can fetch anything.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Presence {
-    /// One with a lower number was overtaken.
+    /// Grows with each presence, so that one that was overtaken is ignored.
     pub(crate) number: u64,
     pub(crate) nodes: Vec<ListedNode>,
-    /// `None` unless it helps with any run.
+    /// `None` unless the endpoint helps with any run.
     pub(crate) offer: Option<Offer>,
     /// Signed requests, by run.
     pub(crate) records: Vec<(Hash, Vec<u8>)>,

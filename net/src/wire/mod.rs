@@ -1,4 +1,4 @@
-//! The wire formats, one per file.
+//! The wire formats.
 //!
 //! Rule: all input is untrusted. Decoders check lengths before allocating and return only validated values.
 

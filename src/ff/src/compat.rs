@@ -1,4 +1,5 @@
-//! Names of earlier versions. Programs that use them still compile; this package does not use them.
+//! What only programs for earlier versions use: deprecated names, and the training steps for labels of one byte, which
+//! suit up to 256 classes.
 
 use ndarray::Array2;
 
@@ -53,8 +54,6 @@ impl ShardState {
         [&self.weights, &self.bias, &self.hidden[0], &self.hidden[1], &self.head]
     }
 }
-
-// FOLDED: The training steps for labels of one byte, which suit up to 256 classes.
 
 /// The input of the first layer in one step, B samples of D pixels.
 #[derive(Debug, Clone, PartialEq)]

@@ -223,13 +223,13 @@ fn decode_slices(
     Ok(Activations { states, logits })
 }
 
-// FOLDED: Quantisation of activations: 8-bit or 4-bit integers with a scale per row.
-// FOLDED: Rule: `round` equals `read` after `put`, bit for bit. Float-to-integer casts are avoided, so
-// FOLDED: that the loops vectorise on any processor.
-
 /// 2^23. Adding it rounds to an integer, which lands in the low bits of the sum.
 const WHOLE: f32 = 8_388_608.0;
 
+/// Quantises activations to 8-bit or 4-bit integers with a scale per row.
+///
+/// Rule: `round` equals `read` after `put`, bit for bit. Float-to-integer casts are avoided, so
+/// that the loops vectorise on any processor.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Quantizer {
     /// 0 to 255: a byte each.

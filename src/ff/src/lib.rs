@@ -16,6 +16,7 @@
 //! - `change` merges the branches of a chapter.
 //! - `encoding` converts activations to bytes and back.
 //! - `numerics` has sums, memory and threads; `machine` measures a processor.
+//! - `compat` has what only programs for earlier versions use.
 //!
 //! A network that learns to tell two kinds of images apart:
 //!

@@ -15,9 +15,9 @@ pub(crate) const LABEL_CLASSES: usize = 1 << u16::BITS;
 /// The limit for goodness, which needs a pass for each class and stores its labels as bytes.
 pub(crate) const BYTE_CLASSES: usize = 1 << u8::BITS;
 pub(crate) const MAX_DROPOUT: f32 = 0.9;
-/// Its square must be finite.
+/// The square of the label strength must be finite.
 pub(crate) const MAX_LABEL_STRENGTH: f32 = 1e6;
-/// Logits divided by it must be finite.
+/// Logits divided by the temperature must be finite.
 pub(crate) const MIN_TEMPERATURE: f32 = 1e-6;
 /// The maximum number of branches per chapter.
 pub const MAX_BRANCHES: u16 = 64;

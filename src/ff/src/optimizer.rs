@@ -1,4 +1,4 @@
-//! The optimisers. A new one needs only this file.
+//! The optimisers, and the parameters that they update. A new optimiser needs only this file.
 //!
 //! Gradients are summed over the mini-batch.
 //!
@@ -257,8 +257,6 @@ impl Rule {
         }
     }
 }
-
-// FOLDED: Parameters: their description, their values and their moments.
 
 /// Parameters of one group share an optimiser, a learning rate and a weight decay.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -9,13 +9,13 @@ use tokio::time::Instant;
 /// The silence before a ping, among few peers.
 const MIN_SILENCE: Duration = Duration::from_secs(2);
 
-/// Among more, it is at least this long for each, so that a node pings equally often in any room.
+/// Among more peers, the silence is at least this long for each, so that a node pings equally often in any room.
 const SILENCE_PER_PEER: Duration = Duration::from_millis(160);
 
-/// Each pair adds up to 255 of these to that. Otherwise a room that has started together would ping in bursts.
+/// Each pair adds up to 255 of these to [`SILENCE_PER_PEER`]. Otherwise a room that has started together would ping in bursts.
 const JITTER: Duration = Duration::from_micros(750);
 
-/// A busy connection is pinged after this many such times, to keep its round trip up to date.
+/// A busy connection is pinged at this multiple of the longest silence, to keep its round trip up to date.
 const BUSY_FACTOR: u32 = 8;
 
 /// A connection is dead once a ping has been unanswered this long. TCP would keep backing off, even after the link is restored.
@@ -29,13 +29,13 @@ pub(super) fn longest_silence(peers: usize, pair: u8) -> Duration {
 
 #[derive(Debug)]
 pub(crate) struct Pulse {
-    /// When it last sent anything.
+    /// When the peer last sent anything.
     heard: Instant,
-    /// The last ping.
+    /// When the last ping was sent.
     pinged: Option<Instant>,
-    /// Whether nothing has come since.
+    /// Whether nothing has come since the last ping.
     is_waiting: bool,
-    /// Whether gossip has since brought a broadcast of the peer that the connection has not.
+    /// Whether gossip has brought a broadcast of the peer that the connection has not, since the peer was last heard.
     has_missed: bool,
 }
 
@@ -62,13 +62,13 @@ impl Pulse {
         true
     }
 
-    /// For when the ping may have been lost with another connection.
+    /// Stops waiting for a ping that may have been lost with another connection.
     pub(crate) fn forget_ping(&mut self) {
         self.pinged = None;
         self.is_waiting = false;
     }
 
-    /// For when this node could not read an answer.
+    /// Restarts the wait for a ping, because this node could not read an answer.
     pub(super) fn extend_ping(&mut self, now: Instant) {
         if self.is_waiting {
             self.pinged = Some(now);
@@ -88,7 +88,7 @@ impl Pulse {
         self.is_waiting && self.pinged.is_some_and(|at| now >= at + time)
     }
 
-    /// Whether frames may not reach it, given `patience` for a ping.
+    /// Whether frames may not reach the peer, given `patience` for a ping.
     pub(super) fn is_in_doubt(&self, patience: Duration, now: Instant) -> bool {
         self.has_missed || self.has_waited(patience, now)
     }

@@ -50,7 +50,7 @@ impl Direct {
         self.queue(peer).is_some()
     }
 
-    /// That of the newest connection, which is the one that stays after a move to another link.
+    /// The queue of the newest connection, which is the one that stays after a move to another link.
     fn queue(&self, to: &PeerId) -> Option<&mpsc::Sender<Frame>> {
         self.queues.get(to)?.iter().map(|(_, queue)| queue).rfind(|queue| !queue.is_closed())
     }

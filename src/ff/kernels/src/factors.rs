@@ -51,7 +51,7 @@ impl<'a> Factors<'a> {
     /// As [`Kernel::multiply`], for some rows and blocks. It is fastest if the rows begin at a multiple of 12.
     ///
     /// # Panics
-    /// As that, as [`Product::new`], and if there are no such rows or blocks.
+    /// If `sums` does not have the size of the result, if there are no such rows or blocks, and as [`Product::new`].
     pub fn multiply(&self, rows: Range<usize>, blocks: Range<usize>, sums: &mut [i32]) {
         let left = (self.left, &self.starts[rows.clone()]);
         let right = &self.right[blocks.start * self.lines..blocks.end * self.lines];

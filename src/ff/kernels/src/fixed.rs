@@ -53,7 +53,7 @@ impl FixedFactor {
     /// As [`Kernel::multiply`], with some of its blocks. `left` is as in [`Product::new`].
     ///
     /// # Panics
-    /// As those two.
+    /// As [`Kernel::multiply`] and [`Product::new`].
     pub fn multiply(&self, left: (&[u8], &[usize]), blocks: Range<usize>, sums: &mut [i32]) {
         let product = Product::new(left, &self.steps, (self.blocks(blocks.clone()), self.lines));
         #[cfg(target_arch = "x86_64")]

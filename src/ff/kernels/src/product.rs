@@ -29,7 +29,7 @@ impl Line {
 #[derive(Debug, Clone, Default)]
 pub struct Steps {
     list: Vec<(usize, usize)>,
-    /// The largest of each.
+    /// The largest byte and the largest line of any step.
     reach: (usize, usize),
 }
 
@@ -40,7 +40,7 @@ impl Steps {
         self.list.is_empty()
     }
 
-    /// The same lines, with the first word of the left factor in every step.
+    /// These steps' lines, with the first word of the left factor in every step.
     #[must_use]
     pub fn without_offsets(&self) -> Self {
         self.list.iter().map(|(_, line)| (0, *line)).collect()

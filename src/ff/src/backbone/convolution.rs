@@ -62,7 +62,7 @@ impl FoldedConvolution {
         Ok(Self { window, weights: Arc::new(folded), bias: bias.collect(), packed: None })
     }
 
-    /// The same with integer products, for inputs with the channels of `input` that are not negative.
+    /// This convolution with integer products, for inputs with the channels of `input` that are not negative.
     pub(super) fn quantized(mut self, input: Map) -> Self {
         let packed = PackedFilters::new(&self.weights, input, self.window);
         for row in flat_mut(Arc::make_mut(&mut self.weights)).chunks_exact_mut(self.bias.len()) {
@@ -73,7 +73,7 @@ impl FoldedConvolution {
         Self { packed: Some(Arc::new(packed)), ..self }
     }
 
-    /// The same from the compact form.
+    /// A convolution with integer products, from the compact form.
     pub(super) fn from_compact(compact: &CompactModule<'_>, input: Map, window: Window) -> Self {
         let mut weights = matrix(compact.integers, compact.scales.len()).to_owned();
         // The largest integer of each filter is the top one, so packing rounds nothing.

@@ -32,7 +32,7 @@ pub struct Pretrained {
     /// Sides that are multiples of this waste nothing.
     pub side_step: usize,
     pub(crate) scaling: PixelScaling,
-    /// Whether its frozen products are in 8-bit integers. Those of tokens always are.
+    /// Whether its frozen products are in 8-bit integers. A transformer's always are.
     pub is_quantized: bool,
     pub(crate) readout: Readout,
     /// The name of the linear module that follows the mean of the last stage.
@@ -116,7 +116,7 @@ impl Pretrained {
         }
     }
 
-    /// The same transformer, as it is tuned in large groups.
+    /// This transformer, as it is tuned in large groups.
     #[must_use]
     pub const fn with_large_groups(self) -> Self {
         Self { letter: 'g', tuning: Tuning::LORA_LARGE_GROUPS, ..self }
@@ -128,7 +128,7 @@ impl Pretrained {
         if let Stages::Transformer(encoder) = self.stages { Some(encoder) } else { None }
     }
 
-    /// The same, unless its name implies it.
+    /// Its description, if it is a transformer whose name does not imply one.
     #[must_use]
     pub fn described(&self) -> Option<Encoder> {
         self.encoder().filter(|_| self.name == Self::DESCRIBED)

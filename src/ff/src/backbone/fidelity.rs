@@ -2,12 +2,12 @@
 
 use crate::ops::TokenOp;
 
-/// It makes no difference to a network of floats.
+/// How finely a network with 8-bit weights treats its activations. It makes no difference to a network of floats.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Fidelity {
-    /// They are rounded to seven bits. This defines the features of a data set.
+    /// Activations are rounded to seven bits. This defines the features of a data set.
     Fast,
-    /// They keep at least fourteen bits, which takes about twice as long. No other program can repeat the roundings of
+    /// Activations keep at least fourteen bits, which takes about twice as long. No other program can repeat the roundings of
     /// [`Fidelity::Fast`], so only these features agree with those of an export.
     Precise,
 }

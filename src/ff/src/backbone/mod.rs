@@ -44,7 +44,7 @@ impl Pretrained {
         &tiny_tests::TINY,
     ];
 
-    /// The same network as it is tuned, if it can be.
+    /// This network as it is tuned, if it can be.
     #[must_use]
     pub fn for_tuning(&self) -> Option<Self> {
         match self.encoder() {

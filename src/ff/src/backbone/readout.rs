@@ -9,7 +9,8 @@ use crate::ops::Pooling;
 const LOWER_PEAK: f32 = 190.0;
 const LAST_PEAK: f32 = 48.0;
 
-/// Standardised tokens have the same size in every network. Those of lower blocks differ less between photos.
+/// The scales of standardised tokens, which have the same size in every network. Those of lower blocks differ less
+/// between photos.
 const LOWER_SCALE: f32 = 24.0;
 const LAST_SCALE: f32 = 16.0;
 

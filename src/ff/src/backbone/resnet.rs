@@ -40,7 +40,7 @@ impl ResNet {
     pub const STAGE_FEATURES: usize = CHANNELS[0] + CHANNELS[1] + CHANNELS[2] + CHANNELS[3];
     /// The means of red, green and blue in ImageNet, on a scale of 0 to 1.
     pub const MEANS: [f32; 3] = RESNET18.scaling.means;
-    /// Their standard deviations.
+    /// The standard deviations of red, green and blue in ImageNet, on a scale of 0 to 1.
     pub const DEVIATIONS: [f32; 3] = RESNET18.scaling.deviations;
     /// A feature x becomes the byte nearest to `SCALE * sqrt(x)`. Most features are small, and the root gives them
     /// finer steps.

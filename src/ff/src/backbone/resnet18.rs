@@ -51,7 +51,7 @@ pub(super) const RESNET18: Pretrained = Pretrained {
     unused: &[],
 };
 
-/// The same weights with integer products. It has its own name, because its features are other bytes.
+/// ResNet-18 with integer products. It has its own name, because its features are other bytes.
 pub(super) const RESNET18_I8: Pretrained = Pretrained {
     name: "resnet18-i8",
     is_quantized: true,

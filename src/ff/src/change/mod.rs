@@ -191,12 +191,8 @@ impl Mean {
     }
 }
 
-// FOLDED: Adam's moments in a change, as a summary from which every peer estimates the same ones.
-// FOLDED: Second moments are factored into the means of rows and columns, as in Adafactor (Shazeer and Stern 2018). Adam's last
-// FOLDED: step is taken to be a multiple of the change, fitted by least squares, which gives the first moments.
-// FOLDED: Rule: a summary is made of sums, so the mean of the branches' summaries is one too.
-
-/// Second moments are rounded up in each chapter. With four bits, they would grow without end.
+/// The encoding of factored second moments. They are rounded up in each chapter, so with four bits they would grow
+/// without end.
 const ENCODING: Delta = Delta::U8;
 
 /// Adam's first moment never exceeds the root of its second by more than this factor.
@@ -256,7 +252,7 @@ impl NetworkSpec {
         self.sent_moments(parameter.shape())[..count].to_vec()
     }
 
-    /// The same in a checkpoint.
+    /// The moments of a parameter in a checkpoint.
     #[doc(hidden)]
     #[must_use]
     pub fn checkpoint_moments(&self, parameter: &ParameterSpec) -> Vec<RowFormat> {
@@ -276,7 +272,13 @@ fn ratio(numerator: f32, denominator: f32) -> f32 {
     Some(numerator / denominator).filter(|ratio| ratio.is_finite()).unwrap_or(0.0)
 }
 
-/// Replaces the moments of a parameter, whose value is its change, with their summary.
+/// Replaces the moments of a parameter, whose value is its change, with a summary from which every peer estimates the
+/// same ones.
+///
+/// Second moments are factored into the means of rows and columns, as in Adafactor (Shazeer and Stern 2018). Adam's last
+/// step is taken to be a multiple of the change, fitted by least squares, which gives the first moments.
+///
+/// Rule: a summary is made of sums, so the mean of the branches' summaries is one too.
 fn summarize(Parameter { value, first, second }: &mut Parameter) {
     let (rows, columns) = value.dim();
     let change = flat(value);

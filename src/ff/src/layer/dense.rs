@@ -18,7 +18,7 @@ use crate::spec::Precision;
 /// Rows of a gradient that are computed and applied at a time, so that they stay in the cache.
 const BLOCK: usize = 256;
 
-/// The same with integer products, whose right factor is packed only once.
+/// The rows of a block with integer products, whose right factor is packed only once.
 const INT8_BLOCK: usize = 24;
 
 pub(super) struct Dense {

@@ -14,7 +14,7 @@ use crate::numerics::workers::{Workers, each, share};
 /// The square that a filter or a pooling reads. The input is padded with `side / 2` zeros.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Window {
-    /// Odd.
+    /// An odd number of positions.
     pub(crate) side: usize,
     pub(crate) stride: usize,
 }

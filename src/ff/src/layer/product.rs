@@ -35,7 +35,7 @@ pub(crate) struct Backward<'a> {
 }
 
 impl<'a> Backward<'a> {
-    /// For a dense product.
+    /// The operands of a dense product, which saves nothing.
     pub(crate) fn new(inputs: ArrayView2<'a, f32>, gradients: ArrayView2<'a, f32>) -> Self {
         static NOTHING: SavedTensors =
             SavedTensors { argmax: ArgmaxIndices::new(), quantized: None };

@@ -1,4 +1,6 @@
 //! Inputs and filters quantized to 8-bit integers, laid out as the kernels read them.
+//!
+//! Rule: a value that is not finite makes its scale not finite, so that the fault is noticed.
 
 use std::ops::Range;
 
@@ -30,8 +32,7 @@ impl Quantized {
     }
 }
 
-// FOLDED: Filters as bytes, rounded once a step, and packed as the right factor of either direction.
-
+/// Filters as bytes, rounded once a step, and packed as the right factor of either direction.
 pub(super) struct QuantizedFilters {
     /// Shaped like the weights.
     bytes: Vec<u8>,
@@ -130,8 +131,6 @@ impl QuantizedFilters {
     }
 }
 
-// FOLDED: A mini-batch of maps as bytes: channel after channel at each position, within a border of zeros.
-
 /// Up to this size, enough of a map's patches lie on its border that it pays to skip their zeros.
 const SMALL_MAP: usize = 256;
 
@@ -157,7 +156,7 @@ impl Sign {
 /// The input of a convolution.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Geometry {
-    /// Of the floats, which the rows of the weights follow. The bytes are a single group.
+    /// The layout of the floats, which the rows of the weights follow. The bytes are a single group.
     pub(super) layout: Layout,
     pub(super) window: Window,
     pub(super) sign: Sign,
@@ -246,6 +245,7 @@ impl Geometry {
 pub(super) type Source<'a, 'f> =
     &'f (dyn Fn(usize, &mut [f32], &mut [f32]) -> Option<&'a [f32]> + Sync);
 
+/// A mini-batch of maps as bytes: channel after channel at each position, within a border of zeros.
 pub(super) struct QuantizedMaps {
     pub(super) geometry: Geometry,
     /// The samples, then a blank one.
@@ -291,9 +291,6 @@ impl QuantizedMaps {
         buffers.bytes.give(self.bytes);
     }
 }
-
-// FOLDED: The scales that map floats to bytes, and the arrangement of bytes that the kernels read.
-// FOLDED: Rule: a value that is not finite makes its scale not finite, so that the fault is noticed.
 
 /// The largest number of a right factor, and of a left one without signs.
 pub(crate) const TOP: f32 = 127.0;

@@ -86,7 +86,7 @@ impl ShardProducts {
         }
     }
 
-    /// Those of a transformer's linear module. Its gradient stands for that of its input, which is as large.
+    /// The products of a transformer's linear module. Its gradient stands for that of its input, which is as large.
     fn of_linear(op: &Op, batch: usize) -> Option<Self> {
         let Op::Tokens(op) = op else { return None };
         let TokenKind::Linear(linear) = op.kind else { return None };

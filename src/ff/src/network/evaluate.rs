@@ -1,4 +1,4 @@
-//! Evaluation: counts of correct predictions.
+//! Evaluation: counts of correct predictions, and the temperature that calibrates their probabilities.
 
 use ndarray::Array2;
 
@@ -111,9 +111,6 @@ fn correct(scores: &Array2<f32>, labels: &[Label]) -> u32 {
     cases.filter(|((predicted, label), is_finite)| predicted == label && *is_finite).count() as u32
 }
 
-// FOLDED: Temperature scaling (Guo et al. 2017): one divisor of the scores that makes probabilities match how often a
-// FOLDED: model is right.
-
 /// The temperatures that are tried, in hundredths, and the step between them in percent.
 const COLDEST: u16 = 25;
 const HOTTEST: u16 = 800;
@@ -163,6 +160,8 @@ impl HeldOut {
 }
 
 /// The best temperature, and the mean cross-entropy with it.
+///
+/// Temperature scaling (Guo et al. 2017) divides the scores so that probabilities match how often a model is right.
 #[derive(Clone, Copy, Debug, PartialEq)]
 #[non_exhaustive]
 pub struct Fit {

@@ -176,8 +176,6 @@ impl Network {
     }
 }
 
-// FOLDED: A second network that travels with the first, as in the file of an ensemble.
-
 /// The other member of an ensemble. It reads other inputs, so the caller asks it and takes the mean.
 #[derive(Debug, Clone, PartialEq)]
 #[non_exhaustive]
@@ -199,7 +197,7 @@ impl Member {
 }
 
 impl Network {
-    /// No other method of a network takes it into account.
+    /// The other member of an ensemble, as a file has it. No other method of a network takes it into account.
     #[doc(hidden)]
     #[must_use]
     pub fn second_member(&self) -> Option<&Member> {
@@ -212,10 +210,9 @@ impl Network {
     }
 }
 
-// FOLDED: A network layer by layer, so that not all of it has to be in memory.
-// FOLDED: Rule: loading a layer twice gives the same values.
-
-/// A source of the layers of a network.
+/// A network layer by layer, so that not all of it has to be in memory.
+///
+/// Rule: loading a layer twice gives the same values.
 pub trait Layers {
     /// Why a layer cannot be loaded.
     type Error;

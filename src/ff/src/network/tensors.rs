@@ -1,4 +1,4 @@
-//! A network as named tensors in PyTorch's layout, and back.
+//! A network as named tensors in PyTorch's layout, and back; their hash; and their names in a pretrained network.
 //!
 //! Rule: a model holds only the values that inference needs. Shards are concatenated along the
 //! outputs, and the mean over shards is folded into the heads.
@@ -156,7 +156,7 @@ enum Values<'a> {
 }
 
 impl Tensor {
-    /// The same tensor as a view.
+    /// A view of this tensor.
     #[must_use]
     pub fn view(&self) -> TensorView<'_> {
         let name = self.name.clone();
@@ -242,7 +242,7 @@ impl Network {
         Self::from_shards(spec, shards)
     }
 
-    /// The same network with the values that `find` returns for a tensor's name and shape.
+    /// This network with the values that `find` returns for a tensor's name and shape.
     pub(super) fn with_tensors<'a>(
         mut self,
         find: impl Fn(&str, &[usize]) -> Result<Option<&'a [f32]>, NetworkError>,
@@ -257,8 +257,6 @@ impl Network {
         Ok(self)
     }
 }
-
-// FOLDED: The hash of a model.
 
 /// The hash of a model. Plain BLAKE3 over the number of tensors and then, for every tensor in the
 /// order of their names' bytes, its name, its shape and its values as f32: all little-endian,
@@ -339,8 +337,6 @@ impl Network {
         hash
     }
 }
-
-// FOLDED: A tuned network with the tensor names under which its pretrained weights are published.
 
 /// The published name of each tensor of the stages. Those of the heads have none.
 fn published_names(spec: &NetworkSpec) -> BTreeMap<String, String> {
@@ -434,7 +430,7 @@ impl Network {
         }
     }
 
-    /// By layer and operation.
+    /// The adapters, by layer and operation.
     fn adapters(&self) -> Vec<Vec<Option<Adapter<'_>>>> {
         let wirings = self.spec().shards().into_iter().map(|shard| self.spec().wiring(shard));
         wirings

@@ -118,7 +118,7 @@ pub(crate) fn nearest(x: f32) -> f32 {
     (x + WHOLE) - WHOLE
 }
 
-/// The same as a byte, in two's complement.
+/// Rounds to the nearest integer, ties to even, as a byte in two's complement.
 #[inline(always)]
 pub(crate) fn byte(x: f32) -> u8 {
     (x + WHOLE).to_bits() as u8

@@ -3,8 +3,6 @@
 mod network;
 pub(crate) mod nodes;
 
-// FOLDED: What an export needs of an ONNX graph.
-
 /// The name of a value in a graph.
 pub type OnnxValue = String;
 
@@ -36,7 +34,7 @@ pub trait OnnxGraph {
     /// A constant tensor of bytes in two's complement, converted to floats.
     fn signed_bytes(&mut self, shape: &[usize], bytes: Vec<u8>) -> OnnxValue;
 
-    /// Such a tensor, times a scale for each index of its first axis.
+    /// A constant tensor of bytes in two's complement, times a scale for each index of its first axis.
     fn quantized(&mut self, shape: &[usize], bytes: Vec<u8>, scales: &[f32]) -> OnnxValue {
         let integers = self.signed_bytes(shape, bytes);
         let mut of_scales = vec![1; shape.len()];
@@ -56,7 +54,7 @@ pub trait OnnxGraph {
         self.op(kind, &[value, &scalar])
     }
 
-    /// The same values with their axes in this order.
+    /// The values with their axes in this order.
     fn transpose(&mut self, values: &OnnxValue, axes: &[i64]) -> OnnxValue {
         self.op_with("Transpose", &[values], [("perm", Attribute::Ints(axes.to_vec()))])
     }
@@ -78,7 +76,7 @@ pub trait OnnxGraph {
         self.op_with("Gemm", inputs, [("transB", Attribute::Int(1))])
     }
 
-    /// The same values in another shape.
+    /// The values in another shape.
     fn reshape(&mut self, values: &OnnxValue, shape: &[i64]) -> OnnxValue {
         let shape = self.ints(shape);
         self.op("Reshape", &[values, &shape])

@@ -77,7 +77,7 @@ struct Writer<'a, G> {
     graph: &'a mut G,
     ops: &'a [Op],
     weights: Weights<'a>,
-    /// By number, those that are in the graph already.
+    /// The values that are in the graph already, by number.
     values: Vec<Option<OnnxValue>>,
 }
 

@@ -61,7 +61,7 @@ impl Op {
         self.as_conv_norm_act().map_or(self.output(), |op| op.map)
     }
 
-    /// Whether its output can be negative, given the same of its main input. 8-bit products depend on it.
+    /// The sign of its output, given the sign of its main input. 8-bit products depend on it.
     pub(crate) fn output_sign(&self, input: Sign) -> Sign {
         match self {
             Self::ConvNormAct(op) if op.has_relu => Sign::Unsigned,

@@ -34,7 +34,7 @@ const MAX_UNITS: usize = 4096;
 /// The logit that the probe's score of 1 becomes.
 const LOGIT: f32 = 6.0;
 
-/// In deviations. Only a probe that explains next to nothing would need more.
+/// The largest bias of a unit, in deviations. Only a probe that explains next to nothing would need more.
 const MAX_BIAS: f32 = 10.0;
 
 /// A feature's deviation counts as at least a step of its byte, which is about this much of a normalised input.
@@ -71,10 +71,10 @@ impl NetworkSpec {
 }
 
 impl LinearProbe {
-    /// For one fit, whose time grows with the cube of the samples.
+    /// The most samples of one fit, whose time grows with their cube.
     pub const MAX_SAMPLES: usize = 3000;
 
-    /// For a [mean](Self::mean). Every machine of a run computes them all.
+    /// The most fits in a [mean](Self::mean). Every machine of a run computes them all.
     pub const MAX_FITS: usize = 8;
 
     /// The classes that the widest layer can hold a probe for.
@@ -221,11 +221,9 @@ fn orthonormal_rows(seed: u64, rows: usize, columns: usize) -> Array2<f32> {
     all
 }
 
-// FOLDED: Weighs blocks of features by the cross-validated error of a ridge classifier, which has a closed form.
-
 /// The ridge penalty, where a sample's features have length 1.
 const PENALTY: f32 = 0.1;
-/// Those that are tried for labels and numbers, which may be mostly noise.
+/// The penalties that are tried for labels and numbers, which may be mostly noise.
 const PENALTIES: [f32; 5] = [0.03, 0.1, 0.3, 1.0, 3.0];
 
 /// The samples that take part. With many classes they come from some of them, so that each has several.
@@ -274,6 +272,7 @@ struct Weighting {
     penalty: f32,
 }
 
+/// Weighs blocks of features by the cross-validated error of a ridge classifier, which has a closed form.
 fn weigh(
     features: &Array2<f32>,
     labels: &[Label],
@@ -294,7 +293,7 @@ fn weigh(
     search(&validation, blocks, PENALTY)
 }
 
-/// The same for a fit to these logits, whose samples are in random order.
+/// Weighs blocks of features for a fit to these logits, whose samples are in random order.
 fn weigh_for_logits(
     features: &Array2<f32>,
     logits: &Array2<f32>,
@@ -351,10 +350,10 @@ fn shares(blocks: &[FeatureBlock], doublings: &[i32]) -> Vec<f32> {
 /// Each sample is held out together with the most similar one of its class. Otherwise a second photo of the same
 /// scene would favour the blocks that recognise scenes.
 struct CrossValidation {
-    /// By block.
+    /// The Gram matrix of each block.
     grams: Vec<Array2<f32>>,
     targets: Array2<f32>,
-    /// For each sample that other one, unless its class would then be empty.
+    /// For each sample, the most similar one of its class, unless the class would then be empty.
     twins: Vec<Option<usize>>,
 }
 

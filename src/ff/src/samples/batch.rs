@@ -24,7 +24,7 @@ pub struct Batch {
 }
 
 impl Batch {
-    /// The same samples with these right outputs.
+    /// These samples with these right outputs.
     #[must_use]
     pub fn with_outputs(self, outputs: Array2<f32>) -> Self {
         Self { outputs, ..self }
@@ -43,7 +43,7 @@ pub struct LayerInput<'a> {
 }
 
 impl<'a> LayerInput<'a> {
-    /// For the first layer.
+    /// The input of the first layer.
     #[must_use]
     pub fn from_batch(Batch { pixels, labels, negatives, outputs }: &'a Batch) -> Self {
         Self {
@@ -55,7 +55,7 @@ impl<'a> LayerInput<'a> {
         }
     }
 
-    /// For an upper layer: the outputs of the one below, and the right labels.
+    /// The input of an upper layer: the outputs of the one below, and the right labels.
     #[must_use]
     pub fn from_outputs(below: &'a Activations, labels: &'a [Label]) -> Self {
         Self {
@@ -67,7 +67,7 @@ impl<'a> LayerInput<'a> {
         }
     }
 
-    /// The same with the right outputs of labels or a number, as in [`Batch::outputs`].
+    /// This input with the right outputs of labels or a number, as in [`Batch::outputs`].
     #[must_use]
     pub fn with_outputs(self, outputs: &'a Array2<f32>) -> Self {
         Self { outputs: Some(outputs), ..self }

@@ -48,14 +48,14 @@ pub fn epoch_order(seed: u64, epoch: u64, n: u32) -> Vec<u32> {
     order
 }
 
-// FOLDED: Adaptive negatives: wrong labels drawn from the network's predictions (Hinton 2022, ffnew.m).
-// FOLDED: Rule: readers use the table from a fixed number of chapters ago, so it does not matter which
-// FOLDED: peer is ahead.
-
 /// The entry of a sample that has no wrong label yet.
 const NONE: u8 = u8::MAX;
 
-/// The state of the feedback shard: the latest wrong label of every training sample.
+/// The state of the feedback shard: the latest wrong label of every training sample. It is drawn from the network's
+/// predictions (Hinton 2022, ffnew.m).
+///
+/// Rule: readers use the table from a fixed number of chapters ago, so it does not matter which
+/// peer is ahead.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct FeedbackTable {
     /// One byte a sample; 255 where none was drawn yet.

@@ -72,11 +72,10 @@ fn side_by_side(
     Activations { states, logits }
 }
 
-// FOLDED: Faults: numbers that are out of range, so that training cannot continue.
-// FOLDED: Rule: the producer detects everything that a decoder would refuse: outputs and losses at each
-// FOLDED: step, parameters at a chapter's end. So all peers find the same fault at the same step.
-
-/// The part of a shard with an overflow, a NaN or a negative second moment.
+/// The part of a shard with an overflow, a NaN or a negative second moment. Training cannot continue then.
+///
+/// Rule: the producer detects everything that a decoder would refuse: outputs and losses at each
+/// step, parameters at a chapter's end. So all peers find the same fault at the same step.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Fault {
     /// The layer's parameters, their moments, or its outputs.

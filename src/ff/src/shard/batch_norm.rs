@@ -42,14 +42,14 @@ pub(crate) fn scale(variance: f32) -> f32 {
 }
 
 impl BatchNorm {
-    /// From means followed by variances.
+    /// The normalisation with these means, followed by variances.
     pub(crate) fn of(statistics: &[f32]) -> Self {
         let (means, variances) = statistics.split_at(statistics.len() / 2);
         let scales = variances.iter().copied().map(scale).collect();
         Self { means: means.to_vec(), scales, statistics: statistics.to_vec(), count: 0 }
     }
 
-    /// From a mini-batch with a row per sample.
+    /// The normalisation of a mini-batch with a row per sample.
     pub(crate) fn measure(products: &Array2<f32>, channels: usize, workers: &dyn Workers) -> Self {
         let (samples, width) = products.dim();
         let count = products.len() / channels;

@@ -21,7 +21,7 @@ use crate::{
     },
 };
 
-/// As in ffnew.m.
+/// The momentum of the running means in peer normalisation, as in ffnew.m.
 const PEER_MOMENTUM: f32 = 0.9;
 
 /// `h = dropout(relu(z + b))` in place, and `goodness` = sum of h^2, per row.
@@ -177,15 +177,15 @@ pub(crate) fn mean(values: &[f32]) -> f32 {
     (total / values.len() as f64) as f32
 }
 
-// FOLDED: The samples that matter to the gradient of a goodness step with integer products.
-// FOLDED: Most samples soon lie far on the right side of the threshold, and their gradients would be rounded away. Such easy
-// FOLDED: samples are left out of the product. Easy positives still carry the term of peer normalisation, which is the same
-// FOLDED: for all. One row therefore stands for them: their mean input, with the sum of their gradients.
-
 /// A sample is easy below this share of the step's largest weight: half of what a byte still rounds up.
 const EASY_SHARE: f32 = 1.0 / 512.0;
 
-/// The row of the easy positives, then one for each hard sample.
+/// The samples that matter to the gradient of a goodness step with integer products: the row of the easy positives,
+/// then one for each hard sample.
+///
+/// Most samples soon lie far on the right side of the threshold, and their gradients would be rounded away. Such easy
+/// samples are left out of the product. Easy positives still carry the term of peer normalisation, which is the same
+/// for all. One row therefore stands for them: their mean input, with the sum of their gradients.
 pub(super) struct HardSamples {
     inputs: Array2<f32>,
     gradients: Array2<f32>,
@@ -280,7 +280,7 @@ mod tests {
             let scores: Vec<f32> = (0..60)
                 .map(|sample| 7.0 + side(sample) * margin + 15.0 * stream.normal())
                 .collect();
-            gradients(flat_mut(&mut gradients), &scores, 1.0, &peer_term, &Inline);
+            super::gradients(flat_mut(&mut gradients), &scores, 1.0, &peer_term, &Inline);
 
             let weights = sample_weights(&scores, 7);
             let hard = HardSamples::select(&weights, &inputs, &gradients, buffers, &Inline);

@@ -1,6 +1,10 @@
-//! The classifier head of a shard.
+//! The classifier head of a shard, and the joint head that answers for a network with adapters.
 //!
-//! Rule: its gradient never reaches another shard.
+//! The joint head is a linear regression on the pooled outputs of all groups. It learns by affine projection (Ozeki and
+//! Umeda 1984). That comes close to a ridge regression in few passes, where gradient descent does not, and it keeps no
+//! samples.
+//!
+//! Rule: a head's gradient never reaches another shard, and no gradient leaves the joint head.
 
 use std::ops::Range;
 
@@ -98,18 +102,13 @@ impl ShardState {
     }
 }
 
-// FOLDED: The head that answers for a network with adapters: a linear regression on the pooled outputs of all groups.
-// FOLDED: It learns by affine projection (Ozeki and Umeda 1984). That comes close to a ridge regression in few passes, where
-// FOLDED: gradient descent does not, and it keeps no samples.
-// FOLDED: Rule: no gradient leaves it.
-
-/// The score that a sample's class is to get. The others are to get 0.
+/// The joint head's target score for a sample's class. For the other classes it is 0.
 const TARGET: f32 = 8.0;
 
-/// Samples that are fitted together.
+/// Samples that the joint head fits together.
 const BLOCK: usize = 16;
 
-/// The ridge of such a fit, for each feature.
+/// The ridge penalty of the fit to one block, for each feature.
 const RIDGE: f32 = 0.125;
 
 /// With large groups, the last one counts this many times as much as each other.
@@ -141,7 +140,7 @@ pub(super) fn passed_up(cx: &Context<'_>, states: Array2<f32>, below: &Array2<f3
 }
 
 impl ShardState {
-    /// N x classes, for N x features.
+    /// The joint head's logits (N x classes) for N x features.
     pub(super) fn joint_logits(&self, place: &JointPlace, features: &Array2<f32>) -> Array2<f32> {
         self.joint_scores(place, self.standardized(place, features).view())
     }

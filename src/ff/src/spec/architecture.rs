@@ -37,7 +37,7 @@ use crate::{
 pub struct Architecture {
     input: Map,
     layers: Vec<Layer>,
-    /// For each layer, the rest of it.
+    /// For each layer, what it has besides its last product.
     bodies: Vec<Body>,
     products: Precision,
     validation_steps: u16,
@@ -120,7 +120,7 @@ impl Architecture {
         self.bodies.get(at)?.pretrained()
     }
 
-    /// The same layers, in which groups such as `768d` are those of this transformer.
+    /// These layers, in which groups such as `768d` are those of this transformer.
     #[doc(hidden)]
     #[must_use]
     pub fn with_pretrained(mut self, network: Pretrained) -> Self {
@@ -172,7 +172,7 @@ impl Architecture {
             .fold(self.input, |map, (at, (body, last))| body.output(last, map, at))
     }
 
-    /// The same layers on a different input.
+    /// These layers on a different input.
     #[must_use]
     pub fn with_input(&self, input: Map) -> Self {
         self.with_layers_of(Self::new(input, self.entries()))
@@ -216,7 +216,7 @@ impl Architecture {
         self.pretrained().map_or(Tuning::FULL, |pretrained| pretrained.tuning)
     }
 
-    /// Gives such layers, and all their clones, their frozen weights. Until then, their outputs are not numbers.
+    /// Gives groups with adapters, and all their clones, their frozen weights. Until then, their outputs are not numbers.
     #[doc(hidden)]
     pub fn attach(&self, frozen: Arc<FrozenNetwork>) {
         self.frozen.0.get_or_init(|| frozen);
@@ -246,7 +246,8 @@ impl Architecture {
         &self.target
     }
 
-    /// [`NetworkSpec::classes`](crate::NetworkSpec::classes) then counts the labels, and is 1 for a number.
+    /// Sets what its heads predict. [`NetworkSpec::classes`](crate::NetworkSpec::classes) then counts the labels, and is 1
+    /// for a number.
     pub fn set_target(&mut self, target: Target) {
         self.target = target;
     }
@@ -270,18 +271,18 @@ impl Architecture {
         self.products
     }
 
-    /// The same for its dense layers. Above convolutions they keep floats, because they are little work there.
+    /// The numbers that its dense layers multiply. Above convolutions they keep floats, because they are little work there.
     pub(crate) fn dense_products(&self) -> Precision {
         if self.is_convolutional() { Precision::F32 } else { self.products }
     }
 
-    /// The same layers with products of floats.
+    /// These layers with products of floats.
     #[must_use]
     pub fn without_products(&self) -> Self {
         self.clone().with_products(Precision::F32)
     }
 
-    /// The same layers with these products.
+    /// These layers with products of this precision.
     #[must_use]
     pub fn with_products(self, products: Precision) -> Self {
         Self { products, ..self }
@@ -435,8 +436,7 @@ impl fmt::Display for Architecture {
     }
 }
 
-// FOLDED: An architecture as fields of a spec. Scripts read the list of layers, which therefore holds nothing else.
-
+/// An architecture as fields of a spec. Scripts read the list of layers, which therefore holds nothing else.
 #[derive(Serialize, Deserialize)]
 pub(super) struct SpecFields {
     layers: Architecture,

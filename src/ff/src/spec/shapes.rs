@@ -1,4 +1,4 @@
-//! The shapes of a shard's inputs and outputs.
+//! The shapes of a shard's inputs and outputs, and the checks that the layers fit together and into memory.
 
 use super::{
     NetworkSpec, Shard,
@@ -135,8 +135,6 @@ impl NetworkSpec {
         }
     }
 }
-
-// FOLDED: Checks that the layers fit together and into memory.
 
 impl NetworkSpec {
     /// Units or channels of the layers.

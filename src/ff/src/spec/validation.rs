@@ -56,7 +56,7 @@ impl NetworkSpec {
         self.validation_part(statistics, 0)
     }
 
-    /// The same for the first `samples` of labels or a number, with their right outputs.
+    /// The first `samples` held-out answers for labels or a number, with their right outputs, from the top shard's statistics.
     #[doc(hidden)]
     #[must_use]
     pub fn validation(&self, statistics: &[f32], samples: usize) -> Option<Validation> {

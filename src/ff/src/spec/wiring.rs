@@ -1,4 +1,4 @@
-//! The operations of a shard and of its head, and where each has its parameters and statistics.
+//! The operations of a shard and of its head, where each has its parameters and statistics, and the sizes that follow.
 //!
 //! Rule: the order of the parameters is the order in checkpoints, changes and initialisation: the layer's last
 //! operation, its others, any joint head, two places for the head's operations (0 x 0 if absent), and the head's output.
@@ -16,10 +16,10 @@ use crate::{
 /// Maps are average-pooled to this side for a head's output layer. It learns faster than 1 or 2.
 const HEAD_SIDE: usize = 4;
 
-/// The same on a stage of a pretrained network, which has more channels.
+/// Maps are average-pooled to this side for the head of a pretrained stage, which has more channels.
 const STAGE_HEAD_SIDE: usize = 2;
 
-/// The same for a head's first convolution, which benefits from more detail.
+/// Maps are average-pooled to this side for a head's first convolution, which benefits from more detail.
 const FILTERED_SIDE: usize = 7;
 
 /// Filters of each of a head's convolutions.
@@ -35,7 +35,7 @@ const HEAD_NAMES: [Names; 2] =
 #[derive(Debug, Clone)]
 pub(crate) struct WiredOp {
     pub(crate) op: Op,
-    /// Of its main input.
+    /// The sign of its main input.
     pub(crate) input_sign: Sign,
     /// The index at which its parameters begin in the shard's list.
     pub(crate) first_parameter: usize,
@@ -55,7 +55,7 @@ pub(crate) struct JointPlace {
 #[derive(Debug, Default)]
 pub(crate) struct Wiring {
     pub(crate) layer: Vec<WiredOp>,
-    /// Up to the input of the head's output layer.
+    /// The head's operations, up to the input of its output layer.
     pub(crate) head: Vec<WiredOp>,
     /// Only the top group of a network with adapters has it.
     pub(crate) joint: Option<JointPlace>,
@@ -216,8 +216,6 @@ impl NetworkSpec {
         (head.finish().iter().filter_map(Op::as_conv_norm_act).map(input).collect(), features)
     }
 }
-
-// FOLDED: The list of a shard's parameters, and the sizes that follow from it.
 
 /// The parameters of a head: two hidden layers and the output.
 const OF_HEAD: usize = 3;

@@ -68,7 +68,7 @@ impl Affine {
         graph.scalar_op("Add", &scaled, self.shift)
     }
 
-    /// With the sum of the losses.
+    /// The best slope and shift for these cases, with the sum of the losses.
     fn fit(target: &dyn Elementwise, cases: &[[f64; 2]]) -> (Self, f64) {
         let mut best = Point::new(target, cases, [1.0, 0.0]);
         for _ in 0..NEWTON_STEPS {
@@ -132,7 +132,7 @@ impl Validation {
 }
 
 impl Target {
-    /// The same target, calibrated on these samples, and the mean loss with it. `None` for classes, which get a
+    /// This target, calibrated on these samples, and the mean loss with it. `None` for classes, which get a
     /// temperature instead, and if a logit is not finite.
     #[doc(hidden)]
     #[must_use]
@@ -151,7 +151,7 @@ impl Target {
             .then(|| (calibrated, loss / logits.nrows() as f64))
     }
 
-    /// The same target, with the threshold or the interval that suits these outputs of held-out samples.
+    /// This target, with the threshold or the interval that suits these outputs of held-out samples.
     #[doc(hidden)]
     #[must_use]
     pub fn with_decision(&self, outputs: &Array2<f32>, truth: &Array2<f32>) -> Self {
@@ -187,7 +187,7 @@ impl Target {
         target
     }
 
-    /// The same threshold or interval on the logits as they are, for a model that the held-out samples say little about.
+    /// This target's threshold or interval on the logits as they are, for a model that the held-out samples say little about.
     #[doc(hidden)]
     #[must_use]
     pub fn without_affine(mut self) -> Self {

@@ -136,8 +136,7 @@ impl Elementwise for LabelSet {
     }
 }
 
-// FOLDED: The counts behind precision, recall and F1.
-
+/// The counts behind precision, recall and F1.
 #[derive(Clone, Copy, Default)]
 pub(super) struct Counts {
     pub(super) found: u64,

@@ -19,7 +19,7 @@ pub enum Metric {
     R2,
     /// The mean absolute error, in the unit of the number.
     Mae,
-    /// The root mean squared error, likewise.
+    /// The root mean squared error, in the unit of the number.
     Rmse,
     /// The share of the numbers that lie in their interval.
     Coverage,
@@ -40,11 +40,11 @@ pub type MetricValues = BTreeMap<Metric, f64>;
 pub struct Metrics {
     /// The number of samples.
     pub samples: u32,
-    /// Those of the model.
+    /// The metrics of the model.
     pub metrics: MetricValues,
-    /// Those of a constant answer: the mean of the training samples, or their most common labels.
+    /// The metrics of a constant answer: the mean of the training samples, or their most common labels.
     pub baseline: MetricValues,
-    /// By label; empty for a number.
+    /// The metrics of each label; empty for a number.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub by_label: Vec<LabelMetrics>,
 }
@@ -53,13 +53,13 @@ pub struct Metrics {
 #[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct LabelMetrics {
-    /// The samples that have it.
+    /// The samples that have the label.
     pub samples: u32,
-    /// The share of the answers with it that are right.
+    /// The share of the answers with the label that are right.
     pub precision: f64,
-    /// The share of its samples that are found.
+    /// The share of the label's samples that are found.
     pub recall: f64,
-    /// Their harmonic mean.
+    /// The harmonic mean of precision and recall.
     pub f1: f64,
     /// The mean precision over all thresholds.
     pub average_precision: f64,

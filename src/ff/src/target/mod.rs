@@ -194,7 +194,7 @@ impl Target {
         logits
     }
 
-    /// The same in an ONNX graph.
+    /// Adds the nodes that turn the mean logits of the heads into calibrated outputs.
     #[doc(hidden)]
     pub fn write_outputs(&self, graph: &mut impl OnnxGraph, logits: &OnnxValue) -> OnnxValue {
         match self {

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-/// Its serde name is the `model_type` of `config.json`.
+/// A family of vision transformers. Its serde name is the `model_type` of `config.json`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Family {
@@ -82,7 +82,7 @@ const SIGLIP: TensorNames = TensorNames {
     final_norm: "post_layernorm",
 };
 
-/// SigLIP's pooling head. Its first module is made by `tensors.rs`.
+/// The attention of SigLIP's pooling head. `Encoder::fold_probe` makes its first module.
 pub(super) const HEAD_ATTENTION: SublayerNames = SublayerNames {
     norm: SIGLIP.final_norm,
     first: &["head.attention.qkv"],

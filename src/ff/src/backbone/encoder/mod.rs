@@ -1,4 +1,5 @@
-//! The description of a transformer encoder. Its operations, features, groups and costs follow from it.
+//! The description of a transformer encoder. Its operations, features, groups and costs follow from it, and so do the
+//! tensors of its file in `transformers`.
 //!
 //! Rule: a description from a file or a peer becomes a network only through `Pretrained::from_encoder`, which checks its bounds.
 
@@ -36,7 +37,7 @@ const MAX_PATCH: u16 = 32;
 const MAX_GRID: u16 = 64;
 const MIN_SIDE: usize = 32;
 const MAX_SIDE: usize = 448;
-/// With one byte for each, the file still fits into one transfer between peers.
+/// With one byte for each weight, the file still fits into one transfer between peers.
 const MAX_WEIGHTS: u64 = 900_000_000;
 
 /// Features are taken at this many depths.
@@ -55,7 +56,7 @@ pub struct Encoder {
     pub depth: u16,
     pub heads: u16,
     pub mlp_width: u16,
-    /// Of its LayerNorms.
+    /// The epsilon of its LayerNorms.
     pub epsilon: f32,
     /// The side of a patch, in pixels.
     pub patch: u16,
@@ -63,7 +64,7 @@ pub struct Encoder {
     pub grid: u16,
     /// The resolution that its preprocessor gives.
     pub side: u16,
-    /// Of red, green and blue, on a scale of 0 to 1.
+    /// The means of red, green and blue, on a scale of 0 to 1.
     pub means: [f32; 3],
     pub deviations: [f32; 3],
     /// Whether it ends with SigLIP's attention pooling.
@@ -94,7 +95,7 @@ impl Encoder {
         }
     }
 
-    /// Errors use the names in `config.json`.
+    /// Checks the bounds. Errors use the names in `config.json`.
     pub(super) fn check(&self) -> Result<(), String> {
         let ranges = [
             ("hidden_size", self.width, 1..=MAX_WIDTH),
@@ -161,7 +162,7 @@ impl Encoder {
         tuning.freezes_weights.then_some(usize::from(self.depth) / 3)
     }
 
-    /// The stages of features or, with LoRA, the frozen group and the tuned ones.
+    /// The number of stages of features or, with LoRA, of the frozen group and the tuned ones.
     #[must_use]
     pub(crate) fn stage_count(&self, tuning: Tuning) -> usize {
         let depth = usize::from(self.depth);
@@ -170,7 +171,7 @@ impl Encoder {
         })
     }
 
-    /// The blocks of one of them.
+    /// The blocks of a stage or a group.
     #[must_use]
     pub fn blocks_of(&self, stage: usize, tuning: Tuning) -> Range<usize> {
         let count = self.stage_count(tuning);
@@ -184,8 +185,6 @@ impl Encoder {
     }
 }
 
-// FOLDED: The operations of an encoder.
-
 macro_rules! adapters_of_blocks {
     ($($block:literal)*) => {
         [$([
@@ -195,7 +194,7 @@ macro_rules! adapters_of_blocks {
     };
 }
 
-/// By block of the largest possible group, sublayer and product.
+/// The names of the adapters, by block of the largest possible group, sublayer and product.
 static ADAPTERS: [[[AdapterNames; 2]; 2]; 16] =
     adapters_of_blocks!(0 1 2 3 4 5 6 7 8 9 10 11 12 13 14 15);
 
@@ -301,8 +300,6 @@ impl Encoder {
         )
     }
 }
-
-// FOLDED: Between the tensors of an encoder's operations and those of its file in `transformers`.
 
 /// The pooling head's learnt query, and the module that projects it and the tokens.
 const PROBE: &str = "head.probe";

@@ -11,7 +11,7 @@ const INTEGERS: &str = ".int8";
 /// The tensors of a module whose weights are quantized.
 pub(in crate::backbone) struct CompactModule<'a> {
     pub(in crate::backbone) integers: &'a [f32],
-    /// One for each output, as is the bias. Any normalisation is folded into both.
+    /// One scale and one bias for each output. Any normalisation is folded into both.
     pub(in crate::backbone) scales: &'a [f32],
     pub(in crate::backbone) bias: &'a [f32],
 }

@@ -23,7 +23,8 @@ use crate::ops::{Names, Op};
 
 /// The side of the test pattern that calibrates the features.
 const PATTERN_SIDE: usize = 96;
-/// A described network sees it at its own resolution, up to this one: with fewer patches, its features would lie far from those of photos.
+/// A described network sees the test pattern at its own resolution, up to this one: with fewer patches, its features would
+/// lie far from those of photos.
 const MAX_PATTERN_SIDE: usize = 224;
 
 /// A pretrained network without its classifier.
@@ -31,10 +32,10 @@ const MAX_PATTERN_SIDE: usize = 224;
 pub struct FrozenNetwork {
     pretrained: Pretrained,
     channels: Vec<usize>,
-    /// By stage and operation.
+    /// The weights, by stage and operation.
     weights: Vec<Vec<FrozenOp>>,
     pooling_head: Vec<FrozenOp>,
-    /// By stage.
+    /// One for each stage.
     quantizers: Vec<Quantizer>,
 }
 
@@ -110,7 +111,7 @@ impl FrozenNetwork {
         tensors
     }
 
-    /// The same weights in these groups. `None` unless they are its own, tuned with LoRA.
+    /// This network's weights in these groups. `None` unless the groups are its own, tuned with LoRA.
     #[must_use]
     pub fn for_lora(&self, groups: Pretrained) -> Option<Self> {
         let pretrained =

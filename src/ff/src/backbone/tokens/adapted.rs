@@ -19,10 +19,10 @@ use crate::numerics::workers::{Workers, map};
 pub(crate) struct AdaptedLinear<'a> {
     frozen: &'a FrozenLinear,
     adapter: Adapter<'a>,
-    /// A pass needs only one of these two.
+    /// The transposed factors. A pass needs only one of the two.
     down_transposed: OnceLock<Array2<f32>>,
     up_transposed: OnceLock<Array2<f32>>,
-    /// These two have the LayerScale.
+    /// The second factor and the bias, both times the LayerScale.
     up: Vec<f32>,
     bias: Vec<f32>,
 }

@@ -15,9 +15,9 @@ pub(crate) struct FrozenEmbedding {
     /// (Row, column, colour) x channels.
     projection: Array2<f32>,
     bias: Vec<f32>,
-    /// With its position embedding; empty if there is none.
+    /// The class token with its position embedding; empty if there is none.
     class_token: Vec<f32>,
-    /// Those of the patches, on the published grid.
+    /// The position embeddings of the patches, on the published grid.
     positions: Vec<f32>,
 }
 
@@ -77,7 +77,7 @@ impl FrozenEmbedding {
         }
     }
 
-    /// In PyTorch's order.
+    /// The filters of the projection, in PyTorch's order.
     fn filters(&self) -> Vec<f32> {
         let patch = Layout::of(Map::photo(self.op.patch));
         let mut filters = Vec::new();

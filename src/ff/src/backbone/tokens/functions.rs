@@ -77,7 +77,7 @@ pub(super) fn gelu(x: f32) -> f32 {
     relu(x) - 0.5 * size / inverse_tail
 }
 
-/// The same and its derivative.
+/// The exact GELU and its derivative.
 #[inline(always)]
 pub(super) fn gelu_with_slope(x: f32) -> [f32; 2] {
     const DENSITY_AT_ZERO: f32 = 0.398_942_3;

@@ -17,18 +17,18 @@ use crate::numerics::workers::{Workers, each};
 use crate::onnx::{OnnxGraph, OnnxValue};
 use crate::ops::{NormLinearAct, TokenOp, weight_and_bias};
 
-/// The bias of the LayerNorm is folded into the module's.
+/// A frozen linear module. The bias of the LayerNorm before it is folded into its own.
 #[derive(Debug, Clone)]
 pub(crate) struct FrozenLinear {
-    /// It is not folded, because it shrinks the largest channels before they are rounded.
+    /// The LayerNorm's gain. It is not folded, because it shrinks the largest channels before they are rounded.
     pub(super) norm_gain: Option<Vec<f32>>,
     pub(super) epsilon: f32,
-    /// With the LayerScale.
+    /// The weights, times the LayerScale.
     pub(super) weights: PackedWeights,
-    /// Without it. They are made for the first backward pass.
+    /// The transposed weights without the LayerScale. They are made for the first backward pass.
     transposed: OnceLock<PackedWeights>,
     pub(super) bias: Vec<f32>,
-    /// Ones if there is none.
+    /// The LayerScale; ones if there is none.
     pub(super) layer_scale: Vec<f32>,
     pub(super) has_gelu: bool,
 }
@@ -148,7 +148,7 @@ impl FrozenLinear {
         both.enumerate().map(slice).collect()
     }
 
-    /// Without the shortcut. The first of every `period` tokens gets a second row.
+    /// Computes the outputs, without the shortcut. The first of every `period` tokens gets a second row.
     pub(super) fn run(
         &self,
         period: usize,
@@ -236,7 +236,7 @@ impl FrozenLinear {
 pub(super) struct Slice<'a> {
     pub(super) second_rows: SecondRows,
     pub(super) inputs: &'a [f32],
-    /// In a backward pass, their gradients.
+    /// The outputs, or in a backward pass their gradients.
     pub(super) outputs: &'a mut [f32],
 }
 

@@ -70,7 +70,7 @@ fn one_round(part: &mut [f32]) {
     }
 }
 
-/// The values stay in registers between the two.
+/// Two rounds of the rotation, between which the values stay in registers.
 #[inline(always)]
 fn two_rounds<const N: usize>(part: &mut [f32]) {
     let (all, _) = part.as_chunks_mut::<N>();
@@ -100,7 +100,7 @@ impl SecondRows {
         Self { period, skipped: 0 }
     }
 
-    /// The same for a product that begins so many tokens later.
+    /// The second rows of a product that begins so many tokens later.
     pub(super) fn after(self, tokens: usize) -> Self {
         Self { skipped: self.skipped + tokens, ..self }
     }
@@ -276,7 +276,7 @@ impl PackedWeights {
         }
     }
 
-    /// Outputs x inputs, still rotated.
+    /// The weights as bytes: outputs x inputs, still rotated.
     pub(super) fn bytes(&self) -> Vec<u8> {
         let mut bytes = Vec::new();
         for output in 0..self.scales.len() {

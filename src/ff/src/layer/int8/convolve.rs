@@ -187,9 +187,7 @@ fn scale(to: &mut [f32], sums: &[i32], zeros: &[i32], scales: &[f32], own: f32) 
     }
 }
 
-// FOLDED: Filters that never change, and so are rounded and packed only once.
-
-/// For inputs that are not negative.
+/// Filters that never change, and so are rounded and packed only once. Their inputs must not be negative.
 #[derive(Debug)]
 pub(crate) struct PackedFilters {
     window: Window,
@@ -202,7 +200,7 @@ fn geometry(input: Map, window: Window) -> Geometry {
 }
 
 impl PackedFilters {
-    /// They serve all maps with the channels of `input`.
+    /// Packs filters for all maps with the channels of `input`.
     pub(crate) fn new(weights: &Array2<f32>, input: Map, window: Window) -> Self {
         let buffers = &mut Buffers::default();
         let filters = QuantizedFilters::new(weights, buffers, &Inline);
@@ -210,7 +208,7 @@ impl PackedFilters {
         Self { window, lines, scales: filters.scales().to_vec() }
     }
 
-    /// The same bytes with other scales.
+    /// These filters' bytes with other scales.
     pub(crate) fn with_scales(self, scales: &[f32]) -> Self {
         Self { scales: scales.to_vec(), ..self }
     }

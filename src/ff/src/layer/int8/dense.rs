@@ -178,7 +178,7 @@ pub(in crate::layer) struct GradientFactors {
     left: Vec<u8>,
     right: RightFactor,
     steps: Steps,
-    /// Each has so many inputs.
+    /// The ranges of the inputs, in parts of `part` inputs.
     inputs: Vec<InputRanges>,
     part: usize,
     units: UnitSums,

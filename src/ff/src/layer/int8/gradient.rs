@@ -131,7 +131,7 @@ fn runs_of_rows(input: Geometry, rows: Range<usize>) -> Vec<Run> {
     runs
 }
 
-/// See [`Tile::steps`].
+/// The [`Tile::steps`] of a tile with so many lines.
 fn steps(input: Geometry, lines: usize) -> Vec<Vec<Steps>> {
     let map = input.layout.map;
     let output = input.output();

@@ -34,7 +34,7 @@ struct Record {
     outputs: Array2<f32>,
     /// What a convolution's backward pass needs besides its inputs and outputs.
     saved: Option<conv_norm_act::Saved>,
-    /// The same for each part of an operation on tokens.
+    /// What the backward pass needs for each part of an operation on tokens.
     tapes: Vec<AdapterTape>,
 }
 
@@ -48,7 +48,7 @@ pub(crate) struct Pass<'a> {
 }
 
 impl<'a> Pass<'a> {
-    /// Of a layer, whose input gets no gradient.
+    /// The pass of a layer, whose input gets no gradient.
     pub(crate) fn of_layer(wiring: &'a Wiring, inputs: &'a Array2<f32>) -> Self {
         let Wiring { layer, parameters, .. } = wiring;
         Self { ops: layer, parameters, inputs, records: Vec::new(), is_head: false }

@@ -28,7 +28,7 @@ pub enum TextFamily {
     Distilbert,
     /// Its positions start after the padding token's id.
     Roberta,
-    /// The same, with a multilingual vocabulary.
+    /// RoBERTa with a multilingual vocabulary.
     XlmRoberta,
 }
 
@@ -65,11 +65,11 @@ pub struct TextDescription {
     pub width: usize,
     /// The number of blocks.
     pub depth: usize,
-    /// Of the attention.
+    /// The number of attention heads.
     pub heads: usize,
     /// Hidden units of a block's MLP.
     pub mlp_width: usize,
-    /// Of every LayerNorm.
+    /// The epsilon of every LayerNorm.
     pub epsilon: f32,
     /// Rows of the word embeddings.
     pub vocabulary: usize,
@@ -81,7 +81,7 @@ pub struct TextDescription {
     pub token_types: usize,
     /// The id of the token that begins a chunk.
     pub start_token: u32,
-    /// The id of the token that ends it.
+    /// The id of the token that ends a chunk.
     pub end_token: u32,
 }
 
@@ -89,7 +89,7 @@ pub struct TextDescription {
 pub(super) struct LinearNames {
     pub(super) modules: Vec<String>,
     pub(super) inputs: usize,
-    /// Of each module.
+    /// The outputs of each module.
     pub(super) outputs: usize,
 }
 
@@ -104,6 +104,8 @@ impl TextDescription {
     /// The tensor of the compact form that holds the word embeddings, as signed bytes.
     pub const COMPACT_WORDS: &str = "words.int8";
 
+    /// Checks that the sizes are within their bounds.
+    ///
     /// # Errors
     /// Names the size that is out of bounds.
     pub fn check(&self) -> Result<(), String> {
@@ -168,7 +170,7 @@ impl TextDescription {
         self.depth * self.width * (4 * self.width + 2 * self.mlp_width)
     }
 
-    /// The attention and the MLP.
+    /// The names of a block's attention and of its MLP.
     pub(super) fn sublayers(&self, block: usize) -> [SublayerNames; 2] {
         let [query, key, value, projection, attention_norm, up, down, mlp_norm] =
             if self.family == TextFamily::Distilbert {

@@ -1,4 +1,4 @@
-//! The forward pass of a text encoder.
+//! A text encoder with its weights: its forward pass, its ONNX nodes, and the compact form of its published floats.
 //!
 //! Rule: a text's features do not depend on the texts beside it. Their tokens are packed into one matrix without padding,
 //! each token is rounded by itself, and attention stays within a chunk.
@@ -207,15 +207,13 @@ impl TextNetwork {
     }
 }
 
-// FOLDED: A text encoder as ONNX nodes. They take a padded batch as tokenizers make it, and cut it into chunks themselves.
-
 /// Added to the attention scores of padding.
 const MASKED: f32 = -1e9;
 
 struct Chunks {
     /// Texts x chunks x tokens.
     ids: OnnxValue,
-    /// The same; false for padding.
+    /// Texts x chunks x tokens; false for padding.
     is_token: OnnxValue,
     /// The numbers of a chunk's tokens, from 0.
     places: OnnxValue,
@@ -277,6 +275,7 @@ impl Sublayer {
 
 impl TextNetwork {
     /// The nodes of [`TextNetwork::features`]. `ids` and `mask` are texts x tokens, with the special tokens, padded at the end.
+    /// The nodes cut them into chunks.
     pub fn write_onnx(
         &self,
         graph: &mut impl OnnxGraph,
@@ -373,11 +372,9 @@ impl TextNetwork {
     }
 }
 
-// FOLDED: Converts the published floats of a text encoder to its compact form, and loads that.
-
 const WORD_SCALES: &str = "words.scales";
 
-/// Those of one window, with the token type added.
+/// The tensor with the position embeddings of one window, with the token type added.
 const COMPACT_POSITIONS: &str = "positions";
 
 /// The values of a tensor, if they have this shape and are finite.
