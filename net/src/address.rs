@@ -30,8 +30,8 @@ pub(crate) fn parse(text: &str) -> Option<Target> {
     let text = text.trim();
     if text.starts_with('/') {
         let address: Multiaddr = text.parse().ok()?;
-        let zone = |part: &Protocol<'_>| matches!(part, Protocol::Ip6zone(_));
-        let address: Multiaddr = address.iter().skip_while(zone).collect();
+        let address: Multiaddr =
+            address.iter().skip_while(|part| matches!(part, Protocol::Ip6zone(_))).collect();
         let parts: Vec<_> = address.iter().take(4).collect();
         return match parts.as_slice() {
             [Protocol::Ip4(_) | Protocol::Ip6(_), Protocol::Tcp(_)]
@@ -44,13 +44,16 @@ pub(crate) fn parse(text: &str) -> Option<Target> {
             _ => None,
         };
     }
+
     if let Ok(address) = without_zone(text).parse::<SocketAddr>() {
         return Some(Target::Address(tcp(address)));
     }
+
     let (host, port) = text.rsplit_once(':')?;
-    let plain = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '-' | '_');
-    let named = !host.is_empty() && host.len() <= MAX_HOST_NAME && host.chars().all(plain);
-    (named && port.parse::<u16>().is_ok_and(|port| port > 0)).then(|| Target::Name(text.to_owned()))
+    let is_plain = host.chars().all(|c| c.is_ascii_alphanumeric() || matches!(c, '.' | '-' | '_'));
+    let is_host = is_plain && (1..=MAX_HOST_NAME).contains(&host.len());
+    let is_port = port.parse::<u16>().is_ok_and(|port| port > 0);
+    (is_host && is_port).then(|| Target::Name(text.to_owned()))
 }
 
 /// `[fe80::1%eth0]:1` as `[fe80::1]:1`.
@@ -81,6 +84,7 @@ pub(crate) async fn resolve(name: &str) -> Result<Vec<Multiaddr>, String> {
     let found = tokio::net::lookup_host(name)
         .await
         .map_err(|error| format!("the name cannot be looked up: {error}"))?;
+
     let mut found: Vec<SocketAddr> = found.take(MAX_RESOLVED).collect();
     found.sort_by_key(SocketAddr::is_ipv6);
     if found.is_empty() {
@@ -100,6 +104,10 @@ pub(crate) fn socket(address: &Multiaddr) -> Option<SocketAddr> {
         (Protocol::Ip6(ip), Protocol::Tcp(port)) => Some((ip, port).into()),
         _ => None,
     }
+}
+
+pub(crate) fn ip(address: &Multiaddr) -> Option<IpAddr> {
+    socket(address).map(|at| at.ip())
 }
 
 /// Host and port alone, without `/p2p/ID`.

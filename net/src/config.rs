@@ -122,7 +122,9 @@ impl Config {
         if !is_node_name(&self.name) {
             return Err(StartError::NodeName(self.name.clone()));
         }
-        if let Some(run) = self.run.as_ref().filter(|run| run.spec.len() > MAX_SPEC) {
+        if let Some(run) = &self.run
+            && run.spec.len() > MAX_SPEC
+        {
             return Err(StartError::SpecTooLarge(run.spec.len()));
         }
         if self.peers.len() > MAX_GIVEN {
@@ -133,13 +135,12 @@ impl Config {
 }
 
 fn target(text: &str) -> Result<(String, Target), StartError> {
-    let can_be = |target: &Target| match target {
-        Target::Address(address) => is_dialable(address),
-        Target::Name(_) => true,
-    };
-    match address::parse(text).filter(can_be) {
-        Some(target) => Ok((text.to_owned(), target)),
-        None => Err(StartError::PeerAddress(text.to_owned())),
+    match address::parse(text) {
+        Some(Target::Address(address)) if is_dialable(&address) => {
+            Ok((text.to_owned(), Target::Address(address)))
+        }
+        Some(name @ Target::Name(_)) => Ok((text.to_owned(), name)),
+        _ => Err(StartError::PeerAddress(text.to_owned())),
     }
 }
 

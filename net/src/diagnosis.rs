@@ -58,6 +58,7 @@ pub struct Diagnosis {
 /// When no node can be started here at all.
 pub async fn examine(config: Config) -> Result<Diagnosis, StartError> {
     let interfaces = interfaces();
+
     let config = Config { run: None, visits: true, patience: INBOUND_PHASE, ..config };
     let (handle, mut events) = spawn(config, Arc::new(NoBlobs)).await?;
     let until = Instant::now() + INBOUND_PHASE + OUTBOUND_PHASE;
@@ -65,12 +66,15 @@ pub async fn examine(config: Config) -> Result<Diagnosis, StartError> {
     let report = handle.report().await;
     handle.shutdown().await;
     let report = report.ok_or_else(|| StartError::Setup("the node ended early".to_owned()))?;
+
     let own = interfaces.iter().map(|interface| SocketAddr::new(interface.ip, 0));
     let ips: Vec<_> =
         Interfaces::read().best_first(own.collect()).iter().map(SocketAddr::ip).collect();
-    let echoes =
-        move || [IpAddr::is_ipv4, IpAddr::is_ipv6].map(|is| echo(ips.iter().copied().filter(is)));
-    let multicast = tokio::task::spawn_blocking(echoes).await.unwrap_or_default();
+    let echoes = tokio::task::spawn_blocking(move || {
+        [IpAddr::is_ipv4, IpAddr::is_ipv6].map(|is| echo(ips.iter().copied().filter(is)))
+    });
+    let multicast = echoes.await.unwrap_or_default();
+
     let neighbours = try_ports(&report.met).await;
     let limits = packet_limits(&report).await;
     let findings = findings(&interfaces, &multicast, &report, &neighbours, &limits);
@@ -81,14 +85,14 @@ fn interfaces() -> Vec<Interface> {
     let all = if_addrs::get_if_addrs().unwrap_or_default();
     let own =
         all.into_iter().filter(|interface| !interface.is_loopback() && interface.is_oper_up());
-    let describe = |interface: if_addrs::Interface| {
+    own.map(|interface| {
         let prefix = match &interface.addr {
             if_addrs::IfAddr::V4(addr) => addr.prefixlen,
             if_addrs::IfAddr::V6(addr) => addr.prefixlen,
         };
         Interface { ip: interface.ip(), name: interface.name, prefix }
-    };
-    own.map(describe).collect()
+    })
+    .collect()
 }
 
 /// Tests outbound connectivity to each connected node.
@@ -117,8 +121,8 @@ async fn packet_limits(report: &Report) -> Vec<(SocketAddr, usize)> {
     let given = report.peers.iter().map(|(at, _)| at);
     let all: BTreeSet<_> =
         met.chain(silent.chain(given).filter_map(|at| at.parse().ok())).collect();
-    let test = async |at| Some((at, packet_limit(at).await?));
-    join_all(all.into_iter().take(MAX_TRIED).map(test)).await.into_iter().flatten().collect()
+    let tests = all.into_iter().take(MAX_TRIED).map(async |at| Some((at, packet_limit(at).await?)));
+    join_all(tests).await.into_iter().flatten().collect()
 }
 
 async fn try_port(at: SocketAddr) -> Result<(), String> {
@@ -304,14 +308,17 @@ fn findings(
     if interfaces.is_empty() {
         return vec![Finding::NoNetwork];
     }
+
     let mut found: Vec<_> = report.copies.iter().copied().map(Finding::CopiedIdentity).collect();
     let refused = report.refused.iter().cloned();
     found.extend(refused.map(|(at, why)| Finding::Refused(at, why)));
     let narrow = packet_limits.iter();
     found.extend(narrow.map(|(at, passing)| Finding::LargePacketsLost(at.to_string(), *passing)));
+
     let own = own_multicast(multicast, report);
     let hears = own.is_none() && report.mdns != MdnsReport::Off;
     found.extend(own);
+
     let is_explained = |at: &str| {
         report.refused.iter().any(|(refused, _)| refused == at)
             || packet_limits.iter().any(|(narrow, _)| narrow.to_string() == at)
@@ -323,15 +330,16 @@ fn findings(
         found.extend(why.as_ref().map(|why| not_reached(at, why, false)));
     }
     found.extend(neighbours.iter().filter_map(|neighbour| one_way(neighbour, hears)));
+
     let port = report.listening.first().map_or(0, SocketAddr::port);
-    let heard = || neighbours.iter().filter(|neighbour| neighbour.met.heard);
-    if heard().next().is_some()
+    if neighbours.iter().any(|neighbour| neighbour.met.heard)
         && packet_limits.is_empty()
         && !neighbours.iter().any(|neighbour| neighbour.met.came)
         && report.peers.is_empty()
     {
         found.push(Finding::FirewallHere(port));
     }
+
     if found.is_empty() && neighbours.is_empty() {
         found.push(Finding::Nobody);
     }
@@ -350,12 +358,13 @@ fn own_multicast(multicast: &[Option<Echo>; 2], report: &Report) -> Option<Findi
     if multicast.contains(&Some(Echo::Heard)) {
         return None;
     }
-    let failed = multicast.iter().flatten().find_map(|echo| match echo {
+    if multicast.contains(&Some(Echo::Silent)) {
+        return Some(Finding::MulticastNotHeard);
+    }
+    multicast.iter().flatten().find_map(|echo| match echo {
         Echo::Failed(why) => Some(Finding::MulticastNotSent(why.clone())),
         Echo::Heard | Echo::Silent => None,
-    });
-    let silent = multicast.contains(&Some(Echo::Silent));
-    silent.then_some(Finding::MulticastNotHeard).or(failed)
+    })
 }
 
 fn unreached(peer: &UnreachablePeer) -> Option<Finding> {

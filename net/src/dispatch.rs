@@ -97,6 +97,7 @@ impl Duties {
         for (text, target) in addresses {
             self.dialer.add_remembered(text, target, Instant::now());
         }
+
         self.nodes.add(&mut self.io, self.connections.peers(), node);
     }
 
@@ -104,6 +105,7 @@ impl Duties {
         let is_last = matches!(wakeup, Wakeup::LastCommands(_));
         let (Wakeup::Commands(batch) | Wakeup::LastCommands(batch)) = wakeup else { return };
         let Some(node) = self.nodes.get_mut(slot) else { return };
+
         for command in &batch {
             // The peer may be alive behind a broken link. The ping shows that, and the call is then relayed.
             if let Command::Broadcast(message) | Command::Send(_, message) = command {
@@ -112,11 +114,14 @@ impl Duties {
                 }
             }
         }
+
         let others = node.on_commands(&mut self.io, self.connections.peers(), batch);
         if is_last {
             node.begin_leaving(&mut self.io, self.connections.peers());
         }
-        others.into_iter().for_each(|command| self.on_command(slot, command));
+        for command in others {
+            self.on_command(slot, command);
+        }
     }
 
     #[expect(clippy::wildcard_enum_match_arm, reason = "the node has executed the others")]
@@ -127,7 +132,9 @@ impl Duties {
             Command::SetOffer(offer) => self.nodes.set_offer(offer),
             Command::SetSeats(seats) => self.nodes.set_seats(slot, seats),
             Command::Disconnect(remote) => {
-                node.remotes().address(remote).into_iter().for_each(|at| self.close(at.peer));
+                if let Some(at) = node.remotes().address(remote) {
+                    self.close(at.peer);
+                }
             }
             Command::Report(reply) => {
                 let run = node.listed().run;
@@ -170,7 +177,9 @@ impl Duties {
             }
             SwarmEvent::ConnectionClosed { peer_id, connection_id, num_established, .. } => {
                 self.paths.closed(connection_id);
-                self.nodes.iter_mut().for_each(LocalNode::start_over);
+                for node in self.nodes.iter_mut() {
+                    node.start_over();
+                }
                 self.presence.start_over(&peer_id);
                 if num_established == 0 {
                     self.on_gone(&peer_id);
@@ -215,17 +224,20 @@ impl Duties {
         }
         self.presence.start_over(&id);
         self.settled = None;
+
         let machine = self.certified.machine_of(&id);
         if !self.connections.on_established(&mut self.dialer, id, machine, connection, at) {
             return self.close(id);
         }
-        let dialed =
-            if self.paths.is_move(&id, connection) { Origin::Move } else { Origin::Dialed };
-        self.connections.opened(
-            &id,
-            connection,
-            if at.is_dialer() { dialed } else { Origin::Accepted },
-        );
+
+        let origin = if at.is_listener() {
+            Origin::Accepted
+        } else if self.paths.is_move(&id, connection) {
+            Origin::Move
+        } else {
+            Origin::Dialed
+        };
+        self.connections.opened(&id, connection, origin);
     }
 
     fn on_identified(&mut self, id: PeerId, info: &identify::Info) {
@@ -248,6 +260,7 @@ impl Duties {
         let now = Instant::now();
         let was_silent = self.connections.peers().is_silent(id, now);
         let Some(peer) = self.connections.remove(id) else { return };
+
         self.aborted.forget(|ip| peer.is_at(ip));
 
         // A visitor that falls silent has not left: its machine may be asleep.
@@ -263,11 +276,13 @@ impl Duties {
         self.paths.addresses_changed();
         self.dialer.listening(here.clone());
         self.discovery.listening(here);
+
         let addresses = listening::addresses(&self.io.swarm);
         let loopback = self.io.swarm.listeners().filter_map(address::socket);
         let loopback = loopback.filter(|at| at.ip().is_loopback() && !addresses.contains(at));
         let all: Vec<_> = loopback.chain(addresses.iter().copied()).collect();
         self.io.advertise(all.into_iter().map(address::tcp));
+
         tracing::info!(?addresses, "listening");
         self.nodes.emit(Event::Listening(addresses));
     }
@@ -276,12 +291,8 @@ impl Duties {
         let now = Instant::now();
         for (peer, at) in found {
             self.search.heard(peer);
-            self.dialer.add_discovered(
-                peer,
-                Via::Mdns,
-                Some(address::tcp(at)).filter(is_dialable),
-                now,
-            );
+            let addresses = [address::tcp(at)].into_iter().filter(is_dialable);
+            self.dialer.add_discovered(peer, Via::Mdns, addresses, now);
         }
         self.dial_due(now);
     }
@@ -334,7 +345,9 @@ impl Duties {
             Ok(WorkResult::Answer(channel, answer)) => self.io.respond(channel, answer),
             Ok(WorkResult::Events(slot, events)) => {
                 if let Some(node) = self.nodes.get_mut(slot) {
-                    events.into_iter().for_each(|event| node.emit(event));
+                    for event in events {
+                        node.emit(event);
+                    }
                 }
             }
             Ok(WorkResult::Resolved(index, addresses)) => {
@@ -354,12 +367,14 @@ impl Duties {
     pub(crate) fn on_tick(&mut self, ticks: u32, now: Instant) {
         let refused = self.refused.iter().filter(|(_, at)| now >= **at + REFUSAL_DELAY);
         let mut closing: Vec<PeerId> = refused.map(|(id, _)| *id).collect();
+
         // While the network is not read, no answer can arrive.
         if self.nodes.has_room() {
             closing.extend(self.connections.on_tick(&mut self.io, now));
         } else {
             self.connections.extend_pings(now);
         }
+
         let mut alone = Vec::new();
         for node in self.nodes.iter_mut() {
             if node.on_tick(&mut self.io, round(ticks, ASK_FOR_PEERS), now) {
@@ -373,10 +388,14 @@ impl Duties {
                 closing.push(id);
             }
         }
-        closing.into_iter().for_each(|id| self.close(id));
+        for id in closing {
+            self.close(id);
+        }
+
         self.presence.retry();
         self.send_presence();
         self.report_aborted(now);
+
         let staying = self.nodes.listed().into_iter().filter(|node| !node.visits);
         let runs: Vec<Hash> = staying.filter_map(|node| node.run).collect();
         self.paths.on_tick(&mut self.io, self.connections.peers(), &runs, now);
@@ -384,6 +403,7 @@ impl Duties {
         for (peer, at) in self.discovery.on_tick(self.connections.peers().count(), now) {
             self.dialer.expired(&peer, address::tcp(at));
         }
+
         for node in alone {
             let report = self.report(node.run);
             self.io.work.spawn_blocking(move || {
@@ -391,15 +411,7 @@ impl Duties {
             });
         }
     }
-}
 
-/// The round number, if this tick starts a new `interval`.
-fn round(ticks: u32, interval: Duration) -> Option<u32> {
-    let each = u32::try_from(interval.as_millis() / TICK.as_millis()).unwrap_or(u32::MAX);
-    ticks.is_multiple_of(each).then_some(ticks / each)
-}
-
-impl Duties {
     fn on_frame(&mut self, id: PeerId, frame: Frame) {
         let now = Instant::now();
         self.connections.heard(&id, now);
@@ -407,19 +419,17 @@ impl Duties {
             Frame::Ping => _ = self.io.send(&id, Frame::Pong),
             Frame::Pong => {
                 let Some(round_trip) = self.connections.on_pong(&id, now) else { return };
-                self.nodes.iter_mut().for_each(|node| node.on_ping(&mut self.io, &id, round_trip));
+                for node in self.nodes.iter_mut() {
+                    node.on_ping(&mut self.io, &id, round_trip);
+                }
             }
             Frame::Note { from, to, note } => {
                 let peers = self.connections.peers();
-                if let Some(peer) = peers.get(&id).filter(|_| !self.refused.contains_key(&id)) {
-                    self.nodes.on_note(
-                        &mut self.io,
-                        peers,
-                        id,
-                        Sender { peer, slot: from },
-                        to,
-                        note,
-                    );
+                if let Some(peer) = peers.get(&id)
+                    && !self.refused.contains_key(&id)
+                {
+                    let sender = Sender { peer, slot: from };
+                    self.nodes.on_note(&mut self.io, peers, id, sender, to, note);
                 }
             }
         }
@@ -436,8 +446,8 @@ impl Duties {
                 if let RequestKind::Presence(bytes) = &request.request.kind {
                     self.on_presence(&peer, bytes);
                     self.io.respond(channel, Answer::Ack);
-                } else if let Some(peer) =
-                    peers.get(&peer).filter(|_| !self.refused.contains_key(&peer))
+                } else if !self.refused.contains_key(&peer)
+                    && let Some(peer) = peers.get(&peer)
                 {
                     self.nodes.on_request(&mut self.io, peers, peer, request, channel);
                 }
@@ -481,14 +491,16 @@ impl Duties {
             gossipsub::Event::Message { propagation_source: from, message_id, message } => {
                 self.connections.heard(&from, Instant::now());
                 let peers = self.connections.peers();
-                let Relayed { acceptance, has_missed_us } =
-                    match peers.get(&from).filter(|_| !self.refused.contains_key(&from)) {
-                        Some(peer) => self.nodes.on_gossip(&mut self.io, peers, peer, &message),
-                        None => Relayed::only(MessageAcceptance::Ignore),
-                    };
+                let Relayed { acceptance, has_missed_us } = match peers.get(&from) {
+                    Some(peer) if !self.refused.contains_key(&from) => {
+                        self.nodes.on_gossip(&mut self.io, peers, peer, &message)
+                    }
+                    _ => Relayed::only(MessageAcceptance::Ignore),
+                };
+
                 let gossip = &mut self.io.swarm.behaviour_mut().gossip;
                 gossip.report_message_validation_result(&message_id, &from, acceptance);
-                if let Some(source) = message.source.filter(|_| has_missed_us) {
+                if has_missed_us && let Some(source) = message.source {
                     self.connections.doubt(&self.io, &source, Instant::now());
                 }
             }
@@ -502,10 +514,8 @@ impl Duties {
             gossipsub::Event::GossipsubNotSupported { .. } | gossipsub::Event::SlowPeer { .. } => {}
         }
     }
-}
 
-impl Duties {
-    pub(crate) fn on_dial_failed(
+    fn on_dial_failed(
         &mut self,
         connection: ConnectionId,
         peer: Option<PeerId>,
@@ -513,7 +523,10 @@ impl Duties {
     ) {
         let peers = self.connections.peers();
         let failed = self.dialer.on_failed(&mut self.io, peers, connection, peer, error);
-        failed.into_iter().for_each(|peer| self.discovery.unreachable(peer));
+        if let Some(peer) = failed {
+            self.discovery.unreachable(peer);
+        }
+
         let Some((at, why)) = rejection_at(error) else { return };
         match failed {
             Some(peer) => {
@@ -526,6 +539,7 @@ impl Duties {
         }
     }
 
+    /// Reports a rejected handshake, once per address and cause.
     fn on_rejected(&mut self, ips: &[IpAddr], at: String, why: Rejection) {
         if self.search.refused(ips, at.clone(), &Refusal::Handshake(why)) {
             tracing::info!(at, "kept out: {why}");
@@ -533,10 +547,10 @@ impl Duties {
         }
     }
 
-    pub(crate) fn on_incoming_failed(&mut self, from: &Multiaddr, error: &ListenError) {
+    fn on_incoming_failed(&mut self, from: &Multiaddr, error: &ListenError) {
         if let ListenError::Transport(TransportError::Other(error)) = error
             && let Some(why) = rejection_in(error)
-            && let Some(ip) = address::socket(from).map(|at| at.ip())
+            && let Some(ip) = address::ip(from)
         {
             if why == Rejection::HungUp {
                 self.aborted.add(ip, Instant::now());
@@ -547,7 +561,7 @@ impl Duties {
     }
 
     /// Reports nodes that aborted a handshake and have not connected since.
-    pub(crate) fn report_aborted(&mut self, now: Instant) {
+    fn report_aborted(&mut self, now: Instant) {
         for ip in self.aborted.take_due(now) {
             if !self.connections.peers().any_at(&ip) {
                 self.on_rejected(&[ip], ip.to_string(), Rejection::HungUp);
@@ -556,19 +570,22 @@ impl Duties {
     }
 
     /// Reports a node on another machine that has our identity.
-    pub(crate) fn detect_copied_identity(&mut self, id: &PeerId, at: &ConnectedPoint) {
-        let here = |ip: IpAddr| {
-            let mut own = self.io.swarm.listeners().filter_map(address::socket);
-            ip.is_loopback() || own.any(|own| own.ip() == ip)
-        };
-        let remote = address::socket(at.get_remote_address()).map(|at| at.ip());
+    fn detect_copied_identity(&mut self, id: &PeerId, at: &ConnectedPoint) {
         if self.certified.machine_of(id) == Some(self.nodes.machine())
-            && let Some(at) = remote.filter(|ip| !here(*ip))
+            && let Some(at) = address::ip(at.get_remote_address())
+            && !at.is_loopback()
+            && self.io.swarm.listeners().all(|own| address::ip(own) != Some(at))
             && self.search.copied(at)
         {
             self.io.emit(Event::CopiedIdentity { at });
         }
     }
+}
+
+/// The round number, if this tick starts a new `interval`.
+fn round(ticks: u32, interval: Duration) -> Option<u32> {
+    let each = u32::try_from(interval.as_millis() / TICK.as_millis()).unwrap_or(u32::MAX);
+    ticks.is_multiple_of(each).then_some(ticks / each)
 }
 
 #[cfg(test)]

@@ -62,6 +62,7 @@ impl Endpoint {
             .ok_or_else(|| StartError::Setup("the new key has no node id".to_owned()))?;
         let greeting =
             Greeting { visits: config.visits, ..Greeting::new(&config.name, &config.swarm) };
+
         let certified = Certified::default();
         let secret = config.secret.as_ref();
         let allowed = config.allowed.clone();
@@ -69,11 +70,15 @@ impl Endpoint {
             .map_err(|error| StartError::Setup(error.to_string()))?;
         let limit = Limit::new(config.limit_mbit);
         let mut swarm = behaviour::swarm(pair, &greeting, handshake, &limit)?;
+
         let discovery = Discovery::start(config, peer, &greeting).await?;
         let mut dialer = Dialer::new(peer);
         let now = Instant::now();
         dialer.begin_at(now + config.patience);
-        given.into_iter().for_each(|(text, target)| dialer.add_given(text, target, now));
+        for (text, target) in given {
+            dialer.add_given(text, target, now);
+        }
+
         let (listening, early) = Listening::open(&config.listen, &mut swarm).await?;
         let (sender, events) = mpsc::channel(EVENT_QUEUE);
         let duties = Duties {
@@ -91,6 +96,7 @@ impl Endpoint {
             refused: BTreeMap::new(),
             settled: None,
         };
+
         let (orders, queue) = mpsc::channel(MAX_NODES);
         tokio::spawn(event_loop::run(duties, queue, events, early));
         let room = Arc::new(Semaphore::new(MAX_NODES));
@@ -129,6 +135,7 @@ impl Endpoint {
                 book.addresses().iter().map(|at| (at.to_string(), Target::Address(at.clone()))),
             );
         }
+
         let room = Arc::clone(&self.room)
             .try_acquire_owned()
             .map_err(|_| StartError::Setup(format!("{MAX_NODES} nodes are running already")))?;
@@ -137,6 +144,7 @@ impl Endpoint {
             .reserve()
             .await
             .map_err(|_| StartError::Setup("the network has ended".to_owned()))?;
+
         let slot = Slot(self.next_slot.fetch_add(1, Ordering::Relaxed));
         let (port, events) = Port::new(slot);
         let handle = Handle::start(slot.node(self.key), Arc::clone(&port.counters), |commands| {

@@ -104,6 +104,7 @@ pub(crate) fn unreached(mut error: &(dyn std::error::Error + 'static)) -> String
     while let Some(source) = error.source() {
         error = source;
     }
+
     let kind = error.downcast_ref::<io::Error>().map(io::Error::kind);
     let answered = [
         io::ErrorKind::UnexpectedEof,

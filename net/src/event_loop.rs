@@ -37,7 +37,9 @@ pub(crate) async fn run(
     early: EarlyEvents,
 ) {
     duties.on_listening();
-    early.into_iter().for_each(|event| duties.on_swarm(event));
+    for event in early {
+        duties.on_swarm(event);
+    }
     work(&mut duties, &mut orders, events).await;
     // `orders` stays open meanwhile: a handle waits for it to close.
     finish(duties).await;
@@ -111,6 +113,7 @@ fn is_routine(event: &SwarmEvent<BehaviourEvent>) -> bool {
 /// Passes on the last requests, closes connections, removes the rendezvous file and joins background work.
 async fn finish(mut duties: Duties) {
     duties.settle();
+
     let deadline = Instant::now() + CLOSE;
     while duties.presence.is_sending()
         && let Ok(event) =
@@ -118,11 +121,13 @@ async fn finish(mut duties: Duties) {
     {
         duties.on_swarm(event);
     }
+
     duties.io.disconnect_all();
     let deadline = Instant::now() + CLOSE;
     while duties.io.swarm.connected_peers().next().is_some()
         && tokio::time::timeout_at(deadline, duties.io.swarm.select_next_some()).await.is_ok()
     {}
+
     duties.discovery.stop().await;
     let deadline = Instant::now() + CLOSE;
     while let Ok(Some(done)) = tokio::time::timeout_at(deadline, duties.io.work.join_next()).await {

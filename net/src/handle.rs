@@ -170,9 +170,7 @@ impl Handle {
 
     /// Waits for the contribution of a member of the run; `None` if it gives none.
     pub async fn fetch_contribution(&self, from: NodeId) -> Option<Contribution> {
-        let (reply, answer) = oneshot::channel();
-        self.commands.send(Command::FetchContribution(from, reply)).await.ok()?;
-        answer.await.ok()
+        self.ask(|reply| Command::FetchContribution(from, reply)).await
     }
 
     /// Replaces this node's bulletin: bytes of the application's choice, which every member of the run can read.
@@ -188,9 +186,7 @@ impl Handle {
 
     /// Waits for the bulletin of a member of the run; `None` if it does not answer.
     pub async fn fetch_bulletin(&self, from: NodeId) -> Option<Bytes> {
-        let (reply, answer) = oneshot::channel();
-        self.commands.send(Command::FetchBulletin(from, reply)).await.ok()?;
-        answer.await.ok()
+        self.ask(|reply| Command::FetchBulletin(from, reply)).await
     }
 
     /// Payload bytes so far.
@@ -214,18 +210,15 @@ impl Handle {
     /// # Errors
     /// When the peer does not deliver it.
     pub async fn fetch_spec(&self, from: NodeId, run: Hash) -> Result<Described, FetchError> {
-        let (reply, answer) = oneshot::channel();
-        let command = Command::FetchSpec(from, run, reply);
-        self.commands.send(command).await.map_err(|_| FetchError::Closed)?;
-        answer.await.unwrap_or(Err(FetchError::Closed))
+        self.ask(|reply| Command::FetchSpec(from, run, reply))
+            .await
+            .unwrap_or(Err(FetchError::Closed))
     }
 
     /// Waits for a report of everything tried so far to find peers; `None` when the node is shut
     /// down.
     pub async fn report(&self) -> Option<Report> {
-        let (reply, answer) = oneshot::channel();
-        self.commands.send(Command::Report(reply)).await.ok()?;
-        answer.await.ok()
+        self.ask(Command::Report).await
     }
 
     /// Flushes messages, closes connections, removes the rendezvous file and joins the event loop.
@@ -241,6 +234,13 @@ impl Handle {
                 tracing::error!("the network ended by a defect: {error}");
             }
         }
+    }
+
+    /// Sends a command and waits for its reply; `None` if none comes.
+    async fn ask<T>(&self, command: impl FnOnce(oneshot::Sender<T>) -> Command) -> Option<T> {
+        let (reply, answer) = oneshot::channel();
+        self.commands.send(command(reply)).await.ok()?;
+        answer.await.ok()
     }
 
     /// Queues a command. Returns false if it was dropped.
@@ -259,9 +259,7 @@ impl Handle {
 impl Handle {
     /// The connected peers of all runs, each with its run; `None` once the node is shut down.
     pub async fn peers(&self) -> Option<BTreeMap<NodeId, Option<Hash>>> {
-        let (reply, answer) = oneshot::channel();
-        self.commands.send(Command::ListPeers(reply)).await.ok()?;
-        answer.await.ok()
+        self.ask(Command::ListPeers).await
     }
 
     /// The machine that each connected peer has proved to be on.
@@ -271,9 +269,7 @@ impl Handle {
 
     /// The connected processes; `None` once the node is shut down.
     pub async fn endpoints(&self) -> Option<Vec<PeerInfo>> {
-        let (reply, answer) = oneshot::channel();
-        self.commands.send(Command::ListEndpoints(reply)).await.ok()?;
-        answer.await.ok()
+        self.ask(Command::ListEndpoints).await
     }
 
     /// Sets the blobs for peers that have no run. They are served as long as the endpoint lives.
@@ -317,10 +313,9 @@ impl Handle {
     }
 
     async fn ask_about_file(&self, from: NodeId, kind: RequestKind) -> Result<Bytes, FetchError> {
-        let (reply, answer) = oneshot::channel();
-        let command = Command::AskAboutFile(from, kind, reply);
-        self.commands.send(command).await.map_err(|_| FetchError::Closed)?;
-        answer.await.unwrap_or(Err(FetchError::Closed))
+        self.ask(|reply| Command::AskAboutFile(from, kind, reply))
+            .await
+            .unwrap_or(Err(FetchError::Closed))
     }
 }
 

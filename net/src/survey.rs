@@ -33,8 +33,14 @@ pub struct Found {
     pub spec: Bytes,
     /// A peer that trains it.
     pub peer: NodeId,
-    /// That peer's description of the run.
+    /// The description of the run by `peer`.
     pub about: Option<About>,
+}
+
+impl Found {
+    fn has_data(&self) -> bool {
+        self.about.as_ref().is_some_and(|about| about.data.is_some())
+    }
 }
 
 /// The result of a survey.
@@ -61,6 +67,7 @@ pub async fn survey(
     let (handle, mut events) = spawn(config, Arc::new(NoBlobs)).await?;
     let mut seen = Collector { found: Vec::new(), failed: None, late: None };
     seen.collect(&handle, &mut events, deadline, further).await;
+
     let mut report = handle.report().await;
     if seen.found.is_empty() && report.as_ref().is_some_and(Report::expects_answers) {
         let mut deadline = Instant::now() + ANSWER_GRACE;
@@ -72,16 +79,19 @@ pub async fn survey(
         seen.collect(&handle, &mut events, deadline, further).await;
         report = handle.report().await;
     }
+
     handle.shutdown().await;
     let Some(report) = report else {
         return Err(StartError::Setup("the survey ended early".to_owned()).into());
     };
     let locked = report.locked();
-    match (seen.found.is_empty() && locked.is_empty(), seen.failed) {
-        (false, _) => Ok(Survey { runs: seen.found, locked }),
-        (true, Some((peer, reason))) => Err(SurveyError::NoSpec { peer, reason }),
-        (true, None) => Err(SurveyError::Nobody(Box::new(report))),
+    if !seen.found.is_empty() || !locked.is_empty() {
+        return Ok(Survey { runs: seen.found, locked });
     }
+    Err(match seen.failed {
+        Some((peer, reason)) => SurveyError::NoSpec { peer, reason },
+        None => SurveyError::Nobody(Box::new(report)),
+    })
 }
 
 struct Collector {
@@ -94,10 +104,8 @@ struct Collector {
 impl Collector {
     /// Adds a run, preferring the description from a peer that has the data.
     fn add(&mut self, new: Found) {
-        let has_data =
-            |found: &Found| found.about.as_ref().is_some_and(|about| about.data.is_some());
         match self.found.iter_mut().find(|old| old.run == new.run && old.spec == new.spec) {
-            Some(old) if has_data(&new) && !has_data(old) => *old = new,
+            Some(old) if new.has_data() && !old.has_data() => *old = new,
             Some(_) => {}
             None => self.found.push(new),
         }
@@ -121,6 +129,7 @@ impl Collector {
                 }
                 continue;
             };
+
             let is_first = self.found.is_empty();
             if self.ask(handle, peer, run, deadline).await && is_first {
                 deadline = deadline.min(Instant::now() + further);

@@ -75,6 +75,7 @@ fn write(path: &Path, mode: u32, fill: impl FnOnce(&mut File) -> io::Result<()>)
     // `NamedTempFile::write_all` would name the temporary file in an error.
     fill(file.as_file_mut())?;
     sync::file(file.as_file())?;
+
     let mut part = file.into_temp_path();
     // On Windows, `persist` fails from 260 characters on; the standard library has no such limit.
     rename(&part, path)?;

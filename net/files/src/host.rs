@@ -43,6 +43,7 @@ fn name(folder: &Path) -> String {
     let host = gethostname::gethostname().to_string_lossy().to_lowercase();
     let host = host.split('.').next().unwrap_or_default();
     let host = host.replace(|character: char| !character.is_ascii_alphanumeric(), "-");
+
     match (id.is_empty(), is_on_the_network(folder)) {
         (true, _) => host,
         (false, true) => format!("{host}-{id}"),
@@ -59,11 +60,18 @@ fn lasting_name(folder: &Path, file: &str, current: String, records: Option<&Pat
     let text = fs::read_to_string(&path).unwrap_or_default();
     let mut names: Vec<_> = text.lines().take(MAX_NAMES).collect();
     let owner = fs::read_to_string(folder.join(OWNER)).unwrap_or_default();
-    let owner = Some(owner.trim()).filter(|name| !name.is_empty());
-    let is_used =
-        |name: &&str| owner == Some(*name) || folder.join(format!("{file}-{name}")).exists();
-    let used = names.iter().copied().chain([current.as_str()]).find(is_used);
-    let name = used.or(owner.filter(|_| records == folder)).unwrap_or(&current);
+    let owner = owner.trim();
+    let has_owner = !owner.is_empty();
+
+    let used = names.iter().copied().chain([current.as_str()]).find(|name| {
+        (has_owner && *name == owner) || folder.join(format!("{file}-{name}")).exists()
+    });
+    let name = match used {
+        Some(name) => name,
+        None if has_owner && records == folder => owner,
+        None => &current,
+    };
+
     if !names.contains(&name) {
         names.push(name);
         let newest = &names[names.len().saturating_sub(MAX_NAMES)..];

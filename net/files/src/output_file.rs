@@ -14,11 +14,13 @@ const MAX_BACKUPS: usize = 10_000;
 
 /// Whether two paths lead to one file.
 pub fn is_same(one: &Path, other: &Path) -> bool {
-    let real = |path: &Path| {
-        let folder = fs::canonicalize(folder_of(path)).ok()?;
-        fs::canonicalize(path).ok().or_else(|| Some(folder.join(path.file_name()?)))
-    };
-    real(one).is_some_and(|one| real(other) == Some(one))
+    real_path(one).is_some_and(|one| real_path(other) == Some(one))
+}
+
+/// The canonical path of a file that need not exist yet.
+fn real_path(path: &Path) -> Option<PathBuf> {
+    let folder = fs::canonicalize(folder_of(path)).ok()?;
+    fs::canonicalize(path).ok().or_else(|| Some(folder.join(path.file_name()?)))
 }
 
 /// Replaces the content of `path`; a link keeps pointing where it does.
@@ -59,13 +61,14 @@ pub fn check(path: &Path, size: u64) -> io::Result<()> {
 /// # Errors
 /// If all are taken.
 pub fn backup_name(path: &Path) -> io::Result<PathBuf> {
-    let name = |number: usize| {
+    for number in 1..=MAX_BACKUPS {
         let mut name = path.as_os_str().to_owned();
         name.push(if number == 1 { ".old".to_owned() } else { format!(".old{number}") });
-        PathBuf::from(name)
-    };
-    let free = (1..=MAX_BACKUPS).map(name).find(|name| name.symlink_metadata().is_err());
-    free.ok_or_else(|| io::Error::other("there are too many old copies of it; delete some"))
+        if fs::symlink_metadata(&name).is_err() {
+            return Ok(name.into());
+        }
+    }
+    Err(io::Error::other("there are too many old copies of it; delete some"))
 }
 
 /// The file that a link leads to, or the path itself.
@@ -73,6 +76,7 @@ fn behind_links(path: &Path) -> io::Result<PathBuf> {
     if path.file_name().is_none() || path.as_os_str().as_encoded_bytes().ends_with(b"/") {
         return Err(io::Error::other("it names no file"));
     }
+
     let is_link = match fs::symlink_metadata(path) {
         Ok(found) => found.is_symlink(),
         Err(error) if error.kind() == io::ErrorKind::NotFound => false,
@@ -81,10 +85,13 @@ fn behind_links(path: &Path) -> io::Result<PathBuf> {
     if !is_link {
         return Ok(path.to_owned());
     }
+
     fs::canonicalize(path).map_err(|error| {
-        let leads_nowhere = error.kind() == io::ErrorKind::NotFound;
-        let nowhere = || io::Error::other("it is a link to a file that does not exist");
-        if leads_nowhere { nowhere() } else { error }
+        if error.kind() == io::ErrorKind::NotFound {
+            io::Error::other("it is a link to a file that does not exist")
+        } else {
+            error
+        }
     })
 }
 

@@ -96,6 +96,7 @@ impl Handshake {
     {
         stream.write_all(&self.certificate).await?;
         stream.flush().await?;
+
         let mut theirs = [0; CERTIFICATE];
         let (domain, rest) = theirs.split_at_mut(DOMAIN.len());
         stream.read_exact(domain).await?;
@@ -106,9 +107,11 @@ impl Handshake {
         stream.read_exact(rest).await?;
         let machine = verify_certificate(&theirs, &peer)
             .ok_or(io::Error::from(io::ErrorKind::InvalidData))?;
+
         let is_allowed = self.allowed.as_ref().is_none_or(|allowed| allowed.has(&machine));
         stream.write_all(&[if is_allowed { ACCEPT } else { REJECT }]).await?;
         stream.flush().await?;
+
         let mut answer = [REJECT];
         stream.read_exact(&mut answer).await?;
         match (is_allowed, answer) {

@@ -51,6 +51,7 @@ impl Machine {
             Err(error) if error.kind() == io::ErrorKind::NotFound => {}
             read => return read,
         }
+
         create_private_folder(folder_of(path))?;
         match create_private(path, &Self::new().0.to_bytes()) {
             // Another node of this machine may have been faster.
@@ -155,7 +156,8 @@ pub(crate) fn verify_certificate(
 
 fn signer(certificate: &[u8], subject: &[u8]) -> Option<MachineId> {
     let (id, signature) = certificate.strip_prefix(DOMAIN)?.split_first_chunk::<ID>()?;
-    Some(MachineId(*id)).filter(|machine| machine.has_signed(&statement(subject), signature))
+    let machine = MachineId(*id);
+    machine.has_signed(&statement(subject), signature).then_some(machine)
 }
 
 /// The signed message.
@@ -165,23 +167,27 @@ fn statement(subject: &[u8]) -> Vec<u8> {
 
 fn read(path: &Path) -> io::Result<Machine> {
     let meta = fs::symlink_metadata(path)?;
-    let refuse = |text: &str| Err(io::Error::new(io::ErrorKind::InvalidData, text.to_owned()));
     if !meta.is_file() {
-        return refuse("it is no file; remove it, and a new identity is made");
+        return Err(invalid("it is no file; remove it, and a new identity is made"));
     }
     #[cfg(unix)]
     if std::os::unix::fs::MetadataExt::mode(&meta) & 0o077 != 0 {
-        return refuse(
+        return Err(invalid(
             "others can read this machine's identity; if nobody has, `chmod 600` it, else remove it",
-        );
+        ));
     }
+
     // A key has 64 bytes; one more reveals an oversized file.
     let mut bytes = Vec::new();
     io::Read::read_to_end(&mut io::Read::take(fs::File::open(path)?, 65), &mut bytes)?;
     match ed25519::Keypair::try_from_bytes(&mut bytes) {
         Ok(key) => Ok(Machine(key)),
-        Err(_) => refuse("it holds no identity; remove it, and a new one is made"),
+        Err(_) => Err(invalid("it holds no identity; remove it, and a new one is made")),
     }
+}
+
+fn invalid(why: &str) -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidData, why)
 }
 
 #[cfg(test)]

@@ -38,6 +38,7 @@ impl Secret {
         if text.chars().count() < MIN_SECRET || text.len() > MAX_SECRET {
             return Err(SecretError);
         }
+
         let params = Params::new(MEMORY, PASSES, 1, None).map_err(|_| SecretError)?;
         let mut key = [0; 32];
         Argon2::new(Algorithm::Argon2id, Version::V0x13, params)

@@ -39,7 +39,9 @@ impl Connections {
     }
 
     pub(crate) fn heard(&mut self, id: &PeerId, now: Instant) {
-        self.peers.pulse(id).into_iter().for_each(|pulse| pulse.hear(now));
+        if let Some(pulse) = self.peers.pulse(id) {
+            pulse.hear(now);
+        }
     }
 
     pub(crate) fn set_subscribed(&mut self, id: &PeerId, topic: TopicHash, is_subscribed: bool) {
@@ -63,17 +65,22 @@ impl Connections {
 
     /// Puts a connection in doubt until the peer is heard over it.
     pub(crate) fn doubt(&mut self, io: &Io, id: &PeerId, now: Instant) {
-        self.peers.pulse(id).into_iter().for_each(|pulse| pulse.miss());
+        if let Some(pulse) = self.peers.pulse(id) {
+            pulse.miss();
+        }
         self.ping(io, id, now);
     }
 
     /// Sends the pings that are due, and closes duplicates. Returns the peers whose connections are dead.
     pub(crate) fn on_tick(&mut self, io: &mut Io, now: Instant) -> Vec<PeerId> {
         let own = *io.swarm.local_peer_id();
-        self.peers.due_for_ping(own, now).iter().for_each(|id| self.ping(io, id, now));
+        for id in self.peers.due_for_ping(own, now) {
+            self.ping(io, &id, now);
+        }
         for duplicate in self.peers.duplicates(own, now) {
             io.swarm.close_connection(duplicate);
         }
+
         // A peer of another version has no stream for frames, and is refused with its reason.
         let greeted = self.peers.greeted().map(|(id, _)| *id);
         let broken = greeted.filter(|id| !io.swarm.behaviour().direct.reaches(id));
@@ -82,8 +89,9 @@ impl Connections {
     }
 
     pub(crate) fn opened(&mut self, id: &PeerId, connection: ConnectionId, origin: Origin) {
-        let open = self.peers.open(id);
-        open.into_iter().for_each(|open| open.add(connection, origin, Instant::now()));
+        if let Some(open) = self.peers.open(id) {
+            open.add(connection, origin, Instant::now());
+        }
     }
 
     pub(crate) fn extend_pings(&mut self, now: Instant) {
@@ -92,8 +100,12 @@ impl Connections {
 
     /// One of several connections to this peer has closed.
     pub(crate) fn closed(&mut self, id: &PeerId, connection: ConnectionId) {
-        self.peers.open(id).into_iter().for_each(|open| open.remove(connection));
-        self.peers.pulse(id).into_iter().for_each(|pulse| pulse.forget_ping());
+        if let Some(open) = self.peers.open(id) {
+            open.remove(connection);
+        }
+        if let Some(pulse) = self.peers.pulse(id) {
+            pulse.forget_ping();
+        }
     }
 
     /// Allows a second connection from a peer that may be migrating to another link.
@@ -112,6 +124,7 @@ impl Connections {
     ) -> bool {
         let now = Instant::now();
         dialer.on_established(id, connection, now);
+
         let Some((node, machine)) = node_id(&id).zip(machine) else {
             tracing::debug!(peer = %id, "its key is not Ed25519, or its certificate is forgotten");
             return false;
@@ -120,6 +133,7 @@ impl Connections {
             tracing::info!(peer = %node, "it dialed again: the old connection is dead there");
             return false;
         }
+
         let peer = Peer::new(node, machine, at.get_remote_address(), now);
         self.peers.insert(id, peer.with_inbound(at.is_listener()));
         if at.is_dialer() {
@@ -143,6 +157,7 @@ impl Connections {
             self.peers.introduce(&id, greeting);
             self.ping(io, &id, Instant::now());
         }
+
         let addresses = self.peers.usable(&id, &info.listen_addrs);
         self.learn(dialer, id, addresses, Instant::now());
         Ok(())
@@ -176,15 +191,17 @@ impl Connections {
 
 /// The greeting of a peer of our swarm, or the reason to refuse the peer.
 fn validate(info: &identify::Info, own: &Greeting) -> Result<Greeting, Refusal> {
-    let speaks = info.protocol_version == PROTOCOL_VERSION;
-    match speaks.then(|| Greeting::parse(&info.agent_version)).flatten() {
-        Some(greeting) if greeting.swarm == own.swarm => Ok(greeting),
-        Some(other) => Err(Refusal::OtherSwarm(other.swarm)),
-        None => {
-            let version = version_in(&info.agent_version).map(str::to_owned);
-            Err(version.map_or(Refusal::OtherProgram, Refusal::OtherVersion))
-        }
+    if info.protocol_version == PROTOCOL_VERSION
+        && let Some(greeting) = Greeting::parse(&info.agent_version)
+    {
+        return if greeting.swarm == own.swarm {
+            Ok(greeting)
+        } else {
+            Err(Refusal::OtherSwarm(greeting.swarm))
+        };
     }
+    let version = version_in(&info.agent_version).map(str::to_owned);
+    Err(version.map_or(Refusal::OtherProgram, Refusal::OtherVersion))
 }
 
 #[cfg(test)]

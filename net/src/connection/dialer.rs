@@ -1,6 +1,5 @@
 //! Dials discovered peers and static addresses. The latest errors are kept for the search report.
 
-use std::io;
 use std::net::{IpAddr, SocketAddr};
 
 use libp2p::core::transport::TransportError;
@@ -87,6 +86,7 @@ impl Dialer {
         for (id, _) in peers.greeted().filter(|(_, peer)| peer.presence().is_some()) {
             self.discovered.answered(id);
         }
+
         for (peer, addresses) in self.discovered.due(now, |peer| peers.contains(peer)) {
             let options = DialOpts::peer_id(peer)
                 .condition(PeerCondition::DisconnectedAndNotDialing)
@@ -96,6 +96,7 @@ impl Dialer {
                 tracing::debug!(%peer, "not dialed: {error}");
             }
         }
+
         for (index, target) in self.statics.due(now, |peer| peers.contains(peer)) {
             match target {
                 Target::Address(address) => self.dial_static(io, peers, index, address),
@@ -129,13 +130,17 @@ impl Dialer {
         let known = address
             .iter()
             .find_map(|part| if let Protocol::P2p(id) = part { Some(id) } else { None });
+
         // A peer would take a second connection as a sign that its first one is dead.
-        let listener = || {
+        let listener = known.or_else(|| {
             peers.iter().find(|(_, peer)| peer.addresses().contains(&address)).map(|(id, _)| *id)
-        };
-        if let Some(id) = known.or_else(listener).filter(|id| peers.contains(id)) {
+        });
+        if let Some(id) = listener
+            && peers.contains(&id)
+        {
             return self.statics.reached(index, id, Instant::now());
         }
+
         let options = match known {
             Some(id) => DialOpts::peer_id(id)
                 .condition(PeerCondition::Always)
@@ -176,6 +181,7 @@ impl Dialer {
             }
             return None;
         }
+
         let peer = peer.filter(|peer| !peers.contains(peer))?;
         tracing::debug!(%peer, "not reached: {}", cause(error));
         if let DialError::Transport(tried) = error {
@@ -218,11 +224,10 @@ impl Dialer {
 /// The address and reason, if the dial was rejected during the handshake.
 pub(crate) fn rejection_at(error: &DialError) -> Option<(SocketAddr, Rejection)> {
     let DialError::Transport(tried) = error else { return None };
-    let reason = |error: &TransportError<io::Error>| match error {
-        TransportError::Other(error) => rejection_in(error),
-        TransportError::MultiaddrNotSupported(_) => None,
-    };
-    tried.iter().find_map(|(at, error)| Some((address::socket(at)?, reason(error)?)))
+    tried.iter().find_map(|(at, error)| {
+        let TransportError::Other(error) = error else { return None };
+        Some((address::socket(at)?, rejection_in(error)?))
+    })
 }
 
 /// The root cause of a failed dial, for the user.

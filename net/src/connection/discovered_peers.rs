@@ -182,13 +182,17 @@ impl DiscoveredPeers {
         if peer == self.own || self.blocked.contains(&peer) {
             return;
         }
+
         if self.discovered.len() >= MAX_DISCOVERED && !self.discovered.contains_key(&peer) {
             // A directly discovered peer evicts an entry from peer exchange.
+            if via == Via::Peer {
+                return;
+            }
             let listed = self.discovered.iter().find(|(_, entry)| entry.via == Via::Peer);
-            let listed = listed.map(|(id, _)| *id).filter(|_| via != Via::Peer);
-            let Some(listed) = listed else { return };
+            let Some((&listed, _)) = listed else { return };
             self.discovered.remove(&listed);
         }
+
         let due = now + self.tie_break(&peer);
         let new = Candidate { via, addresses: vec![], has_answered: false, due, attempts: 0 };
         let entry = self.discovered.entry(peer).or_insert(new);
@@ -218,6 +222,7 @@ impl DiscoveredPeers {
         if self.begin.is_some_and(|begin| now < begin) {
             return Vec::new();
         }
+
         let mut due = Vec::new();
         self.discovered.retain(|_, entry| {
             entry.attempts < MAX_ATTEMPTS || entry.addresses.iter().any(|known| known.is_announced)
@@ -226,6 +231,7 @@ impl DiscoveredPeers {
             self.window_start = Some(now);
             self.indirect_dials = 0;
         }
+
         // Fewest attempts first, so that a long list cannot starve other peers.
         let mut all: Vec<_> = self.discovered.iter_mut().collect();
         all.sort_by_key(|(_, entry)| entry.attempts);
@@ -234,20 +240,22 @@ impl DiscoveredPeers {
                 continue;
             }
             let elsewhere = entry.next_addresses(&self.own_addresses);
-            if !elsewhere.is_empty() {
-                if entry.via == Via::Peer {
-                    if self.indirect_dials + elsewhere.len() > MAX_INDIRECT_DIALS {
-                        continue;
-                    }
-                    self.indirect_dials += elsewhere.len();
-                }
-                entry.attempts = entry.attempts.saturating_add(1);
-                entry.due = now + backoff(FIRST_BACKOFF, entry.attempts, self.own, peer);
-                if entry.attempts >= MAX_ATTEMPTS {
-                    entry.due += SLOW_RETRY;
-                }
-                due.push((*peer, elsewhere));
+            if elsewhere.is_empty() {
+                continue;
             }
+            if entry.via == Via::Peer {
+                if self.indirect_dials + elsewhere.len() > MAX_INDIRECT_DIALS {
+                    continue;
+                }
+                self.indirect_dials += elsewhere.len();
+            }
+
+            entry.attempts = entry.attempts.saturating_add(1);
+            entry.due = now + backoff(FIRST_BACKOFF, entry.attempts, self.own, peer);
+            if entry.attempts >= MAX_ATTEMPTS {
+                entry.due += SLOW_RETRY;
+            }
+            due.push((*peer, elsewhere));
         }
         due
     }
@@ -259,7 +267,9 @@ impl DiscoveredPeers {
             if entry.via != Via::Peer {
                 entry.via = Via::Met;
             }
-            entry.addresses.iter_mut().for_each(|known| known.error = None);
+            for known in &mut entry.addresses {
+                known.error = None;
+            }
             entry.attempts = 0;
         }
     }
@@ -292,9 +302,8 @@ impl DiscoveredPeers {
     }
 
     pub(crate) fn remove_address(&mut self, peer: &PeerId, address: Multiaddr) {
-        let (Some(entry), address) = (self.discovered.get_mut(peer), without_id(address)) else {
-            return;
-        };
+        let Some(entry) = self.discovered.get_mut(peer) else { return };
+        let address = without_id(address);
         entry.addresses.retain(|known| Some(&known.at) != address.as_ref());
         if entry.addresses.is_empty() {
             self.discovered.remove(peer);
@@ -311,7 +320,7 @@ impl DiscoveredPeers {
 
     pub(crate) fn ips_of(&self, peer: &PeerId) -> Vec<IpAddr> {
         let addresses = self.discovered.get(peer).into_iter().flat_map(|entry| &entry.addresses);
-        addresses.filter_map(|known| address::socket(&known.at)).map(|at| at.ip()).collect()
+        addresses.filter_map(|known| address::ip(&known.at)).collect()
     }
 
     pub(crate) fn forget(&mut self, peer: &PeerId) {
@@ -329,9 +338,10 @@ impl DiscoveredPeers {
 
     /// Multicast and other nodes also report the nodes of this host, such as a command that only looked for a run.
     fn is_on_this_host(&self, entry: &Candidate) -> bool {
-        let ip = |at: &Multiaddr| address::socket(at).map(|at| at.ip());
-        let is_own = |at| self.own_addresses.iter().any(|own| ip(own) == ip(at));
-        entry.via != Via::Met && entry.addresses.iter().all(|known| is_own(&known.at))
+        entry.via != Via::Met
+            && entry.addresses.iter().all(|known| {
+                self.own_addresses.iter().any(|own| address::ip(own) == address::ip(&known.at))
+            })
     }
 
     /// `None` if the peer is not awaited, and no attempt has failed since it was last connected.
@@ -339,8 +349,8 @@ impl DiscoveredPeers {
         let (via, tried) = match entry.awaited_at(&self.own_addresses) {
             Some(at) => (Via::Mdns, vec![(shown(at), DialFailure::Pending.to_string())]),
             None => {
-                let failure = |known: &Address| Some((shown(&known.at), known.error.clone()?));
-                let all = entry.ranked(&self.own_addresses).into_iter().filter_map(failure);
+                let ranked = entry.ranked(&self.own_addresses).into_iter();
+                let all = ranked.filter_map(|known| Some((shown(&known.at), known.error.clone()?)));
                 (entry.via, all.take(MAX_ADDRESSES).collect())
             }
         };

@@ -47,12 +47,12 @@ impl Listening {
         allow_more_sockets();
         let claims = match listen {
             Listen::Everywhere(port) => claim_everywhere(*port).map_err(StartError::no_listener)?,
-            Listen::At(addresses) => {
-                let claim =
-                    |at: &SocketAddr| claim(*at).map_err(|error| StartError::listen(*at, &error));
-                addresses.iter().map(claim).collect::<Result<_, _>>()?
-            }
+            Listen::At(addresses) => addresses
+                .iter()
+                .map(|at| claim(*at).map_err(|error| StartError::listen(*at, &error)))
+                .collect::<Result<_, _>>()?,
         };
+
         let mut sockets = Vec::new();
         for claim in &claims {
             let listener = swarm.listen_on(address::tcp(claim.at));
@@ -62,6 +62,7 @@ impl Listening {
             })?;
             sockets.push((listener, claim.at));
         }
+
         let listening = Self { sockets, _claims: claims };
         let early =
             if listening.sockets.is_empty() { vec![] } else { listening.settle(swarm).await? };

@@ -94,7 +94,7 @@ impl Peer {
             round_trip: None,
             addresses: Vec::new(),
             local: is_loopback(remote),
-            ip: address::socket(remote).map(|at| at.ip()),
+            ip: address::ip(remote),
             came: false,
         }
     }
@@ -183,7 +183,8 @@ impl Peer {
 
     /// Its entry in the search report; `None` until it has named its nodes.
     pub(crate) fn met(&self, heard: bool) -> Option<Met> {
-        let greeting = self.greeting.as_ref().filter(|_| self.presence.is_some())?;
+        self.presence.as_ref()?;
+        let greeting = self.greeting.as_ref()?;
         let listens = self.addresses.iter().filter_map(address::socket).collect();
         Some(Met {
             name: greeting.name.clone(),
@@ -282,7 +283,7 @@ impl Peers {
         let Some(peer) = self.all.get(peer) else { return Vec::new() };
         let usable = addresses.iter().filter(|at| peer.local || !is_loopback(at));
         let mut usable: Vec<_> = usable.cloned().collect();
-        usable.sort_by_key(|at| address::socket(at).map(|at| at.ip()) != peer.ip);
+        usable.sort_by_key(|at| address::ip(at) != peer.ip);
         usable
     }
 
@@ -291,7 +292,9 @@ impl Peers {
     }
 
     pub(crate) fn extend_pings(&mut self, now: Instant) {
-        self.all.values_mut().for_each(|peer| peer.pulse.extend_ping(now));
+        for peer in self.all.values_mut() {
+            peer.pulse.extend_ping(now);
+        }
     }
 
     pub(crate) fn open(&mut self, peer: &PeerId) -> Option<&mut Open> {
@@ -322,9 +325,10 @@ impl Peers {
     }
 
     pub(crate) fn due_for_ping(&self, own: PeerId, now: Instant) -> Vec<PeerId> {
-        let last_byte = |id: &PeerId| id.as_ref().digest().last().copied().unwrap_or(0);
-        let silence = |id| longest_silence(self.count(), last_byte(&own) ^ last_byte(id));
-        let due = self.iter().filter(|(id, peer)| peer.pulse.is_ping_due(silence(id), now));
+        let due = self.iter().filter(|(id, peer)| {
+            let silence = longest_silence(self.count(), last_byte(&own) ^ last_byte(id));
+            peer.pulse.is_ping_due(silence, now)
+        });
         due.map(|(id, _)| *id).collect()
     }
 
@@ -344,10 +348,9 @@ impl Peers {
 
     /// Allows `peer` a second connection, provided that its first one is alive.
     pub(crate) fn unsettle(&mut self, peer: &PeerId, now: Instant) {
-        if let Some(peer) = self
-            .all
-            .get_mut(peer)
-            .filter(|peer| !peer.topics.is_empty() && !peer.pulse.is_in_doubt(PATIENCE, now))
+        if let Some(peer) = self.all.get_mut(peer)
+            && !peer.topics.is_empty()
+            && !peer.pulse.is_in_doubt(PATIENCE, now)
         {
             peer.since = now;
         }
@@ -380,6 +383,10 @@ impl Peers {
         self.set_presence(&id, Presence { nodes, ..Presence::default() });
         id
     }
+}
+
+fn last_byte(id: &PeerId) -> u8 {
+    id.as_ref().digest().last().copied().unwrap_or(0)
 }
 
 /// A duplicate connection is closed at this age, when the other end has both connections too.

@@ -74,8 +74,10 @@ impl RemoteNodes {
     }
 
     pub(crate) fn address(&self, node: NodeId) -> Option<NodeAddress> {
-        let endpoint = || Some(NodeAddress { peer: *self.endpoints.get(&node)?, slot: Slot(0) });
-        self.all.get(&node).map(|remote| remote.address).or_else(endpoint)
+        match self.all.get(&node) {
+            Some(remote) => Some(remote.address),
+            None => Some(NodeAddress { peer: *self.endpoints.get(&node)?, slot: Slot(0) }),
+        }
     }
 
     pub(crate) fn member(&self, node: NodeId) -> Option<NodeAddress> {
@@ -112,6 +114,7 @@ impl RemoteNodes {
         let mut changes = Changes::default();
         let mut listed = BTreeSet::new();
         self.endpoints = peers.greeted().map(|(id, peer)| (peer.key(), *id)).collect();
+
         for (&peer_id, peer) in peers.greeted() {
             for node in peer.nodes() {
                 let is_member = self.run.is_some() && node.run == self.run;
@@ -121,8 +124,10 @@ impl RemoteNodes {
                 let id = node.slot.node(peer.key());
                 let remote = self.all.entry(id).or_insert_with(|| {
                     let address = NodeAddress { peer: peer_id, slot: node.slot };
-                    changes.new_members.extend(is_member.then_some(address));
-                    greet(io, id, peer, node.run.filter(|_| !is_member));
+                    if is_member {
+                        changes.new_members.push(address);
+                    }
+                    greet(io, id, peer, if is_member { None } else { node.run });
                     Remote {
                         address,
                         key: peer.key(),
@@ -133,10 +138,13 @@ impl RemoteNodes {
                         is_announced: false,
                     }
                 });
-                listed.extend((remote.run == node.run).then_some(id));
+                if remote.run == node.run {
+                    listed.insert(id);
+                }
                 remote.has_subscribed |= self.topic.iter().any(|topic| peer.subscribes_to(topic));
             }
         }
+
         for (&id, remote) in self.all.iter().filter(|(id, _)| !listed.contains(id)) {
             io.counters.gone(id);
             changes.gone.push(id);
@@ -147,6 +155,7 @@ impl RemoteNodes {
             }
         }
         self.all.retain(|id, _| listed.contains(id));
+
         self.announce(io, now);
         changes
     }
@@ -166,16 +175,20 @@ impl RemoteNodes {
 
     /// Records a ping for the nodes of an endpoint.
     pub(crate) fn on_ping(&self, io: &NodeIo<'_>, peer: &PeerId, round_trip: Duration) {
-        let nodes = self.all.iter().filter(|(_, remote)| remote.address.peer == *peer);
-        nodes.for_each(|(id, _)| io.counters.answered(*id, round_trip));
+        for (id, remote) in &self.all {
+            if remote.address.peer == *peer {
+                io.counters.answered(*id, round_trip);
+            }
+        }
     }
 
     /// The endpoints whose subscription must have been lost.
     pub(crate) fn without_subscription(&self, now: Instant) -> impl Iterator<Item = PeerId> {
-        let is_lost = move |remote: &&Remote| {
-            remote.is_member && !remote.has_subscribed && now >= remote.since + SUBSCRIPTION_LOST
-        };
-        self.all.values().filter(is_lost).map(|remote| remote.address.peer)
+        let unsubscribed =
+            self.all.values().filter(|remote| remote.is_member && !remote.has_subscribed);
+        unsubscribed
+            .filter(move |remote| now >= remote.since + SUBSCRIPTION_LOST)
+            .map(|remote| remote.address.peer)
     }
 
     /// Returns true once, when it is time to report that this node is alone.
@@ -188,7 +201,9 @@ fn greet(io: &mut NodeIo<'_>, id: NodeId, peer: &Peer, other_run: Option<Hash>) 
     let Some(greeting) = peer.greeting() else { return };
     io.counters.note_host(peer.is_local());
     io.counters.note_machine(id, peer.machine().key());
-    peer.round_trip().into_iter().for_each(|round_trip| io.counters.answered(id, round_trip));
+    if let Some(round_trip) = peer.round_trip() {
+        io.counters.answered(id, round_trip);
+    }
     io.emit(Event::Greeted { peer: id, name: greeting.name.clone() });
     if let Some(run) = other_run {
         io.emit(Event::OtherRun { peer: id, run, version: greeting.version.clone() });

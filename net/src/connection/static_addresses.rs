@@ -53,6 +53,13 @@ struct Entry {
     attempts: u32,
 }
 
+impl Entry {
+    /// Whether another address may take its place.
+    fn is_free(&self) -> bool {
+        self.remembered && self.state == DialState::Abandoned
+    }
+}
+
 #[derive(Debug)]
 pub(crate) struct StaticAddresses {
     own: PeerId,
@@ -68,10 +75,10 @@ impl StaticAddresses {
 
     /// Adds an address, shown to the user as `text`.
     pub(crate) fn add(&mut self, text: String, target: Target, remembered: bool, now: Instant) {
-        let is_free = |entry: &Entry| entry.remembered && entry.state == DialState::Abandoned;
-        if self.all.iter().any(|entry| entry.text == text && !is_free(entry)) {
+        if self.all.iter().any(|entry| entry.text == text && !entry.is_free()) {
             return;
         }
+
         let entry = Entry {
             text,
             target,
@@ -82,7 +89,7 @@ impl StaticAddresses {
             due: now,
             attempts: 0,
         };
-        if let Some(free) = self.all.iter_mut().find(|entry| is_free(entry)) {
+        if let Some(free) = self.all.iter_mut().find(|entry| entry.is_free()) {
             *free = entry;
         } else if self.all.len() < MAX_STATIC {
             self.all.push(entry);
@@ -148,6 +155,7 @@ impl StaticAddresses {
         let over = entry.remembered && entry.attempts >= REMEMBERED_ATTEMPTS;
         entry.state = if over { DialState::Abandoned } else { DialState::Idle };
         entry.due = now + backoff(FIRST_BACKOFF, entry.attempts, self.own, index);
+
         let is_new = entry.reported.len() < MAX_REPORTED && !entry.reported.contains(&error);
         if is_new {
             entry.reported.push(error.clone());

@@ -47,14 +47,16 @@ impl UnreachablePeer {
 
     /// An address of a live peer, if this host has no route to any of them.
     pub(crate) fn without_route(&self) -> Option<&str> {
-        let (at, _) = self.tried.first().filter(|_| self.via == Via::Mdns)?;
-        self.always_failed_with(DialFailure::NoRoute).then_some(at)
+        let (at, _) = self.tried.first()?;
+        (self.via == Via::Mdns && self.always_failed_with(DialFailure::NoRoute)).then_some(at)
     }
 
     /// The port to open on a live peer that seems to be firewalled.
     pub(crate) fn behind_firewall(&self) -> Option<&str> {
-        let is_blocked = self.via == Via::Mdns && !self.has_left() && self.awaited_at().is_none();
-        let (at, _) = self.tried.first().filter(|_| is_blocked)?;
+        if self.via != Via::Mdns || self.has_left() || self.awaited_at().is_some() {
+            return None;
+        }
+        let (at, _) = self.tried.first()?;
         at.rsplit_once(':').map(|(_, port)| port)
     }
 }

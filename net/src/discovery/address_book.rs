@@ -31,6 +31,7 @@ impl AddressBook {
             }
             Err(error) => return Err(error),
         };
+
         let mut bytes = Vec::new();
         file.take(MAX_FILE_BYTES).read_to_end(&mut bytes)?;
         let text = String::from_utf8_lossy(&bytes);

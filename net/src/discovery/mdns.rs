@@ -67,11 +67,13 @@ impl Channel {
 
     /// Listens on the likeliest of these interfaces.
     fn follow(&mut self, all: &[Link]) {
-        let of_version = |(index, own): &Link| {
-            let own = own.iter().copied().filter(|ip| ip.is_ipv4() == self.everywhere.is_ipv4());
-            Some((*index, Vec::from_iter(own))).filter(|(_, own)| !own.is_empty())
-        };
-        let links: Vec<_> = all.iter().filter_map(of_version).take(MAX_LINKS).collect();
+        let mut links = all.to_vec();
+        for (_, own) in &mut links {
+            own.retain(|ip| ip.is_ipv4() == self.everywhere.is_ipv4());
+        }
+        links.retain(|(_, own)| !own.is_empty());
+        links.truncate(MAX_LINKS);
+
         if links.is_empty() {
             self.receiving = None;
         } else if links != self.links || self.receiving.is_none() {
@@ -212,7 +214,9 @@ impl Mdns {
         self.own.here = here;
         self.last = self.last.map(|(at, _)| (at, 0));
         // An adapter that was reset has left the group, although its address is the same.
-        self.channels.iter_mut().for_each(|channel| channel.links.clear());
+        for channel in &mut self.channels {
+            channel.links.clear();
+        }
     }
 
     /// Sends what is due, and returns the records that have expired.
@@ -223,16 +227,22 @@ impl Mdns {
         let pause = FIRST_PAUSE.saturating_mul(2_u32.saturating_pow(rounds.saturating_sub(1)));
         if self.last.is_none_or(|(at, _)| now >= at + pause.min(longest_pause)) {
             self.last = Some((now, rounds.saturating_add(1)));
+
             let links = Interfaces::read().links();
             for channel in &mut self.channels {
                 channel.follow(&links);
                 channel.announce(&self.own, now);
-                for (index, own) in channel.links.iter().filter(|_| rounds < QUERIES) {
-                    send(QUERY, *index, own[0]);
+                if rounds < QUERIES {
+                    for (index, own) in &channel.links {
+                        send(QUERY, *index, own[0]);
+                    }
                 }
             }
         }
-        self.channels.iter_mut().for_each(|channel| channel.answer_if_due(&self.own, now));
+
+        for channel in &mut self.channels {
+            channel.answer_if_due(&self.own, now);
+        }
         self.records.take_expired(now)
     }
 

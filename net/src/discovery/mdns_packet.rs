@@ -40,7 +40,6 @@ pub(super) enum Packet {
 /// `None` if the packet is damaged, or about another service.
 pub(super) fn read(bytes: &[u8], sender: IpAddr) -> Option<Packet> {
     let message = Message::from_vec(bytes).ok()?;
-    let is_service = |name: &Name| name.iter().eq(SERVICE.map(str::as_bytes));
     if message.metadata.message_type == MessageType::Query {
         return message
             .queries
@@ -48,23 +47,30 @@ pub(super) fn read(bytes: &[u8], sender: IpAddr) -> Option<Packet> {
             .any(|query| is_service(query.name()))
             .then_some(Packet::Query);
     }
+
     let pointer = message.answers.iter().find(|answer| is_service(&answer.name))?;
     let lifetime = Duration::from_secs(pointer.ttl.into()).min(MAX_LIFETIME);
     let texts = message.additionals.iter().flat_map(|record| {
         if let RData::TXT(text) = &record.data { &text.txt_data[..] } else { &[] }
     });
-    let record = |text: &[u8]| {
-        let text = std::str::from_utf8(text).ok()?.strip_prefix("dnsaddr=")?;
-        let mut address: Multiaddr = text.parse().ok().filter(is_dialable)?;
-        let Protocol::P2p(peer) = address.pop()? else { return None };
-        let mut at = address::socket(&address)?;
-        // The sender's own address is known to be on this network. A link-local one says nothing of its others.
-        if !is_link_local(sender) {
-            at.set_ip(sender);
-        }
-        Some(Record { peer, at, lifetime })
-    };
-    Some(Packet::Response(texts.filter_map(|text| record(text)).take(MAX_ADDRESSES).collect()))
+    let records = texts.filter_map(|text| read_record(text, sender, lifetime));
+    Some(Packet::Response(records.take(MAX_ADDRESSES).collect()))
+}
+
+fn is_service(name: &Name) -> bool {
+    name.iter().eq(SERVICE.map(str::as_bytes))
+}
+
+fn read_record(text: &[u8], sender: IpAddr, lifetime: Duration) -> Option<Record> {
+    let text = std::str::from_utf8(text).ok()?.strip_prefix("dnsaddr=")?;
+    let mut address: Multiaddr = text.parse().ok().filter(is_dialable)?;
+    let Protocol::P2p(peer) = address.pop()? else { return None };
+    let mut at = address::socket(&address)?;
+    // The sender's own address is known to be on this network. A link-local one says nothing of its others.
+    if !is_link_local(sender) {
+        at.set_ip(sender);
+    }
+    Some(Record { peer, at, lifetime })
 }
 
 /// One PTR record, and a TXT record per address.

@@ -74,9 +74,10 @@ pub(crate) fn echo(own: impl IntoIterator<Item = IpAddr>) -> Option<Echo> {
 
 fn failure(error: &io::Error, ip: IpAddr) -> String {
     let cause = format!("{} at {ip}", plain(error));
-    match error.kind() == io::ErrorKind::HostUnreachable {
-        true => format!("{cause}; {LOCAL_NETWORK}"),
-        false => cause,
+    if error.kind() == io::ErrorKind::HostUnreachable {
+        format!("{cause}; {LOCAL_NETWORK}")
+    } else {
+        cause
     }
 }
 
@@ -123,32 +124,29 @@ fn is_port_taken(like: IpAddr) -> bool {
 }
 
 fn echo_at(ip: IpAddr) -> io::Result<bool> {
-    // An IPv6 group is scoped to an interface.
-    let mut link = 0;
-    let group = |link| match ip {
-        IpAddr::V4(_) => SocketAddr::from((GROUP_4, PORT)),
-        IpAddr::V6(_) => SocketAddrV6::new(GROUP_6, PORT, 0, link).into(),
-    };
     let receiving = open_port(ip)?;
-    let from = match ip {
+    let (from, group) = match ip {
         IpAddr::V4(own) => {
             receiving.join_multicast_v4(&GROUP_4, &own)?;
-            ip
+            (ip, SocketAddr::from((GROUP_4, PORT)))
         }
         IpAddr::V6(_) => {
+            // An IPv6 group is scoped to an interface.
             let all = if_addrs::get_if_addrs()?;
-            link = all
+            let link = all
                 .iter()
                 .find(|interface| interface.ip() == ip)
                 .and_then(|interface| interface.index)
                 .unwrap_or(0);
             receiving.join_multicast_v6(&GROUP_6, link)?;
-            everywhere(ip)
+            (everywhere(ip), SocketAddrV6::new(GROUP_6, PORT, 0, link).into())
         }
     };
+
     let sending = UdpSocket::bind((from, 0))?;
     let port = sending.local_addr()?.port();
-    sending.send_to(QUERY, group(link))?;
+    sending.send_to(QUERY, group)?;
+
     let receiving = UdpSocket::from(receiving);
     receiving.set_read_timeout(Some(ECHO))?;
     for _ in 0..MAX_OTHERS {

@@ -132,6 +132,7 @@ impl Folder {
             if peer == self.peer {
                 continue;
             }
+
             let Some(entry) = read(&file.path(), peer) else { continue };
             if entry.is_dead() && unreachable.contains(&peer) {
                 // Another node may have been quicker.
@@ -150,11 +151,13 @@ fn read(path: &Path, peer: PeerId) -> Option<Entry> {
     if !meta.is_file() || meta.len() > MAX_FILE_BYTES {
         return None;
     }
+
     let age = SystemTime::now().duration_since(meta.modified().ok()?).unwrap_or_default();
     if age > STALE {
         let _ = std::fs::remove_file(path);
         return None;
     }
+
     let mut text = String::new();
     let file = std::fs::File::open(path).ok()?;
     file.take(MAX_FILE_BYTES).read_to_string(&mut text).ok()?;

@@ -56,8 +56,10 @@ impl RendezvousTask {
         let path = folder.to_owned();
         let opened = tokio::task::spawn_blocking(move || Folder::open(&path, peer)).await;
         let opened = opened.unwrap_or_else(|error| Err(std::io::Error::other(error)));
-        let storage = |source| StartError::Storage { path: folder.to_owned(), source };
-        let folder = Arc::new(opened.map_err(storage)?);
+        let opened =
+            opened.map_err(|source| StartError::Storage { path: folder.to_owned(), source })?;
+        let folder = Arc::new(opened);
+
         let (view, known) = watch::channel(View::default());
         let (found, seen) = mpsc::channel(1);
         let keeper = Poller { folder, peer, greeting, known, found, written: None };
@@ -125,6 +127,7 @@ impl Poller {
                 }
                 Err(_) => {}
             }
+
             let pause = if started.elapsed() < STARTUP { STARTUP_PAUSE } else { PAUSE };
             tokio::select! {
                 changed = self.known.changed() => if changed.is_err() { return },
@@ -140,19 +143,21 @@ impl Poller {
             .written
             .as_ref()
             .is_some_and(|(at, old)| at.elapsed() < RENEW && *old == addresses);
-        let own = (!fresh && !addresses.is_empty())
-            .then(|| Entry::own(self.peer, &self.greeting, &addresses));
-        if own.is_some() {
+        let mut own = None;
+        if !fresh && !addresses.is_empty() {
+            own = Some(Entry::own(self.peer, &self.greeting, &addresses));
             self.written = Some((Instant::now(), addresses));
         }
+
         let folder = Arc::clone(&self.folder);
-        let work = move || {
-            own.map_or(Ok(()), |own| folder.write(&own))?;
+        tokio::task::spawn_blocking(move || {
+            if let Some(own) = own {
+                folder.write(&own)?;
+            }
             folder.scan(&unreachable)
-        };
-        tokio::task::spawn_blocking(work)
-            .await
-            .unwrap_or_else(|error| Err(std::io::Error::other(error)))
+        })
+        .await
+        .unwrap_or_else(|error| Err(std::io::Error::other(error)))
     }
 }
 

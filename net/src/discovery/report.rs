@@ -79,13 +79,12 @@ pub struct Report {
 impl Report {
     /// Addresses of nodes whose secret differs from ours.
     pub fn locked(&self) -> Vec<String> {
-        let locked = |why: &Refusal| {
+        let locked = self.refused.iter().filter(|(_, why)| {
             matches!(why, Refusal::Handshake(Rejection::Locked | Rejection::OtherSecret))
-        };
-        let all = self.refused.iter().filter(|(_, why)| locked(why)).map(|(at, _)| at);
+        });
         // Prefer dialed addresses, which have a port; inbound ones are probably the same nodes.
         let (dialed, others): (Vec<_>, Vec<_>) =
-            all.cloned().partition(|at| at.parse::<SocketAddr>().is_ok());
+            locked.map(|(at, _)| at.clone()).partition(|at| at.parse::<SocketAddr>().is_ok());
         if dialed.is_empty() { others } else { dialed }
     }
 
@@ -185,9 +184,9 @@ impl Report {
         {
             f.write_str("a node is there, but a firewall may keep connections out: ")?;
             write!(f, "on that machine let TCP {port} in")?;
-            match reachable.filter(|_| self.run.is_some()) {
-                Some(at) => write!(f, ", or TCP {} on this one", at.port()),
-                None => Ok(()),
+            match reachable {
+                Some(at) if self.run.is_some() => write!(f, ", or TCP {} on this one", at.port()),
+                _ => Ok(()),
             }
         } else if let Some((peer, _)) = self.peers.iter().find(|(_, error)| error.is_some()) {
             write!(f, "see that a node runs at {peer} and that no firewall keeps connections out")

@@ -63,6 +63,7 @@ impl SearchLog {
         {
             return false;
         }
+
         let known = ips.iter().find_map(|ip| self.refused.get(ip)).filter(|(_, old)| old == why);
         // Prefer a dialed address, which includes the port.
         let at = match known {
@@ -70,6 +71,7 @@ impl SearchLog {
             _ => at,
         };
         let is_new = known.is_none();
+
         for ip in ips {
             if self.refused.len() < MAX_REFUSED || self.refused.contains_key(ip) {
                 self.refused.insert(*ip, (at.clone(), why.clone()));

@@ -111,16 +111,20 @@ impl Fetches {
 
     /// Starts a fetch. Returns its outcome at once if no request is needed.
     pub(crate) fn start(&mut self, blob: BlobRef, from: NodeId) -> Option<Outcome> {
-        let fail = |reason| Some(Outcome::Failed { hash: blob.hash, from, reason });
         if blob.size > MAX_BLOB {
-            return fail(FetchError::TooLarge(blob.size));
+            return Some(Outcome::Failed {
+                hash: blob.hash,
+                from,
+                reason: FetchError::TooLarge(blob.size),
+            });
         }
         if blob.size == 0 {
             return Some(Outcome::Complete { blob, from, bytes: Bytes::new() });
         }
         if self.running.len() >= MAX_RUNNING {
-            return fail(FetchError::Busy);
+            return Some(Outcome::Failed { hash: blob.hash, from, reason: FetchError::Busy });
         }
+
         self.last += 1;
         let fetch = Fetch {
             blob,
@@ -179,9 +183,11 @@ impl Fetches {
         self.answered(wanted.from);
         let fetch = self.running.get_mut(&wanted.fetch)?;
         fetch.in_flight -= 1;
+
         if bytes.len() as u64 != u64::from(wanted.part.len) {
             return self.end(wanted.fetch, FetchError::WrongBytes);
         }
+
         let whole = fetch.take(wanted.part.offset, bytes)?;
         let fetch = self.running.remove(&wanted.fetch)?;
         Some(Outcome::Complete { blob: fetch.blob, from: fetch.from, bytes: whole })
@@ -192,6 +198,7 @@ impl Fetches {
         self.answered(wanted.from);
         let fetch = self.running.get_mut(&wanted.fetch)?;
         fetch.in_flight -= 1;
+
         let retries = matches!(reason, FetchError::Transfer(_) | FetchError::Busy);
         if !retries || fetch.retried {
             return self.end(wanted.fetch, reason);
@@ -256,11 +263,13 @@ impl Fetch {
         if bytes.len() as u64 == self.blob.size {
             return Some(bytes);
         }
+
         self.size += bytes.len() as u64;
         self.received.insert(offset, bytes);
         if self.size != self.blob.size {
             return None;
         }
+
         // Allocate once: a growing buffer would be copied several times.
         let mut whole = Vec::with_capacity(usize::try_from(self.size).unwrap_or(0));
         while let Some((_, part)) = self.received.pop_first() {

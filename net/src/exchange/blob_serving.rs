@@ -104,22 +104,21 @@ pub(crate) fn serve(
     if io.work.len() >= MAX_WORK {
         return io.respond(channel, Answer::Busy);
     }
+
     let blobs = Arc::clone(blobs);
     io.work.spawn_blocking(move || {
-        let give = |asked: &Part| {
-            blobs
-                .part(&asked.hash, asked.offset, asked.len)
-                .inspect(|_| blobs.on_served(&asked.hash, to))
-        };
         let answer = match lookup {
             Lookup::Parts(parts) => {
                 let width = parts.first().and_then(|part| blobs.image_width(&part.hash));
                 let image_width = width.and_then(|width| NonZeroU16::new(width.try_into().ok()?));
-                Answer::from_parts(
-                    parts.iter().map(give).collect(),
-                    image_width,
-                    |at, pixels, width| compressed(&parts[at], pixels, width),
-                )
+                let given = parts.iter().map(|asked| {
+                    let bytes = blobs.part(&asked.hash, asked.offset, asked.len)?;
+                    blobs.on_served(&asked.hash, to);
+                    Some(bytes)
+                });
+                Answer::from_parts(given.collect(), image_width, |at, pixels, width| {
+                    compressed(&parts[at], pixels, width)
+                })
             }
             Lookup::Index(file) => Answer::Parts(vec![blobs.index(file)]),
             Lookup::Missing(file) => Answer::Parts(vec![blobs.missing_pieces(&file)]),
@@ -166,8 +165,8 @@ impl Cache {
 }
 
 /// The compressed `pixels` of a part that was asked for.
-pub(super) fn compressed(asked: &Part, pixels: &[u8], image_width: NonZeroU16) -> Bytes {
-    let block = |offset, block: &[u8]| {
+fn compressed(asked: &Part, pixels: &[u8], image_width: NonZeroU16) -> Bytes {
+    compress_blocks(pixels, |offset, block: &[u8]| {
         let key = Key {
             file: asked.hash,
             offset: asked.offset.saturating_add(offset),
@@ -180,8 +179,8 @@ pub(super) fn compressed(asked: &Part, pixels: &[u8], image_width: NonZeroU16) -
         let made = compress(block, image_width);
         cache().insert(key, made.clone());
         made
-    };
-    compress_blocks(pixels, block).into()
+    })
+    .into()
 }
 
 #[cfg(test)]

@@ -89,6 +89,7 @@ impl Broadcasts {
             self.heartbeats.start_over();
             self.told = Some(audience.clone());
         }
+
         self.number += 1;
         let body = self.heartbeats.pack(broadcast);
         let news = (!is_told).then(|| audience.clone());
@@ -109,6 +110,7 @@ impl Broadcasts {
         if room.remotes.members().next().is_some() {
             io.counters.add_out(bytes.len());
         }
+
         if self.kept.len() == MAX_KEPT {
             self.kept.pop_front();
         }
@@ -129,6 +131,7 @@ impl Broadcasts {
             Ok(numbered) => numbered,
             Err(error) => return tracing::debug!(%from, "a broadcast is refused: {error}"),
         };
+
         let heard = self.heard.entry(key).or_default();
         *heard = Heard { slot: sender.slot, number, audience: audience.or(heard.audience.take()) };
         if room.has_settled(from) && heard.audience.as_ref().is_some_and(|it| room.misses(it, key))
@@ -143,8 +146,10 @@ impl Broadcasts {
         let at = self.kept.iter().position(|kept| kept.number == number);
         let Some(numbered) = at.and_then(|at| self.kept.remove(at)) else { return };
         let Some(topic) = room.remotes.topic() else { return };
+
         // Gossip may lose the heartbeat that a short one refers to.
         self.heartbeats.start_over();
+
         let Ok(bytes) = messages::encode_broadcast(&numbered) else { return };
         let bytes = [&io.slot.0.to_be_bytes()[..], &bytes].concat();
         let len = bytes.len();
@@ -166,10 +171,12 @@ impl Broadcasts {
         else {
             return Relayed::only(MessageAcceptance::Reject);
         };
+
         let is_new = self.heard.get(&key).is_none_or(|it| it.slot != slot || it.number < number);
         if is_new {
             self.deliver(io, slot.node(key), body, message.data.len());
         }
+
         let mut acceptance = MessageAcceptance::Ignore;
         if room.misses(&audience, key) {
             io.counters.add_passed_on();

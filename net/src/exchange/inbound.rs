@@ -149,6 +149,7 @@ fn members(peers: &Peers, run: Hash, requester: &Peer) -> Answer {
     let mut others: Vec<_> =
         others.filter(|peer| peer.key() != requester.key() && peer.stays_in(run)).collect();
     others.sort_by_key(|peer| (peer.key() < requester.key(), peer.key()));
+
     let listed: Vec<_> = others
         .into_iter()
         .map(|peer| {

@@ -259,9 +259,11 @@ impl Outbound {
         if parts.len() != wanted.len() {
             return self.on_no_parts(io, peers, wanted, &FetchError::WrongBytes);
         }
+
         if let Some(first) = wanted.first() {
             io.counters.add_from(first.from, answer.payload());
         }
+
         let mut ends = Vec::new();
         for (wanted, part) in wanted.iter().zip(parts) {
             ends.extend(match part {
@@ -279,8 +281,10 @@ impl Outbound {
         wanted: &[WantedPart],
         reason: &FetchError,
     ) {
-        let failed = |wanted| self.fetches.failed(wanted, reason.clone());
-        let ends = wanted.iter().filter_map(failed).collect();
+        let ends = wanted
+            .iter()
+            .filter_map(|wanted| self.fetches.failed(wanted, reason.clone()))
+            .collect();
         self.after_parts(io, peers, wanted, ends);
     }
 
@@ -302,10 +306,15 @@ impl Outbound {
 fn report_outcomes(io: &mut NodeIo<'_>, ends: Vec<Outcome>) {
     let (failed, whole): (Vec<_>, Vec<_>) =
         ends.into_iter().partition(|end| matches!(end, Outcome::Failed { .. }));
-    failed.into_iter().for_each(|end| io.emit(verified(end)));
+    for end in failed {
+        io.emit(verified(end));
+    }
+
     let size: usize = whole.iter().map(Outcome::size).sum();
     if size <= VERIFY_INLINE {
-        whole.into_iter().for_each(|end| io.emit(verified(end)));
+        for end in whole {
+            io.emit(verified(end));
+        }
     } else {
         io.emit_later(move || whole.into_iter().map(verified).collect());
     }

@@ -39,6 +39,7 @@ impl PieceIndex {
         if file.size > MAX_BLOB || values.len() as u64 != file.size.div_ceil(unit) {
             return None;
         }
+
         let is_right = match values {
             [] => file.hash == Hash::of(&[]),
             // The only piece is checked against the hash itself.

@@ -40,6 +40,7 @@ impl Told {
         let mut listed = nodes.listed();
         let own: BTreeSet<Hash> = listed.iter().filter_map(|node| node.run).collect();
         let runs = own.iter().copied().chain(peer.runs()).chain(nodes.requests().pinned());
+
         let earlier = std::mem::take(&mut self.records);
         let mut room = MAX_RECORD_BYTES;
         let mut records = Vec::new();
@@ -57,11 +58,15 @@ impl Told {
                 records.push((run, bytes));
             }
         }
+
         listed.retain(|node| node.run.is_none_or(|run| self.records.contains_key(&run)));
         let is_helper = peer.presence().is_some_and(|presence| presence.offer.is_some());
         for node in &mut listed {
-            node.seats.take_if(|_| !is_helper || node.run.is_some_and(|run| peer.stays_in(run)));
+            if !is_helper || node.run.is_some_and(|run| peer.stays_in(run)) {
+                node.seats = None;
+            }
         }
+
         has_news |= self.nodes.replace(listed.clone()).as_ref() != Some(&listed);
         let offer = nodes.offer();
         has_news |= std::mem::replace(&mut self.offer, offer) != offer;
@@ -85,6 +90,7 @@ impl PresenceSender {
             if told.unanswered.is_some() || told.checked.replace(state) == Some(state) {
                 continue;
             }
+
             let Some(news) = told.news(peer, nodes) else { continue };
             self.sent += 1;
             match encode_presence(&Presence { number: self.sent, ..news }) {
@@ -101,7 +107,9 @@ impl PresenceSender {
 
     /// Returns whether `request` was a presence.
     pub(crate) fn on_answer(&mut self, peer: &PeerId, request: OutboundRequestId) -> bool {
-        self.awaiting(peer, request).map(|told| told.unanswered = None).is_some()
+        let Some(told) = self.awaiting(peer, request) else { return false };
+        told.unanswered = None;
+        true
     }
 
     pub(crate) fn on_failure(&mut self, peer: &PeerId, request: OutboundRequestId) {

@@ -79,10 +79,9 @@ pub(crate) fn swarm(
     handshake: Handshake,
     limit: &Limit,
 ) -> Result<Swarm<Behaviour>, StartError> {
-    let setup = |error: &dyn std::fmt::Display| StartError::Setup(error.to_string());
     let behaviour = Behaviour {
         limits: connection_limits::Behaviour::new(limits()),
-        gossip: new(&key).map_err(StartError::Setup)?,
+        gossip: gossip(&key).map_err(StartError::Setup)?,
         requests: requests(limit),
         identify: identify::Behaviour::new(
             identify::Config::new(PROTOCOL_VERSION.to_owned(), key.public())
@@ -93,6 +92,7 @@ pub(crate) fn swarm(
         ),
         direct: Direct::default(),
     };
+
     let swarm = SwarmBuilder::with_existing_identity(key)
         .with_tokio()
         .with_other_transport(|_| {
@@ -108,9 +108,9 @@ pub(crate) fn swarm(
                 TransportTimeoutError::Other(error) => io::Error::other(error),
             })
         })
-        .map_err(|error| setup(&error))?
+        .map_err(|error| StartError::Setup(error.to_string()))?
         .with_behaviour(|_| behaviour)
-        .map_err(|error| setup(&error))?
+        .map_err(|error| StartError::Setup(error.to_string()))?
         .with_swarm_config(|config| {
             config
                 .with_idle_connection_timeout(IDLE_TIMEOUT)
@@ -172,7 +172,7 @@ pub(crate) fn set_muted(gossip: &mut Gossip, peer: &PeerId, is_muted: bool) {
     gossip.set_application_score(peer, if is_muted { MUTED_SCORE } else { 0.0 });
 }
 
-pub(super) fn new(key: &Keypair) -> Result<Gossip, String> {
+fn gossip(key: &Keypair) -> Result<Gossip, String> {
     let config = gossipsub::ConfigBuilder::default()
         .mesh_n(4)
         .mesh_n_low(2)
@@ -191,6 +191,7 @@ pub(super) fn new(key: &Keypair) -> Result<Gossip, String> {
         .unsubscribe_backoff(Duration::from_secs(1))
         .build()
         .map_err(|error| error.to_string())?;
+
     let filter = MaxCountSubscriptionFilter {
         filter: RunTopics,
         max_subscribed_topics: MAX_NODES,
@@ -198,6 +199,7 @@ pub(super) fn new(key: &Keypair) -> Result<Gossip, String> {
     };
     let author = MessageAuthenticity::Signed(key.clone());
     let mut gossip = Gossip::new_with_subscription_filter(author, config, filter)?;
+
     let weights = PeerScoreParams {
         app_specific_weight: 1.0,
         ip_colocation_factor_weight: 0.0,

@@ -66,7 +66,9 @@ impl Counters {
     }
 
     fn change(&self, peer: NodeId, change: impl FnOnce(&mut Link)) {
-        self.links.lock().get_mut(&peer).map(change);
+        if let Some(link) = self.links.lock().get_mut(&peer) {
+            change(link);
+        }
     }
 
     /// Records a ping's round-trip time.

@@ -100,8 +100,10 @@ struct Buckets {
 impl Limit {
     /// `mbit` is in Mbit/s, per direction.
     pub(crate) fn new(mbit: Option<u32>) -> Self {
-        let bucket = |mbit: u32| Bucket::new(u64::from(mbit.max(1)) * 125_000);
-        Self(mbit.map(|mbit| Arc::new(Buckets { inbound: bucket(mbit), outbound: bucket(mbit) })))
+        Self(mbit.map(|mbit| {
+            let rate = u64::from(mbit.max(1)) * 125_000;
+            Arc::new(Buckets { inbound: Bucket::new(rate), outbound: Bucket::new(rate) })
+        }))
     }
 
     fn inbound(&self) -> Option<&Bucket> {
@@ -139,7 +141,9 @@ impl<S: AsyncRead + Unpin> AsyncRead for Metered<S> {
         buffer: &mut [u8],
     ) -> Poll<io::Result<usize>> {
         let read = ready!(Pin::new(&mut self.stream).poll_read(context, buffer))?;
-        self.limit.inbound().into_iter().for_each(|bucket| bucket.count(read));
+        if let Some(bucket) = self.limit.inbound() {
+            bucket.count(read);
+        }
         Poll::Ready(Ok(read))
     }
 }
@@ -159,7 +163,9 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for Metered<S> {
         slices: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
         let written = ready!(Pin::new(&mut self.stream).poll_write_vectored(context, slices))?;
-        self.limit.outbound().into_iter().for_each(|bucket| bucket.count(written));
+        if let Some(bucket) = self.limit.outbound() {
+            bucket.count(written);
+        }
         Poll::Ready(Ok(written))
     }
 

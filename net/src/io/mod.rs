@@ -56,8 +56,13 @@ impl Io {
     /// Tells present and future peers our addresses, which are given with the likeliest first.
     pub(crate) fn advertise(&mut self, addresses: impl Iterator<Item = Multiaddr>) {
         let earlier: Vec<_> = self.swarm.external_addresses().cloned().collect();
-        earlier.iter().for_each(|at| self.swarm.remove_external_address(at));
-        addresses.take(MAX_ADVERTISED).for_each(|at| self.swarm.add_external_address(at));
+        for at in &earlier {
+            self.swarm.remove_external_address(at);
+        }
+        for at in addresses.take(MAX_ADVERTISED) {
+            self.swarm.add_external_address(at);
+        }
+
         let peers: Vec<_> = self.swarm.connected_peers().copied().collect();
         self.swarm.behaviour_mut().identify.push(peers);
     }
@@ -86,7 +91,9 @@ impl Io {
 
     pub(crate) fn disconnect_all(&mut self) {
         let connected: Vec<PeerId> = self.swarm.connected_peers().copied().collect();
-        connected.into_iter().for_each(|peer| self.disconnect(peer));
+        for peer in connected {
+            self.disconnect(peer);
+        }
     }
 
     /// An `Io` that does not listen, and its events.

@@ -98,8 +98,10 @@ async fn dial_on_links(at: SocketAddrV6) -> io::Result<tcp::tokio::TcpStream> {
     if links.is_empty() {
         return Err(io::ErrorKind::NetworkUnreachable.into());
     }
-    let dial = |link| TcpStream::connect(SocketAddrV6::new(*at.ip(), at.port(), 0, link)).boxed();
-    let (stream, _) = select_ok(links.into_iter().map(dial)).await?;
+    let dials = links
+        .into_iter()
+        .map(|link| TcpStream::connect(SocketAddrV6::new(*at.ip(), at.port(), 0, link)).boxed());
+    let (stream, _) = select_ok(dials).await?;
     stream.set_nodelay(true)?;
     Ok(tcp::tokio::TcpStream(stream))
 }

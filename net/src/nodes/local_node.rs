@@ -118,6 +118,7 @@ impl LocalNode {
             tokio::time::sleep_until(deadline).await;
             return Wakeup::Nothing;
         }
+
         let has_room = self.has_room();
         let Commands { queue, stop, shared } = &mut self.commands;
         let outbox = &mut self.port.outbox;
@@ -148,6 +149,7 @@ impl LocalNode {
         let io = &mut port.on(io);
         let mut sources = std::collections::BTreeSet::new();
         let mut others = Vec::new();
+
         for command in batch {
             match command {
                 Command::Broadcast(message) => broadcasts.send(io, room, Broadcast::Full(message)),
@@ -158,7 +160,7 @@ impl LocalNode {
                     if matches!(message, Message::Heartbeat(_)) {
                         broadcasts.start_over();
                     }
-                    send(io, remotes, to, &message)
+                    send_message(io, remotes, to, &message)
                 }
                 Command::Fetch(blob, from) => {
                     sources.insert(from);
@@ -190,7 +192,10 @@ impl LocalNode {
                 | Command::Report(_) => others.push(command),
             }
         }
-        sources.into_iter().for_each(|from| outbound.request_parts(io, remotes, from));
+
+        for from in sources {
+            outbound.request_parts(io, remotes, from);
+        }
         others
     }
 
@@ -239,11 +244,12 @@ impl LocalNode {
         if self.listed.run.is_none_or(|run| sender.is_stranger_to(run)) {
             return;
         }
+
         let io = &mut self.port.on(io);
         let room = Room { remotes: &self.remotes, peers, now: Instant::now() };
         let key = sender.peer.key();
         match note {
-            Note::Message(bytes) => receive(io, sender.slot.node(key), &bytes),
+            Note::Message(bytes) => receive_message(io, sender.slot.node(key), &bytes),
             Note::Broadcast(bytes) => {
                 let address = NodeAddress { peer: id, slot: sender.slot };
                 self.broadcasts.on_direct(io, room, &address, key, &bytes);
@@ -275,12 +281,17 @@ impl LocalNode {
         let io = &mut self.port.on(io);
         let now = Instant::now();
         let changes = self.remotes.update(io, peers, admits, now);
-        changes.gone.into_iter().for_each(|node| self.outbound.on_gone(io, node));
+        for node in changes.gone {
+            self.outbound.on_gone(io, node);
+        }
         self.broadcasts.forget_disconnected(&self.remotes);
+
         for member in &changes.new_members {
             self.broadcasts.start_over();
-            let is_new = |peer: &Peer| peer.connected_for(now) < NEW_CONNECTION;
-            if !peers.is_crowd() || peers.get(&member.peer).is_some_and(is_new) {
+            let is_new = peers
+                .get(&member.peer)
+                .is_some_and(|peer| peer.connected_for(now) < NEW_CONNECTION);
+            if !peers.is_crowd() || is_new {
                 self.outbound.ask_for_peers(io, member);
             }
         }
@@ -321,7 +332,7 @@ impl LocalNode {
 }
 
 /// Sends a message to one member. It may be lost.
-pub(crate) fn send(io: &NodeIo<'_>, remotes: &RemoteNodes, to: NodeId, message: &Message) {
+fn send_message(io: &NodeIo<'_>, remotes: &RemoteNodes, to: NodeId, message: &Message) {
     let Some(address) = remotes.member(to) else {
         return tracing::debug!(peer = %to, "a message is dropped: not connected");
     };
@@ -337,7 +348,7 @@ pub(crate) fn send(io: &NodeIo<'_>, remotes: &RemoteNodes, to: NodeId, message: 
 }
 
 /// Emits a member's message, unless it is invalid.
-pub(crate) fn receive(io: &mut NodeIo<'_>, from: NodeId, bytes: &[u8]) {
+fn receive_message(io: &mut NodeIo<'_>, from: NodeId, bytes: &[u8]) {
     match messages::decode(bytes) {
         Ok(message) => {
             io.counters.add_from(from, bytes.len());
@@ -358,7 +369,7 @@ mod tests {
         let (mut port, mut events) = Port::new(Slot(0));
         let from = NodeId([1; 32]);
         for bytes in [b"?".to_vec(), messages::encode(&Message::Goodbye, MAX_MESSAGE).unwrap()] {
-            receive(&mut port.on(&mut io), from, &bytes);
+            receive_message(&mut port.on(&mut io), from, &bytes);
         }
         assert_eq!(events.try_recv(), Ok(Event::Received { from, message: Message::Goodbye }));
         assert!(events.try_recv().is_err());

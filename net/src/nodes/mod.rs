@@ -139,13 +139,18 @@ impl Nodes {
         if let Some(run) = node.listed().run {
             // Other runs may have displaced its allow list since the peers sent that.
             self.requests().pin(run);
-            peers.greeted().for_each(|(_, peer)| self.take_records(peer, |other| other == run));
+            for (_, peer) in peers.greeted() {
+                self.take_records(peer, |other| other == run);
+            }
             if let Err(error) = io.swarm.behaviour_mut().gossip.subscribe(&behaviour::topic(run)) {
                 tracing::error!("no broadcasts will be received: {error}");
             }
         }
+
         self.problems.retain(|(at, _)| at.elapsed() < MAX_PROBLEM_AGE);
-        self.problems.iter().rev().for_each(|(_, problem)| node.emit(problem.clone()));
+        for (_, problem) in self.problems.iter().rev() {
+            node.emit(problem.clone());
+        }
         self.all.insert(node.listed().slot, node);
         self.changes += 1;
     }
@@ -154,13 +159,17 @@ impl Nodes {
     pub(crate) fn remove_departed(&mut self, io: &mut Io) -> bool {
         let departed: Vec<_> =
             self.all.values().filter(|node| node.has_left()).map(LocalNode::listed).collect();
-        departed.iter().for_each(|node| drop(self.all.remove(&node.slot)));
+        for node in &departed {
+            self.all.remove(&node.slot);
+        }
         self.changes += departed.len() as u64;
+
         for run in departed.iter().filter_map(|node| node.run) {
             if self.all.values().all(|node| node.listed().run != Some(run)) {
                 io.swarm.behaviour_mut().gossip.unsubscribe(&behaviour::topic(run));
             }
         }
+
         let has_run_ended = departed.iter().any(|node| !node.visits);
         if has_run_ended {
             self.problems.clear();
@@ -170,7 +179,9 @@ impl Nodes {
 
     /// Passes an event of the endpoint on to all nodes.
     pub(crate) fn emit(&mut self, event: Event) {
-        self.iter_mut().for_each(|node| node.emit(event.clone()));
+        for node in self.iter_mut() {
+            node.emit(event.clone());
+        }
         if matches!(
             event,
             Event::Refused { .. } | Event::KeptOut { .. } | Event::CopiedIdentity { .. }
@@ -195,8 +206,12 @@ impl Nodes {
             let is_refused = self.all.values().any(|node| !self.admits(node.listed().run, peer));
             behaviour::set_muted(&mut io.swarm.behaviour_mut().gossip, id, is_refused);
         }
+
         for node in self.all.values_mut() {
-            let run = node.listed().run.inspect(|run| self.gate.requests.pin(*run));
+            let run = node.listed().run;
+            if let Some(run) = run {
+                self.gate.requests.pin(run);
+            }
             node.update(io, peers, |peer| self.gate.admits(run, peer));
         }
     }
@@ -216,6 +231,7 @@ impl Nodes {
             let archive = (self.archive)(peer.machine());
             return blob_serving::serve(&archive, io, lookup, peer.key(), Arc::default(), channel);
         }
+
         match self.all.get_mut(&to).filter(|node| self.gate.admits(node.listed().run, peer)) {
             Some(node) => node.on_request(io, peers, Sender { peer, slot: from }, request, channel),
             None => io.respond(channel, Answer::OtherRun),

@@ -87,6 +87,10 @@ struct Entry {
 }
 
 impl Entry {
+    fn is_named(&self, prefixes: &[&str]) -> bool {
+        prefixes.iter().any(|prefix| self.name.starts_with(prefix))
+    }
+
     fn shares_subnet(&self, other: IpAddr) -> bool {
         let common = match (self.ip, other) {
             (IpAddr::V4(a), IpAddr::V4(b)) => (a.to_bits() ^ b.to_bits()).leading_zeros(),
@@ -108,7 +112,15 @@ pub(crate) struct Interfaces {
 impl Interfaces {
     pub(crate) fn read() -> Self {
         let descriptions = descriptions();
-        let entry = |interface: if_addrs::Interface| Entry {
+        let all = if_addrs::get_if_addrs().unwrap_or_default();
+        let (loopback, mut others): (Vec<_>, Vec<_>) =
+            all.into_iter().partition(if_addrs::Interface::is_loopback);
+        // macOS gives loopback a link-local address too.
+        others.retain(|other| {
+            !is_link_local(other.ip()) || loopback.iter().all(|own| own.name != other.name)
+        });
+
+        let entries = others.into_iter().map(|interface| Entry {
             description: descriptions.get(&interface.name).cloned().unwrap_or_default(),
             name: interface.name.to_lowercase(),
             index: interface.index,
@@ -119,31 +131,22 @@ impl Interfaces {
             },
             is_point_to_point: interface.is_p2p,
             is_up: interface.is_oper_up(),
-        };
-        let all = if_addrs::get_if_addrs().unwrap_or_default();
-        let (loopback, mut others): (Vec<_>, Vec<_>) =
-            all.into_iter().partition(if_addrs::Interface::is_loopback);
-        // macOS gives loopback a link-local address too.
-        others.retain(|other| {
-            !is_link_local(other.ip()) || loopback.iter().all(|own| own.name != other.name)
         });
-        Self { all: others.into_iter().map(entry).collect(), default_source: default_source() }
+        Self { all: entries.collect(), default_source: default_source() }
     }
 
     fn kind(&self, entry: &Entry) -> Kind {
-        let is_named =
-            |prefixes: &[&str]| prefixes.iter().any(|prefix| entry.name.starts_with(prefix));
         let has_no_subnet = entry.ip.is_ipv4() && entry.prefix == 32;
         if entry.is_point_to_point
             || has_no_subnet
-            || is_named(TUNNELS)
+            || entry.is_named(TUNNELS)
             || entry.name.contains("vpn")
             || VPN_DRIVERS.iter().any(|word| entry.description.contains(word))
         {
             Kind::Tunnel
         } else if self.default_source == Some(entry.ip) {
             Kind::Lan
-        } else if is_named(BRIDGES) {
+        } else if entry.is_named(BRIDGES) {
             Kind::Bridge
         } else if entry.is_up {
             Kind::Lan
@@ -156,7 +159,7 @@ impl Interfaces {
     fn is_physical(&self, entry: &Entry) -> bool {
         let is_hardware = !entry.description.is_empty() && !entry.description.contains("virtual");
         BUILT_IN.contains(&entry.name.as_str())
-            || is_hardware && self.default_source == Some(entry.ip)
+            || (is_hardware && self.default_source == Some(entry.ip))
     }
 
     fn lan(&self) -> impl Iterator<Item = &Entry> {
@@ -229,12 +232,15 @@ impl Interfaces {
                 links.entry(index).or_default().push(entry);
             }
         }
+
         let mut links = Vec::from_iter(links);
         links.sort_by_cached_key(|(_, entries)| {
             entries.iter().map(|entry| (self.kind(entry), self.rank(entry.ip))).min()
         });
-        let ips = |entries: Vec<&Entry>| entries.iter().map(|entry| entry.ip).collect();
-        links.into_iter().map(|(index, entries)| (index, ips(entries))).collect()
+        links
+            .into_iter()
+            .map(|(index, entries)| (index, entries.iter().map(|entry| entry.ip).collect()))
+            .collect()
     }
 }
 

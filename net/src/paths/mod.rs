@@ -117,8 +117,11 @@ pub(crate) struct Paths {
 impl Paths {
     /// Records a connection. Returns true if there are several links to the peer, which may be migrating.
     pub(crate) fn opened(&mut self, peer: PeerId, id: ConnectionId, at: &ConnectedPoint) -> bool {
-        let ip = address::socket(at.get_remote_address()).map(|at| at.ip());
-        let Some(ip) = ip.filter(|ip| !ip.is_loopback()) else { return false };
+        let Some(ip) = address::ip(at.get_remote_address()) else { return false };
+        if ip.is_loopback() {
+            return false;
+        }
+
         let route = self.routes.entry(peer).or_default();
         route.open.push(Connection { id, remote: ip });
         self.interfaces.has_several_lans() || route.choice.has_second_adapter()
@@ -148,11 +151,13 @@ impl Paths {
             return;
         }
         self.polled = Some(now);
+
         let is_fresh = self.read.is_some_and(|at| now < at + READ_INTERVAL);
         if !is_fresh || self.interfaces.has_several_lans() {
             self.interfaces = Interfaces::read();
             self.read = Some(now);
         }
+
         let probed = self.probe.try_join_next().and_then(Result::ok);
         for (&id, peer) in peers.greeted() {
             let Some(route) = self.routes.get_mut(&id) else { continue };
@@ -161,8 +166,9 @@ impl Paths {
             let near: Vec<_> = all.filter(|at| self.interfaces.is_neighbour(at.ip())).collect();
             let delay = if *io.swarm.local_peer_id() < id { FIRST_DELAY } else { SECOND_DELAY };
             route.choice.update(&near, current, now + delay);
-            if let Some(Probed { from, to, outcome, .. }) =
-                probed.filter(|probed| probed.peer == id)
+
+            if let Some(Probed { peer: probed, from, to, outcome }) = probed
+                && probed == id
             {
                 let pair = (from, to);
                 let moves = route.choice.should_move(pair, outcome, now);
@@ -170,6 +176,7 @@ impl Paths {
                 route.moving = moves.then_some(Move::Decided(to));
             }
             route.advance(io, id, now);
+
             let has_second = route.choice.has_second_adapter();
             // Visitors leave soon, and a transfer of theirs is not worth interrupting.
             let stays = runs.iter().any(|run| peer.stays_in(*run));
@@ -248,7 +255,10 @@ impl Choice {
 
     /// The address in use, and the one to compare it with now.
     fn due(&self, now: Instant) -> Option<(SocketAddr, SocketAddr)> {
-        let current = self.current.filter(|_| self.moves < MAX_MOVES)?;
+        if self.moves >= MAX_MOVES {
+            return None;
+        }
+        let current = self.current?;
         let due = self
             .paths
             .iter()
@@ -264,8 +274,11 @@ impl Choice {
         outcome: Outcome,
         now: Instant,
     ) -> bool {
-        let is_in_use = self.current == Some(from.ip());
-        let Some(path) = self.paths.get_mut(&to).filter(|_| is_in_use) else { return false };
+        if self.current != Some(from.ip()) {
+            return false;
+        }
+        let Some(path) = self.paths.get_mut(&to) else { return false };
+
         path.due = None;
         if outcome == Outcome::Unreachable {
             // The peer's cable may be plugged in later.
@@ -273,11 +286,11 @@ impl Choice {
             path.failures = path.failures.saturating_add(1);
             path.due = Some(now + FIRST_RETRY.saturating_mul(path.failures).min(LONGEST_RETRY));
         }
+
         let Outcome::Times { current, other } = outcome else { return false };
         let is_new = path.is_new;
         let current = self.best(from, current);
         let other = self.best(to, other);
-        let beats = |one: Duration, other| one + one / 4 + NOISE < other;
         let wins = if is_new { !beats(current, other) } else { beats(other, current) };
         self.moves += u32::from(wins);
         wins
@@ -288,6 +301,11 @@ impl Choice {
         path.best = path.best.min(time);
         path.best
     }
+}
+
+/// Whether `one` is clearly the shorter time.
+fn beats(one: Duration, other: Duration) -> bool {
+    one + one / 4 + NOISE < other
 }
 
 #[cfg(test)]

@@ -66,6 +66,7 @@ pub(super) async fn compare(
     {
         return Ok(Outcome::SameLink);
     }
+
     let mut best = [Duration::MAX; 2];
     for _ in 0..ROUNDS {
         for (best, to) in best.iter_mut().zip([current, other]) {
@@ -84,6 +85,7 @@ pub(crate) async fn packet_limit(to: SocketAddr) -> Option<usize> {
             return None;
         }
     }
+
     let mut largest = None;
     for size in PACKET_STEPS {
         if !arrives(to, size).await? {
@@ -120,6 +122,7 @@ fn proposal(size: usize) -> Vec<u8> {
 async fn measure(to: SocketAddr) -> io::Result<Duration> {
     let mut stream = greet(to).await?;
     let proposal = proposal(PROPOSAL);
+
     let began = Instant::now();
     let mut sent = 0;
     for burst in BURSTS {

@@ -143,8 +143,8 @@ impl Contribution {
     }
 
     pub(crate) fn from_bytes(bytes: [u8; 2 * NUMBERS + 32]) -> Self {
-        let number = |at: usize| u16::from_be_bytes([bytes[2 * at], bytes[2 * at + 1]]);
-        let [permille, speedup, time @ ..]: [u16; NUMBERS] = std::array::from_fn(number);
+        let [permille, speedup, time @ ..]: [u16; NUMBERS] =
+            std::array::from_fn(|at| u16::from_be_bytes([bytes[2 * at], bytes[2 * at + 1]]));
         let awaited = bytes.last_chunk().filter(|hash| **hash != [0; 32]).copied().map(NodeId);
         Self { permille, speedup, time, awaited }
     }

@@ -112,15 +112,14 @@ impl Answer {
         image_width: Option<NonZeroU16>,
         compress: impl Fn(usize, &[u8], NonZeroU16) -> Bytes,
     ) -> Self {
-        let compressed = image_width.map(|image_width| {
-            let parts = parts
-                .iter()
-                .enumerate()
-                .map(|(at, part)| Some(compress(at, part.as_ref()?, image_width)));
-            Self::CompressedParts { image_width, parts: parts.collect() }
-        });
+        let Some(image_width) = image_width else { return Self::Parts(parts) };
+        let each = parts
+            .iter()
+            .enumerate()
+            .map(|(at, part)| Some(compress(at, part.as_ref()?, image_width)));
+        let compressed = Self::CompressedParts { image_width, parts: each.collect() };
         let plain = Self::Parts(parts);
-        compressed.filter(|answer| answer.payload() < plain.payload()).unwrap_or(plain)
+        if compressed.payload() < plain.payload() { compressed } else { plain }
     }
 
     /// Its parts, of [`MAX_CHUNK`] bytes at most; `None` if it has none, or they cannot be decompressed.
@@ -129,6 +128,7 @@ impl Answer {
             return Some(parts.clone());
         }
         let Self::CompressedParts { image_width, parts } = self else { return None };
+
         let mut parts = parts.clone();
         let mut room = MAX_CHUNK;
         for part in parts.iter_mut().flatten() {
@@ -181,6 +181,7 @@ where
     if len > max {
         return Err(invalid(format!("{len} bytes are announced, at most {max} are taken")));
     }
+
     let mut bytes = Vec::new();
     while bytes.len() < len {
         let got = bytes.len();
@@ -200,8 +201,10 @@ async fn read_count<T: AsyncRead + Unpin>(io: &mut T) -> io::Result<usize> {
 }
 
 fn count_of<T>(parts: &[T]) -> io::Result<u8> {
-    let count = u8::try_from(parts.len()).ok().filter(|_| parts.len() <= MAX_PARTS);
-    count.ok_or_else(|| invalid(format!("{} parts do not fit a frame", parts.len())))
+    match u8::try_from(parts.len()) {
+        Ok(count) if parts.len() <= MAX_PARTS => Ok(count),
+        _ => Err(invalid(format!("{} parts do not fit a frame", parts.len()))),
+    }
 }
 
 async fn read_wanted<T: AsyncRead + Unpin>(io: &mut T) -> io::Result<Vec<Part>> {
@@ -214,6 +217,7 @@ async fn read_wanted<T: AsyncRead + Unpin>(io: &mut T) -> io::Result<Vec<Part>> 
         total += u64::from(len);
         parts.push(Part { hash, offset, len });
     }
+
     if total > MAX_CHUNK as u64 {
         return Err(invalid(format!("{total} bytes are requested, at most {MAX_CHUNK} are given")));
     }
@@ -259,8 +263,10 @@ async fn write_bytes<T: AsyncWrite + Unpin>(
     bytes: &Bytes,
     max: usize,
 ) -> io::Result<()> {
-    let len = u32::try_from(bytes.len()).ok().filter(|_| bytes.len() <= max);
-    let len = len.ok_or_else(|| invalid(format!("{} bytes do not fit a frame", bytes.len())))?;
+    let len = match u32::try_from(bytes.len()) {
+        Ok(len) if bytes.len() <= max => len,
+        _ => return Err(invalid(format!("{} bytes do not fit a frame", bytes.len()))),
+    };
     io.write_all(&len.to_be_bytes()).await?;
     io.write_all(bytes).await
 }
@@ -341,6 +347,7 @@ pub(crate) async fn write_request<T: AsyncWrite + Unpin>(
         RequestKind::Missing(_) => 8,
         RequestKind::Presence(_) => 9,
     };
+
     io.write_all(&[tag]).await?;
     io.write_all(&run.0).await?;
     match kind {
@@ -383,6 +390,7 @@ pub(crate) async fn write_answer<T: AsyncWrite + Unpin>(
         Answer::Bulletin(_) => 8,
         Answer::CompressedParts { .. } => 9,
     };
+
     io.write_all(&[tag]).await?;
     match answer {
         Answer::Parts(parts) => write_parts(io, &parts).await,

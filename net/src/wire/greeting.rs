@@ -67,15 +67,16 @@ impl Greeting {
 /// Extracts the version, even from an otherwise invalid greeting.
 pub(crate) fn version_in(text: &str) -> Option<&str> {
     let version = text.split(' ').next()?.strip_prefix("ffp2p/")?;
-    let plain = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '-' | '+');
-    ((1..=MAX_VERSION).contains(&version.len()) && version.chars().all(plain)).then_some(version)
+    let is_plain =
+        version.chars().all(|c| c.is_ascii_alphanumeric() || matches!(c, '.' | '-' | '+'));
+    (is_plain && (1..=MAX_VERSION).contains(&version.len())).then_some(version)
 }
 
 /// Whether `name` may name a swarm: 1 to [`MAX_SWARM_NAME`] ASCII letters, digits, dots, dashes and
 /// underscores.
 pub(crate) fn is_swarm_name(name: &str) -> bool {
-    let plain = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '-' | '_');
-    (1..=MAX_SWARM_NAME).contains(&name.len()) && name.chars().all(plain)
+    (1..=MAX_SWARM_NAME).contains(&name.len())
+        && name.chars().all(|c| c.is_ascii_alphanumeric() || matches!(c, '.' | '-' | '_'))
 }
 
 /// Whether `name` may name a node: 1 to [`MAX_NODE_NAME`] letters and digits of any script, dots,
@@ -94,8 +95,8 @@ fn is_name_char(c: char) -> bool {
 /// assert_eq!(ffp2p_net::to_node_name(" my pc"), "my-pc");
 /// ```
 pub fn to_node_name(text: &str) -> String {
-    let kept = |c: char| if is_name_char(c) { c } else { '-' };
-    let name: String = text.trim().chars().take(MAX_NODE_NAME).map(kept).collect();
+    let kept = text.trim().chars().take(MAX_NODE_NAME);
+    let name: String = kept.map(|c| if is_name_char(c) { c } else { '-' }).collect();
     if name.is_empty() { "node".to_owned() } else { name }
 }
 

@@ -84,11 +84,12 @@ fn shorten<T: PartialEq>(list: &mut Vec<T>, base: &[T]) -> Vec<Entry<T>> {
 }
 
 fn restore<T: Copy>(list: Vec<Entry<T>>, base: &[T]) -> Option<Vec<T>> {
-    let item = |entry| match entry {
-        Entry::Same(at) => base.get(at).copied(),
-        Entry::New(item) => Some(item),
-    };
-    list.into_iter().map(item).collect()
+    list.into_iter()
+        .map(|entry| match entry {
+            Entry::Same(at) => base.get(at).copied(),
+            Entry::New(item) => Some(item),
+        })
+        .collect()
 }
 
 fn count_new<T>(list: &[Entry<T>]) -> usize {
@@ -130,7 +131,9 @@ impl Heartbeats {
     /// Shortens a heartbeat, unless a full one is due.
     pub(crate) fn pack(&mut self, broadcast: Broadcast) -> Broadcast {
         let Broadcast::Full(Message::Heartbeat(heartbeat)) = &broadcast else { return broadcast };
-        if let Some(sent) = self.sent.as_mut().filter(|sent| sent.short < MAX_SHORT) {
+        if let Some(sent) = &mut self.sent
+            && sent.short < MAX_SHORT
+        {
             let mut rest = heartbeat.clone();
             let leases = shorten(&mut rest.leases, &sent.heartbeat.leases);
             let held = shorten(&mut rest.held, &sent.heartbeat.held);

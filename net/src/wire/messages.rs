@@ -95,12 +95,11 @@ pub(crate) struct PeerAddresses {
 type RawPeers = Vec<(NodeId, Vec<Vec<u8>>)>;
 
 pub(crate) fn encode_peers(peers: &[PeerAddresses]) -> Result<Vec<u8>, WireError> {
-    let raw = |peer: &PeerAddresses| {
+    let raw = peers.iter().take(MAX_PEERS_LISTED).map(|peer| {
         let addresses = peer.addresses.iter().take(MAX_ADDRESSES).map(Multiaddr::to_vec);
         (peer.node, addresses.collect())
-    };
-    let raw: RawPeers = peers.iter().take(MAX_PEERS_LISTED).map(raw).collect();
-    to_bytes(&raw, MAX_MESSAGE)
+    });
+    to_bytes(&raw.collect::<RawPeers>(), MAX_MESSAGE)
 }
 
 pub(crate) fn decode_peers(bytes: &[u8]) -> Result<Vec<PeerAddresses>, WireError> {
@@ -108,13 +107,13 @@ pub(crate) fn decode_peers(bytes: &[u8]) -> Result<Vec<PeerAddresses>, WireError
     if raw.len() > MAX_PEERS_LISTED || raw.iter().any(|(_, list)| list.len() > MAX_ADDRESSES) {
         return Err(WireError::Unbounded);
     }
-    let address =
-        |raw: Vec<u8>| (raw.len() <= MAX_ADDRESS_BYTES).then(|| Multiaddr::try_from(raw).ok());
-    let peer = |(node, raw): (NodeId, Vec<Vec<u8>>)| PeerAddresses {
-        node,
-        addresses: raw.into_iter().filter_map(address).flatten().collect(),
-    };
-    Ok(raw.into_iter().map(peer).collect())
+
+    let peers = raw.into_iter().map(|(node, list)| {
+        let short = list.into_iter().filter(|raw| raw.len() <= MAX_ADDRESS_BYTES);
+        let addresses = short.filter_map(|raw| Multiaddr::try_from(raw).ok()).collect();
+        PeerAddresses { node, addresses }
+    });
+    Ok(peers.collect())
 }
 
 pub(crate) fn encode_presence(presence: &Presence) -> Result<Vec<u8>, WireError> {

@@ -14,7 +14,9 @@ pub(crate) fn check(file: &str, actual: &[(&str, Vec<u8>)]) {
     for (name, bytes) in actual {
         now.push_str(name);
         now.push(' ');
-        bytes.iter().for_each(|byte| write!(now, "{byte:02x}").unwrap());
+        for byte in bytes {
+            write!(now, "{byte:02x}").unwrap();
+        }
         now.push('\n');
     }
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures").join(file);

@@ -189,7 +189,9 @@ async fn write(
     let mut frames = Vec::new();
     while queue.recv_many(&mut frames, MAX_JOINED).await > 0 {
         let mut bytes = Vec::new();
-        frames.drain(..).for_each(|frame| frame.append_to(&mut bytes));
+        for frame in frames.drain(..) {
+            frame.append_to(&mut bytes);
+        }
         stream.write_all(&bytes).await?;
         stream.flush().await?;
     }

@@ -66,6 +66,7 @@ impl Frame {
             [tag @ 2..=4] => tag,
             [other] => return Err(invalid(format!("unknown frame {other}"))),
         };
+
         let from = Slot(u32::from_be_bytes(read_array(io).await?));
         let to = Slot(u32::from_be_bytes(read_array(io).await?));
         let note = match tag {
