@@ -62,7 +62,11 @@ pub fn encoded_len(spec: &NetworkSpec, shard: Shard) -> usize {
 /// Rounds activations as encoding them would: `decode(encode(x))`, bit for bit.
 pub fn round(activations: &mut Activations, encoding: Encoding, workers: &dyn Workers) {
     let (rows, width) = activations.states.dim();
-    let Some(quantizer) = Quantizer::of(encoding).filter(|_| width > 0) else { return };
+    let Some(quantizer) = Quantizer::of(encoding) else { return };
+    if width == 0 {
+        return;
+    }
+
     let share = share(rows, 1, workers) * width;
     each(workers, flat_mut(&mut activations.states).chunks_mut(share), |part| {
         vectorized!(for row in part.chunks_exact_mut(width) {
@@ -106,7 +110,9 @@ pub fn encode(activations: &Activations, spec: &NetworkSpec, shard: Shard) -> Ve
             quantizer.put(&mut bytes, row, inverse);
         });
     } else {
-        rows().for_each(|row| put(&mut bytes, row));
+        for row in rows() {
+            put(&mut bytes, row);
+        }
     }
     activations.logits.iter().for_each(|x| bytes.extend(x.to_le_bytes()));
     bytes
@@ -190,10 +196,10 @@ fn decode_slices(
     let (rows, logits) = counts(spec, shard);
     let width = spec.width(shard);
     let expected = encoded_len(spec, shard);
-    let found = shards.iter().map(|bytes| bytes.len());
-    if let Some(found) = found.into_iter().find(|&found| found != expected) {
+    if let Some(found) = shards.iter().map(|bytes| bytes.len()).find(|&found| found != expected) {
         return Err(DecodeError::Length { expected, found });
     }
+
     let all = shards.len() * width;
     let mut states = match old {
         Some(old) if old.states.dim() == (rows, all) => old.states,
@@ -215,6 +221,7 @@ fn decode_slices(
             sums.iter_mut().zip(read).for_each(|(sum, x)| *sum += x);
         }
     }
+
     let shape = (spec.batch_size, spec.output_logits());
     let mut logits = Array2::from_shape_vec(shape, sums).map_err(|_| DecodeError::Logit)?;
     if shards.len() > 1 {

@@ -21,7 +21,7 @@
 //! A network that learns to tell two kinds of images apart:
 //!
 //! ```
-//! use ffp2p_ff::{FirstInput, Inline, Key, Network, NetworkSpec, Purpose, negative_labels};
+//! use ffp2p_ff::{Batch, Inline, Key, Label, LayerInput, Network, NetworkSpec, Purpose, negative_labels};
 //! use ndarray::Array2;
 //!
 //! let spec = NetworkSpec { batch_size: 50, steps: 40, ..NetworkSpec::hinton(vec![16, 24], 2) };
@@ -37,10 +37,11 @@
 //!
 //! let mut network = Network::init(spec.clone());
 //! let samples: Vec<u32> = (0..50).collect();
+//! let classes: Vec<Label> = labels.iter().copied().map(Label::from).collect();
 //! for epoch in 0..spec.steps {
 //!     let wrong = negative_labels(&spec, epoch, &samples, &labels, None);
-//!     let batch = FirstInput::new(&spec, images.clone(), labels.clone(), wrong);
-//!     network.train_step(&batch, &Inline);
+//!     let batch = Batch::new(&spec, images.clone(), classes.clone(), wrong);
+//!     network.learn(&LayerInput::from_batch(&batch), &Inline);
 //! }
 //! let score = network.evaluate(&images, &labels, &Inline);
 //! assert!(score.softmax_correct > 45, "{score:?}");

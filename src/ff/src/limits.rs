@@ -130,6 +130,16 @@ pub enum SpecError {
     Unused(&'static str),
 }
 
+impl SpecError {
+    /// Fails with the first violated row of a table of setting, advice and violation.
+    pub(crate) fn check_all(rows: &[(&'static str, &'static str, bool)]) -> Result<(), Self> {
+        match rows.iter().find(|(.., is_wrong)| *is_wrong) {
+            Some((name, advice, _)) => Err(Self::Alone(name, advice)),
+            None => Ok(()),
+        }
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

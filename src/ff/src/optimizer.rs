@@ -72,7 +72,7 @@ impl Parameter {
         self.value.dim() == shape
             && self.value.is_standard_layout()
             && (self.is_untouched()
-                || self.first.len() == size && self.second.len() == optimizer.second_len(size))
+                || (self.first.len() == size && self.second.len() == optimizer.second_len(size)))
     }
 
     /// Allocates zero moments, unless they exist.

@@ -44,12 +44,16 @@ impl FoldedConvolution {
         let variances = of_norm("running_var")?;
         let shifts = of_norm("bias")?;
         let means = of_norm("running_mean")?;
-        let scale = |(gain, variance): (&f32, &f32)| {
-            f64::from(*gain) / (f64::from(variance.max(0.0)) + EPSILON).sqrt()
-        };
-        let scales: Vec<f64> = gains.iter().zip(variances).map(scale).collect();
+        let scales: Vec<f64> = gains
+            .iter()
+            .zip(variances)
+            .map(|(gain, variance)| {
+                f64::from(*gain) / (f64::from(variance.max(0.0)) + EPSILON).sqrt()
+            })
+            .collect();
         let bias = (0..filters)
             .map(|at| (f64::from(shifts[at]) - f64::from(means[at]) * scales[at]) as f32);
+
         let mut folded = Array2::zeros((side * side * inputs, filters));
         let all = weights.chunks_exact(folded.nrows()).zip(&scales);
         for (mut column, (filter, scale)) in folded.columns_mut().into_iter().zip(all) {
@@ -148,6 +152,7 @@ impl FoldedConvolution {
         let layer = Layer::Convolution { channels: self.bias.len(), pools: false };
         let product = ProductSpec { window: self.window, ..layer.on(input_map) };
         let mut outputs = buffers.take((inputs.nrows(), product.output().values()));
+
         if let Some(packed) = &self.packed
             && fidelity == Fidelity::Fast
         {

@@ -131,7 +131,7 @@ impl Pretrained {
     /// Its description, if it is a transformer whose name does not imply one.
     #[must_use]
     pub fn described(&self) -> Option<Encoder> {
-        self.encoder().filter(|_| self.name == Self::DESCRIBED)
+        if self.name == Self::DESCRIBED { self.encoder() } else { None }
     }
 
     /// The sides of the square photos that it can read.

@@ -56,6 +56,7 @@ impl FrozenOp {
                 let [name, norm] = modules.in_stage(stage);
                 let channels = [op.map.channels, product.input.map.channels];
                 let shape = [product.window.side.pow(2) * channels[1], channels[0]];
+
                 if quantizes
                     && let Some(compact) = CompactModule::find(tensors, &name, shape, channels[0])?
                 {
@@ -82,10 +83,12 @@ impl FrozenOp {
             Op::ConvNormAct(convolution) => {
                 let [name, _] = convolution.names.published.expect(PUBLISHED).in_stage(stage);
                 self.convolution().compact(&name).unwrap_or_else(|| {
-                    let names: Vec<_> = op.published_names(stage).into_iter().collect();
-                    let is_own =
-                        |tensor: &&Tensor| names.iter().any(|(_, name)| *name == tensor.name);
-                    published.iter().filter(is_own).cloned().collect()
+                    let names = op.published_names(stage);
+                    published
+                        .iter()
+                        .filter(|tensor| names.iter().any(|(_, name)| *name == tensor.name))
+                        .cloned()
+                        .collect()
                 })
             }
             Op::Tokens(op) => self.tokens().compact(op),
@@ -125,13 +128,16 @@ pub(super) fn run_stage(
                 let inputs = &values[op.input];
                 let mut outputs = buffers.take((inputs.nrows(), op.output().values()));
                 weights.tokens().run(op, fidelity, flat(inputs), flat_mut(&mut outputs), &Inline);
-                op.shortcut().into_iter().for_each(|shortcut| outputs += &values[shortcut]);
+                if let Some(shortcut) = op.shortcut() {
+                    outputs += &values[shortcut];
+                }
                 outputs
             }
             Op::AveragePool { input, pooling } => {
                 pooling.forward(&values[*input], buffers, &Inline)
             }
         };
+
         for (number, earlier) in values.iter_mut().enumerate() {
             if !ops[at + 1..].iter().any(|later| later.reads(number)) {
                 buffers.give(mem::take(earlier));

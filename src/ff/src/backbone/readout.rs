@@ -115,11 +115,11 @@ pub(super) enum Quantizer {
 
 impl Quantizer {
     pub(super) fn apply(&self, features: &[f32]) -> Vec<u8> {
-        let scaled = |(at, x): (usize, &f32)| match self {
+        let scaled = features.iter().enumerate().map(|(at, x)| match self {
             Self::Scale(scale) => scale * x,
             Self::Affine { scales, offsets } => scales[at] * x + offsets[at],
-        };
-        features.iter().enumerate().map(scaled).map(|x| (x + 0.5) as u8).collect()
+        });
+        scaled.map(|x| (x + 0.5) as u8).collect()
     }
 
     /// The nodes before the rounding.

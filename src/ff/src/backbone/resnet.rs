@@ -71,6 +71,7 @@ impl ResNet {
             return None;
         }
         let find = |stage, names| frozen.convolution(stage, names).cloned();
+
         let mut blocks = Vec::new();
         let scales = frozen.stage_scales();
         for stage in 0..scales.len() {
@@ -137,7 +138,7 @@ impl Network {
     /// The last head becomes `fc`.
     #[must_use]
     pub fn to_resnet(&self) -> Option<Vec<Tensor>> {
-        self.to_published().filter(|_| self.spec().layers.pretrained() == Some(RESNET18))
+        if self.spec().layers.pretrained() == Some(RESNET18) { self.to_published() } else { None }
     }
 }
 

@@ -80,21 +80,30 @@ pub(super) const BLOCKS: [[Names; 2]; 2] = [
 
 /// Two residual blocks. The first stage begins with the stem, and the others halve the map.
 fn stage(ops: &mut OpList, stage: usize, channels: usize) {
-    let block = |ops: &mut OpList, [first, second]: [Names; 2], input, stride, shortcut| {
-        let inner = ops.push(ops.convolution(first, input, channels, Window { side: 3, stride }));
-        let second = ops.convolution(second, inner, channels, Window::USUAL);
-        ops.push(ConvNormAct { shortcut: Some(shortcut), ..second })
-    };
     let middle = if stage == 0 {
         let stem = ops.convolution(STEM, INPUT, channels, Window { side: 7, stride: 2 });
         let stem = ops.push(ConvNormAct { pools: true, ..stem });
-        block(ops, BLOCKS[0], stem, 1, stem)
+        block(ops, BLOCKS[0], channels, stem, 1, stem)
     } else {
         let shortcut = ops.convolution(DOWNSAMPLE, INPUT, channels, Window { side: 1, stride: 2 });
         let shortcut = ops.push(ConvNormAct { has_relu: false, ..shortcut });
-        block(ops, BLOCKS[0], INPUT, 2, shortcut)
+        block(ops, BLOCKS[0], channels, INPUT, 2, shortcut)
     };
-    block(ops, BLOCKS[1], middle, 1, middle);
+    block(ops, BLOCKS[1], channels, middle, 1, middle);
+}
+
+/// Appends a residual block that reads `input`, and returns the number of its output.
+fn block(
+    ops: &mut OpList,
+    [first, second]: [Names; 2],
+    channels: usize,
+    input: usize,
+    stride: usize,
+    shortcut: usize,
+) -> usize {
+    let inner = ops.push(ops.convolution(first, input, channels, Window { side: 3, stride }));
+    let second = ops.convolution(second, inner, channels, Window::USUAL);
+    ops.push(ConvNormAct { shortcut: Some(shortcut), ..second })
 }
 
 #[cfg(test)]

@@ -176,7 +176,9 @@ impl Delta {
     /// Multiplies a row by `factor`, and quantises it.
     pub fn scale_row(self, row: &mut [f32], factor: f32, kind: RowKind) {
         vectorized!(row.iter_mut().for_each(|x| *x *= factor));
-        Grid::of(self).into_iter().for_each(|grid| grid.round(row, kind));
+        if let Some(grid) = Grid::of(self) {
+            grid.round(row, kind);
+        }
     }
 
     /// Encodes a row. This is lossless if the row is already quantised.

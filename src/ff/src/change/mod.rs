@@ -38,6 +38,7 @@ impl Change {
         let outer_step = spec.outer_step();
         // Each branch fits the joint head almost exactly, so a longer step would overshoot.
         let joint = spec.wiring(shard).joint.map(|place| [place.weights, place.bias]);
+
         let all = parameters.iter_mut().zip(start.iter()).zip(spec.parameters(shard));
         for (at, ((parameter, start), declared)) in all.enumerate() {
             if !spec.sends_moments() || spec.is_stateless() {
@@ -76,8 +77,11 @@ impl Change {
         if !spec.sends_moments() {
             self.derive_moments(spec, start, steps, branches);
         } else if spec.layers.has_factored_moments() {
-            self.parameters.iter_mut().for_each(estimate);
+            for parameter in &mut self.parameters {
+                estimate(parameter);
+            }
         }
+
         let Self { mut parameters, statistics } = self;
         if spec.delta != Delta::F32 {
             for (parameter, start) in parameters.iter_mut().zip(start.iter()) {
@@ -99,8 +103,9 @@ impl Change {
         for (at, parameter) in self.parameters.iter_mut().enumerate() {
             let share = spec.moment_per_change(at < in_layer, steps.clone(), branches);
             parameter.first = flat(&parameter.value).to_vec();
-            let rows = parameter.first.chunks_mut(parameter.value.ncols().max(1));
-            rows.for_each(|row| spec.delta.scale_row(row, share, RowKind::Signed));
+            for row in parameter.first.chunks_mut(parameter.value.ncols().max(1)) {
+                spec.delta.scale_row(row, share, RowKind::Signed);
+            }
         }
     }
 
@@ -186,7 +191,9 @@ impl Mean {
             return sum;
         }
         let share = 1.0 / f32::from(count);
-        sum.slices().for_each(|sums| sums.iter_mut().for_each(|x| *x *= share));
+        for sums in sum.slices() {
+            sums.iter_mut().for_each(|x| *x *= share);
+        }
         sum.rounded(spec)
     }
 }
@@ -227,7 +234,9 @@ impl RowFormat {
     /// Quantizes rows of this format.
     fn round(&self, numbers: &mut [f32]) {
         let Some(grid) = Grid::of(self.encoding) else { return };
-        numbers.chunks_mut(self.columns.max(1)).for_each(|row| grid.round(row, self.kind));
+        for row in numbers.chunks_mut(self.columns.max(1)) {
+            grid.round(row, self.kind);
+        }
     }
 }
 
@@ -269,7 +278,8 @@ impl NetworkSpec {
 }
 
 fn ratio(numerator: f32, denominator: f32) -> f32 {
-    Some(numerator / denominator).filter(|ratio| ratio.is_finite()).unwrap_or(0.0)
+    let ratio = numerator / denominator;
+    if ratio.is_finite() { ratio } else { 0.0 }
 }
 
 /// Replaces the moments of a parameter, whose value is its change, with a summary from which every peer estimates the
@@ -287,6 +297,7 @@ fn summarize(Parameter { value, first, second }: &mut Parameter) {
         .zip(&*second)
         .for_each(|(first, second)| *first = ratio(*first, second.sqrt()));
     *first = vec![dot(first, change), dot(change, change)];
+
     let mut means = vec![0.0; rows + columns];
     let (of_rows, of_columns) = means.split_at_mut(rows);
     for (row, mean) in second.chunks_exact(columns.max(1)).zip(of_rows) {
@@ -301,12 +312,14 @@ fn summarize(Parameter { value, first, second }: &mut Parameter) {
 fn estimate(Parameter { value, first, second }: &mut Parameter) {
     let [product, squares] = first[..] else { return };
     let step_per_change = ratio(product, squares);
+
     let (of_rows, of_columns) = second.split_at(value.nrows());
     let mean = sum(of_rows) / of_rows.len() as f32;
     let shares = of_rows.iter().map(|of_row| ratio(*of_row, mean));
     *second = shares
         .flat_map(|share| of_columns.iter().map(move |of_column| share * of_column))
         .collect();
+
     let steps =
         flat(value).iter().map(|change| (step_per_change * change).clamp(-MAX_STEP, MAX_STEP));
     *first = steps.zip(&*second).map(|(step, second)| step * second.sqrt()).collect();

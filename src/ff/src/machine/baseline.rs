@@ -53,17 +53,17 @@ impl ShardProducts {
         let name = lowest.names.weight;
         let product = lowest.product.unwrap_or_else(|| spec.product(shard.layer));
         let (main, tile) = product.with(|op| (op.weights(), op.tile_rows()));
+
         let batch = spec.batch_size;
         let is_goodness = spec.objective == Objective::Goodness;
         // The first layer multiplies an image once for all passes.
-        let (forward, backward) = match (is_goodness, shard.layer) {
-            (true, 1..) => (3 * batch, 2 * batch),
-            (true, 0) | (false, _) => (batch, batch),
-        };
+        let (forward, backward) =
+            if is_goodness && shard.layer > 0 { (3 * batch, 2 * batch) } else { (batch, batch) };
         let weights = main.shape();
         let (fan_in, fan_out) = weights;
         let positions = main.uses;
         let rows = tile.unwrap_or(forward);
+
         let mut stream = Key::new(spec.seed, Purpose::Data).stream();
         let mut random = |shape| Array2::from_shape_simple_fn(shape, || stream.normal());
         let others = spec
@@ -152,7 +152,9 @@ impl ProductBaseline {
 
     /// Computes every product once.
     pub fn run(&mut self, workers: &dyn Workers) {
-        self.0.iter_mut().for_each(|shard| shard.run(workers));
+        for shard in &mut self.0 {
+            shard.run(workers);
+        }
     }
 
     /// Multiply-accumulates of one [`ProductBaseline::run`].

@@ -7,11 +7,10 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use crate::compat::FirstInput;
 use crate::network::Network;
 use crate::numerics::workers::Inline;
 use crate::rng::{Key, Purpose};
-use crate::samples::negative_labels;
+use crate::samples::{Batch, LayerInput, negative_labels, widened};
 use crate::spec::{Encoding, NetworkSpec};
 
 /// The hash with fused multiply-add. Update it if the mathematics of a step changes.
@@ -41,6 +40,7 @@ impl Rounding {
             encoding: Encoding::F32,
             ..NetworkSpec::hinton(vec![300, 20, 12], 4)
         };
+
         let labels: Vec<u8> = (0..20).map(|sample| sample % 4).collect();
         let samples: Vec<u32> = (0..20).collect();
         let mut noise = Key::new(spec.seed, Purpose::Data).stream();
@@ -48,9 +48,10 @@ impl Rounding {
         for step in 0..spec.steps {
             let images = ndarray::Array2::from_shape_simple_fn((20, 300), || noise.unit());
             let wrong = negative_labels(&spec, step, &samples, &labels, None);
-            let input = FirstInput::new(&spec, images, labels.clone(), wrong);
-            network.train_step(&input, &Inline);
+            let batch = Batch::new(&spec, images, widened(&labels), wrong);
+            network.learn(&LayerInput::from_batch(&batch), &Inline);
         }
+
         let [a, b, c, d, ..] = *network.model_hash().as_bytes();
         Self(u32::from_le_bytes([a, b, c, d]) ^ USUAL)
     }

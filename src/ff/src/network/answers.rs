@@ -135,21 +135,23 @@ pub fn answer<L: Layers>(
     let spec = layers.spec();
     let is_tried = tries_labels && spec.objective == Objective::Goodness;
     let hypotheses = if is_tried { spec.classes } else { 0 };
-    let none = |width: usize| Array2::zeros((0, width));
     let mut all = Answers {
-        softmax: none(spec.classes),
-        goodness: none(hypotheses),
-        layers: vec![none(spec.classes); spec.depth()],
-    };
-    let add = |to: &mut Array2<f32>, more: &Array2<f32>| {
-        to.append(Axis(0), more.view()).expect("both have a column for each class");
+        softmax: Array2::zeros((0, spec.classes)),
+        goodness: Array2::zeros((0, hypotheses)),
+        layers: vec![Array2::zeros((0, spec.classes)); spec.depth()],
     };
     forward(layers, pixels, hypotheses, workers, |spec, block| {
-        add(&mut all.softmax, &block.logits(spec));
-        add(&mut all.goodness, &block.hypotheses());
-        all.layers.iter_mut().zip(&block.layers).for_each(|(to, more)| add(to, more));
+        append(&mut all.softmax, &block.logits(spec));
+        append(&mut all.goodness, &block.hypotheses());
+        for (to, more) in all.layers.iter_mut().zip(&block.layers) {
+            append(to, more);
+        }
     })?;
     Ok(all)
+}
+
+fn append(to: &mut Array2<f32>, more: &Array2<f32>) {
+    to.append(Axis(0), more.view()).expect("both have a column for each class");
 }
 
 /// Passes the pooled outputs of all groups with adapters, and the logits, to `done`: block by block, a row an image.
@@ -180,13 +182,16 @@ fn forward<L: Layers>(
     let images =
         (BLOCK.min(BLOCK_VALUES / largest) / (1 + hypotheses) / usize::from(spec.views)).max(1);
     let group = (GROUP_VALUES / largest).clamp(1, GROUP);
-    let block = |start, end| Block::from_rows(&spec, pixels, start..end, hypotheses);
+
     let mut buffers = Buffers::default();
     for start in (0..pixels.nrows()).step_by(group) {
         let end = pixels.nrows().min(start + group);
         let starts = (start..end).step_by(images);
-        let mut blocks: Vec<Block> =
-            starts.map(|start| block(start, end.min(start + images))).collect();
+        let mut blocks: Vec<Block> = starts
+            .map(|start| {
+                Block::from_rows(&spec, pixels, start..end.min(start + images), hypotheses)
+            })
+            .collect();
         for layer in 0..spec.depth() {
             let shards = layers.layer(layer)?;
             for block in &mut blocks {
@@ -252,16 +257,21 @@ impl Block {
         let mut shards = Vec::with_capacity(shards_of.len());
         for (index, state) in shards_of.iter().enumerate() {
             let cx = &mut Context { spec, shard: Shard { layer, index }, buffers, workers };
-            if let (Input::Layer(below), false) = (&self.below, spec.norm.is_rms()) {
+            if let Input::Layer(below) = &self.below
+                && !spec.norm.is_rms()
+            {
                 let (outputs, logits) = state.infer_ops(cx, &below.states, &self.pooled);
-                self.pooled = outputs.logits;
-                shards.push(Activations { states: outputs.states, logits });
+                let Activations { states, logits: pooled } = outputs;
+                self.pooled = pooled;
+                shards.push(Activations { states, logits });
                 continue;
             }
             self.pre_activations(cx, state);
             let states = state.infer(cx);
             if spec.objective == Objective::Goodness && spec.counts(layer) {
-                self.goodness.iter_mut().zip(&cx.buffers.goodness).for_each(|(sum, g)| *sum += g);
+                for (sum, own) in self.goodness.iter_mut().zip(&cx.buffers.goodness) {
+                    *sum += own;
+                }
             }
             let below = match (&self.below, spec.objective) {
                 (Input::Layer(below), Objective::Goodness) if spec.counts(layer - 1) => {
@@ -272,6 +282,7 @@ impl Block {
             let logits = state.logits(cx, rows(&states, 0..self.images), below);
             shards.push(Activations { states, logits });
         }
+
         let layer = concat_in(shards, buffers, workers);
         self.layers.push(layer.logits.clone());
         if let Input::Layer(old) = std::mem::replace(&mut self.below, Input::Layer(layer)) {
@@ -325,8 +336,9 @@ impl Block {
     /// N x hypotheses: goodness of each label.
     fn hypotheses(&self) -> Array2<f32> {
         let hypotheses = self.goodness.len() / self.images.max(1) - 1;
-        let of = |(image, label)| self.goodness[(label + 1) * self.images + image];
-        Array2::from_shape_fn((self.images, hypotheses), of)
+        Array2::from_shape_fn((self.images, hypotheses), |(image, label)| {
+            self.goodness[(label + 1) * self.images + image]
+        })
     }
 }
 

@@ -56,11 +56,10 @@ impl DistillationSet {
     #[must_use]
     pub fn agreements(&self, [weight, bias]: &[Tensor; 2]) -> usize {
         let width = self.features.ncols();
-        let answer = |features: &[f32]| {
+        let answers = flat(&self.features).chunks_exact(width).map(|features| {
             let classes = weight.data.chunks_exact(width).zip(&bias.data);
             argmax(&Vec::from_iter(classes.map(|(weights, bias)| dot(weights, features) + bias)))
-        };
-        let answers = flat(&self.features).chunks_exact(width).map(answer);
+        });
         answers
             .zip(Answers::classes(&self.logits))
             .filter(|(own, wanted)| *own == usize::from(*wanted))

@@ -33,7 +33,9 @@ impl Evaluation {
         self.softmax_correct += other.softmax_correct;
         self.goodness_correct += other.goodness_correct;
         self.layers_correct.resize(other.layers_correct.len(), 0);
-        self.layers_correct.iter_mut().zip(&other.layers_correct).for_each(|(a, b)| *a += b);
+        for (sum, count) in self.layers_correct.iter_mut().zip(&other.layers_correct) {
+            *sum += count;
+        }
         self
     }
 
@@ -177,7 +179,10 @@ impl Fit {
         let samples =
             || folds.iter().flat_map(|fold| fold.logits.rows().into_iter().zip(&fold.labels));
         let mut counts = vec![0.0; folds.first().map_or(0, |fold| fold.logits.ncols())];
-        samples().for_each(|(_, label)| counts[usize::from(*label)] += 1.0);
+        for (_, label) in samples() {
+            counts[usize::from(*label)] += 1.0;
+        }
+
         // As in Platt 1999: a few samples without a mistake do not justify certainty.
         let doubt = 1.0 / (counts.iter().sum::<f64>() + 2.0);
         let fit_at = |hundredths: u16| {
@@ -194,10 +199,9 @@ impl Fit {
             }
             Self { hundredths, loss: sum / weights }
         };
-        let next = |hundredths: &u16| {
-            Some(hundredths + hundredths * STEP / 100).filter(|next| *next <= HOTTEST)
-        };
-        let all = std::iter::successors(Some(COLDEST), next).map(fit_at);
+        let temperatures =
+            std::iter::successors(Some(COLDEST), |last| Some(last + last * STEP / 100));
+        let all = temperatures.take_while(|hundredths| *hundredths <= HOTTEST).map(fit_at);
         all.min_by(|a, b| a.loss.total_cmp(&b.loss)).unwrap_or_else(|| fit_at(100))
     }
 }

@@ -117,6 +117,7 @@ impl Network {
             shards = above;
             reports.extend(more);
         }
+
         let Activations { states, logits } = concat_in(shards, &mut self.buffers, workers);
         self.buffers.give(states);
         (reports, logits)
@@ -124,12 +125,16 @@ impl Network {
 
     /// Recycles the outputs of [`Network::learn_layer`] or [`Network::layer_outputs`].
     pub fn give(&mut self, shards: Vec<Activations>) {
-        shards.into_iter().for_each(|shard| self.buffers.give(shard.states));
+        for shard in shards {
+            self.buffers.give(shard.states);
+        }
     }
 
     fn rounded(&self, mut shards: Vec<Activations>, workers: &dyn Workers) -> Vec<Activations> {
         workers.mark(Mark::Phase(Phase::Encoding));
-        shards.iter_mut().for_each(|shard| round(shard, self.spec.encoding, workers));
+        for shard in &mut shards {
+            round(shard, self.spec.encoding, workers);
+        }
         shards
     }
 
@@ -145,13 +150,14 @@ impl Network {
     ) -> (Vec<Activations>, Vec<StepReport>) {
         workers.mark(Mark::Layer(layer));
         let Self { spec, shards, buffers, .. } = self;
-        let train = |(index, state): (usize, &mut ShardState)| {
-            let shard = Shard { layer, index };
-            state.learn(spec, shard, input, buffers, workers)
-        };
         let shards =
             shards.iter_mut().skip(layer * spec.shards_per_layer).take(spec.shards_per_layer);
-        shards.enumerate().map(train).unzip()
+        shards
+            .enumerate()
+            .map(|(index, state)| {
+                state.learn(spec, Shard { layer, index }, input, buffers, workers)
+            })
+            .unzip()
     }
 
     /// The unrounded outputs of one layer's shards for a step, without training.
@@ -166,13 +172,14 @@ impl Network {
         workers: &dyn Workers,
     ) -> Vec<Activations> {
         let Self { spec, shards, buffers, .. } = self;
-        let forward = |(index, state): (usize, &mut ShardState)| {
-            let shard = Shard { layer, index };
-            state.outputs(spec, shard, step, input, buffers, workers)
-        };
         let shards =
             shards.iter_mut().skip(layer * spec.shards_per_layer).take(spec.shards_per_layer);
-        shards.enumerate().map(forward).collect()
+        shards
+            .enumerate()
+            .map(|(index, state)| {
+                state.outputs(spec, Shard { layer, index }, step, input, buffers, workers)
+            })
+            .collect()
     }
 }
 

@@ -6,7 +6,7 @@ use crate::numerics::reductions::all;
 /// A named tensor in row-major order.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Tensor {
-    /// Such as `layers.0.weight`.
+    /// Its name, such as `layers.0.weight`.
     pub name: String,
     /// Dimensions, outermost first.
     pub shape: Vec<usize>,
@@ -26,12 +26,14 @@ pub(crate) fn find_tensor<'a>(
     name: &str,
     shape: &[usize],
 ) -> Result<&'a [f32], NetworkError> {
-    let fits = |tensor: &&Tensor| {
+    let found = tensors.iter().find(|tensor| {
         tensor.name == name
             && tensor.shape == shape
             && tensor.data.len() == shape.iter().product::<usize>()
             && all(&tensor.data, f32::is_finite)
-    };
-    let error = || NetworkError::Tensor { name: name.to_owned(), shape: shape.to_vec() };
-    Ok(&tensors.iter().find(fits).ok_or_else(error)?.data)
+    });
+    match found {
+        Some(tensor) => Ok(&tensor.data),
+        None => Err(NetworkError::Tensor { name: name.to_owned(), shape: shape.to_vec() }),
+    }
 }

@@ -121,7 +121,9 @@ impl Entry {
                 let parameters = shards.iter_mut().filter_map(|shard| shard.iter_mut().nth(*at));
                 let columns = parameters.flat_map(|parameter| parameter.value.columns_mut());
                 for (mut column, values) in columns.zip(values.chunks(rows.len())) {
-                    rows.iter().zip(values).for_each(|(row, x)| column[*row] = *x);
+                    for (row, x) in rows.iter().zip(values) {
+                        column[*row] = *x;
+                    }
                 }
             }
             Source::Statistics(range) => {
@@ -132,7 +134,9 @@ impl Entry {
             Source::Head => {
                 for (at, values) in values.chunks(rows.len()).enumerate() {
                     let mut column = shards[at % count].head.value.column_mut(at / count);
-                    rows.iter().zip(values).for_each(|(row, x)| column[*row] = x * count as f32);
+                    for (row, x) in rows.iter().zip(values) {
+                        column[*row] = x * count as f32;
+                    }
                 }
             }
         }
@@ -142,7 +146,7 @@ impl Entry {
 /// A tensor of a network, without a copy of its values.
 #[derive(Debug)]
 pub struct TensorView<'a> {
-    /// Such as `layers.0.weight`.
+    /// Its name, such as `layers.0.weight`.
     pub name: String,
     /// Dimensions, outermost first.
     pub shape: Vec<usize>,
@@ -195,30 +199,32 @@ impl Network {
     #[must_use]
     pub fn tensor_views(&self) -> Vec<TensorView<'_>> {
         let spec = self.spec();
-        let of_layer = |(layer, shards)| {
-            entries(spec, layer).into_iter().map(move |entry| {
+        let mut views = Vec::new();
+        for (layer, shards) in self.shards().chunks(spec.shards_per_layer).enumerate() {
+            for entry in entries(spec, layer) {
                 let name = entry.name.clone();
                 let shape = entry.shape.clone();
-                TensorView { name, shape, values: Values::OfShards(entry, shards) }
-            })
-        };
-        self.shards().chunks(spec.shards_per_layer).enumerate().flat_map(of_layer).collect()
+                views.push(TensorView { name, shape, values: Values::OfShards(entry, shards) });
+            }
+        }
+        views
     }
 
     /// The model's tensors, as listed in `docs/reference/TRAINING.md`. Label slots come before pixels. A head
     /// is divided by the number of shards, so one product with the layer's outputs gives their mean.
     #[must_use]
     pub fn tensors(&self) -> Vec<Tensor> {
-        let copy = |TensorView { name, shape, values }| {
+        let mut tensors = Vec::new();
+        for TensorView { name, shape, values } in self.tensor_views() {
             let data = match values {
                 Values::OfShards(entry, shards) => {
                     entry.values(shards, &entry.row_order()).collect()
                 }
                 Values::Plain(values) => values.to_vec(),
             };
-            Tensor { name, shape, data }
-        };
-        self.tensor_views().into_iter().map(copy).collect()
+            tensors.push(Tensor { name, shape, data });
+        }
+        tensors
     }
 
     /// A network with a model's weights and a fresh training state.
@@ -234,9 +240,12 @@ impl Network {
             let values =
                 entries.iter().map(|entry| find_tensor(tensors, &entry.name, &entry.shape));
             let values = values.collect::<Result<Vec<_>, _>>()?;
-            let zeros = |index| ShardState::zeros(&spec, Shard { layer, index });
-            let mut states: Vec<_> = (0..spec.shards_per_layer).map(zeros).collect();
-            entries.iter().zip(values).for_each(|(entry, values)| entry.load(values, &mut states));
+            let mut states: Vec<_> = (0..spec.shards_per_layer)
+                .map(|index| ShardState::zeros(&spec, Shard { layer, index }))
+                .collect();
+            for (entry, values) in entries.iter().zip(values) {
+                entry.load(values, &mut states);
+            }
             shards.extend(states);
         }
         Self::from_shards(spec, shards)
@@ -265,21 +274,21 @@ impl Network {
 pub fn model_hash(tensors: &[Tensor]) -> blake3::Hash {
     let mut sorted: Vec<&Tensor> = tensors.iter().collect();
     sorted.sort_by(|a, b| a.name.cmp(&b.name));
-    let mut hasher = begin(sorted.len());
+    let mut hasher = begin_hash(sorted.len());
     for tensor in sorted {
-        add(&mut hasher, &tensor.name, &tensor.shape, tensor.data.iter().copied());
+        add_tensor(&mut hasher, &tensor.name, &tensor.shape, tensor.data.iter().copied());
     }
     hasher.finalize()
 }
 
 /// Starts the hash of `count` tensors.
-fn begin(count: usize) -> blake3::Hasher {
+fn begin_hash(count: usize) -> blake3::Hasher {
     let mut hasher = blake3::Hasher::new();
     hasher.update(&number(count));
     hasher
 }
 
-fn add(
+fn add_tensor(
     hasher: &mut blake3::Hasher,
     name: &str,
     shape: &[usize],
@@ -306,7 +315,7 @@ pub fn hash_layers<L: Layers>(layers: &mut L) -> Result<blake3::Hash, L::Error> 
     let spec = layers.spec().clone();
     let mut all: Vec<Entry> = (0..spec.depth()).flat_map(|layer| entries(&spec, layer)).collect();
     all.sort_by(|a, b| a.name.cmp(&b.name));
-    let mut hasher = begin(all.len());
+    let mut hasher = begin_hash(all.len());
     // `heads.*` sorts before `layers.*`, and the tensors of a layer stay together.
     let (heads, others) = all.split_at(spec.depth());
     for entry in heads {
@@ -320,12 +329,17 @@ pub fn hash_layers<L: Layers>(layers: &mut L) -> Result<blake3::Hash, L::Error> 
 
 // These two are not generic, so that they are compiled with this package's optimisation.
 fn add_heads(hasher: &mut blake3::Hasher, entry: &Entry, heads: &[Array2<f32>]) {
-    add(hasher, &entry.name, &entry.shape, entry.head_values(heads.iter(), &entry.row_order()));
+    add_tensor(
+        hasher,
+        &entry.name,
+        &entry.shape,
+        entry.head_values(heads.iter(), &entry.row_order()),
+    );
 }
 
 fn add_layer(hasher: &mut blake3::Hasher, entries: &[Entry], shards: &[ShardState]) {
     for entry in entries {
-        add(hasher, &entry.name, &entry.shape, entry.values(shards, &entry.row_order()));
+        add_tensor(hasher, &entry.name, &entry.shape, entry.values(shards, &entry.row_order()));
     }
 }
 
@@ -374,10 +388,13 @@ impl Network {
             }
         } else {
             let mut names = published_names(self.spec());
-            let renamed =
-                |tensor: Tensor| Some(Tensor { name: names.remove(&tensor.name)?, ..tensor });
-            tensors.extend(self.tensors().into_iter().filter_map(renamed));
+            for tensor in self.tensors() {
+                if let Some(name) = names.remove(&tensor.name) {
+                    tensors.push(Tensor { name, ..tensor });
+                }
+            }
         }
+
         tensors.extend(folded_head(self, pretrained.classifier, true)?);
         Some(tensors)
     }
@@ -406,6 +423,7 @@ impl Network {
             let maps = frozen.write_onnx(graph, layers.map(0), &[], pixels);
             graph.op("GlobalAveragePool", &[maps.last()?])
         };
+
         let rows = graph.flatten(&pooled);
         let [weight, bias] = folded_head(self, pretrained.classifier, true)?
             .map(|tensor| graph.floats(&tensor.shape, &tensor.data));
@@ -445,26 +463,28 @@ fn folded_head(network: &Network, module: &str, may_be_joint: bool) -> Option<[T
     let last = network.shards().last()?;
     let mut wiring = network.spec().wiring(network.spec().top_shard());
     // The joint head has its bias after the product, and any other before it.
-    let (weights, statistics, before, after) = match wiring.joint.filter(|_| may_be_joint) {
-        Some(place) => (
+    let (weights, statistics, before, after) = match wiring.joint {
+        Some(place) if may_be_joint => (
             last.parameter(place.weights).value.t(),
             place.statistics,
             &[][..],
             flat(&last.parameter(place.bias).value),
         ),
-        None => (
+        _ => (
             last.head.value.view(),
             wiring.head.pop()?.statistics,
             flat(&last.hidden[0].value),
             &[][..],
         ),
     };
+
     let or_zero = |biases: &[f32], at: usize| biases.get(at).copied().map_or(0.0, f64::from);
     let (channels, classes) = weights.dim();
     let (means, variances) = last.statistics[statistics].split_at(channels);
     let scales: Vec<f32> = variances.iter().copied().map(scale).collect();
     let shifts: Vec<f64> =
         (0..channels).map(|at| or_zero(before, at) - f64::from(means[at] * scales[at])).collect();
+
     let mut weight = Vec::new();
     let mut bias = Vec::new();
     for (at, class) in weights.columns().into_iter().enumerate() {

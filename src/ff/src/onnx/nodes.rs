@@ -87,6 +87,7 @@ impl<G: OnnxGraph> Writer<'_, G> {
         if let Some(written) = &self.values[number] {
             return written.clone();
         }
+
         let at = number - 1;
         let op = self.ops[at];
         let input = self.value(op.input());
@@ -129,6 +130,7 @@ impl<G: OnnxGraph> Writer<'_, G> {
                 batch_norm(graph, op, tensors, &products, &bias)
             }
         };
+
         output = self.add_shortcut(output, op.shortcut);
         if op.has_relu {
             output = self.graph.op("Relu", &[&output]);

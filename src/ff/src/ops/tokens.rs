@@ -185,7 +185,9 @@ impl TokenOp {
                 shapes.push((embedding.positions.to_owned(), embedding.positions_shape(channels)));
             }
             TokenKind::Linear(linear) => {
-                linear.norm.iter().for_each(|norm| add_module(&linear.name(norm), &[inputs]));
+                if let Some(norm) = linear.norm {
+                    add_module(&linear.name(norm), &[inputs]);
+                }
                 for module in linear.modules {
                     add_module(&linear.name(module), &[channels / linear.modules.len(), inputs]);
                 }

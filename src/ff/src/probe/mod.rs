@@ -97,11 +97,13 @@ impl LinearProbe {
         let classes = spec.classes;
         let Batch { pixels: inputs, labels, outputs, .. } = samples;
         let ideal = spec.target().ideal_logits(outputs.view()).map(|logits| logits / LOGIT);
+
         let mut scaled = inputs.clone();
         let [_, variances] = centre(&mut scaled);
         let inverse_deviations: Vec<f32> =
             variances.iter().map(|variance| 1.0 / (variance + ROUNDING_VARIANCE).sqrt()).collect();
         scale_columns(&mut scaled, &inverse_deviations);
+
         let Weighting { gains, penalty } = match &ideal {
             Some(ideal) => weigh_for_logits(&scaled, ideal, blocks),
             None => weigh(&scaled, &labels, classes, blocks),
@@ -118,10 +120,13 @@ impl LinearProbe {
         let mut offsets: Vec<f32> = shares.iter().map(|share| share - even_share).collect();
         if is_balanced {
             // The fit is nearly exact, so weights on its samples would change nothing.
-            let gain = |share: &f32| if *share > 0.0 { (even_share / share).sqrt() } else { 0.0 };
-            scale_columns(&mut targets, &Vec::from_iter(shares.iter().map(gain)));
+            let gains = shares
+                .iter()
+                .map(|share| if *share > 0.0 { (even_share / share).sqrt() } else { 0.0 });
+            scale_columns(&mut targets, &Vec::from_iter(gains));
             offsets.fill(0.0);
         }
+
         let solution = Cholesky::of(regularized(times_transposed(scaled.view(), &Inline), penalty))
             .solve(&targets);
         scale_columns(&mut scaled, &gains);
@@ -138,7 +143,9 @@ impl LinearProbe {
             mean.weights += &fit.weights;
             add(&mut mean.offsets, &fit.offsets);
         }
-        mean.weights.iter_mut().chain(&mut mean.offsets).for_each(|sum| *sum /= count);
+        for sum in mean.weights.iter_mut().chain(&mut mean.offsets) {
+            *sum /= count;
+        }
         Some(mean)
     }
 
@@ -152,6 +159,7 @@ impl LinearProbe {
             .chunks_exact(directions.ncols())
             .map(|row| dot(row, row).sqrt())
             .collect();
+
         // Samples that are all alike give no direction.
         let pairs = (0..lengths.len()).filter(|pair| lengths[*pair].is_normal());
         let units: Vec<_> =
@@ -166,6 +174,7 @@ impl LinearProbe {
                 .column_mut(unit)
                 .assign(&(&directions.row(pair) * (sign * PROBE_LENGTH / lengths[pair])));
         }
+
         let [means, variances] =
             centre(&mut times(self.inputs.view(), state.weights.value.view(), &Inline));
         for &(pair, unit, sign) in &units {
@@ -185,8 +194,13 @@ impl LinearProbe {
 fn centre(rows: &mut Array2<f32>) -> [Vec<f32>; 2] {
     let (count, width) = rows.dim();
     let mut means = vec![0.0; width];
-    flat(rows).chunks_exact(width).for_each(|row| add(&mut means, row));
-    means.iter_mut().for_each(|sum| *sum /= count as f32);
+    for row in flat(rows).chunks_exact(width) {
+        add(&mut means, row);
+    }
+    for sum in &mut means {
+        *sum /= count as f32;
+    }
+
     let mut variances = vec![0.0; width];
     for row in flat_mut(rows).chunks_exact_mut(width) {
         for ((x, mean), variance) in row.iter_mut().zip(&means).zip(&mut variances) {
@@ -254,7 +268,9 @@ impl Pretrained {
         let mut blocks = Vec::from_iter(
             self.features_by_stage().into_iter().map(|len| FeatureBlock { len, prior: len as f32 }),
         );
-        if let Some(last) = blocks.last_mut().filter(|_| self.encoder().is_some()) {
+        if self.encoder().is_some()
+            && let Some(last) = blocks.last_mut()
+        {
             last.prior *= LAST_BLOCK_PRIOR;
         }
         blocks
@@ -280,10 +296,11 @@ fn weigh(
     blocks: &[FeatureBlock],
 ) -> Weighting {
     let quota = (MAX_SAMPLES / classes).max(MIN_PER_CLASS);
-    let of_class = |class| {
+    let by_class = (0..classes).flat_map(|class| {
         (0..labels.len()).filter(move |sample| usize::from(labels[*sample]) == class).take(quota)
-    };
-    let chosen: Vec<usize> = (0..classes).flat_map(of_class).take(MAX_SAMPLES).collect();
+    });
+    let chosen: Vec<usize> = by_class.take(MAX_SAMPLES).collect();
+
     let labels = Vec::from_iter(chosen.iter().map(|sample| labels[*sample]));
     let targets = Array2::from_shape_fn((chosen.len(), classes), |(at, class)| {
         f32::from(usize::from(labels[at]) == class) - 1.0 / classes as f32
@@ -320,6 +337,7 @@ fn search(validation: &CrossValidation, blocks: &[FeatureBlock], penalty: f32) -
         validation.error(&shares(blocks, doublings), penalty)
             * (1.0 + CAUTION * distance as f32 / validation.twins.len() as f32)
     };
+
     let mut best = vec![0; blocks.len()];
     let mut least = cost(&best);
     for block in (0..ROUNDS).flat_map(|_| 0..blocks.len()) {
@@ -334,6 +352,7 @@ fn search(validation: &CrossValidation, blocks: &[FeatureBlock], penalty: f32) -
             }
         }
     }
+
     let weighed = blocks.iter().zip(shares(blocks, &best));
     let gains =
         weighed.flat_map(|(block, share)| vec![(share / block.len as f32).sqrt(); block.len]);
@@ -357,6 +376,17 @@ struct CrossValidation {
     twins: Vec<Option<usize>>,
 }
 
+/// The sample of its class that is most similar to sample `at`; `None` unless the class has a third one.
+fn twin(grams: &[Array2<f32>], labels: &[Label], at: usize) -> Option<usize> {
+    let product = |a: usize, b: usize| grams.iter().map(|gram| gram[[a, b]]).sum::<f32>();
+    let similarity =
+        |other: usize| product(at, other) / product(other, other).sqrt().max(f32::EPSILON);
+
+    let others = (0..labels.len()).filter(|other| *other != at && labels[*other] == labels[at]);
+    others.clone().nth(1)?;
+    others.max_by(|a, b| similarity(*a).total_cmp(&similarity(*b)))
+}
+
 impl CrossValidation {
     fn new(
         features: &Array2<f32>,
@@ -364,7 +394,6 @@ impl CrossValidation {
         targets: Array2<f32>,
         blocks: &[FeatureBlock],
     ) -> Self {
-        let count = labels.len();
         let mut grams = Vec::new();
         let mut first = 0;
         for block in blocks {
@@ -374,15 +403,8 @@ impl CrossValidation {
             );
             first += block.len;
         }
-        let product = |a: usize, b: usize| grams.iter().map(|gram| gram[[a, b]]).sum::<f32>();
-        let twin = |at: usize| {
-            let others = (0..count).filter(|other| *other != at && labels[*other] == labels[at]);
-            let similarity = |other: &usize| {
-                product(at, *other) / product(*other, *other).sqrt().max(f32::EPSILON)
-            };
-            others.clone().nth(1).and(others.max_by(|a, b| similarity(a).total_cmp(&similarity(b))))
-        };
-        let twins = (0..count).map(twin).collect();
+
+        let twins = (0..labels.len()).map(|at| twin(&grams, labels, at)).collect();
         Self { grams, targets, twins }
     }
 
@@ -390,10 +412,10 @@ impl CrossValidation {
     fn error(&self, shares: &[f32], penalty: f32) -> f32 {
         // The ones stand for a bias.
         let mut gram = Array2::ones(self.grams[0].dim());
-        self.grams
-            .iter()
-            .zip(shares)
-            .for_each(|(of_block, share)| gram.scaled_add(*share, of_block));
+        for (of_block, share) in self.grams.iter().zip(shares) {
+            gram.scaled_add(*share, of_block);
+        }
+
         let inverse = Cholesky::of(regularized(gram, penalty)).inverse();
         let solution = times(inverse.view(), self.targets.view(), &Inline);
         let errors = Array2::from_shape_fn(solution.dim(), |(at, class)| {

@@ -60,8 +60,9 @@ fn cut_out(shape: Map, side: usize, stream: &mut Stream, image: &mut [f32]) {
     let (left, right) = range(shape.width);
     for plane in image.chunks_exact_mut(shape.height * shape.width) {
         let mean = sum(plane) / plane.len() as f32;
-        let rows = plane.chunks_exact_mut(shape.width).take(bottom).skip(top);
-        rows.for_each(|row| row[left..right].fill(mean));
+        for row in plane.chunks_exact_mut(shape.width).take(bottom).skip(top) {
+            row[left..right].fill(mean);
+        }
     }
 }
 
@@ -74,7 +75,9 @@ pub(crate) fn view_of(shape: Map, images: &Array2<f32>, view: usize) -> Array2<f
     let width = images.ncols();
     let mut seen = Array2::zeros(images.dim());
     let both = flat_mut(&mut seen).chunks_exact_mut(width).zip(flat(images).chunks_exact(width));
-    both.for_each(|(to, from)| change.apply(shape, true, from, to));
+    for (to, from) in both {
+        change.apply(shape, true, from, to);
+    }
     seen
 }
 
@@ -101,6 +104,7 @@ pub fn augment(
     if spec.shift == 0 && !spec.flip && spec.cutout == 0 {
         return;
     }
+
     let width = pixels.ncols();
     assert_eq!((samples.len(), shape.values()), pixels.dim());
     let mut stream = Key { epoch, ..Key::new(spec.seed, Purpose::Augment) }.stream();

@@ -74,15 +74,16 @@ impl<'a> LayerInput<'a> {
     }
 
     pub(crate) fn truth(&self) -> Truth<'_> {
-        let none = || aview2::<f32, 0>(&[]);
         Truth {
             labels: &self.labels,
-            outputs: self.outputs.map_or_else(none, |outputs| outputs.view()),
+            outputs: self.outputs.map_or(aview2::<f32, 0>(&[]), |outputs| outputs.view()),
         }
     }
 
     pub(crate) fn lower_logits(&self, spec: &NetworkSpec) -> Cow<'a, Array2<f32>> {
-        let zeros = || Cow::Owned(Array2::zeros((self.labels.len(), spec.output_logits())));
-        self.logits.map_or_else(zeros, Cow::Borrowed)
+        match self.logits {
+            Some(logits) => Cow::Borrowed(logits),
+            None => Cow::Owned(Array2::zeros((self.labels.len(), spec.output_logits()))),
+        }
     }
 }

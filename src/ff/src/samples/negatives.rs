@@ -26,15 +26,15 @@ pub fn negative_labels(
         Negatives::None => return Vec::new(),
     };
     let mut stream = key.stream();
-    let wrong = |(&sample, &label): (&u32, &u8)| {
+    let wrong = samples.iter().zip(labels).map(|(&sample, &label)| {
         if let Some(wrong) = table.and_then(|table| table.wrong(sample, label)) {
             return wrong;
         }
         stream.at(u64::from(sample));
         let other = stream.below(spec.classes as u32 - 1) as u8;
         other + u8::from(other >= label)
-    };
-    samples.iter().zip(labels).map(wrong).collect()
+    });
+    wrong.collect()
 }
 
 /// The order of `n` samples in an epoch (Fisher and Yates, from the last to the first).
@@ -74,8 +74,9 @@ impl FeedbackTable {
     /// A table from its parts; `None` if an entry is not a valid class.
     #[must_use]
     pub fn from_parts(spec: &NetworkSpec, labels: Vec<u8>, step: u64) -> Option<Self> {
-        let is_entry = |&label: &u8| label == NONE || usize::from(label) < spec.classes;
-        labels.iter().all(is_entry).then_some(Self { labels, step })
+        let is_valid =
+            labels.iter().all(|&label| label == NONE || usize::from(label) < spec.classes);
+        is_valid.then_some(Self { labels, step })
     }
 
     /// The bytes, one a sample.
@@ -111,6 +112,7 @@ impl FeedbackTable {
         if !logits.iter().all(|x| x.is_finite()) {
             return Err(Fault::Head);
         }
+
         let epoch = self.step / spec.steps_per_epoch;
         let mut stream = Key { epoch, ..Key::new(spec.seed, Purpose::AdaptiveNegative) }.stream();
         for ((&sample, &label), logits) in samples.iter().zip(labels).zip(logits.outer_iter()) {

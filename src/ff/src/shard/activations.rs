@@ -44,7 +44,9 @@ pub(crate) fn concat_in(
         return shards.swap_remove(0);
     }
     let all = side_by_side(&shards, buffers, workers);
-    shards.into_iter().for_each(|shard| buffers.give(shard.states));
+    for shard in shards {
+        buffers.give(shard.states);
+    }
     all
 }
 
@@ -67,7 +69,9 @@ fn side_by_side(
             start = end;
         }
     });
-    shards.iter().for_each(|shard| logits += &shard.logits);
+    for shard in shards {
+        logits += &shard.logits;
+    }
     logits *= 1.0 / shards.len() as f32;
     Activations { states, logits }
 }
@@ -94,6 +98,11 @@ impl fmt::Display for Fault {
 }
 
 impl Activations {
+    /// The pooled outputs of all groups so far, which a group with adapters passes up in place of logits.
+    pub(crate) fn pooled_outputs(&self) -> &Array2<f32> {
+        &self.logits
+    }
+
     /// The part that is not finite, if any.
     #[must_use]
     pub fn fault(&self) -> Option<Fault> {

@@ -43,12 +43,16 @@ pub(crate) fn prepare(spec: &NetworkSpec, mut pixels: Array2<f32>) -> Array2<f32
         }
         return pixels;
     }
+
     if spec.contrast_normalization {
-        flat_mut(&mut pixels).chunks_exact_mut(width).for_each(normalize_contrast);
+        for image in flat_mut(&mut pixels).chunks_exact_mut(width) {
+            normalize_contrast(image);
+        }
     }
     if spec.standardized {
         pixels.mapv_inplace(|pixel| (pixel * 255.0 - MEAN) / STEPS);
     }
+
     match spec.label_embedding {
         LabelEmbedding::Overlay => columns_mut(&mut pixels, 0..spec.classes).fill(0.0),
         LabelEmbedding::Append => {

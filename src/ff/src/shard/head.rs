@@ -119,11 +119,11 @@ const AVERAGING: f32 = 0.05;
 
 /// What a layer passes up. Beside its states, a group has the pooled outputs of all groups so far.
 pub(super) fn passed_up(cx: &Context<'_>, states: Array2<f32>, below: &Array2<f32>) -> Activations {
-    let mut logits = below.clone();
+    let mut pooled = below.clone();
     if cx.spec.layers.tuning().has_joint_head {
         let map = cx.spec.output(cx.shard);
         let first = cx.spec.pooled_features(cx.shard.layer);
-        let all = flat_mut(&mut logits).chunks_exact_mut(below.ncols());
+        let all = flat_mut(&mut pooled).chunks_exact_mut(below.ncols());
         let spec = cx.spec;
         let layer = cx.shard.layer;
         each(cx.workers, flat(&states).chunks_exact(map.values()).zip(all), |(tokens, all)| {
@@ -136,7 +136,7 @@ pub(super) fn passed_up(cx: &Context<'_>, states: Array2<f32>, below: &Array2<f3
             }
         });
     }
-    Activations { states, logits }
+    Activations { states, logits: pooled }
 }
 
 impl ShardState {
@@ -168,11 +168,12 @@ impl ShardState {
     ) {
         let labels = truth.labels;
         let offsets = spec.target_offsets();
-        let target = |(row, class): (usize, usize)| {
-            TARGET * (f32::from(usize::from(labels[row]) == class) + offsets[class])
-        };
-        let one_hot = || Array2::from_shape_fn((labels.len(), spec.classes), target);
-        let targets = spec.target().ideal_logits(truth.outputs).unwrap_or_else(one_hot);
+        let targets = spec.target().ideal_logits(truth.outputs).unwrap_or_else(|| {
+            Array2::from_shape_fn((labels.len(), spec.classes), |(row, class)| {
+                TARGET * (f32::from(usize::from(labels[row]) == class) + offsets[class])
+            })
+        });
+
         self.update_means(place, features, &targets);
         let standardized = self.standardized(place, features);
         let rate = rate(spec.last_fit(), self.step);
@@ -198,10 +199,10 @@ impl ShardState {
         let (means, variances) =
             self.statistics[place.statistics.clone()].split_at_mut(features.ncols());
         blend(means, features, share);
-        let square = |(row, at): (usize, usize)| {
+        let squares = Array2::from_shape_fn(features.dim(), |(row, at)| {
             (features[[row, at]] - means[at]) * (features[[row, at]] - means[at])
-        };
-        blend(variances, &Array2::from_shape_fn(features.dim(), square), share);
+        });
+        blend(variances, &squares, share);
         blend(flat_mut(&mut self.parameter_mut(place.bias).value), targets, share);
     }
 }

@@ -78,21 +78,24 @@ impl ShardState {
         let layer_rule = cx.spec.layer_rule(cx.shard.layer, self.step, truth.labels.len());
         let mode = layer_rule.map_or(Mode::Inference, |_| Mode::Training(&dropout));
         let layer = Pass::of_layer(&wiring, inputs).forward(cx, self, mode);
+
         let head =
             HeadPass::new(cx, self, &wiring, layer.outputs(), Mode::Training(&Dropout::none()));
         let mut errors =
             self.logits(cx, head.features(), &cx.spec.prior_logits(truth.labels.len()));
         let outcome = cx.spec.target().gradients(&mut errors, truth, cx.spec.label_smoothing);
         let gradients = head.backward(cx, self, rule, &errors);
+
         match &layer_rule {
             Some(rule) => drop(layer.backward(cx, self, rule, gradients)),
             None => cx.buffers.give(gradients),
         }
+
         let report = StepReport::of_softmax(&outcome, layer.variance());
         let states = layer.finish(cx);
         let outputs = passed_up(cx, states, below);
         if let Some(place) = &wiring.joint {
-            self.train_joint(cx.spec, place, &outputs.logits, truth);
+            self.train_joint(cx.spec, place, outputs.pooled_outputs(), truth);
         }
         report.with(Objective::Softmax, outputs)
     }
@@ -122,10 +125,12 @@ impl ShardState {
         let wiring = cx.spec.wiring(cx.shard);
         let states = Pass::of_layer(&wiring, inputs).forward(cx, self, Mode::Inference).finish(cx);
         let outputs = passed_up(cx, states, below);
+
         if let Some(place) = &wiring.joint {
-            let logits = self.joint_logits(place, &outputs.logits);
+            let logits = self.joint_logits(place, outputs.pooled_outputs());
             return (outputs, logits);
         }
+
         let head = HeadPass::new(cx, self, &wiring, &outputs.states, Mode::Inference);
         let logits =
             self.logits(cx, head.features(), &Array2::zeros((inputs.nrows(), cx.spec.classes)));
@@ -161,6 +166,7 @@ impl ShardState {
     ) -> (Array2<f32>, StepReport) {
         let batch = truth.labels.len();
         let width = self.statistics.len();
+
         cx.mark(Phase::Directions);
         let h = &mut flat_mut(&mut cx.buffers.h)[..2 * batch * width];
         let strength = cx.spec.peer_normalization;
@@ -169,6 +175,7 @@ impl ShardState {
         goodness::gradients(h, scores, outputs.slope, &peers, cx.workers);
         let sums = goodness::column_sums(h, width);
         rule.for_group(Group::Bias).update(&mut self.bias, &sums, cx.workers);
+
         let neutral = rows(&outputs.states, 2 * batch..3 * batch);
         let logits = self.logits(cx, neutral, below);
         let mut errors = logits.clone();
@@ -197,6 +204,7 @@ impl ShardState {
         let mut errors = self.logits(cx, states.view(), &cx.spec.prior_logits(truth.labels.len()));
         let outcome = cx.spec.target().gradients(&mut errors, truth, cx.spec.label_smoothing);
         product(errors.view(), self.head.value.t(), cx.buffers.h.view_mut(), cx.workers);
+
         cx.mark(Phase::Directions);
         let Buffers { h, goodness, .. } = cx.buffers;
         goodness::unnormalize(flat(states), goodness, *slope, flat_mut(h), cx.workers);
@@ -229,7 +237,7 @@ impl StepReport {
 
     fn find_fault(&self, objective: Objective, outputs: &Activations) -> Option<Fault> {
         let is_finite = self.positive_goodness.is_finite() && self.negative_goodness.is_finite();
-        if !is_finite || objective == Objective::Goodness && !self.loss.is_finite() {
+        if !is_finite || (objective == Objective::Goodness && !self.loss.is_finite()) {
             return Some(Fault::Weights);
         }
         let are_losses_finite = self.loss.is_finite() && self.head_loss.is_finite();

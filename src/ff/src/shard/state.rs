@@ -7,7 +7,7 @@ use ndarray::Array2;
 
 use super::activations::Fault;
 use crate::backbone::tokens::Adapter;
-use crate::optimizer::{Parameter, ParameterSpec};
+use crate::optimizer::Parameter;
 use crate::rng::{Key, Purpose};
 use crate::spec::{NetworkSpec, Shard, WiredOp};
 
@@ -42,15 +42,21 @@ impl ShardState {
         let key = Key::new(spec.seed, Purpose::Weights);
         let mut stream =
             Key { layer: shard.layer as u32, shard: shard.index as u32, ..key }.stream();
+
         let mut state = Self::zeros(spec, shard);
         for (parameter, declared) in state.iter_mut().zip(spec.parameters(shard)) {
             if declared.group.is_hidden_weights() {
                 let deviation = 1.0 / (parameter.value.nrows() as f32).sqrt();
-                parameter.value.iter_mut().for_each(|x| *x = deviation * stream.normal());
+                for x in &mut parameter.value {
+                    *x = deviation * stream.normal();
+                }
             }
         }
+
         let wiring = spec.wiring(shard);
-        wiring.joint.iter().for_each(|place| state.parameter_mut(place.weights).value.fill(0.0));
+        if let Some(place) = &wiring.joint {
+            state.parameter_mut(place.weights).value.fill(0.0);
+        }
         for wired in wiring.layer {
             if wired.op.has_adapter() {
                 // Its columns are its inputs. The second factor is zero, so that tuning starts from the frozen network.
@@ -73,7 +79,9 @@ impl ShardState {
     pub(crate) fn zeros(spec: &NetworkSpec, shard: Shard) -> Self {
         let mean = if spec.norm.is_rms() { INITIAL_PEER_MEAN } else { 0.0 };
         let mut statistics = vec![mean; spec.statistics(shard)];
-        spec.variances(shard).for_each(|at| statistics[at] = 1.0);
+        for at in spec.variances(shard) {
+            statistics[at] = 1.0;
+        }
         Self::new(
             spec.parameters(shard).map(|parameter| Array2::zeros(parameter.shape())),
             statistics,
@@ -154,12 +162,11 @@ impl ShardState {
     /// Whether all parameters and statistics have the spec's shapes.
     #[must_use]
     pub fn fits(&self, spec: &NetworkSpec, shard: Shard) -> bool {
-        let fits = |(parameter, declared): (&Parameter, ParameterSpec)| {
-            parameter.fits(spec.optimizer.for_group(declared.group), declared.shape())
-        };
         self.statistics.len() == spec.statistics(shard)
             && self.iter().count() == spec.parameters(shard).count()
-            && self.iter().zip(spec.parameters(shard)).all(fits)
+            && self.iter().zip(spec.parameters(shard)).all(|(parameter, declared)| {
+                parameter.fits(spec.optimizer.for_group(declared.group), declared.shape())
+            })
     }
 
     /// The part that is out of range, if any. Such a state must not become a checkpoint.

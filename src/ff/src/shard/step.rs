@@ -44,9 +44,11 @@ impl ShardState {
         if spec.objective == Objective::Softmax || input.logits.is_some() {
             return self.train_on(cx, input.values, &below, input.truth());
         }
+
         let scales = self.multiply_labelled(cx, input);
         let rule = spec.rule(shard.layer, self.step, batch);
         let result = self.objective(cx, &rule, &below, input.truth());
+
         cx.mark(Phase::Directions);
         let mut shared = take(&mut cx.buffers.shared);
         let mut slots = take(&mut cx.buffers.slots);

@@ -408,15 +408,15 @@ impl From<Architecture> for Vec<Word> {
         } else {
             Word::Width(channels)
         };
-        let layer = |(body, last): Entry| match body {
+        let layers = from.entries().map(|(body, last)| match body {
             Body::Single => Word::of(&last.notation()),
             Body::Pair(first) => Word::Text(format!("{}+{}", first.notation(), last.notation())),
             Body::Stage { pretrained, slowdown, .. } => {
                 let stage = format!("{}{}", last.channels(), pretrained.letter);
                 Word::Text(if slowdown == 1 { stage } else { format!("{stage}/{slowdown}") })
             }
-        };
-        std::iter::once(input).chain(from.entries().map(layer)).collect()
+        });
+        std::iter::once(input).chain(layers).collect()
     }
 }
 

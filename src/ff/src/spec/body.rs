@@ -58,10 +58,11 @@ impl Body {
                 let lower = ops.push(ConvNormAct::new(FIRST_OF_PAIR, INPUT, product(first, input)));
                 ops.push(ConvNormAct::new(LAST, lower, product(last, Layout::of(ops.map(lower)))));
             }
-            Self::Stage { .. } => self
-                .pretrained()
-                .iter()
-                .for_each(|pretrained| pretrained.list_stage(&mut ops, at, last.channels())),
+            Self::Stage { .. } => {
+                if let Some(pretrained) = self.pretrained() {
+                    pretrained.list_stage(&mut ops, at, last.channels());
+                }
+            }
         }
         ops.finish()
     }

@@ -66,7 +66,7 @@ impl NetworkSpec {
     }
 
     pub(super) fn check_adapters(&self) -> Result<(), SpecError> {
-        let Some(pretrained) = self.layers.pretrained().filter(|_| self.layers.has_adapters())
+        let Some(pretrained) = self.layers.pretrained().filter(|network| network.uses_lora())
         else {
             return Ok(());
         };
@@ -96,9 +96,6 @@ impl NetworkSpec {
             ("head", "a transformer has linear heads; leave it out", !self.head.is_linear()),
             ("dropout", "a transformer has none; leave it out", self.dropout != 0.0),
         ];
-        match wrong.into_iter().find(|(.., is_wrong)| *is_wrong) {
-            Some((name, reason, _)) => Err(SpecError::Alone(name, reason)),
-            None => Ok(()),
-        }
+        SpecError::check_all(&wrong)
     }
 }

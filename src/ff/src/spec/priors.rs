@@ -33,13 +33,11 @@ impl NetworkSpec {
     fn relative_sizes(&self) -> Vec<f32> {
         let sizes = &self.layers.class_sizes;
         let largest = sizes.iter().copied().max().unwrap_or(1) as f32;
-        let relative = |class| {
-            sizes
-                .get(class)
-                .filter(|size: &&u32| **size > 0)
-                .map_or(1.0, |size| *size as f32 / largest)
-        };
-        (0..self.classes).map(relative).collect()
+        let relative = (0..self.classes).map(|class| match sizes.get(class) {
+            Some(&size) if size > 0 => size as f32 / largest,
+            _ => 1.0,
+        });
+        relative.collect()
     }
 
     /// What a head adds to its logits in training: samples x classes.

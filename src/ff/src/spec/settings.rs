@@ -206,15 +206,17 @@ impl NetworkSpec {
         if !(self.target().min_outputs()..=most).contains(&self.classes) {
             return Err(SpecError::Classes(self.classes));
         }
+
         let input = self.layers.map(0).values();
         if self.label_embedding == LabelEmbedding::Overlay && input < self.classes {
             return Err(SpecError::LabelSlots { input, classes: self.classes });
         }
-        let splits =
-            |width: usize| self.shards_per_layer > 0 && width.is_multiple_of(self.shards_per_layer);
-        if let Some(width) = self.channels().find(|width| !splits(*width)) {
+        if let Some(width) = self.channels().find(|width| {
+            self.shards_per_layer == 0 || !width.is_multiple_of(self.shards_per_layer)
+        }) {
             return Err(SpecError::Shards { width, shards: self.shards_per_layer });
         }
+
         if !(1..=MAX_BATCH).contains(&self.batch_size) {
             return Err(SpecError::BatchSize(self.batch_size));
         }
@@ -227,12 +229,14 @@ impl NetworkSpec {
         if self.branches > 1 && self.feedback_shard().is_some() {
             return Err(SpecError::BranchesOfLabels);
         }
+
         if self.shift > MAX_SHIFT {
             return Err(SpecError::Shift(self.shift));
         }
         if self.cutout > MAX_CUTOUT {
             return Err(SpecError::Cutout(self.cutout));
         }
+
         self.check_norm()?;
         self.check_conditions()?;
         self.check_objective()?;
@@ -281,10 +285,7 @@ impl NetworkSpec {
                     && !([2, MAX_VIEWS].contains(&self.views) && self.layers.is_convolutional()),
             ),
         ];
-        match wrong.into_iter().find(|(.., is_wrong)| *is_wrong) {
-            Some((name, reason, _)) => Err(SpecError::Alone(name, reason)),
-            None => Ok(()),
-        }
+        SpecError::check_all(&wrong)
     }
 
     fn check_objective(&self) -> Result<(), SpecError> {
@@ -303,6 +304,7 @@ impl NetworkSpec {
                 ("peer_normalization", self.peer_normalization != 0.0),
             ],
         };
+
         let adaptive = self.feedback_shard().is_some();
         let temperature = self.negative_temperature;
         let is_valid = temperature.is_finite() && temperature >= MIN_TEMPERATURE;

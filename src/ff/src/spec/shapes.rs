@@ -24,8 +24,9 @@ impl NetworkSpec {
     /// Every shard, layer by layer and shard by shard.
     #[must_use]
     pub fn shards(&self) -> Vec<Shard> {
-        let layer = |layer| (0..self.shards_per_layer).map(move |index| Shard { layer, index });
-        (0..self.depth()).flat_map(layer).collect()
+        (0..self.depth())
+            .flat_map(|layer| (0..self.shards_per_layer).map(move |index| Shard { layer, index }))
+            .collect()
     }
 
     /// The shard above the last layer that draws wrong labels from its logits; it has no weights and
@@ -61,7 +62,9 @@ impl NetworkSpec {
             Layout { map, groups: self.shards_per_layer }
         } else if self.layers.has_stages() {
             Layout::of(map)
-        } else if let Some(whitened) = whitened_map(map).filter(|_| self.whiten) {
+        } else if self.whiten
+            && let Some(whitened) = whitened_map(map)
+        {
             Layout::of(whitened)
         } else if self.label_embedding == LabelEmbedding::Append {
             Layout::of(Map::flat(map.values().saturating_add(self.classes)))
@@ -74,8 +77,9 @@ impl NetworkSpec {
     pub(crate) fn ops(&self, layer: usize) -> Vec<Op> {
         let input = self.input(layer);
         let shards = self.shards_per_layer;
-        let feedback = || Body::Single.ops(Layer::Dense(input.map.channels), input, shards, layer);
-        self.layers.ops(layer, input, shards).unwrap_or_else(feedback)
+        self.layers.ops(layer, input, shards).unwrap_or_else(|| {
+            Body::Single.ops(Layer::Dense(input.map.channels), input, shards, layer)
+        })
     }
 
     /// The last product of each shard of a layer.
@@ -146,6 +150,7 @@ impl NetworkSpec {
         if !(1..=MAX_LAYERS).contains(&self.depth()) {
             return Err(SpecError::Layers(self.depth() + 1));
         }
+
         let input = self.layers.map(0);
         let firsts = (0..self.depth()).filter_map(|at| self.layers.first_of_pair(at));
         let firsts = firsts.map(|first| first.on(input).output().channels);
@@ -158,6 +163,7 @@ impl NetworkSpec {
         if let Some(width) = widths.into_iter().find(|width| !(1..=MAX_WIDTH).contains(width)) {
             return Err(SpecError::Width(width));
         }
+
         let validated = usize::from(self.layers.validation_steps()).saturating_mul(self.batch_size);
         let calibrates = self.target().needs_validation()
             && self.layers.is_convolutional()
@@ -180,12 +186,14 @@ impl NetworkSpec {
                 "it needs --optimizer adam, and --delta u8 or u4; leave it out",
             ));
         }
+
         if !self.layers.is_convolutional() {
             return Ok(());
         }
         if self.objective == Objective::Goodness {
             return Err(SpecError::MapOfGoodness);
         }
+
         let fits = |map: Map| {
             let values = map.values();
             values <= MAX_MAP && values.saturating_mul(self.batch_size) <= MAX_BATCH_MAP
@@ -193,6 +201,7 @@ impl NetworkSpec {
         if !fits(self.input(0).map) {
             return Err(SpecError::Map);
         }
+
         self.check_stages()?;
         self.check_adapters()?;
         for at in 0..self.depth() {
@@ -217,6 +226,10 @@ impl NetworkSpec {
 
     /// Stages read a photo as their pretrained network does, and must remain one.
     fn check_stages(&self) -> Result<(), SpecError> {
+        if !self.layers.has_stages() {
+            return Ok(());
+        }
+
         let letter = |at| self.layers.pretrained_at(at).map(|pretrained| pretrained.letter);
         let is_mixed = (0..self.depth()).any(|at| letter(at) != letter(0));
         let fixed = "a pretrained network has its own way of scaling photos; leave it out";
@@ -233,10 +246,7 @@ impl NetworkSpec {
             ("keep_brightness", fixed, self.standardized),
             ("views", "a pretrained network looks at a photo once; leave it out", self.views != 1),
         ];
-        match wrong.into_iter().find(|(.., is_wrong)| *is_wrong && self.layers.has_stages()) {
-            Some((name, reason, _)) => Err(SpecError::Alone(name, reason)),
-            None => Ok(()),
-        }
+        SpecError::check_all(&wrong)
     }
 
     pub(super) fn check_norm(&self) -> Result<(), SpecError> {

@@ -43,9 +43,9 @@ impl NetworkSpec {
             statistics[self.validation_range(shard)].chunks_exact_mut(self.validation_step_len());
         if let Some([weight, to @ ..]) = by_step.nth((step - self.learning_steps()) as usize) {
             *weight = 1.0;
-            to.iter_mut()
-                .zip(logits.iter().chain(&truth.outputs))
-                .for_each(|(to, value)| *to = *value);
+            for (to, value) in to.iter_mut().zip(logits.iter().chain(&truth.outputs)) {
+                *to = *value;
+            }
         }
     }
 

@@ -118,12 +118,14 @@ impl NetworkSpec {
             output_sign == Sign::Unsigned || self.layers.tuning().has_tokens,
             "a layer ends with a ReLU"
         );
+
         ops.rotate_right(1);
         for op in ops {
             let wired = wiring.place(op, layer_signs[op.input()], has_statistics);
             wiring.layer.push(wired);
         }
         wiring.layer.rotate_left(1);
+
         let nothing = Layout::of(Map::flat(0));
         if wiring.parameters.is_empty() {
             // Even the state of a frozen layer has these two.
@@ -144,6 +146,7 @@ impl NetworkSpec {
             let wired = wiring.place(op, head_signs[op.input()], has_statistics);
             wiring.head.push(wired);
         }
+
         for parameter in &mut wiring.parameters[first_of_head..] {
             parameter.group = parameter.group.in_head();
         }
@@ -168,14 +171,13 @@ impl NetworkSpec {
         match self.head {
             // It folds into the single linear layer that the pretrained network ends with.
             _ if self.layers.tuning().has_tokens
-                || has_stages && shard.layer + 1 == self.depth() =>
+                || (has_stages && shard.layer + 1 == self.depth()) =>
             {
                 let names = Names { bias: Some("head.bias"), ..HEAD_NAMES[0] };
-                let transformer =
-                    self.layers.pretrained().filter(|pretrained| pretrained.tuning.has_tokens);
-                let means = if let Some(pooling) =
-                    transformer.map(|pretrained| pretrained.pooling())
+                let means = if let Some(pretrained) = self.layers.pretrained()
+                    && pretrained.tuning.has_tokens
                 {
+                    let pooling = pretrained.pooling();
                     ops.tokens(INPUT, pooling.vectors() * map.channels, TokenKind::Pooling(pooling))
                 } else {
                     ops.average(INPUT, map.within(1))
@@ -212,8 +214,12 @@ impl NetworkSpec {
     pub fn head_maps(&self, shard: Shard) -> (Vec<Map>, Map) {
         let head = self.head_ops(shard);
         let features = head.output();
-        let input = |op: &ConvNormAct| op.product.map_or(op.map, |product| product.input.map);
-        (head.finish().iter().filter_map(Op::as_conv_norm_act).map(input).collect(), features)
+        let ops = head.finish();
+        let inputs = ops
+            .iter()
+            .filter_map(Op::as_conv_norm_act)
+            .map(|op| op.product.map_or(op.map, |product| product.input.map));
+        (inputs.collect(), features)
     }
 }
 
@@ -295,9 +301,11 @@ impl NetworkSpec {
             (Objective::Softmax, _) if self.layers.tuning().freezes_weights => (1, 3),
             (Objective::Softmax, _) => (2, 3),
         };
+
         let head = self.head_ops(shard);
         let output_layer = head.output().values() as u64 * self.classes as u64;
         let head = head.finish().iter().map(Op::macs).sum::<u64>() + output_layer;
+
         // These also pass the gradient on.
         let inner = self.ops(shard.layer).into_iter().filter(|op| op.input() != INPUT);
         let is_frozen = self.layers.tuning().freezes_weights

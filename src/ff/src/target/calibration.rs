@@ -46,6 +46,7 @@ impl Point {
             mixed += own.curvature * logit;
             second += own.curvature;
         }
+
         let determinant = first * second - mixed * mixed;
         let step = [second * by_slope - mixed * by_shift, first * by_shift - mixed * by_slope];
         Self { at, loss, step: step.map(|part| part / determinant) }
@@ -72,16 +73,15 @@ impl Affine {
     fn fit(target: &dyn Elementwise, cases: &[[f64; 2]]) -> (Self, f64) {
         let mut best = Point::new(target, cases, [1.0, 0.0]);
         for _ in 0..NEWTON_STEPS {
-            let after = |halvings: usize| {
-                let [slope, shift] = [0, 1]
-                    .map(|part| best.at[part] + libm::ldexp(best.step[part], -(halvings as i32)));
-                Point::new(target, cases, [slope.max(MIN_SLOPE), shift])
-            };
             if best.step.iter().all(|part| part.abs() < 1e-3) {
                 break;
             }
-            let Some(better) = (0..MAX_HALVINGS).map(after).find(|point| point.loss < best.loss)
-            else {
+            let mut tried = (0..MAX_HALVINGS).map(|halvings| {
+                let [slope, shift] = [0, 1]
+                    .map(|part| best.at[part] + libm::ldexp(best.step[part], -(halvings as i32)));
+                Point::new(target, cases, [slope.max(MIN_SLOPE), shift])
+            });
+            let Some(better) = tried.find(|point| point.loss < best.loss) else {
                 break;
             };
             best = better;
@@ -140,10 +140,11 @@ impl Target {
         let Validation { logits, truth } = held_out;
         let target = self.elementwise()?;
         let offsets = target.offsets(logits.ncols());
-        let case = |((row, column), logit): ((usize, usize), &f32)| {
+        let cases = logits.indexed_iter().map(|((row, column), logit)| {
             [f64::from(*logit) + offsets[column], truth[[row, column]].into()]
-        };
-        let (affine, loss) = Affine::fit(target, &Vec::from_iter(logits.indexed_iter().map(case)));
+        });
+        let (affine, loss) = Affine::fit(target, &Vec::from_iter(cases));
+
         let mut calibrated = self.uncalibrated();
         calibrated.set_affine(Some(affine));
         let calibrated = calibrated.with_decision(&held_out.outputs(&calibrated), truth);

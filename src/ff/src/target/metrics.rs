@@ -108,18 +108,18 @@ pub(super) fn of_labels(labels: &LabelSet, outputs: &Array2<f32>, values: &Array
         let always = Counts::of(present.iter().map(|is_present| (is_constant, *is_present)));
         constant.push((always, ratio(counts.present, present.len() as u64)));
     }
-    let of_label = |&(counts, average_precision): &(Counts, f64)| LabelMetrics {
+    let by_label = own.iter().map(|&(counts, average_precision)| LabelMetrics {
         samples: counts.present as u32,
         precision: ratio(counts.found, counts.answered),
         recall: ratio(counts.found, counts.present),
         f1: counts.f1(),
         average_precision,
-    };
+    });
     Metrics {
         samples: values.nrows() as u32,
         metrics: label_metrics(&own),
         baseline: label_metrics(&constant),
-        by_label: own.iter().map(of_label).collect(),
+        by_label: by_label.collect(),
     }
 }
 

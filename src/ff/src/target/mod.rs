@@ -219,12 +219,18 @@ impl Target {
     #[doc(hidden)]
     #[must_use]
     pub fn errors(&self, outputs: &Array2<f32>, values: &Array2<f64>) -> Vec<f64> {
-        let error = |(output, value): (&f32, &f64)| match self {
-            Self::Number(scale) => (scale.estimate(*output).value - value).abs(),
-            Self::Labels(labels) if labels.is_present(*output) == (*value > 0.5) => 0.0,
-            Self::Labels(_) | Self::Class => (f64::from(*output) - value).abs(),
-        };
         let rows = outputs.outer_iter().zip(values.outer_iter());
-        rows.map(|(outputs, values)| outputs.iter().zip(&values).map(error).sum()).collect()
+        rows.map(|(outputs, values)| {
+            outputs.iter().zip(&values).map(|(output, value)| self.error(*output, *value)).sum()
+        })
+        .collect()
+    }
+
+    fn error(&self, output: f32, value: f64) -> f64 {
+        match self {
+            Self::Number(scale) => (scale.estimate(output).value - value).abs(),
+            Self::Labels(labels) if labels.is_present(output) == (value > 0.5) => 0.0,
+            Self::Labels(_) | Self::Class => (f64::from(output) - value).abs(),
+        }
     }
 }

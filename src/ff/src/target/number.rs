@@ -57,6 +57,13 @@ pub(super) struct Interval {
     growth: f32,
 }
 
+impl Interval {
+    fn is_sound(self) -> bool {
+        let Self { factors: [low, high], growth } = self;
+        low.is_finite() && high.is_finite() && low <= high && growth.is_finite() && growth >= 0.0
+    }
+}
+
 /// A predicted number.
 #[derive(Debug, Clone, Copy, PartialEq)]
 #[non_exhaustive]
@@ -81,20 +88,25 @@ impl NumberScale {
             let reach = REACH * (high - low);
             // A stray code such as -999 must not make amounts negative.
             let floor = if low >= 0.0 && sorted[0] < low - reach { 0.0 } else { low - reach };
-            sorted.iter_mut().for_each(|value| *value = value.clamp(floor, high + reach));
+            for value in &mut sorted {
+                *value = value.clamp(floor, high + reach);
+            }
         }
+
         let count = sorted.len() as f64;
         let mean = sorted.iter().sum::<f64>() / count;
         let deviation = (sorted.iter().map(|value| (value - mean) * (value - mean)).sum::<f64>()
             / count)
             .sqrt();
         let deviation = if deviation.is_normal() { deviation } else { 1.0 };
+
         // Without the tails, so that a single outlier does not decide.
         let scores = sorted.iter().map(|value| (value.clamp(low, high) - mean) / deviation);
         let skewness = scores.map(|score| score * score * score).sum::<f64>() / count;
         let least = sorted[0];
         let logarithmic =
             least >= 0.0 && skewness > MAX_SKEWNESS && mean < 2.0 * deviation && mean.is_normal();
+
         Self {
             mean,
             unit: if logarithmic { mean } else { deviation },
@@ -107,13 +119,6 @@ impl NumberScale {
     }
 
     pub(super) fn is_sound(&self) -> bool {
-        let is_interval = |Interval { factors: [low, high], growth }: Interval| {
-            low.is_finite()
-                && high.is_finite()
-                && low <= high
-                && growth.is_finite()
-                && growth >= 0.0
-        };
         [self.mean, self.least, self.most].iter().all(|number| number.abs() <= 2.0 * MAX_MAGNITUDE)
             && self.unit.is_normal()
             && self.unit > 0.0
@@ -121,7 +126,7 @@ impl NumberScale {
             && self.outputs().iter().all(|output| (*output as f32).is_finite())
             && (!self.logarithmic || self.least >= 0.0)
             && self.affine.is_none_or(Affine::is_sound)
-            && self.interval.is_none_or(is_interval)
+            && self.interval.is_none_or(Interval::is_sound)
     }
 
     /// Whether the numbers of `other` lie in its range, and are not tiny within it.
@@ -179,9 +184,10 @@ impl NumberScale {
     #[must_use]
     pub fn estimate(&self, output: f32) -> Estimate {
         let output = f64::from(output);
-        let bounds =
-            |lines: [[f64; 2]; 2]| lines.map(|[slope, shift]| self.value(slope * output + shift));
-        Estimate { value: self.value(output), interval: self.bound_lines().map(bounds) }
+        let interval = self
+            .bound_lines()
+            .map(|lines| lines.map(|[slope, shift]| self.value(slope * output + shift)));
+        Estimate { value: self.value(output), interval }
     }
 
     /// The slope and the shift that turn an output into that of each bound of its interval.
@@ -204,7 +210,11 @@ impl NumberScale {
         let Some(rank) = ((count + 1) / MISSED).checked_sub(1) else { return };
         let [least, _] = self.outputs();
         let span = (self.normalized(self.mean) - least).max(f64::from(f32::EPSILON));
-        let with_growth = |growth: &f64| {
+
+        let growths =
+            if count >= MIN_FOR_GROWTH || self.logarithmic { &GROWTHS[..] } else { &GROWTHS[..1] };
+
+        let scored = growths.iter().map(|growth| {
             let growth = growth / span;
             let cases = Vec::from_iter(outputs.iter().zip(truth).map(|(output, right)| {
                 let spread = 1.0 + growth * (f64::from(*output) - least).max(0.0);
@@ -215,16 +225,13 @@ impl NumberScale {
             // An interval contains its answer.
             let low = errors[rank].min(0.0);
             let high = errors[count - 1 - rank].max(0.0);
-            let score = |(error, spread): &(f64, f64)| {
+            let scores = cases.iter().map(|(error, spread)| {
                 spread * (high - low + MISSED as f64 * (low - error).max(error - high).max(0.0))
-            };
+            });
             let interval = Interval { factors: [low as f32, high as f32], growth: growth as f32 };
-            (cases.iter().map(score).sum::<f64>(), interval)
-        };
-        let growths =
-            if count >= MIN_FOR_GROWTH || self.logarithmic { &GROWTHS[..] } else { &GROWTHS[..1] };
-        let best =
-            growths.iter().map(with_growth).min_by(|(one, _), (other, _)| one.total_cmp(other));
+            (scores.sum::<f64>(), interval)
+        });
+        let best = scored.min_by(|(one, _), (other, _)| one.total_cmp(other));
         self.interval = best.filter(|(score, _)| score.is_finite()).map(|(_, interval)| interval);
     }
 

@@ -23,7 +23,7 @@ fn the_gradient_crosses_blocks_and_shortcuts() {
     assert_gradients_are_slopes(&spec, 1);
 }
 
-/// The same numbers as `noise` in `tests/lab/torch_step.py`: -1 to 1.
+/// The numbers of `noise` in `tests/lab/torch_step.py`: -1 to 1.
 fn noise(name: &str, count: usize) -> Vec<f32> {
     let seed = name.bytes().fold(0_u64, |seed, byte| (31 * seed + u64::from(byte)) % 65_521);
     let next = |state: &u64| Some((state * 1_103_515_245 + 12_345) % (1 << 31));

@@ -114,10 +114,11 @@ impl Encoder {
                 range.end()
             ));
         }
-        let fills_words = |width: u16| usize::from(width).is_multiple_of(TERMS);
+
         let conditions = [
             (
-                fills_words(self.width) && fills_words(self.mlp_width),
+                usize::from(self.width).is_multiple_of(TERMS)
+                    && usize::from(self.mlp_width).is_multiple_of(TERMS),
                 "its hidden_size and intermediate_size must be multiples of 4",
             ),
             (
@@ -136,10 +137,10 @@ impl Encoder {
             ),
             (self.block_weights() <= MAX_WEIGHTS, "it has over 900 million weights"),
         ];
-        conditions
-            .into_iter()
-            .find(|(holds, _)| !holds)
-            .map_or(Ok(()), |(_, problem)| Err(problem.to_owned()))
+        match conditions.into_iter().find(|(holds, _)| !holds) {
+            Some((_, problem)) => Err(problem.to_owned()),
+            None => Ok(()),
+        }
     }
 
     fn block_weights(&self) -> u64 {
@@ -219,6 +220,7 @@ impl Encoder {
             };
             tokens = ops.tokens(INPUT, channels, TokenKind::Embedding(embedding));
         }
+
         let is_tuned = tuning.freezes_weights && stage > 0;
         for (at, block) in self.blocks_of(stage, tuning).enumerate() {
             let adapters = |sublayer: usize| is_tuned.then(|| ADAPTERS[at][sublayer]);
@@ -237,6 +239,7 @@ impl Encoder {
         if !self.has_pooling_head {
             return Vec::new();
         }
+
         let channels = tokens.channels;
         let mut ops = OpList::new(tokens);
         let [qkv, projection] = self.products(&HEAD_ATTENTION, None, None);
@@ -328,12 +331,17 @@ impl Encoder {
     /// The name and shape of each tensor that a checked description needs from its file.
     #[must_use]
     pub fn tensor_shapes(&self) -> Vec<(String, Vec<usize>)> {
-        let of_op = |op| if let Op::Tokens(op) = op { op.tensor_shapes() } else { Vec::new() };
-        let shapes =
-            self.ops().into_iter().flat_map(of_op).map(|(name, shape)| (name_in_file(name), shape));
-        let probe =
-            self.has_pooling_head.then(|| (PROBE.to_owned(), vec![1, 1, self.width.into()]));
-        shapes.chain(probe).collect()
+        let mut shapes = Vec::new();
+        for op in self.ops() {
+            let Op::Tokens(op) = op else { continue };
+            shapes.extend(
+                op.tensor_shapes().into_iter().map(|(name, shape)| (name_in_file(name), shape)),
+            );
+        }
+        if self.has_pooling_head {
+            shapes.push((PROBE.to_owned(), vec![1, 1, self.width.into()]));
+        }
+        shapes
     }
 
     /// Whether this is one of the biases that `qkv_bias: false` leaves out.
@@ -358,10 +366,9 @@ impl Encoder {
             folded.iter().find(|tensor| tensor.name == name).cloned().or_else(|| read(name))
         };
         for op in self.ops() {
-            FrozenOp::read(&op, 0, &mut read, true)?
-                .compact(&op, 0, &[])
-                .into_iter()
-                .for_each(&mut *write);
+            for tensor in FrozenOp::read(&op, 0, &mut read, true)?.compact(&op, 0, &[]) {
+                write(tensor);
+            }
         }
         Ok(())
     }
@@ -373,6 +380,7 @@ impl Encoder {
         let probe = find_tensor(&found, PROBE, &[1, 1, width])?;
         let mut weights = find_tensor(&found, PROJECTION[0], &[3 * width, width])?.to_vec();
         let mut biases = find_tensor(&found, PROJECTION[1], &[3 * width])?.to_vec();
+
         for (row, bias) in weights.chunks_exact_mut(width).zip(&mut biases).take(width) {
             *bias += dot(row, probe);
             row.fill(0.0);
@@ -391,23 +399,25 @@ impl Encoder {
         let norm = weight_and_bias(self.family.names().final_norm);
         let gain = find_tensor(&tensors, &norm[0], &[width]).unwrap_or_default().to_vec();
         tensors.retain(|tensor| !norm.contains(&tensor.name));
+
         for tensor in &mut tensors {
             tensor.name = name_in_file(std::mem::take(&mut tensor.name));
             if tensor.name == PROJECTION[0] {
-                tensor
-                    .data
-                    .iter_mut()
-                    .zip(gain.iter().cycle())
-                    .for_each(|(weight, gain)| *weight *= gain);
+                for (weight, gain) in tensor.data.iter_mut().zip(gain.iter().cycle()) {
+                    *weight *= gain;
+                }
             }
         }
+
         let zeros = vec![0.0; width];
         tensors.push(Tensor::new(&norm[0], &[width], &vec![1.0; width]));
         tensors.push(Tensor::new(&norm[1], &[width], &zeros));
         if self.family == Family::Dinov2 {
             tensors.push(Tensor::new("embeddings.mask_token", &[1, width], &zeros));
         }
-        tensors.extend(self.has_pooling_head.then(|| Tensor::new(PROBE, &[1, 1, width], &zeros)));
+        if self.has_pooling_head {
+            tensors.push(Tensor::new(PROBE, &[1, 1, width], &zeros));
+        }
         tensors
     }
 

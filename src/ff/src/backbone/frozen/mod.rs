@@ -88,6 +88,7 @@ impl FrozenNetwork {
                 pooling_head.push(FrozenOp::read(&op, stage, source, true)?);
             }
         }
+
         let channels = channels.to_vec();
         let network = Self { pretrained, channels, weights, pooling_head, quantizers: Vec::new() };
         if pretrained.tuning.freezes_weights {
@@ -114,8 +115,10 @@ impl FrozenNetwork {
     /// This network's weights in these groups. `None` unless the groups are its own, tuned with LoRA.
     #[must_use]
     pub fn for_lora(&self, groups: Pretrained) -> Option<Self> {
-        let pretrained =
-            Some(groups).filter(|groups| groups.uses_lora() && *groups == self.pretrained)?;
+        if !groups.uses_lora() || groups != self.pretrained {
+            return None;
+        }
+        let pretrained = groups;
         let channels = pretrained.channels();
         let mut all = self.weights.iter().flatten().cloned();
         let groups = pretrained.stages(&channels, pretrained.smallest_photo());
@@ -148,10 +151,14 @@ impl FrozenNetwork {
 
     /// The scale of each stage that has a single one.
     pub(super) fn stage_scales(&self) -> Vec<f32> {
-        let scale = |quantizer: &Quantizer| {
-            if let Quantizer::Scale(scale) = quantizer { Some(*scale) } else { None }
-        };
-        self.quantizers.iter().filter_map(scale).collect()
+        self.quantizers
+            .iter()
+            .filter_map(
+                |quantizer| {
+                    if let Quantizer::Scale(scale) = quantizer { Some(*scale) } else { None }
+                },
+            )
+            .collect()
     }
 
     /// For each photo of `side` x `side` pixels, the features of every stage, from the lowest.
@@ -166,11 +173,13 @@ impl FrozenNetwork {
     /// As [`FrozenNetwork::features`], with a choice of fidelity.
     #[must_use]
     pub fn features_with(&self, photos: &[&[u8]], side: usize, fidelity: Fidelity) -> Vec<Vec<u8>> {
-        let of_photo = |stages: Vec<Vec<f32>>| {
-            let stages = stages.into_iter().zip(&self.quantizers);
-            stages.flat_map(|(features, quantizer)| quantizer.apply(&features)).collect()
-        };
-        self.pooled(photos, side, fidelity).into_iter().map(of_photo).collect()
+        let photos = self.pooled(photos, side, fidelity).into_iter();
+        photos
+            .map(|stages| {
+                let stages = stages.into_iter().zip(&self.quantizers);
+                stages.flat_map(|(features, quantizer)| quantizer.apply(&features)).collect()
+            })
+            .collect()
     }
 
     /// The features of one photo from the last stage alone.
@@ -198,6 +207,7 @@ impl FrozenNetwork {
         let deviations = graph.floats(&[1, 3, 1, 1], &deviations);
         let centred = graph.op("Sub", &[pixels, &means]);
         let mut below = graph.op("Div", &[&centred, &deviations]);
+
         let mut outputs = Vec::new();
         for (stage, (ops, frozen)) in self.stages(input).iter().zip(&self.weights).enumerate() {
             let adapters = adapters.get(stage).map_or(&[][..], Vec::as_slice);
@@ -221,6 +231,7 @@ impl FrozenNetwork {
         let fixed = [Quantizer::Scale(Self::LAST_STAGE_SCALE)];
         let quantizers = if is_last_stage_only { &fixed[..] } else { &self.quantizers };
         let stages = self.stages(input).into_iter().zip(&outputs);
+
         let mut features = Vec::new();
         for ((stage, (ops, output)), quantizer) in
             stages.enumerate().skip(outputs.len() - quantizers.len()).zip(quantizers)
@@ -285,10 +296,10 @@ impl FrozenNetwork {
 
     /// The convolution with these names, if the stage has it.
     pub(super) fn convolution(&self, stage: usize, names: Names) -> Option<&FoldedConvolution> {
-        let has_names =
-            |op: &Op| op.as_conv_norm_act().is_some_and(|op| op.names.weight == names.weight);
         let stages = self.stages(self.pretrained.smallest_photo());
-        let at = stages.get(stage)?.iter().position(has_names)?;
+        let at = stages.get(stage)?.iter().position(|op| {
+            op.as_conv_norm_act().is_some_and(|op| op.names.weight == names.weight)
+        })?;
         Some(self.weights[stage][at].convolution())
     }
 
@@ -300,14 +311,7 @@ impl FrozenNetwork {
         let own_side =
             self.pretrained.described().map(|encoder| MAX_PATTERN_SIDE.min(encoder.side.into()));
         let side = own_side.map_or(PATTERN_SIDE, |side| self.pretrained.limit_side(side));
-        let pixel = |at: usize| {
-            let plane = at / (side * side);
-            let y = at / side % side;
-            let x = at % side;
-            let patch = x / (5 + 2 * plane) * 37 + y / (7 - plane) * 91 + x / 16 * (y / 12) * 53;
-            (64 + patch % 128) as u8
-        };
-        let pattern: Vec<u8> = (0..3 * side * side).map(pixel).collect();
+        let pattern = test_pattern(side);
         let stages = self.pooled(&[&pattern], side, Fidelity::Fast).concat();
         (0..stages.len()).map(|stage| self.pretrained.readout.calibrate(stage, &stages)).collect()
     }
@@ -322,6 +326,7 @@ impl FrozenNetwork {
             let planes: Vec<f32> = photo.iter().map(|pixel| f32::from(*pixel) / 255.0).collect();
             self.pretrained.scaling.apply(&planes, row);
         }
+
         let buffers = &mut Buffers::default();
         let mut pooled = vec![Vec::new(); photos.len()];
         for (stage, (ops, weights)) in self.stages(input).iter().zip(&self.weights).enumerate() {
@@ -333,4 +338,16 @@ impl FrozenNetwork {
         }
         pooled
     }
+}
+
+/// A photo of `side` x `side` pixels whose features calibrate those of all others.
+fn test_pattern(side: usize) -> Vec<u8> {
+    let pixels = (0..3 * side * side).map(|at| {
+        let plane = at / (side * side);
+        let y = at / side % side;
+        let x = at % side;
+        let patch = x / (5 + 2 * plane) * 37 + y / (7 - plane) * 91 + x / 16 * (y / 12) * 53;
+        (64 + patch % 128) as u8
+    });
+    pixels.collect()
 }

@@ -37,6 +37,7 @@ impl FrozenEmbedding {
             .unwrap_or_default();
         let positions = find_tensor(tensors, op.positions, &op.positions_shape(channels))?;
         let (of_class_token, of_patches) = positions.split_at(class_token.len());
+
         let patch = Layout::of(Map::photo(op.patch));
         let mut projection = Array2::zeros((patch.map.values(), channels));
         for (at, weights) in matrix(filters, patch.map.values()).columns().into_iter().enumerate() {
@@ -114,16 +115,19 @@ impl FrozenEmbedding {
         let side = self.op.patch;
         let grid = photo.height / side;
         let tokens = self.op.class_tokens() + grid * grid;
+
         let filters = graph.floats(&[channels, 3, side, side], &self.filters());
         let window =
             ["kernel_shape", "strides"].map(|name| (name, Attribute::Ints(vec![side as i64; 2])));
         let projected = graph.op_with("Conv", &[pixels, &filters], window);
         let mut planes = graph.reshape_samples(&projected, &[grid * grid]);
+
         if self.op.class_token.is_some() {
             // A column of zeros makes room for the class token.
             let pads = graph.ints(&[0, 1, 0, 0]);
             planes = graph.op("Pad", &[&planes, &pads]);
         }
+
         let by_channel = graph.reshape_samples(&planes, &[channels, tokens]);
         let by_token = graph.transpose(&by_channel, &[0, 2, 1]);
         let offsets = graph.floats(&[1, tokens, channels], &self.offsets(grid));

@@ -47,6 +47,7 @@ impl FrozenLinear {
             Some(name) => find(name, &[op.channels])?.to_vec(),
             None => vec![1.0; op.channels],
         };
+
         let name = linear.name(linear.modules[0]);
         let compact = CompactModule::find(tensors, &name, [op.channels, inputs], op.channels)?;
         let (weights, bias) = if let Some(compact) = compact {
@@ -62,10 +63,13 @@ impl FrozenLinear {
             }
             if let Some([_, shift]) = &norm {
                 let shift = find(shift, &[inputs])?;
-                biases.iter_mut().zip(&rows).for_each(|(bias, row)| *bias += dot(row, shift));
+                for (bias, row) in biases.iter_mut().zip(&rows) {
+                    *bias += dot(row, shift);
+                }
             }
             (PackedWeights::new(&rows, &layer_scale), biases)
         };
+
         Ok(Self {
             norm_gain: norm_gain.map(<[f32]>::to_vec),
             epsilon: linear.epsilon,
@@ -140,12 +144,12 @@ impl FrozenLinear {
         let both = inputs
             .chunks(tokens * self.weights.inputs())
             .zip(outputs.chunks_mut(tokens * self.bias.len()));
-        let slice = |(at, (inputs, outputs))| Slice {
+        let slices = both.enumerate().map(|(at, (inputs, outputs))| Slice {
             second_rows: SecondRows::every(period).after(at * tokens),
             inputs,
             outputs,
-        };
-        both.enumerate().map(slice).collect()
+        });
+        slices.collect()
     }
 
     /// Computes the outputs, without the shortcut. The first of every `period` tokens gets a second row.
@@ -187,6 +191,7 @@ impl FrozenLinear {
         let input = normalized.as_ref().unwrap_or(input);
         let bias = self.scaled(&self.bias_with(adapter));
         let mut output = self.weights.write_onnx(graph, input, &bias);
+
         if let Some(Adapter { down, up, .. }) = adapter {
             let down = down.t();
             let down = graph.floats(down.shape(), flat(&down.as_standard_layout()));
@@ -200,7 +205,9 @@ impl FrozenLinear {
 
     pub(super) fn bias_with(&self, adapter: Option<Adapter<'_>>) -> Vec<f32> {
         let mut bias = self.bias.clone();
-        adapter.iter().for_each(|adapter| add(&mut bias, flat(adapter.bias)));
+        if let Some(adapter) = adapter {
+            add(&mut bias, flat(adapter.bias));
+        }
         bias
     }
 
@@ -215,12 +222,14 @@ impl FrozenLinear {
         let outputs = biases.len() / op.modules.len();
         let tensor =
             |name: &str, shape: &[usize], data: &[f32]| Tensor::new(&op.name(name), shape, data);
+
         let mut tensors = Vec::new();
         for (at, [weight, bias]) in op.modules.iter().copied().map(weight_and_bias).enumerate() {
             let own = at * outputs..(at + 1) * outputs;
             tensors.push(tensor(&weight, &[outputs, inputs], flat(&rows(&weights, own.clone()))));
             tensors.push(tensor(&bias, &[outputs], &biases[own]));
         }
+
         if let Some(([weight, bias], gain)) =
             op.norm.map(weight_and_bias).zip(self.norm_gain.as_ref())
         {

@@ -295,9 +295,9 @@ impl PackedWeights {
         for ((row, bytes), scale) in
             rows.zip(self.bytes().chunks_exact(self.inputs)).zip(&self.scales)
         {
-            row.iter_mut()
-                .zip(bytes)
-                .for_each(|(to, byte)| *to = scale * f32::from(byte.cast_signed()));
+            for (to, byte) in row.iter_mut().zip(bytes) {
+                *to = scale * f32::from(byte.cast_signed());
+            }
             rotate(row);
         }
         weights
@@ -311,11 +311,10 @@ impl PackedWeights {
         bias: &[f32],
     ) -> OnnxValue {
         let order = hadamard_order(self.inputs);
-        let sign = |at: usize| {
+        let signs = (0..order * order).map(|at| {
             if ((at / order) & (at % order)).count_ones().is_multiple_of(2) { 1.0 } else { -1.0 }
-        };
-        let hadamard: Vec<f32> = (0..order * order).map(sign).collect();
-        let hadamard = graph.floats(&[order, order], &hadamard);
+        });
+        let hadamard = graph.floats(&[order, order], &signs.collect::<Vec<f32>>());
         let slices = graph.reshape_samples(tokens, &[order, self.inputs / order]);
         let rotated = graph.op("MatMul", &[&hadamard, &slices]);
         let rotated = graph.reshape_samples(&rotated, &[self.inputs]);

@@ -51,10 +51,12 @@ impl<'a> Step<'a> {
     /// The product in the run's precision, and the index of its weights.
     fn product(&self, cx: &Context<'_>) -> Option<(ProductSpec, usize)> {
         let product = self.op.product?;
-        let precision = match product.layer.is_dense() {
-            true if self.pass.is_head => Precision::F32,
-            true => cx.spec.layers.dense_products(),
-            false => cx.spec.layers.products(),
+        let precision = if !product.layer.is_dense() {
+            cx.spec.layers.products()
+        } else if self.pass.is_head {
+            Precision::F32
+        } else {
+            cx.spec.layers.dense_products()
         };
         let int8 = (precision == Precision::I8).then_some(self.wired.input_sign);
         Some((ProductSpec { int8, ..product }, self.indices.weights?))
@@ -108,6 +110,7 @@ impl<'a> Step<'a> {
             dropout,
         };
         norm.activate(&mut normalized, &activation, &mut outputs, cx.workers);
+
         let mut pooling_argmax = ArgmaxIndices::new();
         if op.pools {
             let mut pooled = cx.buffers.take((inputs.nrows(), op.output().values()));

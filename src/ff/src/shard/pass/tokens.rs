@@ -95,7 +95,9 @@ impl<'a> Step<'a> {
                 (None, Some(frozen)) => frozen.run(op, self.fidelity, inputs, to, nested),
                 (None, None) => to.fill(f32::NAN),
             }
-            op.shortcut().into_iter().for_each(|shortcut| add(to, self.part(shortcut, at)));
+            if let Some(shortcut) = op.shortcut() {
+                add(to, self.part(shortcut, at));
+            }
         });
         if !is_learning {
             tapes.clear();
@@ -114,9 +116,12 @@ impl<'a> Step<'a> {
         sums: &mut GradientSums,
     ) {
         let Self { pass, op, .. } = *self;
-        if let Some(shortcut) = op.shortcut().filter(|number| pass.needs_gradients(*number)) {
+        if let Some(shortcut) = op.shortcut()
+            && pass.needs_gradients(shortcut)
+        {
             sums.add_copy(cx, shortcut, &gradients);
         }
+
         pass.mark(cx, Phase::Gradient);
         let passes_on = pass.needs_gradients(op.input);
         let mut input_gradients = cx.buffers.take(pass.value(op.input).dim());
@@ -155,6 +160,7 @@ impl<'a> Step<'a> {
                 }
             },
         );
+
         cx.buffers.give(gradients);
         if passes_on {
             sums.add(cx, op.input, input_gradients);
@@ -170,7 +176,9 @@ impl<'a> Step<'a> {
             cx.workers,
             parameters.zip(totals).enumerate(),
             |(at, ((parameter, declared), total))| {
-                others.iter().for_each(|part| *total += &part[at]);
+                for part in &*others {
+                    *total += &part[at];
+                }
                 rule.for_group(declared.group).update(parameter, flat(total), &Inline);
             },
         );

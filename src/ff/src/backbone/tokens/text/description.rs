@@ -22,7 +22,7 @@ const POOLED_BLOCKS: usize = 3;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum TextFamily {
-    /// Also MiniLM and E5.
+    /// BERT, and also MiniLM and E5.
     Bert,
     /// It has no token types.
     Distilbert,
@@ -109,11 +109,6 @@ impl TextDescription {
     /// # Errors
     /// Names the size that is out of bounds.
     pub fn check(&self) -> Result<(), String> {
-        let within = |name: &str, value: usize, range: RangeInclusive<usize>| {
-            let reason =
-                || format!("its {name} is {value}, not {} to {}", range.start(), range.end());
-            range.contains(&value).then_some(()).ok_or_else(reason)
-        };
         within("width", self.width, 16..=1024)?;
         within("depth", self.depth, 1..=24)?;
         within("number of heads", self.heads, 1..=32)?;
@@ -127,6 +122,7 @@ impl TextDescription {
             self.start_token.max(self.end_token) as usize,
             0..=self.vocabulary - 1,
         )?;
+
         if !self.width.is_multiple_of(self.heads)
             || !self.width.is_multiple_of(8)
             || !self.mlp_width.is_multiple_of(8)
@@ -198,6 +194,7 @@ impl TextDescription {
                 ]
                 .map(|name| format!("encoder.layer.{block}.{name}"))
             };
+
         let sublayer = |modules, hidden, second, norm| SublayerNames {
             first: LinearNames { modules, inputs: self.width, outputs: hidden },
             second: LinearNames { modules: vec![second], inputs: hidden, outputs: self.width },
@@ -220,6 +217,7 @@ impl TextDescription {
         let tables = tables.into_iter().filter(|(_, rows)| *rows > 0);
         let mut all =
             Vec::from_iter(tables.map(|(name, rows)| (name.to_owned(), vec![rows, self.width])));
+
         let of_norm = |name: &str| weight_and_bias(name).map(|name| (name, vec![self.width]));
         all.extend(of_norm(EMBEDDING_NORM));
         for sublayer in (0..self.depth).flat_map(|block| self.sublayers(block)) {
@@ -232,4 +230,11 @@ impl TextDescription {
         }
         all
     }
+}
+
+fn within(name: &str, value: usize, range: RangeInclusive<usize>) -> Result<(), String> {
+    if range.contains(&value) {
+        return Ok(());
+    }
+    Err(format!("its {name} is {value}, not {} to {}", range.start(), range.end()))
 }

@@ -135,6 +135,7 @@ impl TextNetwork {
             Fidelity::Fast => SecondRows::NONE,
             Fidelity::Precise => SecondRows::every(1),
         };
+
         let mut sums = vec![0.0; texts.len() * self.description.features()];
         let mut pack = Pack::default();
         for (text, ids) in texts.iter().enumerate() {
@@ -149,6 +150,7 @@ impl TextNetwork {
             }
         }
         self.run(&mut pack, rows, &mut sums);
+
         for sum in sums.chunks_exact_mut(width) {
             let length = (dot(sum, sum) + TINY).sqrt();
             sum.iter_mut().for_each(|x| *x /= length);
@@ -174,6 +176,7 @@ impl TextNetwork {
         if chunks.is_empty() {
             return;
         }
+
         let TextDescription { width, heads, .. } = self.description;
         attended.resize(tokens.len(), 0.0);
         self.norm.apply(tokens);
@@ -286,6 +289,7 @@ impl TextNetwork {
         let chunks = self.write_chunks(graph, ids, mask);
         let chunk_len = graph.op("Shape", &[&chunks.places]);
         let [zero, one, masked] = [0.0, 1.0, MASKED].map(|number| graph.floats(&[], &[number]));
+
         let by_head =
             shape_with(graph, &[-1], &chunk_len, &[3 * heads as i64, (width / heads) as i64]);
         let bias = graph.op("Where", &[&chunks.is_token, &zero, &masked]);
@@ -326,6 +330,7 @@ impl TextNetwork {
         let chunk_len = description.chunk_len() as i64;
         let padded_len = graph.op_with("Shape", &[ids], [("start", Attribute::Int(1))]);
         let places = first_of(graph, 0..description.window() as i64, &padded_len);
+
         // Without the two special tokens, and rounded up.
         let count = int_op(graph, "Add", &padded_len, &[chunk_len - 3]);
         let count = int_op(graph, "Div", &count, &[chunk_len]);
@@ -432,7 +437,9 @@ impl TextDescription {
         let positions = &mut all[self.first_position * width..][..self.window() * width];
         if self.token_types > 0 {
             let types = take(read, TOKEN_TYPES, &[self.token_types, width])?;
-            positions.chunks_exact_mut(width).for_each(|position| add(position, &types[..width]));
+            for position in positions.chunks_exact_mut(width) {
+                add(position, &types[..width]);
+            }
         }
         write(Tensor::new(COMPACT_POSITIONS, &[self.window(), width], positions));
         Ok(())
@@ -474,7 +481,9 @@ impl LinearNames {
         }
         let rows = Vec::from_iter(weights.chunks_exact(self.inputs));
         let packed = PackedWeights::new(&rows, &vec![1.0; rows.len()]);
-        packed.compact(&self.modules[0], &biases).into_iter().for_each(write);
+        for tensor in packed.compact(&self.modules[0], &biases) {
+            write(tensor);
+        }
         Ok(())
     }
 
@@ -506,6 +515,7 @@ impl TextNetwork {
             let name = TextDescription::COMPACT_WORDS.to_owned();
             return Err(NetworkError::Tensor { name, shape: vec![vocabulary, width] });
         }
+
         let mut blocks = Vec::new();
         for block in 0..depth {
             let [attention, mlp] =
