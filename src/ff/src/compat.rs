@@ -53,6 +53,44 @@ impl ShardState {
     pub fn parameters(&self) -> [&Parameter; 5] {
         [&self.weights, &self.bias, &self.hidden[0], &self.hidden[1], &self.head]
     }
+
+    /// As [`ShardState::learn`], for the first layer.
+    pub fn train_first(
+        &mut self,
+        spec: &NetworkSpec,
+        shard: Shard,
+        input: &FirstInput,
+        buffers: &mut Buffers,
+        workers: &dyn Workers,
+    ) -> (Activations, StepReport) {
+        self.learn(spec, shard, &Below::Images(input).widened(), buffers, workers)
+    }
+
+    /// As [`ShardState::learn`], for an upper layer. `input` is the output of the layer below.
+    pub fn train(
+        &mut self,
+        spec: &NetworkSpec,
+        shard: Shard,
+        input: &Activations,
+        labels: &[u8],
+        buffers: &mut Buffers,
+        workers: &dyn Workers,
+    ) -> (Activations, StepReport) {
+        self.learn(spec, shard, &Below::Layer(input, labels).widened(), buffers, workers)
+    }
+
+    /// As [`ShardState::outputs`], for the first layer.
+    pub fn forward_first(
+        &mut self,
+        spec: &NetworkSpec,
+        shard: Shard,
+        step: u64,
+        input: &FirstInput,
+        buffers: &mut Buffers,
+        workers: &dyn Workers,
+    ) -> Activations {
+        self.outputs(spec, shard, step, &Below::Images(input).widened(), buffers, workers)
+    }
 }
 
 /// The input of the first layer in one step, B samples of D pixels.
@@ -103,46 +141,6 @@ impl Below<'_> {
                 ..LayerInput::from_outputs(below, &[])
             },
         }
-    }
-}
-
-impl ShardState {
-    /// As [`ShardState::learn`], for the first layer.
-    pub fn train_first(
-        &mut self,
-        spec: &NetworkSpec,
-        shard: Shard,
-        input: &FirstInput,
-        buffers: &mut Buffers,
-        workers: &dyn Workers,
-    ) -> (Activations, StepReport) {
-        self.learn(spec, shard, &Below::Images(input).widened(), buffers, workers)
-    }
-
-    /// As [`ShardState::learn`], for an upper layer. `input` is the output of the layer below.
-    pub fn train(
-        &mut self,
-        spec: &NetworkSpec,
-        shard: Shard,
-        input: &Activations,
-        labels: &[u8],
-        buffers: &mut Buffers,
-        workers: &dyn Workers,
-    ) -> (Activations, StepReport) {
-        self.learn(spec, shard, &Below::Layer(input, labels).widened(), buffers, workers)
-    }
-
-    /// As [`ShardState::outputs`], for the first layer.
-    pub fn forward_first(
-        &mut self,
-        spec: &NetworkSpec,
-        shard: Shard,
-        step: u64,
-        input: &FirstInput,
-        buffers: &mut Buffers,
-        workers: &dyn Workers,
-    ) -> Activations {
-        self.outputs(spec, shard, step, &Below::Images(input).widened(), buffers, workers)
     }
 }
 

@@ -65,34 +65,6 @@ impl Optimizer {
     }
 }
 
-impl Parameter {
-    /// Whether the tensor is row-major with this shape, and its moments suit the optimiser.
-    pub(crate) fn fits(&self, optimizer: Optimizer, shape: (usize, usize)) -> bool {
-        let size = self.value.len();
-        self.value.dim() == shape
-            && self.value.is_standard_layout()
-            && (self.is_untouched()
-                || (self.first.len() == size && self.second.len() == optimizer.second_len(size)))
-    }
-
-    /// Allocates zero moments, unless they exist.
-    pub(crate) fn allocate_moments(&mut self, optimizer: Optimizer) {
-        if self.is_untouched() {
-            let size = self.value.len();
-            self.first = vec![0.0; size];
-            self.second = vec![0.0; optimizer.second_len(size)];
-        }
-    }
-
-    /// The first moments, then the second ones; zeros before the first update.
-    pub fn moments(&self, optimizer: Optimizer) -> impl Iterator<Item = f32> {
-        let size = self.value.len();
-        let zeros = if self.is_untouched() { size + optimizer.second_len(size) } else { 0 };
-        let known = self.first.iter().chain(&self.second).copied();
-        known.chain(std::iter::repeat_n(0.0, zeros))
-    }
-}
-
 /// A learning rate and a weight decay.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Rates {
@@ -364,6 +336,32 @@ impl Parameter {
 
     fn is_untouched(&self) -> bool {
         self.first.is_empty() && self.second.is_empty()
+    }
+
+    /// Whether the tensor is row-major with this shape, and its moments suit the optimiser.
+    pub(crate) fn fits(&self, optimizer: Optimizer, shape: (usize, usize)) -> bool {
+        let size = self.value.len();
+        self.value.dim() == shape
+            && self.value.is_standard_layout()
+            && (self.is_untouched()
+                || (self.first.len() == size && self.second.len() == optimizer.second_len(size)))
+    }
+
+    /// Allocates zero moments, unless they exist.
+    pub(crate) fn allocate_moments(&mut self, optimizer: Optimizer) {
+        if self.is_untouched() {
+            let size = self.value.len();
+            self.first = vec![0.0; size];
+            self.second = vec![0.0; optimizer.second_len(size)];
+        }
+    }
+
+    /// The first moments, then the second ones; zeros before the first update.
+    pub fn moments(&self, optimizer: Optimizer) -> impl Iterator<Item = f32> {
+        let size = self.value.len();
+        let zeros = if self.is_untouched() { size + optimizer.second_len(size) } else { 0 };
+        let known = self.first.iter().chain(&self.second).copied();
+        known.chain(std::iter::repeat_n(0.0, zeros))
     }
 }
 

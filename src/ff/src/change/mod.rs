@@ -161,6 +161,37 @@ impl NetworkSpec {
     pub fn sends_moments(&self) -> bool {
         self.optimizer != Optimizer::Sgd || self.delta.is_exact()
     }
+
+    /// The first and second moments of a parameter of this shape, as a change has them.
+    fn sent_moments(&self, shape @ (rows, columns): (usize, usize)) -> [RowFormat; 2] {
+        if !self.layers.has_factored_moments() {
+            return whole(shape, self.delta);
+        }
+        [RowFormat::signed((1, 2), Delta::F32), RowFormat::squares((1, rows + columns), ENCODING)]
+    }
+
+    /// The moments of a parameter in a change, before the last chapter.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn change_moments(&self, parameter: &ParameterSpec) -> Vec<RowFormat> {
+        let count = if self.sends_moments() { self.moment_count(parameter) } else { 0 };
+        self.sent_moments(parameter.shape())[..count].to_vec()
+    }
+
+    /// The moments of a parameter in a checkpoint.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn checkpoint_moments(&self, parameter: &ParameterSpec) -> Vec<RowFormat> {
+        let encoding = if self.layers.has_factored_moments() { ENCODING } else { self.delta };
+        whole(parameter.shape(), encoding)[..self.moment_count(parameter)].to_vec()
+    }
+
+    fn moment_count(&self, parameter: &ParameterSpec) -> usize {
+        if self.is_stateless() {
+            return 0;
+        }
+        1 + self.optimizer.for_group(parameter.group).second_len(1)
+    }
 }
 
 /// The mean of a chapter's changes, added in branch order.
@@ -242,39 +273,6 @@ impl RowFormat {
 
 fn whole(shape: (usize, usize), encoding: Delta) -> [RowFormat; 2] {
     [RowFormat::signed(shape, encoding), RowFormat::squares(shape, encoding)]
-}
-
-impl NetworkSpec {
-    /// The first and second moments of a parameter of this shape, as a change has them.
-    fn sent_moments(&self, shape @ (rows, columns): (usize, usize)) -> [RowFormat; 2] {
-        if !self.layers.has_factored_moments() {
-            return whole(shape, self.delta);
-        }
-        [RowFormat::signed((1, 2), Delta::F32), RowFormat::squares((1, rows + columns), ENCODING)]
-    }
-
-    /// The moments of a parameter in a change, before the last chapter.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn change_moments(&self, parameter: &ParameterSpec) -> Vec<RowFormat> {
-        let count = if self.sends_moments() { self.moment_count(parameter) } else { 0 };
-        self.sent_moments(parameter.shape())[..count].to_vec()
-    }
-
-    /// The moments of a parameter in a checkpoint.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn checkpoint_moments(&self, parameter: &ParameterSpec) -> Vec<RowFormat> {
-        let encoding = if self.layers.has_factored_moments() { ENCODING } else { self.delta };
-        whole(parameter.shape(), encoding)[..self.moment_count(parameter)].to_vec()
-    }
-
-    fn moment_count(&self, parameter: &ParameterSpec) -> usize {
-        if self.is_stateless() {
-            return 0;
-        }
-        1 + self.optimizer.for_group(parameter.group).second_len(1)
-    }
 }
 
 fn ratio(numerator: f32, denominator: f32) -> f32 {

@@ -181,6 +181,18 @@ impl Network {
             })
             .collect()
     }
+
+    /// The other member of an ensemble, as a file has it. No other method of a network takes it into account.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn second_member(&self) -> Option<&Member> {
+        self.second_member.as_deref()
+    }
+
+    #[doc(hidden)]
+    pub fn set_second_member(&mut self, member: Option<Member>) {
+        self.second_member = member.map(Box::new);
+    }
 }
 
 /// The other member of an ensemble. It reads other inputs, so the caller asks it and takes the mean.
@@ -200,20 +212,6 @@ impl Member {
     #[must_use]
     pub fn new(network: Network, percent: u8, spec: Vec<u8>) -> Self {
         Self { network, percent, spec }
-    }
-}
-
-impl Network {
-    /// The other member of an ensemble, as a file has it. No other method of a network takes it into account.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn second_member(&self) -> Option<&Member> {
-        self.second_member.as_deref()
-    }
-
-    #[doc(hidden)]
-    pub fn set_second_member(&mut self, member: Option<Member>) {
-        self.second_member = member.map(Box::new);
     }
 }
 

@@ -4,7 +4,7 @@ use std::borrow::Cow;
 
 use ndarray::{Array2, aview2};
 
-use super::label::Label;
+use super::Label;
 use crate::shard::Activations;
 use crate::spec::NetworkSpec;
 use crate::target::Truth;

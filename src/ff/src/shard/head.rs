@@ -100,46 +100,7 @@ impl ShardState {
         let rule = rule.for_group(Group::Output);
         dense::update(Precision::F32, &mut self.head, backward, &[], &rule, cx.buffers, cx.workers);
     }
-}
 
-/// The joint head's target score for a sample's class. For the other classes it is 0.
-const TARGET: f32 = 8.0;
-
-/// Samples that the joint head fits together.
-const BLOCK: usize = 16;
-
-/// The ridge penalty of the fit to one block, for each feature.
-const RIDGE: f32 = 0.125;
-
-/// With large groups, the last one counts this many times as much as each other.
-const LAST_GROUP_WEIGHT: f32 = 4.0;
-
-/// The share of a step in the running means.
-const AVERAGING: f32 = 0.05;
-
-/// What a layer passes up. Beside its states, a group has the pooled outputs of all groups so far.
-pub(super) fn passed_up(cx: &Context<'_>, states: Array2<f32>, below: &Array2<f32>) -> Activations {
-    let mut pooled = below.clone();
-    if cx.spec.layers.tuning().has_joint_head {
-        let map = cx.spec.output(cx.shard);
-        let first = cx.spec.pooled_features(cx.shard.layer);
-        let all = flat_mut(&mut pooled).chunks_exact_mut(below.ncols());
-        let spec = cx.spec;
-        let layer = cx.shard.layer;
-        each(cx.workers, flat(&states).chunks_exact(map.values()).zip(all), |(tokens, all)| {
-            let own = &mut all[first..spec.pooled_features(layer + 1)];
-            match spec.layers.frozen() {
-                Some(frozen) => {
-                    own.copy_from_slice(&frozen.pool(layer, map, tokens, spec.fidelity()))
-                }
-                None => own.fill(f32::NAN),
-            }
-        });
-    }
-    Activations { states, logits: pooled }
-}
-
-impl ShardState {
     /// The joint head's logits (N x classes) for N x features.
     pub(super) fn joint_logits(&self, place: &JointPlace, features: &Array2<f32>) -> Array2<f32> {
         self.joint_scores(place, self.standardized(place, features).view())
@@ -205,6 +166,43 @@ impl ShardState {
         blend(variances, &squares, share);
         blend(flat_mut(&mut self.parameter_mut(place.bias).value), targets, share);
     }
+}
+
+/// The joint head's target score for a sample's class. For the other classes it is 0.
+const TARGET: f32 = 8.0;
+
+/// Samples that the joint head fits together.
+const BLOCK: usize = 16;
+
+/// The ridge penalty of the fit to one block, for each feature.
+const RIDGE: f32 = 0.125;
+
+/// With large groups, the last one counts this many times as much as each other.
+const LAST_GROUP_WEIGHT: f32 = 4.0;
+
+/// The share of a step in the running means.
+const AVERAGING: f32 = 0.05;
+
+/// What a layer passes up. Beside its states, a group has the pooled outputs of all groups so far.
+pub(super) fn passed_up(cx: &Context<'_>, states: Array2<f32>, below: &Array2<f32>) -> Activations {
+    let mut pooled = below.clone();
+    if cx.spec.layers.tuning().has_joint_head {
+        let map = cx.spec.output(cx.shard);
+        let first = cx.spec.pooled_features(cx.shard.layer);
+        let all = flat_mut(&mut pooled).chunks_exact_mut(below.ncols());
+        let spec = cx.spec;
+        let layer = cx.shard.layer;
+        each(cx.workers, flat(&states).chunks_exact(map.values()).zip(all), |(tokens, all)| {
+            let own = &mut all[first..spec.pooled_features(layer + 1)];
+            match spec.layers.frozen() {
+                Some(frozen) => {
+                    own.copy_from_slice(&frozen.pool(layer, map, tokens, spec.fidelity()))
+                }
+                None => own.fill(f32::NAN),
+            }
+        });
+    }
+    Activations { states, logits: pooled }
 }
 
 fn weighed(spec: &NetworkSpec, mut features: Array2<f32>) -> Array2<f32> {

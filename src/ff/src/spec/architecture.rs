@@ -287,6 +287,12 @@ impl Architecture {
     pub fn with_products(self, products: Precision) -> Self {
         Self { products, ..self }
     }
+
+    fn of_words(words: &[Word]) -> Result<Self, ArchitectureError> {
+        let input = words.first().map_or(Ok(Map::flat(0)), Word::input)?;
+        let layers: Result<Vec<Entry>, _> = words.iter().skip(1).map(Word::layer).collect();
+        Ok(Self::new(input, layers?.into_iter()))
+    }
 }
 
 /// Dense layers from widths, starting with the input.
@@ -381,14 +387,6 @@ impl fmt::Display for Word {
             Self::Width(width) => width.fmt(f),
             Self::Text(text) => text.fmt(f),
         }
-    }
-}
-
-impl Architecture {
-    fn of_words(words: &[Word]) -> Result<Self, ArchitectureError> {
-        let input = words.first().map_or(Ok(Map::flat(0)), Word::input)?;
-        let layers: Result<Vec<Entry>, _> = words.iter().skip(1).map(Word::layer).collect();
-        Ok(Self::new(input, layers?.into_iter()))
     }
 }
 

@@ -138,9 +138,7 @@ impl NetworkSpec {
             (Objective::Softmax, Norm::Batch) => layer + 1 == self.depth(),
         }
     }
-}
 
-impl NetworkSpec {
     /// Units or channels of the layers.
     pub(super) fn channels(&self) -> impl Iterator<Item = usize> {
         (1..=self.depth()).map(|layers| self.layers.map(layers).channels)

@@ -221,12 +221,7 @@ impl NetworkSpec {
             .map(|op| op.product.map_or(op.map, |product| product.input.map));
         (inputs.collect(), features)
     }
-}
 
-/// The parameters of a head: two hidden layers and the output.
-const OF_HEAD: usize = 3;
-
-impl NetworkSpec {
     /// A shard's parameters: weights and bias of its last product, the others of a pair or a stage, the head's
     /// two hidden layers (0 x 0 if absent) and the head's output.
     pub fn parameters(&self, shard: Shard) -> impl Iterator<Item = ParameterSpec> + use<> {
@@ -315,3 +310,6 @@ impl NetworkSpec {
         self.batch_size as u64 * (layer + head_products * head)
     }
 }
+
+/// The parameters of a head: two hidden layers and the output.
+const OF_HEAD: usize = 3;

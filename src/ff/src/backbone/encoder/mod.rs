@@ -184,22 +184,7 @@ impl Encoder {
         let start = |part: usize| first + (usize::from(self.depth) - first) * part / parts;
         start(part)..start(part + 1)
     }
-}
 
-macro_rules! adapters_of_blocks {
-    ($($block:literal)*) => {
-        [$([
-            [adapter_names!($block, "qkv"), adapter_names!($block, "proj")],
-            [adapter_names!($block, "fc1"), adapter_names!($block, "fc2")],
-        ]),*]
-    };
-}
-
-/// The names of the adapters, by block of the largest possible group, sublayer and product.
-static ADAPTERS: [[[AdapterNames; 2]; 2]; 16] =
-    adapters_of_blocks!(0 1 2 3 4 5 6 7 8 9 10 11 12 13 14 15);
-
-impl Encoder {
     /// Lists a stage or a group. With other `channels` than its width, the heads and the MLP scale along.
     pub(super) fn list_stage(
         &self,
@@ -302,19 +287,7 @@ impl Encoder {
             TokenKind::Linear(NormLinearAct { shortcut: Some(input), ..down }),
         )
     }
-}
 
-/// The pooling head's learnt query, and the module that projects it and the tokens.
-const PROBE: &str = "head.probe";
-const PROJECTION: [&str; 2] = ["head.attention.in_proj_weight", "head.attention.in_proj_bias"];
-
-/// The name in a file of a tensor that an operation reads.
-fn name_in_file(name: String) -> String {
-    let folded = weight_and_bias(HEAD_ATTENTION.first[0]);
-    folded.iter().position(|own| *own == name).map_or(name, |at| PROJECTION[at].to_owned())
-}
-
-impl Encoder {
     /// All operations, without their wiring.
     fn ops(&self) -> Vec<Op> {
         let mut all = Vec::new();
@@ -444,6 +417,29 @@ impl Encoder {
     pub fn classifier_inputs(&self) -> usize {
         usize::from(self.width) * if self.family == Family::Dinov2 { 2 } else { 1 }
     }
+}
+
+macro_rules! adapters_of_blocks {
+    ($($block:literal)*) => {
+        [$([
+            [adapter_names!($block, "qkv"), adapter_names!($block, "proj")],
+            [adapter_names!($block, "fc1"), adapter_names!($block, "fc2")],
+        ]),*]
+    };
+}
+
+/// The names of the adapters, by block of the largest possible group, sublayer and product.
+static ADAPTERS: [[[AdapterNames; 2]; 2]; 16] =
+    adapters_of_blocks!(0 1 2 3 4 5 6 7 8 9 10 11 12 13 14 15);
+
+/// The pooling head's learnt query, and the module that projects it and the tokens.
+const PROBE: &str = "head.probe";
+const PROJECTION: [&str; 2] = ["head.attention.in_proj_weight", "head.attention.in_proj_bias"];
+
+/// The name in a file of a tensor that an operation reads.
+fn name_in_file(name: String) -> String {
+    let folded = weight_and_bias(HEAD_ATTENTION.first[0]);
+    folded.iter().position(|own| *own == name).map_or(name, |at| PROJECTION[at].to_owned())
 }
 
 #[cfg(test)]

@@ -81,6 +81,12 @@ impl LayerNorm {
             }
         });
     }
+
+    fn write_onnx(&self, graph: &mut impl OnnxGraph, tokens: &OnnxValue) -> OnnxValue {
+        let scaled = write_layer_norm(graph, tokens, &self.gain, self.epsilon);
+        let bias = graph.floats(&[self.bias.len()], &self.bias);
+        graph.op("Add", &[&scaled, &bias])
+    }
 }
 
 impl Sublayer {
@@ -106,6 +112,17 @@ impl Sublayer {
             tokens,
         );
         self.norm.apply(tokens);
+    }
+
+    fn write_finish(
+        &self,
+        graph: &mut impl OnnxGraph,
+        hidden: &OnnxValue,
+        tokens: &OnnxValue,
+    ) -> OnnxValue {
+        let term = self.second.write_onnx(graph, hidden);
+        let sum = graph.op("Add", &[tokens, &term]);
+        self.norm.write_onnx(graph, &sum)
     }
 }
 
@@ -208,75 +225,7 @@ impl TextNetwork {
         chunks.clear();
         tokens.clear();
     }
-}
 
-/// Added to the attention scores of padding.
-const MASKED: f32 = -1e9;
-
-struct Chunks {
-    /// Texts x chunks x tokens.
-    ids: OnnxValue,
-    /// Texts x chunks x tokens; false for padding.
-    is_token: OnnxValue,
-    /// The numbers of a chunk's tokens, from 0.
-    places: OnnxValue,
-}
-
-fn int_op(graph: &mut impl OnnxGraph, kind: &str, value: &OnnxValue, ints: &[i64]) -> OnnxValue {
-    let ints = graph.ints(ints);
-    graph.op(kind, &[value, &ints])
-}
-
-/// Up to `count` of these numbers.
-fn first_of(
-    graph: &mut impl OnnxGraph,
-    numbers: impl Iterator<Item = i64>,
-    count: &OnnxValue,
-) -> OnnxValue {
-    let numbers = graph.ints(&Vec::from_iter(numbers));
-    let zero = graph.ints(&[0]);
-    graph.op("Slice", &[&numbers, &zero, count])
-}
-
-/// A shape with one extent that is known only when the graph runs.
-fn shape_with(
-    graph: &mut impl OnnxGraph,
-    before: &[i64],
-    extent: &OnnxValue,
-    after: &[i64],
-) -> OnnxValue {
-    let [before, after] = [before, after].map(|extents| graph.ints(extents));
-    graph.op_with("Concat", &[&before, extent, &after], [("axis", Attribute::Int(0))])
-}
-
-impl LayerNorm {
-    fn write_onnx(&self, graph: &mut impl OnnxGraph, tokens: &OnnxValue) -> OnnxValue {
-        let scaled = write_layer_norm(graph, tokens, &self.gain, self.epsilon);
-        let bias = graph.floats(&[self.bias.len()], &self.bias);
-        graph.op("Add", &[&scaled, &bias])
-    }
-}
-
-impl Linear {
-    fn write_onnx(&self, graph: &mut impl OnnxGraph, tokens: &OnnxValue) -> OnnxValue {
-        self.weights.write_onnx(graph, tokens, &self.bias)
-    }
-}
-
-impl Sublayer {
-    fn write_finish(
-        &self,
-        graph: &mut impl OnnxGraph,
-        hidden: &OnnxValue,
-        tokens: &OnnxValue,
-    ) -> OnnxValue {
-        let term = self.second.write_onnx(graph, hidden);
-        let sum = graph.op("Add", &[tokens, &term]);
-        self.norm.write_onnx(graph, &sum)
-    }
-}
-
-impl TextNetwork {
     /// The nodes of [`TextNetwork::features`]. `ids` and `mask` are texts x tokens, with the special tokens, padded at the end.
     /// The nodes cut them into chunks.
     pub fn write_onnx(
@@ -374,6 +323,83 @@ impl TextNetwork {
         let sum = graph.op("Add", &[&words, &positions]);
         let tokens = graph.reshape_samples(&sum, &[width]);
         self.norm.write_onnx(graph, &tokens)
+    }
+
+    /// Loads the compact form. `words` are the bytes of [`TextDescription::COMPACT_WORDS`], which are too many to pass
+    /// through floats.
+    ///
+    /// # Errors
+    /// If a tensor is missing, has the wrong shape or is not finite.
+    pub fn from_source(
+        description: TextDescription,
+        words: Vec<u8>,
+        read: &mut TensorSource<'_>,
+    ) -> Result<Self, NetworkError> {
+        let TextDescription { vocabulary, width, depth, .. } = description;
+        if words.len() != vocabulary * width {
+            let name = TextDescription::COMPACT_WORDS.to_owned();
+            return Err(NetworkError::Tensor { name, shape: vec![vocabulary, width] });
+        }
+
+        let mut blocks = Vec::new();
+        for block in 0..depth {
+            let [attention, mlp] =
+                description.sublayers(block).map(|names| description.load_sublayer(&names, read));
+            blocks.push(Block { attention: attention?, mlp: mlp? });
+        }
+        Ok(Self {
+            description,
+            words,
+            word_scales: take(read, WORD_SCALES, &[vocabulary])?,
+            positions: take(read, COMPACT_POSITIONS, &[description.window(), width])?,
+            norm: description.load_norm(EMBEDDING_NORM, read)?,
+            blocks,
+        })
+    }
+}
+
+/// Added to the attention scores of padding.
+const MASKED: f32 = -1e9;
+
+struct Chunks {
+    /// Texts x chunks x tokens.
+    ids: OnnxValue,
+    /// Texts x chunks x tokens; false for padding.
+    is_token: OnnxValue,
+    /// The numbers of a chunk's tokens, from 0.
+    places: OnnxValue,
+}
+
+fn int_op(graph: &mut impl OnnxGraph, kind: &str, value: &OnnxValue, ints: &[i64]) -> OnnxValue {
+    let ints = graph.ints(ints);
+    graph.op(kind, &[value, &ints])
+}
+
+/// Up to `count` of these numbers.
+fn first_of(
+    graph: &mut impl OnnxGraph,
+    numbers: impl Iterator<Item = i64>,
+    count: &OnnxValue,
+) -> OnnxValue {
+    let numbers = graph.ints(&Vec::from_iter(numbers));
+    let zero = graph.ints(&[0]);
+    graph.op("Slice", &[&numbers, &zero, count])
+}
+
+/// A shape with one extent that is known only when the graph runs.
+fn shape_with(
+    graph: &mut impl OnnxGraph,
+    before: &[i64],
+    extent: &OnnxValue,
+    after: &[i64],
+) -> OnnxValue {
+    let [before, after] = [before, after].map(|extents| graph.ints(extents));
+    graph.op_with("Concat", &[&before, extent, &after], [("axis", Attribute::Int(0))])
+}
+
+impl Linear {
+    fn write_onnx(&self, graph: &mut impl OnnxGraph, tokens: &OnnxValue) -> OnnxValue {
+        self.weights.write_onnx(graph, tokens, &self.bias)
     }
 }
 
@@ -495,40 +521,6 @@ impl LinearNames {
         Ok(Linear {
             weights: PackedWeights::from_bytes(&bytes, take(read, &scales, &[outputs])?),
             bias: take(read, &bias, &[outputs])?,
-        })
-    }
-}
-
-impl TextNetwork {
-    /// Loads the compact form. `words` are the bytes of [`TextDescription::COMPACT_WORDS`], which are too many to pass
-    /// through floats.
-    ///
-    /// # Errors
-    /// If a tensor is missing, has the wrong shape or is not finite.
-    pub fn from_source(
-        description: TextDescription,
-        words: Vec<u8>,
-        read: &mut TensorSource<'_>,
-    ) -> Result<Self, NetworkError> {
-        let TextDescription { vocabulary, width, depth, .. } = description;
-        if words.len() != vocabulary * width {
-            let name = TextDescription::COMPACT_WORDS.to_owned();
-            return Err(NetworkError::Tensor { name, shape: vec![vocabulary, width] });
-        }
-
-        let mut blocks = Vec::new();
-        for block in 0..depth {
-            let [attention, mlp] =
-                description.sublayers(block).map(|names| description.load_sublayer(&names, read));
-            blocks.push(Block { attention: attention?, mlp: mlp? });
-        }
-        Ok(Self {
-            description,
-            words,
-            word_scales: take(read, WORD_SCALES, &[vocabulary])?,
-            positions: take(read, COMPACT_POSITIONS, &[description.window(), width])?,
-            norm: description.load_norm(EMBEDDING_NORM, read)?,
-            blocks,
         })
     }
 }
