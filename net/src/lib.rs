@@ -37,8 +37,7 @@ mod wire;
 
 pub use access::allow_list::{Allowed, AllowedError};
 pub use access::machine::{Machine, MachineId, MachineIdError};
-pub use access::refusal::Refusal;
-pub use access::refusal::Rejection;
+pub use access::refusal::{Refusal, Rejection};
 pub use access::secret::{Secret, SecretError};
 pub use address::parse_listen;
 #[expect(deprecated, reason = "the old names stay public")]
@@ -46,9 +45,7 @@ pub use compat::{ALONE_AFTER, KeptOut, MAX_BROADCAST, MAX_MESSAGE, MIN_SECRET, U
 pub use config::{Config, Listen, RunInfo};
 pub use connection::ports::DEFAULT_PORT;
 pub use connection::unreachable::{UnreachablePeer, Via};
-pub use diagnosis::Finding;
-pub use diagnosis::{Diagnosis, examine};
-pub use diagnosis::{Interface, Neighbour};
+pub use diagnosis::{Diagnosis, Finding, Interface, Neighbour, examine};
 pub use discovery::multicast::Echo;
 pub use discovery::report::{MdnsReport, Met, Report};
 pub use endpoint::spawn;
