@@ -2,26 +2,30 @@
 //!
 //! Each duty owns its state and gets anything else as arguments.
 
-mod traffic;
-
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
 use std::time::Duration;
 
 use ffp2p_proto::Hash;
 use libp2p::core::ConnectedPoint;
-use libp2p::swarm::{ConnectionId, SwarmEvent};
-use libp2p::{PeerId, identify};
+use libp2p::core::transport::TransportError;
+use libp2p::gossipsub::MessageAcceptance;
+use libp2p::swarm::{ConnectionId, DialError, ListenError, SwarmEvent};
+use libp2p::{Multiaddr, PeerId, gossipsub, identify, request_response};
 use tokio::task::JoinError;
 use tokio::time::Instant;
 
 use crate::access::aborted_handshakes::AbortedHandshakes;
-use crate::access::certified::Certified;
-use crate::address::{self, Target, is_dialable};
+use crate::access::handshake::Certified;
+use crate::access::refusal::{Refusal, Rejection, rejection_in};
+use crate::address;
+use crate::address::{Target, is_dialable};
 use crate::connection::connections::Connections;
-use crate::connection::dialer::Dialer;
-use crate::connection::listening::{self, Listening};
+use crate::connection::dialer::{Dialer, rejection_at};
+use crate::connection::listening;
+use crate::connection::listening::Listening;
+use crate::connection::peers::Origin;
 use crate::connection::peers::Peer;
-use crate::connection::peers::duplicates::Origin;
 use crate::connection::unreachable::Via;
 use crate::discovery::Discovery;
 use crate::discovery::mdns::Sighting;
@@ -31,6 +35,8 @@ use crate::discovery::report::Report;
 use crate::discovery::search_log::SearchLog;
 use crate::event::Event;
 use crate::exchange::broadcasts;
+use crate::exchange::broadcasts::Relayed;
+use crate::exchange::inbound::Sender;
 use crate::exchange::presence_sender::PresenceSender;
 use crate::handle::Command;
 use crate::io::behaviour::BehaviourEvent;
@@ -39,7 +45,9 @@ use crate::io::{Io, WorkResult};
 use crate::nodes::Nodes;
 use crate::nodes::local_node::{LocalNode, Wakeup};
 use crate::paths::Paths;
-use crate::wire::messages::PeerAddresses;
+use crate::wire::frames::direct::Frame;
+use crate::wire::frames::{Answer, Envelope, RequestKind};
+use crate::wire::messages::{PeerAddresses, decode_presence};
 use crate::wire::node_id::{Slot, peer_id};
 
 /// Interval of peer exchange.
@@ -89,6 +97,7 @@ impl Duties {
         for (text, target) in addresses {
             self.dialer.add_remembered(text, target, Instant::now());
         }
+
         self.nodes.add(&mut self.io, self.connections.peers(), node);
     }
 
@@ -96,6 +105,7 @@ impl Duties {
         let is_last = matches!(wakeup, Wakeup::LastCommands(_));
         let (Wakeup::Commands(batch) | Wakeup::LastCommands(batch)) = wakeup else { return };
         let Some(node) = self.nodes.get_mut(slot) else { return };
+
         for command in &batch {
             // The peer may be alive behind a broken link. The ping shows that, and the call is then relayed.
             if let Command::Broadcast(message) | Command::Send(_, message) = command {
@@ -104,11 +114,14 @@ impl Duties {
                 }
             }
         }
+
         let others = node.on_commands(&mut self.io, self.connections.peers(), batch);
         if is_last {
             node.begin_leaving(&mut self.io, self.connections.peers());
         }
-        others.into_iter().for_each(|command| self.on_command(slot, command));
+        for command in others {
+            self.on_command(slot, command);
+        }
     }
 
     #[expect(clippy::wildcard_enum_match_arm, reason = "the node has executed the others")]
@@ -119,7 +132,9 @@ impl Duties {
             Command::SetOffer(offer) => self.nodes.set_offer(offer),
             Command::SetSeats(seats) => self.nodes.set_seats(slot, seats),
             Command::Disconnect(remote) => {
-                node.remotes().address(remote).into_iter().for_each(|at| self.close(at.peer));
+                if let Some(at) = node.remotes().address(remote) {
+                    self.close(at.peer);
+                }
             }
             Command::Report(reply) => {
                 let run = node.listed().run;
@@ -162,7 +177,9 @@ impl Duties {
             }
             SwarmEvent::ConnectionClosed { peer_id, connection_id, num_established, .. } => {
                 self.paths.closed(connection_id);
-                self.nodes.iter_mut().for_each(LocalNode::start_over);
+                for node in self.nodes.iter_mut() {
+                    node.start_over();
+                }
                 self.presence.start_over(&peer_id);
                 if num_established == 0 {
                     self.on_gone(&peer_id);
@@ -207,17 +224,20 @@ impl Duties {
         }
         self.presence.start_over(&id);
         self.settled = None;
+
         let machine = self.certified.machine_of(&id);
         if !self.connections.on_established(&mut self.dialer, id, machine, connection, at) {
             return self.close(id);
         }
-        let dialed =
-            if self.paths.is_move(&id, connection) { Origin::Move } else { Origin::Dialed };
-        self.connections.opened(
-            &id,
-            connection,
-            if at.is_dialer() { dialed } else { Origin::Accepted },
-        );
+
+        let origin = if at.is_listener() {
+            Origin::Accepted
+        } else if self.paths.is_move(&id, connection) {
+            Origin::Move
+        } else {
+            Origin::Dialed
+        };
+        self.connections.opened(&id, connection, origin);
     }
 
     fn on_identified(&mut self, id: PeerId, info: &identify::Info) {
@@ -240,6 +260,7 @@ impl Duties {
         let now = Instant::now();
         let was_silent = self.connections.peers().is_silent(id, now);
         let Some(peer) = self.connections.remove(id) else { return };
+
         self.aborted.forget(|ip| peer.is_at(ip));
 
         // A visitor that falls silent has not left: its machine may be asleep.
@@ -255,11 +276,13 @@ impl Duties {
         self.paths.addresses_changed();
         self.dialer.listening(here.clone());
         self.discovery.listening(here);
+
         let addresses = listening::addresses(&self.io.swarm);
         let loopback = self.io.swarm.listeners().filter_map(address::socket);
         let loopback = loopback.filter(|at| at.ip().is_loopback() && !addresses.contains(at));
         let all: Vec<_> = loopback.chain(addresses.iter().copied()).collect();
         self.io.advertise(all.into_iter().map(address::tcp));
+
         tracing::info!(?addresses, "listening");
         self.nodes.emit(Event::Listening(addresses));
     }
@@ -268,12 +291,8 @@ impl Duties {
         let now = Instant::now();
         for (peer, at) in found {
             self.search.heard(peer);
-            self.dialer.add_discovered(
-                peer,
-                Via::Mdns,
-                Some(address::tcp(at)).filter(is_dialable),
-                now,
-            );
+            let addresses = [address::tcp(at)].into_iter().filter(is_dialable);
+            self.dialer.add_discovered(peer, Via::Mdns, addresses, now);
         }
         self.dial_due(now);
     }
@@ -326,7 +345,9 @@ impl Duties {
             Ok(WorkResult::Answer(channel, answer)) => self.io.respond(channel, answer),
             Ok(WorkResult::Events(slot, events)) => {
                 if let Some(node) = self.nodes.get_mut(slot) {
-                    events.into_iter().for_each(|event| node.emit(event));
+                    for event in events {
+                        node.emit(event);
+                    }
                 }
             }
             Ok(WorkResult::Resolved(index, addresses)) => {
@@ -346,12 +367,14 @@ impl Duties {
     pub(crate) fn on_tick(&mut self, ticks: u32, now: Instant) {
         let refused = self.refused.iter().filter(|(_, at)| now >= **at + REFUSAL_DELAY);
         let mut closing: Vec<PeerId> = refused.map(|(id, _)| *id).collect();
+
         // While the network is not read, no answer can arrive.
         if self.nodes.has_room() {
             closing.extend(self.connections.on_tick(&mut self.io, now));
         } else {
             self.connections.extend_pings(now);
         }
+
         let mut alone = Vec::new();
         for node in self.nodes.iter_mut() {
             if node.on_tick(&mut self.io, round(ticks, ASK_FOR_PEERS), now) {
@@ -365,10 +388,14 @@ impl Duties {
                 closing.push(id);
             }
         }
-        closing.into_iter().for_each(|id| self.close(id));
+        for id in closing {
+            self.close(id);
+        }
+
         self.presence.retry();
         self.send_presence();
         self.report_aborted(now);
+
         let staying = self.nodes.listed().into_iter().filter(|node| !node.visits);
         let runs: Vec<Hash> = staying.filter_map(|node| node.run).collect();
         self.paths.on_tick(&mut self.io, self.connections.peers(), &runs, now);
@@ -376,11 +403,181 @@ impl Duties {
         for (peer, at) in self.discovery.on_tick(self.connections.peers().count(), now) {
             self.dialer.expired(&peer, address::tcp(at));
         }
+
         for node in alone {
             let report = self.report(node.run);
             self.io.work.spawn_blocking(move || {
                 WorkResult::Events(node.slot, vec![Event::Alone(Box::new(with_echo(report)))])
             });
+        }
+    }
+
+    fn on_frame(&mut self, id: PeerId, frame: Frame) {
+        let now = Instant::now();
+        self.connections.heard(&id, now);
+        match frame {
+            Frame::Ping => _ = self.io.send(&id, Frame::Pong),
+            Frame::Pong => {
+                let Some(round_trip) = self.connections.on_pong(&id, now) else { return };
+                for node in self.nodes.iter_mut() {
+                    node.on_ping(&mut self.io, &id, round_trip);
+                }
+            }
+            Frame::Note { from, to, note } => {
+                let peers = self.connections.peers();
+                if let Some(peer) = peers.get(&id)
+                    && !self.refused.contains_key(&id)
+                {
+                    let sender = Sender { peer, slot: from };
+                    self.nodes.on_note(&mut self.io, peers, id, sender, to, note);
+                }
+            }
+        }
+    }
+
+    fn on_requests(&mut self, event: request_response::Event<Envelope, Answer>) {
+        use request_response::{Event, Message};
+        if let Event::Message { peer, .. } = &event {
+            self.connections.heard(peer, Instant::now());
+        }
+        match event {
+            Event::Message { peer, message: Message::Request { request, channel, .. }, .. } => {
+                let peers = self.connections.peers();
+                if let RequestKind::Presence(bytes) = &request.request.kind {
+                    self.on_presence(&peer, bytes);
+                    self.io.respond(channel, Answer::Ack);
+                } else if !self.refused.contains_key(&peer)
+                    && let Some(peer) = peers.get(&peer)
+                {
+                    self.nodes.on_request(&mut self.io, peers, peer, request, channel);
+                }
+            }
+            Event::Message {
+                peer, message: Message::Response { request_id, response }, ..
+            } => {
+                if self.presence.on_answer(&peer, request_id) {
+                    self.send_presence();
+                } else if let Some(node) = self.nodes.awaiting(request_id) {
+                    let listed = node.on_answer(&mut self.io, request_id, response);
+                    self.on_peers_listed(listed);
+                }
+            }
+            Event::OutboundFailure { peer, request_id, error, .. } => {
+                self.presence.on_failure(&peer, request_id);
+                if let Some(node) = self.nodes.awaiting(request_id) {
+                    node.on_failure(&mut self.io, request_id, &error);
+                }
+            }
+            Event::InboundFailure { peer, error, .. } => {
+                tracing::debug!(%peer, "a request was not answered: {error}");
+            }
+            Event::ResponseSent { .. } => {}
+        }
+    }
+
+    fn on_presence(&mut self, id: &PeerId, bytes: &[u8]) {
+        match decode_presence(bytes) {
+            Ok(presence) => self.connections.set_presence(id, presence),
+            Err(error) => return tracing::debug!(peer = %id, "its presence is refused: {error}"),
+        }
+        if let Some(peer) = self.connections.peers().get(id) {
+            self.nodes.take_records(peer, |_| true);
+        }
+        self.settled = None;
+    }
+
+    fn on_gossip(&mut self, event: gossipsub::Event) {
+        match event {
+            gossipsub::Event::Message { propagation_source: from, message_id, message } => {
+                self.connections.heard(&from, Instant::now());
+                let peers = self.connections.peers();
+                let Relayed { acceptance, has_missed_us } = match peers.get(&from) {
+                    Some(peer) if !self.refused.contains_key(&from) => {
+                        self.nodes.on_gossip(&mut self.io, peers, peer, &message)
+                    }
+                    _ => Relayed::only(MessageAcceptance::Ignore),
+                };
+
+                let gossip = &mut self.io.swarm.behaviour_mut().gossip;
+                gossip.report_message_validation_result(&message_id, &from, acceptance);
+                if has_missed_us && let Some(source) = message.source {
+                    self.connections.doubt(&self.io, &source, Instant::now());
+                }
+            }
+            gossipsub::Event::Subscribed { peer_id, topic, .. } => {
+                self.connections.set_subscribed(&peer_id, topic, true);
+                self.settled = None;
+            }
+            gossipsub::Event::Unsubscribed { peer_id, topic } => {
+                self.connections.set_subscribed(&peer_id, topic, false);
+            }
+            gossipsub::Event::GossipsubNotSupported { .. } | gossipsub::Event::SlowPeer { .. } => {}
+        }
+    }
+
+    fn on_dial_failed(
+        &mut self,
+        connection: ConnectionId,
+        peer: Option<PeerId>,
+        error: &DialError,
+    ) {
+        let peers = self.connections.peers();
+        let failed = self.dialer.on_failed(&mut self.io, peers, connection, peer, error);
+        if let Some(peer) = failed {
+            self.discovery.unreachable(peer);
+        }
+
+        let Some((at, why)) = rejection_at(error) else { return };
+        match failed {
+            Some(peer) => {
+                let ips = self.dialer.ips_of(&peer);
+                self.dialer.give_up(peer);
+                self.on_rejected(&[&ips[..], &[at.ip()]].concat(), at.to_string(), why);
+            }
+            // A `--peer` address: the dialer has already reported it.
+            None => drop(self.search.refused(&[at.ip()], at.to_string(), &Refusal::Handshake(why))),
+        }
+    }
+
+    /// Reports a rejected handshake, once per address and cause.
+    fn on_rejected(&mut self, ips: &[IpAddr], at: String, why: Rejection) {
+        if self.search.refused(ips, at.clone(), &Refusal::Handshake(why)) {
+            tracing::info!(at, "kept out: {why}");
+            self.io.emit(Event::KeptOut { at, why });
+        }
+    }
+
+    fn on_incoming_failed(&mut self, from: &Multiaddr, error: &ListenError) {
+        if let ListenError::Transport(TransportError::Other(error)) = error
+            && let Some(why) = rejection_in(error)
+            && let Some(ip) = address::ip(from)
+        {
+            if why == Rejection::HungUp {
+                self.aborted.add(ip, Instant::now());
+            } else {
+                self.on_rejected(&[ip], ip.to_string(), why);
+            }
+        }
+    }
+
+    /// Reports nodes that aborted a handshake and have not connected since.
+    fn report_aborted(&mut self, now: Instant) {
+        for ip in self.aborted.take_due(now) {
+            if !self.connections.peers().any_at(&ip) {
+                self.on_rejected(&[ip], ip.to_string(), Rejection::HungUp);
+            }
+        }
+    }
+
+    /// Reports a node on another machine that has our identity.
+    fn detect_copied_identity(&mut self, id: &PeerId, at: &ConnectedPoint) {
+        if self.certified.machine_of(id) == Some(self.nodes.machine())
+            && let Some(at) = address::ip(at.get_remote_address())
+            && !at.is_loopback()
+            && self.io.swarm.listeners().all(|own| address::ip(own) != Some(at))
+            && self.search.copied(at)
+        {
+            self.io.emit(Event::CopiedIdentity { at });
         }
     }
 }

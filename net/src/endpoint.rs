@@ -10,8 +10,7 @@ use tokio::sync::{Semaphore, mpsc, oneshot};
 use tokio::time::Instant;
 
 use crate::access::aborted_handshakes::AbortedHandshakes;
-use crate::access::certified::Certified;
-use crate::access::handshake::Handshake;
+use crate::access::handshake::{Certified, Handshake};
 use crate::address::Target;
 use crate::config::Config;
 use crate::connection::connections::Connections;
@@ -22,16 +21,16 @@ use crate::discovery::{Discovery, load_address_book};
 use crate::dispatch::{Arrival, Duties};
 use crate::error::StartError;
 use crate::event::Event;
-use crate::event_loop::{self, Order};
+use crate::event_loop;
+use crate::event_loop::Order;
 use crate::exchange::blob_serving::BlobSource;
 use crate::exchange::presence_sender::PresenceSender;
 use crate::exchange::run_requests::RunRequests;
 use crate::handle::Handle;
-use crate::io::Io;
-use crate::io::behaviour;
+use crate::io::Port;
 use crate::io::limit::Limit;
-use crate::io::node_io::Port;
 use crate::io::outbox::{EVENT_QUEUE, Outbox};
+use crate::io::{Io, behaviour};
 use crate::nodes::Nodes;
 use crate::nodes::local_node::{LocalNode, NodeParts};
 use crate::paths::Paths;
@@ -63,6 +62,7 @@ impl Endpoint {
             .ok_or_else(|| StartError::Setup("the new key has no node id".to_owned()))?;
         let greeting =
             Greeting { visits: config.visits, ..Greeting::new(&config.name, &config.swarm) };
+
         let certified = Certified::default();
         let secret = config.secret.as_ref();
         let allowed = config.allowed.clone();
@@ -70,11 +70,15 @@ impl Endpoint {
             .map_err(|error| StartError::Setup(error.to_string()))?;
         let limit = Limit::new(config.limit_mbit);
         let mut swarm = behaviour::swarm(pair, &greeting, handshake, &limit)?;
+
         let discovery = Discovery::start(config, peer, &greeting).await?;
         let mut dialer = Dialer::new(peer);
         let now = Instant::now();
         dialer.begin_at(now + config.patience);
-        given.into_iter().for_each(|(text, target)| dialer.add_given(text, target, now));
+        for (text, target) in given {
+            dialer.add_given(text, target, now);
+        }
+
         let (listening, early) = Listening::open(&config.listen, &mut swarm).await?;
         let (sender, events) = mpsc::channel(EVENT_QUEUE);
         let duties = Duties {
@@ -92,6 +96,7 @@ impl Endpoint {
             refused: BTreeMap::new(),
             settled: None,
         };
+
         let (orders, queue) = mpsc::channel(MAX_NODES);
         tokio::spawn(event_loop::run(duties, queue, events, early));
         let room = Arc::new(Semaphore::new(MAX_NODES));
@@ -107,7 +112,7 @@ impl Endpoint {
         self.start_node(config, blobs, async {}).await
     }
 
-    /// The same for an endpoint that is to close with this node.
+    /// Starts a node as [`Endpoint::add_node`] does, and closes the endpoint when that node ends.
     pub async fn into_node(
         self,
         config: Config,
@@ -130,6 +135,7 @@ impl Endpoint {
                 book.addresses().iter().map(|at| (at.to_string(), Target::Address(at.clone()))),
             );
         }
+
         let room = Arc::clone(&self.room)
             .try_acquire_owned()
             .map_err(|_| StartError::Setup(format!("{MAX_NODES} nodes are running already")))?;
@@ -138,6 +144,7 @@ impl Endpoint {
             .reserve()
             .await
             .map_err(|_| StartError::Setup("the network has ended".to_owned()))?;
+
         let slot = Slot(self.next_slot.fetch_add(1, Ordering::Relaxed));
         let (port, events) = Port::new(slot);
         let handle = Handle::start(slot.node(self.key), Arc::clone(&port.counters), |commands| {
@@ -163,10 +170,38 @@ impl Endpoint {
         Ok((handle, events))
     }
 
-    /// Ends it with all its nodes, and waits until its port is free. That takes seconds at most.
+    /// Ends the endpoint with all its nodes, and waits until its port is free. That takes seconds at most.
     pub async fn close(self) {
         // An error means that it has ended already.
         let _ = self.orders.send(Order::Close).await;
         self.orders.closed().await;
     }
+}
+
+/// Starts a node on an endpoint of its own: a fresh identity, listening, looking for peers.
+///
+/// The caller must read the events. Otherwise messages are dropped, and eventually the network stalls.
+///
+/// ```
+/// use ffp2p_net::{Config, Event, Listen, NoBlobs, spawn};
+///
+/// # #[tokio::main(flavor = "current_thread")]
+/// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+/// let listen = Listen::At(vec!["127.0.0.1:0".parse()?]);
+/// let config = Config { listen, mdns: false, ..Config::default() };
+/// let (node, mut events) = spawn(config, std::sync::Arc::new(NoBlobs)).await?;
+/// let Some(Event::Listening(addresses)) = events.recv().await else { panic!("not listening") };
+/// assert!(addresses[0].ip().is_loopback());
+/// node.shutdown().await;
+/// # Ok(())
+/// # }
+/// ```
+///
+/// # Errors
+/// When something in `config` cannot be used; the error says what to do.
+pub async fn spawn(
+    config: Config,
+    blobs: Arc<dyn BlobSource>,
+) -> Result<(Handle, mpsc::Receiver<Event>), StartError> {
+    Endpoint::open(&config, RunRequests::default()).await?.into_node(config, blobs).await
 }

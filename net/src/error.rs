@@ -5,8 +5,8 @@ use std::net::SocketAddr;
 
 use ffp2p_proto::NodeId;
 
-use crate::connection::dialer::failure::DialFailure;
 use crate::connection::static_addresses::MAX_GIVEN;
+use crate::connection::unreachable::DialFailure;
 use crate::discovery::report::Report;
 use crate::wire::greeting::{MAX_NODE_NAME, MAX_SWARM_NAME};
 use crate::wire::limits::MAX_SPEC;
@@ -104,6 +104,7 @@ pub(crate) fn unreached(mut error: &(dyn std::error::Error + 'static)) -> String
     while let Some(source) = error.source() {
         error = source;
     }
+
     let kind = error.downcast_ref::<io::Error>().map(io::Error::kind);
     let answered = [
         io::ErrorKind::UnexpectedEof,
@@ -155,7 +156,7 @@ pub enum FetchError {
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum SurveyError {
-    /// Its node did not start.
+    /// The survey's node did not start.
     #[error(transparent)]
     Start(#[from] StartError),
     /// No peer that trains a run was found.

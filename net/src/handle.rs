@@ -129,7 +129,7 @@ impl Handle {
         self.queue(Command::Broadcast(message));
     }
 
-    /// The same for up to [`MAX_BUNDLE`](crate::MAX_BUNDLE) small messages, at the cost of one.
+    /// Broadcasts up to [`MAX_BUNDLE`](crate::MAX_BUNDLE) small messages at the cost of one. They may be lost.
     #[doc(hidden)]
     pub fn broadcast_bundle(&self, messages: Vec<Message>) {
         self.queue(Command::BroadcastBundle(messages));
@@ -170,9 +170,7 @@ impl Handle {
 
     /// Waits for the contribution of a member of the run; `None` if it gives none.
     pub async fn fetch_contribution(&self, from: NodeId) -> Option<Contribution> {
-        let (reply, answer) = oneshot::channel();
-        self.commands.send(Command::FetchContribution(from, reply)).await.ok()?;
-        answer.await.ok()
+        self.ask(|reply| Command::FetchContribution(from, reply)).await
     }
 
     /// Replaces this node's bulletin: bytes of the application's choice, which every member of the run can read.
@@ -181,16 +179,14 @@ impl Handle {
         self.post_each(bulletin, BTreeMap::new());
     }
 
-    /// The same, but these members each read their own.
+    /// Replaces this node's bulletins: each member in `own` reads its own, and the rest read `for_others`.
     pub fn post_each(&self, for_others: Bytes, own: BTreeMap<NodeId, Bytes>) {
         self.queue(Command::Post(for_others, own));
     }
 
     /// Waits for the bulletin of a member of the run; `None` if it does not answer.
     pub async fn fetch_bulletin(&self, from: NodeId) -> Option<Bytes> {
-        let (reply, answer) = oneshot::channel();
-        self.commands.send(Command::FetchBulletin(from, reply)).await.ok()?;
-        answer.await.ok()
+        self.ask(|reply| Command::FetchBulletin(from, reply)).await
     }
 
     /// Payload bytes so far.
@@ -198,7 +194,7 @@ impl Handle {
         self.shared.counters.traffic()
     }
 
-    /// Whether it has had a connection other than over loopback.
+    /// Whether this node has had a connection other than over loopback.
     pub fn has_met_other_host(&self) -> bool {
         self.shared.counters.has_met_other_host()
     }
@@ -214,18 +210,15 @@ impl Handle {
     /// # Errors
     /// When the peer does not deliver it.
     pub async fn fetch_spec(&self, from: NodeId, run: Hash) -> Result<Described, FetchError> {
-        let (reply, answer) = oneshot::channel();
-        let command = Command::FetchSpec(from, run, reply);
-        self.commands.send(command).await.map_err(|_| FetchError::Closed)?;
-        answer.await.unwrap_or(Err(FetchError::Closed))
+        self.ask(|reply| Command::FetchSpec(from, run, reply))
+            .await
+            .unwrap_or(Err(FetchError::Closed))
     }
 
     /// Waits for a report of everything tried so far to find peers; `None` when the node is shut
     /// down.
     pub async fn report(&self) -> Option<Report> {
-        let (reply, answer) = oneshot::channel();
-        self.commands.send(Command::Report(reply)).await.ok()?;
-        answer.await.ok()
+        self.ask(Command::Report).await
     }
 
     /// Flushes messages, closes connections, removes the rendezvous file and joins the event loop.
@@ -243,7 +236,14 @@ impl Handle {
         }
     }
 
-    /// False when the command was dropped.
+    /// Sends a command and waits for its reply; `None` if none comes.
+    async fn ask<T>(&self, command: impl FnOnce(oneshot::Sender<T>) -> Command) -> Option<T> {
+        let (reply, answer) = oneshot::channel();
+        self.commands.send(command(reply)).await.ok()?;
+        answer.await.ok()
+    }
+
+    /// Queues a command. Returns false if it was dropped.
     fn queue(&self, command: Command) -> bool {
         let Err(error) = self.commands.try_send(command) else { return true };
         let dropped = self.shared.dropped.fetch_add(1, Ordering::Relaxed) + 1;
@@ -259,9 +259,7 @@ impl Handle {
 impl Handle {
     /// The connected peers of all runs, each with its run; `None` once the node is shut down.
     pub async fn peers(&self) -> Option<BTreeMap<NodeId, Option<Hash>>> {
-        let (reply, answer) = oneshot::channel();
-        self.commands.send(Command::ListPeers(reply)).await.ok()?;
-        answer.await.ok()
+        self.ask(Command::ListPeers).await
     }
 
     /// The machine that each connected peer has proved to be on.
@@ -271,9 +269,7 @@ impl Handle {
 
     /// The connected processes; `None` once the node is shut down.
     pub async fn endpoints(&self) -> Option<Vec<PeerInfo>> {
-        let (reply, answer) = oneshot::channel();
-        self.commands.send(Command::ListEndpoints(reply)).await.ok()?;
-        answer.await.ok()
+        self.ask(Command::ListEndpoints).await
     }
 
     /// Sets the blobs for peers that have no run. They are served as long as the endpoint lives.
@@ -287,7 +283,7 @@ impl Handle {
         self.queue(Command::SetOffer(offer));
     }
 
-    /// Tells the helpers outside this node's run how many machines that wants.
+    /// Tells the helpers outside this node's run how many machines the run wants.
     #[doc(hidden)]
     pub fn set_seats(&self, seats: Option<Seats>) {
         self.queue(Command::SetSeats(seats));
@@ -317,10 +313,9 @@ impl Handle {
     }
 
     async fn ask_about_file(&self, from: NodeId, kind: RequestKind) -> Result<Bytes, FetchError> {
-        let (reply, answer) = oneshot::channel();
-        let command = Command::AskAboutFile(from, kind, reply);
-        self.commands.send(command).await.map_err(|_| FetchError::Closed)?;
-        answer.await.unwrap_or(Err(FetchError::Closed))
+        self.ask(|reply| Command::AskAboutFile(from, kind, reply))
+            .await
+            .unwrap_or(Err(FetchError::Closed))
     }
 }
 

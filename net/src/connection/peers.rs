@@ -1,6 +1,5 @@
 //! The table of connected endpoints, bounded by the connection limit.
 
-pub(crate) mod duplicates;
 pub(crate) mod pulse;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -14,14 +13,14 @@ use libp2p::swarm::ConnectionId;
 use libp2p::{Multiaddr, PeerId};
 use tokio::time::Instant;
 
-use self::duplicates::Open;
 use self::pulse::{Pulse, longest_silence};
 use crate::access::machine::MachineId;
-use crate::address::{self, is_loopback};
+use crate::address;
+use crate::address::is_loopback;
 use crate::discovery::report::Met;
 use crate::wire::greeting::Greeting;
 use crate::wire::limits::MAX_ADDRESSES;
-use crate::wire::presence::{ListedNode, Presence};
+use crate::wire::messages::{ListedNode, Presence};
 
 /// A peer that leaves a ping unanswered this long has fallen silent, and is not just busy.
 const SILENT: Duration = Duration::from_secs(2);
@@ -33,7 +32,7 @@ const SETTLED: Duration = Duration::from_secs(3);
 /// With more peers than this, relaying is too costly to begin on a mere suspicion.
 const FEW: usize = 8;
 
-/// In such a crowd, a connection is in doubt once a ping has been unanswered this long.
+/// Among more than [`FEW`] peers, a connection is in doubt once a ping has been unanswered this long.
 const PATIENCE: Duration = Duration::from_millis(400);
 
 /// A connected process.
@@ -95,7 +94,7 @@ impl Peer {
             round_trip: None,
             addresses: Vec::new(),
             local: is_loopback(remote),
-            ip: address::socket(remote).map(|at| at.ip()),
+            ip: address::ip(remote),
             came: false,
         }
     }
@@ -184,7 +183,8 @@ impl Peer {
 
     /// Its entry in the search report; `None` until it has named its nodes.
     pub(crate) fn met(&self, heard: bool) -> Option<Met> {
-        let greeting = self.greeting.as_ref().filter(|_| self.presence.is_some())?;
+        self.presence.as_ref()?;
+        let greeting = self.greeting.as_ref()?;
         let listens = self.addresses.iter().filter_map(address::socket).collect();
         Some(Met {
             name: greeting.name.clone(),
@@ -283,7 +283,7 @@ impl Peers {
         let Some(peer) = self.all.get(peer) else { return Vec::new() };
         let usable = addresses.iter().filter(|at| peer.local || !is_loopback(at));
         let mut usable: Vec<_> = usable.cloned().collect();
-        usable.sort_by_key(|at| address::socket(at).map(|at| at.ip()) != peer.ip);
+        usable.sort_by_key(|at| address::ip(at) != peer.ip);
         usable
     }
 
@@ -292,7 +292,9 @@ impl Peers {
     }
 
     pub(crate) fn extend_pings(&mut self, now: Instant) {
-        self.all.values_mut().for_each(|peer| peer.pulse.extend_ping(now));
+        for peer in self.all.values_mut() {
+            peer.pulse.extend_ping(now);
+        }
     }
 
     pub(crate) fn open(&mut self, peer: &PeerId) -> Option<&mut Open> {
@@ -311,21 +313,22 @@ impl Peers {
         self.all.get(peer).is_some_and(|peer| peer.pulse.is_in_doubt(SILENT, now))
     }
 
-    /// Whether frames may not reach it.
+    /// Whether frames may not reach the peer.
     pub(crate) fn is_in_doubt(&self, peer: &PeerId, now: Instant) -> bool {
         let patience = if self.is_crowd() { PATIENCE } else { Duration::ZERO };
         self.all.get(peer).is_none_or(|peer| peer.pulse.is_in_doubt(patience, now))
     }
 
-    /// Whether it is worth relaying for. A ping that has only just been sent does not count against it.
+    /// Whether the peer is worth relaying for. A ping that has only just been sent does not count against it.
     pub(crate) fn is_responsive(&self, peer: &PeerId, now: Instant) -> bool {
         self.all.get(peer).is_some_and(|peer| !peer.pulse.is_in_doubt(PATIENCE, now))
     }
 
     pub(crate) fn due_for_ping(&self, own: PeerId, now: Instant) -> Vec<PeerId> {
-        let last_byte = |id: &PeerId| id.as_ref().digest().last().copied().unwrap_or(0);
-        let silence = |id| longest_silence(self.count(), last_byte(&own) ^ last_byte(id));
-        let due = self.iter().filter(|(id, peer)| peer.pulse.is_ping_due(silence(id), now));
+        let due = self.iter().filter(|(id, peer)| {
+            let silence = longest_silence(self.count(), last_byte(&own) ^ last_byte(id));
+            peer.pulse.is_ping_due(silence, now)
+        });
         due.map(|(id, _)| *id).collect()
     }
 
@@ -345,10 +348,9 @@ impl Peers {
 
     /// Allows `peer` a second connection, provided that its first one is alive.
     pub(crate) fn unsettle(&mut self, peer: &PeerId, now: Instant) {
-        if let Some(peer) = self
-            .all
-            .get_mut(peer)
-            .filter(|peer| !peer.topics.is_empty() && !peer.pulse.is_in_doubt(PATIENCE, now))
+        if let Some(peer) = self.all.get_mut(peer)
+            && !peer.topics.is_empty()
+            && !peer.pulse.is_in_doubt(PATIENCE, now)
         {
             peer.since = now;
         }
@@ -383,6 +385,89 @@ impl Peers {
     }
 }
 
+fn last_byte(id: &PeerId) -> u8 {
+    id.as_ref().digest().last().copied().unwrap_or(0)
+}
+
+/// A duplicate connection is closed at this age, when the other end has both connections too.
+const DELAY: Duration = Duration::from_secs(1);
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Origin {
+    Accepted,
+    Dialed,
+    /// Dialed to move to another link. The move closes the older connection.
+    Move,
+}
+
+/// A peer's connections, the newest last. libp2p allows two.
+///
+/// Rule: only its dialer closes a duplicate, and of the two ends only one finds any.
+#[derive(Debug, Default)]
+pub(crate) struct Open(Vec<(ConnectionId, Origin, Instant)>);
+
+impl Open {
+    pub(crate) fn add(&mut self, id: ConnectionId, origin: Origin, now: Instant) {
+        self.0.push((id, origin, now));
+    }
+
+    pub(crate) fn remove(&mut self, id: ConnectionId) {
+        self.0.retain(|(open, ..)| *open != id);
+    }
+
+    /// The connection that this end closes. If both ends have dialed, the connection of the smaller id stays.
+    fn duplicate(&self, has_smaller_id: bool, now: Instant) -> Option<ConnectionId> {
+        let [(older, first, _), (newer, second, since)] = self.0[..] else { return None };
+        match (first, second) {
+            _ if now < since + DELAY => None,
+            (Origin::Dialed | Origin::Move, Origin::Dialed) => Some(newer),
+            (Origin::Accepted, Origin::Dialed) if !has_smaller_id => Some(newer),
+            (Origin::Dialed | Origin::Move, Origin::Accepted) if !has_smaller_id => Some(older),
+            _ => None,
+        }
+    }
+}
+
 #[cfg(test)]
 #[path = "peers_tests.rs"]
 mod tests;
+
+#[cfg(test)]
+mod duplicates_tests {
+    use super::*;
+    use Origin::{Accepted, Dialed, Move};
+
+    /// The number of the connection that an end closes, which got them in this order.
+    fn closed(all: [(usize, Origin); 2], has_smaller_id: bool) -> Option<ConnectionId> {
+        let now = Instant::now();
+        let mut open = Open::default();
+        all.into_iter()
+            .for_each(|(id, origin)| open.add(ConnectionId::new_unchecked(id), origin, now));
+        assert_eq!(open.duplicate(has_smaller_id, now), None);
+        open.duplicate(has_smaller_id, now + DELAY)
+    }
+
+    #[test]
+    fn exactly_one_end_closes_one_of_two_connections() {
+        for dials in [[true, true], [true, false], [false, true], [false, false]] {
+            let seen = |is_smaller: bool| {
+                [0, 1].map(|id| (id, if dials[id] == is_smaller { Dialed } else { Accepted }))
+            };
+            let [one, two] = seen(false);
+            for order in [[one, two], [two, one]] {
+                assert_ne!(closed(seen(true), true).is_some(), closed(order, false).is_some());
+            }
+        }
+    }
+
+    #[test]
+    fn the_new_connection_of_a_move_stays() {
+        for is_smaller in [false, true] {
+            for (here, there) in [(Dialed, Accepted), (Accepted, Dialed), (Accepted, Move)] {
+                assert_eq!(closed([(0, here), (1, Move)], is_smaller), None);
+                let other_end = closed([(0, there), (1, Accepted)], !is_smaller);
+                assert_ne!(other_end, Some(ConnectionId::new_unchecked(1)));
+            }
+        }
+    }
+}

@@ -1,15 +1,16 @@
 //! Serves blobs to peers, off the event loop because a source may read from disk.
 
+use std::collections::{BTreeMap, VecDeque};
 use std::num::NonZeroU16;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
+use ffp2p_proto::transfer::pixel_compression::{compress, compress_blocks};
 use ffp2p_proto::{BlobRef, Hash, NodeId};
 use libp2p::request_response::ResponseChannel;
 
+use super::piece_index::index_of;
 use crate::access::machine::MachineId;
-use crate::exchange::compressed_blocks::compressed;
-use crate::exchange::piece_index::index_of;
 use crate::io::counters::Counters;
 use crate::io::{Io, WorkResult};
 use crate::wire::frames::{Answer, Part, RequestKind};
@@ -30,7 +31,7 @@ pub trait BlobSource: Send + Sync + 'static {
         cut(&self.get(hash)?, offset, len)
     }
 
-    /// What verifies the pieces of a large file. By default, that is BLAKE3's chaining value of each.
+    /// The index that verifies the pieces of a large file. By default, it has BLAKE3's chaining value of each piece.
     fn index(&self, file: BlobRef) -> Option<Bytes> {
         index_of(file.size, |offset, len| self.part(&file.hash, offset, len))
     }
@@ -103,22 +104,21 @@ pub(crate) fn serve(
     if io.work.len() >= MAX_WORK {
         return io.respond(channel, Answer::Busy);
     }
+
     let blobs = Arc::clone(blobs);
     io.work.spawn_blocking(move || {
-        let give = |asked: &Part| {
-            blobs
-                .part(&asked.hash, asked.offset, asked.len)
-                .inspect(|_| blobs.on_served(&asked.hash, to))
-        };
         let answer = match lookup {
             Lookup::Parts(parts) => {
                 let width = parts.first().and_then(|part| blobs.image_width(&part.hash));
                 let image_width = width.and_then(|width| NonZeroU16::new(width.try_into().ok()?));
-                Answer::from_parts(
-                    parts.iter().map(give).collect(),
-                    image_width,
-                    |at, pixels, width| compressed(&parts[at], pixels, width),
-                )
+                let given = parts.iter().map(|asked| {
+                    let bytes = blobs.part(&asked.hash, asked.offset, asked.len)?;
+                    blobs.on_served(&asked.hash, to);
+                    Some(bytes)
+                });
+                Answer::from_parts(given.collect(), image_width, |at, pixels, width| {
+                    compressed(&parts[at], pixels, width)
+                })
             }
             Lookup::Index(file) => Answer::Parts(vec![blobs.index(file)]),
             Lookup::Missing(file) => Answer::Parts(vec![blobs.missing_pieces(&file)]),
@@ -126,6 +126,61 @@ pub(crate) fn serve(
         counters.add_to(to, answer.payload());
         WorkResult::Answer(channel, answer)
     });
+}
+
+/// Compressed blocks that are kept. They take about 10 KB each.
+const MAX_BLOCKS: usize = 4096;
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Key {
+    file: Hash,
+    offset: u64,
+    len: usize,
+    image_width: NonZeroU16,
+}
+
+/// The blocks of images that were sent last, so that they are compressed once for all helpers.
+struct Cache {
+    blocks: BTreeMap<Key, Vec<u8>>,
+    /// The oldest first.
+    order: VecDeque<Key>,
+}
+
+fn cache() -> MutexGuard<'static, Cache> {
+    static CACHE: Mutex<Cache> =
+        Mutex::new(Cache { blocks: BTreeMap::new(), order: VecDeque::new() });
+    CACHE.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+impl Cache {
+    fn insert(&mut self, key: Key, block: Vec<u8>) {
+        self.blocks.insert(key, block);
+        self.order.push_back(key);
+        if self.order.len() > MAX_BLOCKS
+            && let Some(oldest) = self.order.pop_front()
+        {
+            self.blocks.remove(&oldest);
+        }
+    }
+}
+
+/// The compressed `pixels` of a part that was asked for.
+fn compressed(asked: &Part, pixels: &[u8], image_width: NonZeroU16) -> Bytes {
+    compress_blocks(pixels, |offset, block: &[u8]| {
+        let key = Key {
+            file: asked.hash,
+            offset: asked.offset.saturating_add(offset),
+            len: block.len(),
+            image_width,
+        };
+        if let Some(kept) = cache().blocks.get(&key) {
+            return kept.clone();
+        }
+        let made = compress(block, image_width);
+        cache().insert(key, made.clone());
+        made
+    })
+    .into()
 }
 
 #[cfg(test)]

@@ -18,7 +18,7 @@ use tokio::time::Instant;
 use crate::connection::peers::Peers;
 use crate::connection::remote_nodes::RemoteNodes;
 use crate::event::Event;
-use crate::io::node_io::{NodeAddress, NodeIo};
+use crate::io::{NodeAddress, NodeIo};
 use crate::wire::frames::direct::Note;
 use crate::wire::heartbeats::{Audience, Broadcast, Heartbeats, Numbered};
 use crate::wire::messages;
@@ -33,7 +33,7 @@ const CONNECTING: Duration = Duration::from_secs(2);
 /// What has come straight from an endpoint.
 #[derive(Debug, Default)]
 struct Heard {
-    /// Its latest broadcast.
+    /// The slot and the number of the endpoint's latest broadcast.
     slot: Slot,
     number: u64,
     audience: Option<Audience>,
@@ -54,15 +54,15 @@ impl Relayed {
 
 #[derive(Debug)]
 pub(crate) struct Broadcasts {
-    /// That of our endpoint.
+    /// The key of our endpoint.
     key: NodeId,
     heartbeats: Heartbeats,
     number: u64,
     /// The audience that the members know; `None` if one may not.
     told: Option<Audience>,
-    /// With their audiences, the oldest first.
+    /// The latest broadcasts with their audiences, the oldest first.
     kept: VecDeque<Numbered>,
-    /// By key; only connected peers.
+    /// What each connected endpoint has sent directly, by its key.
     heard: BTreeMap<NodeId, Heard>,
 }
 
@@ -72,7 +72,7 @@ impl Broadcasts {
         Self { key, heartbeats, number: 0, told: None, kept, heard }
     }
 
-    /// For when a member may lack an earlier broadcast: the next ones refer to none.
+    /// Makes the next broadcasts refer to no earlier one, because a member may lack it.
     pub(crate) fn start_over(&mut self) {
         self.heartbeats.start_over();
         self.told = None;
@@ -89,6 +89,7 @@ impl Broadcasts {
             self.heartbeats.start_over();
             self.told = Some(audience.clone());
         }
+
         self.number += 1;
         let body = self.heartbeats.pack(broadcast);
         let news = (!is_told).then(|| audience.clone());
@@ -109,6 +110,7 @@ impl Broadcasts {
         if room.remotes.members().next().is_some() {
             io.counters.add_out(bytes.len());
         }
+
         if self.kept.len() == MAX_KEPT {
             self.kept.pop_front();
         }
@@ -129,6 +131,7 @@ impl Broadcasts {
             Ok(numbered) => numbered,
             Err(error) => return tracing::debug!(%from, "a broadcast is refused: {error}"),
         };
+
         let heard = self.heard.entry(key).or_default();
         *heard = Heard { slot: sender.slot, number, audience: audience.or(heard.audience.take()) };
         if room.has_settled(from) && heard.audience.as_ref().is_some_and(|it| room.misses(it, key))
@@ -143,8 +146,10 @@ impl Broadcasts {
         let at = self.kept.iter().position(|kept| kept.number == number);
         let Some(numbered) = at.and_then(|at| self.kept.remove(at)) else { return };
         let Some(topic) = room.remotes.topic() else { return };
+
         // Gossip may lose the heartbeat that a short one refers to.
         self.heartbeats.start_over();
+
         let Ok(bytes) = messages::encode_broadcast(&numbered) else { return };
         let bytes = [&io.slot.0.to_be_bytes()[..], &bytes].concat();
         let len = bytes.len();
@@ -166,10 +171,12 @@ impl Broadcasts {
         else {
             return Relayed::only(MessageAcceptance::Reject);
         };
+
         let is_new = self.heard.get(&key).is_none_or(|it| it.slot != slot || it.number < number);
         if is_new {
             self.deliver(io, slot.node(key), body, message.data.len());
         }
+
         let mut acceptance = MessageAcceptance::Ignore;
         if room.misses(&audience, key) {
             io.counters.add_passed_on();
@@ -240,7 +247,7 @@ mod tests {
     use ffp2p_proto::Hash;
 
     use super::*;
-    use crate::io::{Io, node_io::Port};
+    use crate::io::{Io, Port};
     use crate::wire::greeting::Greeting;
 
     fn key(number: u8) -> NodeId {

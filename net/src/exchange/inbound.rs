@@ -15,7 +15,7 @@ use crate::address::is_loopback;
 use crate::config::RunInfo;
 use crate::connection::peers::{Peer, Peers};
 use crate::exchange::blob_serving::{self, BlobSource, Lookup};
-use crate::io::node_io::NodeIo;
+use crate::io::NodeIo;
 use crate::wire::about::{About, Contribution, Progress};
 use crate::wire::frames::{Answer, Request, RequestKind};
 use crate::wire::limits::MAX_PEERS_LISTED;
@@ -25,7 +25,7 @@ use crate::wire::node_id::Slot;
 #[derive(Debug, PartialEq, Eq)]
 enum Reply {
     Now(Answer),
-    /// This must be read first.
+    /// The answer must first be read from the blob source.
     Blobs(Lookup),
 }
 
@@ -37,7 +37,7 @@ pub(crate) struct Sender<'a> {
 }
 
 impl Sender<'_> {
-    /// Whether it is known to be in another run. What it sends may overtake the news of its node.
+    /// Whether the sender is known to be in another run. What it sends may overtake the news of its node.
     pub(crate) fn is_stranger_to(self, run: Hash) -> bool {
         self.peer.nodes().iter().any(|node| node.slot == self.slot && node.run != Some(run))
     }
@@ -149,6 +149,7 @@ fn members(peers: &Peers, run: Hash, requester: &Peer) -> Answer {
     let mut others: Vec<_> =
         others.filter(|peer| peer.key() != requester.key() && peer.stays_in(run)).collect();
     others.sort_by_key(|peer| (peer.key() < requester.key(), peer.key()));
+
     let listed: Vec<_> = others
         .into_iter()
         .map(|peer| {

@@ -36,7 +36,7 @@ pub struct Link {
 pub(crate) struct Counters {
     /// Peers that are connected and have answered a ping.
     links: Mutex<BTreeMap<NodeId, Link>>,
-    /// Of the connected peers.
+    /// The machine of each connected peer.
     machines: Mutex<BTreeMap<NodeId, MachineKey>>,
     /// Whether any peer so far was on another host.
     has_met_other_host: AtomicBool,
@@ -66,7 +66,9 @@ impl Counters {
     }
 
     fn change(&self, peer: NodeId, change: impl FnOnce(&mut Link)) {
-        self.links.lock().get_mut(&peer).map(change);
+        if let Some(link) = self.links.lock().get_mut(&peer) {
+            change(link);
+        }
     }
 
     /// Records a ping's round-trip time.

@@ -2,7 +2,6 @@
 //!
 //! Rule: all traffic of a run passes through here, and none of it reaches a machine that the run does not admit.
 
-mod direct_messages;
 pub(crate) mod local_node;
 
 use std::collections::{BTreeMap, VecDeque};
@@ -25,11 +24,11 @@ use crate::exchange::blob_serving::{self, ArchiveSource, Lookup, NoBlobs};
 use crate::exchange::broadcasts::Relayed;
 use crate::exchange::inbound::Sender;
 use crate::exchange::run_requests::RunRequests;
-use crate::io::{Io, gossip};
+use crate::io::{Io, behaviour};
 use crate::wire::frames::direct::Note;
 use crate::wire::frames::{Answer, Envelope, NO_RUN};
+use crate::wire::messages::ListedNode;
 use crate::wire::node_id::Slot;
-use crate::wire::presence::ListedNode;
 
 /// A problem is reported only once, so a new node gets those of the recent past.
 const MAX_PROBLEMS: usize = 16;
@@ -124,7 +123,7 @@ impl Nodes {
         self.changes += u64::from(has_changed);
     }
 
-    /// Cancel-safe.
+    /// Waits for the next wakeup of any node. Cancel-safe.
     pub(crate) async fn next_wakeup(&mut self) -> (Slot, Wakeup) {
         if self.all.is_empty() {
             return std::future::pending().await;
@@ -140,13 +139,18 @@ impl Nodes {
         if let Some(run) = node.listed().run {
             // Other runs may have displaced its allow list since the peers sent that.
             self.requests().pin(run);
-            peers.greeted().for_each(|(_, peer)| self.take_records(peer, |other| other == run));
-            if let Err(error) = io.swarm.behaviour_mut().gossip.subscribe(&gossip::topic(run)) {
+            for (_, peer) in peers.greeted() {
+                self.take_records(peer, |other| other == run);
+            }
+            if let Err(error) = io.swarm.behaviour_mut().gossip.subscribe(&behaviour::topic(run)) {
                 tracing::error!("no broadcasts will be received: {error}");
             }
         }
+
         self.problems.retain(|(at, _)| at.elapsed() < MAX_PROBLEM_AGE);
-        self.problems.iter().rev().for_each(|(_, problem)| node.emit(problem.clone()));
+        for (_, problem) in self.problems.iter().rev() {
+            node.emit(problem.clone());
+        }
         self.all.insert(node.listed().slot, node);
         self.changes += 1;
     }
@@ -155,13 +159,17 @@ impl Nodes {
     pub(crate) fn remove_departed(&mut self, io: &mut Io) -> bool {
         let departed: Vec<_> =
             self.all.values().filter(|node| node.has_left()).map(LocalNode::listed).collect();
-        departed.iter().for_each(|node| drop(self.all.remove(&node.slot)));
+        for node in &departed {
+            self.all.remove(&node.slot);
+        }
         self.changes += departed.len() as u64;
+
         for run in departed.iter().filter_map(|node| node.run) {
             if self.all.values().all(|node| node.listed().run != Some(run)) {
-                io.swarm.behaviour_mut().gossip.unsubscribe(&gossip::topic(run));
+                io.swarm.behaviour_mut().gossip.unsubscribe(&behaviour::topic(run));
             }
         }
+
         let has_run_ended = departed.iter().any(|node| !node.visits);
         if has_run_ended {
             self.problems.clear();
@@ -171,7 +179,9 @@ impl Nodes {
 
     /// Passes an event of the endpoint on to all nodes.
     pub(crate) fn emit(&mut self, event: Event) {
-        self.iter_mut().for_each(|node| node.emit(event.clone()));
+        for node in self.iter_mut() {
+            node.emit(event.clone());
+        }
         if matches!(
             event,
             Event::Refused { .. } | Event::KeptOut { .. } | Event::CopiedIdentity { .. }
@@ -190,14 +200,18 @@ impl Nodes {
         }
     }
 
-    /// To be called after any change of the nodes, the peers or the requests.
+    /// Updates each node's view of its peers. Call it after any change of the nodes, the peers or the requests.
     pub(crate) fn update(&mut self, io: &mut Io, peers: &Peers) {
         for (id, peer) in peers.iter() {
             let is_refused = self.all.values().any(|node| !self.admits(node.listed().run, peer));
-            gossip::set_muted(&mut io.swarm.behaviour_mut().gossip, id, is_refused);
+            behaviour::set_muted(&mut io.swarm.behaviour_mut().gossip, id, is_refused);
         }
+
         for node in self.all.values_mut() {
-            let run = node.listed().run.inspect(|run| self.gate.requests.pin(*run));
+            let run = node.listed().run;
+            if let Some(run) = run {
+                self.gate.requests.pin(run);
+            }
             node.update(io, peers, |peer| self.gate.admits(run, peer));
         }
     }
@@ -217,6 +231,7 @@ impl Nodes {
             let archive = (self.archive)(peer.machine());
             return blob_serving::serve(&archive, io, lookup, peer.key(), Arc::default(), channel);
         }
+
         match self.all.get_mut(&to).filter(|node| self.gate.admits(node.listed().run, peer)) {
             Some(node) => node.on_request(io, peers, Sender { peer, slot: from }, request, channel),
             None => io.respond(channel, Answer::OtherRun),

@@ -3,7 +3,6 @@
 //! Rule: the new connection is authenticated and open before the old one closes, so the peer never leaves the run.
 //! Two machines with one link each measure nothing.
 
-mod choice;
 pub(crate) mod interfaces;
 pub(crate) mod probe;
 pub(crate) mod wireless;
@@ -24,7 +23,6 @@ use crate::address;
 use crate::connection::peers::Peers;
 use crate::io::Io;
 use crate::io::transport::DIAL_TIMEOUT;
-use choice::Choice;
 use interfaces::Interfaces;
 use probe::{Outcome, compare};
 
@@ -36,7 +34,7 @@ const READ_INTERVAL: Duration = Duration::from_secs(10);
 /// Delay of a measurement for the peer with the smaller id.
 const FIRST_DELAY: Duration = Duration::from_secs(2);
 
-/// The same for the other peer: both must not move at once.
+/// Delay of a measurement for the peer with the larger id: both must not move at once.
 const SECOND_DELAY: Duration = Duration::from_secs(9);
 
 /// The stage of a move.
@@ -112,15 +110,18 @@ pub(crate) struct Paths {
     /// When the interfaces were read; `None` if they have changed since.
     read: Option<Instant>,
     polled: Option<Instant>,
-    /// One at a time, or they would measure each other.
+    /// The running probe. There is one at a time, or they would measure each other.
     probe: JoinSet<Probed>,
 }
 
 impl Paths {
     /// Records a connection. Returns true if there are several links to the peer, which may be migrating.
     pub(crate) fn opened(&mut self, peer: PeerId, id: ConnectionId, at: &ConnectedPoint) -> bool {
-        let ip = address::socket(at.get_remote_address()).map(|at| at.ip());
-        let Some(ip) = ip.filter(|ip| !ip.is_loopback()) else { return false };
+        let Some(ip) = address::ip(at.get_remote_address()) else { return false };
+        if ip.is_loopback() {
+            return false;
+        }
+
         let route = self.routes.entry(peer).or_default();
         route.open.push(Connection { id, remote: ip });
         self.interfaces.has_several_lans() || route.choice.has_second_adapter()
@@ -150,11 +151,13 @@ impl Paths {
             return;
         }
         self.polled = Some(now);
+
         let is_fresh = self.read.is_some_and(|at| now < at + READ_INTERVAL);
         if !is_fresh || self.interfaces.has_several_lans() {
             self.interfaces = Interfaces::read();
             self.read = Some(now);
         }
+
         let probed = self.probe.try_join_next().and_then(Result::ok);
         for (&id, peer) in peers.greeted() {
             let Some(route) = self.routes.get_mut(&id) else { continue };
@@ -163,8 +166,9 @@ impl Paths {
             let near: Vec<_> = all.filter(|at| self.interfaces.is_neighbour(at.ip())).collect();
             let delay = if *io.swarm.local_peer_id() < id { FIRST_DELAY } else { SECOND_DELAY };
             route.choice.update(&near, current, now + delay);
-            if let Some(Probed { from, to, outcome, .. }) =
-                probed.filter(|probed| probed.peer == id)
+
+            if let Some(Probed { peer: probed, from, to, outcome }) = probed
+                && probed == id
             {
                 let pair = (from, to);
                 let moves = route.choice.should_move(pair, outcome, now);
@@ -172,6 +176,7 @@ impl Paths {
                 route.moving = moves.then_some(Move::Decided(to));
             }
             route.advance(io, id, now);
+
             let has_second = route.choice.has_second_adapter();
             // Visitors leave soon, and a transfer of theirs is not worth interrupting.
             let stays = runs.iter().any(|run| peer.stays_in(*run));
@@ -188,5 +193,158 @@ impl Paths {
                 });
             }
         }
+    }
+}
+
+/// Maximum migrations per peer.
+const MAX_MOVES: u32 = 8;
+
+/// The first pause before an unreachable address is tried again.
+const FIRST_RETRY: Duration = Duration::from_secs(4);
+
+/// The longest pause before an unreachable address is tried again.
+const LONGEST_RETRY: Duration = Duration::from_secs(60);
+
+/// Times that differ by less than this, plus a quarter, count as equal.
+const NOISE: Duration = Duration::from_millis(2);
+
+#[derive(Debug)]
+struct Path {
+    /// When the path is probed next; `None` once it is compared with the current path.
+    due: Option<Instant>,
+    is_new: bool,
+    failures: u32,
+    /// Its best time so far. A path in use looks slower than it is.
+    best: Duration,
+}
+
+/// Chooses which of a peer's addresses to probe, and whether to migrate there. Performs no I/O.
+///
+/// A link plugged in during the run wins unless it is slower. Any other link must be clearly faster.
+#[derive(Debug, Default)]
+struct Choice {
+    paths: BTreeMap<SocketAddr, Path>,
+    current: Option<IpAddr>,
+    moves: u32,
+}
+
+impl Choice {
+    /// Sets the peer's LAN addresses and the current one. Changes are probed after `due`.
+    fn update(&mut self, addresses: &[SocketAddr], current: IpAddr, due: Instant) {
+        let before = self.current.replace(current);
+        let due = Some(due);
+        self.paths.retain(|at, _| addresses.contains(at));
+        for at in addresses {
+            let path = self.paths.entry(*at).or_insert(Path {
+                due,
+                is_new: true,
+                failures: 0,
+                best: Duration::MAX,
+            });
+            if before != self.current {
+                path.due = due;
+                path.is_new = false;
+            }
+        }
+    }
+
+    /// Whether the peer has several IPv4 addresses in our LANs, as with Wi-Fi and a cable to one router.
+    fn has_second_adapter(&self) -> bool {
+        self.paths.keys().filter(|at| at.is_ipv4()).count() > 1
+    }
+
+    /// The address in use, and the one to compare it with now.
+    fn due(&self, now: Instant) -> Option<(SocketAddr, SocketAddr)> {
+        if self.moves >= MAX_MOVES {
+            return None;
+        }
+        let current = self.current?;
+        let due = self
+            .paths
+            .iter()
+            .filter(|(at, path)| at.ip() != current && path.due.is_some_and(|due| due <= now));
+        let (other, _) = due.min_by_key(|(_, path)| (path.failures, !path.is_new))?;
+        Some((SocketAddr::new(current, other.port()), *other))
+    }
+
+    /// Records a probe's result. Returns whether to migrate.
+    fn should_move(
+        &mut self,
+        (from, to): (SocketAddr, SocketAddr),
+        outcome: Outcome,
+        now: Instant,
+    ) -> bool {
+        if self.current != Some(from.ip()) {
+            return false;
+        }
+        let Some(path) = self.paths.get_mut(&to) else { return false };
+
+        path.due = None;
+        if outcome == Outcome::Unreachable {
+            // The peer's cable may be plugged in later.
+            path.is_new = true;
+            path.failures = path.failures.saturating_add(1);
+            path.due = Some(now + FIRST_RETRY.saturating_mul(path.failures).min(LONGEST_RETRY));
+        }
+
+        let Outcome::Times { current, other } = outcome else { return false };
+        let is_new = path.is_new;
+        let current = self.best(from, current);
+        let other = self.best(to, other);
+        let wins = if is_new { !beats(current, other) } else { beats(other, current) };
+        self.moves += u32::from(wins);
+        wins
+    }
+
+    fn best(&mut self, at: SocketAddr, time: Duration) -> Duration {
+        let Some(path) = self.paths.get_mut(&at) else { return time };
+        path.best = path.best.min(time);
+        path.best
+    }
+}
+
+/// Whether `one` is clearly the shorter time.
+fn beats(one: Duration, other: Duration) -> bool {
+    one + one / 4 + NOISE < other
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn addresses() -> [SocketAddr; 2] {
+        ["10.0.1.2:1", "10.0.2.2:1"].map(|at| at.parse().unwrap())
+    }
+
+    fn times(current: u64, other: u64) -> Outcome {
+        let [current, other] = [current, other].map(Duration::from_millis);
+        Outcome::Times { current, other }
+    }
+
+    #[test]
+    fn a_new_link_wins_a_tie_and_a_slower_one_never() {
+        let all = addresses();
+        let now = Instant::now();
+        for (known, other, moves) in [(1, 21, true), (1, 40, false), (2, 19, false), (2, 5, true)] {
+            let mut choice = Choice::default();
+            choice.update(&all[..known], all[0].ip(), now);
+            choice.update(&all, all[0].ip(), now);
+            let pair = choice.due(now).unwrap();
+            assert_eq!(choice.should_move(pair, times(20, other), now), moves, "{known} {other}");
+            assert_eq!(choice.due(now + LONGEST_RETRY), None);
+        }
+    }
+
+    #[test]
+    fn a_dead_link_is_tried_again_and_load_does_not_undo_a_move() {
+        let all = addresses();
+        let now = Instant::now();
+        let mut choice = Choice::default();
+        choice.update(&all, all[0].ip(), now);
+        assert!(!choice.should_move(all.into(), Outcome::Unreachable, now));
+        assert_eq!((choice.due(now), choice.due(now + FIRST_RETRY)), (None, Some(all.into())));
+        assert!(choice.should_move(all.into(), times(20, 5), now));
+        choice.update(&all, all[1].ip(), now);
+        assert!(!choice.should_move(choice.due(now).unwrap(), times(90, 20), now));
     }
 }

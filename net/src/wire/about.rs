@@ -90,9 +90,9 @@ const NUMBERS: usize = 2 + Activity::ALL.len();
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Contribution {
     permille: u16,
-    /// In hundredths; 0 if unknown.
+    /// The speed-up in hundredths; 0 if unknown.
     speedup: u16,
-    /// In thousandths of its time.
+    /// Each activity's share of the peer's time, in thousandths.
     time: [u16; Activity::ALL.len()],
     awaited: Option<NodeId>,
 }
@@ -143,8 +143,8 @@ impl Contribution {
     }
 
     pub(crate) fn from_bytes(bytes: [u8; 2 * NUMBERS + 32]) -> Self {
-        let number = |at: usize| u16::from_be_bytes([bytes[2 * at], bytes[2 * at + 1]]);
-        let [permille, speedup, time @ ..]: [u16; NUMBERS] = std::array::from_fn(number);
+        let [permille, speedup, time @ ..]: [u16; NUMBERS] =
+            std::array::from_fn(|at| u16::from_be_bytes([bytes[2 * at], bytes[2 * at + 1]]));
         let awaited = bytes.last_chunk().filter(|hash| **hash != [0; 32]).copied().map(NodeId);
         Self { permille, speedup, time, awaited }
     }

@@ -1,4 +1,4 @@
-//! The wire formats, one per file.
+//! The wire formats.
 //!
 //! Rule: all input is untrusted. Decoders check lengths before allocating and return only validated values.
 
@@ -13,4 +13,3 @@ pub(crate) mod messages;
 pub(crate) mod node_id;
 #[cfg(test)]
 pub(crate) mod pinned;
-pub(crate) mod presence;

@@ -4,7 +4,7 @@
 
 use ndarray::linalg::kron;
 
-use super::graph::{Attribute, OnnxGraph, OnnxValue};
+use super::{Attribute, OnnxGraph, OnnxValue};
 use crate::backbone::tokens::Adapter;
 use crate::backbone::{FoldedConvolution, FrozenOp};
 use crate::layer::averages::{Averages, averaging_matrix};
@@ -77,7 +77,7 @@ struct Writer<'a, G> {
     graph: &'a mut G,
     ops: &'a [Op],
     weights: Weights<'a>,
-    /// By number, those that are in the graph already.
+    /// The values that are in the graph already, by number.
     values: Vec<Option<OnnxValue>>,
 }
 
@@ -87,6 +87,7 @@ impl<G: OnnxGraph> Writer<'_, G> {
         if let Some(written) = &self.values[number] {
             return written.clone();
         }
+
         let at = number - 1;
         let op = self.ops[at];
         let input = self.value(op.input());
@@ -129,6 +130,7 @@ impl<G: OnnxGraph> Writer<'_, G> {
                 batch_norm(graph, op, tensors, &products, &bias)
             }
         };
+
         output = self.add_shortcut(output, op.shortcut);
         if op.has_relu {
             output = self.graph.op("Relu", &[&output]);

@@ -10,9 +10,9 @@ use super::Context;
 use super::activations::Activations;
 use super::dropout::Dropout;
 use super::first_layer::{Labels, Scales};
-use super::goodness::hard_samples::HardSamples;
+use super::goodness::HardSamples;
 use super::goodness::sample_weights;
-use super::head::joint::passed_up;
+use super::head::passed_up;
 use super::objectives::StepReport;
 use super::pass::{Mode, Pass};
 use super::state::ShardState;
@@ -44,9 +44,11 @@ impl ShardState {
         if spec.objective == Objective::Softmax || input.logits.is_some() {
             return self.train_on(cx, input.values, &below, input.truth());
         }
+
         let scales = self.multiply_labelled(cx, input);
         let rule = spec.rule(shard.layer, self.step, batch);
         let result = self.objective(cx, &rule, &below, input.truth());
+
         cx.mark(Phase::Directions);
         let mut shared = take(&mut cx.buffers.shared);
         let mut slots = take(&mut cx.buffers.slots);

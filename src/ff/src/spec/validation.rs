@@ -43,9 +43,9 @@ impl NetworkSpec {
             statistics[self.validation_range(shard)].chunks_exact_mut(self.validation_step_len());
         if let Some([weight, to @ ..]) = by_step.nth((step - self.learning_steps()) as usize) {
             *weight = 1.0;
-            to.iter_mut()
-                .zip(logits.iter().chain(&truth.outputs))
-                .for_each(|(to, value)| *to = *value);
+            for (to, value) in to.iter_mut().zip(logits.iter().chain(&truth.outputs)) {
+                *to = *value;
+            }
         }
     }
 
@@ -56,7 +56,7 @@ impl NetworkSpec {
         self.validation_part(statistics, 0)
     }
 
-    /// The same for the first `samples` of labels or a number, with their right outputs.
+    /// The first `samples` held-out answers for labels or a number, with their right outputs, from the top shard's statistics.
     #[doc(hidden)]
     #[must_use]
     pub fn validation(&self, statistics: &[f32], samples: usize) -> Option<Validation> {

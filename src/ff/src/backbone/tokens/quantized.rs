@@ -13,7 +13,7 @@ use ffp2p_kernels::{COLUMNS, FixedFactor, Kernel, Line, TERMS};
 use ndarray::Array2;
 
 use crate::backbone::frozen::compact::CompactModule;
-use crate::layer::quantized::rounding::{RowScale, TOP, magnitude, scales};
+use crate::layer::quantized::{RowScale, TOP, magnitude, scales};
 use crate::network::Tensor;
 use crate::numerics::kernel::{PADDING, aligned_start, ranges};
 use crate::numerics::matrix::flat_mut;
@@ -70,7 +70,7 @@ fn one_round(part: &mut [f32]) {
     }
 }
 
-/// The values stay in registers between the two.
+/// Two rounds of the rotation, between which the values stay in registers.
 #[inline(always)]
 fn two_rounds<const N: usize>(part: &mut [f32]) {
     let (all, _) = part.as_chunks_mut::<N>();
@@ -100,7 +100,7 @@ impl SecondRows {
         Self { period, skipped: 0 }
     }
 
-    /// The same for a product that begins so many tokens later.
+    /// The second rows of a product that begins so many tokens later.
     pub(super) fn after(self, tokens: usize) -> Self {
         Self { skipped: self.skipped + tokens, ..self }
     }
@@ -276,7 +276,7 @@ impl PackedWeights {
         }
     }
 
-    /// Outputs x inputs, still rotated.
+    /// The weights as bytes: outputs x inputs, still rotated.
     pub(super) fn bytes(&self) -> Vec<u8> {
         let mut bytes = Vec::new();
         for output in 0..self.scales.len() {
@@ -295,9 +295,9 @@ impl PackedWeights {
         for ((row, bytes), scale) in
             rows.zip(self.bytes().chunks_exact(self.inputs)).zip(&self.scales)
         {
-            row.iter_mut()
-                .zip(bytes)
-                .for_each(|(to, byte)| *to = scale * f32::from(byte.cast_signed()));
+            for (to, byte) in row.iter_mut().zip(bytes) {
+                *to = scale * f32::from(byte.cast_signed());
+            }
             rotate(row);
         }
         weights
@@ -311,11 +311,10 @@ impl PackedWeights {
         bias: &[f32],
     ) -> OnnxValue {
         let order = hadamard_order(self.inputs);
-        let sign = |at: usize| {
+        let signs = (0..order * order).map(|at| {
             if ((at / order) & (at % order)).count_ones().is_multiple_of(2) { 1.0 } else { -1.0 }
-        };
-        let hadamard: Vec<f32> = (0..order * order).map(sign).collect();
-        let hadamard = graph.floats(&[order, order], &hadamard);
+        });
+        let hadamard = graph.floats(&[order, order], &signs.collect::<Vec<f32>>());
         let slices = graph.reshape_samples(tokens, &[order, self.inputs / order]);
         let rotated = graph.op("MatMul", &[&hadamard, &slices]);
         let rotated = graph.reshape_samples(&rotated, &[self.inputs]);

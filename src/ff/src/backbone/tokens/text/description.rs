@@ -22,13 +22,13 @@ const POOLED_BLOCKS: usize = 3;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum TextFamily {
-    /// Also MiniLM and E5.
+    /// BERT, and also MiniLM and E5.
     Bert,
     /// It has no token types.
     Distilbert,
     /// Its positions start after the padding token's id.
     Roberta,
-    /// The same, with a multilingual vocabulary.
+    /// RoBERTa with a multilingual vocabulary.
     XlmRoberta,
 }
 
@@ -65,11 +65,11 @@ pub struct TextDescription {
     pub width: usize,
     /// The number of blocks.
     pub depth: usize,
-    /// Of the attention.
+    /// The number of attention heads.
     pub heads: usize,
     /// Hidden units of a block's MLP.
     pub mlp_width: usize,
-    /// Of every LayerNorm.
+    /// The epsilon of every LayerNorm.
     pub epsilon: f32,
     /// Rows of the word embeddings.
     pub vocabulary: usize,
@@ -81,7 +81,7 @@ pub struct TextDescription {
     pub token_types: usize,
     /// The id of the token that begins a chunk.
     pub start_token: u32,
-    /// The id of the token that ends it.
+    /// The id of the token that ends a chunk.
     pub end_token: u32,
 }
 
@@ -89,7 +89,7 @@ pub struct TextDescription {
 pub(super) struct LinearNames {
     pub(super) modules: Vec<String>,
     pub(super) inputs: usize,
-    /// Of each module.
+    /// The outputs of each module.
     pub(super) outputs: usize,
 }
 
@@ -104,14 +104,11 @@ impl TextDescription {
     /// The tensor of the compact form that holds the word embeddings, as signed bytes.
     pub const COMPACT_WORDS: &str = "words.int8";
 
+    /// Checks that the sizes are within their bounds.
+    ///
     /// # Errors
     /// Names the size that is out of bounds.
     pub fn check(&self) -> Result<(), String> {
-        let within = |name: &str, value: usize, range: RangeInclusive<usize>| {
-            let reason =
-                || format!("its {name} is {value}, not {} to {}", range.start(), range.end());
-            range.contains(&value).then_some(()).ok_or_else(reason)
-        };
         within("width", self.width, 16..=1024)?;
         within("depth", self.depth, 1..=24)?;
         within("number of heads", self.heads, 1..=32)?;
@@ -125,6 +122,7 @@ impl TextDescription {
             self.start_token.max(self.end_token) as usize,
             0..=self.vocabulary - 1,
         )?;
+
         if !self.width.is_multiple_of(self.heads)
             || !self.width.is_multiple_of(8)
             || !self.mlp_width.is_multiple_of(8)
@@ -168,7 +166,7 @@ impl TextDescription {
         self.depth * self.width * (4 * self.width + 2 * self.mlp_width)
     }
 
-    /// The attention and the MLP.
+    /// The names of a block's attention and of its MLP.
     pub(super) fn sublayers(&self, block: usize) -> [SublayerNames; 2] {
         let [query, key, value, projection, attention_norm, up, down, mlp_norm] =
             if self.family == TextFamily::Distilbert {
@@ -196,6 +194,7 @@ impl TextDescription {
                 ]
                 .map(|name| format!("encoder.layer.{block}.{name}"))
             };
+
         let sublayer = |modules, hidden, second, norm| SublayerNames {
             first: LinearNames { modules, inputs: self.width, outputs: hidden },
             second: LinearNames { modules: vec![second], inputs: hidden, outputs: self.width },
@@ -218,6 +217,7 @@ impl TextDescription {
         let tables = tables.into_iter().filter(|(_, rows)| *rows > 0);
         let mut all =
             Vec::from_iter(tables.map(|(name, rows)| (name.to_owned(), vec![rows, self.width])));
+
         let of_norm = |name: &str| weight_and_bias(name).map(|name| (name, vec![self.width]));
         all.extend(of_norm(EMBEDDING_NORM));
         for sublayer in (0..self.depth).flat_map(|block| self.sublayers(block)) {
@@ -230,4 +230,11 @@ impl TextDescription {
         }
         all
     }
+}
+
+fn within(name: &str, value: usize, range: RangeInclusive<usize>) -> Result<(), String> {
+    if range.contains(&value) {
+        return Ok(());
+    }
+    Err(format!("its {name} is {value}, not {} to {}", range.start(), range.end()))
 }

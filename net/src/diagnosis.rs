@@ -1,14 +1,162 @@
-//! Derives connectivity problems, with advice, from the observations.
+//! The checks of `ffp2p doctor`: [`examine`] collects observations, and [`findings`] derives problems and advice.
+//!
+//! They test interfaces, multicast, connections with nearby nodes in both directions, and whether large packets reach
+//! those nodes. Other nodes get to dial first: that is the only way to test inbound connections.
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::net::{IpAddr, SocketAddr};
+use std::sync::Arc;
+use std::time::Duration;
 
-use super::facts::{Interface, Neighbour, port_of};
+use futures::future::join_all;
+use tokio::net::TcpStream;
+use tokio::task::JoinSet;
+use tokio::time::{Instant, timeout, timeout_at};
+
 use crate::access::refusal::Refusal;
-use crate::connection::dialer::failure::DialFailure;
+use crate::address::is_link_local;
+use crate::config::Config;
+use crate::connection::unreachable::DialFailure;
 use crate::connection::unreachable::{UnreachablePeer, Via};
-use crate::discovery::multicast::Echo;
-use crate::discovery::report::{MdnsReport, PORT_TAKEN, Report};
+use crate::discovery::multicast::{Echo, echo};
+use crate::discovery::report::{MdnsReport, Met, PORT_TAKEN, Report};
+use crate::endpoint::spawn;
+use crate::error::{StartError, plain};
+use crate::exchange::blob_serving::NoBlobs;
+use crate::io::transport::DIAL_TIMEOUT;
+use crate::paths::interfaces::Interfaces;
+use crate::paths::probe::packet_limit;
+
+/// Time for other nodes to discover and dial this one; it announces itself four times.
+const INBOUND_PHASE: Duration = Duration::from_secs(5);
+
+/// Time for this node to dial the rest.
+const OUTBOUND_PHASE: Duration = Duration::from_secs(4);
+
+/// Maximum nodes whose ports are tested.
+const MAX_TRIED: usize = 32;
+
+/// The observations, and the problems derived from them.
+#[derive(Clone, Debug)]
+pub struct Diagnosis {
+    /// This machine's addresses, except loopback.
+    pub interfaces: Vec<Interface>,
+    /// Whether this machine hears its own multicast over IPv4 and over IPv6; `None` without addresses.
+    pub multicast: [Option<Echo>; 2],
+    /// The search report.
+    pub report: Report,
+    /// The nodes that connected.
+    pub neighbours: Vec<Neighbour>,
+    /// The problems, the most certain first.
+    pub findings: Vec<Finding>,
+}
+
+/// Examines the network for a few seconds. `config.run` is ignored.
+///
+/// # Errors
+/// When no node can be started here at all.
+pub async fn examine(config: Config) -> Result<Diagnosis, StartError> {
+    let interfaces = interfaces();
+
+    let config = Config { run: None, visits: true, patience: INBOUND_PHASE, ..config };
+    let (handle, mut events) = spawn(config, Arc::new(NoBlobs)).await?;
+    let until = Instant::now() + INBOUND_PHASE + OUTBOUND_PHASE;
+    while let Ok(Some(_)) = timeout_at(until, events.recv()).await {}
+    let report = handle.report().await;
+    handle.shutdown().await;
+    let report = report.ok_or_else(|| StartError::Setup("the node ended early".to_owned()))?;
+
+    let own = interfaces.iter().map(|interface| SocketAddr::new(interface.ip, 0));
+    let ips: Vec<_> =
+        Interfaces::read().best_first(own.collect()).iter().map(SocketAddr::ip).collect();
+    let echoes = tokio::task::spawn_blocking(move || {
+        [IpAddr::is_ipv4, IpAddr::is_ipv6].map(|is| echo(ips.iter().copied().filter(is)))
+    });
+    let multicast = echoes.await.unwrap_or_default();
+
+    let neighbours = try_ports(&report.met).await;
+    let limits = packet_limits(&report).await;
+    let findings = findings(&interfaces, &multicast, &report, &neighbours, &limits);
+    Ok(Diagnosis { interfaces, multicast, report, neighbours, findings })
+}
+
+fn interfaces() -> Vec<Interface> {
+    let all = if_addrs::get_if_addrs().unwrap_or_default();
+    let own =
+        all.into_iter().filter(|interface| !interface.is_loopback() && interface.is_oper_up());
+    own.map(|interface| {
+        let prefix = match &interface.addr {
+            if_addrs::IfAddr::V4(addr) => addr.prefixlen,
+            if_addrs::IfAddr::V6(addr) => addr.prefixlen,
+        };
+        Interface { ip: interface.ip(), name: interface.name, prefix }
+    })
+    .collect()
+}
+
+/// Tests outbound connectivity to each connected node.
+async fn try_ports(met: &[Met]) -> Vec<Neighbour> {
+    let mut tries = JoinSet::new();
+    for (number, met) in met.iter().enumerate().take(MAX_TRIED) {
+        if let Some(at) = port_of(met) {
+            tries.spawn(async move { (number, try_port(at).await) });
+        }
+    }
+    let mut neighbours: Vec<_> =
+        met.iter().map(|met| Neighbour { met: met.clone(), port: None }).collect();
+    while let Some(done) = tries.join_next().await {
+        if let Ok((number, outcome)) = done {
+            neighbours[number].port = Some(outcome);
+        }
+    }
+    neighbours
+}
+
+/// The nodes that large packets do not reach, each with the bytes that do. Even a greeting may be too large, so this
+/// includes the nodes that have not answered.
+async fn packet_limits(report: &Report) -> Vec<(SocketAddr, usize)> {
+    let met = report.met.iter().filter_map(|met| port_of(met).or(met.listens.first().copied()));
+    let silent = report.unreached.iter().filter_map(|peer| peer.tried.first()).map(|(at, _)| at);
+    let given = report.peers.iter().map(|(at, _)| at);
+    let all: BTreeSet<_> =
+        met.chain(silent.chain(given).filter_map(|at| at.parse().ok())).collect();
+    let tests = all.into_iter().take(MAX_TRIED).map(async |at| Some((at, packet_limit(at).await?)));
+    join_all(tests).await.into_iter().flatten().collect()
+}
+
+async fn try_port(at: SocketAddr) -> Result<(), String> {
+    match timeout(DIAL_TIMEOUT, TcpStream::connect(at)).await {
+        Ok(Ok(_)) => Ok(()),
+        Ok(Err(error)) => Err(plain(&error)),
+        Err(_) => Err(DialFailure::TimedOut.to_string()),
+    }
+}
+
+/// An address of this machine.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Interface {
+    /// The name of its interface.
+    pub name: String,
+    /// The address.
+    pub ip: IpAddr,
+    /// The subnet's prefix length.
+    pub prefix: u8,
+}
+
+/// A node that connected during the examination.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Neighbour {
+    /// Its greeting, and how it connected.
+    pub met: Met,
+    /// The result of dialing its port; `None` if its address is unknown.
+    pub port: Option<Result<(), String>>,
+}
+
+/// A node's listen address. Link-local addresses are skipped, because their interface is unknown.
+fn port_of(met: &Met) -> Option<SocketAddr> {
+    met.listens.iter().copied().find(|at| !is_link_local(at.ip()))
+}
 
 /// A connectivity problem.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -24,15 +172,15 @@ pub enum Finding {
     MulticastLost(String),
     /// Nodes were discovered, but none could connect to this port.
     FirewallHere(u16),
-    /// That node can connect to us, but its own port is unreachable.
+    /// The node at this address can connect to us, but its own port is unreachable.
     FirewallThere(String),
     /// Neither side can connect to the other.
     FirewallsOnBoth(String),
     /// Nothing listens at this address any more.
     NobodyThere(String),
-    /// There is no route to that node's network.
+    /// There is no route to the network of the node at this address.
     OtherSubnet(String),
-    /// Another error at this address.
+    /// The node at this address is not reached, for this other reason.
     NotReached(String, String),
     /// One of the two nodes refuses the other.
     Refused(String, Refusal),
@@ -150,7 +298,7 @@ impl fmt::Display for Finding {
     }
 }
 
-pub(super) fn findings(
+fn findings(
     interfaces: &[Interface],
     multicast: &[Option<Echo>; 2],
     report: &Report,
@@ -160,14 +308,17 @@ pub(super) fn findings(
     if interfaces.is_empty() {
         return vec![Finding::NoNetwork];
     }
+
     let mut found: Vec<_> = report.copies.iter().copied().map(Finding::CopiedIdentity).collect();
     let refused = report.refused.iter().cloned();
     found.extend(refused.map(|(at, why)| Finding::Refused(at, why)));
     let narrow = packet_limits.iter();
     found.extend(narrow.map(|(at, passing)| Finding::LargePacketsLost(at.to_string(), *passing)));
+
     let own = own_multicast(multicast, report);
     let hears = own.is_none() && report.mdns != MdnsReport::Off;
     found.extend(own);
+
     let is_explained = |at: &str| {
         report.refused.iter().any(|(refused, _)| refused == at)
             || packet_limits.iter().any(|(narrow, _)| narrow.to_string() == at)
@@ -179,15 +330,16 @@ pub(super) fn findings(
         found.extend(why.as_ref().map(|why| not_reached(at, why, false)));
     }
     found.extend(neighbours.iter().filter_map(|neighbour| one_way(neighbour, hears)));
+
     let port = report.listening.first().map_or(0, SocketAddr::port);
-    let heard = || neighbours.iter().filter(|neighbour| neighbour.met.heard);
-    if heard().next().is_some()
+    if neighbours.iter().any(|neighbour| neighbour.met.heard)
         && packet_limits.is_empty()
         && !neighbours.iter().any(|neighbour| neighbour.met.came)
         && report.peers.is_empty()
     {
         found.push(Finding::FirewallHere(port));
     }
+
     if found.is_empty() && neighbours.is_empty() {
         found.push(Finding::Nobody);
     }
@@ -206,12 +358,13 @@ fn own_multicast(multicast: &[Option<Echo>; 2], report: &Report) -> Option<Findi
     if multicast.contains(&Some(Echo::Heard)) {
         return None;
     }
-    let failed = multicast.iter().flatten().find_map(|echo| match echo {
+    if multicast.contains(&Some(Echo::Silent)) {
+        return Some(Finding::MulticastNotHeard);
+    }
+    multicast.iter().flatten().find_map(|echo| match echo {
         Echo::Failed(why) => Some(Finding::MulticastNotSent(why.clone())),
         Echo::Heard | Echo::Silent => None,
-    });
-    let silent = multicast.contains(&Some(Echo::Silent));
-    silent.then_some(Finding::MulticastNotHeard).or(failed)
+    })
 }
 
 fn unreached(peer: &UnreachablePeer) -> Option<Finding> {
@@ -257,7 +410,7 @@ fn one_way(neighbour: &Neighbour, hears: bool) -> Option<Finding> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::access::rejection::Rejection;
+    use crate::access::refusal::Rejection;
 
     fn report() -> Report {
         Report { peers: Vec::new(), ..crate::discovery::report::tests::report() }

@@ -40,7 +40,7 @@ impl Audience {
 pub(crate) struct Numbered {
     /// Grows with each broadcast of a node.
     pub(crate) number: u64,
-    /// `None` if it is that of the last one. Gossip always has it.
+    /// `None` if the audience is that of the last broadcast. Gossip always has it.
     pub(crate) audience: Option<Audience>,
     pub(crate) body: Broadcast,
 }
@@ -61,12 +61,12 @@ pub(crate) enum Broadcast {
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct ShortHeartbeat {
-    /// The sequence number of the full one.
+    /// The sequence number of the full heartbeat that this one refers to.
     base: u64,
     leases: Vec<Entry<Lease>>,
     held: Vec<Entry<Checkpoint>>,
     changes: Vec<Entry<Change>>,
-    /// Without those three lists.
+    /// The heartbeat without its leases, held checkpoints and changes.
     rest: Heartbeat,
 }
 
@@ -84,11 +84,12 @@ fn shorten<T: PartialEq>(list: &mut Vec<T>, base: &[T]) -> Vec<Entry<T>> {
 }
 
 fn restore<T: Copy>(list: Vec<Entry<T>>, base: &[T]) -> Option<Vec<T>> {
-    let item = |entry| match entry {
-        Entry::Same(at) => base.get(at).copied(),
-        Entry::New(item) => Some(item),
-    };
-    list.into_iter().map(item).collect()
+    list.into_iter()
+        .map(|entry| match entry {
+            Entry::Same(at) => base.get(at).copied(),
+            Entry::New(item) => Some(item),
+        })
+        .collect()
 }
 
 fn count_new<T>(list: &[Entry<T>]) -> usize {
@@ -113,7 +114,7 @@ impl Broadcast {
 #[derive(Debug)]
 struct Sent {
     heartbeat: Heartbeat,
-    /// The short heartbeats since, and the new entries in all of them.
+    /// The short heartbeats since this full one, and the new entries in all of them.
     short: u32,
     new_entries: usize,
 }
@@ -121,7 +122,7 @@ struct Sent {
 #[derive(Debug, Default)]
 pub(crate) struct Heartbeats {
     sent: Option<Sent>,
-    /// Each with the count of those before it.
+    /// Each sender's last full heartbeat, with the value of `count` at its arrival.
     received: BTreeMap<NodeId, (u64, Heartbeat)>,
     count: u64,
 }
@@ -130,7 +131,9 @@ impl Heartbeats {
     /// Shortens a heartbeat, unless a full one is due.
     pub(crate) fn pack(&mut self, broadcast: Broadcast) -> Broadcast {
         let Broadcast::Full(Message::Heartbeat(heartbeat)) = &broadcast else { return broadcast };
-        if let Some(sent) = self.sent.as_mut().filter(|sent| sent.short < MAX_SHORT) {
+        if let Some(sent) = &mut self.sent
+            && sent.short < MAX_SHORT
+        {
             let mut rest = heartbeat.clone();
             let leases = shorten(&mut rest.leases, &sent.heartbeat.leases);
             let held = shorten(&mut rest.held, &sent.heartbeat.held);
@@ -152,7 +155,7 @@ impl Heartbeats {
         broadcast
     }
 
-    /// The next heartbeat is a full one.
+    /// Makes the next heartbeat a full one.
     pub(crate) fn start_over(&mut self) {
         self.sent = None;
     }

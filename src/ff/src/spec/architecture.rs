@@ -3,22 +3,22 @@
 //! Rule: equal networks have one notation, such as `784,500,500`, `3x32x32,64c3p2+64c3,500` or
 //! `3x96x96,64r/2,128r`, because it is hashed into the run id. The input keeps its shape only if there is a convolution.
 
-mod spec_fields;
+use std::{
+    fmt,
+    str::FromStr,
+    sync::{Arc, OnceLock},
+};
 
-use std::fmt;
-use std::str::FromStr;
-use std::sync::{Arc, OnceLock};
+use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error as _};
 
-use serde::{Deserialize, Serialize};
-
-pub(super) use self::spec_fields::SpecFields;
-use super::body::Body;
-use super::choices::Precision;
-use crate::backbone::{FrozenNetwork, Pretrained, Tuning};
-use crate::layer::Layer;
-use crate::map::{Layout, Map};
-use crate::ops::Op;
-use crate::target::Target;
+use super::{body::Body, choices::Precision};
+use crate::{
+    backbone::{Encoder, FrozenNetwork, Pretrained, Tuning},
+    layer::Layer,
+    map::{Layout, Map},
+    ops::Op,
+    target::Target,
+};
 
 /// The shape of the input, and the layers above it.
 ///
@@ -37,7 +37,7 @@ use crate::target::Target;
 pub struct Architecture {
     input: Map,
     layers: Vec<Layer>,
-    /// For each layer, the rest of it.
+    /// For each layer, what it has besides its last product.
     bodies: Vec<Body>,
     products: Precision,
     validation_steps: u16,
@@ -120,7 +120,7 @@ impl Architecture {
         self.bodies.get(at)?.pretrained()
     }
 
-    /// The same layers, in which groups such as `768d` are those of this transformer.
+    /// These layers, in which groups such as `768d` are those of this transformer.
     #[doc(hidden)]
     #[must_use]
     pub fn with_pretrained(mut self, network: Pretrained) -> Self {
@@ -172,7 +172,7 @@ impl Architecture {
             .fold(self.input, |map, (at, (body, last))| body.output(last, map, at))
     }
 
-    /// The same layers on a different input.
+    /// These layers on a different input.
     #[must_use]
     pub fn with_input(&self, input: Map) -> Self {
         self.with_layers_of(Self::new(input, self.entries()))
@@ -216,7 +216,7 @@ impl Architecture {
         self.pretrained().map_or(Tuning::FULL, |pretrained| pretrained.tuning)
     }
 
-    /// Gives such layers, and all their clones, their frozen weights. Until then, their outputs are not numbers.
+    /// Gives groups with adapters, and all their clones, their frozen weights. Until then, their outputs are not numbers.
     #[doc(hidden)]
     pub fn attach(&self, frozen: Arc<FrozenNetwork>) {
         self.frozen.0.get_or_init(|| frozen);
@@ -246,7 +246,8 @@ impl Architecture {
         &self.target
     }
 
-    /// [`NetworkSpec::classes`](crate::NetworkSpec::classes) then counts the labels, and is 1 for a number.
+    /// Sets what its heads predict. [`NetworkSpec::classes`](crate::NetworkSpec::classes) then counts the labels, and is 1
+    /// for a number.
     pub fn set_target(&mut self, target: Target) {
         self.target = target;
     }
@@ -270,21 +271,27 @@ impl Architecture {
         self.products
     }
 
-    /// The same for its dense layers. Above convolutions they keep floats, because they are little work there.
+    /// The numbers that its dense layers multiply. Above convolutions they keep floats, because they are little work there.
     pub(crate) fn dense_products(&self) -> Precision {
         if self.is_convolutional() { Precision::F32 } else { self.products }
     }
 
-    /// The same layers with products of floats.
+    /// These layers with products of floats.
     #[must_use]
     pub fn without_products(&self) -> Self {
         self.clone().with_products(Precision::F32)
     }
 
-    /// The same layers with these products.
+    /// These layers with products of this precision.
     #[must_use]
     pub fn with_products(self, products: Precision) -> Self {
         Self { products, ..self }
+    }
+
+    fn of_words(words: &[Word]) -> Result<Self, ArchitectureError> {
+        let input = words.first().map_or(Ok(Map::flat(0)), Word::input)?;
+        let layers: Result<Vec<Entry>, _> = words.iter().skip(1).map(Word::layer).collect();
+        Ok(Self::new(input, layers?.into_iter()))
     }
 }
 
@@ -383,14 +390,6 @@ impl fmt::Display for Word {
     }
 }
 
-impl Architecture {
-    fn of_words(words: &[Word]) -> Result<Self, ArchitectureError> {
-        let input = words.first().map_or(Ok(Map::flat(0)), Word::input)?;
-        let layers: Result<Vec<Entry>, _> = words.iter().skip(1).map(Word::layer).collect();
-        Ok(Self::new(input, layers?.into_iter()))
-    }
-}
-
 impl TryFrom<Vec<Word>> for Architecture {
     type Error = ArchitectureError;
 
@@ -407,15 +406,15 @@ impl From<Architecture> for Vec<Word> {
         } else {
             Word::Width(channels)
         };
-        let layer = |(body, last): Entry| match body {
+        let layers = from.entries().map(|(body, last)| match body {
             Body::Single => Word::of(&last.notation()),
             Body::Pair(first) => Word::Text(format!("{}+{}", first.notation(), last.notation())),
             Body::Stage { pretrained, slowdown, .. } => {
                 let stage = format!("{}{}", last.channels(), pretrained.letter);
                 Word::Text(if slowdown == 1 { stage } else { format!("{stage}/{slowdown}") })
             }
-        };
-        std::iter::once(input).chain(from.entries().map(layer)).collect()
+        });
+        std::iter::once(input).chain(layers).collect()
     }
 }
 
@@ -432,6 +431,73 @@ impl fmt::Display for Architecture {
         let words = Vec::from(self.clone());
         let words: Vec<String> = words.iter().map(Word::to_string).collect();
         f.write_str(&words.join(","))
+    }
+}
+
+/// An architecture as fields of a spec. Scripts read the list of layers, which therefore holds nothing else.
+#[derive(Serialize, Deserialize)]
+pub(super) struct SpecFields {
+    layers: Architecture,
+    #[serde(default, skip_serializing_if = "is_f32")]
+    products: Precision,
+    #[serde(default, skip_serializing_if = "is_zero")]
+    validation_steps: u16,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    class_sizes: Vec<u32>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    encoder: Option<Encoder>,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    factored_moments: bool,
+    #[serde(default, skip_serializing_if = "Target::is_class")]
+    target: Target,
+}
+
+fn is_zero(steps: &u16) -> bool {
+    *steps == 0
+}
+
+fn is_f32(products: &Precision) -> bool {
+    *products == Precision::F32
+}
+
+impl SpecFields {
+    pub(super) fn serialize<S: Serializer>(
+        layers: &Architecture,
+        to: S,
+    ) -> Result<S::Ok, S::Error> {
+        let fields = Self {
+            layers: layers.clone(),
+            products: layers.products,
+            validation_steps: layers.validation_steps,
+            factored_moments: layers.factored_moments,
+            class_sizes: layers.class_sizes.clone(),
+            target: layers.target.clone(),
+            encoder: layers.pretrained().and_then(|pretrained| pretrained.described()),
+        };
+        Serialize::serialize(&fields, to)
+    }
+
+    pub(super) fn deserialize<'a, D: Deserializer<'a>>(from: D) -> Result<Architecture, D::Error> {
+        let Self {
+            mut layers,
+            products,
+            validation_steps,
+            factored_moments,
+            class_sizes,
+            encoder,
+            target,
+        } = Deserialize::deserialize(from)?;
+        if let Some(encoder) = encoder {
+            layers = layers
+                .with_pretrained(Pretrained::from_encoder(encoder).map_err(D::Error::custom)?);
+        }
+        Ok(Architecture {
+            validation_steps,
+            factored_moments,
+            class_sizes,
+            target,
+            ..layers.with_products(products)
+        })
     }
 }
 
