@@ -6,6 +6,7 @@
 
 mod backbone_id;
 mod column;
+mod compat;
 mod contents;
 mod conventions;
 mod digits;
@@ -57,6 +58,7 @@ pub use store::rows::LostSampleError;
 #[doc(hidden)]
 pub use crate::{
     column::{ColumnRole, json as table_json},
+    compat::Rules,
     contents::{
         holds_documents, holds_table,
         names::{ORIGINS_FILE, UNSURE_FOLDER},
@@ -91,7 +93,7 @@ pub use crate::{
     source::remark::Remark,
     source::{
         PRIVATE, UNKNOWN,
-        hints::{Hints, Rules, TextColumns},
+        hints::{Hints, TextColumns},
         kind_of,
     },
     split::division::{

@@ -1,14 +1,14 @@
 //! Which files are images or texts, by their extensions.
 
-/// Extensions that are read; version 0.1.0 read the first [`LEGACY_IMAGES`].
+/// Extensions that are read, beginning with the [`BASIC_IMAGES`].
 const IMAGES: [&str; 15] = [
     "png", "jpg", "jpeg", "jpe", "jfif", "webp", "gif", "bmp", "tif", "tiff", "pbm", "pgm", "ppm",
     "pnm", "mpo",
 ];
 
-const LEGACY_IMAGES: usize = 8;
+const BASIC_IMAGES: usize = 8;
 
-/// Read since version 0.7.0, by builds with the feature.
+/// Read only by builds with the feature.
 const HEIC: [&str; 3] = ["heic", "heif", "hif"];
 
 const UNSUPPORTED_IMAGES: [&str; 20] = [
@@ -47,9 +47,9 @@ pub(crate) fn is_heic(name: &[u8]) -> bool {
     ending(name, &HEIC).is_some()
 }
 
-/// Whether version 0.1.0 read it.
-pub(crate) fn is_legacy_image(name: &[u8]) -> bool {
-    ending(name, &IMAGES[..LEGACY_IMAGES]).is_some()
+/// Whether it is PNG, JPEG, WebP, GIF or BMP, which every version reads.
+pub(crate) fn is_basic_image(name: &[u8]) -> bool {
+    ending(name, &IMAGES[..BASIC_IMAGES]).is_some()
 }
 
 /// The ending of an image that is not read, or not always; `None` for other files.

@@ -12,8 +12,8 @@ pub(crate) enum Medium {
     EmbeddedImages,
     /// Without notes on the set, and without its list of labels.
     Texts,
-    /// Those of version 0.6.0, which end in .txt.
-    LegacyTexts,
+    /// Only the texts that end in .txt.
+    TxtFiles,
     AllTexts,
     AllFiles,
     /// For a walk that only counts.
@@ -30,7 +30,7 @@ impl Medium {
                     && !is_note(&String::from_utf8_lossy(name))
                     && name != b"labels.txt"
             }
-            Self::LegacyTexts => Self::Texts.takes(name) && ending(name, &["txt"]).is_some(),
+            Self::TxtFiles => Self::Texts.takes(name) && ending(name, &["txt"]).is_some(),
             Self::AllTexts => may_be_text(name),
             Self::AllFiles => true,
             Self::Nothing => false,
@@ -43,13 +43,13 @@ impl Medium {
     }
 
     pub(crate) fn has_texts(self) -> bool {
-        matches!(self, Self::Texts | Self::LegacyTexts | Self::AllTexts)
+        matches!(self, Self::Texts | Self::TxtFiles | Self::AllTexts)
     }
 
     pub(crate) fn noun(self) -> &'static str {
         match self {
             Self::Images | Self::EmbeddedImages => "image",
-            Self::Texts | Self::LegacyTexts | Self::AllTexts => "text",
+            Self::Texts | Self::TxtFiles | Self::AllTexts => "text",
             Self::AllFiles | Self::Nothing => "file",
         }
     }

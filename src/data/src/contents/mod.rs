@@ -7,6 +7,7 @@ pub(crate) mod names;
 use std::{collections::BTreeSet, io::Read as _, path::Path};
 
 use crate::{
+    compat::Behaviour,
     file_type::{self, TABLE, ZIP, has_ending, is_tar, unpacked_start},
     formats::{
         csv::{Sheet, TableFile},
@@ -15,7 +16,6 @@ use crate::{
         tree::{FileTree, directory::PREVIEW_PHOTOS},
     },
     label::targets::Task,
-    source::hints::Rules,
 };
 use endings::is_photo;
 use medium::Medium;
@@ -66,8 +66,8 @@ pub(crate) fn holds_arrays(path: &Path) -> bool {
 
 /// None unless it is a folder or an archive that can be listed. Its reader then says why.
 fn first_files(path: &Path) -> Vec<ListedFile> {
-    let listed =
-        file_type::has_files(path).then(|| all_files(&FileTree::preview(path)?, Rules::Current));
+    let listed = file_type::has_files(path)
+        .then(|| all_files(&FileTree::preview(path)?, Behaviour::default()));
     listed.and_then(Result::ok).map(|(files, _)| files).unwrap_or_default()
 }
 

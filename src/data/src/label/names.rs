@@ -33,6 +33,10 @@ const JOINTS: [char; 7] = ['#', '|', ';', ',', '+', '/', ' '];
 
 /// The cells that mean "no label" beside these training labels. In a scale such as -1, 0 and 1, each is a class.
 pub(crate) fn unlabelled_marks(labels: &BTreeSet<&str>, hints: &Hints) -> Vec<&'static str> {
+    if !hints.behaviour().finds_unlabelled {
+        return Vec::new();
+    }
+
     let number = |label: &str| label.strip_suffix(".0").unwrap_or(label).parse::<i64>().ok();
     let numbers = BTreeSet::from_iter(labels.iter().filter_map(|label| number(label)));
     let known = BTreeSet::from_iter(hints.classes.iter().filter_map(|class| number(class)));
@@ -48,10 +52,7 @@ pub(crate) fn unlabelled_marks(labels: &BTreeSet<&str>, hints: &Hints) -> Vec<&'
         known.contains(&mark)
             || numbers.contains(&mark) && (hints.insists_on_classes() || !stands_apart)
     };
-    MARKS
-        .into_iter()
-        .filter(|mark| hints.is_current() && !number(mark).is_some_and(is_class))
-        .collect()
+    MARKS.into_iter().filter(|mark| !number(mark).is_some_and(is_class)).collect()
 }
 
 /// Remarks on classes that probably are none of their own.

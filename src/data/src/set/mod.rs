@@ -5,7 +5,6 @@ pub(crate) mod batches;
 mod description;
 pub(crate) mod features;
 pub(crate) mod groups;
-mod legacy_id;
 pub mod manifest;
 pub(crate) mod photos;
 mod pieces;

@@ -4,6 +4,7 @@ use std::{collections::BTreeSet, sync::Arc};
 
 use super::choices::{DateOrder, GroupBy, LabelSource, SplitRule};
 use crate::{
+    compat::{Behaviour, Rules},
     conventions::Details,
     key::option_key,
     label::targets::Task,
@@ -71,38 +72,6 @@ pub enum TextColumns {
     Required,
     /// Exactly these.
     Named(Vec<String>),
-}
-
-/// How files become samples. Runs of earlier versions need their own rules to find their sets again.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Rules {
-    /// Those of version 0.1.0: no groups, `val/`, TIFF and PNM, and no rows labelled `None` or `NA`.
-    V01,
-    /// Those of version 0.2.0.
-    V02,
-    /// Those of version 0.3.0.
-    V03,
-    /// Those of versions 0.4.0 to 0.6.0, which also repaired valid tables, and left out HEIC.
-    V06,
-    /// Those of this version.
-    #[default]
-    Current,
-}
-
-impl Rules {
-    fn key(self) -> &'static str {
-        match self {
-            Self::V01 => "V01",
-            Self::V02 => "V02",
-            Self::V03 => "V03",
-            Self::V06 => "V06",
-            Self::Current => "Current",
-        }
-    }
-
-    pub(crate) fn take_heic(self) -> bool {
-        cfg!(feature = "heic") && self == Self::Current
-    }
 }
 
 impl Details {
@@ -195,7 +164,9 @@ impl Hints {
 
     /// Whether a column that is refused as a quantity is learnt as a number instead.
     pub(crate) fn may_choose_regression(&self) -> bool {
-        self.is_current() && self.named_task().is_none() && self.refuses_quantities()
+        self.behaviour().chooses_regression
+            && self.named_task().is_none()
+            && self.refuses_quantities()
     }
 
     pub(crate) fn with_task(&self, task: Task) -> Self {
@@ -207,26 +178,23 @@ impl Hints {
         if self.expects_classes() { "accuracy" } else { "score" }
     }
 
-    pub(crate) fn is_legacy(&self) -> bool {
-        self.rules == Rules::V01
+    pub(crate) fn behaviour(&self) -> &'static Behaviour {
+        self.rules.behaviour()
     }
 
-    pub(crate) fn is_since_v04(&self) -> bool {
-        self.rules > Rules::V03
+    /// Whether groups are held out by their own hashes, rather than by rank.
+    pub(crate) fn splits_stably(&self) -> bool {
+        self.behaviour().has_stable_split && self.split.rule == SplitRule::Stable
     }
 
-    pub(crate) fn is_current(&self) -> bool {
-        self.rules == Rules::Current
-    }
-
-    /// Whether rows may get another order than in version 0.6.0. Runs with the ranked split keep their ids.
+    /// Whether numbers order the rows by value. Runs with the ranked split keep their order, and so their ids.
     pub(crate) fn may_reorder(&self) -> bool {
-        self.is_current() && self.split.rule == SplitRule::Stable
+        self.behaviour().orders_rows_by_value && self.split.rule == SplitRule::Stable
     }
 
     /// Whether labels that look like a quantity are refused. A model's classes settle the question.
     pub(crate) fn refuses_quantities(&self) -> bool {
-        self.is_since_v04()
+        self.behaviour().refuses_quantities
             && self.expects_classes()
             && !self.insists_on_classes()
             && self.classes.is_empty()

@@ -16,12 +16,7 @@ use super::{
 };
 use crate::{
     set::features::FileHash,
-    source::{
-        choices::{GroupBy, SplitRule},
-        hints::Hints,
-        reading::Reading,
-        remark::Remark,
-    },
+    source::{choices::GroupBy, hints::Hints, reading::Reading, remark::Remark},
     summary::{counted, listed_names},
 };
 
@@ -128,7 +123,7 @@ impl Photos<'_> {
 
     fn search(&self, class_size: usize, hints: &Hints) -> Search {
         let reach = 2 * self.max_pairs / self.samples.len();
-        if hints.split.rule == SplitRule::Ranked || !hints.is_since_v04() {
+        if !hints.splits_stably() {
             Search::Following(reach)
         } else if class_size <= reach.max(SMALL_CLASS) {
             Search::Following(class_size)

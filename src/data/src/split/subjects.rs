@@ -66,7 +66,7 @@ pub(super) fn find(
     columns: &[ListColumn],
     hints: &Hints,
 ) -> Result<Option<Subjects>, String> {
-    if !hints.is_since_v04() || hints.group_by == Some(GroupBy::None) {
+    if !hints.behaviour().groups_by_subject || hints.group_by == Some(GroupBy::None) {
         return Ok(None);
     }
     let mut all = candidates(samples, names, columns);

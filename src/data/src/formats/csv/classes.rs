@@ -13,7 +13,7 @@ use crate::{
         joined::first_joined,
         names::{MANY_LABELS, quantity_refusal},
     },
-    source::hints::{Hints, Rules},
+    source::hints::Hints,
     split::order::Sample,
     text::{composed, shown, thousands},
 };
@@ -122,7 +122,7 @@ impl Classes {
             let text = shown(sheet.cell(row, column));
             return quantity_at(Some(row), &format!("{text} is a fraction"));
         }
-        let keeps_zeros = hints.rules >= Rules::V03;
+        let keeps_zeros = hints.behaviour().keeps_leading_zeros;
         let naming = Naming { are_numbers, keeps_zeros, known: by_value(&hints.classes) };
         let names = naming.sorted(&texts);
         let count = names.len();

@@ -82,8 +82,8 @@ impl Grouping {
     pub(super) fn of(table: &LabelledRows, hints: &Hints) -> Result<Self, DataError> {
         let sheet = &table.sheet;
         let label = table.column;
-        let others = (0..sheet.names().len())
-            .filter(|at| *at != label && !table.unused.contains_key(at) && !hints.is_legacy());
+        let searched = if hints.behaviour().holds_out_groups { sheet.names().len() } else { 0 };
+        let others = (0..searched).filter(|at| *at != label && !table.unused.contains_key(at));
         let candidates: Vec<_> =
             others.filter_map(|column| Some((groups(sheet, column, label)?, column))).collect();
         let found = candidates.iter().filter(|(count, _)| *count >= MIN_GROUPS).min();

@@ -103,9 +103,13 @@ impl RowFilter {
             );
             return Err(sheet.error_at(Some(long[0]), None, reason));
         }
+        let behaviour = hints.behaviour();
         Ok(sheet.select(|row| {
-            let label =
-                if hints.is_legacy() { sheet.text(row, column) } else { sheet.cell(row, column) };
+            let label = if behaviour.takes_none_as_class {
+                sheet.cell(row, column)
+            } else {
+                sheet.text(row, column)
+            };
             if is_long(&row) {
                 return Some(Reason::TooLong);
             }
@@ -115,7 +119,7 @@ impl RowFilter {
                 }
             } else if label.is_empty()
                 || self.marks.contains(&label)
-                || hints.is_since_v04() && is_spreadsheet_error(label)
+                || (behaviour.skips_spreadsheet_errors && is_spreadsheet_error(label))
             {
                 return Some(Reason::Unlabelled);
             }
@@ -145,7 +149,7 @@ impl LabelledRows {
         Ok(Self { sheet, column, rows, filter, unused, hashes, remarks })
     }
 
-    /// Orders the rows as version 0.6.0 did. Returns whether that changes anything.
+    /// Orders the rows by their cells as they are written. Returns whether that changes anything.
     pub(super) fn order_by_spelling(&mut self) -> bool {
         let by_value =
             std::mem::replace(&mut self.hashes, hashes(&self.sheet, &self.rows, None, |_| false));

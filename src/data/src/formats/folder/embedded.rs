@@ -10,6 +10,7 @@ use std::{
 
 use super::{listing::OnListed, walk::all_files};
 use crate::{
+    compat::Behaviour,
     contents::{
         endings::{ending, is_photo},
         medium::Medium,
@@ -29,10 +30,7 @@ use crate::{
     label::{splits::Split, targets::Task},
     limits::{MAX_FILE, MAX_IMAGES, exceeded, max_unpacked, memory},
     picture::ImageFlaw,
-    source::{
-        hints::{Hints, Rules},
-        remark::Remark,
-    },
+    source::{hints::Hints, remark::Remark},
     summary::{counted, listed_names},
     text::{path_from_bytes, shown_path, thousands},
 };
@@ -80,14 +78,14 @@ impl Shards {
                 .filter(|_| !open(path).is_ok_and(|file| file.photo_column().is_none()));
         }
         let is_parquet = |name: &[u8]| ending(name, &["parquet"]).is_some();
-        let (first, _) = all_files(&FileTree::preview(path).ok()?, Rules::Current).ok()?;
+        let (first, _) = all_files(&FileTree::preview(path).ok()?, Behaviour::default()).ok()?;
         if first.iter().filter(|file| is_photo(&file.name)).count() >= PREVIEW_PHOTOS
             || !first.iter().any(|file| is_parquet(&file.name))
         {
             return None;
         }
         let tree = FileTree::open(path, Medium::AllFiles, &Default::default()).ok()?;
-        let (files, _) = all_files(&tree, Rules::Current).ok()?;
+        let (files, _) = all_files(&tree, Behaviour::default()).ok()?;
         let mut has_photos = false;
         for file in files {
             let whole = path.join(path_from_bytes(&file.name));

@@ -8,10 +8,11 @@ use super::{
     walk,
 };
 use crate::{
+    compat::Behaviour,
     contents::medium::Medium,
     error::DataError,
     formats::{parquet::ParquetFile, tree::FileTree},
-    source::hints::{Hints, Rules},
+    source::hints::Hints,
     text::path_from_bytes,
 };
 
@@ -34,7 +35,8 @@ impl ImageList {
         }
         let tree = FileTree::open(path, Medium::Images, &Hints::default())?;
         // With the masks, which some runs have among their samples.
-        let (images, mut left) = walk::all_files(&tree, Rules::V03)?;
+        let behaviour = Behaviour { skips_variants: false, ..Behaviour::default() };
+        let (images, mut left) = walk::all_files(&tree, behaviour)?;
         left.forget_containers(shards.iter().flat_map(Shards::paths).count());
         Ok(Self { shards, tree: Some(tree), images, remark: left.remark() })
     }

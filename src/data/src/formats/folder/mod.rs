@@ -17,6 +17,7 @@ use std::{
 };
 
 use crate::{
+    compat::Behaviour,
     contents::medium::Medium,
     error::DataError,
     file_type,
@@ -28,7 +29,7 @@ use crate::{
     picture::ImageFlaw,
     set::Data,
     source::{
-        hints::{Hints, Rules},
+        hints::Hints,
         reading::{Reading, Watch},
         remark::Remark,
     },
@@ -101,7 +102,7 @@ pub fn visit_images(
         let remarks = Vec::from_iter(found.all_remarks().iter().map(Remark::to_string));
         (found.classes, found.splits, remarks)
     } else {
-        let (images, left) = walk::all_files(tree, Rules::Current)?;
+        let (images, left) = walk::all_files(tree, Behaviour::default())?;
         (Vec::new(), [images, Vec::new()], left.remark().into_iter().collect())
     };
     let images: Vec<_> = train.iter().chain(&test).collect();
@@ -141,8 +142,9 @@ pub fn images_below(
 
 /// The paths that [`images_below`] would visit, relative to the folder. `None` if that cannot be listed.
 pub fn image_paths(folder: &Path) -> Option<Vec<PathBuf>> {
-    let (images, _) =
-        walk::all_files(&open_tree(folder, &Hints::default()).ok()?, Rules::V03).ok()?;
+    let tree = open_tree(folder, &Hints::default()).ok()?;
+    let behaviour = Behaviour { skips_variants: false, ..Behaviour::default() };
+    let (images, _) = walk::all_files(&tree, behaviour).ok()?;
     Some(images.iter().map(|image| path_from_bytes(&image.name)).collect())
 }
 

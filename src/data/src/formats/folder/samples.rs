@@ -98,7 +98,7 @@ pub(super) fn list(
         names,
         targets,
         train_count,
-        files: Files::new(&path, addresses, hints.rules, threads),
+        files: Files::new(&path, addresses, hints.behaviour(), threads),
         max_bytes,
     })
 }
@@ -273,7 +273,7 @@ fn divide<'a>(
     remarks: &mut Vec<Remark>,
 ) -> Result<Divided<'a>, String> {
     let groups = photos.groups(hints)?;
-    let are_used = !hints.is_legacy() && reading.share() < 1.0;
+    let are_used = hints.behaviour().holds_out_groups && reading.share() < 1.0;
     let is_test = |row| Some(row) >= first_test;
     let splitter = Splitter {
         ranked_groups: are_used.then_some(&groups.for_split[..]),

@@ -10,8 +10,9 @@ use super::{
     listing::{Inventory, ListedFile, Seen, Survey},
 };
 use crate::{
+    compat::Behaviour,
     contents::{
-        endings::{is_heic, is_legacy_image},
+        endings::{is_basic_image, is_heic},
         medium::Medium,
         names::{UNSURE_FOLDER, is_ignored},
     },
@@ -19,11 +20,7 @@ use crate::{
     formats::tree::{Address, Entry, FileTree, Kind},
     label::MAX_CLASSES,
     limits::{MAX_FOLDERS, MAX_IMAGES, is_exceeded},
-    source::{
-        choices::LabelSource,
-        hints::{Hints, Rules},
-        remark::Remark,
-    },
+    source::{choices::LabelSource, hints::Hints, remark::Remark},
     summary::{counted, listed},
     text::{NameIndex, has_word, shown, shown_bytes, words},
 };
@@ -54,14 +51,13 @@ enum Fate {
 
 struct Walk<'a> {
     tree: &'a FileTree,
-    rules: Rules,
+    behaviour: Behaviour,
     /// Whether the name of an image begins with the folders around its class.
     is_nested: bool,
     left: UnusedFiles,
     has_variants: bool,
     /// Whether a folder that cannot be listed stands among the files, where reading it fails in its turn.
     keeps_unreadable: bool,
-    takes_heic: bool,
     folders: usize,
     seen: Seen,
     /// Collects the lists of labels, if they are wanted.
@@ -81,14 +77,14 @@ pub(super) fn by_folders(
     test_only: bool,
     hints: &Hints,
 ) -> (Result<Inventory, DataError>, Seen) {
-    let mut walk = Walk::new(tree, hints.rules);
+    let mut walk = Walk::new(tree, *hints.behaviour());
     let found = inventory(&mut walk, test_only, hints);
     walk.seen.is_unclear = matches!(&found, Err(DataError::Table { .. }));
     (found, walk.seen)
 }
 
 pub(super) fn survey(tree: &FileTree, hints: &Hints) -> Result<Survey, DataError> {
-    let mut walk = Walk { lists: Some(Vec::new()), ..Walk::new(tree, hints.rules) };
+    let mut walk = Walk { lists: Some(Vec::new()), ..Walk::new(tree, *hints.behaviour()) };
     let mut images = Vec::new();
     walk.folder(&mut vec![tree.root()], &[], 0, &mut images)?;
     Ok(Survey { images, lists: walk.lists.unwrap_or_default(), left: walk.left })
@@ -161,9 +157,10 @@ fn inventory(walk: &mut Walk<'_>, test_only: bool, hints: &Hints) -> Result<Inve
 /// All samples by their whole paths, regardless of the layout.
 pub(crate) fn all_files(
     tree: &FileTree,
-    rules: Rules,
+    behaviour: Behaviour,
 ) -> Result<(Vec<ListedFile>, UnusedFiles), DataError> {
-    let mut walk = Walk { keeps_unreadable: true, takes_heic: true, ..Walk::new(tree, rules) };
+    let behaviour = Behaviour { reads_heic: true, ..behaviour };
+    let mut walk = Walk { keeps_unreadable: true, ..Walk::new(tree, behaviour) };
     let mut images = Vec::new();
     walk.folder(&mut vec![tree.root()], &[], 0, &mut images)?;
     if walk.left.folders().next().is_some() {
@@ -175,7 +172,7 @@ pub(crate) fn all_files(
 /// Counts the files that are neither `used` nor left out so far, so that the numbers add up to what the tree has.
 pub(super) fn settle(tree: &FileTree, left: &mut UnusedFiles, used: usize) {
     let tree = tree.with_medium(Medium::Nothing);
-    let mut walk = Walk::new(&tree, Rules::Current);
+    let mut walk = Walk::new(&tree, Behaviour::default());
     // Past the limit of folders, the unused ones are only named.
     drop(walk.folder(&mut vec![tree.root()], &[], 0, &mut Vec::new()));
     left.settle(walk.left.total().saturating_sub(used));
@@ -223,14 +220,13 @@ fn label(
 }
 
 impl<'a> Walk<'a> {
-    fn new(tree: &'a FileTree, rules: Rules) -> Self {
+    fn new(tree: &'a FileTree, behaviour: Behaviour) -> Self {
         Self {
             tree,
-            rules,
+            behaviour,
             is_nested: false,
             left: UnusedFiles::default(),
             keeps_unreadable: false,
-            takes_heic: rules.take_heic(),
             has_variants: false,
 
             folders: 0,
@@ -246,15 +242,15 @@ impl<'a> Walk<'a> {
         hints: &Hints,
     ) -> Option<Remark> {
         let tested = BTreeSet::from_iter(splits[1].iter().map(|member| member.entry.name.clone()));
-        let may_lack_labels = hints.is_current()
+        let may_lack_labels = self.behaviour.finds_unlabelled
             && hints.labels != Some(LabelSource::Folders)
             && (!tested.is_empty() || self.tree.medium().has_texts());
         let lacks_labels = |Member { entry, .. }: &mut Member| {
             let name = String::from_utf8_lossy(&entry.name).into_owned();
-            let is_named = name == UNSURE_FOLDER && hints.is_since_v04()
-                || may_lack_labels
+            let is_named = (name == UNSURE_FOLDER && self.behaviour.skips_unsure_folder)
+                || (may_lack_labels
                     && has_word(UNLABELLED, &words(&name).concat())
-                    && !tested.contains(&entry.name);
+                    && !tested.contains(&entry.name));
             entry.kind == Kind::Folder && is_named && !hints.classes.contains(&name)
         };
         let found = Vec::from_iter(
@@ -274,17 +270,18 @@ impl<'a> Walk<'a> {
         self.lists.as_ref().is_some_and(|lists| lists.len() < MAX_LISTS) && is_list(name)
     }
 
-    /// That of an entry within a class, as far as its name and kind tell.
+    fn reads_format(&self, image: &[u8]) -> bool {
+        (self.behaviour.reads_more_image_formats || is_basic_image(image))
+            && (self.behaviour.reads_heic || !is_heic(image))
+    }
+
+    /// The fate of an entry within a class, as far as its name and kind tell.
     fn fate(&self, name: &[u8], kind: Kind) -> Fate {
         let medium = self.tree.medium();
-        let is_new = || {
-            medium == Medium::Images
-                && (self.rules == Rules::V01 && !is_legacy_image(name)
-                    || !self.takes_heic && is_heic(name))
-        };
+        let is_unread = medium == Medium::Images && !self.reads_format(name);
         match kind {
             _ if is_ignored(name) => Fate::Hidden,
-            Kind::File if medium.takes(name) && !is_new() => Fate::Sample,
+            Kind::File if medium.takes(name) && !is_unread => Fate::Sample,
             Kind::File if self.wants_list(name) => Fate::List,
             Kind::File => Fate::Foreign,
             Kind::Folder => Fate::Entered,
@@ -401,12 +398,15 @@ impl<'a> Walk<'a> {
         let has_photos = self.tree.medium() == Medium::Images;
         // Sets for segmentation have masks/ beside images/.
         let has_masks = has_photos
-            && self.rules > Rules::V01
+            && self.behaviour.skips_mask_folders
             && entries.iter().any(|entry| entry.name.eq_ignore_ascii_case(b"images"));
-        let variants = (has_photos && self.rules > Rules::V03)
-            .then(|| variants::among(&entries, self.takes_heic));
+        let variants = if has_photos && self.behaviour.skips_variants {
+            variants::among(&entries, self.behaviour.reads_heic)
+        } else {
+            BTreeSet::new()
+        };
         for Entry { name, location, kind } in entries {
-            let is_variant = variants.as_ref().is_some_and(|names| names.contains(&name));
+            let is_variant = variants.contains(&name);
             self.has_variants |= is_variant;
             let fate = match self.fate(&name, kind) {
                 Fate::Sample if is_variant => Fate::LeftOut(VARIANTS),

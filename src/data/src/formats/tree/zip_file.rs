@@ -14,6 +14,7 @@ use super::{
     entry::OnFile,
 };
 use crate::{
+    compat::Behaviour,
     error::DataError,
     formats::{
         input::open_file,
@@ -24,10 +25,7 @@ use crate::{
     },
     limits::{self, MAX_FILE},
     picture::ImageFlaw,
-    source::{
-        hints::{Hints, Rules},
-        remark::Remark,
-    },
+    source::{hints::Hints, remark::Remark},
     text::shown,
 };
 
@@ -47,9 +45,9 @@ struct Names {
 pub(crate) fn open(path: &Path, hints: &Hints) -> Result<Archive, DataError> {
     let (file, length) = open_file(path)?;
     let mut archive = zip_archive::open(file).map_err(|error| damaged(path, error))?;
-    let is_current = hints.rules >= Rules::V03;
-    let names = is_current.then(|| Names::guess(&archive, &hints.classes)).flatten();
-    let (index, links) = index(&mut archive, length, names.as_ref(), is_current)
+    let is_lenient = hints.behaviour().reads_odd_zips;
+    let names = if is_lenient { Names::guess(&archive, &hints.classes) } else { None };
+    let (index, links) = index(&mut archive, length, names.as_ref(), is_lenient)
         .map_err(|error| damaged(path, error))?;
     let advice = "if they look wrong, unpack it and use the folder";
     let remarks = [
@@ -60,7 +58,7 @@ pub(crate) fn open(path: &Path, hints: &Hints) -> Result<Archive, DataError> {
     let path = path.to_owned();
     Ok(Archive {
         index,
-        unpack: Box::new(move |files, each| read(&path, &archive, is_current, files, each)),
+        unpack: Box::new(move |files, each| read(&path, &archive, is_lenient, files, each)),
         max_bytes: limits::max_unpacked(length),
         remarks: remarks.into_iter().flatten().map(Remark::NewerLayout).collect(),
     })
@@ -160,16 +158,16 @@ fn index(
 /// As [`read`], for an archive that is not open.
 pub(crate) fn read_entries(
     path: &Path,
-    rules: Rules,
+    behaviour: &Behaviour,
     files: &[usize],
     each: &mut OnFile<'_>,
 ) -> Result<(), DataError> {
     let (file, _) = open_file(path)?;
     let archive = zip_archive::open(file).map_err(|error| damaged(path, error))?;
-    read(path, &archive.into(), rules >= Rules::V03, files, each)
+    read(path, &archive.into(), behaviour.reads_odd_zips, files, each)
 }
 
-/// Without `skips_damaged`, one damaged file fails the whole archive, as up to version 0.2.0.
+/// Without `skips_damaged`, one damaged file fails the whole archive.
 fn read(
     path: &Path,
     archive: &RefCell<Zip>,

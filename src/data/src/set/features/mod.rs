@@ -40,12 +40,6 @@ impl Data {
         Self { files: files.into(), file_side: usual_side, ..self }
     }
 
-    /// Whether an earlier version may have made another set of the same image files.
-    #[doc(hidden)]
-    pub fn has_newer_layout(&self) -> bool {
-        self.remarks.iter().any(|remark| matches!(remark, Remark::NewerLayout(_)))
-    }
-
     /// Whether any of its files asks to be rotated or mirrored.
     #[doc(hidden)]
     pub fn has_turned_files(&self) -> bool {

@@ -17,7 +17,7 @@ use super::{
     order::{Sample, fingerprint},
 };
 use crate::{
-    source::{choices::SplitRule, hints::Hints, reading::Reading, remark::Remark},
+    source::{hints::Hints, reading::Reading, remark::Remark},
     summary::counted,
 };
 use identity::{Identities, Identity, Scheme, threshold};
@@ -76,7 +76,7 @@ impl Splitter<'_> {
             warning = self.warning(&splits[1], &seen);
         }
         let held_out_share = if self.is_test.is_none() { share } else { 0.0 };
-        let record = (!plan.is_unrecorded && self.hints.is_since_v04()).then(|| {
+        let record = (!plan.is_unrecorded && self.hints.behaviour().has_stable_split).then(|| {
             let record = SplitRecord { rule: plan.rule, inherited, ..SplitRecord::default() };
             let record = record.with_leak(warning.is_some());
             if held_out_share == share { record.with_share(share) } else { record }
@@ -93,7 +93,7 @@ impl Splitter<'_> {
                 [samples, test]
             }
             None if share == 0.0 => [samples, Vec::new()],
-            None if self.hints.split.rule == SplitRule::Stable && self.hints.is_since_v04() => {
+            None if self.hints.splits_stably() => {
                 match stable::hold_out(samples, &self.identities.by_row, share, &|_| true) {
                     // A tiny set may have no group that all its classes can spare.
                     [all, test] if test.is_empty() => {

@@ -33,10 +33,6 @@ pub struct SplitPlan {
 }
 
 impl SplitPlan {
-    /// That of versions up to 0.5.0.
-    pub const LEGACY: Self =
-        Self { rule: SplitRule::Ranked, is_unrecorded: true, seen: None, overlap: Overlap::Report };
-
     /// For a run that starts from a model with these samples, if any.
     pub fn new(rule: SplitRule, seen: Option<SeenSamples>) -> Self {
         let overlap = if rule == SplitRule::Stable { Overlap::Avoid } else { Overlap::Report };

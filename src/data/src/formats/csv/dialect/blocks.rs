@@ -130,7 +130,8 @@ impl<'a> Blocks<'a> {
         let mut line = self.line;
         let (records, taken) = Records::of_start(unread, length, self.syntax, &mut line);
         let is_cut = !*has_ended
-            && (taken == unread.len() || records.quotes().is_open && self.expected.is_current());
+            && (taken == unread.len()
+                || (records.quotes().is_open && self.expected.behaviour.trusts_valid_csv));
         if is_cut && row_bytes < MAX_ROW_BYTES {
             return self.next_within(2 * row_bytes);
         }

@@ -83,8 +83,7 @@ struct Table<'a> {
     filled: usize,
     /// A model's categories, which may not repeat in a short table.
     known: BTreeSet<&'a str>,
-    /// Versions up to 0.6.0 also skipped rows that fit their columns.
-    is_strict: bool,
+    keeps_rows_that_fit: bool,
 }
 
 impl Layout {
@@ -168,7 +167,7 @@ impl<'a> Table<'a> {
             kinds: (0..width).map(kind).collect(),
             filled,
             known: expected.texts.iter().map(String::as_str).collect(),
-            is_strict: expected.is_current(),
+            keeps_rows_that_fit: expected.behaviour.keeps_rows_that_fit,
         }
     }
 
@@ -224,9 +223,10 @@ impl<'a> Table<'a> {
             has_no_units: !self.has_units(row),
             is_no_remark: !is_remark,
             different_names: names.iter().filter(|name| !name.is_empty()).count(),
-            has_no_numbers: self.is_strict && self.votes(row).numbers == 0,
-            names_a_label: self.is_strict && names.iter().any(|name| label_rank(name) == Some(0)),
-            is_first_without_numbers: self.is_strict
+            has_no_numbers: self.keeps_rows_that_fit && self.votes(row).numbers == 0,
+            names_a_label: self.keeps_rows_that_fit
+                && names.iter().any(|name| label_rank(name) == Some(0)),
+            is_first_without_numbers: self.keeps_rows_that_fit
                 && row == 0
                 && !self.kinds.iter().any(|kind| matches!(kind, Kind::Numbers(_))),
         }
@@ -234,8 +234,9 @@ impl<'a> Table<'a> {
 
     /// The cells of a row, without those in columns where any text may stand.
     fn telling_cells(&self, row: usize) -> impl Iterator<Item = &str> {
-        let is_telling =
-            |column| !self.is_strict || !matches!(self.kinds.get(column), Some(Kind::Other));
+        let is_telling = |column| {
+            !self.keeps_rows_that_fit || !matches!(self.kinds.get(column), Some(Kind::Other))
+        };
         self.records
             .cells(row)
             .enumerate()
@@ -279,7 +280,7 @@ impl<'a> Table<'a> {
             Some(Kind::Other) => true,
             Some(Kind::Numbers(_)) | None => false,
         };
-        if self.is_strict && fits && self.records.width(row) == self.kinds.len() {
+        if self.keeps_rows_that_fit && fits && self.records.width(row) == self.kinds.len() {
             return false;
         }
         // `#17` and `#ff0000` are values in a column of similar ones, and `#DIV/0!` is a value anywhere.
@@ -303,7 +304,7 @@ impl<'a> Table<'a> {
             && self.records.filled(row) == 1
             && numbers == 0
             && (self.records.width(row) == 1 || self.records.cell(row, 0).contains([' ', ':']));
-        if !self.is_strict || self.records.width(row) != self.kinds.len() {
+        if !self.keeps_rows_that_fit || self.records.width(row) != self.kinds.len() {
             return categories == 0 && (is_note || self.records.cells(row).any(is_total));
         }
         let begins_as_total =

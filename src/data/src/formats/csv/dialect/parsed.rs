@@ -8,11 +8,12 @@ use super::{
 };
 use crate::{
     column::Column,
+    compat::Behaviour,
     error::DataError,
     formats::csv::vocabulary::loose_name,
     label::{columns::OneHot, targets::Task},
     limits::{MAX_PIXELS, MAX_SET_SAMPLES},
-    source::hints::{Hints, Rules, TextColumns},
+    source::hints::{Hints, TextColumns},
     text::thousands,
 };
 
@@ -52,7 +53,7 @@ pub(crate) struct Expected {
     /// Whether columns of free text are looked for.
     pub(crate) finds_text: bool,
     pub(crate) task: Task,
-    pub(crate) rules: Rules,
+    pub(crate) behaviour: Behaviour,
 }
 
 impl Expected {
@@ -80,12 +81,8 @@ impl Expected {
             is_list: false,
             finds_text: matches!(hints.text, TextColumns::Detected | TextColumns::Required),
             task,
-            rules: hints.rules,
+            behaviour: *hints.behaviour(),
         }
-    }
-
-    pub(crate) fn is_current(&self) -> bool {
-        self.rules == Rules::Current
     }
 
     /// Words that decide between encodings.

@@ -39,7 +39,7 @@ pub(super) fn detect<'a>(text: &'a str, expected: &Expected) -> (Syntax, &'a str
     };
     let end = (0..=text.len().min(SAMPLE_BYTES)).rev().find(|end| text.is_char_boundary(*end));
     let sample = &text[..end.unwrap_or(0)];
-    let is_standard = expected.is_current();
+    let is_standard = expected.behaviour.trusts_valid_csv;
     let read =
         if is_standard && sample.len() < text.len() { Records::from_prefix } else { Records::of };
     let mut best = Syntax { separator: NO_SEPARATOR, quote: b'"', width: 1, is_standard };

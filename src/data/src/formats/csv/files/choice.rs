@@ -121,7 +121,7 @@ impl<'a> Contents<'a> {
             Some(Err(DataError::Archive { source, .. })) => return Err(damaged(path, &source)),
             Some(tree) => tree?,
         };
-        let (files, left) = all_files(&tree, hints.rules)?;
+        let (files, left) = all_files(&tree, *hints.behaviour())?;
         if !path.is_dir() && files.iter().any(|file| names::workbook(&file.path()).is_some()) {
             return Ok(single);
         }
@@ -224,15 +224,18 @@ fn candidates(root: &Path, files: &[ListedFile], hints: &Hints) -> Vec<Candidate
     let mut sharded = BTreeMap::new();
     let mut files =
         Vec::from_iter(files.iter().filter_map(|file| Some((file, TableName::of(&file.path())?))));
-    files.retain(|(_, name)| hints.is_current() || name.confidence != Confidence::Parquet);
+    if !hints.behaviour().reads_parquet {
+        files.retain(|(_, name)| name.confidence != Confidence::Parquet);
+    }
     files.sort_by_key(|(file, _)| &file.name);
     for (file, mut name) in files {
         let path = file.path().into_owned();
         let folder = path.rsplit_once('/').map_or("", |(folder, _)| folder).to_owned();
         let file = TableFile::within(root, &file.name, &file.location);
-        if let Some(shard) = Shard::from_stem(&name.stem).filter(|shard| {
-            hints.is_current() && (name.confidence != Confidence::Possible || shard.count.is_some())
-        }) {
+        if hints.behaviour().joins_shards
+            && let Some(shard) = Shard::from_stem(&name.stem)
+            && (name.confidence != Confidence::Possible || shard.count.is_some())
+        {
             let key = (folder.clone(), shard.table.to_owned(), shard.count, name.ending.clone());
             let first = *sharded.entry(key).or_insert(tables.len());
             if let Some(first) = tables.get_mut(first) {
@@ -243,9 +246,13 @@ fn candidates(root: &Path, files: &[ListedFile], hints: &Hints) -> Vec<Candidate
         }
         tables.push(Candidate { table: Table::new(file), path, folder, name });
     }
+    if !hints.behaviour().joins_shards {
+        return tables;
+    }
+
     let outermost = tables.iter().filter(|table| table.is_sure()).map(Candidate::depth).min();
     let has_train = tables.iter().any(|table| table.rank(&TRAIN_NAMES).is_some());
-    for table in tables.iter_mut().filter(|table| hints.is_current() && table.is_sure()) {
+    for table in tables.iter_mut().filter(|table| table.is_sure()) {
         let (outer, last) = table.folder.rsplit_once('/').unwrap_or(("", &table.folder));
         if is_split(last) && Some(table.depth()) == outermost {
             if !has_train && table.rank(&TEST_NAMES).is_none() {

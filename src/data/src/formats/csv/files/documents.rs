@@ -64,13 +64,14 @@ pub(super) fn labelled(
     test_only: bool,
     hints: &Hints,
 ) -> Result<Option<Documents>, DataError> {
-    let medium = if hints.is_current() { Medium::Texts } else { Medium::LegacyTexts };
+    let is_like_photos = hints.behaviour().lists_texts_like_photos;
+    let medium = if is_like_photos { Medium::Texts } else { Medium::TxtFiles };
     let texts = Vec::from_iter(contents.files.iter().filter(|file| medium.takes(file.file_name())));
     let table = contents.sure_table().filter(|_| hints.labels.is_none());
     let are_many = texts.len() >= MANY || hints.labels.is_some();
     let are_nested = texts.len() > 2 && texts.iter().all(|file| file.name.contains(&b'/'));
     let may_be_set =
-        if table.is_some() { are_many && hints.is_current() } else { are_many || are_nested };
+        if table.is_some() { are_many && is_like_photos } else { are_many || are_nested };
     let Some(tree) = contents.tree.as_ref().filter(|_| may_be_set && !texts.is_empty()) else {
         return Ok(None);
     };
@@ -80,7 +81,7 @@ pub(super) fn labelled(
         label: label
             .filter(|_| named.is_some() || contents.sure_table().is_some())
             .map(str::to_owned),
-        labels: if hints.is_current() { hints.labels } else { Some(LabelSource::Folders) },
+        labels: if is_like_photos { hints.labels } else { Some(LabelSource::Folders) },
         ..hints.clone()
     };
     let has_split_table = contents.has_table(&TRAIN_NAMES) || contents.has_table(&TEST_NAMES);

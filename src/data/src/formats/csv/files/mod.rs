@@ -27,7 +27,7 @@ use crate::{
         splits::{Split, SplitColumn},
     },
     source::{
-        hints::{Hints, Rules},
+        hints::Hints,
         reading::{Reading, Watch},
         remark::{Remark, others},
     },
@@ -117,8 +117,9 @@ pub(super) fn tables(
     }
     let mut tests = Vec::new();
     let mut remarks = Vec::from_iter(others(choice.remark));
-    // Earlier versions did not look at other formats.
-    for table in choice.tests.iter().filter(|_| hints.rules >= Rules::V03 || !choice.are_doubtful) {
+    let reads_tests = hints.behaviour().reads_more_table_formats || !choice.are_doubtful;
+    let test_tables = if reads_tests { &choice.tests[..] } else { &[] };
+    for table in test_tables {
         match open(table, &mut |_, _| {}) {
             Err(error) if choice.are_doubtful => {
                 remarks.push(Remark::Other(format!("not tested on {error}")))
@@ -226,7 +227,7 @@ fn mark_warning(marks: &[&str], labels: &BTreeSet<&str>) -> Option<Remark> {
 fn are_withheld(labels: &BTreeSet<&str>, trained: &BTreeSet<&str>, hints: &Hints) -> bool {
     let marks = unlabelled_marks(trained, hints);
     let is_placeholder = |label: &str| {
-        hints.is_current()
+        hints.behaviour().finds_unlabelled
             && !trained.contains(label)
             && (is_missing(label) || has_word(PLACEHOLDERS, &folded(label)))
     };

@@ -13,6 +13,7 @@ use super::{
 };
 use crate::{
     column::Column,
+    compat::Behaviour,
     contents::medium::Medium,
     error::DataError,
     file_type,
@@ -34,10 +35,7 @@ use crate::{
         input::read_file,
     },
     limits::MAX_FILE,
-    source::{
-        hints::{Hints, Rules},
-        remark::Remark,
-    },
+    source::{hints::Hints, remark::Remark},
     split::TEST_NAMES,
     text::{shown, shown_path},
 };
@@ -207,7 +205,7 @@ impl Finder<'_> {
             )));
         };
         let tree = tree.with_medium(Medium::AllTexts);
-        let (mut files, mut left) = all_files(&tree, Rules::Current)?;
+        let (mut files, mut left) = all_files(&tree, Behaviour::default())?;
         files
             .extract_if(.., |file| {
                 self.is_output(&TableFile::within(path, &file.name, &file.location))

@@ -69,7 +69,7 @@ pub(in crate::formats::csv) fn date_order(
     (name, part): (&str, DatePart),
     hints: &Hints,
 ) -> Result<DateOrder, DataError> {
-    if !hints.is_since_v04() {
+    if !hints.behaviour().adapts_to_spellings {
         return Ok(part.order());
     }
     match (date_evidence(sheet, column), hints.date_order) {
@@ -103,7 +103,7 @@ impl Scale {
         hints: &Hints,
     ) -> Self {
         let had_signs = hints.percentages.iter().any(|name| name == Column::source(inputs));
-        if !hints.is_since_v04() || had_signs == sheet.has_percent_signs(column) {
+        if !hints.behaviour().adapts_to_spellings || had_signs == sheet.has_percent_signs(column) {
             return Self::AsWritten;
         }
         let range = Column::training_range(inputs);

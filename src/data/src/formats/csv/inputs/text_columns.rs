@@ -115,7 +115,7 @@ pub(in crate::formats::csv) fn compared(
     hints: &Hints,
 ) -> Vec<String> {
     let is_fixed = |name: &str| {
-        hints.is_current()
+        hints.behaviour().splits_fixed_sentences
             && table.sheet.find(name).is_some_and(|column| has_fixed_sentences(table, column))
     };
     texts

@@ -119,7 +119,7 @@ impl<'a> Candidates<'a> {
             split: None,
             unused: Unused::new(),
         };
-        if hints.is_current() && sheet.header().is_some() {
+        if hints.behaviour().weighs_label_columns && sheet.header().is_some() {
             all.narrow();
         }
         Ok(all)
@@ -163,7 +163,7 @@ impl<'a> Candidates<'a> {
     pub(super) fn one_hot(&self) -> Option<OneHot> {
         let sheet = self.sheet;
         if self.is_named
-            || !self.hints.is_current()
+            || !self.hints.behaviour().weighs_label_columns
             || !self.hints.expects_classes()
             || sheet.find(OneHot::NAME).is_some()
         {
@@ -243,7 +243,7 @@ impl<'a> Candidates<'a> {
             sheet.error_at(None, None, reason.to_owned())
         })?;
         let mut doubt = None;
-        if self.hints.is_current() {
+        if self.hints.behaviour().weighs_label_columns {
             let cells = sheet.as_cells();
             self.free.retain(|other| *other != column);
             let twins =

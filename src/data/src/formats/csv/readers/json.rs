@@ -125,7 +125,7 @@ impl<'a> Objects<'a> {
             listed: BTreeSet::new(),
             item_limit: match expected.is_list || expected.task == Task::Multilabel {
                 true => usize::MAX,
-                false if expected.is_current() => 2,
+                false if expected.behaviour.unwraps_json_labels => 2,
                 false => 0,
             },
         }

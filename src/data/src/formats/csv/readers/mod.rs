@@ -24,7 +24,7 @@ use crate::{
     error::{DataError, unreadable},
     formats::parquet::is_parquet,
     limits::memory,
-    source::{hints::Rules, reading::Watch},
+    source::reading::Watch,
 };
 use shards::Joiner;
 use table_file::{Content, Table};
@@ -73,15 +73,14 @@ pub(super) fn parse(
         Content::Other(bytes) => bytes,
     };
     let (text, remark) = dialect::decode(file, &bytes, expected)?;
-    // Up to version 0.2.0, every text was CSV.
-    let is_only_csv = expected.rules < Rules::V03;
+    let is_only_csv = !expected.behaviour.reads_more_table_formats;
     let mut parsed = if !is_only_csv && json::is_json(&text) {
         require(text.len(), TEXT_GROWTH)?;
         json::parse(file, &text, expected, watch)?
     } else if !is_only_csv && is_arff(&text) {
         require(text.len(), 2 * TEXT_GROWTH)?;
         arff::parse(file, &text, expected, watch)?
-    } else if expected.is_current() && named_lines::is_fasttext(&text) {
+    } else if expected.behaviour.reads_fasttext && named_lines::is_fasttext(&text) {
         check_counts(file, text.lines().count(), 0)?;
         require(text.len(), TEXT_GROWTH)?;
         named_lines::parse_fasttext(&text)

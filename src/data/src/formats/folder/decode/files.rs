@@ -8,6 +8,7 @@ use std::{
 };
 
 use crate::{
+    compat::Behaviour,
     error::DataError,
     file_type,
     formats::{
@@ -19,7 +20,6 @@ use crate::{
         threads::{cores, map_on},
     },
     picture::ImageFlaw,
-    source::hints::Rules,
     store::journal::{Key, key_of},
 };
 
@@ -48,7 +48,7 @@ pub(in crate::formats::folder) struct Files {
     addresses: Vec<Address>,
     /// Each changes with its file. They are taken before any file is read.
     states: Vec<Key>,
-    pub(super) rules: Rules,
+    pub(super) behaviour: &'static Behaviour,
     threads: usize,
 }
 
@@ -90,7 +90,7 @@ impl Files {
     pub(in crate::formats::folder) fn new(
         root: &Path,
         addresses: Vec<Address>,
-        rules: Rules,
+        behaviour: &'static Behaviour,
         threads: usize,
     ) -> Self {
         let may_oversubscribe =
@@ -111,7 +111,7 @@ impl Files {
             Address::Entry(position) => key_of(&[&position.to_le_bytes(), &of_archive]),
         };
         let states = map_on(threads, addresses.len(), key, &mut |_| {});
-        Self { root: root.to_owned(), shards, addresses, states, rules, threads }
+        Self { root: root.to_owned(), shards, addresses, states, behaviour, threads }
     }
 
     pub(in crate::formats::folder) fn root(&self) -> &Path {
@@ -200,7 +200,7 @@ impl Files {
         } else if let Some(shards) = &self.shards {
             shards.read(&positions, each)
         } else if file_type::is_zip(&self.root) {
-            zip_file::read_entries(&self.root, self.rules, &positions, each)
+            zip_file::read_entries(&self.root, self.behaviour, &positions, each)
         } else {
             tar_file::read(&self.root, &positions, each)
         }

@@ -184,7 +184,9 @@ impl Work for Previewer<'_> {
     fn without_file(&self, row: usize) -> Option<Self::Output> {
         let find = |target| {
             Stored::find(&self.workspace.previews, &self.files.state(row), target, self.tones)
-                .filter(|stored| self.files.rules.take_heic() || !stored.picture.original.is_heic)
+                .filter(|stored| {
+                    self.files.behaviour.reads_heic || !stored.picture.original.is_heic
+                })
         };
         let target = self.target();
         if let Some(stored) = find(target) {
@@ -204,7 +206,7 @@ impl Work for Previewer<'_> {
 
     fn with_file(&self, row: usize, bytes: &FileBytes) -> Self::Output {
         let bytes = match bytes {
-            Ok(bytes) if !self.files.rules.take_heic() && is_heic(bytes) => {
+            Ok(bytes) if !self.files.behaviour.reads_heic && is_heic(bytes) => {
                 return Ok(Err(ImageFlaw::HEIC));
             }
             Ok(bytes) => bytes,

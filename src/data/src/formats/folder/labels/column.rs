@@ -118,7 +118,7 @@ impl Rows<'_> {
         };
         let mut candidates: Vec<usize> = others.iter().copied().filter(may_be).collect();
         let is_named = |at: &usize| may_name_label(&self.header[*at]);
-        if self.hints.is_current() && candidates.iter().any(is_named) {
+        if self.hints.behaviour().weighs_label_columns && candidates.iter().any(is_named) {
             candidates.retain(is_named);
         }
         let first = *candidates.first().ok_or(LabelError::NoLabels)?;

@@ -17,7 +17,7 @@ use crate::{
         names::MAX_LABEL,
         splits::{Split, SplitColumn},
     },
-    source::hints::{Hints, Rules},
+    source::hints::Hints,
     split::subjects::{ListColumn, is_subject_word},
     text::{NameIndex, folded, has_word, shown, words},
 };
@@ -140,7 +140,7 @@ impl<'a> List<'a> {
             quantity,
             missing,
             names_folders,
-            may_have_votes: hints.rules > Rules::V03 && !has_boxes(&header),
+            may_have_votes: hints.behaviour().counts_votes && !has_boxes(&header),
             folder_labels,
             subjects,
             remarks: table.remarks(),

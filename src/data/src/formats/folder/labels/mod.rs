@@ -32,11 +32,7 @@ use crate::{
         targets::Task,
     },
     limits::memory,
-    source::{
-        choices::LabelSource,
-        hints::{Hints, Rules},
-        remark::others,
-    },
+    source::{choices::LabelSource, hints::Hints, remark::others},
     summary::listed,
     text::{folded, position, shown},
 };
@@ -131,8 +127,9 @@ fn labelled(
     let named = must_be_listed.then_some(LabelSource::List).or(hints.labels);
     let are_classes = named.map_or(folders.may_be_classes(), LabelSource::are_folders);
     let is_settled = are_classes && !seen.has_list;
-    let lacks_tests = hints.is_current() && by_folders.as_ref().is_ok_and(has_unused_split);
-    if hints.rules < Rules::V03 || is_settled && !lacks_tests {
+    let lacks_tests =
+        hints.behaviour().labels_tests_by_list && by_folders.as_ref().is_ok_and(has_unused_split);
+    if !hints.behaviour().finds_labels_beyond_folders || (is_settled && !lacks_tests) {
         return by_folders;
     }
     let mut survey = match walk::survey(tree, hints) {
@@ -140,7 +137,9 @@ fn labelled(
         Err(error) if folders == Folders::Splits => return Err(error),
         Err(_) => return by_folders,
     };
-    survey.lists.retain(|list| hints.is_current() || !list.name.ends_with(b".parquet"));
+    if !hints.behaviour().reads_parquet {
+        survey.lists.retain(|list| !list.name.ends_with(b".parquet"));
+    }
     memory::require(survey.images.len() as u64 * LABELLED_BYTES)
         .map_err(unreadable(tree.path()))?;
     let (paths, list_paths) = Path::below_common(&survey.images, &survey.lists);
@@ -248,7 +247,7 @@ impl Sources<'_> {
         let Self { folders, seen, .. } = *self;
         let are_known =
             |names: &[String]| names.iter().all(|name| position(&hints.classes, name).is_some());
-        let is_settled = !hints.is_since_v04() || are_known(&seen.classes);
+        let is_settled = !hints.behaviour().refuses_rival_labels || are_known(&seen.classes);
         let not =
             |what: &str| Choice::Folders(Some(format!("the folders are the classes, not {what}")));
         let why_no_list = match self.lists.labels() {
@@ -276,8 +275,9 @@ impl Sources<'_> {
             Ok(_) => return Ok(Choice::Folders(None)),
             Err(why) => return Ok(Choice::Nothing(format!("{why_no_list}, and {why}"))),
         };
-        let are_rivals =
-            folders == Folders::Containers && !self.folders_fail && hints.is_since_v04();
+        let are_rivals = folders == Folders::Containers
+            && !self.folders_fail
+            && hints.behaviour().refuses_rival_labels;
         let first = labels.of_images.iter().flatten().next();
         if !are_rivals || first.is_some_and(|label| are_known(std::slice::from_ref(&label.class))) {
             return Ok(Choice::Other(labels));

@@ -19,12 +19,15 @@ use crate::{
 impl Finder<'_> {
     /// The folders that hold the photos of another one again, under the same names.
     pub(super) fn variant_folders(&self, entries: &[Entry]) -> Vec<Entry> {
-        let is_asked = self.hints.is_since_v04() && self.hints.labels != Some(LabelSource::Folders);
-        let Some((original, variants)) = variants::folders(entries).filter(|_| is_asked) else {
+        if !self.hints.behaviour().skips_variants || self.hints.labels == Some(LabelSource::Folders)
+        {
+            return Vec::new();
+        }
+        let Some((original, variants)) = variants::folders(entries) else {
             return Vec::new();
         };
         let own = self.list(original);
-        let with_heic = self.hints.rules.take_heic();
+        let with_heic = self.hints.behaviour().reads_heic;
         let photos: BTreeSet<_> =
             variants::images(&own, with_heic).map(|file| variants::photo_of(file).name).collect();
         let repeats = |folder: &&Entry| {
@@ -73,7 +76,7 @@ impl Finder<'_> {
     fn hold_the_classes(&self, outer: &[Entry]) -> Result<bool, DataError> {
         let is_known =
             |folder: &Entry| self.hints.classes.iter().any(|class| folded(class) == name(folder));
-        if !self.hints.is_since_v04()
+        if !self.hints.behaviour().finds_inner_classes
             || outer.iter().all(is_known)
             || outer.iter().all(is_date) && self.hints.labels.is_none()
         {
@@ -88,7 +91,7 @@ impl Finder<'_> {
             if entries
                 .iter()
                 .filter(|entry| entry.kind == Kind::File && self.tree.medium().takes(&entry.name))
-                .filter(|entry| self.hints.rules.take_heic() || !is_heic(&entry.name))
+                .filter(|entry| self.hints.behaviour().reads_heic || !is_heic(&entry.name))
                 .count()
                 > folders(&entries).count()
             {

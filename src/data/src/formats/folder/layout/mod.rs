@@ -174,7 +174,8 @@ impl Finder<'_> {
                 && self.has_images(folder, MAX_NESTED)
                 && (are_dates || !share_folders(&self.list(folder), &inner))
         };
-        let is_certain = self.hints.is_legacy() || test.is_some() && !are_dates;
+        let is_certain =
+            !self.hints.behaviour().finds_splits_by_content || (test.is_some() && !are_dates);
         let rivals = if is_certain { 0 } else { folders(entries).filter(is_rival).take(2).count() };
         if classes == 0 || rivals == 2 || rivals == 1 && (are_dates || classes == 1) {
             return None;
@@ -209,7 +210,11 @@ impl Finder<'_> {
 
     /// The entry that is named like a test split and has images of these classes.
     fn test_split<'e>(&self, entries: &'e [Entry], classes: &[Entry]) -> Option<&'e Entry> {
-        let names = if self.hints.is_legacy() { &TEST_NAMES[..1] } else { &TEST_NAMES[..] };
+        let names = if self.hints.behaviour().finds_splits_by_content {
+            &TEST_NAMES[..]
+        } else {
+            &TEST_NAMES[..1]
+        };
         let has_classes = |folder: &&Entry| {
             share_folders(&self.list(folder), classes) && self.has_images(folder, MAX_NESTED)
         };
@@ -218,7 +223,10 @@ impl Finder<'_> {
 
     /// The layout in which the entries are the classes, or folders that contain them.
     fn flat(&self, entries: &[Entry]) -> Result<Layout, DataError> {
-        let test = self.test_split(entries, entries).filter(|_| !self.hints.is_legacy());
+        let mut test = self.test_split(entries, entries);
+        if !self.hints.behaviour().finds_splits_by_content {
+            test = None;
+        }
         let mut set = self.of_splits(entries, [None, test])?;
         let classes = std::mem::take(&mut set.others);
         let with_images: Vec<_> = folders(&classes)

@@ -17,7 +17,7 @@ use crate::{
         self,
         parsed::{Expected, Parsed, REPORTED_ROWS, SPLIT, WHOLE, refused, refused_at},
     },
-    source::{hints::Rules, reading::Watch},
+    source::reading::Watch,
     split::{TEST_NAMES, TRAIN_NAMES},
     summary::listed_names,
     text::{position, shown},
@@ -60,7 +60,7 @@ pub(super) fn parse(
     watch: &mut Watch<'_>,
 ) -> Result<Parsed, DataError> {
     let extras = parts::check(file, bytes)?;
-    let is_current = expected.rules > Rules::V03;
+    let interprets = expected.behaviour.interprets_workbooks;
     let mut workbook = Xlsx::new(Cursor::new(bytes)).map_err(|error| invalid(file, &error))?;
     let sheets = workbook.sheets_metadata().iter();
     let sheets = sheets.filter(|sheet| {
@@ -72,7 +72,7 @@ pub(super) fn parse(
     let mut filled = Vec::new();
     for name in names {
         let grid = Grid::new(file, bytes.len());
-        let grid = cells(grid, file, &mut workbook, &name, is_current, watch)?;
+        let grid = cells(grid, file, &mut workbook, &name, interprets, watch)?;
         if grid.cell_count() == 0 {
             continue;
         }
@@ -86,11 +86,11 @@ pub(super) fn parse(
     }
     let empty = "the workbook has no visible sheet with values; open it in Excel and save it again";
     let Candidate { name, mut grid, .. } = best.ok_or_else(|| refused(file, empty))?;
-    if is_current && extras.has_merges {
+    if interprets && extras.has_merges {
         grid = grid.unmerged(merges(file, &mut workbook, &name)?)?;
     }
     let mut parsed = arranged(&grid, expected)?;
-    if is_current && extras.has_formulas {
+    if interprets && extras.has_formulas {
         let uncomputed = uncomputed_formulas(file, &mut workbook, &name, &parsed)?;
         check_formulas(file, &grid, &uncomputed, &parsed, expected)?;
     }
@@ -107,10 +107,12 @@ fn arranged(grid: &Grid<'_>, expected: &Expected) -> Result<Parsed, DataError> {
     let columns = grid.filled_columns();
     let records = grid.records(&columns)?;
     let numeric = grid.numeric(&columns);
-    Ok(match orange::Header::of(&records, b',').filter(|_| expected.rules > Rules::V03) {
-        Some(header) => header.parse(&records, &numeric, expected),
-        None => Parsed { numeric, ..dialect::arrange(records, columns.len(), b',', expected) },
-    })
+    if expected.behaviour.interprets_workbooks
+        && let Some(header) = orange::Header::of(&records, b',')
+    {
+        return Ok(header.parse(&records, &numeric, expected));
+    }
+    Ok(Parsed { numeric, ..dialect::arrange(records, columns.len(), b',', expected) })
 }
 
 fn merges(file: &Path, workbook: &mut Workbook<'_>, sheet: &str) -> Result<Vec<Merge>, DataError> {

@@ -1,12 +1,29 @@
-//! The ids that sets of files had in format 2, by which its models and stores still name them.
+//! Recognises the sets that the models and stores of earlier versions name.
 
-use super::{Data, Split, sample_kind::SampleKind};
-use crate::{label::BYTE_CLASSES, limits::MAX_SAMPLES, source::kind_of};
+use crate::{
+    label::BYTE_CLASSES,
+    limits::MAX_SAMPLES,
+    set::{Data, Split, sample_kind::SampleKind},
+    source::{choices::SplitRule, kind_of, remark::Remark},
+    split::division::record::{Overlap, SplitPlan},
+};
 
 /// Samples that are hashed at a time.
 const BATCH: usize = 64;
 
+impl SplitPlan {
+    /// The plan of versions up to 0.5.0.
+    pub const LEGACY: Self =
+        Self { rule: SplitRule::Ranked, is_unrecorded: true, seen: None, overlap: Overlap::Report };
+}
+
 impl Data {
+    /// Whether an earlier version may have made another set of the same image files.
+    #[doc(hidden)]
+    pub fn has_newer_layout(&self) -> bool {
+        self.remarks().iter().any(|remark| matches!(remark, Remark::NewerLayout(_)))
+    }
+
     /// Whether this is its [`Data::id`], or the one that an earlier version gave the same samples.
     pub fn has_id(&self, id: &str) -> bool {
         let may_be_legacy =
@@ -18,6 +35,7 @@ impl Data {
         self.id() == id || may_be_legacy && self.legacy_id() == id
     }
 
+    /// The id that a set of files had in format 2.
     fn legacy_id(&self) -> String {
         let kind = kind_of(self.id());
         let shape = self.shape();
